@@ -125,7 +125,7 @@ func (s *Shard) load(kind *grains.Definition, key string, shared *persistence.St
 	if err != nil {
 		return nil, failf(Corrupt, "shard %d: %v: %w", s.cfg.Shard, a.name, err)
 	}
-	a.seq, a.last, a.time, a.logic = head.Seq, head.Last, head.Time, kind.Version
+	a.seq, a.last, a.time, a.logic = head.Seq, head.Last, head.Time, s.running(kind).Version
 	if ok {
 		a.snapshot = base.Snapshot
 	}
@@ -206,7 +206,7 @@ func (f *folder) lacks(what string, version uint32) error {
 
 // snapshot reads a snapshot; the zero pointer gives the empty state.
 func (f *folder) snapshot(at persistence.SnapshotPointer) (persistence.State, error) {
-	base := persistence.State{Seq: at.Seq, Logic: f.kind.Version, Snapshot: at}
+	base := persistence.State{Seq: at.Seq, Logic: f.shard.running(f.kind).Version, Snapshot: at}
 	if at.Seq == 0 {
 		return base, nil
 	}

@@ -185,6 +185,10 @@ func (s *Shard) event(now int64, p *producer, b *Batch, i int, fx *Effects) erro
 	default:
 		r.Deduplicated = false
 	}
+	handler, err := s.handler(e)
+	if err != nil {
+		return err
+	}
 	a, err := s.activate(e.Kind, e.Key)
 	if err != nil {
 		return err
@@ -199,7 +203,7 @@ func (s *Shard) event(now int64, p *producer, b *Batch, i int, fx *Effects) erro
 		rec.Producer, rec.Epoch, rec.Sequence = b.Link.Producer, b.Link.Epoch, e.Sequence
 	}
 	s.Stats.Events++
-	ordinal, err := s.turn(a, e.Type, e.Message, grains.Ref{}, fx)
+	ordinal, err := s.turn(a, handler, e.Message, grains.Ref{}, fx)
 	if err != nil {
 		return err
 	}
@@ -228,7 +232,7 @@ func (s *Shard) known(now int64, hash uint64, window int64) (persistence.Known, 
 	if k, ok := s.ids[hash]; ok {
 		return k, true, nil
 	}
-	now = max(now, s.time)
+	now = s.clock(now)
 	k, ok, err := s.index.ID(hash, now-window, now)
 	if err != nil {
 		err = failf(Corrupt, "shard %d: %w", s.cfg.Shard, err)

@@ -85,11 +85,11 @@ func (s *Shard) planCuts() (cuts []*cut) {
 		eras := s.index.Eras(name)
 		last := eras[len(eras)-1]
 		kind, known := s.cfg.Catalog.Kind(name)
-		if len(eras) == 1 && (!known || last.Version == kind.Version) {
+		if len(eras) == 1 && (!known || last.Version == s.running(kind).Version) {
 			continue
 		}
 		c := &cut{name: name, kind: kind, eras: eras, from: applied + 1, lacks: map[uint32]int{}}
-		if known && last.Version == kind.Version {
+		if known && last.Version == s.running(kind).Version {
 			c.from = last.From
 		}
 		for _, e := range eras {
@@ -201,14 +201,14 @@ func (s *Shard) cutSome(fx *Effects) error {
 	}
 	s.cuts = slices.DeleteFunc(s.cuts, func(c *cut) bool {
 		eras := s.index.Eras(c.name)
-		done := c.kind != nil && c.through && len(eras) == 1 && eras[0].Version == c.kind.Version // its logic change is committed
+		done := c.kind != nil && c.through && len(eras) == 1 && eras[0].Version == s.running(c.kind).Version // its logic change is committed
 		if done {
-			fx.Cuts = append(fx.Cuts, Cut{Kind: c.name, Version: c.kind.Version})
+			fx.Cuts = append(fx.Cuts, Cut{Kind: c.name, Version: s.running(c.kind).Version})
 		}
 		return done || c.kind == nil
 	})
 	for _, c := range s.cuts {
-		if !c.through {
+		if !c.through && s.Applied()+1 >= c.from { // the index lists a grain only after its records are applied
 			fx.Again = true
 			return s.cutKind(c, fx)
 		}
@@ -251,10 +251,10 @@ func (s *Shard) cutKind(c *cut, fx *Effects) error {
 	}
 	c.through = true
 	if c.failed {
-		fx.Cuts = append(fx.Cuts, Cut{Kind: c.name, Version: c.kind.Version, Failed: true})
+		fx.Cuts = append(fx.Cuts, Cut{Kind: c.name, Version: s.running(c.kind).Version, Failed: true})
 		return nil
 	}
-	s.rec = entry.Record{Type: entry.LogicChange, Kind: c.name, Logic: c.kind.Version, Time: s.time}
+	s.rec = entry.Record{Type: entry.LogicChange, Kind: c.name, Logic: s.running(c.kind).Version, Time: s.time}
 	s.room(fx)
 	s.append(&s.rec)
 	return nil

@@ -42,9 +42,6 @@ type claim struct {
 	fires bool
 }
 
-// clock is the time that reminders go by: the journal's, which a turn would have now.
-func (s *Shard) clock(now int64) int64 { return max(now, s.time) }
-
 // tickReminders looks whether any may be due. Where none is, it costs nothing.
 func (s *Shard) tickReminders(now int64) {
 	if s.leading && !s.reminders.full && s.index.NextDue() <= s.clock(now) {
@@ -108,7 +105,7 @@ func (s *Shard) fire(now int64, t *persistence.Timer, fx *Effects) error {
 		why = fmt.Sprintf("there is no kind %q", kindName)
 	}
 	if known {
-		e, takes := kind.Event(event)
+		e, takes := s.running(kind).Event(event)
 		if !takes {
 			why = fmt.Sprintf("kind %q takes no event %q", kindName, event)
 		} else if msg, err := e.Decode(payload); err != nil {

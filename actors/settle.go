@@ -156,9 +156,9 @@ func (s *Shard) retry(now int64, in *Settle, at persistence.DeadLetter, fx *Effe
 	if !ok {
 		return failf(Unrunnable, "this binary has no kind %q", in.Kind)
 	}
-	e, ok := kind.Event(rec.Event)
+	e, ok := s.running(kind).Event(rec.Event)
 	if !ok {
-		return failf(Unrunnable, "version %d of kind %q takes no event %q", kind.Version, in.Kind, rec.Event)
+		return failf(Unrunnable, "version %d of kind %q takes no event %q", s.running(kind).Version, in.Kind, rec.Event)
 	}
 	msg, err := e.Decode(rec.Payload)
 	if err != nil {

@@ -52,6 +52,10 @@ type Config struct {
 	Shard, Shards uint64
 	// Catalog of kinds.
 	Catalog *grains.Catalog
+	// ClusterVersion returns the version that every member supports; nil means the latest.
+	ClusterVersion func() uint32
+	// MaxStateBytes is the largest encoded state that a grain may grow to; 64 MiB by default.
+	MaxStateBytes int64
 	// Index is the derived state of the shard, open at its last checkpoint.
 	Index *persistence.Index
 	// System that the activations are actors of.
@@ -89,6 +93,8 @@ type Shard struct {
 	round    uint64 // of that term
 	leading  bool
 	idWindow int64 // the longest of all kinds, µs
+	journal  journalClock
+	pinned   map[string]*grains.Definition // kinds that run an earlier version, by name
 
 	// speculative state, from here to the outbox
 	next       uint64 // index of the open entry
@@ -275,6 +281,8 @@ func (s *Shard) Activations() (n int, bytes int64) { return s.residents.count, s
 // *Batch, GiveUp, *Read, GiveUpRead, *Settle, *Inbound, *Ack, TakenIn, *Committed, Lead, Lost, Confirmed, Reconfigure, Split, Reroute, Deliver, Checkpoint, Idle and Tick.
 // An error ends the shard: it can neither lead nor follow any more.
 func (s *Shard) Step(now int64, input any, fx *Effects) error {
+	s.journal = journalClock{wall: now, time: s.clock(now)}
+	s.adoptVersions(fx)
 	switch in := input.(type) {
 	case *Batch:
 		s.batch(now, in, fx)
@@ -368,6 +376,7 @@ func (s *Shard) Step(now int64, input any, fx *Effects) error {
 // lead begins to lead: an empty entry of this term is applied, and with it everything that could be committed before.
 // Where this binary may lack logic that the journal needs, that is found out first.
 func (s *Shard) lead(fx *Effects) error {
+	s.pinVersions()
 	s.cuts, s.unfit = s.planCuts(), nil
 	for _, c := range s.cuts {
 		s.examining = s.examining || len(c.lacks) > 0
@@ -480,13 +489,6 @@ func (s *Shard) append(rec *entry.Record) (ordinal uint32) {
 	return ordinal
 }
 
-// advance moves the journal time on: it is the leader's clock, but never runs back within a shard, nor behind the
-// grain that sent the event.
-func (s *Shard) advance(now, sender int64) int64 {
-	s.time = max(s.time, now, sender)
-	return s.time
-}
-
 // flightAt returns the flight or open entry of an index that is not applied, or nil.
 func (s *Shard) flightAt(index uint64) *flight {
 	if index == s.open.index && s.leading {
@@ -557,7 +559,7 @@ func (s *Shard) apply(now int64, e *raftpb.Entry, fx *Effects) error {
 		}
 		s.land(f, fx)
 		if !f.conf {
-			s.Stats.Commits.Take(now - f.since)
+			s.Stats.Commits.Take(s.clock(now) - f.since)
 		}
 		if s.changing == f.index {
 			s.changing = 0
@@ -681,6 +683,7 @@ func (s *Shard) Close() error {
 
 // sweep journals the expiry of producers that were idle for too long.
 func (s *Shard) sweep(now int64, fx *Effects) error {
+	wall, now := now, s.clock(now)
 	if !s.leading || now-s.swept < sweepEvery {
 		return nil
 	}
@@ -693,7 +696,7 @@ func (s *Shard) sweep(now int64, fx *Effects) error {
 		if p := s.producers[id]; p != nil && p.Time >= now-producerIdle {
 			continue
 		}
-		s.rec = entry.Record{Type: entry.Expiry, Producer: id, Time: s.advance(now, 0)}
+		s.rec = entry.Record{Type: entry.Expiry, Producer: id, Time: s.advance(wall, 0)}
 		s.room(fx)
 		s.append(&s.rec)
 		s.producers[id] = &producer{Producer: &persistence.Producer{}} // the index knows it until this is committed

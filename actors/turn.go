@@ -64,8 +64,8 @@ func (s *Shard) turn(a *activation, e *grains.EventType, msg proto.Message, send
 			return 0, err
 		}
 	}
-	a.logic = a.kind.Version
-	rec.Kind, rec.Key, rec.Seq, rec.Logic = a.kind.Name, a.keyBytes, a.seq+1, a.kind.Version
+	a.logic = s.running(a.kind).Version
+	rec.Kind, rec.Key, rec.Seq, rec.Logic = a.kind.Name, a.keyBytes, a.seq+1, a.logic
 	out := s.run(a, e, grains.Input{Grain: a.name, Seq: rec.Seq, Now: rec.Time, EventTime: rec.EventTime, Sender: sender,
 		Seed: seed(s.index.Lineage(), a.keyBytes)}, msg)
 	if reason, ok := grains.Rejection(out.Err); ok {
@@ -182,7 +182,7 @@ func (s *Shard) inbound(now int64, in *Inbound, fx *Effects) error {
 	if !ok {
 		mark = s.index.Inbox(in.Lineage)
 	}
-	if mark.Less(in.Previous) || s.gaveSome(in, mark) {
+	if mark.Less(in.Previous) || s.gaveSome(in, mark) || s.awaitsVersion(in, mark) {
 		ack.Refused, ack.Mark = true, s.index.Inbox(in.Lineage) // what is not committed yet may still be lost
 		fx.Acks = append(fx.Acks, ack)
 		return nil
@@ -222,7 +222,7 @@ func (s *Shard) sent(now int64, in *Inbound, m *Sent, fx *Effects) error {
 	if !ok {
 		return s.deadLetter(m, nil, fmt.Sprintf("there is no kind %q", m.Kind), fx)
 	}
-	e, ok := kind.Event(m.Event)
+	e, ok := s.running(kind).Event(m.Event)
 	if !ok {
 		return s.deadLetter(m, kind, fmt.Sprintf("kind %q takes no event %q", m.Kind, m.Event), fx)
 	}
@@ -258,7 +258,7 @@ func (s *Shard) deadLetter(m *Sent, kind *grains.Definition, why string, fx *Eff
 		if err := s.cutGrain(a); err != nil {
 			return err
 		}
-		a.logic = a.kind.Version
+		a.logic = s.running(a.kind).Version
 		s.rec.Logic = a.logic // the one that does not take it
 	}
 	s.rec.Type, s.rec.Reason = entry.DeadLetter, []byte(why)

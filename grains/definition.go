@@ -199,6 +199,7 @@ func (m *messageType) Decode(data []byte) (proto.Message, error) {
 type Catalog struct {
 	kinds  []*Definition
 	byName map[string]*Definition
+	active func(kind string) uint32 // nil: the newest versions run
 }
 
 // NewCatalog makes a catalog. Two kinds of one name are an error.

@@ -14,9 +14,10 @@
 // Records keep the version that ran, and are folded by it for ever. So when a handler is to compute something else:
 //
 //  1. copy the handlers that change and give the copies the name of their version: charged becomes chargedV2;
-//  2. list them, with the unchanged ones, under Earlier: {Version: 2, Handlers: {On(chargedV2), On(labelled)}};
+//  2. list them, with the unchanged ones and the queries, under Earlier: {Version: 2, Handlers: {On(chargedV2), On(labelled)}};
 //  3. change charged, and raise Version to 3;
-//  4. start the new binary: each grain is snapshotted by the logic it had, before it runs under the new one;
+//  4. start the new binary on every node: version 2 runs until the last one has it, and each grain is then
+//     snapshotted by its old logic before it runs under the new one;
 //  5. keep the old logic until every node has logged that the cut is done; longer, if somebody reads states of the past
 //     (at_seq, at_time) from before it.
 //
@@ -63,12 +64,12 @@ type Kind[S proto.Message] struct {
 	// Streams that turns of the kind may publish to, by name: 1 to 128 of a-z, 0-9, '.', '-' and '_', beginning with a
 	// letter. Kinds may share a stream. A name stays as long as earlier versions publish to it.
 	Streams []string
-	// Earlier versions of the logic, each beside the handlers it had. They fold the records that they made, and nothing
-	// else: see "Raising a version".
+	// Earlier versions of the logic, each beside the handlers it had. They replay their own records, and run
+	// during a rolling upgrade: see "Raising a version".
 	Earlier []Logic[S]
 }
 
-// Logic is the logic of a kind as it was in an earlier version: for replay only.
+// Logic is the logic of a kind as it was in an earlier version. One that lists no queries uses the newest ones.
 type Logic[S proto.Message] struct {
 	// Version that it was, below the kind's present one.
 	Version uint32
@@ -147,6 +148,9 @@ func (k Kind[S]) Define() (*Definition, error) {
 		old.Version, old.earlier = l.Version, nil
 		if err := l.Handlers.define(&old); err != nil {
 			return nil, fmt.Errorf("version %d of %w", l.Version, err)
+		}
+		if len(old.queries) == 0 {
+			old.queries = d.queries
 		}
 		d.earlier = append(d.earlier, &old)
 	}

@@ -15,6 +15,8 @@ type standing struct {
 	leading       bool
 	term, applied uint64
 	takenIn       uint64 // index up to which all its sends were taken in
+	ahead         int64  // of journal time over the clock, in microseconds
+	proposed      uint64 // index of the last entry proposed
 }
 
 // clusterView tells the gateway of the cluster. It reads what the runners last reported and holds nobody up.

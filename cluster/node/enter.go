@@ -27,6 +27,7 @@ func (c *cluster) enter(ctx context.Context) error {
 		if c.ends(err, time.Since(begun)) {
 			return refusedHere(err)
 		}
+		c.node.opts.Waiting("not in a cluster yet: " + c.birth.waiting())
 		if text := c.birth.waiting(); told.due(text, err) {
 			about := []any{"cluster", c.o.Name, "seeds", c.seedsText()}
 			if err != nil {

@@ -26,7 +26,7 @@ type hottest struct {
 // answer is of the shard's goroutine.
 func (h *hottest) answer(r *runner, now int64) {
 	if r.shard != nil && r.shard.Leading() {
-		h.top = r.shard.Heat.Top(now, h.limit)
+		h.top = r.shard.Heat.Top(now+r.shard.Ahead(), h.limit)
 	}
 	close(h.done)
 }

@@ -53,6 +53,10 @@ type Options struct {
 	// TurnLimit is how long the handler of an event may run before it is given up and the event dead-lettered; 10 s by
 	// default.
 	TurnLimit time.Duration
+	// MaxStateBytes is the largest encoded state that a grain may grow to; 64 MiB by default.
+	MaxStateBytes int64
+	// Waiting is called with the reason while Start waits for other nodes; may be nil.
+	Waiting func(reason string)
 	// Logger; silent by default.
 	Logger *slog.Logger
 	// Now is the clock; time.Now by default.
@@ -137,6 +141,9 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 	}
 	if o.Shards == 0 {
 		o.Shards = defaultShards(runtime.NumCPU())
+	}
+	if o.Waiting == nil {
+		o.Waiting = func(string) {}
 	}
 	if o.nap == nil {
 		o.nap = nap
@@ -515,6 +522,8 @@ type Stats struct {
 	// Resident grains and their estimated bytes.
 	Resident int
 	Bytes    int64
+	// Suspended grains, whose state cannot be rebuilt from the journal.
+	Suspended int
 	// Asking are those who wait for a deferred reply.
 	Asking int
 	// Abandoned are the turns that ran longer than they may.
@@ -534,6 +543,7 @@ func (n *Node) Stats() Stats {
 		s.OpenDeadLetters += t.OpenDeadLetters
 		s.Resident += t.Resident
 		s.Bytes += t.Bytes
+		s.Suspended += t.Suspended
 		s.Asking += t.Asking
 		s.Abandoned += t.Abandoned
 		s.Quarantined += t.Quarantined

@@ -61,7 +61,11 @@ type Intake struct {
 func New(catalog *grains.Catalog, table func() routing.Table) *Intake {
 	in := &Intake{catalog: catalog, table: table, checks: map[*grains.EventType]*check{}, questions: map[*grains.QueryType]*check{}}
 	c := compiler{}
+	var versions []*grains.Definition
 	for _, k := range catalog.Kinds() {
+		versions = append(versions, k.Versions()...)
+	}
+	for _, k := range versions {
 		for _, e := range k.Events() {
 			in.checks[e] = c.compile(e.Descriptor())
 		}
@@ -156,9 +160,9 @@ func (in *Intake) event(e *granaryv1.Event, horizon time.Time, out *actors.Event
 	if r != nil {
 		return r
 	}
-	typ, ok := kind.Event(e.GetType())
-	if !ok {
-		return unknownType(kind, e.GetType())
+	typ, r := in.eventType(kind, e.GetType())
+	if r != nil {
+		return r
 	}
 	if !Plain(e.GetId(), MaxIDBytes) {
 		return answer.Invalid(answer.InvalidID, "id", "%s", notPlain(e.GetId(), MaxIDBytes))
@@ -213,6 +217,24 @@ func (in *Intake) Kind(field, name string) (*grains.Definition, *answer.Refusal)
 	list := strings.Join(known, ", ")
 	return nil, answer.InvalidCode(codes.NotFound, answer.UnknownKind, field, "this cluster runs no kind %q; it runs %s",
 		answer.Text(name, 64), list).With("kind", answer.Text(name, 64)).With("kinds", list)
+}
+
+// eventType finds an event in the active version of a kind.
+func (in *Intake) eventType(kind *grains.Definition, name string) (*grains.EventType, *answer.Refusal) {
+	version, active := in.catalog.Active(kind)
+	if typ, ok := version.Event(name); ok && active {
+		return typ, nil
+	}
+	if typ, ok := kind.Event(name); ok {
+		return nil, notActive(kind, typ.Name)
+	}
+	return nil, unknownType(version, name)
+}
+
+func notActive(kind *grains.Definition, message string) *answer.Refusal {
+	return answer.InvalidCode(codes.FailedPrecondition, answer.LogicMissing, "type",
+		"%s needs version %d of kind %q, which becomes active when every node has it", message, kind.Version, kind.Name).
+		With("kind", kind.Name)
 }
 
 func unknownType(kind *grains.Definition, name string) *answer.Refusal {

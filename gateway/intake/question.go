@@ -13,9 +13,13 @@ import (
 
 // Question finds the query that a request names, and decodes its question by the rules that events have.
 func (in *Intake) Question(kind *grains.Definition, req *granaryv1.QueryRequest) (*grains.QueryType, proto.Message, *answer.Refusal) {
-	q, ok := kind.Query(req.GetType())
+	version, _ := in.catalog.Active(kind)
+	q, ok := version.Query(req.GetType())
 	if !ok {
-		return nil, nil, unknownQuery(kind, req.GetType())
+		if q, ok := kind.Query(req.GetType()); ok {
+			return nil, nil, notActive(kind, q.Name)
+		}
+		return nil, nil, unknownQuery(version, req.GetType())
 	}
 	var msg proto.Message
 	var bad *fault

@@ -257,7 +257,12 @@ func decodeType(catalog *grains.Catalog, f *field) (t knownType, err error) {
 		return t, noKind(kind)
 	}
 	// Only by its full name: a short one may mean another type here.
-	if t.typ, ok = t.kind.Event(name); !ok || t.typ.Name != name {
+	t.typ, ok = t.kind.Event(name)
+	if !ok {
+		active, _ := catalog.Active(t.kind)
+		t.typ, ok = active.Event(name)
+	}
+	if !ok || t.typ.Name != name {
 		return t, &Skew{Why: "version " + decimal(t.kind.Version) + " of kind " + quoted(kind) + " takes no event " + quoted(name), Kind: strings.Clone(kind), Have: t.kind.Version}
 	}
 	return t, nil

@@ -1,0 +1,88 @@
+package actors
+
+import (
+	"slices"
+
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/persistence"
+)
+
+// running returns the version of a kind that handles new turns. Activations always hold the newest definition, which
+// replays every version.
+func (s *Shard) running(kind *grains.Definition) *grains.Definition {
+	if earlier := s.pinned[kind.Name]; earlier != nil {
+		return earlier
+	}
+	return kind
+}
+
+// pinVersions chooses the versions that a new leader runs. The journal overrides the catalog, because the previous
+// leader may have learned of an activation before this node.
+func (s *Shard) pinVersions() {
+	s.pinned = map[string]*grains.Definition{}
+	for _, kind := range s.cfg.Catalog.Kinds() {
+		active, _ := s.cfg.Catalog.Active(kind)
+		version := active.Version
+		if eras := s.index.Eras(kind.Name); len(eras) > 0 {
+			version = max(version, eras[len(eras)-1].Version)
+		}
+		s.pin(kind, kind.AtLeast(version))
+	}
+}
+
+func (s *Shard) pin(kind, version *grains.Definition) {
+	if version == kind {
+		delete(s.pinned, kind.Name)
+	} else {
+		s.pinned[kind.Name] = version
+	}
+}
+
+// adoptVersions starts a version migration for each kind whose newer version the cluster has activated.
+func (s *Shard) adoptVersions(fx *Effects) {
+	if len(s.pinned) == 0 || !s.leading || s.gives != nil {
+		return
+	}
+	for _, kind := range s.cfg.Catalog.Kinds() {
+		active, _ := s.cfg.Catalog.Active(kind)
+		if active.Version <= s.running(kind).Version {
+			continue
+		}
+		s.flush(fx) // an entry never mixes two versions of a kind
+		s.pin(kind, active)
+		s.cuts = slices.DeleteFunc(s.cuts, func(c *cut) bool { return c.name == kind.Name })
+		s.cuts = append(s.cuts, &cut{name: kind.Name, kind: kind, from: s.next})
+	}
+}
+
+// handler returns the running version's handler for a client's event. The gateway may have chosen another version,
+// because nodes learn of an activation at different moments.
+func (s *Shard) handler(e *Event) (*grains.EventType, error) {
+	if len(e.Kind.Earlier()) == 0 {
+		return e.Type, nil
+	}
+	kind := s.running(e.Kind)
+	if typ, ok := kind.Event(e.Type.Name); ok {
+		return typ, nil
+	}
+	outcome := LogicMissing
+	if kind != e.Kind {
+		outcome = Unavailable
+	}
+	return nil, failf(outcome, "version %d of kind %q has no handler for %s", kind.Version, kind.Name, e.Type.Name)
+}
+
+// awaitsVersion reports whether a send after the watermark has a handler only in a version that is not active here
+// yet. Its source retries, which keeps the send from becoming a dead letter.
+func (s *Shard) awaitsVersion(in *Inbound, watermark persistence.Mark) bool {
+	return len(s.pinned) > 0 && slices.ContainsFunc(in.Sends, func(m Sent) bool {
+		running := s.pinned[m.Kind]
+		if running == nil || len(m.Token) > 0 || !watermark.Less(m.Mark) {
+			return false
+		}
+		newest, _ := s.cfg.Catalog.Kind(m.Kind)
+		_, now := running.Event(m.Event)
+		_, later := newest.Event(m.Event)
+		return later && !now
+	})
+}

@@ -1,0 +1,36 @@
+package grains
+
+// WithActive returns a catalog of the same kinds in which active selects the version that runs. It returns 0 for a
+// kind that is not active yet, and must be safe for concurrent use. A node uses it during a rolling upgrade.
+func (c *Catalog) WithActive(active func(kind string) uint32) *Catalog {
+	return &Catalog{kinds: c.kinds, byName: c.byName, active: active}
+}
+
+// Active returns the version of a kind that handles new events and queries. For a kind that is not active yet it
+// returns the oldest version and false.
+func (c *Catalog) Active(kind *Definition) (*Definition, bool) {
+	if c.active == nil {
+		return kind, true
+	}
+	version := c.active(kind.Name)
+	return kind.AtLeast(version), version != 0
+}
+
+// AtLeast returns the oldest version of the kind that is not below version, or the newest if all are below it.
+func (d *Definition) AtLeast(version uint32) *Definition {
+	for _, e := range d.earlier {
+		if e.Version >= version {
+			return e
+		}
+	}
+	return d
+}
+
+// Versions returns every version of the kind in this binary, newest first.
+func (d *Definition) Versions() []*Definition {
+	all := []*Definition{d}
+	for i := len(d.earlier) - 1; i >= 0; i-- {
+		all = append(all, d.earlier[i])
+	}
+	return all
+}

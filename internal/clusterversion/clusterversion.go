@@ -1,0 +1,16 @@
+// Package clusterversion gates what a node writes on what every member of its cluster can read.
+//
+// To add a record type, a meta command or a message between nodes that an older binary would reject or misread, add a
+// constant here, raise Latest, and use the feature only when the cluster version has reached that constant.
+package clusterversion
+
+// Cluster versions.
+const (
+	// Initial is the version of binaries that report none.
+	Initial uint32 = 1
+	// GrainRepair adds versions to the meta group and the state-replacement record to the journal.
+	GrainRepair uint32 = 2
+
+	// Latest is the highest version that this binary supports.
+	Latest = GrainRepair
+)
