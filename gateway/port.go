@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/granary-dev/granary/internal/fdlimit"
 )
 
 // preface is what every HTTP/2 connection opens with (RFC 9113, 3.4). No request of HTTP/1.1 can begin like that.
@@ -34,6 +36,11 @@ type port struct {
 }
 
 func newPort(l Limits, log *slog.Logger, m *metrics) *port {
+	if b := fdlimit.Current(); b.API < l.Connections {
+		log.Info("connection limit lowered to keep file descriptors for the store; raise ulimit -n for more",
+			"connections", b.API, "configured", l.Connections, "open_files", b.Limit)
+		l.Connections = b.API
+	}
 	return &port{limits: l, log: log, metrics: m, http1: newDoor(), http2: newDoor(), sniffed: map[net.Conn]struct{}{}, served: map[string]*conn{}}
 }
 
@@ -81,7 +88,8 @@ func (p *port) take(raw net.Conn) {
 		_ = raw.Close()
 		now := time.Now().UnixNano()
 		if last := p.lastRefusal.Load(); now-last > int64(10*time.Second) && p.lastRefusal.CompareAndSwap(last, now) {
-			p.log.Warn("connections are refused: as many as allowed are open", "limit", p.limits.Connections, "from", raw.RemoteAddr())
+			p.log.Warn("connections are refused: as many as allowed are open; see limits.connections and ulimit -n",
+				"limit", p.limits.Connections, "from", raw.RemoteAddr())
 		}
 		return
 	}
