@@ -38,8 +38,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/health"
-	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/reflection"
 
@@ -47,7 +45,6 @@ import (
 	"github.com/granary-dev/granary/gateway/intake"
 	"github.com/granary-dev/granary/gateway/session"
 	"github.com/granary-dev/granary/grains"
-	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
 // Options of a gateway.
@@ -62,8 +59,8 @@ type Options struct {
 	Logger *slog.Logger
 	// Now is the clock against which the times of events are checked. Default: time.Now.
 	Now func() time.Time
-	// Ready tells why this node should get no traffic yet, for /readyz and health checks by HTTP. Default: it is ready
-	// until it stops.
+	// Ready tells why this node should get no traffic yet, for /readyz and gRPC health checks. It is called
+	// concurrently and must not block. Default: it is ready until it stops.
 	Ready func() error
 	// Metrics takes the gateway's figures. Default: they are counted and shown nowhere.
 	Metrics prometheus.Registerer
@@ -78,6 +75,7 @@ type Options struct {
 // Limits bound what clients can make a node do.
 type Limits struct {
 	// Connections that are open at once; further ones are closed as soon as they are accepted. Default: 10,000.
+	// It is lowered to the share of RLIMIT_NOFILE that the store and the other ports leave.
 	Connections int
 	// Streams that one HTTP/2 connection has open at once, calls included; further ones wait at the client. Default: 1,024.
 	Streams int
@@ -179,12 +177,16 @@ type Gateway struct {
 	stopping chan struct{}
 	queries  chan struct{} // has a value for each query that runs
 
+	// attached is closed by Attach. Until holdUntil, calls wait for that instead of failing.
+	attached  chan struct{}
+	holdUntil time.Time
+
 	subscriptions atomic.Int64
 
 	port   *port
 	grpc   *grpc.Server
 	http   *http.Server
-	health *health.Server
+	health *healthServer
 
 	mu      sync.Mutex
 	streams map[*stream]struct{}
@@ -201,6 +203,12 @@ func New(opts Options) *Gateway {
 	if opts.Catalog == nil || opts.Router == nil {
 		panic("gateway: Options need a Catalog and a Router")
 	}
+	g := newGateway(opts)
+	g.Attach(opts.Catalog, opts.Router, opts.Cluster)
+	return g
+}
+
+func newGateway(opts Options) *Gateway {
 	if err := opts.Limits.fill(); err != nil {
 		panic(err.Error())
 	}
@@ -214,11 +222,10 @@ func New(opts Options) *Gateway {
 		opts.Ready = func() error { return nil }
 	}
 	g := &Gateway{
-		opts: opts, log: opts.Logger, router: opts.Router,
-		intake: intake.New(opts.Catalog, opts.Router.Table), kinds: describeKinds(opts.Catalog), outputs: listStreams(opts.Catalog),
+		opts: opts, log: opts.Logger, attached: make(chan struct{}),
 		metrics: newMetrics(opts.Metrics), budget: semaphore.NewWeighted(opts.Limits.InFlight),
 		stopping: make(chan struct{}), queries: make(chan struct{}, maxQueries),
-		health: health.NewServer(), streams: map[*stream]struct{}{}, stopped: make(chan struct{}),
+		streams: map[*stream]struct{}{}, stopped: make(chan struct{}),
 	}
 	g.gate.drained = make(chan struct{})
 	g.port = newPort(opts.Limits, opts.Logger, g.metrics)
@@ -242,17 +249,11 @@ func (g *Gateway) newGRPC() *grpc.Server {
 		grpc.WaitForHandlers(true),
 		grpc.UnknownServiceHandler(unknownMethod),
 		grpc.NumStreamWorkers(callWorkers),
+		grpc.StreamInterceptor(g.admitStream),
 	)
 	g.register(s)
-	healthpb.RegisterHealthServer(s, g.health)
+	g.health = registerHealth(s, g.ready)
 	reflection.Register(s)
-	for _, name := range []string{"", granaryv1.EventService_ServiceDesc.ServiceName, granaryv1.GrainService_ServiceDesc.ServiceName,
-		granaryv1.KindService_ServiceDesc.ServiceName, granaryv1.StreamService_ServiceDesc.ServiceName, granaryv1.DeadLetterService_ServiceDesc.ServiceName, granaryv1.ClusterService_ServiceDesc.ServiceName} {
-		if name == granaryv1.ClusterService_ServiceDesc.ServiceName && g.opts.Cluster == nil {
-			continue
-		}
-		g.health.SetServingStatus(name, healthpb.HealthCheckResponse_SERVING)
-	}
 	return s
 }
 

@@ -70,18 +70,6 @@ func (g *Gateway) newHTTP() *http.Server {
 	}
 }
 
-func (g *Gateway) readyz(w http.ResponseWriter, _ *http.Request) {
-	err := g.opts.Ready()
-	if g.gate.closed.Load() {
-		err = answer.Stopping()
-	}
-	if err != nil {
-		http.Error(w, err.Error(), http.StatusServiceUnavailable)
-		return
-	}
-	_, _ = w.Write([]byte("ok\n"))
-}
-
 func notFound(w http.ResponseWriter, r *http.Request) {
 	refuse(w, &answer.Refusal{Code: codes.NotFound, Reason: answer.UnknownMethod,
 		Message: "there is nothing at " + answer.Text(r.URL.Path, 128) + "; methods are called by POST to paths like " + granaryv1connect.EventServicePublishProcedure})

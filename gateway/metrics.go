@@ -35,11 +35,13 @@ const (
 	splitShardMethod
 	moveShardMethod
 	planMethod
+	repairMethod
 	methods
 )
 
 var methodNames = [methods]string{"Publish", "Get", "History", "List", "Ask", "Query", "ListReminders", "ListKinds", "Describe", "ListStreams",
-	"ListDeadLetters", "GetDeadLetter", "RetryDeadLetter", "DropDeadLetter", "ClusterStatus", "ListNodes", "ListShards", "Table", "ListHotGrains", "DrainNode", "SplitShard", "MoveShard", "Plan"}
+	"ListDeadLetters", "GetDeadLetter", "RetryDeadLetter", "DropDeadLetter", "ClusterStatus", "ListNodes", "ListShards", "Table", "ListHotGrains", "DrainNode", "SplitShard", "MoveShard", "Plan",
+	"Repair"}
 
 // lastCode is the largest status code of gRPC.
 const lastCode = codes.Unauthenticated

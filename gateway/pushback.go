@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 
 	"github.com/granary-dev/granary/gateway/answer"
@@ -27,14 +28,28 @@ func pushBack(ctx context.Context, r *answer.Refusal) {
 	if r.RetryAfter <= 0 {
 		return
 	}
-	var attempts int
-	if in, ok := metadata.FromIncomingContext(ctx); ok {
-		if v := in.Get(attemptsHeader); len(v) == 1 {
-			attempts, _ = strconv.Atoi(v[0])
-		}
-	}
+	attempts := previousAttempts(ctx)
 	// It fails for calls that did not come by gRPC, which read RetryInfo.
 	_ = grpc.SetTrailer(ctx, metadata.Pairs(pushbackHeader, strconv.FormatInt(pushback(r.RetryAfter, attempts).Milliseconds(), 10)))
+}
+
+// previousAttempts returns how often a gRPC retry policy has already sent this call.
+func previousAttempts(ctx context.Context) (attempts int) {
+	if v := metadata.ValueFromIncomingContext(ctx, attemptsHeader); len(v) == 1 {
+		attempts, _ = strconv.Atoi(v[0])
+	}
+	return attempts
+}
+
+// refuseRetry rejects automatic retries of methods that would take effect twice. Deployed clients have retry policies
+// that cover whole services.
+func refuseRetry(ctx context.Context, of method) error {
+	if of != splitShardMethod && of != repairMethod || previousAttempts(ctx) == 0 {
+		return nil
+	}
+	return &answer.Refusal{Code: codes.FailedPrecondition, Reason: "NOT_IDEMPOTENT",
+		Message: methodNames[of] + " must not be retried automatically: check whether the first attempt took effect, " +
+			"and remove the method from the client's retry policy"}
 }
 
 // pushback is the pause after so many attempts before.

@@ -1,0 +1,89 @@
+package gateway
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+
+	"github.com/granary-dev/granary/cluster/routing"
+	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/gateway/intake"
+	"github.com/granary-dev/granary/grains"
+)
+
+// retryStarting is the retry delay that a starting node suggests.
+const retryStarting = 100 * time.Millisecond
+
+// NewStarting returns a gateway that can serve probes before its node has started. Catalog, Router and Cluster come
+// from [Gateway.Attach] instead of the options. Until then API calls fail with UNAVAILABLE and the reason that
+// Options.Ready gives; for the time hold they first wait for Attach, so that a quick restart fails no call.
+func NewStarting(opts Options, hold time.Duration) *Gateway {
+	opts.Cluster = struct{ Cluster }{} // registers ClusterService; admit keeps calls away until Attach replaces it
+	g := newGateway(opts)
+	g.holdUntil = time.Now().Add(hold)
+	return g
+}
+
+// Attach opens the API of a gateway from [NewStarting], also on existing connections. It must be called at most once.
+func (g *Gateway) Attach(catalog *grains.Catalog, router routing.Router, cluster Cluster) {
+	g.opts.Catalog, g.opts.Router, g.opts.Cluster = catalog, router, cluster
+	g.router, g.intake = router, intake.New(catalog, router.Table)
+	g.kinds, g.outputs = describeKinds(catalog), listStreams(catalog)
+	close(g.attached)
+}
+
+func (g *Gateway) isAttached() bool {
+	select {
+	case <-g.attached:
+		return true
+	default:
+		return false
+	}
+}
+
+// admit returns why a unary call must not run, or nil.
+func (g *Gateway) admit(ctx context.Context, of method) error {
+	if err := refuseRetry(ctx, of); err != nil {
+		return err
+	}
+	return g.awaitNode(ctx)
+}
+
+// admitStream holds back the streams of the API. Health and reflection need no node.
+func (g *Gateway) admitStream(srv any, s grpc.ServerStream, info *grpc.StreamServerInfo, h grpc.StreamHandler) error {
+	if strings.HasPrefix(info.FullMethod, "/"+apiPrefix) {
+		if err := g.awaitNode(s.Context()); err != nil {
+			return err
+		}
+	}
+	return h(srv, s)
+}
+
+func (g *Gateway) awaitNode(ctx context.Context) error {
+	if g.isAttached() {
+		return nil
+	}
+	select {
+	case <-g.attached:
+		return nil
+	case <-g.stopping:
+		return answer.Stopping()
+	case <-ctx.Done():
+		return answer.Routing(ctx.Err())
+	case <-time.After(time.Until(g.holdUntil)):
+		return g.starting()
+	}
+}
+
+func (g *Gateway) starting() *answer.Refusal {
+	message := "the node is starting"
+	if err := g.opts.Ready(); err != nil {
+		message += ": " + err.Error()
+	}
+	return &answer.Refusal{
+		Code: codes.Unavailable, Reason: "NODE_STARTING", Message: message, RetryAfter: retryStarting,
+	}
+}
