@@ -132,6 +132,8 @@ func (g *Gateway) clusterStatus(context.Context, *granaryv1.StatusRequest) (*gra
 		ReplicationFactor: uint32(v.ReplicationFactor), FailuresSurvived: uint32(h.Survives),
 		Nodes: uint32(len(v.Nodes)), NodesUp: uint32(h.Up), Shards: uint32(len(v.Shards)), ShardsLed: uint32(h.Led),
 		ShardsUnderReplicated: uint32(h.UnderReplicated), ShardsUnavailable: uint32(h.Unavailable), Moves: uint32(h.Moves), NodesDraining: uint32(h.Draining),
+		ClusterVersion: v.ClusterVersion, SuspendedGrains: v.SuspendedGrains(),
+		JournalAheadSeconds: v.JournalAhead().Seconds(),
 	}
 	if h.Degraded {
 		out.Health = granaryv1.ClusterHealth_CLUSTER_HEALTH_DEGRADED

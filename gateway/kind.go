@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
@@ -19,44 +20,56 @@ import (
 
 // kindTable is what KindService answers. Kinds are compiled in, so it is made once.
 type kindTable struct {
-	list   *granaryv1.KindServiceListResponse
-	byName map[string]*granaryv1.DescribeResponse
+	byVersion map[*grains.Definition]*granaryv1.DescribeResponse
 }
 
 func describeKinds(c *grains.Catalog) *kindTable {
-	t := &kindTable{list: &granaryv1.KindServiceListResponse{}, byName: map[string]*granaryv1.DescribeResponse{}}
-	for _, d := range c.Kinds() {
-		k := &granaryv1.Kind{
-			Name: d.Name, Version: d.Version, Description: d.Doc, State: string(d.StateDescriptor().FullName()),
-			IdWindow: durationpb.New(d.IDWindow),
+	t := &kindTable{byVersion: map[*grains.Definition]*granaryv1.DescribeResponse{}}
+	for _, kind := range c.Kinds() {
+		var earlier []uint32
+		for _, d := range slices.Backward(kind.Versions()) {
+			t.byVersion[d] = &granaryv1.DescribeResponse{Kind: describeKind(d, earlier), FileDescriptorSet: descriptors(d)}
+			earlier = append(earlier, d.Version)
 		}
-		for _, e := range d.Earlier() {
-			k.EarlierVersions = append(k.EarlierVersions, e.Version)
-		}
-		for _, e := range d.Events() {
-			k.Events = append(k.Events, describeEvent(e))
-		}
-		for _, q := range d.Queries() {
-			k.Queries = append(k.Queries, &granaryv1.QueryType{Name: q.Name, Fields: fieldsOf(q.Descriptor()), Example: example(q.New()), Reply: q.Reply.Name})
-		}
-		k.Streams = d.Streams()
-		t.list.Kinds = append(t.list.Kinds, k)
-		t.byName[d.Name] = &granaryv1.DescribeResponse{Kind: k, FileDescriptorSet: descriptors(d)}
 	}
 	return t
 }
 
+func describeKind(d *grains.Definition, earlier []uint32) *granaryv1.Kind {
+	k := &granaryv1.Kind{
+		Name: d.Name, Version: d.Version, Description: d.Doc, State: string(d.StateDescriptor().FullName()),
+		IdWindow: durationpb.New(d.IDWindow), EarlierVersions: earlier, Streams: d.Streams(),
+	}
+	for _, e := range d.Events() {
+		k.Events = append(k.Events, describeEvent(e))
+	}
+	for _, q := range d.Queries() {
+		k.Queries = append(k.Queries, &granaryv1.QueryType{
+			Name: q.Name, Fields: fieldsOf(q.Descriptor()), Example: example(q.New()), Reply: q.Reply.Name,
+		})
+	}
+	return k
+}
+
 // listKinds is KindService.List.
 func (g *Gateway) listKinds(context.Context, *granaryv1.KindServiceListRequest) (*granaryv1.KindServiceListResponse, error) {
-	return g.kinds.list, nil
+	list := &granaryv1.KindServiceListResponse{}
+	for _, kind := range g.opts.Catalog.Kinds() {
+		if version, active := g.opts.Catalog.Active(kind); active {
+			list.Kinds = append(list.Kinds, g.kinds.byVersion[version].Kind)
+		}
+	}
+	return list, nil
 }
 
 // describe is KindService.Describe.
 func (g *Gateway) describe(_ context.Context, req *granaryv1.DescribeRequest) (*granaryv1.DescribeResponse, error) {
-	if _, r := g.intake.Kind("kind", req.GetKind()); r != nil {
+	kind, r := g.intake.Kind("kind", req.GetKind())
+	if r != nil {
 		return nil, r
 	}
-	return g.kinds.byName[req.GetKind()], nil
+	version, _ := g.opts.Catalog.Active(kind)
+	return g.kinds.byVersion[version], nil
 }
 
 func describeEvent(e *grains.EventType) *granaryv1.EventType {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"runtime/debug"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -20,6 +21,7 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/gateway/overview"
 	"github.com/granary-dev/granary/gateway/subscription"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/persistence/entry"
@@ -33,6 +35,12 @@ const (
 	maxTypes     = 64
 )
 
+// How long a subscription waits for a shard that another node may be able to reach.
+const (
+	isolatedAfter  = 3 * time.Second  // this node reaches no shard
+	unreachedAfter = 15 * time.Second // longer than a dead leader's last report counts
+)
+
 // subscriber drives the machine of one call of Subscribe, on the goroutine of its handler. Shards tell it on theirs what
 // they have committed; it reads entries and sends responses itself, one after the other, so that a client that does not
 // read costs a page of entries and a response, and no shard anything but a place in its list of who waits.
@@ -43,6 +51,7 @@ type subscriber struct {
 	reads   []*actors.Read // by shard id - 1; nil: none is out
 	failed  []int          // how often in a row a shard could not be asked
 	later   map[uint64]time.Time
+	since   []time.Time // of the first of those failures
 
 	mu   sync.Mutex // guards told; shards take it, so nothing slow happens under it
 	told []uint64   // shards whose read is done
@@ -83,7 +92,7 @@ func (g *Gateway) subscribe(srv grpc.ServerStream) (err error) {
 	g.metrics.subscriptions.Inc()
 	defer g.metrics.subscriptions.Dec()
 	s := &subscriber{g: g, srv: srv, machine: machine, reads: make([]*actors.Read, cfg.Shards), failed: make([]int, cfg.Shards),
-		later: map[uint64]time.Time{}, wake: make(chan struct{}, 1)}
+		since: make([]time.Time, cfg.Shards), later: map[uint64]time.Time{}, wake: make(chan struct{}, 1)}
 	defer s.giveUp()
 	return s.run(srv.Context())
 }
@@ -289,6 +298,12 @@ func (s *subscriber) listen() error {
 			s.machine.Committed(shard, r.Tail.Place)
 		case actors.Unavailable, actors.NotLeader, actors.NoLeader, actors.Stopping: // it has no leader at the moment, and goes on where it was when it has one again
 			n := s.failed[shard-1]
+			if n == 0 {
+				s.since[shard-1] = time.Now()
+			}
+			if s.cutOff(shard) {
+				return answer.Outcome(r.Failed, r.Why).With("shard", strconv.FormatUint(shard, 10))
+			}
 			s.failed[shard-1]++
 			s.later[shard] = time.Now().Add(min(askAgain<<min(n, 10), askAgainMost))
 		default:
@@ -296,6 +311,17 @@ func (s *subscriber) listen() error {
 		}
 	}
 	return nil
+}
+
+// cutOff reports whether the client should continue on another node. A shard without a leader anywhere does not end
+// the subscription, because the other shards still deliver.
+func (s *subscriber) cutOff(shard uint64) bool {
+	waited, cluster := time.Since(s.since[shard-1]), s.g.opts.Cluster
+	if waited >= isolatedAfter && s.g.opts.Ready() != nil {
+		return true
+	}
+	return waited >= unreachedAfter && cluster != nil &&
+		slices.ContainsFunc(cluster.Leaders(), func(l overview.Leader) bool { return l.Shard == shard && l.Node != 0 })
 }
 
 // askAll asks the shards that the machine wants to hear of.

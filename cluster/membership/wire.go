@@ -10,10 +10,12 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/granary-dev/granary/internal/fdlimit"
 )
 
 // maxStreams bounds the connections that others have open here. Each lasts for pace.stream at most.
-const maxStreams = 64
+var maxStreams = fdlimit.Current().Gossip
 
 // wire is memberlist's own transport with an end: it knows all connections and closes them when it is shut down, so that
 // nobody waits on one, and takes only so many.

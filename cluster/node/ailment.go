@@ -10,6 +10,7 @@ import (
 	"github.com/granary-dev/granary/cluster/placement"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/cluster/transport"
+	"github.com/granary-dev/granary/internal/clusterclock"
 	"github.com/granary-dev/granary/persistence"
 	peerv1 "github.com/granary-dev/granary/proto/granary/peer/v1"
 )
@@ -21,9 +22,6 @@ import (
 // wellAfter is how long nothing must be wrong with a node until it is well again, so that a disk on the edge does not make
 // leaders come and go. Tests have less.
 var wellAfter = 10 * time.Second
-
-// maxClockOff is how far a clock may be from the median of all nodes'.
-const maxClockOff = 500 * time.Millisecond
 
 // nearly is how many entries a replica may lack, or have to apply yet, that can lead in a moment.
 const nearly = 256
@@ -63,10 +61,10 @@ func (n *Node) checkAils() {
 	}
 	off := clockOff(n.cluster.links.Peers())
 	n.cluster.clock.Store(int64(off))
-	what := ""
+	what := n.cluster.missingLogic()
 	if err := routing.Takes(n.store); err != nil {
 		what = err.Error()
-	} else if off.Abs() > maxClockOff {
+	} else if off.Abs() > clusterclock.MaxOffset {
 		what = clockText(off)
 	}
 	what, news := n.ails.look(time.Now(), what)
@@ -179,22 +177,7 @@ func (n *Node) isWell(ctx context.Context, shard, replica uint64) bool {
 // clockOff is how far the median of the clocks of all linked nodes, this one's included, is ahead of this node's, as far as is
 // certain. Half of them against the other half accuse nobody.
 func clockOff(peers []transport.Status) time.Duration {
-	offsets := []time.Duration{0}
-	for _, p := range peers {
-		if !p.Out || p.RTT == 0 {
-			continue
-		}
-		off, doubt := p.Offset, p.RTT/2
-		switch {
-		case off > doubt:
-			off -= doubt
-		case off < -doubt:
-			off += doubt
-		default:
-			off = 0
-		}
-		offsets = append(offsets, off)
-	}
+	offsets := append(clockOffsets(peers), 0)
 	slices.Sort(offsets)
 	low, high := offsets[(len(offsets)-1)/2], offsets[len(offsets)/2]
 	if low.Abs() < high.Abs() {

@@ -14,11 +14,17 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/net/netutil"
+
 	"github.com/granary-dev/granary/cluster/membership"
 	"github.com/granary-dev/granary/cluster/placement"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/cluster/routing/remote"
 	"github.com/granary-dev/granary/cluster/transport"
+	"github.com/granary-dev/granary/internal/clusterclock"
+	"github.com/granary-dev/granary/internal/clusterversion"
+	"github.com/granary-dev/granary/internal/fdlimit"
+	"github.com/granary-dev/granary/internal/legacykinds"
 	"github.com/granary-dev/granary/persistence"
 	metav1 "github.com/granary-dev/granary/proto/granary/meta/v1"
 )
@@ -31,8 +37,8 @@ type cluster struct {
 	version string
 	store   placement.StoreID
 	nonce   uint64
-	started int64  // Unix microseconds
-	birth   *birth // of a folder that belonged to no cluster when the node started; nil where there is nothing to decide
+	started time.Time // for monotonic intervals only
+	birth   *birth    // of a folder that belonged to no cluster when the node started; nil where there is nothing to decide
 	members *membership.Membership
 	links   *transport.Transport
 	meta    *metaRunner
@@ -59,8 +65,14 @@ type cluster struct {
 
 	apiAddress string
 	served     sync.WaitGroup
-	tableOnce  sync.Once
-	known      chan struct{} // closed when there is a table
+	known      chan struct{} // closed when the node may serve clients
+
+	time        *clusterclock.Clock
+	supported   versionReports
+	inferred    legacykinds.Versions
+	soleMember  atomic.Bool // the cluster has no other member and expects none
+	foreignLink atomic.Bool // a member of another cluster has tried to link
+	formedAlone time.Time   // when this process bootstrapped a single-node cluster
 }
 
 // joinRetry is the pause between two tries to join, or to register a start.
@@ -71,7 +83,10 @@ const joinRetry = 250 * time.Millisecond
 func newCluster(ctx context.Context, n *Node, o ClusterOptions) (_ *cluster, err error) {
 	c := &cluster{node: n, o: o, version: n.opts.Version, apiAddress: n.opts.APIAddress, changed: make(chan struct{}, 1), known: make(chan struct{}), emptied: make(chan struct{}), images: limiter{rate: imageRate, nap: n.opts.nap}}
 	c.groups.Store(&groups{})
-	c.started = n.now()
+	c.started = time.Now()
+	localTime := n.opts.Now
+	c.time = clusterclock.New(localTime)
+	n.opts.Now, n.opts.Catalog = c.time.Now, n.opts.Catalog.WithActive(c.activeVersion)
 	var nonce [8]byte
 	_, _ = rand.Read(nonce[:]) // never fails
 	c.nonce = binary.LittleEndian.Uint64(nonce[:])
@@ -95,11 +110,11 @@ func newCluster(ctx context.Context, n *Node, o ClusterOptions) (_ *cluster, err
 	if err != nil {
 		return nil, fmt.Errorf("cannot listen for other nodes: %w", err)
 	}
-	if c.o.AdvertisePeer == "" {
-		c.o.AdvertisePeer = listener.Addr().String()
-	}
+	c.o.AdvertisePeer = o.advertised(o.AdvertisePeer, listener.Addr().String())
+	listener = netutil.LimitListener(listener, fdlimit.Current().Peer)
 	if c.links, err = transport.New(transport.Options{Self: c.hello(), Listener: listener, Resolve: c.peerAddress, Check: c.check,
-		Receiver: c, Control: control{c}, Logger: n.opts.Logger, Now: n.opts.Now}); err != nil {
+		Linked: c.compareClocks, Foreign: func() { c.foreignLink.Store(true) },
+		Receiver: c, Control: control{c}, Logger: n.opts.Logger, Now: localTime}); err != nil {
 		return nil, errors.Join(err, listener.Close())
 	}
 	c.served.Add(1)
@@ -113,7 +128,7 @@ func newCluster(ctx context.Context, n *Node, o ClusterOptions) (_ *cluster, err
 	if o.GossipKey != nil {
 		keys = [][]byte{o.GossipKey}
 	}
-	advertise := o.AdvertiseGossip
+	advertise := o.advertisedGossip()
 	if c.members, err = membership.Start(membership.Options{Cluster: o.Name, Keys: keys, Insecure: o.Insecure, Bind: o.ListenGossip, Advertise: advertise,
 		Seeds: o.Seeds, Known: id.Peers, Remember: c.remember, Store: id.StoreID, Epoch: id.BootEpoch, Node: id.NodeID, ClusterID: id.ClusterID, Joins: c.o.founders() == 0,
 		PeerAddress: c.o.AdvertisePeer, APIAddress: c.apiAddress, Zone: o.Zone, Version: c.version, Logger: n.opts.Logger, Now: n.opts.Now}); err != nil {
@@ -173,7 +188,10 @@ func (c *cluster) setTable(t *placement.Table) {
 		}
 	}
 	c.table.Store(t)
-	c.tableOnce.Do(func() { close(c.known) })
+	c.soleMember.Store(t.BootstrapVoters == 0 && t.Member(c.node.id) != nil && !c.company())
+	if err := checkClusterVersion(t, clusterversion.Latest); err != nil {
+		c.node.fail(err)
+	}
 	for n := range t.Nodes() {
 		if n.ID != c.node.id && !n.Member() {
 			go c.links.Forget(n.ID) // it waits for the link's goroutine
@@ -283,6 +301,26 @@ func (c *cluster) proposeOnce(ctx context.Context, cmd *metav1.Command) (*metav1
 	}
 	return c.proposeAt(ctx, addr, cmd)
 }
+
+// decide proposes a decision of the meta leader once and reports whether it took effect. A failed one is made again
+// from newer reports.
+func (c *cluster) decide(ctx context.Context, cmd *metav1.Command) bool {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	cmd.Id = commandID()
+	c.node.opts.Logger.Info("the plan changes", "why", cmd.Why)
+	r, err := c.proposeOnce(ctx, cmd)
+	if err == nil {
+		err = placement.Refusal(cmd, r)
+	}
+	if err != nil {
+		c.node.opts.Logger.Debug("a decision was not taken", "why", cmd.Why, "error", err)
+	}
+	return err == nil
+}
+
+// startTime returns when the node started, by the current clock, in Unix microseconds.
+func (c *cluster) startTime() int64 { return c.node.now() - time.Since(c.started).Microseconds() }
 
 // commandID is 16 random bytes.
 func commandID() []byte {

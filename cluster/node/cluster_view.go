@@ -42,12 +42,14 @@ func (v *clusterView) View() *overview.View {
 	const alone = 1 // a node on its own has all replicas that there are
 	id := v.node.store.Identity()
 	view := &overview.View{Name: cmp.Or(v.options.Name, "granary"), Self: id.NodeID, ReplicationFactor: alone}
+	view.ClusterVersion = v.node.clusterVersion()
 	view.Nodes = []overview.Node{{
 		ID: id.NodeID, Name: v.options.NodeName, API: v.api, Zone: v.options.Zone, Version: v.version, GoArch: runtime.GOARCH,
 		Status: overview.Up, Since: v.started, Load: v.node.load(),
 	}}
 	for _, r := range v.node.runners() {
-		s, why := r.stands()
+		s, _ := r.stands()
+		why := v.node.unavailable(r.id)
 		first, last := v.node.Table().Range(r.id)
 		shard := overview.Shard{ID: r.id, First: first, Last: last, Term: s.term, Applied: s.applied, Unavailable: why,
 			Replicas: []overview.Replica{{Node: id.NodeID, ID: id.NodeID, Role: overview.Voter, Match: s.applied}}}
@@ -96,6 +98,12 @@ func (r *runner) stands() (s standing, unavailable string) {
 func (n *Node) load() *overview.Load {
 	s := n.Stats()
 	l := &overview.Load{Turns: s.Turns, ResidentGrains: uint64(s.Resident), ResidentBytes: uint64(s.Bytes), DiskBytes: n.store.Metrics().DiskSpaceUsage()}
+	l.SuspendedGrains = uint64(s.Suspended)
+	for _, r := range n.runners() {
+		if at, _ := r.stands(); at.leading {
+			l.JournalAhead = max(l.JournalAhead, time.Duration(at.ahead)*time.Microsecond)
+		}
+	}
 	m := n.meter.latest.Load()
 	l.CPU, l.Queue, l.Work, l.MemoryBytes, l.MemoryLimit = m.cpu, m.queue, m.work, m.memory, n.meter.limit
 	l.DiskFree, l.DiskTotal, l.DiskReserve = n.store.Space()

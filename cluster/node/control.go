@@ -10,6 +10,7 @@ import (
 
 	"github.com/granary-dev/granary/cluster/placement"
 	"github.com/granary-dev/granary/cluster/transport"
+	"github.com/granary-dev/granary/internal/clusterversion"
 	metav1 "github.com/granary-dev/granary/proto/granary/meta/v1"
 	peerv1 "github.com/granary-dev/granary/proto/granary/peer/v1"
 )
@@ -43,6 +44,9 @@ func (c control) Join(ctx context.Context, from transport.Hello, r *peerv1.JoinR
 	t := c.table.Load()
 	if t == nil || c.node.store.Identity().ClusterID == 0 {
 		return nil, fmt.Errorf("node %q belongs to no cluster yet", c.name())
+	}
+	if err := checkClusterVersion(t, max(r.GetClusterVersion(), clusterversion.Initial)); err != nil {
+		return nil, err
 	}
 	p := r.GetPlace()
 	info := &metav1.NodeInfo{StoreId: r.GetStore(), Name: p.GetName(), PeerAddress: p.GetPeerAddress(), ClientAddress: p.GetClientAddress(),
@@ -142,6 +146,7 @@ func (c control) Report(_ context.Context, from transport.Hello, r *peerv1.Repor
 		return nil, placement.ErrNotLeading
 	}
 	now := c.node.now()
+	c.supported.record(from, placement.VersionsOf(r.GetSupported()))
 	c.reports.take(now, r.GetShards())
 	c.reports.takeQuarantined(now, from.Node, r.GetQuarantined())
 	c.reports.takeAilment(now, from.Node, r.GetAils())

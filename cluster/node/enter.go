@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/cluster/transport"
+	"github.com/granary-dev/granary/internal/clusterversion"
 	peerv1 "github.com/granary-dev/granary/proto/granary/peer/v1"
 )
 
@@ -15,6 +16,7 @@ import (
 // expected, and joins one otherwise.
 func (c *cluster) enter(ctx context.Context) error {
 	if c.birth == nil {
+		c.formedAlone = time.Now()
 		return c.form()
 	}
 	var told teller
@@ -72,7 +74,8 @@ func (c *cluster) tryToEnter(ctx context.Context) (entered bool, err error) {
 func (c *cluster) join(ctx context.Context, addr string) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	a, err := c.links.Join(ctx, addr, &peerv1.JoinRequest{Store: c.store[:], Place: c.place()})
+	a, err := c.links.Join(ctx, addr, &peerv1.JoinRequest{Store: c.store[:], Place: c.place(),
+		ClusterVersion: clusterversion.Latest})
 	if err != nil {
 		return err
 	}

@@ -113,6 +113,7 @@ type Node struct {
 	ctx      context.Context // ends when the node stops
 	cancel   context.CancelFunc
 	ails     ails
+	stalls   stalls
 	mending  atomic.Bool
 	// toldDamage is of the goroutine that ticks
 	toldDamage bool
@@ -156,6 +157,9 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 			fmt.Fprintln(os.Stderr, "granary: the store failed, the node stops:", msg)
 			os.Exit(1)
 		}
+	}
+	if err := checkDuplicateMarker(&o); err != nil {
+		return nil, err
 	}
 	store, err := persistence.Open(persistence.Options{Dir: o.DataDir, FS: o.FS, Shards: o.Shards, ReserveBytes: o.ReserveBytes, CacheBytes: o.cacheBytes, GatherBytes: o.gatherBytes, Logger: o.Logger, Fatal: o.Fatal,
 		StoreID: newStoreID(), Unregistered: o.Cluster != nil && o.Cluster.Several()})
@@ -201,6 +205,7 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 			n.cluster.close(true) // what is refused hides the node whose folder it has only while it is up
 			return nil, errors.Join(err, store.Close())
 		}
+		n.cluster.pingClocks(ctx)
 	}
 	n.meter = newMeter(n, len(n.runners()))
 	n.checkSpace()
@@ -213,6 +218,7 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 	var ready <-chan struct{} = n.ready
 	if n.cluster != nil {
 		ready = n.cluster.begin()
+		n.spawn(n.cluster.awaitBootstrap)
 	}
 	select {
 	case <-ready:
@@ -337,9 +343,14 @@ func (n *Node) tick() {
 		}
 		if n.cluster != nil && i%stewardTicks == 0 {
 			n.cluster.poke()
+			n.cluster.stopIfDuplicated()
+		}
+		if n.cluster != nil && second {
+			n.cluster.compareClocks()
 		}
 		if second {
 			n.meter.look()
+			n.checkStalls()
 			n.checkSpace()
 			n.checkDamage()
 			n.checkAils()

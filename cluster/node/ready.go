@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/granary-dev/granary/cluster/routing"
+	"github.com/granary-dev/granary/cluster/transport"
 )
 
 // Ready returns why the node should receive no traffic, or nil. A node is ready while it reaches the leader of at
@@ -23,7 +24,9 @@ func (n *Node) reachesLeader(r *runner) bool {
 	leader, known := n.leader(r.id)
 	if known && leader == n.id {
 		s, _ := r.stands()
-		return s.leading
+		return s.leading && !n.stalls.stalled(r.id)
 	}
-	return known
+	return known && slices.ContainsFunc(n.cluster.links.Peers(), func(p transport.Status) bool {
+		return p.Node == leader && p.In && p.Out
+	})
 }

@@ -73,11 +73,18 @@ func (n *Node) machine(r *runner, index *persistence.Index) *actors.Shard {
 	table := n.Table() // it stays this one until the machine hears of another: what is on its way depends on it
 	count := uint64(table.Len())
 	r.derived = index
+	if n.cluster != nil {
+		for _, kind := range index.Kinds() {
+			for _, era := range index.Eras(kind) {
+				n.cluster.inferred.Observe(kind, era.Version)
+			}
+		}
+	}
 	return actors.NewShard(actors.Config{Shard: r.id, Shards: count, Catalog: n.opts.Catalog, Index: index, System: n.system,
 		Route:        func(kind string, key []byte) uint64 { return table.ShardOf("", kind, key) },
 		MemoryBudget: n.opts.MemoryBudget / int64(count), CheckpointRecords: n.checkpointRecords(int(count)),
-		MaxStateBytes: n.opts.MaxStateBytes,
-		OneLog:        n.cluster == nil, Scarce: n.scarce.Load, Watch: r.life, Condemned: &r.condemned, Split: r.divide})
+		MaxStateBytes: n.opts.MaxStateBytes, ClusterVersion: n.clusterVersion,
+		OneLog: n.cluster == nil, Scarce: n.scarce.Load, Watch: r.life, Condemned: &r.condemned, Split: r.divide})
 }
 
 // replace gives the machine of a shard up, and begins anew with an image. Whoever waited is told to try again.

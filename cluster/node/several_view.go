@@ -17,13 +17,14 @@ func (v *clusterView) several() *overview.View {
 	n, c := v.node, v.node.cluster
 	t, now := c.table.Load(), n.now()
 	view := &overview.View{ID: t.Cluster.ID, Name: t.Cluster.Name, Self: n.id, ReplicationFactor: t.Cluster.ReplicationFactor}
+	view.ClusterVersion, view.PendingUpgrade = n.clusterVersion(), c.pendingUpgrade()
 	gossip := map[uint64]membership.Member{}
 	for _, m := range c.fellows() {
 		gossip[m.Node] = m
 	}
 	for m := range t.Members() {
 		node := overview.Node{ID: m.ID, Name: m.Name, API: m.Client, Peer: m.Peer, Gossip: m.Gossip, Zone: m.Zone, Version: m.Version, GoArch: t.Cluster.GOARCH, Epoch: m.Epoch,
-			Status: overview.Down, Since: time.UnixMicro(c.started), Drain: drainState(m.Drain)}
+			Status: overview.Down, Since: time.UnixMicro(c.startTime()), Drain: drainState(m.Drain)}
 		if g, ok := gossip[m.ID]; ok {
 			node.Since = g.Since
 			switch {
@@ -55,14 +56,14 @@ func (v *clusterView) shard(s *placement.Shard, now int64) overview.Shard {
 	out := overview.Shard{ID: s.ID, Version: s.Version, WishedLeader: s.Preferred}
 	out.First, out.Last = v.node.Table().Range(s.ID)
 	out.Leader, out.Term, _ = c.leading(s.ID)
-	if _, why := v.node.runner(s.ID).stands(); why != "" && out.Leader == v.node.id {
-		out.Unavailable = why
-	}
 	r, ok := c.reports.of(s.ID, now)
 	if out.Leader == v.node.id {
-		out.Load = v.node.meter.shard(s.ID)
-	} else if l := r.raw.GetLoad(); ok && l != nil && placement.NodeOf(r.Leader) == out.Leader {
-		out.Load = overview.ShardLoadOf(l)
+		out.Load, out.Unavailable = v.node.meter.shard(s.ID), v.node.unavailable(s.ID)
+	} else if ok && placement.NodeOf(r.Leader) == out.Leader {
+		out.Unavailable = r.raw.GetUnavailable()
+		if l := r.raw.GetLoad(); l != nil {
+			out.Load = overview.ShardLoadOf(l)
+		}
 	}
 	if !ok {
 		out.Unreported = true

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"strings"
 	"sync"
 	"time"
 
@@ -156,7 +157,8 @@ func (r *reports) raw(now int64) (list []*peerv1.ShardReport) {
 		if now-v.At <= reportAge.Microseconds() {
 			s := v.raw
 			list = append(list, &peerv1.ShardReport{Shard: s.GetShard(), Leader: s.GetLeader(), Term: s.GetTerm(), Conf: s.GetConf(), WishVersion: s.GetWishVersion(),
-				Applied: s.GetApplied(), Last: s.GetLast(), Replicas: s.GetReplicas(), Load: s.GetLoad(), DiskBytes: s.GetDiskBytes(), TakenIn: s.GetTakenIn(), Hottest: s.GetHottest(), Age: uint64(max(now-v.At, 0))})
+				Applied: s.GetApplied(), Last: s.GetLast(), Replicas: s.GetReplicas(), Load: s.GetLoad(), DiskBytes: s.GetDiskBytes(), TakenIn: s.GetTakenIn(), Hottest: s.GetHottest(), Age: uint64(max(now-v.At, 0)),
+				Unavailable: s.GetUnavailable()})
 		}
 	}
 	return list
@@ -243,6 +245,8 @@ func (s *steward) birth(ctx context.Context) {
 	}
 	id := s.node.store.Identity()
 	b := &metav1.Birth{ClusterId: id.ClusterID, ClusterName: id.ClusterName, Shards: uint32(id.Shards), ReplicationFactor: uint32(s.o.factor()), First: s.info()}
+	b.Versions = s.node.supportedVersions().Message()
+	b.BootstrapVoters = uint32(placement.BootstrapVoters(s.o.founders(), s.o.factor()))
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	cmd := &metav1.Command{Id: commandID(), What: &metav1.Command_Birth{Birth: b}}
@@ -409,7 +413,7 @@ func (s *steward) report(ctx context.Context) {
 			r.Load = s.node.meter.shard(g.shard).Message()
 			r.DiskBytes = s.sizes.of(s.node.store, g.shard)
 			own, _ := s.node.runner(g.shard).stands()
-			r.TakenIn = own.takenIn
+			r.TakenIn, r.Unavailable = own.takenIn, strings.ToValidUTF8(s.node.unavailable(g.shard), "?")
 			r.Hottest = s.hottestOf(g.shard, r.Load.GetTurnsPerSecond())
 		}
 		list = append(list, r)
@@ -430,7 +434,8 @@ func (s *steward) report(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, reportEvery)
 	defer cancel()
-	a, err := s.links.Report(ctx, addr, &peerv1.ReportRequest{Shards: list, Quarantined: s.quarantined(), Ails: s.node.ails.why(), Load: load})
+	a, err := s.links.Report(ctx, addr, &peerv1.ReportRequest{Shards: list, Quarantined: s.quarantined(), Ails: s.node.ails.why(), Load: load,
+		Supported: s.node.supportedVersions().Message()})
 	if err != nil {
 		s.node.opts.Logger.Debug("the leader of the meta group takes no report", "node", leader, "error", err)
 		return
@@ -468,12 +473,12 @@ func (c *cluster) view(t *placement.Table) placement.View {
 		}
 		v.Nodes[m.Node] = placement.NodeView{Liveness: l, Since: m.Since.UnixMicro(), Ails: c.reports.ailment(now, m.Node)}
 	}
-	if time.Duration(now-c.started)*time.Microsecond < unseenPatience {
+	if time.Since(c.started) < unseenPatience {
 		return v
 	}
 	for n := range t.Members() {
 		if _, heard := v.Nodes[n.ID]; !heard {
-			v.Nodes[n.ID] = placement.NodeView{Liveness: placement.Dead, Since: c.started}
+			v.Nodes[n.ID] = placement.NodeView{Liveness: placement.Dead, Since: c.startTime()}
 		}
 	}
 	return v
@@ -485,6 +490,8 @@ func (s *steward) plan(ctx context.Context, t *placement.Table) {
 		s.ruled = time.Time{}
 		return
 	}
+	s.activateVersions(ctx)
+	s.endBootstrap(ctx)
 	if s.ruled.IsZero() {
 		s.ruled = time.Now()
 	}
@@ -492,16 +499,7 @@ func (s *steward) plan(ctx context.Context, t *placement.Table) {
 		return // the others have not reported to this node yet
 	}
 	for _, d := range placement.Plan(s.view(t), placement.Config{}) {
-		s.node.opts.Logger.Info("the plan changes", "why", d.Why)
-		cmd := d.Command(commandID())
-		c, cancel := context.WithTimeout(ctx, 5*time.Second)
-		r, err := s.proposeOnce(c, cmd)
-		cancel()
-		if err == nil {
-			err = placement.Refusal(cmd, r)
-		}
-		if err != nil {
-			s.node.opts.Logger.Debug("a decision was not taken", "why", d.Why, "error", err)
+		if !s.decide(ctx, d.Command(nil)) {
 			return
 		}
 	}

@@ -86,6 +86,9 @@ func why(c *metav1.Command, r *metav1.Result) string {
 	case metav1.Outcome_OUTCOME_UNKNOWN_SHARD:
 		return shard + " does not exist"
 	case metav1.Outcome_OUTCOME_OLD_VERSION:
+		if c.GetSetVersions() != nil {
+			return "the table changed after the members reported their versions"
+		}
 		return fmt.Sprintf("the replicas of %s were changed meanwhile: their version is %d", shard, r.Value)
 	case metav1.Outcome_OUTCOME_BAD_REPLICAS:
 		return fmt.Sprintf("the replicas for %s cannot be wished (see node %d): each node once, new serials for new replicas, 1 to %d voters, and the preferred leader one of them", shard, r.Node, maxVoters)

@@ -98,6 +98,7 @@ func (s *State) message() (*metav1.State, error) {
 	t := s.table
 	m := &metav1.State{Index: s.index, Term: s.term, ConfState: conf, Time: s.time, Version: t.Version, ClusterId: t.Cluster.ID,
 		ClusterName: t.Cluster.Name, ReplicationFactor: uint32(t.Cluster.ReplicationFactor), Goarch: t.Cluster.GOARCH, Results: s.results}
+	m.Active, m.BootstrapVoters = t.Active.Message(), uint32(t.BootstrapVoters)
 	for _, n := range t.nodes {
 		m.Nodes = append(m.Nodes, &metav1.Node{Id: n.ID, Info: n.info(), Status: n.Status, ReplacedBy: n.ReplacedBy,
 			Epoch: n.Epoch, Nonce: n.Nonce, Joined: n.Joined, Left: n.Left, Drain: n.Drain})
@@ -146,6 +147,7 @@ func Decode(data []byte) (*State, error) {
 	}
 	t := &Table{Version: m.Version, Cluster: Cluster{ID: m.ClusterId, Name: m.ClusterName,
 		ReplicationFactor: int(m.ReplicationFactor), GOARCH: m.Goarch}}
+	t.Active, t.BootstrapVoters = VersionsOf(m.Active), int(m.BootstrapVoters)
 	for i, n := range m.Nodes {
 		if n.Id != uint64(i)+1 || len(n.Info.GetStoreId()) != idBytes {
 			return nil, fmt.Errorf("meta state: %w: node %d at place %d", ErrCorrupt, n.Id, i+1)
@@ -253,7 +255,8 @@ func (s *State) apply(now int64, c *metav1.Command) *metav1.Result {
 	case *metav1.Command_Birth:
 		s.birth(now, what.Birth, r)
 	case *metav1.Command_RegisterNode, *metav1.Command_Boot, *metav1.Command_SetReplicas, *metav1.Command_RemoveNode,
-		*metav1.Command_DrainNode, *metav1.Command_SplitShard, *metav1.Command_EndSplit:
+		*metav1.Command_DrainNode, *metav1.Command_SplitShard, *metav1.Command_EndSplit,
+		*metav1.Command_SetVersions, *metav1.Command_EndBootstrap:
 		if !born {
 			r.Outcome = metav1.Outcome_OUTCOME_NOT_BORN
 			break
@@ -273,6 +276,10 @@ func (s *State) apply(now int64, c *metav1.Command) *metav1.Result {
 			s.splitShard(what.SplitShard, r)
 		case *metav1.Command_EndSplit:
 			s.endSplit(what.EndSplit, r)
+		case *metav1.Command_SetVersions:
+			s.setVersions(what.SetVersions, r)
+		case *metav1.Command_EndBootstrap:
+			s.endBootstrap(r)
 		}
 	default:
 		r.Outcome = metav1.Outcome_OUTCOME_INVALID
@@ -314,6 +321,7 @@ func (s *State) birth(now int64, b *metav1.Birth, r *metav1.Result) {
 	first.Joined = now
 	c := &Table{Version: t.Version + 1, nodes: []*Node{first}, Cluster: Cluster{ID: b.ClusterId, Name: b.ClusterName,
 		ReplicationFactor: int(b.ReplicationFactor), GOARCH: b.First.Goarch}}
+	c.Active, c.BootstrapVoters = VersionsOf(b.Versions), int(b.BootstrapVoters)
 	for i := range uint64(b.Shards) {
 		var hash uint64
 		if i > 0 { // with one shard there is no other, and 2^64 would not fit

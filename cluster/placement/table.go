@@ -22,6 +22,10 @@ type Table struct {
 	Cluster Cluster
 	// Version rises with each change.
 	Version uint64
+	// Active versions; the zero value until every member has reported its own.
+	Active Versions
+	// BootstrapVoters is how many voters each group needs before the nodes serve clients; 0 once they do.
+	BootstrapVoters int
 
 	changes []Changed      // that were made last, oldest first
 	nodes   []*Node        // node id-1

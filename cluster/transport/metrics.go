@@ -22,7 +22,7 @@ type Status struct {
 	Peer Hello
 	// Since when the link to it stands.
 	Since time.Time
-	// RTT is how long its last answer to a ping took, and Offset how far its clock was ahead of this node's then, give or take
+	// RTT is how long its last answer to a ping took, and Offset how far its clock is ahead of this node's, give or take
 	// half of that. 0 before the first.
 	RTT, Offset time.Duration
 }
@@ -44,7 +44,8 @@ func (p *peer) status() Status {
 	defer p.mu.Unlock()
 	s := Status{Node: p.node, In: p.in != nil && p.in.ready}
 	if p.out != nil {
-		s.Out, s.Addr, s.Peer, s.Since, s.RTT, s.Offset = true, p.out.addr, p.out.hello, p.out.since, p.rtt, p.offset
+		s.Out, s.Addr, s.Peer, s.Since = true, p.out.addr, p.out.hello, p.out.since
+		s.RTT, s.Offset = p.clock.rtt, p.clock.Now().Sub(p.t.now())
 	}
 	return s
 }

@@ -36,8 +36,9 @@ type peer struct {
 	counts counts
 	// ask is the timer behind which the node is asked whether it is there; nil while there is no link to it.
 	ask atomic.Pointer[time.Timer]
-	// lookAt is when its clock is to be looked at again, in Unix nanoseconds.
-	lookAt atomic.Int64
+	// lookAt is when its clock is to be looked at again, in monotonic nanoseconds since created.
+	lookAt  atomic.Int64
+	created time.Time
 
 	mu    sync.Mutex
 	queue *frame.Queue
@@ -52,8 +53,7 @@ type peer struct {
 	told    bool // the receiver knows it as up
 	dropped bool // messages of Raft
 	silent  time.Time
-	rtt     time.Duration
-	offset  time.Duration
+	clock   peerClock
 }
 
 // link is one of the two of a peer, once both sides have said hello.
@@ -70,6 +70,7 @@ func newPeer(t *Transport, node uint64) *peer {
 	l := t.limits
 	p := &peer{t: t, node: node, ended: make(chan struct{}), wake: make(chan struct{}, 1), urges: make(chan struct{}, 1),
 		queue: frame.NewQueue([...]int{frame.Raft: l.RaftQueue, frame.Inputs: l.InputQueue, frame.Requests: l.RequestQueue, frame.Answers: l.AnswerQueue}, l.MaxRaft)}
+	p.created = time.Now()
 	p.ctx, p.forget = context.WithCancelCause(t.ctx)
 	return p
 }
@@ -297,6 +298,10 @@ func (p *peer) link(addr string) (linked bool, err error) {
 	if err != nil {
 		return false, err
 	}
+	clock, err := readClock(ctx, client)
+	if err != nil {
+		return false, refusalOf(ctx, err)
+	}
 	if err := inTime(ctx, late); err != nil {
 		return false, err
 	}
@@ -305,13 +310,16 @@ func (p *peer) link(addr string) (linked bool, err error) {
 	p.change(func() {
 		if old = other.Epoch < p.newest; !old {
 			p.out = &link{hello: other, addr: addr, since: now, cut: cut}
-			p.rtt, p.offset = 0, 0
+			p.clock = clock
 		}
 	})
 	if old {
 		return false, fmt.Errorf("%v has started again meanwhile", other)
 	}
 	p.counts.links.Add(1)
+	if t.o.Linked != nil {
+		t.o.Linked()
+	}
 	t.log.Info("linked to a node", "node", p.node, "addr", addr, "epoch", other.Epoch, "version", other.Version)
 	defer func() {
 		p.change(func() {
@@ -407,9 +415,8 @@ func (p *peer) ping(ctx context.Context, cut context.CancelCauseFunc, client pee
 			return
 		case <-wait.C:
 		}
-		begin := p.t.now()
 		asked, done := context.WithTimeout(ctx, l.PingTimeout)
-		answer, err := client.Ping(asked, &peerv1.PingRequest{})
+		clock, err := readClock(asked, client)
 		if errors.Is(refusalOf(asked, err), context.DeadlineExceeded) {
 			done()
 			cut(fmt.Errorf("it does not answer within %v", l.PingTimeout))
@@ -420,11 +427,10 @@ func (p *peer) ping(ctx context.Context, cut context.CancelCauseFunc, client pee
 			return
 		}
 		done()
-		rtt := p.t.now().Sub(begin)
 		p.mu.Lock()
-		p.rtt, p.offset = rtt, time.Unix(0, answer.GetUnixNanos()).Sub(begin.Add(rtt/2))
+		p.clock = clock
 		p.mu.Unlock()
-		p.lookAt.Store(begin.Add(lookEvery * l.PingEvery).UnixNano())
+		p.lookAt.Store(int64(time.Since(p.created) + lookEvery*l.PingEvery))
 		wait.Reset(l.PingEvery)
 	}
 }
@@ -434,7 +440,7 @@ const lookEvery = 10
 
 // there puts the next ping off: what came can only have been sent because the link to the node works.
 func (p *peer) there() {
-	if wait := p.ask.Load(); wait != nil && p.t.now().UnixNano() < p.lookAt.Load() {
+	if wait := p.ask.Load(); wait != nil && int64(time.Since(p.created)) < p.lookAt.Load() {
 		wait.Reset(p.t.limits.PingEvery)
 	}
 }

@@ -38,6 +38,10 @@ func (s service) Link(stream grpc.BidiStreamingServer[peerv1.LinkRequest, peerv1
 	from, err := t.admit(&hello)
 	if err != nil {
 		t.complain(&hello, err)
+		if self := t.Self(); t.o.Foreign != nil && from.ClusterName == self.ClusterName &&
+			from.ClusterID != 0 && from.ClusterID != self.ClusterID {
+			t.o.Foreign()
+		}
 		return outcome(err)
 	}
 	p := t.peer(from.Node)

@@ -89,6 +89,11 @@ type Options struct {
 	// Check tells why a node may not link; nil if it may. The line of its error is what both sides log. Nil means that all
 	// may. A [*Refusal] keeps its reason, any other error gets [NotMember].
 	Check func(peer Hello) error
+	// Linked is called when a link to a node is established and that node's clock is known, before the link carries
+	// anything. May be nil.
+	Linked func()
+	// Foreign is called when a member of another cluster of the same name tries to link. May be nil.
+	Foreign func()
 	// Receiver is given what comes.
 	Receiver Receiver
 	// Control answers calls; nil refuses them.

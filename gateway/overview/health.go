@@ -106,6 +106,7 @@ func (v *View) Health() Health {
 		h.Survives = 0
 	}
 	h.sentence(v)
+	h.Sentence += v.notices()
 	return h
 }
 
@@ -167,6 +168,9 @@ func (h *Health) sentence(v *View) {
 	}
 	if n := h.UnderReplicated - h.unreported; n > 0 {
 		bad = append(bad, fmt.Sprintf("%s fewer than %d good replicas%s", of(n, all, "have", "has"), wanted(v.staying(), v.ReplicationFactor), h.underWay()))
+	}
+	if n := v.SuspendedGrains(); n > 0 {
+		bad = append(bad, counted(int(n), "grain")+" suspended (see granary grain repair --help)")
 	}
 	if len(bad) > 0 {
 		h.Degraded = true

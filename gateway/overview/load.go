@@ -1,6 +1,10 @@
 package overview
 
-import granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+import (
+	"time"
+
+	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+)
 
 // Load is what a node does and holds.
 type Load struct {
@@ -20,6 +24,10 @@ type Load struct {
 	MemoryBytes, MemoryLimit uint64
 	// DiskFree and DiskTotal bytes of its file system, 0 where that is not known; below DiskReserve it takes no new events.
 	DiskFree, DiskTotal, DiskReserve uint64
+	// SuspendedGrains in the shards that it leads.
+	SuspendedGrains uint64
+	// JournalAhead is the largest lead of journal time over the clock in those shards.
+	JournalAhead time.Duration
 }
 
 // Fraction of what the node can do: by whatever is used most.
@@ -71,7 +79,8 @@ func (l *Load) Message() *granaryv1.NodeLoad {
 	}
 	return &granaryv1.NodeLoad{Turns: l.Turns, ResidentGrains: l.ResidentGrains, ResidentBytes: l.ResidentBytes, DiskBytes: l.DiskBytes, RefusesEvents: l.Refuses != "",
 		Load: l.Fraction(), Cpu: l.CPU, Queue: l.Queue, Work: l.Work.Message(), MemoryBytes: l.MemoryBytes, MemoryLimitBytes: l.MemoryLimit,
-		DiskFreeBytes: l.DiskFree, DiskTotalBytes: l.DiskTotal, DiskReserveBytes: l.DiskReserve}
+		DiskFreeBytes: l.DiskFree, DiskTotalBytes: l.DiskTotal, DiskReserveBytes: l.DiskReserve,
+		SuspendedGrains: l.SuspendedGrains, JournalAheadSeconds: l.JournalAhead.Seconds()}
 }
 
 // LoadOf is the load of another node that came over the wire.
@@ -79,6 +88,8 @@ func LoadOf(m *granaryv1.NodeLoad) *Load {
 	l := &Load{Turns: m.GetTurns(), ResidentGrains: m.GetResidentGrains(), ResidentBytes: m.GetResidentBytes(), DiskBytes: m.GetDiskBytes(),
 		CPU: m.GetCpu(), Queue: m.GetQueue(), MemoryBytes: m.GetMemoryBytes(), MemoryLimit: m.GetMemoryLimitBytes(),
 		DiskFree: m.GetDiskFreeBytes(), DiskTotal: m.GetDiskTotalBytes(), DiskReserve: m.GetDiskReserveBytes()}
+	l.SuspendedGrains = m.GetSuspendedGrains()
+	l.JournalAhead = time.Duration(m.GetJournalAheadSeconds() * float64(time.Second))
 	if w := m.GetWork(); w != nil {
 		l.Work = *ShardLoadOf(w)
 	}

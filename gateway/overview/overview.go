@@ -28,6 +28,10 @@ type View struct {
 	Nodes []Node
 	// Shards, all of them, in the order of their ids.
 	Shards []Shard
+	// ClusterVersion that every member supports.
+	ClusterVersion uint32
+	// PendingUpgrade lists what this node supports and the cluster has not activated; empty if nothing.
+	PendingUpgrade string
 }
 
 // NodeStatus is whether a node can be reached.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/granary-dev/granary/internal/clusterversion"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -24,7 +25,7 @@ answers.
 
 With -o json: an object with health (healthy or degraded), sentence, clusterId, clusterName, nodeId, nodeName, version,
 replicationFactor, failuresSurvived, nodes, nodesUp, shards, shardsLed, shardsUnderReplicated, shardsUnavailable,
-moves and nodesDraining.
+moves, nodesDraining, clusterVersion, suspendedGrains and journalAheadSeconds.
 
 With --watch the sentence is printed again, behind the time, whenever it is another one, until the command is
 interrupted (with -o json: one object a line). When the node that is asked dies, another one is asked; while no node
@@ -47,23 +48,26 @@ answers, that is said on standard error.`,
 
 // statusJSON is the form of the status under -o json.
 type statusJSON struct {
-	Health                string `json:"health"`
-	Sentence              string `json:"sentence"`
-	ClusterID             string `json:"clusterId,omitempty"`
-	ClusterName           string `json:"clusterName"`
-	NodeID                uint64 `json:"nodeId"`
-	NodeName              string `json:"nodeName,omitempty"`
-	Version               string `json:"version"`
-	ReplicationFactor     uint32 `json:"replicationFactor"`
-	FailuresSurvived      uint32 `json:"failuresSurvived"`
-	Nodes                 uint32 `json:"nodes"`
-	NodesUp               uint32 `json:"nodesUp"`
-	Shards                uint32 `json:"shards"`
-	ShardsLed             uint32 `json:"shardsLed"`
-	ShardsUnderReplicated uint32 `json:"shardsUnderReplicated"`
-	ShardsUnavailable     uint32 `json:"shardsUnavailable"`
-	Moves                 uint32 `json:"moves"`
-	NodesDraining         uint32 `json:"nodesDraining"`
+	Health                string  `json:"health"`
+	Sentence              string  `json:"sentence"`
+	ClusterID             string  `json:"clusterId,omitempty"`
+	ClusterName           string  `json:"clusterName"`
+	NodeID                uint64  `json:"nodeId"`
+	NodeName              string  `json:"nodeName,omitempty"`
+	Version               string  `json:"version"`
+	ReplicationFactor     uint32  `json:"replicationFactor"`
+	FailuresSurvived      uint32  `json:"failuresSurvived"`
+	Nodes                 uint32  `json:"nodes"`
+	NodesUp               uint32  `json:"nodesUp"`
+	Shards                uint32  `json:"shards"`
+	ShardsLed             uint32  `json:"shardsLed"`
+	ShardsUnderReplicated uint32  `json:"shardsUnderReplicated"`
+	ShardsUnavailable     uint32  `json:"shardsUnavailable"`
+	Moves                 uint32  `json:"moves"`
+	NodesDraining         uint32  `json:"nodesDraining"`
+	ClusterVersion        uint32  `json:"clusterVersion"`
+	SuspendedGrains       uint64  `json:"suspendedGrains"`
+	JournalAheadSeconds   float64 `json:"journalAheadSeconds"`
 }
 
 func (a *app) clusterStatus(ctx context.Context, t *target) error {
@@ -105,6 +109,7 @@ func statusOf(s *granaryv1.StatusResponse) statusJSON {
 		enumName(s.GetHealth().String(), "CLUSTER_HEALTH_"), s.GetSentence(), s.GetClusterId(), s.GetClusterName(), s.GetNodeId(), s.GetNodeName(), s.GetVersion(),
 		s.GetReplicationFactor(), s.GetFailuresSurvived(), s.GetNodes(), s.GetNodesUp(), s.GetShards(), s.GetShardsLed(),
 		s.GetShardsUnderReplicated(), s.GetShardsUnavailable(), s.GetMoves(), s.GetNodesDraining(),
+		max(s.GetClusterVersion(), clusterversion.Initial), s.GetSuspendedGrains(), s.GetJournalAheadSeconds(),
 	}
 }
 
@@ -122,6 +127,9 @@ func (a *app) showStatus(s *granaryv1.StatusResponse) error {
 	cluster := s.GetClusterName()
 	if s.GetClusterId() != "" {
 		cluster += " (" + s.GetClusterId() + ")"
+	}
+	if v := s.GetClusterVersion(); v != 0 {
+		cluster += fmt.Sprintf(", cluster version %d", v)
 	}
 	shards := fmt.Sprintf("%s, %s led", count(s.GetShards()), count(s.GetShardsLed()))
 	for _, f := range []struct {

@@ -310,14 +310,20 @@ type StatusResponse struct {
 	ShardsLed uint32 `protobuf:"varint,13,opt,name=shards_led,json=shardsLed,proto3" json:"shards_led,omitempty"`
 	// shards_under_replicated have fewer replicas that are up and have caught up than they should.
 	ShardsUnderReplicated uint32 `protobuf:"varint,14,opt,name=shards_under_replicated,json=shardsUnderReplicated,proto3" json:"shards_under_replicated,omitempty"`
-	// shards_unavailable answer nothing: their journal is damaged, or the binary lacks logic that it needs.
+	// shards_unavailable answer nothing: they have stopped committing, are corrupt, or need logic that the binary lacks.
 	ShardsUnavailable uint32 `protobuf:"varint,15,opt,name=shards_unavailable,json=shardsUnavailable,proto3" json:"shards_unavailable,omitempty"`
 	// moves that are under way.
 	Moves uint32 `protobuf:"varint,16,opt,name=moves,proto3" json:"moves,omitempty"`
 	// nodes_draining are being drained, or about to leave.
 	NodesDraining uint32 `protobuf:"varint,17,opt,name=nodes_draining,json=nodesDraining,proto3" json:"nodes_draining,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// cluster_version gates storage formats and commands. It rises when every node supports a higher one.
+	ClusterVersion uint32 `protobuf:"varint,18,opt,name=cluster_version,json=clusterVersion,proto3" json:"cluster_version,omitempty"`
+	// suspended_grains cannot be rebuilt from their journal and wait for a repair.
+	SuspendedGrains uint64 `protobuf:"varint,19,opt,name=suspended_grains,json=suspendedGrains,proto3" json:"suspended_grains,omitempty"`
+	// journal_ahead_seconds is the largest lead of a shard's journal time over the clock; 0 below two seconds.
+	JournalAheadSeconds float64 `protobuf:"fixed64,20,opt,name=journal_ahead_seconds,json=journalAheadSeconds,proto3" json:"journal_ahead_seconds,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *StatusResponse) Reset() {
@@ -465,6 +471,27 @@ func (x *StatusResponse) GetMoves() uint32 {
 func (x *StatusResponse) GetNodesDraining() uint32 {
 	if x != nil {
 		return x.NodesDraining
+	}
+	return 0
+}
+
+func (x *StatusResponse) GetClusterVersion() uint32 {
+	if x != nil {
+		return x.ClusterVersion
+	}
+	return 0
+}
+
+func (x *StatusResponse) GetSuspendedGrains() uint64 {
+	if x != nil {
+		return x.SuspendedGrains
+	}
+	return 0
+}
+
+func (x *StatusResponse) GetJournalAheadSeconds() float64 {
+	if x != nil {
+		return x.JournalAheadSeconds
 	}
 	return 0
 }
@@ -1322,8 +1349,12 @@ type NodeLoad struct {
 	DiskTotalBytes uint64 `protobuf:"varint,13,opt,name=disk_total_bytes,json=diskTotalBytes,proto3" json:"disk_total_bytes,omitempty"`
 	// disk_reserve_bytes below which it takes no new events.
 	DiskReserveBytes uint64 `protobuf:"varint,14,opt,name=disk_reserve_bytes,json=diskReserveBytes,proto3" json:"disk_reserve_bytes,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// suspended_grains in the shards that it leads.
+	SuspendedGrains uint64 `protobuf:"varint,15,opt,name=suspended_grains,json=suspendedGrains,proto3" json:"suspended_grains,omitempty"`
+	// journal_ahead_seconds is the largest lead of journal time over the clock in the shards that it leads.
+	JournalAheadSeconds float64 `protobuf:"fixed64,16,opt,name=journal_ahead_seconds,json=journalAheadSeconds,proto3" json:"journal_ahead_seconds,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *NodeLoad) Reset() {
@@ -1450,6 +1481,20 @@ func (x *NodeLoad) GetDiskTotalBytes() uint64 {
 func (x *NodeLoad) GetDiskReserveBytes() uint64 {
 	if x != nil {
 		return x.DiskReserveBytes
+	}
+	return 0
+}
+
+func (x *NodeLoad) GetSuspendedGrains() uint64 {
+	if x != nil {
+		return x.SuspendedGrains
+	}
+	return 0
+}
+
+func (x *NodeLoad) GetJournalAheadSeconds() float64 {
+	if x != nil {
+		return x.JournalAheadSeconds
 	}
 	return 0
 }
@@ -2466,7 +2511,7 @@ const file_granary_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"\x18granary/v1/cluster.proto\x12\n" +
 	"granary.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x0f\n" +
-	"\rStatusRequest\"\xd9\x04\n" +
+	"\rStatusRequest\"\xe1\x05\n" +
 	"\x0eStatusResponse\x121\n" +
 	"\x06health\x18\x01 \x01(\x0e2\x19.granary.v1.ClusterHealthR\x06health\x12\x1a\n" +
 	"\bsentence\x18\x02 \x01(\tR\bsentence\x12\x1d\n" +
@@ -2487,7 +2532,10 @@ const file_granary_v1_cluster_proto_rawDesc = "" +
 	"\x17shards_under_replicated\x18\x0e \x01(\rR\x15shardsUnderReplicated\x12-\n" +
 	"\x12shards_unavailable\x18\x0f \x01(\rR\x11shardsUnavailable\x12\x14\n" +
 	"\x05moves\x18\x10 \x01(\rR\x05moves\x12%\n" +
-	"\x0enodes_draining\x18\x11 \x01(\rR\rnodesDraining\"\x12\n" +
+	"\x0enodes_draining\x18\x11 \x01(\rR\rnodesDraining\x12'\n" +
+	"\x0fcluster_version\x18\x12 \x01(\rR\x0eclusterVersion\x12)\n" +
+	"\x10suspended_grains\x18\x13 \x01(\x04R\x0fsuspendedGrains\x122\n" +
+	"\x15journal_ahead_seconds\x18\x14 \x01(\x01R\x13journalAheadSeconds\"\x12\n" +
 	"\x10ListNodesRequest\";\n" +
 	"\x11ListNodesResponse\x12&\n" +
 	"\x05nodes\x18\x01 \x03(\v2\x10.granary.v1.NodeR\x05nodes\"\xf4\x03\n" +
@@ -2547,7 +2595,7 @@ const file_granary_v1_cluster_proto_rawDesc = "" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\"G\n" +
 	"\x12SplitShardResponse\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x1b\n" +
-	"\tnew_shard\x18\x02 \x01(\x04R\bnewShard\"\xee\x03\n" +
+	"\tnew_shard\x18\x02 \x01(\x04R\bnewShard\"\xcd\x04\n" +
 	"\bNodeLoad\x12\x14\n" +
 	"\x05turns\x18\x01 \x01(\x04R\x05turns\x12'\n" +
 	"\x0fresident_grains\x18\x02 \x01(\x04R\x0eresidentGrains\x12%\n" +
@@ -2564,7 +2612,9 @@ const file_granary_v1_cluster_proto_rawDesc = "" +
 	"\x12memory_limit_bytes\x18\v \x01(\x04R\x10memoryLimitBytes\x12&\n" +
 	"\x0fdisk_free_bytes\x18\f \x01(\x04R\rdiskFreeBytes\x12(\n" +
 	"\x10disk_total_bytes\x18\r \x01(\x04R\x0ediskTotalBytes\x12,\n" +
-	"\x12disk_reserve_bytes\x18\x0e \x01(\x04R\x10diskReserveBytes\"\xa8\x02\n" +
+	"\x12disk_reserve_bytes\x18\x0e \x01(\x04R\x10diskReserveBytes\x12)\n" +
+	"\x10suspended_grains\x18\x0f \x01(\x04R\x0fsuspendedGrains\x122\n" +
+	"\x15journal_ahead_seconds\x18\x10 \x01(\x01R\x13journalAheadSeconds\"\xa8\x02\n" +
 	"\tShardLoad\x12*\n" +
 	"\x11events_per_second\x18\x01 \x01(\x01R\x0feventsPerSecond\x12(\n" +
 	"\x10turns_per_second\x18\x02 \x01(\x01R\x0eturnsPerSecond\x12(\n" +

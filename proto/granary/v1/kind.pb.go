@@ -212,7 +212,7 @@ type Kind struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// name, as in "kind/key".
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// version of its logic.
+	// version of its logic that runs. During a rolling upgrade it may be below the newest in the binary.
 	Version uint32 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
 	// description in a sentence.
 	Description string `protobuf:"bytes,3,opt,name=description,proto3" json:"description,omitempty"`

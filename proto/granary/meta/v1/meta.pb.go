@@ -280,6 +280,8 @@ type Command struct {
 	//	*Command_DrainNode
 	//	*Command_SplitShard
 	//	*Command_EndSplit
+	//	*Command_SetVersions
+	//	*Command_EndBootstrap
 	What isCommand_What `protobuf_oneof:"what"`
 	// why it is wanted, for people; empty: it is not told. What changed something and says why is remembered for a while.
 	Why           string `protobuf:"bytes,8,opt,name=why,proto3" json:"why,omitempty"`
@@ -403,6 +405,24 @@ func (x *Command) GetEndSplit() *EndSplit {
 	return nil
 }
 
+func (x *Command) GetSetVersions() *SetVersions {
+	if x != nil {
+		if x, ok := x.What.(*Command_SetVersions); ok {
+			return x.SetVersions
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetEndBootstrap() *EndBootstrap {
+	if x != nil {
+		if x, ok := x.What.(*Command_EndBootstrap); ok {
+			return x.EndBootstrap
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetWhy() string {
 	if x != nil {
 		return x.Why
@@ -454,6 +474,16 @@ type Command_EndSplit struct {
 	EndSplit *EndSplit `protobuf:"bytes,10,opt,name=end_split,json=endSplit,proto3,oneof"`
 }
 
+type Command_SetVersions struct {
+	// set_versions activates versions that every member supports. Needs cluster version 2.
+	SetVersions *SetVersions `protobuf:"bytes,11,opt,name=set_versions,json=setVersions,proto3,oneof"`
+}
+
+type Command_EndBootstrap struct {
+	// end_bootstrap lets the nodes serve clients. Needs cluster version 2.
+	EndBootstrap *EndBootstrap `protobuf:"bytes,12,opt,name=end_bootstrap,json=endBootstrap,proto3,oneof"`
+}
+
 func (*Command_Birth) isCommand_What() {}
 
 func (*Command_RegisterNode) isCommand_What() {}
@@ -470,6 +500,10 @@ func (*Command_SplitShard) isCommand_What() {}
 
 func (*Command_EndSplit) isCommand_What() {}
 
+func (*Command_SetVersions) isCommand_What() {}
+
+func (*Command_EndBootstrap) isCommand_What() {}
+
 // Birth makes the cluster: one node, which is node 1 and has all shards.
 type Birth struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -482,9 +516,13 @@ type Birth struct {
 	// replication_factor is the number of voters that a shard gets where there are nodes enough: 1, 3 or 5.
 	ReplicationFactor uint32 `protobuf:"varint,4,opt,name=replication_factor,json=replicationFactor,proto3" json:"replication_factor,omitempty"`
 	// first node.
-	First         *NodeInfo `protobuf:"bytes,5,opt,name=first,proto3" json:"first,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	First *NodeInfo `protobuf:"bytes,5,opt,name=first,proto3" json:"first,omitempty"`
+	// versions that the first node supports, which are active from the start.
+	Versions *Versions `protobuf:"bytes,6,opt,name=versions,proto3" json:"versions,omitempty"`
+	// bootstrap_voters is how many voters each group needs before the nodes serve clients; 0: they serve at once.
+	BootstrapVoters uint32 `protobuf:"varint,7,opt,name=bootstrap_voters,json=bootstrapVoters,proto3" json:"bootstrap_voters,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Birth) Reset() {
@@ -552,6 +590,222 @@ func (x *Birth) GetFirst() *NodeInfo {
 	return nil
 }
 
+func (x *Birth) GetVersions() *Versions {
+	if x != nil {
+		return x.Versions
+	}
+	return nil
+}
+
+func (x *Birth) GetBootstrapVoters() uint32 {
+	if x != nil {
+		return x.BootstrapVoters
+	}
+	return 0
+}
+
+// EndBootstrap records that every group has the voters that Birth requires.
+type EndBootstrap struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EndBootstrap) Reset() {
+	*x = EndBootstrap{}
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EndBootstrap) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EndBootstrap) ProtoMessage() {}
+
+func (x *EndBootstrap) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EndBootstrap.ProtoReflect.Descriptor instead.
+func (*EndBootstrap) Descriptor() ([]byte, []int) {
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{2}
+}
+
+// Versions are those that a binary supports, or that a cluster has activated.
+type Versions struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// cluster version, which gates formats and commands.
+	Cluster uint32 `protobuf:"varint,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
+	// kinds, sorted by name.
+	Kinds         []*KindVersion `protobuf:"bytes,2,rep,name=kinds,proto3" json:"kinds,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Versions) Reset() {
+	*x = Versions{}
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Versions) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Versions) ProtoMessage() {}
+
+func (x *Versions) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Versions.ProtoReflect.Descriptor instead.
+func (*Versions) Descriptor() ([]byte, []int) {
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Versions) GetCluster() uint32 {
+	if x != nil {
+		return x.Cluster
+	}
+	return 0
+}
+
+func (x *Versions) GetKinds() []*KindVersion {
+	if x != nil {
+		return x.Kinds
+	}
+	return nil
+}
+
+// KindVersion is a version of a kind's logic.
+type KindVersion struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// kind is its name.
+	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
+	// version of the logic.
+	Version       uint32 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *KindVersion) Reset() {
+	*x = KindVersion{}
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KindVersion) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KindVersion) ProtoMessage() {}
+
+func (x *KindVersion) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KindVersion.ProtoReflect.Descriptor instead.
+func (*KindVersion) Descriptor() ([]byte, []int) {
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *KindVersion) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *KindVersion) GetVersion() uint32 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+// SetVersions replaces the active versions. The cluster version never falls.
+type SetVersions struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// versions to activate.
+	Versions *Versions `protobuf:"bytes,1,opt,name=versions,proto3" json:"versions,omitempty"`
+	// expected_table is the table version that the decision is based on. The command is refused at any other.
+	ExpectedTable uint64 `protobuf:"varint,2,opt,name=expected_table,json=expectedTable,proto3" json:"expected_table,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetVersions) Reset() {
+	*x = SetVersions{}
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetVersions) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetVersions) ProtoMessage() {}
+
+func (x *SetVersions) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetVersions.ProtoReflect.Descriptor instead.
+func (*SetVersions) Descriptor() ([]byte, []int) {
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *SetVersions) GetVersions() *Versions {
+	if x != nil {
+		return x.Versions
+	}
+	return nil
+}
+
+func (x *SetVersions) GetExpectedTable() uint64 {
+	if x != nil {
+		return x.ExpectedTable
+	}
+	return 0
+}
+
 // NodeInfo is what a node says of itself.
 type NodeInfo struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -578,7 +832,7 @@ type NodeInfo struct {
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[2]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -590,7 +844,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[2]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -603,7 +857,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{2}
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *NodeInfo) GetStoreId() []byte {
@@ -676,7 +930,7 @@ type RegisterNode struct {
 
 func (x *RegisterNode) Reset() {
 	*x = RegisterNode{}
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[3]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -688,7 +942,7 @@ func (x *RegisterNode) String() string {
 func (*RegisterNode) ProtoMessage() {}
 
 func (x *RegisterNode) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[3]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -701,7 +955,7 @@ func (x *RegisterNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterNode.ProtoReflect.Descriptor instead.
 func (*RegisterNode) Descriptor() ([]byte, []int) {
-	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{3}
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *RegisterNode) GetNode() *NodeInfo {
@@ -735,7 +989,7 @@ type Boot struct {
 
 func (x *Boot) Reset() {
 	*x = Boot{}
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[4]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -747,7 +1001,7 @@ func (x *Boot) String() string {
 func (*Boot) ProtoMessage() {}
 
 func (x *Boot) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[4]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -760,7 +1014,7 @@ func (x *Boot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Boot.ProtoReflect.Descriptor instead.
 func (*Boot) Descriptor() ([]byte, []int) {
-	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{4}
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Boot) GetNode() uint64 {
@@ -806,7 +1060,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[5]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -818,7 +1072,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[5]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -831,7 +1085,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{5}
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Replica) GetNode() uint64 {
@@ -875,7 +1129,7 @@ type SetReplicas struct {
 
 func (x *SetReplicas) Reset() {
 	*x = SetReplicas{}
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[6]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -887,7 +1141,7 @@ func (x *SetReplicas) String() string {
 func (*SetReplicas) ProtoMessage() {}
 
 func (x *SetReplicas) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[6]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -900,7 +1154,7 @@ func (x *SetReplicas) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReplicas.ProtoReflect.Descriptor instead.
 func (*SetReplicas) Descriptor() ([]byte, []int) {
-	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{6}
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *SetReplicas) GetShard() uint64 {
@@ -951,7 +1205,7 @@ type RemoveNode struct {
 
 func (x *RemoveNode) Reset() {
 	*x = RemoveNode{}
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[7]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -963,7 +1217,7 @@ func (x *RemoveNode) String() string {
 func (*RemoveNode) ProtoMessage() {}
 
 func (x *RemoveNode) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[7]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -976,7 +1230,7 @@ func (x *RemoveNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNode.ProtoReflect.Descriptor instead.
 func (*RemoveNode) Descriptor() ([]byte, []int) {
-	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{7}
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *RemoveNode) GetNode() uint64 {
@@ -1009,7 +1263,7 @@ type DrainNode struct {
 
 func (x *DrainNode) Reset() {
 	*x = DrainNode{}
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[8]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1021,7 +1275,7 @@ func (x *DrainNode) String() string {
 func (*DrainNode) ProtoMessage() {}
 
 func (x *DrainNode) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[8]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1034,7 +1288,7 @@ func (x *DrainNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNode.ProtoReflect.Descriptor instead.
 func (*DrainNode) Descriptor() ([]byte, []int) {
-	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{8}
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *DrainNode) GetNode() uint64 {
@@ -1070,7 +1324,7 @@ type SplitShard struct {
 
 func (x *SplitShard) Reset() {
 	*x = SplitShard{}
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[9]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1082,7 +1336,7 @@ func (x *SplitShard) String() string {
 func (*SplitShard) ProtoMessage() {}
 
 func (x *SplitShard) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[9]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1095,7 +1349,7 @@ func (x *SplitShard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitShard.ProtoReflect.Descriptor instead.
 func (*SplitShard) Descriptor() ([]byte, []int) {
-	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{9}
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *SplitShard) GetShard() uint64 {
@@ -1118,7 +1372,7 @@ type EndSplit struct {
 
 func (x *EndSplit) Reset() {
 	*x = EndSplit{}
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[10]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1130,7 +1384,7 @@ func (x *EndSplit) String() string {
 func (*EndSplit) ProtoMessage() {}
 
 func (x *EndSplit) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[10]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1143,7 +1397,7 @@ func (x *EndSplit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndSplit.ProtoReflect.Descriptor instead.
 func (*EndSplit) Descriptor() ([]byte, []int) {
-	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{10}
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *EndSplit) GetShard() uint64 {
@@ -1179,7 +1433,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[11]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1191,7 +1445,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[11]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1204,7 +1458,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{11}
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Result) GetCommand() []byte {
@@ -1269,7 +1523,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[12]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1281,7 +1535,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[12]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1294,7 +1548,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{12}
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Node) GetId() uint64 {
@@ -1396,7 +1650,7 @@ type Shard struct {
 
 func (x *Shard) Reset() {
 	*x = Shard{}
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[13]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1408,7 +1662,7 @@ func (x *Shard) String() string {
 func (*Shard) ProtoMessage() {}
 
 func (x *Shard) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[13]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1421,7 +1675,7 @@ func (x *Shard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shard.ProtoReflect.Descriptor instead.
 func (*Shard) Descriptor() ([]byte, []int) {
-	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{13}
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Shard) GetId() uint64 {
@@ -1530,7 +1784,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[14]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1542,7 +1796,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[14]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1555,7 +1809,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{14}
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Change) GetTime() int64 {
@@ -1607,14 +1861,18 @@ type State struct {
 	// results of the last commands, oldest first.
 	Results []*Result `protobuf:"bytes,12,rep,name=results,proto3" json:"results,omitempty"`
 	// changes that were made last and said why, oldest first.
-	Changes       []*Change `protobuf:"bytes,13,rep,name=changes,proto3" json:"changes,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Changes []*Change `protobuf:"bytes,13,rep,name=changes,proto3" json:"changes,omitempty"`
+	// active versions; absent at cluster version 1.
+	Active *Versions `protobuf:"bytes,14,opt,name=active,proto3" json:"active,omitempty"`
+	// bootstrap_voters as in Birth; 0 after EndBootstrap.
+	BootstrapVoters uint32 `protobuf:"varint,15,opt,name=bootstrap_voters,json=bootstrapVoters,proto3" json:"bootstrap_voters,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *State) Reset() {
 	*x = State{}
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[15]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1626,7 +1884,7 @@ func (x *State) String() string {
 func (*State) ProtoMessage() {}
 
 func (x *State) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[15]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1639,7 +1897,7 @@ func (x *State) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use State.ProtoReflect.Descriptor instead.
 func (*State) Descriptor() ([]byte, []int) {
-	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{15}
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *State) GetIndex() uint64 {
@@ -1733,6 +1991,20 @@ func (x *State) GetChanges() []*Change {
 	return nil
 }
 
+func (x *State) GetActive() *Versions {
+	if x != nil {
+		return x.Active
+	}
+	return nil
+}
+
+func (x *State) GetBootstrapVoters() uint32 {
+	if x != nil {
+		return x.BootstrapVoters
+	}
+	return 0
+}
+
 // GroupReport is what the leader of a group tells the leader of the meta group about once a second. It is not journaled.
 type GroupReport struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1756,7 +2028,7 @@ type GroupReport struct {
 
 func (x *GroupReport) Reset() {
 	*x = GroupReport{}
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[16]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1768,7 +2040,7 @@ func (x *GroupReport) String() string {
 func (*GroupReport) ProtoMessage() {}
 
 func (x *GroupReport) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[16]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1781,7 +2053,7 @@ func (x *GroupReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupReport.ProtoReflect.Descriptor instead.
 func (*GroupReport) Descriptor() ([]byte, []int) {
-	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{16}
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *GroupReport) GetShard() uint64 {
@@ -1848,7 +2120,7 @@ type ReplicaProgress struct {
 
 func (x *ReplicaProgress) Reset() {
 	*x = ReplicaProgress{}
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[17]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1860,7 +2132,7 @@ func (x *ReplicaProgress) String() string {
 func (*ReplicaProgress) ProtoMessage() {}
 
 func (x *ReplicaProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[17]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1873,7 +2145,7 @@ func (x *ReplicaProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaProgress.ProtoReflect.Descriptor instead.
 func (*ReplicaProgress) Descriptor() ([]byte, []int) {
-	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{17}
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ReplicaProgress) GetReplica() uint64 {
@@ -1910,7 +2182,7 @@ type NodeReport struct {
 
 func (x *NodeReport) Reset() {
 	*x = NodeReport{}
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[18]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1922,7 +2194,7 @@ func (x *NodeReport) String() string {
 func (*NodeReport) ProtoMessage() {}
 
 func (x *NodeReport) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[18]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1935,7 +2207,7 @@ func (x *NodeReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeReport.ProtoReflect.Descriptor instead.
 func (*NodeReport) Descriptor() ([]byte, []int) {
-	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{18}
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *NodeReport) GetNode() uint64 {
@@ -1956,7 +2228,7 @@ var File_granary_meta_v1_meta_proto protoreflect.FileDescriptor
 
 const file_granary_meta_v1_meta_proto_rawDesc = "" +
 	"\n" +
-	"\x1agranary/meta/v1/meta.proto\x12\x0fgranary.meta.v1\"\x90\x04\n" +
+	"\x1agranary/meta/v1/meta.proto\x12\x0fgranary.meta.v1\"\x99\x05\n" +
 	"\aCommand\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12.\n" +
 	"\x05birth\x18\x02 \x01(\v2\x16.granary.meta.v1.BirthH\x00R\x05birth\x12D\n" +
@@ -1970,16 +2242,30 @@ const file_granary_meta_v1_meta_proto_rawDesc = "" +
 	"\vsplit_shard\x18\t \x01(\v2\x1b.granary.meta.v1.SplitShardH\x00R\n" +
 	"splitShard\x128\n" +
 	"\tend_split\x18\n" +
-	" \x01(\v2\x19.granary.meta.v1.EndSplitH\x00R\bendSplit\x12\x10\n" +
+	" \x01(\v2\x19.granary.meta.v1.EndSplitH\x00R\bendSplit\x12A\n" +
+	"\fset_versions\x18\v \x01(\v2\x1c.granary.meta.v1.SetVersionsH\x00R\vsetVersions\x12D\n" +
+	"\rend_bootstrap\x18\f \x01(\v2\x1d.granary.meta.v1.EndBootstrapH\x00R\fendBootstrap\x12\x10\n" +
 	"\x03why\x18\b \x01(\tR\x03whyB\x06\n" +
-	"\x04what\"\xc1\x01\n" +
+	"\x04what\"\xa3\x02\n" +
 	"\x05Birth\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\x06R\tclusterId\x12!\n" +
 	"\fcluster_name\x18\x02 \x01(\tR\vclusterName\x12\x16\n" +
 	"\x06shards\x18\x03 \x01(\rR\x06shards\x12-\n" +
 	"\x12replication_factor\x18\x04 \x01(\rR\x11replicationFactor\x12/\n" +
-	"\x05first\x18\x05 \x01(\v2\x19.granary.meta.v1.NodeInfoR\x05first\"\xf0\x01\n" +
+	"\x05first\x18\x05 \x01(\v2\x19.granary.meta.v1.NodeInfoR\x05first\x125\n" +
+	"\bversions\x18\x06 \x01(\v2\x19.granary.meta.v1.VersionsR\bversions\x12)\n" +
+	"\x10bootstrap_voters\x18\a \x01(\rR\x0fbootstrapVoters\"\x0e\n" +
+	"\fEndBootstrap\"X\n" +
+	"\bVersions\x12\x18\n" +
+	"\acluster\x18\x01 \x01(\rR\acluster\x122\n" +
+	"\x05kinds\x18\x02 \x03(\v2\x1c.granary.meta.v1.KindVersionR\x05kinds\";\n" +
+	"\vKindVersion\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
+	"\aversion\x18\x02 \x01(\rR\aversion\"k\n" +
+	"\vSetVersions\x125\n" +
+	"\bversions\x18\x01 \x01(\v2\x19.granary.meta.v1.VersionsR\bversions\x12%\n" +
+	"\x0eexpected_table\x18\x02 \x01(\x04R\rexpectedTable\"\xf0\x01\n" +
 	"\bNodeInfo\x12\x19\n" +
 	"\bstore_id\x18\x01 \x01(\fR\astoreId\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12!\n" +
@@ -2061,7 +2347,7 @@ const file_granary_meta_v1_meta_proto_rawDesc = "" +
 	"\x06Change\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x12\x10\n" +
 	"\x03why\x18\x02 \x01(\tR\x03why\x12\x14\n" +
-	"\x05shard\x18\x03 \x01(\x04R\x05shard\"\xca\x03\n" +
+	"\x05shard\x18\x03 \x01(\x04R\x05shard\"\xa8\x04\n" +
 	"\x05State\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1d\n" +
@@ -2078,7 +2364,9 @@ const file_granary_meta_v1_meta_proto_rawDesc = "" +
 	" \x03(\v2\x15.granary.meta.v1.NodeR\x05nodes\x12.\n" +
 	"\x06shards\x18\v \x03(\v2\x16.granary.meta.v1.ShardR\x06shards\x121\n" +
 	"\aresults\x18\f \x03(\v2\x17.granary.meta.v1.ResultR\aresults\x121\n" +
-	"\achanges\x18\r \x03(\v2\x17.granary.meta.v1.ChangeR\achanges\"\xda\x01\n" +
+	"\achanges\x18\r \x03(\v2\x17.granary.meta.v1.ChangeR\achanges\x121\n" +
+	"\x06active\x18\x0e \x01(\v2\x19.granary.meta.v1.VersionsR\x06active\x12)\n" +
+	"\x10bootstrap_voters\x18\x0f \x01(\rR\x0fbootstrapVoters\"\xda\x01\n" +
 	"\vGroupReport\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x16\n" +
 	"\x06leader\x18\x02 \x01(\x04R\x06leader\x12\x12\n" +
@@ -2143,61 +2431,71 @@ func file_granary_meta_v1_meta_proto_rawDescGZIP() []byte {
 }
 
 var file_granary_meta_v1_meta_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_granary_meta_v1_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
+var file_granary_meta_v1_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
 var file_granary_meta_v1_meta_proto_goTypes = []any{
 	(Drain)(0),              // 0: granary.meta.v1.Drain
 	(Outcome)(0),            // 1: granary.meta.v1.Outcome
 	(Status)(0),             // 2: granary.meta.v1.Status
 	(*Command)(nil),         // 3: granary.meta.v1.Command
 	(*Birth)(nil),           // 4: granary.meta.v1.Birth
-	(*NodeInfo)(nil),        // 5: granary.meta.v1.NodeInfo
-	(*RegisterNode)(nil),    // 6: granary.meta.v1.RegisterNode
-	(*Boot)(nil),            // 7: granary.meta.v1.Boot
-	(*Replica)(nil),         // 8: granary.meta.v1.Replica
-	(*SetReplicas)(nil),     // 9: granary.meta.v1.SetReplicas
-	(*RemoveNode)(nil),      // 10: granary.meta.v1.RemoveNode
-	(*DrainNode)(nil),       // 11: granary.meta.v1.DrainNode
-	(*SplitShard)(nil),      // 12: granary.meta.v1.SplitShard
-	(*EndSplit)(nil),        // 13: granary.meta.v1.EndSplit
-	(*Result)(nil),          // 14: granary.meta.v1.Result
-	(*Node)(nil),            // 15: granary.meta.v1.Node
-	(*Shard)(nil),           // 16: granary.meta.v1.Shard
-	(*Change)(nil),          // 17: granary.meta.v1.Change
-	(*State)(nil),           // 18: granary.meta.v1.State
-	(*GroupReport)(nil),     // 19: granary.meta.v1.GroupReport
-	(*ReplicaProgress)(nil), // 20: granary.meta.v1.ReplicaProgress
-	(*NodeReport)(nil),      // 21: granary.meta.v1.NodeReport
+	(*EndBootstrap)(nil),    // 5: granary.meta.v1.EndBootstrap
+	(*Versions)(nil),        // 6: granary.meta.v1.Versions
+	(*KindVersion)(nil),     // 7: granary.meta.v1.KindVersion
+	(*SetVersions)(nil),     // 8: granary.meta.v1.SetVersions
+	(*NodeInfo)(nil),        // 9: granary.meta.v1.NodeInfo
+	(*RegisterNode)(nil),    // 10: granary.meta.v1.RegisterNode
+	(*Boot)(nil),            // 11: granary.meta.v1.Boot
+	(*Replica)(nil),         // 12: granary.meta.v1.Replica
+	(*SetReplicas)(nil),     // 13: granary.meta.v1.SetReplicas
+	(*RemoveNode)(nil),      // 14: granary.meta.v1.RemoveNode
+	(*DrainNode)(nil),       // 15: granary.meta.v1.DrainNode
+	(*SplitShard)(nil),      // 16: granary.meta.v1.SplitShard
+	(*EndSplit)(nil),        // 17: granary.meta.v1.EndSplit
+	(*Result)(nil),          // 18: granary.meta.v1.Result
+	(*Node)(nil),            // 19: granary.meta.v1.Node
+	(*Shard)(nil),           // 20: granary.meta.v1.Shard
+	(*Change)(nil),          // 21: granary.meta.v1.Change
+	(*State)(nil),           // 22: granary.meta.v1.State
+	(*GroupReport)(nil),     // 23: granary.meta.v1.GroupReport
+	(*ReplicaProgress)(nil), // 24: granary.meta.v1.ReplicaProgress
+	(*NodeReport)(nil),      // 25: granary.meta.v1.NodeReport
 }
 var file_granary_meta_v1_meta_proto_depIdxs = []int32{
 	4,  // 0: granary.meta.v1.Command.birth:type_name -> granary.meta.v1.Birth
-	6,  // 1: granary.meta.v1.Command.register_node:type_name -> granary.meta.v1.RegisterNode
-	7,  // 2: granary.meta.v1.Command.boot:type_name -> granary.meta.v1.Boot
-	9,  // 3: granary.meta.v1.Command.set_replicas:type_name -> granary.meta.v1.SetReplicas
-	10, // 4: granary.meta.v1.Command.remove_node:type_name -> granary.meta.v1.RemoveNode
-	11, // 5: granary.meta.v1.Command.drain_node:type_name -> granary.meta.v1.DrainNode
-	12, // 6: granary.meta.v1.Command.split_shard:type_name -> granary.meta.v1.SplitShard
-	13, // 7: granary.meta.v1.Command.end_split:type_name -> granary.meta.v1.EndSplit
-	5,  // 8: granary.meta.v1.Birth.first:type_name -> granary.meta.v1.NodeInfo
-	5,  // 9: granary.meta.v1.RegisterNode.node:type_name -> granary.meta.v1.NodeInfo
-	5,  // 10: granary.meta.v1.Boot.info:type_name -> granary.meta.v1.NodeInfo
-	8,  // 11: granary.meta.v1.SetReplicas.replicas:type_name -> granary.meta.v1.Replica
-	0,  // 12: granary.meta.v1.DrainNode.to:type_name -> granary.meta.v1.Drain
-	1,  // 13: granary.meta.v1.Result.outcome:type_name -> granary.meta.v1.Outcome
-	5,  // 14: granary.meta.v1.Node.info:type_name -> granary.meta.v1.NodeInfo
-	2,  // 15: granary.meta.v1.Node.status:type_name -> granary.meta.v1.Status
-	0,  // 16: granary.meta.v1.Node.drain:type_name -> granary.meta.v1.Drain
-	8,  // 17: granary.meta.v1.Shard.replicas:type_name -> granary.meta.v1.Replica
-	15, // 18: granary.meta.v1.State.nodes:type_name -> granary.meta.v1.Node
-	16, // 19: granary.meta.v1.State.shards:type_name -> granary.meta.v1.Shard
-	14, // 20: granary.meta.v1.State.results:type_name -> granary.meta.v1.Result
-	17, // 21: granary.meta.v1.State.changes:type_name -> granary.meta.v1.Change
-	20, // 22: granary.meta.v1.GroupReport.progress:type_name -> granary.meta.v1.ReplicaProgress
-	19, // 23: granary.meta.v1.NodeReport.groups:type_name -> granary.meta.v1.GroupReport
-	24, // [24:24] is the sub-list for method output_type
-	24, // [24:24] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	10, // 1: granary.meta.v1.Command.register_node:type_name -> granary.meta.v1.RegisterNode
+	11, // 2: granary.meta.v1.Command.boot:type_name -> granary.meta.v1.Boot
+	13, // 3: granary.meta.v1.Command.set_replicas:type_name -> granary.meta.v1.SetReplicas
+	14, // 4: granary.meta.v1.Command.remove_node:type_name -> granary.meta.v1.RemoveNode
+	15, // 5: granary.meta.v1.Command.drain_node:type_name -> granary.meta.v1.DrainNode
+	16, // 6: granary.meta.v1.Command.split_shard:type_name -> granary.meta.v1.SplitShard
+	17, // 7: granary.meta.v1.Command.end_split:type_name -> granary.meta.v1.EndSplit
+	8,  // 8: granary.meta.v1.Command.set_versions:type_name -> granary.meta.v1.SetVersions
+	5,  // 9: granary.meta.v1.Command.end_bootstrap:type_name -> granary.meta.v1.EndBootstrap
+	9,  // 10: granary.meta.v1.Birth.first:type_name -> granary.meta.v1.NodeInfo
+	6,  // 11: granary.meta.v1.Birth.versions:type_name -> granary.meta.v1.Versions
+	7,  // 12: granary.meta.v1.Versions.kinds:type_name -> granary.meta.v1.KindVersion
+	6,  // 13: granary.meta.v1.SetVersions.versions:type_name -> granary.meta.v1.Versions
+	9,  // 14: granary.meta.v1.RegisterNode.node:type_name -> granary.meta.v1.NodeInfo
+	9,  // 15: granary.meta.v1.Boot.info:type_name -> granary.meta.v1.NodeInfo
+	12, // 16: granary.meta.v1.SetReplicas.replicas:type_name -> granary.meta.v1.Replica
+	0,  // 17: granary.meta.v1.DrainNode.to:type_name -> granary.meta.v1.Drain
+	1,  // 18: granary.meta.v1.Result.outcome:type_name -> granary.meta.v1.Outcome
+	9,  // 19: granary.meta.v1.Node.info:type_name -> granary.meta.v1.NodeInfo
+	2,  // 20: granary.meta.v1.Node.status:type_name -> granary.meta.v1.Status
+	0,  // 21: granary.meta.v1.Node.drain:type_name -> granary.meta.v1.Drain
+	12, // 22: granary.meta.v1.Shard.replicas:type_name -> granary.meta.v1.Replica
+	19, // 23: granary.meta.v1.State.nodes:type_name -> granary.meta.v1.Node
+	20, // 24: granary.meta.v1.State.shards:type_name -> granary.meta.v1.Shard
+	18, // 25: granary.meta.v1.State.results:type_name -> granary.meta.v1.Result
+	21, // 26: granary.meta.v1.State.changes:type_name -> granary.meta.v1.Change
+	6,  // 27: granary.meta.v1.State.active:type_name -> granary.meta.v1.Versions
+	24, // 28: granary.meta.v1.GroupReport.progress:type_name -> granary.meta.v1.ReplicaProgress
+	23, // 29: granary.meta.v1.NodeReport.groups:type_name -> granary.meta.v1.GroupReport
+	30, // [30:30] is the sub-list for method output_type
+	30, // [30:30] is the sub-list for method input_type
+	30, // [30:30] is the sub-list for extension type_name
+	30, // [30:30] is the sub-list for extension extendee
+	0,  // [0:30] is the sub-list for field type_name
 }
 
 func init() { file_granary_meta_v1_meta_proto_init() }
@@ -2214,6 +2512,8 @@ func file_granary_meta_v1_meta_proto_init() {
 		(*Command_DrainNode)(nil),
 		(*Command_SplitShard)(nil),
 		(*Command_EndSplit)(nil),
+		(*Command_SetVersions)(nil),
+		(*Command_EndBootstrap)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -2221,7 +2521,7 @@ func file_granary_meta_v1_meta_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_meta_v1_meta_proto_rawDesc), len(file_granary_meta_v1_meta_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   19,
+			NumMessages:   23,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

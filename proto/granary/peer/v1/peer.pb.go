@@ -7,6 +7,7 @@
 package peerv1
 
 import (
+	v11 "github.com/granary-dev/granary/proto/granary/meta/v1"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
@@ -1279,9 +1280,11 @@ type JoinRequest struct {
 	// store is the random 16 bytes of its data folder.
 	Store []byte `protobuf:"bytes,2,opt,name=store,proto3" json:"store,omitempty"`
 	// place of the node.
-	Place         *Place `protobuf:"bytes,3,opt,name=place,proto3" json:"place,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Place *Place `protobuf:"bytes,3,opt,name=place,proto3" json:"place,omitempty"`
+	// cluster_version is the highest that the node supports; absent means 1.
+	ClusterVersion uint32 `protobuf:"varint,4,opt,name=cluster_version,json=clusterVersion,proto3" json:"cluster_version,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *JoinRequest) Reset() {
@@ -1333,6 +1336,13 @@ func (x *JoinRequest) GetPlace() *Place {
 		return x.Place
 	}
 	return nil
+}
+
+func (x *JoinRequest) GetClusterVersion() uint32 {
+	if x != nil {
+		return x.ClusterVersion
+	}
+	return 0
 }
 
 // JoinResponse is the node's identity from now on.
@@ -1622,7 +1632,9 @@ type ReportRequest struct {
 	// ails is why the caller should lead nothing for now, such as a full disk; empty if it may.
 	Ails string `protobuf:"bytes,4,opt,name=ails,proto3" json:"ails,omitempty"`
 	// load of the caller.
-	Load          *v1.NodeLoad `protobuf:"bytes,5,opt,name=load,proto3" json:"load,omitempty"`
+	Load *v1.NodeLoad `protobuf:"bytes,5,opt,name=load,proto3" json:"load,omitempty"`
+	// supported versions of the caller; absent means cluster version 1.
+	Supported     *v11.Versions `protobuf:"bytes,6,opt,name=supported,proto3" json:"supported,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1688,6 +1700,13 @@ func (x *ReportRequest) GetAils() string {
 func (x *ReportRequest) GetLoad() *v1.NodeLoad {
 	if x != nil {
 		return x.Load
+	}
+	return nil
+}
+
+func (x *ReportRequest) GetSupported() *v11.Versions {
+	if x != nil {
+		return x.Supported
 	}
 	return nil
 }
@@ -2113,7 +2132,9 @@ type ShardReport struct {
 	// taken_in is the index up to which all that the shard sent was taken in: a shard that was split off waits for that.
 	TakenIn uint64 `protobuf:"varint,12,opt,name=taken_in,json=takenIn,proto3" json:"taken_in,omitempty"`
 	// hottest is how many thousandths of the shard's turns its hottest grain runs; 0 if the shard is not busy, 1000 as long as it has not said.
-	Hottest       uint32 `protobuf:"varint,13,opt,name=hottest,proto3" json:"hottest,omitempty"`
+	Hottest uint32 `protobuf:"varint,13,opt,name=hottest,proto3" json:"hottest,omitempty"`
+	// unavailable is why the leader cannot serve; empty if it can.
+	Unavailable   string `protobuf:"bytes,14,opt,name=unavailable,proto3" json:"unavailable,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2237,6 +2258,13 @@ func (x *ShardReport) GetHottest() uint32 {
 		return x.Hottest
 	}
 	return 0
+}
+
+func (x *ShardReport) GetUnavailable() string {
+	if x != nil {
+		return x.Unavailable
+	}
+	return ""
 }
 
 // ReplicaReport is how far a replica is.
@@ -2673,7 +2701,7 @@ var File_granary_peer_v1_peer_proto protoreflect.FileDescriptor
 
 const file_granary_peer_v1_peer_proto_rawDesc = "" +
 	"\n" +
-	"\x1agranary/peer/v1/peer.proto\x12\x0fgranary.peer.v1\x1a\x18granary/v1/cluster.proto\"\xd7\x01\n" +
+	"\x1agranary/peer/v1/peer.proto\x12\x0fgranary.peer.v1\x1a\x1agranary/meta/v1/meta.proto\x1a\x18granary/v1/cluster.proto\"\xd7\x01\n" +
 	"\x05Hello\x12\x1a\n" +
 	"\bprotocol\x18\x01 \x01(\rR\bprotocol\x12\x1d\n" +
 	"\n" +
@@ -2753,11 +2781,12 @@ const file_granary_peer_v1_peer_proto_rawDesc = "" +
 	"\fpeer_address\x18\x02 \x01(\tR\vpeerAddress\x12%\n" +
 	"\x0egossip_address\x18\x03 \x01(\tR\rgossipAddress\x12%\n" +
 	"\x0eclient_address\x18\x04 \x01(\tR\rclientAddress\x12\x12\n" +
-	"\x04zone\x18\x05 \x01(\tR\x04zone\"\x7f\n" +
+	"\x04zone\x18\x05 \x01(\tR\x04zone\"\xa8\x01\n" +
 	"\vJoinRequest\x12,\n" +
 	"\x05hello\x18\x01 \x01(\v2\x16.granary.peer.v1.HelloR\x05hello\x12\x14\n" +
 	"\x05store\x18\x02 \x01(\fR\x05store\x12,\n" +
-	"\x05place\x18\x03 \x01(\v2\x16.granary.peer.v1.PlaceR\x05place\"Y\n" +
+	"\x05place\x18\x03 \x01(\v2\x16.granary.peer.v1.PlaceR\x05place\x12'\n" +
+	"\x0fcluster_version\x18\x04 \x01(\rR\x0eclusterVersion\"Y\n" +
 	"\fJoinResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\x04R\tclusterId\x12\x12\n" +
@@ -2773,13 +2802,14 @@ const file_granary_peer_v1_peer_proto_rawDesc = "" +
 	"\acommand\x18\x02 \x01(\fR\acommand\"?\n" +
 	"\x0fProposeResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x16\n" +
-	"\x06result\x18\x02 \x01(\fR\x06result\"\xf8\x01\n" +
+	"\x06result\x18\x02 \x01(\fR\x06result\"\xb1\x02\n" +
 	"\rReportRequest\x12,\n" +
 	"\x05hello\x18\x01 \x01(\v2\x16.granary.peer.v1.HelloR\x05hello\x124\n" +
 	"\x06shards\x18\x02 \x03(\v2\x1c.granary.peer.v1.ShardReportR\x06shards\x12E\n" +
 	"\vquarantined\x18\x03 \x03(\v2#.granary.peer.v1.QuarantinedReplicaR\vquarantined\x12\x12\n" +
 	"\x04ails\x18\x04 \x01(\tR\x04ails\x12(\n" +
-	"\x04load\x18\x05 \x01(\v2\x14.granary.v1.NodeLoadR\x04load\"^\n" +
+	"\x04load\x18\x05 \x01(\v2\x14.granary.v1.NodeLoadR\x04load\x127\n" +
+	"\tsupported\x18\x06 \x01(\v2\x19.granary.meta.v1.VersionsR\tsupported\"^\n" +
 	"\n" +
 	"NodeReport\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x04R\x04node\x12\x12\n" +
@@ -2810,7 +2840,7 @@ const file_granary_peer_v1_peer_proto_rawDesc = "" +
 	"\x04from\x18\x01 \x01(\x04R\x04from\x12\x18\n" +
 	"\areplica\x18\x02 \x01(\x04R\areplica\x12\x14\n" +
 	"\x05index\x18\x03 \x01(\x04R\x05index\x12\x12\n" +
-	"\x04what\x18\x04 \x01(\tR\x04what\"\x81\x03\n" +
+	"\x04what\x18\x04 \x01(\tR\x04what\"\xa3\x03\n" +
 	"\vShardReport\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x16\n" +
 	"\x06leader\x18\x02 \x01(\x04R\x06leader\x12\x12\n" +
@@ -2826,7 +2856,8 @@ const file_granary_peer_v1_peer_proto_rawDesc = "" +
 	"\n" +
 	"disk_bytes\x18\v \x01(\x04R\tdiskBytes\x12\x19\n" +
 	"\btaken_in\x18\f \x01(\x04R\atakenIn\x12\x18\n" +
-	"\ahottest\x18\r \x01(\rR\ahottest\"\xb3\x01\n" +
+	"\ahottest\x18\r \x01(\rR\ahottest\x12 \n" +
+	"\vunavailable\x18\x0e \x01(\tR\vunavailable\"\xb3\x01\n" +
 	"\rReplicaReport\x12\x18\n" +
 	"\areplica\x18\x01 \x01(\x04R\areplica\x12\x14\n" +
 	"\x05match\x18\x02 \x01(\x04R\x05match\x12\x18\n" +
@@ -2923,8 +2954,9 @@ var file_granary_peer_v1_peer_proto_goTypes = []any{
 	(*GrainState)(nil),         // 37: granary.peer.v1.GrainState
 	(*ReadyResponse)(nil),      // 38: granary.peer.v1.ReadyResponse
 	(*v1.NodeLoad)(nil),        // 39: granary.v1.NodeLoad
-	(*v1.ShardLoad)(nil),       // 40: granary.v1.ShardLoad
-	(*v1.HotGrain)(nil),        // 41: granary.v1.HotGrain
+	(*v11.Versions)(nil),       // 40: granary.meta.v1.Versions
+	(*v1.ShardLoad)(nil),       // 41: granary.v1.ShardLoad
+	(*v1.HotGrain)(nil),        // 42: granary.v1.HotGrain
 }
 var file_granary_peer_v1_peer_proto_depIdxs = []int32{
 	0,  // 0: granary.peer.v1.LinkRequest.hello:type_name -> granary.peer.v1.Hello
@@ -2950,42 +2982,43 @@ var file_granary_peer_v1_peer_proto_depIdxs = []int32{
 	31, // 20: granary.peer.v1.ReportRequest.shards:type_name -> granary.peer.v1.ShardReport
 	27, // 21: granary.peer.v1.ReportRequest.quarantined:type_name -> granary.peer.v1.QuarantinedReplica
 	39, // 22: granary.peer.v1.ReportRequest.load:type_name -> granary.v1.NodeLoad
-	39, // 23: granary.peer.v1.NodeReport.load:type_name -> granary.v1.NodeLoad
-	32, // 24: granary.peer.v1.ShardReport.replicas:type_name -> granary.peer.v1.ReplicaReport
-	40, // 25: granary.peer.v1.ShardReport.load:type_name -> granary.v1.ShardLoad
-	31, // 26: granary.peer.v1.ReportResponse.shards:type_name -> granary.peer.v1.ShardReport
-	26, // 27: granary.peer.v1.ReportResponse.nodes:type_name -> granary.peer.v1.NodeReport
-	0,  // 28: granary.peer.v1.HeatRequest.hello:type_name -> granary.peer.v1.Hello
-	41, // 29: granary.peer.v1.HeatResponse.grains:type_name -> granary.v1.HotGrain
-	0,  // 30: granary.peer.v1.ReadyRequest.hello:type_name -> granary.peer.v1.Hello
-	37, // 31: granary.peer.v1.ReadyRequest.states:type_name -> granary.peer.v1.GrainState
-	1,  // 32: granary.peer.v1.PeerService.Link:input_type -> granary.peer.v1.LinkRequest
-	7,  // 33: granary.peer.v1.PeerService.Ping:input_type -> granary.peer.v1.PingRequest
-	9,  // 34: granary.peer.v1.PeerService.Image:input_type -> granary.peer.v1.ImageRequest
-	14, // 35: granary.peer.v1.PeerService.Hello:input_type -> granary.peer.v1.HelloRequest
-	16, // 36: granary.peer.v1.PeerService.Vote:input_type -> granary.peer.v1.VoteRequest
-	19, // 37: granary.peer.v1.PeerService.Join:input_type -> granary.peer.v1.JoinRequest
-	21, // 38: granary.peer.v1.PeerService.Boot:input_type -> granary.peer.v1.BootRequest
-	23, // 39: granary.peer.v1.PeerService.Propose:input_type -> granary.peer.v1.ProposeRequest
-	25, // 40: granary.peer.v1.PeerService.Report:input_type -> granary.peer.v1.ReportRequest
-	34, // 41: granary.peer.v1.PeerService.Heat:input_type -> granary.peer.v1.HeatRequest
-	36, // 42: granary.peer.v1.PeerService.Ready:input_type -> granary.peer.v1.ReadyRequest
-	6,  // 43: granary.peer.v1.PeerService.Link:output_type -> granary.peer.v1.LinkResponse
-	8,  // 44: granary.peer.v1.PeerService.Ping:output_type -> granary.peer.v1.PingResponse
-	13, // 45: granary.peer.v1.PeerService.Image:output_type -> granary.peer.v1.ImageResponse
-	15, // 46: granary.peer.v1.PeerService.Hello:output_type -> granary.peer.v1.HelloResponse
-	17, // 47: granary.peer.v1.PeerService.Vote:output_type -> granary.peer.v1.VoteResponse
-	20, // 48: granary.peer.v1.PeerService.Join:output_type -> granary.peer.v1.JoinResponse
-	22, // 49: granary.peer.v1.PeerService.Boot:output_type -> granary.peer.v1.BootResponse
-	24, // 50: granary.peer.v1.PeerService.Propose:output_type -> granary.peer.v1.ProposeResponse
-	33, // 51: granary.peer.v1.PeerService.Report:output_type -> granary.peer.v1.ReportResponse
-	35, // 52: granary.peer.v1.PeerService.Heat:output_type -> granary.peer.v1.HeatResponse
-	38, // 53: granary.peer.v1.PeerService.Ready:output_type -> granary.peer.v1.ReadyResponse
-	43, // [43:54] is the sub-list for method output_type
-	32, // [32:43] is the sub-list for method input_type
-	32, // [32:32] is the sub-list for extension type_name
-	32, // [32:32] is the sub-list for extension extendee
-	0,  // [0:32] is the sub-list for field type_name
+	40, // 23: granary.peer.v1.ReportRequest.supported:type_name -> granary.meta.v1.Versions
+	39, // 24: granary.peer.v1.NodeReport.load:type_name -> granary.v1.NodeLoad
+	32, // 25: granary.peer.v1.ShardReport.replicas:type_name -> granary.peer.v1.ReplicaReport
+	41, // 26: granary.peer.v1.ShardReport.load:type_name -> granary.v1.ShardLoad
+	31, // 27: granary.peer.v1.ReportResponse.shards:type_name -> granary.peer.v1.ShardReport
+	26, // 28: granary.peer.v1.ReportResponse.nodes:type_name -> granary.peer.v1.NodeReport
+	0,  // 29: granary.peer.v1.HeatRequest.hello:type_name -> granary.peer.v1.Hello
+	42, // 30: granary.peer.v1.HeatResponse.grains:type_name -> granary.v1.HotGrain
+	0,  // 31: granary.peer.v1.ReadyRequest.hello:type_name -> granary.peer.v1.Hello
+	37, // 32: granary.peer.v1.ReadyRequest.states:type_name -> granary.peer.v1.GrainState
+	1,  // 33: granary.peer.v1.PeerService.Link:input_type -> granary.peer.v1.LinkRequest
+	7,  // 34: granary.peer.v1.PeerService.Ping:input_type -> granary.peer.v1.PingRequest
+	9,  // 35: granary.peer.v1.PeerService.Image:input_type -> granary.peer.v1.ImageRequest
+	14, // 36: granary.peer.v1.PeerService.Hello:input_type -> granary.peer.v1.HelloRequest
+	16, // 37: granary.peer.v1.PeerService.Vote:input_type -> granary.peer.v1.VoteRequest
+	19, // 38: granary.peer.v1.PeerService.Join:input_type -> granary.peer.v1.JoinRequest
+	21, // 39: granary.peer.v1.PeerService.Boot:input_type -> granary.peer.v1.BootRequest
+	23, // 40: granary.peer.v1.PeerService.Propose:input_type -> granary.peer.v1.ProposeRequest
+	25, // 41: granary.peer.v1.PeerService.Report:input_type -> granary.peer.v1.ReportRequest
+	34, // 42: granary.peer.v1.PeerService.Heat:input_type -> granary.peer.v1.HeatRequest
+	36, // 43: granary.peer.v1.PeerService.Ready:input_type -> granary.peer.v1.ReadyRequest
+	6,  // 44: granary.peer.v1.PeerService.Link:output_type -> granary.peer.v1.LinkResponse
+	8,  // 45: granary.peer.v1.PeerService.Ping:output_type -> granary.peer.v1.PingResponse
+	13, // 46: granary.peer.v1.PeerService.Image:output_type -> granary.peer.v1.ImageResponse
+	15, // 47: granary.peer.v1.PeerService.Hello:output_type -> granary.peer.v1.HelloResponse
+	17, // 48: granary.peer.v1.PeerService.Vote:output_type -> granary.peer.v1.VoteResponse
+	20, // 49: granary.peer.v1.PeerService.Join:output_type -> granary.peer.v1.JoinResponse
+	22, // 50: granary.peer.v1.PeerService.Boot:output_type -> granary.peer.v1.BootResponse
+	24, // 51: granary.peer.v1.PeerService.Propose:output_type -> granary.peer.v1.ProposeResponse
+	33, // 52: granary.peer.v1.PeerService.Report:output_type -> granary.peer.v1.ReportResponse
+	35, // 53: granary.peer.v1.PeerService.Heat:output_type -> granary.peer.v1.HeatResponse
+	38, // 54: granary.peer.v1.PeerService.Ready:output_type -> granary.peer.v1.ReadyResponse
+	44, // [44:55] is the sub-list for method output_type
+	33, // [33:44] is the sub-list for method input_type
+	33, // [33:33] is the sub-list for extension type_name
+	33, // [33:33] is the sub-list for extension extendee
+	0,  // [0:33] is the sub-list for field type_name
 }
 
 func init() { file_granary_peer_v1_peer_proto_init() }
