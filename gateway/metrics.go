@@ -35,13 +35,14 @@ const (
 	splitShardMethod
 	moveShardMethod
 	planMethod
+	listSuspendedMethod
 	repairMethod
 	methods
 )
 
 var methodNames = [methods]string{"Publish", "Get", "History", "List", "Ask", "Query", "ListReminders", "ListKinds", "Describe", "ListStreams",
 	"ListDeadLetters", "GetDeadLetter", "RetryDeadLetter", "DropDeadLetter", "ClusterStatus", "ListNodes", "ListShards", "Table", "ListHotGrains", "DrainNode", "SplitShard", "MoveShard", "Plan",
-	"Repair"}
+	"ListSuspended", "RepairGrain"}
 
 // lastCode is the largest status code of gRPC.
 const lastCode = codes.Unauthenticated

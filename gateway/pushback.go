@@ -41,10 +41,10 @@ func previousAttempts(ctx context.Context) (attempts int) {
 	return attempts
 }
 
-// refuseRetry rejects automatic retries of methods that would take effect twice. Deployed clients have retry policies
+// refuseRetry rejects automatic retries of SplitShard, which would take effect twice. Deployed clients have retry policies
 // that cover whole services.
 func refuseRetry(ctx context.Context, of method) error {
-	if of != splitShardMethod && of != repairMethod || previousAttempts(ctx) == 0 {
+	if of != splitShardMethod || previousAttempts(ctx) == 0 {
 		return nil
 	}
 	return &answer.Refusal{Code: codes.FailedPrecondition, Reason: "NOT_IDEMPOTENT",
