@@ -16,8 +16,8 @@
 //	id, source       Event.id, Event.source
 //	type             Event.type
 //	subject          Event.grain, as kind/key
-//	time             Event.time, RFC 3339
-//	data             Event.json, an object
+//	time             Event.time, RFC 3339; a leap second becomes the last instant before it
+//	data             Event.json, an object; an empty one if data is null or left out
 //	data_base64      Event.protobuf; with a JSON content type, Event.json
 //	datacontenttype  tells how to read the data: JSON if left out beside data, protobuf if left out beside data_base64
 //	others           Event.headers; true, 7 and null become "true", "7" and nothing
@@ -25,6 +25,7 @@ package cloudevents
 
 import (
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"math"
 	"mime"
@@ -32,16 +33,19 @@ import (
 	"strings"
 	"time"
 	"unicode"
-	"unicode/utf8"
 
 	"google.golang.org/protobuf/types/known/structpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/granary-dev/granary/internal/excerpt"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
 // MaxLine is the longest line, in bytes. It is the most that one call of the API may carry.
 const MaxLine = 4 << 20
+
+// maxField bounds the path in an error, which is made of names from the input.
+const maxField = 160
 
 // Error says what is wrong with an event, and where.
 type Error struct {
@@ -66,7 +70,7 @@ func (e *Error) Error() string {
 }
 
 func wrong(field, format string, args ...any) *Error {
-	return &Error{Field: field, Problem: fmt.Sprintf(format, args...)}
+	return &Error{Field: excerpt.Message(field, maxField), Problem: fmt.Sprintf(format, args...)}
 }
 
 // Decode reads one event. Its errors are of type [*Error]. The event does not alias line.
@@ -128,6 +132,10 @@ func (d *decoder) take(name string, v *structpb.Value) error {
 		return setText(name, v, &d.event.Grain)
 	case "datacontenttype":
 		return setText(name, v, &d.contentType)
+	case "dataschema":
+		if k, ok := v.GetKind().(*structpb.Value_StringValue); ok && k.StringValue == "" {
+			return wrong(name, "is empty") // only extensions may be
+		}
 	case "time":
 		return d.time(v)
 	case "data":
@@ -143,6 +151,9 @@ func (d *decoder) take(name string, v *structpb.Value) error {
 func setText(name string, v *structpb.Value, target *string) (err error) {
 	if _, isText := v.GetKind().(*structpb.Value_StringValue); !isText {
 		return wrong(name, "must be a string")
+	}
+	if v.GetStringValue() == "" {
+		return wrong(name, "is empty")
 	}
 	*target, err = attributeText(name, v)
 	return err
@@ -169,8 +180,8 @@ func (d *decoder) time(v *structpb.Value) error {
 	if err := setText("time", v, &text); err != nil {
 		return err
 	}
-	var t time.Time
-	if err := t.UnmarshalText([]byte(text)); err != nil {
+	t, err := parseTime(text)
+	if err != nil {
 		return wrong("time", "%q is not a time of RFC 3339; want for example \"2026-03-01T12:00:00Z\"", clip(text))
 	}
 	d.event.Time = timestamppb.New(t)
@@ -178,6 +189,23 @@ func (d *decoder) time(v *structpb.Value) error {
 		return wrong("time", "%q is outside the years 1 to 9999", clip(text))
 	}
 	return nil
+}
+
+// parseTime adds what RFC 3339 allows and package time does not: a lower-case t or z, and leap seconds.
+func parseTime(text string) (t time.Time, err error) {
+	const seconds = len("2006-01-02T15:04:")
+	b := []byte(strings.ToUpper(text))
+	leap := len(b) > seconds+2 && string(b[seconds:seconds+2]) == "60"
+	if leap {
+		copy(b[seconds:], "59")
+	}
+	if err := t.UnmarshalText(b); err != nil || !leap {
+		return t, err
+	}
+	if hour, minute, _ := t.UTC().Clock(); hour != 23 || minute != 59 {
+		return t, errors.New("a leap second ends a UTC day")
+	}
+	return t.Truncate(time.Second).Add(time.Second - 1), nil
 }
 
 func (d *decoder) base64(v *structpb.Value) error {
@@ -220,10 +248,11 @@ func (d *decoder) finishAttributes() error {
 }
 
 func (d *decoder) finishData() error {
-	if d.data == nil {
-		return wrong("data", "is missing; want the fields of the event as an object, {} if it has none")
+	if _, null := d.data.GetKind().(*structpb.Value_NullValue); null || d.data == nil {
+		d.event.Payload = &granaryv1.Event_Json{Json: &structpb.Struct{}}
+		return nil
 	}
-	if d.contentType != "" && !isJSON(d.contentType) {
+	if d.contentType != "" && !declaresJSON(d.contentType) {
 		return wrong("datacontenttype", "is %q beside data; want \"application/json\", or the bytes in data_base64", clip(d.contentType))
 	}
 	object, ok := d.data.GetKind().(*structpb.Value_StructValue)
@@ -243,7 +272,7 @@ func (d *decoder) finishBinary() error {
 		return wrong("data_base64", "is not base64 (RFC 4648, standard alphabet, padded, on one line)")
 	}
 	switch {
-	case d.contentType == "" || isProtobuf(d.contentType):
+	case d.contentType == "" || len(raw) == 0 || isProtobuf(d.contentType):
 		d.event.Payload = &granaryv1.Event_Protobuf{Protobuf: raw}
 		return nil
 	case isJSON(d.contentType):
@@ -294,9 +323,6 @@ func attributeText(name string, v *structpb.Value) (text string, err error) {
 	default:
 		return "", wrong(clip(name), "must be a string, a whole number or a boolean; fields of the event belong into data")
 	}
-	if text == "" {
-		return "", wrong(clip(name), "is empty")
-	}
 	for _, r := range text {
 		if unicode.IsControl(r) {
 			return "", wrong(clip(name), "has a control character (%U)", r)
@@ -305,34 +331,30 @@ func attributeText(name string, v *structpb.Value) (text string, err error) {
 	return text, nil
 }
 
-// isJSON tells whether a media type is JSON: application/json, or any with the suffix +json.
+// declaresJSON reports whether a media type has the form */json or */*+json, whatever its parameters.
+func declaresJSON(contentType string) bool {
+	t, _, err := mime.ParseMediaType(contentType)
+	return err == nil && (strings.HasSuffix(t, "/json") || strings.HasSuffix(t, "+json"))
+}
+
+// isJSON reports whether bytes of this media type are JSON in UTF-8.
 func isJSON(contentType string) bool {
-	t, params, err := mime.ParseMediaType(contentType)
-	if err != nil || !utf8Charset(params) {
-		return false
-	}
-	return t == "application/json" || t == "text/json" || strings.HasSuffix(t, "+json")
+	_, params, _ := mime.ParseMediaType(contentType)
+	return declaresJSON(contentType) && utf8Charset(params)
 }
 
 func isProtobuf(contentType string) bool {
-	t, _, err := mime.ParseMediaType(contentType)
-	return err == nil && (t == "application/protobuf" || t == "application/x-protobuf")
+	switch t, _, err := mime.ParseMediaType(contentType); t {
+	case "application/protobuf", "application/x-protobuf", "application/proto", "application/vnd.google.protobuf",
+		"application/octet-stream":
+		return err == nil
+	}
+	return false
 }
 
 func utf8Charset(params map[string]string) bool {
 	c, ok := params["charset"]
-	return !ok || strings.EqualFold(c, "utf-8") || strings.EqualFold(c, "us-ascii")
+	return !ok || strings.EqualFold(c, "utf-8") || strings.EqualFold(c, "utf8") || strings.EqualFold(c, "us-ascii")
 }
 
-// clip keeps hostile input out of error texts.
-func clip(s string) string {
-	const most = 64
-	if len(s) <= most {
-		return strings.ToValidUTF8(s, "?")
-	}
-	cut := most
-	for cut > 0 && !utf8.RuneStart(s[cut]) {
-		cut--
-	}
-	return strings.ToValidUTF8(s[:cut], "?") + "…"
-}
+func clip(s string) string { return excerpt.Of(s) }

@@ -222,7 +222,7 @@ func FuzzFromHTTP(f *testing.F) {
 			}
 		}
 		if contentType == "application/cloudevents+json" {
-			line, err := cloudevents.Decode(body)
+			line, err := cloudevents.Decode([]byte(strings.TrimPrefix(string(body), "\uFEFF")))
 			if err != nil || !proto.Equal(line, events[0]) {
 				t.Fatalf("as a line it is %v, %v; as a body %v", line, err, events[0])
 			}
@@ -254,6 +254,9 @@ func check(t *testing.T, line []byte, got *granaryv1.Event) {
 			if err := json.Unmarshal(raw, &data); err != nil {
 				t.Fatalf("accepted what is not JSON in data_base64: %v", err)
 			}
+		}
+		if data == nil {
+			data = map[string]any{}
 		}
 		if !reflect.DeepEqual(any(p.Json.AsMap()), data) {
 			t.Fatalf("data %v\nis not %v", p.Json.AsMap(), data)

@@ -1,9 +1,11 @@
 package cloudevents
 
 import (
+	"bytes"
 	"fmt"
 	"mime"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -25,7 +27,8 @@ const headerPrefix = "Ce-"
 // FromHTTP reads the events of an HTTP request, in the mode that its Content-Type tells (HTTP binding 1.0, section 3):
 // structured, one event as JSON; batched, an array of them; or binary, where attributes are headers and the body is the
 // data. batched tells which. A batch of more than most events is refused. Errors are of type [*Error]; in a batch, fields
-// begin with the event's place: "[3].subject". The events do not alias the body.
+// begin with the event's place: "[3].subject". The events do not alias the body. Outside binary mode, ce- headers
+// are copies of what the body says (section 3.2.3) and are ignored.
 func FromHTTP(header http.Header, body []byte, most int) (events []*granaryv1.Event, batched bool, err error) {
 	contentType, err := single(header, "Content-Type")
 	if err != nil {
@@ -41,11 +44,7 @@ func FromHTTP(header http.Header, body []byte, most int) (events []*granaryv1.Ev
 		if !utf8Charset(params) {
 			return nil, false, wrong("Content-Type", "the charset %q is not supported; want utf-8", clip(params["charset"]))
 		}
-		for name := range header {
-			if name == headerPrefix+"Specversion" {
-				return nil, false, wrong("Content-Type", "is %s, and there are ce- headers as well; an event is in the body or in headers, not both", media)
-			}
-		}
+		body = bytes.TrimPrefix(body, byteOrderMark)
 	}
 	switch {
 	case media == structuredType:
@@ -153,14 +152,14 @@ func decodeBinary(header http.Header, contentType string, body []byte) (*granary
 		}
 	}
 	if len(body) == 0 && !isProtobuf(contentType) {
-		return d.event, d.finish() // an event without data, which says so
+		return d.event, d.finish() // an event without data
 	}
 	switch {
 	case isProtobuf(contentType):
 		d.event.Payload = &granaryv1.Event_Protobuf{Protobuf: slices.Clone(body)}
 		return d.event, d.finishAttributes()
 	case contentType == "" || isJSON(contentType):
-		s := scanner{data: body, path: []step{{name: "data"}}}
+		s := scanner{data: bytes.TrimPrefix(body, byteOrderMark), path: []step{{name: "data"}}}
 		v, err := s.single()
 		if err != nil {
 			return nil, err
@@ -194,37 +193,12 @@ func headerText(name, value string) (string, error) {
 		}
 		value = b.String()
 	}
-	var b strings.Builder
-	for i := 0; i < len(value); i++ {
-		if value[i] != '%' {
-			b.WriteByte(value[i])
-			continue
-		}
-		if i+2 >= len(value) {
-			return "", wrong("ce-"+name, "has a %% that is not followed by two hexadecimal digits; a %% itself is %%25")
-		}
-		high, ok := hexDigit(value[i+1])
-		low, also := hexDigit(value[i+2])
-		if !ok || !also {
-			return "", wrong("ce-"+name, "has a %% that is not followed by two hexadecimal digits; a %% itself is %%25")
-		}
-		b.WriteByte(high<<4 | low)
-		i += 2
+	text, err := url.PathUnescape(value)
+	if err != nil {
+		return "", wrong("ce-"+name, "has a %% that is not followed by two hexadecimal digits; a %% itself is %%25")
 	}
-	if !utf8.ValidString(b.String()) {
+	if !utf8.ValidString(text) {
 		return "", wrong("ce-"+name, "is not UTF-8 behind its percent-encoding")
 	}
-	return b.String(), nil
-}
-
-func hexDigit(c byte) (byte, bool) {
-	switch {
-	case c >= '0' && c <= '9':
-		return c - '0', true
-	case c >= 'a' && c <= 'f':
-		return c - 'a' + 10, true
-	case c >= 'A' && c <= 'F':
-		return c - 'A' + 10, true
-	}
-	return 0, false
+	return text, nil
 }

@@ -9,6 +9,9 @@ import (
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
+// byteOrderMark may be ignored before a JSON text (RFC 8259, section 8.1).
+var byteOrderMark = []byte("\uFEFF")
+
 // Reader reads events from lines. Empty lines count, but hold no event; a byte order mark before the first line is
 // stepped over. Its memory is bounded by [MaxLine].
 type Reader struct {
@@ -65,7 +68,7 @@ func (r *Reader) next() ([]byte, error) {
 	}
 	r.line++
 	if r.line == 1 {
-		part = bytes.TrimPrefix(part, []byte("\uFEFF"))
+		part = bytes.TrimPrefix(part, byteOrderMark)
 	}
 	if err == nil || errors.Is(err, io.EOF) {
 		return part, nil
