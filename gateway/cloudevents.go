@@ -1,12 +1,9 @@
 package gateway
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
-	"os"
 	"slices"
 	"strings"
 
@@ -32,41 +29,21 @@ func (g *Gateway) cloudEvents(w http.ResponseWriter, r *http.Request) {
 		refuse(asStatus{w, http.StatusMethodNotAllowed}, &answer.Refusal{Code: codes.Unimplemented, Reason: answer.UnsupportedContent, Message: "events are sent by POST"})
 		return
 	}
-	if coding := r.Header.Get("Content-Encoding"); coding != "" && coding != "identity" {
-		refuse(asStatus{w, http.StatusUnsupportedMediaType}, answer.Invalid(answer.UnsupportedContent, "Content-Encoding", "%q is not supported; send the events as they are", answer.Text(coding, 64)))
-		return
-	}
-	if r.ContentLength > intake.MaxBytes {
-		w.Header().Set("Connection", "close") // the body is not read
-		refuse(w, tooLarge())
-		return
-	}
-	body, err := io.ReadAll(io.LimitReader(r.Body, intake.MaxBytes+1))
-	if err != nil {
-		// without an answer of ours the server would say 200, and the sender take the events for delivered
-		w.Header().Set("Connection", "close")
-		if errors.Is(err, os.ErrDeadlineExceeded) {
-			refuse(w, answer.Routing(context.DeadlineExceeded))
-			return
-		}
-		refuse(w, answer.Invalid(answer.MalformedRequest, "body", "it ends before it is whole"))
-		return
-	}
-	if len(body) > intake.MaxBytes {
-		w.Header().Set("Connection", "close")
-		refuse(w, tooLarge())
+	body, refusal := readBody(w, r)
+	if refusal != nil {
+		refuseContent(w, refusal)
 		return
 	}
 	events, batched, err := cloudevents.FromHTTP(r.Header, body, intake.MaxEvents)
 	if err != nil {
-		refusal := malformedCloudEvent(err)
-		if refusal.Reason == answer.UnsupportedContent {
-			w = asStatus{w, http.StatusUnsupportedMediaType}
-		}
-		refuse(w, refusal)
+		refuseContent(w, malformedCloudEvent(err))
 		return
 	}
-	out, err := served(r.Context(), g, publishMethod, nil, &eventBatch{Request: intake.Request{Events: events, Bytes: len(body)}}, g.publish)
+	out := &granaryv1.PublishResponse{}
+	if len(events) > 0 { // unlike Publish, the JSON batch format allows an empty batch
+		batch := &eventBatch{Request: intake.Request{Events: events, Bytes: len(body)}}
+		out, err = served(r.Context(), g, publishMethod, nil, batch, g.publish)
+	}
 	if err != nil {
 		refuse(w, inCloudEvents(answer.Of(err), batched))
 		return
@@ -82,6 +59,14 @@ func (g *Gateway) cloudEvents(w http.ResponseWriter, r *http.Request) {
 	}
 	w.Header().Set("Content-Type", "application/json")
 	_, _ = w.Write(text)
+}
+
+// refuseContent answers 415 for an unsupported media type or encoding, as senders of CloudEvents expect.
+func refuseContent(w http.ResponseWriter, r *answer.Refusal) {
+	if r.Reason == answer.UnsupportedContent {
+		r.Code, w = codes.InvalidArgument, asStatus{w, http.StatusUnsupportedMediaType}
+	}
+	refuse(w, r)
 }
 
 // asStatus answers with a status of HTTP's own where that says more than the one that Connect has for a code.

@@ -64,6 +64,7 @@ func TestCloudEvents(t *testing.T) {
 		{map[string]string{"Content-Type": oneEvent}, goodEvent, 0},
 		{binary, `{"amountCents":"5"}`, 0}, // the same event in another dress
 		{map[string]string{"Content-Type": manyEvents}, "[" + goodEvent + "," + otherEvent + "]", 1},
+		{map[string]string{"Content-Type": manyEvents}, "[]", 0},
 	} {
 		_, out, failed := n.cloudEvent(t, post.header, post.body)
 		if failed.code != codes.OK {
@@ -102,7 +103,6 @@ func TestCloudEventsRefused(t *testing.T) {
 		{"not an event", one, `{"specversion":"1.0"}`, 400, codes.InvalidArgument, "MALFORMED_REQUEST", "id", "id: is missing"},
 		{"no mode", map[string]string{"Content-Type": "application/json"}, goodEvent, 415, codes.InvalidArgument, "UNSUPPORTED_CONTENT", "Content-Type", "no ce- headers"},
 		{"packed", map[string]string{"Content-Type": oneEvent, "Content-Encoding": "br"}, "x", 415, codes.InvalidArgument, "UNSUPPORTED_CONTENT", "Content-Encoding", `"br" is not supported`},
-		{"an empty batch", many, "[]", 400, codes.InvalidArgument, "EMPTY_BATCH", "events", "there are none"},
 		{"a large batch", many, "[" + strings.Repeat(goodEvent+",", 1000) + goodEvent + "]", 400, codes.InvalidArgument, "MALFORMED_REQUEST", "body", "more than 1000 events"},
 		{"a large event", one, strings.Replace(goodEvent, `"5"`, `"5`+strings.Repeat("5", 4<<20)+`"`, 1), 400, codes.InvalidArgument, "REQUEST_TOO_LARGE", "request", "more than 4194304 bytes"},
 		{"an unknown kind", one, unknownKind, 404, codes.NotFound, "UNKNOWN_KIND", "subject", "subject: this cluster runs no kind \"ghost\""},

@@ -5,9 +5,9 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"io"
 	"log/slog"
 	"math"
-	"mime"
 	"net/http"
 	"strconv"
 	"strings"
@@ -34,7 +34,7 @@ func (g *Gateway) newHTTP() *http.Server {
 	l := g.opts.Limits
 	mux := http.NewServeMux()
 	options := []connect.HandlerOption{
-		connect.WithCodec(jsonCodec{}), connect.WithCodec(protoCodec{}), connect.WithReadMaxBytes(intake.MaxBytes), connect.WithCompressMinBytes(1 << 10),
+		connect.WithCodec(jsonCodec{}), connect.WithCodec(protoCodec{}), connect.WithCompressMinBytes(1 << 10),
 	}
 	handle := func(path string, h http.Handler) { mux.Handle(path, front(h)) }
 	handle(granaryv1connect.NewEventServiceHandler(eventService{g: g}, options...))
@@ -181,18 +181,21 @@ func front(next http.Handler) http.Handler {
 			refuse(w, &answer.Refusal{Code: codes.Unimplemented, Reason: answer.UnsupportedContent, Message: "methods are called by POST"})
 			return
 		}
-		if t, _, err := mime.ParseMediaType(r.Header.Get("Content-Type")); err != nil || t != "application/json" && t != "application/proto" {
-			refuse(w, &answer.Refusal{Code: codes.InvalidArgument, Reason: answer.UnsupportedContent,
-				Message: "the request needs the header Content-Type: application/json (or application/proto)"})
+		if refusal := canonicalContentType(r.Header); refusal != nil {
+			refuse(w, refusal)
 			return
 		}
-		if r.ContentLength > intake.MaxBytes {
-			w.Header().Set("Connection", "close") // the body is not read
-			refuse(w, tooLarge())
+		// Connect would read and decompress an oversized body to its end before refusing it.
+		body, refusal := readBody(w, r)
+		if refusal != nil {
+			refuse(w, refusal)
 			return
 		}
+		r = r.WithContext(withController(r.Context(), w))
+		r.Body, r.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
+		r.Header.Del("Content-Encoding")
 		d := &dresser{ResponseWriter: w}
-		next.ServeHTTP(d, r.WithContext(withController(r.Context(), w)))
+		next.ServeHTTP(d, r)
 		d.finish(r)
 	})
 }
@@ -250,8 +253,6 @@ func (d *dresser) finish(r *http.Request) {
 // undressed is the refusal that an error made by Connect stands for.
 func undressed(r *http.Request, status int, code, message string) *answer.Refusal {
 	switch code {
-	case connect.CodeResourceExhausted.String():
-		return tooLarge()
 	case connect.CodeInvalidArgument.String():
 		message = strings.TrimPrefix(message, "unmarshal message: ")
 		reason := answer.MalformedRequest

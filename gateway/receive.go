@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -8,6 +9,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/encoding"
 	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/status"
 
@@ -21,6 +23,7 @@ import (
 type wire interface {
 	ReadMessageHeader(header []byte) error
 	Read(n int) (mem.BufferSlice, error)
+	RecvCompress() string
 }
 
 // wireOf is the stream of bytes of a call; nil where grpc-go hands out another one, which is then left to receive as it
@@ -31,13 +34,17 @@ func wireOf(ctx context.Context) wire {
 }
 
 // receive reads the next message. It fails with io.EOF at the end of the messages, and with a refusal where the message is
-// at fault. Compressed messages do not come here: no compressor is registered, so grpc-go refuses their calls.
+// at fault. The size limit applies before and after decompression.
 func receive(w wire, in incoming) error {
 	var header [5]byte
 	if err := w.ReadMessageHeader(header[:]); err != nil {
 		return broken(err)
 	}
-	if header[0] != 0 {
+	var compressor encoding.Compressor
+	if header[0] == 1 {
+		compressor = encoding.GetCompressor(w.RecvCompress())
+	}
+	if header[0] != 0 && compressor == nil {
 		return answer.Invalid(answer.MalformedRequest, "request", "its message is compressed, and the call does not say how")
 	}
 	size := int64(binary.BigEndian.Uint32(header[1:]))
@@ -53,7 +60,13 @@ func receive(w wire, in incoming) error {
 	}
 	defer data.Free()
 	// A copy, because strings and payloads of events point into it for as long as they live. It goes with them.
-	in.decode(data.Materialize())
+	message := data.Materialize()
+	if compressor != nil {
+		if message, err = decompress(compressor, bytes.NewReader(message), maxReceive); err != nil {
+			return unreadable("request", err)
+		}
+	}
+	in.decode(message)
 	return nil
 }
 
