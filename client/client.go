@@ -13,6 +13,7 @@ package client
 
 import (
 	"context"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -25,42 +26,10 @@ import (
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
-// ServiceConfig is the published retry policy, in gRPC's own form, for stock clients of any language; docs/retry.json is the
-// same as a file. Five attempts over about four seconds, for what did not happen or may be repeated, and on another node
-// where the target's name stands for several. A node that answers may ask for another pause, by the trailer
-// grpc-retry-pushback-ms. Publish and Ask are repeated safely only if every event has an id: a stock client that publishes
-// events without ids must leave Publish and Ask out. [Dial] sees to that by itself. Streams are not retried by gRPC: a
-// [Producer] and a [Subscription] know how.
-const ServiceConfig = `{
-  "loadBalancingConfig": [{"round_robin": {}}],
-  ` + methodConfig + `
-}`
-
-// ownConfig is what [Dial] uses: it stays with the node that it has.
-const ownConfig = "{" + methodConfig + "}"
-
-const methodConfig = `"methodConfig": [{
-    "name": [
-      {"service": "granary.v1.EventService", "method": "Publish"},
-      {"service": "granary.v1.EventService", "method": "Ask"},
-      {"service": "granary.v1.GrainService"},
-      {"service": "granary.v1.KindService"},
-      {"service": "granary.v1.ClusterService"},
-      {"service": "granary.v1.StreamService", "method": "List"}
-    ],
-    "retryPolicy": {
-      "maxAttempts": 5,
-      "initialBackoff": "0.1s",
-      "maxBackoff": "5s",
-      "backoffMultiplier": 3,
-      "retryableStatusCodes": ["UNAVAILABLE", "RESOURCE_EXHAUSTED"]
-    }
-  }]`
-
 // Settings of a connection.
 const (
-	// maxAnswer is the largest answer taken: a page of 1,000 records may be long.
-	maxAnswer = 64 << 20
+	// maxAnswer is protobuf's own limit: a grain's state may take 256 MiB, and several times that in JSON form.
+	maxAnswer = math.MaxInt32
 	// streamWindow and connWindow are how many bytes may be on their way to this side.
 	streamWindow = 1 << 20
 	connWindow   = 4 << 20
@@ -70,11 +39,11 @@ const (
 )
 
 // Dial makes a connection to HOST:PORT, without waiting for it; or to one of several, as in "a:7080,b:7080,c:7080": the first
-// that answers, and when it is lost, the next. So calls and producers go on while one node of a cluster lives;
+// that answers, and when it is lost or not ready, the next. So calls and producers go on while one node of a cluster lives;
 // [DialCluster] also learns of nodes that it was not given. The connection is not encrypted unless the options say so;
 // options override what Dial sets.
 //
-// Calls that fail for a while are repeated, see [ServiceConfig]; Publish and Ask only if every event has an id.
+// Calls that fail for a while are repeated, see [RetryServiceConfig]; Publish and Ask only if every event has an id.
 func Dial(target string, options ...grpc.DialOption) (*grpc.ClientConn, error) {
 	if !strings.Contains(target, ",") {
 		return dial(target, options)
@@ -88,7 +57,12 @@ func Dial(target string, options ...grpc.DialOption) (*grpc.ClientConn, error) {
 
 // dialOne makes a connection to one of several addresses.
 func dialOne(a *addresses, options []grpc.DialOption) (*grpc.ClientConn, error) {
-	return dial(listScheme+":///nodes", append([]grpc.DialOption{grpc.WithResolvers(a)}, options...))
+	f := &failover{addresses: a}
+	var err error
+	f.conn, err = dial(listScheme+":///nodes", append([]grpc.DialOption{
+		grpc.WithResolvers(a), grpc.WithStatsHandler(f), grpc.WithChainUnaryInterceptor(f.intercept),
+	}, options...))
+	return f.conn, err
 }
 
 func dial(target string, options []grpc.DialOption) (*grpc.ClientConn, error) {

@@ -202,7 +202,9 @@ func waitAsAsked(ctx context.Context, err error) error {
 }
 
 // lostLeader tells whether a call failed because a shard is led elsewhere, or nowhere. Then nothing was taken.
-func lostLeader(reason string) bool { return reason == "NOT_LEADER" || reason == "NO_LEADER" }
+func lostLeader(reason string) bool {
+	return reason == "NOT_LEADER" || reason == "NO_LEADER" || reason == reasonStarting
+}
 
 // reasonOf is the reason of the ErrorInfo of a status; empty if it has none.
 func reasonOf(err error) string {

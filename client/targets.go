@@ -8,7 +8,9 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
+	"google.golang.org/grpc/attributes"
 	"google.golang.org/grpc/resolver"
 )
 
@@ -55,6 +57,9 @@ type addresses struct {
 	mu   sync.Mutex
 	list []string
 	conn resolver.ClientConn // nil while gRPC does not ask
+
+	first      int          // index of the address to try first
+	generation atomic.Int64 // counts rotations; written under mu
 }
 
 // Scheme is part of [resolver.Builder].
@@ -88,10 +93,21 @@ func (a *addresses) set(list []string) {
 	if slices.Equal(a.list, list) {
 		return
 	}
-	a.list = slices.Clone(list)
+	a.list, a.first = slices.Clone(list), 0
 	if a.conn != nil {
 		_ = a.conn.UpdateState(a.state()) // what it does not like shows at the next call
 	}
+}
+
+// rotate reconnects, starting one address later. Calls that fail on the same generation cause one rotation.
+func (a *addresses) rotate(generation int64) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if len(a.list) < 2 || a.conn == nil || !a.generation.CompareAndSwap(generation, generation+1) {
+		return
+	}
+	a.first = (a.first + 1) % len(a.list)
+	_ = a.conn.UpdateState(a.state()) // an error shows at the next call
 }
 
 func (a *addresses) all() []string {
@@ -102,10 +118,13 @@ func (a *addresses) all() []string {
 
 func (a *addresses) state() resolver.State {
 	var s resolver.State
-	for _, t := range a.list {
+	// gRPC keeps a connection while its address stays in the list; another attribute makes it another address.
+	generation := attributes.New(generationKey{}, a.generation.Load())
+	for _, t := range slices.Concat(a.list[a.first:], a.list[:a.first]) {
 		// By the name of the server each node is asked for its own certificate, and addressed as itself.
-		s.Endpoints = append(s.Endpoints, resolver.Endpoint{Addresses: []resolver.Address{{Addr: t, ServerName: t}}})
-		s.Addresses = append(s.Addresses, resolver.Address{Addr: t, ServerName: t})
+		address := resolver.Address{Addr: t, ServerName: t, Attributes: generation}
+		s.Endpoints = append(s.Endpoints, resolver.Endpoint{Addresses: []resolver.Address{address}})
+		s.Addresses = append(s.Addresses, address)
 	}
 	return s
 }

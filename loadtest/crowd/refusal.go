@@ -55,7 +55,7 @@ func (r refusal) meaning() meaning {
 	switch r.reason {
 	case "DISK_FULL", "SHARD_OVERLOADED", "GATEWAY_OVERLOADED", "SHARD_SPLIT":
 		return nothingHappened
-	case "SHARD_UNAVAILABLE", "NODE_STOPPING", "CANCELED", "DEADLINE_EXCEEDED":
+	case "SHARD_UNAVAILABLE", "NODE_STARTING", "NODE_STOPPING", "CANCELED", "DEADLINE_EXCEEDED":
 		return nobodyKnows
 	case "":
 		switch r.code {

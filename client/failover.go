@@ -1,0 +1,103 @@
+package client
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/stats"
+	"google.golang.org/grpc/status"
+)
+
+const (
+	// reasonStarting comes from a node that accepts connections but cannot serve yet. The call had no effect.
+	reasonStarting = "NODE_STARTING"
+	// healthInterval is the least time between background health checks, and the timeout of each.
+	healthInterval = time.Second
+)
+
+// failover moves a connection to its next address when the node is starting or has lost its quorum. gRPC alone would
+// stay, because the connection works. No node is ever excluded, so calls still get through when none is ready.
+//
+// It is a stats.Handler so that it sees streams and every attempt of a retried call.
+type failover struct {
+	addresses *addresses
+	conn      *grpc.ClientConn
+
+	mu      sync.Mutex
+	checked time.Time
+}
+
+type generationKey struct{}
+
+// TagRPC implements stats.Handler.
+func (f *failover) TagRPC(ctx context.Context, info *stats.RPCTagInfo) context.Context {
+	if info.FullMethodName == healthpb.Health_Check_FullMethodName {
+		return ctx
+	}
+	return context.WithValue(ctx, generationKey{}, f.addresses.generation.Load())
+}
+
+// HandleRPC implements stats.Handler.
+func (f *failover) HandleRPC(ctx context.Context, event stats.RPCStats) {
+	end, ok := event.(*stats.End)
+	if !ok {
+		return
+	}
+	switch generation, tagged := ctx.Value(generationKey{}).(int64); {
+	case !tagged:
+	case end.Error != nil && reasonOf(end.Error) == reasonStarting:
+		f.addresses.rotate(generation)
+	case f.checkDue(): // also after a success, which may hold failed events
+		go f.check(context.Background(), generation) //nolint:contextcheck // outlives the call
+	}
+}
+
+// TagConn implements stats.Handler.
+func (*failover) TagConn(ctx context.Context, _ *stats.ConnTagInfo) context.Context { return ctx }
+
+// HandleConn implements stats.Handler.
+func (*failover) HandleConn(context.Context, stats.ConnStats) {}
+
+func (f *failover) checkDue() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if time.Since(f.checked) < healthInterval {
+		return false
+	}
+	f.checked = time.Now()
+	return len(f.addresses.all()) > 1
+}
+
+// check leaves the current node if it is not ready, and reports whether the connection has moved since generation.
+func (f *failover) check(ctx context.Context, generation int64) (moved bool) {
+	ctx, cancel := context.WithTimeout(ctx, healthInterval)
+	defer cancel()
+	res, err := healthpb.NewHealthClient(f.conn).Check(ctx, &healthpb.HealthCheckRequest{})
+	if err == nil && res.GetStatus() == healthpb.HealthCheckResponse_NOT_SERVING {
+		f.addresses.rotate(generation)
+	}
+	return f.addresses.generation.Load() != generation
+}
+
+// intercept repeats a call on the next address after a failover, if it had no effect or is idempotent.
+func (f *failover) intercept(ctx context.Context, method string, req, reply any, conn *grpc.ClientConn,
+	invoke grpc.UnaryInvoker, options ...grpc.CallOption,
+) error {
+	for tries := 1; ; tries++ {
+		generation := f.addresses.generation.Load()
+		err := invoke(ctx, method, req, reply, conn, options...)
+		if status.Code(err) != codes.Unavailable || tries >= len(f.addresses.all()) {
+			return err
+		}
+		if reasonOf(err) == reasonStarting {
+			continue
+		}
+		if grainOf(req) == "" || !repeatable(req) || !f.check(ctx, generation) {
+			return err
+		}
+	}
+}

@@ -1,0 +1,121 @@
+package client
+
+import (
+	"context"
+	"net"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/health"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/anypb"
+
+	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+)
+
+// cannedNode answers every method alike: UNAVAILABLE with the reason if there is one, or else the reply.
+type cannedNode struct {
+	reason   string
+	reply    proto.Message
+	notReady bool
+	calls    atomic.Int64
+}
+
+func (n *cannedNode) handle(_ any, s grpc.ServerStream) error {
+	n.calls.Add(1)
+	switch {
+	case n.reason != "":
+		st, _ := status.New(codes.Unavailable, "canned").WithDetails(&errdetails.ErrorInfo{Reason: n.reason})
+		return st.Err()
+	case n.reply != nil:
+		return s.SendMsg(n.reply)
+	}
+	return s.SendMsg(&granaryv1.GetResponse{})
+}
+
+func dialCanned(t *testing.T, nodes ...*cannedNode) *grpc.ClientConn {
+	t.Helper()
+	var targets []string
+	for _, n := range nodes {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		s, h := grpc.NewServer(grpc.UnknownServiceHandler(n.handle)), health.NewServer()
+		healthpb.RegisterHealthServer(s, h)
+		if n.notReady {
+			h.Shutdown()
+		}
+		go func() { _ = s.Serve(l) }()
+		t.Cleanup(s.Stop)
+		targets = append(targets, l.Addr().String())
+	}
+	conn, err := Dial(strings.Join(targets, ","), grpc.WithDisableRetry())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { conn.Close() })
+	return conn
+}
+
+func TestFailoverOfCalls(t *testing.T) {
+	for _, c := range []struct {
+		name, reason, id string
+		notReady, served bool
+	}{
+		{"starting", reasonStarting, "", true, true},
+		{"no quorum", "SHARD_UNAVAILABLE", "1", true, true},
+		{"no quorum, not idempotent", "SHARD_UNAVAILABLE", "", true, false},
+		{"one shard is down", "SHARD_UNAVAILABLE", "1", false, false},
+	} {
+		bad, good := &cannedNode{reason: c.reason, notReady: c.notReady}, &cannedNode{}
+		_, err := granaryv1.NewEventServiceClient(dialCanned(t, bad, bad, good)).Publish(t.Context(),
+			&granaryv1.PublishRequest{Events: []*granaryv1.Event{{Grain: "a/1", Id: c.id}}})
+		if bad.calls.Load() == 0 {
+			continue // on a slow machine the last address can win the race to connect
+		}
+		if (err == nil) != c.served || (good.calls.Load() == 1) != c.served {
+			t.Errorf("%s: %v, with %d calls to the ready node", c.name, err, good.calls.Load())
+		}
+	}
+}
+
+func TestFailoverOfStreams(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	defer cancel()
+	conn := dialCanned(t, &cannedNode{reason: "NO_LEADER", notReady: true}, &cannedNode{})
+	for ; ctx.Err() == nil; time.Sleep(10 * time.Millisecond) {
+		if s, err := granaryv1.NewStreamServiceClient(conn).Subscribe(ctx, &granaryv1.SubscribeRequest{}); err == nil {
+			if _, err := s.Recv(); err == nil {
+				return
+			}
+		}
+	}
+	t.Error("streams stay on the node that is not ready")
+}
+
+func TestCallsGetThroughWhenNoNodeIsReady(t *testing.T) {
+	conn := dialCanned(t, &cannedNode{notReady: true}, &cannedNode{notReady: true})
+	for range 100 {
+		_, err := granaryv1.NewClusterServiceClient(conn).Status(t.Context(), &granaryv1.StatusRequest{})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestGetOfALargeState(t *testing.T) {
+	const size = 65 << 20
+	conn := dialCanned(t, &cannedNode{reply: &granaryv1.GetResponse{State: &anypb.Any{Value: make([]byte, size)}}})
+	got, err := granaryv1.NewGrainServiceClient(conn).Get(t.Context(), &granaryv1.GetRequest{})
+	if n := len(got.GetState().GetValue()); err != nil || n != size {
+		t.Errorf("%d bytes, %v", n, err)
+	}
+}

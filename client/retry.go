@@ -1,0 +1,68 @@
+package client
+
+// RetryServiceConfig is the gRPC service config for stock clients in any language; docs/retry.json is the same as a
+// file. It makes five attempts over about four seconds, for idempotent methods only, and on another node where the
+// target resolves to several. A node may ask for another delay with the trailer grpc-retry-pushback-ms.
+//
+// Publish and Ask are idempotent only if every event has an id: a stock client that sends events without ids must
+// remove them from the list. [Dial] does that by itself. gRPC does not retry streams; [Producer] and [Subscription] do.
+const RetryServiceConfig = `{
+  "loadBalancingConfig": [{"round_robin": {}}],
+  ` + methodConfig + `
+}`
+
+// ownConfig is what [Dial] uses: it stays with the node that it has.
+const ownConfig = "{" + methodConfig + "}"
+
+// methodConfig names methods, never whole services, so that a new RPC is not retried by accident.
+const methodConfig = `"methodConfig": [{
+    "name": [
+      {"service": "granary.v1.EventService", "method": "Publish"},
+      {"service": "granary.v1.EventService", "method": "Ask"},
+      {"service": "granary.v1.GrainService", "method": "Get"},
+      {"service": "granary.v1.GrainService", "method": "History"},
+      {"service": "granary.v1.GrainService", "method": "List"},
+      {"service": "granary.v1.GrainService", "method": "Query"},
+      {"service": "granary.v1.GrainService", "method": "ListReminders"},
+      {"service": "granary.v1.KindService", "method": "List"},
+      {"service": "granary.v1.KindService", "method": "Describe"},
+      {"service": "granary.v1.ClusterService", "method": "Status"},
+      {"service": "granary.v1.ClusterService", "method": "ListNodes"},
+      {"service": "granary.v1.ClusterService", "method": "ListShards"},
+      {"service": "granary.v1.ClusterService", "method": "Table"},
+      {"service": "granary.v1.ClusterService", "method": "ListHotGrains"},
+      {"service": "granary.v1.ClusterService", "method": "DrainNode"},
+      {"service": "granary.v1.ClusterService", "method": "Plan"},
+      {"service": "granary.v1.DeadLetterService", "method": "List"},
+      {"service": "granary.v1.DeadLetterService", "method": "Get"},
+      {"service": "granary.v1.StreamService", "method": "List"}
+    ],
+    ` + retryPolicy + `
+  }]`
+
+const retryPolicy = `"retryPolicy": {
+      "maxAttempts": 5,
+      "initialBackoff": "0.1s",
+      "maxBackoff": "5s",
+      "backoffMultiplier": 3,
+      "retryableStatusCodes": ["UNAVAILABLE", "RESOURCE_EXHAUSTED"]
+    }`
+
+// ServiceConfig is a retry policy that covers whole services.
+//
+// Deprecated: Use [RetryServiceConfig]. This one also retries SplitShard, which is not idempotent; nodes
+// refuse those retries with the reason NOT_IDEMPOTENT.
+const ServiceConfig = `{
+  "loadBalancingConfig": [{"round_robin": {}}],
+  "methodConfig": [{
+    "name": [
+      {"service": "granary.v1.EventService", "method": "Publish"},
+      {"service": "granary.v1.EventService", "method": "Ask"},
+      {"service": "granary.v1.GrainService"},
+      {"service": "granary.v1.KindService"},
+      {"service": "granary.v1.ClusterService"},
+      {"service": "granary.v1.StreamService", "method": "List"}
+    ],
+    ` + retryPolicy + `
+  }]
+}`

@@ -1,0 +1,54 @@
+package client
+
+import (
+	"encoding/json"
+	"slices"
+	"testing"
+
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/reflect/protoregistry"
+)
+
+// notIdempotent are the unary methods whose repetition has a second effect, or fails although the call succeeded.
+var notIdempotent = []string{
+	"granary.v1.ClusterService.SplitShard",
+	"granary.v1.ClusterService.MoveShard",
+	"granary.v1.DeadLetterService.Retry",
+	"granary.v1.DeadLetterService.Drop",
+	"granary.v1.RepairService.Repair",
+}
+
+func TestEveryRPCIsClassifiedForRetries(t *testing.T) {
+	var config struct {
+		MethodConfig []struct {
+			Name []struct{ Service, Method string }
+		}
+	}
+	if err := json.Unmarshal([]byte(RetryServiceConfig), &config); err != nil {
+		t.Fatal(err)
+	}
+	retried := map[string]bool{}
+	for _, c := range config.MethodConfig {
+		for _, n := range c.Name {
+			retried[n.Service+"."+n.Method] = true
+		}
+	}
+	protoregistry.GlobalFiles.RangeFilesByPackage("granary.v1", func(f protoreflect.FileDescriptor) bool {
+		for i := range f.Services().Len() {
+			methods := f.Services().Get(i).Methods()
+			for j := range methods.Len() {
+				m := methods.Get(j)
+				name := string(m.FullName())
+				once := m.IsStreamingClient() || m.IsStreamingServer() || slices.Contains(notIdempotent, name)
+				if retried[name] == once {
+					t.Errorf("%s must be either in methodConfig, or a stream or in notIdempotent", name)
+				}
+				delete(retried, name)
+			}
+		}
+		return true
+	})
+	if len(retried) > 0 {
+		t.Errorf("methodConfig names whole services or unknown methods: %v", retried)
+	}
+}
