@@ -119,5 +119,8 @@ func served[P, R any](ctx context.Context, g *Gateway, of method, bad *answer.Re
 	if bad != nil {
 		return out, bad
 	}
+	if err := g.admit(ctx, of); err != nil {
+		return out, err
+	}
 	return f(ctx, req)
 }

@@ -73,11 +73,15 @@ const (
 	DeadLettered     = "DEAD_LETTERED"     // the turn failed; journaled
 	QueryFailed      = "QUERY_FAILED"      // the query's handler failed; nothing is changed
 	JournalCorrupt   = "JOURNAL_CORRUPT"   // stored bytes are damaged; restore this node or ask another
-	LogicMissing     = "LOGIC_MISSING"     // this binary lacks a version of the kind's logic; see the metadata
+	LogicMissing     = "LOGIC_MISSING"     // this binary lacks a version of the kind's logic, or the grain is suspended
 
 	NoDeadLetter = "NO_DEAD_LETTER" // the grain has no such record, or it is no dead letter
 	NotOpen      = "NOT_OPEN"       // the dead letter was retried or dropped before; the metadata has what became of it
 	NotRunnable  = "NOT_RUNNABLE"   // this binary cannot run the event; the dead letter stays open
+
+	InvalidMode    = "INVALID_MODE"    // an unknown repair mode
+	NotSuspended   = "NOT_SUSPENDED"   // only a suspended grain can be repaired
+	UpgradePending = "UPGRADE_PENDING" // the cluster version is too low; upgrade every node first
 
 	UnknownNode  = "UNKNOWN_NODE"   // the cluster has no such node
 	NodeNeeded   = "NODE_NEEDED"    // fewer nodes would be left than the replication factor; add one first, or force it
@@ -93,6 +97,8 @@ const (
 	ProducerFenced = "PRODUCER_FENCED" // another stream of this producer has a newer epoch; stop
 	ProducerGap    = "PRODUCER_GAP"    // the shard lacks what came before; reconnect under a larger epoch and resend
 
+	NodeStarting      = "NODE_STARTING"      // retry, on another node or later. Nothing was taken
+	NotIdempotent     = "NOT_IDEMPOTENT"     // a gRPC retry policy repeated a call that must not run twice
 	NodeStopping      = "NODE_STOPPING"      // retry, on another node or when this one is back
 	ShardUnavailable  = "SHARD_UNAVAILABLE"  // retry; the shard has no leader at the moment, or lost it meanwhile
 	NotLeader         = "NOT_LEADER"         // retry; another node leads the shard and was not reached. Nothing was taken
@@ -198,7 +204,7 @@ func (r *Refusal) Proto() *spb.Status {
 		bad := &errdetails.BadRequest{}
 		for _, v := range r.Violations[:min(len(r.Violations), maxViolations)] {
 			bad.FieldViolations = append(bad.FieldViolations, &errdetails.BadRequest_FieldViolation{
-				Field: v.Field, Description: Text(v.Description, maxDescription),
+				Field: Text(v.Field, maxDescription), Description: Text(v.Description, maxDescription),
 			})
 		}
 		s.Details = append(s.Details, pack(bad))
