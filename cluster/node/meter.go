@@ -7,6 +7,7 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/overview"
+	"github.com/granary-dev/granary/internal/resources"
 )
 
 // meterHalfLife is the time in which what was measured comes to count half, in seconds.
@@ -19,6 +20,7 @@ type meter struct {
 	// latest is what was measured last; never nil.
 	latest atomic.Pointer[measured]
 	limit  uint64 // of memory, in bytes; 0: not known
+	cpus   float64
 
 	// of the goroutine that ticks, from here on
 	at, cpu int64 // of the last look, in microseconds
@@ -49,7 +51,9 @@ type fading struct {
 }
 
 func newMeter(n *Node, shards int) *meter {
-	m := &meter{node: n, at: n.now(), cpu: processorTime(), limit: memoryLimit(), shards: make([]metered, shards)}
+	limits := resources.Current()
+	m := &meter{node: n, at: n.now(), cpu: processorTime(), limit: limits.Memory, cpus: limits.CPUs,
+		shards: make([]metered, shards)}
 	m.latest.Store(&measured{shards: make([]overview.ShardLoad, shards)})
 	return m
 }
@@ -73,7 +77,9 @@ func (m *meter) look() {
 	runners := m.node.runners()
 	m.shards = append(m.shards, make([]metered, len(runners)-len(m.shards))...) // by splits
 	next := &measured{shards: make([]overview.ShardLoad, len(m.shards)), memory: residentMemory()}
-	next.cpu = blend(was.cpu, min(1, float64(cpu-m.cpu)/float64(now-m.at)/float64(runtime.GOMAXPROCS(0))))
+	// GOMAXPROCS alone is not enough: Go rounds the quota up, and to at least 2.
+	cpus := min(m.cpus, float64(runtime.GOMAXPROCS(0)))
+	next.cpu = blend(was.cpu, min(1, float64(cpu-m.cpu)/float64(now-m.at)/cpus))
 	var all fading
 	fullest := 0.0
 	for i, r := range runners {
