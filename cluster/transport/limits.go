@@ -8,8 +8,10 @@ import (
 // Limits of a transport. What is 0 has its default.
 type Limits struct {
 	// MaxMessage is the length of the longest input, request or answer, in bytes. 9 MiB.
+	// A longer answer is sent as fragments if the peer accepts them.
 	MaxMessage int
 	// MaxRaft is the length of the longest message of Raft, in bytes. 16 MiB.
+	// For a peer that accepts fragments the limit is frame.MaxFragmented.
 	MaxRaft int
 	// RaftQueue, InputQueue, RequestQueue and AnswerQueue are how many bytes of each class wait for one peer at most. 32 MiB of Raft,
 	// 16 MiB of each other; none may be less than the longest message.

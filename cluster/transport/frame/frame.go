@@ -8,6 +8,7 @@
 //
 // Invariant: what one queue was given in one class comes out of one decoder in the same order, each message whole and
 // once, however it was cut into frames; and no bytes of a peer make a decoder panic or hold more than its limits.
+// A fragmented message keeps its order only among the appends of its shard.
 package frame
 
 import (
@@ -68,17 +69,20 @@ type Frame struct {
 
 // Numbers of the fields of a LinkRequest.
 const (
-	fieldHello    = 1
-	fieldRaft     = 2
-	fieldInputs   = 3
-	fieldRequests = 4
-	fieldAnswers  = 5
+	fieldHello     = 1
+	fieldRaft      = 2
+	fieldInputs    = 3
+	fieldRequests  = 4
+	fieldAnswers   = 5
+	fieldFragments = 6
 )
 
 // Decoder reads the frames of one link. The zero value is not ready; see [NewDecoder].
 type Decoder struct {
 	maxMessage int
 	partial    [classes]partial
+	lanes      map[laneKey]partial
+	fragmented int // final size of the messages in lanes
 }
 
 // partial is a message of which the first parts have come.
@@ -89,7 +93,9 @@ type partial struct {
 }
 
 // NewDecoder returns a decoder that takes inputs, requests and answers of up to maxMessage bytes.
-func NewDecoder(maxMessage int) *Decoder { return &Decoder{maxMessage: maxMessage} }
+func NewDecoder(maxMessage int) *Decoder {
+	return &Decoder{maxMessage: maxMessage, lanes: map[laneKey]partial{}}
+}
 
 // Decode reads the next frame. The bytes belong to the messages from now on. After an error the link is of no more use.
 func (d *Decoder) Decode(data []byte) (*Frame, error) {
@@ -111,7 +117,7 @@ func (d *Decoder) Decode(data []byte) (*Frame, error) {
 		if typ != protowire.BytesType {
 			continue // survey has refused it where it matters
 		}
-		if number <= fieldAnswers {
+		if number <= fieldFragments {
 			if items++; items > maxItems {
 				return nil, errItems
 			}
@@ -127,6 +133,8 @@ func (d *Decoder) Decode(data []byte) (*Frame, error) {
 			} else if errors.Is(err, errLater) { // Raft does without any of its messages
 				err = nil
 			}
+		case fieldFragments:
+			err = d.fragment(f, value, &items)
 		case fieldInputs:
 			var part partial
 			var whole bool
@@ -159,14 +167,14 @@ var (
 )
 
 // survey checks the outermost level of a frame, and returns how often each field is there and how many bytes are Raft's.
-func survey(data []byte) (count [fieldAnswers + 1]int, raft int, err error) {
+func survey(data []byte) (count [fieldFragments + 1]int, raft int, err error) {
 	for len(data) > 0 {
 		number, typ, value, n := field(data)
 		if n < 0 {
 			return count, 0, fmt.Errorf("frame: %w", protowire.ParseError(n))
 		}
 		data = data[n:]
-		if number > fieldAnswers {
+		if number > fieldFragments {
 			continue
 		}
 		if typ != protowire.BytesType {
@@ -202,6 +210,14 @@ func field(data []byte) (number protowire.Number, typ protowire.Type, value []by
 
 // part reads an Input, Request or Answer, and returns the message that it completes.
 func (d *Decoder) part(class Class, data []byte) (partial, bool, error) {
+	p, err := decodePart(class, data)
+	if err != nil {
+		return p, false, err
+	}
+	return d.partial[class].join(p, d.maxMessage)
+}
+
+func decodePart(class Class, data []byte) (partial, error) {
 	var p partial
 	fieldData, fieldMore := protowire.Number(2), protowire.Number(3)
 	if class == Inputs {
@@ -210,14 +226,14 @@ func (d *Decoder) part(class Class, data []byte) (partial, bool, error) {
 	for len(data) > 0 {
 		number, typ, n := protowire.ConsumeTag(data)
 		if n < 0 {
-			return p, false, protowire.ParseError(n)
+			return p, protowire.ParseError(n)
 		}
 		data = data[n:]
 		var to *uint64
 		switch number {
 		case fieldData:
 			if typ != protowire.BytesType {
-				return p, false, errWireType
+				return p, errWireType
 			}
 			p.data, n = protowire.ConsumeBytes(data)
 		case 1:
@@ -231,24 +247,23 @@ func (d *Decoder) part(class Class, data []byte) (partial, bool, error) {
 		}
 		if to != nil {
 			if typ != protowire.VarintType {
-				return p, false, errWireType
+				return p, errWireType
 			}
 			*to, n = protowire.ConsumeVarint(data)
 		}
 		if n < 0 {
-			return p, false, protowire.ParseError(n)
+			return p, protowire.ParseError(n)
 		}
 		data = data[n:]
 	}
-	return d.join(class, p)
+	return p, nil
 }
 
 // join adds a part to what has come of its message.
-func (d *Decoder) join(class Class, p partial) (partial, bool, error) {
-	begun := &d.partial[class]
+func (begun *partial) join(p partial, limit int) (partial, bool, error) {
 	if begun.more == 0 { // nothing has
-		if uint64(len(p.data)) > uint64(d.maxMessage) || p.more > uint64(d.maxMessage-len(p.data)) {
-			return p, false, fmt.Errorf("a message is longer than %d bytes", d.maxMessage)
+		if uint64(len(p.data)) > uint64(limit) || p.more > uint64(limit-len(p.data)) {
+			return p, false, fmt.Errorf("a message is longer than %d bytes", limit)
 		}
 		if p.more == 0 {
 			return p, true, nil
@@ -262,6 +277,14 @@ func (d *Decoder) join(class Class, p partial) (partial, bool, error) {
 	}
 	if p.a != begun.a || p.b != begun.b || len(p.data) == 0 || uint64(len(p.data))+p.more != begun.more {
 		return p, false, errors.New("a part does not continue the one before")
+	}
+	if n := uint64(len(begun.data) + len(p.data)); n > uint64(cap(begun.data)) {
+		// Grow in few steps: append would copy a large message five times over.
+		size := n + p.more
+		for size > 16*n {
+			size /= 16
+		}
+		begun.data = append(make([]byte, 0, size), begun.data...)
 	}
 	begun.data = append(begun.data, p.data...)
 	if begun.more = p.more; begun.more > 0 {

@@ -393,6 +393,9 @@ func FuzzDecode(f *testing.F) {
 		} else if err != nil {
 			return // the hello is not looked into here
 		}
+		if count, _, _ := survey(data); count[fieldFragments] > 0 {
+			return // see FuzzFragments
+		}
 		other.Raft = slices.DeleteFunc(other.Raft, func(m *peerv1.RaftMessage) bool {
 			var raft raftpb.Message
 			return proto.Unmarshal(m.Message, &raft) == nil && raft.GetType() > raftpb.MsgForgetLeader

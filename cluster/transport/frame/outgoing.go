@@ -4,9 +4,10 @@ import "google.golang.org/protobuf/encoding/protowire"
 
 // Outgoing is a frame to be sent.
 type Outgoing struct {
-	hello []byte
-	raft  []item
-	parts [classes][]piece
+	hello     []byte
+	raft      []item
+	parts     [classes][]piece
+	fragments []piece
 }
 
 // piece is an input, request or answer, or a part of one.
@@ -20,10 +21,11 @@ func Greeting(hello []byte) *Outgoing { return &Outgoing{hello: hello} }
 
 // Messages in the frame of each class; a part counts as one.
 func (f *Outgoing) Messages(class Class) int {
+	n := len(f.parts[class])
 	if class == Raft {
-		return len(f.raft)
+		n = len(f.raft)
 	}
-	return len(f.parts[class])
+	return n + countComplete(f.fragments, class)
 }
 
 // Size is the length of the frame, and how many bytes of it are not taken by reference.
@@ -49,6 +51,11 @@ func (f *Outgoing) Size() (size, copied int) {
 			size += n
 			copied += n - referenced(p.data)
 		}
+	}
+	for _, p := range f.fragments {
+		n := 1 + protowire.SizeBytes(p.size(Inputs))
+		size += n
+		copied += n - referenced(p.data)
 	}
 	return size, copied
 }
@@ -105,20 +112,27 @@ func (f *Outgoing) Encode(scratch []byte) []Piece {
 	}
 	for class, parts := range f.parts {
 		for i := range parts {
-			p := &parts[i]
-			w.open(fieldRaft+protowire.Number(class), p.size(Class(class)))
-			w.number(1, p.a)
-			if Class(class) == Inputs {
-				w.number(2, p.b)
-				w.bytes(3, p.data)
-				w.number(4, p.more)
-			} else {
-				w.bytes(2, p.data)
-				w.number(3, p.more)
-			}
+			w.part(fieldRaft+protowire.Number(class), Class(class), &parts[i])
 		}
 	}
+	for i := range f.fragments {
+		w.part(fieldFragments, Inputs, &f.fragments[i])
+	}
 	return w.pieces()
+}
+
+// part writes p in the wire format of a class.
+func (w *writer) part(n protowire.Number, class Class, p *piece) {
+	w.open(n, p.size(class))
+	w.number(1, p.a)
+	if class == Inputs {
+		w.number(2, p.b)
+		w.bytes(3, p.data)
+		w.number(4, p.more)
+	} else {
+		w.bytes(2, p.data)
+		w.number(3, p.more)
+	}
 }
 
 // writer appends fields; all their numbers are below 16, so a tag is a byte.

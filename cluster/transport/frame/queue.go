@@ -46,8 +46,12 @@ type Queue struct {
 	items  [classes]fifo
 	bytes  [classes]int
 	turn   int // which class goes first behind Raft
-	// maxRaft is the length of the longest message of Raft that can be sent.
+	// maxRaft is the length of the longest message of Raft that can be sent in one piece.
 	maxRaft int
+
+	fragmenting bool
+	fragmented  int // bytes of messages that are in a lane, or large and not yet there
+	lanes       []*lane
 }
 
 // NewQueue returns a queue that holds up to so many bytes of each class, and messages of Raft of up to maxRaft bytes.
@@ -63,7 +67,7 @@ func (q *Queue) Raft(messages []RaftMessage) (dropped int, err error) {
 		if wrong := q.fits(m, size); wrong != nil {
 			err = wrong
 			dropped++
-		} else if !q.add(Raft, item{a: m.Shard, m: m.M, size: size, cost: size + overhead}) {
+		} else if !q.addRaft(m, size) {
 			dropped++
 		}
 	}
@@ -74,7 +78,7 @@ func (q *Queue) fits(m RaftMessage, size int) error {
 	if err := Fits(m.M); err != nil {
 		return fmt.Errorf("shard %d: %w", m.Shard, err)
 	}
-	if size > q.maxRaft {
+	if size > q.maxRaft && !q.CanFragment(size) {
 		return fmt.Errorf("shard %d: a %v has %d bytes, more than the %d that a link takes", m.Shard, m.M.GetType(), size, q.maxRaft)
 	}
 	return nil
@@ -118,7 +122,7 @@ func (q *Queue) Empty() bool {
 			return false
 		}
 	}
-	return true
+	return len(q.lanes) == 0
 }
 
 // Clear drops all that waits, and returns how many messages that were.
@@ -128,6 +132,10 @@ func (q *Queue) Clear() (dropped [len(Classes)]int) {
 		q.items[class] = fifo{}
 		q.bytes[class] = 0
 	}
+	for _, l := range q.lanes {
+		dropped[l.key.class] += countComplete(l.pieces, l.key.class)
+	}
+	q.lanes, q.fragmented = nil, 0
 	return dropped
 }
 
@@ -140,6 +148,11 @@ func (q *Queue) Next() *Outgoing {
 	size, count := 0, 0
 	for list := &q.items[Raft]; list.len() > 0; {
 		it := list.front()
+		if q.divert(it) {
+			q.bytes[Raft] -= it.cost
+			list.pop()
+			continue
+		}
 		entries := len(it.m.GetEntries())
 		if count > 0 && (size+it.size > raftBytes || count+1+entries > sendItems) {
 			break
@@ -150,6 +163,7 @@ func (q *Queue) Next() *Outgoing {
 		f.raft = append(f.raft, *it)
 		list.pop()
 	}
+	f.fragments = q.nextFragments()
 	room := shareBytes
 	for i := range 3 {
 		class := Inputs + Class((q.turn+i)%3)
