@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -42,6 +43,9 @@ type Log struct {
 	starved     bool // a follower was refused entries for want of allowance
 	read        struct{ index, term uint64 }
 	keyBuf      []byte
+	// large has the terms of entries above maxRecent, by index. Raft asks for a term with every heartbeat.
+	large     map[uint64]uint64
+	lastLarge uint64 // index of the large entry that was last read from disk
 }
 
 // Limits of a log.
@@ -63,7 +67,12 @@ type tail struct {
 
 // ReadAhead is what logs that share it may read from disk for followers that lag, in bytes, until somebody fills it up
 // again. A log that has none left sends nothing; Raft asks again with the follower's next answer.
-type ReadAhead struct{ Bytes int }
+type ReadAhead struct {
+	Bytes int
+	// Debt grows when a log reads the same large entry again, which it does only while Debt is 0. The owner reduces it
+	// over time, so that a follower that cannot receive the entry does not keep the commit loop busy.
+	Debt int
+}
 
 // Share bounds what the log reads from disk for followers. Without it there is no bound.
 func (l *Log) Share(r *ReadAhead) { l.reads = r }
@@ -71,7 +80,7 @@ func (l *Log) Share(r *ReadAhead) { l.reads = r }
 // OpenLog opens the log of a shard. A shard that is not there begins with voter as its only voter; with voter 0 it waits
 // for an image, see [Store.OpenIndex]. It reads and checks the entries behind the applied index.
 func (s *Store) OpenLog(shard, voter uint64) (*Log, error) {
-	l := &Log{store: s, shard: shard, hard: &raftpb.HardState{}}
+	l := &Log{store: s, shard: shard, hard: &raftpb.HardState{}, large: map[uint64]uint64{}}
 	a, err := s.loadApplied(shard)
 	if err != nil {
 		return nil, err
@@ -209,11 +218,25 @@ func (l *Log) Term(i uint64) (uint64, error) {
 	if e := l.cached(i); e != nil {
 		return e.GetTerm(), nil
 	}
+	if term, ok := l.large[i]; ok {
+		return term, nil
+	}
 	e, err := l.Read(i)
 	if err != nil {
 		return 0, err
 	}
+	l.noteLarge(e)
 	return e.GetTerm(), nil
+}
+
+// noteLarge reports whether an entry is large, and if so remembers its term.
+func (l *Log) noteLarge(e *raftpb.Entry) bool {
+	if sizeOf(e) <= maxRecent {
+		return false
+	}
+	maps.DeleteFunc(l.large, func(index, _ uint64) bool { return index < l.floor })
+	l.large[e.GetIndex()] = e.GetTerm()
+	return true
 }
 
 // Has tells whether the log has an entry with this index and term above its floor.
@@ -232,7 +255,7 @@ func (l *Log) Entries(lo, hi, maxSize uint64) (out []*raftpb.Entry, err error) {
 	}
 	var size uint64
 	if kept := l.last + 1 - uint64(len(l.recent)); lo < kept {
-		if lo <= l.applied && l.reads != nil && l.reads.Bytes <= 0 {
+		if lo <= l.applied && l.reads != nil && (l.reads.Bytes <= 0 || lo == l.lastLarge && l.reads.Debt > 0) {
 			// only a follower needs what is applied. For an error that Raft knows it asks for a snapshot, and gets none
 			l.starved = true
 			return nil, raft.ErrCompacted
@@ -275,7 +298,9 @@ func (l *Log) fromDisk(lo, hi, maxSize uint64) (out []*raftpb.Entry, size uint64
 		if err != nil {
 			return nil, 0, err
 		}
-		out = append(out, e)
+		if out = append(out, e); size >= maxSize || size+maxRecent > maxSize && l.large[index+1] != 0 {
+			break // advancing the iterator would load an entry that does not fit
+		}
 	}
 	if err := it.Error(); err != nil {
 		return nil, 0, fmt.Errorf("shard %d index %d: %w", l.shard, lo+uint64(len(out)), damage(err))
@@ -286,6 +311,12 @@ func (l *Log) fromDisk(lo, hi, maxSize uint64) (out []*raftpb.Entry, size uint64
 	if end := out[len(out)-1]; lo <= l.applied {
 		if l.reads != nil {
 			l.reads.Bytes -= int(size)
+			if l.noteLarge(out[0]) {
+				if lo == l.lastLarge {
+					l.reads.Debt += sizeOf(out[0])
+				}
+				l.lastLarge = lo
+			}
 		}
 		if end.GetIndex() <= l.applied { // it changes no more
 			l.read.index, l.read.term = end.GetIndex(), end.GetTerm()
@@ -319,6 +350,7 @@ func (l *Log) Append(b *pebble.Batch, entries []*raftpb.Entry) error {
 				return err
 			}
 		}
+		maps.DeleteFunc(l.large, func(index, _ uint64) bool { return index >= first })
 		keep := max(len(l.recent)-int(l.last+1-first), 0)
 		for _, e := range l.recent[keep:] {
 			l.recentBytes -= sizeOf(e)
@@ -358,6 +390,7 @@ func (l *Log) Append(b *pebble.Batch, entries []*raftpb.Entry) error {
 func (l *Log) forget(n int) (bytes int) {
 	for _, e := range l.recent[:n] {
 		bytes += sizeOf(e)
+		l.noteLarge(e)
 	}
 	l.recentBytes -= bytes
 	kept := copy(l.recent, l.recent[n:])
@@ -389,6 +422,9 @@ func (l *Log) Applied(index uint64) {
 	if first := l.last + 1 - uint64(len(l.recent)); index > first {
 		// the applied entry itself stays: Raft asks for its term
 		l.tail.bytes += l.forget(int(min(index-first, uint64(len(l.recent)))))
+	}
+	if e := l.cached(index); e != nil && l.noteLarge(e) {
+		l.tail.bytes += l.forget(1)
 	}
 	l.floor = max(l.floor, 1)
 	if l.tail.bytes < l.store.tail/tailMarks && l.tail.entries < markEntries {

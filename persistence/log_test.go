@@ -628,3 +628,35 @@ func TestConfigurationOfTheAppliedIndex(t *testing.T) {
 		t.Errorf("subscribers are shown %d entries up to %+v, %v", len(entries), place, err)
 	}
 }
+
+func TestLargeEntriesAreNotReadRepeatedly(t *testing.T) {
+	s := openStore(t, vfs.NewMem())
+	defer s.Close()
+	l, large := openLog(t, s), strings.Repeat("x", maxRecent)
+	put(t, s, l, raftEntry(1, 1, "a"), raftEntry(2, 1, large), raftEntry(3, 1, "b"))
+	put(t, s, l, raftEntry(2, 2, "replaced"), raftEntry(3, 2, large), raftEntry(4, 3, large))
+	l.Applied(4)
+	if l.Kept() != 0 || !l.Has(2, 2) {
+		t.Errorf("%d bytes kept; replaced entry has its new term: %v", l.Kept(), l.Has(2, 2))
+	}
+	reads := &ReadAhead{Bytes: 1 << 30}
+	l.Share(reads)
+	readable := func(index uint64) bool {
+		entries, _ := l.Entries(index, 5, 1<<10)
+		return len(entries) == 1
+	}
+	for i, want := range []bool{true, true, false} {
+		if readable(3) != want || !readable(2) {
+			t.Fatalf("read %d: want the large entry readable: %v, and the small one always", i, want)
+		}
+	}
+	if reads.Debt = 0; !readable(3) {
+		t.Error("the large entry stays unreadable without debt")
+	}
+	if err := s.db.DeleteRange(logKey(nil, l.shard, 0), logKey(nil, l.shard, 5), nil); err != nil {
+		t.Fatal(err)
+	}
+	if !l.Has(3, 2) || !l.Has(4, 3) {
+		t.Error("the term of a large entry was read from disk")
+	}
+}

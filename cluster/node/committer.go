@@ -27,7 +27,7 @@ type committer struct {
 	queue    []work
 	sleeping bool
 	wake     chan struct{}
-	from     map[uint64]int // bytes of messages in the queue, by node
+	from     map[uint64]backlog // by node
 
 	pace pace
 	late atomic.Int32 // ticks since the loop took one
@@ -71,8 +71,9 @@ type imageSent struct {
 }
 
 func newCommitter(n *Node, h *replication.Host) *committer {
+	h.Logger = n.opts.Logger
 	return &committer{node: n, host: h, wake: make(chan struct{}, 1), out: map[uint64][]transport.RaftMessage{},
-		leaving: map[uint64]int{}, dropping: map[uint64]bool{}, settling: map[uint64]bool{}, from: map[uint64]int{}, pace: pace{held: map[uint64]bool{}}}
+		leaving: map[uint64]int{}, dropping: map[uint64]bool{}, settling: map[uint64]bool{}, from: map[uint64]backlog{}, pace: pace{held: map[uint64]bool{}}}
 }
 
 func (c *committer) post(w work) {
@@ -146,6 +147,23 @@ func (c *committer) vouch() {
 	for to, list := range out {
 		c.node.cluster.links.Raft(to, list)
 	}
+}
+
+// answerHeartbeats is the follower's counterpart of vouch. All followers write a large entry at the same time, and their
+// leader would step down if none answered meanwhile. The answers carry no context, so they confirm no read.
+func (c *committer) answerHeartbeats(from uint64, messages []transport.RaftMessage) {
+	if late := c.late.Load(); late < fewTicks || late > heldTicks {
+		return
+	}
+	leaders := c.node.cluster.groups.Load().leaders
+	var out []transport.RaftMessage
+	for _, m := range messages {
+		if m.M.GetType() == raftpb.MsgHeartbeat && leaders[m.Shard] == (leading{m.M.GetFrom(), m.M.GetTerm()}) {
+			out = append(out, transport.RaftMessage{Shard: m.Shard, M: &raftpb.Message{
+				Type: raftpb.MsgHeartbeatResp.Enum(), From: m.M.To, To: m.M.From, Term: m.M.Term}})
+		}
+	}
+	c.node.cluster.links.Raft(from, out)
 }
 
 func (c *committer) wakeUp() {

@@ -55,6 +55,13 @@ func TestSlowLoopLeadsOn(t *testing.T) {
 	}) {
 		t.Error("a node that was held up for three seconds lost what it led, three times")
 	}
+	if !leadsOn(func() {
+		defer c.holdUp(1)()
+		defer c.holdUp(2)()
+		time.Sleep(3 * time.Second)
+	}) {
+		t.Error("a leader stepped down while both followers were busy writing, three times")
+	}
 	// what others sent meanwhile may have been too much to be kept: then there are only ticks
 	if !leadsOn(func() {
 		release := c.holdUp(0)

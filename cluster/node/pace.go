@@ -19,6 +19,9 @@ const (
 	// maxUnstepped of the messages of one node may wait for the commit loop, which may be writing. What comes beyond is dropped,
 	// and sent again by Raft. Those that the loop has in hand count no more.
 	maxUnstepped = 32 << 20
+	// Entries above largeEntry have their own limit, so that they and ordinary messages do not displace each other.
+	largeEntry        = 4 << 20
+	maxUnsteppedLarge = 512 << 20
 	// itemBytes is what an entry or a message takes beside its data.
 	itemBytes = 64
 )
@@ -96,22 +99,31 @@ func (c *committer) goOnOne(shard uint64) error {
 	return c.host.Hold(shard, false)
 }
 
+// backlog is the size of one node's messages that wait for the commit loop.
+type backlog struct{ ordinary, large int }
+
 // take queues messages of another node, unless too much of it waits.
 func (c *committer) take(from uint64, messages []transport.RaftMessage) {
-	n := 0
+	c.answerHeartbeats(from, messages)
+	n, large := 0, 0
 	for _, m := range messages {
 		n += itemBytes
 		for _, e := range m.M.GetEntries() {
-			n += itemBytes + len(e.GetData())
+			if size := len(e.GetData()); size > largeEntry {
+				large += size
+			} else {
+				n += itemBytes + size
+			}
 		}
 	}
 	c.mu.Lock()
-	if at := c.from[from]; at > 0 && at+n > maxUnstepped {
+	at := c.from[from]
+	if at.ordinary > 0 && at.ordinary+n > maxUnstepped || large > 0 && at.large > maxUnsteppedLarge {
 		c.mu.Unlock()
 		c.pace.dropped.Add(uint64(len(messages)))
 		return
 	}
-	c.from[from] += n
+	c.from[from] = backlog{at.ordinary + n, at.large + large}
 	c.mu.Unlock()
 	c.post(work{raft: messages})
 }

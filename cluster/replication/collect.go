@@ -120,7 +120,7 @@ func (h *Host) ready(g *group, b *pebble.Batch) (sync bool, err error) {
 				h.events = append(h.events, Event{g.shard, ImageWanted{Replica: m.GetTo(), Index: at.GetIndex(), Term: at.GetTerm()}})
 			default:
 				if !g.tellsLittle(m) {
-					h.post(g, m)
+					h.post(g, g.trimProbe(m))
 				}
 			}
 		}
@@ -140,6 +140,19 @@ func (g *group) tellsLittle(m *raftpb.Message) (little bool) {
 		little = little || id == m.GetTo() && p.State == tracker.StateReplicate && !p.MsgAppFlowPaused
 	})
 	return little
+}
+
+// trimProbe removes a large entry from a probe. Raft repeats a probe after every heartbeat, which would send the entry
+// many times while it is in transit. The answer to an empty probe ends probing as well, and the entry follows once.
+func (g *group) trimProbe(m *raftpb.Message) *raftpb.Message {
+	if e := m.GetEntries(); len(e) == 1 && len(e[0].GetData()) > maxMessage {
+		g.node.WithProgress(func(id uint64, _ raft.ProgressType, p tracker.Progress) {
+			if id == m.GetTo() && p.State == tracker.StateProbe {
+				m.Entries = nil
+			}
+		})
+	}
+	return m
 }
 
 // post lets a message leave. What a replica asks of its leader does not: shards ask only where they lead.

@@ -42,23 +42,3 @@ func (h *Host) fail(g *group, err error) {
 	h.events = append(h.events, Event{g.shard, Failed{fmt.Errorf("shard %d: %w", g.shard, err)}})
 	h.Remove(g.shard)
 }
-
-// quiet drops what Raft reports: all of it that matters to an operator is told as an event. Its panics end the group, see fault.
-type quiet struct{}
-
-func (quiet) Debug(...any)            {}
-func (quiet) Debugf(string, ...any)   {}
-func (quiet) Error(...any)            {}
-func (quiet) Errorf(string, ...any)   {}
-func (quiet) Info(...any)             {}
-func (quiet) Infof(string, ...any)    {}
-func (quiet) Warning(...any)          {}
-func (quiet) Warningf(string, ...any) {}
-func (quiet) Fatal(v ...any)          { panic(fault(fmt.Sprint(v...))) }
-func (quiet) Fatalf(f string, v ...any) {
-	panic(fault(fmt.Sprintf(f, v...)))
-}
-func (quiet) Panic(v ...any) { panic(fault(fmt.Sprint(v...))) }
-func (quiet) Panicf(f string, v ...any) {
-	panic(fault(fmt.Sprintf(f, v...)))
-}

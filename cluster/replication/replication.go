@@ -39,6 +39,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 
 	"go.etcd.io/raft/v3"
@@ -59,9 +60,11 @@ const (
 	maxInflightBytes = 2 << 20
 	// maxApplying is how much a shard is given in one round, and at most twice of it, beside one entry, while it has no room.
 	maxApplying    = 1 << 20
-	maxUncommitted = 256 << 20
+	maxUncommitted = 1 << 30
 	// maxReads is how much is read from disk in one round for followers that lag, of all groups together.
 	maxReads = 4 << 20
+	// maxRereads is how much of large entries is read from disk repeatedly, per tick.
+	maxRereads = 8 << 20
 )
 
 // ReplicaID is the id of a shard's replica in Raft. node is from 1 to 2^32-1; serial tells apart the replicas that a shard had
@@ -135,7 +138,10 @@ type Host struct {
 	out    []Message
 	reads  persistence.ReadAhead
 	ticks  int
+	logged map[string]*logWindow // by format string
 
+	// Logger receives Raft's warnings and errors. By default they are discarded.
+	Logger *slog.Logger
 	// MaxInflight is how many appends may be on their way to a replica that has not answered; 256 by default. To be set before
 	// groups are added.
 	MaxInflight int
@@ -143,7 +149,8 @@ type Host struct {
 
 // NewHost returns a host without groups, of a node.
 func NewHost(node uint64) *Host {
-	return &Host{node: node, groups: map[uint64]*group{}, MaxInflight: maxInflight}
+	return &Host{node: node, groups: map[uint64]*group{}, MaxInflight: maxInflight,
+		logged: map[string]*logWindow{}, Logger: slog.New(slog.DiscardHandler)}
 }
 
 // Add opens the group of a shard over its log. replica is the id of this node's, applied the index up to which the shard has
@@ -183,7 +190,7 @@ func (h *Host) open(g *group, replica uint64, log *persistence.Log, applied uint
 		AsyncStorageWrites: true, MaxSizePerMsg: maxMessage, MaxInflightMsgs: h.MaxInflight, MaxInflightBytes: maxInflightBytes,
 		MaxCommittedSizePerReady: maxApplying, MaxUncommittedEntriesSize: maxUncommitted,
 		CheckQuorum: true, PreVote: true, DisableProposalForwarding: true, StepDownOnRemoval: true,
-		Logger: quiet{},
+		Logger: raftLogger{h, g.shard},
 	})
 	if err != nil {
 		return fmt.Errorf("shard %d: %w", g.shard, err)
@@ -252,6 +259,7 @@ func (h *Host) campaign(g *group) error {
 // Tick moves the logical clock of all groups on.
 func (h *Host) Tick() error {
 	h.ticks++
+	h.reads.Debt = max(0, h.reads.Debt-maxRereads)
 	return h.each(func(g *group) error {
 		if g.paused {
 			return nil
