@@ -30,6 +30,9 @@ type Definition struct {
 	byName  map[string]*EventType
 	queries []*QueryType
 	streams []string
+	aliases map[string]string // current full names by former ones
+
+	recursive bool // the state can nest deeper than the decoder allows
 
 	earlier []*Definition // by version; none in those themselves
 }
@@ -74,11 +77,48 @@ func (d *Definition) AppendState(dst []byte, state proto.Message) ([]byte, error
 // DecodeState reads what [Definition.AppendState] wrote.
 func (d *Definition) DecodeState(data []byte) (proto.Message, error) { return d.state.Decode(data) }
 
+// StateSize returns the number of bytes that [Definition.AppendState] would append.
+func (d *Definition) StateSize(state proto.Message) int64 {
+	if f, ok := state.(fastAppender); ok {
+		return int64(f.SizeVT())
+	}
+	return int64(proto.Size(state))
+}
+
+// CheckState returns an error if [Definition.DecodeState] would refuse what [Definition.AppendState] wrote. The
+// encoders let two faults pass: invalid UTF-8 in a flat message, and nesting that is too deep.
+func (d *Definition) CheckState(data []byte) (err error) {
+	switch {
+	case d.state.flat && len(d.state.texts) > 0:
+		err = d.state.checkTexts(data)
+	case d.recursive:
+		_, err = d.state.Decode(data)
+	}
+	return err
+}
+
+// recursive reports whether messages of a type can nest without bound. onPath holds the types visited so far, and is
+// true for those that contain this one.
+func recursive(d protoreflect.MessageDescriptor, onPath map[protoreflect.FullName]bool) bool {
+	if cycle, visited := onPath[d.FullName()]; visited {
+		return cycle
+	}
+	onPath[d.FullName()] = true
+	for i := range d.Fields().Len() {
+		if m := d.Fields().Get(i).Message(); m != nil && recursive(m, onPath) {
+			return true
+		}
+	}
+	onPath[d.FullName()] = false
+	return d.ExtensionRanges().Len() > 0
+}
+
 // EventType is one event message of a kind, with its handler.
 type EventType struct {
 	messageType
-	kind   *Definition
-	handle func(t *Turn, state, event proto.Message) error
+	kind    *Definition
+	aliases []string
+	handle  func(t *Turn, state, event proto.Message) error
 }
 
 // messageType makes, reads and writes messages of one protobuf type by the fastest way the type offers.

@@ -67,6 +67,10 @@ type Kind[S proto.Message] struct {
 	// Earlier versions of the logic, each beside the handlers it had. They replay their own records, and run
 	// during a rolling upgrade: see "Raising a version".
 	Earlier []Logic[S]
+	// Aliases maps the former full name of each renamed message to the message as it is now, for example
+	// {"shop.v1.Added": &shopv1.ItemAdded{}}. The journal names events, sends, reminders, stream messages and replies,
+	// so an alias must stay as long as records with the former name are replayed. States need none.
+	Aliases map[string]proto.Message
 }
 
 // Logic is the logic of a kind as it was in an earlier version. One that lists no queries uses the newest ones.
@@ -121,6 +125,7 @@ func (k Kind[S]) Define() (*Definition, error) {
 		SnapshotEvery: k.SnapshotEvery, IDWindow: k.IDWindow,
 		state: newMessageType(s.ProtoReflect().Type()),
 	}
+	d.recursive = recursive(d.StateDescriptor(), map[protoreflect.FullName]bool{})
 	if d.SnapshotEvery == 0 {
 		d.SnapshotEvery = DefaultSnapshotEvery
 	}
@@ -155,6 +160,9 @@ func (k Kind[S]) Define() (*Definition, error) {
 		d.earlier = append(d.earlier, &old)
 	}
 	sort.Slice(d.earlier, func(i, j int) bool { return d.earlier[i].Version < d.earlier[j].Version })
+	if err := d.defineAliases(k.Aliases); err != nil {
+		return nil, err
+	}
 	return d, nil
 }
 
