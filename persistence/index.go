@@ -264,7 +264,7 @@ func (x *Index) apply(h *entry.Header, r *entry.Record) error {
 	x.records++
 	x.at.lastTime = max(x.at.lastTime, r.Time)
 	switch r.Type {
-	case entry.Input, entry.Void, entry.DeadLetter, entry.Timer:
+	case entry.Input, entry.Void, entry.DeadLetter, entry.Timer, entry.Replacement:
 	case entry.Snapshot:
 		if r.Snapshot.Chunk != 1 {
 			return nil

@@ -198,9 +198,9 @@ func ReadSnapshot(fetch Fetch, p SnapshotPointer) (first entry.Record, state []b
 			return first, nil, fmt.Errorf("index %d: snapshot codec %d, key %d: %w", p.Index, rec.Snapshot.Codec, rec.Snapshot.Key, entry.ErrTooNew)
 		}
 		if chunk == 1 {
-			first, state = rec, rec.Payload
+			first, state = rec, slices.Clip(rec.Payload) // appending must not write into the entry
 		} else {
-			state = append(state[:len(state):len(state)], rec.Payload...)
+			state = append(state, rec.Payload...)
 		}
 		if chunk >= rec.Snapshot.Chunks {
 			break

@@ -25,7 +25,7 @@
 //	uv      codec of the records (0 as they are)
 //	uv      compression dictionary id (0 none)
 //	uv      encryption key id (0 none)
-//	uv      feature level: a reader below it must stop (now 1)
+//	uv      feature level: a reader below it must stop (2 with a state replacement, otherwise 1)
 //	uv      shard lineage
 //	uv      execution term: the term in which the turns ran
 //	uv      index that the leader gave this entry
@@ -86,6 +86,13 @@
 // or "dropped". Behind a retry it is in the entry of the second run, behind that record. The second run has the event, event
 // time, source, sender, hops, trace and payload of the dead letter, but no id, producer, sequence and cause; and the header
 // granary-retry-of says the seq in decimal. So a record with a sender and no cause was taken in before and moves no inbox.
+//
+// A state replacement (type 14) takes the next seq of its grain, names the running version in logic and describes the
+// repair in reason. A snapshot with the same seq follows it immediately and holds the new state. Replay never crosses
+// it. Reminders and dead letters are not affected.
+//
+// Extension 2 is the state digest of a turn: 8 bytes, the XXH64 of the encoded state after it. Only some turns have
+// one. Extension 4 is empty and marks a digest written by a handler that was known to contradict earlier digests.
 //
 // A split is alone in its entry. Its payload is: uv shard that gets the upper half, then the first hash of the shard that is
 // split, the first of the upper half, and the last, 8 bytes each. The shard that is made of it begins with the same log up to

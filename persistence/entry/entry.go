@@ -14,8 +14,12 @@ const (
 	FrameFormat = 1
 	// Format is the version of the entry.
 	Format = 1
-	// FeatureLevel rises when a record gets a meaning that an older reader must not skip.
+	// FeatureLevel is the level of an entry that every release can read. An entry names the lowest level it needs.
 	FeatureLevel = 1
+	// MaxFeatureLevel rises when a record gets a meaning that an older reader must not skip.
+	MaxFeatureLevel = replacementLevel
+
+	replacementLevel = 2
 )
 
 // ErrCorrupt is at the root of every error about bytes that are not what was written.
@@ -107,11 +111,18 @@ type Builder struct {
 	names   map[string]uint64
 	order   []string
 	count   int
+	level   uint64 // needed by the records so far
 }
+
+// keptBytes is the largest buffer that a builder reuses. Only large snapshots need more.
+const keptBytes = 8 << 20
 
 // Reset empties the builder and sets the time base of the next entry.
 func (b *Builder) Reset(timeBase int64) {
-	b.records = b.records[:0]
+	if cap(b.records) > keptBytes {
+		b.records = nil
+	}
+	b.records, b.level = b.records[:0], 0
 	b.base = timeBase
 	if b.names == nil {
 		b.names = map[string]uint64{}
@@ -137,7 +148,8 @@ func (b *Builder) Close(h Header) []byte {
 	}
 	dst := make([]byte, 0, n)
 	dst = append(dst, Format)
-	for _, v := range [headerNumbers]uint64{h.Codec, h.Dictionary, h.Key, FeatureLevel, h.Lineage, h.Term, h.Index, h.Previous, uint64(b.base)} {
+	level := max(b.level, FeatureLevel)
+	for _, v := range [headerNumbers]uint64{h.Codec, h.Dictionary, h.Key, level, h.Lineage, h.Term, h.Index, h.Previous, uint64(b.base)} {
 		dst = binary.AppendUvarint(dst, v)
 	}
 	dst = binary.AppendUvarint(dst, uint64(len(b.order)))
@@ -217,7 +229,7 @@ func (r *Reader) Reset(data []byte) error {
 	switch {
 	case d.bad:
 		return fmt.Errorf("entry: %w: bad header", ErrCorrupt)
-	case h.Feature > FeatureLevel:
+	case h.Feature > MaxFeatureLevel:
 		return fmt.Errorf("entry: feature level %d: %w", h.Feature, ErrTooNew)
 	case h.Codec != 0 || h.Dictionary != 0 || h.Key != 0:
 		return fmt.Errorf("entry: codec %d, dictionary %d, key %d: %w", h.Codec, h.Dictionary, h.Key, ErrTooNew)

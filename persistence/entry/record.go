@@ -26,12 +26,14 @@ const (
 	Answer         Type = 11 // the reply to an event whose turn deferred it
 	Settlement     Type = 12 // a dead letter was retried or dropped
 	Split          Type = 13 // the shard gave its upper half away
-	lastType            = Split
+	Replacement    Type = 14 // a repair replaced a grain's state with the snapshot that follows
+	lastType            = Replacement
 )
 
 var typeNames = [...]string{Input: "input", Void: "void", DeadLetter: "dead letter", Snapshot: "snapshot",
 	LogicChange: "logic change", Tombstone: "tombstone", Timer: "timer", Session: "session", Expiry: "expiry",
-	CompactionMark: "compaction mark", Answer: "answer", Settlement: "settlement", Split: "split"}
+	CompactionMark: "compaction mark", Answer: "answer", Settlement: "settlement", Split: "split",
+	Replacement: "state replacement"}
 
 // String is the type in words.
 func (t Type) String() string {
@@ -44,7 +46,7 @@ func (t Type) String() string {
 // Numbered tells whether records of this type take a seq of their grain.
 func (t Type) Numbered() bool {
 	switch t {
-	case Input, Void, DeadLetter, Timer, Tombstone:
+	case Input, Void, DeadLetter, Timer, Tombstone, Replacement:
 		return true
 	}
 	return false
@@ -239,6 +241,9 @@ func (rec *Record) presence(base int64) (p uint64) {
 
 // Append adds a record to the open entry and returns its ordinal. rec.Time must not be before the time base.
 func (b *Builder) Append(rec *Record) uint32 {
+	if rec.Type == Replacement {
+		b.level = replacementLevel
+	}
 	p := rec.presence(b.base)
 	d := append(b.scratch[:0], byte(rec.Type))
 	d = binary.AppendUvarint(d, p)

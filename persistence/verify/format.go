@@ -151,7 +151,7 @@ func readEntry(data []byte, begin func(header) bool, fn func(*record) bool) erro
 	switch {
 	case c.err != nil:
 		return c.err
-	case h.feature > 1:
+	case h.feature > 2:
 		return fmt.Errorf("feature level %d: written by a later version", h.feature)
 	case h.codec|h.dictionary|h.key != 0:
 		return fmt.Errorf("codec %d, dictionary %d, key %d: written by a later version", h.codec, h.dictionary, h.key)
@@ -203,12 +203,13 @@ const (
 	answer       = 11
 	settlement   = 12
 	split        = 13
-	lastOfRecord = split
+	replacement  = 14
+	lastOfRecord = replacement
 )
 
 var recordNames = [...]string{input: "input", void: "void", deadLetter: "dead letter", snapshot: "snapshot", logicChange: "logic change",
 	tombstone: "tombstone", timer: "timer", session: "session", expiry: "expiry", compaction: "compaction mark",
-	answer: "answer", settlement: "settlement", split: "split"}
+	answer: "answer", settlement: "settlement", split: "split", replacement: "state replacement"}
 
 // Types of effects.
 const (
@@ -461,7 +462,7 @@ func (r *record) outcome() uint64 {
 // numbered tells whether a record takes a seq of its grain.
 func (r *record) numbered() bool {
 	switch r.kindOf {
-	case input, void, deadLetter, timer, tombstone:
+	case input, void, deadLetter, timer, tombstone, replacement:
 		return true
 	}
 	return false

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -29,6 +30,9 @@ type grain struct {
 	unknown string // why
 	ranBy   uint64 // version of the records behind the last snapshot; 0: there are none that changed the state
 	unran   bool   // some of its turns could not be run again
+
+	held     replayFindings
+	replaced bool // the last record is a state replacement, whose snapshot is still to come
 
 	// A snapshot of which some chunks were read; they stand one behind the other.
 	open     *snapshotPart
@@ -68,6 +72,7 @@ func (s *shard) newGrain(r *record) *grain {
 
 // numbered takes a record that has a seq.
 func (g *grain) numbered(s *shard, r *record) {
+	g.checkReplaced(s)
 	if r.seq != g.seq+1 {
 		s.at(r, "seq %d follows %d", r.seq, g.seq)
 	}
@@ -82,8 +87,11 @@ func (g *grain) numbered(s *shard, r *record) {
 		g.before, g.entry = g.entry, s.index
 	}
 	g.seq, g.time = r.seq, r.time
-	if r.kindOf == input || r.kindOf == timer {
+	switch r.kindOf {
+	case input, timer:
 		g.turn(s, r)
+	case replacement:
+		g.replace()
 	}
 }
 
@@ -132,11 +140,11 @@ func (g *grain) turn(s *shard, r *record) {
 		return
 	}
 	lost := func(format string, args ...any) {
-		s.at(r, format, args...)
+		g.differs(s, r, format, args...)
 		g.state, g.unknown = nil, "an earlier turn of the grain could not be run again"
 	}
 	event, ok := kind.Event(r.event)
-	if !ok || event.Name != r.event {
+	if !ok || !slices.Contains(event.Names(), r.event) {
 		lost("kind %s has no event %s", kind.Name, printable([]byte(r.event)))
 		return
 	}
@@ -152,33 +160,33 @@ func (g *grain) turn(s *shard, r *record) {
 	out := s.runner.Run(event, in, g.state, msg)
 	s.v.report.Turns++
 	if out.Err != nil {
-		s.v.report.Differing++
 		lost("journaled as folded, but the turn fails when it is run again: %v", out.Err)
 		return
 	}
+	if !g.matchesDigest(r) {
+		lost("the state after the turn differs from the journal's digest: the handler changed or is not deterministic")
+		return
+	}
 	if len(out.Effects) != len(r.effects) {
-		s.differs(r, "%d effects are journaled, the turn run again has %d", len(r.effects), len(out.Effects))
+		g.differs(s, r, "%d effects are journaled, the turn run again has %d", len(r.effects), len(out.Effects))
 		return
 	}
 	for i, want := range out.Effects {
+		if former := r.effects[i].event; s.v.o.Catalog.Renamed(former, want.Type) {
+			want.Type = former
+		}
 		if got := r.effects[i]; !got.is(effectOf(&want)) {
 			again := effectOf(&want).name()
 			if again == got.name() {
 				again = "another of these"
 			}
-			s.differs(r, "effect %d is %s, and %s when the turn is run again", i, got.name(), again)
+			g.differs(s, r, "effect %d is %s, and %s when the turn is run again", i, got.name(), again)
 			return
 		}
 	}
-	if !bytes.Equal(r.reply, out.Reply) {
-		s.differs(r, "the reply of %d bytes is not that of the turn run again, of %d", len(r.reply), len(out.Reply))
+	if !bytes.Equal(r.reply, out.Reply) && !s.v.o.Catalog.RenamedReply(r.reply, out.Reply) {
+		g.differs(s, r, "the reply of %d bytes is not that of the turn run again, of %d", len(r.reply), len(out.Reply))
 	}
-}
-
-// differs reports that handlers make something else of records than was journaled or stored.
-func (s *shard) differs(r *record, format string, args ...any) {
-	s.v.report.Differing++
-	s.at(r, format, args...)
 }
 
 // effectOf is an effect of a turn that was run again.
@@ -245,7 +253,7 @@ func (g *grain) snapshot(s *shard, r *record) {
 		if g.state != nil {
 			var err error
 			if g.openWant, err = g.kind.AppendState([]byte{}, g.state); err != nil {
-				s.at(r, "the fold cannot be encoded: %v", err)
+				g.differs(s, r, "the fold cannot be encoded: %v", err)
 				g.openWant = nil
 			}
 		}
@@ -267,23 +275,27 @@ func (g *grain) snapshot(s *shard, r *record) {
 	if got := xxhash.Sum64(g.chunks); got != part.digest {
 		s.at(r, "digest of the snapshot is %016x, its bytes give %016x", part.digest, got)
 	}
-	if g.kind == nil {
+	replaced := g.replaced
+	if g.replaced = false; g.kind == nil {
 		return
 	}
 	if g.openWant != nil {
 		s.v.report.Snapshots++
 		if !bytes.Equal(g.openWant, g.chunks) {
-			s.differs(r, "the snapshot at seq %d is not the fold before it: %s", r.seq, difference(g.chunks, g.openWant))
+			g.differs(s, r, "the snapshot at seq %d is not the fold before it: %s", r.seq, difference(g.chunks, g.openWant))
 		}
 	}
 	// from here on the snapshot counts, as it does for a node that loads it
 	state, err := g.kind.DecodeState(g.chunks)
 	if err != nil {
-		s.at(r, "the snapshot cannot be decoded: %v", err)
+		g.differs(s, r, "the snapshot cannot be decoded: %v", err)
 		g.state, g.unknown = nil, "an earlier snapshot of the grain cannot be decoded"
 		return
 	}
 	g.state = state
+	if replaced {
+		s.compareState(grainKey(r.tenant, r.kind, r.key), g, r)
+	}
 }
 
 // difference says where two encodings part.

@@ -148,6 +148,7 @@ func (v *verifier) shard(id, of uint64) error {
 		if err := s.read(); err != nil {
 			return err
 		}
+		s.reportHeld()
 		v.report.Grains += uint64(len(s.grains))
 	}
 	return nil

@@ -84,8 +84,8 @@ func (s *shard) compareInline(k []byte, seq uint64, st *stored, g *grain) {
 	if err != nil {
 		s.wrongKey(k, "the fold cannot be encoded: %v", err)
 	} else if xxhash.Sum64(state) != st.sum {
-		s.v.report.Differing++
-		s.wrongKey(k, "the state in it is not the fold of the records up to seq %d", st.seq)
+		g.hold(Finding{Shard: s.id, Ordinal: None, Key: describeInShard(k),
+			What: fmt.Sprintf("the state in it is not the fold of the records up to seq %d", st.seq)})
 	}
 }
 
@@ -101,9 +101,9 @@ func (s *shard) compareState(name string, g *grain, r *record) {
 	}
 	state, err := g.kind.AppendState(nil, g.state)
 	if err != nil {
-		s.at(r, "the fold cannot be encoded: %v", err)
+		g.differs(s, r, "the fold cannot be encoded: %v", err)
 	} else if xxhash.Sum64(state) != st.sum {
-		s.differs(r, "the stored state of %s at seq %d is not the fold of its records", g.name, st.seq)
+		g.differs(s, r, "the stored state of %s at seq %d is not the fold of its records", g.name, st.seq)
 	}
 }
 
