@@ -22,6 +22,7 @@ type activation struct {
 	keyBytes []byte
 	hash     uint64 // of the name; 0: see identity
 	state    proto.Message
+	fault    error // why there is no state
 
 	seq, last uint64 // of the last record, and the index of its entry
 	back      uint64 // its back pointer
@@ -33,6 +34,8 @@ type activation struct {
 	since     int    // records since the snapshot
 	stored    uint64 // seq of the state that is stored outside the log
 	inline    bool   // that is in the head, and is gone when a checkpoint writes the head without it
+
+	encoded, added int64 // bytes of the state when it was last measured, and of the payloads since
 
 	bytes      int64  // estimate
 	came       uint64 // see residents, with the rest
@@ -50,14 +53,18 @@ func (a *activation) size(s *Shard, n int64) { s.residents.grow(a, overhead+3*n-
 // activate returns the activation of a grain, loading it if need be.
 func (s *Shard) activate(kind *grains.Definition, key string) (*activation, error) {
 	if a := s.grains[kind.Name][key]; a != nil {
-		if a.kind == nil || a.state == nil {
-			return nil, failf(LogicMissing, "grain %v cannot be loaded", a.name)
+		if a.state == nil {
+			return nil, a.fault
 		}
 		return a, nil
 	}
+	name := grains.Ref{Kind: kind.Name, Key: key}
+	if cause := s.suspended[name]; cause != nil {
+		return nil, s.suspend(name, cause)
+	}
 	a, err := s.load(kind, key, nil)
 	if err != nil {
-		return nil, err
+		return nil, s.suspend(name, err)
 	}
 	s.admit(a)
 	return a, nil
@@ -77,27 +84,26 @@ func (s *Shard) admit(a *activation) {
 	s.Stats.Activations++
 }
 
+var errNoKind = failf(LogicMissing, "this binary does not have the kind")
+
 // bare returns an activation for a dead letter: of a grain that is in memory, or one of which only the head is known.
 func (s *Shard) bare(kind *grains.Definition, kindName, key string) (*activation, error) {
-	name := grains.Ref{Kind: kindName, Key: key}
+	fault := errNoKind
+	if kind != nil {
+		var a *activation
+		if a, fault = s.activate(kind, key); !kindFault(fault) {
+			return a, fault
+		}
+	}
 	if a := s.grains[kindName][key]; a != nil {
 		return a, nil
-	}
-	if kind != nil {
-		a, err := s.activate(kind, key)
-		if err == nil {
-			return a, nil
-		}
-		if s.cutting(kind.Name) {
-			// a record without logic behind a tail of an earlier version would hide from the cut that the grain is not snapshotted
-			return nil, err
-		}
 	}
 	head, err := s.index.Head(persistence.AppendGrain(nil, "", kindName, key))
 	if err != nil {
 		return nil, fmt.Errorf("shard %d: %s/%s: %w", s.cfg.Shard, kindName, key, err)
 	}
-	a := &activation{name: name, keyBytes: []byte(key), seq: head.Seq, last: head.Last, time: head.Time}
+	a := &activation{kind: kind, name: grains.Ref{Kind: kindName, Key: key}, keyBytes: []byte(key), fault: fault,
+		seq: head.Seq, last: head.Last, time: head.Time}
 	s.admit(a)
 	a.size(s, 0)
 	return a, nil
@@ -134,10 +140,33 @@ func (s *Shard) load(kind *grains.Definition, key string, shared *persistence.St
 			return nil, failf(Corrupt, "shard %d: %v: %w", s.cfg.Shard, a.name, err)
 		}
 	}
-	if ok && base.Seq >= a.snapshot.Seq { // behind a cut the logic for what lies before the snapshot may be gone
-		return a, s.foldFrom(a, base)
+	if !ok {
+		base = persistence.State{}
 	}
-	return a, s.fold(a)
+	return a, s.restore(a, grain, base)
+}
+
+// restore sets the state of an activation from a stored state, which may be zero, or else from the newest snapshot.
+func (s *Shard) restore(a *activation, grain []byte, base persistence.State) (err error) {
+	stored := base.Seq != 0 && base.Seq >= a.snapshot.Seq // the logic for records before the snapshot may be gone
+	if stored {
+		err = s.foldFrom(a, base)
+	} else {
+		err = s.fold(a)
+	}
+	if !kindFault(err) {
+		return err
+	}
+	// A repair leaves a snapshot that the count of records does not predict.
+	newest, _, lookup := s.index.Snapshots(grain, a.seq)
+	switch {
+	case lookup != nil:
+		return failf(Corrupt, "shard %d: %v: %w", s.cfg.Shard, a.name, lookup)
+	case newest.Seq <= a.snapshot.Seq || newest.Seq <= base.Seq:
+		return err
+	}
+	a.snapshot = newest
+	return s.fold(a)
 }
 
 // usable tells whether a stored state is the shortest way to the present one. One that cannot be used is as good as none:
@@ -147,10 +176,25 @@ func usable(kind *grains.Definition, head persistence.Head, base *persistence.St
 }
 
 // rebuild puts the state of an activation back to its last record, after a turn that failed half-way. The open entry
-// is closed first, so that every record can be read.
+// is closed first, so that every record can be read. If the kind cannot restore the state, the grain is suspended; only
+// storage errors are returned.
 func (s *Shard) rebuild(a *activation, fx *Effects) error {
 	s.flush(fx)
-	return s.fold(a)
+	grain := persistence.AppendGrain(nil, "", a.kind.Name, a.keyBytes)
+	head, base, err := s.index.Load(grain)
+	if !usable(a.kind, head, &base) {
+		base = persistence.State{}
+	}
+	if err == nil {
+		err = s.restore(a, grain, base)
+	}
+	if err == nil { // an earlier, unchecked turn may be the one at fault
+		_, err = s.encode(a.kind, a.state)
+	}
+	if err == nil || kindFault(s.discard(a, err)) {
+		return nil
+	}
+	return err
 }
 
 // fold sets the state of an activation from its snapshot and the records behind it, up to a.last.
@@ -178,7 +222,10 @@ func (s *Shard) foldFrom(a *activation, base persistence.State) error {
 	if last.Seq != 0 {
 		a.ordinal, a.back, a.placed = last.Ordinal, last.Back, true
 	}
-	a.size(s, n)
+	if a.encoded, a.added = n, 0; last.Seq != 0 {
+		a.encoded = a.kind.StateSize(state)
+	}
+	a.size(s, max(n, a.encoded))
 	return nil
 }
 
@@ -231,8 +278,8 @@ func (f *folder) fold(from persistence.State, index, seq uint64) (state proto.Me
 	fail := func(err error) (proto.Message, entry.Record, int64, error) { return nil, last, 0, f.fail(err) }
 	if from.Seq == 0 {
 		state = f.kind.NewState()
-	} else if state, err = f.kind.DecodeState(from.Data); err != nil {
-		return fail(err)
+	} else if state, err = f.kind.DecodeState(from.Data); err != nil { // its checksum matched
+		return fail(failf(LogicMissing, "the state saved at seq %d cannot be decoded: %w", from.Seq, err))
 	}
 	size = int64(len(from.Data))
 	if seq == from.Seq {
@@ -243,11 +290,11 @@ func (f *folder) fold(from persistence.State, index, seq uint64) (state proto.Me
 	if err != nil {
 		return fail(err)
 	}
+	if err := f.replay(state, tail...); err != nil {
+		return fail(err)
+	}
 	var logic uint32
 	for i := range tail {
-		if err := f.replay(state, tail[i].Index, &tail[i].Record); err != nil {
-			return fail(fmt.Errorf("seq %d: %w", tail[i].Seq, err))
-		}
 		size += int64(len(tail[i].Payload))
 		if tail[i].Logic != 0 {
 			logic = tail[i].Logic
@@ -278,36 +325,6 @@ func (f *folder) tail(index, from, to uint64) ([]HistoryRecord, error) {
 	}
 	slices.Reverse(tail)
 	return tail, nil
-}
-
-// replay folds one record, of the entry at an index, as it was folded before, with its effects muted but compared.
-func (f *folder) replay(state proto.Message, index uint64, r *entry.Record) error {
-	if r.Type != entry.Input && r.Type != entry.Timer {
-		return nil // a void or a dead letter changed nothing
-	}
-	kind, ok := f.kind.At(r.Logic)
-	if !ok {
-		return f.lacks("it needs", r.Logic)
-	}
-	e, ok := kind.Event(r.Event)
-	if !ok {
-		return failf(LogicMissing, "version %d of the kind's logic takes no event %q in this binary", kind.Version, r.Event)
-	}
-	msg, err := e.Decode(r.Payload)
-	if err != nil {
-		return fmt.Errorf("%w: %w", entry.ErrCorrupt, err)
-	}
-	s := f.shard
-	out := s.replayer.Run(e, grains.Input{Grain: grains.Ref{Kind: f.kind.Name, Key: string(f.key)}, Seq: r.Seq, Now: r.Time, EventTime: r.EventTime,
-		Sender: grains.Ref{Kind: r.Sender.Kind, Key: string(r.Sender.Key)}, Seed: seed(s.index.LineageOf(index), f.key)}, state, msg)
-	if out.Err != nil {
-		return failf(LogicMissing, "the logic is not the one that ran: the turn fails at replay: %w", out.Err)
-	}
-	again := entry.Record{Effects: s.journaled(out.Effects), Reply: out.Reply}
-	if got := again.OutcomeDigest(); got != r.Digest {
-		return failf(LogicMissing, "the logic is not the one that ran: the digest of its effects is %016x at replay, %016x is journaled", got, r.Digest)
-	}
-	return nil
 }
 
 // stop ends the actor of an activation.

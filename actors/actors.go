@@ -143,6 +143,12 @@ type Effects struct {
 	Unrun []Identity
 	// HeldBack are reminders that were due and cannot fire.
 	HeldBack []HeldBack
+	// Suspended are grains that were suspended since the last Idle.
+	Suspended []Suspension
+	// Mismatches are handlers that the journal needs and that are missing from this binary or have changed.
+	Mismatches []error
+	// LargeStates are grains that deserve a warning.
+	LargeStates []LargeState
 	// Again asks for another Idle soon: there is more to do than one step should.
 	Again bool
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/persistence"
@@ -174,7 +175,8 @@ func (s *Shard) event(now int64, p *producer, b *Batch, i int, fx *Effects) erro
 		if ok {
 			s.Stats.Duplicates++
 			b.wait = max(b.wait, known.Index)
-			if known.Body != persistence.BodyHash(e.Type.Name, e.Payload) {
+			same := func(name string) bool { return known.Body == persistence.BodyHash(name, e.Payload) }
+			if !slices.ContainsFunc(e.Type.Names(), same) {
 				*r = Result{Outcome: Conflict, Deduplicated: true, Reason: fmt.Sprintf("id %q was published before with another body", e.ID)}
 				return nil
 			}
@@ -190,6 +192,9 @@ func (s *Shard) event(now int64, p *producer, b *Batch, i int, fx *Effects) erro
 		return err
 	}
 	a, err := s.activate(e.Kind, e.Key)
+	if p != nil && kindFault(err) { // refusing it would block the producer's events for all other grains
+		a, err = s.bare(e.Kind, e.Kind.Name, e.Key)
+	}
 	if err != nil {
 		return err
 	}
@@ -321,7 +326,7 @@ func first(r *Result, b *Batch, d duplicate, directory *entry.Directory) error {
 		if !d.found && (rec.Producer != l.Producer || rec.Sequence != e.Sequence) {
 			continue
 		}
-		if rec.Event != e.Type.Name || string(rec.Key) != e.Key || !bytes.Equal(rec.Payload, e.Payload) {
+		if !slices.Contains(e.Type.Names(), rec.Event) || string(rec.Key) != e.Key || !bytes.Equal(rec.Payload, e.Payload) {
 			*r = Result{Outcome: Conflict, Deduplicated: true, Reason: fmt.Sprintf("it was published before, to %s/%s, with another body", rec.Kind, rec.Key)}
 			return nil
 		}

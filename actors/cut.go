@@ -228,7 +228,7 @@ func (s *Shard) cutKind(c *cut, fx *Effects) error {
 			return nil
 		}
 		c.after = g.Key
-		if g.Last >= c.from {
+		if g.Last >= c.from && !s.lastWasStateless(c.kind, g) {
 			continue // its first record there came with a snapshot in front
 		}
 		tail, err := s.hasTail(c.name, g)
@@ -263,13 +263,32 @@ func (s *Shard) cutKind(c *cut, fx *Effects) error {
 // cutGrain snapshots a grain whose tail is of an earlier version, unless that is done.
 func (s *Shard) cutGrain(a *activation) error {
 	for _, c := range s.cuts {
-		if c.name != a.name.Kind || a.last >= c.from || a.seq <= a.snapshot.Seq {
+		if c.name != a.name.Kind || a.seq <= a.snapshot.Seq || a.last >= c.from && a.logic >= s.running(a.kind).Version {
 			continue
 		}
+		if err := s.snapshot(a); err != nil {
+			return s.discard(a, err)
+		}
 		s.Stats.Cut++
-		return s.snapshot(a)
 	}
 	return nil
+}
+
+// lastWasStateless reports whether a grain's last record may have been written while it was suspended. No snapshot
+// precedes such a record, so the grain may still depend on an earlier version.
+func (s *Shard) lastWasStateless(kind *grains.Definition, g persistence.Listed) bool {
+	f := folder{shard: s, kind: kind, key: []byte(g.Key), fetch: s.fetch}
+	last, err := f.tail(g.Last, g.Seq-1, g.Seq)
+	return err != nil || last[0].Logic == 0
+}
+
+// retryCut restarts a version migration that a suspended grain kept from finishing.
+func (s *Shard) retryCut(kind string) {
+	for _, c := range s.cuts {
+		if c.name == kind && c.failed {
+			c.failed, c.through, c.after = false, false, ""
+		}
+	}
 }
 
 // cutting tells whether grains of a kind may have snapshots that no count of records tells of.

@@ -46,9 +46,7 @@ func TestRandomCuts(t *testing.T) {
 	})
 }
 
-// TestDeadLetterBehindACut: a dead letter names no logic, so a record of it behind a tail of an earlier version would hide
-// that tail from the cut. Where the tail cannot be snapshotted, the shard stops and keeps the send, until a binary comes
-// that can.
+// TestDeadLetterBehindACut: the dead letter of a suspended grain must not hide its earlier records from the migration.
 func TestDeadLetterBehindACut(t *testing.T) {
 	w := newWorld(t, 1, 1<<20, 1000)
 	defer w.close()
@@ -73,7 +71,7 @@ func TestDeadLetterBehindACut(t *testing.T) {
 	}
 	w.publish(&actors.Batch{Events: []actors.Event{w.event("c", "odd:a", "")}})
 	w.settle()
-	if n := r.model.seq("book/a"); r.failed == nil || !strings.Contains(r.failed.Error(), "book/a") || n != 2 {
+	if n := r.model.seq("book/a"); r.failed != nil || n != 3 {
 		t.Fatalf("the shard stops with: %v; book/a has %d records", r.failed, n)
 	}
 	w.catalog = bookCatalog(1000, 2, 1)
@@ -82,7 +80,7 @@ func TestDeadLetterBehindACut(t *testing.T) {
 	w.checkSends()
 	w.checkStates()
 	letter := r.model.record("book/a", 3)
-	if letter == nil || letter.typ != entry.DeadLetter || letter.logic != 2 || r.model.covered["book/a"] != 2 || r.model.logic != 2 {
+	if letter == nil || letter.typ != entry.DeadLetter || letter.logic != 0 || r.model.covered["book/a"] != 3 || r.model.logic != 2 {
 		t.Errorf("%+v behind a snapshot at %d, books have version %d", letter, r.model.covered["book/a"], r.model.logic)
 	}
 }

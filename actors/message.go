@@ -21,7 +21,7 @@ const (
 	Conflict                    // same id as an earlier event, other body
 	OutOfRange                  // a read names a moment that is not there
 	Corrupt                     // stored bytes are not what was written; not served
-	LogicMissing                // the journal needs a version of the kind's logic that this binary lacks
+	LogicMissing                // this binary lacks the logic that the journal needs, or the grain is suspended
 	NotFound                    // there is no such dead letter
 	NotOpen                     // the dead letter is settled
 	Unrunnable                  // this binary cannot run the event of the dead letter
@@ -142,7 +142,8 @@ type Read struct {
 	DeadLetter  *DeadLetter
 	DeadLetters *DeadLetters
 	// Reminders is a list too.
-	Reminders *Reminders
+	Reminders   *Reminders
+	Suspensions *Suspensions
 	// Failed is the outcome when the read failed, Folded otherwise. Why says it in words. Lack is what is missing, for a
 	// LogicMissing that is for want of a version: the first of it if it keeps the shard from leading, or what this grain
 	// needs; nil otherwise.

@@ -69,6 +69,11 @@ func (s *Shard) answer(fx *Effects) {
 		}
 		var err error
 		switch {
+		case r.settle != nil && r.settle.Repair != nil:
+			fx.Settles = append(fx.Settles, r.settle)
+			continue
+		case r.Suspensions != nil:
+			s.listSuspended(r.Suspensions)
 		case r.Tail != nil:
 			if applied <= r.Tail.After {
 				if s.keepTail(r) {
@@ -129,10 +134,11 @@ func (s *Shard) getNow(g *Get) error {
 		}
 		a.ordinal, a.placed = tail[0].Ordinal, true
 	}
-	if g.State, err = g.Kind.AppendState(nil, a.state); err != nil {
-		return failf(Corrupt, "%v: its state cannot be encoded: %w", a.name, err)
+	state, err := s.encode(a.kind, a.state)
+	if err != nil {
+		return s.discard(a, err)
 	}
-	g.Seq, g.Time = a.seq, a.time
+	g.State, g.Seq, g.Time = append([]byte(nil), state...), a.seq, a.time
 	if a.seq != 0 {
 		g.Position = entry.Position{Lineage: s.index.LineageOf(a.last), Index: a.last, Ordinal: a.ordinal}
 	}
@@ -185,9 +191,11 @@ func (s *Shard) getPast(g *Get) error {
 	if err != nil {
 		return err
 	}
-	if g.State, err = g.Kind.AppendState(nil, state); err != nil {
-		return fail(err)
+	data, err := s.encode(g.Kind, state)
+	if err != nil {
+		return f.fail(err)
 	}
+	g.State = append([]byte(nil), data...)
 	last, err := f.tail(start, seq-1, seq)
 	if err != nil {
 		return fail(err)

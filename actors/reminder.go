@@ -44,6 +44,9 @@ type claim struct {
 
 // tickReminders looks whether any may be due. Where none is, it costs nothing.
 func (s *Shard) tickReminders(now int64) {
+	if s.reminders.due && len(s.suspended) > 0 {
+		return // their reminders stay due, so a scan that kept restarting might never get past them
+	}
 	if s.leading && !s.reminders.full && s.index.NextDue() <= s.clock(now) {
 		s.reminders.due, s.reminders.behind = true, nil
 	}
@@ -93,6 +96,17 @@ func (s *Shard) fullOfReminders() bool {
 // reminder too. A grain that cannot be loaded keeps its reminder: that is not the event's fault.
 func (s *Shard) fire(now int64, t *persistence.Timer, fx *Effects) error {
 	kindName, key := persistence.CutGrain(t.Grain)
+	kind, known := s.cfg.Catalog.Kind(kindName)
+	var a *activation
+	if known {
+		var err error
+		if a, err = s.activate(kind, key); err != nil {
+			if !kindFault(err) { // the reminders of a suspended grain fire at the first tick after its repair
+				s.holdBack(t, err, fx)
+			}
+			return nil
+		}
+	}
 	event, payload, err := s.index.TimerEvent(t)
 	if err != nil {
 		s.holdBack(t, err, fx)
@@ -100,7 +114,6 @@ func (s *Shard) fire(now int64, t *persistence.Timer, fx *Effects) error {
 	}
 	s.rec = entry.Record{Event: event, Payload: payload, Timer: t.ID, Time: s.advance(now, 0)}
 	why := ""
-	kind, known := s.cfg.Catalog.Kind(kindName)
 	if !known {
 		why = fmt.Sprintf("there is no kind %q", kindName)
 	}
@@ -110,15 +123,8 @@ func (s *Shard) fire(now int64, t *persistence.Timer, fx *Effects) error {
 			why = fmt.Sprintf("kind %q takes no event %q", kindName, event)
 		} else if msg, err := e.Decode(payload); err != nil {
 			why = err.Error()
-		} else {
-			a, err := s.activate(kind, key)
-			if err != nil {
-				s.holdBack(t, err, fx)
-				return nil
-			}
-			if _, err := s.turn(a, e, msg, grains.Ref{}, fx); err != nil {
-				return fmt.Errorf("shard %d: %s/%s: reminder %d: %w", s.cfg.Shard, kindName, key, t.ID, err)
-			}
+		} else if _, err := s.turn(a, e, msg, grains.Ref{}, fx); err != nil {
+			return fmt.Errorf("shard %d: %s/%s: reminder %d: %w", s.cfg.Shard, kindName, key, t.ID, err)
 		}
 	}
 	if why != "" {

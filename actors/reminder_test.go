@@ -46,6 +46,7 @@ func TestReminderOfWhatIsGone(t *testing.T) {
 		r := w.shards[0]
 		r.lead()
 		w.setReminders(1, "every:1000:+x")
+		r.checkpoint(t) // otherwise the grain needs the missing event, and is suspended
 		w.catalog = test.catalog
 		r.crash(0)
 		r.lead()
@@ -91,7 +92,7 @@ func TestReminderIsHeldBack(t *testing.T) {
 	}
 	var told []string
 	w.trace = func(format string, args ...any) {
-		if line := fmt.Sprintf(format, args...); strings.Contains(line, "holds reminder") {
+		if line := fmt.Sprintf(format, args...); strings.Contains(line, "suspends") {
 			told = append(told, line)
 		}
 	}
@@ -103,7 +104,7 @@ func TestReminderIsHeldBack(t *testing.T) {
 		r.idle()
 		r.commit(len(r.proposed))
 	}
-	if len(told) != 1 || !strings.Contains(told[0], "book/k0") || !strings.Contains(told[0], "the logic is not the one that ran") {
+	if len(told) != 1 || !strings.Contains(told[0], "book/k0") || !strings.Contains(told[0], "the handler changed") {
 		t.Errorf("told: %q", told)
 	}
 	if a, b := r.model.seq("book/k0"), r.model.seq("book/k1"); a != 1 || b != 2 {

@@ -28,6 +28,8 @@ type Settle struct {
 	Seq       uint64
 	// Retry runs the event again; else it is dropped.
 	Retry bool
+	// Repair, if set, asks for the repair of the grain instead; Seq and Retry are unused.
+	Repair *Repair
 	// Failed is the outcome when nothing was settled (NotFound, NotOpen, Unrunnable, Overloaded, and those of reads), Folded
 	// otherwise.
 	// Why says it in words, and Lack is the version of logic that is missing, for LogicMissing where that is known.
@@ -111,8 +113,15 @@ func (s *Shard) settle(now int64, in *Settle, fx *Effects) {
 		s.failSettle(in, failf(Moved, errGave), fx)
 		return
 	}
-	if in.Retry && s.pending > maxUncommitted {
+	if (in.Retry || in.Repair != nil) && s.pending > maxUncommitted {
 		s.failSettle(in, failf(Overloaded, "too much is uncommitted"), fx)
+		return
+	}
+	if in.Repair != nil {
+		if err := s.repair(now, in, fx); err != nil {
+			in.Failed, in.Why = outcomeOf(err), err.Error()
+			s.answerLikeRead(in)
+		}
 		return
 	}
 	open := false
@@ -310,6 +319,9 @@ func (s *Shard) readLetter(l *DeadLetter) error {
 		return f.fail(err)
 	}
 	if tail[0].Type != entry.DeadLetter {
+		if tail[0].Type == entry.Replacement {
+			return failf(NotFound, "%s/%s #%d is a state replacement, not a dead letter", l.Kind, l.Key, l.Seq)
+		}
 		became := "folded"
 		if tail[0].Type == entry.Void {
 			became = "rejected"

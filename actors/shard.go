@@ -121,6 +121,12 @@ type Shard struct {
 
 	reminders reminders
 
+	suspended  map[grains.Ref]error // with the cause
+	unreported []Suspension
+	audit      audit
+	sampler    sampler
+	reported   map[uint64]int64 // sizes of large states, by name hash
+
 	outbox outbox
 	asks   asks
 	reads  []*Read
@@ -204,7 +210,12 @@ func NewShard(cfg Config) *Shard {
 	if cfg.Flights == 0 {
 		cfg.Flights = smallFlights
 	}
-	s := &Shard{cfg: cfg, index: cfg.Index, Heat: heat.Sketch{Seed: cfg.Shard}}
+	if cfg.MaxStateBytes == 0 {
+		cfg.MaxStateBytes = defaultMaxState
+	}
+	s := &Shard{cfg: cfg, index: cfg.Index, Heat: heat.Sketch{Seed: cfg.Shard}, reported: map[uint64]int64{}}
+	s.audit.contradicted = map[handlerID][]grains.Ref{}
+	s.sampler.first = map[*grains.EventType]*[changedAfter]uint64{}
 	for _, k := range cfg.Catalog.Kinds() {
 		s.idWindow = max(s.idWindow, k.IDWindow.Microseconds())
 	}
@@ -237,6 +248,8 @@ func (s *Shard) forget() {
 	s.builder.Reset(0)
 	s.outbox, s.reminders = outbox{}, reminders{}
 	s.asks = newAsks()
+	s.suspended = map[grains.Ref]error{}
+	clear(s.sampler.first)
 	s.cuts, s.examining, s.unfit = nil, false, nil
 	s.leading, s.asked, s.gives = false, false, nil
 	s.cfg.Condemned.lost()
@@ -351,6 +364,8 @@ func (s *Shard) Step(now int64, input any, fx *Effects) error {
 			s.flush(fx)
 		}
 		s.confirm(fx)
+		fx.Suspended, s.unreported = append(fx.Suspended, s.unreported...), nil
+		fx.Mismatches, s.audit.findings = append(fx.Mismatches, s.audit.findings...), nil
 		return s.checkpoint(false) // states of those that left memory may have filled it
 	case Confirmed:
 		s.asked = false
@@ -400,6 +415,8 @@ func (s *Shard) begin(fx *Effects) error {
 	s.next, s.prev, s.time = applied+1, s.index.LastData(), s.index.LastTime()
 	s.open.index = s.next
 	fx.Leading = true
+	s.auditHandlers()
+	s.loadSuspects()
 	if _, split, made := s.index.Parent(); made && s.index.Outbox() <= split {
 		s.outbox.held = split
 	}
@@ -616,6 +633,7 @@ func (s *Shard) checkpoint(force bool) error {
 		return nil
 	}
 	s.Stats.Checkpoints++
+	clear(s.sampler.first)
 	s.storeStates()
 	applied, _ := s.index.Applied()
 	cursor := s.index.Outbox()
@@ -655,11 +673,10 @@ func (s *Shard) storeStates() {
 // storeState adds the state of a grain, which holds nothing uncommitted, to the next checkpoint: inHead if it may stand in
 // the head, beside if it may have a key of its own.
 func (s *Shard) storeState(a *activation, inHead, beside bool) {
-	state, err := a.kind.AppendState(s.stateBuf[:0], a.state)
+	state, err := s.encode(a.kind, a.state)
 	if err != nil {
 		return // told of at the next read; the journal has it all
 	}
-	s.stateBuf = state
 	a.size(s, int64(len(state)))
 	if !beside && len(state) > s.index.InlineBytes() {
 		return // by the estimate it was smaller

@@ -53,11 +53,11 @@ func (s *Shard) Share(x *Sharing) (more bool) {
 	part := x.grains[:min(shareAtOnce, len(x.grains))]
 	x.grains = x.grains[len(part):]
 	for _, a := range part {
-		if s.grains[a.name.Kind][a.name.Key] != a {
-			continue // it left memory
+		if s.grains[a.name.Kind][a.name.Key] != a || a.state == nil {
+			continue // it left memory or was suspended
 		}
-		data, err := a.kind.AppendState(s.stateBuf[:0], a.state)
-		if s.stateBuf = data; err != nil || len(data) > shareState {
+		data, err := s.encode(a.kind, a.state)
+		if err != nil || len(data) > shareState {
 			continue
 		}
 		state := persistence.State{Seq: a.seq, Logic: a.logic, Snapshot: a.snapshot, Data: data}
@@ -93,6 +93,7 @@ func (s *Shard) TakeStates(now int64, states []SharedState) {
 		return // it knows better by now
 	}
 	s.warmed = now
+	s.auditHandlers()
 	for _, shared := range states {
 		name, key := persistence.CutGrain(string(shared.Grain))
 		kind, ok := s.cfg.Catalog.Kind(name)
@@ -118,7 +119,7 @@ func (s *Shard) follow(index uint64, r *entry.Record) {
 		}
 	case r.Type.Numbered():
 		f := folder{shard: s, kind: a.kind, key: a.keyBytes, fetch: s.fetch}
-		if err := f.replay(a.state, index, r); err != nil {
+		if err := f.replay(a.state, HistoryRecord{index, *r}); err != nil {
 			s.drop(a) // whoever asks for it is told
 			return
 		}
@@ -127,6 +128,7 @@ func (s *Shard) follow(index uint64, r *entry.Record) {
 			a.logic = r.Logic
 		}
 		a.since++
+		a.added += int64(len(r.Payload))
 		s.residents.grow(a, int64(len(r.Payload)))
 		s.residents.touch(a)
 	}

@@ -1,10 +1,12 @@
 package actors
 
 import (
+	"maps"
 	"slices"
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/entry"
 )
@@ -101,6 +103,7 @@ func (s *Shard) halved(d entry.Division, index uint64, fx *Effects) error {
 		}
 	}
 	s.gives = nil
+	maps.DeleteFunc(s.suspended, func(name grains.Ref, _ error) bool { return s.gave(name.Kind, []byte(name.Key)) })
 	for a := range s.residents.all() {
 		if s.gave(a.name.Kind, a.keyBytes) {
 			s.drop(a)

@@ -34,6 +34,6 @@ func (s *Shard) Succeed(index *persistence.Index, watch Watch) *Shard {
 	cfg.Index, cfg.Watch = index, watch
 	n := NewShard(cfg)
 	n.token, n.confirmed, n.swept, n.Stats = s.token, s.token, s.swept, s.Stats
-	n.Heat = s.Heat
+	n.Heat, n.audit = s.Heat, s.audit
 	return n
 }

@@ -1,6 +1,7 @@
 package actors
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/asynkron/protoactor-go/actor"
@@ -52,8 +53,11 @@ func (s *Shard) run(a *activation, e *grains.EventType, in grains.Input, msg pro
 }
 
 // turn runs the event in s.rec on an activation and appends the record. s.rec holds everything about the event and its
-// origin; the turn adds the grain and the outcome. It fails, without a record, only when a failed turn cannot be undone.
+// origin; the turn adds the grain and the outcome. It fails, without a record, only when storage cannot be read.
 func (s *Shard) turn(a *activation, e *grains.EventType, msg proto.Message, sender grains.Ref, fx *Effects) (ordinal uint32, err error) {
+	if a.state == nil {
+		return s.appendDeadLetter(a, a.fault.Error(), fx), nil
+	}
 	rec := &s.rec
 	s.Stats.Turns++
 	s.Stats.EventBytes += uint64(len(rec.Payload))
@@ -61,13 +65,16 @@ func (s *Shard) turn(a *activation, e *grains.EventType, msg proto.Message, send
 	s.room(fx)
 	if len(s.cuts) > 0 {
 		if err := s.cutGrain(a); err != nil {
-			return 0, err
+			return s.appendDeadLetter(a, err.Error(), fx), nil
 		}
 	}
 	a.logic = s.running(a.kind).Version
 	rec.Kind, rec.Key, rec.Seq, rec.Logic = a.kind.Name, a.keyBytes, a.seq+1, a.logic
 	out := s.run(a, e, grains.Input{Grain: a.name, Seq: rec.Seq, Now: rec.Time, EventTime: rec.EventTime, Sender: sender,
 		Seed: seed(s.index.Lineage(), a.keyBytes)}, msg)
+	if out.Err == nil {
+		out.Err = s.checkState(a, e, fx)
+	}
 	if reason, ok := grains.Rejection(out.Err); ok {
 		rec.Type, rec.Reason = entry.Void, []byte(reason)
 		s.Stats.Rejected++
@@ -129,20 +136,31 @@ func (s *Shard) number(a *activation) (ordinal uint32) {
 	s.residents.grow(a, int64(len(rec.Payload)))
 	s.residents.touch(a)
 	if a.kind != nil && a.state != nil && a.since >= a.kind.SnapshotEvery {
-		if err := s.snapshot(a); err != nil {
-			a.since = 0 // a state that cannot be encoded is told of at the next read; the journal has it all
+		if err := s.snapshot(a); errors.Is(err, errSnapshotTooLarge) {
+			a.since = 0 // postponed; the journal has it all
+		} else if err != nil {
+			_ = s.discard(a, err)
 		}
 	}
 	return ordinal
 }
 
+var errSnapshotTooLarge = failf(LogicMissing, "the state is too large for a snapshot")
+
 // snapshot appends the state of a grain to the open entry, right behind the record it follows or in a later entry.
 func (s *Shard) snapshot(a *activation) error {
-	state, err := a.kind.AppendState(s.stateBuf[:0], a.state)
+	state, err := s.encode(a.kind, a.state)
 	if err != nil {
 		return err
 	}
-	s.stateBuf = state
+	if !s.replicable(len(state)) {
+		return errSnapshotTooLarge
+	}
+	s.appendSnapshot(a, state)
+	return nil
+}
+
+func (s *Shard) appendSnapshot(a *activation, state []byte) {
 	saved := s.rec
 	defer func() { s.rec = saved }()
 	rec := &s.rec
@@ -163,8 +181,8 @@ func (s *Shard) snapshot(a *activation) error {
 	}
 	a.since = 0
 	s.Stats.Snapshots++
-	a.size(s, int64(len(state)))
-	return nil
+	a.encoded, a.added = int64(len(state)), 0
+	a.size(s, a.encoded)
 }
 
 // seed of the random numbers of a grain.
@@ -207,7 +225,7 @@ func (s *Shard) inbound(now int64, in *Inbound, fx *Effects) error {
 }
 
 // sent takes one send in. It is never refused: what cannot be handled is journaled as a dead letter. It fails, and the
-// shard with it, only when the target cannot be loaded.
+// shard with it, only when storage cannot be read.
 func (s *Shard) sent(now int64, in *Inbound, m *Sent, fx *Effects) error {
 	rec := &s.rec
 	*rec = entry.Record{} // cleared in place, as in event
@@ -237,8 +255,11 @@ func (s *Shard) sent(now int64, in *Inbound, m *Sent, fx *Effects) error {
 	if a == nil || a.state == nil {
 		a, err = s.activate(kind, string(m.Key))
 	}
+	if kindFault(err) {
+		return s.deadLetter(m, kind, err.Error(), fx)
+	}
 	if err != nil {
-		// not the event's fault: given up here, its effect would be lost for good
+		// a replica with intact storage can still apply the send
 		return fmt.Errorf("a send to %s/%s cannot be taken in: %w", m.Kind, m.Key, err)
 	}
 	if _, err = s.turn(a, e, msg, grains.Ref{Kind: m.SenderKind, Key: string(m.SenderKey)}, fx); err != nil {
@@ -253,17 +274,20 @@ func (s *Shard) deadLetter(m *Sent, kind *grains.Definition, why string, fx *Eff
 	if err != nil {
 		return err
 	}
+	s.appendDeadLetter(a, why, fx)
+	return nil
+}
+
+// appendDeadLetter journals the event in s.rec without running it. The record of a grain without a state names no
+// version.
+func (s *Shard) appendDeadLetter(a *activation, why string, fx *Effects) (ordinal uint32) {
 	s.room(fx)
-	if a.state != nil {
-		if err := s.cutGrain(a); err != nil {
-			return err
-		}
+	if a.state != nil && s.cutGrain(a) == nil {
 		a.logic = s.running(a.kind).Version
 		s.rec.Logic = a.logic // the one that does not take it
 	}
 	s.rec.Type, s.rec.Reason = entry.DeadLetter, []byte(why)
-	s.rec.Kind, s.rec.Key, s.rec.Seq = m.Kind, m.Key, a.seq+1
+	s.rec.Kind, s.rec.Key, s.rec.Seq = a.name.Kind, a.keyBytes, a.seq+1
 	s.Stats.DeadLetters++
-	s.number(a)
-	return nil
+	return s.number(a)
 }

@@ -379,6 +379,9 @@ func (r *replica) do(fx *actors.Effects) {
 	if fx.TakenIn != 0 {
 		r.takenIn = fx.TakenIn
 	}
+	for _, s := range fx.Suspended {
+		r.tracef("suspends %s: %s", s.Grain, s.Reason)
+	}
 	for _, h := range fx.HeldBack {
 		r.tracef("holds reminder %d of %s/%s back: %v", h.Reminder, h.Kind, h.Key, h.Why)
 	}

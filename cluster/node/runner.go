@@ -358,9 +358,11 @@ func (r *runner) report(held bool) {
 		r.stats.Resident, r.stats.Bytes = r.shard.Activations()
 		r.stats.Asking = r.shard.Asking()
 		r.standing = standing{leading: r.shard.Leading() && !held, term: r.shard.Term(), applied: r.shard.Applied(), takenIn: r.shard.TakenIn()}
+		r.standing.ahead, r.standing.proposed = r.shard.Ahead(), r.shard.Proposed()
+		r.stats.Suspended = r.shard.Suspended()
 		r.overloaded = r.shard.Overloaded() || held
 	} else {
-		r.overloaded = false
+		r.overloaded, r.stats.Suspended = false, 0
 	}
 	if r.room != nil && !r.overloaded && r.queued < maxQueued && r.bytes < maxQueuedBytes {
 		close(r.room)
@@ -396,9 +398,25 @@ func (r *runner) do(fx *actors.Effects) {
 			r.node.opts.Logger.Info("the cut is done: earlier versions are needed for reads of the past only", "shard", r.id, "kind", c.Kind, "version", c.Version)
 		}
 	}
+	r.logKindFaults(fx)
 	r.dealt(fx.Unrun)
 	r.answer(fx)
 	fx.Reset()
+}
+
+func (r *runner) logKindFaults(fx *actors.Effects) {
+	log := r.node.opts.Logger
+	for _, err := range fx.Mismatches {
+		log.Error("a kind in this binary does not match the journal", "shard", r.id, "error", err)
+	}
+	for _, s := range fx.Suspended {
+		log.Error("grain suspended", "shard", r.id, "grain", s.Grain, "error", s.Reason,
+			"next", "correct the kind, or run: granary grain repair "+s.Grain)
+	}
+	for _, l := range fx.LargeStates {
+		log.Warn("large grain state: every snapshot of it delays the shard", "shard", r.id, "grain", l.Grain.String(),
+			"bytes", l.Bytes, "limit", l.Limit)
+	}
 }
 
 func (r *runner) answer(fx *actors.Effects) {

@@ -1,0 +1,161 @@
+package actors
+
+import (
+	"bytes"
+	"fmt"
+
+	"github.com/granary-dev/granary/internal/clusterversion"
+	"github.com/granary-dev/granary/persistence"
+	"github.com/granary-dev/granary/persistence/entry"
+)
+
+// Repair makes a [Settle] replace the state of a suspended grain. It fails with NotOpen if the grain is not suspended,
+// and with Unrunnable if the cluster version does not allow it yet.
+type Repair struct {
+	// Reset takes the newest snapshot that can be decoded. Otherwise the running handlers replay the journal.
+	Reset bool
+	// DryRun fills in the answer and journals nothing.
+	DryRun bool
+
+	// The answer: the seq of the saved state that the repair started from, and how many of the later acknowledged
+	// events the new state includes and leaves out.
+	Base, Replayed, Skipped uint64
+}
+
+// repair journals a state replacement and the snapshot that holds the new state, in one entry.
+func (s *Shard) repair(now int64, in *Settle, fx *Effects) error {
+	a, err := s.repairable(in)
+	if err != nil {
+		return err
+	}
+	s.flush(fx) // the open entry cannot be read
+	r := in.Repair
+	data, err := s.replacement(a, r)
+	if err != nil {
+		return err
+	}
+	state, err := a.kind.DecodeState(data)
+	if err != nil || !s.replicable(len(data)) {
+		return failf(LogicMissing, "the replacement state of %v (%d bytes) cannot be stored", a.name, len(data))
+	}
+	if r.DryRun {
+		s.answerLikeRead(in)
+		return nil
+	}
+	a.logic = s.running(a.kind).Version
+	s.rec = entry.Record{Type: entry.Replacement, Kind: a.kind.Name, Key: a.keyBytes, Seq: a.seq + 1, Logic: a.logic,
+		Time:   s.advance(now, 0),
+		Reason: fmt.Appendf(nil, "from seq %d: %d replayed, %d skipped", r.Base, r.Replayed, r.Skipped)}
+	ordinal := s.number(a)
+	a.state, a.fault = state, nil
+	s.appendSnapshot(a, data)
+	delete(s.suspended, a.name)
+	s.retryCut(a.kind.Name)
+	in.Result = Result{Seq: a.seq, Position: entry.Position{Lineage: s.index.Lineage(), Index: s.next, Ordinal: ordinal}}
+	s.open.settles = append(s.open.settles, in)
+	return nil
+}
+
+// answerLikeRead holds back the answer to a repair that journals nothing until all that it saw is committed. An earlier
+// repair of the same grain may still be lost.
+func (s *Shard) answerLikeRead(in *Settle) {
+	s.reads = append(s.reads, &Read{settle: in, wait: s.last(), token: s.token + 1})
+}
+
+// repairable returns the stateless activation of the suspended grain that a repair names.
+func (s *Shard) repairable(in *Settle) (*activation, error) {
+	if !s.supports(clusterversion.GrainRepair) {
+		return nil, failf(Unrunnable, "repairing a grain needs cluster version %d: upgrade every node first",
+			clusterversion.GrainRepair)
+	}
+	kind, ok := s.cfg.Catalog.Kind(in.Kind)
+	if !ok {
+		return nil, failf(LogicMissing, "the leader of the shard has no kind %q", in.Kind)
+	}
+	a, err := s.bare(kind, kind.Name, in.Key)
+	if err != nil || a.state == nil {
+		return a, err
+	}
+	if _, err := s.encode(kind, a.state); err != nil {
+		_ = s.discard(a, err)
+		return a, nil
+	}
+	return nil, failf(NotOpen, "%v is not suspended", a.name)
+}
+
+// replacement computes the encoded new state and fills in the answer.
+func (s *Shard) replacement(a *activation, r *Repair) ([]byte, error) {
+	f := folder{shard: s, kind: a.kind, key: a.keyBytes, fetch: s.fetch}
+	base, err := f.lastGood(a, !r.Reset)
+	if err != nil {
+		return nil, err
+	}
+	r.Base, r.Replayed, r.Skipped = base.Seq, 0, 0
+	if base.Seq == a.seq {
+		return base.Data, nil
+	}
+	tail, err := f.tail(a.last, base.Seq, a.seq)
+	if err != nil {
+		return nil, f.fail(err)
+	}
+	data := base.Data
+	for i := range tail {
+		switch {
+		case !folded(&tail[i].Record):
+		case !r.Reset && f.tryTurn(&data, &tail[i]):
+			r.Replayed++
+		default:
+			r.Skipped++
+		}
+	}
+	return data, nil
+}
+
+// tryTurn applies a record to an encoded state, unless its turn fails or leaves a state that cannot be stored.
+func (f *folder) tryTurn(data *[]byte, r *HistoryRecord) bool {
+	state, err := f.kind.DecodeState(*data)
+	if err != nil {
+		return false
+	}
+	if _, err := f.rerun(f.kind.AtLeast(r.Logic), state, r); err != nil {
+		return false
+	}
+	next, err := f.shard.encode(f.kind, state)
+	if err != nil || int64(len(next)) > f.shard.cfg.MaxStateBytes && len(next) > len(*data) {
+		return false
+	}
+	*data = bytes.Clone(next)
+	return true
+}
+
+// lastGood returns the newest snapshot of a grain that can be decoded, or the empty state. With stored, a newer state
+// from a checkpoint is preferred.
+func (f *folder) lastGood(a *activation, stored bool) (persistence.State, error) {
+	index, grain := f.shard.index, persistence.AppendGrain(nil, "", f.kind.Name, f.key)
+	decodes := func(base persistence.State) bool {
+		_, err := f.kind.DecodeState(base.Data)
+		return err == nil && base.Logic <= f.kind.Version
+	}
+	_, saved, err := index.Load(grain)
+	if err != nil {
+		return saved, f.fail(err)
+	}
+	stored = stored && saved.Seq <= a.seq && decodes(saved)
+	for seq := a.seq; ; {
+		at, _, err := index.Snapshots(grain, seq)
+		if err != nil {
+			return saved, f.fail(err)
+		}
+		if at.Seq < a.snapshot.Seq && a.snapshot.Seq <= seq {
+			at = a.snapshot // not committed yet
+		}
+		if stored && saved.Seq > at.Seq {
+			return saved, nil
+		}
+		base, err := f.snapshot(at)
+		if err != nil || at.Seq == 0 || decodes(base) {
+			return base, err
+		}
+		seq = at.Seq - 1
+	}
+}

@@ -1,0 +1,106 @@
+package actors
+
+import (
+	"github.com/cespare/xxhash/v2"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/persistence/entry"
+)
+
+// folded reports whether a record is a turn that may have changed the state.
+func folded(r *entry.Record) bool { return r.Type == entry.Input || r.Type == entry.Timer }
+
+func missingEvent(kind *grains.Definition, event string) error {
+	return failf(LogicMissing, "the journal has events of type %s, but version %d of kind %q has no handler for it: "+
+		"restore the handler or, if the message was renamed, add the old name to the kind's Aliases",
+		event, kind.Version, kind.Name)
+}
+
+// replay applies the records of a grain to a state, and compares what they produce with the journal.
+func (f *folder) replay(state proto.Message, records ...HistoryRecord) error {
+	var unverified *HistoryRecord // a turn of a changed handler that no digest has confirmed since
+	for i := range records {
+		r := &records[i]
+		err := f.replayTurn(state, r)
+		if _, digested := r.StateDigest(); digested && err == nil {
+			unverified, err = nil, f.compareState(state, &r.Record)
+		} else if folded(&r.Record) && f.shard.changed(&r.Record) {
+			unverified = r
+		}
+		if err != nil {
+			return failf(LogicMissing, "replay of seq %d: %w", r.Seq, err)
+		}
+	}
+	if unverified != nil {
+		return failf(LogicMissing, "replay of seq %d: in other grains the state after %s differs from the journal: %s",
+			unverified.Seq, unverified.Event, versionAdvice)
+	}
+	return nil
+}
+
+// replayTurn applies one record, with its effects muted but compared.
+func (f *folder) replayTurn(state proto.Message, r *HistoryRecord) error {
+	if r.Type == entry.Replacement {
+		return failf(LogicMissing, "the state was replaced, so replay must start at the snapshot that follows")
+	}
+	if !folded(&r.Record) {
+		return nil
+	}
+	kind, ok := f.kind.At(r.Logic)
+	if !ok {
+		return f.lacks("it needs", r.Logic)
+	}
+	out, err := f.rerun(kind, state, r)
+	if err == nil && !f.shard.sameOutcome(out, &r.Record) {
+		err = failf(LogicMissing, "%s: the digest of its effects differs from the journal: %s", r.Event, versionAdvice)
+	}
+	return err
+}
+
+// rerun runs the turn of a record with one version of the kind.
+func (f *folder) rerun(kind *grains.Definition, state proto.Message, r *HistoryRecord) (out grains.Outcome, err error) {
+	e, ok := kind.Event(r.Event)
+	if !ok {
+		return out, missingEvent(kind, r.Event)
+	}
+	msg, err := e.Decode(r.Payload)
+	if err != nil { // the checksum of the entry matched, so the message definition changed
+		return out, failf(LogicMissing, "the event can no longer be decoded: %w", err)
+	}
+	out = f.shard.replayer.Run(e, grains.Input{
+		Grain: grains.Ref{Kind: kind.Name, Key: string(f.key)}, Seq: r.Seq, Now: r.Time, EventTime: r.EventTime,
+		Sender: grains.Ref{Kind: r.Sender.Kind, Key: string(r.Sender.Key)},
+		Seed:   seed(f.shard.index.LineageOf(r.Index), f.key),
+	}, state, msg)
+	if out.Err != nil {
+		return out, failf(LogicMissing, "%s now fails (%.200s): %s", r.Event, out.Err.Error(), versionAdvice)
+	}
+	return out, nil
+}
+
+// sameOutcome reports whether a replayed turn has the journaled effects and reply, apart from renamed messages.
+func (s *Shard) sameOutcome(out grains.Outcome, r *entry.Record) bool {
+	again := entry.Record{Effects: s.journaled(out.Effects), Reply: out.Reply}
+	if again.OutcomeDigest() == r.Digest {
+		return true
+	}
+	for i := range min(len(again.Effects), len(r.Effects)) {
+		if former := r.Effects[i].Event; s.cfg.Catalog.Renamed(former, again.Effects[i].Event) {
+			again.Effects[i].Event = former
+		}
+	}
+	if s.cfg.Catalog.RenamedReply(r.Reply, again.Reply) {
+		again.Reply = r.Reply
+	}
+	return again.OutcomeDigest() == r.Digest
+}
+
+func (f *folder) compareState(state proto.Message, r *entry.Record) error {
+	data, err := f.shard.encode(f.kind, state)
+	if want, _ := r.StateDigest(); err != nil || xxhash.Sum64(data) == want {
+		return err
+	}
+	_, changed := r.Extension(entry.ExtensionChangedHandler)
+	return &digestError{handler: handlerOf(r), evidence: !changed}
+}

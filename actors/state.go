@@ -1,0 +1,146 @@
+package actors
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"github.com/cespare/xxhash/v2"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/clusterversion"
+	"github.com/granary-dev/granary/persistence/entry"
+)
+
+// Limits on encoded states, in bytes.
+const (
+	// largeState is the size from which a state is reported, and measured after every turn.
+	largeState      = 1 << 20
+	defaultMaxState = 64 << 20
+	// maxSnapshot is the largest state that one Raft entry carries, and maxLegacySnapshot the largest that is safe to
+	// send to a node of the initial cluster version.
+	maxSnapshot       = 256 << 20
+	maxLegacySnapshot = 15 << 20
+)
+
+// Encoding a state costs more than most turns, so a shard checks turns from a token bucket of state bytes.
+const (
+	checkBytesPerSecond = 256 << 10
+	checkBurst          = 1 << 20
+	// checkOverhead is the fixed cost of one check.
+	checkOverhead = 256
+)
+
+// LargeState reports a grain whose encoded state has reached 1 MiB, or doubled since the last report.
+type LargeState struct {
+	Grain        grains.Ref
+	Bytes, Limit int64
+}
+
+// sampler chooses the turns whose resulting state is validated and digested.
+type sampler struct {
+	credit   int64
+	refilled int64 // journal time
+	// first holds, per handler, the name hashes of the first grains it ran on since the last checkpoint.
+	first      map[*grains.EventType]*[changedAfter]uint64
+	digest     [8]byte
+	extensions [2]entry.Extension
+}
+
+// picks reports whether a turn at a journal time is checked.
+func (p *sampler) picks(a *activation, e *grains.EventType, now int64) bool {
+	first := p.first[e]
+	if first == nil {
+		first = new([changedAfter]uint64)
+		p.first[e] = first
+	}
+	for i := 0; i < len(first) && first[i] != a.nameHash(); i++ {
+		if first[i] == 0 {
+			first[i] = a.nameHash()
+			return true
+		}
+	}
+	if elapsed := min(now-p.refilled, 60e6); elapsed >= 1e3 {
+		p.credit, p.refilled = min(checkBurst, p.credit+elapsed*checkBytesPerSecond/1e6), now
+	}
+	cost := a.encoded + a.added + checkOverhead
+	if p.credit < cost {
+		return false
+	}
+	p.credit -= cost
+	return true
+}
+
+// checkState examines the state after the successful turn in s.rec and may add its digest to that record. An error
+// fails the turn.
+func (s *Shard) checkState(a *activation, e *grains.EventType, fx *Effects) error {
+	rec, p, limit := &s.rec, &s.sampler, s.cfg.MaxStateBytes
+	a.added += int64(len(rec.Payload))
+	changed := s.changed(rec)
+	picked := changed || p.picks(a, e, rec.Time)
+	if !picked && a.encoded+a.added < min(largeState, limit/2) && a.since+1 < a.kind.SnapshotEvery {
+		return nil
+	}
+	size := a.kind.StateSize(a.state)
+	if size > limit && size > a.encoded { // a state that is already too large may still shrink
+		return fmt.Errorf("the state of %v would grow to %d bytes, over the limit of %d: "+
+			"keep less in the state or raise max_state_size", a.name, size, limit)
+	}
+	if picked {
+		data, err := s.encode(a.kind, a.state)
+		if err != nil {
+			return err
+		}
+		binary.LittleEndian.PutUint64(p.digest[:], xxhash.Sum64(data))
+		rec.Extensions = append(p.extensions[:0], entry.Extension{ID: entry.ExtensionStateDigest, Data: p.digest[:]})
+		if changed {
+			rec.Extensions = append(rec.Extensions, entry.Extension{ID: entry.ExtensionChangedHandler})
+		}
+	}
+	a.encoded, a.added = size, 0
+	if size >= largeState {
+		a.size(s, size)
+		s.reportLarge(a, fx)
+	}
+	return nil
+}
+
+// maxReported bounds the large grains that a shard remembers having reported.
+const maxReported = 4096
+
+func (s *Shard) reportLarge(a *activation, fx *Effects) {
+	if a.encoded < 2*s.reported[a.nameHash()] {
+		return
+	}
+	if len(s.reported) >= maxReported {
+		clear(s.reported)
+	}
+	s.reported[a.nameHash()] = a.encoded
+	fx.LargeStates = append(fx.LargeStates, LargeState{a.name, a.encoded, s.cfg.MaxStateBytes})
+}
+
+// encode returns the wire form of a state, valid until the next call. It fails for a state that could not be decoded
+// again, so that no such state is stored, shared or served.
+func (s *Shard) encode(kind *grains.Definition, state proto.Message) ([]byte, error) {
+	data, err := kind.AppendState(s.stateBuf[:0], state)
+	if err == nil {
+		err = kind.CheckState(data)
+	}
+	if err != nil {
+		return nil, failf(LogicMissing, "the state cannot be stored: %w", err)
+	}
+	if cap(data) <= 2*largeState {
+		s.stateBuf = data
+	}
+	return data, nil
+}
+
+// supports reports whether every member of the cluster supports a cluster version.
+func (s *Shard) supports(version uint32) bool {
+	return s.cfg.ClusterVersion == nil || s.cfg.ClusterVersion() >= version
+}
+
+// replicable reports whether every replica can receive a snapshot of this many bytes.
+func (s *Shard) replicable(size int) bool {
+	return size <= maxLegacySnapshot || size <= maxSnapshot && s.supports(clusterversion.GrainRepair)
+}

@@ -1,0 +1,71 @@
+package actors
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/granary-dev/granary/grains"
+)
+
+// maxSuspended bounds the suspended grains that a shard lists. Further ones are replayed, and fail, at each use.
+const maxSuspended = 64 << 10
+
+// Suspension is a grain whose state this binary cannot restore although its journal is intact.
+//
+// Suspension is not journaled. It follows from the binary, so each leader finds it again, and it ends by itself when
+// the right handlers are back.
+type Suspension struct {
+	// Grain as "kind/key".
+	Grain  string
+	Reason string
+}
+
+// Suspensions asks for the suspended grains of a shard, ordered by name.
+type Suspensions struct {
+	// Kind is empty for all kinds. After is the last grain of the previous page.
+	Kind, After string
+	Limit       int
+
+	// The answer.
+	Found []Suspension
+}
+
+// kindFault reports whether an error from restoring a grain is due to its kind rather than to storage.
+func kindFault(err error) bool { return err != nil && outcomeOf(err) == LogicMissing }
+
+// Suspended returns the number of suspended grains that this leader has found.
+func (s *Shard) Suspended() int { return len(s.suspended) }
+
+// suspend takes a grain out of service if its kind caused the error. It returns the error for callers.
+func (s *Shard) suspend(name grains.Ref, cause error) error {
+	if !kindFault(cause) {
+		return cause
+	}
+	if s.suspended[name] == nil && len(s.suspended) < maxSuspended {
+		s.suspended[grains.Ref{Kind: name.Kind, Key: strings.Clone(name.Key)}] = cause
+		s.unreported = append(s.unreported, Suspension{name.String(), cause.Error()})
+		s.blame(name, cause)
+	}
+	return failf(LogicMissing, "%v is suspended (see granary grain repair --help): %w", name, cause)
+}
+
+// discard drops the state of a resident grain. The activation stays, because it may have uncommitted records.
+func (s *Shard) discard(a *activation, cause error) error {
+	a.state, a.fault = nil, s.suspend(a.name, cause)
+	a.size(s, 0)
+	return a.fault
+}
+
+func (s *Shard) listSuspended(l *Suspensions) {
+	l.Found = nil
+	for name, cause := range s.suspended {
+		if grain := name.String(); (l.Kind == "" || l.Kind == name.Kind) && grain > l.After {
+			l.Found = append(l.Found, Suspension{grain, excerpt(cause.Error())})
+		}
+	}
+	slices.SortFunc(l.Found, func(a, b Suspension) int { return strings.Compare(a.Grain, b.Grain) })
+	l.Found = l.Found[:min(len(l.Found), l.Limit)]
+}
+
+// excerpt bounds a reason, which may quote a handler's error.
+func excerpt(reason string) string { return strings.ToValidUTF8(reason[:min(len(reason), 1024)], "?") }
