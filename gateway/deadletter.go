@@ -115,24 +115,30 @@ func (g *Gateway) settle(ctx context.Context, tenant, grain string, seq uint64, 
 	if err != nil {
 		return nil, err
 	}
+	in := &actors.Settle{Kind: ref.Kind, Key: ref.Key, Seq: seq, Retry: retry}
+	return in, g.awaitSettle(ctx, shard, in)
+}
+
+// awaitSettle hands a request to its shard and waits until it is committed or refused.
+func (g *Gateway) awaitSettle(ctx context.Context, shard uint64, in *actors.Settle) error {
 	if !g.gate.enter() {
-		return nil, answer.Stopping()
+		return answer.Stopping()
 	}
 	defer g.gate.leave()
 	done := make(chan struct{})
-	in := &actors.Settle{Kind: ref.Kind, Key: ref.Key, Seq: seq, Retry: retry, Done: func(*actors.Settle) { close(done) }}
+	in.Done = func(*actors.Settle) { close(done) }
 	if err := g.router.Settle(shard, in); err != nil {
-		return nil, answer.Routing(err)
+		return answer.Routing(err)
 	}
 	select {
 	case <-done:
 	case <-ctx.Done():
-		return nil, answer.Routing(context.Cause(ctx))
+		return answer.Routing(context.Cause(ctx))
 	}
 	if r := answer.Settle(in); r != nil {
-		return nil, r
+		return r
 	}
-	return in, nil
+	return nil
 }
 
 // listDeadLetters is DeadLetterService.List: the shards are asked for keys, and those that have some of the page for what

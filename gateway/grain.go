@@ -270,6 +270,8 @@ func recordOutcome(t entry.Type) granaryv1.RecordOutcome {
 	switch t {
 	case entry.Input, entry.Timer:
 		return granaryv1.RecordOutcome_RECORD_OUTCOME_FOLDED
+	case entry.Replacement:
+		return granaryv1.RecordOutcome_RECORD_OUTCOME_STATE_REPLACED
 	case entry.Void:
 		return granaryv1.RecordOutcome_RECORD_OUTCOME_REJECTED
 	case entry.DeadLetter:

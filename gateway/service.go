@@ -59,6 +59,7 @@ func (g *Gateway) register(s *grpc.Server) {
 	streams.Streams[0].Handler = func(_ any, srv grpc.ServerStream) error { return g.subscribe(srv) }
 	s.RegisterService(&streams, nil)
 	g.registerDeadLetters(s)
+	g.registerRepair(s)
 	g.registerCluster(s)
 }
 

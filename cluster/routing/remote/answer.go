@@ -248,6 +248,12 @@ func appendReadAnswer(dst []byte, r *actors.Read) []byte {
 			list.Grains = append(list.Grains, &remotev1.ListedGrain{Key: g.Key, Seq: g.Seq, Time: g.Time})
 		}
 		m.Body = &remotev1.ReadAnswer_List{List: list}
+	case r.Suspensions != nil:
+		list := &remotev1.SuspensionsAnswer{}
+		for _, s := range r.Suspensions.Found {
+			list.Found = append(list.Found, &remotev1.Suspension{Grain: s.Grain, Reason: s.Reason})
+		}
+		m.Body = &remotev1.ReadAnswer_Suspensions{Suspensions: list}
 	case r.Tail != nil:
 		m.Body = &remotev1.ReadAnswer_Tail{Tail: wirePlace(r.Tail.Place)}
 	case r.DeadLetter != nil:
@@ -311,6 +317,11 @@ func decodeReadAnswer(r *actors.Read, data []byte) error {
 		for _, g := range a.List.GetGrains() {
 			r.List.Grains = append(r.List.Grains, actors.ListedGrain{Key: g.GetKey(), Seq: g.GetSeq(), Time: g.GetTime()})
 		}
+	case r.Suspensions != nil:
+		if m.GetSuspensions() == nil {
+			return other
+		}
+		r.Suspensions.Found = suspensionsOf(m.GetSuspensions())
 	case r.Tail != nil:
 		a, ok := m.GetBody().(*remotev1.ReadAnswer_Tail)
 		if !ok {
@@ -345,6 +356,13 @@ func decodeReadAnswer(r *actors.Read, data []byte) error {
 	return err
 }
 
+func suspensionsOf(m *remotev1.SuspensionsAnswer) (found []actors.Suspension) {
+	for _, s := range m.GetFound() {
+		found = append(found, actors.Suspension{Grain: s.GetGrain(), Reason: s.GetReason()})
+	}
+	return found
+}
+
 func lettersOf(l *actors.DeadLetters, m *remotev1.DeadLettersAnswer) {
 	l.Lineage, l.Found, l.Summaries = m.GetLineage(), nil, nil
 	for _, at := range m.GetFound() {
@@ -360,6 +378,9 @@ func appendSettled(dst []byte, in *actors.Settle) []byte {
 	m := &remotev1.Settled{Failed: uint32(in.Failed), Why: in.Why, Lack: wireLack(in.Lack)}
 	if l := in.Letter; l != nil {
 		m.Letter = &remotev1.SettledLetter{Kind: l.Kind, Key: l.Key, Seq: l.Seq, Letter: wireLetter(l)}
+	}
+	if r := in.Repair; r != nil {
+		m.Base, m.Replayed, m.Skipped = r.Base, r.Replayed, r.Skipped
 	}
 	lineage := in.Result.Position.Lineage
 	m.Lineage = lineage
@@ -387,6 +408,9 @@ func decodeSettled(in *actors.Settle, data []byte) error {
 		if err := letterOf(in.Letter, l.GetLetter()); err != nil {
 			return err
 		}
+	}
+	if r := in.Repair; r != nil {
+		r.Base, r.Replayed, r.Skipped = m.GetBase(), m.GetReplayed(), m.GetSkipped()
 	}
 	r := m.GetResult()
 	if in.Result.Outcome, err = outcomeOf(r.GetOutcome()); err != nil {

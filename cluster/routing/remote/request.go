@@ -19,6 +19,7 @@ const (
 	requestSettle  = 5
 	requestEntries = 6
 	requestGiveUp  = 7
+	requestRepair  = 8
 )
 
 // maxLimit bounds what one read may ask for. It is above what a gateway asks for.
@@ -75,6 +76,10 @@ func appendRequest(dst []byte, r *request) []byte {
 		return appendPublish(dst, r.batch)
 	case r.read != nil:
 		return appendMessage(dst, requestRead, wireRead(r.read))
+	case r.settle != nil && r.settle.Repair != nil: // a request of its own, so that an older node refuses it
+		in := r.settle
+		return appendMessage(dst, requestRepair,
+			&remotev1.Repair{Kind: in.Kind, Key: in.Key, ToSnapshot: in.Repair.Reset, DryRun: in.Repair.DryRun})
 	case r.settle != nil:
 		in := r.settle
 		return appendMessage(dst, requestSettle, &remotev1.Settle{Kind: in.Kind, Key: in.Key, Seq: in.Seq, Retry: in.Retry})
@@ -119,7 +124,7 @@ func decodeRequest(catalog *grains.Catalog, data []byte) (r request, err error) 
 			r.order, err = f.value, f.is(protowire.Fixed64Type)
 		case requestShard:
 			r.shard, err = f.value, f.is(protowire.VarintType)
-		case requestPublish, requestRead, requestSettle, requestEntries, requestGiveUp:
+		case requestPublish, requestRead, requestSettle, requestEntries, requestGiveUp, requestRepair:
 			if body.id != 0 {
 				err = malformed("fields %d and %d of a request", body.id, f.id)
 				break
@@ -142,6 +147,11 @@ func decodeRequest(catalog *grains.Catalog, data []byte) (r request, err error) 
 		var m remotev1.Settle
 		err = unmarshal(&m, body.bytes)
 		r.settle = &actors.Settle{Kind: m.GetKind(), Key: m.GetKey(), Seq: m.GetSeq(), Retry: m.GetRetry()}
+	case requestRepair:
+		var m remotev1.Repair
+		err = unmarshal(&m, body.bytes)
+		r.settle = &actors.Settle{Kind: m.GetKind(), Key: m.GetKey(),
+			Repair: &actors.Repair{Reset: m.GetToSnapshot(), DryRun: m.GetDryRun()}}
 	case requestEntries:
 		var m remotev1.Entries
 		err = unmarshal(&m, body.bytes)
@@ -190,6 +200,10 @@ func wireRead(r *actors.Read) *remotev1.Read {
 	case r.List != nil:
 		l := r.List
 		out.Body = &remotev1.Read_List{List: &remotev1.List{Kind: l.Kind, Prefix: l.Prefix, After: l.After, Limit: wireLimit(l.Limit)}}
+	case r.Suspensions != nil:
+		l := r.Suspensions
+		m := &remotev1.Suspensions{Kind: l.Kind, After: l.After, Limit: wireLimit(l.Limit)}
+		out.Body = &remotev1.Read_Suspensions{Suspensions: m}
 	case r.Tail != nil:
 		out.Body = &remotev1.Read_Tail{Tail: &remotev1.Tail{After: r.Tail.After}}
 	case r.DeadLetter != nil:
@@ -233,6 +247,9 @@ func readOf(catalog *grains.Catalog, m *remotev1.Read) (*actors.Read, error) {
 	case *remotev1.Read_List:
 		l := m.List
 		r.List = &actors.List{Kind: l.GetKind(), Prefix: l.GetPrefix(), After: l.GetAfter(), Limit: limitOf(l.GetLimit())}
+	case *remotev1.Read_Suspensions:
+		l := m.Suspensions
+		r.Suspensions = &actors.Suspensions{Kind: l.GetKind(), After: l.GetAfter(), Limit: limitOf(l.GetLimit())}
 	case *remotev1.Read_Tail:
 		r.Tail = &actors.Tail{After: m.Tail.GetAfter()}
 	case *remotev1.Read_DeadLetter:

@@ -206,6 +206,8 @@ func outcomeName(o granaryv1.RecordOutcome) string {
 		return "rejected"
 	case granaryv1.RecordOutcome_RECORD_OUTCOME_DEAD_LETTERED:
 		return "dead-lettered"
+	case granaryv1.RecordOutcome_RECORD_OUTCOME_STATE_REPLACED:
+		return "state-replaced"
 	}
 	return "unknown"
 }
@@ -229,7 +231,8 @@ func recordRow(r *granaryv1.HistoryRecord) []string {
 		sent = append(sent, "reply "+lastPart(reply.GetType()))
 	}
 	return []string{
-		fmt.Sprint(r.GetSeq()), timeText(r.GetTime()), lastPart(r.GetType()), clip(outcome, most), clip(cameFrom(r), most),
+		fmt.Sprint(r.GetSeq()), timeText(r.GetTime()), cmp.Or(lastPart(r.GetType()), "-"), clip(outcome, most),
+		clip(cameFrom(r), most),
 		clip(cmp.Or(r.GetId(), "-"), most), clip(cmp.Or(strings.Join(sent, ", "), "-"), most), clip(payload, most),
 	}
 }
