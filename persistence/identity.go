@@ -152,7 +152,7 @@ func (s *Store) setIdentity(id Identity) error {
 	}
 	s.id = id
 	s.last.Store(uint64(id.Shards + id.SplitOff))
-	return nil
+	return s.copyIdentity(id)
 }
 
 // change makes a change to the identity durable. fn tells whether there is one.

@@ -1,11 +1,11 @@
 package persistence
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"log/slog"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -18,7 +18,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/wal"
 
-	"github.com/granary-dev/granary/persistence/chunk"
+	"github.com/granary-dev/granary/internal/datadir"
+	"github.com/granary-dev/granary/internal/fdlimit"
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
@@ -72,6 +73,7 @@ type Store struct {
 	db      *pebble.DB
 	cache   *pebble.Cache
 	lock    *pebble.Lock
+	tracker *datadir.Tracker
 	shards  int
 	gathers uint64                // bytes in memory before a table is made of them
 	tables  sstable.WriterOptions // by which tables are written that others take in
@@ -118,7 +120,8 @@ func (l logger) Fatalf(format string, args ...any) {
 }
 
 // Open opens the store in a folder, or makes it. It fails with one line that says why: the folder is locked by another
-// process, read-only, of a later format, or of another processor architecture.
+// process, read-only, of a later format, or of another processor architecture. If synced data may be lost, the error
+// wraps [entry.ErrCorrupt]; see [Recover].
 func Open(o Options) (*Store, error) {
 	var slow *pace // nil: a file system of a test, whose time may stand still
 	whole := &logs{FS: o.FS}
@@ -176,11 +179,14 @@ func Open(o Options) (*Store, error) {
 		}
 		return nil, fmt.Errorf("data folder %s is in use by another process: %w", o.Dir, err)
 	}
-	made, err := checkStreams(o.FS, o.Dir)
+	checked, err := datadir.Check(context.Background(), o.directory())
+	if err == nil && len(checked.Problems) > 0 {
+		err = fmt.Errorf("%w: %s", entry.ErrCorrupt, checked.Problems[0])
+	}
 	if err != nil {
 		return nil, errors.Join(notOpened(o.Dir, err), lock.Close())
 	}
-	if !made {
+	if !checked.Exists {
 		if err := create(o, lock); err != nil {
 			return nil, errors.Join(fmt.Errorf("data folder %s cannot be made: %w", o.Dir, err), lock.Close())
 		}
@@ -191,9 +197,15 @@ func Open(o Options) (*Store, error) {
 	if err := checkRoom(o.FS, o.Dir); err != nil {
 		return nil, errors.Join(err, lock.Close())
 	}
+	var fatal func(error)
+	if slow != nil {
+		fatal = func(err error) { logger{o.Logger, o.Fatal}.Fatalf("%v", err) }
+	}
+	tracker := datadir.NewTracker(o.directory(), checked, fatal)
 	cache := pebble.NewCache(o.CacheBytes)
 	found := &damageFound{}
 	p := pebbleOptions(o, cache, lock, found)
+	p.FS = tracker
 	if slow != nil {
 		slow.events(p.EventListener)
 	}
@@ -205,13 +217,17 @@ func Open(o Options) (*Store, error) {
 		return nil, notOpened(o.Dir, err)
 	}
 	s := &Store{db: db, pace: slow, cache: cache, lock: lock, dir: o.Dir, fs: o.FS, opened: &room{limit: o.OpenedBytes, of: map[uint64]int{}}, tail: o.TailBytes, inline: o.InlineBytes, reserve: o.ReserveBytes, found: found, imageTable: imageTable, imageRead: imageRead, gathers: o.GatherBytes}
+	s.tracker = tracker
 	s.brake = p.Experimental.CompactionScheduler.(*brake)
 	if slow != nil {
 		slow.depth = func() int { return int(db.Metrics().Levels[0].Sublevels) }
 		slow.waited.Store(0)
 	}
 	s.tables, s.reads = p.MakeWriterOptions(len(p.Levels)-1, db.TableFormat()), p.MakeReaderOptions()
-	if err := s.identify(o); err != nil {
+	if err = tracker.Start(); err == nil {
+		err = s.identify(o)
+	}
+	if err != nil {
 		_ = s.Close()
 		return nil, fmt.Errorf("data folder %s: %w", o.Dir, err)
 	}
@@ -254,7 +270,22 @@ func notOpened(dir string, err error) error {
 	if strings.Contains(err.Error(), "format major version") {
 		return fmt.Errorf("data folder %s was written by a later version of Granary: %w", dir, err)
 	}
-	return fmt.Errorf("data folder %s cannot be opened: %w", dir, damage(err))
+	return fmt.Errorf("data folder %s cannot be opened: %w", dir, openDamage(err))
+}
+
+// openDamage marks the errors of pebble.Open that mean corruption. Those for missing and truncated tables have no type.
+func openDamage(err error) error {
+	if err = damage(err); errors.Is(err, entry.ErrCorrupt) {
+		return err
+	}
+	first, _, _ := strings.Cut(err.Error(), "\n") // Pebble reports one table per line
+	switch {
+	case strings.Contains(first, "unknown to the objstorage provider"), strings.Contains(first, "object size mismatch"):
+		return fmt.Errorf("%w: a table is missing or truncated: %s", entry.ErrCorrupt, first)
+	case pebble.IsCorruptionError(err):
+		return fmt.Errorf("%w: %s", entry.ErrCorrupt, first)
+	}
+	return err
 }
 
 // create makes an empty store and closes it again. The first log of a store is begun before the store has its format, and
@@ -267,62 +298,6 @@ func create(o Options, lock *pebble.Lock) error {
 		return err
 	}
 	return db.Close()
-}
-
-// checkStreams reads the write-ahead logs and the manifest of a store before it is opened: Pebble takes damage near the
-// end of a log for the place where a crash cut it off, and would go on without what was synced behind it. It tells
-// whether there is a store at all.
-func checkStreams(fs vfs.FS, dir string) (made bool, err error) {
-	described, err := pebble.Peek(dir, fs)
-	if err != nil && strings.Contains(err.Error(), "format major version") {
-		return true, nil // opening it says what is wrong
-	}
-	if err != nil {
-		return false, fmt.Errorf("cannot be read: %w", err)
-	}
-	if !described.Exists {
-		return false, nil
-	}
-	names, err := fs.List(dir)
-	if err != nil {
-		return true, fmt.Errorf("cannot be read: %w", err)
-	}
-	slices.Sort(names)
-	for _, name := range names {
-		number, _, log := wal.ParseLogFilename(name)
-		if !log && name != fs.PathBase(described.ManifestFilename) {
-			continue
-		}
-		if err := checkStream(fs, fs.PathJoin(dir, name), uint32(number)); err != nil {
-			return true, fmt.Errorf("file %s %w; nothing was changed, keep a copy and run: granary verify --data-dir %s", name, err, dir)
-		}
-	}
-	return true, nil
-}
-
-func checkStream(fs vfs.FS, path string, number uint32) error {
-	f, err := fs.Open(path)
-	if err != nil {
-		return fmt.Errorf("cannot be read: %w", err)
-	}
-	defer f.Close()
-	info, err := f.Stat()
-	if err != nil {
-		return fmt.Errorf("cannot be read: %w", err)
-	}
-	var first *chunk.Damage
-	err = chunk.Read(f, info.Size(), number, func(d chunk.Damage) {
-		if first == nil {
-			first = &chunk.Damage{Offset: d.Offset, What: d.What}
-		}
-	})
-	if err != nil {
-		return fmt.Errorf("cannot be read: %w", err)
-	}
-	if first != nil {
-		return fmt.Errorf("is damaged at offset %d: %s: %w", first.Offset, first.What, entry.ErrCorrupt)
-	}
-	return nil
 }
 
 // A cold grain is one block of a table, of which it needs some hundred bytes: small ones are read, unpacked and thrown away for less.
@@ -338,7 +313,8 @@ const level0Compacts = 6
 func pebbleOptions(o Options, cache *pebble.Cache, lock *pebble.Lock, found *damageFound) *pebble.Options {
 	p := &pebble.Options{
 		FS: o.FS, Lock: lock, Cache: cache,
-		FormatMajorVersion:          pebble.FormatNewest,
+		FormatMajorVersion:          datadir.PebbleFormat,
+		MaxOpenFiles:                fdlimit.Current().Store,
 		MemTableSize:                o.GatherBytes,
 		MemTableStopWritesThreshold: 4,
 		// Log entries come in order and are seldom read, so that merging tables early is for nothing where grains stay in memory; a cold
@@ -430,5 +406,5 @@ func (s *Store) Close() error {
 	defer s.hurry()()
 	err := s.db.Close()
 	s.cache.Unref()
-	return errors.Join(err, s.lock.Close())
+	return errors.Join(err, s.tracker.Close(), s.lock.Close())
 }

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/granary-dev/granary/internal/datadir"
 	baselinev1 "github.com/granary-dev/granary/proto/granary/baseline/v1"
 )
 
@@ -79,7 +80,7 @@ func openStore(dir string) (*pebble.DB, error) {
 	cache := pebble.NewCache(64 << 20)
 	defer cache.Unref()
 	return pebble.Open(dir, &pebble.Options{
-		FormatMajorVersion:          pebble.FormatNewest,
+		FormatMajorVersion:          datadir.PebbleFormat,
 		Cache:                       cache,
 		MemTableSize:                64 << 20,
 		MemTableStopWritesThreshold: 4,

@@ -23,7 +23,7 @@ import (
 //	2 bytes size of the payload
 //	1 byte  type: a kind (full, first, middle, last) in one of three forms
 //	4 bytes number of the log (forms recyclable and synced)
-//	8 bytes offset up to which the file was synced when the chunk was written (form synced)
+//	8 bytes lower bound of the offset up to which the file was synced when the chunk was written (form synced)
 //	…       payload
 //
 // Log files are written over older ones, so a chunk with another log's number is not part of the stream. A log that was
@@ -218,6 +218,30 @@ func Read(r io.ReaderAt, size int64, number uint32, fn func(Damage)) error {
 	return nil
 }
 
+// Intact returns the length of the longest prefix of a stream that consists of valid chunks and padding, and whether it
+// ends with the trailer of a closed log. number is that of the log, 0 for a manifest.
+func Intact(r io.ReaderAt, size int64, number uint32) (length int64, closed bool, err error) {
+	buf, header := make([]byte, Block), plainHeader
+	for length < size {
+		b, err := readBlock(r, size, length, buf)
+		if err != nil {
+			return 0, false, err
+		}
+		full := len(b) == Block
+		for n := At(b, number); n > 0; n = At(b, number) {
+			header, b, length = HeaderSize(b[6]), b[n:], length+int64(n)
+		}
+		if ended(b, number) {
+			return length + recycledHeader, true, nil
+		}
+		if !full || len(b) >= header || len(bytes.Trim(b, "\x00")) > 0 {
+			break
+		}
+		length += int64(len(b))
+	}
+	return length, false, nil
+}
+
 // sector is what a disk writes in one go. A crash may leave any of those that were not synced unwritten, the later ones there or not;
 // and of one the first bytes only.
 const sector = 512
@@ -245,8 +269,13 @@ func ended(b []byte, number uint32) bool {
 // provenLater looks behind the bad bytes at p of a block for a chunk that proves that they were complete once: in a log
 // one that was written when they were synced, in a manifest (which is written in order, and synced each time) any.
 // Without it they may be a write that a crash cut off. It returns the chunk's offset, or 0.
+//
+// Pebble leaves full blocks out of a chunk's synced offset, so it can lag far behind the file offset. But it rises only
+// when a sync ends: after two rises, a sync has both started and ended since the bad bytes were written.
 func provenLater(r io.ReaderAt, size, at int64, p int, block []byte, number uint32) (int64, error) {
 	bad := at + int64(p)
+	var synced uint64
+	distinct := 0
 	proof := func(b []byte) bool {
 		if At(b, number) == 0 {
 			return false
@@ -254,7 +283,14 @@ func provenLater(r io.ReaderAt, size, at int64, p int, block []byte, number uint
 		if number == 0 {
 			return true
 		}
-		return b[6] >= firstSynced && binary.LittleEndian.Uint64(b[recycledHeader:]) > uint64(bad)
+		if b[6] < firstSynced {
+			return false
+		}
+		if offset := binary.LittleEndian.Uint64(b[recycledHeader:]); distinct == 0 || offset > synced {
+			synced = offset
+			distinct++
+		}
+		return synced > uint64(bad) || distinct > 2
 	}
 	for q := p + 1; q+plainHeader <= len(block); q++ {
 		if proof(block[q:]) {

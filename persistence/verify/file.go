@@ -3,69 +3,30 @@ package verify
 import (
 	"fmt"
 	"maps"
-	"path/filepath"
 	"slices"
 	"strings"
 
-	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/batchrepr"
 	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/sstable/block"
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"github.com/cockroachdb/pebble/v2/wal"
 
-	"github.com/granary-dev/granary/persistence/chunk"
+	"github.com/granary-dev/granary/internal/datadir"
 )
 
-// streams checks the write-ahead logs and the manifest chunk by chunk. It comes before the store is opened: from damage
-// in the last block of a log, opening concludes that the log ends there and goes on without the rest, and it does so
-// anywhere in the manifest.
+// streams runs the check that a node runs before it opens the store.
 func (v *verifier) streams() error {
-	names, err := v.o.FS.List(v.o.Dir)
+	v.progress(Progress{Stage: "files", Of: 1})
+	checked, err := datadir.Check(v.ctx, datadir.Dir{FS: v.o.FS, Path: v.o.Dir})
 	if err != nil {
 		return fmt.Errorf("data folder %s cannot be read: %w", v.o.Dir, err)
 	}
-	described, err := pebble.Peek(v.o.Dir, v.o.FS)
-	if err != nil {
-		return fmt.Errorf("data folder %s cannot be read: %w", v.o.Dir, err)
-	}
-	manifest := filepath.Base(described.ManifestFilename)
-	var files []string
-	slices.Sort(names) // so that two runs say the same
-	for _, name := range names {
-		if _, _, isLog := wal.ParseLogFilename(name); isLog || name == manifest {
-			files = append(files, name)
-		}
-	}
-	for i, name := range files {
-		if err := v.ctx.Err(); err != nil {
-			return err
-		}
-		v.progress(Progress{Stage: "files", Done: uint64(i), Of: uint64(len(files))})
-		number := uint32(0)
-		if n, _, isLog := wal.ParseLogFilename(name); isLog {
-			number = uint32(n)
-		}
-		if err := v.stream(name, number); err != nil {
-			v.find(Finding{Ordinal: None, File: name, What: fmt.Sprintf("cannot be read: %v", err)})
-		}
+	v.report.Files += checked.Files
+	v.report.Bytes += checked.Bytes
+	for _, p := range checked.Problems {
+		v.find(Finding{Ordinal: None, File: p.File, What: p.What, Key: batchKey(p.Batch, p.Within)})
 	}
 	return nil
-}
-
-func (v *verifier) stream(name string, number uint32) error {
-	f, size, err := v.openFile(name)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	return chunk.Read(f, size, number, func(d chunk.Damage) {
-		finding := Finding{Ordinal: None, File: name, What: fmt.Sprintf("at offset %d %s", d.Offset, d.What)}
-		if number != 0 && d.Record != nil {
-			finding.Key = batchKey(d.Record, d.Within)
-		}
-		v.find(finding)
-	})
 }
 
 func (v *verifier) openFile(name string) (vfs.File, int64, error) {

@@ -13,6 +13,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/granary-dev/granary/internal/datadir"
 )
 
 // Types of keys.
@@ -126,7 +128,7 @@ func notFatal(p any) error {
 // options by which tables and store are read.
 func options(fs vfs.FS) *pebble.Options {
 	p := &pebble.Options{
-		FS: fs, ReadOnly: true, ErrorIfNotExists: true, Logger: quiet{}, FormatMajorVersion: pebble.FormatNewest,
+		FS: fs, ReadOnly: true, ErrorIfNotExists: true, Logger: quiet{}, FormatMajorVersion: datadir.PebbleFormat,
 		EventListener: &pebble.EventListener{DataCorruption: func(pebble.DataCorruptionInfo) {}},
 	}
 	p.DisableAutomaticCompactions = true

@@ -22,9 +22,8 @@
 //	splits    a shard that was made of another one has the same log up to there, and each grain is where the splits put it
 //	derived   every other key equal to what the log up to the applied index gives, and no key besides
 //
-// A torn end of the newest write-ahead log is what a crash leaves and is not a finding. A flipped bit there is told from
-// it: flipping one bit makes the checksum right again, or a later chunk was written when this one was already synced.
-// What cannot be told from it is more than one wrong bit behind the last sync that a later chunk bears witness to.
+// A torn end of the newest write-ahead log is what a crash leaves and is not a finding. Anything missing or damaged
+// below the synced length in the WATERMARK file is. That check is shared with the node, so that both agree.
 package verify
 
 import (
@@ -39,6 +38,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/datadir"
 )
 
 // Options of a run. The zero value of a field means its default.
@@ -106,10 +106,10 @@ func look(o Options) error {
 	if err != nil {
 		return fmt.Errorf("data folder %s cannot be read: %w", o.Dir, err)
 	}
-	if !d.Exists {
+	if names, _ := o.FS.List(o.Dir); !d.Exists && !datadir.Exists(names) { // Peek has just listed it
 		return fmt.Errorf("%s is not a data folder of Granary: it holds no store", o.Dir)
 	}
-	if d.FormatMajorVersion > pebble.FormatNewest {
+	if d.FormatMajorVersion > datadir.PebbleFormat {
 		return fmt.Errorf("data folder %s was written by a later version of Granary (store format %d)", o.Dir, d.FormatMajorVersion)
 	}
 	return nil

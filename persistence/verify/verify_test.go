@@ -446,7 +446,7 @@ func TestCanceled(t *testing.T) {
 }
 
 // TestIndependent: a second reader that shares code with the writer would share its mistakes. The package chunk reads what
-// Pebble wrote; nothing of ours writes it.
+// Pebble wrote; nothing of ours writes it. The package datadir is shared on purpose, so that verify and start agree.
 func TestIndependent(t *testing.T) {
 	out, err := exec.CommandContext(t.Context(), "go", "list", "-deps", ".").Output()
 	if err != nil {
@@ -454,7 +454,8 @@ func TestIndependent(t *testing.T) {
 	}
 	const module = "github.com/granary-dev/granary/"
 	for _, path := range strings.Fields(string(out)) {
-		if p, ok := strings.CutPrefix(path, module); ok && p != "persistence/verify" && p != "persistence/chunk" && p != "grains" {
+		if p, ok := strings.CutPrefix(path, module); ok && p != "persistence/verify" && p != "persistence/chunk" && p != "grains" &&
+			p != "internal/datadir" {
 			t.Errorf("depends on %s", p)
 		}
 	}
