@@ -21,6 +21,7 @@ import (
 
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/intake"
+	"github.com/granary-dev/granary/internal/excerpt"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 	"github.com/granary-dev/granary/proto/granary/v1/granaryv1connect"
 )
@@ -252,6 +253,7 @@ func (d *dresser) finish(r *http.Request) {
 
 // undressed is the refusal that an error made by Connect stands for.
 func undressed(r *http.Request, status int, code, message string) *answer.Refusal {
+	message = excerpt.Message(message, 256) // Connect and protojson quote input in full
 	switch code {
 	case connect.CodeInvalidArgument.String():
 		message = strings.TrimPrefix(message, "unmarshal message: ")

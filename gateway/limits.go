@@ -5,6 +5,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/granary-dev/granary/internal/excerpt"
 )
 
 // Limit is one of the [Limits] as an operator sees it.
@@ -40,10 +42,10 @@ func count[N int | int64](name string, otherwise int, doc string, of func(*Limit
 	return Limit{Name: name, Default: strconv.Itoa(otherwise), Doc: doc, set: func(l *Limits, value string) error {
 		n, err := strconv.ParseInt(value, 10, 63)
 		if err != nil || n < 1 {
-			return fmt.Errorf("%q is not a whole number of at least 1", value)
+			return fmt.Errorf("%q is not a whole number of at least 1", excerpt.Of(value))
 		}
 		if *of(l) = N(n); int64(*of(l)) != n {
-			return fmt.Errorf("%q is too large", value)
+			return fmt.Errorf("%q is too large", excerpt.Of(value))
 		}
 		return nil
 	}}
@@ -57,7 +59,7 @@ func duration(name string, otherwise time.Duration, doc string, of func(*Limits)
 	return Limit{Name: name, Default: text, Doc: doc, set: func(l *Limits, value string) error {
 		d, err := time.ParseDuration(value)
 		if err != nil || d <= 0 {
-			return fmt.Errorf("%q is not a duration above 0 like 30s", value)
+			return fmt.Errorf("%q is not a duration above 0 like 30s", excerpt.Of(value))
 		}
 		*of(l) = d
 		return nil
@@ -81,7 +83,7 @@ func ParseLimits(values map[string]string) (Limits, error) {
 			}
 		}
 		if !known {
-			return l, fmt.Errorf("there is no limit %q", name)
+			return l, fmt.Errorf("there is no limit %q", excerpt.Of(name))
 		}
 	}
 	filled := l

@@ -98,6 +98,7 @@ func (a *app) run(ctx context.Context) int {
 		return ExitDone
 	}
 	f := a.failureOf(cmd, err)
+	f.shorten(a.Args)
 	a.tell(f)
 	return f.exit
 }

@@ -11,6 +11,9 @@ import "strings"
 func Name(word string, names []string) string {
 	best, least := "", 100
 	for _, name := range names {
+		if len(word) > 2*len(name)+1 {
+			continue // too long to be near, and costly to compare
+		}
 		d := distance(word, name)
 		if len(word) > 1 && strings.HasPrefix(name, word) {
 			d = 1

@@ -1,0 +1,37 @@
+package commands
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/granary-dev/granary/internal/excerpt"
+)
+
+const (
+	// maxQuotedArgument leaves grain names and ordinary paths intact.
+	maxQuotedArgument = 400
+	// maxFailureLine leaves room for the longest message of a node.
+	maxFailureLine = 2000
+	// maxFailureFields keeps a wrong file from being listed line by line.
+	maxFailureFields = 20
+)
+
+// shorten bounds the input that a failure repeats. Cobra, pflag and the standard library quote arguments in full.
+func (f *failure) shorten(args []string) {
+	var pairs []string
+	for _, arg := range args {
+		if _, value, ok := strings.Cut(arg, "="); ok && strings.HasPrefix(arg, "-") {
+			arg = value
+		}
+		if len(arg) > maxQuotedArgument {
+			pairs = append(pairs, strconv.Quote(arg), strconv.Quote(excerpt.Of(arg)), arg, excerpt.Of(arg))
+		}
+	}
+	r := strings.NewReplacer(pairs...)
+	f.problem = excerpt.Message(r.Replace(f.problem), maxFailureLine)
+	f.next = excerpt.Message(r.Replace(f.next), maxFailureLine)
+	if more := len(f.fields) - maxFailureFields; more > 1 {
+		f.fields = append(f.fields[:maxFailureFields], fieldProblem{"…", fmt.Sprintf("%d more problems", more)})
+	}
+}
