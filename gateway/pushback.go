@@ -47,7 +47,7 @@ func refuseRetry(ctx context.Context, of method) error {
 	if of != splitShardMethod || previousAttempts(ctx) == 0 {
 		return nil
 	}
-	return &answer.Refusal{Code: codes.FailedPrecondition, Reason: "NOT_IDEMPOTENT",
+	return &answer.Refusal{Code: codes.FailedPrecondition, Reason: answer.NotIdempotent,
 		Message: methodNames[of] + " must not be retried automatically: check whether the first attempt took effect, " +
 			"and remove the method from the client's retry policy"}
 }

@@ -84,6 +84,6 @@ func (g *Gateway) starting() *answer.Refusal {
 		message += ": " + err.Error()
 	}
 	return &answer.Refusal{
-		Code: codes.Unavailable, Reason: "NODE_STARTING", Message: message, RetryAfter: retryStarting,
+		Code: codes.Unavailable, Reason: answer.NodeStarting, Message: message, RetryAfter: retryStarting,
 	}
 }

@@ -1,18 +1,30 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/http/pprof"
+	"sync/atomic"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/granary-dev/granary/gateway"
+	"github.com/granary-dev/granary/internal/fdlimit"
+)
+
+// For this long after the port opens, API calls wait for the node instead of failing, so that they survive a restart by
+// the supervisor. The clients of a cluster do better to try another node.
+const (
+	startupHold          = 5 * time.Second
+	startupHoldInCluster = time.Second
 )
 
 // ProcessOptions are those of a node and its gateway.
@@ -40,9 +52,13 @@ type Process struct {
 	served   chan error
 	done     chan error
 	closed   chan struct{}
+
+	started atomic.Bool            // node is set
+	waiting atomic.Pointer[string] // what Start is doing until then
 }
 
 // Serve takes the port, starts a node and serves it. Its errors are one line that says why.
+// The port answers probes while the node starts.
 func Serve(ctx context.Context, o ProcessOptions) (*Process, error) {
 	listener := o.Listener
 	if listener == nil {
@@ -53,29 +69,67 @@ func Serve(ctx context.Context, o ProcessOptions) (*Process, error) {
 			return nil, fmt.Errorf("cannot listen: %w", err)
 		}
 	}
-	if o.Cluster.company() {
-		o.Options.Cluster = &o.Cluster
-		if o.APIAddress = o.Cluster.AdvertiseAPI; o.APIAddress == "" {
-			o.APIAddress = listener.Addr().String()
-		}
-	}
-	n, err := Start(ctx, o.Options)
-	if err != nil {
+	if err := fdlimit.Current().Check(); err != nil {
 		return nil, errors.Join(err, listener.Close())
 	}
-	g := gateway.Options{Catalog: o.Catalog, Router: n.Router(), Cluster: newClusterView(n, &o, listener.Addr().String()), Logger: n.opts.Logger, Now: n.opts.Now, Limits: o.Limits}
+	o.Cluster.AdvertiseAPI = o.Cluster.advertised(o.Cluster.AdvertiseAPI, listener.Addr().String())
+	if o.Cluster.company() {
+		o.Options.Cluster, o.APIAddress = &o.Cluster, o.Cluster.AdvertiseAPI
+	}
+	p := &Process{listener: listener, served: make(chan error, 1), done: make(chan error, 1)}
+	p.closed = make(chan struct{})
+	p.setWaiting("opening the store and replaying the journal")
+	notify := o.Waiting
+	o.Waiting = func(reason string) {
+		p.setWaiting(reason)
+		if notify != nil {
+			notify(reason)
+		}
+	}
+	registry := prometheus.NewRegistry()
+	p.gate = p.newGateway(&o, registry)
+	go func() { p.served <- p.gate.Serve(listener) }()
+
+	n, err := Start(ctx, o.Options)
+	if err != nil {
+		p.gate.Stop(context.WithoutCancel(ctx)) // quick, since no call was admitted
+		return nil, errors.Join(err, <-p.served)
+	}
+	p.node = n
+	p.started.Store(true)
 	if o.Metrics {
-		registry := prometheus.NewRegistry()
-		registry.MustRegister(n.Collector(), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+		registry.MustRegister(n.Collector())
+	}
+	p.gate.Attach(n.opts.Catalog, n.Router(), newClusterView(n, &o, listener.Addr().String()))
+	go p.watch()
+	return p, nil
+}
+
+func (p *Process) newGateway(o *ProcessOptions, registry *prometheus.Registry) *gateway.Gateway {
+	g := gateway.Options{
+		Logger: cmp.Or(o.Logger, slog.New(slog.DiscardHandler)), Now: o.Now, Limits: o.Limits, Ready: p.ready,
+	}
+	if o.Metrics {
+		registry.MustRegister(collectors.NewGoCollector(),
+			collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 		g.Metrics, g.MetricsHandler = registry, promhttp.HandlerFor(registry, promhttp.HandlerOpts{})
 	}
 	if o.Profiles {
 		g.ProfileHandler = profiles()
 	}
-	p := &Process{node: n, gate: gateway.New(g), listener: listener, served: make(chan error, 1), done: make(chan error, 1), closed: make(chan struct{})}
-	go func() { p.served <- p.gate.Serve(listener) }()
-	go p.watch()
-	return p, nil
+	if o.Cluster.Several() {
+		return gateway.NewStarting(g, startupHoldInCluster)
+	}
+	return gateway.NewStarting(g, startupHold)
+}
+
+func (p *Process) setWaiting(reason string) { p.waiting.Store(&reason) }
+
+func (p *Process) ready() error {
+	if p.started.Load() {
+		return p.node.Ready()
+	}
+	return errors.New(*p.waiting.Load())
 }
 
 // profiles serves what the Go runtime tells of the process.

@@ -25,13 +25,16 @@ func Host(address string) string {
 	return strings.Trim(address, "[]")
 }
 
-// Dialable replaces a wildcard host in HOST or HOST:PORT. It takes the first host among the node's other addresses that
-// is neither a wildcard nor loopback, or else an address of this machine.
-func Dialable(address string, others ...string) string {
+// Dialable replaces a wildcard host in address, a HOST or HOST:PORT, with the host that the port is bound to. If that
+// is a wildcard too, it takes the first usable host of the node's other addresses, or else an address of this machine.
+func Dialable(address, bound string, others ...string) string {
 	if !IsWildcard(Host(address)) {
 		return address
 	}
-	host := ownHost(others)
+	host := Host(bound)
+	if IsWildcard(host) {
+		host = ownHost(others)
+	}
 	if _, port, err := net.SplitHostPort(address); err == nil {
 		return net.JoinHostPort(host, port)
 	}
