@@ -105,8 +105,11 @@ func startNode(ctx context.Context, o commands.NodeOptions) (commands.Node, erro
 		return nil, err
 	}
 	return node.Serve(ctx, node.ProcessOptions{
-		Limits:   l,
-		Options:  node.Options{DataDir: o.DataDir, Catalog: o.Catalog, Shards: o.Shards, MemoryBudget: o.MemoryBudget, TurnLimit: o.TurnLimit, Logger: o.Logger, Version: o.Version},
+		Limits: l,
+		Options: node.Options{
+			DataDir: o.DataDir, Catalog: o.Catalog, Shards: o.Shards, MemoryBudget: o.MemoryBudget,
+			MaxStateBytes: o.MaxStateSize, TurnLimit: o.TurnLimit, Logger: o.Logger, Version: o.Version,
+		},
 		Cluster:  cluster,
 		Listen:   o.Listen.API,
 		Listener: o.Listener,

@@ -72,6 +72,10 @@ shards: 0
 # MiB.
 memory_budget: 256MiB
 
+# The largest encoded state that a grain may grow to, 1MiB to 256MiB. An event that would grow it
+# further becomes a dead letter. Use the same value on all nodes.
+max_state_size: 64MiB
+
 # What clients can make the node do, each by its name: limits.connections: 500. granary start --help
 # lists them.
 limits:

@@ -17,6 +17,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/granary-dev/granary/internal/excerpt"
 )
 
 // Config is all that can be set. The doc of each field is that of its key, see [Keys].
@@ -34,6 +36,7 @@ type Config struct {
 	ReplicationFactor int
 	Shards            int
 	MemoryBudget      int64
+	MaxStateSize      int64
 	Limits            map[string]string
 	TurnLimit         time.Duration
 	Supervise         bool
@@ -75,6 +78,7 @@ func Default() Config {
 		Listen:            Addresses{API: "127.0.0.1:7080", Peer: "127.0.0.1:7081", Gossip: "127.0.0.1:7082"},
 		ReplicationFactor: 3,
 		MemoryBudget:      256 << 20,
+		MaxStateSize:      64 << 20,
 		TurnLimit:         10 * time.Second,
 		Supervise:         runtime.GOOS != "windows" && runtime.GOOS != "plan9" && runtime.GOOS != "js",
 		Metrics:           true,
@@ -146,9 +150,12 @@ func (p Problems) Error() string {
 	return strings.Join(lines, "\n")
 }
 
+// maxProblem bounds the description of a problem, which may quote a value.
+const maxProblem = 400
+
 // add notes that the value of a key is wrong.
 func (p *Problems) add(where Origin, key, format string, args ...any) {
-	*p = append(*p, Problem{where, key, fmt.Sprintf(format, args...)})
+	*p = append(*p, Problem{where, excerpt.Of(key), excerpt.Message(fmt.Sprintf(format, args...), maxProblem)})
 }
 
 // about returns those whose key is one of these or below.

@@ -13,6 +13,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/granary-dev/granary/cmd/granary/nearest"
+	"github.com/granary-dev/granary/internal/excerpt"
 )
 
 // maxFile is the most bytes that a file has. What is larger is something else.
@@ -55,9 +56,11 @@ func (s *Sources) file(problems *Problems) *layer {
 		r.malformed(err)
 		return r.layer
 	}
-	if err := d.Decode(&more); !errors.Is(err, io.EOF) {
-		r.wrong(&more, "", "a second document begins here; there must be one")
-		return r.layer
+	for err := d.Decode(&more); !errors.Is(err, io.EOF); err = d.Decode(&more) {
+		if err != nil || more.Content[0].Tag != "!!null" { // a trailing --- starts an empty document
+			r.wrong(&more, "", "a second document begins here; there must be one")
+			return r.layer
+		}
 	}
 	r.section(root.Content[0], "")
 	return r.layer
@@ -95,7 +98,7 @@ func (r *reader) malformed(err error) {
 			where += ":" + m[1]
 		}
 	}
-	*r.problems = append(*r.problems, Problem{Where: Origin(where), What: "it is not YAML: " + text})
+	r.problems.add(Origin(where), "", "it is not YAML: %s", text)
 }
 
 func (r *reader) at(n *yaml.Node) Origin { return Origin(fmt.Sprintf("%s:%d", r.path, max(n.Line, 1))) }
@@ -118,8 +121,31 @@ func (r *reader) section(n *yaml.Node, prefix string) {
 		r.wrong(n, name, "it holds other keys (%s): want them below it, each on a line", strings.Join(r.below(prefix), ", "))
 		return
 	}
+	r.mapping(n, prefix, map[*yaml.Node]bool{})
+}
+
+// mapping reads the pairs of a mapping, then those that it merges with <<. A merged key yields to one read earlier.
+func (r *reader) mapping(n *yaml.Node, prefix string, visited map[*yaml.Node]bool) {
+	merged := len(visited) > 0
+	visited[n] = true
+	var sources []*yaml.Node
 	for i := 0; i+1 < len(n.Content); i += 2 {
-		r.pair(n.Content[i], n.Content[i+1], prefix)
+		key, value := n.Content[i], pointedAt(n.Content[i+1])
+		switch _, set := r.lines[prefix+key.Value]; {
+		case key.Tag == "!!merge" && value.Kind == yaml.SequenceNode:
+			sources = append(sources, value.Content...)
+		case key.Tag == "!!merge":
+			sources = append(sources, value)
+		case !merged || !set:
+			r.pair(key, value, prefix)
+		}
+	}
+	for _, source := range sources {
+		if source = pointedAt(source); source.Kind != yaml.MappingNode {
+			r.wrong(source, prefix+"<<", "want a mapping, or a list of mappings")
+		} else if !visited[source] {
+			r.mapping(source, prefix, visited)
+		}
 	}
 }
 
@@ -200,7 +226,7 @@ func (r *reader) value(name string, key, n *yaml.Node) {
 				continue
 			}
 			if err := checkAddress(one.Value, true); err != nil {
-				r.wrong(one, name, "%q: %v", one.Value, err)
+				r.wrong(one, name, "%q: %v", excerpt.Of(one.Value), err)
 			}
 			list = append(list, one.Value)
 		}
@@ -220,10 +246,14 @@ func (r *reader) value(name string, key, n *yaml.Node) {
 	case n.Tag == "!!null":
 		r.wrong(n, name, "it has no value; leave it out for its default")
 	default:
-		if err := v.Set(n.Value); err != nil {
-			r.wrong(n, name, "%q: %v", n.Value, err)
+		value := n.Value
+		if _, numeric := v.(number); numeric || strings.HasPrefix(name, keyLimits+".") {
+			value = decimal(n)
 		}
-		r.layer.put(name, n.Value, r.at(key))
+		if err := v.Set(value); err != nil {
+			r.wrong(n, name, "%q: %v", excerpt.Of(n.Value), err)
+		}
+		r.layer.put(name, value, r.at(key))
 	}
 }
 

@@ -47,6 +47,7 @@ const (
 	keyFactor    = "replication_factor"
 	keyShards    = "shards"
 	keyTurnLimit = "turn_limit"
+	keyStateSize = "max_state_size"
 	keyLimits    = "limits"
 )
 
@@ -104,6 +105,10 @@ func Keys() []Key {
 		{Name: "memory_budget", Flag: "memory", Usage: "how much memory activations may take, as a `size`", Alone: true,
 			Doc:   "How much memory grains may take while they are loaded. The process takes about twice that and 448 MiB.",
 			value: func(c *Config) Value { return Size{&c.MemoryBudget} }},
+		{Name: keyStateSize, Flag: "max-state-size", Usage: "largest `size` of a grain's state, 1MiB to 256MiB",
+			Doc: "The largest encoded state that a grain may grow to, 1MiB to 256MiB. An event that would grow it " +
+				"further becomes a dead letter. Use the same value on all nodes.",
+			Alone: true, value: func(c *Config) Value { return Size{&c.MaxStateSize} }},
 		{Name: keyLimits, Flag: "limit", Usage: "set a limit by `NAME=VALUE`, again and again; the list is above", Alone: true,
 			Doc:   "What clients can make the node do, each by its name: limits.connections: 500. granary start --help lists them.",
 			value: func(c *Config) Value { return limits{&c.Limits} }},

@@ -3,7 +3,7 @@ package config
 import (
 	"cmp"
 	"errors"
-	"runtime"
+	"regexp"
 	"strings"
 
 	"github.com/knadh/koanf/maps"
@@ -11,6 +11,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/granary-dev/granary/cmd/granary/nearest"
+	"github.com/granary-dev/granary/internal/excerpt"
+	"github.com/granary-dev/granary/internal/resources"
 )
 
 // Form says what a configuration is for.
@@ -62,7 +64,7 @@ func Load(s Sources) (*Effective, error) {
 		e.set(key, k.Get(key.Name), &problems)
 	}
 	if e.origins[keyShards] == "" && e.BootstrapExpect >= manyNodes {
-		e.Shards = clusterShards(cmp.Or(s.Cores, runtime.NumCPU()), e.BootstrapExpect)
+		e.Shards = clusterShards(cmp.Or(s.Cores, resources.Current().Cores()), e.BootstrapExpect)
 	}
 	if len(problems) > 0 {
 		return nil, problems
@@ -80,13 +82,13 @@ func (e *Effective) set(key Key, value any, problems *Problems) {
 	switch value := value.(type) {
 	case string:
 		if err := v.Set(value); err != nil {
-			problems.add(e.Origin(key.Name), key.Name, "%q: %v", value, err)
+			problems.add(e.Origin(key.Name), key.Name, "%q: %v", excerpt.Of(value), err)
 		}
 	case []string:
 		e.Join = nil
 		for _, one := range value {
 			if err := v.Set(one); err != nil {
-				problems.add(e.Origin(key.Name), key.Name, "%q: %v", one, err)
+				problems.add(e.Origin(key.Name), key.Name, "%q: %v", excerpt.Of(one), err)
 			}
 		}
 	case map[string]any:
@@ -141,6 +143,10 @@ func (s *Sources) flags() *layer {
 	return l
 }
 
+// isServiceLink matches the NAME=VALUE pairs that Kubernetes injects for every service in the pod's namespace.
+var isServiceLink = regexp.MustCompile(
+	`^\w+_(SERVICE_HOST=|SERVICE_PORT(_\w+)?=|PORT=(tcp|udp|sctp)://|PORT_\d+_(TCP|UDP|SCTP)(_\w+)?=)`).MatchString
+
 // environment is the layer of the variables.
 func (s *Sources) environment(problems *Problems) *layer {
 	l := newLayer()
@@ -162,7 +168,7 @@ func (s *Sources) environment(problems *Problems) *layer {
 			l.put(key, split(value), where)
 		case ok:
 			l.put(key, value, where)
-		case near != "": // else it is of somebody else: of a service that is called granary, say
+		case near != "" && !isServiceLink(pair): // anything else belongs to another program
 			problems.add(where, "", "no setting has this variable; did you mean %s?", variablePrefix+near)
 		}
 	}

@@ -104,7 +104,7 @@ func yamlText(s Setting) string {
 // quoted is a text as a scalar of YAML, in quotes if it needs them.
 func quoted(text string) string {
 	n := yaml.Node{Kind: yaml.ScalarNode, Value: text}
-	if text == "" || text == "null" || text == "~" || strings.ContainsAny(text, "\n#,[]{}") {
+	if text == "" || strings.EqualFold(text, "null") || text == "~" || strings.ContainsAny(text, "\n#,[]{}") {
 		n.Style = yaml.DoubleQuotedStyle
 	}
 	b, err := yaml.Marshal(&n)

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"sort"
 	"strings"
+
+	"github.com/granary-dev/granary/internal/netaddr"
 )
 
 // check holds the values to the rules that are between them.
@@ -18,6 +20,9 @@ func (e *Effective) check(s Sources, problems *Problems) {
 	}
 	if e.TurnLimit < leastTurnLimit {
 		wrong(keyTurnLimit, "it must be at least %v", leastTurnLimit)
+	}
+	if e.MaxStateSize < 1<<20 || e.MaxStateSize > 256<<20 {
+		wrong(keyStateSize, "%v: want 1MiB to 256MiB", Size{&e.MaxStateSize})
 	}
 	e.checkLimits(s, problems)
 	e.checkReach(wrong)
@@ -70,9 +75,9 @@ func (e *Effective) checkReach(wrong func(key, format string, args ...any)) {
 			wrong(l.key, "%s can be reached from other machines, and whoever reaches it may read and write everything: "+
 				"there is no TLS and no authentication yet. Listen at 127.0.0.1, or add --insecure", l.at)
 		}
-		if ip := net.ParseIP(host); e.Cluster() && l.advertised == "" {
+		if e.Cluster() && l.advertised == "" {
 			switch {
-			case host == "" || ip != nil && ip.IsUnspecified():
+			case netaddr.IsWildcard(host):
 				wrong(l.key, "%s is every address of this machine: say with %s by which of them the other nodes reach it", l.at, l.told)
 			case port == "0":
 				wrong(l.key, "%s takes any port: the others could not know which. Give a port, or %s", l.at, l.told)

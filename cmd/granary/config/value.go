@@ -9,6 +9,9 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/granary-dev/granary/internal/excerpt"
+	"github.com/granary-dev/granary/internal/netaddr"
 )
 
 // Value is one value of a configuration, as text: what a flag is to pflag. Set says what it wants when it is given
@@ -55,9 +58,8 @@ type flag struct{ to *bool }
 func (v flag) String() string { return strconv.FormatBool(*v.to) }
 func (v flag) Type() string   { return "bool" }
 func (v flag) Set(text string) error {
-	switch text {
-	case "true", "false":
-		*v.to = text == "true"
+	if value, ok := parseBool(text); ok {
+		*v.to = value
 		return nil
 	}
 	return errors.New("want true or false")
@@ -159,13 +161,12 @@ func checkAddress(text string, called bool) error {
 		return fmt.Errorf("want HOST:PORT, for example %s", anAddress)
 	}
 	n, err := strconv.ParseUint(port, 10, 16)
-	ip := net.ParseIP(host)
 	switch {
 	case called && (err != nil || n == 0 || host == ""):
 		return fmt.Errorf("want a host and a port from 1 to 65535, for example %s", anAddress)
 	case err != nil:
 		return fmt.Errorf("want a port from 0 to 65535, for example %s", anAddress)
-	case called && ip != nil && ip.IsUnspecified():
+	case called && netaddr.IsWildcard(host):
 		return fmt.Errorf("nobody can call %s: want the host by which others reach this one", host)
 	}
 	return nil
@@ -214,7 +215,7 @@ func (v limits) Set(text string) error {
 	for pair := range strings.SplitSeq(text, ",") {
 		name, value, ok := strings.Cut(pair, "=")
 		if !ok || name == "" {
-			return fmt.Errorf("%s must be formatted as key=value", pair)
+			return fmt.Errorf("%s must be formatted as key=value", excerpt.Of(pair))
 		}
 		if *v.to == nil {
 			*v.to = map[string]string{}
@@ -249,8 +250,8 @@ func (v choice) String() string { return *v.to }
 func (v choice) Type() string   { return "form" }
 func (v choice) Set(text string) error {
 	for _, w := range v.words {
-		if text == w {
-			*v.to = text
+		if strings.EqualFold(text, w) {
+			*v.to = w
 			return nil
 		}
 	}
