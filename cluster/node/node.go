@@ -15,7 +15,6 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -29,6 +28,7 @@ import (
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/cluster/slots"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/resources"
 	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/entry"
 )
@@ -141,7 +141,7 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 		o.MemoryBudget = 256 << 20
 	}
 	if o.Shards == 0 {
-		o.Shards = defaultShards(runtime.NumCPU())
+		o.Shards = defaultShards(resources.Current().Cores())
 	}
 	if o.Waiting == nil {
 		o.Waiting = func(string) {}
@@ -161,7 +161,7 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 	if err := checkDuplicateMarker(&o); err != nil {
 		return nil, err
 	}
-	store, err := persistence.Open(persistence.Options{Dir: o.DataDir, FS: o.FS, Shards: o.Shards, ReserveBytes: o.ReserveBytes, CacheBytes: o.cacheBytes, GatherBytes: o.gatherBytes, Logger: o.Logger, Fatal: o.Fatal,
+	store, err := openStore(ctx, &o, persistence.Options{Dir: o.DataDir, FS: o.FS, Shards: o.Shards, ReserveBytes: o.ReserveBytes, CacheBytes: o.cacheBytes, GatherBytes: o.gatherBytes, Logger: o.Logger, Fatal: o.Fatal,
 		StoreID: newStoreID(), Unregistered: o.Cluster != nil && o.Cluster.Several()})
 	if err != nil {
 		return nil, err

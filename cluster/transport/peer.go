@@ -311,6 +311,7 @@ func (p *peer) link(addr string) (linked bool, err error) {
 		if old = other.Epoch < p.newest; !old {
 			p.out = &link{hello: other, addr: addr, since: now, cut: cut}
 			p.clock = clock
+			p.queue.SetFragmenting(answer.GetAcceptsFragments())
 		}
 	})
 	if old {

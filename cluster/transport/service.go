@@ -93,7 +93,7 @@ func (s service) Link(stream grpc.BidiStreamingServer[peerv1.LinkRequest, peerv1
 		}
 		cut(err)
 	}()
-	if err := stream.Send(&peerv1.LinkResponse{Hello: t.Self().proto()}); err != nil {
+	if err := stream.Send(&peerv1.LinkResponse{Hello: t.Self().proto(), AcceptsFragments: true}); err != nil {
 		cut(err)
 	}
 	<-ctx.Done()

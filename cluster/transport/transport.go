@@ -283,6 +283,9 @@ func (t *Transport) Request(to, id uint64, data []byte) error {
 // it does not: there is still room for a short answer (4,000 bytes) that says so, and if even that gets ErrOverloaded, the link
 // is cut, of which that node hears. The data is not to be changed any more.
 func (t *Transport) Answer(to, id uint64, data []byte) error {
+	if len(data) > t.limits.MaxMessage {
+		return t.largeAnswer(to, id, data)
+	}
 	return t.send(to, frame.Answers, len(data), func(q *frame.Queue) bool { return q.Answer(frame.Call{ID: id, Data: data}) })
 }
 

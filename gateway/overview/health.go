@@ -170,7 +170,7 @@ func (h *Health) sentence(v *View) {
 		bad = append(bad, fmt.Sprintf("%s fewer than %d good replicas%s", of(n, all, "have", "has"), wanted(v.staying(), v.ReplicationFactor), h.underWay()))
 	}
 	if n := v.SuspendedGrains(); n > 0 {
-		bad = append(bad, counted(int(n), "grain")+" suspended (see granary grain repair --help)")
+		bad = append(bad, counted(int(n), "grain")+" suspended (see granary grain suspended)")
 	}
 	if len(bad) > 0 {
 		h.Degraded = true

@@ -145,7 +145,10 @@ type LinkRequest struct {
 	// requests to the node that is called. They are lost only with the link.
 	Requests []*Request `protobuf:"bytes,4,rep,name=requests,proto3" json:"requests,omitempty"`
 	// answers to requests of that node, which it sent by its own link. They are lost only with the link.
-	Answers       []*Answer `protobuf:"bytes,5,rep,name=answers,proto3" json:"answers,omitempty"`
+	Answers []*Answer `protobuf:"bytes,5,rep,name=answers,proto3" json:"answers,omitempty"`
+	// fragments of large messages, sent only to a peer that accepts them. Kind 0 is a raftpb.Message of the shard; kind 3
+	// is an answer, with its id in place of the shard. Fragments of different shards and answers may interleave.
+	Fragments     []*Input `protobuf:"bytes,6,rep,name=fragments,proto3" json:"fragments,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -211,6 +214,13 @@ func (x *LinkRequest) GetRequests() []*Request {
 func (x *LinkRequest) GetAnswers() []*Answer {
 	if x != nil {
 		return x.Answers
+	}
+	return nil
+}
+
+func (x *LinkRequest) GetFragments() []*Input {
+	if x != nil {
+		return x.Fragments
 	}
 	return nil
 }
@@ -476,9 +486,11 @@ func (x *Answer) GetMore() uint64 {
 type LinkResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// hello of the node that was called.
-	Hello         *Hello `protobuf:"bytes,1,opt,name=hello,proto3" json:"hello,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Hello *Hello `protobuf:"bytes,1,opt,name=hello,proto3" json:"hello,omitempty"`
+	// accepts_fragments is set by a node that reads LinkRequest.fragments.
+	AcceptsFragments bool `protobuf:"varint,2,opt,name=accepts_fragments,json=acceptsFragments,proto3" json:"accepts_fragments,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *LinkResponse) Reset() {
@@ -516,6 +528,13 @@ func (x *LinkResponse) GetHello() *Hello {
 		return x.Hello
 	}
 	return nil
+}
+
+func (x *LinkResponse) GetAcceptsFragments() bool {
+	if x != nil {
+		return x.AcceptsFragments
+	}
+	return false
 }
 
 // PingRequest is empty.
@@ -2711,13 +2730,14 @@ const file_granary_peer_v1_peer_proto_rawDesc = "" +
 	"\x05epoch\x18\x05 \x01(\x04R\x05epoch\x12\x14\n" +
 	"\x05nonce\x18\x06 \x01(\x06R\x05nonce\x12\x16\n" +
 	"\x06goarch\x18\a \x01(\tR\x06goarch\x12\x18\n" +
-	"\aversion\x18\b \x01(\tR\aversion\"\x86\x02\n" +
+	"\aversion\x18\b \x01(\tR\aversion\"\xbc\x02\n" +
 	"\vLinkRequest\x12,\n" +
 	"\x05hello\x18\x01 \x01(\v2\x16.granary.peer.v1.HelloR\x05hello\x120\n" +
 	"\x04raft\x18\x02 \x03(\v2\x1c.granary.peer.v1.RaftMessageR\x04raft\x12.\n" +
 	"\x06inputs\x18\x03 \x03(\v2\x16.granary.peer.v1.InputR\x06inputs\x124\n" +
 	"\brequests\x18\x04 \x03(\v2\x18.granary.peer.v1.RequestR\brequests\x121\n" +
-	"\aanswers\x18\x05 \x03(\v2\x17.granary.peer.v1.AnswerR\aanswers\"=\n" +
+	"\aanswers\x18\x05 \x03(\v2\x17.granary.peer.v1.AnswerR\aanswers\x124\n" +
+	"\tfragments\x18\x06 \x03(\v2\x16.granary.peer.v1.InputR\tfragments\"=\n" +
 	"\vRaftMessage\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\fR\amessage\"Y\n" +
@@ -2733,9 +2753,10 @@ const file_granary_peer_v1_peer_proto_rawDesc = "" +
 	"\x06Answer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04data\x18\x02 \x01(\fR\x04data\x12\x12\n" +
-	"\x04more\x18\x03 \x01(\x04R\x04more\"<\n" +
+	"\x04more\x18\x03 \x01(\x04R\x04more\"i\n" +
 	"\fLinkResponse\x12,\n" +
-	"\x05hello\x18\x01 \x01(\v2\x16.granary.peer.v1.HelloR\x05hello\"\r\n" +
+	"\x05hello\x18\x01 \x01(\v2\x16.granary.peer.v1.HelloR\x05hello\x12+\n" +
+	"\x11accepts_fragments\x18\x02 \x01(\bR\x10acceptsFragments\"\r\n" +
 	"\vPingRequest\"-\n" +
 	"\fPingResponse\x12\x1d\n" +
 	"\n" +
@@ -2964,61 +2985,62 @@ var file_granary_peer_v1_peer_proto_depIdxs = []int32{
 	3,  // 2: granary.peer.v1.LinkRequest.inputs:type_name -> granary.peer.v1.Input
 	4,  // 3: granary.peer.v1.LinkRequest.requests:type_name -> granary.peer.v1.Request
 	5,  // 4: granary.peer.v1.LinkRequest.answers:type_name -> granary.peer.v1.Answer
-	0,  // 5: granary.peer.v1.LinkResponse.hello:type_name -> granary.peer.v1.Hello
-	10, // 6: granary.peer.v1.ImageRequest.header:type_name -> granary.peer.v1.ImageHeader
-	11, // 7: granary.peer.v1.ImageRequest.chunk:type_name -> granary.peer.v1.ImageChunk
-	12, // 8: granary.peer.v1.ImageRequest.end:type_name -> granary.peer.v1.ImageEnd
-	0,  // 9: granary.peer.v1.ImageHeader.hello:type_name -> granary.peer.v1.Hello
-	0,  // 10: granary.peer.v1.HelloRequest.hello:type_name -> granary.peer.v1.Hello
-	0,  // 11: granary.peer.v1.HelloResponse.hello:type_name -> granary.peer.v1.Hello
-	0,  // 12: granary.peer.v1.VoteRequest.hello:type_name -> granary.peer.v1.Hello
-	0,  // 13: granary.peer.v1.VoteResponse.hello:type_name -> granary.peer.v1.Hello
-	0,  // 14: granary.peer.v1.JoinRequest.hello:type_name -> granary.peer.v1.Hello
-	18, // 15: granary.peer.v1.JoinRequest.place:type_name -> granary.peer.v1.Place
-	0,  // 16: granary.peer.v1.BootRequest.hello:type_name -> granary.peer.v1.Hello
-	18, // 17: granary.peer.v1.BootRequest.place:type_name -> granary.peer.v1.Place
-	0,  // 18: granary.peer.v1.ProposeRequest.hello:type_name -> granary.peer.v1.Hello
-	0,  // 19: granary.peer.v1.ReportRequest.hello:type_name -> granary.peer.v1.Hello
-	31, // 20: granary.peer.v1.ReportRequest.shards:type_name -> granary.peer.v1.ShardReport
-	27, // 21: granary.peer.v1.ReportRequest.quarantined:type_name -> granary.peer.v1.QuarantinedReplica
-	39, // 22: granary.peer.v1.ReportRequest.load:type_name -> granary.v1.NodeLoad
-	40, // 23: granary.peer.v1.ReportRequest.supported:type_name -> granary.meta.v1.Versions
-	39, // 24: granary.peer.v1.NodeReport.load:type_name -> granary.v1.NodeLoad
-	32, // 25: granary.peer.v1.ShardReport.replicas:type_name -> granary.peer.v1.ReplicaReport
-	41, // 26: granary.peer.v1.ShardReport.load:type_name -> granary.v1.ShardLoad
-	31, // 27: granary.peer.v1.ReportResponse.shards:type_name -> granary.peer.v1.ShardReport
-	26, // 28: granary.peer.v1.ReportResponse.nodes:type_name -> granary.peer.v1.NodeReport
-	0,  // 29: granary.peer.v1.HeatRequest.hello:type_name -> granary.peer.v1.Hello
-	42, // 30: granary.peer.v1.HeatResponse.grains:type_name -> granary.v1.HotGrain
-	0,  // 31: granary.peer.v1.ReadyRequest.hello:type_name -> granary.peer.v1.Hello
-	37, // 32: granary.peer.v1.ReadyRequest.states:type_name -> granary.peer.v1.GrainState
-	1,  // 33: granary.peer.v1.PeerService.Link:input_type -> granary.peer.v1.LinkRequest
-	7,  // 34: granary.peer.v1.PeerService.Ping:input_type -> granary.peer.v1.PingRequest
-	9,  // 35: granary.peer.v1.PeerService.Image:input_type -> granary.peer.v1.ImageRequest
-	14, // 36: granary.peer.v1.PeerService.Hello:input_type -> granary.peer.v1.HelloRequest
-	16, // 37: granary.peer.v1.PeerService.Vote:input_type -> granary.peer.v1.VoteRequest
-	19, // 38: granary.peer.v1.PeerService.Join:input_type -> granary.peer.v1.JoinRequest
-	21, // 39: granary.peer.v1.PeerService.Boot:input_type -> granary.peer.v1.BootRequest
-	23, // 40: granary.peer.v1.PeerService.Propose:input_type -> granary.peer.v1.ProposeRequest
-	25, // 41: granary.peer.v1.PeerService.Report:input_type -> granary.peer.v1.ReportRequest
-	34, // 42: granary.peer.v1.PeerService.Heat:input_type -> granary.peer.v1.HeatRequest
-	36, // 43: granary.peer.v1.PeerService.Ready:input_type -> granary.peer.v1.ReadyRequest
-	6,  // 44: granary.peer.v1.PeerService.Link:output_type -> granary.peer.v1.LinkResponse
-	8,  // 45: granary.peer.v1.PeerService.Ping:output_type -> granary.peer.v1.PingResponse
-	13, // 46: granary.peer.v1.PeerService.Image:output_type -> granary.peer.v1.ImageResponse
-	15, // 47: granary.peer.v1.PeerService.Hello:output_type -> granary.peer.v1.HelloResponse
-	17, // 48: granary.peer.v1.PeerService.Vote:output_type -> granary.peer.v1.VoteResponse
-	20, // 49: granary.peer.v1.PeerService.Join:output_type -> granary.peer.v1.JoinResponse
-	22, // 50: granary.peer.v1.PeerService.Boot:output_type -> granary.peer.v1.BootResponse
-	24, // 51: granary.peer.v1.PeerService.Propose:output_type -> granary.peer.v1.ProposeResponse
-	33, // 52: granary.peer.v1.PeerService.Report:output_type -> granary.peer.v1.ReportResponse
-	35, // 53: granary.peer.v1.PeerService.Heat:output_type -> granary.peer.v1.HeatResponse
-	38, // 54: granary.peer.v1.PeerService.Ready:output_type -> granary.peer.v1.ReadyResponse
-	44, // [44:55] is the sub-list for method output_type
-	33, // [33:44] is the sub-list for method input_type
-	33, // [33:33] is the sub-list for extension type_name
-	33, // [33:33] is the sub-list for extension extendee
-	0,  // [0:33] is the sub-list for field type_name
+	3,  // 5: granary.peer.v1.LinkRequest.fragments:type_name -> granary.peer.v1.Input
+	0,  // 6: granary.peer.v1.LinkResponse.hello:type_name -> granary.peer.v1.Hello
+	10, // 7: granary.peer.v1.ImageRequest.header:type_name -> granary.peer.v1.ImageHeader
+	11, // 8: granary.peer.v1.ImageRequest.chunk:type_name -> granary.peer.v1.ImageChunk
+	12, // 9: granary.peer.v1.ImageRequest.end:type_name -> granary.peer.v1.ImageEnd
+	0,  // 10: granary.peer.v1.ImageHeader.hello:type_name -> granary.peer.v1.Hello
+	0,  // 11: granary.peer.v1.HelloRequest.hello:type_name -> granary.peer.v1.Hello
+	0,  // 12: granary.peer.v1.HelloResponse.hello:type_name -> granary.peer.v1.Hello
+	0,  // 13: granary.peer.v1.VoteRequest.hello:type_name -> granary.peer.v1.Hello
+	0,  // 14: granary.peer.v1.VoteResponse.hello:type_name -> granary.peer.v1.Hello
+	0,  // 15: granary.peer.v1.JoinRequest.hello:type_name -> granary.peer.v1.Hello
+	18, // 16: granary.peer.v1.JoinRequest.place:type_name -> granary.peer.v1.Place
+	0,  // 17: granary.peer.v1.BootRequest.hello:type_name -> granary.peer.v1.Hello
+	18, // 18: granary.peer.v1.BootRequest.place:type_name -> granary.peer.v1.Place
+	0,  // 19: granary.peer.v1.ProposeRequest.hello:type_name -> granary.peer.v1.Hello
+	0,  // 20: granary.peer.v1.ReportRequest.hello:type_name -> granary.peer.v1.Hello
+	31, // 21: granary.peer.v1.ReportRequest.shards:type_name -> granary.peer.v1.ShardReport
+	27, // 22: granary.peer.v1.ReportRequest.quarantined:type_name -> granary.peer.v1.QuarantinedReplica
+	39, // 23: granary.peer.v1.ReportRequest.load:type_name -> granary.v1.NodeLoad
+	40, // 24: granary.peer.v1.ReportRequest.supported:type_name -> granary.meta.v1.Versions
+	39, // 25: granary.peer.v1.NodeReport.load:type_name -> granary.v1.NodeLoad
+	32, // 26: granary.peer.v1.ShardReport.replicas:type_name -> granary.peer.v1.ReplicaReport
+	41, // 27: granary.peer.v1.ShardReport.load:type_name -> granary.v1.ShardLoad
+	31, // 28: granary.peer.v1.ReportResponse.shards:type_name -> granary.peer.v1.ShardReport
+	26, // 29: granary.peer.v1.ReportResponse.nodes:type_name -> granary.peer.v1.NodeReport
+	0,  // 30: granary.peer.v1.HeatRequest.hello:type_name -> granary.peer.v1.Hello
+	42, // 31: granary.peer.v1.HeatResponse.grains:type_name -> granary.v1.HotGrain
+	0,  // 32: granary.peer.v1.ReadyRequest.hello:type_name -> granary.peer.v1.Hello
+	37, // 33: granary.peer.v1.ReadyRequest.states:type_name -> granary.peer.v1.GrainState
+	1,  // 34: granary.peer.v1.PeerService.Link:input_type -> granary.peer.v1.LinkRequest
+	7,  // 35: granary.peer.v1.PeerService.Ping:input_type -> granary.peer.v1.PingRequest
+	9,  // 36: granary.peer.v1.PeerService.Image:input_type -> granary.peer.v1.ImageRequest
+	14, // 37: granary.peer.v1.PeerService.Hello:input_type -> granary.peer.v1.HelloRequest
+	16, // 38: granary.peer.v1.PeerService.Vote:input_type -> granary.peer.v1.VoteRequest
+	19, // 39: granary.peer.v1.PeerService.Join:input_type -> granary.peer.v1.JoinRequest
+	21, // 40: granary.peer.v1.PeerService.Boot:input_type -> granary.peer.v1.BootRequest
+	23, // 41: granary.peer.v1.PeerService.Propose:input_type -> granary.peer.v1.ProposeRequest
+	25, // 42: granary.peer.v1.PeerService.Report:input_type -> granary.peer.v1.ReportRequest
+	34, // 43: granary.peer.v1.PeerService.Heat:input_type -> granary.peer.v1.HeatRequest
+	36, // 44: granary.peer.v1.PeerService.Ready:input_type -> granary.peer.v1.ReadyRequest
+	6,  // 45: granary.peer.v1.PeerService.Link:output_type -> granary.peer.v1.LinkResponse
+	8,  // 46: granary.peer.v1.PeerService.Ping:output_type -> granary.peer.v1.PingResponse
+	13, // 47: granary.peer.v1.PeerService.Image:output_type -> granary.peer.v1.ImageResponse
+	15, // 48: granary.peer.v1.PeerService.Hello:output_type -> granary.peer.v1.HelloResponse
+	17, // 49: granary.peer.v1.PeerService.Vote:output_type -> granary.peer.v1.VoteResponse
+	20, // 50: granary.peer.v1.PeerService.Join:output_type -> granary.peer.v1.JoinResponse
+	22, // 51: granary.peer.v1.PeerService.Boot:output_type -> granary.peer.v1.BootResponse
+	24, // 52: granary.peer.v1.PeerService.Propose:output_type -> granary.peer.v1.ProposeResponse
+	33, // 53: granary.peer.v1.PeerService.Report:output_type -> granary.peer.v1.ReportResponse
+	35, // 54: granary.peer.v1.PeerService.Heat:output_type -> granary.peer.v1.HeatResponse
+	38, // 55: granary.peer.v1.PeerService.Ready:output_type -> granary.peer.v1.ReadyResponse
+	45, // [45:56] is the sub-list for method output_type
+	34, // [34:45] is the sub-list for method input_type
+	34, // [34:34] is the sub-list for extension type_name
+	34, // [34:34] is the sub-list for extension extendee
+	0,  // [0:34] is the sub-list for field type_name
 }
 
 func init() { file_granary_peer_v1_peer_proto_init() }
