@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/granary-dev/granary/internal/clusterversion"
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
@@ -23,10 +24,11 @@ type buildJSON struct {
 
 // formatsJSON are the formats that this build writes. It reads all up to them.
 type formatsJSON struct {
-	API          string `json:"api"`
-	Frame        int    `json:"frame"`
-	Entry        int    `json:"entry"`
-	FeatureLevel int    `json:"featureLevel"`
+	API            string `json:"api"`
+	Frame          int    `json:"frame"`
+	Entry          int    `json:"entry"`
+	FeatureLevel   int    `json:"featureLevel"`
+	ClusterVersion uint32 `json:"clusterVersion"`
 }
 
 func (a *app) versionCommand() *cobra.Command {
@@ -37,7 +39,7 @@ func (a *app) versionCommand() *cobra.Command {
 journal that it writes and up to which it reads.
 
 With -o json: an object with version, commit, commitTime, modified, go, platform and formats ({"api", "frame",
-"entry", "featureLevel"}).`,
+"entry", "featureLevel", "clusterVersion"}).`,
 		Example: "  granary version",
 		Args:    noArguments,
 		RunE: func(*cobra.Command, []string) error {
@@ -61,8 +63,8 @@ func (a *app) showVersion(b buildJSON) error {
 		commit += ", with local changes"
 	}
 	f := b.Formats
-	_, err := fmt.Fprintf(a.Out, "granary   %s\ncommit    %s\nbuilt by  %s for %s\nwrites    API %s, journal frame %d, entry %d, feature level %d\n",
-		b.Version, commit, b.Go, b.Platform, f.API, f.Frame, f.Entry, f.FeatureLevel)
+	_, err := fmt.Fprintf(a.Out, "granary   %s\ncommit    %s\nbuilt by  %s for %s\nwrites    API %s, journal frame %d, entry %d, feature level %d, cluster version %d\n",
+		b.Version, commit, b.Go, b.Platform, f.API, f.Frame, f.Entry, f.FeatureLevel, f.ClusterVersion)
 	return err
 }
 
@@ -70,7 +72,8 @@ func (a *app) showVersion(b buildJSON) error {
 func readBuild() buildJSON {
 	b := buildJSON{
 		Version: "(devel)", Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH,
-		Formats: formatsJSON{API: "granary.v1", Frame: entry.FrameFormat, Entry: entry.Format, FeatureLevel: entry.FeatureLevel},
+		Formats: formatsJSON{API: "granary.v1", Frame: entry.FrameFormat, Entry: entry.Format, FeatureLevel: entry.MaxFeatureLevel,
+			ClusterVersion: clusterversion.Latest},
 	}
 	info, ok := debug.ReadBuildInfo()
 	if !ok {

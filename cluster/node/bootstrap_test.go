@@ -1,0 +1,108 @@
+package node
+
+import (
+	"net"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+)
+
+func (c *three) bootstrapNode() int {
+	return slices.IndexFunc(c.procs, func(p *Process) bool { return p.node.founder() })
+}
+
+func TestFirstEventsSurviveTheBootstrapNode(t *testing.T) {
+	t.Parallel()
+	c := newThree(t, 3, 8)
+	c.start(0, 1, 2)
+	first := c.bootstrapNode()
+	for _, g := range c.procs[first].node.cluster.groups.Load().led {
+		if len(g.group.Conf.Voters) != 3 {
+			t.Fatalf("serving while %s has voters %v", shardName(g.shard), g.group.Conf.Voters)
+		}
+	}
+	c.count(first, 0, 50)
+	c.kill(first)
+	c.count((first+1)%3, 50, 50)
+	if got := c.total((first + 1) % 3); got != 100 {
+		t.Errorf("%d of 100 acknowledged events", got)
+	}
+}
+
+func TestWipedBootstrapNodeStops(t *testing.T) {
+	t.Parallel()
+	c := newThree(t, 3, 2)
+	peer, seeds := "", []string(nil)
+	c.change = func(i int, o *ProcessOptions) {
+		o.Cluster.Expect = 0
+		if i == 0 {
+			o.Cluster.Seeds = seeds
+			if peer != "" {
+				o.Cluster.ListenPeer = peer
+			}
+		}
+	}
+	c.start(0, 1, 2)
+	c.settled(3)
+	c.count(0, 0, 50)
+	old := c.procs[0].node.cluster.o.AdvertisePeer
+	host, _, _ := net.SplitHostPort(old)
+	c.kill(0)
+	for _, peer = range []string{old, net.JoinHostPort(host, "0")} { // found by a link, then by gossip alone
+		c.dirs[0] = t.TempDir()
+		says(t, refused(t, c.options(0)), "bootstrapped a second cluster", "start with join")
+		restart := c.options(0)
+		restart.Cluster.ListenPeer, restart.Cluster.ListenGossip = host+":0", host+":0" // where nobody finds it
+		says(t, refused(t, restart), duplicateMarker)
+	}
+	c.dirs[0], seeds = t.TempDir(), c.gossip[1:]
+	c.start(0)
+	c.count(0, 50, 50)
+	if got := c.total(0); got != 100 {
+		t.Errorf("%d of 100 acknowledged events after rejoining", got)
+	}
+}
+
+func TestWrongClockAtStartStaysOutOfTheJournal(t *testing.T) {
+	t.Parallel()
+	c := newThree(t, 3, 8)
+	var wrong atomic.Int64
+	c.change = func(i int, o *ProcessOptions) {
+		o.Cluster.ReplicationFactor = 1 // so the node cannot transfer its shards to a follower
+		o.Now = func() time.Time {
+			if int64(i) == wrong.Load() {
+				return time.Now().Add(48 * time.Hour)
+			}
+			return time.Now()
+		}
+	}
+	check := func() {
+		t.Helper()
+		n := c.procs[wrong.Load()]
+		if ahead := time.Until(n.node.opts.Now()); ahead > time.Minute {
+			t.Errorf("the node's time is %v ahead", ahead)
+		}
+		c.count(0, 0, 50)
+		reads := granaryv1.NewGrainServiceClient(dialProcess(t, n))
+		for key := '0'; key <= '9'; key++ {
+			r, err := reads.Get(t.Context(), &granaryv1.GetRequest{Grain: "probe/p" + string(key)})
+			if err != nil || time.Until(r.GetTime().AsTime()) > time.Minute {
+				t.Fatalf("journal time %v, error %v", r.GetTime().AsTime(), err)
+			}
+		}
+	}
+	c.start(0, 1, 2)
+	check()
+	first := c.bootstrapNode()
+	c.await("all nodes know each other", func(n *Node) bool { return n.cluster.table.Load().Member(3) != nil })
+	for i := range 3 {
+		c.kill(i)
+	}
+	wrong.Store(int64(first))
+	c.start((first+1)%3, (first+2)%3)
+	c.start(first)
+	check()
+}
