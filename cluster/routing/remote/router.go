@@ -19,8 +19,8 @@ type Link interface {
 	// Request hands a request in. An error tells that nothing of it will leave: [routing.ErrOverloaded] when too much waits
 	// for the node, any other when there is no link to it.
 	Request(node, id uint64, data []byte) error
-	// Answer hands in the answer to request id of a node. It may fail only when there is no link to it: what was asked is
-	// bounded, and so are the answers.
+	// Answer hands in the answer to request id of a node. It fails when there is no link to the node, or no room
+	// for an answer of this size.
 	Answer(node, id uint64, data []byte) error
 }
 

@@ -169,7 +169,10 @@ func (s *server) read(from, id uint64, req *request) {
 			s.notLeader(from, id, &r)
 			return
 		}
-		s.answer(from, id, appendReadAnswer(nil, in))
+		if err := s.opts.Link.Answer(from, id, appendReadAnswer(nil, in)); err != nil { // a large state may not fit
+			why := "the leader cannot forward the answer; retry, or ask the leader directly: " + err.Error()
+			s.answer(from, id, appendReadAnswer(nil, &actors.Read{Failed: actors.Overloaded, Why: why}))
+		}
 	}
 	if err := s.opts.Local.Read(r.shard, in); err != nil {
 		s.drop(at)
@@ -200,7 +203,9 @@ func (s *server) entries(from, id uint64, req *request) {
 			s.refuse(from, id, &r, res.err)
 			return
 		}
-		s.answer(from, id, appendEntries(nil, &res))
+		if s.opts.Link.Answer(from, id, appendEntries(nil, &res)) != nil { // a large snapshot may not fit
+			s.refuse(from, id, &r, routing.ErrOverloaded)
+		}
 	}
 	if !s.opts.Go(read) {
 		s.refuse(from, id, &r, routing.ErrOverloaded)
