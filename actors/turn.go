@@ -135,7 +135,8 @@ func (s *Shard) number(a *activation) (ordinal uint32) {
 	a.since++
 	s.residents.grow(a, int64(len(rec.Payload)))
 	s.residents.touch(a)
-	if a.kind != nil && a.state != nil && a.since >= a.kind.SnapshotEvery {
+	// One batch must not pile up large snapshots in memory, so they wait until earlier entries are committed.
+	if a.state != nil && a.since >= a.kind.SnapshotEvery && (a.encoded < largeState || s.pending <= maxUncommitted) {
 		if err := s.snapshot(a); errors.Is(err, errSnapshotTooLarge) {
 			a.since = 0 // postponed; the journal has it all
 		} else if err != nil {
