@@ -35,6 +35,7 @@ const methodConfig = `"methodConfig": [{
       {"service": "granary.v1.ClusterService", "method": "Plan"},
       {"service": "granary.v1.DeadLetterService", "method": "List"},
       {"service": "granary.v1.DeadLetterService", "method": "Get"},
+      {"service": "granary.v1.RepairService", "method": "ListSuspended"},
       {"service": "granary.v1.StreamService", "method": "List"}
     ],
     ` + retryPolicy + `

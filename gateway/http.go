@@ -43,6 +43,7 @@ func (g *Gateway) newHTTP() *http.Server {
 	handle(granaryv1connect.NewKindServiceHandler(kindService{g}, options...))
 	handle(granaryv1connect.NewStreamServiceHandler(streamService{g: g}, options...))
 	handle(granaryv1connect.NewDeadLetterServiceHandler(deadLetterService{g}, options...))
+	handle(granaryv1connect.NewRepairServiceHandler(repairService{g}, options...))
 	if g.opts.Cluster != nil {
 		handle(granaryv1connect.NewClusterServiceHandler(clusterService{g}, options...))
 	}

@@ -86,7 +86,7 @@ func TestEveryMethodIsUnavailableWhileStarting(t *testing.T) {
 	for _, s := range []grpc.ServiceDesc{
 		granaryv1.EventService_ServiceDesc, granaryv1.GrainService_ServiceDesc, granaryv1.KindService_ServiceDesc,
 		granaryv1.StreamService_ServiceDesc, granaryv1.DeadLetterService_ServiceDesc,
-		granaryv1.ClusterService_ServiceDesc,
+		granaryv1.ClusterService_ServiceDesc, granaryv1.RepairService_ServiceDesc,
 	} {
 		for _, m := range s.Methods {
 			path := "/" + s.ServiceName + "/" + m.MethodName

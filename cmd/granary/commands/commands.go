@@ -173,7 +173,7 @@ command's help describes and that only ever gains fields. What goes wrong is tol
 	root.SetHelpFunc(a.help)
 	root.SetHelpCommand(a.helpCommand())
 	root.AddCommand(a.devCommand(), a.startCommand(), a.demoCommand(), a.statusCommand(), a.topCommand(), a.nodeCommand(), a.shardCommand(), a.planCommand(), a.keyCommand(), a.publishCommand(), a.askCommand(), a.grainCommand(), a.kindCommand(), a.tailCommand(), a.reminderCommand(), a.deadLetterCommand(),
-		a.loadCommand(), a.verifyCommand(), a.versionCommand())
+		a.loadCommand(), a.verifyCommand(), a.salvageCommand(), a.versionCommand())
 	a.addCompletion(root)
 	return root
 }

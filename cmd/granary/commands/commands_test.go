@@ -216,7 +216,8 @@ func TestHelp(t *testing.T) {
 	commands := []string{
 		"", "dev", "start", "demo", "key", "key generate", "status", "top", "node", "node ls", "node drain", "shard", "shard ls", "publish", "grain", "grain get", "grain history", "grain ls", "kind", "kind ls", "kind show", "tail",
 		"deadletter", "deadletter ls", "deadletter show", "deadletter retry", "deadletter drop",
-		"load", "load run", "load run transactions", "load run ratings", "load run measurements", "load run probe", "load baseline", "verify", "version",
+		"load", "load run", "load run transactions", "load run ratings", "load run measurements", "load run probe", "load baseline",
+		"grain repair", "grain suspended", "salvage", "verify", "version",
 		"completion",
 	}
 	datadriven.RunTest(t, "testdata/help.txt", func(t *testing.T, d *datadriven.TestData) string {

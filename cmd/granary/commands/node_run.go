@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/granary-dev/granary/cmd/granary/config"
+	"github.com/granary-dev/granary/persistence/entry"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -147,6 +148,8 @@ func startFailure(n *nodeRun, err error) error {
 		next = again + " --data-dir DIR, with a folder that this user can write"
 	case errors.Is(err, context.Canceled):
 		return &failure{exit: ExitFailed, problem: n.command + ": stopped while it was starting", cause: err}
+	case errors.Is(err, entry.ErrCorrupt):
+		next = "keep a copy of the directory; granary verify --data-dir " + shellQuote(n.DataDir) + " lists the damage"
 	}
 	return failed(next, "%s: the node did not start at %s with the data folder %s: %w", n.command, n.Listen.API, n.DataDir, err)
 }
