@@ -28,7 +28,10 @@ const (
 	// clear other memory for what comes next while all commits wait (docs/adr/0037).
 	imageRead = time.Second
 	// MaxImageTable is more than a table of an image takes: [imageTable], one more entry, and the table's index and filter.
+	// Only a table that holds a large grain snapshot exceeds it.
 	MaxImageTable = 128 << 20
+	// maxIncomingTable bounds a received table, with room for the largest entry that a link carries.
+	maxIncomingTable = MaxImageTable + 1<<30
 	// MaxImageChunk is the size of the largest chunk of an image.
 	MaxImageChunk = 256<<10 + 64
 	imageChunk    = 256 << 10

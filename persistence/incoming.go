@@ -202,8 +202,8 @@ func (in *Incoming) data(body []byte) error {
 		in.size = 0
 		in.digest.Reset()
 	}
-	if in.size += uint64(len(body)); in.size > MaxImageTable {
-		return fmt.Errorf("%w: table %d has more than %d MiB", entry.ErrCorrupt, len(in.paths), uint64(MaxImageTable)>>20)
+	if in.size += uint64(len(body)); in.size > maxIncomingTable {
+		return fmt.Errorf("%w: table %d has more than %d MiB", entry.ErrCorrupt, len(in.paths), uint64(maxIncomingTable)>>20)
 	}
 	_, _ = in.digest.Write(body)
 	in.buf = append(in.buf[:0], body...) // a file may change what it is given
