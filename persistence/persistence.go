@@ -293,6 +293,7 @@ func openDamage(err error) error {
 func create(o Options, lock *pebble.Lock) error {
 	cache := pebble.NewCache(1 << 20)
 	defer cache.Unref()
+	o.FS = datadir.NewTracker(o.directory(), &datadir.Report{}, nil) // not started: it only orders the MANIFEST
 	db, err := pebble.Open(o.Dir, pebbleOptions(o, cache, lock, &damageFound{}))
 	if err != nil {
 		return err

@@ -257,8 +257,8 @@ func flipsInATable(t *testing.T, newest, running bool, says string) bool {
 	return true
 }
 
-// TestFlippedBitInALog: one bit of a node's write-ahead log is flipped while it is stopped. It does not start, and says which
-// file; with an empty folder it comes back as another node and gets everything from its peers.
+// TestFlippedBitInALog: one bit of a node's write-ahead log is flipped while it is stopped. It logs which
+// file, comes back as another node and gets everything from its peers.
 func TestFlippedBitInALog(t *testing.T) {
 	t.Parallel()
 	c := newThree(t, 3, 1)
@@ -269,10 +269,10 @@ func TestFlippedBitInALog(t *testing.T) {
 	c.kill(bad)
 	path, size := c.largest(c.files(bad, ".log"))
 	c.flip(path, size/2)
-	says(t, refused(t, c.options(bad)), filepath.Base(path), "is damaged at offset")
+	log := c.logged(bad)
 	c.count(leader, 2000, 20)
-	c.dirs[bad] = t.TempDir()
 	c.start(bad)
+	says(t, log.String(), filepath.Base(path), "is damaged at offset")
 	c.settled(3)
 	c.kill(leader)
 	c.count(bad, 2020, 30)

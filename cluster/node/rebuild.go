@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/status"
 
 	"github.com/granary-dev/granary/cluster/membership"
 	"github.com/granary-dev/granary/persistence"
@@ -112,6 +113,7 @@ func awaitReplaceable(ctx context.Context, o *Options, old persistence.Identity)
 	}
 	defer members.Close()
 	err = errors.New("no member of the cluster answers")
+	answered := false
 	for start := time.Now(); time.Since(start) < c.waitsForName(); {
 		o.Waiting("the store is corrupt; waiting to rebuild from peers: " + err.Error())
 		if pause(ctx, joinRetry); ctx.Err() != nil {
@@ -121,8 +123,12 @@ func awaitReplaceable(ctx context.Context, o *Options, old persistence.Identity)
 			if m.Cluster != old.ClusterID || !m.Status.Up() {
 				continue
 			}
-			if err = askReplaceable(ctx, m.APIAddress, old); err == nil || errors.Is(err, errNoRebuild) {
-				return err
+			obstacle := askReplaceable(ctx, m.APIAddress, old)
+			if obstacle == nil || errors.Is(obstacle, errNoRebuild) {
+				return obstacle
+			}
+			if _, failed := status.FromError(obstacle); !failed || !answered { // an answer says more than a failed call
+				err, answered = obstacle, !failed
 			}
 		}
 	}
@@ -139,11 +145,11 @@ func askReplaceable(ctx context.Context, addr string, old persistence.Identity) 
 	ctx, cancel := context.WithTimeout(ctx, bootPatience)
 	defer cancel()
 	api := granaryv1.NewClusterServiceClient(conn)
-	status, err := api.Status(ctx, &granaryv1.StatusRequest{})
+	about, err := api.Status(ctx, &granaryv1.StatusRequest{})
 	if err != nil {
 		return fmt.Errorf("asking %s: %w", addr, err)
 	}
-	if status.GetClusterId() != fmt.Sprintf("%016x", old.ClusterID) {
+	if about.GetClusterId() != fmt.Sprintf("%016x", old.ClusterID) {
 		return fmt.Errorf("another cluster answers at %s", addr)
 	}
 	nodes, err := api.ListNodes(ctx, &granaryv1.ListNodesRequest{})
@@ -166,11 +172,11 @@ func askReplaceable(ctx context.Context, addr string, old persistence.Identity) 
 // replaceable returns nil if node is down and every shard in which it votes has a leader and a quorum without it.
 // A replacement is final, so it must not happen while the corrupt store may hold the only copy of an entry.
 func replaceable(node uint64, nodes []*granaryv1.Node, shards []*granaryv1.Shard) (err error) {
-	status := map[uint64]granaryv1.NodeStatus{}
+	state := map[uint64]granaryv1.NodeStatus{}
 	for _, n := range nodes {
-		status[n.GetId()] = n.GetStatus()
+		state[n.GetId()] = n.GetStatus()
 	}
-	if s, member := status[node]; !member {
+	if s, member := state[node]; !member {
 		return fmt.Errorf("node %d is not a member", node)
 	} else if s != granaryv1.NodeStatus_NODE_STATUS_DOWN {
 		err = fmt.Errorf("node %d is not yet considered down", node)
@@ -185,7 +191,7 @@ func replaceable(node uint64, nodes []*granaryv1.Node, shards []*granaryv1.Shard
 			leads := r.GetNode() == s.GetLeader()
 			if r.GetNode() == node {
 				votes = true
-			} else if status[r.GetNode()] == granaryv1.NodeStatus_NODE_STATUS_UP && (leads || r.LastHeard != nil) {
+			} else if state[r.GetNode()] == granaryv1.NodeStatus_NODE_STATUS_UP && (leads || r.LastHeard != nil) {
 				active++
 				led = led || leads
 			}

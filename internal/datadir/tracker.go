@@ -136,6 +136,10 @@ func (t *Tracker) track(path string, f vfs.File) (vfs.File, error) {
 	extents := t.mark.WALs[:]
 	if kind == manifestFile {
 		extents = t.mark.Manifests[:]
+		// Pebble creates the marker without syncing the directory first, so a power cut could keep the marker alone.
+		if err := t.dir.sync(); err != nil {
+			return nil, errors.Join(err, f.Close())
+		}
 	} else if kind != walFile {
 		return f, nil
 	}
