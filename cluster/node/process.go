@@ -107,7 +107,8 @@ func Serve(ctx context.Context, o ProcessOptions) (*Process, error) {
 
 func (p *Process) newGateway(o *ProcessOptions, registry *prometheus.Registry) *gateway.Gateway {
 	g := gateway.Options{
-		Logger: cmp.Or(o.Logger, slog.New(slog.DiscardHandler)), Now: o.Now, Limits: o.Limits, Ready: p.ready,
+		Logger: cmp.Or(o.Logger, slog.New(slog.DiscardHandler)), Limits: o.Limits, Ready: p.ready,
+		Now: func() time.Time { return p.node.opts.Now() }, // the cluster's clock; only admitted calls read it
 	}
 	if o.Metrics {
 		registry.MustRegister(collectors.NewGoCollector(),
