@@ -47,6 +47,11 @@ func (s *Sources) file(problems *Problems) *layer {
 		*problems = append(*problems, Problem{Where: Origin(s.File), What: err.Error()})
 		return r.layer
 	}
+	defer func(before int) {
+		if len(*problems) > before {
+			r.invisible(b)
+		}
+	}(len(*problems))
 	var root, more yaml.Node
 	d := yaml.NewDecoder(bytes.NewReader(b))
 	switch err := d.Decode(&root); {
@@ -85,6 +90,16 @@ func readFile(path string) ([]byte, error) {
 		err = fmt.Errorf("it has more than %d bytes", maxFile)
 	}
 	return b, err
+}
+
+var falseSpace = regexp.MustCompile(`(?m)^ *[\t\x{a0}]+[^\s#]|^[ \w.-]+:\x{a0}`)
+
+// invisible points to white space that looks right in an editor and may explain why a file was refused.
+func (r *reader) invisible(file []byte) {
+	if at := falseSpace.FindIndex(file); at != nil {
+		line := 1 + bytes.Count(file[:at[0]], []byte("\n"))
+		r.wrong(&yaml.Node{Line: line}, "", "the line has a tab or a no-break space where YAML needs ordinary spaces")
+	}
 }
 
 var yamlLine = regexp.MustCompile(`^yaml: (?:line (\d+): )?`)

@@ -39,6 +39,15 @@ func TestYAMLSpellings(t *testing.T) {
 	}
 }
 
+func TestInvisibleWhiteSpaceIsNamed(t *testing.T) {
+	w := &world{t: t, dir: t.TempDir()}
+	for _, file := range []string{"node:\n\tname: a", "node:\n  name:\u00a0a", "node:\n\u00a0\u00a0name: a"} {
+		if _, err := w.load(file); err == nil || !strings.Contains(err.Error(), ":2: the line has a tab or") {
+			t.Errorf("%q: %v", file, err)
+		}
+	}
+}
+
 func TestKubernetesServiceVariablesAreIgnored(t *testing.T) {
 	environ := []string{"GRANARY_DATA_DIR=d"}
 	for variable := range variables(testLimits) {
