@@ -141,6 +141,8 @@ type Effects struct {
 	Cuts []Cut
 	// Unrun are condemned events that are dead-lettered now, and so condemned no more.
 	Unrun []Identity
+	// Unreplayed are condemned replays that were skipped. The next process should try them again: it may have a fix.
+	Unreplayed []Identity
 	// HeldBack are reminders that were due and cannot fire.
 	HeldBack []HeldBack
 	// Suspended are grains that were suspended since the last Idle.

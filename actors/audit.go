@@ -100,7 +100,6 @@ func (s *Shard) auditHandlers() {
 	if s.audit.done {
 		return
 	}
-	s.audit.done = true
 	samples := s.findSamples()
 	slices.SortStableFunc(samples, func(a, b sample) int { return cmp.Compare(a.depth(), b.depth()) })
 	tried := map[handlerID][]string{}
@@ -114,6 +113,7 @@ func (s *Shard) auditHandlers() {
 			s.blame(grains.Ref{Kind: h.kind, Key: get.Key}, err)
 		}
 	}
+	s.audit.done = true
 }
 
 // findSamples returns the recent turns with digests. It also notes missing event types and suspect grains.

@@ -68,7 +68,7 @@ func (f *folder) rerun(kind *grains.Definition, state proto.Message, r *HistoryR
 	if err != nil { // the checksum of the entry matched, so the message definition changed
 		return out, failf(LogicMissing, "the event can no longer be decoded: %w", err)
 	}
-	out = f.shard.replayer.Run(e, grains.Input{
+	out = f.shard.runWatched(e, grains.Input{
 		Grain: grains.Ref{Kind: kind.Name, Key: string(f.key)}, Seq: r.Seq, Now: r.Time, EventTime: r.EventTime,
 		Sender: grains.Ref{Kind: r.Sender.Kind, Key: string(r.Sender.Key)},
 		Seed:   seed(f.shard.index.LineageOf(r.Index), f.key),
@@ -77,6 +77,26 @@ func (f *folder) rerun(kind *grains.Definition, state proto.Message, r *HistoryR
 		return out, failf(LogicMissing, "%s now fails (%.200s): %s", r.Event, out.Err.Error(), versionAdvice)
 	}
 	return out, nil
+}
+
+// runWatched replays a turn under the same watch as a live one. A replay that hung or ended the process is not run
+// again by this process, so its grain is suspended.
+func (s *Shard) runWatched(e *grains.EventType, in grains.Input, state, msg proto.Message) grains.Outcome {
+	watch := s.cfg.Watch
+	if watch == nil {
+		return s.replayer.Run(e, in, state, msg)
+	}
+	id := Identity(in.Seed ^ xxhash.Sum64String(in.Grain.Kind) + in.Seq)
+	if sentence := s.cfg.Condemned.of[id]; sentence != nil {
+		s.unreplayed = append(s.unreplayed, id)
+		return grains.Outcome{Err: &unrunError{sentence.reason}}
+	}
+	s.replaying = Stuck{Identity: id, Grain: in.Grain, Event: e.Name}
+	watch.Begin(id, in.Grain.Kind, in.Grain.Key, e.Name)
+	out := s.replayer.Run(e, in, state, msg)
+	watch.End() // does not return if the shard was given up meanwhile
+	s.replaying = Stuck{}
+	return out
 }
 
 // sameOutcome reports whether a replayed turn has the journaled effects and reply, apart from renamed messages.

@@ -123,6 +123,8 @@ type Shard struct {
 
 	suspended  map[grains.Ref]error // with the cause
 	unreported []Suspension
+	unreplayed []Identity
+	replaying  Stuck // the replayed turn that is running
 	audit      audit
 	sampler    sampler
 	reported   map[uint64]int64 // sizes of large states, by name hash
@@ -365,6 +367,7 @@ func (s *Shard) Step(now int64, input any, fx *Effects) error {
 		}
 		s.confirm(fx)
 		fx.Suspended, s.unreported = append(fx.Suspended, s.unreported...), nil
+		fx.Unreplayed, s.unreplayed = append(fx.Unreplayed, s.unreplayed...), nil
 		fx.Mismatches, s.audit.findings = append(fx.Mismatches, s.audit.findings...), nil
 		return s.checkpoint(false) // states of those that left memory may have filled it
 	case Confirmed:

@@ -18,6 +18,10 @@ type Stuck struct {
 // asked for its successor; nothing else. The step that was under way has told nobody anything: the input it took may be
 // given to the successor, its proposals must not be made.
 func (s *Shard) Strand(fx *Effects) Stuck {
+	if s.replaying != (Stuck{}) {
+		s.lose(fx)
+		return s.replaying
+	}
 	a, e := s.message.activation, s.message.event
 	stuck := Stuck{Identity: s.identity(a, e), Grain: a.name, Event: e.Name}
 	// its actor is in the middle of a message: it is not told to stop, only forgotten

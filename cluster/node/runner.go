@@ -399,6 +399,11 @@ func (r *runner) do(fx *actors.Effects) {
 		}
 	}
 	r.logKindFaults(fx)
+	for _, id := range fx.Unreplayed {
+		if r.node.turns != nil {
+			r.node.turns.Forget(uint64(id))
+		}
+	}
 	r.dealt(fx.Unrun)
 	r.answer(fx)
 	fx.Reset()
