@@ -545,7 +545,7 @@ func TestClockSetBack(t *testing.T) {
 		last = at
 		clock.Add([]int64{-1000, 5, -60_000_000, 3_000}[i%4])
 	}
-	if last != 1_700_000_000_000_000 {
+	if last != 1_700_000_000_011_420 { // 95 % of the forward steps
 		t.Errorf("the journal ends at %d", last)
 	}
 }

@@ -42,6 +42,9 @@ func (d *desk) Request(node, id uint64, data []byte) error {
 }
 
 func (d *desk) Answer(node, id uint64, data []byte) error {
+	if len(data) > MaxRequest {
+		return routing.ErrOverloaded
+	}
 	d.answers = append(d.answers, frame{node, id, data})
 	return nil
 }
@@ -610,5 +613,21 @@ func TestServer(t *testing.T) {
 	d.Serve(2, 12, make([]byte, MaxRequest+1))
 	if r, err := decodeReply(d.answers[0].data); err != nil || r.verdict != skewed {
 		t.Errorf("%+v, %v", r, err)
+	}
+}
+
+func TestOversizedAnswerFailsTheRead(t *testing.T) {
+	d := newDesk()
+	d.leads = 1
+	asked := &actors.Read{Get: &actors.Get{Kind: kinds.Kinds()[0], Key: "a"}}
+	d.Serve(2, 1, appendRequest(nil, &request{shard: 1, read: asked}))
+	served := d.local.reads[0]
+	served.Get.State = make([]byte, MaxRequest)
+	if served.Done(served); len(d.answers) != 1 {
+		t.Fatalf("%d answers, want 1", len(d.answers))
+	}
+	reply, err := decodeReply(d.answers[0].data)
+	if err != nil || decodeReadAnswer(asked, reply.body) != nil || asked.Failed != actors.Overloaded {
+		t.Errorf("%v, %v", asked.Failed, err)
 	}
 }
