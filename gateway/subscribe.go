@@ -217,7 +217,7 @@ func wantedTypes(kind *grains.Definition, names []string) (map[string]bool, *ans
 func eventTypes(kind *grains.Definition, name string) (full []string) {
 	for _, k := range append([]*grains.Definition{kind}, kind.Earlier()...) {
 		if e, ok := k.Event(name); ok {
-			full = append(full, e.Name)
+			full = append(full, e.Names()...)
 		}
 	}
 	return full

@@ -68,10 +68,16 @@ func TestWipedBootstrapNodeStops(t *testing.T) {
 
 func TestWrongClockAtStartStaysOutOfTheJournal(t *testing.T) {
 	t.Parallel()
+	t.Run("replicated", func(t *testing.T) { testWrongClockAtStart(t, 3) })
+	t.Run("no follower to take over", func(t *testing.T) { testWrongClockAtStart(t, 1) })
+}
+
+func testWrongClockAtStart(t *testing.T, replicationFactor int) {
+	t.Parallel()
 	c := newThree(t, 3, 8)
 	var wrong atomic.Int64
 	c.change = func(i int, o *ProcessOptions) {
-		o.Cluster.ReplicationFactor = 1 // so the node cannot transfer its shards to a follower
+		o.Cluster.ReplicationFactor = replicationFactor
 		o.Now = func() time.Time {
 			if int64(i) == wrong.Load() {
 				return time.Now().Add(48 * time.Hour)

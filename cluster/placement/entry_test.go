@@ -174,7 +174,7 @@ func TestBytesRefused(t *testing.T) {
 		{"empty", nil, placement.ErrCorrupt, false},
 		{"flipped bit", append(append([]byte{}, good[:40]...), append([]byte{good[40] ^ 1}, good[41:]...)...), placement.ErrCorrupt, false},
 		{"format", sum(append([]byte{2}, good[1:len(good)-4]...)), placement.ErrTooNew, false},
-		{"feature level", sum(append([]byte{1, 5}, good[2:len(good)-4]...)), placement.ErrTooNew, false},
+		{"feature level", sum(append([]byte{1, 127}, good[2:len(good)-4]...)), placement.ErrTooNew, false},
 		{"unknown command", encodeEntry(t, &placement.Entry{Commands: []*metav1.Command{later}}), placement.ErrTooNew, false},
 		{"unknown field", encodeEntry(t, &placement.Entry{Commands: []*metav1.Command{inner}}), placement.ErrTooNew, false},
 		{"more behind it", sum(append(append([]byte{}, good[:len(good)-4]...), 0)), placement.ErrCorrupt, false},

@@ -223,7 +223,8 @@ func (p *planner) look() {
 			p.members++
 			pn.usable = pn.there
 			pn.steady = pn.learns
-			pn.target = pn.steady && seen.Ails == ""
+			// A degraded node can still vote, and the bootstrap cannot end without its replicas.
+			pn.target = pn.steady && (seen.Ails == "" || v.Table.BootstrapVoters > 0)
 		}
 		zone := "in " + n.Zone
 		if n.Zone == "" {

@@ -407,7 +407,7 @@ func (p *peer) ping(ctx context.Context, cut context.CancelCauseFunc, client pee
 	l := p.t.limits
 	wait := time.NewTimer(l.PingEvery)
 	defer wait.Stop()
-	p.lookAt.Store(0)
+	p.lookAt.Store(int64(time.Since(p.created) + lookEvery*l.PingEvery))
 	p.ask.Store(wait)
 	defer p.ask.Store(nil)
 	for {
