@@ -224,7 +224,7 @@ func (p *planner) look() {
 			pn.usable = pn.there
 			pn.steady = pn.learns
 			// A degraded node can still vote, and the bootstrap cannot end without its replicas.
-			pn.target = pn.steady && (seen.Ails == "" || v.Table.BootstrapVoters > 0)
+			pn.target = pn.steady && (seen.Ails == "" || p.v.Table.BootstrapVoters > 0)
 		}
 		zone := "in " + n.Zone
 		if n.Zone == "" {
