@@ -1,12 +1,13 @@
 package node
 
 import (
+	"fmt"
 	"net"
 	"slices"
-	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/granary-dev/granary/persistence"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -75,11 +76,10 @@ func TestWrongClockAtStartStaysOutOfTheJournal(t *testing.T) {
 func testWrongClockAtStart(t *testing.T, replicationFactor int) {
 	t.Parallel()
 	c := newThree(t, 3, 8)
-	var wrong atomic.Int64
 	c.change = func(i int, o *ProcessOptions) {
 		o.Cluster.ReplicationFactor = replicationFactor
 		o.Now = func() time.Time {
-			if int64(i) == wrong.Load() {
+			if i == 0 {
 				return time.Now().Add(48 * time.Hour)
 			}
 			return time.Now()
@@ -87,7 +87,7 @@ func testWrongClockAtStart(t *testing.T, replicationFactor int) {
 	}
 	check := func() {
 		t.Helper()
-		n := c.procs[wrong.Load()]
+		n := c.procs[0]
 		if ahead := time.Until(n.node.opts.Now()); ahead > time.Minute {
 			t.Errorf("the node's time is %v ahead", ahead)
 		}
@@ -100,15 +100,19 @@ func testWrongClockAtStart(t *testing.T, replicationFactor int) {
 			}
 		}
 	}
+	// The lowest store id makes the node with the wrong clock the bootstrap node.
+	store, err := persistence.Open(persistence.Options{Dir: c.dirs[0], Shards: c.shards, StoreID: fmt.Sprintf("%032x", 1),
+		Unregistered: true, CacheBytes: 1 << 20, GatherBytes: 4 << 20})
+	if err != nil || store.Close() != nil {
+		t.Fatal(err)
+	}
 	c.start(0, 1, 2)
 	check()
-	first := c.bootstrapNode()
 	c.await("all nodes know each other", func(n *Node) bool { return n.cluster.table.Load().Member(3) != nil })
 	for i := range 3 {
 		c.kill(i)
 	}
-	wrong.Store(int64(first))
-	c.start((first+1)%3, (first+2)%3)
-	c.start(first)
+	c.start(1, 2)
+	c.start(0)
 	check()
 }

@@ -39,7 +39,7 @@ func (c *cluster) pingClocks(ctx context.Context) {
 
 // compareClocks runs every second, and before a new link carries a vote.
 func (c *cluster) compareClocks() {
-	if c.soleMember.Load() {
+	if c.soleMember.Load() && c.birth == nil { // a bootstrap node has compared with nodes that are about to join
 		c.time.TrustLocal()
 		return
 	}
@@ -50,6 +50,9 @@ func (c *cluster) compareClocks() {
 	}
 	c.time.Compare(clockOffsets(c.links.Peers()))
 }
+
+// clusterTime converts a monotonic reading to the current clock, so its age survives a clock correction.
+func (c *cluster) clusterTime(t time.Time) time.Time { return c.time.Now().Add(-time.Since(t)) }
 
 // clockOffsets returns how far each linked peer's clock is ahead, less the uncertainty of the measurement.
 func clockOffsets(peers []transport.Status) []time.Duration {

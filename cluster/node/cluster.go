@@ -131,7 +131,7 @@ func newCluster(ctx context.Context, n *Node, o ClusterOptions) (_ *cluster, err
 	advertise := o.advertisedGossip()
 	if c.members, err = membership.Start(membership.Options{Cluster: o.Name, Keys: keys, Insecure: o.Insecure, Bind: o.ListenGossip, Advertise: advertise,
 		Seeds: o.Seeds, Known: id.Peers, Remember: c.remember, Store: id.StoreID, Epoch: id.BootEpoch, Node: id.NodeID, ClusterID: id.ClusterID, Joins: c.o.founders() == 0,
-		PeerAddress: c.o.AdvertisePeer, APIAddress: c.apiAddress, Zone: o.Zone, Version: c.version, Logger: n.opts.Logger, Now: n.opts.Now}); err != nil {
+		PeerAddress: c.o.AdvertisePeer, APIAddress: c.apiAddress, Zone: o.Zone, Version: c.version, Logger: n.opts.Logger}); err != nil {
 		return nil, err
 	}
 	if id.ClusterID == 0 {
@@ -318,9 +318,6 @@ func (c *cluster) decide(ctx context.Context, cmd *metav1.Command) bool {
 	}
 	return err == nil
 }
-
-// startTime returns when the node started, by the current clock, in Unix microseconds.
-func (c *cluster) startTime() int64 { return c.node.now() - time.Since(c.started).Microseconds() }
 
 // commandID is 16 random bytes.
 func commandID() []byte {

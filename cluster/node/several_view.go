@@ -24,9 +24,9 @@ func (v *clusterView) several() *overview.View {
 	}
 	for m := range t.Members() {
 		node := overview.Node{ID: m.ID, Name: m.Name, API: m.Client, Peer: m.Peer, Gossip: m.Gossip, Zone: m.Zone, Version: m.Version, GoArch: t.Cluster.GOARCH, Epoch: m.Epoch,
-			Status: overview.Down, Since: time.UnixMicro(c.startTime()), Drain: drainState(m.Drain)}
+			Status: overview.Down, Since: c.clusterTime(c.started), Drain: drainState(m.Drain)}
 		if g, ok := gossip[m.ID]; ok {
-			node.Since = g.Since
+			node.Since = c.clusterTime(g.Since)
 			switch {
 			case g.Self || g.Status == membership.Alive:
 				node.Status = overview.Up

@@ -471,14 +471,15 @@ func (c *cluster) view(t *placement.Table) placement.View {
 		if m.Leaving && l != placement.Dead {
 			l = placement.Suspect // it is given nothing new
 		}
-		v.Nodes[m.Node] = placement.NodeView{Liveness: l, Since: m.Since.UnixMicro(), Ails: c.reports.ailment(now, m.Node)}
+		v.Nodes[m.Node] = placement.NodeView{Liveness: l, Since: c.clusterTime(m.Since).UnixMicro(),
+			Ails: c.reports.ailment(now, m.Node)}
 	}
 	if time.Since(c.started) < unseenPatience {
 		return v
 	}
 	for n := range t.Members() {
 		if _, heard := v.Nodes[n.ID]; !heard {
-			v.Nodes[n.ID] = placement.NodeView{Liveness: placement.Dead, Since: c.startTime()}
+			v.Nodes[n.ID] = placement.NodeView{Liveness: placement.Dead, Since: c.clusterTime(c.started).UnixMicro()}
 		}
 	}
 	return v
