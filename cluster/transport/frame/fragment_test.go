@@ -95,6 +95,9 @@ func TestFragmentQueueLimits(t *testing.T) {
 	if _, err := q.Raft(appendOf(1, data)); err == nil || q.LargeAnswer(Call{1, data}) {
 		t.Error("an oversized message was queued for a peer without fragment support")
 	}
+	if dropped, err := q.Raft(appendOf(1, data)); dropped != 1 || err != nil {
+		t.Errorf("retry of an oversized message: dropped %d, reported again: %v", dropped, err)
+	}
 	put(t, q, appendOf(1, data[:raftBytes+1]))
 	if f := q.Next(); len(f.raft) != 1 || len(f.fragments) != 0 {
 		t.Error("fragments were sent to a peer without fragment support")

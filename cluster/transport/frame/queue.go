@@ -48,6 +48,8 @@ type Queue struct {
 	turn   int // which class goes first behind Raft
 	// maxRaft is the length of the longest message of Raft that can be sent in one piece.
 	maxRaft int
+	// refused is the size of the last message refused for each shard. Raft retries it; the error is returned once.
+	refused map[uint64]int
 
 	fragmenting bool
 	fragmented  int // bytes of messages that are in a lane, or large and not yet there
@@ -56,7 +58,7 @@ type Queue struct {
 
 // NewQueue returns a queue that holds up to so many bytes of each class, and messages of Raft of up to maxRaft bytes.
 func NewQueue(bounds [len(Classes)]int, maxRaft int) *Queue {
-	return &Queue{bounds: bounds, maxRaft: maxRaft}
+	return &Queue{bounds: bounds, maxRaft: maxRaft, refused: map[uint64]int{}}
 }
 
 // Raft adds messages for a shard's replicas. It returns how many were not taken: for want of room, or, with an error that
@@ -65,7 +67,9 @@ func (q *Queue) Raft(messages []RaftMessage) (dropped int, err error) {
 	for _, m := range messages {
 		size := sizeMessage(m.M)
 		if wrong := q.fits(m, size); wrong != nil {
-			err = wrong
+			if q.refused[m.Shard] != size {
+				q.refused[m.Shard], err = size, wrong
+			}
 			dropped++
 		} else if !q.addRaft(m, size) {
 			dropped++
