@@ -68,8 +68,13 @@ func jsonText(v any, indent string) (string, error) {
 	if err := enc.Encode(v); err != nil {
 		return "", err
 	}
+	text := strings.TrimSuffix(b.String(), "\n")
+	if !strings.ContainsFunc(text, func(r rune) bool { return r > '~' }) {
+		return text, nil // the encoder has escaped the rest of ASCII, and a state may be hundreds of MiB
+	}
 	var out strings.Builder
-	for _, r := range strings.TrimSuffix(b.String(), "\n") {
+	out.Grow(len(text))
+	for _, r := range text {
 		if r == '\n' || isPrintable(r) || r > 0xffff {
 			out.WriteRune(r)
 			continue
