@@ -39,7 +39,7 @@ const (
 )
 
 // Dial makes a connection to HOST:PORT, without waiting for it; or to one of several, as in "a:7080,b:7080,c:7080": the first
-// that answers, and when it is lost or not ready, the next. So calls and producers go on while one node of a cluster lives;
+// that answers, and when it is lost or not ready, the next. So calls and producers go on while one is ready;
 // [DialCluster] also learns of nodes that it was not given. The connection is not encrypted unless the options say so;
 // options override what Dial sets.
 //
@@ -60,7 +60,8 @@ func dialOne(a *addresses, options []grpc.DialOption) (*grpc.ClientConn, error) 
 	f := &failover{addresses: a}
 	var err error
 	f.conn, err = dial(listScheme+":///nodes", append([]grpc.DialOption{
-		grpc.WithResolvers(a), grpc.WithStatsHandler(f), grpc.WithChainUnaryInterceptor(f.intercept),
+		grpc.WithResolvers(a), grpc.WithStatsHandler(f),
+		grpc.WithChainUnaryInterceptor(f.intercept), grpc.WithChainStreamInterceptor(f.interceptStream),
 	}, options...))
 	return f.conn, err
 }

@@ -133,19 +133,19 @@ func (c *Cluster) NewStream(ctx context.Context, desc *grpc.StreamDesc, method s
 	if err != nil || method != granaryv1.EventService_PublishStream_FullMethodName {
 		return stream, err
 	}
-	return &producerStream{stream, c, returns}, nil
+	return &producerStream{stream, &c.returns, returns}, nil
 }
 
-// producerStream ends when home was moved since it began: nothing more is sent, and what was sent is answered.
+// producerStream ends when its connection has moved: nothing more is sent, and what was sent is answered.
 type producerStream struct {
 	grpc.ClientStream
-	cluster *Cluster
-	returns int64
+	moves   *atomic.Int64
+	atStart int64
 }
 
 // SendMsg is part of [grpc.ClientStream].
 func (s *producerStream) SendMsg(m any) error {
-	if s.cluster.returns.Load() == s.returns {
+	if s.moves.Load() == s.atStart {
 		return s.ClientStream.SendMsg(m)
 	}
 	_ = s.CloseSend() // it never fails

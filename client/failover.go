@@ -10,6 +10,8 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/stats"
 	"google.golang.org/grpc/status"
+
+	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
 const (
@@ -43,16 +45,20 @@ func (f *failover) TagRPC(ctx context.Context, info *stats.RPCTagInfo) context.C
 
 // HandleRPC implements stats.Handler.
 func (f *failover) HandleRPC(ctx context.Context, event stats.RPCStats) {
-	end, ok := event.(*stats.End)
-	if !ok {
+	var err error
+	switch event := event.(type) {
+	case *stats.End:
+		err = event.Error
+	case *stats.InPayload: // a producer's stream stays open while its events fail
+	default:
 		return
 	}
 	switch generation, tagged := ctx.Value(generationKey{}).(int64); {
 	case !tagged:
-	case end.Error != nil && reasonOf(end.Error) == reasonStarting:
+	case err != nil && reasonOf(err) == reasonStarting:
 		f.addresses.rotate(generation)
 	case f.checkDue(): // also after a success, which may hold failed events
-		go f.check(context.Background(), generation) //nolint:contextcheck // outlives the call
+		go f.check(context.Background(), f.addresses.generation.Load()) //nolint:contextcheck // outlives the call
 	}
 }
 
@@ -83,6 +89,18 @@ func (f *failover) check(ctx context.Context, generation int64) (moved bool) {
 	return f.addresses.generation.Load() != generation
 }
 
+// interceptStream makes producers follow a failover. Subscriptions are ended by the node.
+func (f *failover) interceptStream(ctx context.Context, desc *grpc.StreamDesc, conn *grpc.ClientConn, method string,
+	open grpc.Streamer, options ...grpc.CallOption,
+) (grpc.ClientStream, error) {
+	generation := f.addresses.generation.Load()
+	stream, err := open(ctx, desc, conn, method, options...)
+	if err != nil || method != granaryv1.EventService_PublishStream_FullMethodName {
+		return stream, err
+	}
+	return &producerStream{stream, &f.addresses.generation, generation}, nil
+}
+
 // intercept repeats a call on the next address after a failover, if it had no effect or is idempotent.
 func (f *failover) intercept(ctx context.Context, method string, req, reply any, conn *grpc.ClientConn,
 	invoke grpc.UnaryInvoker, options ...grpc.CallOption,
@@ -94,6 +112,7 @@ func (f *failover) intercept(ctx context.Context, method string, req, reply any,
 			return err
 		}
 		if reasonOf(err) == reasonStarting {
+			f.addresses.rotate(generation) // HandleRPC sees no status if the refusal overtook the request
 			continue
 		}
 		if grainOf(req) == "" || !repeatable(req) || !f.check(ctx, generation) {

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"net"
 	"strings"
 	"sync/atomic"
@@ -30,7 +31,10 @@ type cannedNode struct {
 
 func (n *cannedNode) handle(_ any, s grpc.ServerStream) error {
 	n.calls.Add(1)
+	method, _ := grpc.MethodFromServerStream(s)
 	switch {
+	case method == granaryv1.EventService_PublishStream_FullMethodName:
+		return n.publishStream(s)
 	case n.reason != "":
 		st, _ := status.New(codes.Unavailable, "canned").WithDetails(&errdetails.ErrorInfo{Reason: n.reason})
 		return st.Err()
@@ -38,6 +42,21 @@ func (n *cannedNode) handle(_ any, s grpc.ServerStream) error {
 		return s.SendMsg(n.reply)
 	}
 	return s.SendMsg(&granaryv1.GetResponse{})
+}
+
+// publishStream keeps the stream open and fails the event of each batch, as a node without a quorum does.
+func (n *cannedNode) publishStream(s grpc.ServerStream) error {
+	for req := new(granaryv1.PublishStreamRequest); s.RecvMsg(req) == nil; {
+		result := &granaryv1.BatchResult{Batch: req.GetBatch(), Events: 1}
+		if n.notReady {
+			failed := &granaryv1.Result{Status: status.New(codes.Unavailable, "no leader").Proto()}
+			result.Exceptions = []*granaryv1.BatchException{{Result: failed}}
+		}
+		if err := s.SendMsg(&granaryv1.PublishStreamResponse{Batches: []*granaryv1.BatchResult{result}}); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func dialCanned(t *testing.T, nodes ...*cannedNode) *grpc.ClientConn {
@@ -99,6 +118,24 @@ func TestFailoverOfStreams(t *testing.T) {
 		}
 	}
 	t.Error("streams stay on the node that is not ready")
+}
+
+func TestFailoverOfProducers(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	defer cancel()
+	p, err := NewProducer(dialCanned(t, &cannedNode{notReady: true}, &cannedNode{}), ProducerOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer p.Close()
+	err = p.Publish(ctx, &granaryv1.Event{Grain: "a/1"}, func(r Result) {
+		if r.Err != nil {
+			t.Error(r.Err)
+		}
+	})
+	if err := errors.Join(err, p.Flush(ctx)); err != nil {
+		t.Error(err)
+	}
 }
 
 func TestCallsGetThroughWhenNoNodeIsReady(t *testing.T) {

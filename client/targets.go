@@ -73,7 +73,7 @@ func (a *addresses) Build(_ resolver.Target, conn resolver.ClientConn, _ resolve
 		return nil, errors.New("no address to call")
 	}
 	a.conn = conn
-	return a, conn.UpdateState(a.state())
+	return a, conn.UpdateState(a.state(a.generation.Load()))
 }
 
 // ResolveNow is part of [resolver.Resolver]. Who knows more calls set.
@@ -95,7 +95,7 @@ func (a *addresses) set(list []string) {
 	}
 	a.list, a.first = slices.Clone(list), 0
 	if a.conn != nil {
-		_ = a.conn.UpdateState(a.state()) // what it does not like shows at the next call
+		_ = a.conn.UpdateState(a.state(a.generation.Load())) // what it does not like shows at the next call
 	}
 }
 
@@ -103,11 +103,12 @@ func (a *addresses) set(list []string) {
 func (a *addresses) rotate(generation int64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if len(a.list) < 2 || a.conn == nil || !a.generation.CompareAndSwap(generation, generation+1) {
+	if len(a.list) < 2 || a.conn == nil || a.generation.Load() != generation {
 		return
 	}
 	a.first = (a.first + 1) % len(a.list)
-	_ = a.conn.UpdateState(a.state()) // an error shows at the next call
+	_ = a.conn.UpdateState(a.state(generation + 1)) // an error shows at the next call
+	a.generation.Add(1)                             // last, so that a call that reads it uses the new connection
 }
 
 func (a *addresses) all() []string {
@@ -116,13 +117,13 @@ func (a *addresses) all() []string {
 	return slices.Clone(a.list)
 }
 
-func (a *addresses) state() resolver.State {
+func (a *addresses) state(generation int64) resolver.State {
 	var s resolver.State
 	// gRPC keeps a connection while its address stays in the list; another attribute makes it another address.
-	generation := attributes.New(generationKey{}, a.generation.Load())
+	tag := attributes.New(generationKey{}, generation)
 	for _, t := range slices.Concat(a.list[a.first:], a.list[:a.first]) {
 		// By the name of the server each node is asked for its own certificate, and addressed as itself.
-		address := resolver.Address{Addr: t, ServerName: t, Attributes: generation}
+		address := resolver.Address{Addr: t, ServerName: t, Attributes: tag}
 		s.Endpoints = append(s.Endpoints, resolver.Endpoint{Addresses: []resolver.Address{address}})
 		s.Addresses = append(s.Addresses, address)
 	}

@@ -41,8 +41,8 @@ func previousAttempts(ctx context.Context) (attempts int) {
 	return attempts
 }
 
-// refuseRetry rejects automatic retries of SplitShard, which would take effect twice. Deployed clients have retry policies
-// that cover whole services.
+// refuseRetry rejects automatic retries of SplitShard, which would take effect twice. Deployed clients have
+// retry policies that cover whole services.
 func refuseRetry(ctx context.Context, of method) error {
 	if of != splitShardMethod || previousAttempts(ctx) == 0 {
 		return nil

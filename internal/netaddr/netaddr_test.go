@@ -15,7 +15,8 @@ func TestDialable(t *testing.T) {
 			t.Errorf("Dialable(%q) = %q, want %q", address, got, want)
 		}
 	}
-	if got, err := netip.ParseAddrPort(Dialable(":1", ":1")); err != nil || got.Addr().IsUnspecified() || got.Port() != 1 {
+	got, err := netip.ParseAddrPort(Dialable(":1", ":1"))
+	if err != nil || got.Addr().IsUnspecified() || got.Port() != 1 {
 		t.Errorf("without other addresses: %v, %v", got, err)
 	}
 }
