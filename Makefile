@@ -44,6 +44,10 @@ test: ## run all tests, those of the example included, without cgo and the race 
 	$(go_test) $(first) $(PKG)
 	cd examples/ownkind && $(go_test) ./...
 
+.PHONY: compat
+compat: build/proto ## test against released commits: data directories, rolling upgrade, protobuf and Go API (needs the git history)
+	$(go_test) -tags compat -count=1 -parallel=2 -v ./internal/compat
+
 .PHONY: walkthrough
 walkthrough: ## do in an empty folder what docs/kinds.md says (takes modules from where go gets them)
 	GRANARY_WALKTHROUGH=1 go test -count=1 -run TestWalkThrough .
@@ -68,12 +72,12 @@ lint: build/proto ## buf lint, gofmt, golangci-lint with go vet
 	@unformatted=$$(gofmt -l $$(git ls-files --cached --others --exclude-standard '*.go')); \
 	  if [ -n "$$unformatted" ]; then echo "not formatted, run gofmt -w on:"; echo "$$unformatted"; exit 1; fi
 	cd examples/ownkind && go vet ./...
-	$(golangci) run --allow-serial-runners ./...
+	$(golangci) run --allow-serial-runners --build-tags compat ./...
 
 .PHONY: tools
 tools: ## build the pinned generators and linters, so that later calls are quick
 	@for tool in buf:buf lint:golangci-lint vuln:govulncheck gen:protoc-gen-go gen:protoc-gen-go-grpc \
-	  gen:protoc-gen-go-vtproto gen:protoc-gen-connect-go; do \
+	  gen:protoc-gen-go-vtproto gen:protoc-gen-connect-go apidiff:apidiff; do \
 	  echo "$${tool#*:}"; go tool -modfile=tools/$${tool%:*}.mod -n "$${tool#*:}" >/dev/null || exit 1; done
 
 .PHONY: tidy

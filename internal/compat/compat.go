@@ -1,0 +1,6 @@
+// Package compat tests the working tree against released commits: their data directories, rolling upgrades from them,
+// and their protobuf and Go APIs.
+//
+// The tests have the build tag "compat" and need the git history; `make compat` runs them. To cover another release,
+// add it to the list in release_test.go.
+package compat

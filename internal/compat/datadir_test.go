@@ -1,0 +1,135 @@
+//go:build compat
+
+package compat
+
+import (
+	"fmt"
+	"reflect"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/granary-dev/granary/cmd/granary/fleet"
+)
+
+func TestDataDirectory(t *testing.T) {
+	eachRelease(t, func(t *testing.T, old *release) {
+		for _, split := range []bool{false, true} {
+			for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
+				t.Run(fmt.Sprintf("split=%v,%v", split, signal), func(t *testing.T) {
+					testDataDirectory(startCluster(t, old, standalone), old, split, signal)
+				})
+			}
+		}
+		t.Run("cluster of one", func(t *testing.T) { testDataDirectory(startCluster(t, old, 1), old, true, syscall.SIGKILL) })
+	})
+}
+
+func testDataDirectory(c *cluster, old *release, split bool, signal syscall.Signal) {
+	t, n := c.t, c.nodes[0]
+	run(t, "", old.binary, "load", "run", "transactions", "--target", n.API, "--seed=1",
+		"--customers=10", "--terminals=200", "--rate=500", "--for=1s")
+	run(t, "", old.binary, "load", "run", "ratings", "--target", n.API, "--seed=1",
+		"--users=3", "--products=30", "--ratings=60")
+	c.populate(n, 1)
+	if split {
+		run(t, "", old.binary, "shard", "split", "1", "--target", n.API)
+		c.eventually(func() error {
+			return expect(c.retry(n, "ClusterService/Status", object{})["shardsLed"] == shards+1.0, "no new shard")
+		})
+	}
+	c.populate(n, 2)
+	want := c.dump(n)
+	c.eventually(func() error { // sends may still be in transit
+		previous := want
+		want = c.dump(n)
+		return compare(want, previous)
+	})
+	c.stop(n, signal)
+	c.verify(n)
+
+	c.start(n, current)
+	c.awaitHealthy()
+	must(t, compare(c.dump(n), want))
+	c.populate(n, 1) // duplicates: the ids must still be known
+	must(t, compare(c.dump(n), want))
+	t.Logf("compared %d responses", len(want))
+
+	c.populate(n, 3)
+	c.stop(n, syscall.SIGTERM)
+	c.verify(n)
+}
+
+// populate writes snapshots, sends, reminders, rejections and dead letters. A round always has the same event ids.
+func (c *cluster) populate(n *fleet.Node, round int) {
+	const grains = 10
+	hour := time.Hour.Microseconds()
+	for i := range grains {
+		probe, counter, base := fmt.Sprint("probe/", i), fmt.Sprint("counter/", i), 100*round
+		events := []object{
+			event(counter, "Append", base, object{}),
+			event(probe, "Announce", base, object{"value": base, "times": 2}),
+			event(probe, "Remind", base, object{"value": base, "afterMicros": 1}),
+			event(probe, "Remind", base+1, object{"value": base + 1, "afterMicros": hour}),
+			event(probe, "Remind", base+2, object{"value": base + 2, "everyMicros": hour}),
+			event(probe, "Remind", base+3, object{"value": base + 3, "afterMicros": hour}),
+			event(probe, "Forget", base, object{"value": base + 3}),
+		}
+		for v := base; v < base+40; v++ {
+			events = append(events, event(probe, "Append", v, object{"value": v, "to": fmt.Sprint(v % grains), "amount": v}))
+		}
+		c.publish(n, events...)
+		c.retry(n, "EventService/Publish", object{"events": []object{
+			event(probe, "Append", -base, object{"value": 0}), event(counter, "Forget", base, object{}),
+		}})
+	}
+}
+
+// dump reads everything that a client can see, keyed by a description of the request.
+func (c *cluster) dump(n *fleet.Node) object {
+	all := object{}
+	read := func(method string, request object) {
+		response := c.retry(n, method, request)
+		delete(response, "logicVersion") // an upgrade migrates states; the version of each record is still compared
+		all[fmt.Sprint(method, request)] = response
+	}
+	list := func(method, field string, request object) (items []object) {
+		key := fmt.Sprint(method, request)
+		for request["pageToken"] = ""; request["pageToken"] != nil; {
+			page := c.retry(n, method, request)
+			found, _ := page[field].([]any)
+			for _, item := range found {
+				all[fmt.Sprint(key, len(items))] = item
+				items = append(items, item.(object))
+			}
+			request["pageToken"] = page["nextPageToken"]
+		}
+		must(c.t, expect(len(items) > 0, "%s is empty", key))
+		return items
+	}
+	for _, kind := range []string{"probe", "counter", "account", "merchant", "user", "product"} {
+		for _, g := range list("GrainService/List", "grains", object{"kind": kind}) {
+			name := g["grain"]
+			history := list("GrainService/History", "records", object{"grain": name})
+			read("GrainService/Get", object{"grain": name})
+			read("GrainService/Get", object{"grain": name, "atTime": history[len(history)/2]["time"]})
+			for i := 0; i < len(history); i += 33 {
+				read("GrainService/Get", object{"grain": name, "atSeq": history[i]["seq"]})
+			}
+		}
+	}
+	list("GrainService/ListReminders", "reminders", object{"kind": "probe"})
+	for _, letter := range list("DeadLetterService/List", "deadLetters", object{"kind": "counter"}) {
+		read("DeadLetterService/Get", object{"grain": letter["grain"], "seq": letter["seq"]})
+	}
+	return all
+}
+
+func compare(got, want object) error {
+	for request := range want {
+		if !reflect.DeepEqual(got[request], want[request]) {
+			return fmt.Errorf("%s:\n got %v\nwant %v", request, got[request], want[request])
+		}
+	}
+	return expect(len(got) == len(want), "got %d responses, want %d", len(got), len(want))
+}
