@@ -11,7 +11,7 @@ import (
 	"github.com/granary-dev/granary/gateway"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write docs/granary.yaml and the table of docs/operate.md anew")
+var rewrite = flag.Bool("rewrite", false, "regenerate docs/granary.yaml and the key table")
 
 func configLimits() (all []config.Limit) {
 	for _, l := range limits() {
@@ -63,9 +63,10 @@ func TestSampleConfiguration(t *testing.T) {
 	}
 }
 
-// TestConfigurationTable: docs/operate.md has the keys as they are.
+// TestConfigurationTable: docs/configuration.md has the keys as they are.
 func TestConfigurationTable(t *testing.T) {
-	const path, begin, end = "docs/operate.md", "<!-- keys: written by go test . -run Configuration -rewrite -->\n", "<!-- end of keys -->\n"
+	const path = "docs/configuration.md"
+	const begin, end = "<!-- keys: written by go test . -run Configuration -rewrite -->\n", "<!-- end of keys -->\n"
 	text, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
