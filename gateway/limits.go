@@ -21,20 +21,36 @@ func LimitList() []Limit {
 	var d Limits
 	_ = d.fill() // the defaults go together
 	return []Limit{
-		count("connections", d.Connections, "connections open at once; further ones are closed", func(l *Limits) *int { return &l.Connections }),
-		duration("sniff-timeout", d.SniffTimeout, "for a connection's first bytes", func(l *Limits) *time.Duration { return &l.SniffTimeout }),
-		duration("header-timeout", d.HeaderTimeout, "for the HTTP/2 handshake, or the headers of an HTTP/1.1 request", func(l *Limits) *time.Duration { return &l.HeaderTimeout }),
-		count("header-bytes", d.HeaderBytes, "bytes of a request's headers", func(l *Limits) *int { return &l.HeaderBytes }),
-		duration("body-timeout", d.BodyTimeout, "for an HTTP/1.1 request from its headers to its answer", func(l *Limits) *time.Duration { return &l.BodyTimeout }),
-		duration("idle-timeout", d.IdleTimeout, "that a connection may be open without a call", func(l *Limits) *time.Duration { return &l.IdleTimeout }),
-		duration("ping-after", d.PingAfter, "of silence, then an HTTP/2 client is asked whether it is there", func(l *Limits) *time.Duration { return &l.PingAfter }),
-		duration("ping-timeout", d.PingTimeout, "for its answer; then it is cut", func(l *Limits) *time.Duration { return &l.PingTimeout }),
-		duration("ping-every", d.PingEvery, "at least, between the pings of a client; one that pings faster is cut", func(l *Limits) *time.Duration { return &l.PingEvery }),
-		count("streams", d.Streams, "calls and streams open at once on one HTTP/2 connection; further ones wait", func(l *Limits) *int { return &l.Streams }),
-		count("window", d.Window, "unanswered batches of one stream; beyond, it is not read from", func(l *Limits) *int { return &l.Window }),
-		count("stream-in-flight", d.StreamInFlight, "bytes of those", func(l *Limits) *int { return &l.StreamInFlight }),
-		count("in-flight", int(d.InFlight), "bytes of unanswered batches of all streams and calls; beyond, calls are refused and streams not read from", func(l *Limits) *int64 { return &l.InFlight }),
-		duration("send-timeout", d.SendTimeout, "that a client may leave the answers of a stream unread; then the stream is cut", func(l *Limits) *time.Duration { return &l.SendTimeout }),
+		count("connections", d.Connections, "maximum open connections; further ones are closed",
+			func(l *Limits) *int { return &l.Connections }),
+		duration("sniff-timeout", d.SniffTimeout, "timeout for a connection's first bytes",
+			func(l *Limits) *time.Duration { return &l.SniffTimeout }),
+		duration("header-timeout", d.HeaderTimeout, "timeout for the HTTP/2 handshake or HTTP/1.1 request headers",
+			func(l *Limits) *time.Duration { return &l.HeaderTimeout }),
+		count("header-bytes", d.HeaderBytes, "maximum size of request headers, in bytes",
+			func(l *Limits) *int { return &l.HeaderBytes }),
+		duration("body-timeout", d.BodyTimeout, "timeout for an HTTP/1.1 request, from headers to response",
+			func(l *Limits) *time.Duration { return &l.BodyTimeout }),
+		duration("idle-timeout", d.IdleTimeout, "how long a connection may stay open without a call",
+			func(l *Limits) *time.Duration { return &l.IdleTimeout }),
+		duration("ping-after", d.PingAfter, "idle time before an HTTP/2 keepalive ping is sent",
+			func(l *Limits) *time.Duration { return &l.PingAfter }),
+		duration("ping-timeout", d.PingTimeout, "how long to wait for a ping response before closing the connection",
+			func(l *Limits) *time.Duration { return &l.PingTimeout }),
+		duration("ping-every", d.PingEvery, "minimum interval between client pings; faster clients are disconnected",
+			func(l *Limits) *time.Duration { return &l.PingEvery }),
+		count("streams", d.Streams, "maximum concurrent calls and streams per HTTP/2 connection; further ones wait",
+			func(l *Limits) *int { return &l.Streams }),
+		count("window", d.Window, "maximum unacknowledged batches per stream; reading pauses at the limit",
+			func(l *Limits) *int { return &l.Window }),
+		count("stream-in-flight", d.StreamInFlight, "maximum unacknowledged bytes per stream",
+			func(l *Limits) *int { return &l.StreamInFlight }),
+		count("in-flight", int(d.InFlight),
+			"maximum unacknowledged bytes per node; at the limit, calls are refused and streams pause",
+			func(l *Limits) *int64 { return &l.InFlight }),
+		duration("send-timeout", d.SendTimeout,
+			"how long a client may leave responses unread before its stream is closed",
+			func(l *Limits) *time.Duration { return &l.SendTimeout }),
 	}
 }
 
@@ -42,7 +58,7 @@ func count[N int | int64](name string, otherwise int, doc string, of func(*Limit
 	return Limit{Name: name, Default: strconv.Itoa(otherwise), Doc: doc, set: func(l *Limits, value string) error {
 		n, err := strconv.ParseInt(value, 10, 63)
 		if err != nil || n < 1 {
-			return fmt.Errorf("%q is not a whole number of at least 1", excerpt.Of(value))
+			return fmt.Errorf("%q is not a positive integer", excerpt.Of(value))
 		}
 		if *of(l) = N(n); int64(*of(l)) != n {
 			return fmt.Errorf("%q is too large", excerpt.Of(value))
@@ -59,7 +75,7 @@ func duration(name string, otherwise time.Duration, doc string, of func(*Limits)
 	return Limit{Name: name, Default: text, Doc: doc, set: func(l *Limits, value string) error {
 		d, err := time.ParseDuration(value)
 		if err != nil || d <= 0 {
-			return fmt.Errorf("%q is not a duration above 0 like 30s", excerpt.Of(value))
+			return fmt.Errorf("%q is not a positive duration, such as 30s", excerpt.Of(value))
 		}
 		*of(l) = d
 		return nil
@@ -83,7 +99,7 @@ func ParseLimits(values map[string]string) (Limits, error) {
 			}
 		}
 		if !known {
-			return l, fmt.Errorf("there is no limit %q", excerpt.Of(name))
+			return l, fmt.Errorf("unknown limit %q", excerpt.Of(name))
 		}
 	}
 	filled := l

@@ -22,11 +22,11 @@ func TestParseLimits(t *testing.T) {
 	}
 	for _, tc := range []struct{ name, value, want string }{
 		{"rooms", "1", `no limit "rooms"`},
-		{"connections", "0", `limit connections: "0" is not a whole number of at least 1`},
-		{"connections", "many", `"many" is not a whole number`},
-		{"connections", "99999999999999999999", "is not a whole number"},
+		{"connections", "0", `limit connections: "0" is not a positive integer`},
+		{"connections", "many", `"many" is not a positive integer`},
+		{"connections", "99999999999999999999", "is not a positive integer"},
 		{"idle-timeout", "90", `limit idle-timeout: "90" is not a duration`},
-		{"idle-timeout", "-1s", "is not a duration above 0"},
+		{"idle-timeout", "-1s", "is not a positive duration"},
 		{"in-flight", "1000", "InFlight is 1000 bytes, but must be at least"},
 		{"window", "1000", "Window is 1000, but must be 1 to"},
 	} {

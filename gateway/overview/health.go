@@ -142,12 +142,13 @@ func (h *Health) sentence(v *View) {
 	var bad []string
 	all := len(v.Shards)
 	if n := h.leaderless; n > 0 {
-		bad = append(bad, fmt.Sprintf("%s no leader, so %s no calls until a majority of %s replicas is back",
-			of(n, all, "have", "has"), which(n, "they take", "it takes"), which(n, "their", "its")))
+		bad = append(bad, fmt.Sprintf("%s no leader and %s unavailable until a majority of %s replicas is back",
+			of(n, all, "have", "has"), which(n, "are", "is"), which(n, "their", "its")))
 	}
 	for i := range v.Shards {
 		if why := v.Shards[i].Unavailable; why != "" { // the first stands for all
-			bad = append(bad, fmt.Sprintf("%s no calls (shard %d: %s)", of(h.Unavailable, all, "take", "takes"), v.Shards[i].ID, why))
+			bad = append(bad, fmt.Sprintf("%s unavailable (shard %d: %s)",
+				of(h.Unavailable, all, "are", "is"), v.Shards[i].ID, why))
 			break
 		}
 	}
@@ -156,18 +157,19 @@ func (h *Health) sentence(v *View) {
 		case n.Status == Down:
 			bad = append(bad, n.called()+" is down")
 		case n.Status == Suspect:
-			bad = append(bad, n.called()+" does not answer at the moment")
+			bad = append(bad, n.called()+" is not responding")
 		case n.Ails != "":
-			bad = append(bad, fmt.Sprintf("%s should lead nothing: %s", n.called(), n.Ails))
+			bad = append(bad, fmt.Sprintf("%s is unfit to lead: %s", n.called(), n.Ails))
 		case n.Load != nil && n.Load.Refuses != "":
-			bad = append(bad, fmt.Sprintf("%s takes no new events: %s", n.called(), n.Load.Refuses))
+			bad = append(bad, fmt.Sprintf("%s is refusing new events: %s", n.called(), n.Load.Refuses))
 		}
 	}
 	if n := h.unreported; n > 0 {
-		bad = append(bad, of(n, all, "were", "was")+" not reported by a leader yet")
+		bad = append(bad, of(n, all, "have", "has")+" not been reported by a leader yet")
 	}
 	if n := h.UnderReplicated - h.unreported; n > 0 {
-		bad = append(bad, fmt.Sprintf("%s fewer than %d good replicas%s", of(n, all, "have", "has"), wanted(v.staying(), v.ReplicationFactor), h.underWay()))
+		bad = append(bad, fmt.Sprintf("%s under-replicated (fewer than %s)%s", of(n, all, "are", "is"),
+			counted(wanted(v.staying(), v.ReplicationFactor), "healthy replica"), h.underWay()))
 	}
 	if n := v.SuspendedGrains(); n > 0 {
 		bad = append(bad, counted(int(n), "grain")+" suspended (see granary grain suspended)")
@@ -183,10 +185,11 @@ func (h *Health) sentence(v *View) {
 	}
 	switch replicas := wanted(v.staying(), v.ReplicationFactor); {
 	case len(v.Nodes) == 1:
-		h.Sentence = fmt.Sprintf("healthy: one node leads all %s; there is no other that would survive its loss", shards(all))
+		h.Sentence = fmt.Sprintf("healthy: 1 node, %s, no replication; fault tolerance: 0 nodes", shards(all))
 	default:
 		said := append(v.drains(), h.survival(len(v.Nodes)))
-		h.Sentence = fmt.Sprintf("healthy: %d nodes, all %s led, with %d replicas each%s; %s", len(v.Nodes), shards(all), replicas, h.underWay(), strings.Join(said, "; "))
+		h.Sentence = fmt.Sprintf("healthy: %d nodes, %s with %s each%s; %s",
+			len(v.Nodes), shards(all), counted(replicas, "replica"), h.underWay(), strings.Join(said, "; "))
 	}
 }
 
@@ -196,7 +199,8 @@ func (v *View) drains() (all []string) {
 		n := &v.Nodes[i]
 		switch replicas, leaders := v.Holds(n.ID); n.Drain {
 		case Draining:
-			all = append(all, fmt.Sprintf("%s is being drained, %s and %s left", n.called(), counted(replicas, "replica"), counted(leaders, "leader")))
+			all = append(all, fmt.Sprintf("%s is draining, %s and %s left", n.called(), counted(replicas, "replica"),
+				counted(leaders, "leader")))
 		case Drained:
 			all = append(all, n.called()+" is drained and about to leave")
 		case Stays, Left:
@@ -214,15 +218,11 @@ func counted(n int, noun string) string {
 
 // survival says what the loss of a node would mean.
 func (h *Health) survival(nodes int) string {
-	switch {
-	case nodes == 2 && h.Survives == 0:
-		return "two nodes survive no failure"
-	case h.Survives == 0:
-		return "no further failure is survived"
-	case h.Survives == 1:
-		return "the failure of any one node is survived"
+	text := "fault tolerance: " + counted(h.Survives, "node")
+	if nodes == 2 && h.Survives == 0 {
+		text += " (failover needs 3 nodes)"
 	}
-	return fmt.Sprintf("the failure of any %d nodes is survived", h.Survives)
+	return text
 }
 
 func (h *Health) underWay() string {
@@ -230,9 +230,9 @@ func (h *Health) underWay() string {
 	case 0:
 		return ""
 	case 1:
-		return ", 1 move under way"
+		return ", 1 move in progress"
 	}
-	return fmt.Sprintf(", %d moves under way", h.Moves)
+	return fmt.Sprintf(", %d moves in progress", h.Moves)
 }
 
 // called is how a node is spoken of.

@@ -94,7 +94,7 @@ func LoadOf(m *granaryv1.NodeLoad) *Load {
 		l.Work = *ShardLoadOf(w)
 	}
 	if m.GetRefusesEvents() {
-		l.Refuses = "its disk is full up to the reserve, or a file of it is damaged"
+		l.Refuses = "free disk space is below the reserve, or a data file is corrupt"
 	}
 	return l
 }

@@ -31,7 +31,8 @@ func (v *View) JournalAhead() (ahead time.Duration) {
 // notices describes conditions that do not degrade the cluster, each after a semicolon.
 func (v *View) notices() (text string) {
 	if ahead := v.JournalAhead(); ahead > 0 {
-		text += fmt.Sprintf("; journal time is %v ahead of the clock and is slowed until they meet", ahead.Round(time.Second))
+		text += fmt.Sprintf("; journal time is %v ahead of the clock and is slowed until the clock catches up",
+			ahead.Round(time.Second))
 	}
 	if v.PendingUpgrade != "" {
 		text += "; inactive until every node is upgraded: " + v.PendingUpgrade
