@@ -9,11 +9,16 @@ func (c *Catalog) WithActive(active func(kind string) uint32) *Catalog {
 // Active returns the version of a kind that handles new events and queries. For a kind that is not active yet it
 // returns the oldest version and false.
 func (c *Catalog) Active(kind *Definition) (*Definition, bool) {
-	if c.active == nil {
-		return kind, true
-	}
-	version := c.active(kind.Name)
+	version := c.ActiveVersion(kind)
 	return kind.AtLeast(version), version != 0
+}
+
+// ActiveVersion returns the number of the active version, which this binary may lack, or 0 if there is none.
+func (c *Catalog) ActiveVersion(kind *Definition) uint32 {
+	if c.active == nil {
+		return kind.Version
+	}
+	return c.active(kind.Name)
 }
 
 // AtLeast returns the oldest version of the kind that is not below version, or the newest if all are below it.

@@ -30,8 +30,12 @@ func (c *cluster) awaitBootstrap() {
 			return
 		}
 	}
-	c.inferVersions(ctx)
+	inferred := c.inferVersions(ctx)
 	close(c.known)
+	for !inferred && ctx.Err() == nil {
+		pause(ctx, reportEvery)
+		inferred = c.inferVersions(ctx)
+	}
 }
 
 // bootstrapping returns why the node may not serve yet, or "".

@@ -116,3 +116,24 @@ func testWrongClockAtStart(t *testing.T, replicationFactor int) {
 	c.start(0)
 	check()
 }
+
+func TestRestartBesideASlowClock(t *testing.T) {
+	t.Parallel()
+	c := newThree(t, 3, 2)
+	c.change = func(i int, o *ProcessOptions) {
+		if i == 0 {
+			o.Now = func() time.Time { return time.Now().Add(-48 * time.Hour) }
+		}
+	}
+	c.start(0, 1, 2)
+	c.await("the slow clock is outvoted", func(*Node) bool { return c.procs[0].node.cluster.time.Outvoted() })
+	c.kill(1)
+	c.kill(2)
+	c.start(1)
+	c.count(1, 0, 10)
+	for _, p := range c.procs[:2] {
+		if off := time.Since(p.node.opts.Now()); off.Abs() > time.Minute {
+			t.Errorf("node %d is %v behind", p.node.id, off)
+		}
+	}
+}

@@ -33,7 +33,7 @@ func (c *cluster) pingClocks(ctx context.Context) {
 	}
 	wg.Wait()
 	if !c.soleMember.Load() {
-		c.time.Compare(clockOffsets(peers))
+		c.compareWith(peers)
 	}
 }
 
@@ -48,7 +48,16 @@ func (c *cluster) compareClocks() {
 			c.links.Connect(m.ID) // two followers would not link otherwise
 		}
 	}
-	c.time.Compare(clockOffsets(c.links.Peers()))
+	c.compareWith(c.links.Peers())
+}
+
+// compareWith keeps a known wrong clock from winning a tie on a node that has just started. Later it counts again,
+// or a correction of all clocks at once would never be accepted.
+func (c *cluster) compareWith(peers []transport.Status) {
+	if !c.time.Confirmed() {
+		peers = slices.DeleteFunc(peers, func(p transport.Status) bool { return p.Outvoted })
+	}
+	c.time.Compare(clockOffsets(peers))
 }
 
 // clusterTime converts a monotonic reading to the current clock, so its age survives a clock correction.

@@ -113,7 +113,7 @@ func newCluster(ctx context.Context, n *Node, o ClusterOptions) (_ *cluster, err
 	c.o.AdvertisePeer = o.advertised(o.AdvertisePeer, listener.Addr().String())
 	listener = netutil.LimitListener(listener, fdlimit.Current().Peer)
 	if c.links, err = transport.New(transport.Options{Self: c.hello(), Listener: listener, Resolve: c.peerAddress, Check: c.check,
-		Linked: c.compareClocks, Foreign: func() { c.foreignLink.Store(true) },
+		Linked: c.compareClocks, Outvoted: c.time.Outvoted, Foreign: func() { c.foreignLink.Store(true) },
 		Receiver: c, Control: control{c}, Logger: n.opts.Logger, Now: localTime}); err != nil {
 		return nil, errors.Join(err, listener.Close())
 	}

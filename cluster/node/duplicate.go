@@ -23,10 +23,14 @@ const (
 	duplicateMarker = "DUPLICATE-CLUSTER"
 )
 
-// duplicated reports whether this single-node cluster has taken the address of another cluster's member.
+// duplicated reports whether this bootstrap node has taken the address of another cluster's member.
 func (c *cluster) duplicated() bool {
 	t := c.table.Load()
-	if t == nil || c.o.Several() || !c.soleMember.Load() {
+	if t == nil || c.o.Several() || !c.node.founder() {
+		return false
+	}
+	young := c.node.now()-t.Node(1).Joined < youngCluster.Microseconds()
+	if !young && !c.soleMember.Load() {
 		return false
 	}
 	foreign := 0
@@ -35,7 +39,6 @@ func (c *cluster) duplicated() bool {
 			foreign++
 		}
 	}
-	young := c.node.now()-t.Node(1).Joined < youngCluster.Microseconds()
 	return foreign > 1 || c.foreignLink.Load() && (foreign > 0 || young)
 }
 

@@ -16,19 +16,19 @@ type stalls struct {
 }
 
 type progress struct {
-	applied uint64
-	idle    int // consecutive checks with pending work and no commit
+	done uint64
+	idle int // consecutive checks with pending work and no commit
 }
 
 // observe records one check and reports whether the shard has just become stalled.
-func (s *stalls) observe(shard, applied uint64, pending bool) bool {
+func (s *stalls) observe(shard, done uint64, pending bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.byShard == nil {
 		s.byShard = map[uint64]progress{}
 	}
-	next := progress{applied: applied}
-	if last := s.byShard[shard]; pending && last.applied == applied {
+	next := progress{done: done}
+	if last := s.byShard[shard]; pending && last.done == done {
 		next.idle = last.idle + 1
 	}
 	s.byShard[shard] = next
@@ -46,11 +46,15 @@ func (n *Node) checkStalls() {
 	for _, r := range n.runners() {
 		s, failure := r.stands()
 		r.mu.Lock()
-		queued := r.queued > 0
+		queued, duplicates := r.queued > 0, r.stats.Duplicates
 		r.mu.Unlock()
 		// An elected replica that does not lead yet is waiting for the first entry of its term.
 		pending := failure == "" && s.term != 0 && (queued || s.proposed > s.applied || !s.leading)
-		if n.stalls.observe(r.id, s.applied, pending) {
+		done := s.applied
+		if s.proposed <= s.applied {
+			done += duplicates // they need no commit
+		}
+		if n.stalls.observe(r.id, done, pending) {
 			n.opts.Logger.Error("shard has stopped committing", "shard", r.id, "applied", s.applied, "proposed", s.proposed)
 		}
 	}

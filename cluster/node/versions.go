@@ -73,19 +73,20 @@ func (c *cluster) pendingUpgrade() string {
 	return strings.Join(pending, ", ")
 }
 
-// inferVersions asks the other members which kind versions they run, unless the meta group records them.
-func (c *cluster) inferVersions(ctx context.Context) {
+// inferVersions asks the other members which kind versions they run, unless the meta group records them. It
+// reports whether they are known.
+func (c *cluster) inferVersions(ctx context.Context) bool {
 	t := c.table.Load()
-	if t == nil || t.Active.Cluster != 0 {
-		return
+	if t.Active.Cluster != 0 {
+		return true
 	}
 	var addresses []string
 	for m := range t.Members() {
-		if m.ID != c.node.id {
+		if m.ID != c.node.id && m.Client != c.apiAddress {
 			addresses = append(addresses, m.Client)
 		}
 	}
-	c.inferred.Ask(ctx, addresses)
+	return c.inferred.Ask(ctx, addresses)
 }
 
 // checkClusterVersion refuses a binary that cannot read what the cluster writes.

@@ -11,14 +11,16 @@ import (
 // peerClock is a reading of a peer's clock, accurate to half the round trip.
 type peerClock struct {
 	clusterclock.Reading
-	rtt time.Duration
+	rtt      time.Duration
+	outvoted bool
 }
 
 func readClock(ctx context.Context, client peerv1.PeerServiceClient) (peerClock, error) {
 	start := time.Now()
 	answer, err := client.Ping(ctx, &peerv1.PingRequest{})
 	rtt := time.Since(start)
-	return peerClock{Reading: clusterclock.Read(time.Unix(0, answer.GetUnixNanos()).Add(rtt / 2)), rtt: rtt}, err
+	reading := clusterclock.Read(time.Unix(0, answer.GetUnixNanos()).Add(rtt / 2))
+	return peerClock{Reading: reading, rtt: rtt, outvoted: answer.GetOutvoted()}, err
 }
 
 // Ping measures the round trip and the clock offset of the node at an address, which need not be a member yet.
@@ -32,5 +34,5 @@ func (t *Transport) Ping(ctx context.Context, addr string) (Status, error) {
 	if err != nil {
 		return Status{}, refusalOf(ctx, err)
 	}
-	return Status{Out: true, Addr: addr, RTT: clock.rtt, Offset: clock.Now().Sub(t.now())}, nil
+	return Status{Out: true, Addr: addr, RTT: clock.rtt, Offset: clock.Now().Sub(t.now()), Outvoted: clock.outvoted}, nil
 }

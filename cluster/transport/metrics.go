@@ -25,6 +25,8 @@ type Status struct {
 	// RTT is how long its last answer to a ping took, and Offset how far its clock is ahead of this node's, give or take
 	// half of that. 0 before the first.
 	RTT, Offset time.Duration
+	// Outvoted is set if it knows its clock to be wrong.
+	Outvoted bool
 }
 
 // Peers are the nodes that this one has links to or tries to, by their ids.
@@ -45,7 +47,7 @@ func (p *peer) status() Status {
 	s := Status{Node: p.node, In: p.in != nil && p.in.ready}
 	if p.out != nil {
 		s.Out, s.Addr, s.Peer, s.Since = true, p.out.addr, p.out.hello, p.out.since
-		s.RTT, s.Offset = p.clock.rtt, p.clock.Now().Sub(p.t.now())
+		s.RTT, s.Offset, s.Outvoted = p.clock.rtt, p.clock.Now().Sub(p.t.now()), p.clock.outvoted
 	}
 	return s
 }

@@ -21,7 +21,7 @@ type service struct {
 
 // Ping is of peerv1.PeerServiceServer.
 func (s service) Ping(context.Context, *peerv1.PingRequest) (*peerv1.PingResponse, error) {
-	return &peerv1.PingResponse{UnixNanos: s.t.now().UnixNano()}, nil
+	return &peerv1.PingResponse{UnixNanos: s.t.now().UnixNano(), Outvoted: s.t.o.Outvoted != nil && s.t.o.Outvoted()}, nil
 }
 
 // Link is of peerv1.PeerServiceServer.

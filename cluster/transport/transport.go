@@ -92,6 +92,8 @@ type Options struct {
 	// Linked is called when a link to a node is established and that node's clock is known, before the link carries
 	// anything. May be nil.
 	Linked func()
+	// Outvoted reports whether this node knows its clock to be wrong. May be nil.
+	Outvoted func() bool
 	// Foreign is called when a member of another cluster of the same name tries to link. May be nil.
 	Foreign func()
 	// Receiver is given what comes.

@@ -75,6 +75,17 @@ func (c *Clock) Compare(peers []time.Duration) {
 	c.median.Store(&estimate{Reading: Read(now.Add(median)), confirmed: agreeing > 1})
 }
 
+// Confirmed reports whether two clocks have agreed on the median.
+func (c *Clock) Confirmed() bool {
+	e := c.median.Load()
+	return e != nil && e.confirmed
+}
+
+// Outvoted reports whether the local clock is known to be wrong.
+func (c *Clock) Outvoted() bool {
+	return c.Confirmed() && c.median.Load().Now().Sub(c.local()).Abs() > MaxOffset
+}
+
 // TrustLocal makes the local clock authoritative, for the only member of a cluster. It also wins the tie against the
 // first node that joins.
 func (c *Clock) TrustLocal() {

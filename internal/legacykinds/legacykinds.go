@@ -44,8 +44,8 @@ func (v *Versions) Version(kind *grains.Definition) uint32 {
 	return kind.AtLeast(0).Version
 }
 
-// Ask lists the kinds at the API addresses of other members, and ignores those that do not answer.
-func (v *Versions) Ask(ctx context.Context, addresses []string) {
+// Ask lists the kinds at the API addresses of other members, and reports whether any has answered.
+func (v *Versions) Ask(ctx context.Context, addresses []string) bool {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	var wg sync.WaitGroup
@@ -53,6 +53,9 @@ func (v *Versions) Ask(ctx context.Context, addresses []string) {
 		wg.Go(func() { v.ask(ctx, address) })
 	}
 	wg.Wait()
+	v.mu.RLock()
+	defer v.mu.RUnlock()
+	return v.answered
 }
 
 func (v *Versions) ask(ctx context.Context, address string) {

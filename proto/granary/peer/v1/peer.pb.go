@@ -578,7 +578,9 @@ func (*PingRequest) Descriptor() ([]byte, []int) {
 type PingResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// unix_nanos is the time by the clock of the node that was asked.
-	UnixNanos     int64 `protobuf:"varint,1,opt,name=unix_nanos,json=unixNanos,proto3" json:"unix_nanos,omitempty"`
+	UnixNanos int64 `protobuf:"varint,1,opt,name=unix_nanos,json=unixNanos,proto3" json:"unix_nanos,omitempty"`
+	// outvoted is set by a node that knows this clock to be far from the cluster's.
+	Outvoted      bool `protobuf:"varint,2,opt,name=outvoted,proto3" json:"outvoted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -618,6 +620,13 @@ func (x *PingResponse) GetUnixNanos() int64 {
 		return x.UnixNanos
 	}
 	return 0
+}
+
+func (x *PingResponse) GetOutvoted() bool {
+	if x != nil {
+		return x.Outvoted
+	}
+	return false
 }
 
 // ImageRequest is one message of an image's stream.
@@ -2757,10 +2766,11 @@ const file_granary_peer_v1_peer_proto_rawDesc = "" +
 	"\fLinkResponse\x12,\n" +
 	"\x05hello\x18\x01 \x01(\v2\x16.granary.peer.v1.HelloR\x05hello\x12+\n" +
 	"\x11accepts_fragments\x18\x02 \x01(\bR\x10acceptsFragments\"\r\n" +
-	"\vPingRequest\"-\n" +
+	"\vPingRequest\"I\n" +
 	"\fPingResponse\x12\x1d\n" +
 	"\n" +
-	"unix_nanos\x18\x01 \x01(\x03R\tunixNanos\"\xb2\x01\n" +
+	"unix_nanos\x18\x01 \x01(\x03R\tunixNanos\x12\x1a\n" +
+	"\boutvoted\x18\x02 \x01(\bR\boutvoted\"\xb2\x01\n" +
 	"\fImageRequest\x126\n" +
 	"\x06header\x18\x01 \x01(\v2\x1c.granary.peer.v1.ImageHeaderH\x00R\x06header\x123\n" +
 	"\x05chunk\x18\x02 \x01(\v2\x1b.granary.peer.v1.ImageChunkH\x00R\x05chunk\x12-\n" +
