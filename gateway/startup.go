@@ -66,6 +66,10 @@ func (g *Gateway) awaitNode(ctx context.Context) error {
 	if g.isAttached() {
 		return nil
 	}
+	hold := time.Until(g.holdUntil)
+	if deadline, ok := ctx.Deadline(); ok {
+		hold = min(hold, time.Until(deadline)/2) // leave time to receive NODE_STARTING and try another node
+	}
 	select {
 	case <-g.attached:
 		return nil
@@ -73,7 +77,7 @@ func (g *Gateway) awaitNode(ctx context.Context) error {
 		return answer.Stopping()
 	case <-ctx.Done():
 		return answer.Routing(ctx.Err())
-	case <-time.After(time.Until(g.holdUntil)):
+	case <-time.After(hold):
 		return g.starting()
 	}
 }

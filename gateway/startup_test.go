@@ -1,6 +1,7 @@
 package gateway_test
 
 import (
+	"context"
 	"errors"
 	"net"
 	"net/http"
@@ -105,6 +106,15 @@ func TestEveryMethodIsUnavailableWhileStarting(t *testing.T) {
 	n.publish(t, charged("box/1", "", 1))
 	if f := n.post(t, "/granary.v1.ClusterService/Status", "{}", nil); f.code != codes.OK {
 		t.Errorf("after the start: %+v", f)
+	}
+}
+
+func TestHoldEndsBeforeTheDeadline(t *testing.T) {
+	n := startDetached(t, time.Hour, nil)
+	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Second)
+	defer cancel()
+	if _, err := n.kinds.List(ctx, &granaryv1.KindServiceListRequest{}); grpcFailure(err).reason != "NODE_STARTING" {
+		t.Errorf("got %v, want NODE_STARTING", err)
 	}
 }
 
