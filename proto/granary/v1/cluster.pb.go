@@ -22,15 +22,15 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// ClusterHealth is the state of a cluster in a word.
+// ClusterHealth is the overall health of a cluster.
 type ClusterHealth int32
 
 const (
-	// CLUSTER_HEALTH_UNSPECIFIED is not used.
+	// Not used.
 	ClusterHealth_CLUSTER_HEALTH_UNSPECIFIED ClusterHealth = 0
-	// CLUSTER_HEALTH_HEALTHY: every shard has a leader and as many replicas as it should, and every node takes events.
+	// Every shard has a leader and is fully replicated, and every node accepts events.
 	ClusterHealth_CLUSTER_HEALTH_HEALTHY ClusterHealth = 1
-	// CLUSTER_HEALTH_DEGRADED: something needs time or an operator. What, the sentence says.
+	// The cluster is recovering or needs an operator. StatusResponse.sentence gives the cause.
 	ClusterHealth_CLUSTER_HEALTH_DEGRADED ClusterHealth = 2
 )
 
@@ -75,17 +75,17 @@ func (ClusterHealth) EnumDescriptor() ([]byte, []int) {
 	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{0}
 }
 
-// NodeStatus is whether a node can be reached, as the node that answers sees it.
+// NodeStatus is a node's reachability from the responding node.
 type NodeStatus int32
 
 const (
-	// NODE_STATUS_UNSPECIFIED is not used.
+	// Not used.
 	NodeStatus_NODE_STATUS_UNSPECIFIED NodeStatus = 0
-	// NODE_STATUS_UP: it answers.
+	// The node is reachable.
 	NodeStatus_NODE_STATUS_UP NodeStatus = 1
-	// NODE_STATUS_SUSPECT: it has not answered for a moment.
+	// The node has recently stopped responding.
 	NodeStatus_NODE_STATUS_SUSPECT NodeStatus = 2
-	// NODE_STATUS_DOWN: it does not answer, or has left. Its replicas stay its own until it is removed or a grace time is over.
+	// The node is unreachable or has left. Its replicas stay assigned to it until it is removed or a grace period ends.
 	NodeStatus_NODE_STATUS_DOWN NodeStatus = 3
 )
 
@@ -132,17 +132,17 @@ func (NodeStatus) EnumDescriptor() ([]byte, []int) {
 	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{1}
 }
 
-// DrainState is how far a node is on its way out of the cluster.
+// DrainState is the progress of a node's drain.
 type DrainState int32
 
 const (
-	// DRAIN_STATE_UNSPECIFIED: it stays.
+	// The node is not draining.
 	DrainState_DRAIN_STATE_UNSPECIFIED DrainState = 0
-	// DRAIN_STATE_UNDER_WAY: what it holds moves to others.
+	// Replicas and leaders are moving to other nodes.
 	DrainState_DRAIN_STATE_UNDER_WAY DrainState = 1
-	// DRAIN_STATE_OVER: it holds nothing any more and is about to leave.
+	// The node holds no replicas and is about to leave.
 	DrainState_DRAIN_STATE_OVER DrainState = 2
-	// DRAIN_STATE_LEFT: it is no member any more, and may be stopped.
+	// The node is no longer a member and can be stopped.
 	DrainState_DRAIN_STATE_LEFT DrainState = 3
 )
 
@@ -189,15 +189,15 @@ func (DrainState) EnumDescriptor() ([]byte, []int) {
 	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{2}
 }
 
-// ReplicaRole is what a replica does.
+// ReplicaRole is a replica's role in Raft.
 type ReplicaRole int32
 
 const (
-	// REPLICA_ROLE_UNSPECIFIED is not used.
+	// Not used.
 	ReplicaRole_REPLICA_ROLE_UNSPECIFIED ReplicaRole = 0
-	// REPLICA_ROLE_VOTER counts for the majority.
+	// Counts toward the quorum.
 	ReplicaRole_REPLICA_ROLE_VOTER ReplicaRole = 1
-	// REPLICA_ROLE_LEARNER is given everything and does not count.
+	// Receives the log but does not vote.
 	ReplicaRole_REPLICA_ROLE_LEARNER ReplicaRole = 2
 )
 
@@ -242,7 +242,7 @@ func (ReplicaRole) EnumDescriptor() ([]byte, []int) {
 	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{3}
 }
 
-// StatusRequest asks how the cluster is.
+// StatusRequest has no parameters.
 type StatusRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -279,48 +279,49 @@ func (*StatusRequest) Descriptor() ([]byte, []int) {
 	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{0}
 }
 
-// StatusResponse says how the cluster is, as the node that answers sees it.
+// StatusResponse is the responding node's view of the cluster.
 type StatusResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// health in a word.
+	// Overall health.
 	Health ClusterHealth `protobuf:"varint,1,opt,name=health,proto3,enum=granary.v1.ClusterHealth" json:"health,omitempty"`
-	// sentence says it to people, with the most urgent first.
+	// Human-readable summary, most urgent problem first. Only the prefix, "healthy" or "degraded", is stable.
 	Sentence string `protobuf:"bytes,2,opt,name=sentence,proto3" json:"sentence,omitempty"`
-	// cluster_id is drawn when the cluster is formed, 16 hexadecimal digits. Empty where there is none yet.
+	// Random id assigned at bootstrap, as 16 hexadecimal digits. Empty until one is assigned.
 	ClusterId string `protobuf:"bytes,3,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	// cluster_name is what it is called.
+	// Cluster name.
 	ClusterName string `protobuf:"bytes,4,opt,name=cluster_name,json=clusterName,proto3" json:"cluster_name,omitempty"`
-	// node_id of the node that answers.
+	// Id of the responding node.
 	NodeId uint64 `protobuf:"varint,5,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
-	// node_name is what it is called; may be empty.
+	// Name of the responding node. May be empty.
 	NodeName string `protobuf:"bytes,6,opt,name=node_name,json=nodeName,proto3" json:"node_name,omitempty"`
-	// version of Granary that it runs.
+	// Granary version of the responding node.
 	Version string `protobuf:"bytes,7,opt,name=version,proto3" json:"version,omitempty"`
-	// replication_factor is how many replicas each shard should have, when there are as many nodes.
+	// Desired number of replicas per shard, given enough nodes.
 	ReplicationFactor uint32 `protobuf:"varint,8,opt,name=replication_factor,json=replicationFactor,proto3" json:"replication_factor,omitempty"`
-	// failures_survived is how many nodes may be lost, whichever they are, without a shard losing its majority.
+	// Fault tolerance: the number of arbitrary nodes that can fail without any shard losing its quorum.
 	FailuresSurvived uint32 `protobuf:"varint,9,opt,name=failures_survived,json=failuresSurvived,proto3" json:"failures_survived,omitempty"`
-	// nodes of the cluster, without those that were removed.
+	// Number of nodes, excluding removed ones.
 	Nodes uint32 `protobuf:"varint,10,opt,name=nodes,proto3" json:"nodes,omitempty"`
-	// nodes_up are those that answer.
+	// Number of reachable nodes.
 	NodesUp uint32 `protobuf:"varint,11,opt,name=nodes_up,json=nodesUp,proto3" json:"nodes_up,omitempty"`
-	// shards of the cluster.
+	// Number of shards.
 	Shards uint32 `protobuf:"varint,12,opt,name=shards,proto3" json:"shards,omitempty"`
-	// shards_led are those that have a leader.
+	// Number of shards that have a leader.
 	ShardsLed uint32 `protobuf:"varint,13,opt,name=shards_led,json=shardsLed,proto3" json:"shards_led,omitempty"`
-	// shards_under_replicated have fewer replicas that are up and have caught up than they should.
+	// Number of shards with fewer live, caught-up replicas than desired.
 	ShardsUnderReplicated uint32 `protobuf:"varint,14,opt,name=shards_under_replicated,json=shardsUnderReplicated,proto3" json:"shards_under_replicated,omitempty"`
-	// shards_unavailable answer nothing: they have stopped committing, are corrupt, or need logic that the binary lacks.
+	// Number of shards that cannot serve calls: they have stopped committing, are corrupt, or need a kind version that
+	// the binary lacks.
 	ShardsUnavailable uint32 `protobuf:"varint,15,opt,name=shards_unavailable,json=shardsUnavailable,proto3" json:"shards_unavailable,omitempty"`
-	// moves that are under way.
+	// Replica moves in progress.
 	Moves uint32 `protobuf:"varint,16,opt,name=moves,proto3" json:"moves,omitempty"`
-	// nodes_draining are being drained, or about to leave.
+	// Number of nodes that are draining or about to leave.
 	NodesDraining uint32 `protobuf:"varint,17,opt,name=nodes_draining,json=nodesDraining,proto3" json:"nodes_draining,omitempty"`
-	// cluster_version gates storage formats and commands. It rises when every node supports a higher one.
+	// Cluster version, which gates storage formats and commands. It rises when every node supports a higher one.
 	ClusterVersion uint32 `protobuf:"varint,18,opt,name=cluster_version,json=clusterVersion,proto3" json:"cluster_version,omitempty"`
-	// suspended_grains cannot be rebuilt from their journal and wait for a repair.
+	// Number of grains that cannot be rebuilt from their journal and await repair.
 	SuspendedGrains uint64 `protobuf:"varint,19,opt,name=suspended_grains,json=suspendedGrains,proto3" json:"suspended_grains,omitempty"`
-	// journal_ahead_seconds is the largest lead of a shard's journal time over the clock; 0 below two seconds.
+	// Largest lead of any shard's journal time over the clock; 0 if under two seconds.
 	JournalAheadSeconds float64 `protobuf:"fixed64,20,opt,name=journal_ahead_seconds,json=journalAheadSeconds,proto3" json:"journal_ahead_seconds,omitempty"`
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
@@ -496,7 +497,7 @@ func (x *StatusResponse) GetJournalAheadSeconds() float64 {
 	return 0
 }
 
-// ListNodesRequest asks for all nodes.
+// ListNodesRequest has no parameters.
 type ListNodesRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -536,7 +537,7 @@ func (*ListNodesRequest) Descriptor() ([]byte, []int) {
 // ListNodesResponse holds all nodes.
 type ListNodesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// nodes in the order of their ids, without those that were removed.
+	// Nodes ordered by id, excluding removed ones.
 	Nodes         []*Node `protobuf:"bytes,1,rep,name=nodes,proto3" json:"nodes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -579,38 +580,38 @@ func (x *ListNodesResponse) GetNodes() []*Node {
 	return nil
 }
 
-// Node is one process of the cluster.
+// Node is a member of the cluster.
 type Node struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// id of the node, given when it joins and never given again.
+	// Node id, assigned on joining and never reused.
 	Id uint64 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	// name of the node; may be empty.
+	// Node name. May be empty.
 	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	// api_address is the HOST:PORT that clients call.
+	// HOST:PORT for clients.
 	ApiAddress string `protobuf:"bytes,3,opt,name=api_address,json=apiAddress,proto3" json:"api_address,omitempty"`
-	// peer_address is the HOST:PORT that other nodes call; empty if it takes none in.
+	// HOST:PORT for other nodes. Empty if the node accepts no peers.
 	PeerAddress string `protobuf:"bytes,4,opt,name=peer_address,json=peerAddress,proto3" json:"peer_address,omitempty"`
-	// gossip_address is the HOST:PORT of its gossip; empty if it has none.
+	// HOST:PORT for gossip. Empty if gossip is disabled.
 	GossipAddress string `protobuf:"bytes,5,opt,name=gossip_address,json=gossipAddress,proto3" json:"gossip_address,omitempty"`
-	// zone is what fails together with it; may be empty.
+	// Failure domain. May be empty.
 	Zone string `protobuf:"bytes,6,opt,name=zone,proto3" json:"zone,omitempty"`
-	// version of Granary that it runs.
+	// Granary version.
 	Version string `protobuf:"bytes,7,opt,name=version,proto3" json:"version,omitempty"`
-	// goarch is the kind of its processor, the same on all nodes of a cluster.
+	// CPU architecture, the same on all nodes of a cluster.
 	Goarch string `protobuf:"bytes,8,opt,name=goarch,proto3" json:"goarch,omitempty"`
-	// status of the node.
+	// Reachability.
 	Status NodeStatus `protobuf:"varint,9,opt,name=status,proto3,enum=granary.v1.NodeStatus" json:"status,omitempty"`
-	// since is when the status was first seen; of the node that answers, when it started.
+	// When the status was first observed. For the responding node, its start time.
 	Since *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=since,proto3" json:"since,omitempty"`
-	// boot_epoch counts its starts; 0 where that is not known.
+	// Number of times the node has started; 0 if unknown.
 	BootEpoch uint64 `protobuf:"varint,11,opt,name=boot_epoch,json=bootEpoch,proto3" json:"boot_epoch,omitempty"`
-	// load is what it does; missing where that is not known.
+	// Current load. Unset if unknown.
 	Load *NodeLoad `protobuf:"bytes,12,opt,name=load,proto3" json:"load,omitempty"`
-	// shards_held are the shards that it has a replica of.
+	// Number of shards with a replica on the node.
 	ShardsHeld uint32 `protobuf:"varint,13,opt,name=shards_held,json=shardsHeld,proto3" json:"shards_held,omitempty"`
-	// shards_led are those of them that it leads.
+	// Number of shards that the node leads.
 	ShardsLed uint32 `protobuf:"varint,14,opt,name=shards_led,json=shardsLed,proto3" json:"shards_led,omitempty"`
-	// drain is how far it is on its way out.
+	// Drain progress.
 	Drain         DrainState `protobuf:"varint,15,opt,name=drain,proto3,enum=granary.v1.DrainState" json:"drain,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -751,14 +752,14 @@ func (x *Node) GetDrain() DrainState {
 	return DrainState_DRAIN_STATE_UNSPECIFIED
 }
 
-// DrainNodeRequest asks for the drain of a node.
+// DrainNodeRequest starts or cancels a drain.
 type DrainNodeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// node that is meant: its id, or its name.
+	// Node id or name.
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// force it although fewer nodes would be left than the replication factor. The last node is never drained.
+	// Drain even if fewer nodes than the replication factor would remain. The last node cannot be drained.
 	Force bool `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"`
-	// cancel takes the drain back. What has moved is balanced as if the node were new.
+	// Cancel the drain. The cluster then rebalances as if the node had just joined.
 	Cancel        bool `protobuf:"varint,3,opt,name=cancel,proto3" json:"cancel,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -815,20 +816,20 @@ func (x *DrainNodeRequest) GetCancel() bool {
 	return false
 }
 
-// DrainNodeResponse says how far the drain is.
+// DrainNodeResponse reports the progress of a drain.
 type DrainNodeResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// node that is meant.
+	// Node id.
 	Node uint64 `protobuf:"varint,1,opt,name=node,proto3" json:"node,omitempty"`
-	// name of the node.
+	// Node name. May be empty.
 	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	// state of its drain.
+	// Drain progress.
 	State DrainState `protobuf:"varint,3,opt,name=state,proto3,enum=granary.v1.DrainState" json:"state,omitempty"`
-	// replicas that it still has.
+	// Number of replicas still on the node.
 	Replicas uint32 `protobuf:"varint,4,opt,name=replicas,proto3" json:"replicas,omitempty"`
-	// leaders are those of them that lead.
+	// Number of shards that the node still leads.
 	Leaders uint32 `protobuf:"varint,5,opt,name=leaders,proto3" json:"leaders,omitempty"`
-	// changed tells that this call changed something: the drain was not under way before, or was taken back.
+	// True if this call started or canceled the drain.
 	Changed       bool `protobuf:"varint,6,opt,name=changed,proto3" json:"changed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -906,14 +907,14 @@ func (x *DrainNodeResponse) GetChanged() bool {
 	return false
 }
 
-// MoveShardRequest asks for a move.
+// MoveShardRequest selects a replica and its destination.
 type MoveShardRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// shard that is meant.
+	// Shard id.
 	Shard uint64 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
-	// from is the node that gives its replica away: its id, or its name.
+	// Id or name of the source node.
 	From string `protobuf:"bytes,2,opt,name=from,proto3" json:"from,omitempty"`
-	// to is the node that gets one.
+	// Id or name of the destination node.
 	To            string `protobuf:"bytes,3,opt,name=to,proto3" json:"to,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -970,18 +971,18 @@ func (x *MoveShardRequest) GetTo() string {
 	return ""
 }
 
-// MoveShardResponse tells what will be.
+// MoveShardResponse describes the accepted move.
 type MoveShardResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// shard that is meant.
+	// Shard id.
 	Shard uint64 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
-	// from is the id of the node that gives its replica away.
+	// Id of the source node.
 	From uint64 `protobuf:"varint,2,opt,name=from,proto3" json:"from,omitempty"`
-	// to is the id of the node that gets one.
+	// Id of the destination node.
 	To uint64 `protobuf:"varint,3,opt,name=to,proto3" json:"to,omitempty"`
-	// version of the shard's placement with this move.
+	// Version of the shard's placement that includes this move.
 	Version uint64 `protobuf:"varint,4,opt,name=version,proto3" json:"version,omitempty"`
-	// held_until is when the replica may be moved again without need.
+	// Time until which the replica is exempt from rebalancing.
 	HeldUntil     *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=held_until,json=heldUntil,proto3" json:"held_until,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1052,7 +1053,7 @@ func (x *MoveShardResponse) GetHeldUntil() *timestamppb.Timestamp {
 	return nil
 }
 
-// PlanRequest asks for the plan.
+// PlanRequest has no parameters.
 type PlanRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1089,14 +1090,14 @@ func (*PlanRequest) Descriptor() ([]byte, []int) {
 	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{9}
 }
 
-// PlanResponse is the plan, as the node that answers sees the cluster.
+// PlanResponse is the placement plan, computed from the responding node's view.
 type PlanResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// next is what would be changed now. The node that leads the meta group does so within a second or two.
+	// Changes that are due. The leader of the meta group applies them within a second or two.
 	Next []*PlannedChange `protobuf:"bytes,1,rep,name=next,proto3" json:"next,omitempty"`
-	// waits is what would be done, and is not for now, or what is left as it is, each as a sentence.
+	// Human-readable explanations of changes that are deferred or skipped.
 	Waits []string `protobuf:"bytes,2,rep,name=waits,proto3" json:"waits,omitempty"`
-	// recent is what was changed last, the newest first: at most 100 changes, those by hand too.
+	// The last 100 changes at most, including manual ones, newest first.
 	Recent        []*PlannedChange `protobuf:"bytes,3,rep,name=recent,proto3" json:"recent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1153,14 +1154,14 @@ func (x *PlanResponse) GetRecent() []*PlannedChange {
 	return nil
 }
 
-// PlannedChange is one change of where replicas or leaders should be, or of the members.
+// PlannedChange is a change to replica placement, leader placement or membership.
 type PlannedChange struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// why in a sentence that begins with what it is about.
+	// Human-readable reason, starting with the affected shard or node.
 	Why string `protobuf:"bytes,1,opt,name=why,proto3" json:"why,omitempty"`
-	// shard that it is about; 0: a node, or the group that knows of nodes.
+	// Affected shard; 0 for a change to a node or the meta group.
 	Shard uint64 `protobuf:"varint,2,opt,name=shard,proto3" json:"shard,omitempty"`
-	// time when it was decided; missing where it is not yet.
+	// When the change was decided. Unset for upcoming changes.
 	Time          *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=time,proto3" json:"time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1217,10 +1218,10 @@ func (x *PlannedChange) GetTime() *timestamppb.Timestamp {
 	return nil
 }
 
-// SplitShardRequest asks for the split of a shard.
+// SplitShardRequest selects the shard to split.
 type SplitShardRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// shard that is meant.
+	// Shard id.
 	Shard         uint64 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1263,12 +1264,12 @@ func (x *SplitShardRequest) GetShard() uint64 {
 	return 0
 }
 
-// SplitShardResponse tells what became of it.
+// SplitShardResponse describes a completed split.
 type SplitShardResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// shard that was split.
+	// Id of the original shard.
 	Shard uint64 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
-	// new_shard has the upper half of its hashes.
+	// Id of the new shard, which owns the upper half of the original hash range.
 	NewShard      uint64 `protobuf:"varint,2,opt,name=new_shard,json=newShard,proto3" json:"new_shard,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1318,40 +1319,40 @@ func (x *SplitShardResponse) GetNewShard() uint64 {
 	return 0
 }
 
-// NodeLoad is what a node does and how much it holds.
+// NodeLoad is a node's throughput and resource usage.
 type NodeLoad struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// turns run since it started.
+	// Turns run since the node started.
 	Turns uint64 `protobuf:"varint,1,opt,name=turns,proto3" json:"turns,omitempty"`
-	// resident_grains are in memory.
+	// Number of grains in memory.
 	ResidentGrains uint64 `protobuf:"varint,2,opt,name=resident_grains,json=residentGrains,proto3" json:"resident_grains,omitempty"`
-	// resident_bytes that they take, as estimated.
+	// Estimated memory used by resident grains.
 	ResidentBytes uint64 `protobuf:"varint,3,opt,name=resident_bytes,json=residentBytes,proto3" json:"resident_bytes,omitempty"`
-	// disk_bytes that its store takes.
+	// Size of the store on disk.
 	DiskBytes uint64 `protobuf:"varint,4,opt,name=disk_bytes,json=diskBytes,proto3" json:"disk_bytes,omitempty"`
-	// refuses_events tells that it takes no new events: its disk is full up to the reserve, or a file is damaged.
+	// True if the node refuses new events because free disk space is below the reserve or a data file is corrupt.
 	RefusesEvents bool `protobuf:"varint,5,opt,name=refuses_events,json=refusesEvents,proto3" json:"refuses_events,omitempty"`
-	// load as a fraction of what the node can do: the largest of cpu and queue.
+	// Utilization as a fraction of capacity: the larger of cpu and queue.
 	Load float64 `protobuf:"fixed64,6,opt,name=load,proto3" json:"load,omitempty"`
-	// cpu is the fraction of its processors that the process used in the last seconds.
+	// Fraction of the available CPUs used over the last few seconds.
 	Cpu float64 `protobuf:"fixed64,7,opt,name=cpu,proto3" json:"cpu,omitempty"`
-	// queue is how full the fullest queue of a shard was in the last seconds, as a fraction.
+	// Occupancy of the fullest shard queue over the last few seconds, as a fraction.
 	Queue float64 `protobuf:"fixed64,8,opt,name=queue,proto3" json:"queue,omitempty"`
-	// work of all shards that it leads.
+	// Combined load of the shards that the node leads.
 	Work *ShardLoad `protobuf:"bytes,9,opt,name=work,proto3" json:"work,omitempty"`
-	// memory_bytes of the process that are in memory; 0 where that is not known.
+	// Resident memory of the process; 0 if unknown.
 	MemoryBytes uint64 `protobuf:"varint,10,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`
-	// memory_limit_bytes that it may have: of its control group, or of the machine; 0 where that is not known.
+	// Memory limit of the cgroup or machine; 0 if unknown.
 	MemoryLimitBytes uint64 `protobuf:"varint,11,opt,name=memory_limit_bytes,json=memoryLimitBytes,proto3" json:"memory_limit_bytes,omitempty"`
-	// disk_free_bytes that its store may still take, reserve and all; 0 where that is not known.
+	// Disk space available to the store, including the reserve; 0 if unknown.
 	DiskFreeBytes uint64 `protobuf:"varint,12,opt,name=disk_free_bytes,json=diskFreeBytes,proto3" json:"disk_free_bytes,omitempty"`
-	// disk_total_bytes of its file system; 0 where that is not known.
+	// Size of the file system; 0 if unknown.
 	DiskTotalBytes uint64 `protobuf:"varint,13,opt,name=disk_total_bytes,json=diskTotalBytes,proto3" json:"disk_total_bytes,omitempty"`
-	// disk_reserve_bytes below which it takes no new events.
+	// Free space below which the node refuses new events.
 	DiskReserveBytes uint64 `protobuf:"varint,14,opt,name=disk_reserve_bytes,json=diskReserveBytes,proto3" json:"disk_reserve_bytes,omitempty"`
-	// suspended_grains in the shards that it leads.
+	// Number of suspended grains in the shards that the node leads.
 	SuspendedGrains uint64 `protobuf:"varint,15,opt,name=suspended_grains,json=suspendedGrains,proto3" json:"suspended_grains,omitempty"`
-	// journal_ahead_seconds is the largest lead of journal time over the clock in the shards that it leads.
+	// Largest lead of journal time over the clock in the shards that the node leads.
 	JournalAheadSeconds float64 `protobuf:"fixed64,16,opt,name=journal_ahead_seconds,json=journalAheadSeconds,proto3" json:"journal_ahead_seconds,omitempty"`
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
@@ -1499,22 +1500,22 @@ func (x *NodeLoad) GetJournalAheadSeconds() float64 {
 	return 0
 }
 
-// ShardLoad is what was done in the last seconds, by the leader of a shard or of several.
+// ShardLoad is the load of one or more shard leaders over the last few seconds.
 type ShardLoad struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// events_per_second that clients published, without duplicates.
+	// Rate of client events, excluding duplicates.
 	EventsPerSecond float64 `protobuf:"fixed64,1,opt,name=events_per_second,json=eventsPerSecond,proto3" json:"events_per_second,omitempty"`
-	// turns_per_second of those events, of sends and of reminders.
+	// Rate of turns: client events, sends and reminders.
 	TurnsPerSecond float64 `protobuf:"fixed64,2,opt,name=turns_per_second,json=turnsPerSecond,proto3" json:"turns_per_second,omitempty"`
-	// bytes_per_second of the payloads of all turns.
+	// Payload throughput of all turns.
 	BytesPerSecond float64 `protobuf:"fixed64,3,opt,name=bytes_per_second,json=bytesPerSecond,proto3" json:"bytes_per_second,omitempty"`
-	// queued_events that wait for their turn now.
+	// Number of events waiting to run.
 	QueuedEvents uint64 `protobuf:"varint,4,opt,name=queued_events,json=queuedEvents,proto3" json:"queued_events,omitempty"`
-	// queued_bytes of their payloads.
+	// Payload size of the queued events.
 	QueuedBytes uint64 `protobuf:"varint,5,opt,name=queued_bytes,json=queuedBytes,proto3" json:"queued_bytes,omitempty"`
-	// commit_seconds is the mean time from the first turn of an entry until it was committed; 0 if there was none.
+	// Mean commit latency, measured from an entry's first turn; 0 if nothing was committed.
 	CommitSeconds float64 `protobuf:"fixed64,6,opt,name=commit_seconds,json=commitSeconds,proto3" json:"commit_seconds,omitempty"`
-	// commit_p99_seconds is the time that one in a hundred entries took longer than, to within a bucket of the histogram.
+	// 99th percentile of commit latency, accurate to one histogram bucket.
 	CommitP99Seconds float64 `protobuf:"fixed64,7,opt,name=commit_p99_seconds,json=commitP99Seconds,proto3" json:"commit_p99_seconds,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
@@ -1599,16 +1600,17 @@ func (x *ShardLoad) GetCommitP99Seconds() float64 {
 	return 0
 }
 
-// ListShardsRequest asks for shards.
+// ListShardsRequest selects a page of shards.
 type ListShardsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// node restricts the list to shards with a replica on this node; 0: all.
+	// Return only shards with a replica on this node; 0 means all nodes.
 	Node uint64 `protobuf:"varint,1,opt,name=node,proto3" json:"node,omitempty"`
-	// under_replicated restricts the list to shards with fewer good replicas than they should have.
+	// Return only under-replicated shards.
 	UnderReplicated bool `protobuf:"varint,2,opt,name=under_replicated,json=underReplicated,proto3" json:"under_replicated,omitempty"`
-	// page_size is the most shards of a page: 1 to 1000; 0: 100.
+	// Maximum number of results, 1 to 1,000; 0 means 100.
 	PageSize uint32 `protobuf:"varint,3,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// page_token of the page before; empty: the first page. The other fields must be as they were, but for page_size.
+	// next_page_token of the previous response; empty for the first page. Other fields, except page_size, must not change
+	// between pages.
 	PageToken     string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1675,9 +1677,9 @@ func (x *ListShardsRequest) GetPageToken() string {
 // ListShardsResponse is a page of shards.
 type ListShardsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// shards in the order of their ids.
+	// Shards ordered by id.
 	Shards []*Shard `protobuf:"bytes,1,rep,name=shards,proto3" json:"shards,omitempty"`
-	// next_page_token asks for the next page; empty: this is the last.
+	// Token for the next page; empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1727,36 +1729,36 @@ func (x *ListShardsResponse) GetNextPageToken() string {
 	return ""
 }
 
-// Shard is a range of the hash of grains' names, and the unit of placement and replication.
+// Shard is a hash range of grain names, and the unit of placement and replication.
 type Shard struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// id of the shard, never given again.
+	// Shard id, never reused.
 	Id uint64 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	// first_hash is the lowest hash that it owns.
+	// Start of the hash range, inclusive.
 	FirstHash uint64 `protobuf:"varint,2,opt,name=first_hash,json=firstHash,proto3" json:"first_hash,omitempty"`
-	// last_hash is the highest hash that it owns.
+	// End of the hash range, inclusive.
 	LastHash uint64 `protobuf:"varint,3,opt,name=last_hash,json=lastHash,proto3" json:"last_hash,omitempty"`
-	// version counts the changes of its placement.
+	// Placement version, incremented by each placement change.
 	Version uint64 `protobuf:"varint,4,opt,name=version,proto3" json:"version,omitempty"`
-	// leader is the node that leads it; 0: none that is known.
+	// Node id of the leader; 0 if no leader is known.
 	Leader uint64 `protobuf:"varint,5,opt,name=leader,proto3" json:"leader,omitempty"`
-	// term of Raft in which it leads.
+	// Raft term of the leader.
 	Term uint64 `protobuf:"varint,6,opt,name=term,proto3" json:"term,omitempty"`
-	// applied_index is up to which entry its leader has applied the journal.
+	// Index of the last journal entry that the leader has applied.
 	AppliedIndex uint64 `protobuf:"varint,7,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
-	// replicas it has, in the order of their nodes.
+	// Current replicas, ordered by node id.
 	Replicas []*Replica `protobuf:"bytes,8,rep,name=replicas,proto3" json:"replicas,omitempty"`
-	// wish is where its replicas should be, in the order of the nodes; empty if that is where they are.
+	// Desired placement, ordered by node id. Empty if it matches the current placement.
 	Wish []*WishedReplica `protobuf:"bytes,9,rep,name=wish,proto3" json:"wish,omitempty"`
-	// wished_leader is the node that should lead it; 0: whichever does.
+	// Node id of the preferred leader; 0 means no preference.
 	WishedLeader uint64 `protobuf:"varint,10,opt,name=wished_leader,json=wishedLeader,proto3" json:"wished_leader,omitempty"`
-	// moves that are under way.
+	// Replica moves in progress.
 	Moves []*Move `protobuf:"bytes,11,rep,name=moves,proto3" json:"moves,omitempty"`
-	// unavailable tells why it answers nothing; empty if it does.
+	// Why the shard cannot serve calls. Empty if it can.
 	Unavailable string `protobuf:"bytes,12,opt,name=unavailable,proto3" json:"unavailable,omitempty"`
-	// under_replicated tells that fewer of its replicas are up and have caught up than there should be.
+	// True if the shard has fewer live, caught-up replicas than desired.
 	UnderReplicated bool `protobuf:"varint,13,opt,name=under_replicated,json=underReplicated,proto3" json:"under_replicated,omitempty"`
-	// load of its leader; missing where that is not known.
+	// Load on the leader. Unset if unknown.
 	Load          *ShardLoad `protobuf:"bytes,14,opt,name=load,proto3" json:"load,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1893,17 +1895,17 @@ func (x *Shard) GetLoad() *ShardLoad {
 // Replica is one copy of a shard.
 type Replica struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// node that holds it.
+	// Id of the node that holds the replica.
 	Node uint64 `protobuf:"varint,1,opt,name=node,proto3" json:"node,omitempty"`
-	// id of the replica in Raft, never given again in its shard.
+	// Raft id, never reused within the shard.
 	Id uint64 `protobuf:"varint,2,opt,name=id,proto3" json:"id,omitempty"`
-	// role of the replica.
+	// Raft role.
 	Role ReplicaRole `protobuf:"varint,3,opt,name=role,proto3,enum=granary.v1.ReplicaRole" json:"role,omitempty"`
-	// match is the last entry that it is known to have on disk; 0 where only the leader knows.
+	// Index of the last entry known to be durable on the replica; 0 if only the leader knows it.
 	Match uint64 `protobuf:"varint,4,opt,name=match,proto3" json:"match,omitempty"`
-	// lag is how many entries it is behind the leader.
+	// Number of entries by which the replica trails the leader.
 	Lag uint64 `protobuf:"varint,5,opt,name=lag,proto3" json:"lag,omitempty"`
-	// last_heard is when the leader last heard of it; missing for the leader itself, and where it is not known.
+	// When the leader last received a message from the replica. Unset for the leader, or if unknown.
 	LastHeard     *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=last_heard,json=lastHeard,proto3" json:"last_heard,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1981,12 +1983,12 @@ func (x *Replica) GetLastHeard() *timestamppb.Timestamp {
 	return nil
 }
 
-// WishedReplica is a replica as it should be.
+// WishedReplica is a replica in the desired placement.
 type WishedReplica struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// node that should hold it.
+	// Id of the node that should hold the replica.
 	Node uint64 `protobuf:"varint,1,opt,name=node,proto3" json:"node,omitempty"`
-	// role it should have.
+	// Desired Raft role.
 	Role          ReplicaRole `protobuf:"varint,2,opt,name=role,proto3,enum=granary.v1.ReplicaRole" json:"role,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2036,16 +2038,16 @@ func (x *WishedReplica) GetRole() ReplicaRole {
 	return ReplicaRole_REPLICA_ROLE_UNSPECIFIED
 }
 
-// Move is a change of a shard's replicas that is under way.
+// Move is a replica change in progress.
 type Move struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// node that the replica comes to.
+	// Id of the destination node.
 	Node uint64 `protobuf:"varint,1,opt,name=node,proto3" json:"node,omitempty"`
-	// what is done at the moment, in a few words: "image", "catching up", "promotion".
+	// Current phase, such as "image" (Raft snapshot transfer), "catching up" or "promotion".
 	What string `protobuf:"bytes,2,opt,name=what,proto3" json:"what,omitempty"`
-	// bytes_done of the shard's image that have arrived.
+	// Bytes of the Raft snapshot transferred so far.
 	BytesDone uint64 `protobuf:"varint,3,opt,name=bytes_done,json=bytesDone,proto3" json:"bytes_done,omitempty"`
-	// bytes_total of it, as estimated; 0 where nothing is copied.
+	// Estimated size of the Raft snapshot; 0 if none is being sent.
 	BytesTotal    uint64 `protobuf:"varint,4,opt,name=bytes_total,json=bytesTotal,proto3" json:"bytes_total,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2109,10 +2111,10 @@ func (x *Move) GetBytesTotal() uint64 {
 	return 0
 }
 
-// TableRequest asks for the leaders of all shards.
+// TableRequest requests the routing table.
 type TableRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// known is the version that the caller has; empty: none.
+	// Version of the caller's cached table, if any.
 	Known         string `protobuf:"bytes,1,opt,name=known,proto3" json:"known,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2155,16 +2157,15 @@ func (x *TableRequest) GetKnown() string {
 	return ""
 }
 
-// TableResponse tells the leaders of all shards.
+// TableResponse is the routing table.
 type TableResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// version of the table. Two tables of the same version say the same, whichever nodes they came from; one of another
-	// version may be newer or older, which the terms of its shards tell.
+	// Table version. Equal versions mean equal tables, even from different nodes. Versions are not ordered: compare the
+	// shards' terms to find the newer entry.
 	Version string `protobuf:"bytes,1,opt,name=version,proto3" json:"version,omitempty"`
-	// unchanged tells that the caller's version is this one; then there are no shards in the answer.
+	// True if the caller's version is current, in which case shards is empty.
 	Unchanged bool `protobuf:"varint,2,opt,name=unchanged,proto3" json:"unchanged,omitempty"`
-	// shards in the order of their ids, each with its part of the hash. The hash of a grain is XXH64 over its tenant, a zero
-	// byte, its kind, a zero byte and its key.
+	// Shards ordered by id. A grain's hash is the XXH64 of its tenant, a zero byte, its kind, a zero byte and its key.
 	Shards        []*TableShard `protobuf:"bytes,3,rep,name=shards,proto3" json:"shards,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2221,20 +2222,20 @@ func (x *TableResponse) GetShards() []*TableShard {
 	return nil
 }
 
-// TableShard tells who leads a shard.
+// TableShard is a shard's hash range and leader.
 type TableShard struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// id of the shard.
+	// Shard id.
 	Id uint64 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	// first_hash is the lowest hash that it owns.
+	// Start of the hash range, inclusive.
 	FirstHash uint64 `protobuf:"varint,2,opt,name=first_hash,json=firstHash,proto3" json:"first_hash,omitempty"`
-	// last_hash is the highest hash that it owns.
+	// End of the hash range, inclusive.
 	LastHash uint64 `protobuf:"varint,3,opt,name=last_hash,json=lastHash,proto3" json:"last_hash,omitempty"`
-	// leader is the node that leads it; 0: none that is known.
+	// Node id of the leader; 0 if no leader is known.
 	Leader uint64 `protobuf:"varint,4,opt,name=leader,proto3" json:"leader,omitempty"`
-	// leader_address is the HOST:PORT that clients call to reach it; empty if none is known.
+	// API address of the leader, as HOST:PORT. Empty if unknown.
 	LeaderAddress string `protobuf:"bytes,5,opt,name=leader_address,json=leaderAddress,proto3" json:"leader_address,omitempty"`
-	// term in which it leads: of two answers the one with the higher term is the newer.
+	// Raft term of the leader. The entry with the higher term is newer.
 	Term          uint64 `protobuf:"varint,6,opt,name=term,proto3" json:"term,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2312,10 +2313,10 @@ func (x *TableShard) GetTerm() uint64 {
 	return 0
 }
 
-// ListHotGrainsRequest asks for the grains that run most turns.
+// ListHotGrainsRequest requests the busiest grains.
 type ListHotGrainsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// limit is the most grains of the answer: 1 to 100; 0: 10.
+	// Maximum number of grains, 1 to 100; 0 means 10.
 	Limit         uint32 `protobuf:"varint,1,opt,name=limit,proto3" json:"limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2358,12 +2359,12 @@ func (x *ListHotGrainsRequest) GetLimit() uint32 {
 	return 0
 }
 
-// ListHotGrainsResponse holds the grains that run most turns.
+// ListHotGrainsResponse holds the busiest grains.
 type ListHotGrainsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// grains, the hottest first.
+	// Grains, busiest first.
 	Grains []*HotGrain `protobuf:"bytes,1,rep,name=grains,proto3" json:"grains,omitempty"`
-	// silent_nodes did not answer in time: what is hot there is not in the list.
+	// Ids of nodes that did not respond in time. Their grains are missing from the list.
 	SilentNodes   []uint64 `protobuf:"varint,2,rep,packed,name=silent_nodes,json=silentNodes,proto3" json:"silent_nodes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2413,21 +2414,21 @@ func (x *ListHotGrainsResponse) GetSilentNodes() []uint64 {
 	return nil
 }
 
-// HotGrain is a grain that runs many turns. Each shard keeps 64 counters over some of its turns, which fade with a half-life of
-// five seconds; so the rate is between two bounds, and a grain that runs less than a 64th of its shard's turns may be missing.
+// HotGrain is a grain with a high turn rate. Each shard samples turns into 64 counters that decay with a half-life of
+// five seconds. The rate is therefore a range, and a grain with less than 1/64 of its shard's turns may be missed.
 type HotGrain struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// grain as KIND/KEY.
+	// Grain name, as "kind/key".
 	Grain string `protobuf:"bytes,1,opt,name=grain,proto3" json:"grain,omitempty"`
-	// shard that it is in.
+	// Id of the grain's shard.
 	Shard uint64 `protobuf:"varint,2,opt,name=shard,proto3" json:"shard,omitempty"`
-	// node that leads the shard.
+	// Node id of the shard's leader.
 	Node uint64 `protobuf:"varint,3,opt,name=node,proto3" json:"node,omitempty"`
-	// turns_per_second that it runs at least.
+	// Lower bound of the turn rate.
 	TurnsPerSecond float64 `protobuf:"fixed64,4,opt,name=turns_per_second,json=turnsPerSecond,proto3" json:"turns_per_second,omitempty"`
-	// most_turns_per_second that it may run.
+	// Upper bound of the turn rate.
 	MostTurnsPerSecond float64 `protobuf:"fixed64,5,opt,name=most_turns_per_second,json=mostTurnsPerSecond,proto3" json:"most_turns_per_second,omitempty"`
-	// share_of_shard is which part of the turns of its shard are its own, at least.
+	// Lower bound of the grain's fraction of its shard's turns.
 	ShareOfShard  float64 `protobuf:"fixed64,6,opt,name=share_of_shard,json=shareOfShard,proto3" json:"share_of_shard,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

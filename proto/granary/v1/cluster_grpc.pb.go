@@ -34,32 +34,31 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// ClusterService tells how the cluster is, which nodes it has, and where each shard is. Any node answers, from what it knows:
-// of itself that is the truth, of others as new as the last it heard of them.
+// ClusterService reports cluster health, membership and shard placement, and changes placement. Any node responds from
+// its own view, which is current for itself and may lag for other nodes.
 type ClusterServiceClient interface {
-	// Status returns the state of the cluster in a sentence and in numbers.
+	// Status returns a health summary and cluster-wide counts.
 	Status(ctx context.Context, in *StatusRequest, opts ...grpc.CallOption) (*StatusResponse, error)
-	// ListNodes returns all nodes in the order of their ids. Not paged: a cluster has few.
+	// ListNodes returns all nodes, ordered by id. It is not paginated.
 	ListNodes(ctx context.Context, in *ListNodesRequest, opts ...grpc.CallOption) (*ListNodesResponse, error)
-	// ListShards returns shards with their replicas, in the order of their ids.
+	// ListShards returns a page of shards with their replicas, ordered by id.
 	ListShards(ctx context.Context, in *ListShardsRequest, opts ...grpc.CallOption) (*ListShardsResponse, error)
-	// Table returns the leader of each shard, for clients that call leaders themselves. A client that follows it is quicker by
-	// a hop, and never wrong: any node takes any call.
+	// Table returns the leader of each shard. Clients that call leaders directly save a hop. A stale table is harmless,
+	// because every node accepts every call.
 	Table(ctx context.Context, in *TableRequest, opts ...grpc.CallOption) (*TableResponse, error)
-	// ListHotGrains returns the grains that run most turns in the whole cluster, the hottest first. The node that answers asks
-	// all others. Not paged: it is a short list of what stands out.
+	// ListHotGrains collects the grains with the highest turn rates from all nodes, busiest first. It is not paginated.
 	ListHotGrains(ctx context.Context, in *ListHotGrainsRequest, opts ...grpc.CallOption) (*ListHotGrainsResponse, error)
-	// DrainNode moves everything off a node, its leaders first and then its replicas, and takes it out of the cluster. It returns
-	// at once; who asks again, or for all nodes, hears how far it is. Until it is over it may be taken back.
+	// DrainNode moves all replicas and leaders off a node, then removes the node from the cluster. It returns
+	// immediately; repeat the call or use ListNodes to follow progress. A drain can be canceled until it completes.
 	DrainNode(ctx context.Context, in *DrainNodeRequest, opts ...grpc.CallOption) (*DrainNodeResponse, error)
-	// SplitShard gives half of a shard's grains to a new shard, while clients go on. It returns when that takes events. What a
-	// grain was stays with it. Splits are not taken back.
+	// SplitShard moves half of a shard's hash range to a new shard, online, and returns when the new shard accepts
+	// events. Grains keep their state and history. A split cannot be undone, and the call is not idempotent.
 	SplitShard(ctx context.Context, in *SplitShardRequest, opts ...grpc.CallOption) (*SplitShardResponse, error)
-	// MoveShard moves one replica of a shard from a node to another one. It returns when that is noted, and ListShards tells how far
-	// it is. For an hour from then on the replica stays there, unless the node is lost or drained.
+	// MoveShard moves one replica of a shard to another node. It returns once the desired placement is recorded; use
+	// ListShards to follow progress. The replica is pinned there, by default for an hour, unless the node is lost or
+	// drained.
 	MoveShard(ctx context.Context, in *MoveShardRequest, opts ...grpc.CallOption) (*MoveShardResponse, error)
-	// Plan returns what is decided about where replicas and leaders should be: what would be changed now, what waits, and what was
-	// changed last, each with its reason.
+	// Plan returns upcoming, deferred and recent placement decisions, each with its reason.
 	Plan(ctx context.Context, in *PlanRequest, opts ...grpc.CallOption) (*PlanResponse, error)
 }
 
@@ -165,32 +164,31 @@ func (c *clusterServiceClient) Plan(ctx context.Context, in *PlanRequest, opts .
 // All implementations must embed UnimplementedClusterServiceServer
 // for forward compatibility.
 //
-// ClusterService tells how the cluster is, which nodes it has, and where each shard is. Any node answers, from what it knows:
-// of itself that is the truth, of others as new as the last it heard of them.
+// ClusterService reports cluster health, membership and shard placement, and changes placement. Any node responds from
+// its own view, which is current for itself and may lag for other nodes.
 type ClusterServiceServer interface {
-	// Status returns the state of the cluster in a sentence and in numbers.
+	// Status returns a health summary and cluster-wide counts.
 	Status(context.Context, *StatusRequest) (*StatusResponse, error)
-	// ListNodes returns all nodes in the order of their ids. Not paged: a cluster has few.
+	// ListNodes returns all nodes, ordered by id. It is not paginated.
 	ListNodes(context.Context, *ListNodesRequest) (*ListNodesResponse, error)
-	// ListShards returns shards with their replicas, in the order of their ids.
+	// ListShards returns a page of shards with their replicas, ordered by id.
 	ListShards(context.Context, *ListShardsRequest) (*ListShardsResponse, error)
-	// Table returns the leader of each shard, for clients that call leaders themselves. A client that follows it is quicker by
-	// a hop, and never wrong: any node takes any call.
+	// Table returns the leader of each shard. Clients that call leaders directly save a hop. A stale table is harmless,
+	// because every node accepts every call.
 	Table(context.Context, *TableRequest) (*TableResponse, error)
-	// ListHotGrains returns the grains that run most turns in the whole cluster, the hottest first. The node that answers asks
-	// all others. Not paged: it is a short list of what stands out.
+	// ListHotGrains collects the grains with the highest turn rates from all nodes, busiest first. It is not paginated.
 	ListHotGrains(context.Context, *ListHotGrainsRequest) (*ListHotGrainsResponse, error)
-	// DrainNode moves everything off a node, its leaders first and then its replicas, and takes it out of the cluster. It returns
-	// at once; who asks again, or for all nodes, hears how far it is. Until it is over it may be taken back.
+	// DrainNode moves all replicas and leaders off a node, then removes the node from the cluster. It returns
+	// immediately; repeat the call or use ListNodes to follow progress. A drain can be canceled until it completes.
 	DrainNode(context.Context, *DrainNodeRequest) (*DrainNodeResponse, error)
-	// SplitShard gives half of a shard's grains to a new shard, while clients go on. It returns when that takes events. What a
-	// grain was stays with it. Splits are not taken back.
+	// SplitShard moves half of a shard's hash range to a new shard, online, and returns when the new shard accepts
+	// events. Grains keep their state and history. A split cannot be undone, and the call is not idempotent.
 	SplitShard(context.Context, *SplitShardRequest) (*SplitShardResponse, error)
-	// MoveShard moves one replica of a shard from a node to another one. It returns when that is noted, and ListShards tells how far
-	// it is. For an hour from then on the replica stays there, unless the node is lost or drained.
+	// MoveShard moves one replica of a shard to another node. It returns once the desired placement is recorded; use
+	// ListShards to follow progress. The replica is pinned there, by default for an hour, unless the node is lost or
+	// drained.
 	MoveShard(context.Context, *MoveShardRequest) (*MoveShardResponse, error)
-	// Plan returns what is decided about where replicas and leaders should be: what would be changed now, what waits, and what was
-	// changed last, each with its reason.
+	// Plan returns upcoming, deferred and recent placement decisions, each with its reason.
 	Plan(context.Context, *PlanRequest) (*PlanResponse, error)
 	mustEmbedUnimplementedClusterServiceServer()
 }

@@ -22,7 +22,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// KindServiceListRequest asks for all kinds.
+// KindServiceListRequest has no parameters.
 type KindServiceListRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -62,7 +62,7 @@ func (*KindServiceListRequest) Descriptor() ([]byte, []int) {
 // KindServiceListResponse holds all kinds.
 type KindServiceListResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// kinds in the order of their names.
+	// Kinds ordered by name.
 	Kinds         []*Kind `protobuf:"bytes,1,rep,name=kinds,proto3" json:"kinds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -108,7 +108,7 @@ func (x *KindServiceListResponse) GetKinds() []*Kind {
 // DescribeRequest names a kind.
 type DescribeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// kind to describe.
+	// Kind to describe.
 	Kind          string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -154,10 +154,10 @@ func (x *DescribeRequest) GetKind() string {
 // DescribeResponse describes one kind.
 type DescribeResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// kind that was asked for.
+	// The requested kind.
 	Kind *Kind `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
-	// file_descriptor_set is a serialized google.protobuf.FileDescriptorSet with the messages of the kind and all they
-	// import, so that a client can decode them without the .proto files.
+	// Serialized google.protobuf.FileDescriptorSet with the kind's messages and their imports, so that clients can decode
+	// them without .proto files.
 	FileDescriptorSet []byte `protobuf:"bytes,2,opt,name=file_descriptor_set,json=fileDescriptorSet,proto3" json:"file_descriptor_set,omitempty"`
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
@@ -207,27 +207,26 @@ func (x *DescribeResponse) GetFileDescriptorSet() []byte {
 	return nil
 }
 
-// Kind is a sort of grain: its state and the events it handles.
+// Kind is a type of grain: its state and the events it handles.
 type Kind struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// name, as in "kind/key".
+	// Kind name, as in "kind/key".
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// version of its logic that runs. During a rolling upgrade it may be below the newest in the binary.
+	// Active kind version. During a rolling upgrade it may be lower than the newest in the binary.
 	Version uint32 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
-	// description in a sentence.
+	// One-line description.
 	Description string `protobuf:"bytes,3,opt,name=description,proto3" json:"description,omitempty"`
-	// state is the full name of the state's message.
+	// Full protobuf name of the state.
 	State string `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`
-	// events it handles, in the order of their names.
+	// Event types, ordered by name.
 	Events []*EventType `protobuf:"bytes,5,rep,name=events,proto3" json:"events,omitempty"`
-	// id_window is how long event ids are remembered, in journal time.
+	// Deduplication window for event ids, in journal time.
 	IdWindow *durationpb.Duration `protobuf:"bytes,6,opt,name=id_window,json=idWindow,proto3" json:"id_window,omitempty"`
-	// earlier_versions are the versions before whose logic the binary keeps, for grains with records of them and for states
-	// of the past. In rising order.
+	// Earlier versions that the binary keeps to replay old records and read past states, in ascending order.
 	EarlierVersions []uint32 `protobuf:"varint,7,rep,packed,name=earlier_versions,json=earlierVersions,proto3" json:"earlier_versions,omitempty"`
-	// queries it answers, in the order of their names.
+	// Query types, ordered by name.
 	Queries []*QueryType `protobuf:"bytes,8,rep,name=queries,proto3" json:"queries,omitempty"`
-	// streams that it publishes to, in order.
+	// Streams that the kind publishes to, ordered by name.
 	Streams       []string `protobuf:"bytes,9,rep,name=streams,proto3" json:"streams,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -326,16 +325,16 @@ func (x *Kind) GetStreams() []string {
 	return nil
 }
 
-// QueryType is one type of question that a kind answers.
+// QueryType is one type of query that a kind handles.
 type QueryType struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// name is the full name of the question's message.
+	// Full protobuf name of the query.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// fields of the question.
+	// Fields of the query.
 	Fields []*Field `protobuf:"bytes,2,rep,name=fields,proto3" json:"fields,omitempty"`
-	// example of the question in JSON, with every field set.
+	// Example of the query in JSON, with every field set.
 	Example string `protobuf:"bytes,3,opt,name=example,proto3" json:"example,omitempty"`
-	// reply is the full name of the answer's message.
+	// Full protobuf name of the reply.
 	Reply         string `protobuf:"bytes,4,opt,name=reply,proto3" json:"reply,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -402,11 +401,11 @@ func (x *QueryType) GetReply() string {
 // EventType is one type of event that a kind handles.
 type EventType struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// name is the full name of the message.
+	// Full protobuf name of the message.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// fields of the message.
+	// Fields of the message.
 	Fields []*Field `protobuf:"bytes,2,rep,name=fields,proto3" json:"fields,omitempty"`
-	// example of the message in JSON, with every field set.
+	// Example of the message in JSON, with every field set.
 	Example       string `protobuf:"bytes,3,opt,name=example,proto3" json:"example,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -463,12 +462,12 @@ func (x *EventType) GetExample() string {
 	return ""
 }
 
-// Field is one field of an event.
+// Field is one field of an event or query.
 type Field struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// name of the field in JSON.
+	// Name of the field in JSON.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// type of the field in words: "int64", "string", "repeated granary.v1.Event".
+	// Type in .proto syntax, such as "int64", "string" or "repeated granary.v1.Event".
 	Type          string `protobuf:"bytes,2,opt,name=type,proto3" json:"type,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -27,11 +27,11 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// KindService tells which kinds of grains this cluster runs.
+// KindService describes the grain kinds that the cluster runs.
 type KindServiceClient interface {
-	// List returns all kinds in the order of their names. Not paged: kinds are compiled in, so there are few.
+	// List returns all kinds, ordered by name. It is not paginated.
 	List(ctx context.Context, in *KindServiceListRequest, opts ...grpc.CallOption) (*KindServiceListResponse, error)
-	// Describe returns one kind with its messages.
+	// Describe returns one kind with its protobuf descriptors.
 	Describe(ctx context.Context, in *DescribeRequest, opts ...grpc.CallOption) (*DescribeResponse, error)
 }
 
@@ -67,11 +67,11 @@ func (c *kindServiceClient) Describe(ctx context.Context, in *DescribeRequest, o
 // All implementations must embed UnimplementedKindServiceServer
 // for forward compatibility.
 //
-// KindService tells which kinds of grains this cluster runs.
+// KindService describes the grain kinds that the cluster runs.
 type KindServiceServer interface {
-	// List returns all kinds in the order of their names. Not paged: kinds are compiled in, so there are few.
+	// List returns all kinds, ordered by name. It is not paginated.
 	List(context.Context, *KindServiceListRequest) (*KindServiceListResponse, error)
-	// Describe returns one kind with its messages.
+	// Describe returns one kind with its protobuf descriptors.
 	Describe(context.Context, *DescribeRequest) (*DescribeResponse, error)
 	mustEmbedUnimplementedKindServiceServer()
 }

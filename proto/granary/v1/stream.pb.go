@@ -23,15 +23,15 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// SubscribeStart is a moment to begin at.
+// SubscribeStart is the starting point of a new subscription.
 type SubscribeStart int32
 
 const (
-	// now, as in START_NOW.
+	// The same as SUBSCRIBE_START_NOW.
 	SubscribeStart_SUBSCRIBE_START_UNSPECIFIED SubscribeStart = 0
-	// the oldest record that is kept.
+	// Start at the oldest retained record.
 	SubscribeStart_SUBSCRIBE_START_BEGINNING SubscribeStart = 1
-	// what is committed after the call was taken in.
+	// Start with records committed after the call is accepted.
 	SubscribeStart_SUBSCRIBE_START_NOW SubscribeStart = 2
 )
 
@@ -76,30 +76,30 @@ func (SubscribeStart) EnumDescriptor() ([]byte, []int) {
 	return file_granary_v1_stream_proto_rawDescGZIP(), []int{0}
 }
 
-// SubscribeRequest says what to read, and from where.
+// SubscribeRequest selects a source and a starting point.
 type SubscribeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// source of what is read.
+	// What to read. Required.
 	//
 	// Types that are valid to be assigned to Source:
 	//
 	//	*SubscribeRequest_Stream
 	//	*SubscribeRequest_Kind
 	Source isSubscribeRequest_Source `protobuf_oneof:"source"`
-	// from says where to begin.
+	// Where to start. Defaults to now.
 	//
 	// Types that are valid to be assigned to From:
 	//
 	//	*SubscribeRequest_Start
 	//	*SubscribeRequest_Position
 	From isSubscribeRequest_From `protobuf_oneof:"from"`
-	// key_prefix leaves out the grains whose keys begin otherwise. For a stream, the grains that published.
+	// Return only items from grains whose key has this prefix. For a stream, this is the publishing grain.
 	KeyPrefix string `protobuf:"bytes,5,opt,name=key_prefix,json=keyPrefix,proto3" json:"key_prefix,omitempty"`
-	// types leaves out all but these, by full name or last part. For a kind the types of events, for a stream of messages.
+	// Return only these event types (for a kind) or message types (for a stream), by full or short name.
 	Types []string `protobuf:"bytes,6,rep,name=types,proto3" json:"types,omitempty"`
-	// format of payloads.
+	// Encoding of payloads.
 	Format StateFormat `protobuf:"varint,7,opt,name=format,proto3,enum=granary.v1.StateFormat" json:"format,omitempty"`
-	// until_live ends the call when everything that was committed when it began has been sent.
+	// End the call after sending everything that was committed when it began.
 	UntilLive     bool `protobuf:"varint,8,opt,name=until_live,json=untilLive,proto3" json:"until_live,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -218,12 +218,12 @@ type isSubscribeRequest_Source interface {
 }
 
 type SubscribeRequest_Stream struct {
-	// stream by name: what turns published to it.
+	// Read the messages published to this stream.
 	Stream string `protobuf:"bytes,1,opt,name=stream,proto3,oneof"`
 }
 
 type SubscribeRequest_Kind struct {
-	// kind by name: the records of its grains.
+	// Read the records of all grains of this kind.
 	Kind string `protobuf:"bytes,2,opt,name=kind,proto3,oneof"`
 }
 
@@ -236,12 +236,13 @@ type isSubscribeRequest_From interface {
 }
 
 type SubscribeRequest_Start struct {
-	// start is the beginning of the journal, or now.
+	// Start at the beginning of the journal, or now.
 	Start SubscribeStart `protobuf:"varint,3,opt,name=start,proto3,enum=granary.v1.SubscribeStart,oneof"`
 }
 
 type SubscribeRequest_Position struct {
-	// position is where an earlier subscription to the same source had come to. Beyond the journal: OUT_OF_RANGE.
+	// Resume from a SubscribeResponse.position of the same source. A position past the end of the journal returns
+	// OUT_OF_RANGE.
 	Position string `protobuf:"bytes,4,opt,name=position,proto3,oneof"`
 }
 
@@ -249,15 +250,15 @@ func (*SubscribeRequest_Start) isSubscribeRequest_From() {}
 
 func (*SubscribeRequest_Position) isSubscribeRequest_From() {}
 
-// SubscribeResponse is some of what was asked for. The first response of a call holds no items: it tells that the
-// subscription stands, and its position.
+// SubscribeResponse is a batch of items. The first response has no items: it confirms the subscription and carries its
+// starting position.
 type SubscribeResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// items, those of one shard in order.
+	// Items, in journal order within each shard.
 	Items []*SubscribeItem `protobuf:"bytes,1,rep,name=items,proto3" json:"items,omitempty"`
-	// position behind all items so far: where another call can go on. Opaque.
+	// Opaque position after all items sent so far. Pass it to Subscribe to resume.
 	Position string `protobuf:"bytes,2,opt,name=position,proto3" json:"position,omitempty"`
-	// live tells that everything that was committed when the call began has been sent. Once true, it stays.
+	// True once everything that was committed when the call began has been sent. It then stays true.
 	Live          bool `protobuf:"varint,3,opt,name=live,proto3" json:"live,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -317,9 +318,9 @@ func (x *SubscribeResponse) GetLive() bool {
 // SubscribeItem is one record, or one message of a stream.
 type SubscribeItem struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// grain whose record it is, or that published, as "kind/key".
+	// Grain that owns the record or published the message, as "kind/key".
 	Grain string `protobuf:"bytes,1,opt,name=grain,proto3" json:"grain,omitempty"`
-	// item is what was asked for.
+	// A record for a kind subscription, or a message for a stream subscription.
 	//
 	// Types that are valid to be assigned to Item:
 	//
@@ -397,12 +398,12 @@ type isSubscribeItem_Item interface {
 }
 
 type SubscribeItem_Record struct {
-	// record of a grain.
+	// Record of a grain.
 	Record *HistoryRecord `protobuf:"bytes,2,opt,name=record,proto3,oneof"`
 }
 
 type SubscribeItem_Message struct {
-	// message of a stream.
+	// Message of a stream.
 	Message *StreamMessage `protobuf:"bytes,3,opt,name=message,proto3,oneof"`
 }
 
@@ -413,21 +414,21 @@ func (*SubscribeItem_Message) isSubscribeItem_Item() {}
 // StreamMessage is a message that a turn published.
 type StreamMessage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// stream that it was published to.
+	// Stream name.
 	Stream string `protobuf:"bytes,1,opt,name=stream,proto3" json:"stream,omitempty"`
-	// seq of the grain's record whose turn published.
+	// Sequence number of the record whose turn published the message.
 	Seq uint64 `protobuf:"varint,2,opt,name=seq,proto3" json:"seq,omitempty"`
-	// position of that record. Opaque.
+	// Opaque journal position of the record.
 	Position string `protobuf:"bytes,3,opt,name=position,proto3" json:"position,omitempty"`
-	// effect is the number of the message among the effects of that turn, from 0.
+	// Zero-based index of the message among the turn's effects.
 	Effect uint32 `protobuf:"varint,4,opt,name=effect,proto3" json:"effect,omitempty"`
-	// time is the journal time of that record.
+	// Journal time of the record.
 	Time *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=time,proto3" json:"time,omitempty"`
-	// type is the full name of the message.
+	// Full protobuf name of the message.
 	Type string `protobuf:"bytes,6,opt,name=type,proto3" json:"type,omitempty"`
-	// payload is the message in the canonical protobuf JSON mapping; left out if this node does not know the type.
+	// The message in the canonical protobuf JSON mapping. Unset if the node does not know the type.
 	Payload *structpb.Struct `protobuf:"bytes,7,opt,name=payload,proto3" json:"payload,omitempty"`
-	// payload_protobuf is the message in protobuf wire format.
+	// The message in protobuf wire format.
 	PayloadProtobuf []byte `protobuf:"bytes,8,opt,name=payload_protobuf,json=payloadProtobuf,proto3" json:"payload_protobuf,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -519,7 +520,7 @@ func (x *StreamMessage) GetPayloadProtobuf() []byte {
 	return nil
 }
 
-// StreamServiceListRequest asks for all streams.
+// StreamServiceListRequest has no parameters.
 type StreamServiceListRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -559,7 +560,7 @@ func (*StreamServiceListRequest) Descriptor() ([]byte, []int) {
 // StreamServiceListResponse holds all streams.
 type StreamServiceListResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// streams in the order of their names.
+	// Streams ordered by name.
 	Streams       []*StreamInfo `protobuf:"bytes,1,rep,name=streams,proto3" json:"streams,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -602,12 +603,12 @@ func (x *StreamServiceListResponse) GetStreams() []*StreamInfo {
 	return nil
 }
 
-// StreamInfo is a stream and who publishes to it.
+// StreamInfo describes a stream.
 type StreamInfo struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// name of the stream.
+	// Stream name.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// kinds that publish to it.
+	// Kinds that publish to the stream.
 	Kinds         []string `protobuf:"bytes,2,rep,name=kinds,proto3" json:"kinds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

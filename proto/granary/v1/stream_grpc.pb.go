@@ -27,13 +27,13 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// StreamService reads what was committed, from any moment of the past into the present.
+// StreamService streams committed records and messages, both historical and live.
 type StreamServiceClient interface {
-	// Subscribe returns the messages of a stream, or the records of a kind: those of each shard in the order of its journal,
-	// without a gap or a repetition. It goes on with what is committed from then on, until the client ends it. What is not
-	// read is not sent: a slow reader is behind, and costs the server nothing.
+	// Subscribe streams the messages of a stream or the records of a kind until the client cancels. Each shard's items
+	// arrive in journal order, without gaps or duplicates. Flow control applies: a slow subscriber lags, and the server
+	// keeps no backlog for it.
 	Subscribe(ctx context.Context, in *SubscribeRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[SubscribeResponse], error)
-	// List returns the streams that the kinds of this cluster publish to, in order. Not paged: they are compiled in.
+	// List returns the streams that the cluster's kinds publish to, ordered by name. It is not paginated.
 	List(ctx context.Context, in *StreamServiceListRequest, opts ...grpc.CallOption) (*StreamServiceListResponse, error)
 }
 
@@ -78,13 +78,13 @@ func (c *streamServiceClient) List(ctx context.Context, in *StreamServiceListReq
 // All implementations must embed UnimplementedStreamServiceServer
 // for forward compatibility.
 //
-// StreamService reads what was committed, from any moment of the past into the present.
+// StreamService streams committed records and messages, both historical and live.
 type StreamServiceServer interface {
-	// Subscribe returns the messages of a stream, or the records of a kind: those of each shard in the order of its journal,
-	// without a gap or a repetition. It goes on with what is committed from then on, until the client ends it. What is not
-	// read is not sent: a slow reader is behind, and costs the server nothing.
+	// Subscribe streams the messages of a stream or the records of a kind until the client cancels. Each shard's items
+	// arrive in journal order, without gaps or duplicates. Flow control applies: a slow subscriber lags, and the server
+	// keeps no backlog for it.
 	Subscribe(*SubscribeRequest, grpc.ServerStreamingServer[SubscribeResponse]) error
-	// List returns the streams that the kinds of this cluster publish to, in order. Not paged: they are compiled in.
+	// List returns the streams that the cluster's kinds publish to, ordered by name. It is not paginated.
 	List(context.Context, *StreamServiceListRequest) (*StreamServiceListResponse, error)
 	mustEmbedUnimplementedStreamServiceServer()
 }

@@ -4,7 +4,7 @@
 // 	protoc        (unknown)
 // source: parcel/v1/parcel.proto
 
-// Parcels: what a depot scans, and what is known of each of them.
+// State and events of the kind "parcel": parcel tracking.
 
 package parcelv1
 
@@ -23,12 +23,12 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Scanned is an event: a parcel was seen somewhere.
+// Scanned is an event: the parcel was scanned.
 type Scanned struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// place where it was seen.
+	// Location of the scan.
 	Place string `protobuf:"bytes,1,opt,name=place,proto3" json:"place,omitempty"`
-	// grams that it weighed; 0 if it was not weighed.
+	// Weight; 0 if the parcel was not weighed.
 	Grams         uint32 `protobuf:"varint,2,opt,name=grams,proto3" json:"grams,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -78,10 +78,10 @@ func (x *Scanned) GetGrams() uint32 {
 	return 0
 }
 
-// Delivered is an event: a parcel was handed over. Nothing comes after it.
+// Delivered is the final event of a parcel.
 type Delivered struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// to whom.
+	// Recipient.
 	To            string `protobuf:"bytes,1,opt,name=to,proto3" json:"to,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -124,10 +124,10 @@ func (x *Delivered) GetTo() string {
 	return ""
 }
 
-// Book is an event: a parcel was handed in for a depot, and is to be seen soon. Its reply is a Receipt.
+// Book is an event: the parcel is expected at a depot soon. Its reply is a Receipt.
 type Book struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// depot where it is to go.
+	// Destination depot.
 	Depot         string `protobuf:"bytes,1,opt,name=depot,proto3" json:"depot,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -173,7 +173,7 @@ func (x *Book) GetDepot() string {
 // Receipt is the reply to Book.
 type Receipt struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// number that no other receipt of the parcel has.
+	// Receipt number, unique within the parcel.
 	Number        uint64 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -216,7 +216,7 @@ func (x *Receipt) GetNumber() uint64 {
 	return 0
 }
 
-// Forgotten is an event that a parcel gets from itself: it was booked, and nobody saw it since.
+// Forgotten is a reminder event: the parcel was not scanned in time after booking.
 type Forgotten struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -256,7 +256,7 @@ func (*Forgotten) Descriptor() ([]byte, []int) {
 // Lost is published to the stream parcels.lost.
 type Lost struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// depot where it was to go.
+	// Destination depot.
 	Depot         string `protobuf:"bytes,1,opt,name=depot,proto3" json:"depot,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -299,7 +299,7 @@ func (x *Lost) GetDepot() string {
 	return ""
 }
 
-// Where is a query: where was the parcel seen last?
+// Where queries the parcel's last known location.
 type Where struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -336,12 +336,12 @@ func (*Where) Descriptor() ([]byte, []int) {
 	return file_parcel_v1_parcel_proto_rawDescGZIP(), []int{6}
 }
 
-// Place is the answer to Where.
+// Place is the reply to Where.
 type Place struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// name of the place.
+	// Name of the place.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// lost tells that it was to be seen since, and was not.
+	// True if the next scan is overdue.
 	Lost          bool `protobuf:"varint,2,opt,name=lost,proto3" json:"lost,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -391,24 +391,24 @@ func (x *Place) GetLost() bool {
 	return false
 }
 
-// Parcel is the state: what its events have told.
+// Parcel is the state.
 type Parcel struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// scans that were counted.
+	// Number of scans.
 	Scans uint64 `protobuf:"varint,1,opt,name=scans,proto3" json:"scans,omitempty"`
-	// places where it was last seen, the newest last; at most 8.
+	// The last 8 scan locations at most, oldest first.
 	Places []string `protobuf:"bytes,2,rep,name=places,proto3" json:"places,omitempty"`
-	// last_seen is the time of the newest scan or booking, in Unix microseconds.
+	// The time of the newest scan or booking, in Unix microseconds.
 	LastSeen int64 `protobuf:"varint,3,opt,name=last_seen,json=lastSeen,proto3" json:"last_seen,omitempty"`
-	// grams that it weighed last.
+	// Last measured weight.
 	Grams uint32 `protobuf:"varint,4,opt,name=grams,proto3" json:"grams,omitempty"`
-	// delivered_to is who has it; empty while it is on its way.
+	// Recipient; empty while in transit.
 	DeliveredTo string `protobuf:"bytes,5,opt,name=delivered_to,json=deliveredTo,proto3" json:"delivered_to,omitempty"`
-	// depot that it was booked for last.
+	// Depot of the latest booking.
 	Depot string `protobuf:"bytes,6,opt,name=depot,proto3" json:"depot,omitempty"`
-	// reminder that fires unless it is seen before; 0 if none is pending.
+	// Id of the reminder that the next scan cancels; 0 if none is pending.
 	Reminder uint64 `protobuf:"varint,7,opt,name=reminder,proto3" json:"reminder,omitempty"`
-	// lost tells that the reminder fired, and nobody saw it since.
+	// True if the reminder fired and no scan has followed.
 	Lost          bool `protobuf:"varint,8,opt,name=lost,proto3" json:"lost,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -4,7 +4,7 @@
 // 	protoc        (unknown)
 // source: granary/account/v1/account.proto
 
-// The state and the events of the kind "account": one card and what it usually does.
+// State and events of the kind "account": a payment card and its spending profile.
 
 package accountv1
 
@@ -23,7 +23,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Reason is something about a transaction that raised its score.
+// Reason is a factor that raised a transaction's fraud score.
 type Reason int32
 
 const (
@@ -31,9 +31,9 @@ const (
 	Reason_REASON_UNSPECIFIED Reason = 0
 	// The amount is at least three times the mean of the last 30 days.
 	Reason_REASON_AMOUNT_FAR_ABOVE_MEAN Reason = 1
-	// The account never paid as much.
+	// The amount is the account's largest so far.
 	Reason_REASON_LARGEST_AMOUNT_YET Reason = 2
-	// The last day has at least three times the transactions of a mean day of the last month, and four at least.
+	// The last day has at least four transactions, and at least three times the last month's daily mean.
 	Reason_REASON_BUSY_DAY Reason = 3
 	// The merchant is not among the last 64 that the account paid.
 	Reason_REASON_NEW_MERCHANT Reason = 4
@@ -96,15 +96,14 @@ func (Reason) EnumDescriptor() ([]byte, []int) {
 	return file_granary_account_v1_account_proto_rawDescGZIP(), []int{0}
 }
 
-// Charged says that a card transaction took place. Its event time is the time of the transaction. Whether it was fraud
-// is not known yet: that comes later, as Labelled.
+// Charged records a card transaction. The event time is the transaction time. A fraud label may follow as Labelled.
 type Charged struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The publisher's name of the transaction: 1 to 128 bytes.
+	// Transaction id assigned by the publisher: 1 to 128 bytes.
 	TransactionId string `protobuf:"bytes,1,opt,name=transaction_id,json=transactionId,proto3" json:"transaction_id,omitempty"`
-	// Key of the merchant that was paid: the transaction is passed on to the grain "merchant/KEY".
+	// Merchant key. The transaction is forwarded to the grain "merchant/KEY".
 	Merchant string `protobuf:"bytes,2,opt,name=merchant,proto3" json:"merchant,omitempty"`
-	// What was paid, in cents: 0 (a check of the card) to 10^12.
+	// Amount in cents: 0 (a card check) to 10^12.
 	AmountCents   int64 `protobuf:"varint,3,opt,name=amount_cents,json=amountCents,proto3" json:"amount_cents,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -161,15 +160,15 @@ func (x *Charged) GetAmountCents() int64 {
 	return 0
 }
 
-// Labelled says whether an earlier transaction was fraud, usually a week after it. Saying the same again changes
-// nothing, and saying the opposite corrects it, as long as the label is among the last 32 of the account.
+// Labelled marks an earlier transaction as fraudulent or genuine, typically a week later. Within the account's last 32
+// labels, repeating a label has no effect and the opposite label corrects it.
 type Labelled struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The transaction's name, as in its Charged.
+	// Transaction id, as in Charged.
 	TransactionId string `protobuf:"bytes,1,opt,name=transaction_id,json=transactionId,proto3" json:"transaction_id,omitempty"`
 	// Key of the merchant that was paid, as in the transaction's Charged.
 	Merchant string `protobuf:"bytes,2,opt,name=merchant,proto3" json:"merchant,omitempty"`
-	// When the transaction took place (the event time of its Charged) in Unix microseconds; not after the label itself.
+	// Event time of the transaction's Charged, in Unix microseconds. Must not be after the label's event time.
 	ChargedAtMicros int64 `protobuf:"varint,3,opt,name=charged_at_micros,json=chargedAtMicros,proto3" json:"charged_at_micros,omitempty"`
 	// True if it was fraud, false if it was found genuine.
 	Fraud         bool `protobuf:"varint,4,opt,name=fraud,proto3" json:"fraud,omitempty"`
@@ -235,12 +234,11 @@ func (x *Labelled) GetFraud() bool {
 	return false
 }
 
-// Account is the state of one account. All figures are of transactions (Charged) unless they speak of labels. "Last day",
-// "last week" and "last month" are the last 24, 168 and 720 hours of the clock that the account has seen: they end with
-// the hour that holds the newest event time, and begin on the hour.
+// Account is the state of one account. Figures count Charged events unless they mention labels. The last day, week and
+// month are windows of 24, 168 and 720 hourly buckets, ending with the hour of the newest event time.
 type Account struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Transactions ever.
+	// Total number of transactions.
 	Count uint64 `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"`
 	// Sum of their amounts, in cents.
 	Cents int64 `protobuf:"varint,2,opt,name=cents,proto3" json:"cents,omitempty"`
@@ -248,8 +246,8 @@ type Account struct {
 	MinCents int64 `protobuf:"varint,3,opt,name=min_cents,json=minCents,proto3" json:"min_cents,omitempty"`
 	// The largest amount ever, in cents; 0 before the first transaction.
 	MaxCents int64 `protobuf:"varint,4,opt,name=max_cents,json=maxCents,proto3" json:"max_cents,omitempty"`
-	// Sum of the squares of the amounts, in cents squared, upper 64 of its 128 bits. With count and cents it gives the
-	// exact variance.
+	// Upper 64 bits of the 128-bit sum of squared amounts, in cents squared. With count and cents it gives the exact
+	// variance.
 	SquaresHigh uint64 `protobuf:"varint,5,opt,name=squares_high,json=squaresHigh,proto3" json:"squares_high,omitempty"`
 	// Lower 64 bits of the sum of the squares.
 	SquaresLow uint64 `protobuf:"varint,6,opt,name=squares_low,json=squaresLow,proto3" json:"squares_low,omitempty"`
@@ -257,21 +255,21 @@ type Account struct {
 	FirstAtMicros int64 `protobuf:"varint,7,opt,name=first_at_micros,json=firstAtMicros,proto3" json:"first_at_micros,omitempty"`
 	// The newest event time of a transaction, in Unix microseconds. The windows end with its hour.
 	LastAtMicros int64 `protobuf:"varint,8,opt,name=last_at_micros,json=lastAtMicros,proto3" json:"last_at_micros,omitempty"`
-	// Transactions of the last day.
+	// Transactions in the last day.
 	DayCount uint64 `protobuf:"varint,9,opt,name=day_count,json=dayCount,proto3" json:"day_count,omitempty"`
 	// Their sum, in cents.
 	DayCents int64 `protobuf:"varint,10,opt,name=day_cents,json=dayCents,proto3" json:"day_cents,omitempty"`
-	// Transactions of the last week (7 days).
+	// Transactions in the last week (7 days).
 	WeekCount uint64 `protobuf:"varint,11,opt,name=week_count,json=weekCount,proto3" json:"week_count,omitempty"`
 	// Their sum, in cents.
 	WeekCents int64 `protobuf:"varint,12,opt,name=week_cents,json=weekCents,proto3" json:"week_cents,omitempty"`
-	// Transactions of the last month (30 days).
+	// Transactions in the last month (30 days).
 	MonthCount uint64 `protobuf:"varint,13,opt,name=month_count,json=monthCount,proto3" json:"month_count,omitempty"`
 	// Their sum, in cents.
 	MonthCents int64 `protobuf:"varint,14,opt,name=month_cents,json=monthCents,proto3" json:"month_cents,omitempty"`
-	// Score of the latest transaction to arrive: 0 (as usual) to 1000. A first plain figure, not a probability.
+	// Fraud score of the most recently received transaction: 0 (typical) to 1000. A heuristic, not a probability.
 	Score uint32 `protobuf:"varint,15,opt,name=score,proto3" json:"score,omitempty"`
-	// What raised the score, in the order of the enum.
+	// Factors that raised the score, in enum order.
 	Reasons []Reason `protobuf:"varint,16,rep,packed,name=reasons,proto3,enum=granary.account.v1.Reason" json:"reasons,omitempty"`
 	// Transactions that were labelled, as fraud or as genuine.
 	LabelledCount uint64 `protobuf:"varint,17,opt,name=labelled_count,json=labelledCount,proto3" json:"labelled_count,omitempty"`
@@ -279,7 +277,7 @@ type Account struct {
 	FraudCount uint64 `protobuf:"varint,18,opt,name=fraud_count,json=fraudCount,proto3" json:"fraud_count,omitempty"`
 	// When the newest fraudulent transaction took place, in Unix microseconds; 0 if there is none.
 	LastFraudAtMicros int64 `protobuf:"varint,19,opt,name=last_fraud_at_micros,json=lastFraudAtMicros,proto3" json:"last_fraud_at_micros,omitempty"`
-	// The last 16 transactions by event time, oldest first: their names. The three lists after it run in parallel.
+	// Ids of the last 16 transactions by event time, oldest first. The next three fields are parallel arrays.
 	RecentIds []string `protobuf:"bytes,20,rep,name=recent_ids,json=recentIds,proto3" json:"recent_ids,omitempty"`
 	// Event times of the recent transactions, in Unix microseconds.
 	RecentAtMicros []int64 `protobuf:"varint,21,rep,packed,name=recent_at_micros,json=recentAtMicros,proto3" json:"recent_at_micros,omitempty"`
@@ -287,20 +285,20 @@ type Account struct {
 	RecentMerchants []string `protobuf:"bytes,22,rep,name=recent_merchants,json=recentMerchants,proto3" json:"recent_merchants,omitempty"`
 	// Amounts of the recent transactions, in cents.
 	RecentCents []int64 `protobuf:"varint,23,rep,packed,name=recent_cents,json=recentCents,proto3" json:"recent_cents,omitempty"`
-	// The hours that have transactions, ascending, in hours since 1970: those of the last month, and up to a day of older
-	// ones on their way out. The two lists after it run in parallel: they are the buckets that the windows are made of.
+	// Hourly buckets that have transactions, in hours since 1970, ascending. They cover the last month and up to a day of
+	// expired buckets. The next two fields are parallel arrays.
 	Hours []uint32 `protobuf:"varint,24,rep,packed,name=hours,proto3" json:"hours,omitempty"`
-	// Transactions of each such hour.
+	// Number of transactions per bucket.
 	HourCounts []uint64 `protobuf:"varint,25,rep,packed,name=hour_counts,json=hourCounts,proto3" json:"hour_counts,omitempty"`
-	// Sum of each such hour, in cents.
+	// Sum per bucket, in cents.
 	HourCents []int64 `protobuf:"varint,26,rep,packed,name=hour_cents,json=hourCents,proto3" json:"hour_cents,omitempty"`
-	// FNV-1a hashes of the keys of the last 64 different merchants, the latest to be paid first.
+	// FNV-1a hashes of the keys of the last 64 distinct merchants, most recently paid first.
 	MerchantHashes []uint32 `protobuf:"fixed32,27,rep,packed,name=merchant_hashes,json=merchantHashes,proto3" json:"merchant_hashes,omitempty"`
-	// FNV-1a hashes of the names of the last 32 labelled transactions, in the order in which they were first labelled.
+	// FNV-1a hashes of the ids of the last 32 labelled transactions, ordered by first label.
 	LabelHashes []uint64 `protobuf:"fixed64,28,rep,packed,name=label_hashes,json=labelHashes,proto3" json:"label_hashes,omitempty"`
-	// What they were labelled as, in parallel: true for fraud.
+	// Labels, parallel to label_hashes: true for fraud.
 	LabelFrauds []bool `protobuf:"varint,29,rep,packed,name=label_frauds,json=labelFrauds,proto3" json:"label_frauds,omitempty"`
-	// Transactions that were to be authorized.
+	// Number of authorization requests.
 	AuthorizeCount uint64 `protobuf:"varint,30,opt,name=authorize_count,json=authorizeCount,proto3" json:"authorize_count,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -546,16 +544,15 @@ func (x *Account) GetAuthorizeCount() uint64 {
 	return 0
 }
 
-// Authorize asks whether a transaction should be let through. Its event time is the time of the transaction, which may or
-// may not take place: that is told by Charged. The reply is a Decision, which the merchant's grain gives: the account tells
-// it what is unusual from its own view.
+// Authorize asks whether to approve a transaction; only Charged records that it took place. The event time is the
+// transaction time. The account sends its score to the merchant grain, which replies with a Decision.
 type Authorize struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The publisher's name of the transaction: 1 to 128 bytes.
+	// Transaction id assigned by the publisher: 1 to 128 bytes.
 	TransactionId string `protobuf:"bytes,1,opt,name=transaction_id,json=transactionId,proto3" json:"transaction_id,omitempty"`
-	// Key of the merchant that is to be paid.
+	// Merchant key.
 	Merchant string `protobuf:"bytes,2,opt,name=merchant,proto3" json:"merchant,omitempty"`
-	// What is to be paid, in cents: 0 to 10^12.
+	// Amount in cents: 0 to 10^12.
 	AmountCents   int64 `protobuf:"varint,3,opt,name=amount_cents,json=amountCents,proto3" json:"amount_cents,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -617,13 +614,13 @@ type Decision struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// True if the score is below 600.
 	Approved bool `protobuf:"varint,1,opt,name=approved,proto3" json:"approved,omitempty"`
-	// What speaks against the transaction, from both views: 0 (nothing) to 1000.
+	// Combined fraud score of the account and the merchant: 0 (no risk found) to 1000.
 	Score uint32 `protobuf:"varint,2,opt,name=score,proto3" json:"score,omitempty"`
-	// The account's part of it: what the transaction would score if it took place.
+	// Score that the account would give the transaction.
 	AccountScore uint32 `protobuf:"varint,3,opt,name=account_score,json=accountScore,proto3" json:"account_score,omitempty"`
 	// The merchant's risk at the time.
 	MerchantRisk uint32 `protobuf:"varint,4,opt,name=merchant_risk,json=merchantRisk,proto3" json:"merchant_risk,omitempty"`
-	// What raised the score, in the order of the enum.
+	// Factors that raised the score, in enum order.
 	Reasons       []Reason `protobuf:"varint,5,rep,packed,name=reasons,proto3,enum=granary.account.v1.Reason" json:"reasons,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -694,10 +691,10 @@ func (x *Decision) GetReasons() []Reason {
 	return nil
 }
 
-// Profile is a query: what does this account usually do?
+// Profile queries the account's spending profile.
 type Profile struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Key of a merchant that the account may or may not know. Empty: it is not asked.
+	// Optional merchant key to look up; see ProfileReply.merchant_known.
 	Merchant      string `protobuf:"bytes,1,opt,name=merchant,proto3" json:"merchant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -740,15 +737,14 @@ func (x *Profile) GetMerchant() string {
 	return ""
 }
 
-// ProfileReply is the answer to Profile. Its windows end with the hour in which the question is asked, not with the newest
-// transaction as those of the state do.
+// ProfileReply is the reply to Profile. Unlike the state's windows, its windows end with the hour of the query.
 type ProfileReply struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Transactions ever.
+	// Total number of transactions.
 	Count uint64 `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"`
 	// Their mean, in cents, rounded down.
 	MeanCents int64 `protobuf:"varint,2,opt,name=mean_cents,json=meanCents,proto3" json:"mean_cents,omitempty"`
-	// Their standard deviation (of all, not of a sample), in cents, rounded down.
+	// Their population standard deviation, in cents, rounded down.
 	DeviationCents int64 `protobuf:"varint,3,opt,name=deviation_cents,json=deviationCents,proto3" json:"deviation_cents,omitempty"`
 	// The last 24 hours.
 	Day *Window `protobuf:"bytes,4,opt,name=day,proto3" json:"day,omitempty"`
@@ -758,7 +754,7 @@ type ProfileReply struct {
 	Month *Window `protobuf:"bytes,6,opt,name=month,proto3" json:"month,omitempty"`
 	// The newest event time of a transaction, in Unix microseconds; 0 if there is none.
 	LastAtMicros int64 `protobuf:"varint,7,opt,name=last_at_micros,json=lastAtMicros,proto3" json:"last_at_micros,omitempty"`
-	// True if the merchant asked for is among the last 64 that the account paid.
+	// True if the requested merchant is among the last 64 that the account paid.
 	MerchantKnown bool `protobuf:"varint,8,opt,name=merchant_known,json=merchantKnown,proto3" json:"merchant_known,omitempty"`
 	// Transactions that were labelled as fraud.
 	FraudCount    uint64 `protobuf:"varint,9,opt,name=fraud_count,json=fraudCount,proto3" json:"fraud_count,omitempty"`
@@ -859,14 +855,14 @@ func (x *ProfileReply) GetFraudCount() uint64 {
 	return 0
 }
 
-// Window is what an account did in some time up to now.
+// Window aggregates an account's transactions over a period ending now.
 type Window struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Transactions.
+	// Number of transactions.
 	Count uint64 `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"`
 	// Their sum, in cents.
 	Cents int64 `protobuf:"varint,2,opt,name=cents,proto3" json:"cents,omitempty"`
-	// Their mean, in cents, rounded down; 0 without any.
+	// Their mean, in cents, rounded down; 0 if the window is empty.
 	MeanCents     int64 `protobuf:"varint,3,opt,name=mean_cents,json=meanCents,proto3" json:"mean_cents,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -923,21 +919,20 @@ func (x *Window) GetMeanCents() int64 {
 	return 0
 }
 
-// Alert says that a transaction looks like fraud. It is published to the stream "fraud.alerts", by the account whose
-// transaction it is.
+// Alert reports a suspected fraudulent transaction. The account publishes it to the stream "fraud.alerts".
 type Alert struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The transaction's name, as in its Charged.
+	// Transaction id, as in Charged.
 	TransactionId string `protobuf:"bytes,1,opt,name=transaction_id,json=transactionId,proto3" json:"transaction_id,omitempty"`
 	// Key of the merchant that was paid.
 	Merchant string `protobuf:"bytes,2,opt,name=merchant,proto3" json:"merchant,omitempty"`
-	// What was paid, in cents.
+	// Amount in cents.
 	AmountCents int64 `protobuf:"varint,3,opt,name=amount_cents,json=amountCents,proto3" json:"amount_cents,omitempty"`
 	// When the transaction took place (its event time) in Unix microseconds.
 	ChargedAtMicros int64 `protobuf:"varint,4,opt,name=charged_at_micros,json=chargedAtMicros,proto3" json:"charged_at_micros,omitempty"`
 	// Score of the transaction: 700 to 1000.
 	Score uint32 `protobuf:"varint,5,opt,name=score,proto3" json:"score,omitempty"`
-	// What raised the score, in the order of the enum.
+	// Factors that raised the score, in enum order.
 	Reasons       []Reason `protobuf:"varint,6,rep,packed,name=reasons,proto3,enum=granary.account.v1.Reason" json:"reasons,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

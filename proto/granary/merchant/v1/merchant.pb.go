@@ -4,7 +4,7 @@
 // 	protoc        (unknown)
 // source: granary/merchant/v1/merchant.proto
 
-// The state and the events of the kind "merchant": one place that takes cards, and how often it is defrauded.
+// State and events of the kind "merchant": card transaction volume and fraud rate.
 
 package merchantv1
 
@@ -24,15 +24,15 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Seen says that an account paid at this merchant. The account's grain sends it once for each of its transactions; its
-// event time is the time of the transaction.
+// Seen records a payment at this merchant. The account grain sends it once per transaction. The event time is the
+// transaction time.
 type Seen struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The publisher's name of the transaction: 1 to 128 bytes.
+	// Transaction id assigned by the publisher: 1 to 128 bytes.
 	TransactionId string `protobuf:"bytes,1,opt,name=transaction_id,json=transactionId,proto3" json:"transaction_id,omitempty"`
 	// Key of the account that paid.
 	Account string `protobuf:"bytes,2,opt,name=account,proto3" json:"account,omitempty"`
-	// What was paid, in cents: 0 to 10^12.
+	// Amount in cents: 0 to 10^12.
 	AmountCents   int64 `protobuf:"varint,3,opt,name=amount_cents,json=amountCents,proto3" json:"amount_cents,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -89,15 +89,15 @@ func (x *Seen) GetAmountCents() int64 {
 	return 0
 }
 
-// Flagged says that a transaction at this merchant was fraud, or takes that back. The account's grain sends it once for
-// each change of a verdict; transactions that are labelled as genuine from the start are not told.
+// Flagged marks a transaction as fraud, or withdraws that flag. The account grain sends it whenever a verdict changes,
+// but not when a transaction's first label is genuine.
 type Flagged struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The transaction's name, as in its Seen.
+	// Transaction id, as in Seen.
 	TransactionId string `protobuf:"bytes,1,opt,name=transaction_id,json=transactionId,proto3" json:"transaction_id,omitempty"`
 	// Key of the account that paid.
 	Account string `protobuf:"bytes,2,opt,name=account,proto3" json:"account,omitempty"`
-	// When the transaction took place (the event time of its Seen) in Unix microseconds; not after Flagged itself.
+	// Event time of the transaction's Seen, in Unix microseconds. Must not be after the flag's event time.
 	ChargedAtMicros int64 `protobuf:"varint,3,opt,name=charged_at_micros,json=chargedAtMicros,proto3" json:"charged_at_micros,omitempty"`
 	// True if the transaction was flagged before and turned out to be genuine.
 	Withdrawn     bool `protobuf:"varint,4,opt,name=withdrawn,proto3" json:"withdrawn,omitempty"`
@@ -163,13 +163,12 @@ func (x *Flagged) GetWithdrawn() bool {
 	return false
 }
 
-// Merchant is the state of one merchant. "Last day", "last week" and "last month" are the last 24, 168 and 720 hours of
-// the clock that the merchant has seen: they end with the hour that holds the newest transaction, and begin on the hour.
-// The settled ones are as long but end 168 hours earlier, because labels take a week: of those transactions most frauds
-// are known.
+// Merchant is the state of one merchant. The last day, week and month are windows of 24, 168 and 720 hourly buckets,
+// ending with the hour of the newest transaction. The settled windows have the same lengths but end 168 hours earlier,
+// because most fraud labels take a week to arrive.
 type Merchant struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Transactions ever.
+	// Total number of transactions.
 	Count uint64 `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"`
 	// Sum of their amounts, in cents.
 	Cents int64 `protobuf:"varint,2,opt,name=cents,proto3" json:"cents,omitempty"`
@@ -177,23 +176,23 @@ type Merchant struct {
 	FirstAtMicros int64 `protobuf:"varint,3,opt,name=first_at_micros,json=firstAtMicros,proto3" json:"first_at_micros,omitempty"`
 	// The newest event time of a transaction, seen or flagged, in Unix microseconds. The windows end with its hour.
 	LastAtMicros int64 `protobuf:"varint,4,opt,name=last_at_micros,json=lastAtMicros,proto3" json:"last_at_micros,omitempty"`
-	// Transactions of the last day.
+	// Transactions in the last day.
 	DayCount uint64 `protobuf:"varint,5,opt,name=day_count,json=dayCount,proto3" json:"day_count,omitempty"`
 	// Their sum, in cents.
 	DayCents int64 `protobuf:"varint,6,opt,name=day_cents,json=dayCents,proto3" json:"day_cents,omitempty"`
-	// Transactions of the last week (7 days).
+	// Transactions in the last week (7 days).
 	WeekCount uint64 `protobuf:"varint,7,opt,name=week_count,json=weekCount,proto3" json:"week_count,omitempty"`
 	// Their sum, in cents.
 	WeekCents int64 `protobuf:"varint,8,opt,name=week_cents,json=weekCents,proto3" json:"week_cents,omitempty"`
-	// Transactions of the last month (30 days).
+	// Transactions in the last month (30 days).
 	MonthCount uint64 `protobuf:"varint,9,opt,name=month_count,json=monthCount,proto3" json:"month_count,omitempty"`
 	// Their sum, in cents.
 	MonthCents int64 `protobuf:"varint,10,opt,name=month_cents,json=monthCents,proto3" json:"month_cents,omitempty"`
-	// Transactions of the settled day.
+	// Transactions in the settled day.
 	SettledDayCount uint64 `protobuf:"varint,11,opt,name=settled_day_count,json=settledDayCount,proto3" json:"settled_day_count,omitempty"`
-	// Transactions of the settled week.
+	// Transactions in the settled week.
 	SettledWeekCount uint64 `protobuf:"varint,12,opt,name=settled_week_count,json=settledWeekCount,proto3" json:"settled_week_count,omitempty"`
-	// Transactions of the settled month.
+	// Transactions in the settled month.
 	SettledMonthCount uint64 `protobuf:"varint,13,opt,name=settled_month_count,json=settledMonthCount,proto3" json:"settled_month_count,omitempty"`
 	// Frauds among the transactions of the settled day.
 	SettledDayFrauds uint64 `protobuf:"varint,14,opt,name=settled_day_frauds,json=settledDayFrauds,proto3" json:"settled_day_frauds,omitempty"`
@@ -201,11 +200,11 @@ type Merchant struct {
 	SettledWeekFrauds uint64 `protobuf:"varint,15,opt,name=settled_week_frauds,json=settledWeekFrauds,proto3" json:"settled_week_frauds,omitempty"`
 	// Frauds among the transactions of the settled month.
 	SettledMonthFrauds uint64 `protobuf:"varint,16,opt,name=settled_month_frauds,json=settledMonthFrauds,proto3" json:"settled_month_frauds,omitempty"`
-	// Frauds ever, less those that were withdrawn.
+	// Total number of frauds, excluding withdrawn flags.
 	FraudCount uint64 `protobuf:"varint,17,opt,name=fraud_count,json=fraudCount,proto3" json:"fraud_count,omitempty"`
-	// Frauds for each 1000 transactions of the settled month, as if ten more had been genuine; at most 1000.
+	// Frauds per 1000 transactions in the settled month, smoothed by adding ten genuine transactions. At most 1000.
 	Risk uint32 `protobuf:"varint,18,opt,name=risk,proto3" json:"risk,omitempty"`
-	// The last 16 transactions by event time, oldest first: their names. The three lists after it run in parallel.
+	// Ids of the last 16 transactions by event time, oldest first. The next three fields are parallel arrays.
 	RecentIds []string `protobuf:"bytes,19,rep,name=recent_ids,json=recentIds,proto3" json:"recent_ids,omitempty"`
 	// Event times of the recent transactions, in Unix microseconds.
 	RecentAtMicros []int64 `protobuf:"varint,20,rep,packed,name=recent_at_micros,json=recentAtMicros,proto3" json:"recent_at_micros,omitempty"`
@@ -213,20 +212,20 @@ type Merchant struct {
 	RecentAccounts []string `protobuf:"bytes,21,rep,name=recent_accounts,json=recentAccounts,proto3" json:"recent_accounts,omitempty"`
 	// Amounts of the recent transactions, in cents.
 	RecentCents []int64 `protobuf:"varint,22,rep,packed,name=recent_cents,json=recentCents,proto3" json:"recent_cents,omitempty"`
-	// The hours that have transactions, ascending, in hours since 1970: those of the last 37 days, and up to a day of older
-	// ones on their way out. The two lists after it run in parallel: they are the buckets that the windows are made of.
+	// Hourly buckets that have transactions, in hours since 1970, ascending. They cover the last 37 days and up to a day
+	// of expired buckets. The next two fields are parallel arrays.
 	Hours []uint32 `protobuf:"varint,23,rep,packed,name=hours,proto3" json:"hours,omitempty"`
-	// Transactions of each such hour.
+	// Number of transactions per bucket.
 	HourCounts []uint64 `protobuf:"varint,24,rep,packed,name=hour_counts,json=hourCounts,proto3" json:"hour_counts,omitempty"`
-	// Sum of each such hour, in cents.
+	// Sum per bucket, in cents.
 	HourCents []int64 `protobuf:"varint,25,rep,packed,name=hour_cents,json=hourCents,proto3" json:"hour_cents,omitempty"`
-	// The hours that have frauds, as many of them, ascending, in hours since 1970.
+	// Hourly buckets that have frauds, over the same period, in hours since 1970, ascending.
 	FraudHours []uint32 `protobuf:"varint,26,rep,packed,name=fraud_hours,json=fraudHours,proto3" json:"fraud_hours,omitempty"`
-	// Frauds of each such hour, in parallel.
+	// Number of frauds per bucket, parallel to fraud_hours.
 	FraudHourCounts []uint64 `protobuf:"varint,27,rep,packed,name=fraud_hour_counts,json=fraudHourCounts,proto3" json:"fraud_hour_counts,omitempty"`
-	// Transactions that were to be vetted.
+	// Number of Vet requests.
 	VettedCount uint64 `protobuf:"varint,28,opt,name=vetted_count,json=vettedCount,proto3" json:"vetted_count,omitempty"`
-	// Those of them that were not approved.
+	// Number of Vet requests that were declined.
 	RefusedCount  uint64 `protobuf:"varint,29,opt,name=refused_count,json=refusedCount,proto3" json:"refused_count,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -465,21 +464,21 @@ func (x *Merchant) GetRefusedCount() uint64 {
 	return 0
 }
 
-// Vet asks for the decision on a transaction that is to be authorized. The account's grain sends it; its event time is the
-// time of the transaction. The decision goes to whoever asked the account.
+// Vet requests an authorization decision. The account grain sends it, with the transaction time as the event time. The
+// Decision is the deferred reply to the account's Authorize.
 type Vet struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The publisher's name of the transaction: 1 to 128 bytes.
+	// Transaction id assigned by the publisher: 1 to 128 bytes.
 	TransactionId string `protobuf:"bytes,1,opt,name=transaction_id,json=transactionId,proto3" json:"transaction_id,omitempty"`
-	// Key of the account that is to pay.
+	// Key of the paying account.
 	Account string `protobuf:"bytes,2,opt,name=account,proto3" json:"account,omitempty"`
-	// What is to be paid, in cents: 0 to 10^12.
+	// Amount in cents: 0 to 10^12.
 	AmountCents int64 `protobuf:"varint,3,opt,name=amount_cents,json=amountCents,proto3" json:"amount_cents,omitempty"`
 	// Reply token of the account's Authorize.
 	Token string `protobuf:"bytes,4,opt,name=token,proto3" json:"token,omitempty"`
-	// What the transaction would score from the account's view.
+	// Score that the account would give the transaction.
 	AccountScore uint32 `protobuf:"varint,5,opt,name=account_score,json=accountScore,proto3" json:"account_score,omitempty"`
-	// What raised that score.
+	// Factors that raised account_score.
 	AccountReasons []v1.Reason `protobuf:"varint,6,rep,packed,name=account_reasons,json=accountReasons,proto3,enum=granary.account.v1.Reason" json:"account_reasons,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache

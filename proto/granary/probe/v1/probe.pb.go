@@ -4,7 +4,7 @@
 // 	protoc        (unknown)
 // source: granary/probe/v1/probe.proto
 
-// The state and the events of the kind "probe": a grain for testing a cluster.
+// State and events of the kind "probe": a grain for testing a cluster.
 
 package probev1
 
@@ -23,15 +23,15 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Append adds a value to the probe's list and, if it names another probe, passes the value on to it with an amount. A
-// value that is in the list already is added again: a test must be able to see what came twice.
+// Append adds a value to the probe's list, and optionally sends it with an amount to another probe. Repeated values are
+// appended again so that tests can detect duplicates.
 type Append struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The value: not 0. A test that gives each append a value of its own can tell what became of each.
+	// A nonzero value. Unique values let a test trace each append.
 	Value uint64 `protobuf:"varint,1,opt,name=value,proto3" json:"value,omitempty"`
-	// Key of the probe that the value is sent to, which may be the probe itself. Empty: to none.
+	// Key of the probe to send the value to, which may be this one. If empty, nothing is sent.
 	To string `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
-	// What goes from this probe's balance to the other's: 0 to 10^12, and 0 if `to` is empty.
+	// Amount to transfer to that probe's balance: 0 to 10^12. Must be 0 if `to` is empty.
 	Amount        int64 `protobuf:"varint,3,opt,name=amount,proto3" json:"amount,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -88,12 +88,12 @@ func (x *Append) GetAmount() int64 {
 	return 0
 }
 
-// Received brings the value and the amount of an Append from another probe. It is never refused.
+// Received delivers the value and amount of an Append from another probe. It is never rejected.
 type Received struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The value of the Append.
 	Value uint64 `protobuf:"varint,1,opt,name=value,proto3" json:"value,omitempty"`
-	// What is added to the balance.
+	// Amount to add to the balance.
 	Amount        int64 `protobuf:"varint,2,opt,name=amount,proto3" json:"amount,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -146,34 +146,33 @@ func (x *Received) GetAmount() int64 {
 // Probe is the state of one probe.
 type Probe struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The values appended, in their order; at most 4096.
+	// Appended values, in order; at most 4096.
 	Values []uint64 `protobuf:"varint,1,rep,packed,name=values,proto3" json:"values,omitempty"`
-	// The values received from probes, in the order of their arrival; the first 65536 of them.
+	// The first 65536 values received from probes, in arrival order.
 	Received []uint64 `protobuf:"varint,2,rep,packed,name=received,proto3" json:"received,omitempty"`
-	// Amounts received less amounts sent; it may be negative. When all sends have arrived, the balances of all probes add
-	// up to 0.
+	// Amounts received minus amounts sent; may be negative. Once all sends are delivered, all balances sum to 0.
 	Balance int64 `protobuf:"varint,3,opt,name=balance,proto3" json:"balance,omitempty"`
-	// How many values were received after the first 65536.
+	// Number of values received after the first 65536.
 	Uncounted uint64 `protobuf:"varint,4,opt,name=uncounted,proto3" json:"uncounted,omitempty"`
-	// Questions taken.
+	// Number of Question events applied.
 	Questions uint64 `protobuf:"varint,10,opt,name=questions,proto3" json:"questions,omitempty"`
-	// Replies given, to the probe's own questions and to those of others.
+	// Number of replies, to this probe's questions and forwarded ones.
 	Replies uint64 `protobuf:"varint,11,opt,name=replies,proto3" json:"replies,omitempty"`
-	// The values of reminders that fired, in their order; the first 65536 of them.
+	// Values of the first 65536 reminder firings, in order.
 	Reminded []uint64 `protobuf:"varint,20,rep,packed,name=reminded,proto3" json:"reminded,omitempty"`
-	// How many fired after the first 65536.
+	// Number of firings after the first 65536.
 	RemindedUncounted uint64 `protobuf:"varint,21,opt,name=reminded_uncounted,json=remindedUncounted,proto3" json:"reminded_uncounted,omitempty"`
-	// The reminders that are pending, in the order of their setting; at most 1024.
+	// Pending reminders, in creation order; at most 1024.
 	Pending []*PendingReminder `protobuf:"bytes,22,rep,name=pending,proto3" json:"pending,omitempty"`
-	// How many came that were not pending: those that fired twice, or although they were forgotten.
+	// Number of firings of reminders that were not pending: duplicates, or firings after cancellation.
 	Unexpected uint64 `protobuf:"varint,23,opt,name=unexpected,proto3" json:"unexpected,omitempty"`
-	// How many came before they were due.
+	// Number of reminders that fired before they were due.
 	Early uint64 `protobuf:"varint,24,opt,name=early,proto3" json:"early,omitempty"`
-	// How many were Measured.
+	// Number of Measured events.
 	Measured uint64 `protobuf:"varint,30,opt,name=measured,proto3" json:"measured,omitempty"`
 	// The sum of their amounts, modulo 2^64.
 	Sum int64 `protobuf:"varint,31,opt,name=sum,proto3" json:"sum,omitempty"`
-	// The amount of the last of them.
+	// Amount of the last Measured event.
 	Last          int64 `protobuf:"varint,32,opt,name=last,proto3" json:"last,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -307,13 +306,13 @@ func (x *Probe) GetLast() int64 {
 	return 0
 }
 
-// Question asks for a Reply: of this probe at once, or of another one a little later.
+// Question requests a Reply, either immediately from this probe or deferred through another.
 type Question struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The value: not 0. It comes back in the reply.
+	// A nonzero value, echoed in the reply.
 	Value uint64 `protobuf:"varint,1,opt,name=value,proto3" json:"value,omitempty"`
-	// Key of the probe that replies, which may be this one: this probe defers and passes the question on. Empty: this probe
-	// replies at once.
+	// Key of the probe that replies, which may be this one. If set, this probe defers its reply and forwards the
+	// question. If empty, it replies immediately.
 	To            string `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -363,7 +362,7 @@ func (x *Question) GetTo() string {
 	return ""
 }
 
-// Passed brings a Question from another probe.
+// Passed is a Question forwarded by another probe.
 type Passed struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The value of the Question.
@@ -418,15 +417,15 @@ func (x *Passed) GetToken() string {
 	return ""
 }
 
-// Reply is the reply to a Question. No two replies of one probe have the same count, so a test can tell whether one that
-// comes again is the first one.
+// Reply is the reply to a Question. Its count is unique per probe, so a test can check that a retry returns the
+// original reply.
 type Reply struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The value of the Question.
 	Value uint64 `protobuf:"varint,1,opt,name=value,proto3" json:"value,omitempty"`
 	// Key of the probe that replies.
 	By string `protobuf:"bytes,2,opt,name=by,proto3" json:"by,omitempty"`
-	// Which of its replies this is, from 1.
+	// Number of this reply within the probe, starting at 1.
 	Count         uint64 `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -483,12 +482,12 @@ func (x *Reply) GetCount() uint64 {
 	return 0
 }
 
-// Announce lets the probe publish a value to the stream "probe.values". It leaves no trace in the state.
+// Announce publishes a value to the stream "probe.values". It does not change the state.
 type Announce struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The value: not 0.
+	// A nonzero value.
 	Value uint64 `protobuf:"varint,1,opt,name=value,proto3" json:"value,omitempty"`
-	// How often it is published: 0, as 1, to 100.
+	// Number of copies to publish, at most 100; 0 means 1.
 	Times         uint32 `protobuf:"varint,2,opt,name=times,proto3" json:"times,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -538,12 +537,12 @@ func (x *Announce) GetTimes() uint32 {
 	return 0
 }
 
-// Announced is what is published of an Announce.
+// Announced is the message that Announce publishes.
 type Announced struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The value of the Announce.
 	Value uint64 `protobuf:"varint,1,opt,name=value,proto3" json:"value,omitempty"`
-	// Which of the times it is, from 0.
+	// Zero-based index of this copy.
 	Number        uint32 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -593,14 +592,14 @@ func (x *Announced) GetNumber() uint32 {
 	return 0
 }
 
-// Remind sets a reminder of the probe: it gets a Reminded with the same value, later.
+// Remind sets a reminder that delivers a Reminded with the same value.
 type Remind struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The value: not 0, and not that of a reminder that is pending.
+	// A nonzero value that no pending reminder has.
 	Value uint64 `protobuf:"varint,1,opt,name=value,proto3" json:"value,omitempty"`
-	// How many microseconds from now it fires, 0 to 10^12; 0 if `every_micros` is given.
+	// Delay in microseconds, 0 to 10^12. Must be 0 if `every_micros` is set.
 	AfterMicros int64 `protobuf:"varint,2,opt,name=after_micros,json=afterMicros,proto3" json:"after_micros,omitempty"`
-	// Microseconds between the firings of one that repeats, 10^6 to 10^12; the first comes after as many. 0: it fires once.
+	// Repeat interval and initial delay in microseconds, 10^6 to 10^12; 0 for a one-time reminder.
 	EveryMicros   int64 `protobuf:"varint,3,opt,name=every_micros,json=everyMicros,proto3" json:"every_micros,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -657,7 +656,7 @@ func (x *Remind) GetEveryMicros() int64 {
 	return 0
 }
 
-// Reminded is what a reminder of the probe brings. It is never refused.
+// Reminded is the event that a reminder delivers. It is never rejected.
 type Reminded struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The value of the Remind.
@@ -703,7 +702,7 @@ func (x *Reminded) GetValue() uint64 {
 	return 0
 }
 
-// Forget takes a reminder back. It is refused if none with its value is pending.
+// Forget cancels a reminder. It is rejected if no pending reminder has the value.
 type Forget struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The value of the Remind.
@@ -749,14 +748,14 @@ func (x *Forget) GetValue() uint64 {
 	return 0
 }
 
-// PendingReminder is a reminder that a probe waits for.
+// PendingReminder is a reminder that is waiting to fire.
 type PendingReminder struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The value of the Remind.
 	Value uint64 `protobuf:"varint,1,opt,name=value,proto3" json:"value,omitempty"`
 	// Its id, as in the grain's history.
 	Id uint64 `protobuf:"varint,2,opt,name=id,proto3" json:"id,omitempty"`
-	// When it fires next at the earliest, in microseconds of journal time since 1970.
+	// Earliest journal time of the next firing, in Unix microseconds.
 	DueMicros int64 `protobuf:"varint,3,opt,name=due_micros,json=dueMicros,proto3" json:"due_micros,omitempty"`
 	// Microseconds between its firings; 0 if it fires once.
 	EveryMicros   int64 `protobuf:"varint,4,opt,name=every_micros,json=everyMicros,proto3" json:"every_micros,omitempty"`
@@ -822,12 +821,12 @@ func (x *PendingReminder) GetEveryMicros() int64 {
 	return 0
 }
 
-// Measured is the least that a grain can be told: it is counted and summed, and nothing follows from it.
+// Measured is a minimal event for benchmarks: it is counted and summed, and has no effects.
 type Measured struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The amount.
 	Amount int64 `protobuf:"fixed64,1,opt,name=amount,proto3" json:"amount,omitempty"`
-	// Anything, to make the event as large as a test wants it.
+	// Arbitrary bytes that set the size of the event.
 	Padding       []byte `protobuf:"bytes,2,opt,name=padding,proto3" json:"padding,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -4,7 +4,7 @@
 // 	protoc        (unknown)
 // source: granary/product/v1/product.proto
 
-// The state and the events of the kind "product": how one product is rated and viewed, and what goes with it.
+// State and events of the kind "product": ratings, views and similar products.
 
 package productv1
 
@@ -23,17 +23,17 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Rated says that a user rated this product, or rated it anew. The user's grain sends it once for each rating that
-// holds; its event time is the time of the rating.
+// Rated records a new or changed rating. The user grain sends it once for each rating that takes effect. The event time
+// is the time of the rating.
 type Rated struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Key of the user.
 	User string `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
 	// The rating in half stars, 1 to 10.
 	HalfStars uint32 `protobuf:"varint,2,opt,name=half_stars,json=halfStars,proto3" json:"half_stars,omitempty"`
-	// The user's rating of this product that it replaces, in half stars; 0 for a first one.
+	// The rating being replaced, in half stars; 0 for a first rating.
 	PreviousHalfStars uint32 `protobuf:"varint,3,opt,name=previous_half_stars,json=previousHalfStars,proto3" json:"previous_half_stars,omitempty"`
-	// Event time of the rating that it replaces, in Unix microseconds; 0 for a first one.
+	// Event time of the rating being replaced, in Unix microseconds; 0 for a first rating.
 	PreviousAtMicros int64 `protobuf:"varint,4,opt,name=previous_at_micros,json=previousAtMicros,proto3" json:"previous_at_micros,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
@@ -97,8 +97,7 @@ func (x *Rated) GetPreviousAtMicros() int64 {
 	return 0
 }
 
-// Viewed says that a user looked at this product. The user's grain sends it once for each view; its event time is the
-// time of the view.
+// Viewed records a view of this product. The user grain sends it once per view. The event time is the time of the view.
 type Viewed struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Key of the user.
@@ -144,15 +143,15 @@ func (x *Viewed) GetUser() string {
 	return ""
 }
 
-// Interested says that a user is interested in this product, and asks what goes with it. The user's grain sends it, and
-// gets the answer as granary.user.v1.Suggested.
+// Interested records a user's interest and requests similar products. The user grain sends it and receives a
+// granary.user.v1.Suggested in return.
 type Interested struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Key of the user.
 	User string `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
-	// True if the user has told its interest before, and only asks.
+	// True if the interest is already recorded and the user only requests suggestions.
 	Again bool `protobuf:"varint,2,opt,name=again,proto3" json:"again,omitempty"`
-	// Keys of other products in which the user was interested just before, the latest first; at most 8.
+	// Keys of the user's preceding interests, newest first; at most 8.
 	Others        []string `protobuf:"bytes,3,rep,name=others,proto3" json:"others,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -209,15 +208,15 @@ func (x *Interested) GetOthers() []string {
 	return nil
 }
 
-// Together says that a user is interested in this product and in another one. The product that learns it first sends it
-// to the other, which answers with the same.
+// Together records that one user is interested in two products. The first product to learn of it sends Together to the
+// other, which sends one back.
 type Together struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Key of the product that sends it.
 	Other string `protobuf:"bytes,1,opt,name=other,proto3" json:"other,omitempty"`
-	// Users that are interested in that product, as it knows.
+	// Number of users interested in the sending product.
 	Fans uint64 `protobuf:"varint,2,opt,name=fans,proto3" json:"fans,omitempty"`
-	// True for the answer, which is not answered again.
+	// True for the response, which ends the exchange.
 	Answer        bool `protobuf:"varint,3,opt,name=answer,proto3" json:"answer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -274,11 +273,11 @@ func (x *Together) GetAnswer() bool {
 	return false
 }
 
-// Product is the state of one product. "Last day", "last week" and "last month" are the last 24, 168 and 720 hours of the
-// clock that the product has seen: they end with the hour that holds the newest event time, and begin on the hour.
+// Product is the state of one product. The last day, week and month are windows of 24, 168 and 720 hourly buckets,
+// ending with the hour of the newest event time.
 type Product struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Ratings that hold: one for each user that rated the product.
+	// Number of current ratings, one per user.
 	Count uint64 `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"`
 	// Their sum, in half stars.
 	HalfStars uint64 `protobuf:"varint,2,opt,name=half_stars,json=halfStars,proto3" json:"half_stars,omitempty"`
@@ -286,50 +285,49 @@ type Product struct {
 	MeanCentistars uint32 `protobuf:"varint,3,opt,name=mean_centistars,json=meanCentistars,proto3" json:"mean_centistars,omitempty"`
 	// Ratings that replaced an earlier one of the same user.
 	ChangedCount uint64 `protobuf:"varint,4,opt,name=changed_count,json=changedCount,proto3" json:"changed_count,omitempty"`
-	// Views.
+	// Total number of views.
 	ViewCount uint64 `protobuf:"varint,5,opt,name=view_count,json=viewCount,proto3" json:"view_count,omitempty"`
 	// Users that were ever interested: they viewed the product or gave it four stars or more.
 	Fans uint64 `protobuf:"varint,6,opt,name=fans,proto3" json:"fans,omitempty"`
 	// The newest event time of a rating or view, in Unix microseconds. The windows end with its hour.
 	LastAtMicros int64 `protobuf:"varint,7,opt,name=last_at_micros,json=lastAtMicros,proto3" json:"last_at_micros,omitempty"`
-	// Ratings of the last day, as far as they hold; so are those of the week and the month.
+	// Ratings in the last day. All windows exclude replaced ratings.
 	DayCount uint64 `protobuf:"varint,8,opt,name=day_count,json=dayCount,proto3" json:"day_count,omitempty"`
 	// Their sum, in half stars.
 	DayHalfStars int64 `protobuf:"varint,9,opt,name=day_half_stars,json=dayHalfStars,proto3" json:"day_half_stars,omitempty"`
-	// Ratings of the last week (7 days).
+	// Ratings in the last week (7 days).
 	WeekCount uint64 `protobuf:"varint,10,opt,name=week_count,json=weekCount,proto3" json:"week_count,omitempty"`
 	// Their sum, in half stars.
 	WeekHalfStars int64 `protobuf:"varint,11,opt,name=week_half_stars,json=weekHalfStars,proto3" json:"week_half_stars,omitempty"`
-	// Ratings of the last month (30 days).
+	// Ratings in the last month (30 days).
 	MonthCount uint64 `protobuf:"varint,12,opt,name=month_count,json=monthCount,proto3" json:"month_count,omitempty"`
 	// Their sum, in half stars.
 	MonthHalfStars int64 `protobuf:"varint,13,opt,name=month_half_stars,json=monthHalfStars,proto3" json:"month_half_stars,omitempty"`
-	// Views of the last day.
+	// Views in the last day.
 	DayViews uint64 `protobuf:"varint,14,opt,name=day_views,json=dayViews,proto3" json:"day_views,omitempty"`
-	// Views of the last week (7 days).
+	// Views in the last week (7 days).
 	WeekViews uint64 `protobuf:"varint,15,opt,name=week_views,json=weekViews,proto3" json:"week_views,omitempty"`
-	// Views of the last month (30 days).
+	// Views in the last month (30 days).
 	MonthViews uint64 `protobuf:"varint,16,opt,name=month_views,json=monthViews,proto3" json:"month_views,omitempty"`
-	// Keys of the up to 64 products that go with this one, the most similar first. The three lists after it run in
-	// parallel.
+	// Keys of up to 64 similar products, most similar first. The next three fields are parallel arrays.
 	Similar []string `protobuf:"bytes,17,rep,name=similar,proto3" json:"similar,omitempty"`
-	// How similar each is, 0 to 1000.
+	// Similarity of each product, 0 to 1000.
 	Similarities []uint32 `protobuf:"varint,18,rep,packed,name=similarities,proto3" json:"similarities,omitempty"`
-	// Users that are interested in both, counted within the latest interests of each; less what was taken from the count
-	// while there was no room for others.
+	// Number of users with both products among their recent interests. A lower bound: counts are decremented while the
+	// list is full.
 	SimilarCounts []uint64 `protobuf:"varint,19,rep,packed,name=similar_counts,json=similarCounts,proto3" json:"similar_counts,omitempty"`
-	// Users that are interested in the other one, as it said last.
+	// Number of users interested in the other product, as it last reported.
 	SimilarFans []uint64 `protobuf:"varint,20,rep,packed,name=similar_fans,json=similarFans,proto3" json:"similar_fans,omitempty"`
-	// The hours that have ratings, ascending, in hours since 1970: those of the last month, and up to a day of older ones
-	// on their way out. The two lists after it run in parallel: they are the buckets that the windows are made of.
+	// Hourly buckets that have ratings, in hours since 1970, ascending. They cover the last month and up to a day of
+	// expired buckets. The next two fields are parallel arrays.
 	Hours []uint32 `protobuf:"varint,21,rep,packed,name=hours,proto3" json:"hours,omitempty"`
-	// Ratings of each such hour, as far as they hold.
+	// Number of current ratings per bucket.
 	HourCounts []uint64 `protobuf:"varint,22,rep,packed,name=hour_counts,json=hourCounts,proto3" json:"hour_counts,omitempty"`
-	// Their sum in each such hour, in half stars.
+	// Sum per bucket, in half stars.
 	HourHalfStars []int64 `protobuf:"varint,23,rep,packed,name=hour_half_stars,json=hourHalfStars,proto3" json:"hour_half_stars,omitempty"`
-	// The hours that have views, as many of them, ascending, in hours since 1970.
+	// Hourly buckets that have views, over the same period, in hours since 1970, ascending.
 	ViewHours []uint32 `protobuf:"varint,24,rep,packed,name=view_hours,json=viewHours,proto3" json:"view_hours,omitempty"`
-	// Views of each such hour, in parallel.
+	// Number of views per bucket, parallel to view_hours.
 	ViewHourCounts []uint64 `protobuf:"varint,25,rep,packed,name=view_hour_counts,json=viewHourCounts,proto3" json:"view_hour_counts,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -540,10 +538,10 @@ func (x *Product) GetViewHourCounts() []uint64 {
 	return nil
 }
 
-// Similar is a query: what goes with this product?
+// Similar queries the products most similar to this one.
 type Similar struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// How many products are wanted, 1 to 64; 0 means all that are known.
+	// Maximum number of products, 1 to 64; 0 means all.
 	Limit         uint32 `protobuf:"varint,1,opt,name=limit,proto3" json:"limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -586,10 +584,10 @@ func (x *Similar) GetLimit() uint32 {
 	return 0
 }
 
-// SimilarProducts are the answer to Similar.
+// SimilarProducts is the reply to Similar.
 type SimilarProducts struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// products, the most similar first.
+	// Products, the most similar first.
 	Products      []*SimilarProduct `protobuf:"bytes,1,rep,name=products,proto3" json:"products,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -632,14 +630,14 @@ func (x *SimilarProducts) GetProducts() []*SimilarProduct {
 	return nil
 }
 
-// SimilarProduct is one product that goes with the one that was asked.
+// SimilarProduct is a product similar to the queried one.
 type SimilarProduct struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Key of the product.
 	Product string `protobuf:"bytes,1,opt,name=product,proto3" json:"product,omitempty"`
-	// How similar it is, 1 to 1000.
+	// Similarity, 1 to 1000.
 	Similarity uint32 `protobuf:"varint,2,opt,name=similarity,proto3" json:"similarity,omitempty"`
-	// Why: so many users are interested in both, as Product.similar_counts has it.
+	// Number of users interested in both products; see Product.similar_counts.
 	Users         uint64 `protobuf:"varint,3,opt,name=users,proto3" json:"users,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

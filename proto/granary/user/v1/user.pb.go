@@ -4,7 +4,7 @@
 // 	protoc        (unknown)
 // source: granary/user/v1/user.proto
 
-// The state and the events of the kind "user": what one user rated and viewed, and what may come next.
+// State and events of the kind "user": ratings, views and recommendations.
 
 package userv1
 
@@ -23,13 +23,13 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Rated says that the user rated a product. Its event time is the time of the rating. Rating a product again replaces
-// what was said before, unless that has a later event time.
+// Rated records the user's rating of a product. The event time is the time of the rating. It replaces an existing
+// rating of the product unless that has a later event time.
 type Rated struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Key of the product, 1 to 128 bytes: the rating is passed on to the grain "product/KEY".
+	// Product key, 1 to 128 bytes. The rating is forwarded to the grain "product/KEY".
 	Product string `protobuf:"bytes,1,opt,name=product,proto3" json:"product,omitempty"`
-	// The rating in half stars, 1 to 10. From 8 on, which is four stars, the user is taken to be interested in the product.
+	// The rating in half stars, 1 to 10. A rating of 8 (four stars) or more counts as interest.
 	HalfStars     uint32 `protobuf:"varint,2,opt,name=half_stars,json=halfStars,proto3" json:"half_stars,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -79,11 +79,11 @@ func (x *Rated) GetHalfStars() uint32 {
 	return 0
 }
 
-// Viewed says that the user looked at a product. Its event time is the time of the view. The user is taken to be
-// interested in a product viewed, unless it is rated with less than four stars.
+// Viewed records a product view. The event time is the time of the view. A view counts as interest unless the user
+// rated the product below four stars.
 type Viewed struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Key of the product, 1 to 128 bytes: the view is passed on to the grain "product/KEY".
+	// Product key, 1 to 128 bytes. The view is forwarded to the grain "product/KEY".
 	Product       string `protobuf:"bytes,1,opt,name=product,proto3" json:"product,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -126,14 +126,15 @@ func (x *Viewed) GetProduct() string {
 	return ""
 }
 
-// Suggested says what goes with a product that the user is interested in. The product's grain sends it as an answer.
+// Suggested lists products similar to one of the user's interests. The product grain sends it in response to
+// Interested.
 type Suggested struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Key of the product that answers.
+	// Key of the responding product.
 	Product string `protobuf:"bytes,1,opt,name=product,proto3" json:"product,omitempty"`
-	// Keys of the products that go with it best, the best first; at most 20.
+	// Keys of up to 20 similar products, most similar first.
 	Others []string `protobuf:"bytes,2,rep,name=others,proto3" json:"others,omitempty"`
-	// How similar each of them is, in parallel: 1 to 1000.
+	// Similarities, parallel to others: 1 to 1000.
 	Similarities  []uint32 `protobuf:"varint,3,rep,packed,name=similarities,proto3" json:"similarities,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -190,21 +191,19 @@ func (x *Suggested) GetSimilarities() []uint32 {
 	return nil
 }
 
-// User is the state of one user.
-//
-// The user remembers the 4,096 products of which it was told last (by event time); figures that depend on what was said
-// before are exact as far as that reaches. A product that was forgotten and is rated again counts as another one.
+// User is the state of one user. It tracks the 4,096 most recent products by event time, and figures that depend on
+// earlier events are exact within that limit. An evicted product that is rated again counts as a new one.
 type User struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Products rated.
 	Count uint64 `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"`
-	// Sum of the ratings that hold, in half stars.
+	// Sum of current ratings, in half stars.
 	HalfStars uint64 `protobuf:"varint,2,opt,name=half_stars,json=halfStars,proto3" json:"half_stars,omitempty"`
 	// Ratings that replaced an earlier one of the same product.
 	ChangedCount uint64 `protobuf:"varint,3,opt,name=changed_count,json=changedCount,proto3" json:"changed_count,omitempty"`
-	// Ratings that came after one of the same product with a later event time, and so changed nothing.
+	// Ratings ignored because the product already had one with a later event time.
 	OutdatedCount uint64 `protobuf:"varint,4,opt,name=outdated_count,json=outdatedCount,proto3" json:"outdated_count,omitempty"`
-	// Views.
+	// Total number of views.
 	ViewCount uint64 `protobuf:"varint,5,opt,name=view_count,json=viewCount,proto3" json:"view_count,omitempty"`
 	// Products in which the user was ever interested.
 	InterestCount uint64 `protobuf:"varint,6,opt,name=interest_count,json=interestCount,proto3" json:"interest_count,omitempty"`
@@ -212,29 +211,27 @@ type User struct {
 	FirstAtMicros int64 `protobuf:"varint,7,opt,name=first_at_micros,json=firstAtMicros,proto3" json:"first_at_micros,omitempty"`
 	// The newest event time of a rating or view, in Unix microseconds.
 	LastAtMicros int64 `protobuf:"varint,8,opt,name=last_at_micros,json=lastAtMicros,proto3" json:"last_at_micros,omitempty"`
-	// FNV-1a hashes of the keys of the products remembered, ascending. The two lists after it run in parallel.
+	// FNV-1a hashes of the tracked product keys, ascending. The next two fields are parallel arrays.
 	KnownHashes []uint64 `protobuf:"fixed64,9,rep,packed,name=known_hashes,json=knownHashes,proto3" json:"known_hashes,omitempty"`
-	// Event times of the ratings that hold, in Unix microseconds; of a product without a rating, of its first view.
+	// Event time of each product's current rating, or of its first view if unrated, in Unix microseconds.
 	KnownAtMicros []int64 `protobuf:"fixed64,10,rep,packed,name=known_at_micros,json=knownAtMicros,proto3" json:"known_at_micros,omitempty"`
-	// The ratings that hold, in half stars (0 for a product only viewed); plus 16 if the user was ever interested.
+	// Current rating in half stars (0 if only viewed), plus 16 if the user was ever interested.
 	KnownMarks []uint32 `protobuf:"varint,11,rep,packed,name=known_marks,json=knownMarks,proto3" json:"known_marks,omitempty"`
-	// Keys of the 16 products in which the user was interested last, by event time, oldest first. The two lists after it
-	// run in parallel.
+	// Product keys of the last 16 interests by event time, oldest first. The next two fields are parallel arrays.
 	Interests []string `protobuf:"bytes,12,rep,name=interests,proto3" json:"interests,omitempty"`
 	// Event times of these interests, in Unix microseconds.
 	InterestAtMicros []int64 `protobuf:"varint,13,rep,packed,name=interest_at_micros,json=interestAtMicros,proto3" json:"interest_at_micros,omitempty"`
-	// How many of the suggestions below came from each of them.
+	// Number of entries in suggestions that came from each interest.
 	InterestSuggestions []uint32 `protobuf:"varint,14,rep,packed,name=interest_suggestions,json=interestSuggestions,proto3" json:"interest_suggestions,omitempty"`
-	// Keys of the products that the interests suggest and the user does not know: those of the oldest interest, best
-	// first, then those of the next.
+	// Keys of suggested products that are new to the user, grouped by interest (oldest first), best first in each group.
 	Suggestions []string `protobuf:"bytes,15,rep,name=suggestions,proto3" json:"suggestions,omitempty"`
-	// How similar each is to the interest that suggests it, in parallel: 1 to 1000.
+	// Similarity of each suggestion to its interest, parallel to suggestions: 1 to 1000.
 	SuggestionSimilarities []uint32 `protobuf:"varint,16,rep,packed,name=suggestion_similarities,json=suggestionSimilarities,proto3" json:"suggestion_similarities,omitempty"`
-	// Keys of the up to 10 products that come next for this user, best first. The two lists after it run in parallel.
+	// Keys of up to 10 recommended products, best first. The next two fields are parallel arrays.
 	Next []string `protobuf:"bytes,17,rep,name=next,proto3" json:"next,omitempty"`
-	// What speaks for each: the sum of its similarities to the interests that suggest it.
+	// Score: the sum of the product's similarities to the interests that suggest it.
 	NextScores []uint32 `protobuf:"varint,18,rep,packed,name=next_scores,json=nextScores,proto3" json:"next_scores,omitempty"`
-	// Why: the interest that it is most similar to, the latest of them if there are several.
+	// The interest most similar to each product; the newest one wins a tie.
 	NextBecause   []string `protobuf:"bytes,19,rep,name=next_because,json=nextBecause,proto3" json:"next_because,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -403,10 +400,10 @@ func (x *User) GetNextBecause() []string {
 	return nil
 }
 
-// Recommend is a query: what comes next for this user?
+// Recommend queries the user's recommendations.
 type Recommend struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// How many products are wanted, 1 to 10; 0 means 10.
+	// Maximum number of products, 1 to 10; 0 means 10.
 	Limit         uint32 `protobuf:"varint,1,opt,name=limit,proto3" json:"limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -449,10 +446,10 @@ func (x *Recommend) GetLimit() uint32 {
 	return 0
 }
 
-// Recommendations are the answer to Recommend.
+// Recommendations is the reply to Recommend.
 type Recommendations struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// products, the best first.
+	// Products, the best first.
 	Products      []*Recommendation `protobuf:"bytes,1,rep,name=products,proto3" json:"products,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -500,9 +497,9 @@ type Recommendation struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Key of the product.
 	Product string `protobuf:"bytes,1,opt,name=product,proto3" json:"product,omitempty"`
-	// What speaks for it: the sum of its similarities to the interests that suggest it.
+	// Score: the sum of the product's similarities to the interests that suggest it.
 	Score uint32 `protobuf:"varint,2,opt,name=score,proto3" json:"score,omitempty"`
-	// Why: the product that the user is interested in and that it is most similar to.
+	// Key of the user's interest that is most similar to this product.
 	Because       string `protobuf:"bytes,3,opt,name=because,proto3" json:"because,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -61,29 +61,28 @@ const (
 
 // ClusterServiceClient is a client for the granary.v1.ClusterService service.
 type ClusterServiceClient interface {
-	// Status returns the state of the cluster in a sentence and in numbers.
+	// Status returns a health summary and cluster-wide counts.
 	Status(context.Context, *connect.Request[v1.StatusRequest]) (*connect.Response[v1.StatusResponse], error)
-	// ListNodes returns all nodes in the order of their ids. Not paged: a cluster has few.
+	// ListNodes returns all nodes, ordered by id. It is not paginated.
 	ListNodes(context.Context, *connect.Request[v1.ListNodesRequest]) (*connect.Response[v1.ListNodesResponse], error)
-	// ListShards returns shards with their replicas, in the order of their ids.
+	// ListShards returns a page of shards with their replicas, ordered by id.
 	ListShards(context.Context, *connect.Request[v1.ListShardsRequest]) (*connect.Response[v1.ListShardsResponse], error)
-	// Table returns the leader of each shard, for clients that call leaders themselves. A client that follows it is quicker by
-	// a hop, and never wrong: any node takes any call.
+	// Table returns the leader of each shard. Clients that call leaders directly save a hop. A stale table is harmless,
+	// because every node accepts every call.
 	Table(context.Context, *connect.Request[v1.TableRequest]) (*connect.Response[v1.TableResponse], error)
-	// ListHotGrains returns the grains that run most turns in the whole cluster, the hottest first. The node that answers asks
-	// all others. Not paged: it is a short list of what stands out.
+	// ListHotGrains collects the grains with the highest turn rates from all nodes, busiest first. It is not paginated.
 	ListHotGrains(context.Context, *connect.Request[v1.ListHotGrainsRequest]) (*connect.Response[v1.ListHotGrainsResponse], error)
-	// DrainNode moves everything off a node, its leaders first and then its replicas, and takes it out of the cluster. It returns
-	// at once; who asks again, or for all nodes, hears how far it is. Until it is over it may be taken back.
+	// DrainNode moves all replicas and leaders off a node, then removes the node from the cluster. It returns
+	// immediately; repeat the call or use ListNodes to follow progress. A drain can be canceled until it completes.
 	DrainNode(context.Context, *connect.Request[v1.DrainNodeRequest]) (*connect.Response[v1.DrainNodeResponse], error)
-	// SplitShard gives half of a shard's grains to a new shard, while clients go on. It returns when that takes events. What a
-	// grain was stays with it. Splits are not taken back.
+	// SplitShard moves half of a shard's hash range to a new shard, online, and returns when the new shard accepts
+	// events. Grains keep their state and history. A split cannot be undone, and the call is not idempotent.
 	SplitShard(context.Context, *connect.Request[v1.SplitShardRequest]) (*connect.Response[v1.SplitShardResponse], error)
-	// MoveShard moves one replica of a shard from a node to another one. It returns when that is noted, and ListShards tells how far
-	// it is. For an hour from then on the replica stays there, unless the node is lost or drained.
+	// MoveShard moves one replica of a shard to another node. It returns once the desired placement is recorded; use
+	// ListShards to follow progress. The replica is pinned there, by default for an hour, unless the node is lost or
+	// drained.
 	MoveShard(context.Context, *connect.Request[v1.MoveShardRequest]) (*connect.Response[v1.MoveShardResponse], error)
-	// Plan returns what is decided about where replicas and leaders should be: what would be changed now, what waits, and what was
-	// changed last, each with its reason.
+	// Plan returns upcoming, deferred and recent placement decisions, each with its reason.
 	Plan(context.Context, *connect.Request[v1.PlanRequest]) (*connect.Response[v1.PlanResponse], error)
 }
 
@@ -215,29 +214,28 @@ func (c *clusterServiceClient) Plan(ctx context.Context, req *connect.Request[v1
 
 // ClusterServiceHandler is an implementation of the granary.v1.ClusterService service.
 type ClusterServiceHandler interface {
-	// Status returns the state of the cluster in a sentence and in numbers.
+	// Status returns a health summary and cluster-wide counts.
 	Status(context.Context, *connect.Request[v1.StatusRequest]) (*connect.Response[v1.StatusResponse], error)
-	// ListNodes returns all nodes in the order of their ids. Not paged: a cluster has few.
+	// ListNodes returns all nodes, ordered by id. It is not paginated.
 	ListNodes(context.Context, *connect.Request[v1.ListNodesRequest]) (*connect.Response[v1.ListNodesResponse], error)
-	// ListShards returns shards with their replicas, in the order of their ids.
+	// ListShards returns a page of shards with their replicas, ordered by id.
 	ListShards(context.Context, *connect.Request[v1.ListShardsRequest]) (*connect.Response[v1.ListShardsResponse], error)
-	// Table returns the leader of each shard, for clients that call leaders themselves. A client that follows it is quicker by
-	// a hop, and never wrong: any node takes any call.
+	// Table returns the leader of each shard. Clients that call leaders directly save a hop. A stale table is harmless,
+	// because every node accepts every call.
 	Table(context.Context, *connect.Request[v1.TableRequest]) (*connect.Response[v1.TableResponse], error)
-	// ListHotGrains returns the grains that run most turns in the whole cluster, the hottest first. The node that answers asks
-	// all others. Not paged: it is a short list of what stands out.
+	// ListHotGrains collects the grains with the highest turn rates from all nodes, busiest first. It is not paginated.
 	ListHotGrains(context.Context, *connect.Request[v1.ListHotGrainsRequest]) (*connect.Response[v1.ListHotGrainsResponse], error)
-	// DrainNode moves everything off a node, its leaders first and then its replicas, and takes it out of the cluster. It returns
-	// at once; who asks again, or for all nodes, hears how far it is. Until it is over it may be taken back.
+	// DrainNode moves all replicas and leaders off a node, then removes the node from the cluster. It returns
+	// immediately; repeat the call or use ListNodes to follow progress. A drain can be canceled until it completes.
 	DrainNode(context.Context, *connect.Request[v1.DrainNodeRequest]) (*connect.Response[v1.DrainNodeResponse], error)
-	// SplitShard gives half of a shard's grains to a new shard, while clients go on. It returns when that takes events. What a
-	// grain was stays with it. Splits are not taken back.
+	// SplitShard moves half of a shard's hash range to a new shard, online, and returns when the new shard accepts
+	// events. Grains keep their state and history. A split cannot be undone, and the call is not idempotent.
 	SplitShard(context.Context, *connect.Request[v1.SplitShardRequest]) (*connect.Response[v1.SplitShardResponse], error)
-	// MoveShard moves one replica of a shard from a node to another one. It returns when that is noted, and ListShards tells how far
-	// it is. For an hour from then on the replica stays there, unless the node is lost or drained.
+	// MoveShard moves one replica of a shard to another node. It returns once the desired placement is recorded; use
+	// ListShards to follow progress. The replica is pinned there, by default for an hour, unless the node is lost or
+	// drained.
 	MoveShard(context.Context, *connect.Request[v1.MoveShardRequest]) (*connect.Response[v1.MoveShardResponse], error)
-	// Plan returns what is decided about where replicas and leaders should be: what would be changed now, what waits, and what was
-	// changed last, each with its reason.
+	// Plan returns upcoming, deferred and recent placement decisions, each with its reason.
 	Plan(context.Context, *connect.Request[v1.PlanRequest]) (*connect.Response[v1.PlanResponse], error)
 }
 

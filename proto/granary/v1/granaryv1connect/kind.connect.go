@@ -41,9 +41,9 @@ const (
 
 // KindServiceClient is a client for the granary.v1.KindService service.
 type KindServiceClient interface {
-	// List returns all kinds in the order of their names. Not paged: kinds are compiled in, so there are few.
+	// List returns all kinds, ordered by name. It is not paginated.
 	List(context.Context, *connect.Request[v1.KindServiceListRequest]) (*connect.Response[v1.KindServiceListResponse], error)
-	// Describe returns one kind with its messages.
+	// Describe returns one kind with its protobuf descriptors.
 	Describe(context.Context, *connect.Request[v1.DescribeRequest]) (*connect.Response[v1.DescribeResponse], error)
 }
 
@@ -91,9 +91,9 @@ func (c *kindServiceClient) Describe(ctx context.Context, req *connect.Request[v
 
 // KindServiceHandler is an implementation of the granary.v1.KindService service.
 type KindServiceHandler interface {
-	// List returns all kinds in the order of their names. Not paged: kinds are compiled in, so there are few.
+	// List returns all kinds, ordered by name. It is not paginated.
 	List(context.Context, *connect.Request[v1.KindServiceListRequest]) (*connect.Response[v1.KindServiceListResponse], error)
-	// Describe returns one kind with its messages.
+	// Describe returns one kind with its protobuf descriptors.
 	Describe(context.Context, *connect.Request[v1.DescribeRequest]) (*connect.Response[v1.DescribeResponse], error)
 }
 

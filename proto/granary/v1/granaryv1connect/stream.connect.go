@@ -41,11 +41,11 @@ const (
 
 // StreamServiceClient is a client for the granary.v1.StreamService service.
 type StreamServiceClient interface {
-	// Subscribe returns the messages of a stream, or the records of a kind: those of each shard in the order of its journal,
-	// without a gap or a repetition. It goes on with what is committed from then on, until the client ends it. What is not
-	// read is not sent: a slow reader is behind, and costs the server nothing.
+	// Subscribe streams the messages of a stream or the records of a kind until the client cancels. Each shard's items
+	// arrive in journal order, without gaps or duplicates. Flow control applies: a slow subscriber lags, and the server
+	// keeps no backlog for it.
 	Subscribe(context.Context, *connect.Request[v1.SubscribeRequest]) (*connect.ServerStreamForClient[v1.SubscribeResponse], error)
-	// List returns the streams that the kinds of this cluster publish to, in order. Not paged: they are compiled in.
+	// List returns the streams that the cluster's kinds publish to, ordered by name. It is not paginated.
 	List(context.Context, *connect.Request[v1.StreamServiceListRequest]) (*connect.Response[v1.StreamServiceListResponse], error)
 }
 
@@ -93,11 +93,11 @@ func (c *streamServiceClient) List(ctx context.Context, req *connect.Request[v1.
 
 // StreamServiceHandler is an implementation of the granary.v1.StreamService service.
 type StreamServiceHandler interface {
-	// Subscribe returns the messages of a stream, or the records of a kind: those of each shard in the order of its journal,
-	// without a gap or a repetition. It goes on with what is committed from then on, until the client ends it. What is not
-	// read is not sent: a slow reader is behind, and costs the server nothing.
+	// Subscribe streams the messages of a stream or the records of a kind until the client cancels. Each shard's items
+	// arrive in journal order, without gaps or duplicates. Flow control applies: a slow subscriber lags, and the server
+	// keeps no backlog for it.
 	Subscribe(context.Context, *connect.Request[v1.SubscribeRequest], *connect.ServerStream[v1.SubscribeResponse]) error
-	// List returns the streams that the kinds of this cluster publish to, in order. Not paged: they are compiled in.
+	// List returns the streams that the cluster's kinds publish to, ordered by name. It is not paginated.
 	List(context.Context, *connect.Request[v1.StreamServiceListRequest]) (*connect.Response[v1.StreamServiceListResponse], error)
 }
 
