@@ -20,7 +20,7 @@ import (
 )
 
 // ErrNoReply is the error of an ask whose event was folded by a turn that neither replied nor deferred.
-var ErrNoReply = errors.New("the turn gave no reply")
+var ErrNoReply = errors.New("the handler did not reply")
 
 // Bounds of waiting. The node's own are described at AskRequest.
 const (
@@ -77,7 +77,7 @@ func Ask(ctx context.Context, conn grpc.ClientConnInterface, grain string, event
 		return resp.GetResult(), ErrNoReply
 	default:
 		if err := resp.GetReply().UnmarshalTo(reply); err != nil {
-			return resp.GetResult(), fmt.Errorf("the reply: %w", err)
+			return resp.GetResult(), fmt.Errorf("decode reply: %w", err)
 		}
 	}
 	return resp.GetResult(), nil
@@ -105,7 +105,7 @@ func Query(ctx context.Context, conn grpc.ClientConnInterface, grain string, que
 		return nil, err
 	}
 	if err := resp.GetReply().UnmarshalTo(reply); err != nil {
-		return resp, fmt.Errorf("the answer: %w", err)
+		return resp, fmt.Errorf("decode query reply: %w", err)
 	}
 	return resp, nil
 }

@@ -77,7 +77,7 @@ type link struct {
 }
 
 // ErrNoTargets refuses a cluster of no nodes.
-var ErrNoTargets = errors.New("no target to call")
+var ErrNoTargets = errors.New("no target address given")
 
 // DialCluster makes a connection to the cluster of which the targets, each HOST:PORT, are nodes, without waiting for it; one
 // that lives is enough. Options are as for [Dial], and hold for the connections to all nodes. Close ends it.

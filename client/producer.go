@@ -87,19 +87,21 @@ func (o ProducerOptions) check() (ProducerOptions, error) {
 	o.Linger = max(o.Linger, 0)
 	switch {
 	case len(o.ID) > maxProducerID:
-		return o, fmt.Errorf("the producer's id has %d bytes; at most %d are allowed", len(o.ID), maxProducerID)
+		return o, fmt.Errorf("ID has %d bytes; at most %d are allowed", len(o.ID), maxProducerID)
 	case o.ID != "" && o.FirstSequence == 0:
-		return o, errors.New("a producer with an id of its own needs a FirstSequence: sequences that the cluster has seen have no effect")
+		return o, errors.New(
+			"FirstSequence is required when ID is set: the cluster treats sequences it has already seen as duplicates")
 	case o.Window < 1 || o.Window > session.MaxWindow:
-		return o, fmt.Errorf("the window is %d batches; want 1 to %d", o.Window, session.MaxWindow)
+		return o, fmt.Errorf("invalid Window %d: must be 1 to %d", o.Window, session.MaxWindow)
 	case o.BatchEvents < 1 || o.BatchEvents > MaxBatchEvents:
-		return o, fmt.Errorf("the batch is %d events; want 1 to %d", o.BatchEvents, MaxBatchEvents)
+		return o, fmt.Errorf("invalid BatchEvents %d: must be 1 to %d", o.BatchEvents, MaxBatchEvents)
 	case o.BatchBytes < 1 || o.BatchBytes > MaxBatchBytes:
-		return o, fmt.Errorf("the batch is %d bytes; want 1 to %d", o.BatchBytes, MaxBatchBytes)
+		return o, fmt.Errorf("invalid BatchBytes %d: must be 1 to %d", o.BatchBytes, MaxBatchBytes)
 	case o.MinBackoff < 0 || o.MaxBackoff < o.MinBackoff:
-		return o, fmt.Errorf("the pause between streams is %v to %v; want it the other way round", o.MinBackoff, o.MaxBackoff)
+		return o, fmt.Errorf("invalid backoff range %v to %v: MinBackoff must be positive and at most MaxBackoff",
+			o.MinBackoff, o.MaxBackoff)
 	case o.MaxPending < 1 || o.MaxPendingBytes < 1:
-		return o, errors.New("nothing may be pending: want at least one event and one byte")
+		return o, errors.New("the pending limits must allow at least one event and one byte")
 	}
 	if o.ID == "" {
 		var id [16]byte
@@ -228,7 +230,8 @@ func (p *Producer) Publish(ctx context.Context, event *granaryv1.Event, done fun
 	size := event.SizeVT()
 	size += overhead(size)
 	if size > MaxBatchBytes {
-		return fmt.Errorf("publish: an event of %d bytes is %w: at most %d fit", size, ErrTooLarge, MaxBatchBytes)
+		return fmt.Errorf("publish: an event of %d bytes is %w: the limit is %d bytes", size, ErrTooLarge,
+			MaxBatchBytes)
 	}
 	if err := p.accept(ctx, session.Event{Event: event, Bytes: size, Ref: done}, 1, size); err != nil {
 		return fmt.Errorf("publish: %w", err)
@@ -240,7 +243,7 @@ func (p *Producer) Publish(ctx context.Context, event *granaryv1.Event, done fun
 // disconnect what has no outcome of the batch may be sent in several.
 func (p *Producer) PublishBatch(ctx context.Context, events []*granaryv1.Event, done func(BatchResult)) error {
 	if len(events) == 0 || len(events) > MaxBatchEvents {
-		return fmt.Errorf("publish: a batch has 1 to %d events, not %d", MaxBatchEvents, len(events))
+		return fmt.Errorf("publish: a batch must have 1 to %d events, got %d", MaxBatchEvents, len(events))
 	}
 	size := 0
 	for _, e := range events {
@@ -248,7 +251,7 @@ func (p *Producer) PublishBatch(ctx context.Context, events []*granaryv1.Event, 
 		size += n + overhead(n)
 	}
 	if size > MaxBatchBytes {
-		return fmt.Errorf("publish: a batch of %d bytes is %w: at most %d fit", size, ErrTooLarge, MaxBatchBytes)
+		return fmt.Errorf("publish: a batch of %d bytes is %w: the limit is %d bytes", size, ErrTooLarge, MaxBatchBytes)
 	}
 	if err := p.accept(ctx, session.Batch{Events: events, Bytes: size, Ref: done}, len(events), size); err != nil {
 		return fmt.Errorf("publish: %w", err)

@@ -303,13 +303,13 @@ func TestRefusedInput(t *testing.T) {
 
 func TestRefusedOptions(t *testing.T) {
 	for want, o := range map[string]ProducerOptions{
-		"FirstSequence":  {ID: "mine"},
-		"at most 128":    {ID: strings.Repeat("x", 129), FirstSequence: 1},
-		"want 1 to 256":  {Window: 257},
-		"want 1 to 1000": {BatchEvents: 1001},
-		"bytes; want":    {BatchBytes: MaxBatchBytes + 1},
-		"pending":        {MaxPending: -1},
-		"pause":          {MinBackoff: time.Second, MaxBackoff: time.Millisecond},
+		"FirstSequence":      {ID: "mine"},
+		"at most 128":        {ID: strings.Repeat("x", 129), FirstSequence: 1},
+		"must be 1 to 256":   {Window: 257},
+		"must be 1 to 1000":  {BatchEvents: 1001},
+		"invalid BatchBytes": {BatchBytes: MaxBatchBytes + 1},
+		"pending":            {MaxPending: -1},
+		"backoff range":      {MinBackoff: time.Second, MaxBackoff: time.Millisecond},
 	} {
 		if _, err := NewProducer(nil, o); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%+v: got %v, want something with %q", o, err, want)

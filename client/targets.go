@@ -23,7 +23,7 @@ func splitTargets(list string) ([]string, error) {
 	for i, t := range targets {
 		targets[i] = strings.TrimSpace(t)
 		if host, port, err := net.SplitHostPort(targets[i]); err != nil || host == "" || port == "" {
-			return nil, fmt.Errorf("the target %q of %q is not HOST:PORT", t, list)
+			return nil, fmt.Errorf("target %q in %q is not HOST:PORT", t, list)
 		}
 	}
 	return unique(targets), nil
@@ -70,7 +70,7 @@ func (a *addresses) Build(_ resolver.Target, conn resolver.ClientConn, _ resolve
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if len(a.list) == 0 {
-		return nil, errors.New("no address to call")
+		return nil, errors.New("no target address given")
 	}
 	a.conn = conn
 	return a, conn.UpdateState(a.state(a.generation.Load()))

@@ -56,7 +56,7 @@ func (r *askRequest) decode(data []byte) {
 		switch number {
 		case 1:
 			if count++; count > 1 {
-				return errors.New("the event is there twice")
+				return errors.New("the event field appears more than once")
 			}
 			r.add(value, count)
 		case 2:
@@ -95,7 +95,7 @@ func waitOf(d *durationpb.Duration) (time.Duration, *answer.Refusal) {
 	if wait := d.AsDuration(); d.CheckValid() == nil && wait > 0 && wait <= maxWait {
 		return wait, nil
 	}
-	return 0, answer.Invalid(answer.InvalidWait, "wait", "it must be more than 0s and at most %v", maxWait)
+	return 0, answer.Invalid(answer.InvalidWait, "wait", "must be greater than 0s and at most %v", maxWait)
 }
 
 // askFor is EventService.Ask.
@@ -109,7 +109,7 @@ func (g *Gateway) askFor(ctx context.Context, in *askRequest) (*granaryv1.AskRes
 	case r != nil:
 		return nil, r
 	case len(in.Events) == 0:
-		return nil, answer.Invalid(answer.EmptyBatch, "event", "it is missing")
+		return nil, answer.Invalid(answer.EmptyBatch, "event", "is required")
 	}
 	g.metrics.events.Inc()
 	cost := int64(in.Bytes + costOfEvent)
@@ -170,7 +170,8 @@ func (g *Gateway) await(ctx context.Context, p *intake.Part, done <-chan struct{
 	case <-done:
 		return nil
 	case <-timer.C:
-		out.why = &answer.Refusal{Code: codes.DeadlineExceeded, Reason: answer.DeadlineExceeded, Message: "there is no reply after " + wait.String()}
+		out.why = &answer.Refusal{Code: codes.DeadlineExceeded, Reason: answer.DeadlineExceeded,
+			Message: "no reply after " + wait.String()}
 	case <-g.stopping:
 		out.why = answer.Stopping()
 	case <-ctx.Done():
@@ -191,11 +192,11 @@ func (g *Gateway) await(ctx context.Context, p *intake.Part, done <-chan struct{
 func (g *Gateway) askResponse(p *intake.Part, format granaryv1.StateFormat, without *unanswered) (*granaryv1.AskResponse, *answer.Refusal) {
 	again := "ask again with the same id"
 	if p.Batch.Events[0].ID == "" {
-		again = "it has no id, so asking again would hand in another event"
+		again = "it has no id, so a retry would publish a second event"
 	}
 	if without != nil && !without.known {
 		r := *without.why
-		r.Message += "; whether the event is journaled is not known: " + again
+		r.Message += "; the event may or may not be journaled: " + again
 		return nil, &r
 	}
 	if r := answer.Batch(&p.Batch); r != nil {
@@ -207,7 +208,7 @@ func (g *Gateway) askResponse(p *intake.Part, format granaryv1.StateFormat, with
 	}
 	if result.Deferred && result.Reply == nil {
 		r := *without.why
-		r.Message += "; the event is journaled, but its reply is not there yet: " + again
+		r.Message += "; the event is journaled, but its reply is still pending: " + again
 		return nil, placed(&r, result)
 	}
 	out := &granaryv1.AskResponse{Result: answer.Result(result, false)}

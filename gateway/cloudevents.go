@@ -26,7 +26,8 @@ const cloudEventsPath = "/v1/events"
 func (g *Gateway) cloudEvents(w http.ResponseWriter, r *http.Request) {
 	if r.Method != http.MethodPost {
 		w.Header().Set("Allow", http.MethodPost)
-		refuse(asStatus{w, http.StatusMethodNotAllowed}, &answer.Refusal{Code: codes.Unimplemented, Reason: answer.UnsupportedContent, Message: "events are sent by POST"})
+		refuse(asStatus{w, http.StatusMethodNotAllowed}, &answer.Refusal{Code: codes.Unimplemented,
+			Reason: answer.UnsupportedContent, Message: "CloudEvents must be sent with POST"})
 		return
 	}
 	body, refusal := readBody(w, r)
@@ -145,7 +146,8 @@ func worst(out *granaryv1.PublishResponse) *spb.Status {
 	if failed == 0 || len(out.GetResults()) == 1 {
 		return worst
 	}
-	return &spb.Status{Code: worst.GetCode(), Details: worst.GetDetails(), Message: fmt.Sprintf("[%d]: %s (%d of %d events failed; the others are taken, and known again by their ids)",
+	return &spb.Status{Code: worst.GetCode(), Details: worst.GetDetails(), Message: fmt.Sprintf(
+		"[%d]: %s (%d of %d events failed; the others were applied and are deduplicated by id on retry)",
 		at, worst.GetMessage(), failed, len(out.GetResults()))}
 }
 

@@ -98,10 +98,10 @@ func (s clusterService) Plan(ctx context.Context, req *connect.Request[granaryv1
 // drainNode is ClusterService.DrainNode.
 func (g *Gateway) drainNode(ctx context.Context, req *granaryv1.DrainNodeRequest) (*granaryv1.DrainNodeResponse, error) {
 	if req.GetNode() == "" {
-		return nil, answer.Invalid(answer.UnknownNode, "node", "name the node by its id or its name")
+		return nil, answer.Invalid(answer.UnknownNode, "node", "a node id or name is required")
 	}
 	if req.GetForce() && req.GetCancel() {
-		return nil, answer.Invalid(answer.MalformedRequest, "cancel", "a drain is forced or taken back, not both")
+		return nil, answer.Invalid(answer.MalformedRequest, "cancel", "cannot be combined with force")
 	}
 	d, err := g.opts.Cluster.Drain(ctx, req.GetNode(), req.GetForce(), req.GetCancel())
 	if err != nil {
@@ -251,7 +251,7 @@ const (
 func (g *Gateway) listHotGrains(ctx context.Context, req *granaryv1.ListHotGrainsRequest) (*granaryv1.ListHotGrainsResponse, error) {
 	limit := int(req.GetLimit())
 	if limit > maxHotGrains {
-		return nil, answer.Invalid(answer.InvalidPage, "limit", "at most %d grains, got %d", maxHotGrains, limit)
+		return nil, answer.Invalid(answer.InvalidPage, "limit", "must be at most %d, got %d", maxHotGrains, limit)
 	}
 	if limit == 0 {
 		limit = defaultHotGrains

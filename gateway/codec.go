@@ -86,7 +86,7 @@ func (r *request[M, P]) decode(data []byte) {
 }
 
 func malformed(err error) *answer.Refusal {
-	return answer.Invalid(answer.MalformedRequest, "request", "it cannot be decoded: %v", err)
+	return answer.Invalid(answer.MalformedRequest, "request", "cannot be decoded: %v", err)
 }
 
 // eventBatch is the events of a request as they came.
@@ -133,7 +133,8 @@ func (b *eventBatch) end(count int, err error) {
 	case err != nil:
 		b.refusal = malformed(err)
 	case count > intake.MaxEvents:
-		b.refusal = answer.Invalid(answer.TooManyEvents, "events", "there are %d; at most %d are allowed in one batch", count, intake.MaxEvents)
+		b.refusal = answer.Invalid(answer.TooManyEvents, "events", "the batch has %d events; at most %d are allowed",
+			count, intake.MaxEvents)
 	}
 }
 

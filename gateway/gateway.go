@@ -146,7 +146,8 @@ func (l *Limits) fill() error {
 	def(&l.Subscriptions, 1000)
 	def(&l.HeaderBytes, 32<<10)
 	if l.InFlight < minInFlight {
-		return fmt.Errorf("gateway: InFlight is %d bytes, but must be at least %d, or the largest batch would never fit", l.InFlight, minInFlight)
+		return fmt.Errorf("gateway: InFlight is %d bytes, but must be at least %d to fit the largest batch", l.InFlight,
+			minInFlight)
 	}
 	if l.Window < 1 || l.Window > session.MaxWindow {
 		return fmt.Errorf("gateway: Window is %d, but must be 1 to %d", l.Window, session.MaxWindow)
@@ -266,12 +267,12 @@ func (g *Gateway) Serve(l net.Listener) error {
 	var servers sync.WaitGroup
 	servers.Go(func() {
 		if err := g.grpc.Serve(g.port.http2); err != nil && !errors.Is(err, grpc.ErrServerStopped) && !errors.Is(err, net.ErrClosed) {
-			g.log.Error("the gRPC server ended", "err", err)
+			g.log.Error("gRPC server failed", "err", err)
 		}
 	})
 	servers.Go(func() {
 		if err := g.http.Serve(g.port.http1); err != nil && !errors.Is(err, http.ErrServerClosed) && !errors.Is(err, net.ErrClosed) {
-			g.log.Error("the HTTP server ended", "err", err)
+			g.log.Error("HTTP server failed", "err", err)
 		}
 	})
 	err := g.port.accept(l)
@@ -305,7 +306,8 @@ func (g *Gateway) Stop(ctx context.Context) {
 		case <-g.gate.drained:
 			g.closeServers(ctx)
 		case <-ctx.Done():
-			g.log.Warn("stopping hard: some events were not answered in time", "streams", g.metrics.streamsNow())
+			g.log.Warn("graceful shutdown timed out; closing connections with events still in flight", "streams",
+				g.metrics.streamsNow())
 		}
 		g.grpc.Stop()
 		_ = g.http.Close()

@@ -53,9 +53,11 @@ func (g *Gateway) newHTTP() *http.Server {
 		})
 	}
 	needsHTTP2(granaryv1connect.EventServicePublishStreamProcedure,
-		"PublishStream needs HTTP/2: call it by gRPC on this same port, or send batches to "+granaryv1connect.EventServicePublishProcedure)
+		"PublishStream requires HTTP/2: use gRPC on the same port, or send batches to "+
+			granaryv1connect.EventServicePublishProcedure)
 	needsHTTP2(granaryv1connect.StreamServiceSubscribeProcedure,
-		"Subscribe needs HTTP/2: call it by gRPC on this same port, or read the records of one grain at "+granaryv1connect.GrainServiceHistoryProcedure)
+		"Subscribe requires HTTP/2: use gRPC on the same port, or read one grain's records from "+
+			granaryv1connect.GrainServiceHistoryProcedure)
 	mux.HandleFunc(cloudEventsPath, g.cloudEvents)
 	if g.opts.MetricsHandler != nil {
 		mux.Handle("GET /metrics", g.opts.MetricsHandler)
@@ -74,7 +76,8 @@ func (g *Gateway) newHTTP() *http.Server {
 
 func notFound(w http.ResponseWriter, r *http.Request) {
 	refuse(w, &answer.Refusal{Code: codes.NotFound, Reason: answer.UnknownMethod,
-		Message: "there is nothing at " + answer.Text(r.URL.Path, 128) + "; methods are called by POST to paths like " + granaryv1connect.EventServicePublishProcedure})
+		Message: "unknown path " + answer.Text(r.URL.Path, 128) + "; call methods with POST to a path such as " +
+			granaryv1connect.EventServicePublishProcedure})
 }
 
 // eventService, grainService and kindService are the same methods for Connect.
@@ -180,7 +183,8 @@ func front(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodPost {
 			w.Header().Set("Allow", http.MethodPost)
-			refuse(w, &answer.Refusal{Code: codes.Unimplemented, Reason: answer.UnsupportedContent, Message: "methods are called by POST"})
+			refuse(w, &answer.Refusal{Code: codes.Unimplemented, Reason: answer.UnsupportedContent,
+				Message: "methods must be called with POST"})
 			return
 		}
 		if refusal := canonicalContentType(r.Header); refusal != nil {
@@ -203,7 +207,7 @@ func front(next http.Handler) http.Handler {
 }
 
 func tooLarge() *answer.Refusal {
-	return answer.Invalid(answer.RequestTooLarge, "request", "it takes more than %d bytes", intake.MaxBytes)
+	return answer.Invalid(answer.RequestTooLarge, "request", "exceeds the limit of %d bytes", intake.MaxBytes)
 }
 
 // dresser holds an error back until it is whole, to look whether it has details.
@@ -273,7 +277,8 @@ func undressed(r *http.Request, status int, code, message string) *answer.Refusa
 		return &answer.Refusal{Code: codes.Unimplemented, Reason: answer.UnsupportedContent, Message: message}
 	case "":
 		if status == http.StatusNotFound {
-			return &answer.Refusal{Code: codes.NotFound, Reason: answer.UnknownMethod, Message: "there is no method " + answer.Text(r.URL.Path, 128)}
+			return &answer.Refusal{Code: codes.NotFound, Reason: answer.UnknownMethod,
+				Message: "unknown method " + answer.Text(r.URL.Path, 128)}
 		}
 		return &answer.Refusal{Code: codes.InvalidArgument, Reason: answer.UnsupportedContent, Message: http.StatusText(status)}
 	}
@@ -281,8 +286,8 @@ func undressed(r *http.Request, status int, code, message string) *answer.Refusa
 }
 
 var (
-	errNesting    = errors.New("it nests too deep")
-	errManyEvents = errors.New("it has too many events")
+	errNesting    = errors.New("nested too deeply")
+	errManyEvents = errors.New("too many events")
 )
 
 // jsonCodec is Connect's JSON, but strict: a field that nobody knows is an error. A mistyped "id" would otherwise be
@@ -308,7 +313,7 @@ func (jsonCodec) Unmarshal(data []byte, v any) error {
 		return errors.New("not a protobuf message")
 	}
 	if len(data) == 0 {
-		return errors.New("the body is empty; want a JSON object, {} at least")
+		return errors.New("the body is empty; send a JSON object, such as {}")
 	}
 	if err := surveyJSON(data); err != nil {
 		return err

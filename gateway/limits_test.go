@@ -21,11 +21,11 @@ func TestParseLimits(t *testing.T) {
 		t.Errorf("%+v, %v", l, err)
 	}
 	for _, tc := range []struct{ name, value, want string }{
-		{"rooms", "1", `no limit "rooms"`},
+		{"rooms", "1", `unknown limit "rooms"`},
 		{"connections", "0", `limit connections: "0" is not a positive integer`},
 		{"connections", "many", `"many" is not a positive integer`},
 		{"connections", "99999999999999999999", "is not a positive integer"},
-		{"idle-timeout", "90", `limit idle-timeout: "90" is not a duration`},
+		{"idle-timeout", "90", `limit idle-timeout: "90" is not a positive duration`},
 		{"idle-timeout", "-1s", "is not a positive duration"},
 		{"in-flight", "1000", "InFlight is 1000 bytes, but must be at least"},
 		{"window", "1000", "Window is 1000, but must be 1 to"},

@@ -78,24 +78,27 @@ func newMetrics(r prometheus.Registerer) *metrics {
 	// From 100 µs to 26 s: below is a test double, above somebody has given up.
 	buckets := prometheus.ExponentialBuckets(100e-6, 2, 19)
 	calls := prometheus.NewCounterVec(prometheus.CounterOpts{Namespace: namespace, Subsystem: subsystem, Name: "calls_total",
-		Help: "Unary calls answered, by method and status code."}, []string{"method", "code"})
+		Help: "Unary calls completed, by method and status code."}, []string{"method", "code"})
 	callSeconds := prometheus.NewHistogramVec(prometheus.HistogramOpts{Namespace: namespace, Subsystem: subsystem, Name: "call_seconds",
-		Help: "Time from a unary call's arrival to its answer.", Buckets: buckets}, []string{"method"})
+		Help: "Latency of unary calls, from arrival to response.", Buckets: buckets}, []string{"method"})
 	batchSeconds := prometheus.NewHistogram(prometheus.HistogramOpts{Namespace: namespace, Subsystem: subsystem, Name: "batch_seconds",
-		Help: "Time from a streamed batch's arrival to its answer.", Buckets: buckets})
+		Help: "Latency of streamed batches, from arrival to acknowledgement.", Buckets: buckets})
 	m := &metrics{
-		events:             counter("events_total", "Events that clients handed in, refused ones included."),
-		exceptions:         counter("exceptions_total", "Events that were answered with a status other than OK."),
-		batches:            counter("batches_total", "Batches that came by streams."),
-		batchSeconds:       batchSeconds,
-		responses:          counter("stream_responses_total", "Responses sent on streams; each answers one or more batches."),
-		streams:            gauge("streams", "Publish streams that are open."),
-		cutStreams:         counter("streams_cut_total", "Publish streams cut because their client did not read the responses."),
-		subscriptions:      gauge("subscriptions", "Subscriptions that are open."),
+		events:       counter("events_total", "Events received from clients, including refused ones."),
+		exceptions:   counter("exceptions_total", "Events whose result was not OK."),
+		batches:      counter("batches_total", "Batches received on publish streams."),
+		batchSeconds: batchSeconds,
+		responses: counter("stream_responses_total",
+			"Responses sent on publish streams; each acknowledges one or more batches."),
+		streams: gauge("streams", "Open publish streams."),
+		cutStreams: counter("streams_cut_total",
+			"Publish streams closed because the client did not read responses."),
+		subscriptions:      gauge("subscriptions", "Open subscriptions."),
 		subscriptionItems:  counter("subscription_items_total", "Records and messages sent to subscribers."),
-		connections:        gauge("connections", "Connections that are open."),
-		refusedConnections: counter("connections_refused_total", "Connections closed at once because too many were open."),
-		cutConnections:     counter("connections_cut_total", "Connections closed because their first bytes did not come in time."),
+		connections:        gauge("connections", "Open client connections."),
+		refusedConnections: counter("connections_refused_total", "Connections refused at the connection limit."),
+		cutConnections: counter("connections_cut_total",
+			"Connections closed after a timeout waiting for their first bytes."),
 	}
 	for i, name := range methodNames {
 		m.callSeconds[i] = callSeconds.WithLabelValues(name)

@@ -41,7 +41,8 @@ func (t *streamTable) check(name string) *answer.Refusal {
 	if _, known := slices.BinarySearch(t.names, name); known {
 		return nil
 	}
-	return answer.InvalidCode(codes.NotFound, answer.UnknownStream, "stream", "no kind of this cluster publishes to a stream %q",
+	return answer.InvalidCode(codes.NotFound, answer.UnknownStream, "stream",
+		"unknown stream %q: no kind publishes to it",
 		answer.Text(name, 128)).With("streams", strings.Join(t.names, ","))
 }
 

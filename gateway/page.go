@@ -39,7 +39,8 @@ func unseal(token string, format byte, check uint64) ([]byte, bool) {
 }
 
 func badToken() error {
-	return answer.Invalid(answer.InvalidPage, "page_token", "it is not of an answer to this request; page on with the other fields unchanged, or begin without it")
+	return answer.Invalid(answer.InvalidPage, "page_token",
+		"does not match this request; keep the other fields unchanged between pages, or omit the token to start over")
 }
 
 // historyPage is what the pages of one history have in common.

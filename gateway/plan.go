@@ -12,11 +12,11 @@ import (
 func (g *Gateway) moveShard(ctx context.Context, req *granaryv1.MoveShardRequest) (*granaryv1.MoveShardResponse, error) {
 	switch {
 	case req.GetShard() == 0:
-		return nil, answer.Invalid(answer.UnknownShard, "shard", "name the shard by its id; they are counted from 1")
+		return nil, answer.Invalid(answer.UnknownShard, "shard", "a shard id is required; ids start at 1")
 	case req.GetFrom() == "":
-		return nil, answer.Invalid(answer.UnknownNode, "from", "name the node that gives its replica away, by its id or its name")
+		return nil, answer.Invalid(answer.UnknownNode, "from", "the id or name of the source node is required")
 	case req.GetTo() == "":
-		return nil, answer.Invalid(answer.UnknownNode, "to", "name the node that gets a replica, by its id or its name")
+		return nil, answer.Invalid(answer.UnknownNode, "to", "the id or name of the destination node is required")
 	}
 	m, err := g.opts.Cluster.Move(ctx, req.GetShard(), req.GetFrom(), req.GetTo())
 	if err != nil {

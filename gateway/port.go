@@ -63,7 +63,8 @@ func (p *port) accept(l net.Listener) error {
 			}
 			if temporary(err) { // out of file descriptors, mostly: those of others come back
 				pause = min(max(2*pause, 5*time.Millisecond), time.Second)
-				p.log.Error("cannot accept connections, trying again; is the limit of open files (ulimit -n) too low?", "err", err, "in", pause)
+				p.log.Error("failed to accept a connection, retrying; check the open file limit (ulimit -n)", "err",
+					err, "in", pause)
 				time.Sleep(pause)
 				continue
 			}
@@ -88,7 +89,7 @@ func (p *port) take(raw net.Conn) {
 		_ = raw.Close()
 		now := time.Now().UnixNano()
 		if last := p.lastRefusal.Load(); now-last > int64(10*time.Second) && p.lastRefusal.CompareAndSwap(last, now) {
-			p.log.Warn("connections are refused: as many as allowed are open; see limits.connections and ulimit -n",
+			p.log.Warn("connection limit reached, refusing new connections; see limits.connections and ulimit -n",
 				"limit", p.limits.Connections, "from", raw.RemoteAddr())
 		}
 		return
@@ -153,7 +154,7 @@ func (p *port) blame(remote string) {
 	p.mu.Unlock()
 	if c != nil && c.cuts.Add(1) == maxCuts {
 		p.metrics.cutConnections.Inc()
-		p.log.Warn("cut a connection: too many of its streams were not read", "from", remote, "streams", maxCuts)
+		p.log.Warn("closed a connection: the client left too many streams unread", "from", remote, "streams", maxCuts)
 		_ = c.Close()
 	}
 }

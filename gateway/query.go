@@ -77,7 +77,7 @@ func (g *Gateway) query(ctx context.Context, req *granaryv1.QueryRequest) (*gran
 		return nil, err
 	}
 	if _, known := granaryv1.StateFormat_name[int32(req.GetFormat())]; !known {
-		return nil, answer.Invalid(answer.InvalidFormat, "format", "%d is not a state format of this version", req.GetFormat())
+		return nil, answer.Invalid(answer.InvalidFormat, "format", "unknown state format %d", req.GetFormat())
 	}
 	q, question, r := g.intake.Question(kind, req)
 	if r != nil {
@@ -87,7 +87,7 @@ func (g *Gateway) query(ctx context.Context, req *granaryv1.QueryRequest) (*gran
 	case g.queries <- struct{}{}:
 	default:
 		return nil, &answer.Refusal{Code: codes.ResourceExhausted, Reason: answer.QueriesOverloaded, RetryAfter: 50 * time.Millisecond,
-			Message: fmt.Sprintf("%d queries run on this node already", maxQueries)}
+			Message: fmt.Sprintf("the node is at its limit of %d concurrent queries; retry with backoff", maxQueries)}
 	}
 	ctx, cancel := context.WithTimeout(ctx, maxQueryTime)
 	defer cancel()
@@ -157,20 +157,23 @@ func ask(view *grains.View, q *grains.QueryType, get *actors.Get, question proto
 	}
 	reply, err := q.Reply.Append(nil, msg)
 	if err == nil && len(reply) > maxReplyBytes {
-		err = fmt.Errorf("its answer has %d bytes; at most %d are sent", len(reply), maxReplyBytes)
+		err = fmt.Errorf("the reply has %d bytes; at most %d are allowed", len(reply), maxReplyBytes)
 	}
 	return queried{msg, reply, err}
 }
 
 func (g *Gateway) queryResponse(req *granaryv1.QueryRequest, q *grains.QueryType, get *actors.Get, out queried) (*granaryv1.QueryResponse, error) {
 	if reason, rejected := grains.Rejection(out.err); rejected {
-		return nil, (&answer.Refusal{Code: codes.FailedPrecondition, Reason: answer.Rejected, Message: "the query rejected the question: " + reason}).With("type", q.Name)
+		return nil, (&answer.Refusal{Code: codes.FailedPrecondition, Reason: answer.Rejected,
+			Message: "the grain rejected the query: " + reason}).With("type", q.Name)
 	}
 	if out.err != nil {
 		if panicked := (*grains.Panicked)(nil); errors.As(out.err, &panicked) {
-			g.log.Error("a query panicked", "kind", get.Kind.Name, "key", get.Key, "query", q.Name, "panic", panicked.Value)
+			g.log.Error("query handler panicked", "kind", get.Kind.Name, "key", get.Key, "query", q.Name, "panic",
+				panicked.Value)
 		}
-		return nil, (&answer.Refusal{Code: codes.Internal, Reason: answer.QueryFailed, Message: fmt.Sprintf("the query %s failed: %v", q.Name, out.err)}).With("type", q.Name)
+		return nil, (&answer.Refusal{Code: codes.Internal, Reason: answer.QueryFailed,
+			Message: fmt.Sprintf("query %s failed: %v", q.Name, out.err)}).With("type", q.Name)
 	}
 	resp := &granaryv1.QueryResponse{Grain: get.Kind.Name + "/" + get.Key, Seq: get.Seq, Position: answer.Position(get.Position), LogicVersion: get.Kind.Version}
 	if req.GetFormat() != granaryv1.StateFormat_STATE_FORMAT_JSON {

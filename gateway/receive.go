@@ -45,7 +45,8 @@ func receive(w wire, in incoming) error {
 		compressor = encoding.GetCompressor(w.RecvCompress())
 	}
 	if header[0] != 0 && compressor == nil {
-		return answer.Invalid(answer.MalformedRequest, "request", "its message is compressed, and the call does not say how")
+		return answer.Invalid(answer.MalformedRequest, "request",
+			"the message is compressed, but the call has no grpc-encoding header")
 	}
 	size := int64(binary.BigEndian.Uint32(header[1:]))
 	if size > maxReceive {
@@ -74,14 +75,14 @@ func receive(w wire, in incoming) error {
 func receiveOne(w wire, in incoming) error {
 	if err := receive(w, in); err != nil {
 		if errors.Is(err, io.EOF) {
-			return answer.Invalid(answer.MalformedRequest, "request", "there is none")
+			return answer.Invalid(answer.MalformedRequest, "request", "the call has no request message")
 		}
 		return err
 	}
 	var header [1]byte
 	switch err := w.ReadMessageHeader(header[:]); {
 	case err == nil:
-		return answer.Invalid(answer.MalformedRequest, "request", "there is more than one")
+		return answer.Invalid(answer.MalformedRequest, "request", "the call has more than one request message")
 	case errors.Is(err, io.EOF):
 		return nil
 	default:
@@ -93,16 +94,19 @@ func receiveOne(w wire, in incoming) error {
 func broken(err error) error {
 	switch {
 	case errors.Is(err, io.ErrUnexpectedEOF):
-		return answer.Invalid(answer.MalformedRequest, "request", "it ends before its message does")
+		return answer.Invalid(answer.MalformedRequest, "request", "the message is truncated")
 	case errors.Is(err, io.EOF):
 		return io.EOF
 	case status.Code(err) == codes.DeadlineExceeded:
-		return &answer.Refusal{Code: codes.DeadlineExceeded, Reason: answer.DeadlineExceeded, Message: "the deadline passed before the request was there"}
+		return &answer.Refusal{Code: codes.DeadlineExceeded, Reason: answer.DeadlineExceeded,
+			Message: "deadline exceeded before the request was received"}
 	}
-	return &answer.Refusal{Code: codes.Canceled, Reason: answer.Canceled, Message: "the client went before the request was there: " + err.Error()}
+	return &answer.Refusal{Code: codes.Canceled, Reason: answer.Canceled,
+		Message: "the client canceled the call before the request was received: " + err.Error()}
 }
 
 // tooLong is the refusal of a message that is not even read.
 func tooLong(bytes int64) *answer.Refusal {
-	return answer.Invalid(answer.RequestTooLarge, "request", "it takes %d bytes; at most %d are allowed in one message", bytes, intake.MaxBytes)
+	return answer.Invalid(answer.RequestTooLarge, "request", "the message has %d bytes; at most %d are allowed", bytes,
+		intake.MaxBytes)
 }

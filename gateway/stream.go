@@ -100,7 +100,7 @@ func (s *stream) run(part func()) {
 	}()
 	defer func() {
 		if p := recover(); p != nil {
-			s.g.log.Error("a bug: a publish stream panicked and was cut", "panic", p, "stack", string(debug.Stack()))
+			s.g.log.Error("bug: publish stream panicked and was closed", "panic", p, "stack", string(debug.Stack()))
 			s.end(bug())
 		}
 	}()
@@ -108,7 +108,8 @@ func (s *stream) run(part func()) {
 }
 
 func bug() *answer.Refusal {
-	return &answer.Refusal{Code: codes.Internal, Reason: answer.InternalError, Message: "this is a bug; the node's log has more"}
+	return &answer.Refusal{Code: codes.Internal, Reason: answer.InternalError,
+		Message: "internal error; see the node's log"}
 }
 
 // end sets the status of the stream, once.
@@ -145,10 +146,12 @@ func (s *stream) wait() error {
 				if client, ok := peer.FromContext(s.ctx); ok {
 					s.g.port.blame(client.Addr.String())
 				}
-				s.g.log.Warn("cut a publish stream: its client does not read the responses", "for", s.g.opts.Limits.SendTimeout)
+				s.g.log.Warn("closed a publish stream: the client is not reading responses",
+					"for", s.g.opts.Limits.SendTimeout)
 				return &answer.Refusal{Code: codes.ResourceExhausted, Reason: answer.SlowReader, RetryAfter: time.Second,
-					Message: "responses of this stream were not read for " + s.g.opts.Limits.SendTimeout.String() +
-						"; reconnect, resend what is unanswered, and read responses as they come"}
+					Message: "the client did not read this stream's responses for " +
+						s.g.opts.Limits.SendTimeout.String() +
+						"; reconnect, resend unacknowledged batches, and read responses as they arrive"}
 			}
 		}
 	}
@@ -252,7 +255,8 @@ func (s *stream) route(fx *session.Effects) {
 	for _, p := range fx.Route {
 		var refused *answer.Refusal
 		if s.halted.Load() {
-			refused = &answer.Refusal{Code: codes.Unavailable, Reason: answer.ShardUnavailable, Message: "not handed out"}
+			refused = &answer.Refusal{Code: codes.Unavailable, Reason: answer.ShardUnavailable,
+				Message: "the batch was not dispatched to its shards"}
 		} else if err := s.g.router.Publish(s.ctx, p.Shard, &p.Batch, true); err != nil {
 			refused = answer.Routing(err)
 		}

@@ -62,7 +62,7 @@ type subscriber struct {
 func (g *Gateway) subscribe(srv grpc.ServerStream) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
-			g.log.Error("a bug: a subscription panicked", "panic", p, "stack", string(debug.Stack()))
+			g.log.Error("bug: subscription panicked", "panic", p, "stack", string(debug.Stack()))
 			err = bug()
 		}
 	}()
@@ -86,7 +86,7 @@ func (g *Gateway) subscribe(srv grpc.ServerStream) (err error) {
 	if n := g.subscriptions.Add(1); n > int64(g.opts.Limits.Subscriptions) {
 		g.subscriptions.Add(-1)
 		return &answer.Refusal{Code: codes.ResourceExhausted, Reason: answer.TooManySubscriptions, RetryAfter: time.Second,
-			Message: "this node serves as many subscriptions as it may"}
+			Message: "the node is at its subscription limit; retry on another node"}
 	}
 	defer g.subscriptions.Add(-1)
 	g.metrics.subscriptions.Inc()
@@ -111,14 +111,14 @@ func (g *Gateway) subscriptionConfig(req *granaryv1.SubscribeRequest) (*subscrip
 			cfg.Kind = kind.Name
 		}
 	default:
-		refusal = answer.Invalid(answer.InvalidSubscription, "source", "name a stream or a kind to read")
+		refusal = answer.Invalid(answer.InvalidSubscription, "source", "a stream or a kind is required")
 	}
 	if refusal != nil {
 		return nil, refusal
 	}
 	format := req.GetFormat()
 	if _, known := granaryv1.StateFormat_name[int32(format)]; !known {
-		return nil, answer.Invalid(answer.InvalidFormat, "format", "%d is not a state format of this version", format)
+		return nil, answer.Invalid(answer.InvalidFormat, "format", "unknown state format %d", format)
 	}
 	if refusal := validPrefix("key_prefix", cfg.Prefix); refusal != nil {
 		return nil, refusal
@@ -130,11 +130,12 @@ func (g *Gateway) subscriptionConfig(req *granaryv1.SubscribeRequest) (*subscrip
 	case *granaryv1.SubscribeRequest_Start:
 		cfg.Beginning = from.Start == granaryv1.SubscribeStart_SUBSCRIBE_START_BEGINNING
 		if _, known := granaryv1.SubscribeStart_name[int32(from.Start)]; !known {
-			return nil, answer.Invalid(answer.InvalidSubscription, "start", "%d is not a start of this version", from.Start)
+			return nil, answer.Invalid(answer.InvalidSubscription, "start", "unknown start value %d", from.Start)
 		}
 	case *granaryv1.SubscribeRequest_Position:
 		if cfg.Position = from.Position; cfg.Position == "" {
-			return nil, answer.Invalid(answer.InvalidPosition, "position", "it is empty; take one as it came in a response, or a start")
+			return nil, answer.Invalid(answer.InvalidPosition, "position",
+				"is empty; use a position from a Subscribe response, or set start")
 		}
 	}
 	h := actors.History{Kind: kind}
@@ -165,7 +166,8 @@ func (g *Gateway) subscription(ctx context.Context, cfg *subscription.Config) (*
 		}
 		select {
 		case <-ctx.Done():
-			return nil, answer.Invalid(answer.InvalidPosition, "position", "it is of a cluster with more shards; take one as it came in a response")
+			return nil, answer.Invalid(answer.InvalidPosition, "position",
+				"belongs to a cluster with more shards; use a position from a Subscribe response")
 		case <-g.stopping:
 			return nil, answer.Stopping()
 		case <-time.After(refusal.RetryAfter):
@@ -178,7 +180,8 @@ func (g *Gateway) subscription(ctx context.Context, cfg *subscription.Config) (*
 // validPrefix refuses what no key can begin with.
 func validPrefix(field, p string) *answer.Refusal {
 	if len(p) > grains.MaxKeyBytes || !utf8.ValidString(p) || strings.IndexFunc(p, unicode.IsControl) >= 0 {
-		return answer.Invalid(answer.InvalidPrefix, field, "it is not how a key can begin: at most %d bytes of UTF-8 without control characters", grains.MaxKeyBytes)
+		return answer.Invalid(answer.InvalidPrefix, field,
+			"must be at most %d bytes of UTF-8 without control characters", grains.MaxKeyBytes)
 	}
 	return nil
 }
@@ -189,22 +192,25 @@ func wantedTypes(kind *grains.Definition, names []string) (map[string]bool, *ans
 		return nil, nil
 	}
 	if len(names) > maxTypes {
-		return nil, answer.Invalid(answer.InvalidType, "types", "there are %d; at most %d are allowed", len(names), maxTypes)
+		return nil, answer.Invalid(answer.InvalidType, "types", "the request has %d types; at most %d are allowed",
+			len(names), maxTypes)
 	}
 	types := map[string]bool{}
 	for i, name := range names {
 		if !protoreflect.FullName(name).IsValid() {
-			return nil, answer.Invalid(answer.InvalidType, "types", "number %d is not the name of a message", i)
+			return nil, answer.Invalid(answer.InvalidType, "types", "element %d is not a valid message name", i)
 		}
 		full := messageTypes(name)
 		if kind != nil {
 			full = eventTypes(kind, name)
 		}
 		if len(full) == 0 && kind != nil {
-			return nil, answer.InvalidCode(codes.NotFound, answer.UnknownEventType, "types", "the kind %s takes no event %s", kind.Name, answer.Text(name, 128))
+			return nil, answer.InvalidCode(codes.NotFound, answer.UnknownEventType, "types",
+				"kind %s has no event type %s", kind.Name, answer.Text(name, 128))
 		}
 		if len(full) == 0 {
-			return nil, answer.InvalidCode(codes.NotFound, answer.UnknownEventType, "types", "this node knows no message %s", answer.Text(name, 128))
+			return nil, answer.InvalidCode(codes.NotFound, answer.UnknownEventType, "types",
+				"message type %s is unknown to this node", answer.Text(name, 128))
 		}
 		for _, f := range full {
 			types[f] = true
@@ -366,7 +372,8 @@ func (s *subscriber) read(ctx context.Context, a subscription.Action) error {
 	var damaged *routing.EntryError
 	switch {
 	case errors.As(err, &damaged):
-		s.g.log.Error("a subscription met an entry that cannot be read", "shard", damaged.Shard, "index", damaged.Index, "error", damaged.Err)
+		s.g.log.Error("subscription failed to read a journal entry", "shard", damaged.Shard, "index", damaged.Index,
+			"error", damaged.Err)
 		s.machine.Took(a.Read, entries, behind, subscription.Damaged(damaged))
 	case err != nil:
 		return answer.Routing(err)

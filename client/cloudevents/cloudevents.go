@@ -89,7 +89,7 @@ func Decode(line []byte) (*granaryv1.Event, error) {
 	return d.event, nil
 }
 
-var tooLong = wrong("", "the line has more than %d bytes; split its data or send it as several events", MaxLine)
+var tooLong = wrong("", "the line exceeds %d bytes; split the data into several events", MaxLine)
 
 // decoder gathers the attributes of one event. They come in any order, so what depends on another waits for finish.
 type decoder struct {
@@ -182,7 +182,7 @@ func (d *decoder) time(v *structpb.Value) error {
 	}
 	t, err := parseTime(text)
 	if err != nil {
-		return wrong("time", "%q is not a time of RFC 3339; want for example \"2026-03-01T12:00:00Z\"", clip(text))
+		return wrong("time", "%q is not an RFC 3339 timestamp, such as \"2026-03-01T12:00:00Z\"", clip(text))
 	}
 	d.event.Time = timestamppb.New(t)
 	if err := d.event.Time.CheckValid(); err != nil {
@@ -203,7 +203,7 @@ func parseTime(text string) (t time.Time, err error) {
 		return t, err
 	}
 	if hour, minute, _ := t.UTC().Clock(); hour != 23 || minute != 59 {
-		return t, errors.New("a leap second ends a UTC day")
+		return t, errors.New("a leap second must be at the end of a UTC day")
 	}
 	return t.Truncate(time.Second).Add(time.Second - 1), nil
 }
@@ -232,17 +232,17 @@ func (d *decoder) finish() error {
 func (d *decoder) finishAttributes() error {
 	switch {
 	case d.version == "":
-		return wrong("specversion", "is missing; want \"1.0\"")
+		return wrong("specversion", "is missing; set it to \"1.0\"")
 	case d.version != "1.0":
-		return wrong("specversion", "%q is not supported; want \"1.0\"", clip(d.version))
+		return wrong("specversion", "%q is not supported; use \"1.0\"", clip(d.version))
 	case d.event.Id == "":
-		return wrong("id", "is missing; want a text that is unique in its source, so that a retry counts once")
+		return wrong("id", "is missing; set an id that is unique within the source, so that retries are deduplicated")
 	case d.event.Source == "":
-		return wrong("source", "is missing; want who issues the ids, for example \"/checkout\"")
+		return wrong("source", "is missing; set it to the issuer of the id, such as \"/checkout\"")
 	case d.event.Type == "":
-		return wrong("type", "is missing; want an event type of the grain's kind, see: granary kind show KIND")
+		return wrong("type", "is missing; set it to an event type of the grain's kind (see granary kind show KIND)")
 	case d.event.Grain == "":
-		return wrong("subject", "is missing; want the grain that the event is for, as kind/key")
+		return wrong("subject", "is missing; set it to the target grain, as kind/key")
 	}
 	return nil
 }
@@ -253,7 +253,9 @@ func (d *decoder) finishData() error {
 		return nil
 	}
 	if d.contentType != "" && !declaresJSON(d.contentType) {
-		return wrong("datacontenttype", "is %q beside data; want \"application/json\", or the bytes in data_base64", clip(d.contentType))
+		return wrong("datacontenttype",
+			"%q cannot be used with data; use \"application/json\", or put the bytes in data_base64",
+			clip(d.contentType))
 	}
 	object, ok := d.data.GetKind().(*structpb.Value_StructValue)
 	if !ok {
@@ -265,7 +267,7 @@ func (d *decoder) finishData() error {
 
 func (d *decoder) finishBinary() error {
 	if d.data != nil {
-		return wrong("data_base64", "stands beside data; an event has one of them")
+		return wrong("data_base64", "cannot be combined with data; set only one of them")
 	}
 	raw, err := base64.StdEncoding.Strict().DecodeString(*d.binary)
 	if err != nil || strings.ContainsAny(*d.binary, "\r\n") {
@@ -278,7 +280,8 @@ func (d *decoder) finishBinary() error {
 	case isJSON(d.contentType):
 		return d.finishBinaryJSON(raw)
 	}
-	return wrong("datacontenttype", "is %q; want \"application/json\" or \"application/protobuf\"", clip(d.contentType))
+	return wrong("datacontenttype", "%q is not supported; use \"application/json\" or \"application/protobuf\"",
+		clip(d.contentType))
 }
 
 func (d *decoder) finishBinaryJSON(raw []byte) error {
@@ -301,7 +304,8 @@ func checkName(name string) error {
 	}
 	for _, r := range name {
 		if (r < 'a' || r > 'z') && (r < '0' || r > '9') {
-			return wrong(clip(name), "is not an attribute: names are lower-case letters and digits; fields of the event belong into data")
+			return wrong(clip(name),
+				"is not a valid attribute name (lower-case letters and digits); event fields belong in data")
 		}
 	}
 	return nil
@@ -317,15 +321,15 @@ func attributeText(name string, v *structpb.Value) (text string, err error) {
 	case *structpb.Value_NumberValue:
 		n := k.NumberValue
 		if n != math.Trunc(n) || n < math.MinInt32 || n > math.MaxInt32 {
-			return "", wrong(clip(name), "must be a whole number of 32 bits; write other numbers as a string")
+			return "", wrong(clip(name), "must be a 32-bit integer; write other numbers as strings")
 		}
 		text = strconv.FormatInt(int64(n), 10)
 	default:
-		return "", wrong(clip(name), "must be a string, a whole number or a boolean; fields of the event belong into data")
+		return "", wrong(clip(name), "must be a string, an integer or a boolean; event fields belong in data")
 	}
 	for _, r := range text {
 		if unicode.IsControl(r) {
-			return "", wrong(clip(name), "has a control character (%U)", r)
+			return "", wrong(clip(name), "contains a control character (%U)", r)
 		}
 	}
 	return text, nil

@@ -111,17 +111,20 @@ func TestRefused(t *testing.T) {
 		return `{"x":` + strings.Repeat("[", levels-1) + strings.Repeat("]", levels-1) + `}`
 	}
 	for _, test := range []struct{ name, line, want string }{
-		{"not UTF-8", string(event("{\"x\":\"a\xffb\"}")), "data.x: a string is not UTF-8"},
-		{"name not UTF-8", string(event("{\"a\xff\":1}")), "data: a string is not UTF-8"},
-		{"overlong UTF-8", string(event("{\"x\":\"\xc0\x80\"}")), "data.x: a string is not UTF-8"},
-		{"raw control character", string(event("{\"x\":\"a\tb\"}")), "data.x: not JSON at byte 86: a control character (0x9) in a string; write it as an escape"},
-		{"NUL", "\x00", `not JSON at byte 1: want an object, found '\x00'`},
-		{"bad byte", "\xff", "not JSON at byte 1: want an object, found the byte 0xff"},
-		{"too deep", string(event(nested(65))), "nests deeper than 64 levels"},
-		{"bomb of lists", string(event(strings.Repeat("[", 1_000_000))), "nests deeper than 64 levels"},
-		{"bomb of objects", strings.Repeat(`{"a":`, 500_000), "nests deeper than 64 levels"},
-		{"bomb in an attribute", strings.TrimSuffix(string(event("{}")), "}") + `,"x":` + strings.Repeat("[", 100), "nests deeper than 64 levels"},
-		{"too long", string(event(`{"x":"` + strings.Repeat("a", cloudevents.MaxLine) + `"}`)), "the line has more than 4194304 bytes; split its data or send it as several events"},
+		{"not UTF-8", string(event("{\"x\":\"a\xffb\"}")), "data.x: string is not valid UTF-8"},
+		{"name not UTF-8", string(event("{\"a\xff\":1}")), "data: string is not valid UTF-8"},
+		{"overlong UTF-8", string(event("{\"x\":\"\xc0\x80\"}")), "data.x: string is not valid UTF-8"},
+		{"raw control character", string(event("{\"x\":\"a\tb\"}")),
+			"data.x: invalid JSON at byte 86: unescaped control character (0x9) in a string"},
+		{"NUL", "\x00", `invalid JSON at byte 1: expected an object, found '\x00'`},
+		{"bad byte", "\xff", "invalid JSON at byte 1: expected an object, found byte 0xff"},
+		{"too deep", string(event(nested(65))), "nesting exceeds 64 levels"},
+		{"bomb of lists", string(event(strings.Repeat("[", 1_000_000))), "nesting exceeds 64 levels"},
+		{"bomb of objects", strings.Repeat(`{"a":`, 500_000), "nesting exceeds 64 levels"},
+		{"bomb in an attribute", strings.TrimSuffix(string(event("{}")), "}") + `,"x":` + strings.Repeat("[", 100),
+			"nesting exceeds 64 levels"},
+		{"too long", string(event(`{"x":"` + strings.Repeat("a", cloudevents.MaxLine) + `"}`)),
+			"the line exceeds 4194304 bytes; split the data into several events"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			_, err := cloudevents.Decode([]byte(test.line))

@@ -42,14 +42,14 @@ func FromHTTP(header http.Header, body []byte, most int) (events []*granaryv1.Ev
 	}
 	if media == structuredType || media == batchedType {
 		if !utf8Charset(params) {
-			return nil, false, wrong("Content-Type", "the charset %q is not supported; want utf-8", clip(params["charset"]))
+			return nil, false, wrong("Content-Type", "charset %q is not supported; use utf-8", clip(params["charset"]))
 		}
 		body = bytes.TrimPrefix(body, byteOrderMark)
 	}
 	switch {
 	case media == structuredType:
 		if s := (scanner{data: body}); s.peek() == '[' {
-			return nil, false, wrong("Content-Type", "is %s, and the body is an array; want %s", media, batchedType)
+			return nil, false, wrong("Content-Type", "is %s, but the body is an array; use %s", media, batchedType)
 		}
 		event, err := Decode(body)
 		return []*granaryv1.Event{event}, false, err
@@ -57,7 +57,8 @@ func FromHTTP(header http.Header, body []byte, most int) (events []*granaryv1.Ev
 		events, err = decodeBatch(body, most)
 		return events, true, err
 	case strings.HasPrefix(media, "application/cloudevents"):
-		return nil, false, wrong("Content-Type", "%q is no format that is read here; want %s or %s", clip(media), structuredType, batchedType)
+		return nil, false, wrong("Content-Type", "%q is not a supported event format; use %s or %s", clip(media),
+			structuredType, batchedType)
 	}
 	event, err := decodeBinary(header, contentType, body)
 	return []*granaryv1.Event{event}, false, err
@@ -71,19 +72,19 @@ func single(header http.Header, name string) (string, error) {
 	case 1:
 		return values[0], nil
 	}
-	return "", wrong(name, "is given twice")
+	return "", wrong(name, "appears more than once")
 }
 
 // decodeBatch reads an array of events.
 func decodeBatch(body []byte, most int) (events []*granaryv1.Event, err error) {
 	s := scanner{data: body}
 	if s.peek() != '[' {
-		return nil, s.broken("want an array of events, found %s", s.found())
+		return nil, s.broken("expected an array of events, found %s", s.found())
 	}
 	s.at++
 	for s.peek() != ']' {
 		if len(events) == most {
-			return nil, wrong("", "the batch has more than %d events; send several", most)
+			return nil, wrong("", "the batch has more than %d events; split it", most)
 		}
 		if len(events) > 0 {
 			if err := s.expect(',', "a comma or ]"); err != nil {
@@ -92,7 +93,7 @@ func decodeBatch(body []byte, most int) (events []*granaryv1.Event, err error) {
 		}
 		s.path = append(s.path[:0], step{element: true, index: len(events)})
 		if s.peek() != '{' {
-			return nil, s.broken("want an event as a JSON object, found %s", s.found())
+			return nil, s.broken("expected an event as a JSON object, found %s", s.found())
 		}
 		d := decoder{event: &granaryv1.Event{}, seen: map[string]struct{}{}}
 		if err := s.object(func(name string) error { return d.attribute(&s, name) }); err != nil {
@@ -105,7 +106,7 @@ func decodeBatch(body []byte, most int) (events []*granaryv1.Event, err error) {
 	}
 	s.path, s.at = nil, s.at+1
 	if s.peek(); s.at < len(s.data) {
-		return nil, s.broken("%s behind the end of the batch", s.found())
+		return nil, s.broken("unexpected %s after the end of the batch", s.found())
 	}
 	return events, nil
 }
@@ -125,7 +126,7 @@ func inBatch(err error, index int) error {
 // decodeBinary reads an event whose attributes are headers and whose data is the body.
 func decodeBinary(header http.Header, contentType string, body []byte) (*granaryv1.Event, error) {
 	if len(body) > MaxLine {
-		return nil, wrong("data", "has more than %d bytes", MaxLine)
+		return nil, wrong("data", "exceeds %d bytes", MaxLine)
 	}
 	d := decoder{event: &granaryv1.Event{}, contentType: contentType}
 	names := make([]string, 0, len(header))
@@ -135,7 +136,8 @@ func decodeBinary(header http.Header, contentType string, body []byte) (*granary
 		}
 	}
 	if len(names) == 0 {
-		return nil, wrong("Content-Type", "is %q, and there are no ce- headers: want %s, %s, or an event in binary mode", clip(contentType), structuredType, batchedType)
+		return nil, wrong("Content-Type", "is %q and the request has no ce- headers; use %s, %s, or binary mode",
+			clip(contentType), structuredType, batchedType)
 	}
 	slices.Sort(names) // of two errors always the same is told
 	for _, name := range names {
@@ -167,16 +169,17 @@ func decodeBinary(header http.Header, contentType string, body []byte) (*granary
 		d.data, d.contentType = v, ""
 		return d.event, d.finish()
 	}
-	return nil, wrong("Content-Type", "is %q; want \"application/json\" or \"application/protobuf\"", clip(contentType))
+	return nil, wrong("Content-Type", "%q is not supported; use \"application/json\" or \"application/protobuf\"",
+		clip(contentType))
 }
 
 // binaryAttribute takes an attribute that came as a header.
 func (d *decoder) binaryAttribute(name, text string) error {
 	switch name {
 	case "datacontenttype":
-		return wrong("ce-"+name, "is not a header of its own; the type of the data is the Content-Type")
+		return wrong("ce-"+name, "is not allowed in binary mode; use the Content-Type header")
 	case "data", "data_base64":
-		return wrong("ce-"+name, "is not a header; the data is the body")
+		return wrong("ce-"+name, "is not allowed in binary mode; send the data as the body")
 	}
 	return d.take(name, structpb.NewStringValue(text))
 }
@@ -195,10 +198,11 @@ func headerText(name, value string) (string, error) {
 	}
 	text, err := url.PathUnescape(value)
 	if err != nil {
-		return "", wrong("ce-"+name, "has a %% that is not followed by two hexadecimal digits; a %% itself is %%25")
+		return "",
+			wrong("ce-"+name, "has a %% that is not followed by two hexadecimal digits; write a literal %% as %%25")
 	}
 	if !utf8.ValidString(text) {
-		return "", wrong("ce-"+name, "is not UTF-8 behind its percent-encoding")
+		return "", wrong("ce-"+name, "is not valid UTF-8 after percent-decoding")
 	}
 	return text, nil
 }

@@ -19,7 +19,7 @@ func (s *scanner) number() (*structpb.Value, error) {
 	}
 	const always = 15 // digits that a double always holds
 	if whole && len(text) > always && strconv.FormatFloat(f, 'f', 0, 64) != text {
-		return nil, s.fail("the number %s would lose digits; write it as a string: \"%[1]s\"", clip(text))
+		return nil, s.fail("the number %s would lose precision; write it as a string: \"%[1]s\"", clip(text))
 	}
 	return structpb.NewNumberValue(f), nil
 }
@@ -33,14 +33,14 @@ func (s *scanner) numeral() (text string, whole bool, err error) {
 	if s.at < len(s.data) && s.data[s.at] == '0' {
 		s.at++
 	} else if !s.digits() {
-		return "", false, s.broken("want a digit, found %s", s.found())
+		return "", false, s.broken("expected a digit, found %s", s.found())
 	}
 	whole = true
 	if s.at < len(s.data) && s.data[s.at] == '.' {
 		whole = false
 		s.at++
 		if !s.digits() {
-			return "", false, s.broken("want a digit behind the point, found %s", s.found())
+			return "", false, s.broken("expected a digit after the decimal point, found %s", s.found())
 		}
 	}
 	if s.at < len(s.data) && s.data[s.at]|0x20 == 'e' {
@@ -50,7 +50,7 @@ func (s *scanner) numeral() (text string, whole bool, err error) {
 			s.at++
 		}
 		if !s.digits() {
-			return "", false, s.broken("want a digit in the exponent, found %s", s.found())
+			return "", false, s.broken("expected a digit in the exponent, found %s", s.found())
 		}
 	}
 	return string(s.data[start:s.at]), whole, nil

@@ -45,14 +45,15 @@ func TestReader(t *testing.T) {
 	}
 	long := strings.Repeat("z", 300<<10)
 	most := strings.Repeat("z", cloudevents.MaxLine-empty)
-	const tooLong = "the line has more than 4194304 bytes; split its data or send it as several events"
+	const tooLong = "the line exceeds 4194304 bytes; split the data into several events"
 	for _, test := range []struct{ name, in, want string }{
 		{"nothing", "", ""},
 		{"no newline at the end", line("a", ""), "1:a"},
 		{"newline at the end", line("a", "") + "\n", "1:a"},
 		{"Windows", "\uFEFF" + line("a", "") + "\r\n" + line("b", "") + "\r\n", "1:a 2:b"},
 		{"empty lines count", "\n  \n" + line("a", "") + "\n\n" + line("b", "") + "\n\n", "3:a 5:b"},
-		{"bad line between good ones", line("a", "") + "\n{}\n" + line("b", ""), `1:a line 2: specversion: is missing; want "1.0" 3:b`},
+		{"bad line between good ones", line("a", "") + "\n{}\n" + line("b", ""),
+			`1:a line 2: specversion: is missing; set it to "1.0" 3:b`},
 		{"longer than the buffer", line("a", long) + "\n" + line("b", "") + "\n" + line("c", long), "1:a 2:b 3:c"},
 		{"as long as may be", line("a", most) + "\n" + line("b", "") + "\n" + line("c", most), "1:a 2:b 3:c"},
 		{"one byte too long", line("a", most+"z") + "\n" + line("b", ""), "line 1: " + tooLong + " 2:b"},

@@ -35,7 +35,7 @@ func (s *scanner) fail(format string, args ...any) error { return wrong(s.field(
 
 // broken is an error about text that is not JSON, with the place in the line.
 func (s *scanner) broken(format string, args ...any) error {
-	return s.fail("not JSON at byte %d: %s", s.at+1, fmt.Sprintf(format, args...))
+	return s.fail("invalid JSON at byte %d: %s", s.at+1, fmt.Sprintf(format, args...))
 }
 
 func (s *scanner) field() string {
@@ -57,11 +57,11 @@ func (s *scanner) field() string {
 func (s *scanner) document(member func(name string) error) error {
 	switch c := s.peek(); {
 	case c == '[':
-		return s.fail("is an array; write one event a line, for example with: jq -c '.[]'")
+		return s.fail("the input is an array; write one event per line, for example with: jq -c '.[]'")
 	case s.at == len(s.data):
-		return s.fail("is empty; want one event as a JSON object")
+		return s.fail("the input is empty; expected one event as a JSON object")
 	case c != '{':
-		return s.broken("want an object, found %s", s.found())
+		return s.broken("expected an object, found %s", s.found())
 	}
 	if err := s.object(member); err != nil {
 		return err
@@ -80,7 +80,7 @@ func (s *scanner) single() (*structpb.Value, error) {
 
 func (s *scanner) end() error {
 	if s.peek(); s.at < len(s.data) {
-		return s.broken("%s behind the end of the object; write one event a line", s.found())
+		return s.broken("unexpected %s after the end of the object; write one event per line", s.found())
 	}
 	return nil
 }
@@ -100,11 +100,11 @@ func (s *scanner) peek() byte {
 // found describes what stands at the place where something else was wanted.
 func (s *scanner) found() string {
 	if s.at >= len(s.data) {
-		return "the end"
+		return "end of input"
 	}
 	r, size := utf8.DecodeRune(s.data[s.at:])
 	if r == utf8.RuneError && size <= 1 {
-		return fmt.Sprintf("the byte %#x", s.data[s.at])
+		return fmt.Sprintf("byte %#x", s.data[s.at])
 	}
 	return strconv.QuoteRune(r)
 }
@@ -139,7 +139,7 @@ func (s *scanner) literal() (*structpb.Value, error) {
 		s.at += len("null")
 		return structpb.NewNullValue(), nil
 	}
-	return nil, s.broken("want a value, found %s", s.found())
+	return nil, s.broken("expected a value, found %s", s.found())
 }
 
 func (s *scanner) structValue() (*structpb.Value, error) {
@@ -155,7 +155,7 @@ func (s *scanner) structValue() (*structpb.Value, error) {
 }
 
 // twice is the error about a member that the object had before.
-func (s *scanner) twice() error { return s.fail("is given twice") }
+func (s *scanner) twice() error { return s.fail("appears more than once") }
 
 // object reads an object and calls member at the value of each member.
 func (s *scanner) object(member func(name string) error) error {
@@ -178,7 +178,7 @@ func (s *scanner) object(member func(name string) error) error {
 
 func (s *scanner) member(member func(name string) error) error {
 	if s.peek() != '"' {
-		return s.broken("want the name of a member in quotes, found %s", s.found())
+		return s.broken("expected a quoted member name, found %s", s.found())
 	}
 	name, err := s.text()
 	if err != nil {
@@ -221,7 +221,7 @@ func (s *scanner) listValue() (*structpb.Value, error) {
 // enter steps over the opening bracket, leave over the closing one.
 func (s *scanner) enter() error {
 	if s.depth++; s.depth > maxDepth+1 { // the event itself is one
-		return wrong("", "nests deeper than %d levels", maxDepth)
+		return wrong("", "nesting exceeds %d levels", maxDepth)
 	}
 	s.at++
 	return nil
@@ -234,7 +234,7 @@ func (s *scanner) leave() {
 
 func (s *scanner) expect(c byte, what string) error {
 	if s.peek() != c || s.at >= len(s.data) {
-		return s.broken("want %s, found %s", what, s.found())
+		return s.broken("expected %s, found %s", what, s.found())
 	}
 	s.at++
 	return nil

@@ -17,15 +17,15 @@ func (s *scanner) text() (string, error) {
 		case c == '\\':
 			return s.escapedText(append([]byte(nil), s.data[start:s.at]...))
 		case c < ' ':
-			return "", s.broken("a control character (%#x) in a string; write it as an escape", c)
+			return "", s.broken("unescaped control character (%#x) in a string", c)
 		}
 	}
-	return "", s.broken("the string has no end")
+	return "", s.broken("unterminated string")
 }
 
 func (s *scanner) closeText(text []byte) (string, error) {
 	if !utf8.Valid(text) {
-		return "", s.fail("a string is not UTF-8")
+		return "", s.fail("string is not valid UTF-8")
 	}
 	s.at++
 	return string(text), nil
@@ -38,7 +38,7 @@ func (s *scanner) escapedText(text []byte) (string, error) {
 		case c == '"':
 			return s.closeText(text)
 		case c < ' ':
-			return "", s.broken("a control character (%#x) in a string; write it as an escape", c)
+			return "", s.broken("unescaped control character (%#x) in a string", c)
 		case c == '\\':
 			var err error
 			if text, err = s.escape(text); err != nil {
@@ -49,7 +49,7 @@ func (s *scanner) escapedText(text []byte) (string, error) {
 			s.at++
 		}
 	}
-	return "", s.broken("the string has no end")
+	return "", s.broken("unterminated string")
 }
 
 var escapes = [256]byte{'"': '"', '\\': '\\', '/': '/', 'b': '\b', 'f': '\f', 'n': '\n', 'r': '\r', 't': '\t'}
@@ -57,24 +57,24 @@ var escapes = [256]byte{'"': '"', '\\': '\\', '/': '/', 'b': '\b', 'f': '\f', 'n
 // escape appends what the escape at the backslash stands for.
 func (s *scanner) escape(text []byte) ([]byte, error) {
 	if s.at+1 >= len(s.data) {
-		return nil, s.broken("the string has no end")
+		return nil, s.broken("unterminated string")
 	}
 	c := s.data[s.at+1]
 	if c != 'u' {
 		if escapes[c] == 0 {
-			return nil, s.broken("an unknown escape")
+			return nil, s.broken("invalid escape sequence")
 		}
 		s.at += 2
 		return append(text, escapes[c]), nil
 	}
 	r, ok := s.hex()
 	if !ok {
-		return nil, s.broken("want four hexadecimal digits behind \\u")
+		return nil, s.broken("expected four hexadecimal digits after \\u")
 	}
 	if utf16.IsSurrogate(r) {
 		low, _ := s.hex()
 		if r = utf16.DecodeRune(r, low); r == utf8.RuneError {
-			return nil, s.fail("a string has half of a surrogate pair, which is no character")
+			return nil, s.fail("string contains an unpaired surrogate")
 		}
 	}
 	return utf8.AppendRune(text, r), nil

@@ -389,7 +389,8 @@ func (s *Session) receive(now time.Time, r *granaryv1.PublishStreamResponse) {
 	for _, result := range r.GetBatches() {
 		sp := s.flight.at(result.GetBatch())
 		if sp.b == nil {
-			s.drop(now, fmt.Errorf("the server answered batch %d, which is not in flight", result.GetBatch()))
+			s.drop(now,
+				fmt.Errorf("the server returned a result for batch %d, which is not in flight", result.GetBatch()))
 			return
 		}
 		again, err := s.settle(sp, result)
@@ -420,12 +421,14 @@ func (s *Session) receive(now time.Time, r *granaryv1.PublishStreamResponse) {
 func (s *Session) settle(sp span, r *granaryv1.BatchResult) (again, err error) {
 	n := sp.to - sp.from
 	if int(r.GetEvents()) != n {
-		return nil, fmt.Errorf("the server answered %d events of batch %d, which has %d", r.GetEvents(), r.GetBatch(), n)
+		return nil,
+			fmt.Errorf("the server reported %d events for batch %d, which has %d", r.GetEvents(), r.GetBatch(), n)
 	}
 	last := -1
 	for _, e := range r.GetExceptions() {
 		if i := int(e.GetIndex()); i <= last || i >= n {
-			return nil, fmt.Errorf("the server answered event %d of batch %d, which has %d", i, r.GetBatch(), n)
+			return nil, fmt.Errorf("the server returned a result for event %d of batch %d, which has %d events", i,
+				r.GetBatch(), n)
 		}
 		last = int(e.GetIndex())
 	}

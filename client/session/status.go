@@ -18,9 +18,9 @@ var (
 	// ErrNotSent is the outcome of an event that never left this process.
 	ErrNotSent = errors.New("not sent")
 	// ErrFenced ends a session whose producer was taken over by one with a larger epoch.
-	ErrFenced = errors.New("another session of this producer has a larger epoch")
+	ErrFenced = errors.New("fenced by another session of this producer with a higher epoch")
 	// ErrGaveUp ends a session that got no answer for too long.
-	ErrGaveUp = errors.New("gave up waiting for an answer")
+	ErrGaveUp = errors.New("gave up waiting for a response")
 )
 
 // Reasons that the server gives in an ErrorInfo and that a session understands.

@@ -50,16 +50,16 @@ func run(ctx context.Context, out io.Writer, conn grpc.ClientConnInterface) erro
 	now := time.Now()
 	card := fmt.Sprintf("cards-%d", now.UnixNano()) // a new one each time
 	if err := pay(ctx, out, conn, card, now); err != nil {
-		return fmt.Errorf("paying: %w", err)
+		return fmt.Errorf("publish payments: %w", err)
 	}
 	if err := authorize(ctx, out, conn, card); err != nil {
-		return fmt.Errorf("asking: %w", err)
+		return fmt.Errorf("ask for authorization: %w", err)
 	}
 	if err := profile(ctx, out, conn, card); err != nil {
-		return fmt.Errorf("the profile: %w", err)
+		return fmt.Errorf("query the profile: %w", err)
 	}
 	if err := alerts(ctx, out, conn, card); err != nil {
-		return fmt.Errorf("the alerts: %w", err)
+		return fmt.Errorf("subscribe to alerts: %w", err)
 	}
 	return nil
 }
@@ -97,7 +97,7 @@ func pay(ctx context.Context, out io.Writer, conn grpc.ClientConnInterface, card
 	if err := producer.Flush(ctx); err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "31 payments of account/%s are durable, %d refused\n", card, refused)
+	fmt.Fprintf(out, "published 31 payments to account/%s, %d failed\n", card, refused)
 	return nil
 }
 
@@ -107,7 +107,7 @@ func authorize(ctx context.Context, out io.Writer, conn grpc.ClientConnInterface
 	if _, err := client.Ask(ctx, conn, "account/"+card, &accountv1.Authorize{TransactionId: "next", Merchant: "corner-shop", AmountCents: 2_500}, &d); err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "another 25.00 at the corner shop: approved %t, score %d\n", d.GetApproved(), d.GetScore())
+	fmt.Fprintf(out, "authorize 25.00 at the corner shop: approved %t, score %d\n", d.GetApproved(), d.GetScore())
 	return nil
 }
 
@@ -117,7 +117,8 @@ func profile(ctx context.Context, out io.Writer, conn grpc.ClientConnInterface, 
 	if _, err := client.Query(ctx, conn, "account/"+card, &accountv1.Profile{}, &p); err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "it paid %d times, %d.%02d on average\n", p.GetCount(), p.GetMeanCents()/100, p.GetMeanCents()%100)
+	fmt.Fprintf(out, "profile: %d payments, %d.%02d on average\n", p.GetCount(), p.GetMeanCents()/100,
+		p.GetMeanCents()%100)
 	return nil
 }
 
@@ -139,8 +140,9 @@ func alerts(ctx context.Context, out io.Writer, conn grpc.ClientConnInterface, c
 			return err
 		}
 		n++
-		fmt.Fprintf(out, "alert: %s of %s, score %d, because of %v\n", a.GetTransactionId(), item.GetGrain(), a.GetScore(), a.GetReasons())
+		fmt.Fprintf(out, "alert: %s on %s, score %d, reasons %v\n", a.GetTransactionId(), item.GetGrain(), a.GetScore(),
+			a.GetReasons())
 	}
-	fmt.Fprintf(out, "%d in all\n", n)
+	fmt.Fprintf(out, "total alerts: %d\n", n)
 	return nil
 }

@@ -33,7 +33,9 @@ func TestRun(t *testing.T) {
 	if err := run(ctx, &out, conn); err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"are durable, 0 refused", "approved true", "it paid 31 times", "alert: t-30", "1 in all"} {
+	for _, want := range []string{
+		", 0 failed", "approved true", "profile: 31 payments", "alert: t-30", "total alerts: 1\n",
+	} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("the output lacks %q:\n%s", want, &out)
 		}

@@ -56,7 +56,7 @@ type Part struct {
 // Results are the outcomes of the events of a part that its shard took, in the order of Index.
 func (p *Part) Results() []actors.Result {
 	if len(p.Batch.Results) != len(p.Index) {
-		panic("intake: a shard is done with a part and has not a result for each event")
+		panic("intake: a shard completed a part without a result for every event")
 	}
 	return p.Batch.Results
 }

@@ -125,9 +125,10 @@ func (in *Intake) Take(req *Request, now time.Time, g *Group) *answer.Refusal {
 func checkBatch(req *Request) *answer.Refusal {
 	switch n := len(req.Events); {
 	case n == 0:
-		return answer.Invalid(answer.EmptyBatch, "events", "there are none; want 1 to %d", MaxEvents)
+		return answer.Invalid(answer.EmptyBatch, "events", "the batch is empty; send 1 to %d events", MaxEvents)
 	case n > MaxEvents:
-		return answer.Invalid(answer.TooManyEvents, "events", "there are %d; at most %d are allowed in one batch", n, MaxEvents)
+		return answer.Invalid(answer.TooManyEvents, "events", "the batch has %d events; at most %d are allowed", n,
+			MaxEvents)
 	}
 	if req.Bytes <= MaxBytes {
 		return nil
@@ -144,11 +145,12 @@ func checkBatch(req *Request) *answer.Refusal {
 
 // TooLarge is the refusal of a batch of too many bytes.
 func TooLarge(field string, bytes int) *answer.Refusal {
-	return answer.Invalid(answer.RequestTooLarge, field, "they take %d bytes; at most %d are allowed in one batch", bytes, MaxBytes)
+	return answer.Invalid(answer.RequestTooLarge, field, "the batch has %d bytes; at most %d are allowed", bytes,
+		MaxBytes)
 }
 
 func tooDeep(field string) *answer.Refusal {
-	return answer.Invalid(answer.NestedTooDeep, field, "it nests deeper than %d levels", MaxNesting)
+	return answer.Invalid(answer.NestedTooDeep, field, "nesting exceeds %d levels", MaxNesting)
 }
 
 // event checks one event and writes it to out. The fields of a refusal are relative to the event.
@@ -215,7 +217,7 @@ func (in *Intake) Kind(field, name string) (*grains.Definition, *answer.Refusal)
 		known = append(known, k.Name)
 	}
 	list := strings.Join(known, ", ")
-	return nil, answer.InvalidCode(codes.NotFound, answer.UnknownKind, field, "this cluster runs no kind %q; it runs %s",
+	return nil, answer.InvalidCode(codes.NotFound, answer.UnknownKind, field, "unknown kind %q; available kinds: %s",
 		answer.Text(name, 64), list).With("kind", answer.Text(name, 64)).With("kinds", list)
 }
 
@@ -243,7 +245,8 @@ func unknownType(kind *grains.Definition, name string) *answer.Refusal {
 		known = append(known, e.Name)
 	}
 	list := strings.Join(known, ", ")
-	return answer.Invalid(answer.UnknownEventType, "type", "kind %q takes no event %q; it takes %s", kind.Name,
+	return answer.Invalid(answer.UnknownEventType, "type", "kind %q has no event type %q; available types: %s",
+		kind.Name,
 		answer.Text(name, 64), list).With("kind", kind.Name).With("type", answer.Text(name, 64)).With("types", list)
 }
 
@@ -268,11 +271,11 @@ func plainUnicode(s string) bool {
 func notPlain(s string, max int) string {
 	switch {
 	case len(s) > max:
-		return "it is too long; at most " + decimal(max) + " bytes are allowed"
+		return "is too long; at most " + decimal(max) + " bytes are allowed"
 	case !utf8.ValidString(s):
-		return "it is not UTF-8"
+		return "is not valid UTF-8"
 	default:
-		return "it has a control character at byte " + decimal(strings.IndexFunc(s, unicode.IsControl))
+		return "contains a control character at byte " + decimal(strings.IndexFunc(s, unicode.IsControl))
 	}
 }
 
@@ -283,10 +286,11 @@ func eventTime(t *timestamppb.Timestamp, horizon time.Time) (int64, *answer.Refu
 		return 0, answer.Invalid(answer.InvalidTime, "time", "nanos must be 0 to 999999999, not %d", t.GetNanos())
 	}
 	if t.GetSeconds() < 0 {
-		return 0, answer.Invalid(answer.InvalidTime, "time", "it is before 1970")
+		return 0, answer.Invalid(answer.InvalidTime, "time", "is before 1970")
 	}
 	if s := t.GetSeconds(); s > horizon.Unix() || s == horizon.Unix() && int(t.GetNanos()) > horizon.Nanosecond() {
-		return 0, answer.Invalid(answer.InvalidTime, "time", "it is more than %v in the future; compare the publisher's clock with this node's", MaxAhead)
+		return 0, answer.Invalid(answer.InvalidTime, "time",
+			"is more than %v in the future; check the publisher's and the node's clocks", MaxAhead)
 	}
 	return max(t.GetSeconds()*1e9+int64(t.GetNanos()), 1), nil
 }
@@ -294,7 +298,8 @@ func eventTime(t *timestamppb.Timestamp, horizon time.Time) (int64, *answer.Refu
 // headers returns the headers in the order of their names, so that the same event is journaled as the same bytes.
 func headers(h map[string]string) ([]entry.Attribute, *answer.Refusal) {
 	if len(h) > MaxHeaders {
-		return nil, answer.Invalid(answer.InvalidHeaders, "headers", "there are %d; at most %d are allowed", len(h), MaxHeaders)
+		return nil, answer.Invalid(answer.InvalidHeaders, "headers", "the event has %d headers; at most %d are allowed",
+			len(h), MaxHeaders)
 	}
 	names := make([]string, 0, len(h))
 	for name := range h {
@@ -306,12 +311,14 @@ func headers(h map[string]string) ([]entry.Attribute, *answer.Refusal) {
 		value := h[name]
 		switch {
 		case name == "" || !Plain(name, MaxHeaderNameBytes):
-			return nil, answer.Invalid(answer.InvalidHeaders, "headers", "the name %q is not 1 to %d bytes of UTF-8 without control characters",
+			return nil, answer.Invalid(answer.InvalidHeaders, "headers",
+				"name %q must be 1 to %d bytes of UTF-8 without control characters",
 				answer.Text(name, 64), MaxHeaderNameBytes)
 		case len(value) > MaxHeaderValueBytes:
-			return nil, answer.Invalid(answer.InvalidHeaders, "headers["+name+"]", "it has %d bytes; at most %d are allowed", len(value), MaxHeaderValueBytes)
+			return nil, answer.Invalid(answer.InvalidHeaders, "headers["+name+"]",
+				"the value has %d bytes; at most %d are allowed", len(value), MaxHeaderValueBytes)
 		case !utf8.ValidString(value):
-			return nil, answer.Invalid(answer.InvalidHeaders, "headers["+name+"]", "it is not UTF-8")
+			return nil, answer.Invalid(answer.InvalidHeaders, "headers["+name+"]", "is not valid UTF-8")
 		}
 		out = append(out, entry.Attribute{Name: []byte(name), Value: []byte(value)})
 	}
@@ -328,7 +335,8 @@ func (in *Intake) payload(e *granaryv1.Event, out *actors.Event) *answer.Refusal
 	case *granaryv1.Event_Json:
 		out.Message, out.Payload, bad = fromJSON(p.Json, out.Type, in.checks[out.Type])
 	default:
-		return answer.Invalid(answer.PayloadMissing, "payload", "it is missing; set protobuf or json, to an empty value if the event has no fields")
+		return answer.Invalid(answer.PayloadMissing, "payload",
+			"is required; set protobuf or json (to an empty value if the event has no fields)")
 	}
 	if bad == nil {
 		return nil

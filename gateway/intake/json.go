@@ -72,7 +72,7 @@ func value(v *structpb.Value, f protoreflect.FieldDescriptor, depth int) *fault 
 			return bad
 		}
 		if f != nil && integer(f.Kind()) && math.Abs(v.NumberValue) > maxExact {
-			return &fault{what: "integers from 2^53 on lose digits as JSON numbers; write them as strings"}
+			return &fault{what: "integers of 2^53 or more lose precision as JSON numbers; write them as strings"}
 		}
 	case *structpb.Value_StructValue:
 		switch {

@@ -43,9 +43,9 @@ func unknownQuery(kind *grains.Definition, name string) *answer.Refusal {
 		known = append(known, q.Name)
 	}
 	list := strings.Join(known, ", ")
-	answers := "it answers " + list
+	answers := "available queries: " + list
 	if list == "" {
-		answers = "it answers none"
+		answers = "the kind defines no queries"
 	}
 	return answer.InvalidCode(codes.NotFound, answer.UnknownQuery, "type", "kind %q has no query %q; %s", kind.Name,
 		answer.Text(name, 64), answers).With("kind", kind.Name).With("type", answer.Text(name, 64)).With("queries", list)

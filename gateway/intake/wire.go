@@ -190,7 +190,7 @@ func (f *fieldCheck) bytes(v []byte, depth int) *fault {
 	switch f.kind {
 	case checkText:
 		if !utf8.Valid(v) {
-			return &fault{what: "it is not UTF-8"}
+			return &fault{what: "is not valid UTF-8"}
 		}
 	case checkMessage:
 		return f.sub.run(v, depth+1)
@@ -221,9 +221,11 @@ func double(v []byte) *fault {
 func finite(v float64) *fault {
 	switch {
 	case math.IsNaN(v):
-		return &fault{reason: answer.NotANumber, what: "NaN cannot be kept: sums with it are lost for ever"}
+		return &fault{reason: answer.NotANumber,
+			what: "NaN is not allowed: it would propagate through sums in the state"}
 	case math.IsInf(v, 0):
-		return &fault{reason: answer.NotANumber, what: "an infinity cannot be kept: sums with it are lost for ever"}
+		return &fault{reason: answer.NotANumber,
+			what: "infinity is not allowed: it would propagate through sums in the state"}
 	}
 	return nil
 }

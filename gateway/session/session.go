@@ -216,7 +216,7 @@ func (s *Session) request(now time.Time, r *Request, fx *Effects) {
 	}
 	b := s.slot(r.Batch)
 	if b.group != nil || b.result != nil || b.answered {
-		panic("session: a request was read although there was no room")
+		panic("session: a request was read while the window was full")
 	}
 	*b = batch{group: r.Group, since: now, pending: len(r.Group.Parts), cost: r.Cost}
 	s.cost += r.Cost
@@ -262,18 +262,20 @@ func (s *Session) check(r *Request) *answer.Refusal {
 		}
 		if r.Group == nil {
 			if r.Batch != 0 || r.FirstSequence != 0 {
-				return answer.Invalid(answer.EmptyBatch, "events", "there are none, so batch and first_sequence must be 0")
+				return answer.Invalid(answer.EmptyBatch, "events",
+					"the message has no events, so batch and first_sequence must be 0")
 			}
 			return nil
 		}
 	}
 	switch {
 	case r.Group == nil:
-		return answer.Invalid(answer.EmptyBatch, "events", "there are none; want 1 to %d", intake.MaxEvents)
+		return answer.Invalid(answer.EmptyBatch, "events", "the batch is empty; send 1 to %d events", intake.MaxEvents)
 	case r.Batch == 0:
-		return answer.Invalid(answer.InvalidBatchNumber, "batch", "a batch with events has a number from 1 on")
+		return answer.Invalid(answer.InvalidBatchNumber, "batch", "must be at least 1 for a batch with events")
 	case s.first != 0 && r.Batch != s.next:
-		return answer.Invalid(answer.InvalidBatchNumber, "batch", "batch %d follows batch %d; numbers rise by one", r.Batch, s.next-1)
+		return answer.Invalid(answer.InvalidBatchNumber, "batch",
+			"batch %d follows batch %d; batch numbers must increase by one", r.Batch, s.next-1)
 	}
 	if refusal := s.follow(r); refusal != nil {
 		return refusal
@@ -289,11 +291,13 @@ func (s *Session) check(r *Request) *answer.Refusal {
 func (s *Session) open(p *granaryv1.Producer, first bool) *answer.Refusal {
 	switch {
 	case !first:
-		return answer.Invalid(answer.InvalidProducer, "producer", "it belongs in the first message of a stream")
+		return answer.Invalid(answer.InvalidProducer, "producer", "is allowed only in the first message of a stream")
 	case p.GetId() == "" || len(p.GetId()) > maxProducerBytes || !intake.Plain(p.GetId(), maxProducerBytes):
-		return answer.Invalid(answer.InvalidProducer, "producer.id", "it must be 1 to %d bytes of UTF-8 without control characters", maxProducerBytes)
+		return answer.Invalid(answer.InvalidProducer, "producer.id",
+			"must be 1 to %d bytes of UTF-8 without control characters", maxProducerBytes)
 	case p.GetEpoch() == 0:
-		return answer.Invalid(answer.InvalidProducer, "producer.epoch", "epochs begin at 1 and grow with every reconnect")
+		return answer.Invalid(answer.InvalidProducer, "producer.epoch",
+			"must be at least 1 and increase with every reconnect")
 	}
 	s.producer, s.epoch = strings.Clone(p.GetId()), p.GetEpoch()
 	return nil
@@ -303,18 +307,19 @@ func (s *Session) open(p *granaryv1.Producer, first bool) *answer.Refusal {
 func (s *Session) follow(r *Request) *answer.Refusal {
 	if s.producer == "" {
 		if r.FirstSequence != 0 {
-			return answer.Invalid(answer.InvalidSequence, "first_sequence", "it must be 0 on a stream without a producer")
+			return answer.Invalid(answer.InvalidSequence, "first_sequence", "must be 0 on a stream without a producer")
 		}
 		return nil
 	}
 	last := r.FirstSequence + uint64(r.Group.Len()) - 1
 	switch {
 	case r.FirstSequence == 0:
-		return answer.Invalid(answer.InvalidSequence, "first_sequence", "sequences of a producer begin at 1")
+		return answer.Invalid(answer.InvalidSequence, "first_sequence", "must be at least 1 in a producer session")
 	case last < r.FirstSequence:
-		return answer.Invalid(answer.InvalidSequence, "first_sequence", "the sequences of the batch run over 2^64")
+		return answer.Invalid(answer.InvalidSequence, "first_sequence", "the batch's sequences overflow 64 bits")
 	case r.FirstSequence <= s.sequence:
-		return answer.Invalid(answer.InvalidSequence, "first_sequence", "%d does not follow %d, which this stream has sent; sequences always rise",
+		return answer.Invalid(answer.InvalidSequence, "first_sequence",
+			"%d is not greater than %d, the last sequence on this stream; sequences must increase",
 			r.FirstSequence, s.sequence)
 	}
 	s.sequence = last

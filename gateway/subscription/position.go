@@ -63,45 +63,45 @@ func appendSource(dst []byte, c *Config) []byte {
 }
 
 func badPosition(why string) *answer.Refusal {
-	return answer.Invalid(answer.InvalidPosition, "position", "%s; take one as it came in a response", why)
+	return answer.Invalid(answer.InvalidPosition, "position", "%s; use a position from a Subscribe response", why)
 }
 
 // parsePosition reads what position wrote for this source.
 func parsePosition(text string, c *Config) ([]point, *answer.Refusal) {
 	if len(text) > positionText.EncodedLen(maxPositionBytes(2*c.Shards)) {
-		return nil, badPosition("it is too long")
+		return nil, badPosition("is too long")
 	}
 	b, err := positionText.DecodeString(text)
 	if err != nil || len(b) < 5 || positionText.EncodeToString(b) != text {
-		return nil, badPosition("it is not the position of a subscription")
+		return nil, badPosition("is not a subscription position")
 	}
 	if b[0] != positionFormat {
-		return nil, badPosition("it is not the position of a subscription, or of one of a later version")
+		return nil, badPosition("is not a subscription position, or comes from a newer version")
 	}
 	body, sum := b[:len(b)-4], binary.LittleEndian.Uint32(b[len(b)-4:])
 	if uint32(xxhash.Sum64(body)) != sum {
-		return nil, badPosition("it was changed or cut")
+		return nil, badPosition("is modified or truncated")
 	}
 	d := digits{rest: body[1:]}
 	sort := d.bytes(1)
 	name := d.bytes(d.uv())
 	if d.bad {
-		return nil, badPosition("it is not the position of a subscription")
+		return nil, badPosition("is not a subscription position")
 	}
 	if own := appendSource(nil, c); string(own) != string(appendName(sort, name)) {
 		what := "stream"
 		if string(sort) == "k" {
 			what = "kind"
 		}
-		return nil, badPosition("it is of the " + what + " " + answer.Text(string(name), 64))
+		return nil, badPosition("belongs to the " + what + " " + answer.Text(string(name), 64))
 	}
 	n := d.uv()
 	if n > uint64(c.Shards) {
 		return nil, &answer.Refusal{Code: codes.Unavailable, Reason: answer.ShardSplit, RetryAfter: 100 * time.Millisecond,
-			Message: "the position is of a cluster with more shards than this node knows: it may not have heard yet that one was split"}
+			Message: "the position covers more shards than this node knows, possibly after a recent split; retry"}
 	}
 	if off := c.Table.Len() - c.Table.Beginning(); n < uint64(c.Shards-off) {
-		return nil, badPosition("it is of a cluster with another number of shards")
+		return nil, badPosition("belongs to a cluster with a different number of shards")
 	}
 	points := make([]point, n, c.Shards)
 	var lineage uint64
@@ -116,7 +116,7 @@ func parsePosition(text string, c *Config) ([]point, *answer.Refusal) {
 		d.bad = d.bad || gap>>1 > index
 	}
 	if d.bad || len(d.rest) > 0 {
-		return nil, badPosition("it is not the position of a subscription")
+		return nil, badPosition("is not a subscription position")
 	}
 	return c.splitOff(points), nil
 }

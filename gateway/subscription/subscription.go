@@ -176,7 +176,7 @@ func (s *Subscription) begin(shard uint64, c *cursor, place routing.Place) *answ
 	switch {
 	case s.cfg.Position != "":
 		if c.Lineage != place.Lineage && !s.descends(shard, c.Lineage) {
-			return badPosition("it is of another cluster")
+			return badPosition("belongs to another cluster")
 		}
 		if c.Index > place.Index || c.Index == place.Index && c.midway() {
 			return beyond(shard, c.Index, place.Index)
@@ -204,7 +204,8 @@ func (s *Subscription) descends(shard, lineage uint64) bool {
 
 func beyond(shard, index, have uint64) *answer.Refusal {
 	r := answer.InvalidCode(codes.OutOfRange, answer.PositionOutOfRange, "position",
-		"it is behind entry %d of shard %d, whose journal ends with entry %d: the data was rolled back, or is another cluster's", index, shard, have)
+		"points past entry %d of shard %d, but the journal ends at entry %d: "+
+			"the data was rolled back, or the position is from another cluster", index, shard, have)
 	return r.With("shard", strconv.FormatUint(shard, 10)).With("have", strconv.FormatUint(have, 10))
 }
 

@@ -511,11 +511,13 @@ func TestPositions(t *testing.T) {
 	}
 	other := cfg
 	other.Kind = "b"
-	if refusal := refused(other, good); refusal == nil || refusal.Code != codes.InvalidArgument || !strings.Contains(refusal.Message, "of the kind a") {
+	if refusal := refused(other, good); refusal == nil || refusal.Code != codes.InvalidArgument ||
+		!strings.Contains(refusal.Message, "belongs to the kind a") {
 		t.Error(refusal)
 	}
 	other.Kind, other.Stream = "", "a"
-	if refusal := refused(other, good); refusal == nil || refusal.Code != codes.InvalidArgument || !strings.Contains(refusal.Message, "of the kind a") {
+	if refusal := refused(other, good); refusal == nil || refusal.Code != codes.InvalidArgument ||
+		!strings.Contains(refusal.Message, "belongs to the kind a") {
 		t.Error(refusal)
 	}
 	other = cfg

@@ -57,26 +57,29 @@ func (c *Crowd) compare(records []*granaryv1.HistoryRecord, state judge.Grain) s
 		if r.GetSender() != "" {
 			var e probev1.Received
 			if err := e.UnmarshalVT(r.GetPayloadProtobuf()); err != nil {
-				return fmt.Sprintf("seq %d is no send: %v", r.GetSeq(), err)
+				return fmt.Sprintf("seq %d is not a send: %v", r.GetSeq(), err)
 			}
 			received = append(received, e.GetValue())
 			continue
 		}
 		var e probev1.Append
 		if err := e.UnmarshalVT(r.GetPayloadProtobuf()); err != nil {
-			return fmt.Sprintf("seq %d is no append: %v", r.GetSeq(), err)
+			return fmt.Sprintf("seq %d is not an append: %v", r.GetSeq(), err)
 		}
 		values = append(values, e.GetValue())
 		if told, ok := c.told[e.GetValue()]; ok && (told.seq != r.GetSeq() || told.position != r.GetPosition()) {
-			return fmt.Sprintf("%s has seq %d (%s), its publisher was told %d (%s)", workload.FormatValue(e.GetValue()),
+			return fmt.Sprintf("%s has seq %d (%s), but was acknowledged with seq %d (%s)",
+				workload.FormatValue(e.GetValue()),
 				r.GetSeq(), r.GetPosition(), told.seq, told.position)
 		}
 	}
 	switch {
 	case !slices.Equal(values, state.Values):
-		return fmt.Sprintf("the state has %s, the fold of the history has %s", workload.FormatList(state.Values), workload.FormatList(values))
+		return fmt.Sprintf("the state has %s, but replaying the history gives %s", workload.FormatList(state.Values),
+			workload.FormatList(values))
 	case state.Uncounted == 0 && !slices.Equal(received, state.Received):
-		return fmt.Sprintf("the state has received %s, by the history it is %s", workload.FormatList(state.Received), workload.FormatList(received))
+		return fmt.Sprintf("the state has received %s, but replaying the history gives %s",
+			workload.FormatList(state.Received), workload.FormatList(received))
 	}
 	return ""
 }

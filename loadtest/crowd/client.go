@@ -97,7 +97,7 @@ func (c *Crowd) call(ctx context.Context, id int) {
 func (c *Crowd) publish(events granaryv1.EventServiceClient, op *workload.Operation) workload.Outcome {
 	e, err := c.message(op)
 	if err != nil {
-		c.accuse(op.Key, "%v cannot be written: %v", op, err)
+		c.accuse(op.Key, "%v cannot be encoded: %v", op, err)
 		return workload.Failed
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), c.o.Patience)
@@ -130,13 +130,14 @@ func (c *Crowd) takeResult(op *workload.Operation, r *granaryv1.Result) {
 	c.mu.Unlock()
 	switch {
 	case !r.GetDeduplicated():
-		c.accuse(op.Key, "%v to %s has an id, and is said not to be deduplicated", op, op.Key)
+		c.accuse(op.Key, "%v to %s has an id, but was reported as not deduplicated", op, op.Key)
 	case here.seq == 0 || here.position == "":
-		c.accuse(op.Key, "%v to %s was done, and is said to be nowhere: %v", op, op.Key, r)
+		c.accuse(op.Key, "%v to %s succeeded without a seq or position: %v", op, op.Key, r)
 	case again && before != here:
-		c.accuse(op.Key, "%v to %s is said to be at seq %d (%s), and was said to be at %d (%s)", op, op.Key, here.seq, here.position, before.seq, before.position)
+		c.accuse(op.Key, "%v to %s was reported at seq %d (%s), but earlier at seq %d (%s)", op, op.Key, here.seq,
+			here.position, before.seq, before.position)
 	case again && !r.GetDuplicate():
-		c.accuse(op.Key, "%v to %s was acknowledged before, and is said to be new", op, op.Key)
+		c.accuse(op.Key, "%v to %s was already acknowledged, but was not reported as a duplicate", op, op.Key)
 	}
 }
 
@@ -183,7 +184,7 @@ func get(ctx context.Context, conn grpc.ClientConnInterface, grain string, stale
 		return probe, answer.GetSeq(), nil
 	}
 	if err := probe.UnmarshalVT(answer.GetState().GetValue()); err != nil {
-		return nil, 0, fmt.Errorf("the state of %s is no probe: %w", grain, err)
+		return nil, 0, fmt.Errorf("the state of %s is not a probe state: %w", grain, err)
 	}
 	return probe, answer.GetSeq(), nil
 }
@@ -227,10 +228,11 @@ func (c *Crowd) produce(ctx context.Context, id int) error {
 	settle, cancel := context.WithTimeout(context.Background(), c.o.Settle)
 	defer cancel()
 	if err := p.Flush(settle); errors.Is(err, context.DeadlineExceeded) {
-		c.accuse("", "producer %d has no answer to %d events, %v after it sent the last", id, p.Stats().Pending, c.o.Settle)
+		c.accuse("", "producer %d has %d unacknowledged events %v after its last send", id, p.Stats().Pending,
+			c.o.Settle)
 	}
 	if err := p.Close(); err != nil {
-		c.accuse("", "producer %d stopped by itself: %v", id, err)
+		c.accuse("", "producer %d stopped unexpectedly: %v", id, err)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -245,7 +247,8 @@ func (c *Crowd) produced(op *workload.Operation, r client.Result) workload.Outco
 	case r.Err == nil && r.Sequence == op.Sequence:
 		return workload.OK
 	case r.Err == nil:
-		c.accuse(op.Key, "%v is event %d of its producer, and was taken for event %d", op, op.Sequence, r.Sequence)
+		c.accuse(op.Key, "%v has producer sequence %d, but was acknowledged as sequence %d", op, op.Sequence,
+			r.Sequence)
 	case errors.Is(r.Err, client.ErrNotSent):
 		return workload.Failed
 	case !errors.Is(r.Err, client.ErrUnknown):

@@ -61,9 +61,9 @@ func (o Options) check() (Options, error) {
 	case len(o.Conns) == 0:
 		return o, fmt.Errorf("crowd: no connection")
 	case o.Clients < 1:
-		return o, fmt.Errorf("crowd: %d clients are too few", o.Clients)
+		return o, fmt.Errorf("crowd: too few clients: %d", o.Clients)
 	case o.MaxBackoff < o.MinBackoff || o.Pause < 0 || o.Patience < 0 || o.Settle < 0:
-		return o, fmt.Errorf("crowd: a time is negative, or a backoff ends before it begins")
+		return o, fmt.Errorf("crowd: a duration is negative, or the maximum backoff is below the minimum")
 	}
 	return o, nil
 }

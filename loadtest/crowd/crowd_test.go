@@ -174,7 +174,7 @@ func TestLiesAreFound(t *testing.T) {
 				out.Results[0].Seq++
 			}
 			return err
-		}}, "its publisher was told"},
+		}}, "but was acknowledged with seq"},
 		"old reads": {&liar{former: map[string]proto.Message{}, get: func(l *liar, _ int, in *granaryv1.GetRequest, out *granaryv1.GetResponse, call func() error) error {
 			if err := call(); err != nil || in.GetStale() {
 				return err

@@ -19,7 +19,7 @@ func Dial(target string, options ...grpc.DialOption) (*grpc.ClientConn, error) {
 // answers when that is gone. It stays there until it breaks again.
 func DialAny(targets []string, options ...grpc.DialOption) (*grpc.ClientConn, error) {
 	if len(targets) == 0 {
-		return nil, fmt.Errorf("crowd: no node to connect with")
+		return nil, fmt.Errorf("crowd: no node address given")
 	}
 	r := manual.NewBuilderWithScheme("crowd")
 	var state resolver.State

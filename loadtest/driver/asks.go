@@ -43,7 +43,7 @@ type AskReport struct {
 // answers that are due by then.
 func Ask(ctx context.Context, o AskOptions) (*AskReport, error) {
 	if len(o.Conns) == 0 || o.Rate <= 0 || o.Accounts < 1 || o.Terminals < 1 {
-		return nil, errors.New("driver: asks want connections, a rate, accounts and terminals")
+		return nil, errors.New("driver: asks require connections, a rate, accounts and terminals")
 	}
 	r := &AskReport{Failed: map[string]uint64{}}
 	latency := newTally().all

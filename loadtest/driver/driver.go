@@ -140,17 +140,17 @@ func (o Options) check(fed bool) (Options, error) {
 	setDefault(&o.Source, "loadtest/"+strings.ToLower(rand.Text()[:12]))
 	switch {
 	case len(o.Conns) == 0:
-		return o, errors.New("no connection to send over")
+		return o, errors.New("no connection given")
 	case !fed:
-		return o, errors.New("nothing to send")
+		return o, errors.New("no event feed given")
 	case !(o.Rate >= 0) || math.IsInf(o.Rate, 1):
-		return o, fmt.Errorf("a rate of %v events a second is not possible", o.Rate)
+		return o, fmt.Errorf("invalid rate: %v events per second", o.Rate)
 	case o.Streams < 1:
-		return o, fmt.Errorf("%d streams are too few", o.Streams)
+		return o, fmt.Errorf("streams must be at least 1, got %d", o.Streams)
 	case o.Batch < 1 || o.Batch > client.MaxBatchEvents:
-		return o, fmt.Errorf("a batch has 1 to %d events, not %d", client.MaxBatchEvents, o.Batch)
+		return o, fmt.Errorf("a batch must have 1 to %d events, got %d", client.MaxBatchEvents, o.Batch)
 	case o.For < 0 || o.WarmUp < 0 || o.Drain < 0 || o.Every < 0 || o.GiveUp < 0:
-		return o, errors.New("a time is negative")
+		return o, errors.New("durations must not be negative")
 	}
 	return o, nil
 }

@@ -78,9 +78,9 @@ func (r *run[T]) close() error {
 
 var (
 	// errTimeUp ends a run that lasted as long as it should.
-	errTimeUp = errors.New("the time is up")
+	errTimeUp = errors.New("the run's duration has elapsed")
 	// errEnough ends the dealing: what comes would be due after the end.
-	errEnough = errors.New("the rest is due after the end")
+	errEnough = errors.New("the remaining events are due after the run ends")
 )
 
 func (r *run[T]) run(ctx context.Context, progress func(Progress)) error {
@@ -152,7 +152,7 @@ func (r *run[T]) deal(ctx context.Context) error {
 			break
 		}
 		if err != nil {
-			return fmt.Errorf("the feed: %w", err)
+			return fmt.Errorf("event feed: %w", err)
 		}
 		l := r.lanes[laneOf(r.w.Owner(h), len(r.lanes))]
 		if l.filling = append(l.filling, h); len(l.filling) == r.o.Batch {

@@ -23,7 +23,7 @@ func RunUnary[T any](ctx context.Context, w Workload[T], o Options, callers int,
 		return nil, fmt.Errorf("driver: %w", err)
 	}
 	if callers < 1 {
-		return nil, fmt.Errorf("driver: %d callers, want at least 1", callers)
+		return nil, fmt.Errorf("driver: callers must be at least 1, got %d", callers)
 	}
 	if progress == nil {
 		progress = func(Progress) {}
@@ -59,7 +59,7 @@ func (r *run[T]) call(ctx context.Context, service granaryv1.EventServiceClient,
 			return nil
 		}
 		if err != nil {
-			return fmt.Errorf("the feed: %w", err)
+			return fmt.Errorf("event feed: %w", err)
 		}
 		request := &granaryv1.PublishRequest{Events: r.w.Events(r.o.Source, []T{h})}
 		start := time.Now()

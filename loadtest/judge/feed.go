@@ -67,17 +67,19 @@ func (c *check) feed(f *Feed) {
 			c.report(SeenOrder, "", nil, "%s: item %d is %s at %s, which is not in the journal", name, i+1, item.What, item.At)
 			continue
 		case seen[n]:
-			c.report(SeenOnce, "", nil, "%s: item %d, %s at %s, was seen before", name, i+1, item.What, item.At)
+			c.report(SeenOnce, "", nil, "%s: item %d, %s at %s, is a duplicate", name, i+1, item.What, item.At)
 			continue
 		case n < last:
-			c.report(SeenOrder, "", nil, "%s: item %d, %s at %s, comes behind what it is before in the journal", name, i+1, item.What, item.At)
+			c.report(SeenOrder, "", nil, "%s: item %d, %s at %s, was delivered out of journal order", name, i+1,
+				item.What, item.At)
 		}
 		seen[n] = true
 		last = max(last, n)
 	}
 	for n, ok := range seen {
 		if !ok {
-			c.report(SeenAll, "", nil, "%s: %s at %s, item %d of %d of the journal, was not seen", name, f.Journal[n].What, f.Journal[n].At, n+1, len(f.Journal))
+			c.report(SeenAll, "", nil, "%s: %s at %s, item %d of %d in the journal, was not delivered", name,
+				f.Journal[n].What, f.Journal[n].At, n+1, len(f.Journal))
 		}
 	}
 }
@@ -103,16 +105,18 @@ func (c *check) announced(stream map[uint64]int) {
 		a, n := all[value], stream[value]
 		switch name := workload.FormatValue(value); {
 		case a == nil:
-			c.report(Announced, "", nil, "%s is in the stream, and nobody announced it", name)
+			c.report(Announced, "", nil, "%s is in the stream, but was never announced", name)
 		case a.began == 0:
-			c.report(Announced, c.records[a.record].Key, []int{a.record}, "%s is in the stream, and its announcement failed", name)
+			c.report(Announced, c.records[a.record].Key, []int{a.record},
+				"%s is in the stream, but its announcement failed", name)
 		case n > 1:
 			c.report(Announced, c.records[a.record].Key, []int{a.record}, "%s is in the stream %d times", name, n)
 		}
 	}
 	for _, value := range sortedKeys(all) {
 		if a := all[value]; a.acked != 0 && stream[value] == 0 {
-			c.report(Announced, c.records[a.record].Key, []int{a.record}, "%s was acknowledged and is not in the stream", workload.FormatValue(value))
+			c.report(Announced, c.records[a.record].Key, []int{a.record},
+				"%s was acknowledged, but is not in the stream", workload.FormatValue(value))
 		}
 	}
 }

@@ -171,7 +171,7 @@ func (c *check) try(g *grain, i int) {
 	}
 	f := &c.fates[n]
 	if first := &c.records[f.record]; first.Key != r.Key || first.To != r.To || first.Amount != r.Amount {
-		panic(fmt.Sprintf("judge: operations %d and %d append the same value, but are not the same", f.record, i))
+		panic(fmt.Sprintf("judge: distinct operations %d and %d append the same value", f.record, i))
 	}
 	if r.Outcome != workload.Failed && (f.began == 0 || r.Began < f.began) {
 		f.began = r.Began

@@ -151,18 +151,19 @@ func TestReports(t *testing.T) {
 		lines = append(lines, v.String())
 	}
 	want := []string{
-		"nowhere: probe/p1: the final list has 0:7, which nobody appended",
-		"twice: probe/p1: the final list has 0:7 as its value 1 and 2",
-		"twice: probe/p1: the final list has 0:7 as its value 1 and 3",
-		"twice: probe/p1: the final list has 0:7 as its value 1 and 4",
-		"lost: probe/p1: 0:8 was acknowledged and is not in the final list (#0)",
-		"balances: probe/p1: the balance is 1; by what it received and sent it is 0",
-		"balances: all balances together are 1",
+		"nowhere: probe/p1: the final list has 0:7, which was never appended",
+		"twice: probe/p1: the final list has 0:7 twice, at positions 1 and 2",
+		"twice: probe/p1: the final list has 0:7 twice, at positions 1 and 3",
+		"twice: probe/p1: the final list has 0:7 twice, at positions 1 and 4",
+		"lost: probe/p1: 0:8 was acknowledged, but is not in the final list (#0)",
+		"balances: probe/p1: the balance is 1, but received minus sent is 0",
+		"balances: balances sum to 1 instead of 0",
 	}
 	if !slices.Equal(lines, want) {
 		t.Errorf("got\n%s\nwant\n%s", strings.Join(lines, "\n"), strings.Join(want, "\n"))
 	}
-	if s := Summary(Check(&h, final)); !strings.HasPrefix(s, "twice              3  a value is in a list once at most\n") || strings.Count(s, "\n") != 4 {
+	if s := Summary(Check(&h, final)); !strings.HasPrefix(s,
+		"twice              3  a value appears in a list at most once\n") || strings.Count(s, "\n") != 4 {
 		t.Error(s)
 	}
 }

@@ -82,7 +82,7 @@ func (c *check) forked(g *grain, l, longest list) places {
 	for n < len(l.values) && l.values[n] == longest.values[n] {
 		n++
 	}
-	c.report(Forked, g.key, l.operations(longest.operations()...), "%s and %s agree in %d values, then the one has %s and the other %s",
+	c.report(Forked, g.key, l.operations(longest.operations()...), "%s and %s diverge after %d values: %s versus %s",
 		l, longest, n, workload.FormatValue(l.values[n]), workload.FormatValue(longest.values[n]))
 	if c.shown[string(Forked)+"\x00"+g.key] > maxShown && l.record != finalList {
 		return nil
@@ -119,13 +119,15 @@ func (c *check) inspect(g *grain, l list) places {
 	var youngest *fate                      // that which began last
 	for i, value := range l.values {
 		if first, twice := at[value]; twice {
-			c.report(Twice, g.key, l.operations(), "%s has %s as its value %d and %d", l, workload.FormatValue(value), first+1, i+1)
+			c.report(Twice, g.key, l.operations(), "%s has %s twice, at positions %d and %d", l,
+				workload.FormatValue(value), first+1, i+1)
 			continue
 		}
 		at[value] = i
 		f := c.fate(value)
 		if f == nil {
-			c.report(Nowhere, g.key, l.operations(), "%s has %s, which nobody appended", l, workload.FormatValue(value))
+			c.report(Nowhere, g.key, l.operations(), "%s has %s, which was never appended", l,
+				workload.FormatValue(value))
 			continue
 		}
 		r := c.append(f)
@@ -174,7 +176,8 @@ func (c *check) early(g *grain, longest list, straight []int32) {
 }
 
 func (c *check) reportEarly(g *grain, read int, f *fate) {
-	c.report(Early, g.key, []int{read, f.record}, "a read shows %s and ended before its append began", workload.FormatValue(c.append(f).Value))
+	c.report(Early, g.key, []int{read, f.record}, "a read returned %s before its append began",
+		workload.FormatValue(c.append(f).Value))
 }
 
 // acked are the acknowledged appends in the order of their acknowledgement.
@@ -209,7 +212,8 @@ func (c *check) lost(g *grain, at places, acked, straight []int32) {
 			}
 		}
 		if need >= len(r.Values) {
-			c.report(Lost, g.key, []int{last.record, int(i)}, "%s was acknowledged before a read began that does not show it",
+			c.report(Lost, g.key, []int{last.record, int(i)},
+				"%s is missing from a read that began after it was acknowledged",
 				workload.FormatValue(c.append(last).Value))
 		}
 	}
@@ -221,7 +225,8 @@ func (c *check) lostIn(g *grain, l list, at places, acked []int32) {
 		f := &c.fates[n]
 		value := c.append(f).Value
 		if place, ok := at[value]; !ok || place >= len(l.values) {
-			c.report(Lost, g.key, append([]int{f.record}, l.operations()...), "%s was acknowledged and is not in %s", workload.FormatValue(value), l)
+			c.report(Lost, g.key, append([]int{f.record}, l.operations()...), "%s was acknowledged, but is not in %s",
+				workload.FormatValue(value), l)
 		}
 	}
 }
@@ -241,7 +246,8 @@ func (c *check) shrunk(g *grain, final list) {
 	}
 	compare := func(l list) {
 		if len(l.values) < longest {
-			c.report(Shrunk, g.key, l.operations(which), "%s has %d values; one that ended before has %d", l, len(l.values), longest)
+			c.report(Shrunk, g.key, l.operations(which), "%s has %d values, but an earlier read had %d", l,
+				len(l.values), longest)
 		}
 	}
 	for _, i := range g.reads {

@@ -84,14 +84,14 @@ func (c *check) questions() {
 func (c *check) reply(q *question, i int) {
 	r := &c.records[i]
 	if r.Reply.Value != r.Value || r.Reply.By != by(r) || r.Reply.Count == 0 {
-		c.report(Replied, r.Key, []int{i}, "%s asks %s, and has reply %d of %s to %s",
+		c.report(Replied, r.Key, []int{i}, "ask %s to %s received reply %d from %s with value %s",
 			workload.FormatValue(r.Value), by(r), r.Reply.Count, r.Reply.By, workload.FormatValue(r.Reply.Value))
 	}
 	switch before := &c.records[q.answer]; {
 	case q.acked == 0:
 		q.answer = i
 	case before.Reply != r.Reply:
-		c.report(OneReply, r.Key, []int{q.answer, i}, "%s has reply %d of %s, and had reply %d of %s",
+		c.report(OneReply, r.Key, []int{q.answer, i}, "ask %s received reply %d from %s, but earlier reply %d from %s",
 			workload.FormatValue(r.Value), r.Reply.Count, r.Reply.By, before.Reply.Count, before.Reply.By)
 	}
 }
@@ -113,17 +113,19 @@ func (c *check) replyOrder(all []question) {
 		var youngest *question // that which began last
 		for i, q := range of {
 			if i > 0 && count(of[i-1]) == count(q) {
-				c.report(OneReply, key, []int{of[i-1].answer, q.answer}, "reply %d was shown to two questions", count(q))
+				c.report(OneReply, key, []int{of[i-1].answer, q.answer}, "reply %d was returned for two asks", count(q))
 			}
 			if youngest != nil && q.acked < youngest.began {
-				c.report(ReplyOrder, key, []int{youngest.answer, q.answer}, "reply %d was shown before the question of reply %d began", count(q), count(youngest))
+				c.report(ReplyOrder, key, []int{youngest.answer, q.answer},
+					"reply %d was returned before the ask for reply %d began", count(q), count(youngest))
 			}
 			if youngest == nil || q.began > youngest.began {
 				youngest = q
 			}
 		}
 		if n := len(of); n > 0 && count(of[n-1]) > c.final[key].Replies {
-			c.report(Counted, key, []int{of[n-1].answer}, "reply %d was shown; in the end there are %d", count(of[n-1]), c.final[key].Replies)
+			c.report(Counted, key, []int{of[n-1].answer}, "reply %d was returned, but the final reply count is %d",
+				count(of[n-1]), c.final[key].Replies)
 		}
 	}
 }
@@ -152,14 +154,16 @@ func (c *check) counted(all []question, late map[uint64]*question) {
 	for _, key := range c.keys {
 		g := c.final[key]
 		if b := at(questions, key); g.Questions < b.least || g.Questions > b.most {
-			c.report(Counted, key, nil, "%d questions were taken; %d to %d were asked", g.Questions, b.least, b.most)
+			c.report(Counted, key, nil, "the probe counted %d questions; expected %d to %d", g.Questions, b.least,
+				b.most)
 		}
 		if b := at(replies, key); g.Replies < b.least || g.Replies > b.most {
-			c.report(Counted, key, nil, "%d replies were given; %d to %d were asked for", g.Replies, b.least, b.most)
+			c.report(Counted, key, nil, "the probe counted %d replies; expected %d to %d", g.Replies, b.least, b.most)
 		}
 		asked, replied = asked+g.Questions, replied+g.Replies
 	}
 	if replied < asked+tooLate.least || replied > asked+tooLate.most {
-		c.report(Counted, "", nil, "%d replies were given to %d questions and %d to %d answers that were too late", replied, asked, tooLate.least, tooLate.most)
+		c.report(Counted, "", nil, "probes counted %d replies for %d questions and %d to %d late answers", replied,
+			asked, tooLate.least, tooLate.most)
 	}
 }

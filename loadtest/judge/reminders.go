@@ -40,13 +40,13 @@ func (c *check) reminders() {
 		for _, value := range g.Reminded {
 			m := set[value]
 			if m == nil || c.records[m.record].Key != key {
-				c.report(Fired, key, nil, "%s fired, and nobody set it here", workload.FormatValue(value))
+				c.report(Fired, key, nil, "%s fired, but was not set on this grain", workload.FormatValue(value))
 				continue
 			}
 			m.fired++
 		}
 		if g.RemindedUncounted > 0 {
-			c.report(Fired, key, nil, "%d more reminders fired than can be judged", g.RemindedUncounted)
+			c.report(Fired, key, nil, "%d more reminders fired than the checker can track", g.RemindedUncounted)
 		}
 		if g.Unexpected > 0 {
 			c.report(Fired, key, nil, "%d reminders fired that were not pending", g.Unexpected)
@@ -67,14 +67,14 @@ func (c *check) fired(m *reminder) {
 	once := r.Every == 0
 	switch {
 	case m.began == 0 && m.fired > 0:
-		c.report(Fired, r.Key, []int{m.record}, "%s fired, and was never set", name)
+		c.report(Fired, r.Key, []int{m.record}, "%s fired, but was never set", name)
 	case once && m.fired > 1:
 		c.report(Fired, r.Key, []int{m.record}, "%s fired %d times", name, m.fired)
 	case once && m.forgotten && m.fired > 0:
-		c.report(Fired, r.Key, []int{m.record, m.forget}, "%s fired, and was forgotten while it was pending", name)
+		c.report(Fired, r.Key, []int{m.record, m.forget}, "%s fired, but was canceled while pending", name)
 	case once && m.acked != 0 && !m.maybeForgotten && m.fired == 0:
 		c.report(Fired, r.Key, []int{m.record}, "%s did not fire", name)
 	case m.forgotten && slices.Contains(c.final[r.Key].Pending, r.Value):
-		c.report(Fired, r.Key, []int{m.record, m.forget}, "%s was forgotten, and is pending", name)
+		c.report(Fired, r.Key, []int{m.record, m.forget}, "%s was canceled, but is still pending", name)
 	}
 }

@@ -7,7 +7,7 @@ func (c *check) sends() {
 	for _, key := range c.keys {
 		g := c.final[key]
 		if g.Uncounted > 0 {
-			c.report(Sends, key, nil, "%d sends were received and only counted: that is too many to judge", g.Uncounted)
+			c.report(Sends, key, nil, "%d sends were counted but not recorded: too many to check", g.Uncounted)
 		}
 		last := map[string]*fate{} // of each sender
 		for _, value := range g.Received {
@@ -21,7 +21,7 @@ func (c *check) sends() {
 				continue
 			}
 			if r := c.append(f); r.Key == key && r.To != "" {
-				c.report(Sends, r.To, []int{f.record}, "%s is in the list of %s, which sent it here, and was not received",
+				c.report(Sends, r.To, []int{f.record}, "%s is in the list of its sender %s, but was not received",
 					workload.FormatValue(value), key)
 			}
 		}
@@ -33,10 +33,11 @@ func (c *check) receive(key string, value uint64, last map[string]*fate) {
 	f := c.fate(value)
 	switch {
 	case f == nil:
-		c.report(Sends, key, nil, "%s was received, and nobody sent it", workload.FormatValue(value))
+		c.report(Sends, key, nil, "%s was received, but was never sent", workload.FormatValue(value))
 		return
 	case c.append(f).To != key:
-		c.report(Sends, key, []int{f.record}, "%s was received, and was not sent here", workload.FormatValue(value))
+		c.report(Sends, key, []int{f.record}, "%s was received, but was not sent to this grain",
+			workload.FormatValue(value))
 		return
 	}
 	f.arrived++
@@ -45,10 +46,12 @@ func (c *check) receive(key string, value uint64, last map[string]*fate) {
 	case f.arrived > 1:
 		c.report(Sends, key, []int{f.record}, "%s was received %d times", workload.FormatValue(value), f.arrived)
 	case f.place < 0:
-		c.report(Sends, key, []int{f.record}, "%s was received, and is not in the list of %s that sends it", workload.FormatValue(value), from)
+		c.report(Sends, key, []int{f.record}, "%s was received, but is not in the list of its sender %s",
+			workload.FormatValue(value), from)
 	default:
 		if before := last[from]; before != nil && before.place > f.place {
-			c.report(SendOrder, key, []int{before.record, f.record}, "%s was received after %s; %s has them the other way round",
+			c.report(SendOrder, key, []int{before.record, f.record},
+				"%s was received after %s, but %s sent them in the opposite order",
 				workload.FormatValue(value), workload.FormatValue(c.append(before).Value), from)
 		}
 		last[from] = f
@@ -72,11 +75,11 @@ func (c *check) balances() {
 			}
 		}
 		if g.Balance != want {
-			c.report(Balances, key, nil, "the balance is %d; by what it received and sent it is %d", g.Balance, want)
+			c.report(Balances, key, nil, "the balance is %d, but received minus sent is %d", g.Balance, want)
 		}
 		sum += g.Balance
 	}
 	if sum != 0 {
-		c.report(Balances, "", nil, "all balances together are %d", sum)
+		c.report(Balances, "", nil, "balances sum to %d instead of 0", sum)
 	}
 }

@@ -101,7 +101,7 @@ func (h *history) read(ctx context.Context, last uint64) error {
 				return nil
 			}
 			if h.seq++; r.GetSeq() != h.seq && h.broken == "" {
-				h.broken = fmt.Sprintf("record %d of %s has the number %d", h.seq, h.grain, r.GetSeq())
+				h.broken = fmt.Sprintf("record %d of %s has seq %d", h.seq, h.grain, r.GetSeq())
 			}
 			if err := h.do(r); err != nil {
 				return fmt.Errorf("record %d: %w", r.GetSeq(), err)
@@ -126,13 +126,14 @@ func (h *history) state(ctx context.Context, into unmarshaler) error {
 		}
 	}
 	if answer.GetSeq() != h.seq && h.broken == "" {
-		h.broken = fmt.Sprintf("%s has the state of record %d, but its history ends with %d", h.grain, answer.GetSeq(), h.seq)
+		h.broken = fmt.Sprintf("the state of %s is at seq %d, but its history ends at seq %d", h.grain, answer.GetSeq(),
+			h.seq)
 	}
 	if h.broken != "" {
 		h.c.find(&h.c.report.BrokenHistories, 1, "%s", h.broken)
 	}
 	if err := into.UnmarshalVT(answer.GetState().GetValue()); err != nil {
-		return fmt.Errorf("the state: %w", err)
+		return fmt.Errorf("state: %w", err)
 	}
 	return nil
 }

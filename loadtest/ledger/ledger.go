@@ -108,10 +108,10 @@ func CheckRatings(ctx context.Context, conn grpc.ClientConnInterface, sent *Sent
 
 func run(ctx context.Context, conn grpc.ClientConnInterface, w workload, sent *Sent, o Options) (*Report, error) {
 	if sent == nil {
-		return nil, errors.New("ledger: nothing was noted of this run")
+		return nil, errors.New("ledger: no events were recorded for this run")
 	}
 	if o.Sample < 0 || o.Sample > 1 || math.IsNaN(o.Sample) {
-		return nil, fmt.Errorf("ledger: a sample of %v is not a share between 0 and 1", o.Sample)
+		return nil, fmt.Errorf("ledger: sample %v must be between 0 and 1", o.Sample)
 	}
 	setDefault(&o.Sample, 1)
 	setDefault(&o.Parallel, 8)

@@ -63,7 +63,7 @@ func (o *owner) check(ctx context.Context) error {
 		return err
 	}
 	if what := o.recount.wrong(); what != "" {
-		o.c.find(&o.c.report.WrongStates, 1, "%s holds %s", o.name, what)
+		o.c.find(&o.c.report.WrongStates, 1, "the state of %s has %s", o.name, what)
 	}
 	o.missing()
 	o.settle()
@@ -76,9 +76,9 @@ func (o *owner) missing() {
 		n := &o.sent[i]
 		switch {
 		case n.fate() == Folded && !o.folded[i]:
-			o.c.find(&o.c.report.Missing, 1, "%s: %s was acknowledged and is not folded", o.name, o.c.w.describe(n))
+			o.c.find(&o.c.report.Missing, 1, "%s: %s was acknowledged, but not applied", o.name, o.c.w.describe(n))
 		case n.fate() == Rejected && !o.logged[i]:
-			o.c.find(&o.c.report.Missing, 1, "%s: %s was rejected and has no record", o.name, o.c.w.describe(n))
+			o.c.find(&o.c.report.Missing, 1, "%s: %s was rejected, but has no record", o.name, o.c.w.describe(n))
 		}
 	}
 }
@@ -165,9 +165,9 @@ func (o *owner) own(i int, r *granaryv1.HistoryRecord) {
 	folded := r.GetOutcome() == granaryv1.RecordOutcome_RECORD_OUTCOME_FOLDED
 	switch {
 	case o.logged[i]:
-		c.find(&c.report.Twice, 1, "%s: record %d is %s again", o.name, r.GetSeq(), c.w.describe(sent))
+		c.find(&c.report.Twice, 1, "%s: record %d is a duplicate of %s", o.name, r.GetSeq(), c.w.describe(sent))
 	case i < o.last || r.GetProducer() == o.producer && r.GetProducerSequence() <= o.sequence:
-		c.find(&c.report.OutOfOrder, 1, "%s: record %d is %s, which was sent before an event that came earlier",
+		c.find(&c.report.OutOfOrder, 1, "%s: record %d is %s, which was journaled out of publish order",
 			o.name, r.GetSeq(), c.w.describe(sent))
 	}
 	o.last = max(o.last, i)
@@ -185,9 +185,9 @@ func (o *owner) own(i int, r *granaryv1.HistoryRecord) {
 func (o *owner) altered(sent *Note, folded bool) string {
 	switch {
 	case sent.fate() == Refused:
-		return "its publisher was told that nothing was journaled"
+		return "the response said that nothing was journaled"
 	case sent.fate() == Rejected && folded:
-		return "it is folded, and its publisher was told that it was rejected"
+		return "it was applied although the response said that it was rejected"
 	}
 	return o.recount.altered(sent)
 }

@@ -73,21 +73,22 @@ func (c *check) checkPartner(ctx context.Context, key string, deadline time.Time
 		return err
 	}
 	if what := p.recount.wrong(); what != "" {
-		c.find(&c.report.WrongStates, 1, "%s holds %s", p.name, what)
+		c.find(&c.report.WrongStates, 1, "the state of %s has %s", p.name, what)
 	}
 	if p.again > 0 {
-		c.find(&c.report.PassedTwice, p.again, "%s got %d %s again", p.name, p.again, words.things)
+		c.find(&c.report.PassedTwice, p.again, "%s received %d duplicate %s", p.name, p.again, words.things)
 	}
 	got := p.got
 	switch {
 	case got.count < want.count:
-		c.find(&c.report.PassedMissing, want.count-got.count, "%s got %d of the %d %s that %ss passed on to it",
+		c.find(&c.report.PassedMissing, want.count-got.count, "%s received %d of the %d %s that %ss forwarded to it",
 			p.name, got.count, want.count, words.things, words.owner)
 	case got.count > want.count:
-		c.find(&c.report.PassedTwice, got.count-want.count, "%s got %d %s, and %ss passed on %d",
+		c.find(&c.report.PassedTwice, got.count-want.count, "%s received %d %s, but %ss forwarded %d",
 			p.name, got.count, words.things, words.owner, want.count)
 	case got != *want:
-		c.find(&c.report.Altered, 1, "%s got %d %s as passed on, but others: of %d %s instead of %d, or with other causes",
+		c.find(&c.report.Altered, 1,
+			"%s received the expected %d %s, but their total (%d %s, expected %d) or causes differ",
 			p.name, got.count, words.things, got.value, words.unit, want.value)
 	}
 	c.mu.Lock()

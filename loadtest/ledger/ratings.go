@@ -103,7 +103,7 @@ func (u *user) read(r *granaryv1.HistoryRecord) error {
 func (u *user) altered(sent *Note) string {
 	_, halfStars := sent.rating()
 	if product := ratings.Key(sent.other); u.tell.GetProduct() != product || u.tell.GetHalfStars() != halfStars {
-		return fmt.Sprintf("it says %d half stars for product %q, and %d for %s were sent",
+		return fmt.Sprintf("it has %d half stars for product %q, whereas %d for %s were sent",
 			u.tell.GetHalfStars(), u.tell.GetProduct(), halfStars, product)
 	}
 	return ""
@@ -165,7 +165,7 @@ func (u *user) wrong() string {
 	if u.held.GetViewCount() == u.views && (u.forgetful() || want == holding{u.held.GetCount(), u.held.GetHalfStars()}) {
 		return ""
 	}
-	return fmt.Sprintf("%d ratings of %d half stars and %d views; recounted: %d of %d and %d",
+	return fmt.Sprintf("%d ratings totaling %d half stars and %d views; expected %d, %d and %d",
 		u.held.GetCount(), u.held.GetHalfStars(), u.held.GetViewCount(), want.count, want.halfStars, u.views)
 }
 
@@ -199,6 +199,6 @@ func (p *product) wrong() string {
 	if p.w.forgetful || p.want == (holding{p.held.GetCount(), p.held.GetHalfStars()}) {
 		return ""
 	}
-	return fmt.Sprintf("%d ratings of %d half stars; recounted: %d of %d",
+	return fmt.Sprintf("%d ratings totaling %d half stars; expected %d and %d",
 		p.held.GetCount(), p.held.GetHalfStars(), p.want.count, p.want.halfStars)
 }

@@ -91,11 +91,11 @@ func (a *account) altered(sent *Note) string {
 	switch {
 	case !label && (a.charged.GetTransactionId() != strconv.FormatUint(number, 10) ||
 		a.charged.GetMerchant() != merchant || a.charged.GetAmountCents() != sent.value):
-		return fmt.Sprintf("it says transaction %q of %d cents at merchant %q, and %d cents at %s were sent",
+		return fmt.Sprintf("it has transaction %q of %d cents at merchant %q, whereas %d cents at %s were sent",
 			a.charged.GetTransactionId(), a.charged.GetAmountCents(), a.charged.GetMerchant(), sent.value, merchant)
 	case label && (a.labelled.GetTransactionId() != strconv.FormatUint(number, 10) ||
 		a.labelled.GetMerchant() != merchant || a.labelled.GetFraud() != (sent.value == 1)):
-		return fmt.Sprintf("it says fraud is %v of transaction %q at merchant %q",
+		return fmt.Sprintf("it has fraud=%v for transaction %q at merchant %q",
 			a.labelled.GetFraud(), a.labelled.GetTransactionId(), a.labelled.GetMerchant())
 	}
 	return ""
@@ -125,7 +125,7 @@ func (a *account) wrong() string {
 	if a.held.GetCount() == a.count && a.held.GetCents() == a.cents && a.held.GetLabelledCount() == a.labelledCount {
 		return ""
 	}
-	return fmt.Sprintf("%d transactions of %d cents and %d labels; recounted: %d of %d and %d",
+	return fmt.Sprintf("%d transactions totaling %d cents and %d labels; expected %d, %d and %d",
 		a.held.GetCount(), a.held.GetCents(), a.held.GetLabelledCount(), a.count, a.cents, a.labelledCount)
 }
 
@@ -154,5 +154,6 @@ func (m *merchant) wrong() string {
 	if m.held.GetCount() == m.count && m.held.GetCents() == m.cents {
 		return ""
 	}
-	return fmt.Sprintf("%d transactions of %d cents; recounted: %d of %d", m.held.GetCount(), m.held.GetCents(), m.count, m.cents)
+	return fmt.Sprintf("%d transactions totaling %d cents; expected %d and %d", m.held.GetCount(), m.held.GetCents(),
+		m.count, m.cents)
 }

@@ -71,7 +71,7 @@ func parseRow(row rows.Row) (r Rating, err error) {
 	}
 	// A NaN fails all comparisons.
 	if !(stars >= 0.5 && stars <= 5) || stars*2 != math.Trunc(stars*2) {
-		return Rating{}, fmt.Errorf("rating %s is not 0.5, 1.0 … 5.0", row.Fields[2])
+		return Rating{}, fmt.Errorf("rating %s must be 0.5 to 5.0 in steps of 0.5", row.Fields[2])
 	}
 	r.HalfStars = uint8(stars * 2)
 	return r, nil

@@ -75,7 +75,7 @@ func look(ctx context.Context, conn grpc.ClientConnInterface, users []uint32) (s
 	for i, number := range users {
 		var user userv1.User
 		if err := user.UnmarshalVT(answers[i].GetState().GetValue()); err != nil {
-			return nil, nil, fmt.Errorf("%s/%d: the state: %w", UserKind, number, err)
+			return nil, nil, fmt.Errorf("%s/%d: state: %w", UserKind, number, err)
 		}
 		seqs[number], next[number] = answers[i].GetSeq(), user.GetNext()
 	}

@@ -28,9 +28,11 @@ func (p Parameters) Check() error {
 	const most = 100_000_000
 	switch {
 	case p.Users < 0 || p.Products < 0 || p.Ratings < 0:
-		return errors.New("a number of users, products or ratings is negative")
+		return errors.New("the numbers of users, products and ratings must not be negative")
 	case p.Users > most/leastRatings || p.Products > most || p.Ratings > most:
-		return fmt.Errorf("more than %d ratings or products, or users with %d ratings each, are too many", most, leastRatings)
+		return fmt.Errorf(
+			"too many ratings, products or users: "+
+				"at most %d ratings or products are allowed, and each user needs %d ratings", most, leastRatings)
 	}
 	return nil
 }

@@ -59,13 +59,14 @@ func Read(name string, in io.Reader, columns []string) (*File, error) {
 	rows.FieldsPerRecord = len(columns)
 	head, err := rows.Read()
 	if errors.Is(err, io.EOF) {
-		return nil, fmt.Errorf("%s: empty: want a first line with %s", name, strings.Join(columns, ","))
+		return nil, fmt.Errorf("%s: the file is empty; expected the header %s", name, strings.Join(columns, ","))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
 	if !slices.Equal(head, columns) {
-		return nil, fmt.Errorf("%s: the columns are %s: want %s", name, strings.Join(head, ","), strings.Join(columns, ","))
+		return nil,
+			fmt.Errorf("%s: the columns are %s; expected %s", name, strings.Join(head, ","), strings.Join(columns, ","))
 	}
 	return &File{name: name, columns: columns, rows: rows}, nil
 }

@@ -53,7 +53,7 @@ func (f *File) Next() (Transaction, error) {
 	}
 	t, err := parseRow(row)
 	if err == nil && t.Time.Before(f.last) {
-		err = fmt.Errorf("%s is before the row above", row.Fields[1])
+		err = fmt.Errorf("%s is earlier than the previous row; sort the file by time", row.Fields[1])
 	}
 	if err != nil {
 		return Transaction{}, f.rows.Wrong(err)

@@ -21,7 +21,7 @@ type Access struct {
 // Check tells what is wrong with it.
 func (a Access) Check() error {
 	if a.Zipf != 0 && a.Zipf <= 1 || a.Zipf > 10 {
-		return fmt.Errorf("the exponent of Zipf is %v; it must be above 1 and at most 10", a.Zipf)
+		return fmt.Errorf("the Zipf exponent is %v; it must be above 1 and at most 10", a.Zipf)
 	}
 	return nil
 }

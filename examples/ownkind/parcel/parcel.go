@@ -24,7 +24,7 @@ const lostStream = "parcels.lost"
 var Kind = grains.Kind[*parcelv1.Parcel]{
 	Name:    "parcel",
 	Version: 1,
-	Doc:     "a parcel: where it was seen, and who has it",
+	Doc:     "a parcel: scan history and delivery status",
 	Handlers: grains.Handlers[*parcelv1.Parcel]{
 		grains.On(scanned), grains.On(delivered), grains.On(book), grains.On(forgotten),
 		grains.Query(where),
@@ -38,7 +38,7 @@ func scanned(t *grains.Turn, s *parcelv1.Parcel, e *parcelv1.Scanned) error {
 	case e.Place == "":
 		return grains.Reject("place is empty")
 	case s.DeliveredTo != "":
-		return grains.Rejectf("it was delivered to %s", s.DeliveredTo)
+		return grains.Rejectf("already delivered to %s", s.DeliveredTo)
 	}
 	s.Scans++
 	if e.Grams != 0 {
@@ -63,7 +63,7 @@ func delivered(t *grains.Turn, s *parcelv1.Parcel, e *parcelv1.Delivered) error 
 	case e.To == "":
 		return grains.Reject("to is empty")
 	case s.DeliveredTo != "" && s.DeliveredTo != e.To:
-		return grains.Rejectf("it was delivered to %s", s.DeliveredTo)
+		return grains.Rejectf("already delivered to %s", s.DeliveredTo)
 	}
 	s.DeliveredTo = e.To
 	seen(t, s)
@@ -76,7 +76,7 @@ func book(t *grains.Turn, s *parcelv1.Parcel, e *parcelv1.Book) error {
 	case e.Depot == "":
 		return grains.Reject("depot is empty")
 	case s.DeliveredTo != "":
-		return grains.Rejectf("it was delivered to %s", s.DeliveredTo)
+		return grains.Rejectf("already delivered to %s", s.DeliveredTo)
 	}
 	seen(t, s)
 	s.Depot = e.Depot
@@ -89,7 +89,7 @@ func book(t *grains.Turn, s *parcelv1.Parcel, e *parcelv1.Book) error {
 // forgotten is what the reminder brings: the parcel is lost.
 func forgotten(t *grains.Turn, s *parcelv1.Parcel, _ *parcelv1.Forgotten) error {
 	if s.Reminder == 0 { // clients can publish any event, this one too
-		return grains.Reject("nobody waits for it")
+		return grains.Reject("no scan is expected")
 	}
 	s.Reminder, s.Lost = 0, true
 	t.Publish(lostStream, &parcelv1.Lost{Depot: s.Depot})
@@ -107,7 +107,7 @@ func seen(t *grains.Turn, s *parcelv1.Parcel) {
 // where answers with the place where the parcel was scanned last.
 func where(_ *grains.View, s *parcelv1.Parcel, _ *parcelv1.Where) (*parcelv1.Place, error) {
 	if len(s.Places) == 0 {
-		return nil, grains.Reject("nobody has scanned it")
+		return nil, grains.Reject("the parcel has not been scanned")
 	}
 	return &parcelv1.Place{Name: s.Places[len(s.Places)-1], Lost: s.Lost}, nil
 }
