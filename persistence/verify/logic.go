@@ -42,7 +42,7 @@ func (s *shard) raise(r *record) {
 		return
 	}
 	for _, name := range sortedKeys(s.grains) {
-		if g := s.grains[name]; g.ref.Kind == r.kind && g.ranBy != 0 && g.ranBy < r.logic {
+		if g := s.grains[name]; g.ref.Kind == r.kind && g.ranBy != 0 && g.ranBy < r.logic && !s.gaveAway(name) {
 			s.at(r, "the logic of kind %s changes to version %d, but %s has records of version %d that no snapshot covers", r.kind, r.logic, g.name, g.ranBy)
 		}
 	}

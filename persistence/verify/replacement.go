@@ -52,7 +52,7 @@ func (s *shard) reportHeld() {
 		g := s.grains[name]
 		g.checkReplaced(s)
 		// Both halves of a split have the grain's past, but only its owner has a later repair.
-		if hash := xxhash.Sum64String(name); s.divided && (hash < s.first0 || hash > s.last0) {
+		if s.gaveAway(name) {
 			continue
 		}
 		for _, f := range g.held.first {
@@ -71,4 +71,10 @@ func (g *grain) matchesDigest(r *record) bool {
 	}
 	state, err := g.kind.AppendState(nil, g.state)
 	return err == nil && xxhash.Sum64(state) == binary.LittleEndian.Uint64(r.extensionPayload[i])
+}
+
+// gaveAway reports whether a split moved a grain to another shard.
+func (s *shard) gaveAway(name string) bool {
+	hash := xxhash.Sum64String(name)
+	return s.divided && (hash < s.first0 || hash > s.last0)
 }
