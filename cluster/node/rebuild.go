@@ -102,7 +102,7 @@ func setAside(ctx context.Context, o *Options, p persistence.Options, cause erro
 func awaitReplaceable(ctx context.Context, o *Options, old persistence.Identity) error {
 	c := o.Cluster
 	gossip := membership.Options{Cluster: c.Name, Insecure: c.Insecure, Bind: c.ListenGossip,
-		Advertise: c.AdvertiseGossip, Seeds: c.Seeds, Known: old.Peers, Store: newStoreID(), Epoch: 1, Joins: true,
+		Advertise: c.advertisedGossip(), Seeds: c.Seeds, Known: old.Peers, Store: newStoreID(), Epoch: 1, Joins: true,
 		Version: o.Version, Logger: o.Logger, Now: o.Now}
 	if c.GossipKey != nil {
 		gossip.Keys = [][]byte{c.GossipKey}
