@@ -36,6 +36,11 @@ func (n *Node) openShard(host *replication.Host, r *runner) error {
 	if replica == 0 {
 		return n.leftover(r.id)
 	}
+	if lifted, err := n.store.LiftKindQuarantine(r.id, replica); err != nil {
+		return err
+	} else if lifted {
+		n.opts.Logger.Info("reopening a replica that was quarantined for a fault in a kind", "shard", r.id)
+	}
 	if err := n.store.Usable(r.id, replica); err != nil {
 		if !errors.Is(err, persistence.ErrReplicaOver) {
 			return err
