@@ -147,7 +147,7 @@ func askReplaceable(ctx context.Context, addr string, old persistence.Identity) 
 	api := granaryv1.NewClusterServiceClient(conn)
 	about, err := api.Status(ctx, &granaryv1.StatusRequest{})
 	if err != nil {
-		return fmt.Errorf("asking %s: %w", addr, err)
+		return fmt.Errorf("a member does not answer at %s, its advertise.api, which other nodes must reach: %w", addr, err)
 	}
 	if about.GetClusterId() != fmt.Sprintf("%016x", old.ClusterID) {
 		return fmt.Errorf("another cluster answers at %s", addr)
