@@ -70,7 +70,8 @@ func TestLargeEntries(t *testing.T) {
 		return retry(func() error {
 			ctx, cancel := context.WithTimeout(t.Context(), hang)
 			defer cancel()
-			r, err := granaryv1.NewEventServiceClient(conn).Publish(ctx, &granaryv1.PublishRequest{Events: []*granaryv1.Event{e}})
+			r, err := granaryv1.NewEventServiceClient(conn).Publish(ctx,
+				&granaryv1.PublishRequest{Events: []*granaryv1.Event{e}})
 			if err != nil {
 				return err
 			}
