@@ -41,7 +41,7 @@ func Main(kinds ...*grains.Definition) {
 	node.CalmSysmon()
 	catalog, err := grains.NewCatalog(kinds...)
 	if err != nil {
-		fmt.Fprintf(os.Stderr, "error: the kinds of this binary do not go together: %v\n", err)
+		fmt.Fprintf(os.Stderr, "error: invalid kind definitions: %v\n", err)
 		os.Exit(commands.ExitUsage)
 	}
 	// Room for two: the second signal must not be lost while the first is handled.
@@ -52,7 +52,7 @@ func Main(kinds ...*grains.Definition) {
 	}
 	child, err := supervise.FromEnvironment(func() { os.Exit(commands.ExitFailed) })
 	if err != nil {
-		fmt.Fprintf(os.Stderr, "error: this process was started as the child of another: %v\n", err)
+		fmt.Fprintf(os.Stderr, "error: cannot connect to the supervisor process: %v\n", err)
 		os.Exit(commands.ExitFailed)
 	}
 	executable, err := os.Executable()

@@ -5,10 +5,6 @@ cd "$(dirname "$0")/.."
 granary=bin/granary
 run_for=${1:-10s}
 
-port=7080
-while (: <"/dev/tcp/127.0.0.1/$port") 2>/dev/null; do port=$((port + 1)); done
-target=127.0.0.1:$port
-
 folder=$(mktemp -d)
 node=
 stop() {
@@ -39,14 +35,17 @@ look() {
 # first prints the first grain of a kind.
 first() { "$granary" grain ls "$1" --target "$target" 2>/dev/null | grep -o "$1/[^\", ]*" | sed -n 1p; }
 
-printf '\033[1m$ %s dev --listen %s --data-dir %s &\033[0m\n' "$granary" "$target" "$folder/data"
-"$granary" dev --listen "$target" --data-dir "$folder/data" >"$folder/node.log" 2>&1 </dev/null &
+printf '\033[1m$ %s dev --listen 127.0.0.1:0 --data-dir %s &\033[0m\n' "$granary" "$folder/data"
+: >"$folder/node.log"
+"$granary" dev -o json --listen 127.0.0.1:0 --data-dir "$folder/data" >"$folder/node.log" 2>&1 </dev/null &
 node=$!
 for _ in $(seq 100); do
-	"$granary" kind ls --target "$target" >/dev/null 2>&1 && break
-	kill -0 "$node" 2>/dev/null || { echo "the node did not start:" >&2; exit 1; }
+	target=$(sed -n 's/^{"listen":"\([^"]*\)".*/\1/p' "$folder/node.log")
+	[ -z "$target" ] || break
+	kill -0 "$node" 2>/dev/null || break
 	sleep 0.1
 done
+[ -n "$target" ] || { echo "the node did not start:" >&2; exit 1; }
 
 say "$granary" load run transactions --rate 20000 --for "$run_for" --target "$target"
 account=$(first account)
@@ -55,4 +54,4 @@ look "$granary" grain get "$account" --target "$target"
 look "$granary" grain get "$merchant" --target "$target"
 say "$granary" grain ls account --limit 10 --target "$target"
 
-printf '\nThat was one node on %s. Next: %s dev, and README.md.\n' "$target" "$granary"
+printf '\nThe demo is complete. To try failover on a local cluster, run: %s demo --nodes 3\n' "$granary"

@@ -32,23 +32,21 @@ func (a *app) askCommand() *cobra.Command {
 	t, k := &target{}, ask{}
 	cmd := &cobra.Command{
 		Use:   "ask KIND/KEY TYPE [JSON|-]",
-		Short: "publish one event and show the reply of the grain, or of the one that it left the reply to",
-		Long: `Publishes one event of a type that the grain's kind takes, see: granary kind show KIND. Then waits for the reply: that
-of the event's own turn, or that of a later turn, of any grain, if it was left to one. The event is JSON; - reads it
-from standard input, and nothing stands for {}.
+		Short: "Publish one event and wait for the reply",
+		Long: `Publishes one event and waits for the reply, which the grain may defer to a later turn of any grain.
+The payload defaults to {}; - reads it from standard input. "granary kind show" lists the event types.
 
-With an --id, asking again does not publish again: it shows the same reply, or waits for it if there is none yet.
-Without one a new id is made; when no reply comes in time, it is told.
+Repeating an ask with the same --id returns the same reply without publishing again. After a timeout, the error
+shows the id to retry with.
 
-With -o json: an object with grain, id, seq, position, duplicate (it was asked before), replyType and reply (both left
-out if the turn gave none).`,
+JSON output: grain, id, seq, position, duplicate and, if there is a reply, replyType and reply.`,
 		Example: `  granary ask account/42 Authorize '{"transactionId":"tx-1","merchant":"7","amountCents":"1250"}'
-  granary ask account/42 Authorize --id tx-1 --wait 1m - < event.json`,
+  granary ask account/42 Authorize --id tx-2 --wait 1m - < payload.json`,
 		Args:              grainAndType,
 		ValidArgsFunction: a.completeGrain(t),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if k.wait <= 0 || k.wait > 5*time.Minute {
-				return usageFailure(cmd, "%s: --wait must be more than 0s and at most 5m", cmd.CommandPath())
+				return usageFailure(cmd, "%s: --wait must be greater than 0s and at most 5m", cmd.CommandPath())
 			}
 			payload, err := a.payload(cmd, args)
 			if err != nil {
@@ -63,8 +61,8 @@ out if the turn gave none).`,
 		},
 	}
 	t.addTo(cmd)
-	cmd.Flags().StringVar(&k.id, "id", "", "`id` of the event; made up if left out")
-	cmd.Flags().StringVar(&k.source, "source", "", "`source` that issued the id")
+	cmd.Flags().StringVar(&k.id, "id", "", "event `id`, for deduplication (default: random)")
+	cmd.Flags().StringVar(&k.source, "source", "", "event `source`, which scopes the id")
 	cmd.Flags().DurationVar(&k.wait, "wait", 10*time.Second, "how long to wait for the reply, at most 5m")
 	return cmd
 }
@@ -78,7 +76,8 @@ func newAskID() string {
 // grainAndType are the arguments KIND/KEY TYPE [JSON|-].
 func grainAndType(cmd *cobra.Command, args []string) error {
 	if len(args) < 2 || len(args) > 3 {
-		return usageFailure(cmd, "%s wants a grain as KIND/KEY, a type, and JSON or -; got %s", cmd.CommandPath(), several(len(args), "argument"))
+		return usageFailure(cmd, "%s takes KIND/KEY, TYPE and an optional JSON payload; got %s", cmd.CommandPath(),
+			several(len(args), "argument"))
 	}
 	return oneGrain(cmd, args[:1])
 }
@@ -95,13 +94,14 @@ func (a *app) payload(cmd *cobra.Command, args []string) (*structpb.Struct, erro
 			return nil, failed(cmd.CommandPath()+" --help", "%s: standard input: %w", cmd.CommandPath(), err)
 		}
 		if len(text) > maxPayload {
-			return nil, usageFailure(cmd, "%s: standard input has more than %d bytes", cmd.CommandPath(), maxPayload)
+			return nil, usageFailure(cmd, "%s: standard input is larger than %d bytes", cmd.CommandPath(), maxPayload)
 		}
 	}
 	out := &structpb.Struct{}
 	if err := out.UnmarshalJSON(text); err != nil {
 		if !json.Valid(text) {
-			return nil, usageFailure(cmd, "%s: %s is not JSON", cmd.CommandPath(), shellQuote(clipText(string(text))))
+			return nil,
+				usageFailure(cmd, "%s: %s is not valid JSON", cmd.CommandPath(), shellQuote(clipText(string(text))))
 		}
 		return nil, usageFailure(cmd, "%s: %s is not a JSON object", cmd.CommandPath(), shellQuote(clipText(string(text))))
 	}
@@ -156,7 +156,8 @@ func (a *app) ask(ctx context.Context, t *target, event *granaryv1.Event, wait t
 		}
 		return a.printJSON(out)
 	}
-	fmt.Fprintf(a.Out, "%s  %s\n", a.screen.out.bold("seq   "), fmt.Sprint(r.GetSeq())+map[bool]string{true: " (asked before)"}[r.GetDuplicate()])
+	fmt.Fprintf(a.Out, "%s  %s\n", a.screen.out.bold("seq   "),
+		fmt.Sprint(r.GetSeq())+map[bool]string{true: " (duplicate)"}[r.GetDuplicate()])
 	if got.GetReply() == nil {
 		_, err = fmt.Fprintf(a.Out, "%s  none\n", a.screen.out.bold("reply "))
 		return err
@@ -192,7 +193,7 @@ func (n *nodeConn) askFailure(event *granaryv1.Event, err error) error {
 	}
 	switch f.code {
 	case codeName(int32(codes.DeadlineExceeded)), codeName(int32(codes.Unavailable)), codeName(int32(codes.ResourceExhausted)):
-		again := "ask again with --id " + shellQuote(event.GetId()) + ": the event does not count twice"
+		again := "retry with --id " + shellQuote(event.GetId()) + "; the event is applied at most once"
 		if f.exit == ExitUnreachable {
 			again = f.next + "; then " + again
 		}

@@ -18,20 +18,16 @@ func (a *app) statusCommand() *cobra.Command {
 	var watch bool
 	cmd := &cobra.Command{
 		Use:   "status",
-		Short: "say how the cluster is, in a sentence and in numbers",
-		Long: `Says how the cluster is, as the node at --target sees it: first a sentence that begins with "healthy" or "degraded" and
-has the most urgent first, then numbers. The exit code is 0 if it is healthy, 1 if it is degraded, and 3 if no node
-answers.
+		Short: "Show cluster health",
+		Long: `Shows cluster health as seen by the target node. The first line starts with "healthy" or "degraded"
+and lists the most urgent problem first. Exits 1 if the cluster is degraded.
 
-With -o json: an object with health (healthy or degraded), sentence, clusterId, clusterName, nodeId, nodeName, version,
-replicationFactor, failuresSurvived, nodes, nodesUp, shards, shardsLed, shardsUnderReplicated, shardsUnavailable,
-moves, nodesDraining, clusterVersion, suspendedGrains and journalAheadSeconds.
+--watch prints a timestamped line on every change, and switches to another node if the target fails.
 
-With --watch the sentence is printed again, behind the time, whenever it is another one, until the command is
-interrupted (with -o json: one object a line). When the node that is asked dies, another one is asked; while no node
-answers, that is said on standard error.`,
+JSON output: health, sentence, clusterId, clusterName, nodeId, nodeName, version, replicationFactor,
+failuresSurvived, nodes, nodesUp, shards, shardsLed, shardsUnderReplicated, shardsUnavailable, moves,
+nodesDraining, clusterVersion, suspendedGrains, journalAheadSeconds. With --watch, one object per line.`,
 		Example: `  granary status
-  granary status --target 127.0.0.1:7180 || granary node ls --target 127.0.0.1:7180
   granary status -o json | jq -r .sentence`,
 		Args: noArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -42,7 +38,7 @@ answers, that is said on standard error.`,
 		},
 	}
 	t.addTo(cmd)
-	cmd.Flags().BoolVar(&watch, "watch", false, "go on, and tell whenever it changes")
+	cmd.Flags().BoolVar(&watch, "watch", false, "print changes until interrupted")
 	return cmd
 }
 
@@ -131,36 +127,30 @@ func (a *app) showStatus(s *granaryv1.StatusResponse) error {
 	if v := s.GetClusterVersion(); v != 0 {
 		cluster += fmt.Sprintf(", cluster version %d", v)
 	}
-	shards := fmt.Sprintf("%s, %s led", count(s.GetShards()), count(s.GetShardsLed()))
+	shards := fmt.Sprintf("%s, %s with a leader", count(s.GetShards()), count(s.GetShardsLed()))
 	for _, f := range []struct {
 		n    uint32
 		what string
-	}{{s.GetShardsUnderReplicated(), "with too few good replicas"}, {s.GetShardsUnavailable(), "that take no calls"}} {
+	}{{s.GetShardsUnderReplicated(), "under-replicated"}, {s.GetShardsUnavailable(), "unavailable"}} {
 		if f.n > 0 {
 			shards += fmt.Sprintf(", %s %s", count(f.n), f.what)
 		}
 	}
 	if s.GetMoves() > 0 {
-		shards += ", " + several(s.GetMoves(), "move") + " under way"
+		shards += ", " + several(s.GetMoves(), "move") + " in progress"
 	}
 	nodes := fmt.Sprintf("%s, %s up", count(s.GetNodes()), count(s.GetNodesUp()))
 	if n := s.GetNodesDraining(); n > 0 {
-		nodes += fmt.Sprintf(", %s on the way out", count(n))
+		nodes += fmt.Sprintf(", %s draining", count(n))
 	}
 	return a.figures(
 		figure{"cluster", plain(cluster)},
-		figure{"seen by", plain(fmt.Sprintf("node %s, version %s", nodeCalled(s.GetNodeId(), s.GetNodeName()), cmp.Or(s.GetVersion(), "not known")))},
+		figure{"reported by", plain(fmt.Sprintf("node %s, version %s", nodeCalled(s.GetNodeId(), s.GetNodeName()),
+			cmp.Or(s.GetVersion(), "unknown")))},
 		figure{"nodes", nodes},
 		figure{"shards", shards},
-		figure{"survives", "the loss of " + lossOf(s.GetFailuresSurvived())},
+		figure{"fault tolerance", several(s.GetFailuresSurvived(), "node")},
 	)
-}
-
-func lossOf(n uint32) string {
-	if n == 0 {
-		return "no node"
-	}
-	return "any " + several(n, "node")
 }
 
 // nodeCalled is how a node is spoken of.

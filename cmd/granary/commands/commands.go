@@ -32,7 +32,7 @@ const (
 	ExitFailed = 1
 	// ExitUsage: it was not understood, so nothing was tried.
 	ExitUsage = 2
-	// ExitUnreachable: no node answered at the target.
+	// ExitUnreachable: no node answered at the target, or the node is still starting.
 	ExitUnreachable = 3
 )
 
@@ -93,7 +93,10 @@ func (a *app) run(ctx context.Context) int {
 	root.SetIn(a.In)
 	root.SetOut(a.Out)
 	root.SetErr(a.Err)
-	cmd, err := root.ExecuteContextC(ctx)
+	cmd, err := root, a.unknownCommand()
+	if err == nil {
+		cmd, err = root.ExecuteContextC(ctx)
+	}
 	if err == nil {
 		return ExitDone
 	}
@@ -147,15 +150,16 @@ func (a *app) beforeExit(f func()) {
 func (a *app) root() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "granary",
-		Short: "small, stateful, durable entities in one binary",
-		Long: `Granary keeps state that must be right, fresh and never lost. Every account, user or parcel is a grain,
-named KIND/KEY: it takes its events one at a time, keeps them in a journal, and can be asked what it
-knows now or knew at any moment.
+		Short: "Durable virtual actors in one binary",
+		Long: `Granary runs event-sourced virtual actors, replicated with Raft. An actor is called a grain and is
+addressed as KIND/KEY, where the kind is its type. A grain handles one event at a time (a turn) and records it in
+a journal, so you can read its current state or any past state.
 
-Results go to standard output, as tables for people or, with -o json, in a form for programs that each
-command's help describes and that only ever gains fields. What goes wrong is told on standard error.`,
+Results go to standard output and errors to standard error. JSON output (-o json) is stable: fields are only ever
+added.`,
 		Example: `  granary dev
-  granary publish -f events.jsonl
+  # In another terminal:
+  granary load run transactions --rate 1000 --for 5s
   granary grain get account/42`,
 		SilenceErrors: true,
 		SilenceUsage:  true,
@@ -167,13 +171,17 @@ command's help describes and that only ever gains fields. What goes wrong is tol
 		},
 	}
 	root.SetVersionTemplate("granary {{.Version}}\n")
-	root.PersistentFlags().VarP(&a.format, "output", "o", "`form` of the output: table or json")
+	root.PersistentFlags().VarP(&a.format, "output", "o", "output `format`: table or json")
 	_ = root.RegisterFlagCompletionFunc("output", cobra.FixedCompletions(formats, cobra.ShellCompDirectiveNoFileComp))
 	root.SetFlagErrorFunc(flagFailure)
 	root.SetHelpFunc(a.help)
 	root.SetHelpCommand(a.helpCommand())
-	root.AddCommand(a.devCommand(), a.startCommand(), a.demoCommand(), a.statusCommand(), a.topCommand(), a.nodeCommand(), a.shardCommand(), a.planCommand(), a.keyCommand(), a.publishCommand(), a.askCommand(), a.grainCommand(), a.kindCommand(), a.tailCommand(), a.reminderCommand(), a.deadLetterCommand(),
-		a.loadCommand(), a.verifyCommand(), a.salvageCommand(), a.versionCommand())
+	addSection(root, "RUN NODES", a.devCommand(), a.startCommand(), a.demoCommand(), a.keyCommand())
+	addSection(root, "WORK WITH GRAINS", a.publishCommand(), a.askCommand(), a.grainCommand(), a.kindCommand(),
+		a.tailCommand(), a.reminderCommand(), a.deadLetterCommand())
+	addSection(root, "OPERATE A CLUSTER", a.statusCommand(), a.topCommand(), a.nodeCommand(), a.shardCommand(),
+		a.planCommand(), a.verifyCommand(), a.salvageCommand())
+	root.AddCommand(a.loadCommand(), a.versionCommand())
 	a.addCompletion(root)
 	return root
 }
@@ -182,7 +190,7 @@ command's help describes and that only ever gains fields. What goes wrong is tol
 func (a *app) group(cmd *cobra.Command, commands ...*cobra.Command) *cobra.Command {
 	cmd.Args = a.noSubcommand
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		return usageFailure(cmd, "%s needs a command: %s", cmd.CommandPath(), joinNames(cmd.Commands()))
+		return usageFailure(cmd, "%s requires a subcommand: %s", cmd.CommandPath(), joinNames(cmd.Commands()))
 	}
 	cmd.AddCommand(commands...)
 	return cmd

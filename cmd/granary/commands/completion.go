@@ -9,12 +9,12 @@ func (a *app) addCompletion(root *cobra.Command) {
 		if cmd.Name() != "completion" {
 			continue
 		}
-		cmd.Short = "print the completion script for a shell"
-		cmd.Long = `Prints a script that teaches a shell to complete granary's commands, flags, kinds and grains. Where to put it, the
-help of each shell's command says.`
+		cmd.Short = "Generate a shell completion script"
+		cmd.Long = "Prints a script that completes commands, flags, kinds and grains. " +
+			"See \"granary completion SHELL --help\" for how to install it."
 		cmd.Example = "  source <(granary completion bash)"
 		for _, shell := range cmd.Commands() {
-			shell.Short = "print the completion script for " + shell.Name()
+			shell.Short = "Generate the completion script for " + shell.Name()
 		}
 		a.group(cmd)
 	}

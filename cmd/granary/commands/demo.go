@@ -40,20 +40,18 @@ func (a *app) demoCommand() *cobra.Command {
 	d := &demo{}
 	cmd := &cobra.Command{
 		Use:   "demo",
-		Short: "run some nodes on this machine with sample traffic, to try what happens",
-		Long: `Starts nodes on this machine, each a process of its own with a folder, a configuration file and free ports, and lets
-card transactions flow in at a modest rate. It says what to try, and shows every second how the cluster is. A node that
-dies is not started again: look what becomes of the others. In another terminal, granary node add, kill and restart change
-which nodes run, and granary node drain lets one go.
+		Short: "Run a local cluster with sample traffic",
+		Long: `Starts local node processes on free ports, sends them card transactions and shows cluster health
+every second. Use "granary node add", "kill", "restart" and "drain" in another terminal to try scaling and
+failover. Failed nodes are not restarted automatically.
 
-Ctrl-C ends the traffic, draws up the ledger of what became of each event, stops all nodes and removes their folders;
-a second one ends all at once.
+Ctrl-C stops the traffic, verifies every event, stops the nodes and removes their data. A second Ctrl-C exits
+immediately.
 
-With -o json: when all is healthy an object with dir and nodes (name, pid, listen, config, dataDir, log), and in
-the end the object of granary load run transactions.`,
-		Example: `  granary demo
-  granary demo --rate 1000 --for 30s
-  granary demo --rate 0 --keep`,
+JSON output: once healthy, dir and nodes (name, pid, listen, config, dataDir, log); on exit, the report of
+"granary load run transactions".`,
+		Example: `  granary demo --nodes 3
+  granary demo --rate 1000 --for 30s`,
 		Args: noArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {
@@ -64,7 +62,7 @@ the end the object of granary load run transactions.`,
 			case d.run < 0:
 				return usageFailure(cmd, "%s: --for must not be negative", cmd.CommandPath())
 			case a.Executable == "":
-				return failed("start it by its path", "demo: the file of this program is not known, so it cannot be started again for the nodes")
+				return failed("run granary by its full path", "demo: cannot locate this executable to start the nodes")
 			}
 			// when whoever reads what it says is gone, it ends as by Ctrl-C, and leaves nothing behind
 			ctx, cancel := signal.NotifyContext(cmd.Context(), syscall.SIGPIPE)
@@ -74,27 +72,28 @@ the end the object of granary load run transactions.`,
 	}
 	f := cmd.Flags()
 	f.IntVar(&d.nodes, "nodes", 1, "`number` of nodes")
-	f.Float64Var(&d.rate, "rate", 200, "`events` a second; 0 for no traffic")
-	f.DurationVar(&d.run, "for", 0, "how long; without it until Ctrl-C")
-	f.BoolVar(&d.keep, "keep", false, "keep the folders of the nodes, their configuration and their logs")
+	f.Float64Var(&d.rate, "rate", 200, "event `rate` per second; 0 for no traffic")
+	f.DurationVar(&d.run, "for", 0, "how long to run (default: until Ctrl-C)")
+	f.BoolVar(&d.keep, "keep", false, "keep the nodes' data, configuration and logs")
 	return cmd
 }
 
 func (a *app) demo(ctx context.Context, d *demo) (err error) {
 	if d.dir, err = os.MkdirTemp("", demoFolder); err != nil {
-		return failed("make room in the folder for temporary files, or name another in TMPDIR", "demo: %w", err)
+		return failed("set TMPDIR to a writable directory with free space", "demo: %w", err)
 	}
 	defer a.endDemo(ctx, d)
 	gone := make(chan string, maxDemoNodes)
 	o := fleet.Options{Path: a.Executable, Environ: config.Without(a.Environ, a.configLimits()), Dir: d.dir, Nodes: d.nodes, Most: maxDemoNodes, Shards: demoShards, Patience: shutdownTime,
 		Gone: func(n *fleet.Node, how string) {
 			select {
-			case gone <- fmt.Sprintf("%s (PID %d) is gone: %s; to bring it back: granary node restart %s", n.Name, n.PID(), how, n.Name):
+			case gone <- fmt.Sprintf("%s (PID %d) exited: %s; restart it with: granary node restart %s", n.Name,
+				n.PID(), how, n.Name):
 			default: // nobody listens any more
 			}
 		}}
 	if d.fleet, err = fleet.New(ctx, o); err != nil {
-		return failed("granary demo --help", "demo: the nodes cannot be prepared in %s: %w", d.dir, err)
+		return failed("granary demo --help", "demo: cannot set up the nodes in %s: %w", d.dir, err)
 	}
 	a.beforeExit(func() {
 		d.fleet.Kill()
@@ -108,7 +107,7 @@ func (a *app) demo(ctx context.Context, d *demo) (err error) {
 	}
 	closeDoor, err := d.fleet.Serve()
 	if err != nil {
-		return failed("name another folder in TMPDIR, with a shorter path", "demo: other terminals could not reach it: %w", err)
+		return failed("set TMPDIR to a shorter path", "demo: cannot open the control socket: %w", err)
 	}
 	defer closeDoor()
 	if err := a.announceDemo(d); err != nil {
@@ -153,7 +152,8 @@ func (a *app) awaitDemo(ctx context.Context, d *demo) error {
 		last := ""
 		for _, n := range d.fleet.Nodes() {
 			if how, ended := n.Ended(); ended {
-				return failed("its last words are above", "demo: %s ended before the cluster was healthy: %s%s", n.Name, how, a.lastWords(n))
+				return failed("see the node's log above", "demo: %s exited before the cluster was healthy: %s%s",
+					n.Name, how, a.lastWords(n))
 			}
 			s, err := a.askDemo(ctx, n)
 			switch {
@@ -171,7 +171,8 @@ func (a *app) awaitDemo(ctx context.Context, d *demo) error {
 		case ctx.Err() != nil:
 			return ctx.Err()
 		case time.Now().After(end):
-			return failed("granary demo --keep keeps the logs of the nodes", "demo: the nodes are not healthy after %v: %s%s", demoStart, last, a.lastWords(d.fleet.Nodes()[0]))
+			return failed("rerun with --keep to keep the node logs", "demo: the nodes are not healthy after %v: %s%s",
+				demoStart, last, a.lastWords(d.fleet.Nodes()[0]))
 		}
 		text := fmt.Sprintf("starting %s, %d healthy so far", several(d.nodes, "node"), well)
 		if last != "" {
@@ -187,7 +188,7 @@ func (a *app) awaitDemo(ctx context.Context, d *demo) error {
 // lastWords puts what a node said last on standard error, so that the failure is a line.
 func (a *app) lastWords(n *fleet.Node) string {
 	if words := strings.TrimSpace(n.LastWords()); words != "" {
-		fmt.Fprintf(a.Err, "%s said:\n", n.Name)
+		fmt.Fprintf(a.Err, "log of %s:\n", n.Name)
 		for line := range strings.SplitSeq(words, "\n") {
 			fmt.Fprintf(a.Err, "  %s\n", plain(line))
 		}
@@ -224,22 +225,22 @@ func (a *app) announceDemo(d *demo) error {
 	bold := a.screen.out.bold
 	var b strings.Builder
 	for _, n := range nodes {
-		fmt.Fprintf(&b, "%s listens at %s, PID %d\n", bold(n.Name), bold(n.API), n.PID())
+		fmt.Fprintf(&b, "%s is listening on %s, PID %d\n", bold(n.Name), bold(n.API), n.PID())
 	}
-	kept := "removed at the end"
+	kept := "removed on exit"
 	if d.keep {
 		kept = "kept"
 	}
-	fmt.Fprintf(&b, "folder %s (%s)\n", d.dir, kept)
+	fmt.Fprintf(&b, "data directory %s (%s)\n", d.dir, kept)
 	first, victim := nodes[0], nodes[min(1, len(nodes)-1)]
 	fmt.Fprintf(&b, "\nTry in another terminal:\n  granary top --target %[1]s\n  granary status --target %[1]s\n  granary shard ls --target %[1]s\n", first.API)
 	if d.rate > 0 {
 		fmt.Fprintf(&b, "  granary grain ls account --limit 10 --target %[1]s\n  granary grain get account/1 --target %[1]s\n", first.API)
 	}
-	fmt.Fprintf(&b, "  granary node add    # one more, which gets its share\n")
-	fmt.Fprintf(&b, "  granary node kill %s    # as a power cut would; what says status now?\n", victim.Name)
-	fmt.Fprintf(&b, "  granary node restart %s    # and it is back\n", victim.Name)
-	fmt.Fprintf(&b, "\nCtrl-C ends it all.\n")
+	fmt.Fprintf(&b, "  granary node add    # add a node and watch the cluster rebalance\n")
+	fmt.Fprintf(&b, "  granary node kill %s    # simulate a crash, then check the status\n", victim.Name)
+	fmt.Fprintf(&b, "  granary node restart %s    # bring the node back\n", victim.Name)
+	fmt.Fprintf(&b, "\nPress Ctrl-C to stop.\n")
 	_, err := fmt.Fprint(a.Out, b.String())
 	return err
 }

@@ -179,7 +179,8 @@ func TestDemoOfSeveral(t *testing.T) {
 	if err := syscall.Kill(victim.PID, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	r.err.await(t, fmt.Sprintf("demo-b (PID %d) is gone: signal: killed; to bring it back: granary node restart demo-b\n", victim.PID))
+	r.err.await(t, fmt.Sprintf("demo-b (PID %d) exited: signal: killed; restart it with: "+
+		"granary node restart demo-b\n", victim.PID))
 	var out, errs bytes.Buffer
 	code := Run(context.Background(), Environment{Args: []string{"status", "--target", d.Nodes[0].Listen}, Out: &out, Err: &errs, In: strings.NewReader(""), Getenv: func(string) string { return "" }})
 	if code != ExitFailed || !strings.HasPrefix(out.String(), "degraded: 2 of 3 nodes are up\n") {
@@ -202,7 +203,7 @@ func TestDemoOfSeveral(t *testing.T) {
 // TestDemoSaysWhatToTry: what people are told names the ports and processes that are there.
 func TestDemoSaysWhatToTry(t *testing.T) {
 	r := startDemo(t, "well", "--nodes", "2", "--rate", "0", "--keep")
-	r.out.await(t, "Ctrl-C ends it all.\n")
+	r.out.await(t, "Press Ctrl-C to stop.\n")
 	dirs, err := filepath.Glob(filepath.Join(os.Getenv("TMPDIR"), "granary-demo-*"))
 	if err != nil || len(dirs) != 1 {
 		t.Fatalf("%v %v", dirs, err)
@@ -212,7 +213,8 @@ func TestDemoSaysWhatToTry(t *testing.T) {
 		t.Fatal(err)
 	}
 	said := r.out.String()
-	for _, want := range []string{"demo-a listens at " + c.Listen.API + ", PID ", "granary status --target " + c.Listen.API, "granary node kill demo-b ", "granary node restart demo-b ", "(kept)"} {
+	for _, want := range []string{"demo-a is listening on " + c.Listen.API + ", PID ", "granary status --target " +
+		c.Listen.API, "granary node kill demo-b ", "granary node restart demo-b ", "(kept)"} {
 		if !strings.Contains(said, want) {
 			t.Errorf("it does not say %q:\n%s", want, said)
 		}
@@ -232,7 +234,8 @@ func TestDemoThatCannotStart(t *testing.T) {
 	if code := wait(t, r.code); code != ExitFailed {
 		t.Errorf("exit %d", code)
 	}
-	for _, want := range []string{"  the fake node dies, as told\n", "ended before the cluster was healthy: exit status 7\n"} {
+	for _, want := range []string{"  the fake node dies, as told\n",
+		"exited before the cluster was healthy: exit status 7\n"} {
 		if !strings.Contains(r.err.String(), want) {
 			t.Errorf("it does not say %q: %s", want, r.err.String())
 		}

@@ -129,7 +129,7 @@ func (a *app) runDemo(ctx context.Context, d *demo, gone <-chan string) error {
 	if d.rate > 0 {
 		var err error
 		if t, err = startTraffic(ctx, d); err != nil {
-			return failed("granary demo --rate 0 does without traffic", "demo: the traffic cannot begin: %w", err)
+			return failed("run without traffic: granary demo --rate 0", "demo: cannot start the traffic: %w", err)
 		}
 		defer t.hangUp()
 		ended = t.done
@@ -178,16 +178,16 @@ func (a *app) demoHealth(ctx context.Context, d *demo) string {
 			return s.GetSentence()
 		}
 	}
-	return "no node answers"
+	return "no node is reachable"
 }
 
 // settleDemo draws up the ledger, with the first node that answers.
 func (a *app) settleDemo(ctx context.Context, d *demo, t *traffic) error {
 	if t.report == nil {
-		return failed("granary demo --keep keeps the logs of the nodes", "demo: the traffic: %w", t.err)
+		return failed("rerun with --keep to keep the node logs", "demo: the traffic failed: %w", t.err)
 	}
 	report := loadReport{Load: t.report}
-	checked := errors.New("no node answers")
+	checked := errors.New("no node is reachable")
 	for _, n := range d.fleet.Nodes() {
 		if _, err := a.askDemo(ctx, n); err != nil {
 			continue
@@ -205,9 +205,10 @@ func (a *app) settleDemo(ctx context.Context, d *demo, t *traffic) error {
 	}
 	switch {
 	case checked != nil:
-		return failed("start the nodes again and look by hand; granary demo --keep keeps them", "demo: the ledger cannot be drawn up: %w", checked)
+		return failed("rerun with --keep to keep the data for inspection", "demo: cannot verify the events: %w",
+			checked)
 	case t.err != nil && !errors.Is(t.err, context.Canceled) && !errors.Is(t.err, context.DeadlineExceeded):
-		return failed("granary demo --keep keeps the logs of the nodes", "demo: the traffic ended early: %w", t.err)
+		return failed("rerun with --keep to keep the node logs", "demo: the traffic ended early: %w", t.err)
 	}
 	return loadVerdict("demo", "account and merchant", report)
 }

@@ -88,6 +88,8 @@ func (f *fakeNode) intercept(ctx context.Context, req any, _ *grpc.UnaryServerIn
 	case "draining", "draining once":
 		return nil, refusal(codes.Unavailable, "DRAINING", "the node is stopping", nil,
 			&errdetails.RetryInfo{RetryDelay: durationpb.New(20 * time.Millisecond)})
+	case "starting":
+		return nil, refusal(codes.Unavailable, "NODE_STARTING", "the node is starting: waiting for 2 more nodes", nil)
 	case "slow":
 		<-ctx.Done()
 		return nil, status.FromContextError(ctx.Err()).Err()

@@ -11,10 +11,10 @@ import (
 )
 
 // exits is the last section of every help text.
-const exits = `  0  done
-  1  failed, or found something wrong
-  2  not understood: nothing was tried
-  3  no node answered at the target`
+const exits = `  0  success
+  1  the command failed or found a problem
+  2  invalid usage; nothing was done
+  3  the target node is unreachable or still starting`
 
 // help prints the help of a command in the order of a manual page. It is our own, because the help of cobra puts the
 // examples before the commands and has no exit codes, and that of charm.land/fang cuts examples that are wider than the
@@ -23,11 +23,16 @@ func (a *app) help(cmd *cobra.Command, _ []string) {
 	s := sections{paint: a.screen.out}
 	s.WriteString(reflow(cmp.Or(cmd.Long, cmd.Short)))
 	s.add("USAGE", "  "+usageLine(cmd))
-	s.add("COMMANDS", commandList(cmd))
+	ungrouped := "COMMANDS"
+	for _, g := range cmd.Groups() {
+		s.add(g.Title, commandList(cmd, g.ID))
+		ungrouped = "OTHER COMMANDS"
+	}
+	s.add(ungrouped, commandList(cmd, ""))
 	s.add("EXAMPLES", strings.Trim(cmd.Example, "\n"))
 	s.add("FLAGS", flagList(cmd.LocalFlags()))
 	if cmd.HasParent() {
-		s.add("FLAGS OF EVERY COMMAND", flagList(cmd.InheritedFlags()))
+		s.add("INHERITED FLAGS", flagList(cmd.InheritedFlags()))
 	}
 	s.add("EXIT CODES", exits)
 	fmt.Fprint(a.Out, s.String())
@@ -37,7 +42,7 @@ func (a *app) help(cmd *cobra.Command, _ []string) {
 func (a *app) helpCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:    "help [COMMAND]",
-		Short:  "show the help of a command",
+		Short:  "Show help for a command",
 		Hidden: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			found, rest, err := cmd.Root().Find(args)
@@ -70,14 +75,23 @@ func usageLine(cmd *cobra.Command) string {
 	return line
 }
 
-func commandList(cmd *cobra.Command) string {
+// addSection adds commands that the parent's help lists under one title.
+func addSection(parent *cobra.Command, title string, commands ...*cobra.Command) {
+	parent.AddGroup(&cobra.Group{ID: title, Title: title})
+	for _, c := range commands {
+		c.GroupID = title
+	}
+	parent.AddCommand(commands...)
+}
+
+func commandList(cmd *cobra.Command, group string) string {
 	width := 0
 	for _, c := range cmd.Commands() {
 		width = max(width, len(c.Name()))
 	}
 	var lines []string
 	for _, c := range cmd.Commands() {
-		if c.IsAvailableCommand() {
+		if c.IsAvailableCommand() && c.GroupID == group {
 			lines = append(lines, fmt.Sprintf("  %-*s  %s", width, c.Name(), c.Short))
 		}
 	}

@@ -17,7 +17,7 @@ func (a *app) kindCommand() *cobra.Command {
 	t := &target{}
 	cmd := &cobra.Command{
 		Use:     "kind",
-		Short:   "look at the kinds of grains that a node runs, and the events they take",
+		Short:   "Inspect grain kinds and their messages",
 		Example: "  granary kind ls\n  granary kind show account",
 	}
 	t.addTo(cmd)
@@ -82,10 +82,10 @@ func typeOf(name string, fields []*granaryv1.Field, example string) eventTypeJSO
 func (a *app) kindListCommand(t *target) *cobra.Command {
 	return &cobra.Command{
 		Use:   "ls",
-		Short: "list the kinds",
+		Short: "List kinds",
 		Long: `Lists the kinds that the node runs.
 
-With -o json: one object a line, as granary kind show gives it.`,
+JSON output, one object per line: as for "granary kind show".`,
 		Example: "  granary kind ls",
 		Args:    noArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -132,17 +132,15 @@ func eventNames(k *granaryv1.Kind) string {
 func (a *app) kindShowCommand(t *target) *cobra.Command {
 	return &cobra.Command{
 		Use:   "show KIND",
-		Short: "show a kind: its state, its events and queries, their fields, and an example of each",
-		Long: `Shows a kind: its state, each event that it takes and each query that it answers with its fields, and for each a line
-that publishes or asks an example.
+		Short: "Show a kind's events and queries, with examples",
+		Long: `Shows a kind's state type, events and queries, with their fields and example commands.
 
-With -o json: an object with name, version, earlierVersions (whose logic is kept; may be left out), description,
-state, idWindow (how long event ids are remembered), events ([{"name", "fields": [{"name", "type"}], "example"}]),
-queries (as events, with the type of the answer in reply; may be left out) and streams (may be left out).`,
+JSON output: name, version, description, state, idWindow (the deduplication window), events (name, fields,
+example) and, if any, earlierVersions, queries (like events, plus reply) and streams.`,
 		Example: "  granary kind show account",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 1 {
-				return usageFailure(cmd, "%s wants one kind, for example account", cmd.CommandPath())
+				return usageFailure(cmd, "%s takes one kind, for example account", cmd.CommandPath())
 			}
 			return nil
 		},
@@ -190,10 +188,11 @@ func (a *app) describeKind(k kindJSON, t *target) error {
 	bold := a.screen.out.bold
 	earlier := ""
 	if len(k.Earlier) > 0 {
-		earlier = fmt.Sprintf(" (keeps %s)", strings.ReplaceAll(strings.Trim(fmt.Sprint(k.Earlier), "[]"), " ", ", "))
+		earlier = fmt.Sprintf(" (earlier versions: %s)",
+			strings.ReplaceAll(strings.Trim(fmt.Sprint(k.Earlier), "[]"), " ", ", "))
 	}
 	fmt.Fprintf(a.Out, "%s version %d%s: %s\n", bold(plain(k.Name)), k.Version, earlier, plain(k.Description))
-	fmt.Fprintf(a.Out, "state %s, event ids are remembered for %s\n", plain(k.State), k.IDWindow)
+	fmt.Fprintf(a.Out, "state %s, deduplication window %s\n", plain(k.State), k.IDWindow)
 	if len(k.Streams) > 0 {
 		fmt.Fprintf(a.Out, "publishes to %s\n", plain(strings.Join(k.Streams, ", ")))
 	}
@@ -214,7 +213,7 @@ func (a *app) describeKind(k kindJSON, t *target) error {
 		}
 	}
 	for _, q := range k.Queries {
-		fmt.Fprintf(a.Out, "\n%s, a query answered with %s\n", bold(plain(q.Name)), plain(q.Reply))
+		fmt.Fprintf(a.Out, "\n%s (query, returns %s)\n", bold(plain(q.Name)), plain(q.Reply))
 		fields(q.Fields)
 		if q.Example != nil {
 			fmt.Fprintf(a.Out, "  %s\n", queryExample(k.Name+"/1", q, string(t.address[0])))

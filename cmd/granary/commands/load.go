@@ -12,17 +12,14 @@ import (
 func (a *app) loadCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "load",
-		Short: "put a node under load, and prove what became of every event",
+		Short: "Run load tests and verify the results",
 		Example: `  granary load run transactions --for 10s
-  granary load run ratings
-  granary load run measurements
-  granary load run probe --for 10s
   granary load baseline`,
 	}
 	run := a.group(&cobra.Command{
 		Use:     "run",
-		Short:   "run a workload against a node",
-		Example: "  granary load run transactions --for 10s\n  granary load run ratings\n  granary load run measurements\n  granary load run probe --for 10s",
+		Short:   "Run a workload against a cluster",
+		Example: "  granary load run transactions --for 10s",
 	}, a.loadTransactionsCommand(), a.loadRatingsCommand(), a.loadMeasurementsCommand(), a.loadProbeCommand())
 	return a.group(cmd, run, a.loadBaselineCommand(), a.loadBaselineServerCommand())
 }
@@ -43,13 +40,13 @@ func (a *app) loadBaselineCommand() *cobra.Command {
 	var o baseline.Options
 	cmd := &cobra.Command{
 		Use:   "baseline",
-		Short: "measure the bare pipeline that a node's speed is held against",
-		Long: `Measures what this machine can do at best: a bare pipeline (stream, hash, fold, one synced commit, answer) without
-grains, consensus, deduplication or recovery, in a process of its own. Needs no node. Compare figures of the same
-machine and the same hour only, and with those of load run measurements: it sends the same to a node.
+		Short: "Benchmark a minimal pipeline for comparison",
+		Long: `Measures this machine's upper bound with a minimal server that streams, hashes, applies, syncs and
+acknowledges events, without grains, consensus, deduplication or recovery. It needs no node. Compare it with
+"granary load run measurements", run right afterwards on the same machine.
 
-With -o json: an object with events, seconds, events_per_second, p50_ms, p99_ms, server_us_per_event,
-client_us_per_event, commits and event_bytes.`,
+JSON output: events, seconds, events_per_second, p50_ms, p99_ms, server_us_per_event, client_us_per_event,
+commits, event_bytes.`,
 		Example: `  granary load baseline
   granary load baseline --unary 64`,
 		Args: noArguments,
@@ -60,11 +57,12 @@ client_us_per_event, commits and event_bytes.`,
 	f := cmd.Flags()
 	f.DurationVar(&o.For, "for", 0, "how long to measure (default 5s)")
 	f.IntVar(&o.Streams, "streams", 0, "`number` of streams (default 4)")
-	f.IntVar(&o.Batch, "batch", 0, "`number` of events in a batch (default 100)")
-	f.IntVar(&o.Accounts, "accounts", 0, "`number` of different entities (default 10000)")
-	f.IntVar(&o.Unary, "unary", 0, "`number` of callers that send one event a call, instead of streams")
-	f.BoolVar(&o.Scatter, "scatter", false, "spread the events of each batch over all shards")
-	f.StringVar(&o.Dir, "data-dir", "", "`folder` to write to, emptied first; without it a temporary one")
+	f.IntVar(&o.Batch, "batch", 0, "`number` of events per batch (default 100)")
+	f.IntVar(&o.Accounts, "accounts", 0, "`number` of distinct keys (default 10000)")
+	f.IntVar(&o.Unary, "unary", 0, "use this `number` of unary callers instead of streams")
+	f.BoolVar(&o.Scatter, "scatter", false, "spread each batch over all shards")
+	f.StringVar(&o.Dir, "data-dir", "",
+		"`directory` to write to; its contents are deleted first (default: a temporary one)")
 	_ = cmd.MarkFlagDirname("data-dir")
 	return cmd
 }
@@ -84,7 +82,8 @@ func (a *app) baseline(ctx context.Context, o baseline.Options) error {
 		figure{"events", count(r.Events)},
 		figure{"rate", count(uint64(r.Rate)) + " events/s"},
 		figure{"latency", millis(r.P50) + " p50, " + millis(r.P99) + " p99"},
-		figure{"processor", micros(r.ServerMicros) + " an event in the server, " + micros(r.ClientMicros) + " in the client"},
+		figure{"CPU",
+			micros(r.ServerMicros) + " per event in the server, " + micros(r.ClientMicros) + " in the client"},
 		figure{"commits", count(r.Commits)},
 	)
 }

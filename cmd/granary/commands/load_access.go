@@ -36,7 +36,7 @@ func (m *accessMode) Set(text string) error {
 			return m.Check()
 		}
 	}
-	return errors.New("want handbook, uniform, or zipf:1.1 with any exponent above 1")
+	return errors.New("want handbook, uniform or zipf:S with S above 1, for example zipf:1.1")
 }
 
 // own tells whether the handbook's way is not wanted.

@@ -24,27 +24,24 @@ func (a *app) loadMeasurementsCommand() *cobra.Command {
 	t, l := &target{}, loadMeasurements{}
 	cmd := &cobra.Command{
 		Use:   "measurements",
-		Short: "the least that a grain can be told, to see what a node costs beside the bare pipeline",
-		Long: `Streams what load baseline sends to its bare pipeline, events of the same size for as many entities, to grains that do the
-same with them: count, sum, and keep the last. So the distance between the two figures is what ordered turns, a journal,
-deduplication and recovery cost, and nothing of what a kind does with its events.
+		Short: "Send minimal events to measure runtime overhead",
+		Long: `Sends the workload of "granary load baseline" to grains that only count and sum. The difference
+between the two results is the cost of ordering, journaling, deduplication and recovery. Exits 1 if the grains'
+counts do not match the acknowledged events.
 
-Then all grains are read, and must have counted what was acknowledged. If not, the exit code is 1.
-
-With -o json: an object with load as of load run transactions, and recount (probes, measured). With --asks also asks
-(asked, answered, failed, latency).`,
+JSON output: load and asks as for "granary load run transactions", and recount (probes, measured).`,
 		Example: `  granary load run measurements --for 10s
   granary load run measurements --rate 20000 --asks 1000 --for 1m`,
 		Args: noArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if l.probes < 1 || l.driver.For <= 0 {
-				return usageFailure(cmd, "--probes and --for must be more than 0")
+				return usageFailure(cmd, "--probes and --for must be positive")
 			}
 			if l.unary < 0 || l.unary > 0 && (l.rate != 0 || cmd.Flags().Changed("streams") || cmd.Flags().Changed("batch")) {
-				return usageFailure(cmd, "--unary wants a number of at least 0, and goes with no --rate, --streams or --batch")
+				return usageFailure(cmd, "--unary cannot be negative or combined with --rate, --streams or --batch")
 			}
 			if l.asks < 0 || l.asks > 0 && l.unary > 0 || math.IsNaN(l.asks) || math.IsInf(l.asks, 0) {
-				return usageFailure(cmd, "--asks wants a number of at least 0, and goes with no --unary")
+				return usageFailure(cmd, "--asks must be a non-negative number and cannot be combined with --unary")
 			}
 			return a.loadMeasurements(cmd.Context(), t, l)
 		},
@@ -52,11 +49,11 @@ With -o json: an object with load as of load run transactions, and recount (prob
 	t.addTo(cmd)
 	l.addTo(cmd)
 	f := cmd.Flags()
-	f.DurationVar(&l.driver.For, "for", 10*time.Second, "how long")
-	f.IntVar(&l.unary, "unary", 0, "`number` of callers that publish one event a call, instead of streams")
-	f.Uint32Var(&l.probes, "probes", 10_000, "`number` of grains that are measured")
-	f.Float64Var(&l.asks, "asks", 0, "`asks` a second beside the load: 10,000 accounts ask whether they may pay, and merchants decide")
-	f.Uint64Var(&l.seed, "seed", 0, "the same `number` generates the same measurements")
+	f.DurationVar(&l.driver.For, "for", 10*time.Second, "how long to run")
+	f.IntVar(&l.unary, "unary", 0, "use this `number` of unary callers instead of streams")
+	f.Uint32Var(&l.probes, "probes", 10_000, "`number` of grains")
+	f.Float64Var(&l.asks, "asks", 0, "also send Authorize asks to 10,000 other accounts at this `rate` per second")
+	f.Uint64Var(&l.seed, "seed", 0, "random `seed`")
 	return cmd
 }
 

@@ -53,7 +53,7 @@ func (r *eventRate) Set(text string) error {
 	}
 	n, err := strconv.ParseFloat(text, 64)
 	if err != nil || n <= 0 || math.IsInf(n, 0) || math.IsNaN(n) {
-		return errors.New("want a number of events a second, or max")
+		return errors.New("want a positive number of events per second, or max")
 	}
 	*r = eventRate(n)
 	return nil

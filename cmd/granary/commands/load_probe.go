@@ -28,37 +28,34 @@ func (a *app) loadProbeCommand() *cobra.Command {
 	t, p := &target{}, probe{}
 	cmd := &cobra.Command{
 		Use:   "probe",
-		Short: "lists that show what was lost, done twice or put in another order, and a judge",
-		Long: `Lets clients append values to the lists of a few contended and many other grains of kind probe, pass some of them on
-with an amount, repeat themselves, and read. Half of them are producers with a stream, the others send one event a
-call, with an id. They go on through restarts of the node: what has no answer is sent again.
+		Short: "Check linearizability and exactly-once delivery",
+		Long: `Runs concurrent clients that append to, transfer between and read grains of kind probe. Half use
+streams and half unary calls; all retry through node restarts.
 
-Then a judge holds what each client was told to what is there. Nothing acknowledged may be lost, nothing be there
-twice, no read be older than one before it; producers keep their order, each send arrives once, amounts add up, and
-states are the fold of their histories. If not, the exit code is 1, and what clients did with the grain in question
-is shown.
+A history checker then looks for lost, duplicated or reordered events, stale reads, wrong totals and states that
+differ from replay. On a violation, it prints the grain's operations and exits 1. Ctrl-C skips to the check; a
+second one exits.
 
-SIGINT ends the load early, and the judge is still heard; a second one ends at once.
-
-With -o json: an object with run, seed, seconds, judge_seconds, operations, ok, failed, unknown, contended, known,
-resent, reconnects, refusals, latency, grains, values, received, second_opinions, found, violations and story.`,
+JSON output: run, seed, seconds, judge_seconds, operations, ok, failed, unknown, contended, known, resent,
+reconnects, refusals, latency, grains, values, received, second_opinions, found, violations, story.`,
 		Example: `  granary load run probe --for 10s
   granary load run probe --for 10m --clients 32 --seed 7 -o json`,
 		Args: noArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if p.Clients < 1 || p.Grains < 1 || p.lasts <= 0 || p.Pause < 0 {
-				return usageFailure(cmd, "%s: --clients, --grains and --for must be more than 0, and --pause not less", cmd.CommandPath())
+				return usageFailure(cmd, "%s: --clients, --grains and --for must be positive, "+
+					"and --pause must not be negative", cmd.CommandPath())
 			}
 			return a.loadProbe(cmd.Context(), t, p)
 		},
 	}
 	t.addTo(cmd)
 	f := cmd.Flags()
-	f.DurationVar(&p.lasts, "for", time.Minute, "how long the clients work")
+	f.DurationVar(&p.lasts, "for", time.Minute, "how long to run")
 	f.IntVar(&p.Clients, "clients", 12, "`number` of clients")
-	f.IntVar(&p.Grains, "grains", 64, "`number` of grains that are written to at a time, beside the 4 contended ones")
-	f.DurationVar(&p.Pause, "pause", 0, "how long a client waits between two operations, on average")
-	f.Uint64Var(&p.Seed, "seed", 0, "the same `number` draws the same operations; 0 takes a fresh one")
+	f.IntVar(&p.Grains, "grains", 64, "`number` of grains in use at a time, in addition to 4 contended ones")
+	f.DurationVar(&p.Pause, "pause", 0, "mean delay between a client's operations")
+	f.Uint64Var(&p.Seed, "seed", 0, "random `seed`; 0 picks one")
 	return cmd
 }
 
@@ -105,7 +102,8 @@ func hasProbe(ctx context.Context, conn *nodeConn) error {
 		return conn.callFailure(loadProbe, err)
 	}
 	if !slices.ContainsFunc(kinds.GetKinds(), func(k *granaryv1.Kind) bool { return k.GetName() == workload.Kind }) {
-		return failed("granary kind ls shows what it runs", loadProbe+": the node at %s does not run the kind %s", conn.target, workload.Kind)
+		return failed("list the available kinds with: granary kind ls",
+			loadProbe+": the node at %s does not run the kind %s", conn.target, workload.Kind)
 	}
 	return nil
 }
@@ -135,7 +133,7 @@ func (a *app) letWork(ctx context.Context, clients *crowd.Crowd, lasts time.Dura
 func (a *app) hearJudge(ctx context.Context, clients *crowd.Crowd) (*crowd.Report, error) {
 	live := a.newLiveLine()
 	defer live.clear()
-	live.show("judge: waits until all sends have arrived, and reads every grain back")
+	live.show("checking: waiting for pending sends, then reading every grain")
 	return clients.Finish(ctx)
 }
 
@@ -155,11 +153,14 @@ func (a *app) showProbe(r *crowd.Report) error {
 	}
 	figures = append(figures,
 		figure{"rate", fmt.Sprintf("%s operations/s over %.1f s", count(int(float64(r.OK)/max(r.Seconds, 1e-3))), r.Seconds)},
-		figure{"latency", fmt.Sprintf("%s p50, %s p99, %s most", millis(r.Latency.P50), millis(r.Latency.P99), millis(r.Latency.Max))},
-		figure{"repeated", fmt.Sprintf("%s known already; %s again by producers, in %s", several(r.Known, "event"), count(r.Resent), several(r.Reconnects, "reconnect"))},
+		figure{"latency",
+			fmt.Sprintf("%s p50, %s p99, %s max", millis(r.Latency.P50), millis(r.Latency.P99), millis(r.Latency.Max))},
+		figure{"retries", fmt.Sprintf("%s deduplicated; %s resent by producers after %s", several(r.Known, "event"),
+			count(r.Resent), several(r.Reconnects, "reconnect"))},
 		figure{},
-		figure{"judged", fmt.Sprintf("%s and their histories, read back in %.1f s; porcupine asked about %s", several(r.Grains, "grain"), r.JudgeSeconds, count(r.SecondOpinions))},
-		figure{"values", fmt.Sprintf("%s in their lists, %s received", count(r.Values), several(r.Received, "send"))},
+		figure{"checked", fmt.Sprintf("%s and their histories in %.1f s; %s also checked with Porcupine",
+			several(r.Grains, "grain"), r.JudgeSeconds, count(r.SecondOpinions))},
+		figure{"values", fmt.Sprintf("%s appended, %s received", count(r.Values), several(r.Received, "send"))},
 		figure{"violations", count(r.Found)},
 	)
 	if err := a.figures(figures...); err != nil {
@@ -177,7 +178,8 @@ func (a *app) showProbe(r *crowd.Report) error {
 	if !r.Clean() || r.OK == 0 || r.Grains == 0 {
 		return nil
 	}
-	_, err := fmt.Fprintln(a.Out, a.screen.out.green("nothing lost, nothing twice, nothing out of order; each send once, amounts as recounted"))
+	_, err := fmt.Fprintln(a.Out,
+		a.screen.out.green("verified: no events or sends lost, duplicated or reordered; totals match"))
 	return err
 }
 
@@ -193,10 +195,11 @@ func refusals(r *crowd.Report) map[string]uint64 {
 func probeVerdict(r *crowd.Report) error {
 	switch {
 	case !r.Clean():
-		return failed("stop the node, keep its data folder, and run: granary verify --data-dir DIR",
-			loadProbe+": the judge found %s (above)", several(r.Found, "violation"))
+		return failed("stop the node, keep its data directory, and run: granary verify --data-dir DIR",
+			loadProbe+": the history checker found %s (listed above)", several(r.Found, "violation"))
 	case r.OK == 0:
-		return failed("granary kind ls shows whether the node answers", loadProbe+": nothing was acknowledged%s", listed(refusals(r)))
+		return failed("check the cluster with: granary status", loadProbe+": nothing was acknowledged%s",
+			listed(refusals(r)))
 	}
 	return nil
 }

@@ -27,15 +27,15 @@ type loadShape struct {
 
 func (s *loadShape) addTo(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.Var(&s.rate, "rate", "`events` a second, or max")
-	f.IntVar(&s.driver.Streams, "streams", 4, "`number` of producers, each with a stream of its own")
-	f.IntVar(&s.driver.Batch, "batch", 100, "`number` of events in a batch, 1 to 1000")
+	f.Var(&s.rate, "rate", "event `rate` per second, or max")
+	f.IntVar(&s.driver.Streams, "streams", 4, "`number` of producer streams")
+	f.IntVar(&s.driver.Batch, "batch", 100, "`number` of events per batch, 1 to 1000")
 }
 
 // addLedger is for the loads that have one.
 func (s *loadShape) addLedger(cmd *cobra.Command) {
 	s.ledger = ledgerFull
-	cmd.Flags().Var(&s.ledger, "ledger", "`full`, sample (a tenth of the grains), or off")
+	cmd.Flags().Var(&s.ledger, "ledger", "verification `mode`: full, sample (10% of grains) or off")
 	_ = cmd.RegisterFlagCompletionFunc("ledger", cobra.FixedCompletions([]string{"full", "sample", "off"}, cobra.ShellCompDirectiveNoFileComp))
 }
 
@@ -104,9 +104,9 @@ func prove[T any](ctx context.Context, a *app, t *target, s loadShape, p proof[T
 	}
 	switch {
 	case checkErr != nil:
-		return conns[0].callFailure(p.what+": the ledger", checkErr)
+		return conns[0].callFailure(p.what+": verifying events", checkErr)
 	case judgeErr != nil:
-		return conns[0].callFailure(p.what+": what comes next", judgeErr)
+		return conns[0].callFailure(p.what+": evaluating recommendations", judgeErr)
 	case err != nil && !errors.Is(err, context.Canceled):
 		return conns[0].callFailure(p.what, err)
 	}
@@ -198,7 +198,7 @@ func (a *app) checkLedger(
 	live := a.newLiveLine()
 	defer live.clear()
 	o := ledger.Options{Progress: func(done, total int) {
-		live.show(fmt.Sprintf("ledger: %s of %s read back", count(done), several(total, "grain")))
+		live.show(fmt.Sprintf("verifying: %s of %s read", count(done), several(total, "grain")))
 	}}
 	if mode == ledgerSample {
 		o.Sample = 0.1
@@ -217,18 +217,22 @@ func (a *app) showLoad(report loadReport) error {
 		{"refused", count(r.Refused) + listed(r.Refusals)},
 		{"unknown", count(r.Unknown)},
 		{"rate", fmt.Sprintf("%s events/s over %.1f s", count(uint64(r.Rate)), r.Seconds)},
-		{"latency", fmt.Sprintf("%s p50, %s p90, %s p99, %s p99.9, %s most", millis(r.Latency.P50), millis(r.Latency.P90),
-			millis(r.Latency.P99), millis(r.Latency.P999), millis(r.Latency.Max))},
+		{"latency",
+			fmt.Sprintf("%s p50, %s p90, %s p99, %s p99.9, %s max", millis(r.Latency.P50), millis(r.Latency.P90),
+				millis(r.Latency.P99), millis(r.Latency.P999), millis(r.Latency.Max))},
 	}
 	if r.Late > 0 {
-		figures = append(figures, figure{"late", millis(r.Late) + " at most behind the intended time"})
+		figures = append(figures, figure{"late", millis(r.Late) + " max behind schedule"})
 	}
 	if r.Reconnects > 0 {
-		figures = append(figures, figure{"reconnects", fmt.Sprintf("%s, after which %s", count(r.Reconnects), several(r.Duplicates, "event")+" were known already")})
+		figures = append(figures, figure{"reconnects",
+			fmt.Sprintf("%s, with %s", count(r.Reconnects), several(r.Duplicates, "event")+" deduplicated")})
 	}
 	if x := report.Asks; x != nil {
-		figures = append(figures, figure{"asks", fmt.Sprintf("%s, %s answered%s; %s p50, %s p90, %s p99, %s most", count(x.Asked), count(x.Answered),
-			listed(x.Failed), millis(x.Latency.P50), millis(x.Latency.P90), millis(x.Latency.P99), millis(x.Latency.Max))})
+		figures = append(figures, figure{"asks",
+			fmt.Sprintf("%s, %s answered%s; %s p50, %s p90, %s p99, %s max", count(x.Asked), count(x.Answered),
+				listed(x.Failed), millis(x.Latency.P50), millis(x.Latency.P90), millis(x.Latency.P99),
+				millis(x.Latency.Max))})
 	}
 	if l != nil {
 		figures = append(figures, ledgerFigures(l)...)
@@ -254,17 +258,18 @@ func ledgerFigures(l *ledger.Report) []figure {
 	figures := []figure{
 		{"", ""},
 		{"ledger", fmt.Sprintf("%s of %s, read back in %.1f s", several(l.Checked, "event"), grains, l.Seconds)},
-		{"folded", count(l.Folded)},
+		{"applied", count(l.Folded)},
 		{"missing", count(l.Missing)},
-		{"twice", count(l.Twice)},
-		{"passed on", fmt.Sprintf("%s, missing %s, twice %s", count(l.Passed), count(l.PassedMissing), count(l.PassedTwice))},
+		{"duplicated", count(l.Twice)},
+		{"forwarded", fmt.Sprintf("%s, missing %s, duplicated %s", count(l.Passed), count(l.PassedMissing),
+			count(l.PassedTwice))},
 	}
 	for _, f := range []struct {
 		name string
 		n    uint64
 	}{
-		{"out of order", l.OutOfOrder}, {"altered", l.Altered}, {"uninvited", l.Uninvited},
-		{"wrong states", l.WrongStates}, {"broken", l.BrokenHistories}, {"of others", l.Foreign},
+		{"out of order", l.OutOfOrder}, {"altered", l.Altered}, {"unexpected", l.Uninvited},
+		{"wrong states", l.WrongStates}, {"bad histories", l.BrokenHistories}, {"other sources", l.Foreign},
 	} {
 		if f.n > 0 {
 			figures = append(figures, figure{f.name, count(f.n)})
@@ -281,7 +286,8 @@ func (a *app) showFindings(l *ledger.Report) error {
 		fmt.Fprintf(a.Out, "  %s\n", plain(finding))
 	}
 	if l.OK() {
-		_, err := fmt.Fprintln(a.Out, a.screen.out.green("nothing missing, nothing twice, counts and sums as recounted"))
+		_, err := fmt.Fprintln(a.Out,
+			a.screen.out.green("verified: no events lost or duplicated; counts and sums match"))
 		return err
 	}
 	return nil
@@ -292,13 +298,14 @@ func loadVerdict(what, kinds string, report loadReport) error {
 	r, l := report.Load, report.Ledger
 	switch {
 	case l != nil && !l.OK():
-		return failed("stop the node, keep its data folder, and run: granary verify --data-dir DIR",
-			"%s: the ledger does not add up: %s missing, %s twice (more above)",
+		return failed("stop the node, keep its data directory, and run: granary verify --data-dir DIR",
+			"%s: verification failed: %s missing, %s duplicated (details above)",
 			what, count(l.Missing+l.PassedMissing), count(l.Twice+l.PassedTwice))
 	case report.Recount != nil && report.Recount.Wrong(r.Acknowledged, r.Unknown) != "":
-		return failed("stop the node, keep its data folder, and run: granary verify --data-dir DIR", "%s: %s", what, report.Recount.Wrong(r.Acknowledged, r.Unknown))
+		return failed("stop the node, keep its data directory, and run: granary verify --data-dir DIR", "%s: %s", what,
+			report.Recount.Wrong(r.Acknowledged, r.Unknown))
 	case r.Sent > 0 && r.Acknowledged == 0:
-		return failed("granary kind ls shows whether the node runs the kinds "+kinds,
+		return failed("check that granary kind ls lists "+kinds,
 			"%s: no event was acknowledged%s", what, listed(r.Refusals))
 	}
 	return nil

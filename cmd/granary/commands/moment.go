@@ -20,7 +20,8 @@ func parseMoment(text string, now time.Time) (time.Time, error) {
 	if ago, err := parseAge(text); err == nil {
 		return now.Add(-ago.Abs()).UTC(), nil
 	}
-	return time.Time{}, fmt.Errorf("%q is no time: want 2026-03-01T12:00:00Z, 2026-03-01, or how long ago, as 10m or 2d", text)
+	return time.Time{},
+		fmt.Errorf("invalid time %q: want 2026-03-01T12:00:00Z, 2026-03-01, or an age such as 10m or 2d", text)
 }
 
 // parseAge is [time.ParseDuration] with days, which may only come first: 2d12h.

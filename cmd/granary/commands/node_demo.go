@@ -26,44 +26,43 @@ type demoNode struct {
 	node string
 }
 
-// demoNodeHelp is what these commands have in common.
-const demoNodeHelp = `
-
-It is asked of the granary demo that runs on this machine, under the same user. Where several run, --demo names the folder
-of one. Nodes that are started otherwise are stopped and started like any process: docs/operate.md.`
+// demoNodeHelp starts the help of every command that controls a demo.
+const demoNodeHelp = `Requires a local "granary demo" run by the same user. `
 
 func (a *app) demoNodeCommand(use, short, long string, do func(context.Context, *demoNode) error) *cobra.Command {
 	d := &demoNode{}
 	_, takesNode, _ := strings.Cut(use, " ")
-	cmd := &cobra.Command{Use: use, Short: short, Long: long + demoNodeHelp,
+	cmd := &cobra.Command{Use: use, Short: short, Long: demoNodeHelp + long,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if takesNode == "" {
 				return noArguments(cmd, args)
 			}
 			if len(args) != 1 {
-				return usageFailure(cmd, "%s takes one argument, the id or the name of a node; got %d", cmd.CommandPath(), len(args))
+				return usageFailure(cmd, "%s takes one argument, a node id or name; got %d", cmd.CommandPath(),
+					len(args))
 			}
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if cmd.Flags().Changed("target") {
-				return usageFailure(cmd, "%s: --target does not go with it: it is asked of a demo, see --demo", cmd.CommandPath())
+				return usageFailure(cmd, "%s controls a local demo and does not accept --target; "+
+					"use --demo to choose one", cmd.CommandPath())
 			}
 			if takesNode != "" {
 				d.node = args[0]
 			}
 			return do(cmd.Context(), d)
 		}}
-	cmd.Flags().StringVar(&d.dir, "demo", "", "`folder` of the demo, as it said when it began")
-	cmd.Flags().DurationVar(&d.wait, "patience", time.Minute, "how long to wait until the node answers")
+	cmd.Flags().StringVar(&d.dir, "demo", "", "the demo's `directory`, if several demos are running")
+	cmd.Flags().DurationVar(&d.wait, "patience", time.Minute, "how long to wait for the node to respond")
 	return cmd
 }
 
 func (a *app) nodeAddCommand() *cobra.Command {
-	cmd := a.demoNodeCommand("add", "start one more node of the demo that runs here", `Starts one more node of the demo that runs on this machine. It joins the cluster and gets its share of replicas and leaders;
-granary top shows how. The command returns when the node is a member and answers.
+	const long = `Starts a new node and waits until it has joined. The cluster then rebalances.
 
-With -o json: an object with node (its id), name, pid, listen, config, dataDir and log.`, func(ctx context.Context, d *demoNode) error {
+JSON output: node (its id), name, pid, listen, config, dataDir, log.`
+	cmd := a.demoNodeCommand("add", "Add a node to the local demo", long, func(ctx context.Context, d *demoNode) error {
 		return a.changeDemo(ctx, "add", d, func(ctx context.Context, c *fleet.Control, _ string) (fleet.State, error) { return c.Add(ctx) })
 	})
 	cmd.Example = "  granary node add"
@@ -71,28 +70,33 @@ With -o json: an object with node (its id), name, pid, listen, config, dataDir a
 }
 
 func (a *app) nodeRestartCommand() *cobra.Command {
-	cmd := a.demoNodeCommand("restart NODE", "start a node of the demo that runs here again", `Starts a node of the demo that runs on this machine again, by its id or its name. One that runs is stopped first, in order:
-it hands over what it leads. The command returns when the node answers.
+	const long = `Restarts a node, given by id or name, and waits until it responds. A running node transfers
+leadership and shuts down first.
 
-With -o json: an object with node (its id), name, pid, listen, config, dataDir and log.`, func(ctx context.Context, d *demoNode) error {
-		return a.changeDemo(ctx, "restart", d, func(ctx context.Context, c *fleet.Control, name string) (fleet.State, error) {
-			return c.Restart(ctx, name)
+JSON output: as for "granary node add".`
+	cmd := a.demoNodeCommand("restart NODE", "Restart a node of the local demo", long,
+		func(ctx context.Context, d *demoNode) error {
+			return a.changeDemo(ctx, "restart", d,
+				func(ctx context.Context, c *fleet.Control, name string) (fleet.State, error) {
+					return c.Restart(ctx, name)
+				})
 		})
-	})
-	cmd.Example = "  granary node restart demo-b"
+	cmd.Example = "  granary node restart demo-a"
 	return cmd
 }
 
 func (a *app) nodeKillCommand() *cobra.Command {
-	cmd := a.demoNodeCommand("kill NODE", "kill a node of the demo that runs here", `Kills the process of a node of the demo that runs on this machine, by its id or its name, as a power cut would. Nobody starts
-it again but granary node restart.
+	const long = `Kills a node, given by id or name, to simulate a crash. It stays down until "granary node restart".
 
-With -o json: an object with name, pid, listen, config, dataDir, log and ended, which says how the process ended.`, func(ctx context.Context, d *demoNode) error {
-		return a.changeDemo(ctx, "kill", d, func(ctx context.Context, c *fleet.Control, name string) (fleet.State, error) {
-			return c.Kill(ctx, name)
+JSON output: name, pid, listen, config, dataDir, log, ended (the exit status).`
+	cmd := a.demoNodeCommand("kill NODE", "Kill a node of the local demo", long,
+		func(ctx context.Context, d *demoNode) error {
+			return a.changeDemo(ctx, "kill", d,
+				func(ctx context.Context, c *fleet.Control, name string) (fleet.State, error) {
+					return c.Kill(ctx, name)
+				})
 		})
-	})
-	cmd.Example = "  granary node kill demo-b"
+	cmd.Example = "  granary node kill demo-a"
 	return cmd
 }
 
@@ -116,15 +120,15 @@ func (a *app) changeDemo(ctx context.Context, verb string, d *demoNode, do func(
 	}
 	s, err := do(ctx, c, name)
 	if err != nil {
-		return failed("granary node ls --target HOST:PORT of one of its nodes", "node %s: %w", verb, err)
+		return failed("list the demo's nodes with: granary node ls --target HOST:PORT", "node %s: %w", verb, err)
 	}
 	out := demoNodeJSON{State: s}
-	text := fmt.Sprintf("%s (PID %d) is killed; to bring it back: granary node restart %s", s.Name, s.PID, s.Name)
+	text := fmt.Sprintf("killed %s (PID %d); restart it with: granary node restart %s", s.Name, s.PID, s.Name)
 	if s.Ended == "" {
 		if out.Node, err = a.awaitNode(ctx, verb, c, s, d.wait); err != nil {
 			return err
 		}
-		text = fmt.Sprintf("%s is node %d, listens at %s, PID %d", s.Name, out.Node, s.Listen, s.PID)
+		text = fmt.Sprintf("%s is node %d, listening on %s, PID %d", s.Name, out.Node, s.Listen, s.PID)
 	}
 	if a.format == formatJSON {
 		return a.printJSON(out)
@@ -138,7 +142,7 @@ func (a *app) findDemo(ctx context.Context, verb string, d *demoNode) (*fleet.Co
 	if d.dir != "" {
 		c := fleet.NewControl(d.dir)
 		if _, err := c.Nodes(ctx); err != nil {
-			return nil, failed("granary demo --nodes 3", "node %s: no demo runs in %s", verb, d.dir)
+			return nil, failed("granary demo --nodes 3", "node %s: no demo is running in %s", verb, d.dir)
 		}
 		return c, nil
 	}
@@ -147,13 +151,14 @@ func (a *app) findDemo(ctx context.Context, verb string, d *demoNode) (*fleet.Co
 	case err != nil:
 		return nil, err
 	case len(all) == 0:
-		return nil, failed("granary demo --nodes 3", "node %s: no demo runs on this machine, as far as the folder for temporary files tells (%s)", verb, os.TempDir())
+		return nil, failed("granary demo --nodes 3", "node %s: no running demo found in %s", verb, os.TempDir())
 	case len(all) > 1:
 		var dirs []string
 		for _, c := range all {
 			dirs = append(dirs, c.Dir)
 		}
-		return nil, failed(fmt.Sprintf("granary node %s --demo %s", verb, dirs[0]), "node %s: %d demos run on this machine: name one of %s", verb, len(dirs), strings.Join(dirs, ", "))
+		return nil, failed(fmt.Sprintf("granary node %s --demo %s", verb, dirs[0]),
+			"node %s: %d demos are running; choose one of %s", verb, len(dirs), strings.Join(dirs, ", "))
 	}
 	return all[0], nil
 }
@@ -178,10 +183,11 @@ func (a *app) demoName(ctx context.Context, verb string, c *fleet.Control, node 
 	hint := "granary node " + verb + " " + names[0]
 	id, err := strconv.ParseUint(node, 10, 64)
 	if err != nil {
-		return "", failed(hint, "node %s: the demo has no node %q, but %s", verb, node, strings.Join(names, ", "))
+		return "", failed(hint, "node %s: unknown node %q; the demo has %s", verb, node, strings.Join(names, ", "))
 	}
 	if len(t.address) == 0 {
-		return "", failed(hint, "node %s: no node runs that could tell which one is node %d: name it, one of %s", verb, id, strings.Join(names, ", "))
+		return "", failed(hint, "node %s: cannot look up node %d while all nodes are down; use a name: %s", verb, id,
+			strings.Join(names, ", "))
 	}
 	conn, err := t.dialPatient()
 	if err != nil {
@@ -197,7 +203,7 @@ func (a *app) demoName(ctx context.Context, verb string, c *fleet.Control, node 
 			return m.GetName(), nil
 		}
 	}
-	return "", failed(hint, "node %s: the cluster of the demo has no node %d; its nodes are called %s", verb, id, strings.Join(names, ", "))
+	return "", failed(hint, "node %s: unknown node %d; the demo has %s", verb, id, strings.Join(names, ", "))
 }
 
 // awaitNode waits until a node that was started answers, and returns its id.
@@ -217,13 +223,14 @@ func (a *app) awaitNode(ctx context.Context, verb string, c *fleet.Control, s fl
 		}
 		if all, err := c.Nodes(ctx); err == nil {
 			if i := slices.IndexFunc(all, func(o fleet.State) bool { return o.Name == s.Name }); i >= 0 && all[i].Ended != "" {
-				return 0, failed("less "+s.Log, "node %s: %s ended: %s: %s", verb, s.Name, all[i].Ended, lastLine(s.Log))
+				return 0, failed("less "+s.Log,
+					"node %s: %s exited: %s: %s", verb, s.Name, all[i].Ended, lastLine(s.Log))
 			}
 		}
 		if time.Now().After(end) {
-			return 0, failed("less "+s.Log, "node %s: %s runs, and does not answer after %v", verb, s.Name, patience)
+			return 0, failed("less "+s.Log, "node %s: %s started but did not respond within %v", verb, s.Name, patience)
 		}
-		live.show(s.Name + " starts")
+		live.show(s.Name + " is starting")
 		if !pause(ctx, 100*time.Millisecond) {
 			return 0, ctx.Err()
 		}

@@ -49,7 +49,7 @@ func TestDemoNodes(t *testing.T) {
 	if got := ask("kill", "24"); got.Name != "demo-b" || got.PID != b.PID || got.Ended != "signal: killed" || alive(b.PID) {
 		t.Errorf("%+v", got)
 	}
-	refused(ExitFailed, "demo-b does not run: signal: killed", "kill", "demo-b")
+	refused(ExitFailed, "demo-b is not running: signal: killed", "kill", "demo-b")
 	back := ask("restart", "demo-b")
 	if back.PID == b.PID || back.Listen != b.Listen || !alive(back.PID) {
 		t.Errorf("%+v was %+v", back, b)
@@ -57,15 +57,15 @@ func TestDemoNodes(t *testing.T) {
 	if got := ask("restart", "demo-b"); got.PID == back.PID || alive(back.PID) || !alive(got.PID) {
 		t.Errorf("%+v was %+v", got, back)
 	}
-	refused(ExitFailed, `no node "demo-x", but demo-a, demo-b, demo-c, demo-d`, "kill", "demo-x")
-	refused(ExitFailed, "has no node 7", "restart", "7")
+	refused(ExitFailed, `unknown node "demo-x"; the demo has demo-a, demo-b, demo-c, demo-d`, "kill", "demo-x")
+	refused(ExitFailed, "unknown node 7", "restart", "7")
 	refused(ExitUsage, "takes one argument", "kill")
-	refused(ExitUsage, "--target does not go with it", "add", "--target", "127.0.0.1:1")
-	refused(ExitFailed, "no demo runs in /elsewhere", "add", "--demo", "/elsewhere")
+	refused(ExitUsage, "does not accept --target", "add", "--target", "127.0.0.1:1")
+	refused(ExitFailed, "no demo is running in /elsewhere", "add", "--demo", "/elsewhere")
 	for len(ask("add").Name) > 0 && r.running(t, d.Dir) < maxDemoNodes {
 	}
-	refused(ExitFailed, "9 nodes run, and that is as many as may", "add")
-	if strings.Contains(r.err.String(), "is gone") {
+	refused(ExitFailed, "the maximum of 9 nodes is already running", "add")
+	if strings.Contains(r.err.String(), ") exited: ") {
 		t.Errorf("the demo is surprised by what was asked for: %s", r.err.String())
 	}
 	r.signals <- syscall.SIGINT
@@ -75,7 +75,7 @@ func TestDemoNodes(t *testing.T) {
 	if alive(added.PID) {
 		t.Error("a node that was added is still there")
 	}
-	refused(ExitFailed, "no demo runs on this machine", "add")
+	refused(ExitFailed, "no running demo found", "add")
 	if _, err := os.Stat(d.Dir); err == nil {
 		t.Error("the folder is still there")
 	}

@@ -23,26 +23,23 @@ func (a *app) nodeDrainCommand(t *target) *cobra.Command {
 	d := &drain{}
 	cmd := &cobra.Command{
 		Use:   "drain NODE",
-		Short: "move everything off a node and take it out of the cluster",
-		Long: `Moves everything off a node, which is named by its id or its name: its leaders first, then its replicas. When it holds
-nothing more, it closes its door to clients, who go on with other nodes, and leaves the cluster. Its process says so, and
-may be stopped then. It is not let in again; to have it back, start it with an empty folder.
+		Short: "Move all replicas off a node and remove it",
+		Long: `Moves all replicas and leaders off a node, given by id or name. The node then stops serving clients
+and leaves the cluster, and you can stop its process. It can rejoin only with an empty data directory. The last
+node cannot be drained.
 
-The command returns at once, and a second one says how far the drain is; --wait stays until the node has left. Until
-nothing is left on it, --cancel takes the drain back. It is refused where fewer nodes would be left than the replication
-factor, unless --force says that surviving fewer failures is meant. The last node is never drained.
+The drain runs in the background; repeat the command to see its progress.
 
-With -o json: an object with node, name, state (under_way, over, left, or none after --cancel), replicas, leaders and
-changed.`,
-		Example: `  granary node drain 4 --wait
-  granary node drain demo-d
-  granary node drain 4 --cancel`,
+JSON output: node, name, state (under_way, over, left, or none after --cancel), replicas, leaders, changed.`,
+		Example: `  # In a cluster of four or more nodes:
+  granary node drain 4 --wait`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 1 {
-				return usageFailure(cmd, "%s takes one argument, the id or the name of a node; got %d", cmd.CommandPath(), len(args))
+				return usageFailure(cmd, "%s takes one argument, a node id or name; got %d", cmd.CommandPath(),
+					len(args))
 			}
 			if d.cancel && (d.force || d.wait) {
-				return usageFailure(cmd, "%s: --cancel goes with neither --force nor --wait", cmd.CommandPath())
+				return usageFailure(cmd, "%s: --cancel cannot be combined with --force or --wait", cmd.CommandPath())
 			}
 			return nil
 		},
@@ -52,9 +49,9 @@ changed.`,
 		},
 	}
 	f := cmd.Flags()
-	f.BoolVar(&d.force, "force", false, "also if fewer nodes are left than the replication factor")
-	f.BoolVar(&d.cancel, "cancel", false, "take the drain back")
-	f.BoolVar(&d.wait, "wait", false, "stay until the node has left")
+	f.BoolVar(&d.force, "force", false, "drain even if fewer nodes than the replication factor remain")
+	f.BoolVar(&d.cancel, "cancel", false, "cancel a drain in progress")
+	f.BoolVar(&d.wait, "wait", false, "wait until the node has left the cluster")
 	return cmd
 }
 
@@ -108,14 +105,15 @@ func drainText(r *granaryv1.DrainNodeResponse) string {
 		if !r.GetChanged() {
 			already = " already"
 		}
-		return fmt.Sprintf("%s is being drained%s: %s left", node, already, leftOf(r.GetReplicas(), r.GetLeaders()))
+		return fmt.Sprintf("%s is%s draining: %s left", node, already, leftOf(r.GetReplicas(), r.GetLeaders()))
 	case granaryv1.DrainState_DRAIN_STATE_OVER:
 		return node + " is drained and about to leave"
 	case granaryv1.DrainState_DRAIN_STATE_LEFT:
-		return node + " has left the cluster: it may be stopped"
+		return node + " has left the cluster and can be stopped"
 	case granaryv1.DrainState_DRAIN_STATE_UNSPECIFIED:
 	}
-	return fmt.Sprintf("%s stays: it has %s, and gets its share again", node, leftOf(r.GetReplicas(), r.GetLeaders()))
+	return fmt.Sprintf("%s is no longer draining: it has %s, and the cluster will rebalance", node,
+		leftOf(r.GetReplicas(), r.GetLeaders()))
 }
 
 func leftOf(replicas, leaders uint32) string {
@@ -148,7 +146,7 @@ func (a *app) awaitDrain(ctx context.Context, t *target, conn *nodeConn, r *gran
 				return nil
 			}
 			if r.GetState() == granaryv1.DrainState_DRAIN_STATE_UNSPECIFIED {
-				return failed("granary node ls", "node drain: the drain of node %d was taken back meanwhile", r.GetNode())
+				return failed("granary node ls", "node drain: the drain of node %d was canceled", r.GetNode())
 			}
 		case ctx.Err() != nil:
 			return err
@@ -164,7 +162,8 @@ func (a *app) awaitDrain(ctx context.Context, t *target, conn *nodeConn, r *gran
 		}
 		live.show(plain(drainText(r)))
 		if !pause(ctx, drainEvery) {
-			return failed("granary node drain "+fmt.Sprint(r.GetNode())+" --cancel takes it back", "node drain: interrupted; the drain goes on")
+			return failed("granary node drain "+fmt.Sprint(r.GetNode())+" --cancel stops the drain",
+				"node drain: interrupted; the drain continues in the background")
 		}
 	}
 }

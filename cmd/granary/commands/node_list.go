@@ -15,7 +15,7 @@ func (a *app) nodeCommand() *cobra.Command {
 	t := &target{}
 	cmd := &cobra.Command{
 		Use:     "node",
-		Short:   "look at the nodes of the cluster, let one go, and change which of a demo run",
+		Short:   "List and drain nodes, and control demo nodes",
 		Example: "  granary node ls",
 	}
 	t.addTo(cmd)
@@ -25,14 +25,15 @@ func (a *app) nodeCommand() *cobra.Command {
 func (a *app) nodeListCommand(t *target) *cobra.Command {
 	return &cobra.Command{
 		Use:   "ls",
-		Short: "list the nodes of the cluster in the order of their ids",
-		Long: `Lists the nodes of the cluster as the node at --target sees them. HELD are the shards that a node has a replica of, LED
-those of them that it leads. On a narrow terminal some columns are left out; -o json has all.
+		Short: "List nodes",
+		Long: `Lists nodes as seen by the target node. HELD counts a node's replicas and LED the shards it leads.
+Narrow terminals omit some columns.
 
-With -o json: one object a line, with id, name, status (up, suspect or down), since, apiAddress, peerAddress,
-gossipAddress, zone, version, goarch, bootEpoch, shardsHeld, shardsLed, drain (under_way or over, of a node that is on
-its way out) and, where it is known, load (turns, residentGrains, residentBytes, diskBytes, refusesEvents, load, cpu and queue as fractions, work as the load of shard ls,
-memoryBytes, memoryLimitBytes, diskFreeBytes, diskTotalBytes, diskReserveBytes).`,
+JSON output, one object per line: id, name, status (up, suspect or down), since, apiAddress, peerAddress,
+gossipAddress, zone, version, goarch, bootEpoch, shardsHeld, shardsLed, drain (under_way or over) and, if known,
+load (turns, residentGrains, residentBytes, diskBytes, refusesEvents, memoryBytes, memoryLimitBytes,
+diskFreeBytes, diskTotalBytes, diskReserveBytes; the fractions load, cpu and queue; and work, like a shard's
+load).`,
 		Example: `  granary node ls
   granary node ls -o json | jq -r 'select(.status != "up").id'`,
 		Args: noArguments,
@@ -97,7 +98,7 @@ func (a *app) listNodes(ctx context.Context, t *target) error {
 		if l := n.GetLoad(); l != nil {
 			disk = bytesText(l.GetDiskBytes())
 			if l.GetRefusesEvents() {
-				status += ", refuses"
+				status += ", refusing events"
 			}
 		}
 		status += map[granaryv1.DrainState]string{granaryv1.DrainState_DRAIN_STATE_UNDER_WAY: ", draining", granaryv1.DrainState_DRAIN_STATE_OVER: ", drained"}[n.GetDrain()]

@@ -97,9 +97,10 @@ func (a *app) node(ctx context.Context, n *nodeRun) (err error) {
 	select {
 	case err := <-node.Done():
 		if err == nil {
-			err = errors.New("it ended by itself")
+			err = errors.New("unexpected exit")
 		}
-		return failed("the log above says more; start it again with the same data folder", "%s: the node at %s stopped: %w", n.command, node.Addr(), err)
+		return failed("check the log above, then restart with the same data directory",
+			"%s: the node at %s stopped: %w", n.command, node.Addr(), err)
 	case <-ctx.Done():
 		return a.stop(ctx, n.command, node)
 	}
@@ -107,7 +108,11 @@ func (a *app) node(ctx context.Context, n *nodeRun) (err error) {
 
 // limitTable are the limits of a node, a line each.
 func (a *app) limitTable() string {
+	if len(a.Limits) == 0 {
+		return ""
+	}
 	var s strings.Builder
+	s.WriteString("\nGateway limits (--limit NAME=VALUE) and their defaults:\n\n")
 	for _, l := range a.Limits {
 		fmt.Fprintf(&s, "  %-16s %-10s %s\n", l.Name, l.Default, l.Doc)
 	}
@@ -117,12 +122,13 @@ func (a *app) limitTable() string {
 // stop shuts the node down. Nothing acknowledged is lost however it ends.
 func (a *app) stop(ctx context.Context, command string, node Node) error {
 	if a.format != formatJSON {
-		fmt.Fprintln(a.Err, "stopping: what is in flight is committed first; a second signal stops at once")
+		fmt.Fprintln(a.Err, "stopping: committing in-flight events; signal again to exit immediately")
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTime)
 	defer cancel()
 	if err := node.Shutdown(ctx); err != nil {
-		return failed("start it again with the same data folder: what was acknowledged is there", "%s: the node at %s did not stop cleanly: %w", command, node.Addr(), err)
+		return failed("restart with the same data directory; acknowledged events are safe",
+			"%s: the node at %s did not stop cleanly: %w", command, node.Addr(), err)
 	}
 	return nil
 }
@@ -141,17 +147,18 @@ func startFailure(n *nodeRun, err error) error {
 	next := again + " --help"
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
-		next = again + " --listen 127.0.0.1:0 takes any port that is free; or stop what listens there"
+		next = again + " --listen 127.0.0.1:0 picks a free port; or stop the process that uses this one"
 	case strings.Contains(err.Error(), "in use by another process"):
-		next = "stop the node that uses it, or give this one a folder of its own: " + again + " --data-dir DIR"
+		next = "stop the other node, or use a different directory: " + again + " --data-dir DIR"
 	case errors.Is(err, syscall.EACCES), errors.Is(err, syscall.EROFS), errors.Is(err, os.ErrPermission):
-		next = again + " --data-dir DIR, with a folder that this user can write"
+		next = again + " --data-dir DIR, with a writable directory"
 	case errors.Is(err, context.Canceled):
-		return &failure{exit: ExitFailed, problem: n.command + ": stopped while it was starting", cause: err}
+		return &failure{exit: ExitFailed, problem: n.command + ": interrupted during startup", cause: err}
 	case errors.Is(err, entry.ErrCorrupt):
-		next = "keep a copy of the directory; granary verify --data-dir " + shellQuote(n.DataDir) + " lists the damage"
+		next = "back up the directory; granary verify --data-dir " + shellQuote(n.DataDir) + " shows what is corrupt"
 	}
-	return failed(next, "%s: the node did not start at %s with the data folder %s: %w", n.command, n.Listen.API, n.DataDir, err)
+	return failed(next, "%s: cannot start the node on %s with data directory %s: %w", n.command, n.Listen.API,
+		n.DataDir, err)
 }
 
 // readyJSON is what dev and start say under -o json when the node takes calls.
@@ -168,16 +175,16 @@ func (a *app) announce(ctx context.Context, address, dir string, temporary, metr
 		return
 	}
 	bold := a.screen.out.bold
-	kept := "kept: start with the same --data-dir to go on"
+	kept := "persistent"
 	if temporary {
-		kept = "temporary: removed at the end"
+		kept = "temporary, removed on exit"
 	}
-	fmt.Fprintf(a.Out, "%s listens at %s for gRPC and JSON\n", bold("granary"), bold(address))
+	fmt.Fprintf(a.Out, "%s is listening on %s for gRPC and JSON\n", bold("granary"), bold(address))
 	fmt.Fprintf(a.Out, "  data     %s (%s)\n", dir, kept)
 	if metrics {
 		fmt.Fprintf(a.Out, "  metrics  http://%s/metrics\n", address)
 	}
-	fmt.Fprintf(a.Out, "\nTry in another terminal:\n%s\nCtrl-C stops it.\n", a.firstTry(ctx, address))
+	fmt.Fprintf(a.Out, "\nTry in another terminal:\n%s\nPress Ctrl-C to stop.\n", a.firstTry(ctx, address))
 }
 
 // firstTry are commands that work with this node: an event for one of its kinds, and two ways to look at the grain.

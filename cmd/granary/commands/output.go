@@ -31,7 +31,7 @@ func (f *format) String() string {
 }
 
 // Type is part of pflag.Value.
-func (f *format) Type() string { return "form" }
+func (f *format) Type() string { return "format" }
 
 // Set is part of pflag.Value.
 func (f *format) Set(text string) error {

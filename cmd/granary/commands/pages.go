@@ -25,7 +25,7 @@ func (a *app) pages(t *table, limit uint64, noun string, page onePage) error {
 	case printed == 0:
 		fmt.Fprintf(a.Err, "no %ss\n", noun)
 	case more:
-		fmt.Fprintf(a.Err, "%s shown, there are more: --limit 0 shows all\n", several(printed, noun))
+		fmt.Fprintf(a.Err, "showing the first %s; use --limit 0 to show all\n", several(printed, noun))
 	}
 	return nil
 }
@@ -47,7 +47,8 @@ func allPages(limit uint64, page onePage) (printed uint64, more bool, err error)
 		case limit > 0 && printed >= limit:
 			return printed, true, nil
 		case next == token:
-			return printed, false, failed(hints[codes.Internal], "the node answered the same page twice (%q)", next)
+			return printed, false,
+				failed(hints[codes.Internal], "the node returned the same page token twice (%q)", next)
 		}
 		token = next
 	}

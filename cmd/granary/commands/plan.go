@@ -16,14 +16,12 @@ func (a *app) planCommand() *cobra.Command {
 	var limit int
 	cmd := &cobra.Command{
 		Use:   "plan",
-		Short: "tell what the cluster decides about where replicas and leaders should be, and why",
-		Long: `Tells what would be changed now about where replicas and leaders should be, what waits and for what, and what was changed
-last, each with its reason. What somebody asked for by hand (granary node drain, granary shard move) is among it.
+		Short: "Show planned and recent placement changes",
+		Long: `Shows planned, waiting and recent changes to replica and leader placement, each with its reason,
+including manual drains and moves. The plan is the target node's view; the metadata group's leader applies it
+within seconds. "granary top" shows the progress of moves.
 
-What is to be changed is as the node at --target sees the cluster; the one that leads the group that knows of nodes does it,
-within a second or two. How far moves are, granary top shows.
-
-With -o json: an object with next and recent (why, shard if it is about one, and of recent ones time) and waits.`,
+JSON output: next (why, shard), waits, recent (why, shard, time).`,
 		Example: `  granary plan
   granary plan -o json | jq -r '.next[].why'`,
 		Args: noArguments,
@@ -35,7 +33,7 @@ With -o json: an object with next and recent (why, shard if it is about one, and
 		},
 	}
 	t.addTo(cmd)
-	cmd.Flags().IntVar(&limit, "limit", 20, "at most this `number` of changes of each part; 0 for all")
+	cmd.Flags().IntVar(&limit, "limit", 20, "maximum `number` of changes per section; 0 for all")
 	return cmd
 }
 
@@ -84,9 +82,9 @@ func (a *app) plan(ctx context.Context, t *target, limit int) error {
 			fmt.Fprintf(&b, "  and %d more\n", more)
 		}
 	}
-	part("to be changed", "nothing is to be changed", plannedLines(p.GetNext()))
-	part("waits", "", p.GetWaits())
-	part("changed last", "nothing was changed yet", plannedLines(p.GetRecent()))
+	part("planned changes", "no planned changes", plannedLines(p.GetNext()))
+	part("waiting", "", p.GetWaits())
+	part("recent changes", "no recent changes", plannedLines(p.GetRecent()))
 	_, err = fmt.Fprint(a.Out, b.String())
 	return err
 }

@@ -26,28 +26,19 @@ func (a *app) publishCommand() *cobra.Command {
 	t, p := &target{}, publish{}
 	cmd := &cobra.Command{
 		Use:   "publish [-f FILE]",
-		Short: "publish events from a file or from standard input",
-		Long: `Publishes events, one a line, as CloudEvents 1.0 in their JSON format:
+		Short: "Publish events from a file or standard input",
+		Long: `Publishes CloudEvents 1.0 in JSON format, one per line, in order. The subject is the grain; type and
+data are an event of its kind (see "granary kind show"). Use data_base64 for protobuf and time for the event time.
+Other attributes become headers. Write integers of 2^53 or more as strings.
 
-  {"specversion":"1.0", "id":"tx-1", "source":"/shop", "type":"Charged", "subject":"account/42", "data":{…}}
+Events are deduplicated by id, so it is safe to rerun the command. It stops at the first invalid line, or after a
+batch with a refused event, and exits 1.
 
-subject is the grain. type and data are an event of its kind, see: granary kind show KIND. time (RFC 3339) is when it
-happened. data_base64 holds the event in protobuf instead of data; other attributes are kept as headers. Whole
-numbers from 2^53 on must be written as strings, as the JSON form of protobuf does.
-
-Events are sent in the order of the lines, a batch at a time, and a batch is sent when the one before has its
-outcome. Every event has an id, so nothing counts twice: a batch without an answer is sent again for up to
---retry-for, and after an interruption the whole command can be run again.
-
-It stops at the first line that is no event, or none that the node can read, and at the end of a batch in which a
-grain refused one; with --keep-going it tells of these and goes on. Either way the exit code is then 1.
-
-With -o json: only the final object, with read, published, duplicates, refused, invalid, unanswered, seconds,
-eventsPerSecond, problems ([{"line", "grain", "id", "code", "reason", "message"}]) and problemsLeftOut (all
-problems count, but only 1,000 are listed). read is the sum of the five after it.`,
-		Example: `  granary publish -f events.jsonl
-  zcat events.jsonl.gz | granary publish --keep-going
-  echo '{"specversion":"1.0","id":"1","source":"/me","type":"Charged","subject":"account/42","data":{"transactionId":"1","merchant":"7","amountCents":"1250"}}' | granary publish`,
+JSON output: read (the sum of the next five), published, duplicates, refused, invalid, unanswered, seconds,
+eventsPerSecond, problems (up to 1,000: line, grain, id, code, reason, message), problemsLeftOut.`,
+		Example: `  echo '{"specversion":"1.0","id":"1","source":"/me","type":"Charged","subject":"account/42",' \
+    '"data":{"transactionId":"1","merchant":"7","amountCents":"1250"}}' > events.jsonl
+  granary publish -f events.jsonl`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			err := noArguments(cmd, args)
 			var f *failure
@@ -64,10 +55,10 @@ problems count, but only 1,000 are listed). read is the sum of the five after it
 		},
 	}
 	t.addTo(cmd)
-	cmd.Flags().StringVarP(&p.file, "file", "f", "-", "`FILE` to read; - is standard input")
-	cmd.Flags().IntVar(&p.batch, "batch", 500, "at most this `number` of events in a call, 1 to 1000")
-	cmd.Flags().BoolVar(&p.keepGoing, "keep-going", false, "do not stop at events that are refused")
-	cmd.Flags().DurationVar(&p.retryFor, "retry-for", 30*time.Second, "how long to try again when the node does not take a batch")
+	cmd.Flags().StringVarP(&p.file, "file", "f", "-", "input `file`; - for standard input")
+	cmd.Flags().IntVar(&p.batch, "batch", 500, "maximum `number` of events per request, 1 to 1000")
+	cmd.Flags().BoolVar(&p.keepGoing, "keep-going", false, "continue after invalid or refused events; still exits 1")
+	cmd.Flags().DurationVar(&p.retryFor, "retry-for", 30*time.Second, "how long to retry a batch")
 	return cmd
 }
 
@@ -108,13 +99,13 @@ func (a *app) publish(ctx context.Context, t *target, p publish) error {
 func (a *app) openEvents(file string) (in io.ReadCloser, size int64, err error) {
 	if file == "-" {
 		if a.screen.inTerminal {
-			fmt.Fprintln(a.Err, "reading events from the terminal, one a line; Ctrl-D ends")
+			fmt.Fprintln(a.Err, "reading events from the terminal, one per line; press Ctrl-D to finish")
 		}
 		return io.NopCloser(a.In), 0, nil
 	}
 	f, err := os.Open(file)
 	if err != nil {
-		return nil, 0, failed("granary publish -f FILE, with a file that can be read", "publish: %w", err)
+		return nil, 0, failed("pass a readable file to -f", "publish: %w", err)
 	}
 	if info, err := f.Stat(); err == nil && info.Mode().IsRegular() {
 		size = info.Size()
@@ -126,9 +117,9 @@ func (a *app) openEvents(file string) (in io.ReadCloser, size int64, err error) 
 func (n *nodeConn) publishFailure(t *tally, err error) *failure {
 	f := n.callFailure("publish", err)
 	if t.report.Published+t.report.Duplicates > 0 {
-		f.next = "run the same command again: what was published is known by its id and does not count twice"
+		f.next = "rerun the command; events already published are deduplicated"
 		if f.exit == ExitUnreachable {
-			f.next = "start the node again (granary dev --data-dir DIR), then " + f.next
+			f.next = "wait for the node or restart it, then " + f.next
 		}
 	}
 	return f

@@ -163,7 +163,8 @@ func (s *eventSender) call(ctx context.Context, batch []item) (again []item, del
 		return batch, retryDelay(status.Convert(err).Proto()), err
 	}
 	if len(resp.GetResults()) != len(batch) {
-		return nil, 0, failed(hints[codes.Internal], "publish at %s: the node answered %d results for %d events", s.conn.target, len(resp.GetResults()), len(batch))
+		return nil, 0, failed(hints[codes.Internal], "publish at %s: the node returned %d results for %d events",
+			s.conn.target, len(resp.GetResults()), len(batch))
 	}
 	for i, result := range resp.GetResults() {
 		if st := result.GetStatus(); retryable(codes.Code(st.GetCode())) {

@@ -138,9 +138,9 @@ func (t *tally) duplicate(i item) {
 	const most = 10
 	switch t.listed++; {
 	case t.listed <= most:
-		t.tell(fmt.Sprintf("line %d: %s id %s: published before", i.line, i.event.GetGrain(), i.event.GetId()))
+		t.tell(fmt.Sprintf("line %d: %s id %s: already published", i.line, i.event.GetGrain(), i.event.GetId()))
 	case t.listed == most+1:
-		t.tell("further duplicates are only counted")
+		t.tell("further duplicates are counted but not listed")
 	}
 }
 
@@ -161,7 +161,7 @@ func (t *tally) hasProblem() bool { return t.report.Refused+t.report.Invalid > 0
 func (t *tally) lastRefusal(left int) error {
 	st := status.FromProto(t.refusal)
 	f := statusFailure(t.refusal)
-	f.problem = fmt.Sprintf("publish: the node did not take %s: %s: %s", several(left, "event"), f.code, st.Message())
+	f.problem = fmt.Sprintf("publish: the node did not accept %s: %s: %s", several(left, "event"), f.code, st.Message())
 	return f
 }
 
@@ -203,7 +203,8 @@ func (t *tally) finish() error {
 		n    int64
 		what string
 	}{
-		{r.Duplicates, "published before"}, {r.Refused, "refused"}, {r.Invalid, "invalid"}, {r.Unanswered, "without an answer"},
+		{r.Duplicates, "already published"}, {r.Refused, "refused"}, {r.Invalid, "invalid"},
+		{r.Unanswered, "unacknowledged"},
 	} {
 		if part.n > 0 {
 			text += fmt.Sprintf(", %s %s", count(part.n), part.what)
@@ -220,20 +221,20 @@ func (t *tally) failure() error {
 	}
 	r := t.report
 	f := failed("", "publish: %s not published", several(r.Refused+r.Invalid, "event"))
-	f.next = "correct what the lines above name and publish again: what was published does not count twice"
+	f.next = "fix the lines listed above and rerun; events already published are deduplicated"
 	if slices.ContainsFunc(r.Problems, func(p problemJSON) bool { return p.Reason == "REJECTED" || p.Reason == "ID_CONFLICT" }) {
-		f.next += "; what was corrected needs a new id"
+		f.next += "; a corrected event needs a new id"
 	}
 	isDead := func(p problemJSON) bool { return p.Reason == deadLettered }
 	switch hint := reasonHints[deadLettered]; {
 	case !slices.ContainsFunc(r.Problems, isDead):
 	case slices.ContainsFunc(r.Problems, func(p problemJSON) bool { return !isDead(p) }):
-		f.next += "; those with " + deadLettered + " are kept: " + hint
+		f.next += "; events marked " + deadLettered + " are stored: " + hint
 	default:
 		f.next = hint
 	}
 	if t.app.format == formatJSON {
-		f.next = "see problems in the output"
+		f.next = "see \"problems\" in the output"
 	}
 	return f
 }

@@ -214,7 +214,7 @@ func TestPublishGivesUpOnANodeThatStaysAway(t *testing.T) {
 	if r := p.report(t); r.Published != 1 || r.Unanswered != 1 {
 		t.Errorf("%+v", r)
 	}
-	if !strings.Contains(p.err.String(), "run the same command again") {
+	if !strings.Contains(p.err.String(), "rerun the command") {
 		t.Error(p.err.String())
 	}
 }

@@ -18,7 +18,7 @@ func (a *app) reminderCommand() *cobra.Command {
 	t := &target{}
 	cmd := &cobra.Command{
 		Use:     "reminder",
-		Short:   "look at the reminders that grains have set and that are pending",
+		Short:   "Inspect reminders (durable timers)",
 		Example: "  granary reminder ls account",
 	}
 	t.addTo(cmd)
@@ -30,25 +30,22 @@ func (a *app) reminderListCommand(t *target) *cobra.Command {
 	var exact bool
 	cmd := &cobra.Command{
 		Use:   "ls KIND[/PREFIX]",
-		Short: "list the pending reminders of a kind, or of one grain",
-		Long: `Lists the pending reminders of the grains of a kind, or of those whose keys begin with a prefix, in the order of the
-keys. With --exact the key is the whole key of one grain, and only its reminders are listed. It loads no grain.
+		Short: "List pending reminders",
+		Long: `Lists pending reminders in key order without activating grains. A reminder that is more than a
+second overdue indicates a full disk, a node that is catching up, or a grain that cannot be loaded (check with
+"granary grain get").
 
-One that is overdue by more than a second waits for something: the disk is full, the node is catching up, or its grain
-cannot be loaded, which granary grain get tells.
-
-With -o json: one object a line, with grain, id (unique in the grain), due (when it fires next), every (left out if it
-fires once), type and payload (the event that the grain gets).`,
+JSON output, one object per line: grain, id (unique per grain), due, every (if periodic), type, payload.`,
 		Example: `  granary reminder ls account
-  granary reminder ls account/40
   granary reminder ls account/42 --exact`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 1 || args[0] == "" || strings.HasPrefix(args[0], "/") {
-				return usageFailure(cmd, "%s wants a kind, or KIND/PREFIX, for example account or account/4", cmd.CommandPath())
+				return usageFailure(cmd, "%s takes a KIND or KIND/PREFIX, for example account or account/4",
+					cmd.CommandPath())
 			}
 			if exact {
 				if _, err := grains.ParseRef(args[0]); err != nil {
-					return usageFailure(cmd, "%s --exact wants one grain as KIND/KEY: %w", cmd.CommandPath(), err)
+					return usageFailure(cmd, "%s --exact takes one KIND/KEY: %w", cmd.CommandPath(), err)
 				}
 			}
 			return nil
@@ -58,8 +55,8 @@ fires once), type and payload (the event that the grain gets).`,
 			return a.listReminders(cmd.Context(), t, args[0], exact, limit)
 		},
 	}
-	cmd.Flags().Uint64Var(&limit, "limit", 1000, "at most this `number` of reminders; 0 for all")
-	cmd.Flags().BoolVar(&exact, "exact", false, "the key is that of one grain, and no prefix")
+	cmd.Flags().Uint64Var(&limit, "limit", 1000, "maximum `number` of reminders; 0 for all")
+	cmd.Flags().BoolVar(&exact, "exact", false, "match the whole key instead of a prefix")
 	return cmd
 }
 

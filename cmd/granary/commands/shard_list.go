@@ -15,7 +15,7 @@ func (a *app) shardCommand() *cobra.Command {
 	t := &target{}
 	cmd := &cobra.Command{
 		Use:     "shard",
-		Short:   "look at the shards of the cluster, and move their replicas",
+		Short:   "List, move and split shards",
 		Example: "  granary shard ls",
 	}
 	t.addTo(cmd)
@@ -27,30 +27,28 @@ func (a *app) shardListCommand(t *target) *cobra.Command {
 	var under bool
 	cmd := &cobra.Command{
 		Use:   "ls",
-		Short: "list the shards of the cluster with their replicas",
-		Long: `Lists shards as the node at --target sees them: the node that leads each, in which term, up to which entry it has
-applied the journal, and the nodes that have replicas, with how far they are behind. NOTE says what is out of order or
-under way.
+		Short: "List shards and their replicas",
+		Long: `Lists each shard's leader, Raft term, applied index, replicas and lag, as seen by the target node.
+NOTE shows problems and moves in progress.
 
-With -o json: one object a line, with id, firstHash and lastHash (hexadecimal), version, leader, term, appliedIndex,
-replicas (node, id, role, match, lag, lastHeard), wish (node, role), wishedLeader, moves (node, what, bytesDone,
-bytesTotal), unavailable, underReplicated and, where it is known, load (eventsPerSecond, turnsPerSecond, bytesPerSecond,
-queuedEvents, queuedBytes, commitSeconds, commitP99Seconds).`,
-		Example: `  granary shard ls
-  granary shard ls --under-replicated
-  granary shard ls --node 2 -o json | jq -r .id`,
+JSON output, one object per line: id, firstHash and lastHash (hexadecimal), version, leader, term, appliedIndex,
+replicas (node, id, role, match, lag, lastHeard), wish (the desired placement: node, role), wishedLeader, moves
+(node, what, bytesDone, bytesTotal), unavailable, underReplicated and, if known, load (eventsPerSecond,
+turnsPerSecond, bytesPerSecond, queuedEvents, queuedBytes, commitSeconds, commitP99Seconds).`,
+		Example: `  granary shard ls --under-replicated
+  granary shard ls --node 1 -o json | jq -r .id`,
 		Args: noArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if cmd.Flags().Changed("node") && node == 0 {
-				return usageFailure(cmd, "%s: --node: nodes are counted from 1", cmd.CommandPath())
+				return usageFailure(cmd, "%s: --node must be at least 1", cmd.CommandPath())
 			}
 			return a.listShards(cmd.Context(), t, &granaryv1.ListShardsRequest{Node: node, UnderReplicated: under}, limit)
 		},
 	}
-	cmd.Flags().Uint64Var(&node, "node", 0, "only shards with a replica on this `node`")
+	cmd.Flags().Uint64Var(&node, "node", 0, "show only shards with a replica on this node `id`")
 	cmd.Flags().Lookup("node").DefValue = ""
-	cmd.Flags().BoolVar(&under, "under-replicated", false, "only shards with fewer good replicas than they should have")
-	cmd.Flags().Uint64Var(&limit, "limit", 1000, "at most this `number` of shards; 0 for all")
+	cmd.Flags().BoolVar(&under, "under-replicated", false, "show only under-replicated shards")
+	cmd.Flags().Uint64Var(&limit, "limit", 1000, "maximum `number` of shards; 0 for all")
 	return cmd
 }
 
@@ -170,10 +168,10 @@ func replicasText(s *granaryv1.Shard) string {
 func shardNote(s *granaryv1.Shard) string {
 	var all []string
 	if s.GetUnavailable() != "" {
-		all = append(all, "takes no calls: "+s.GetUnavailable())
+		all = append(all, "unavailable: "+s.GetUnavailable())
 	}
 	if s.GetUnderReplicated() {
-		all = append(all, "too few good replicas")
+		all = append(all, "under-replicated")
 	}
 	for _, m := range s.GetMoves() {
 		text := fmt.Sprintf("to node %d: %s", m.GetNode(), m.GetWhat())
@@ -187,7 +185,7 @@ func shardNote(s *granaryv1.Shard) string {
 		for _, r := range w {
 			nodes = append(nodes, fmt.Sprint(r.GetNode()))
 		}
-		all = append(all, "wanted on "+strings.Join(nodes, ", "))
+		all = append(all, "desired placement: "+strings.Join(nodes, ", "))
 	}
 	return dash(strings.Join(all, "; "))
 }

@@ -21,28 +21,26 @@ func (a *app) shardMoveCommand(t *target) *cobra.Command {
 	m := &shardMove{}
 	cmd := &cobra.Command{
 		Use:   "move SHARD --from NODE --to NODE",
-		Short: "move a replica of a shard from one node to another",
-		Long: `Moves a replica of a shard from one node to another, each named by its id or its name. The other node gets an image and what
-came since, takes part in the shard's majority, and the old replica goes; if that led, the new one does. Nobody is kept waiting
-meanwhile.
+		Short: "Move a replica to another node",
+		Long: `Moves a replica in the background while the shard keeps serving. The new replica catches up from a
+Raft snapshot, becomes a voter and replaces the old one, including as leader. It is pinned for an hour, unless its
+node fails or is drained.
 
-The replica stays there for an hour, unless its node is lost or drained: the plan moves others to keep the nodes balanced. The
-command returns when the move is noted, and granary top shows how far it is; --wait stays until it is done.
+The destination must be up, not draining, have enough disk space, and neither hold a replica of the shard nor
+share a zone with one that stays. The shard must have no other change in progress.
 
-It is refused where the node holds a replica of the shard already, is being drained, does not answer, lacks room on its disk or
-shares a zone with another replica; and while the shard's replicas are changing, also because somebody else was quicker.
-
-With -o json: an object with shard, from, to (ids of nodes), version, heldUntil and done.`,
-		Example: "  granary shard move 12 --from 1 --to 4 --wait",
+JSON output: shard, from, to, version, heldUntil, done.`,
+		Example: `  # If "granary shard ls" shows shard 3 on node 1 but not on node 4:
+  granary shard move 3 --from 1 --to 4 --wait`,
 		Args: func(cmd *cobra.Command, args []string) (err error) {
 			if len(args) != 1 {
-				return usageFailure(cmd, "%s takes one argument, the id of a shard; got %d", cmd.CommandPath(), len(args))
+				return usageFailure(cmd, "%s takes one argument, a shard id; got %d", cmd.CommandPath(), len(args))
 			}
 			if m.Shard, err = strconv.ParseUint(args[0], 10, 64); err != nil || m.Shard == 0 {
-				return usageFailure(cmd, "%s: want the id of a shard, a number from 1 on, got %q", cmd.CommandPath(), args[0])
+				return usageFailure(cmd, "%s: invalid shard id %q: want a positive integer", cmd.CommandPath(), args[0])
 			}
 			if m.From == "" || m.To == "" {
-				return usageFailure(cmd, "%s: name both nodes, with --from and --to", cmd.CommandPath())
+				return usageFailure(cmd, "%s requires --from and --to", cmd.CommandPath())
 			}
 			return nil
 		},
@@ -51,9 +49,9 @@ With -o json: an object with shard, from, to (ids of nodes), version, heldUntil 
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&m.From, "from", "", "`node` that gives its replica away")
-	f.StringVar(&m.To, "to", "", "`node` that gets a replica")
-	f.BoolVar(&m.wait, "wait", false, "stay until it is done")
+	f.StringVar(&m.From, "from", "", "source `node`, by id or name")
+	f.StringVar(&m.To, "to", "", "destination `node`, by id or name")
+	f.BoolVar(&m.wait, "wait", false, "wait until the move is complete")
 	return cmd
 }
 
@@ -87,11 +85,12 @@ func (a *app) moveShard(ctx context.Context, t *target, m *shardMove) error {
 	if a.format == formatJSON {
 		return a.printJSON(shardMoveJSON{r.GetShard(), r.GetFrom(), r.GetTo(), r.GetVersion(), jsonTime(r.GetHeldUntil()), m.wait})
 	}
-	how := "moves"
+	how := "is moving"
 	if m.wait {
 		how = "has moved"
 	}
-	_, err = fmt.Fprintf(a.Out, "a replica of shard %d %s from node %d to node %d, and stays there until %s\n", r.GetShard(), how, r.GetFrom(), r.GetTo(), r.GetHeldUntil().AsTime().UTC().Format("15:04:05Z"))
+	_, err = fmt.Fprintf(a.Out, "a replica of shard %d %s from node %d to node %d and is pinned until %s\n",
+		r.GetShard(), how, r.GetFrom(), r.GetTo(), r.GetHeldUntil().AsTime().UTC().Format("15:04:05Z"))
 	return err
 }
 
@@ -106,7 +105,7 @@ func (a *app) awaitMove(ctx context.Context, conn *nodeConn, r *granaryv1.MoveSh
 		}
 		i := slices.IndexFunc(all, func(s *granaryv1.Shard) bool { return s.GetId() == r.GetShard() })
 		if i < 0 {
-			return failed("granary shard ls", "shard move: the cluster has no shard %d any more", r.GetShard())
+			return failed("granary shard ls", "shard move: shard %d no longer exists", r.GetShard())
 		}
 		s := all[i]
 		on := func(node uint64) bool {
@@ -114,13 +113,14 @@ func (a *app) awaitMove(ctx context.Context, conn *nodeConn, r *granaryv1.MoveSh
 		}
 		switch {
 		case s.GetVersion() > r.GetVersion() && len(s.GetWish()) == 0 && !on(r.GetTo()):
-			return failed("granary plan", "shard move: it was decided otherwise meanwhile: shard %d has replicas on %s", r.GetShard(), replicasText(s))
+			return failed("granary plan", "shard move: superseded by another placement change; "+
+				"shard %d has replicas on %s", r.GetShard(), replicasText(s))
 		case s.GetVersion() >= r.GetVersion() && len(s.GetWish()) == 0 && on(r.GetTo()) && !on(r.GetFrom()):
 			return nil
 		}
 		live.show(plain(fmt.Sprintf("shard %d: %s", s.GetId(), shardNote(s))))
 		if !pause(ctx, drainEvery) {
-			return failed("granary top", "shard move: interrupted; the move goes on")
+			return failed("granary top", "shard move: interrupted; the move continues in the background")
 		}
 	}
 }

@@ -14,23 +14,22 @@ import (
 func (a *app) shardSplitCommand(t *target) *cobra.Command {
 	return &cobra.Command{
 		Use:   "split SHARD",
-		Short: "give half of a shard's grains to a new shard",
-		Long: `Gives the upper half of a shard's hashes to a new shard, while clients go on, and returns when that takes events. A shard
-works on one processor at a time, so two halves of a busy one get more done. What a grain was stays with it: its state, its
-history, its reminders, and what is known of repeated events. The past of the shard is stored twice from then on. Splits are not
-taken back.
+		Short: "Split a shard in two",
+		Long: `Moves the upper half of a shard's hash range to a new shard, online, and returns when the new shard
+accepts events. A shard uses one CPU at a time, so splitting a busy one adds throughput. Clusters also split hot
+shards automatically; see "granary plan".
 
-In a cluster every node that holds the shard copies it first, one shard at a time. A cluster splits by itself what is too hot for a
-node; granary plan says what it would do, and why not.
+Grains keep their state, history, reminders and deduplication data. Every replica copies the shard's history,
+which is then stored twice. A split cannot be undone.
 
-With -o json: an object with shard and newShard.`,
+JSON output: shard, newShard.`,
 		Example: `  granary shard split 3`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 1 {
-				return usageFailure(cmd, "%s takes one argument, the id of a shard; got %d", cmd.CommandPath(), len(args))
+				return usageFailure(cmd, "%s takes one argument, a shard id; got %d", cmd.CommandPath(), len(args))
 			}
 			if id, err := strconv.ParseUint(args[0], 10, 64); err != nil || id == 0 {
-				return usageFailure(cmd, "%s: %q is not the id of a shard: they are counted from 1", cmd.CommandPath(), args[0])
+				return usageFailure(cmd, "%s: invalid shard id %q: want a positive integer", cmd.CommandPath(), args[0])
 			}
 			return nil
 		},
@@ -56,7 +55,7 @@ func (a *app) splitShard(ctx context.Context, t *target, shard uint64) error {
 		case codeName(int32(codes.NotFound)):
 			f.next = "granary shard ls"
 		case codeName(int32(codes.DeadlineExceeded)): // the copies take their time, and are not given up
-			f.next = "granary plan says whether it is still under way; or give it more --timeout"
+			f.next = "the split may still be running: check granary plan, and use a longer --timeout next time"
 		}
 		return f
 	}
@@ -66,6 +65,7 @@ func (a *app) splitShard(ctx context.Context, t *target, shard uint64) error {
 			NewShard uint64 `json:"newShard"`
 		}{r.GetShard(), r.GetNewShard()})
 	}
-	_, err = fmt.Fprintf(a.Out, "shard %d was split: the upper half of its hashes is shard %d now\n", r.GetShard(), r.GetNewShard())
+	_, err = fmt.Fprintf(a.Out, "split shard %d: the upper half of its hash range is now shard %d\n", r.GetShard(),
+		r.GetNewShard())
 	return err
 }

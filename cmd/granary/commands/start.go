@@ -14,20 +14,19 @@ func (a *app) startCommand() *cobra.Command {
 	var show bool
 	cmd := &cobra.Command{
 		Use:   "start",
-		Short: "run a node as a file and the environment say",
-		Long: `Runs a node until SIGINT or SIGTERM, as granary dev does, with a configuration that can stand in a file. A flag wins
-over a variable of the environment, that over the file, and the file over the default. Each key of the file has a
-variable: GRANARY_ and its name in capital letters, GRANARY_LISTEN_API, GRANARY_LIMITS_CONNECTIONS. What is unknown or
-does not go together is told with its place, and nothing is started.
+		Short: "Start a node from a configuration file",
+		Long: `Starts a node. Flags override environment variables such as GRANARY_LISTEN_API, which override the
+configuration file. docs/configuration.md describes every key.
 
-docs/granary.yaml has every key with its default and what it is; --print-config shows what is in force, and where each
-value comes from. The limits of limits.NAME and --limit NAME=VALUE, and their defaults:
+On SIGINT or SIGTERM, the node refuses new events with a retryable error, commits those in flight and exits. A
+second signal exits immediately. Neither loses acknowledged events.
 
+A supervisor process restarts the node after a crash, unless it crashes too often. An event that crashes the node
+twice or exceeds --turn-limit becomes a dead letter.
 ` + a.limitTable() + `
-With -o json: as granary dev; with --print-config one object a line with key, value and origin.`,
-		Example: `  granary start --config granary.yaml
-  granary start --config granary.yaml --print-config
-  granary start --data-dir /var/lib/granary --listen 127.0.0.1:7081`,
+JSON output: as for "granary dev". With --print-config, one object per line: key, value, origin.`,
+		Example: `  granary start --data-dir ./data --print-config > granary.yaml
+  granary start --config granary.yaml`,
 		Args: noArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := a.configuration(cmd, config.Sources{Form: config.Clustered, File: file, Environ: a.Environ})
@@ -41,10 +40,11 @@ With -o json: as granary dev; with --print-config one object a line with key, va
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&file, "config", "", "`FILE.yaml` with the configuration")
-	f.BoolVar(&show, "print-config", false, "print the configuration that is in force, as YAML with the origin of each value, and start nothing")
+	f.StringVar(&file, "config", "", "YAML configuration `file`")
+	f.BoolVar(&show, "print-config", false,
+		"print the effective configuration with the source of each value, then exit")
 	bindConfiguration(cmd, false)
-	f.Lookup("data-dir").Usage = "`folder` of the journal"
+	f.Lookup("data-dir").Usage = "data `directory`"
 	_ = cmd.MarkFlagFilename("config", "yaml", "yml")
 	return cmd
 }

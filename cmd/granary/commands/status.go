@@ -18,16 +18,16 @@ import (
 // hints say what to type next for a code, where the command itself has nothing better. What an INVALID_ARGUMENT wants
 // instead stands in its message.
 var hints = map[codes.Code]string{
-	codes.NotFound:           "granary kind ls shows the kinds this node runs",
-	codes.AlreadyExists:      "give the event an id of its own, or publish it as it was the first time",
-	codes.FailedPrecondition: "granary grain history KIND/KEY shows what the grain has taken so far",
+	codes.NotFound:           "list the available kinds with: granary kind ls",
+	codes.AlreadyExists:      "use a new event id, or resend the original event unchanged",
+	codes.FailedPrecondition: "inspect the grain's events with: granary grain history KIND/KEY",
 	codes.OutOfRange:         "granary grain history KIND/KEY --newest --limit 1 shows the last record",
-	codes.ResourceExhausted:  "the node is busy: try again in a moment, or send more slowly",
-	codes.Unavailable:        "the node is starting or stopping: try again in a moment",
-	codes.DeadlineExceeded:   "the node is slow: try again, or give it longer with --timeout",
-	codes.Unimplemented:      "the node is of another version, or is no granary: compare with granary version",
-	codes.Internal:           "this is a fault of the node: its log says more",
-	codes.Unknown:            "this is a fault of the node: its log says more",
+	codes.ResourceExhausted:  "the node is overloaded; retry shortly or reduce the rate",
+	codes.Unavailable:        "the node or shard is temporarily unavailable; retry shortly",
+	codes.DeadlineExceeded:   "retry, or increase --timeout",
+	codes.Unimplemented:      "check that the target is a Granary node and that its version matches granary version",
+	codes.Internal:           "check the node's log for the cause",
+	codes.Unknown:            "check the node's log for the cause",
 	codes.DataLoss:           "stop the node and run: granary verify --data-dir DIR",
 	codes.Aborted:            "try again",
 }
@@ -38,19 +38,25 @@ const (
 	unknownEventType = "UNKNOWN_EVENT_TYPE"
 )
 
+// nodeStarting is the reason of a node that does not serve yet. Scripts that wait for a node expect ExitUnreachable.
+const nodeStarting = "NODE_STARTING"
+
 // reasonHints go before hints: what to type next for a reason of the API.
 var reasonHints = map[string]string{
-	deadLettered:            "granary deadletter ls shows what failed and why; correct the handler, then: granary deadletter retry",
-	"QUERY_FAILED":          "this is a fault of the kind's query: correct it, and start the new binary",
-	"LOGIC_MISSING":         "start a binary that has the logic that ran: a handler that computes something else needs a new version of its kind",
-	"UNKNOWN_NODE":          "granary node ls shows the nodes there are",
-	"NODE_NEEDED":           "add a node first; or --force, and survive fewer failures",
+	deadLettered: "find the cause with granary deadletter ls, fix the handler, " +
+		"then run granary deadletter retry",
+	nodeStarting:   "retry when the node is ready; its log and /readyz show what it is waiting for",
+	"QUERY_FAILED": "fix the kind's query handler and deploy the new binary",
+	"LOGIC_MISSING": "deploy a binary with the kind version that wrote these records; " +
+		"a changed handler needs a new version",
+	"UNKNOWN_NODE":          "list the nodes with: granary node ls",
+	"NODE_NEEDED":           "add a node first, or use --force to accept lower fault tolerance",
 	"LAST_NODE":             "add a node first",
-	"UNKNOWN_SHARD":         "granary shard ls shows the shards there are",
-	"CANNOT_MOVE":           "granary shard ls shows where replicas are, granary node ls how the nodes are",
-	"SHARD_MOVES":           "granary top shows how far it is; then try again",
-	"NOT_DRAINING":          "granary node ls shows how the nodes are",
-	"NODE_DRAINED":          "start it with an empty folder to have it back",
+	"UNKNOWN_SHARD":         "list the shards with: granary shard ls",
+	"CANNOT_MOVE":           "check replica placement with granary shard ls and node status with granary node ls",
+	"SHARD_MOVES":           "retry when the current move is complete; granary top shows its progress",
+	"NOT_DRAINING":          "list the nodes with: granary node ls",
+	"NODE_DRAINED":          "to rejoin, start the node with an empty data directory",
 	"INVALID_PAYLOAD":       kindHint,
 	"INVALID_POSITION":      positionHint,
 	"POSITION_OUT_OF_RANGE": positionHint,
@@ -58,8 +64,8 @@ var reasonHints = map[string]string{
 
 // Hints for more than one reason.
 const (
-	kindHint     = "granary kind show KIND shows the events of a kind and an example of each"
-	positionHint = "give --from as granary tail told it for the same stream or kind, or: --from beginning"
+	kindHint     = "list a kind's events and example payloads with: granary kind show KIND"
+	positionHint = "use a position that granary tail printed for the same stream or kind, or --from beginning"
 )
 
 // hintFor is what to type next, as far as what a node said tells it.
@@ -95,7 +101,7 @@ func (n *nodeConn) callFailure(asked string, err error) *failure {
 	message := st.Message()
 	if st.Code() == codes.DeadlineExceeded && !hasInfo(st) {
 		// the library has several texts for it, and which one comes is chance
-		message = fmt.Sprintf("no answer within %v", n.timeout)
+		message = fmt.Sprintf("no response within %v", n.timeout)
 	}
 	f.problem = fmt.Sprintf("%s at %s: %s: %s", asked, n.target, f.code, message)
 	f.cause = err
@@ -117,6 +123,9 @@ func statusFailure(st *spb.Status) *failure {
 		case *errdetails.RetryInfo:
 			f.retryAfter = d.GetRetryDelay().AsDuration().String()
 		}
+	}
+	if f.reason == nodeStarting {
+		f.exit = ExitUnreachable
 	}
 	f.next = hintFor(f, c)
 	return f
@@ -157,13 +166,13 @@ func (n *nodeConn) unreachableFailure(asked string, st *status.Status) *failure 
 	if dial := n.lastDialError(); dial != nil {
 		why = dial.Error()
 	}
-	next := "is a node running? start one with: granary dev (elsewhere? say where with --target HOST:PORT)"
+	next := "start a node with granary dev, or set --target HOST:PORT"
 	if strings.Contains(why, noPreface) { // somebody listens
-		next = "somebody listens there: a node that waits for others to form a cluster, and says in its log for how many; or another program"
+		next = "the port is open but does not answer gRPC; check that --target is a node's API address, and see its log"
 	}
 	return &failure{
 		exit:    ExitUnreachable,
-		problem: fmt.Sprintf("%s: no node answers at %s: %s", asked, n.target, why),
+		problem: fmt.Sprintf("%s: cannot reach a node at %s: %s", asked, n.target, why),
 		code:    codeName(int32(codes.Unavailable)),
 		next:    next,
 		cause:   st.Err(),

@@ -33,7 +33,7 @@ func (a *app) watchStatus(ctx context.Context, t *target) error {
 		default:
 			trouble = ""
 			for _, why := range moved {
-				fmt.Fprintln(a.Err, plain(why+"; "+f.by+" does"))
+				fmt.Fprintln(a.Err, plain(why+"; switched to "+f.by))
 			}
 			if s := f.status; s.GetSentence() != told {
 				told = s.GetSentence()

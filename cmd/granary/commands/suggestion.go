@@ -2,6 +2,7 @@ package commands
 
 import (
 	"errors"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -12,13 +13,44 @@ import (
 	"github.com/granary-dev/granary/cmd/granary/nearest"
 )
 
+// unknownCommand reports a mistyped command. Cobra parses flags first, and would blame one of them or show the help.
+func (a *app) unknownCommand() error {
+	root := a.root() // a separate tree, because parsing changes it
+	cmd, rest, _ := root.Find(a.Args)
+	if !cmd.HasSubCommands() {
+		return nil
+	}
+	cmd.InitDefaultHelpFlag()
+	cmd.FParseErrWhitelist.UnknownFlags = true
+	_ = cmd.ParseFlags(rest) // the real run reports invalid flags
+	args := cmd.Flags().Args()
+	if len(args) == 0 {
+		return nil
+	}
+	// Cobra adds its own commands later, and Find can take a valid command for the value of a misplaced flag.
+	valid := commandNames(cmd.Commands())
+	if cmd == root {
+		valid = append(valid, "help", cobra.ShellCompRequestCmd, cobra.ShellCompNoDescRequestCmd)
+	}
+	for _, word := range rest[:slices.Index(rest, args[0])+1] {
+		if slices.Contains(valid, word) {
+			return nil
+		}
+	}
+	return a.noSubcommand(cmd, args)
+}
+
 // noSubcommand refuses arguments of a command that only holds others: they were meant to name one.
 func (a *app) noSubcommand(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
-	f := usageFailure(cmd, "%s has no command %q", cmd.CommandPath(), args[0])
-	if name := nearest.Name(args[0], commandNames(cmd.Commands())); name != "" {
+	f := usageFailure(cmd, "%s: unknown command %q", cmd.CommandPath(), args[0])
+	word := args[0]
+	if word == "list" { // too many edits away to be found
+		word = "ls"
+	}
+	if name := nearest.Name(word, commandNames(cmd.Commands())); name != "" {
 		f.next = "did you mean: " + cmd.CommandPath() + " " + name
 	}
 	return f
@@ -32,7 +64,7 @@ func flagFailure(cmd *cobra.Command, err error) error {
 		var names []string
 		cmd.Flags().VisitAll(func(flag *pflag.Flag) { names = append(names, flag.Name) })
 		if name := nearest.Name(unknown.GetSpecifiedName(), names); name != "" {
-			f.next = "did you mean --" + name + "? all flags: " + f.next
+			f.next = "did you mean --" + name + "? See " + f.next
 		}
 	}
 	var wrong *pflag.InvalidValueError
@@ -45,13 +77,17 @@ func flagFailure(cmd *cobra.Command, err error) error {
 // wanted says which values a flag takes. Our own kinds of flags say so themselves.
 func wanted(wrong *pflag.InvalidValueError) string {
 	switch wrong.GetFlag().Value.Type() {
-	case "int", "uint64":
+	case "int", "uint32", "uint64":
 		return "want a whole number"
 	case "duration":
 		if _, err := time.ParseDuration(wrong.GetValue()); err == nil { // but not one that will do
 			return wrong.Unwrap().Error()
 		}
-		return "want a time with its unit, for example 500ms, 30s or 5m"
+		return "want a duration such as 500ms, 30s or 5m"
+	case "float64":
+		return "want a number"
+	case "time":
+		return "want a date such as 2018-04-01"
 	case "bool":
 		return "want true or false"
 	case "text":

@@ -32,23 +32,20 @@ func (a *app) tailCommand() *cobra.Command {
 	t, o := &target{}, &tail{}
 	cmd := &cobra.Command{
 		Use:   "tail STREAM|KIND[/PREFIX]",
-		Short: "follow a stream, or the records of a kind, from any moment on",
-		Long: `Shows what is published to a stream, or the records of the grains of a kind, one line each, and goes on with what is
-committed until Ctrl-C: each item once, those of a grain in order. With /PREFIX only of grains whose keys begin so. A
-stream goes before a kind of the same name. When the node goes away, tail waits for it and goes on where it was. At the
-end it tells on standard error the position to go on from.
+		Short: "Follow a stream or a kind's events",
+		Long: `Prints a stream's messages or a kind's records as they commit, each once and in order per grain.
+PREFIX filters by grain key. A stream takes precedence over a kind of the same name. The command reconnects
+automatically, and prints a resume position to standard error on exit.
 
-With -o json: one object a line. An item is {"grain", "record": {…}} with the fields of granary grain history, or
-{"grain", "message": {"stream", "seq", "position", "effect", "time", "type", "payload"}}. Between items, at the beginning
-and at the end stand objects {"position", "live"}: a position is behind all items above it, and live tells that
-everything that was committed at the beginning is above.`,
+JSON output, one object per line: an item has grain and either record (as for "granary grain history") or message
+(stream, seq, position, effect, time, type, payload). A checkpoint has position, which resumes after the items
+printed so far, and live, which is true once the subscription has caught up.`,
 		Example: `  granary tail fraud.alerts
-  granary tail fraud.alerts --from beginning
-  granary tail account/4 --type Charged
-  granary tail account --from beginning --until-live -o json`,
+  granary tail account/4 --type Charged --from beginning --until-live`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 1 || args[0] == "" || args[0][0] == '/' {
-				return usageFailure(cmd, "%s wants one stream or kind, for example fraud.alerts or account/4", cmd.CommandPath())
+				return usageFailure(cmd, "%s takes one stream or kind, for example fraud.alerts or account/4",
+					cmd.CommandPath())
 			}
 			return nil
 		},
@@ -68,9 +65,10 @@ everything that was committed at the beginning is above.`,
 		},
 	}
 	t.addTo(cmd)
-	cmd.Flags().StringVar(&o.from, "from", "now", "where to begin: beginning, now, or a `position` that tail told")
-	cmd.Flags().StringArrayVar(&o.types, "type", nil, "only this `type` of event or message, by full name or last part; may be repeated")
-	cmd.Flags().BoolVar(&o.untilLive, "until-live", false, "end when everything that was committed at the beginning is shown")
+	cmd.Flags().StringVar(&o.from, "from", "now", "where to start: beginning, now, or a resume `position`")
+	cmd.Flags().StringArrayVar(&o.types, "type", nil,
+		"show only this message `type`, by full or short name; may be repeated")
+	cmd.Flags().BoolVar(&o.untilLive, "until-live", false, "exit after catching up")
 	return cmd
 }
 
@@ -97,7 +95,7 @@ func (a *app) tail(ctx context.Context, t *target, source string, o *tail) error
 	sub := client.Subscribe(ctx, conn, req)
 	defer sub.Close()
 	sub.Retrying = func(err error, _ time.Duration) {
-		fmt.Fprintf(a.Err, "%s; tail tries again until Ctrl-C\n", plain(conn.callFailure(asked, err).problem))
+		fmt.Fprintf(a.Err, "%s; retrying until Ctrl-C\n", plain(conn.callFailure(asked, err).problem))
 	}
 	show := &tailOutput{a: a, out: bufio.NewWriter(a.Out)}
 	for err == nil {
@@ -113,7 +111,7 @@ func (a *app) tail(ctx context.Context, t *target, source string, o *tail) error
 		if a.format == formatJSON {
 			show.failed = show.position(position)
 		} else {
-			fmt.Fprintf(a.Err, "to go on from here: granary tail %s --from %s\n", plain(source), position)
+			fmt.Fprintf(a.Err, "to resume: granary tail %s --from %s\n", plain(source), position)
 		}
 	}
 	switch {
@@ -146,7 +144,7 @@ func (a *app) tailRequest(ctx context.Context, conn *nodeConn, source string, o 
 	case slices.Contains(kinds, name):
 		req.Source = &granaryv1.SubscribeRequest_Kind{Kind: name}
 	default:
-		return nil, failed("granary kind ls", "tail: the node at %s has neither a stream nor a kind %q; it has the streams %s and the kinds %s",
+		return nil, failed("granary kind ls", "tail: the node at %s has no stream or kind %q; streams: %s; kinds: %s",
 			conn.target, name, cmp.Or(strings.Join(streams, ", "), "(none)"), strings.Join(kinds, ", "))
 	}
 	switch o.from {

@@ -139,7 +139,8 @@ func TestTailOutlivesTheNode(t *testing.T) {
 	broken.Store(false)
 	fake.setMode("broken once")
 	out, errs, code := runTail(t, `"number":3`, "fraud.alerts", "--from", "beginning", "--target", fake.address)
-	if code != ExitDone || strings.Count(out, "\n") != 4 || !strings.Contains(errs, "the node is stopping; tail tries again until Ctrl-C") {
+	if code != ExitDone || strings.Count(out, "\n") != 4 ||
+		!strings.Contains(errs, "the node is stopping; retrying until Ctrl-C") {
 		t.Errorf("exit %d\n%s\n%s", code, out, errs)
 	}
 }

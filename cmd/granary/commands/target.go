@@ -28,9 +28,9 @@ type target struct {
 // addTo gives a command, and those below it, the flags.
 func (t *target) addTo(cmd *cobra.Command) {
 	t.address = hostPorts{defaultTarget}
-	cmd.PersistentFlags().Var(&t.address, "target", "`HOST:PORT` of a node, or of several with commas between")
+	cmd.PersistentFlags().Var(&t.address, "target", "API address of a node, or a comma-separated list")
 	t.timeout = 10 * time.Second
-	cmd.PersistentFlags().Var((*timeout)(&t.timeout), "timeout", "how long to wait for each answer of the node")
+	cmd.PersistentFlags().Var((*timeout)(&t.timeout), "timeout", "timeout for each request")
 }
 
 // timeout is the value of a flag that is how long to wait. Whoever waits for no time gets no answer, whatever is there.
@@ -49,7 +49,7 @@ func (t *timeout) Set(text string) error {
 		return err
 	}
 	if d <= 0 {
-		return errors.New("want more than 0s")
+		return errors.New("want a positive duration")
 	}
 	*t = timeout(d)
 	return nil
@@ -100,7 +100,7 @@ func (t *target) connect(dial func(to string, dialer grpc.DialOption) (connectio
 	n := &nodeConn{target: t.address.from(t.first), timeout: t.timeout}
 	conn, err := dial(n.target, grpc.WithContextDialer(n.dialContext))
 	if err != nil {
-		return nil, failed("granary --help", "cannot use the target %s: %w", n.target, err)
+		return nil, failed("granary --help", "invalid target %s: %w", n.target, err)
 	}
 	n.connection = conn
 	return n, nil

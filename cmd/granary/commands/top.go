@@ -17,22 +17,16 @@ func (a *app) topCommand() *cobra.Command {
 	var every time.Duration
 	cmd := &cobra.Command{
 		Use:   "top",
-		Short: "watch the cluster at work: nodes, shards, moves and the hottest grains",
-		Long: `Shows the cluster at work, anew every second: how it is, what each node does and how far it is from what it can do, the
-replicas that are on their way and how far they are, the busiest shards, and the grains that run most turns. Rates and
-latencies are of the last seconds; COMMIT P99 is what one in a hundred entries took longer than. LOAD is the larger of
-the processors' use and how full the fullest queue is.
+		Short: "Show live node, shard and grain activity",
+		Long: `Shows cluster health, node load, replica moves, and the busiest shards and grains over the last few
+seconds. LOAD is the greater of CPU utilization and the fill level of the fullest queue. If the target fails, top
+switches to another node.
 
-Keys: q quits, s sorts the shards by the next column (turns, bytes, queue, commit, shard), r turns the order round, up
-and down scroll, space pauses. When the node that is asked dies, another one is asked, of those at --target and those
-that the cluster told of.
+Keys: q quits, s changes the sort column, r reverses the order, up and down scroll, space pauses.
 
-With --once, or where standard output is no terminal, one frame is printed.
-
-With -o json, one frame: an object with at, by, status, nodes, shards, hotGrains (grain, shard, node, turnsPerSecond,
-mostTurnsPerSecond, shareOfShard) and silentNodes; the first ones as status, node ls and shard ls print them.`,
+JSON output: at, by, status, nodes and shards (as for "status", "node ls" and "shard ls"), hotGrains (grain,
+shard, node, turnsPerSecond, mostTurnsPerSecond, shareOfShard), silentNodes.`,
 		Example: `  granary top
-  granary top --target 127.0.0.1:7080,127.0.0.1:7180
   granary top -o json | jq -r '.hotGrains[0].grain'`,
 		Args: noArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -43,8 +37,8 @@ mostTurnsPerSecond, shareOfShard) and silentNodes; the first ones as status, nod
 		},
 	}
 	t.addTo(cmd)
-	cmd.Flags().BoolVar(&once, "once", false, "print one frame and end")
-	cmd.Flags().DurationVar(&every, "every", time.Second, "how long to wait between frames")
+	cmd.Flags().BoolVar(&once, "once", false, "print once and exit; implied by -o json or without a terminal")
+	cmd.Flags().DurationVar(&every, "every", time.Second, "refresh interval")
 	return cmd
 }
 
@@ -57,7 +51,7 @@ func (a *app) top(ctx context.Context, t *target, once bool, every time.Duration
 			return err
 		}
 		for _, why := range moved {
-			fmt.Fprintln(a.Err, plain(why+", another node was asked"))
+			fmt.Fprintln(a.Err, plain(why+"; switched to another node"))
 		}
 		if a.format == formatJSON {
 			return a.printJSON(f.json())

@@ -92,7 +92,7 @@ func (w *topWatch) frame(ctx context.Context) (f *topFrame, moved []string, err 
 		if code := status.Code(errCause(err)); code == codes.Unimplemented {
 			return nil, moved, err // the others are as old
 		}
-		moved = append(moved, fmt.Sprintf("%s does not answer", address))
+		moved = append(moved, fmt.Sprintf("%s is not responding", address))
 		w.hangUp()
 		w.at = (w.at + 1) % len(w.addresses)
 	}

@@ -52,7 +52,7 @@ func (m *topModel) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
 			m.frame = msg.frame
 			m.screen.trouble = ""
 			if len(msg.moved) > 0 {
-				m.screen.trouble = strings.Join(msg.moved, ", ") + "; " + msg.frame.by + " answers instead"
+				m.screen.trouble = strings.Join(msg.moved, ", ") + "; switched to " + msg.frame.by
 			}
 		}
 		return m, tea.Tick(m.every, func(time.Time) tea.Msg { return topTickMsg{} })
@@ -105,13 +105,13 @@ func (m *topModel) View() tea.View {
 func (m *topModel) text() string {
 	s := m.screen
 	if m.failed != nil {
-		s.trouble = "no node answers, and this is how it was: " + m.failed.Error()
+		s.trouble = "no node is reachable, showing stale data: " + m.failed.Error()
 	}
 	switch {
 	case m.frame != nil:
 		return m.frame.view(s)
 	case m.failed != nil:
-		return s.paint.red(s.cut(plain(m.failed.Error()))) + "\n\n" + s.cut("q quits; it is tried again and again")
+		return s.paint.red(s.cut(plain(m.failed.Error()))) + "\n\n" + s.cut("retrying; press q to quit")
 	}
-	return "asking " + m.asked + " …"
+	return "connecting to " + m.asked + " …"
 }

@@ -61,7 +61,8 @@ func TestTopFits(t *testing.T) {
 		}
 	}
 	text := f.view(topScreen{width: 120, height: 50})
-	for _, want := range []string{"shard 17 to node 3: gets an image  [#####...............] 27 %  17.0 MiB of 64.0 MiB", "and 3 more", "node 2 did not say", "HOTTEST GRAINS", "COMMIT P99"} {
+	for _, want := range []string{"shard 17 to node 3: gets an image  [#####...............] 27 %  17.0 MiB of " +
+		"64.0 MiB", "and 3 more", "node 2 did not report", "HOTTEST GRAINS", "COMMIT P99"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("no %q in\n%s", want, text)
 		}
@@ -90,24 +91,25 @@ func TestTopOutlivesNodes(t *testing.T) {
 	defer w.close()
 	m := &topModel{ctx: t.Context(), watch: w, every: time.Millisecond, asked: w.addresses[0], screen: topScreen{width: 200, height: 60, live: true}}
 	m.Update(m.ask())
-	if text := m.text(); !strings.Contains(text, "by "+one.address) || !strings.Contains(text, "account/42") {
+	if text := m.text(); !strings.Contains(text, "via "+one.address) || !strings.Contains(text, "account/42") {
 		t.Fatal(text)
 	}
 	w.addresses = w.addresses[:2] // what the fakes tell of the others leads nowhere
 	one.server.Stop()
 	m.Update(m.ask())
-	if text := m.text(); !strings.Contains(text, one.address+" does not answer; "+two.address+" answers instead") {
+	if text := m.text(); !strings.Contains(text, one.address+" is not responding; switched to "+two.address) {
 		t.Error(text)
 	}
 	w.addresses = w.addresses[:2]
 	two.server.Stop()
 	m.Update(m.ask())
-	if text := m.text(); !strings.Contains(text, "no node answers, and this is how it was") || !strings.Contains(text, "account/42") {
+	if text := m.text(); !strings.Contains(text, "no node is reachable, showing stale data") ||
+		!strings.Contains(text, "account/42") {
 		t.Error(text)
 	}
 	one.start()
 	m.Update(m.ask())
-	if text := m.text(); strings.Contains(text, "this is how it was") || !strings.Contains(text, "by "+one.address) {
+	if text := m.text(); strings.Contains(text, "stale data") || !strings.Contains(text, "via "+one.address) {
 		t.Error(text)
 	}
 }
@@ -163,7 +165,7 @@ func TestStatusWatch(t *testing.T) {
 	two.setMode("degraded")
 	one.server.Stop()
 	out.await(t, "degraded: node 2")
-	trouble.await(t, fmt.Sprintf("%s does not answer; %s does", one.address, two.address))
+	trouble.await(t, fmt.Sprintf("%s is not responding; switched to %s", one.address, two.address))
 	cancel()
 	if got := wait(t, code); got != ExitDone {
 		t.Errorf("exit %d", got)

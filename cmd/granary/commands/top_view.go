@@ -83,9 +83,9 @@ func (f *topFrame) view(s topScreen) string {
 	if s.live {
 		order := topOrderNames[s.order]
 		if s.backwards {
-			order += ", backwards"
+			order += ", reversed"
 		}
-		keys := fmt.Sprintf("q quit  s sort (%s)  r turn round  up/down scroll  space pause", order)
+		keys := fmt.Sprintf("q quit  s sort (%s)  r reverse  up/down scroll  space pause", order)
 		if s.paused {
 			keys = "PAUSED  " + keys
 		}
@@ -118,7 +118,8 @@ func (f *topFrame) summary() string {
 		w.QueuedEvents += l.GetQueuedEvents()
 		w.CommitP99Seconds = max(w.CommitP99Seconds, l.GetCommitP99Seconds())
 	}
-	return plain(fmt.Sprintf("%s  events/s %s  turns/s %s  %s/s  queued %s  slowest shard's commit p99 %s  by %s", f.at.Format("15:04:05"), rate(w.GetEventsPerSecond()),
+	return plain(fmt.Sprintf("%s  events/s %s  turns/s %s  %s/s  queued %s  max shard commit p99 %s  via %s",
+		f.at.Format("15:04:05"), rate(w.GetEventsPerSecond()),
 		rate(w.GetTurnsPerSecond()), bytesText(uint64(w.GetBytesPerSecond())), count(w.GetQueuedEvents()), seconds(w.GetCommitP99Seconds()), f.by))
 }
 
@@ -150,7 +151,7 @@ func (f *topFrame) nodeLines(s topScreen) []string {
 	for _, n := range f.nodes {
 		status, l := enumName(n.GetStatus().String(), "NODE_STATUS_"), n.GetLoad()
 		if l.GetRefusesEvents() {
-			status += ", refuses"
+			status += ", refusing events"
 		}
 		row := []string{fmt.Sprint(n.GetId()), dash(n.GetName()), status, count(n.GetShardsLed())}
 		if l == nil {
@@ -213,12 +214,12 @@ func (f *topFrame) hotLines(s topScreen) []string {
 	for _, g := range f.hot {
 		rows = append(rows, []string{clip(plain(g.GetGrain()), 48), fmt.Sprint(g.GetShard()), fmt.Sprint(g.GetNode()), rate(g.GetTurnsPerSecond()), percent(g.GetShareOfShard())})
 	}
-	lines := []string{s.cut("no grain stands out")}
+	lines := []string{s.cut("no hot grains")}
 	if len(rows) > 0 {
-		lines = s.table(rows, "HOTTEST GRAINS", ">SHARD", ">NODE", ">TURNS/S", ">OF ITS SHARD")
+		lines = s.table(rows, "HOTTEST GRAINS", ">SHARD", ">NODE", ">TURNS/S", ">SHARD SHARE")
 	}
 	for _, n := range f.silent {
-		lines = slices.Insert(lines, 1, s.cut(fmt.Sprintf("node %d did not say what is hot there", n)))
+		lines = slices.Insert(lines, 1, s.cut(fmt.Sprintf("node %d did not report its hot grains", n)))
 	}
 	return lines
 }

@@ -1,6 +1,7 @@
 package commands
 
 import (
+	"strings"
 	"testing"
 
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
@@ -29,6 +30,24 @@ func TestUnreachable(t *testing.T) {
 		}
 		if n.unreachable(said, said.Err()) {
 			t.Errorf("%v of a node is taken for silence", code)
+		}
+	}
+}
+
+func TestStartingNodeIsUnreachable(t *testing.T) {
+	fake := startFake(t)
+	fake.setMode("starting")
+	s := &session{t: t, target: fake.address, dir: "none"}
+	const event = `{"specversion":"1.0","id":"1","source":"/s","type":"Charged","subject":"account/1"}`
+	for _, line := range []string{
+		"status", "status --watch", "top", "node ls", "kind ls -o json", "grain get account/1", "tail account",
+		"ask account/1 Charged --wait 50ms", "publish --retry-for 50ms", "load run probe",
+	} {
+		got := s.granary(line+" --target", event)
+		for _, want := range []string{"NODE_STARTING", "waiting for 2 more nodes", "\nexit 3\n"} {
+			if !strings.Contains(got, want) {
+				t.Errorf("granary %s: want %q in:\n%s", line, want, got)
+			}
 		}
 	}
 }

@@ -108,7 +108,8 @@ func TestScripts(t *testing.T) {
 // TestEveryFieldHasAKey sets each key to another value than its default and sees to it that all of the struct has changed.
 func TestEveryFieldHasAKey(t *testing.T) {
 	c := Default()
-	values := map[string]string{"number": "5", "size": "1GiB", "time": "7s", "level": "error", "form": "json", "HOST:PORT": "[::1]:9", "HOST:PORT,…": "a:1,b:2",
+	values := map[string]string{"number": "5", "size": "1GiB", "duration": "7s", "level": "error", "format": "json",
+		"HOST:PORT": "[::1]:9", "HOST:PORT,…": "a:1,b:2",
 		"NAME=VALUE": "connections=3", "name": "n", "string": "s"}
 	for _, k := range Keys() {
 		v := k.value(&c)

@@ -63,7 +63,7 @@ func (s *Sources) file(problems *Problems) *layer {
 	}
 	for err := d.Decode(&more); !errors.Is(err, io.EOF); err = d.Decode(&more) {
 		if err != nil || more.Content[0].Tag != "!!null" { // a trailing --- starts an empty document
-			r.wrong(&more, "", "a second document begins here; there must be one")
+			r.wrong(&more, "", "the file must contain a single YAML document")
 			return r.layer
 		}
 	}
@@ -87,7 +87,7 @@ func readFile(path string) ([]byte, error) {
 		return nil, of.Err
 	}
 	if err == nil && len(b) > maxFile {
-		err = fmt.Errorf("it has more than %d bytes", maxFile)
+		err = fmt.Errorf("the file is larger than %d bytes", maxFile)
 	}
 	return b, err
 }
@@ -113,7 +113,7 @@ func (r *reader) malformed(err error) {
 			where += ":" + m[1]
 		}
 	}
-	r.problems.add(Origin(where), "", "it is not YAML: %s", text)
+	r.problems.add(Origin(where), "", "invalid YAML: %s", text)
 }
 
 func (r *reader) at(n *yaml.Node) Origin { return Origin(fmt.Sprintf("%s:%d", r.path, max(n.Line, 1))) }
@@ -130,10 +130,10 @@ func (r *reader) section(n *yaml.Node, prefix string) {
 	case n.Kind == yaml.ScalarNode && n.Tag == "!!null": // all of it is a comment
 		return
 	case n.Kind != yaml.MappingNode && name == "":
-		r.wrong(n, "", "want keys with their values, as in docs/granary.yaml")
+		r.wrong(n, "", "want a mapping of keys to values, as in docs/granary.yaml")
 		return
 	case n.Kind != yaml.MappingNode:
-		r.wrong(n, name, "it holds other keys (%s): want them below it, each on a line", strings.Join(r.below(prefix), ", "))
+		r.wrong(n, name, "want a mapping with the keys %s", strings.Join(r.below(prefix), ", "))
 		return
 	}
 	r.mapping(n, prefix, map[*yaml.Node]bool{})
@@ -168,7 +168,7 @@ func (r *reader) mapping(n *yaml.Node, prefix string, visited map[*yaml.Node]boo
 func (r *reader) pair(key, value *yaml.Node, prefix string) {
 	name := prefix + key.Value
 	if before, twice := r.lines[name]; twice {
-		r.wrong(key, name, "it stands in line %d already", before)
+		r.wrong(key, name, "duplicate key, first set on line %d", before)
 		return
 	}
 	r.lines[name] = key.Line
@@ -186,7 +186,8 @@ func (r *reader) pair(key, value *yaml.Node, prefix string) {
 func (r *reader) unknown(key *yaml.Node, name, prefix string) {
 	if slices.Contains(r.known, name) {
 		section, last, _ := strings.Cut(name, ".")
-		r.wrong(key, name, "write it below its section: %s, and on the next line, further in, %s", section+":", last+":")
+		r.wrong(key, name, "dotted keys are not supported; write %q, then %q indented on the next line", section+":",
+			last+":")
 		return
 	}
 	near := nearest.Name(key.Value, r.below(prefix))
@@ -196,10 +197,10 @@ func (r *reader) unknown(key *yaml.Node, name, prefix string) {
 		near = r.elsewhere(key.Value, name)
 	}
 	if near != "" {
-		r.wrong(key, name, "there is no such key; did you mean %s?", near)
+		r.wrong(key, name, "unknown key; did you mean %s?", near)
 		return
 	}
-	r.wrong(key, name, "there is no such key; here are: %s", strings.Join(r.below(prefix), ", "))
+	r.wrong(key, name, "unknown key; valid keys: %s", strings.Join(r.below(prefix), ", "))
 }
 
 // elsewhere finds a key of another section whose last word, or whose whole name with other dots, was meant.
@@ -257,9 +258,9 @@ func (r *reader) value(name string, key, n *yaml.Node) {
 	case name == keyJoin:
 		r.wrong(n, name, "want a list: [HOST:PORT, HOST:PORT]")
 	case n.Kind != yaml.ScalarNode:
-		r.wrong(n, name, "want one value (%s)", v.Type())
+		r.wrong(n, name, "want a single value (%s)", v.Type())
 	case n.Tag == "!!null":
-		r.wrong(n, name, "it has no value; leave it out for its default")
+		r.wrong(n, name, "missing value; omit the key to use the default")
 	default:
 		value := n.Value
 		if _, numeric := v.(number); numeric || strings.HasPrefix(name, keyLimits+".") {

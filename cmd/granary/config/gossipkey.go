@@ -20,13 +20,14 @@ func ReadKey(path string) ([]byte, error) {
 	}
 	key, err := base64.StdEncoding.DecodeString(strings.TrimSpace(string(b)))
 	if err != nil || len(key) != keyBytes {
-		return nil, fmt.Errorf("%s: want the base64 of %d bytes, as granary key generate FILE writes it", path, keyBytes)
+		return nil,
+			fmt.Errorf("%s: want %d bytes in base64; create a key with granary key generate FILE", path, keyBytes)
 	}
 	return key, nil
 }
 
 // ErrKeyExists is returned by [GenerateKey] where there is a file already.
-var ErrKeyExists = errors.New("there is a file already, and a key that is in use must not be lost")
+var ErrKeyExists = errors.New("the file already exists and may hold a key that is in use")
 
 // GenerateKey makes a gossip key and writes it to a new file that only its owner can read.
 func GenerateKey(path string) error {

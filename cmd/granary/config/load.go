@@ -169,7 +169,7 @@ func (s *Sources) environment(problems *Problems) *layer {
 		case ok:
 			l.put(key, value, where)
 		case near != "" && !isServiceLink(pair): // anything else belongs to another program
-			problems.add(where, "", "no setting has this variable; did you mean %s?", variablePrefix+near)
+			problems.add(where, "", "unknown variable; did you mean %s?", variablePrefix+near)
 		}
 	}
 	return l

@@ -117,11 +117,11 @@ func quoted(text string) string {
 // Sample is a file with every key at its default, and what each is.
 func Sample(limits []Limit) string {
 	var b strings.Builder
-	b.WriteString(`# The configuration of a node: granary start --config granary.yaml
+	b.WriteString(`# Node configuration: granary start --config granary.yaml
 #
-# Every key with its default, so this file changes nothing: keep what you set. A flag wins over a variable of the
-# environment (GRANARY_LISTEN_API, GRANARY_LIMITS_CONNECTIONS), that over the file, and the file over the default.
-# granary start --config granary.yaml --print-config shows what is in force, and where each value comes from.
+# Every key is shown with its default; only data_dir is required. Flags override environment variables
+# (GRANARY_LISTEN_API, GRANARY_LIMITS_CONNECTIONS), which override this file.
+# Add --print-config to see the effective values and their sources.
 `)
 	section := ""
 	for _, k := range Keys() {
@@ -155,7 +155,7 @@ func Sample(limits []Limit) string {
 // Table is all keys as a table in Markdown.
 func Table() string {
 	var b strings.Builder
-	b.WriteString("| key | flag | default | |\n|---|---|---|---|\n")
+	b.WriteString("| Key | Flag | Default | Description |\n|---|---|---|---|\n")
 	for _, k := range Keys() {
 		name, value := k.Name, "`"+k.Default()+"`"
 		if k.Default() == "" {

@@ -13,13 +13,13 @@ import (
 func (e *Effective) check(s Sources, problems *Problems) {
 	wrong := func(key, format string, args ...any) { problems.add(e.Origin(key), key, format, args...) }
 	if e.form == Clustered && e.DataDir == "" {
-		wrong(keyDataDir, "it is missing: give the folder of the journal, in the file or by --data-dir")
+		wrong(keyDataDir, "a data directory is required; set it in the file or with --data-dir")
 	}
 	if n := e.Shards; n < 0 || n > maxShards || n&(n-1) != 0 {
-		wrong(keyShards, "%d: want a power of two from 1 to %d, or 0 for what suits", n, maxShards)
+		wrong(keyShards, "%d: want a power of two from 1 to %d, or 0 for the default", n, maxShards)
 	}
 	if e.TurnLimit < leastTurnLimit {
-		wrong(keyTurnLimit, "it must be at least %v", leastTurnLimit)
+		wrong(keyTurnLimit, "must be at least %v", leastTurnLimit)
 	}
 	if e.MaxStateSize < 1<<20 || e.MaxStateSize > 256<<20 {
 		wrong(keyStateSize, "%v: want 1MiB to 256MiB", Size{&e.MaxStateSize})
@@ -72,15 +72,16 @@ func (e *Effective) checkReach(wrong func(key, format string, args ...any)) {
 		}
 		host, port, _ := net.SplitHostPort(l.at)
 		if !e.Insecure && !loopback(host) {
-			wrong(l.key, "%s can be reached from other machines, and whoever reaches it may read and write everything: "+
-				"there is no TLS and no authentication yet. Listen at 127.0.0.1, or add --insecure", l.at)
+			wrong(l.key, "%s is reachable from other machines, which could read and write all data without TLS or "+
+				"authentication; listen on 127.0.0.1, or add --insecure", l.at)
 		}
 		if e.Cluster() && l.advertised == "" {
 			switch {
 			case netaddr.IsWildcard(host):
-				wrong(l.key, "%s is every address of this machine: say with %s by which of them the other nodes reach it", l.at, l.told)
+				wrong(l.key, "%s is a wildcard address; set %s to an address that other nodes can reach", l.at, l.told)
 			case port == "0":
-				wrong(l.key, "%s takes any port: the others could not know which. Give a port, or %s", l.at, l.told)
+				wrong(l.key, "%s picks a random port, which other nodes cannot know; use a fixed port or set %s", l.at,
+					l.told)
 			}
 		}
 	}
@@ -97,20 +98,21 @@ func (e *Effective) checkCluster(wrong func(key, format string, args ...any)) {
 			continue
 		}
 		if other := seen[l.at]; other != "" {
-			wrong(l.key, "%s is the address of %s too: each needs a port of its own", l.at, other)
+			wrong(l.key, "%s is already used by %s; choose a different port", l.at, other)
 		}
 		seen[l.at] = l.key
 	}
 	for i, seed := range e.Join {
 		if slices.Index(e.Join, seed) < i {
-			wrong(keyJoin, "%s stands there twice", seed)
+			wrong(keyJoin, "%s is listed twice", seed)
 		}
 	}
 	switch {
 	case len(e.Join) > 0 && e.BootstrapExpect == 1:
-		wrong(keyExpect, "1 forms a cluster of one, and join goes into another: leave one of them out")
+		wrong(keyExpect, "1 bootstraps a single-node cluster, which conflicts with join; remove one of them")
 	case len(e.Join) == 0 && e.BootstrapExpect > 1:
-		wrong(keyExpect, "%d nodes are to find each other: give each the gossip address of another in join", e.BootstrapExpect)
+		wrong(keyExpect, "bootstrapping %d nodes requires join; set it to the gossip address of another node",
+			e.BootstrapExpect)
 	}
 	switch {
 	case e.GossipKeyFile != "":
@@ -118,7 +120,8 @@ func (e *Effective) checkCluster(wrong func(key, format string, args ...any)) {
 			wrong(keyGossipKey, "%v", err)
 		}
 	case e.Cluster() && !e.Insecure:
-		wrong(keyGossipKey, "it is missing: several nodes need a key for their gossip (granary key generate FILE makes one, the same for all), or --insecure")
+		wrong(keyGossipKey, "a multi-node cluster requires a shared gossip key; "+
+			"create one with granary key generate FILE, or add --insecure")
 	}
 }
 

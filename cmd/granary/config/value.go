@@ -42,11 +42,11 @@ func (v label) Set(text string) error {
 		switch {
 		case r >= 'a' && r <= 'z', r >= 'A' && r <= 'Z', r >= '0' && r <= '9', r == '-', r == '_', r == '.':
 		default:
-			return fmt.Errorf("want letters, digits, '-', '_' and '.', and not %q", r)
+			return fmt.Errorf("invalid character %q: want letters, digits, '-', '_' or '.'", r)
 		}
 	}
 	if len(text) > maxLabel {
-		return fmt.Errorf("want at most %d letters", maxLabel)
+		return fmt.Errorf("want at most %d characters", maxLabel)
 	}
 	*v.to = text
 	return nil
@@ -83,11 +83,11 @@ func (v number) Set(text string) error {
 type period struct{ to *time.Duration }
 
 func (v period) String() string { return v.to.String() }
-func (v period) Type() string   { return "time" }
+func (v period) Type() string   { return "duration" }
 func (v period) Set(text string) error {
 	d, err := time.ParseDuration(text)
 	if err != nil || d <= 0 {
-		return errors.New("want a time with its unit, for example 500ms, 30s or 5m")
+		return errors.New("want a duration such as 500ms, 30s or 5m")
 	}
 	*v.to = d
 	return nil
@@ -128,7 +128,7 @@ func (v Size) Set(text string) error {
 		*v.To = int64(n) * u.bytes
 		return nil
 	}
-	return errors.New("want a number with its unit, for example 256MiB or 1GiB")
+	return errors.New("want a size such as 256MiB or 1GiB")
 }
 
 // address is a HOST:PORT to listen at, where port 0 takes any that is free, or one to be reached at.
@@ -167,7 +167,7 @@ func checkAddress(text string, called bool) error {
 	case err != nil:
 		return fmt.Errorf("want a port from 0 to 65535, for example %s", anAddress)
 	case called && netaddr.IsWildcard(host):
-		return fmt.Errorf("nobody can call %s: want the host by which others reach this one", host)
+		return fmt.Errorf("%s is a wildcard address: want a host that others can connect to", host)
 	}
 	return nil
 }
@@ -247,7 +247,7 @@ type choice struct {
 }
 
 func (v choice) String() string { return *v.to }
-func (v choice) Type() string   { return "form" }
+func (v choice) Type() string   { return "format" }
 func (v choice) Set(text string) error {
 	for _, w := range v.words {
 		if strings.EqualFold(text, w) {

@@ -61,7 +61,7 @@ func (f *Fleet) Serve() (closeDoor func(), err error) {
 	mux.HandleFunc("POST /nodes/{name}/{what}", func(w http.ResponseWriter, r *http.Request) {
 		n := f.Named(r.PathValue("name"))
 		if n == nil {
-			reply(w, nil, &Refused{"there is no node of that name"})
+			reply(w, nil, &Refused{"unknown node name"})
 			return
 		}
 		switch r.PathValue("what") {
@@ -167,7 +167,7 @@ func (c *Control) ask(ctx context.Context, method, path string, answer any) erro
 	if err != nil {
 		var not *net.OpError
 		if errors.As(err, &not) && not.Op == "dial" {
-			return fmt.Errorf("nothing runs in %s: %w", c.Dir, os.ErrNotExist)
+			return fmt.Errorf("no demo is running in %s: %w", c.Dir, os.ErrNotExist)
 		}
 		return err
 	}

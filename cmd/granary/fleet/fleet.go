@@ -113,7 +113,7 @@ func (f *Fleet) Named(name string) *Node {
 func (f *Fleet) Start() error {
 	for _, n := range f.Nodes() {
 		if err := f.start(n); err != nil {
-			return fmt.Errorf("%s cannot be started: %w", n.Name, err)
+			return fmt.Errorf("cannot start %s: %w", n.Name, err)
 		}
 	}
 	return nil
@@ -134,9 +134,9 @@ func (f *Fleet) Add(ctx context.Context) (*Node, error) {
 	}
 	switch {
 	case len(seeds) == 0:
-		err = errors.New("no node runs that another one could join: restart one")
+		err = errors.New("no running node to join; restart one first")
 	case len(seeds) >= f.o.Most:
-		err = fmt.Errorf("%d nodes run, and that is as many as may", len(seeds))
+		err = fmt.Errorf("the maximum of %d nodes is already running", len(seeds))
 	}
 	if err != nil {
 		f.mu.Unlock()
@@ -166,7 +166,7 @@ func (f *Fleet) start(n *Node) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.stopping {
-		return &Refused{"it is asked to stop"}
+		return &Refused{"the demo is shutting down"}
 	}
 	cmd := exec.Command(f.o.Path, "start", "--config", n.Config)
 	cmd.Env, cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = f.o.Environ, log, log, supervise.Attributes()

@@ -51,7 +51,7 @@ func (n *Node) begin(cmd *exec.Cmd) (*life, error) {
 		select {
 		case <-n.life.gone:
 		default:
-			return nil, &Refused{n.Name + " runs already"}
+			return nil, &Refused{n.Name + " is already running"}
 		}
 	}
 	if err := cmd.Start(); err != nil {
@@ -129,7 +129,7 @@ func (n *Node) end(send func(*os.Process) error, patience time.Duration) {
 // Kill ends the process at once, as a power cut would.
 func (n *Node) Kill() error {
 	if how, ended := n.Ended(); ended {
-		return &Refused{fmt.Sprintf("%s does not run: %s", n.Name, how)}
+		return &Refused{fmt.Sprintf("%s is not running: %s", n.Name, how)}
 	}
 	n.end((*os.Process).Kill, time.Minute)
 	return nil
