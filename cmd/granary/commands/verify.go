@@ -55,7 +55,9 @@ func (a *app) verify(ctx context.Context, dir string) error {
 		return err
 	}
 	if report.OtherLogic() {
-		return failed("a handler that computes something else needs a new version of its kind: raise it, and verify again; if no handler changed, keep a copy of the folder before anything else",
+		return failed("a handler that computes something else needs a new version of its kind: raise it, and verify again; "+
+			"a renamed message needs Aliases; granary grain repair KIND/KEY repairs one grain; "+
+			"if no handler changed, keep a copy of the folder before anything else",
 			"verify: %s: the handlers of this binary do not come to what is stored in %s", several(report.Total, "finding"), dir)
 	}
 	if !report.OK() {
