@@ -197,7 +197,8 @@ func replaceable(node uint64, nodes []*granaryv1.Node, shards []*granaryv1.Shard
 			}
 		}
 		switch {
-		case votes && voters == 1 && s.GetAppliedIndex() > 0:
+		// While the replicas differ from the desired ones, the report may predate the promotion of other voters.
+		case votes && voters == 1 && s.GetAppliedIndex() > 0 && len(s.GetWish()) == 0:
 			return fmt.Errorf("%w: it is the only voter of shard %d", errNoRebuild, s.GetId())
 		case votes && (!led || active <= voters/2):
 			err = fmt.Errorf("shard %d has no quorum without this node", s.GetId())
