@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"slices"
 	"strings"
 
 	"google.golang.org/protobuf/encoding/protowire"
@@ -262,7 +263,7 @@ func decodeType(catalog *grains.Catalog, f *field) (t knownType, err error) {
 		active, _ := catalog.Active(t.kind)
 		t.typ, ok = active.Event(name)
 	}
-	if !ok || t.typ.Name != name {
+	if !ok || t.typ.Name != name && !slices.Contains(t.typ.Names(), name) {
 		return t, &Skew{Why: "version " + decimal(t.kind.Version) + " of kind " + quoted(kind) + " takes no event " + quoted(name), Kind: strings.Clone(kind), Have: t.kind.Version}
 	}
 	return t, nil

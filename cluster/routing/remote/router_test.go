@@ -7,8 +7,12 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/emptypb"
+
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing"
+	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
@@ -629,5 +633,18 @@ func TestOversizedAnswerFailsTheRead(t *testing.T) {
 	reply, err := decodeReply(d.answers[0].data)
 	if err != nil || decodeReadAnswer(asked, reply.body) != nil || asked.Failed != actors.Overloaded {
 		t.Errorf("%v, %v", asked.Failed, err)
+	}
+}
+
+func TestForwardedEventMayUseAnAlias(t *testing.T) {
+	b := batchOf(1)
+	e := b.Events[0]
+	renamed, _ := grains.NewCatalog(grains.Kind[*emptypb.Empty]{Name: e.Kind.Name, Version: 1,
+		Aliases: map[string]proto.Message{e.Type.Name: &emptypb.Empty{}},
+		Handlers: grains.Handlers[*emptypb.Empty]{
+			grains.On(func(_ *grains.Turn, _, _ *emptypb.Empty) error { return nil }),
+		}}.MustDefine())
+	if _, err := decodeRequest(renamed, appendRequest(nil, &request{shard: 1, batch: b})); err != nil {
+		t.Error(err)
 	}
 }
