@@ -286,7 +286,7 @@ func (f *folder) fold(from persistence.State, index, seq uint64) (state proto.Me
 		// where the last record stands is asked for only when it is shown
 		return state, last, size, nil
 	}
-	tail, err := f.tail(index, from.Seq, seq)
+	tail, err := f.turns(index, from.Seq, seq)
 	if err != nil {
 		return fail(err)
 	}
@@ -307,21 +307,34 @@ func (f *folder) fold(from persistence.State, index, seq uint64) (state proto.Me
 
 // tail returns the numbered records above from up to to, oldest first, walking back from the entry at index.
 func (f *folder) tail(index, from, to uint64) ([]HistoryRecord, error) {
+	return f.collect(index, from, to, true)
+}
+
+// turns is tail without the dead letters of a suspension, unless one is last. No snapshot bounds their number.
+func (f *folder) turns(index, from, to uint64) ([]HistoryRecord, error) {
+	return f.collect(index, from, to, false)
+}
+
+func (f *folder) collect(index, from, to uint64, all bool) ([]HistoryRecord, error) {
+	var found, oldest uint64
 	tail := make([]HistoryRecord, 0, min(to-from, uint64(f.kind.SnapshotEvery))) // there are seldom more
 	err := persistence.Walk(f.fetch, index, "", f.kind.Name, f.key, func(at uint64, records []entry.Record) bool {
 		for i := len(records) - 1; i >= 0; i-- {
 			r := &records[i]
 			if r.Type.Numbered() && r.Seq > from && r.Seq <= to {
-				tail = append(tail, HistoryRecord{at, *r})
+				found, oldest = found+1, r.Seq
+				if all || r.Type != entry.DeadLetter || r.Logic != 0 || r.Seq == to {
+					tail = append(tail, HistoryRecord{at, *r})
+				}
 			}
 		}
-		return len(tail) == 0 || tail[len(tail)-1].Seq > from+1
+		return found == 0 || oldest > from+1
 	})
 	if err != nil {
 		return nil, err
 	}
-	if uint64(len(tail)) != to-from {
-		return nil, fmt.Errorf("%w: %d of the records %d to %d are there", entry.ErrCorrupt, len(tail), from+1, to)
+	if found != to-from {
+		return nil, fmt.Errorf("%w: %d of the records %d to %d are there", entry.ErrCorrupt, found, from+1, to)
 	}
 	slices.Reverse(tail)
 	return tail, nil

@@ -141,8 +141,6 @@ type Effects struct {
 	Cuts []Cut
 	// Unrun are condemned events that are dead-lettered now, and so condemned no more.
 	Unrun []Identity
-	// Unreplayed are condemned replays that were skipped. The next process should try them again: it may have a fix.
-	Unreplayed []Identity
 	// HeldBack are reminders that were due and cannot fire.
 	HeldBack []HeldBack
 	// Suspended are grains that were suspended since the last Idle.
@@ -163,7 +161,7 @@ type Cut struct {
 	Failed  bool
 }
 
-// HeldBack is a reminder that does not fire because its event cannot be read or its grain cannot be loaded. It stays
+// HeldBack is a reminder that does not fire because its event cannot be read or its grain's records are corrupt. It stays
 // pending: the next leader, or this one after a restart, tries again.
 type HeldBack struct {
 	Kind, Key string

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 
+	"google.golang.org/protobuf/encoding/protowire"
+
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/persistence/entry"
 )
@@ -38,8 +40,9 @@ func handlerOf(r *entry.Record) handlerID { return handlerID{r.Kind, r.Event, r.
 // digestError is a replayed state that contradicts the digest in the journal.
 type digestError struct {
 	handler handlerID
-	// evidence is false for a digest written by a handler already known to have changed: after a rollback, those
-	// must not discredit the original.
+	seq     uint64
+	// evidence is false if another handler may be the cause, or if the digest was written by a handler already known to
+	// have changed: after a rollback, those must not discredit the original.
 	evidence bool
 }
 
@@ -47,12 +50,38 @@ func (e *digestError) Error() string {
 	return fmt.Sprintf("the state after %s differs from the journal: %s", e.handler.event, versionAdvice)
 }
 
+// witness is a turn whose digest a handler does not reproduce. Each turn of a changed handler journals its witnesses,
+// so that later audits can test them again however old they are.
+type witness struct {
+	key string
+	seq uint64
+}
+
+func encodeWitnesses(all []witness) (data []byte) {
+	for _, w := range all {
+		data = protowire.AppendString(protowire.AppendVarint(data, w.seq), w.key)
+	}
+	return data
+}
+
+func decodeWitnesses(data []byte) (all []witness) {
+	for len(all) < changedAfter {
+		seq, n := protowire.ConsumeVarint(data)
+		key, m := protowire.ConsumeString(data[max(n, 0):])
+		if n < 0 || m < 0 {
+			break
+		}
+		all, data = append(all, witness{key, seq}), data[n+m:]
+	}
+	return all
+}
+
 // audit is what a shard knows about how this binary's handlers fit its journal. Most turns of a busy shard have no
 // digest, so the ones that do stand in for the rest.
 type audit struct {
 	done bool
 	// contradicted holds, per handler, up to changedAfter grains whose digests it does not reproduce.
-	contradicted map[handlerID][]grains.Ref
+	contradicted map[handlerID][]witness
 	suspects     []grains.Ref
 	findings     []error // not yet in Effects
 }
@@ -77,10 +106,10 @@ func (s *Shard) blame(name grains.Ref, cause error) {
 		return
 	}
 	known := u.contradicted[e.handler]
-	if len(known) >= changedAfter || slices.Contains(known, name) {
+	if len(known) >= changedAfter || slices.ContainsFunc(known, func(w witness) bool { return w.key == name.Key }) {
 		return
 	}
-	u.contradicted[e.handler] = append(known, name)
+	u.contradicted[e.handler] = append(known, witness{name.Key, e.seq})
 	if len(known)+1 == changedAfter {
 		u.findings = append(u.findings, fmt.Errorf("kind %q version %d: %w", name.Kind, e.handler.version, e))
 	}
@@ -90,10 +119,8 @@ func (s *Shard) blame(name grains.Ref, cause error) {
 type sample struct {
 	handler handlerID
 	get     Get
+	cost    uint64 // about how many turns its replay runs; 0 for a witness, which goes first
 }
-
-// depth estimates how many turns a replay of the sample runs.
-func (p sample) depth() uint64 { return (p.get.AtSeq - 1) % uint64(p.get.Kind.SnapshotEvery) }
 
 // auditHandlers replays recent turns of each handler against their digests, once, before any grain is loaded.
 func (s *Shard) auditHandlers() {
@@ -101,7 +128,7 @@ func (s *Shard) auditHandlers() {
 		return
 	}
 	samples := s.findSamples()
-	slices.SortStableFunc(samples, func(a, b sample) int { return cmp.Compare(a.depth(), b.depth()) })
+	slices.SortStableFunc(samples, func(a, b sample) int { return cmp.Compare(a.cost, b.cost) })
 	tried := map[handlerID][]string{}
 	for i := range samples {
 		h, get := samples[i].handler, samples[i].get
@@ -118,30 +145,47 @@ func (s *Shard) auditHandlers() {
 
 // findSamples returns the recent turns with digests. It also notes missing event types and suspect grains.
 func (s *Shard) findSamples() (samples []sample) {
-	u, missing := &s.audit, map[handlerID]bool{}
+	u, missing, repaired := &s.audit, map[handlerID]bool{}, map[grains.Ref]uint64{}
 	for r := range s.index.Recent(auditRecords, auditBytes) {
 		kind, ok := s.cfg.Catalog.Kind(r.Kind)
 		if !ok {
 			continue
 		}
-		if r.Type == entry.DeadLetter && r.Logic == 0 { // written without the grain's state
-			u.suspect(grains.Ref{Kind: kind.Name, Key: string(r.Key)})
+		name, h := grains.Ref{Kind: kind.Name, Key: string(r.Key)}, handlerOf(r)
+		switch {
+		case r.Seq < repaired[name]:
+			continue
+		case r.Type == entry.Replacement:
+			repaired[name] = r.Seq
+		case r.Type == entry.DeadLetter && r.Logic == 0: // written without the grain's state
+			u.suspect(name)
 		}
 		version, ok := kind.At(r.Logic)
-		if !ok || !folded(r) {
+		if !ok || !folded(r) || s.gave(r.Kind, r.Key) {
 			continue
 		}
-		_, digested := r.StateDigest()
-		_, changed := r.Extension(entry.ExtensionChangedHandler)
-		if _, ok := version.Event(r.Event); !ok {
-			u.suspect(grains.Ref{Kind: kind.Name, Key: string(r.Key)})
-			if !missing[handlerOf(r)] {
-				missing[handlerOf(r)] = true
-				u.findings = append(u.findings, missingEvent(version, r.Event))
-			}
-		} else if digested && !changed && !s.gave(r.Kind, r.Key) {
-			samples = append(samples, sample{handlerOf(r), Get{Kind: kind, Key: string(r.Key), AtSeq: r.Seq}})
+		if _, ok := version.Event(r.Event); ok {
+			samples = appendSamples(samples, kind, r)
+			continue
 		}
+		u.suspect(name)
+		if !missing[h] {
+			missing[h] = true
+			u.findings = append(u.findings, missingEvent(version, r.Event))
+		}
+	}
+	return samples
+}
+
+// appendSamples appends the witnesses of a turn, or else the turn itself if it has a digest.
+func appendSamples(samples []sample, kind *grains.Definition, r *entry.Record) []sample {
+	data, changed := r.Extension(entry.ExtensionChangedHandler)
+	for _, w := range decodeWitnesses(data) {
+		samples = append(samples, sample{handlerOf(r), Get{Kind: kind, Key: w.key, AtSeq: w.seq}, 0})
+	}
+	if _, digested := r.StateDigest(); digested && !changed {
+		cost := 1 + (r.Seq-1)%uint64(kind.SnapshotEvery)
+		samples = append(samples, sample{handlerOf(r), Get{Kind: kind, Key: string(r.Key), AtSeq: r.Seq}, cost})
 	}
 	return samples
 }

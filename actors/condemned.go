@@ -29,6 +29,9 @@ type Watch interface {
 // dead-lettered unrun the next time it comes; behind that an event that is its like runs as any other. They outlive the
 // machine that meets them, and belong to whoever drives it.
 type Condemned struct {
+	// Build identifies the executable. It is part of the identity of a replay, so a new build tries it again.
+	Build uint64
+
 	of map[Identity]*sentence
 }
 

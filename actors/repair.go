@@ -94,7 +94,7 @@ func (s *Shard) replacement(a *activation, r *Repair) ([]byte, error) {
 	if base.Seq == a.seq {
 		return base.Data, nil
 	}
-	tail, err := f.tail(a.last, base.Seq, a.seq)
+	tail, err := f.turns(a.last, base.Seq, a.seq)
 	if err != nil {
 		return nil, f.fail(err)
 	}

@@ -1,6 +1,8 @@
 package actors
 
 import (
+	"slices"
+
 	"github.com/cespare/xxhash/v2"
 	"google.golang.org/protobuf/proto"
 
@@ -19,12 +21,19 @@ func missingEvent(kind *grains.Definition, event string) error {
 
 // replay applies the records of a grain to a state, and compares what they produce with the journal.
 func (f *folder) replay(state proto.Message, records ...HistoryRecord) error {
+	for i := range records { // first, because the turns before a repair may hang
+		if records[i].Type == entry.Replacement {
+			return failf(LogicMissing, "the state was replaced, so replay must start at the snapshot that follows")
+		}
+	}
+	confirmed := 0                // records up to the last matching digest
 	var unverified *HistoryRecord // a turn of a changed handler that no digest has confirmed since
 	for i := range records {
 		r := &records[i]
 		err := f.replayTurn(state, r)
 		if _, digested := r.StateDigest(); digested && err == nil {
-			unverified, err = nil, f.compareState(state, &r.Record)
+			err = f.compareState(state, records[confirmed:i+1])
+			unverified, confirmed = nil, i+1
 		} else if folded(&r.Record) && f.shard.changed(&r.Record) {
 			unverified = r
 		}
@@ -41,9 +50,6 @@ func (f *folder) replay(state proto.Message, records ...HistoryRecord) error {
 
 // replayTurn applies one record, with its effects muted but compared.
 func (f *folder) replayTurn(state proto.Message, r *HistoryRecord) error {
-	if r.Type == entry.Replacement {
-		return failf(LogicMissing, "the state was replaced, so replay must start at the snapshot that follows")
-	}
 	if !folded(&r.Record) {
 		return nil
 	}
@@ -80,15 +86,14 @@ func (f *folder) rerun(kind *grains.Definition, state proto.Message, r *HistoryR
 }
 
 // runWatched replays a turn under the same watch as a live one. A replay that hung or ended the process is not run
-// again by this process, so its grain is suspended.
+// again by this executable, so its grain is suspended.
 func (s *Shard) runWatched(e *grains.EventType, in grains.Input, state, msg proto.Message) grains.Outcome {
 	watch := s.cfg.Watch
 	if watch == nil {
 		return s.replayer.Run(e, in, state, msg)
 	}
-	id := Identity(in.Seed ^ xxhash.Sum64String(in.Grain.Kind) + in.Seq)
+	id := Identity(in.Seed ^ s.cfg.Condemned.Build ^ xxhash.Sum64String(in.Grain.Kind) + in.Seq)
 	if sentence := s.cfg.Condemned.of[id]; sentence != nil {
-		s.unreplayed = append(s.unreplayed, id)
 		return grains.Outcome{Err: &unrunError{sentence.reason}}
 	}
 	s.replaying = Stuck{Identity: id, Grain: in.Grain, Event: e.Name}
@@ -116,11 +121,14 @@ func (s *Shard) sameOutcome(out grains.Outcome, r *entry.Record) bool {
 	return again.OutcomeDigest() == r.Digest
 }
 
-func (f *folder) compareState(state proto.Message, r *entry.Record) error {
+// compareState checks the digest of the last of the records since the state was last known to be right.
+func (f *folder) compareState(state proto.Message, since []HistoryRecord) error {
+	r := &since[len(since)-1].Record
 	data, err := f.shard.encode(f.kind, state)
 	if want, _ := r.StateDigest(); err != nil || xxhash.Sum64(data) == want {
 		return err
 	}
 	_, changed := r.Extension(entry.ExtensionChangedHandler)
-	return &digestError{handler: handlerOf(r), evidence: !changed}
+	mixed := slices.ContainsFunc(since, func(o HistoryRecord) bool { return folded(&o.Record) && o.Event != r.Event })
+	return &digestError{handler: handlerOf(r), seq: r.Seq, evidence: !changed && !mixed}
 }

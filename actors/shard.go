@@ -123,7 +123,6 @@ type Shard struct {
 
 	suspended  map[grains.Ref]error // with the cause
 	unreported []Suspension
-	unreplayed []Identity
 	replaying  Stuck // the replayed turn that is running
 	audit      audit
 	sampler    sampler
@@ -216,8 +215,8 @@ func NewShard(cfg Config) *Shard {
 		cfg.MaxStateBytes = defaultMaxState
 	}
 	s := &Shard{cfg: cfg, index: cfg.Index, Heat: heat.Sketch{Seed: cfg.Shard}, reported: map[uint64]int64{}}
-	s.audit.contradicted = map[handlerID][]grains.Ref{}
-	s.sampler.first = map[*grains.EventType]*[changedAfter]uint64{}
+	s.audit.contradicted = map[handlerID][]witness{}
+	s.sampler.first = map[handlerID]*[changedAfter]uint64{}
 	for _, k := range cfg.Catalog.Kinds() {
 		s.idWindow = max(s.idWindow, k.IDWindow.Microseconds())
 	}
@@ -367,7 +366,6 @@ func (s *Shard) Step(now int64, input any, fx *Effects) error {
 		}
 		s.confirm(fx)
 		fx.Suspended, s.unreported = append(fx.Suspended, s.unreported...), nil
-		fx.Unreplayed, s.unreplayed = append(fx.Unreplayed, s.unreplayed...), nil
 		fx.Mismatches, s.audit.findings = append(fx.Mismatches, s.audit.findings...), nil
 		return s.checkpoint(false) // states of those that left memory may have filled it
 	case Confirmed:

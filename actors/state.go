@@ -14,6 +14,8 @@ import (
 
 // Limits on encoded states, in bytes.
 const (
+	// tinyState is the size up to which measuring a state after every turn costs next to nothing.
+	tinyState = 256
 	// largeState is the size from which a state is reported, and measured after every turn.
 	largeState      = 1 << 20
 	defaultMaxState = 64 << 20
@@ -42,17 +44,18 @@ type sampler struct {
 	credit   int64
 	refilled int64 // journal time
 	// first holds, per handler, the name hashes of the first grains it ran on since the last checkpoint.
-	first      map[*grains.EventType]*[changedAfter]uint64
+	first      map[handlerID]*[changedAfter]uint64
 	digest     [8]byte
 	extensions [2]entry.Extension
 }
 
 // picks reports whether a turn at a journal time is checked.
 func (p *sampler) picks(a *activation, e *grains.EventType, now int64) bool {
-	first := p.first[e]
+	h := handlerID{a.kind.Name, e.Name, a.logic}
+	first := p.first[h]
 	if first == nil {
 		first = new([changedAfter]uint64)
-		p.first[e] = first
+		p.first[h] = first
 	}
 	for i := 0; i < len(first) && first[i] != a.nameHash(); i++ {
 		if first[i] == 0 {
@@ -78,7 +81,8 @@ func (s *Shard) checkState(a *activation, e *grains.EventType, fx *Effects) erro
 	a.added += int64(len(rec.Payload))
 	changed := s.changed(rec)
 	picked := changed || p.picks(a, e, rec.Time)
-	if !picked && a.encoded+a.added < min(largeState, limit/2) && a.since+1 < a.kind.SnapshotEvery {
+	medium := a.encoded > tinyState && a.encoded+a.added < min(largeState, limit/2)
+	if !picked && medium && a.since+1 < a.kind.SnapshotEvery {
 		return nil
 	}
 	size := a.kind.StateSize(a.state)
@@ -94,7 +98,8 @@ func (s *Shard) checkState(a *activation, e *grains.EventType, fx *Effects) erro
 		binary.LittleEndian.PutUint64(p.digest[:], xxhash.Sum64(data))
 		rec.Extensions = append(p.extensions[:0], entry.Extension{ID: entry.ExtensionStateDigest, Data: p.digest[:]})
 		if changed {
-			rec.Extensions = append(rec.Extensions, entry.Extension{ID: entry.ExtensionChangedHandler})
+			witnesses := encodeWitnesses(s.audit.contradicted[handlerOf(rec)])
+			rec.Extensions = append(rec.Extensions, entry.Extension{ID: entry.ExtensionChangedHandler, Data: witnesses})
 		}
 	}
 	a.encoded, a.added = size, 0

@@ -141,10 +141,11 @@ func TestChangedHandler(t *testing.T) {
 	r.wantSuspended("digested", "Version", "Earlier")
 	r.must(r.shard.Close())
 	r.tell(actors.Folded, "new1", "add 5")
-	r.tell(actors.Folded, "new2", "add 5")
+	r.tell(actors.Folded, "new2", times(9001, "add 5")...) // more than an audit reads
+	r.restart(cart(2))
+	r.wantSuspended("undigested")
 
 	r.restart(cart(1)) // only what the changed handler wrote stays suspended
-	r.wantSuspended("new1")
 	r.wantSuspended("new2")
 	r.wantCount("digested", 0, 5)
 	r.wantCount("undigested", 0, 5)
@@ -159,6 +160,23 @@ func TestOneDriftingGrainSuspendsNoOther(t *testing.T) {
 	r.restart(kind)
 	r.wantSuspended("bad")
 	r.wantCount("good", 0, 5)
+}
+
+func TestDigestBlamesNoInnocentHandler(t *testing.T) {
+	kind := cart(1)
+	kind.Handlers = append(kind.Handlers,
+		grains.On(func(*grains.Turn, *probev1.Reply, *probev1.Append) error { return nil }))
+	r := newRig(t, kind, actors.Config{})
+	r.exhaustChecks()
+	r.tell(actors.Folded, "bad1", "drift")
+	r.tell(actors.Folded, "bad2", "drift")
+	for _, key := range []string{"bad1", "bad2", "good"} { // the first two get a digest
+		r.step(&actors.Batch{Events: []actors.Event{r.event(key, &probev1.Append{})}})
+	}
+	r.restart(kind)
+	r.wantSuspended("bad1")
+	r.wantSuspended("bad2")
+	r.wantCount("good", 0, 0)
 }
 
 func TestUndecodableStateIsNeverStored(t *testing.T) {
@@ -244,6 +262,8 @@ func TestStateLimit(t *testing.T) {
 	if got := r.seen.LargeStates; len(got) != 1 || got[0].Grain.Key != "a" {
 		t.Errorf("warnings: %+v, want one", got)
 	}
+	r.exhaustChecks()
+	r.tell(actors.DeadLettered, "unchecked", "size 4000000")
 	r.cfg.MaxStateBytes = 1 << 20
 	r.restart(cart(1))
 	r.tell(actors.Folded, "a", "add 1", "size 1500000")

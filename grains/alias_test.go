@@ -27,7 +27,8 @@ func TestAliases(t *testing.T) {
 			}
 		}
 	}
-	for name, to := range map[string]proto.Message{"": event, "a b": event, "a.B": nil, "google.protobuf.BoolValue": event} {
+	bad := map[string]proto.Message{"": event, "a b": event, "a.B": nil, "google.protobuf.BoolValue": event}
+	for name, to := range bad {
 		if _, err := tree(map[string]proto.Message{name: to}).Define(); err == nil {
 			t.Errorf("alias %q was accepted", name)
 		}

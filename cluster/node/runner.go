@@ -68,7 +68,7 @@ type runner struct {
 
 func newRunner(n *Node, id uint64) *runner {
 	r := &runner{node: n, id: id, slot: slots.NewSlot(), wake: make(chan struct{}, 1)}
-	r.life = newLife(r)
+	r.life, r.condemned.Build = newLife(r), executableID()
 	return r
 }
 
@@ -399,11 +399,6 @@ func (r *runner) do(fx *actors.Effects) {
 		}
 	}
 	r.logKindFaults(fx)
-	for _, id := range fx.Unreplayed {
-		if r.node.turns != nil {
-			r.node.turns.Forget(uint64(id))
-		}
-	}
 	r.dealt(fx.Unrun)
 	r.answer(fx)
 	fx.Reset()

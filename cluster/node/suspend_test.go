@@ -117,7 +117,8 @@ func (c *notes) read(by int, grain string) string {
 func (c *notes) repair(by int, grain string, mode granaryv1.RepairMode) (r *granaryv1.RepairResponse) {
 	c.t.Helper()
 	c.call(by, func(conn grpc.ClientConnInterface) (err error) {
-		r, err = granaryv1.NewRepairServiceClient(conn).Repair(c.t.Context(), &granaryv1.RepairRequest{Grain: grain, Mode: mode})
+		r, err = granaryv1.NewRepairServiceClient(conn).Repair(c.t.Context(),
+			&granaryv1.RepairRequest{Grain: grain, Mode: mode})
 		return err
 	})
 	return r
@@ -256,6 +257,10 @@ func TestHangingReplaySuspendsItsGrain(t *testing.T) {
 	if r := c.repair(0, "note/bad", granaryv1.RepairMode_REPAIR_MODE_REPLAY); c.read(0, "note/bad") != "a" {
 		t.Errorf("after the repair (%v): %s", r, c.read(0, "note/bad"))
 	}
+	c.kill(0)
+	if c.start(0); c.read(0, "note/bad") != "a" || c.procs[0].node.Stats().Abandoned != 0 {
+		t.Error("a turn before the repair was replayed again")
+	}
 }
 
 func TestLargeStateThroughEveryNode(t *testing.T) {
@@ -289,5 +294,24 @@ func TestVerifyFollowsAliases(t *testing.T) {
 		if err != nil || r.OK() != (aliases != nil) {
 			t.Errorf("aliases %v: %+v, %v", aliases, r, err)
 		}
+	}
+}
+
+// Earlier releases quarantined every replica that led the shard of such a grain.
+func TestKindQuarantineEndsAtStart(t *testing.T) {
+	t.Parallel()
+	c := newNotes(t, 3, 0, strings.Clone)
+	c.write("note/1", "a")
+	for i, p := range c.procs {
+		replica, _ := p.node.runner(1).holds()
+		reason := "a send to note/2 cannot be taken in: seq 1: the logic is not the one that ran: the turn fails"
+		if err := p.node.store.Quarantine(1, replica, reason); err != nil {
+			t.Fatal(err)
+		}
+		c.kill(i)
+	}
+	c.start(0, 1, 2)
+	if c.write("note/1", "b"); c.read(1, "note/1") != "ab" {
+		t.Error(c.read(1, "note/1"))
 	}
 }

@@ -3,7 +3,9 @@ package node
 import (
 	"errors"
 	"fmt"
+	"os"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/granary-dev/granary/actors"
@@ -19,6 +21,16 @@ const (
 	// deadly is how many deaths of the process condemn an event.
 	deadly = 2
 )
+
+// executableID changes when the executable is replaced. It is 0 if the file cannot be found.
+var executableID = sync.OnceValue(func() uint64 {
+	path, _ := os.Executable()
+	info, err := os.Stat(path)
+	if err != nil {
+		return 0
+	}
+	return uint64(info.ModTime().UnixNano() ^ info.Size()<<32)
+})
 
 // watch looks for turns that do not end. To be watched costs a turn nothing but the note that it runs.
 func (n *Node) watch() {

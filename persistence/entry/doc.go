@@ -92,7 +92,8 @@
 // it. Reminders and dead letters are not affected.
 //
 // Extension 2 is the state digest of a turn: 8 bytes, the XXH64 of the encoded state after it. Only some turns have
-// one. Extension 4 is empty and marks a digest written by a handler that was known to contradict earlier digests.
+// one. Extension 4 marks a digest written by a handler that was known to contradict earlier digests. It names those
+// turns, of grains of the same kind, each as uv seq and key as bytes.
 //
 // A split is alone in its entry. Its payload is: uv shard that gets the upper half, then the first hash of the shard that is
 // split, the first of the upper half, and the last, 8 bytes each. The shard that is made of it begins with the same log up to

@@ -6,7 +6,7 @@ import "encoding/binary"
 const (
 	// ExtensionStateDigest holds the XXH64 of the grain's encoded state after the turn.
 	ExtensionStateDigest = 2
-	// ExtensionChangedHandler has no data. It marks a turn whose handler was known to disagree with earlier digests.
+	// ExtensionChangedHandler marks a turn whose handler was known to contradict earlier digests, and names those.
 	ExtensionChangedHandler = 4
 )
 
