@@ -7,11 +7,11 @@ cd "$(dirname "$0")/.."
 copy=$(mktemp -d)
 trap 'rm -rf "$copy"' EXIT
 cp -R Makefile go.mod go.sum buf.yaml buf.gen.yaml tools proto examples "$copy"
-find "$copy/proto" -name '*.go' -delete
+find "$copy/proto" -mindepth 2 -name '*.go' -delete
 find "$copy/examples" -name '*.pb.go' -delete
 
 make --no-print-directory -s -C "$copy" generate
 if ! diff -r proto "$copy/proto" || ! diff -r examples "$copy/examples"; then
-	echo "generated code is not current: run 'make generate' and remove what is found only in proto or examples" >&2
+	echo "generated code is out of date: run 'make generate' and delete any obsolete files listed above" >&2
 	exit 1
 fi

@@ -1,0 +1,56 @@
+package commands
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/granary-dev/granary/cmd/granary/internal/protoexport"
+)
+
+func (a *app) protoCommand() *cobra.Command {
+	return a.group(&cobra.Command{
+		Use:     "proto",
+		Short:   "Export protobuf definitions for clients",
+		Example: "  granary proto export proto",
+	}, a.protoExportCommand())
+}
+
+func (a *app) protoExportCommand() *cobra.Command {
+	var force bool
+	cmd := &cobra.Command{
+		Use:   "export DIR",
+		Short: "Write the .proto files of the API and of this binary's kinds",
+		Long: `Write the .proto files of the API and of this binary's kinds to DIR, with their imports. No running
+node is needed.
+
+For each kind, the export covers the protobuf packages of its state, events and queries. Granary's own
+files keep their comments; the others are rebuilt from the descriptors in the binary.
+
+JSON output: dir, files.`,
+		Example: `  granary proto export proto
+  protoc -I proto --python_out=. granary/v1/event.proto`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) != 1 || args[0] == "" {
+				return usageFailure(cmd, "%s requires one output directory", cmd.CommandPath())
+			}
+			return nil
+		},
+		RunE: func(_ *cobra.Command, args []string) error {
+			files, err := protoexport.Write(args[0], a.Catalog.Kinds(), force)
+			switch {
+			case errors.Is(err, protoexport.ErrDiffers):
+				return failed("choose another directory, or add --force to overwrite", "proto export: %w", err)
+			case err != nil:
+				return err
+			case a.format == formatJSON:
+				return a.printJSON(map[string]any{"dir": args[0], "files": files})
+			}
+			_, err = fmt.Fprintf(a.Out, "wrote %d files to %s\n", len(files), args[0])
+			return err
+		},
+	}
+	cmd.Flags().BoolVar(&force, "force", false, "overwrite existing files that differ")
+	return cmd
+}
