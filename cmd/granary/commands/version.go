@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"runtime"
 	"runtime/debug"
+	"time"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/mod/module"
 
 	"github.com/granary-dev/granary/internal/clusterversion"
 	"github.com/granary-dev/granary/persistence/entry"
@@ -34,12 +36,12 @@ type formatsJSON struct {
 func (a *app) versionCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "version",
-		Short: "show what was built, from what, and which formats it writes",
-		Long: `Shows the version of this binary, the commit it was built from, the Go version and platform, and the formats of the
-journal that it writes and up to which it reads.
+		Short: "Show the version, commit and storage formats of this binary",
+		Long: `Show the version and commit of this binary, its Go version and platform, and the newest formats that it
+supports. It also reads all earlier formats.
 
-With -o json: an object with version, commit, commitTime, modified, go, platform and formats ({"api", "frame",
-"entry", "featureLevel", "clusterVersion"}).`,
+JSON output: version, commit, commitTime, modified, go, platform, formats (api, frame, entry, featureLevel,
+clusterVersion).`,
 		Example: "  granary version",
 		Args:    noArguments,
 		RunE: func(*cobra.Command, []string) error {
@@ -54,16 +56,17 @@ func (a *app) showVersion(b buildJSON) error {
 	}
 	commit := b.Commit
 	if commit == "" {
-		commit = "not known"
+		commit = "unknown"
 	}
 	if b.CommitTime != "" {
-		commit += " of " + b.CommitTime
+		commit += " (" + b.CommitTime + ")"
 	}
 	if b.Modified {
 		commit += ", with local changes"
 	}
 	f := b.Formats
-	_, err := fmt.Fprintf(a.Out, "granary   %s\ncommit    %s\nbuilt by  %s for %s\nwrites    API %s, journal frame %d, entry %d, feature level %d, cluster version %d\n",
+	_, err := fmt.Fprintf(a.Out, "granary   %s\ncommit    %s\nbuilt by  %s for %s\n"+
+		"writes    API %s, journal frame %d, entry %d, feature level %d, cluster version %d\n",
 		b.Version, commit, b.Go, b.Platform, f.API, f.Frame, f.Entry, f.FeatureLevel, f.ClusterVersion)
 	return err
 }
@@ -75,12 +78,21 @@ func readBuild() buildJSON {
 		Formats: formatsJSON{API: "granary.v1", Frame: entry.FrameFormat, Entry: entry.Format, FeatureLevel: entry.MaxFeatureLevel,
 			ClusterVersion: clusterversion.Latest},
 	}
-	info, ok := debug.ReadBuildInfo()
-	if !ok {
-		return b
+	if info, ok := debug.ReadBuildInfo(); ok {
+		b.setSource(info)
 	}
+	return b
+}
+
+// setSource fills in the version and commit.
+func (b *buildJSON) setSource(info *debug.BuildInfo) {
 	if info.Main.Version != "" {
 		b.Version = info.Main.Version
+	}
+	// `go install` records no VCS settings, but a pseudo-version contains the commit and its time.
+	if at, err := module.PseudoVersionTime(b.Version); err == nil {
+		b.Commit, _ = module.PseudoVersionRev(b.Version)
+		b.CommitTime = at.Format(time.RFC3339)
 	}
 	for _, s := range info.Settings {
 		switch s.Key {
@@ -92,5 +104,4 @@ func readBuild() buildJSON {
 			b.Modified = s.Value == "true"
 		}
 	}
-	return b
 }
