@@ -9,8 +9,12 @@ import (
 	"github.com/granary-dev/granary/cmd/granary/supervise"
 )
 
-// superviseNode runs a node in a process of its own, and watches over it.
+// superviseNode runs a node in a process of its own, and watches over it. On platforms without supervision it runs
+// the node in this process.
 func (a *app) superviseNode(ctx context.Context, n *nodeRun) (err error) {
+	if !supervise.Supported {
+		return a.node(ctx, n)
+	}
 	o := supervise.Options{Path: a.Executable, Args: a.Args, Out: a.Out, Err: a.Err, Say: supervise.Say(a.Err)}
 	if n.DataDir == "" {
 		if o.Temporary, err = temporaryFolder(); err != nil {
@@ -26,7 +30,7 @@ func (a *app) superviseNode(ctx context.Context, n *nodeRun) (err error) {
 	}
 	s, err := supervise.New(o)
 	if err != nil {
-		return failed(alone, "%s: the node's process cannot be supervised: %w", n.command, err)
+		return failed(alone, "%s: cannot supervise the node process: %w", n.command, err)
 	}
 	a.beforeExit(func() {
 		s.Kill()
@@ -36,11 +40,12 @@ func (a *app) superviseNode(ctx context.Context, n *nodeRun) (err error) {
 	var gaveUp *supervise.GaveUp
 	switch {
 	case errors.As(err, &gaveUp):
-		return failed("the log above says why; what was acknowledged is there, if a data folder was given", "%s: %w: it is not started again", n.command, err)
+		return failed("see the log above for the cause; with --data-dir, acknowledged events are preserved",
+			"%s: %w; not restarting it", n.command, err)
 	case err != nil:
 		return failed(alone, "%s: %w", n.command, err)
 	case code != ExitDone:
-		return &failure{exit: code, problem: n.command + ": the node's process ended", told: true}
+		return &failure{exit: code, problem: n.command + ": the node process exited", told: true}
 	}
 	return nil
 }
@@ -49,7 +54,8 @@ func (a *app) superviseNode(ctx context.Context, n *nodeRun) (err error) {
 func temporaryFolder() (string, error) {
 	dir, err := os.MkdirTemp("", "granary-dev-")
 	if err != nil {
-		return "", failed("granary dev --data-dir DIR, with a folder that can be written", "dev: cannot make a temporary folder: %w", err)
+		return "", failed("granary dev --data-dir DIR, with a writable directory",
+			"dev: cannot create a temporary directory: %w", err)
 	}
 	return dir, nil
 }
