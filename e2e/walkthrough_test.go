@@ -1,4 +1,4 @@
-package granary_test
+package e2e
 
 import (
 	"bufio"
@@ -21,11 +21,11 @@ func TestWalkThrough(t *testing.T) {
 	if os.Getenv("GRANARY_WALKTHROUGH") == "" {
 		t.Skip("GRANARY_WALKTHROUGH is not set")
 	}
-	root, err := os.Getwd()
+	root, err := filepath.Abs("..")
 	if err != nil {
 		t.Fatal(err)
 	}
-	page, err := os.ReadFile("docs/kinds.md")
+	page, err := os.ReadFile("../docs/kinds.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -37,7 +37,7 @@ func TestWalkThrough(t *testing.T) {
 	listen.Close() // so that the node may have it
 
 	w := &walk{t: t, dir: t.TempDir()}
-	clone := regexp.MustCompile(`(?m)^    (go mod edit .* -replace ` + module + `=)\S+$`).FindSubmatch(page)
+	clone := regexp.MustCompile(`(?m)^    (go mod edit .* -replace github.com/granary-dev/granary=)\S+$`).FindSubmatch(page)
 	if clone == nil {
 		t.Fatal("the page does not say how to use a clone")
 	}

@@ -1,4 +1,4 @@
-package granary_test
+package e2e
 
 import (
 	"context"
@@ -20,7 +20,7 @@ import (
 // TestAutoscaling: every metric that docs/autoscaling.md names is served by a running node, those of a cluster by a node of
 // one; and its examples are YAML of the kinds that they say, that go by such metrics and never scale in.
 func TestAutoscaling(t *testing.T) {
-	page, err := os.ReadFile("docs/autoscaling.md")
+	page, err := os.ReadFile("../docs/autoscaling.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,0 +1,22 @@
+//go:build unix
+
+// Package e2e tests Granary as a user runs it: as a process, and by following the documentation.
+package e2e
+
+import (
+	"os/exec"
+	"testing"
+)
+
+func TestQuickStart(t *testing.T)     { followPage(t, "README.md") }
+func TestOperationsPage(t *testing.T) { followPage(t, "docs/operations.md") }
+
+func followPage(t *testing.T, page string) {
+	t.Parallel()
+	s := newShell(t)
+	if _, err := exec.LookPath("curl"); err != nil { // CI installs it
+		t.Log("curl is not installed; skipping the curl commands")
+		s.install("curl", "true")
+	}
+	s.run(shellBlocks(t, page))
+}
