@@ -177,6 +177,7 @@ func (s *Shard) appendSnapshot(a *activation, state []byte) {
 		rec.Payload = state[n*snapshotChunk : min((n+1)*snapshotChunk, len(state))]
 		ordinal := s.append(rec)
 		if n == 0 {
+			s.builder.Grow((chunks - 1) * (snapshotChunk + 1<<10)) // the other chunks, with their fields
 			a.snapshot = persistence.SnapshotPointer{Seq: a.seq, Index: s.next, Ordinal: ordinal, Time: rec.Time}
 		}
 	}

@@ -185,6 +185,7 @@ func ReadSnapshot(fetch Fetch, p SnapshotPointer) (first entry.Record, state []b
 		return first, nil, fmt.Errorf("index %d: %w", p.Index, err)
 	}
 	var rec entry.Record
+	var chunks [][]byte
 	for chunk := uint32(1); ; chunk++ {
 		rec = entry.Record{}
 		more, err := r.Next(&rec)
@@ -198,13 +199,15 @@ func ReadSnapshot(fetch Fetch, p SnapshotPointer) (first entry.Record, state []b
 			return first, nil, fmt.Errorf("index %d: snapshot codec %d, key %d: %w", p.Index, rec.Snapshot.Codec, rec.Snapshot.Key, entry.ErrTooNew)
 		}
 		if chunk == 1 {
-			first, state = rec, slices.Clip(rec.Payload) // appending must not write into the entry
-		} else {
-			state = append(state, rec.Payload...)
+			first, state = rec, rec.Payload
 		}
+		chunks = append(chunks, rec.Payload)
 		if chunk >= rec.Snapshot.Chunks {
 			break
 		}
+	}
+	if len(chunks) > 1 {
+		state = bytes.Join(chunks, nil)
 	}
 	if got := xxhash.Sum64(state); got != first.Snapshot.Digest {
 		return first, nil, fmt.Errorf("index %d: %w: digest of the snapshot at ordinal %d is %016x, stored is %016x", p.Index, entry.ErrCorrupt, p.Ordinal, got, first.Snapshot.Digest)

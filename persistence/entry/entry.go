@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"math/bits"
+	"slices"
 )
 
 // Formats and levels that this package writes. It reads all that are not above.
@@ -132,6 +133,9 @@ func (b *Builder) Reset(timeBase int64) {
 	b.order = b.order[:0]
 	b.count = 0
 }
+
+// Grow reserves room for n more bytes of records.
+func (b *Builder) Grow(n int) { b.records = slices.Grow(b.records, n) }
 
 // Len is the number of records so far.
 func (b *Builder) Len() int { return b.count }
