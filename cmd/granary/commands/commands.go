@@ -181,7 +181,7 @@ added.`,
 		a.tailCommand(), a.reminderCommand(), a.deadLetterCommand())
 	addSection(root, "OPERATE A CLUSTER", a.statusCommand(), a.topCommand(), a.nodeCommand(), a.shardCommand(),
 		a.planCommand(), a.verifyCommand(), a.salvageCommand())
-	root.AddCommand(a.loadCommand(), a.versionCommand())
+	root.AddCommand(a.loadCommand(), a.protoCommand(), a.versionCommand())
 	a.addCompletion(root)
 	return root
 }
