@@ -118,6 +118,7 @@ type Shard struct {
 	gives     *entry.Division // a split that is proposed; nil: none is
 	examining bool            // elected, but what the journal needs is still looked for
 	unfit     *Unfit          // elected, but not able to lead
+	premature bool            // unfit until the cluster activates a version that this binary has
 
 	reminders reminders
 
@@ -251,7 +252,7 @@ func (s *Shard) forget() {
 	s.asks = newAsks()
 	s.suspended = map[grains.Ref]error{}
 	clear(s.sampler.first)
-	s.cuts, s.examining, s.unfit = nil, false, nil
+	s.cuts, s.examining, s.unfit, s.premature = nil, false, nil, false
 	s.leading, s.asked, s.gives = false, false, nil
 	s.cfg.Condemned.lost()
 }
@@ -392,7 +393,10 @@ func (s *Shard) Step(now int64, input any, fx *Effects) error {
 // lead begins to lead: an empty entry of this term is applied, and with it everything that could be committed before.
 // Where this binary may lack logic that the journal needs, that is found out first.
 func (s *Shard) lead(fx *Effects) error {
-	s.pinVersions()
+	if s.unfit = s.pinVersions(); s.unfit != nil {
+		s.premature, fx.Unfit = true, s.unfit
+		return nil
+	}
 	s.cuts, s.unfit = s.planCuts(), nil
 	for _, c := range s.cuts {
 		s.examining = s.examining || len(c.lacks) > 0

@@ -17,17 +17,21 @@ func (s *Shard) running(kind *grains.Definition) *grains.Definition {
 }
 
 // pinVersions chooses the versions that a new leader runs. The journal overrides the catalog, because the previous
-// leader may have learned of an activation before this node.
-func (s *Shard) pinVersions() {
+// leader may have learned of an activation before this node. A binary that has only a later version than the active
+// one is unfit: after its first turn, the other nodes could not lead.
+func (s *Shard) pinVersions() (unfit *Unfit) {
 	s.pinned = map[string]*grains.Definition{}
 	for _, kind := range s.cfg.Catalog.Kinds() {
-		active, _ := s.cfg.Catalog.Active(kind)
-		version := active.Version
+		version := s.cfg.Catalog.ActiveVersion(kind)
 		if eras := s.index.Eras(kind.Name); len(eras) > 0 {
 			version = max(version, eras[len(eras)-1].Version)
 		}
 		s.pin(kind, kind.AtLeast(version))
+		if version != 0 && s.running(kind).Version > version {
+			unfit = &Unfit{Shard: s.cfg.Shard, Lacks: []Lack{{Kind: kind.Name, Version: version, Have: kind.Version}}}
+		}
 	}
+	return unfit
 }
 
 func (s *Shard) pin(kind, version *grains.Definition) {
@@ -40,6 +44,9 @@ func (s *Shard) pin(kind, version *grains.Definition) {
 
 // adoptVersions starts a version migration for each kind whose newer version the cluster has activated.
 func (s *Shard) adoptVersions(fx *Effects) {
+	if s.premature && s.pinVersions() == nil {
+		s.startOver(fx)
+	}
 	if len(s.pinned) == 0 || !s.leading || s.gives != nil {
 		return
 	}
@@ -57,12 +64,18 @@ func (s *Shard) adoptVersions(fx *Effects) {
 
 // handler returns the running version's handler for a client's event. The gateway may have chosen another version,
 // because nodes learn of an activation at different moments.
-func (s *Shard) handler(e *Event) (*grains.EventType, error) {
+func (s *Shard) handler(e *Event) (_ *grains.EventType, err error) {
 	if len(e.Kind.Earlier()) == 0 {
 		return e.Type, nil
 	}
 	kind := s.running(e.Kind)
 	if typ, ok := kind.Event(e.Type.Name); ok {
+		if typ.Name != e.Type.Name { // renamed between the two versions
+			if e.Message, err = typ.Decode(e.Payload); err != nil {
+				return nil, failf(LogicMissing, "%w", err)
+			}
+			e.Type = typ
+		}
 		return typ, nil
 	}
 	outcome := LogicMissing

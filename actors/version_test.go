@@ -90,3 +90,22 @@ func TestSendWaitsForItsVersion(t *testing.T) {
 		t.Fatalf("after activation: %+v, error %v", r.shard.Stats, err)
 	}
 }
+
+func TestBinaryWithoutTheActiveVersionDoesNotLead(t *testing.T) {
+	w := newWorld(t, 1, 1<<20, 8)
+	defer w.close()
+	active := uint32(1)
+	w.catalog = bookCatalog(8, 2).WithActive(func(string) uint32 { return active })
+	r := w.shards[0]
+	r.crash(0)
+	r.lead()
+	if r.shard.Leading() || r.unfit == nil {
+		t.Fatal("leads with a version that the cluster has not activated")
+	}
+	active = 2
+	r.idle()
+	w.settle()
+	if !r.shard.Leading() {
+		t.Fatal("does not lead after the activation")
+	}
+}
