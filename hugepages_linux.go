@@ -9,7 +9,7 @@ import (
 
 // wantHugePages asks the kernel to back the first so many bytes of the heap by huge pages. Go does not by itself, and where
 // the kernel waits to be asked ("madvise", which most distributions choose) a node then waits for the translation of
-// addresses more than for anything else (docs/adr/0026). GODEBUG=disablethp=1 leaves it out.
+// addresses more than for anything else (docs/adr/0020). GODEBUG=disablethp=1 leaves it out.
 //
 // The heap is asked for that much address space, the space is marked, and given back: nothing of it is touched, and Go uses it
 // first when the heap grows.
