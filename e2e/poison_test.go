@@ -338,7 +338,7 @@ func TestChildIsKilled(t *testing.T) {
 		}
 		p.ready(t)
 	}
-	if n := strings.Count(p.said.String(), "the node's process died by signal killed; it is started again in"); n != 3 {
+	if n := strings.Count(p.said.String(), "the node process crashed (signal killed); restarting in"); n != 3 {
 		t.Errorf("it tells of %d deaths", n)
 	}
 	if _, err := os.Stat(p.dir); err != nil {

@@ -89,7 +89,7 @@ type GaveUp struct {
 }
 
 func (g *GaveUp) Error() string {
-	return fmt.Sprintf("the node's process died %d times within %v, the last time by %s", g.Crashes, g.Within, g.Last)
+	return fmt.Sprintf("the node process crashed %d times within %v (last cause: %s)", g.Crashes, g.Within, g.Last)
 }
 
 // New returns a supervisor that has no child yet.
@@ -105,7 +105,7 @@ func New(o Options) (*Supervisor, error) {
 	}
 	tcp, ok := o.Listener.(*net.TCPListener)
 	if !ok {
-		return nil, fmt.Errorf("a child cannot listen at a %T", o.Listener)
+		return nil, fmt.Errorf("cannot pass a listener of type %T to the node process", o.Listener)
 	}
 	socket, err := tcp.File()
 	if err != nil {
@@ -137,7 +137,8 @@ func (s *Supervisor) Run(ctx context.Context) (code int, err error) {
 		if crashes = append(crashes, now); len(crashes) >= s.o.MaxCrashes {
 			return 1, &GaveUp{len(crashes), s.o.Within, crash}
 		}
-		s.o.Say(fmt.Sprintf("the node's process died by %s; it is started again in %v (crash %d; at %d within %v it is not)", crash, pause, len(crashes), s.o.MaxCrashes, s.o.Within))
+		s.o.Say(fmt.Sprintf("the node process crashed (%s); restarting in %v (crash %d, limit %d within %v)",
+			crash, pause, len(crashes), s.o.MaxCrashes, s.o.Within))
 		select {
 		case <-time.After(pause):
 		case <-ctx.Done():
@@ -184,7 +185,7 @@ func (s *Supervisor) one(ctx context.Context) (code int, crash string, err error
 	case signal != "":
 		return 0, signal, nil
 	}
-	return 0, "a fatal error of its own, told above", nil
+	return 0, "fatal error, see above", nil
 }
 
 // start starts a child. lifeline is the end of its standard input that ends with the supervisor.
@@ -207,7 +208,7 @@ func (s *Supervisor) start() (cmd *exec.Cmd, lifeline io.Closer, err error) {
 		return nil, nil, err
 	}
 	if err := cmd.Start(); err != nil {
-		return nil, nil, errors.Join(fmt.Errorf("the node's process cannot be started: %w", err), lifeline.Close())
+		return nil, nil, errors.Join(fmt.Errorf("cannot start the node process: %w", err), lifeline.Close())
 	}
 	s.child, s.gone = cmd, make(chan struct{})
 	return cmd, lifeline, nil
@@ -248,7 +249,7 @@ func FromEnvironment(exit func()) (*Child, error) {
 	socket := os.NewFile(3, "socket")
 	listener, err := net.FileListener(socket)
 	if err != nil {
-		return nil, fmt.Errorf("%s is set, but file 3 is no socket that listens: %w", variable, err)
+		return nil, fmt.Errorf("%s is set, but file descriptor 3 is not a listening socket: %w", variable, err)
 	}
 	if err := socket.Close(); err != nil {
 		return nil, err

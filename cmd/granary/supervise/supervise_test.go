@@ -73,13 +73,13 @@ func TestWhatIsACrash(t *testing.T) {
 			t.Errorf("%s: exit %d, %v; %s %s", how, code, err, out, said)
 		}
 	}
-	for how, last := range map[string]string{"panic": "a fatal error of its own, told above", "2": "a fatal error of its own, told above", "kill": "signal killed"} {
+	for how, last := range map[string]string{"panic": "fatal error, see above", "2": "fatal error, see above", "kill": "signal killed"} {
 		_, out, said, err := run(t.Context(), t, how)
 		var gaveUp *GaveUp
-		if !errors.As(err, &gaveUp) || err.Error() != "the node's process died 3 times within 1m0s, the last time by "+last {
+		if !errors.As(err, &gaveUp) || err.Error() != "the node process crashed 3 times within 1m0s (last cause: "+last+")" {
 			t.Errorf("%s: %v", how, err)
 		}
-		if strings.Count(out, "child") != 3 || strings.Count(said, "it is started again in") != 2 {
+		if strings.Count(out, "child") != 3 || strings.Count(said, "restarting in") != 2 {
 			t.Errorf("%s: %s %s", how, out, said)
 		}
 	}
