@@ -1,0 +1,48 @@
+#!/usr/bin/env bash
+# Builds release archives, Debian packages and their checksums. Usage: dist.sh DIR OS/ARCH...
+set -euo pipefail
+cd "$(dirname "$0")/.."
+mkdir -p "${1:?usage: dist.sh DIR OS/ARCH...}"
+out=$(cd "$1" && pwd)
+shift
+
+export CGO_ENABLED=0
+umask 022
+stage=$(mktemp -d)
+trap 'rm -rf "$stage"' EXIT
+rm -f "$out"/granary_*.tar.gz "$out"/granary_*.deb "$out/SHA256SUMS"
+
+# notices prints the licenses of the modules linked into the binary.
+notices() {
+	go list -pgo=off -deps -f '{{with .Module}}{{if not .Main}}{{.Path}} {{.Dir}}{{end}}{{end}}' ./cmd/granary |
+		sort -u | while read -r module dir; do
+		printf '\n==== %s\n\n' "$module"
+		find "$dir" -maxdepth 1 -type f \( -iname 'licen[cs]e*' -o -iname 'copying*' -o -iname 'notice*' \) \
+			-exec cat {} +
+	done
+}
+
+for platform in "$@"; do
+	os=${platform%/*} arch=${platform#*/}
+	echo "building $platform"
+	GOOS=$os GOARCH=$arch go build -trimpath -buildvcs=true -ldflags=-w -o "$stage/granary" ./cmd/granary
+	# Nodes compare versions, so use Go's own: the same commit then has the same version after `go install`.
+	version=$(go version -m "$stage/granary" | awk '$1 == "mod" { print $3 }')
+	if [[ $version != v* ]]; then
+		echo "Go recorded no version in the binary; build in a git clone, not in a worktree or a source archive" >&2
+		exit 1
+	fi
+	name=granary_${version#v}_${os}_$arch
+	mkdir "$stage/$name"
+	mv "$stage/granary" "$stage/$name"
+	cp LICENSE docs/granary.yaml "$stage/$name"
+	GOOS=$os GOARCH=$arch notices >"$stage/$name/NOTICES"
+	COPYFILE_DISABLE=1 tar --owner=0 --group=0 -czf "$out/$name.tar.gz" -C "$stage" "$name"
+	if [ "$os" = linux ]; then
+		VERSION=$version ARCH=$arch STAGE=$stage/$name \
+			go tool -modfile=tools/nfpm.mod nfpm package --config packaging/nfpm.yaml --target "$out/$name.deb"
+	fi
+done
+
+cd "$out"
+if command -v sha256sum >/dev/null; then sha256sum granary_*; else shasum -a 256 granary_*; fi | tee SHA256SUMS
