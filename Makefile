@@ -1,5 +1,5 @@
-# Everything is started from here; `make` alone shows what there is. Only Go, make and git are needed, beside a C
-# compiler for `make race`. The first `make check` builds the pinned tools, which takes some minutes.
+# Run `make` to list the targets. They need only Go, make and git unless their help says otherwise. The first
+# `make check` takes a few minutes to build the pinned tools.
 .DEFAULT_GOAL := help
 SHELL := /bin/bash
 export CGO_ENABLED := 0
@@ -13,8 +13,13 @@ FUZZTIME ?= 10s
 COUNT    ?= 5
 PKG      ?= ./...
 
-# Of all packages these take longest, the one a core and the other mostly time: what begins first runs beside the rest.
-first    := $(if $(filter ./...,$(PKG)),./loadtest/sim ./cluster/node)
+PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
+
+# `make test` skips the tests named in this file, and `make test-long` runs them in every package that has one.
+long_tests    = $(shell grep '^Test' scripts/long-tests.txt | paste -sd '|' -)
+long_packages = $(sort $(dir $(shell git grep --untracked -lE '^func ($(long_tests))[^[:alnum:]_]' -- '*_test.go')))
+
+all_packages := $(filter ./...,$(PKG))
 
 # `make lint` vets; without a profile, what tests share with cmd/granary is compiled once; one package more than there are
 # cores, as some tests wait for most of their time.
@@ -24,133 +29,157 @@ buf      := go tool -modfile=tools/buf.mod buf
 golangci := go tool -modfile=tools/lint.mod golangci-lint
 
 .PHONY: help
-help: ## show this list
+help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 .PHONY: build
-build: ## build bin/granary
+build: ## Build bin/granary
 	go build -o bin/granary ./cmd/granary
 
 .PHONY: demo
-demo: build ## start a node, let card transactions flow in, look three things up
+demo: build ## Start a node, send card transactions and query the results
 	scripts/demo.sh
 
 .PHONY: demo-cluster
-demo-cluster: build ## three nodes that find each other, with sample traffic, until Ctrl-C: kill one by hand
+demo-cluster: build ## Run three nodes with sample traffic until Ctrl-C
 	bin/granary demo --nodes 3
 
+# The slowest package is named first, so that it runs alongside the others.
 .PHONY: test
-test: ## run all tests, those of the example included, without cgo and the race detector
-	$(go_test) $(first) $(PKG)
+test: ## Run the tests of PKG (all), except the long ones
+	$(go_test) -skip '^($(long_tests))$$' $(if $(all_packages),./cluster/node) $(PKG)
+ifneq ($(all_packages),)
+	$(go_test) ./loadtest/sim -run '^(TestSeeds|TestSeveralNodes)$$' -seed=1 -seeds=1
 	cd examples/ownkind && $(go_test) ./...
+endif
+
+.PHONY: test-long
+test-long: ## Run the long simulation and fault tests
+	$(go_test) -timeout=20m -run '^($(long_tests))$$' ./loadtest/sim $(addprefix ./,$(long_packages))
+
+.PHONY: test-examples
+test-examples: ## Run the Node.js and Python examples (needs protoc, npm, and grpcio-tools for PYTHON)
+	$(go_test) -tags examples -count=1 -run '^TestExample' ./e2e
+
+.PHONY: dist
+dist: ## Build archives, Debian packages and checksums for PLATFORMS (Linux, macOS) in dist/
+	scripts/dist.sh dist $(PLATFORMS)
+
+.PHONY: test-dist
+test-dist: ## Build and test the archive and Debian package for this machine (needs Linux and dpkg-deb)
+	scripts/dist.sh build/dist linux/$$(go env GOARCH)
+	$(go_test) -tags dist -count=1 -run '^TestDist' ./e2e
 
 .PHONY: compat
-compat: build/proto ## test against released commits: data directories, rolling upgrade, protobuf and Go API (needs the git history)
+compat: build/proto ## Test data directories, rolling upgrades and APIs against earlier releases (needs the git history)
 	$(go_test) -tags compat -count=1 -parallel=2 -v ./internal/compat
 
 .PHONY: walkthrough
-walkthrough: ## do in an empty folder what docs/kinds.md says (takes modules from where go gets them)
-	GRANARY_WALKTHROUGH=1 go test -count=1 -run TestWalkThrough .
+walkthrough: ## Follow docs/kinds.md in an empty directory (downloads Go modules)
+	GRANARY_WALKTHROUGH=1 $(go_test) -count=1 -timeout=20m -run TestWalkThrough ./e2e
 
-# Where no goroutine is started there is no race: `make race` leaves out what ARCHITECTURE.md calls pure, and a test holds to it.
-pure = $(shell awk '/^```pure/ { p = 1; next } /^```/ { p = 0 } p { sub("/[.][.][.]$$", ""); print }' ARCHITECTURE.md | paste -sd '|')
+# `make race` omits what has no races to find: the pure packages of ARCHITECTURE.md and the simulation, which start no
+# goroutines, and the chaos and documentation tests, which drive other processes.
+pure = $(shell awk '/^```pure/ { p = 1; next } /^```/ { p = 0 } p { sub("/[.][.][.]$$", ""); print }' ARCHITECTURE.md | paste -sd '|' -)
 
 .PHONY: race
-race: ## run the tests under the race detector (needs a C compiler); all but pure packages, the simulation, which is one goroutine, and loadtest/chaos, which starts processes
-	CGO_ENABLED=1 $(go_test) -race $(if $(filter ./...,$(PKG)),./cluster/node $$(go list ./... | grep -vE '/loadtest/(chaos|sim)$$|/granary/($(pure))(/|$$)'),$(PKG))
+race: ## Test the concurrent packages with the race detector (needs a C compiler)
+	CGO_ENABLED=1 $(go_test) -race -skip '^(TestQuickStart|TestOperationsPage)$$' \
+	  $(if $(all_packages),./cluster/node $$(go list ./... | grep -vE '/loadtest/(chaos|sim)$$|/granary/($(pure))(/|$$)'),$(PKG))
 
 .PHONY: check
-check: check-generated lint tidy vuln ## generated code current, all linters, go.mod tidy, known vulnerabilities
+check: check-generated lint tidy vuln ## Run check-generated, lint, tidy and vuln
 
 .PHONY: check-generated
-check-generated: ## regenerate in a copy and compare
+check-generated: ## Check that the generated code is up to date
 	scripts/check-generated.sh
 
 .PHONY: lint
-lint: build/proto ## buf lint, gofmt, golangci-lint with go vet
+lint: build/proto ## Run buf lint, gofmt, the line length check and golangci-lint
 	$(buf) lint
 	@unformatted=$$(gofmt -l $$(git ls-files --cached --others --exclude-standard '*.go')); \
-	  if [ -n "$$unformatted" ]; then echo "not formatted, run gofmt -w on:"; echo "$$unformatted"; exit 1; fi
+	  if [ -n "$$unformatted" ]; then echo "these files are not formatted; run gofmt -w on them:"; echo "$$unformatted"; exit 1; fi
+	scripts/line-length.sh
 	cd examples/ownkind && go vet ./...
-	$(golangci) run --allow-serial-runners --build-tags compat ./...
+	$(golangci) run --allow-serial-runners --build-tags compat,dist,examples ./...
 
 .PHONY: tools
-tools: ## build the pinned generators and linters, so that later calls are quick
+tools: ## Build the pinned generators and linters in advance
 	@for tool in buf:buf lint:golangci-lint vuln:govulncheck gen:protoc-gen-go gen:protoc-gen-go-grpc \
-	  gen:protoc-gen-go-vtproto gen:protoc-gen-connect-go apidiff:apidiff; do \
+	  gen:protoc-gen-go-vtproto gen:protoc-gen-connect-go apidiff:apidiff nfpm:nfpm; do \
 	  echo "$${tool#*:}"; go tool -modfile=tools/$${tool%:*}.mod -n "$${tool#*:}" >/dev/null || exit 1; done
 
 .PHONY: tidy
-tidy: ## fail when go.mod or go.sum are not tidy
+tidy: ## Check that go.mod and go.sum are tidy
 	go mod tidy -diff
 	cd examples/ownkind && go mod tidy -diff
 
 .PHONY: vuln
-vuln: ## look the dependencies up in the Go vulnerability database, if it can be reached
+vuln: ## Check dependencies for known vulnerabilities (skipped when offline)
 	scripts/vuln.sh
 
 .PHONY: fuzz
-fuzz: ## run every fuzz target for FUZZTIME (10s) each
+fuzz: ## Run each fuzz target for FUZZTIME (10s)
 	scripts/fuzz.sh $(FUZZTIME)
 
 .PHONY: crash
-crash: ## run SEEDS (1000) seeds of power cuts on whole nodes
+crash: ## Run the power-cut test with SEEDS (1000) seeds
 	go test ./loadtest/crash -run TestPowerCuts -count=1 -timeout=0 -seeds=$(SEEDS)
 
 .PHONY: sim
-sim: ## run SEEDS (1000) seeds of the simulation, from SEED (1) on, of NODES (1; 35: of 3 to 5), TIME of faults each (60s, of several 20s)
+sim: ## Simulate SEEDS (1000) seeds from SEED (1) on NODES (1; 35 means 3 to 5), TIME each (60s; clusters 20s)
 	set -o pipefail; go test ./loadtest/sim -run TestSeeds -count=1 -timeout=0 -v -seeds=$(SEEDS) -seed=$(SEED) -nodes=$(NODES) $(if $(filter file,$(origin TIME)),,-virtual=$(TIME)) | grep -v '^ *--- PASS\|^=== RUN\|, hash '
 
 .PHONY: chaos
-chaos: ## torture the real binary, or a cluster of NODES (1), for TIME (60s): kill -9, stopped, cut off, disk full (root: all of it)
+chaos: ## Inject faults into NODES (1) real processes for TIME (60s); some faults need root
 	go test ./loadtest/chaos -run TestChaos -count=1 -timeout=0 -v -for=$(TIME) -nodes=$(NODES) $(if $(filter file,$(origin SEED)),,-seed=$(SEED))
 
 .PHONY: failover
-failover: ## kill a node of three ROUNDS (9) times under load, then stop, cut and fill one: how long each shard waits
+failover: ## Measure failover after ROUNDS (9) node kills, a pause, a partition and a full disk
 	go test ./loadtest/chaos -run TestFailover -count=1 -timeout=0 -v -rounds=$(ROUNDS)
 
 .PHONY: mutants
-mutants: ## plant one bug after the other in the production code and let the simulation find it
+mutants: ## Check that the simulation finds deliberately injected bugs
 	go run ./loadtest/mutants
 
 .PHONY: bench
-bench: ## run the benchmarks of PKG (all), COUNT (5) times each
+bench: ## Run the benchmarks of PKG (all) COUNT (5) times
 	go test -run '^$$' -bench . -benchmem -count=$(COUNT) $(PKG)
 
 .PHONY: speed
-speed: build ## events a second of one node against the bare pipeline, alternating, COUNT (5) rounds
+speed: build ## Compare single-node throughput with the baseline pipeline, COUNT (5) rounds
 	scripts/speed.sh $(COUNT)
 
 .PHONY: cluster-speed
-cluster-speed: build ## events a second of three nodes on this machine, a single call, and what an idle cluster costs; COUNT (5) rounds
+cluster-speed: build ## Measure throughput, latency and idle CPU of three local nodes, COUNT (5) rounds
 	scripts/cluster-speed.sh $(COUNT)
 
 .PHONY: scale
-scale: build ## real processes go from three nodes to five and back under load, COUNT (5) times, and are restarted: what clients notice
+scale: build ## Scale from three nodes to five and back, then restart each, under load, COUNT (5) rounds
 	scripts/scale.sh $(COUNT)
 
 .PHONY: moves
-moves: build ## shards are moved and split by hand under load, one after the other: how long each is without a leader
+moves: build ## Measure how long manual moves and splits pause a shard under load
 	scripts/moves.sh
 
 .PHONY: catch-up
-catch-up: build ## how long a node takes to catch up that was away for 10 minutes of writes, and one with an empty folder
+catch-up: build ## Measure catch-up after 10 minutes of downtime, and from an empty data directory
 	scripts/catch-up.sh
 
 .PHONY: split
-split: build ## all load on one shard of three nodes, each held to a part of a processor: what the cluster makes of it
+split: build ## Measure automatic splitting of a hot shard on three CPU-limited nodes
 	scripts/split.sh
 
 .PHONY: first-ack
-first-ack: build ## how soon a node answers: when it is new, and behind kill -9 with a million events
+first-ack: build ## Measure startup time: with an empty journal, and after kill -9 with a million events
 	scripts/first-ack.sh
 
 .PHONY: profile
-profile: ## profile a node under load for the compiler (cmd/granary/default.pgo)
+profile: ## Record the CPU profile for profile-guided optimization (cmd/granary/default.pgo)
 	scripts/profile.sh
 
 .PHONY: generate
-generate: build/proto ## generate the Go code of proto/
+generate: build/proto ## Generate Go code from the .proto files
 	$(buf) generate
 	cd examples/ownkind && go tool -modfile=../../tools/buf.mod buf generate
 
@@ -160,5 +189,5 @@ build/proto: tools/renderproto.go tools/gen.mod
 	@touch $@
 
 .PHONY: clean
-clean: ## remove what was built
-	rm -rf bin build
+clean: ## Remove build output
+	rm -rf bin build dist
