@@ -21,9 +21,9 @@ heads
 lose
 (transactions --for "$away") >"$folder/away" 2>>"$folder/load.log"
 ended "$folder/away"
-echo "away for $away and $(value acknowledged "$folder/away") events, $(du -sm "$folder/data1" | cut -f1) MB in the folder of another"
-under 'back' back
+echo "node 3 was down for $away and missed $(value acknowledged "$folder/away") events; $(du -sm "$folder/data1" | cut -f1) MB in node 1's data directory"
+under 'restart' back
 lose
 rm -rf "$folder/data3"
-under 'empty folder' back
+under 'empty disk' back
 exit $failed

@@ -38,7 +38,7 @@ first_ack() {
 for round in $(seq "$rounds"); do
 	rm -rf "$folder/data"
 	first_ack
-	echo "cold: $took ms"
+	echo "first start: $took ms"
 	kill "$node"; wait "$node" || true
 done
 rm -rf "$folder/data"
@@ -52,5 +52,5 @@ for round in $(seq "$rounds"); do
 	kill -9 "$node"; wait "$node" 2>/dev/null || true
 	[ "$round" != 1 ] || { kill "$load"; wait "$load" 2>/dev/null || true; }
 	first_ack
-	echo "behind kill -9 (that process took $turns events): $took ms"
+	echo "after kill -9 (the killed process applied $turns events): $took ms"
 done

@@ -25,7 +25,7 @@ until "$granary" kind ls --target "$target" >/dev/null 2>&1; do sleep 0.1; done
 # metric prints one value of /metrics.
 metric() { curl -s "http://$target/metrics" | awk -v name="$1" '$1 == name { printf "%.0f", $2 * '"${2:-1}"' }'; }
 memory() {
-	printf '%-10s %s MiB resident (most %s), %s activations, longest pause of the collector %s µs, %s MiB on disk\n' "$1" \
+	printf '%-10s %s MiB resident (peak %s), %s activations, longest GC pause %s µs, %s MiB on disk\n' "$1" \
 		"$(metric process_resident_memory_bytes 1/1048576)" "$(awk '/VmHWM/ { printf "%d", $2 / 1024 }' "/proc/$node/status")" \
 		"$(metric granary_resident_grains)" "$(metric 'go_gc_duration_seconds{quantile="1"}' 1000000)" "$(metric granary_store_disk_bytes 1/1048576)"
 }
@@ -56,4 +56,4 @@ while read -r body; do
 		"$between" "$target" "${body//\"/\\\"}"
 	between=$'next\n'
 done <"$folder/names" >"$folder/requests"
-curl -s -K "$folder/requests" | sort -n | awk '{ v[NR] = $1 * 1000 } END { printf "look-ups   %d cold ones: p50 %.2f ms, p99 %.2f ms\n", NR, v[int(NR / 2)], v[int(NR * 0.99)] }'
+curl -s -K "$folder/requests" | sort -n | awk '{ v[NR] = $1 * 1000 } END { printf "lookups    %d cold: p50 %.2f ms, p99 %.2f ms\n", NR, v[int(NR / 2)], v[int(NR * 0.99)] }'

@@ -18,7 +18,7 @@ before=$(p99 60s)
 transactions --for 30m >"$folder/during" 2>>"$folder/load.log" &
 load=$!
 sleep 2
-printf '%5s %5s %5s %8s %10s\n' shard from to seconds 'away, ms'
+printf '%5s %5s %5s %8s %10s\n' shard from to seconds 'pause, ms'
 row() { "$granary" shard ls --target "$(some)" -o json | tr -d ' \n' | sed 's/{"id":[0-9]*,"firstHash"/\n&/g' | grep "^{\"id\":$1,"; }
 for shard in $(seq "$moves"); do
 	while line=$(row "$shard") && [ "$(grep -o '{"node":' <<<"$line" | wc -l)" != 3 ]; do sleep 1; done # the cluster moves it for balance
@@ -31,7 +31,7 @@ for shard in $(seq "$moves"); do
 	printf '%5s %5s %5s %8.1f %10s\n' "$shard" "$from" "$to" "$(awk -v a="$begun" -v b="$ended" 'BEGIN { print b - a }')" \
 		"$(cat "$folder"/node*.log | grep "a group was handed over\" shard=$shard to=$to " | sort | tail -1 | took)"
 done
-printf '%5s %5s %5s %8s %10s\n' split new '' seconds 'away, ms'
+printf '%5s %5s %5s %8s %10s\n' split new '' seconds 'pause, ms'
 for shard in $(seq "${SPLITS:-5}"); do
 	begun=$(now)
 	"$granary" shard split "$shard" --timeout 5m --target "$(some)" >/dev/null 2>"$folder/moves.log" || { cat "$folder/moves.log"; exit 1; }
@@ -42,8 +42,8 @@ for shard in $(seq "${SPLITS:-5}"); do
 done
 kill -TERM "$load"
 quotas none
-wait "$load" && ledger=whole || ledger=BROKEN
+wait "$load" && ledger=intact || ledger=BROKEN
 load=
 bad=$(unserved "$folder/during")
-echo "under $rate events/s p99 was $(value p99_ms "$folder/during") ms ($before before); of $(value acknowledged "$folder/during") events and the asks beside them $bad failed; the ledger is $ledger"
-[ "$ledger $bad" = "whole 0" ]
+echo "at $rate events/s: p99 $(value p99_ms "$folder/during") ms ($before ms before); $(value acknowledged "$folder/during") events acknowledged; $bad events or asks failed; ledger $ledger"
+[ "$ledger $bad" = "intact 0" ]

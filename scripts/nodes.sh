@@ -28,7 +28,7 @@ hold() {
 		fi
 		rmdir "$group"
 	done
-	echo "no control group can be written: node $2 takes what it gets"
+	echo "no writable cgroup: node $2 runs without a CPU limit"
 }
 
 # quotas all|none: whether what was held is held. The ledger is read without: that is not what is measured, and would take minutes.
@@ -63,7 +63,7 @@ level() { # NODES: healthy, every replica up to date, and spread evenly
 		fi
 		sleep 3 # each look costs the machine that is measured a twentieth of a second
 	done
-	echo "not level on $1 nodes after a quarter of an hour: $("$granary" status --target "$(some)" | head -1)"
+	echo "the cluster is not balanced across $1 nodes after 15 minutes: $("$granary" status --target "$(some)" | head -1)"
 	return 1
 }
 value() { grep -o "\"$1\": *[0-9.]*" "$2" | sed -n "${3:-1}s/.*: *//p"; }
@@ -116,7 +116,7 @@ under() {
 	sleep 1
 	kill -TERM "$load"
 	quotas none
-	wait "$load" && { [ "${LEDGER:-}" = off ] && ok=- || ok=whole; } || { ok=BROKEN; failed=1; }
+	wait "$load" && { [ "${LEDGER:-}" = off ] && ok=- || ok=intact; } || { ok=BROKEN; failed=1; }
 	quotas all
 	load=
 	ended "$folder/during"
@@ -130,7 +130,7 @@ under() {
 	local bad
 	bad=$(unserved "$folder/during")
 	[ "$bad" = 0 ] || failed=1
-	printf '%-12s %8s %9.1f %9.1f %9.1f %9s %7s %7s %8.1f %9.1f %6s %9s\n' "$name" "$rate" "$first" "$before" "$(value p99_ms "$folder/during")" "$(value acknowledged "$folder/during")" "$bad" "$ok" \
+	printf '%-12s %8s %9.1f %9.1f %9.1f %9s %7s %7s %8.1f %9.1f %9s %9s\n' "$name" "$rate" "$first" "$before" "$(value p99_ms "$folder/during")" "$(value acknowledged "$folder/during")" "$bad" "$ok" \
 		"$(awk -v a="$begun" -v b="$ended" 'BEGIN { print b - a }')" "$(awk -v b="$bytes" 'BEGIN { print b / 1e6 }')" "${at% *}" "${at#* }"
 }
 # most FILL: what the nodes that run can go on with, in events a second. At first, and behind each pause, little is written to tables or merged,
@@ -161,5 +161,5 @@ gone() {
 }
 # heads are those of the lines that under prints
 heads() {
-	printf '%-12s %8s %9s %9s %9s %9s %7s %7s %8s %9s %6s %9s\n' 'p99, ms' 'events/s' 'first 10s' before during acked failed ledger seconds 'MB moved' hands 'most, ms'
+	printf '%-12s %8s %9s %9s %9s %9s %7s %7s %8s %9s %9s %9s\n' 'p99, ms' 'events/s' 'first 10s' before during acked failed ledger seconds 'MB moved' transfers 'max, ms'
 }

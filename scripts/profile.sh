@@ -22,7 +22,7 @@ go build -pgo=off -o "$folder/granary" ./cmd/granary
 for mode in streams unary; do
 	load=()
 	[ "$mode" = streams ] || load=(--unary 64)
-	echo "profile of $mode: ${seconds}s"
+	echo "profiling $mode for ${seconds}s"
 	"$folder/granary" dev --listen "$target" --data-dir "$folder/$mode" --profiles >"$folder/node.log" 2>&1 </dev/null &
 	node=$!
 	for _ in $(seq 100); do

@@ -55,7 +55,7 @@ if [ -z "${RATE:-}${QUOTA:-}" ]; then # all share one machine, where five do les
 	grow
 	five=$(most "$fill")
 	gone
-	echo "three nodes do at most ${three%.*} events a second, five on the same machine ${five%.*}"
+	echo "peak events per second: ${three%.*} with three nodes, ${five%.*} with five on the same machine"
 	share=$(awk -v a="$three" -v b="$five" 'BEGIN { print a < b ? 1 : b / a }')
 fi
 heads

@@ -9,7 +9,7 @@ rounds=${1:-10}
 . scripts/nodes.sh
 
 three
-echo "seconds   events/s   p99, ms   leaders of the shards"
+echo "seconds   events/s   p99, ms   shard leaders"
 for i in $(seq "$rounds"); do
 	full 10s
 	printf '%7d %10.0f %9.0f   %s\n' "$((10 * i))" "$(value events_per_second "$folder/most")" "$(value p99_ms "$folder/most")" \

@@ -7,7 +7,7 @@ out=$(go tool -modfile=tools/vuln.mod govulncheck ./... 2>&1)
 code=$?
 echo "$out"
 if [ $code -ne 0 ] && grep -q '^govulncheck: fetching vulnerabilities: ' <<<"$out"; then
-	echo "vuln: the vulnerability database cannot be reached from here, so nothing was looked up"
+	echo "vuln: check skipped because the vulnerability database is unreachable"
 	exit 0
 fi
 exit $code

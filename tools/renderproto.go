@@ -23,7 +23,7 @@ var files = []protoreflect.FileDescriptor{
 func main() {
 	log.SetFlags(0)
 	if len(os.Args) != 2 {
-		log.Fatal("usage: renderproto FOLDER")
+		log.Fatal("usage: renderproto DIR")
 	}
 	if err := (&protoprint.Printer{}).PrintProtosToFileSystem(files, os.Args[1]); err != nil {
 		log.Fatal("renderproto: ", err)
