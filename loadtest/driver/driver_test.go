@@ -185,13 +185,13 @@ func TestEndsEarly(t *testing.T) {
 func TestRefusedOptions(t *testing.T) {
 	conns := newFakeCluster().serve(t)
 	for want, o := range map[string]Options{
-		"connection": {},
-		"nothing":    {Conns: conns},
-		"rate":       {Conns: conns, Rate: -1},
-		"streams":    {Conns: conns, Streams: -1},
-		"batch":      {Conns: conns, Batch: 1001},
-		"window":     {Conns: conns, Window: 257},
-		"negative":   {Conns: conns, For: -1},
+		"connection":    {},
+		"no event feed": {Conns: conns},
+		"rate":          {Conns: conns, Rate: -1},
+		"streams":       {Conns: conns, Streams: -1},
+		"batch":         {Conns: conns, Batch: 1001},
+		"Window":        {Conns: conns, Window: 257},
+		"negative":      {Conns: conns, For: -1},
 	} {
 		feed := generated(1)
 		if want == "nothing" {

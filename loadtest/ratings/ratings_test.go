@@ -45,7 +45,7 @@ func TestRead(t *testing.T) {
 func TestReadRefuses(t *testing.T) {
 	const good = "1,10,4.0,2000\n"
 	for name, test := range map[string]struct{ text, want string }{
-		"empty":         {"", "test.csv: empty"},
+		"empty":         {"", "test.csv: the file is empty"},
 		"columns":       {"a,b,c,d\n", "the columns are a,b,c,d"},
 		"fewer columns": {header + "1,2\n", "line 2"},
 		"user":          {header + good + "x,10,4.0,2000\n", "line 3: userId"},
@@ -53,11 +53,11 @@ func TestReadRefuses(t *testing.T) {
 		"time":          {header + "1,10,4.0,-5\n", "timestamp"},
 		"far time":      {header + "1,10,4.0,9999999999999\n", "timestamp"},
 		"no number":     {header + "1,10,good,2000\n", "rating"},
-		"zero":          {header + "1,10,0,2000\n", "rating 0 is not"},
-		"six":           {header + "1,10,6,2000\n", "rating 6 is not"},
-		"quarter":       {header + "1,10,4.25,2000\n", "rating 4.25 is not"},
-		"not a number":  {header + "1,10,NaN,2000\n", "rating NaN is not"},
-		"infinite":      {header + "1,10,Inf,2000\n", "rating Inf is not"},
+		"zero":          {header + "1,10,0,2000\n", "rating 0 must be"},
+		"six":           {header + "1,10,6,2000\n", "rating 6 must be"},
+		"quarter":       {header + "1,10,4.25,2000\n", "rating 4.25 must be"},
+		"not a number":  {header + "1,10,NaN,2000\n", "rating NaN must be"},
+		"infinite":      {header + "1,10,Inf,2000\n", "rating Inf must be"},
 	} {
 		if _, err := Read("test.csv", strings.NewReader(test.text)); err == nil || !strings.Contains(err.Error(), test.want) {
 			t.Errorf("%s: got %v, want something with %q", name, err, test.want)

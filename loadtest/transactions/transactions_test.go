@@ -97,7 +97,7 @@ func TestRead(t *testing.T) {
 func TestReadRefuses(t *testing.T) {
 	const good = "0,2018-04-01 00:00:31,596,3156,57.16,0,0\n"
 	for name, test := range map[string]struct{ text, want string }{
-		"empty":         {"", "test.csv: empty"},
+		"empty":         {"", "test.csv: the file is empty"},
 		"columns":       {"a,b,c,d,e,f,g\n", "the columns are a,b,c,d,e,f,g"},
 		"fewer columns": {header + "1,2\n", "line 2"},
 		"number":        {header + good + "x,2018-04-01 00:00:31,596,3156,57.16,0,0\n", "line 3: TRANSACTION_ID"},
