@@ -22,18 +22,18 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// DeadLetterServiceListRequest says which dead letters are wanted.
+// DeadLetterServiceListRequest selects a page of dead letters.
 type DeadLetterServiceListRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// tenant of the grains. Must be empty for now.
+	// Reserved for multi-tenancy. Must be empty.
 	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// kind of the grains; empty means all.
+	// Kind to list. Empty means all kinds.
 	Kind string `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
-	// prefix that the keys of the grains begin with; only with a kind.
+	// Return only grains whose key has this prefix. Requires kind.
 	Prefix string `protobuf:"bytes,3,opt,name=prefix,proto3" json:"prefix,omitempty"`
-	// page_size is the number wanted, 1 to 1,000; 0 means 100.
+	// Maximum number of results, 1 to 1,000; 0 means 100.
 	PageSize uint32 `protobuf:"varint,4,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// page_token of the answer before; empty for the first page.
+	// next_page_token of the previous response; empty for the first page.
 	PageToken     string `protobuf:"bytes,5,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -107,9 +107,9 @@ func (x *DeadLetterServiceListRequest) GetPageToken() string {
 // DeadLetterServiceListResponse is a page of dead letters.
 type DeadLetterServiceListResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// dead_letters in order.
+	// Dead letters ordered by grain and seq.
 	DeadLetters []*DeadLetter `protobuf:"bytes,1,rep,name=dead_letters,json=deadLetters,proto3" json:"dead_letters,omitempty"`
-	// next_page_token for the page after; empty when there is none.
+	// Token for the next page; empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -162,19 +162,19 @@ func (x *DeadLetterServiceListResponse) GetNextPageToken() string {
 // DeadLetter is an event whose turn failed.
 type DeadLetter struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// grain as "kind/key".
+	// Grain name, as "kind/key".
 	Grain string `protobuf:"bytes,1,opt,name=grain,proto3" json:"grain,omitempty"`
-	// seq of the record.
+	// Sequence number of the record within its grain, starting at 1.
 	Seq uint64 `protobuf:"varint,2,opt,name=seq,proto3" json:"seq,omitempty"`
-	// position of the record. Opaque.
+	// Opaque journal position of the record.
 	Position string `protobuf:"bytes,3,opt,name=position,proto3" json:"position,omitempty"`
-	// time is its journal time.
+	// Journal time of the record.
 	Time *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=time,proto3" json:"time,omitempty"`
-	// type is the full name of the event's message.
+	// Full protobuf name of the event.
 	Type string `protobuf:"bytes,5,opt,name=type,proto3" json:"type,omitempty"`
-	// reason why the turn failed.
+	// Why the turn failed.
 	Reason string `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`
-	// sender is the grain that sent the event, if one did.
+	// Grain that sent the event, if any.
 	Sender        string `protobuf:"bytes,7,opt,name=sender,proto3" json:"sender,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -262,11 +262,11 @@ func (x *DeadLetter) GetSender() string {
 // DeadLetterServiceGetRequest names a dead letter.
 type DeadLetterServiceGetRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// tenant of the grain. Must be empty for now.
+	// Reserved for multi-tenancy. Must be empty.
 	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// grain as "kind/key".
+	// Grain name, as "kind/key".
 	Grain string `protobuf:"bytes,2,opt,name=grain,proto3" json:"grain,omitempty"`
-	// seq of the dead letter.
+	// Sequence number of the dead letter within its grain.
 	Seq           uint64 `protobuf:"varint,3,opt,name=seq,proto3" json:"seq,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -326,15 +326,16 @@ func (x *DeadLetterServiceGetRequest) GetSeq() uint64 {
 // DeadLetterServiceGetResponse is one dead letter.
 type DeadLetterServiceGetResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// grain as "kind/key".
+	// Grain name, as "kind/key".
 	Grain string `protobuf:"bytes,1,opt,name=grain,proto3" json:"grain,omitempty"`
-	// record of the grain.
+	// The dead letter's history record.
 	Record *HistoryRecord `protobuf:"bytes,2,opt,name=record,proto3" json:"record,omitempty"`
-	// open tells that it was neither retried nor dropped.
+	// True if the dead letter has been neither retried nor dropped.
 	Open bool `protobuf:"varint,3,opt,name=open,proto3" json:"open,omitempty"`
-	// settled is "retried" or "dropped"; empty while it is open, and where so much came after it that this was not looked up.
+	// Resolution: "retried" or "dropped". Empty if the dead letter is open, or too many records follow it to look up the
+	// resolution.
 	Settled string `protobuf:"bytes,4,opt,name=settled,proto3" json:"settled,omitempty"`
-	// retried_as is the seq of the record that its last run became; 0 unless settled is "retried".
+	// Sequence number of the record created by the last retry; 0 unless settled is "retried".
 	RetriedAs     uint64 `protobuf:"varint,5,opt,name=retried_as,json=retriedAs,proto3" json:"retried_as,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -408,11 +409,11 @@ func (x *DeadLetterServiceGetResponse) GetRetriedAs() uint64 {
 // RetryRequest names a dead letter.
 type RetryRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// tenant of the grain. Must be empty for now.
+	// Reserved for multi-tenancy. Must be empty.
 	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// grain as "kind/key".
+	// Grain name, as "kind/key".
 	Grain string `protobuf:"bytes,2,opt,name=grain,proto3" json:"grain,omitempty"`
-	// seq of the dead letter.
+	// Sequence number of the dead letter within its grain.
 	Seq           uint64 `protobuf:"varint,3,opt,name=seq,proto3" json:"seq,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -469,10 +470,10 @@ func (x *RetryRequest) GetSeq() uint64 {
 	return 0
 }
 
-// RetryResponse is what came of the event this time.
+// RetryResponse is the outcome of a retry.
 type RetryResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// result of the new record.
+	// Result of the new record.
 	Result        *Result `protobuf:"bytes,1,opt,name=result,proto3" json:"result,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -518,11 +519,11 @@ func (x *RetryResponse) GetResult() *Result {
 // DropRequest names a dead letter.
 type DropRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// tenant of the grain. Must be empty for now.
+	// Reserved for multi-tenancy. Must be empty.
 	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// grain as "kind/key".
+	// Grain name, as "kind/key".
 	Grain string `protobuf:"bytes,2,opt,name=grain,proto3" json:"grain,omitempty"`
-	// seq of the dead letter.
+	// Sequence number of the dead letter within its grain.
 	Seq           uint64 `protobuf:"varint,3,opt,name=seq,proto3" json:"seq,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -579,7 +580,7 @@ func (x *DropRequest) GetSeq() uint64 {
 	return 0
 }
 
-// DropResponse says that it is done.
+// DropResponse confirms the drop.
 type DropResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields

@@ -29,17 +29,17 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// DeadLetterService looks after the events whose turns failed. They stay in the history of their grains; an open one is
-// one that nobody has retried or dropped.
+// DeadLetterService manages dead letters: events whose turns failed. A dead letter is open until a retry or a drop
+// resolves it, and stays in the grain's history afterwards.
 type DeadLetterServiceClient interface {
-	// List returns the open dead letters of a kind, or of all kinds, a page at a time, in the order of grains and seqs.
+	// List returns a page of open dead letters of one kind or all kinds, ordered by grain and seq.
 	List(ctx context.Context, in *DeadLetterServiceListRequest, opts ...grpc.CallOption) (*DeadLetterServiceListResponse, error)
 	// Get returns one dead letter with its payload.
 	Get(ctx context.Context, in *DeadLetterServiceGetRequest, opts ...grpc.CallOption) (*DeadLetterServiceGetResponse, error)
-	// Retry runs the event again, as a new record of the grain, and settles the dead letter. If the turn fails again, the new
-	// record is an open dead letter. One that is settled is not run again: FAILED_PRECONDITION.
+	// Retry runs the event again as a new record and resolves the dead letter. If the turn fails again, the new record is
+	// an open dead letter. An already resolved dead letter returns FAILED_PRECONDITION.
 	Retry(ctx context.Context, in *RetryRequest, opts ...grpc.CallOption) (*RetryResponse, error)
-	// Drop settles the dead letter without running it. One that is settled: FAILED_PRECONDITION.
+	// Drop resolves a dead letter without running it. An already resolved dead letter returns FAILED_PRECONDITION.
 	Drop(ctx context.Context, in *DropRequest, opts ...grpc.CallOption) (*DropResponse, error)
 }
 
@@ -95,17 +95,17 @@ func (c *deadLetterServiceClient) Drop(ctx context.Context, in *DropRequest, opt
 // All implementations must embed UnimplementedDeadLetterServiceServer
 // for forward compatibility.
 //
-// DeadLetterService looks after the events whose turns failed. They stay in the history of their grains; an open one is
-// one that nobody has retried or dropped.
+// DeadLetterService manages dead letters: events whose turns failed. A dead letter is open until a retry or a drop
+// resolves it, and stays in the grain's history afterwards.
 type DeadLetterServiceServer interface {
-	// List returns the open dead letters of a kind, or of all kinds, a page at a time, in the order of grains and seqs.
+	// List returns a page of open dead letters of one kind or all kinds, ordered by grain and seq.
 	List(context.Context, *DeadLetterServiceListRequest) (*DeadLetterServiceListResponse, error)
 	// Get returns one dead letter with its payload.
 	Get(context.Context, *DeadLetterServiceGetRequest) (*DeadLetterServiceGetResponse, error)
-	// Retry runs the event again, as a new record of the grain, and settles the dead letter. If the turn fails again, the new
-	// record is an open dead letter. One that is settled is not run again: FAILED_PRECONDITION.
+	// Retry runs the event again as a new record and resolves the dead letter. If the turn fails again, the new record is
+	// an open dead letter. An already resolved dead letter returns FAILED_PRECONDITION.
 	Retry(context.Context, *RetryRequest) (*RetryResponse, error)
-	// Drop settles the dead letter without running it. One that is settled: FAILED_PRECONDITION.
+	// Drop resolves a dead letter without running it. An already resolved dead letter returns FAILED_PRECONDITION.
 	Drop(context.Context, *DropRequest) (*DropResponse, error)
 	mustEmbedUnimplementedDeadLetterServiceServer()
 }

@@ -26,28 +26,29 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Event is one thing that happened to one grain.
+// Event is a message addressed to one grain.
 type Event struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// tenant that the event belongs to. Must be empty for now; the journal already keeps it.
+	// Reserved for multi-tenancy; the journal format already has the field. Must be empty.
 	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// grain that handles the event, as "kind/key". The key is 1 to 512 bytes of UTF-8 without control characters.
+	// Target grain, as "kind/key". The key is 1 to 512 bytes of UTF-8 without control characters.
 	Grain string `protobuf:"bytes,2,opt,name=grain,proto3" json:"grain,omitempty"`
-	// type of the event: a protobuf message registered by the grain's kind, by its full name
-	// ("granary.account.v1.Charged") or its last part ("Charged").
+	// Protobuf message that the grain's kind handles, by full name ("granary.account.v1.Charged") or short name
+	// ("Charged").
 	Type string `protobuf:"bytes,3,opt,name=type,proto3" json:"type,omitempty"`
-	// id of the event, unique per source and grain. Publishing the same id again within the kind's window (24 h of
-	// journal time by default) has the effect of publishing it once. At most 256 bytes. May be empty: then the event is
-	// not deduplicated, and its result says so.
+	// Idempotency key, scoped to the grain and source; at most 256 bytes. Publishing an id again within the kind's window
+	// (24 hours of journal time by default) has no further effect. If empty, the event is deduplicated only in a producer
+	// session; see Result.deduplicated.
 	Id string `protobuf:"bytes,4,opt,name=id,proto3" json:"id,omitempty"`
-	// source that issued the id, as in CloudEvents. At most 256 bytes.
+	// Issuer of the id, as in CloudEvents. At most 256 bytes.
 	Source string `protobuf:"bytes,5,opt,name=source,proto3" json:"source,omitempty"`
-	// time at which the event happened, by the publisher's clock. Not negative, at most 5 minutes in the future.
-	// Left out, the shard's journal time is taken.
+	// When the event occurred, by the publisher's clock: from 1970 to 5 minutes in the future. Defaults to the shard's
+	// journal time.
 	Time *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=time,proto3" json:"time,omitempty"`
-	// headers are kept with the event and shown in its history. At most 32, names up to 128 bytes, values up to 1 KiB.
+	// Metadata stored with the event and returned in its history. At most 32 entries, with names up to 128 bytes and
+	// values up to 1 KiB.
 	Headers map[string]string `protobuf:"bytes,7,rep,name=headers,proto3" json:"headers,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// payload is the message of the named type.
+	// A message of the given type. Required, even if it has no fields.
 	//
 	// Types that are valid to be assigned to Payload:
 	//
@@ -167,12 +168,12 @@ type isEvent_Payload interface {
 }
 
 type Event_Protobuf struct {
-	// protobuf is the message in protobuf wire format.
+	// The message in protobuf wire format.
 	Protobuf []byte `protobuf:"bytes,8,opt,name=protobuf,proto3,oneof"`
 }
 
 type Event_Json struct {
-	// json is the message in the canonical protobuf JSON mapping.
+	// The message in the canonical protobuf JSON mapping.
 	Json *structpb.Struct `protobuf:"bytes,9,opt,name=json,proto3,oneof"`
 }
 
@@ -183,18 +184,20 @@ func (*Event_Json) isEvent_Payload() {}
 // Result is the outcome of one event.
 type Result struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// status is OK (code 0, or left out) when the event was folded. Else it says what happened: INVALID_ARGUMENT (the
-	// gateway refused it), FAILED_PRECONDITION with reason REJECTED (the grain refused it; journaled), INTERNAL with
-	// reason DEAD_LETTERED (its turn failed; journaled), ALREADY_EXISTS (same id, other body), UNAVAILABLE or
-	// RESOURCE_EXHAUSTED (nothing happened, or nothing is known: retry with the same id).
+	// OK (code 0, or unset) if the event was applied. Otherwise:
+	// - INVALID_ARGUMENT: the gateway refused the event.
+	// - FAILED_PRECONDITION with reason REJECTED: the grain rejected the event. It is journaled.
+	// - INTERNAL with reason DEAD_LETTERED: the turn failed. The event is journaled.
+	// - ALREADY_EXISTS: the id was used before with a different type or payload.
+	// - UNAVAILABLE or RESOURCE_EXHAUSTED: not applied, or the outcome is unknown. Retry with the same id.
 	Status *status.Status `protobuf:"bytes,1,opt,name=status,proto3" json:"status,omitempty"`
-	// position of the event in the journal. Opaque. Empty when nothing was journaled.
+	// Opaque journal position of the event. Empty if nothing was journaled.
 	Position string `protobuf:"bytes,2,opt,name=position,proto3" json:"position,omitempty"`
-	// seq is the grain's own number of the event: 1, 2, 3 …. 0 when nothing was journaled.
+	// Sequence number of the event within its grain, starting at 1; 0 if nothing was journaled.
 	Seq uint64 `protobuf:"varint,3,opt,name=seq,proto3" json:"seq,omitempty"`
-	// duplicate is true when an earlier publish of the same id or sequence had this outcome.
+	// True if this is the outcome of an earlier publish with the same id or producer sequence.
 	Duplicate bool `protobuf:"varint,4,opt,name=duplicate,proto3" json:"duplicate,omitempty"`
-	// deduplicated is false when the event had neither id nor sequence, so that a retry would count twice.
+	// False if the event had neither an id nor a producer sequence, so a retry would apply it twice.
 	Deduplicated  bool `protobuf:"varint,5,opt,name=deduplicated,proto3" json:"deduplicated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -268,7 +271,7 @@ func (x *Result) GetDeduplicated() bool {
 // PublishRequest holds the events of one unary call.
 type PublishRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// events to publish, 1 to 1,000, at most 4 MiB together.
+	// 1 to 1,000 events, at most 4 MiB in total.
 	Events        []*Event `protobuf:"bytes,1,rep,name=events,proto3" json:"events,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -311,10 +314,10 @@ func (x *PublishRequest) GetEvents() []*Event {
 	return nil
 }
 
-// PublishResponse answers a PublishRequest.
+// PublishResponse holds the outcomes of a PublishRequest.
 type PublishResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// results, one for each event, in the order of the events.
+	// One result per event, in request order.
 	Results       []*Result `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -360,10 +363,10 @@ func (x *PublishResponse) GetResults() []*Result {
 // Producer names a publisher whose stream is deduplicated by sequence.
 type Producer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// id of the producer, 1 to 128 bytes, stable across restarts of the publisher.
+	// Producer id: 1 to 128 bytes, stable across restarts of the publisher.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// epoch of this session, at least 1. On every reconnect take a larger one and resend all that is unanswered, in
-	// order, before anything new. A stream with a smaller epoch than the newest known is refused.
+	// Session epoch, at least 1. On every reconnect, increase it and resend all unacknowledged batches, in order, before
+	// new ones. A stream with a lower epoch than the latest known is fenced.
 	Epoch         uint64 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -416,14 +419,14 @@ func (x *Producer) GetEpoch() uint64 {
 // PublishStreamRequest is one batch, or the opening of a producer session.
 type PublishStreamRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// producer opens a producer session. Allowed only in the first message of a stream, which may also hold a batch.
+	// Opens a producer session. Allowed only in the first message of a stream, which may also hold a batch.
 	Producer *Producer `protobuf:"bytes,1,opt,name=producer,proto3" json:"producer,omitempty"`
-	// batch number given by the client, rising by one from any start. Messages without events carry 0.
+	// Client-assigned batch number, increasing by one from any positive start; 0 in messages without events.
 	Batch uint64 `protobuf:"varint,2,opt,name=batch,proto3" json:"batch,omitempty"`
-	// first_sequence is the producer sequence of the first event; the others follow by one. At least 1, and always
-	// rising over the life of the producer. 0 on streams without a producer session.
+	// Producer sequence of the first event; the other events follow consecutively. Must be at least 1 and increase over
+	// the life of the producer. 0 on streams without a producer session.
 	FirstSequence uint64 `protobuf:"varint,3,opt,name=first_sequence,json=firstSequence,proto3" json:"first_sequence,omitempty"`
-	// events of the batch, 1 to 1,000, at most 4 MiB together.
+	// 1 to 1,000 events, at most 4 MiB in total.
 	Events        []*Event `protobuf:"bytes,4,rep,name=events,proto3" json:"events,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -487,12 +490,12 @@ func (x *PublishStreamRequest) GetEvents() []*Event {
 	return nil
 }
 
-// PublishStreamResponse answers one or more batches.
+// PublishStreamResponse acknowledges one or more batches.
 type PublishStreamResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// floor: every batch up to and including this number has an outcome.
+	// Cumulative acknowledgement: every batch up to and including this number has an outcome.
 	Floor uint64 `protobuf:"varint,1,opt,name=floor,proto3" json:"floor,omitempty"`
-	// batches that got their outcome since the last response, in the order in which they did.
+	// Batches completed since the previous response, in completion order.
 	Batches       []*BatchResult `protobuf:"bytes,2,rep,name=batches,proto3" json:"batches,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -542,16 +545,16 @@ func (x *PublishStreamResponse) GetBatches() []*BatchResult {
 	return nil
 }
 
-// BatchResult is the outcome of one batch. Events not listed in it were folded.
+// BatchResult is the outcome of one batch. Events not listed in exceptions were applied.
 type BatchResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// batch number as given by the client.
+	// Client-assigned batch number.
 	Batch uint64 `protobuf:"varint,1,opt,name=batch,proto3" json:"batch,omitempty"`
-	// events is the number of events in the batch.
+	// The number of events in the batch.
 	Events uint32 `protobuf:"varint,2,opt,name=events,proto3" json:"events,omitempty"`
-	// duplicates is how many of them had been journaled before.
+	// Number of events that were already journaled.
 	Duplicates uint32 `protobuf:"varint,3,opt,name=duplicates,proto3" json:"duplicates,omitempty"`
-	// exceptions are the events whose outcome is not OK, in order.
+	// Events whose outcome is not OK, in batch order.
 	Exceptions    []*BatchException `protobuf:"bytes,4,rep,name=exceptions,proto3" json:"exceptions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -615,12 +618,12 @@ func (x *BatchResult) GetExceptions() []*BatchException {
 	return nil
 }
 
-// BatchException is an event of a batch that was not folded.
+// BatchException is an event of a batch whose outcome is not OK.
 type BatchException struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// index of the event in its batch, from 0.
+	// Zero-based index of the event in its batch.
 	Index uint32 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
-	// result of that event.
+	// Result of that event.
 	Result        *Result `protobuf:"bytes,2,opt,name=result,proto3" json:"result,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -670,15 +673,15 @@ func (x *BatchException) GetResult() *Result {
 	return nil
 }
 
-// AskRequest is one event whose reply is wanted.
+// AskRequest is an event that expects a reply.
 type AskRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// event to hand in. Without an id it is not deduplicated, and asking again hands in another one.
+	// Event to publish. Without an id, a retry publishes a second event.
 	Event *Event `protobuf:"bytes,1,opt,name=event,proto3" json:"event,omitempty"`
-	// wait is how long to wait for the reply, more than 0 and at most 5 minutes; left out, 10 seconds. A shorter deadline of the
-	// call counts.
+	// How long to wait for the reply: positive and at most 5 minutes. Defaults to 10 seconds. A shorter call deadline
+	// takes precedence.
 	Wait *durationpb.Duration `protobuf:"bytes,2,opt,name=wait,proto3" json:"wait,omitempty"`
-	// format of the reply. Left out, it comes in both; who reads only one form spares the node the other.
+	// Encoding of the reply. Defaults to both; choosing one saves work on the node.
 	Format        StateFormat `protobuf:"varint,3,opt,name=format,proto3,enum=granary.v1.StateFormat" json:"format,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -735,15 +738,15 @@ func (x *AskRequest) GetFormat() StateFormat {
 	return StateFormat_STATE_FORMAT_UNSPECIFIED
 }
 
-// AskResponse is what came of the event.
+// AskResponse holds the event's outcome and reply.
 type AskResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// result of the event. Its status is OK; a rejected or dead-lettered event fails the call.
+	// Result of the event. Its status is OK; a rejected or dead-lettered event fails the call.
 	Result *Result `protobuf:"bytes,1,opt,name=result,proto3" json:"result,omitempty"`
-	// reply as the handler's typed message; left out if the turn neither replied nor deferred, or only JSON is asked for.
+	// The reply as a typed message. Unset if the turn neither replied nor deferred, or only JSON was requested.
 	Reply *anypb.Any `protobuf:"bytes,2,opt,name=reply,proto3" json:"reply,omitempty"`
-	// json is the reply in the canonical protobuf JSON mapping; left out as well if this node does not know its type, or only
-	// protobuf is asked for.
+	// The reply in the canonical protobuf JSON mapping. Unset if the turn has no reply, the node does not know its type,
+	// or only protobuf was requested.
 	Json          *structpb.Struct `protobuf:"bytes,3,opt,name=json,proto3" json:"json,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -28,19 +28,19 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// EventService takes events into the cluster. An acknowledged event is durable, is handled exactly once within the
-// deduplication window, and is seen by every later linearizable read.
+// EventService publishes events. An acknowledged event is durable, is applied exactly once within the deduplication
+// window, and is visible to every later linearizable read.
 type EventServiceClient interface {
-	// Publish hands in 1 to 1,000 events and answers when each of them has an outcome. Events of one call to one grain
-	// are handled in the order given. Safe to retry when every event has an id.
+	// Publish submits 1 to 1,000 events and returns when each has an outcome. Events for the same grain are applied in
+	// request order. Safe to retry if every event has an id.
 	Publish(ctx context.Context, in *PublishRequest, opts ...grpc.CallOption) (*PublishResponse, error)
-	// PublishStream takes numbered batches for as long as the stream lives and answers each batch when all its events
-	// have an outcome. At most 256 batches may be unanswered; the server stops reading beyond that.
-	// With a producer session the stream is deduplicated by sequence and keeps its order across reconnects.
+	// PublishStream accepts numbered batches and acknowledges each when all its events have an outcome. The server stops
+	// reading at 256 unacknowledged batches. In a producer session, events are deduplicated by sequence and stay in order
+	// across reconnects.
 	PublishStream(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[PublishStreamRequest, PublishStreamResponse], error)
-	// Ask hands in one event and answers with the reply of its turn, or with that of a later turn if the turn deferred its
-	// reply. Safe to retry when the event has an id: asking again returns the reply that was journaled, and waits if there is
-	// none yet. DEADLINE_EXCEEDED says that the event is journaled and its reply did not come in time.
+	// Ask publishes one event and returns its reply, which may be deferred to a later turn. Safe to retry if the event
+	// has an id: the retry returns the journaled reply, or waits for it. After DEADLINE_EXCEEDED the event may already be
+	// journaled; retry with the same id.
 	Ask(ctx context.Context, in *AskRequest, opts ...grpc.CallOption) (*AskResponse, error)
 }
 
@@ -89,19 +89,19 @@ func (c *eventServiceClient) Ask(ctx context.Context, in *AskRequest, opts ...gr
 // All implementations must embed UnimplementedEventServiceServer
 // for forward compatibility.
 //
-// EventService takes events into the cluster. An acknowledged event is durable, is handled exactly once within the
-// deduplication window, and is seen by every later linearizable read.
+// EventService publishes events. An acknowledged event is durable, is applied exactly once within the deduplication
+// window, and is visible to every later linearizable read.
 type EventServiceServer interface {
-	// Publish hands in 1 to 1,000 events and answers when each of them has an outcome. Events of one call to one grain
-	// are handled in the order given. Safe to retry when every event has an id.
+	// Publish submits 1 to 1,000 events and returns when each has an outcome. Events for the same grain are applied in
+	// request order. Safe to retry if every event has an id.
 	Publish(context.Context, *PublishRequest) (*PublishResponse, error)
-	// PublishStream takes numbered batches for as long as the stream lives and answers each batch when all its events
-	// have an outcome. At most 256 batches may be unanswered; the server stops reading beyond that.
-	// With a producer session the stream is deduplicated by sequence and keeps its order across reconnects.
+	// PublishStream accepts numbered batches and acknowledges each when all its events have an outcome. The server stops
+	// reading at 256 unacknowledged batches. In a producer session, events are deduplicated by sequence and stay in order
+	// across reconnects.
 	PublishStream(grpc.BidiStreamingServer[PublishStreamRequest, PublishStreamResponse]) error
-	// Ask hands in one event and answers with the reply of its turn, or with that of a later turn if the turn deferred its
-	// reply. Safe to retry when the event has an id: asking again returns the reply that was journaled, and waits if there is
-	// none yet. DEADLINE_EXCEEDED says that the event is journaled and its reply did not come in time.
+	// Ask publishes one event and returns its reply, which may be deferred to a later turn. Safe to retry if the event
+	// has an id: the retry returns the journaled reply, or waits for it. After DEADLINE_EXCEEDED the event may already be
+	// journaled; retry with the same id.
 	Ask(context.Context, *AskRequest) (*AskResponse, error)
 	mustEmbedUnimplementedEventServiceServer()
 }

@@ -25,15 +25,15 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// StateFormat says in which form a state or a payload is answered.
+// StateFormat selects the encoding of states, replies and payloads in a response.
 type StateFormat int32
 
 const (
-	// both forms.
+	// Both protobuf and JSON.
 	StateFormat_STATE_FORMAT_UNSPECIFIED StateFormat = 0
-	// only the typed protobuf.
+	// Protobuf only.
 	StateFormat_STATE_FORMAT_PROTOBUF StateFormat = 1
-	// only the JSON.
+	// JSON only.
 	StateFormat_STATE_FORMAT_JSON StateFormat = 2
 )
 
@@ -78,19 +78,19 @@ func (StateFormat) EnumDescriptor() ([]byte, []int) {
 	return file_granary_v1_grain_proto_rawDescGZIP(), []int{0}
 }
 
-// RecordOutcome says what became of an event.
+// RecordOutcome is the outcome of an event's turn.
 type RecordOutcome int32
 
 const (
-	// unknown to this version.
+	// The outcome is unknown to this version.
 	RecordOutcome_RECORD_OUTCOME_UNSPECIFIED RecordOutcome = 0
-	// the event was folded into the state.
+	// The event was applied to the state.
 	RecordOutcome_RECORD_OUTCOME_FOLDED RecordOutcome = 1
-	// the grain refused the event with a reason; the state did not change.
+	// The grain rejected the event with a reason; the state did not change.
 	RecordOutcome_RECORD_OUTCOME_REJECTED RecordOutcome = 2
-	// the turn failed; the state did not change.
+	// The turn failed; the state did not change.
 	RecordOutcome_RECORD_OUTCOME_DEAD_LETTERED RecordOutcome = 3
-	// the record is not an event: a repair replaced the state. It has a reason, and no type or payload.
+	// The record is not an event: a repair replaced the state. It has a reason, and no type or payload.
 	RecordOutcome_RECORD_OUTCOME_STATE_REPLACED RecordOutcome = 4
 )
 
@@ -139,23 +139,23 @@ func (RecordOutcome) EnumDescriptor() ([]byte, []int) {
 	return file_granary_v1_grain_proto_rawDescGZIP(), []int{1}
 }
 
-// GetRequest names a grain and the moment to look at.
+// GetRequest selects a grain and a point in its history.
 type GetRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// tenant of the grain. Must be empty for now.
+	// Reserved for multi-tenancy. Must be empty.
 	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// grain as "kind/key".
+	// Grain name, as "kind/key".
 	Grain string `protobuf:"bytes,2,opt,name=grain,proto3" json:"grain,omitempty"`
-	// stale skips the confirmation of leadership. The answer may then be old, but never uncommitted.
+	// Skip the leadership check. The result may be out of date, but never includes uncommitted events.
 	Stale bool `protobuf:"varint,3,opt,name=stale,proto3" json:"stale,omitempty"`
-	// at chooses a past moment. Left out: now.
+	// Selects a past state. Defaults to the current state.
 	//
 	// Types that are valid to be assigned to At:
 	//
 	//	*GetRequest_AtSeq
 	//	*GetRequest_AtTime
 	At isGetRequest_At `protobuf_oneof:"at"`
-	// format of the state in the answer.
+	// Encoding of the state.
 	Format        StateFormat `protobuf:"varint,6,opt,name=format,proto3,enum=granary.v1.StateFormat" json:"format,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -249,12 +249,12 @@ type isGetRequest_At interface {
 }
 
 type GetRequest_AtSeq struct {
-	// at_seq is the state after the grain's record with this number. Beyond the last: OUT_OF_RANGE.
+	// The state after the record with this seq. A seq past the last record returns OUT_OF_RANGE.
 	AtSeq uint64 `protobuf:"varint,4,opt,name=at_seq,json=atSeq,proto3,oneof"`
 }
 
 type GetRequest_AtTime struct {
-	// at_time is the state after the last record whose journal time is not after this.
+	// The state after the last record at or before this journal time.
 	AtTime *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=at_time,json=atTime,proto3,oneof"`
 }
 
@@ -262,22 +262,22 @@ func (*GetRequest_AtSeq) isGetRequest_At() {}
 
 func (*GetRequest_AtTime) isGetRequest_At() {}
 
-// GetResponse is a state.
+// GetResponse holds a grain's state.
 type GetResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// grain as "kind/key".
+	// Grain name, as "kind/key".
 	Grain string `protobuf:"bytes,1,opt,name=grain,proto3" json:"grain,omitempty"`
-	// seq of the last record in this state; 0 for a grain that never had one.
+	// Sequence number of the last record included in the state; 0 if the grain has no records.
 	Seq uint64 `protobuf:"varint,2,opt,name=seq,proto3" json:"seq,omitempty"`
-	// position of that record. Empty when seq is 0.
+	// Opaque journal position of the record. Empty if seq is 0.
 	Position string `protobuf:"bytes,3,opt,name=position,proto3" json:"position,omitempty"`
-	// time is the journal time of that record.
+	// Journal time of the record.
 	Time *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=time,proto3" json:"time,omitempty"`
-	// logic_version of the kind that computed the state.
+	// Kind version that computed the state.
 	LogicVersion uint32 `protobuf:"varint,5,opt,name=logic_version,json=logicVersion,proto3" json:"logic_version,omitempty"`
-	// state as the kind's typed message.
+	// The state as a typed message.
 	State *anypb.Any `protobuf:"bytes,6,opt,name=state,proto3" json:"state,omitempty"`
-	// json is the state in the canonical protobuf JSON mapping.
+	// The state in the canonical protobuf JSON mapping.
 	Json          *structpb.Struct `protobuf:"bytes,7,opt,name=json,proto3" json:"json,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -365,19 +365,19 @@ func (x *GetResponse) GetJson() *structpb.Struct {
 // HistoryRequest names a grain and a page of its records.
 type HistoryRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// tenant of the grain. Must be empty for now.
+	// Reserved for multi-tenancy. Must be empty.
 	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// grain as "kind/key".
+	// Grain name, as "kind/key".
 	Grain string `protobuf:"bytes,2,opt,name=grain,proto3" json:"grain,omitempty"`
-	// page_size is the number of records wanted, 1 to 1,000; 0 means 100. A page may hold fewer.
+	// Maximum number of records, 1 to 1,000; 0 means 100. A page may hold fewer.
 	PageSize uint32 `protobuf:"varint,3,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// page_token of the answer before; empty for the first page.
+	// next_page_token of the previous response; empty for the first page.
 	PageToken string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	// newest_first turns the order round.
+	// Return records in descending order of seq.
 	NewestFirst bool `protobuf:"varint,5,opt,name=newest_first,json=newestFirst,proto3" json:"newest_first,omitempty"`
-	// from_seq is the first record wanted in oldest-first order, the last in newest-first order. 0 means all.
+	// Lowest seq to return, in either order; 0 means all records.
 	FromSeq uint64 `protobuf:"varint,6,opt,name=from_seq,json=fromSeq,proto3" json:"from_seq,omitempty"`
-	// format of the payloads in the answer. Turning one into JSON takes far longer than reading the record.
+	// Encoding of payloads. Converting a payload to JSON costs far more than reading the record.
 	Format        StateFormat `protobuf:"varint,7,opt,name=format,proto3,enum=granary.v1.StateFormat" json:"format,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -465,9 +465,9 @@ func (x *HistoryRequest) GetFormat() StateFormat {
 // HistoryResponse is a page of records.
 type HistoryResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// records in the order asked for.
+	// Records in the requested order.
 	Records []*HistoryRecord `protobuf:"bytes,1,rep,name=records,proto3" json:"records,omitempty"`
-	// next_page_token for the page after; empty when there is none.
+	// Token for the next page; empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -517,50 +517,50 @@ func (x *HistoryResponse) GetNextPageToken() string {
 	return ""
 }
 
-// HistoryRecord is one event and what came of it.
+// HistoryRecord is a journaled event and its outcome.
 type HistoryRecord struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// seq is the grain's number of the record: 1, 2, 3 ….
+	// Sequence number of the record within its grain, starting at 1.
 	Seq uint64 `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"`
-	// position in the journal. Opaque.
+	// Opaque journal position of the record.
 	Position string `protobuf:"bytes,2,opt,name=position,proto3" json:"position,omitempty"`
-	// time is the journal time of the record.
+	// Journal time of the record.
 	Time *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=time,proto3" json:"time,omitempty"`
-	// event_time is the publisher's time of the event, if it gave one.
+	// Event time set by the publisher, if any.
 	EventTime *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=event_time,json=eventTime,proto3" json:"event_time,omitempty"`
-	// type is the full name of the event's message.
+	// Full protobuf name of the event.
 	Type string `protobuf:"bytes,5,opt,name=type,proto3" json:"type,omitempty"`
-	// id of the event, if it has one.
+	// Event id, if any.
 	Id string `protobuf:"bytes,6,opt,name=id,proto3" json:"id,omitempty"`
-	// source of the event, if it has one.
+	// Event source, if any.
 	Source string `protobuf:"bytes,7,opt,name=source,proto3" json:"source,omitempty"`
-	// producer id, if the event came by a producer session.
+	// Producer id, if the event was published in a producer session.
 	Producer string `protobuf:"bytes,8,opt,name=producer,proto3" json:"producer,omitempty"`
-	// producer_sequence of the event in that session.
+	// Sequence of the event in that producer session.
 	ProducerSequence uint64 `protobuf:"varint,9,opt,name=producer_sequence,json=producerSequence,proto3" json:"producer_sequence,omitempty"`
-	// sender is the grain that sent the event, if one did.
+	// Grain that sent the event, if any.
 	Sender string `protobuf:"bytes,10,opt,name=sender,proto3" json:"sender,omitempty"`
-	// cause is the position of the record that sent the event.
+	// The position of the record that sent the event.
 	Cause string `protobuf:"bytes,11,opt,name=cause,proto3" json:"cause,omitempty"`
-	// hops is the number of sends between the event and the outside; 0 for a client's event.
+	// Number of grain-to-grain sends that led to the event; 0 for a client's event.
 	Hops uint32 `protobuf:"varint,12,opt,name=hops,proto3" json:"hops,omitempty"`
-	// headers of the event.
+	// Headers of the event.
 	Headers map[string]string `protobuf:"bytes,13,rep,name=headers,proto3" json:"headers,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// outcome of the turn.
+	// Outcome of the turn.
 	Outcome RecordOutcome `protobuf:"varint,14,opt,name=outcome,proto3,enum=granary.v1.RecordOutcome" json:"outcome,omitempty"`
-	// reason of a rejection or a dead letter.
+	// Reason for a rejection, dead letter or state replacement.
 	Reason string `protobuf:"bytes,15,opt,name=reason,proto3" json:"reason,omitempty"`
-	// effects of the turn, in order.
+	// Effects of the turn, in order.
 	Effects []*HistoryEffect `protobuf:"bytes,16,rep,name=effects,proto3" json:"effects,omitempty"`
-	// payload is the event in the canonical protobuf JSON mapping.
+	// The event in the canonical protobuf JSON mapping.
 	Payload *structpb.Struct `protobuf:"bytes,17,opt,name=payload,proto3" json:"payload,omitempty"`
-	// logic_version of the kind that ran the turn.
+	// Kind version that ran the turn.
 	LogicVersion uint32 `protobuf:"varint,18,opt,name=logic_version,json=logicVersion,proto3" json:"logic_version,omitempty"`
-	// payload_protobuf is the event in protobuf wire format.
+	// The event in protobuf wire format.
 	PayloadProtobuf []byte `protobuf:"bytes,19,opt,name=payload_protobuf,json=payloadProtobuf,proto3" json:"payload_protobuf,omitempty"`
-	// reminder is the id of the reminder that fired; 0 if none did.
+	// Id of the reminder that delivered the event; 0 for other events.
 	Reminder uint64 `protobuf:"varint,20,opt,name=reminder,proto3" json:"reminder,omitempty"`
-	// reply of the turn, left out if it gave none.
+	// Reply of the turn, if any.
 	Reply         *HistoryReply `protobuf:"bytes,21,opt,name=reply,proto3" json:"reply,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -746,11 +746,11 @@ func (x *HistoryRecord) GetReply() *HistoryReply {
 // HistoryReply is the reply of a turn.
 type HistoryReply struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// type is the full name of the reply's message.
+	// Full protobuf name of the reply.
 	Type string `protobuf:"bytes,1,opt,name=type,proto3" json:"type,omitempty"`
-	// payload is the reply in the canonical protobuf JSON mapping; left out if this node does not know the type.
+	// The reply in the canonical protobuf JSON mapping. Unset if the node does not know the type.
 	Payload *structpb.Struct `protobuf:"bytes,2,opt,name=payload,proto3" json:"payload,omitempty"`
-	// payload_protobuf is the reply in protobuf wire format.
+	// The reply in protobuf wire format.
 	PayloadProtobuf []byte `protobuf:"bytes,3,opt,name=payload_protobuf,json=payloadProtobuf,proto3" json:"payload_protobuf,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -807,10 +807,10 @@ func (x *HistoryReply) GetPayloadProtobuf() []byte {
 	return nil
 }
 
-// HistoryEffect is something a turn did beside changing its state.
+// HistoryEffect is a side effect of a turn.
 type HistoryEffect struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// effect is what was done.
+	// The type and content of the effect.
 	//
 	// Types that are valid to be assigned to Effect:
 	//
@@ -921,32 +921,32 @@ type isHistoryEffect_Effect interface {
 }
 
 type HistoryEffect_Send struct {
-	// send is an event for another grain.
+	// Sent an event to a grain.
 	Send *SendEffect `protobuf:"bytes,1,opt,name=send,proto3,oneof"`
 }
 
 type HistoryEffect_Remind struct {
-	// remind sets a reminder.
+	// Set a reminder.
 	Remind *RemindEffect `protobuf:"bytes,2,opt,name=remind,proto3,oneof"`
 }
 
 type HistoryEffect_Cancel struct {
-	// cancel takes a reminder back.
+	// Canceled a reminder.
 	Cancel *CancelEffect `protobuf:"bytes,3,opt,name=cancel,proto3,oneof"`
 }
 
 type HistoryEffect_Publish struct {
-	// publish puts a message into a stream.
+	// Published a message to a stream.
 	Publish *PublishEffect `protobuf:"bytes,4,opt,name=publish,proto3,oneof"`
 }
 
 type HistoryEffect_Defer struct {
-	// defer leaves the reply to a later turn.
+	// Deferred the reply to a later turn.
 	Defer *DeferEffect `protobuf:"bytes,5,opt,name=defer,proto3,oneof"`
 }
 
 type HistoryEffect_Answer struct {
-	// answer is the reply to an event whose turn deferred it.
+	// Completed a deferred reply.
 	Answer *AnswerEffect `protobuf:"bytes,6,opt,name=answer,proto3,oneof"`
 }
 
@@ -965,17 +965,17 @@ func (*HistoryEffect_Answer) isHistoryEffect_Effect() {}
 // RemindEffect is a reminder that was set.
 type RemindEffect struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// id of the reminder, unique in the grain.
+	// Reminder id, unique within the grain.
 	Id uint64 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	// due is when it fires first, in journal time.
+	// Journal time of the first firing.
 	Due *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=due,proto3" json:"due,omitempty"`
-	// every is the time between firings; left out if it fires once.
+	// Repeat interval. Unset for a one-time reminder.
 	Every *durationpb.Duration `protobuf:"bytes,3,opt,name=every,proto3" json:"every,omitempty"`
-	// type is the full name of the event's message.
+	// Full protobuf name of the event.
 	Type string `protobuf:"bytes,4,opt,name=type,proto3" json:"type,omitempty"`
-	// payload is the event in the canonical protobuf JSON mapping; left out if this node does not know the type.
+	// The event in the canonical protobuf JSON mapping. Unset if the node does not know the type.
 	Payload *structpb.Struct `protobuf:"bytes,5,opt,name=payload,proto3" json:"payload,omitempty"`
-	// payload_protobuf is the event in protobuf wire format.
+	// The event in protobuf wire format.
 	PayloadProtobuf []byte `protobuf:"bytes,6,opt,name=payload_protobuf,json=payloadProtobuf,proto3" json:"payload_protobuf,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -1053,10 +1053,10 @@ func (x *RemindEffect) GetPayloadProtobuf() []byte {
 	return nil
 }
 
-// CancelEffect is a reminder that was taken back.
+// CancelEffect is a reminder that was canceled.
 type CancelEffect struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// id of the reminder.
+	// Id of the reminder.
 	Id            uint64 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1099,16 +1099,16 @@ func (x *CancelEffect) GetId() uint64 {
 	return 0
 }
 
-// PublishEffect is a message that was put into a stream.
+// PublishEffect is a message published to a stream.
 type PublishEffect struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// stream that it went to.
+	// Stream name.
 	Stream string `protobuf:"bytes,1,opt,name=stream,proto3" json:"stream,omitempty"`
-	// type is the full name of the message.
+	// Full protobuf name of the message.
 	Type string `protobuf:"bytes,2,opt,name=type,proto3" json:"type,omitempty"`
-	// payload is the message in the canonical protobuf JSON mapping; left out if this node does not know the type.
+	// The message in the canonical protobuf JSON mapping. Unset if the node does not know the type.
 	Payload *structpb.Struct `protobuf:"bytes,3,opt,name=payload,proto3" json:"payload,omitempty"`
-	// payload_protobuf is the message in protobuf wire format.
+	// The message in protobuf wire format.
 	PayloadProtobuf []byte `protobuf:"bytes,4,opt,name=payload_protobuf,json=payloadProtobuf,proto3" json:"payload_protobuf,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -1172,7 +1172,7 @@ func (x *PublishEffect) GetPayloadProtobuf() []byte {
 	return nil
 }
 
-// DeferEffect says that the turn left its reply to a later turn.
+// DeferEffect records that the turn deferred its reply.
 type DeferEffect struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1209,18 +1209,18 @@ func (*DeferEffect) Descriptor() ([]byte, []int) {
 	return file_granary_v1_grain_proto_rawDescGZIP(), []int{10}
 }
 
-// AnswerEffect is the reply to an earlier event, of this grain or another.
+// AnswerEffect completes the deferred reply to an earlier event of this or another grain.
 type AnswerEffect struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// grain whose event is answered, as "kind/key".
+	// Grain that deferred the reply, as "kind/key".
 	Grain string `protobuf:"bytes,1,opt,name=grain,proto3" json:"grain,omitempty"`
-	// seq of that event.
+	// Sequence number of the event whose reply was deferred.
 	Seq uint64 `protobuf:"varint,2,opt,name=seq,proto3" json:"seq,omitempty"`
-	// type is the full name of the reply's message.
+	// Full protobuf name of the reply.
 	Type string `protobuf:"bytes,3,opt,name=type,proto3" json:"type,omitempty"`
-	// payload is the reply in the canonical protobuf JSON mapping; left out if this node does not know the type.
+	// The reply in the canonical protobuf JSON mapping. Unset if the node does not know the type.
 	Payload *structpb.Struct `protobuf:"bytes,4,opt,name=payload,proto3" json:"payload,omitempty"`
-	// payload_protobuf is the reply in protobuf wire format.
+	// The reply in protobuf wire format.
 	PayloadProtobuf []byte `protobuf:"bytes,5,opt,name=payload_protobuf,json=payloadProtobuf,proto3" json:"payload_protobuf,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -1294,13 +1294,13 @@ func (x *AnswerEffect) GetPayloadProtobuf() []byte {
 // SendEffect is an event sent to another grain.
 type SendEffect struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// grain that the event goes to, as "kind/key".
+	// Target grain, as "kind/key".
 	Grain string `protobuf:"bytes,1,opt,name=grain,proto3" json:"grain,omitempty"`
-	// type is the full name of the event's message.
+	// Full protobuf name of the event.
 	Type string `protobuf:"bytes,2,opt,name=type,proto3" json:"type,omitempty"`
-	// payload is the event in the canonical protobuf JSON mapping; left out if this node does not know the type.
+	// The event in the canonical protobuf JSON mapping. Unset if the node does not know the type.
 	Payload *structpb.Struct `protobuf:"bytes,3,opt,name=payload,proto3" json:"payload,omitempty"`
-	// payload_protobuf is the event in protobuf wire format.
+	// The event in protobuf wire format.
 	PayloadProtobuf []byte `protobuf:"bytes,4,opt,name=payload_protobuf,json=payloadProtobuf,proto3" json:"payload_protobuf,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -1367,15 +1367,15 @@ func (x *SendEffect) GetPayloadProtobuf() []byte {
 // ListRequest names a kind and a page of its grains.
 type ListRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// tenant of the grains. Must be empty for now.
+	// Reserved for multi-tenancy. Must be empty.
 	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// kind whose grains are wanted.
+	// Kind to list.
 	Kind string `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
-	// prefix that their keys begin with. Empty means all.
+	// Return only grains whose key has this prefix. Empty means all.
 	Prefix string `protobuf:"bytes,3,opt,name=prefix,proto3" json:"prefix,omitempty"`
-	// page_size is the number of grains wanted, 1 to 1,000; 0 means 100.
+	// Maximum number of results, 1 to 1,000; 0 means 100.
 	PageSize uint32 `protobuf:"varint,4,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// page_token of the answer before; empty for the first page.
+	// next_page_token of the previous response; empty for the first page.
 	PageToken     string `protobuf:"bytes,5,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1449,9 +1449,9 @@ func (x *ListRequest) GetPageToken() string {
 // ListResponse is a page of grains.
 type ListResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// grains in the order of their keys.
+	// Grains ordered by key.
 	Grains []*GrainSummary `protobuf:"bytes,1,rep,name=grains,proto3" json:"grains,omitempty"`
-	// next_page_token for the page after; empty when there is none.
+	// Token for the next page; empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1501,14 +1501,14 @@ func (x *ListResponse) GetNextPageToken() string {
 	return ""
 }
 
-// GrainSummary is what the keys tell of a grain.
+// GrainSummary identifies a grain and its last record.
 type GrainSummary struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// grain as "kind/key".
+	// Grain name, as "kind/key".
 	Grain string `protobuf:"bytes,1,opt,name=grain,proto3" json:"grain,omitempty"`
-	// seq of its last record.
+	// Sequence number of the grain's last record.
 	Seq uint64 `protobuf:"varint,2,opt,name=seq,proto3" json:"seq,omitempty"`
-	// time is the journal time of its last record.
+	// Journal time of the grain's last record.
 	Time          *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=time,proto3" json:"time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1565,32 +1565,32 @@ func (x *GrainSummary) GetTime() *timestamppb.Timestamp {
 	return nil
 }
 
-// QueryRequest is a question to a grain.
+// QueryRequest is a read-only query to a grain.
 type QueryRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// tenant of the grain. Must be empty for now.
+	// Reserved for multi-tenancy. Must be empty.
 	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// grain as "kind/key".
+	// Grain name, as "kind/key".
 	Grain string `protobuf:"bytes,2,opt,name=grain,proto3" json:"grain,omitempty"`
-	// type of the question: a message that the grain's kind has a query for, by its full name or its last part.
+	// Protobuf message that the grain's kind has a query handler for, by full or short name.
 	Type string `protobuf:"bytes,3,opt,name=type,proto3" json:"type,omitempty"`
-	// query is the question itself. Left out: an empty message.
+	// The query message. Defaults to the empty message.
 	//
 	// Types that are valid to be assigned to Query:
 	//
 	//	*QueryRequest_Protobuf
 	//	*QueryRequest_Json
 	Query isQueryRequest_Query `protobuf_oneof:"query"`
-	// stale skips the confirmation of leadership. The answer may then be old, but never uncommitted.
+	// Skip the leadership check. The result may be out of date, but never includes uncommitted events.
 	Stale bool `protobuf:"varint,6,opt,name=stale,proto3" json:"stale,omitempty"`
-	// at asks a past state. Left out: the present one.
+	// Selects a past state. Defaults to the current state.
 	//
 	// Types that are valid to be assigned to At:
 	//
 	//	*QueryRequest_AtSeq
 	//	*QueryRequest_AtTime
 	At isQueryRequest_At `protobuf_oneof:"at"`
-	// format of the reply.
+	// Encoding of the reply.
 	Format        StateFormat `protobuf:"varint,9,opt,name=format,proto3,enum=granary.v1.StateFormat" json:"format,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1716,12 +1716,12 @@ type isQueryRequest_Query interface {
 }
 
 type QueryRequest_Protobuf struct {
-	// protobuf is the question in protobuf wire format.
+	// The query in protobuf wire format.
 	Protobuf []byte `protobuf:"bytes,4,opt,name=protobuf,proto3,oneof"`
 }
 
 type QueryRequest_Json struct {
-	// json is the question in the canonical protobuf JSON mapping.
+	// The query in the canonical protobuf JSON mapping.
 	Json *structpb.Struct `protobuf:"bytes,5,opt,name=json,proto3,oneof"`
 }
 
@@ -1734,12 +1734,12 @@ type isQueryRequest_At interface {
 }
 
 type QueryRequest_AtSeq struct {
-	// at_seq is the state after the grain's record with this number. Beyond the last: OUT_OF_RANGE.
+	// The state after the record with this seq. A seq past the last record returns OUT_OF_RANGE.
 	AtSeq uint64 `protobuf:"varint,7,opt,name=at_seq,json=atSeq,proto3,oneof"`
 }
 
 type QueryRequest_AtTime struct {
-	// at_time is the state after the last record whose journal time is not after this.
+	// The state after the last record at or before this journal time.
 	AtTime *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=at_time,json=atTime,proto3,oneof"`
 }
 
@@ -1747,20 +1747,20 @@ func (*QueryRequest_AtSeq) isQueryRequest_At() {}
 
 func (*QueryRequest_AtTime) isQueryRequest_At() {}
 
-// QueryResponse is the answer to a question.
+// QueryResponse holds the reply to a query.
 type QueryResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// grain as "kind/key".
+	// Grain name, as "kind/key".
 	Grain string `protobuf:"bytes,1,opt,name=grain,proto3" json:"grain,omitempty"`
-	// seq of the last record in the state that was asked; 0 for a grain that never had one.
+	// Sequence number of the last record included in the state; 0 if the grain has no records.
 	Seq uint64 `protobuf:"varint,2,opt,name=seq,proto3" json:"seq,omitempty"`
-	// position of that record. Empty when seq is 0.
+	// Opaque journal position of the record. Empty if seq is 0.
 	Position string `protobuf:"bytes,3,opt,name=position,proto3" json:"position,omitempty"`
-	// logic_version of the kind that answered.
+	// Kind version that ran the query.
 	LogicVersion uint32 `protobuf:"varint,4,opt,name=logic_version,json=logicVersion,proto3" json:"logic_version,omitempty"`
-	// reply as the query's typed message.
+	// The reply as a typed message.
 	Reply *anypb.Any `protobuf:"bytes,5,opt,name=reply,proto3" json:"reply,omitempty"`
-	// json is the reply in the canonical protobuf JSON mapping.
+	// The reply in the canonical protobuf JSON mapping.
 	Json          *structpb.Struct `protobuf:"bytes,6,opt,name=json,proto3" json:"json,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1841,17 +1841,17 @@ func (x *QueryResponse) GetJson() *structpb.Struct {
 // ListRemindersRequest names a grain or a kind.
 type ListRemindersRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// tenant of the grains. Must be empty for now.
+	// Reserved for multi-tenancy. Must be empty.
 	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// kind whose reminders are wanted.
+	// Kind to list.
 	Kind string `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
-	// prefix that the keys of the grains begin with. Empty means all.
+	// Return only grains whose key has this prefix. Empty means all.
 	Prefix string `protobuf:"bytes,3,opt,name=prefix,proto3" json:"prefix,omitempty"`
-	// page_size is the number of reminders wanted, 1 to 1,000; 0 means 100.
+	// Maximum number of results, 1 to 1,000; 0 means 100.
 	PageSize uint32 `protobuf:"varint,4,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// page_token of the answer before; empty for the first page.
+	// next_page_token of the previous response; empty for the first page.
 	PageToken string `protobuf:"bytes,5,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	// key of the one grain whose reminders are wanted. Empty means all that have the prefix.
+	// Return only the reminders of the grain with this key. Cannot be combined with prefix.
 	Key           string `protobuf:"bytes,6,opt,name=key,proto3" json:"key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1932,9 +1932,9 @@ func (x *ListRemindersRequest) GetKey() string {
 // ListRemindersResponse is a page of reminders.
 type ListRemindersResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// reminders in order.
+	// Reminders ordered by grain and id.
 	Reminders []*Reminder `protobuf:"bytes,1,rep,name=reminders,proto3" json:"reminders,omitempty"`
-	// next_page_token for the page after; empty when there is none.
+	// Token for the next page; empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1984,20 +1984,20 @@ func (x *ListRemindersResponse) GetNextPageToken() string {
 	return ""
 }
 
-// Reminder is an event that a grain will get from itself.
+// Reminder is a durable timer that delivers an event to the grain that set it.
 type Reminder struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// grain as "kind/key".
+	// Grain name, as "kind/key".
 	Grain string `protobuf:"bytes,1,opt,name=grain,proto3" json:"grain,omitempty"`
-	// id of the reminder, unique in the grain.
+	// Reminder id, unique within the grain.
 	Id uint64 `protobuf:"varint,2,opt,name=id,proto3" json:"id,omitempty"`
-	// due is when it fires next, in journal time.
+	// Journal time of the next firing.
 	Due *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=due,proto3" json:"due,omitempty"`
-	// every is the time between firings; left out if it fires once.
+	// Repeat interval. Unset for a one-time reminder.
 	Every *durationpb.Duration `protobuf:"bytes,4,opt,name=every,proto3" json:"every,omitempty"`
-	// type is the full name of the event's message.
+	// Full protobuf name of the event.
 	Type string `protobuf:"bytes,5,opt,name=type,proto3" json:"type,omitempty"`
-	// payload is the event in the canonical protobuf JSON mapping; left out if this node does not know the type.
+	// The event in the canonical protobuf JSON mapping. Unset if the node does not know the type.
 	Payload       *structpb.Struct `protobuf:"bytes,6,opt,name=payload,proto3" json:"payload,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -30,19 +30,18 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// GrainService looks at grains: what they know, how they came to know it, and which there are.
+// GrainService reads the state, history and reminders of grains.
 type GrainServiceClient interface {
-	// Get returns the state of one grain, now or at any moment of its past. A grain without records has the empty state
-	// and seq 0.
+	// Get returns a grain's current or past state. A grain without records has the empty state and seq 0.
 	Get(ctx context.Context, in *GetRequest, opts ...grpc.CallOption) (*GetResponse, error)
-	// History returns the records of one grain, oldest first or newest first, a page at a time.
+	// History returns a page of a grain's records, oldest or newest first.
 	History(ctx context.Context, in *HistoryRequest, opts ...grpc.CallOption) (*HistoryResponse, error)
-	// List returns the grains of a kind in the order of their keys, a page at a time. It reads keys and loads no grain.
+	// List returns a page of a kind's grains, ordered by key. It does not activate them.
 	List(ctx context.Context, in *ListRequest, opts ...grpc.CallOption) (*ListResponse, error)
-	// Query asks one grain a question that its kind has a handler for. It changes nothing and journals nothing.
+	// Query runs a read-only query handler on a grain's state. Nothing is journaled.
 	Query(ctx context.Context, in *QueryRequest, opts ...grpc.CallOption) (*QueryResponse, error)
-	// ListReminders returns the pending reminders of one grain or of a kind, a page at a time, in the order of the grains
-	// and, for each, of the reminders' ids. It reads keys and loads no grain.
+	// ListReminders returns a page of the pending reminders of a grain or kind, ordered by grain and reminder id. It does
+	// not activate grains.
 	ListReminders(ctx context.Context, in *ListRemindersRequest, opts ...grpc.CallOption) (*ListRemindersResponse, error)
 }
 
@@ -108,19 +107,18 @@ func (c *grainServiceClient) ListReminders(ctx context.Context, in *ListReminder
 // All implementations must embed UnimplementedGrainServiceServer
 // for forward compatibility.
 //
-// GrainService looks at grains: what they know, how they came to know it, and which there are.
+// GrainService reads the state, history and reminders of grains.
 type GrainServiceServer interface {
-	// Get returns the state of one grain, now or at any moment of its past. A grain without records has the empty state
-	// and seq 0.
+	// Get returns a grain's current or past state. A grain without records has the empty state and seq 0.
 	Get(context.Context, *GetRequest) (*GetResponse, error)
-	// History returns the records of one grain, oldest first or newest first, a page at a time.
+	// History returns a page of a grain's records, oldest or newest first.
 	History(context.Context, *HistoryRequest) (*HistoryResponse, error)
-	// List returns the grains of a kind in the order of their keys, a page at a time. It reads keys and loads no grain.
+	// List returns a page of a kind's grains, ordered by key. It does not activate them.
 	List(context.Context, *ListRequest) (*ListResponse, error)
-	// Query asks one grain a question that its kind has a handler for. It changes nothing and journals nothing.
+	// Query runs a read-only query handler on a grain's state. Nothing is journaled.
 	Query(context.Context, *QueryRequest) (*QueryResponse, error)
-	// ListReminders returns the pending reminders of one grain or of a kind, a page at a time, in the order of the grains
-	// and, for each, of the reminders' ids. It reads keys and loads no grain.
+	// ListReminders returns a page of the pending reminders of a grain or kind, ordered by grain and reminder id. It does
+	// not activate grains.
 	ListReminders(context.Context, *ListRemindersRequest) (*ListRemindersResponse, error)
 	mustEmbedUnimplementedGrainServiceServer()
 }

@@ -25,11 +25,11 @@ const (
 type RepairMode int32
 
 const (
-	// the same as REPAIR_MODE_REPLAY.
+	// The same as REPAIR_MODE_REPLAY.
 	RepairMode_REPAIR_MODE_UNSPECIFIED RepairMode = 0
-	// the state that the running handlers compute from the journal. Events that they cannot apply are skipped.
+	// The state that the running handlers compute from the journal. Events that they cannot apply are skipped.
 	RepairMode_REPAIR_MODE_REPLAY RepairMode = 1
-	// the newest snapshot that can be decoded, or the empty state if there is none. Later events are skipped.
+	// The newest snapshot that can be decoded, or the empty state if there is none. Later events are skipped.
 	RepairMode_REPAIR_MODE_RESET RepairMode = 2
 )
 
@@ -77,13 +77,13 @@ func (RepairMode) EnumDescriptor() ([]byte, []int) {
 // ListSuspendedRequest selects a page of suspended grains.
 type ListSuspendedRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// tenant of the grains. Must be empty for now.
+	// Reserved for multi-tenancy. Must be empty.
 	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// kind of the grains. Empty means all kinds.
+	// Kind to list. Empty means all kinds.
 	Kind string `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
-	// page_size is the number of grains wanted, 1 to 1,000; 0 means 100.
+	// Maximum number of results, 1 to 1,000; 0 means 100.
 	PageSize uint32 `protobuf:"varint,3,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// page_token of the previous response; empty for the first page.
+	// next_page_token of the previous response; empty for the first page.
 	PageToken     string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -150,9 +150,9 @@ func (x *ListSuspendedRequest) GetPageToken() string {
 // ListSuspendedResponse is a page of suspended grains.
 type ListSuspendedResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// grains ordered by name.
+	// Grains ordered by name.
 	Grains []*SuspendedGrain `protobuf:"bytes,1,rep,name=grains,proto3" json:"grains,omitempty"`
-	// next_page_token for the next page; empty when there is none.
+	// Token for the next page; empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -205,9 +205,9 @@ func (x *ListSuspendedResponse) GetNextPageToken() string {
 // SuspendedGrain is a suspended grain and the cause.
 type SuspendedGrain struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// grain as "kind/key".
+	// Grain name, as "kind/key".
 	Grain string `protobuf:"bytes,1,opt,name=grain,proto3" json:"grain,omitempty"`
-	// reason why its state cannot be restored.
+	// Reason why its state cannot be restored.
 	Reason        string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -260,13 +260,13 @@ func (x *SuspendedGrain) GetReason() string {
 // RepairRequest names a suspended grain.
 type RepairRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// tenant of the grain. Must be empty for now.
+	// Reserved for multi-tenancy. Must be empty.
 	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// grain as "kind/key".
+	// Grain name, as "kind/key".
 	Grain string `protobuf:"bytes,2,opt,name=grain,proto3" json:"grain,omitempty"`
-	// mode selects the replacement state.
+	// Selects the replacement state.
 	Mode RepairMode `protobuf:"varint,3,opt,name=mode,proto3,enum=granary.v1.RepairMode" json:"mode,omitempty"`
-	// dry_run reports what the repair would do and journals nothing.
+	// Report what the repair would do without journaling anything.
 	DryRun        bool `protobuf:"varint,4,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -333,15 +333,15 @@ func (x *RepairRequest) GetDryRun() bool {
 // RepairResponse describes a repair.
 type RepairResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// seq of the state-replacement record; 0 for a dry run.
+	// Sequence number of the state-replacement record; 0 for a dry run.
 	Seq uint64 `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"`
-	// position of that record; empty for a dry run.
+	// Position of that record; empty for a dry run.
 	Position string `protobuf:"bytes,2,opt,name=position,proto3" json:"position,omitempty"`
-	// base_seq is the seq of the saved state that the repair started from; 0 for the empty state.
+	// The seq of the saved state that the repair started from; 0 for the empty state.
 	BaseSeq uint64 `protobuf:"varint,3,opt,name=base_seq,json=baseSeq,proto3" json:"base_seq,omitempty"`
-	// replayed is the number of events applied to that state.
+	// The number of events applied to that state.
 	Replayed uint64 `protobuf:"varint,4,opt,name=replayed,proto3" json:"replayed,omitempty"`
-	// skipped is the number of acknowledged events that the new state leaves out.
+	// The number of acknowledged events that the new state leaves out.
 	Skipped       uint64 `protobuf:"varint,5,opt,name=skipped,proto3" json:"skipped,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

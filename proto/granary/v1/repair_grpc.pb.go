@@ -27,8 +27,8 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// RepairService finds and repairs suspended grains: grains whose state the running binary cannot restore from an
-// intact journal.
+// RepairService finds and repairs suspended grains: grains whose state the running binary cannot restore from an intact
+// journal.
 type RepairServiceClient interface {
 	// ListSuspended returns the suspended grains that shard leaders have found, ordered by name, a page at a time.
 	ListSuspended(ctx context.Context, in *ListSuspendedRequest, opts ...grpc.CallOption) (*ListSuspendedResponse, error)
@@ -69,8 +69,8 @@ func (c *repairServiceClient) Repair(ctx context.Context, in *RepairRequest, opt
 // All implementations must embed UnimplementedRepairServiceServer
 // for forward compatibility.
 //
-// RepairService finds and repairs suspended grains: grains whose state the running binary cannot restore from an
-// intact journal.
+// RepairService finds and repairs suspended grains: grains whose state the running binary cannot restore from an intact
+// journal.
 type RepairServiceServer interface {
 	// ListSuspended returns the suspended grains that shard leaders have found, ordered by name, a page at a time.
 	ListSuspended(context.Context, *ListSuspendedRequest) (*ListSuspendedResponse, error)

@@ -45,14 +45,14 @@ const (
 
 // DeadLetterServiceClient is a client for the granary.v1.DeadLetterService service.
 type DeadLetterServiceClient interface {
-	// List returns the open dead letters of a kind, or of all kinds, a page at a time, in the order of grains and seqs.
+	// List returns a page of open dead letters of one kind or all kinds, ordered by grain and seq.
 	List(context.Context, *connect.Request[v1.DeadLetterServiceListRequest]) (*connect.Response[v1.DeadLetterServiceListResponse], error)
 	// Get returns one dead letter with its payload.
 	Get(context.Context, *connect.Request[v1.DeadLetterServiceGetRequest]) (*connect.Response[v1.DeadLetterServiceGetResponse], error)
-	// Retry runs the event again, as a new record of the grain, and settles the dead letter. If the turn fails again, the new
-	// record is an open dead letter. One that is settled is not run again: FAILED_PRECONDITION.
+	// Retry runs the event again as a new record and resolves the dead letter. If the turn fails again, the new record is
+	// an open dead letter. An already resolved dead letter returns FAILED_PRECONDITION.
 	Retry(context.Context, *connect.Request[v1.RetryRequest]) (*connect.Response[v1.RetryResponse], error)
-	// Drop settles the dead letter without running it. One that is settled: FAILED_PRECONDITION.
+	// Drop resolves a dead letter without running it. An already resolved dead letter returns FAILED_PRECONDITION.
 	Drop(context.Context, *connect.Request[v1.DropRequest]) (*connect.Response[v1.DropResponse], error)
 }
 
@@ -124,14 +124,14 @@ func (c *deadLetterServiceClient) Drop(ctx context.Context, req *connect.Request
 
 // DeadLetterServiceHandler is an implementation of the granary.v1.DeadLetterService service.
 type DeadLetterServiceHandler interface {
-	// List returns the open dead letters of a kind, or of all kinds, a page at a time, in the order of grains and seqs.
+	// List returns a page of open dead letters of one kind or all kinds, ordered by grain and seq.
 	List(context.Context, *connect.Request[v1.DeadLetterServiceListRequest]) (*connect.Response[v1.DeadLetterServiceListResponse], error)
 	// Get returns one dead letter with its payload.
 	Get(context.Context, *connect.Request[v1.DeadLetterServiceGetRequest]) (*connect.Response[v1.DeadLetterServiceGetResponse], error)
-	// Retry runs the event again, as a new record of the grain, and settles the dead letter. If the turn fails again, the new
-	// record is an open dead letter. One that is settled is not run again: FAILED_PRECONDITION.
+	// Retry runs the event again as a new record and resolves the dead letter. If the turn fails again, the new record is
+	// an open dead letter. An already resolved dead letter returns FAILED_PRECONDITION.
 	Retry(context.Context, *connect.Request[v1.RetryRequest]) (*connect.Response[v1.RetryResponse], error)
-	// Drop settles the dead letter without running it. One that is settled: FAILED_PRECONDITION.
+	// Drop resolves a dead letter without running it. An already resolved dead letter returns FAILED_PRECONDITION.
 	Drop(context.Context, *connect.Request[v1.DropRequest]) (*connect.Response[v1.DropResponse], error)
 }
 

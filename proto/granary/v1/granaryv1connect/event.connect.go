@@ -44,16 +44,16 @@ const (
 
 // EventServiceClient is a client for the granary.v1.EventService service.
 type EventServiceClient interface {
-	// Publish hands in 1 to 1,000 events and answers when each of them has an outcome. Events of one call to one grain
-	// are handled in the order given. Safe to retry when every event has an id.
+	// Publish submits 1 to 1,000 events and returns when each has an outcome. Events for the same grain are applied in
+	// request order. Safe to retry if every event has an id.
 	Publish(context.Context, *connect.Request[v1.PublishRequest]) (*connect.Response[v1.PublishResponse], error)
-	// PublishStream takes numbered batches for as long as the stream lives and answers each batch when all its events
-	// have an outcome. At most 256 batches may be unanswered; the server stops reading beyond that.
-	// With a producer session the stream is deduplicated by sequence and keeps its order across reconnects.
+	// PublishStream accepts numbered batches and acknowledges each when all its events have an outcome. The server stops
+	// reading at 256 unacknowledged batches. In a producer session, events are deduplicated by sequence and stay in order
+	// across reconnects.
 	PublishStream(context.Context) *connect.BidiStreamForClient[v1.PublishStreamRequest, v1.PublishStreamResponse]
-	// Ask hands in one event and answers with the reply of its turn, or with that of a later turn if the turn deferred its
-	// reply. Safe to retry when the event has an id: asking again returns the reply that was journaled, and waits if there is
-	// none yet. DEADLINE_EXCEEDED says that the event is journaled and its reply did not come in time.
+	// Ask publishes one event and returns its reply, which may be deferred to a later turn. Safe to retry if the event
+	// has an id: the retry returns the journaled reply, or waits for it. After DEADLINE_EXCEEDED the event may already be
+	// journaled; retry with the same id.
 	Ask(context.Context, *connect.Request[v1.AskRequest]) (*connect.Response[v1.AskResponse], error)
 }
 
@@ -113,16 +113,16 @@ func (c *eventServiceClient) Ask(ctx context.Context, req *connect.Request[v1.As
 
 // EventServiceHandler is an implementation of the granary.v1.EventService service.
 type EventServiceHandler interface {
-	// Publish hands in 1 to 1,000 events and answers when each of them has an outcome. Events of one call to one grain
-	// are handled in the order given. Safe to retry when every event has an id.
+	// Publish submits 1 to 1,000 events and returns when each has an outcome. Events for the same grain are applied in
+	// request order. Safe to retry if every event has an id.
 	Publish(context.Context, *connect.Request[v1.PublishRequest]) (*connect.Response[v1.PublishResponse], error)
-	// PublishStream takes numbered batches for as long as the stream lives and answers each batch when all its events
-	// have an outcome. At most 256 batches may be unanswered; the server stops reading beyond that.
-	// With a producer session the stream is deduplicated by sequence and keeps its order across reconnects.
+	// PublishStream accepts numbered batches and acknowledges each when all its events have an outcome. The server stops
+	// reading at 256 unacknowledged batches. In a producer session, events are deduplicated by sequence and stay in order
+	// across reconnects.
 	PublishStream(context.Context, *connect.BidiStream[v1.PublishStreamRequest, v1.PublishStreamResponse]) error
-	// Ask hands in one event and answers with the reply of its turn, or with that of a later turn if the turn deferred its
-	// reply. Safe to retry when the event has an id: asking again returns the reply that was journaled, and waits if there is
-	// none yet. DEADLINE_EXCEEDED says that the event is journaled and its reply did not come in time.
+	// Ask publishes one event and returns its reply, which may be deferred to a later turn. Safe to retry if the event
+	// has an id: the retry returns the journaled reply, or waits for it. After DEADLINE_EXCEEDED the event may already be
+	// journaled; retry with the same id.
 	Ask(context.Context, *connect.Request[v1.AskRequest]) (*connect.Response[v1.AskResponse], error)
 }
 

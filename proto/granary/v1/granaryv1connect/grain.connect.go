@@ -48,17 +48,16 @@ const (
 
 // GrainServiceClient is a client for the granary.v1.GrainService service.
 type GrainServiceClient interface {
-	// Get returns the state of one grain, now or at any moment of its past. A grain without records has the empty state
-	// and seq 0.
+	// Get returns a grain's current or past state. A grain without records has the empty state and seq 0.
 	Get(context.Context, *connect.Request[v1.GetRequest]) (*connect.Response[v1.GetResponse], error)
-	// History returns the records of one grain, oldest first or newest first, a page at a time.
+	// History returns a page of a grain's records, oldest or newest first.
 	History(context.Context, *connect.Request[v1.HistoryRequest]) (*connect.Response[v1.HistoryResponse], error)
-	// List returns the grains of a kind in the order of their keys, a page at a time. It reads keys and loads no grain.
+	// List returns a page of a kind's grains, ordered by key. It does not activate them.
 	List(context.Context, *connect.Request[v1.ListRequest]) (*connect.Response[v1.ListResponse], error)
-	// Query asks one grain a question that its kind has a handler for. It changes nothing and journals nothing.
+	// Query runs a read-only query handler on a grain's state. Nothing is journaled.
 	Query(context.Context, *connect.Request[v1.QueryRequest]) (*connect.Response[v1.QueryResponse], error)
-	// ListReminders returns the pending reminders of one grain or of a kind, a page at a time, in the order of the grains
-	// and, for each, of the reminders' ids. It reads keys and loads no grain.
+	// ListReminders returns a page of the pending reminders of a grain or kind, ordered by grain and reminder id. It does
+	// not activate grains.
 	ListReminders(context.Context, *connect.Request[v1.ListRemindersRequest]) (*connect.Response[v1.ListRemindersResponse], error)
 }
 
@@ -142,17 +141,16 @@ func (c *grainServiceClient) ListReminders(ctx context.Context, req *connect.Req
 
 // GrainServiceHandler is an implementation of the granary.v1.GrainService service.
 type GrainServiceHandler interface {
-	// Get returns the state of one grain, now or at any moment of its past. A grain without records has the empty state
-	// and seq 0.
+	// Get returns a grain's current or past state. A grain without records has the empty state and seq 0.
 	Get(context.Context, *connect.Request[v1.GetRequest]) (*connect.Response[v1.GetResponse], error)
-	// History returns the records of one grain, oldest first or newest first, a page at a time.
+	// History returns a page of a grain's records, oldest or newest first.
 	History(context.Context, *connect.Request[v1.HistoryRequest]) (*connect.Response[v1.HistoryResponse], error)
-	// List returns the grains of a kind in the order of their keys, a page at a time. It reads keys and loads no grain.
+	// List returns a page of a kind's grains, ordered by key. It does not activate them.
 	List(context.Context, *connect.Request[v1.ListRequest]) (*connect.Response[v1.ListResponse], error)
-	// Query asks one grain a question that its kind has a handler for. It changes nothing and journals nothing.
+	// Query runs a read-only query handler on a grain's state. Nothing is journaled.
 	Query(context.Context, *connect.Request[v1.QueryRequest]) (*connect.Response[v1.QueryResponse], error)
-	// ListReminders returns the pending reminders of one grain or of a kind, a page at a time, in the order of the grains
-	// and, for each, of the reminders' ids. It reads keys and loads no grain.
+	// ListReminders returns a page of the pending reminders of a grain or kind, ordered by grain and reminder id. It does
+	// not activate grains.
 	ListReminders(context.Context, *connect.Request[v1.ListRemindersRequest]) (*connect.Response[v1.ListRemindersResponse], error)
 }
 
