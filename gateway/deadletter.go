@@ -64,7 +64,7 @@ func (g *Gateway) letterNamed(tenant, grain string, seq uint64) (ref grains.Ref,
 		return ref, 0, answer.Invalid(answer.InvalidGrain, "grain", "%v", err)
 	}
 	if seq == 0 {
-		return ref, 0, answer.Invalid(answer.InvalidSeq, "seq", "it is missing; the first record of a grain has seq 1")
+		return ref, 0, answer.Invalid(answer.InvalidSeq, "seq", "is required; a grain's records start at seq 1")
 	}
 	return ref, g.router.Table().Shard("", ref.Kind, ref.Key), nil
 }
@@ -154,9 +154,10 @@ func (g *Gateway) listDeadLetters(ctx context.Context, req *granaryv1.DeadLetter
 		}
 	}
 	if p := req.GetPrefix(); !intake.Plain(p, grains.MaxKeyBytes) {
-		return nil, answer.Invalid(answer.InvalidPrefix, "prefix", "it is not how a key can begin: at most %d bytes of UTF-8 without control characters", grains.MaxKeyBytes)
+		return nil, answer.Invalid(answer.InvalidPrefix, "prefix",
+			"must be at most %d bytes of UTF-8 without control characters", grains.MaxKeyBytes)
 	} else if p != "" && req.GetKind() == "" {
-		return nil, answer.Invalid(answer.InvalidPrefix, "prefix", "it is of keys of a kind: name the kind too")
+		return nil, answer.Invalid(answer.InvalidPrefix, "prefix", "requires a kind")
 	}
 	limit, err := pageSize(req.GetPageSize())
 	if err != nil {

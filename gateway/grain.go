@@ -73,7 +73,7 @@ func (g *Gateway) get(ctx context.Context, req *granaryv1.GetRequest) (*granaryv
 		return nil, err
 	}
 	if _, known := granaryv1.StateFormat_name[int32(req.GetFormat())]; !known {
-		return nil, answer.Invalid(answer.InvalidFormat, "format", "%d is not a state format of this version", req.GetFormat())
+		return nil, answer.Invalid(answer.InvalidFormat, "format", "unknown state format %d", req.GetFormat())
 	}
 	get := &actors.Get{Kind: kind, Key: key}
 	switch at := req.GetAt().(type) {
@@ -101,7 +101,8 @@ func (g *Gateway) get(ctx context.Context, req *granaryv1.GetRequest) (*granaryv
 // now.
 func journalTime(t *timestamppb.Timestamp) (int64, error) {
 	if err := t.CheckValid(); err != nil {
-		return 0, answer.Invalid(answer.InvalidTime, "at_time", "it is not a time from year 1 to 9999 with nanos from 0 to 999999999")
+		return 0, answer.Invalid(answer.InvalidTime, "at_time",
+			"must be in the years 1 to 9999, with nanos from 0 to 999999999")
 	}
 	return max(t.AsTime().UnixMicro(), 1), nil
 }
@@ -347,7 +348,7 @@ func (g *Gateway) undivided(shards int) error {
 	if g.router.Table().Len() == shards {
 		return nil
 	}
-	return answer.Outcome(actors.Moved, "a shard was split while all were asked")
+	return answer.Outcome(actors.Moved, "a shard was split during the listing")
 }
 
 // merge returns the first n of several ordered lists. No grain is in two of them.

@@ -32,7 +32,7 @@ func (g *Gateway) listReminders(ctx context.Context, req *granaryv1.ListReminder
 			return nil, answer.Invalid(answer.InvalidGrain, "key", "%v", err)
 		}
 		if req.GetPrefix() != "" {
-			return nil, answer.Invalid(answer.InvalidPrefix, "prefix", "it is given together with key; want one of them")
+			return nil, answer.Invalid(answer.InvalidPrefix, "prefix", "cannot be combined with key")
 		}
 	}
 	limit, err := pageSize(req.GetPageSize())

@@ -67,7 +67,7 @@ func (g *Gateway) register(s *grpc.Server) {
 func unknownMethod(_ any, srv grpc.ServerStream) error {
 	name, _ := grpc.MethodFromServerStream(srv)
 	return &answer.Refusal{Code: codes.Unimplemented, Reason: answer.UnknownMethod,
-		Message: "there is no method " + answer.Text(name, 128) + "; reflection tells which there are"}
+		Message: "unknown method " + answer.Text(name, 128) + "; use server reflection to list the methods"}
 }
 
 // unary is a method without events.
@@ -107,7 +107,8 @@ func served[P, R any](ctx context.Context, g *Gateway, of method, bad *answer.Re
 	defer func() {
 		code := codes.OK
 		if p := recover(); p != nil {
-			g.log.Error("a bug: a call panicked", "method", methodNames[of], "panic", p, "stack", string(debug.Stack()))
+			g.log.Error("bug: RPC handler panicked", "method", methodNames[of], "panic", p, "stack",
+				string(debug.Stack()))
 			err = bug()
 		}
 		if err != nil {

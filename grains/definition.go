@@ -247,7 +247,7 @@ func NewCatalog(kinds ...*Definition) (*Catalog, error) {
 	c := &Catalog{byName: map[string]*Definition{}}
 	for _, k := range kinds {
 		if _, twice := c.byName[k.Name]; twice {
-			return nil, fmt.Errorf("two kinds are called %q", k.Name)
+			return nil, fmt.Errorf("duplicate kind name %q", k.Name)
 		}
 		c.byName[k.Name] = k
 		c.kinds = append(c.kinds, k)

@@ -36,7 +36,7 @@ func (t *Turn) At(at time.Time, msg proto.Message) uint64 {
 // because no node was up, one makes up for all of them; the next is due at a multiple of d after the first.
 func (t *Turn) Every(d time.Duration, msg proto.Message) uint64 {
 	if d < time.Second {
-		panic(fmt.Sprintf("Every: %v is less than a second", d))
+		panic(fmt.Sprintf("Every: interval %v is less than a second", d))
 	}
 	every := t.micros("Every", d)
 	return t.remind("Every", t.in.Now+every, every, msg)
@@ -51,7 +51,7 @@ func (t *Turn) Cancel(id uint64) {
 
 func (t *Turn) micros(caller string, d time.Duration) int64 {
 	if d < 0 || d > MaxReminder {
-		panic(fmt.Sprintf("%s: %v is not from 0 to %v", caller, d, MaxReminder))
+		panic(fmt.Sprintf("%s: delay %v must be between 0 and %v", caller, d, MaxReminder))
 	}
 	return int64(math.Ceil(float64(d) / float64(time.Microsecond))) // never early
 }
@@ -72,7 +72,8 @@ func (t *Turn) remind(caller string, due, every int64, msg proto.Message) uint64
 // there after this turn is committed, once, in the order of the shard's turns.
 func (t *Turn) Publish(stream string, msg proto.Message) {
 	if t.kind != nil && !slices.Contains(t.kind.streams, stream) {
-		panic(fmt.Sprintf("Publish: kind %q does not name the stream %q", t.kind.Name, clip(stream)))
+		panic(fmt.Sprintf("Publish: kind %q does not declare the stream %q; add it to Streams", t.kind.Name,
+			clip(stream)))
 	}
 	e := t.effect("Publish", msg)
 	e.Kind, e.Stream = Publish, stream
@@ -97,7 +98,7 @@ const typeURL = "type.googleapis.com/"
 
 func (t *Turn) settle(caller string) {
 	if t.settled {
-		panic(caller + ": the turn has replied or deferred before")
+		panic(caller + ": the turn has already replied or deferred its reply")
 	}
 	t.settled = true
 }
@@ -133,7 +134,7 @@ func ParseToken(token string) (Ref, uint64, error) {
 	}
 	seq, err := strconv.ParseUint(token[i+1:], 10, 64)
 	if err != nil || seq == 0 || token[i+1] == '0' {
-		return Ref{}, 0, fmt.Errorf("%q is not a reply token: %q is no seq", clip(token), clip(token[i+1:]))
+		return Ref{}, 0, fmt.Errorf("%q is not a reply token: invalid seq %q", clip(token), clip(token[i+1:]))
 	}
 	return ref, seq, nil
 }

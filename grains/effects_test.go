@@ -76,16 +76,19 @@ func TestEffectsRefused(t *testing.T) {
 	msg := wrapperspb.String("x")
 	for want, fn := range map[string]func(t *grains.Turn, e *number){
 		"no handler for google.protobuf.StringValue": func(t *grains.Turn, _ *number) { t.After(time.Hour, msg) },
-		"After: -1ns is not from 0":                  func(t *grains.Turn, e *number) { t.After(-1, e) },
+		"After: delay -1ns must be between 0":        func(t *grains.Turn, e *number) { t.After(-1, e) },
 		"At: ":                                       func(t *grains.Turn, e *number) { t.At(t.Now().Add(200*366*24*time.Hour), e) },
-		"Every: 999ms is less than a second":         func(t *grains.Turn, e *number) { t.Every(999*time.Millisecond, e) },
-		`does not name the stream "other"`:           func(t *grains.Turn, _ *number) { t.Publish("other", msg) },
-		"Reply: the turn has replied or deferred":    func(t *grains.Turn, _ *number) { t.Reply(msg); t.Reply(msg) },
-		"Defer: the turn has replied or deferred":    func(t *grains.Turn, _ *number) { t.Reply(msg); t.Defer() },
-		`"sum/a" is not a reply token`:               func(t *grains.Turn, _ *number) { t.Answer("sum/a", msg) },
-		`"sum/a#" is not a reply token`:              func(t *grains.Turn, _ *number) { t.Answer("sum/a#", msg) },
-		`"sum/a#01" is not a reply token`:            func(t *grains.Turn, _ *number) { t.Answer("sum/a#01", msg) },
-		`"sum#1" is not a reply token`:               func(t *grains.Turn, _ *number) { t.Answer("sum#1", msg) },
+		"Every: interval 999ms is less than a second": func(t *grains.Turn,
+			e *number) {
+			t.Every(999*time.Millisecond, e)
+		},
+		`does not declare the stream "other"`: func(t *grains.Turn, _ *number) { t.Publish("other", msg) },
+		"Reply: the turn has already replied": func(t *grains.Turn, _ *number) { t.Reply(msg); t.Reply(msg) },
+		"Defer: the turn has already replied": func(t *grains.Turn, _ *number) { t.Reply(msg); t.Defer() },
+		`"sum/a" is not a reply token`:        func(t *grains.Turn, _ *number) { t.Answer("sum/a", msg) },
+		`"sum/a#" is not a reply token`:       func(t *grains.Turn, _ *number) { t.Answer("sum/a#", msg) },
+		`"sum/a#01" is not a reply token`:     func(t *grains.Turn, _ *number) { t.Answer("sum/a#01", msg) },
+		`"sum#1" is not a reply token`:        func(t *grains.Turn, _ *number) { t.Answer("sum#1", msg) },
 		"Publish: a turn may have at most 1024": func(t *grains.Turn, _ *number) {
 			for range 1025 {
 				t.Publish("sums", msg)
@@ -128,7 +131,7 @@ func TestQuery(t *testing.T) {
 	if got, err := ask(""); err != nil || !proto.Equal(got, wrapperspb.String("sum/a 3 5")) {
 		t.Errorf("%v, %v", got, err)
 	}
-	for s, want := range map[string]string{"no": "not that", "nothing": "has no answer", "panic": "panicked: oh"} {
+	for s, want := range map[string]string{"no": "not that", "nothing": "returned no reply", "panic": "panicked: oh"} {
 		if got, err := ask(s); err == nil || !strings.Contains(err.Error(), want) || got != nil {
 			t.Errorf("%v, %v, want %q", got, err, want)
 		}
@@ -138,10 +141,14 @@ func TestQuery(t *testing.T) {
 func TestDefineRefusesQueriesAndStreams(t *testing.T) {
 	ask := grains.Query(func(*grains.View, *number, *word) (*word, error) { return nil, nil })
 	for want, k := range map[string]grains.Kind[*number]{
-		"two queries are called StringValue": {Name: "sum", Version: 1, Handlers: handlers(by(1), ask, ask)},
-		"no handlers of events":              {Name: "sum", Version: 1, Handlers: handlers(ask)},
-		`"a b" is no name for a stream`:      {Name: "sum", Version: 1, Handlers: handlers(by(1)), Streams: []string{"a b"}},
-		`"a" is no name for a stream`:        {Name: "sum", Version: 1, Handlers: handlers(by(1)), Streams: []string{"a", "a"}},
+		"duplicate query name StringValue": {Name: "sum", Version: 1, Handlers: handlers(by(1), ask, ask)},
+		"no event handlers":                {Name: "sum", Version: 1, Handlers: handlers(ask)},
+		`duplicate stream name "a b"`: {
+			Name: "sum", Version: 1, Handlers: handlers(by(1)), Streams: []string{"a b"},
+		},
+		`duplicate stream name "a"`: {
+			Name: "sum", Version: 1, Handlers: handlers(by(1)), Streams: []string{"a", "a"},
+		},
 	} {
 		if _, err := k.Define(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %q", err, want)

@@ -114,7 +114,7 @@ func (k Kind[S]) Define() (*Definition, error) {
 		return nil, fmt.Errorf("kind %q: the name must be a lower-case letter followed by up to 63 of a-z, 0-9, '-' and '_'", k.Name)
 	}
 	if k.Version == 0 {
-		return nil, fmt.Errorf("kind %q: the version starts at 1", k.Name)
+		return nil, fmt.Errorf("kind %q: Version must be at least 1", k.Name)
 	}
 	if k.SnapshotEvery < 0 || k.IDWindow < 0 {
 		return nil, fmt.Errorf("kind %q: SnapshotEvery and IDWindow must not be negative", k.Name)
@@ -137,17 +137,20 @@ func (k Kind[S]) Define() (*Definition, error) {
 	}
 	for _, name := range k.Streams {
 		if !validStream(name) || slices.Contains(d.streams, name) {
-			return nil, fmt.Errorf("kind %q: %q is no name for a stream, or is there twice: want 1 to 128 of a-z, 0-9, '.', '-' and '_', beginning with a letter", k.Name, clip(name))
+			return nil, fmt.Errorf(
+				"kind %q: invalid or duplicate stream name %q: "+
+					"use 1 to 128 of a-z, 0-9, '.', '-' and '_', starting with a letter", k.Name, clip(name))
 		}
 		d.streams = append(d.streams, name)
 	}
 	slices.Sort(d.streams)
 	for _, l := range k.Earlier {
 		if l.Version == 0 || l.Version >= k.Version {
-			return nil, fmt.Errorf("kind %q: an earlier version is %d; it must be from 1 to %d, below the present one", k.Name, l.Version, k.Version-1)
+			return nil, fmt.Errorf("kind %q: earlier version %d must be from 1 to %d, below the current version",
+				k.Name, l.Version, k.Version-1)
 		}
 		if _, twice := d.At(l.Version); twice {
-			return nil, fmt.Errorf("kind %q: version %d is there twice", k.Name, l.Version)
+			return nil, fmt.Errorf("kind %q: duplicate version %d", k.Name, l.Version)
 		}
 		old := *d
 		old.Version, old.earlier = l.Version, nil
@@ -177,7 +180,7 @@ func (hs Handlers[S]) define(d *Definition) error {
 			q := &QueryType{messageType: newMessageType(h.event), Reply: newMessageType(h.reply), ask: h.query}
 			for _, other := range d.queries {
 				if other.Name == q.Name || other.short() == q.short() {
-					return fmt.Errorf("kind %q: two queries are called %s", d.Name, q.short())
+					return fmt.Errorf("kind %q: duplicate query name %s", d.Name, q.short())
 				}
 			}
 			d.queries = append(d.queries, q)
@@ -185,20 +188,20 @@ func (hs Handlers[S]) define(d *Definition) error {
 		}
 		e := &EventType{messageType: newMessageType(h.event), handle: h.handle, kind: d}
 		if _, twice := d.byName[e.Name]; twice {
-			return fmt.Errorf("kind %q: two handlers for %s", d.Name, e.Name)
+			return fmt.Errorf("kind %q: duplicate handler for %s", d.Name, e.Name)
 		}
 		d.events = append(d.events, e)
 		d.byName[e.Name] = e
 	}
 	if len(d.events) == 0 {
-		return fmt.Errorf("kind %q: no handlers of events", d.Name)
+		return fmt.Errorf("kind %q: no event handlers", d.Name)
 	}
 	sort.Slice(d.queries, func(i, j int) bool { return d.queries[i].Name < d.queries[j].Name })
 	sort.Slice(d.events, func(i, j int) bool { return d.events[i].Name < d.events[j].Name })
 	for _, e := range d.events {
 		short := string(e.Descriptor().Name())
 		if _, taken := d.byName[short]; taken {
-			return fmt.Errorf("kind %q: two events are called %s", d.Name, short)
+			return fmt.Errorf("kind %q: duplicate event name %s", d.Name, short)
 		}
 		d.byName[short] = e
 	}

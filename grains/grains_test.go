@@ -62,14 +62,26 @@ func TestDefineRefuses(t *testing.T) {
 	earlier := func(ls ...grains.Logic[*number]) []grains.Logic[*number] { return ls }
 	one := handlers(by(1))
 	for want, k := range map[string]grains.Kind[*number]{
-		"the version starts at 1":            {Name: "sum", Handlers: one},
-		"no handlers":                        {Name: "sum", Version: 1},
-		"two handlers for google.protobuf.":  {Name: "sum", Version: 1, Handlers: handlers(by(1), by(2))},
-		"an earlier version is 0":            {Name: "sum", Version: 2, Handlers: one, Earlier: earlier(grains.Logic[*number]{Handlers: one})},
-		"an earlier version is 2":            {Name: "sum", Version: 2, Handlers: one, Earlier: earlier(grains.Logic[*number]{Version: 2, Handlers: one})},
-		"an earlier version is 3":            {Name: "sum", Version: 2, Handlers: one, Earlier: earlier(grains.Logic[*number]{Version: 3, Handlers: one})},
-		"version 1 is there twice":           {Name: "sum", Version: 3, Handlers: one, Earlier: earlier(grains.Logic[*number]{Version: 1, Handlers: one}, grains.Logic[*number]{Version: 1, Handlers: one})},
-		"version 1 of kind \"sum\": no hand": {Name: "sum", Version: 2, Handlers: one, Earlier: earlier(grains.Logic[*number]{Version: 1})},
+		"Version must be at least 1":             {Name: "sum", Handlers: one},
+		"no handlers":                            {Name: "sum", Version: 1},
+		"duplicate handler for google.protobuf.": {Name: "sum", Version: 1, Handlers: handlers(by(1), by(2))},
+		"earlier version 0": {
+			Name: "sum", Version: 2, Handlers: one, Earlier: earlier(grains.Logic[*number]{Handlers: one}),
+		},
+		"earlier version 2": {
+			Name: "sum", Version: 2, Handlers: one, Earlier: earlier(grains.Logic[*number]{Version: 2, Handlers: one}),
+		},
+		"earlier version 3": {
+			Name: "sum", Version: 2, Handlers: one, Earlier: earlier(grains.Logic[*number]{Version: 3, Handlers: one}),
+		},
+		"duplicate version 1": {
+			Name: "sum", Version: 3, Handlers: one, Earlier: earlier(
+				grains.Logic[*number]{Version: 1, Handlers: one},
+				grains.Logic[*number]{Version: 1, Handlers: one}),
+		},
+		"version 1 of kind \"sum\": no hand": {
+			Name: "sum", Version: 2, Handlers: one, Earlier: earlier(grains.Logic[*number]{Version: 1}),
+		},
 	} {
 		if _, err := k.Define(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %q", err, want)

@@ -53,7 +53,7 @@ func (q *QueryType) Ask(v *View, state, query proto.Message) (reply proto.Messag
 		return nil, err
 	}
 	if reply == nil || !reply.ProtoReflect().IsValid() {
-		return nil, fmt.Errorf("the query %s has no answer", q.Name)
+		return nil, fmt.Errorf("query %s returned no reply", q.Name)
 	}
 	return reply, nil
 }

@@ -240,7 +240,7 @@ func Stopping() *Refusal {
 // Overloaded is the refusal of a gateway with too much in flight.
 func Overloaded() *Refusal {
 	return &Refusal{Code: codes.ResourceExhausted, Reason: GatewayOverloaded, RetryAfter: retryOverloaded,
-		Message: "too many events wait on this node for their outcome"}
+		Message: "the node has too many events in flight; retry with backoff"}
 }
 
 // Text makes a string fit for an answer: valid UTF-8 of at most n bytes and a mark where it was cut.

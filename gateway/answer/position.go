@@ -17,7 +17,7 @@ const positionFormat = 1
 const maxPosition = 1 + 2*binary.MaxVarintLen64 + binary.MaxVarintLen32
 
 // ErrPosition is at the root of the error about a string that is not a position.
-var ErrPosition = errors.New("not a position")
+var ErrPosition = errors.New("invalid position")
 
 var positionText = base64.RawURLEncoding.Strict()
 
@@ -50,17 +50,18 @@ func ParsePosition(s string) (entry.Position, error) {
 		return entry.Position{}, fmt.Errorf("%w: %w", ErrPosition, err)
 	}
 	if len(raw) == 0 { // the decoder skips line breaks
-		return entry.Position{}, fmt.Errorf("%w: nothing in it", ErrPosition)
+		return entry.Position{}, fmt.Errorf("%w: empty", ErrPosition)
 	}
 	if raw[0] != positionFormat {
-		return entry.Position{}, fmt.Errorf("%w: of format %d, this version knows %d", ErrPosition, raw[0], positionFormat)
+		return entry.Position{},
+			fmt.Errorf("%w: unsupported format %d (this version reads format %d)", ErrPosition, raw[0], positionFormat)
 	}
 	var v [3]uint64
 	rest := raw[1:]
 	for i := range v {
 		n := 0
 		if v[i], n = binary.Uvarint(rest); n <= 0 {
-			return entry.Position{}, fmt.Errorf("%w: cut short", ErrPosition)
+			return entry.Position{}, fmt.Errorf("%w: truncated", ErrPosition)
 		}
 		rest = rest[n:]
 	}
@@ -69,7 +70,7 @@ func ParsePosition(s string) (entry.Position, error) {
 	}
 	p := entry.Position{Lineage: v[0], Index: v[1], Ordinal: uint32(v[2])}
 	if Position(p) != s {
-		return entry.Position{}, fmt.Errorf("%w: not as it was given", ErrPosition)
+		return entry.Position{}, fmt.Errorf("%w: non-canonical encoding", ErrPosition)
 	}
 	return p, nil
 }

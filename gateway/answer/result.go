@@ -34,7 +34,8 @@ func Outcome(o actors.Outcome, why string) *Refusal {
 	case actors.Rejected:
 		return &Refusal{Code: codes.FailedPrecondition, Reason: Rejected, Message: "the grain rejected the event: " + why}
 	case actors.DeadLettered:
-		return &Refusal{Code: codes.Internal, Reason: DeadLettered, Message: "the event was dead-lettered, its turn failed: " + why}
+		return &Refusal{Code: codes.Internal, Reason: DeadLettered,
+			Message: "the event was dead-lettered because its turn failed: " + why}
 	case actors.Conflict:
 		return &Refusal{Code: codes.AlreadyExists, Reason: IDConflict, Message: why}
 	case actors.OutOfRange:
@@ -70,7 +71,8 @@ func Outcome(o actors.Outcome, why string) *Refusal {
 	case actors.Damaged:
 		return &Refusal{Code: codes.Unavailable, Reason: StoreDamaged, Message: why, RetryAfter: retryDamaged}
 	}
-	return &Refusal{Code: codes.Internal, Reason: InternalError, Message: "the shard answered with " + o.String() + ": " + why}
+	return &Refusal{Code: codes.Internal, Reason: InternalError,
+		Message: "unexpected shard outcome " + o.String() + ": " + why}
 }
 
 // Batch is the refusal of a batch that its shard did not take; nil if it did.
@@ -138,10 +140,11 @@ func Routing(err error) *Refusal {
 	case errors.Is(err, routing.ErrDamaged):
 		return &Refusal{Code: codes.Unavailable, Reason: StoreDamaged, Message: err.Error(), RetryAfter: retryDamaged}
 	case errors.Is(err, context.Canceled):
-		return &Refusal{Code: codes.Canceled, Reason: Canceled, Message: "the caller went away; events on their way may still be folded"}
+		return &Refusal{Code: codes.Canceled, Reason: Canceled,
+			Message: "the client canceled the call; events in flight may still be applied"}
 	case errors.Is(err, context.DeadlineExceeded):
 		return &Refusal{Code: codes.DeadlineExceeded, Reason: DeadlineExceeded,
-			Message: "the caller's deadline passed before the outcome was known; retry with the same ids"}
+			Message: "deadline exceeded before the outcome was known; retry with the same ids"}
 	}
 	return Of(err)
 }

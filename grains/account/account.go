@@ -31,7 +31,7 @@ const (
 var Kind = grains.Kind[*accountv1.Account]{
 	Name:    "account",
 	Version: 2,
-	Doc:     "a card: what it usually pays, where and how often, and how unusual its latest transaction was",
+	Doc:     "a card account: spending profile and fraud score of the latest transaction",
 	Handlers: grains.Handlers[*accountv1.Account]{
 		grains.On(charged), grains.On(labelled), grains.On(authorize),
 		grains.Query(profile),
@@ -91,7 +91,7 @@ func labelled(t *grains.Turn, s *accountv1.Account, e *accountv1.Labelled) error
 		return err
 	}
 	if e.ChargedAtMicros > t.EventTime().UnixMicro() {
-		return grains.Reject("charged_at_micros is after the label itself")
+		return grains.Reject("charged_at_micros is after the label's event time")
 	}
 
 	id := hash64(e.TransactionId)
@@ -127,11 +127,11 @@ func checkTransaction(id, merchant string, atMicros int64) error {
 	case id == "":
 		return grains.Reject("transaction_id is empty")
 	case len(id) > maxIDBytes:
-		return grains.Rejectf("transaction_id has %d bytes; at most %d are taken", len(id), maxIDBytes)
+		return grains.Rejectf("transaction_id has %d bytes; at most %d are allowed", len(id), maxIDBytes)
 	case merchant == "":
 		return grains.Reject("merchant is empty")
 	case atMicros < 0:
-		return grains.Reject("the transaction took place before 1970")
+		return grains.Reject("the transaction time is before 1970")
 	}
 	if err := grains.CheckKey(id); err != nil {
 		return grains.Rejectf("transaction_id: %v", err)

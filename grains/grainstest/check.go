@@ -33,14 +33,14 @@ func checkReject(s Suite, events []Event) error {
 		_, rejected := grains.Rejection(o.err)
 		switch {
 		case o.meddled:
-			err = errors.New("its handler changed the event itself")
+			err = errors.New("the handler modified the event")
 		case o.err != nil && !rejected:
-			err = fmt.Errorf("it was dead-lettered: %w", o.err)
+			err = fmt.Errorf("the event was dead-lettered: %w", o.err)
 		case rejected && !bytes.Equal(o.before, o.after):
-			err = fmt.Errorf("it was rejected (%w), but the state changed:\n%s",
+			err = fmt.Errorf("the event was rejected (%w), but the state changed:\n%s",
 				o.err, s.difference("before", o.before, "after", o.after))
 		case rejected && len(o.effects)+len(o.reply) > 0:
-			err = fmt.Errorf("it was rejected (%w), but it sent something", o.err)
+			err = fmt.Errorf("the event was rejected (%w), but the turn had effects", o.err)
 		}
 		if err != nil {
 			return fmt.Errorf("event %d, %s: %w", i+1, o.event, err)
@@ -115,7 +115,8 @@ func (s Suite) compare(a, b []outcome, nameA, nameB string) error {
 			return fmt.Errorf("%s: the replies differ:\n  %s: %s\n  %s: %s", where, nameA, replyText(a.reply), nameB, replyText(b.reply))
 		}
 		if len(a.effects) != len(b.effects) {
-			return fmt.Errorf("%s: %d effects %s, %d %s", where, len(a.effects), nameA, len(b.effects), nameB)
+			return fmt.Errorf("%s: the effect counts differ: %d (%s), %d (%s)", where, len(a.effects), nameA,
+				len(b.effects), nameB)
 		}
 		for k := range a.effects {
 			if x, y := effectText(a.effects[k]), effectText(b.effects[k]); x != y {

@@ -52,7 +52,7 @@ func (g *grain) turn(e Event) (outcome, error) {
 	name := string(e.Message.ProtoReflect().Descriptor().FullName())
 	event, ok := g.kind.Event(name)
 	if !ok {
-		return outcome{}, fmt.Errorf("the kind %q has no event %s", g.kind.Name, name)
+		return outcome{}, fmt.Errorf("kind %q has no event %s", g.kind.Name, name)
 	}
 	given, err := event.Append(nil, e.Message)
 	if err != nil {
@@ -106,7 +106,8 @@ func (g *grain) reload() (err error) {
 		return err
 	}
 	if !bytes.Equal(again, g.wire) {
-		return fmt.Errorf("the state after event %d is encoded as %x; decoded and encoded again as %x", g.seq, g.wire, again)
+		return fmt.Errorf("the state after event %d does not round-trip: encoded as %x, re-encoded as %x", g.seq,
+			g.wire, again)
 	}
 	return nil
 }

@@ -111,7 +111,7 @@ var planted = []struct {
 		t.Send("words/"+e.Value, e) // the key is empty when the word is
 		return nil
 	}},
-	{"a change of the event", "reject", "changed the event", func(t *grains.Turn, s *words, e *word) error {
+	{"a change of the event", "reject", "modified the event", func(t *grains.Turn, s *words, e *word) error {
 		e.Value = strings.ToUpper(e.Value)
 		return honest(t, s, e)
 	}},

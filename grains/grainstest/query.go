@@ -33,23 +33,24 @@ func (g *grain) ask(q *grains.QueryType, question proto.Message, now time.Time) 
 		var wire []byte
 		if refused == nil {
 			if wire, err = q.Reply.Append(nil, reply); err != nil {
-				return nil, nil, fmt.Errorf("the answer to %s cannot be encoded: %w", q.Name, err)
+				return nil, nil, fmt.Errorf("the reply to %s cannot be encoded: %w", q.Name, err)
 			}
 		} else if _, rejected := grains.Rejection(refused); !rejected {
-			return nil, nil, fmt.Errorf("the query %s fails: %w", q.Name, refused)
+			return nil, nil, fmt.Errorf("query %s failed: %w", q.Name, refused)
 		}
 		if kept, err := g.kind.AppendState(nil, state); err != nil || !bytes.Equal(kept, g.wire) {
-			return nil, nil, fmt.Errorf("the query %s changes the state", q.Name)
+			return nil, nil, fmt.Errorf("query %s modified the state", q.Name)
 		}
 		if kept, err := q.Append(nil, msg); err != nil || !bytes.Equal(kept, asked) {
-			return nil, nil, fmt.Errorf("the query %s changes the question", q.Name)
+			return nil, nil, fmt.Errorf("query %s modified its request", q.Name)
 		}
 		if again == 0 {
 			first = wire
 			continue
 		}
 		if verdict(was) != verdict(refused) || !bytes.Equal(first, wire) {
-			return nil, nil, fmt.Errorf("the query %s gives two answers to one question:\n  %s\n  %s", q.Name, answerText(before, was), answerText(reply, refused))
+			return nil, nil, fmt.Errorf("query %s is not deterministic:\n  %s\n  %s", q.Name, answerText(before, was),
+				answerText(reply, refused))
 		}
 	}
 	return reply, refused, nil
@@ -77,7 +78,7 @@ func checkQueries(s Suite, events []Event) error {
 			name := string(question.ProtoReflect().Descriptor().FullName())
 			q, ok := s.Kind.Query(name)
 			if !ok {
-				return fmt.Errorf("the kind %q has no query %s", s.Kind.Name, name)
+				return fmt.Errorf("kind %q has no query %s", s.Kind.Name, name)
 			}
 			if _, _, err := g.ask(q, question, g.now.Add(time.Minute)); err != nil {
 				return fmt.Errorf("%s: %w", after, err)

@@ -23,27 +23,29 @@ func TestPlantedQueries(t *testing.T) {
 			}
 			return wrapperspb.String(v.Grain.String() + strings.Join(s.Paths, " ")), nil
 		}},
-		{"another answer each time", "two answers", func(*grains.View, *words, *word) (*word, error) {
+		{"another answer each time", "is not deterministic", func(*grains.View, *words, *word) (*word, error) {
 			asked++
 			return wrapperspb.String(strings.Repeat("x", asked)), nil
 		}},
-		{"a coin tossed to reject", "two answers", func(*grains.View, *words, *word) (*word, error) {
+		{"a coin tossed to reject", "is not deterministic", func(*grains.View, *words, *word) (*word, error) {
 			if asked++; asked%2 == 0 {
 				return nil, grains.Reject("tails")
 			}
 			return wrapperspb.String("heads"), nil
 		}},
-		{"a change of the state", "changes the state", func(_ *grains.View, s *words, _ *word) (*word, error) {
+		{"a change of the state", "modified the state", func(_ *grains.View, s *words, _ *word) (*word, error) {
 			s.Paths = append(s.Paths, "x")
 			return wrapperspb.String(""), nil
 		}},
-		{"a change of the question", "changes the question", func(_ *grains.View, _ *words, q *word) (*word, error) {
+		{"a change of the question", "modified its request", func(_ *grains.View, _ *words, q *word) (*word, error) {
 			q.Value += "x"
 			return wrapperspb.String(""), nil
 		}},
-		{"an error", "fails: broken", func(*grains.View, *words, *word) (*word, error) { return nil, errors.New("broken") }},
+		{"an error", "failed: broken", func(*grains.View, *words, *word) (*word, error) {
+			return nil, errors.New("broken")
+		}},
 		{"a panic", "the handler panicked", func(*grains.View, *words, *word) (*word, error) { panic("x") }},
-		{"no answer", "has no answer", func(*grains.View, *words, *word) (*word, error) { return nil, nil }},
+		{"no answer", "returned no reply", func(*grains.View, *words, *word) (*word, error) { return nil, nil }},
 	} {
 		t.Run(p.name, func(t *testing.T) {
 			asked = 0

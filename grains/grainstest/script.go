@@ -38,7 +38,7 @@ func (s Suite) runScripts(t *testing.T) {
 				return out
 			})
 			if err := sc.suite.Examine(sc.events); err != nil {
-				t.Errorf("the events of the script: %v", err)
+				t.Errorf("checking the script's events: %v", err)
 			}
 		})
 	}
@@ -48,10 +48,10 @@ func (sc *script) run(d *datadriven.TestData) (string, error) {
 	switch d.Cmd {
 	case "grain":
 		if len(d.CmdArgs) != 1 || len(d.CmdArgs[0].Vals) != 0 {
-			return "", fmt.Errorf("want: grain KEY")
+			return "", fmt.Errorf("usage: grain KEY")
 		}
 		if err := sc.suite.Examine(sc.events); err != nil {
-			return "", fmt.Errorf("the events before: %w", err)
+			return "", fmt.Errorf("checking the preceding events: %w", err)
 		}
 		if err := grains.CheckKey(d.CmdArgs[0].Key); err != nil {
 			return "", err
@@ -70,16 +70,16 @@ func (sc *script) run(d *datadriven.TestData) (string, error) {
 		}
 		return b.String(), nil
 	}
-	return "", fmt.Errorf("no directive %q; there are grain, event, query and state", d.Cmd)
+	return "", fmt.Errorf("unknown directive %q; use grain, event, query or state", d.Cmd)
 }
 
 func (sc *script) event(d *datadriven.TestData) (string, error) {
 	if len(d.CmdArgs) == 0 || len(d.CmdArgs[0].Vals) != 0 {
-		return "", fmt.Errorf("want: event TYPE")
+		return "", fmt.Errorf("usage: event TYPE")
 	}
 	typ, ok := sc.grain.kind.Event(d.CmdArgs[0].Key)
 	if !ok {
-		return "", fmt.Errorf("the kind %q has no event %q", sc.grain.kind.Name, d.CmdArgs[0].Key)
+		return "", fmt.Errorf("kind %q has no event %q", sc.grain.kind.Name, d.CmdArgs[0].Key)
 	}
 	e := Event{Message: typ.New()}
 	if err := protojson.Unmarshal([]byte(d.Input), e.Message); err != nil {
@@ -89,7 +89,7 @@ func (sc *script) event(d *datadriven.TestData) (string, error) {
 	times := 1
 	for _, a := range d.CmdArgs[1:] {
 		if len(a.Vals) != 1 {
-			return "", fmt.Errorf("want %s=VALUE", a.Key)
+			return "", fmt.Errorf("expected %s=VALUE", a.Key)
 		}
 		var err error
 		switch v := a.Vals[0]; a.Key {
@@ -102,7 +102,7 @@ func (sc *script) event(d *datadriven.TestData) (string, error) {
 		case "times":
 			_, err = fmt.Sscan(v, &times)
 		default:
-			err = fmt.Errorf("an event has no option %q", a.Key)
+			err = fmt.Errorf("unknown event option %q", a.Key)
 		}
 		if err != nil {
 			return "", err
@@ -143,11 +143,11 @@ func (sc *script) event(d *datadriven.TestData) (string, error) {
 
 func (sc *script) query(d *datadriven.TestData) (string, error) {
 	if len(d.CmdArgs) == 0 || len(d.CmdArgs[0].Vals) != 0 {
-		return "", fmt.Errorf("want: query TYPE")
+		return "", fmt.Errorf("usage: query TYPE")
 	}
 	q, ok := sc.grain.kind.Query(d.CmdArgs[0].Key)
 	if !ok {
-		return "", fmt.Errorf("the kind %q has no query %q", sc.grain.kind.Name, d.CmdArgs[0].Key)
+		return "", fmt.Errorf("kind %q has no query %q", sc.grain.kind.Name, d.CmdArgs[0].Key)
 	}
 	question := q.New()
 	if err := protojson.Unmarshal([]byte(d.Input), question); err != nil {
@@ -156,7 +156,7 @@ func (sc *script) query(d *datadriven.TestData) (string, error) {
 	now := sc.grain.now
 	for _, a := range d.CmdArgs[1:] {
 		if a.Key != "now" || len(a.Vals) != 1 {
-			return "", fmt.Errorf("a query has no option %q", a.Key)
+			return "", fmt.Errorf("unknown query option %q", a.Key)
 		}
 		var err error
 		if now, err = moment(a.Vals[0], now); err != nil {
@@ -183,7 +183,7 @@ func moment(text string, previous time.Time) (time.Time, error) {
 		return time.Time{}, err
 	}
 	if previous.IsZero() {
-		return time.Time{}, fmt.Errorf("%s: there is no time before it", text)
+		return time.Time{}, fmt.Errorf("%s: a relative time needs an earlier time to start from", text)
 	}
 	return previous.Add(d), nil
 }

@@ -30,7 +30,7 @@ const (
 var Kind = grains.Kind[*merchantv1.Merchant]{
 	Name:    "merchant",
 	Version: 1,
-	Doc:     "a place that takes cards: what it takes, and how many of its transactions turn out to be fraud",
+	Doc:     "a merchant: card transaction volume and fraud rate",
 	Handlers: grains.Handlers[*merchantv1.Merchant]{
 		grains.On(seen), grains.On(flagged), grains.On(vet),
 	},
@@ -71,10 +71,10 @@ func flagged(t *grains.Turn, s *merchantv1.Merchant, e *merchantv1.Flagged) erro
 		return err
 	}
 	if e.ChargedAtMicros > t.EventTime().UnixMicro() {
-		return grains.Reject("charged_at_micros is after the flag itself")
+		return grains.Reject("charged_at_micros is after the flag's event time")
 	}
 	if e.Withdrawn && s.FraudCount == 0 {
-		return grains.Reject("there is no fraud to withdraw")
+		return grains.Reject("the merchant has no fraud flag to withdraw")
 	}
 
 	newest := advance(s, e.ChargedAtMicros)
@@ -96,11 +96,11 @@ func checkTransaction(id, account string, atMicros int64) error {
 	case id == "":
 		return grains.Reject("transaction_id is empty")
 	case len(id) > maxIDBytes:
-		return grains.Rejectf("transaction_id has %d bytes; at most %d are taken", len(id), maxIDBytes)
+		return grains.Rejectf("transaction_id has %d bytes; at most %d are allowed", len(id), maxIDBytes)
 	case account == "":
 		return grains.Reject("account is empty")
 	case atMicros < 0:
-		return grains.Reject("the transaction took place before 1970")
+		return grains.Reject("the transaction time is before 1970")
 	}
 	if err := grains.CheckKey(id); err != nil {
 		return grains.Rejectf("transaction_id: %v", err)

@@ -17,7 +17,7 @@ func announce(t *grains.Turn, _ *probev1.Probe, e *probev1.Announce) error {
 	case e.Value == 0:
 		return grains.Reject("value is 0")
 	case e.Times > maxAnnounced:
-		return grains.Rejectf("times is %d; at most %d are taken", e.Times, maxAnnounced)
+		return grains.Rejectf("times is %d; at most %d are allowed", e.Times, maxAnnounced)
 	}
 	for i := range max(e.Times, 1) {
 		t.Publish(valuesStream, &probev1.Announced{Value: e.Value, Number: i})

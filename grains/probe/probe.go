@@ -25,7 +25,7 @@ const (
 var Kind = grains.Kind[*probev1.Probe]{
 	Name:    "probe",
 	Version: 1,
-	Doc:     "a list for testing a cluster: it shows what was lost, done twice or put in another order",
+	Doc:     "a list for cluster tests: reveals lost, duplicated and reordered events",
 	Handlers: grains.Handlers[*probev1.Probe]{
 		grains.On(appended), grains.On(received),
 		grains.On(questioned), grains.On(passed), grains.On(announce),
@@ -41,7 +41,7 @@ func appended(t *grains.Turn, s *probev1.Probe, e *probev1.Append) error {
 		return err
 	}
 	if len(s.Values) >= maxValues {
-		return grains.Rejectf("full: there are %d values", len(s.Values))
+		return grains.Rejectf("full: the list has %d values", len(s.Values))
 	}
 	s.Values = append(s.Values, e.Value)
 	if e.To != "" {
@@ -66,9 +66,9 @@ func checkAppend(e *probev1.Append) error {
 	case e.Amount < 0:
 		return grains.Rejectf("amount is %d; it must not be negative", e.Amount)
 	case e.Amount > maxAmount:
-		return grains.Rejectf("amount is %d; at most %d is taken", e.Amount, int64(maxAmount))
+		return grains.Rejectf("amount is %d; at most %d is allowed", e.Amount, int64(maxAmount))
 	case e.To == "" && e.Amount != 0:
-		return grains.Reject("amount without a probe that gets it")
+		return grains.Reject("amount is set, but to is empty")
 	case e.To == "":
 		return nil
 	}

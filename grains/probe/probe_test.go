@@ -133,7 +133,9 @@ func TestFull(t *testing.T) {
 		t.Fatal(out.Err)
 	}
 	out := runner.Run(typ, grains.Input{}, s, &probev1.Append{Value: 2, To: "p2", Amount: 1})
-	if reason, _ := grains.Rejection(out.Err); reason != "full: there are 4096 values" || len(s.Values) != maxValues || s.Balance != 0 {
+	if reason,
+		_ := grains.Rejection(out.Err); reason != "full: "+
+		"the list has 4096 values" || len(s.Values) != maxValues || s.Balance != 0 {
 		t.Errorf("outcome %v, %d values, balance %d", out.Err, len(s.Values), s.Balance)
 	}
 }

@@ -22,11 +22,12 @@ func remind(t *grains.Turn, s *probev1.Probe, e *probev1.Remind) error {
 	case e.Value == 0:
 		return grains.Reject("value is 0")
 	case e.AfterMicros < 0 || e.AfterMicros > maxMicros:
-		return grains.Rejectf("after_micros is %d; want 0 to %d", e.AfterMicros, int64(maxMicros))
+		return grains.Rejectf("after_micros is %d; it must be 0 to %d", e.AfterMicros, int64(maxMicros))
 	case e.EveryMicros != 0 && (e.EveryMicros < minEvery || e.EveryMicros > maxMicros):
-		return grains.Rejectf("every_micros is %d; want 0, or %d to %d", e.EveryMicros, int64(minEvery), int64(maxMicros))
+		return grains.Rejectf("every_micros is %d; it must be 0, or %d to %d", e.EveryMicros, int64(minEvery),
+			int64(maxMicros))
 	case e.EveryMicros != 0 && e.AfterMicros != 0:
-		return grains.Reject("after_micros and every_micros are both given")
+		return grains.Reject("after_micros and every_micros are mutually exclusive")
 	case pendingAt(s, e.Value) >= 0:
 		return grains.Rejectf("a reminder with the value %d is pending", e.Value)
 	case len(s.Pending) >= maxPending:

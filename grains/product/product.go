@@ -32,7 +32,7 @@ const (
 var Kind = grains.Kind[*productv1.Product]{
 	Name:    "product",
 	Version: 1,
-	Doc:     "a thing that users rate and view: how it is received, and which others go with it",
+	Doc:     "a product: ratings, views and similar products",
 	Handlers: grains.Handlers[*productv1.Product]{
 		grains.On(rated), grains.On(viewed), grains.On(interested), grains.On(together),
 		grains.Query(similar),
@@ -47,15 +47,15 @@ func rated(t *grains.Turn, s *productv1.Product, e *productv1.Rated) error {
 	}
 	switch again := e.PreviousHalfStars > 0; {
 	case e.HalfStars < 1 || e.HalfStars > maxHalfStars:
-		return grains.Rejectf("half_stars is %d; a rating has 1 to %d", e.HalfStars, maxHalfStars)
+		return grains.Rejectf("half_stars is %d; it must be 1 to %d", e.HalfStars, maxHalfStars)
 	case e.PreviousHalfStars > maxHalfStars:
-		return grains.Rejectf("previous_half_stars is %d; a rating has 1 to %d", e.PreviousHalfStars, maxHalfStars)
+		return grains.Rejectf("previous_half_stars is %d; it must be 1 to %d", e.PreviousHalfStars, maxHalfStars)
 	case e.PreviousAtMicros < 0:
-		return grains.Reject("the rating replaced took place before 1970")
+		return grains.Reject("previous_at_micros is before 1970")
 	case again && e.PreviousAtMicros > at:
-		return grains.Reject("the rating replaced is the later one")
+		return grains.Reject("previous_at_micros is after the new rating's event time")
 	case again && (s.Count == 0 || s.HalfStars < uint64(e.PreviousHalfStars)+s.Count-1): // the others have one at least
-		return grains.Rejectf("there is no rating of %d half stars to replace", e.PreviousHalfStars)
+		return grains.Rejectf("the product has no rating of %d half stars to replace", e.PreviousHalfStars)
 	}
 
 	newest := advance(s, at)
@@ -93,7 +93,7 @@ func interested(t *grains.Turn, s *productv1.Product, e *productv1.Interested) e
 		return err
 	}
 	if len(e.Others) > maxOthers {
-		return grains.Rejectf("%d others; at most %d are taken", len(e.Others), maxOthers)
+		return grains.Rejectf("others has %d products; at most %d are allowed", len(e.Others), maxOthers)
 	}
 	for _, other := range e.Others {
 		if err := checkOther(t, "others", other); err != nil {
@@ -126,7 +126,7 @@ func together(t *grains.Turn, s *productv1.Product, e *productv1.Together) error
 		return err
 	}
 	if e.Fans > math.MaxUint32 {
-		return grains.Rejectf("fans is %d; at most %d are taken", e.Fans, uint32(math.MaxUint32))
+		return grains.Rejectf("fans is %d; at most %d are allowed", e.Fans, uint32(math.MaxUint32))
 	}
 	learn(s, e.Other, e.Fans)
 	if !e.Answer {
@@ -141,7 +141,7 @@ func check(user string, atMicros int64) error {
 		return err
 	}
 	if atMicros < 0 {
-		return grains.Reject("it took place before 1970")
+		return grains.Reject("the event time is before 1970")
 	}
 	return nil
 }
@@ -162,7 +162,7 @@ func checkOther(t *grains.Turn, field, other string) error {
 	case other == "":
 		return grains.Rejectf("%s is empty", field)
 	case len(other) > maxProductBytes:
-		return grains.Rejectf("%s has %d bytes; at most %d are taken", field, len(other), maxProductBytes)
+		return grains.Rejectf("%s has %d bytes; at most %d are allowed", field, len(other), maxProductBytes)
 	case other == t.Key():
 		return grains.Rejectf("%s is this product itself", field)
 	}

@@ -109,7 +109,7 @@ func root(n uint64) uint64 {
 // similar answers a query with what goes with the product.
 func similar(_ *grains.View, s *productv1.Product, q *productv1.Similar) (*productv1.SimilarProducts, error) {
 	if q.Limit > maxSimilar {
-		return nil, grains.Rejectf("limit is %d; at most %d are known", q.Limit, maxSimilar)
+		return nil, grains.Rejectf("limit is %d; it must be at most %d", q.Limit, maxSimilar)
 	}
 	out := &productv1.SimilarProducts{}
 	for i, other := range s.Similar {

@@ -8,7 +8,7 @@ import (
 // recommend tells what comes next, with what speaks for it.
 func recommend(_ *grains.View, s *userv1.User, q *userv1.Recommend) (*userv1.Recommendations, error) {
 	if q.Limit > maxNext {
-		return nil, grains.Rejectf("limit is %d; at most %d are known", q.Limit, maxNext)
+		return nil, grains.Rejectf("limit is %d; it must be at most %d", q.Limit, maxNext)
 	}
 	n := len(s.Next)
 	if q.Limit > 0 {

@@ -32,7 +32,7 @@ const (
 var Kind = grains.Kind[*userv1.User]{
 	Name:    "user",
 	Version: 1,
-	Doc:     "somebody who rates and views products: what they know and like, and what may come next",
+	Doc:     "a user: rated and viewed products, interests and recommendations",
 	Handlers: grains.Handlers[*userv1.User]{
 		grains.On(rated), grains.On(viewed), grains.On(suggested),
 		grains.Query(recommend),
@@ -46,7 +46,7 @@ func rated(t *grains.Turn, s *userv1.User, e *userv1.Rated) error {
 		return err
 	}
 	if e.HalfStars < 1 || e.HalfStars > maxHalfStars {
-		return grains.Rejectf("half_stars is %d; a rating has 1 to %d", e.HalfStars, maxHalfStars)
+		return grains.Rejectf("half_stars is %d; it must be 1 to %d", e.HalfStars, maxHalfStars)
 	}
 
 	clock(s, at)
@@ -110,17 +110,19 @@ func suggested(_ *grains.Turn, s *userv1.User, e *userv1.Suggested) error {
 		return err
 	}
 	if len(e.Others) > maxSuggestions || len(e.Others) != len(e.Similarities) {
-		return grains.Rejectf("%d others with %d similarities; want as many, and at most %d", len(e.Others), len(e.Similarities), maxSuggestions)
+		return grains.Rejectf(
+			"%d others with %d similarities; the lengths must be equal and at most %d", len(e.Others),
+			len(e.Similarities), maxSuggestions)
 	}
 	for i, other := range e.Others {
 		if err := checkProduct("others", other); err != nil {
 			return err
 		}
 		if slices.Contains(e.Others[:i], other) {
-			return grains.Reject("others has a product twice")
+			return grains.Reject("others contains a duplicate product")
 		}
 		if e.Similarities[i] < 1 || e.Similarities[i] > maxSimilarity {
-			return grains.Rejectf("similarities has a %d; want 1 to %d", e.Similarities[i], maxSimilarity)
+			return grains.Rejectf("similarities contains %d; values must be 1 to %d", e.Similarities[i], maxSimilarity)
 		}
 	}
 	takeSuggestions(s, e)
@@ -134,7 +136,7 @@ func check(product string, atMicros int64) error {
 		return err
 	}
 	if atMicros < 0 {
-		return grains.Reject("it took place before 1970")
+		return grains.Reject("the event time is before 1970")
 	}
 	return nil
 }
@@ -144,7 +146,7 @@ func checkProduct(field, key string) error {
 		return grains.Rejectf("%s is empty", field)
 	}
 	if len(key) > maxProductBytes {
-		return grains.Rejectf("%s has %d bytes; at most %d are taken", field, len(key), maxProductBytes)
+		return grains.Rejectf("%s has %d bytes; at most %d are allowed", field, len(key), maxProductBytes)
 	}
 	if err := grains.CheckKey(key); err != nil {
 		return grains.Rejectf("%s: %v", field, err)

@@ -321,7 +321,7 @@ func TestGenerateIsHostile(t *testing.T) {
 			}
 		}
 	})
-	for _, first := range []string{"half_stars", "product", "others", "similarities", "it", "21"} {
+	for _, first := range []string{"half_stars", "product", "others", "similarities", "the", "21"} {
 		if !reasons[first] {
 			t.Errorf("no rejection begins with %q: %v", first, slices.Sorted(maps.Keys(reasons)))
 		}

@@ -45,9 +45,9 @@ func CheckCents(cents, total int64) error {
 	case cents < 0:
 		return fmt.Errorf("the amount is %d cents; it must not be negative", cents)
 	case cents > MaxCents:
-		return fmt.Errorf("the amount is %d cents; at most %d are taken", cents, int64(MaxCents))
+		return fmt.Errorf("the amount is %d cents; at most %d are allowed", cents, int64(MaxCents))
 	case cents > math.MaxInt64-total:
-		return fmt.Errorf("the total of %d cents cannot take %d more", total, cents)
+		return fmt.Errorf("the total of %d cents would overflow with %d more", total, cents)
 	}
 	return nil
 }
@@ -149,7 +149,7 @@ func (s *Series) shift(span *Span, i int, high, sign int64) {
 // than every span.
 func (s *Series) Add(newest, hour uint32, cents int64) bool {
 	if hour > newest {
-		panic("window: Advance comes before Add")
+		panic("window: Advance must be called before Add")
 	}
 	if int64(hour) <= int64(newest)-s.reach() {
 		return false

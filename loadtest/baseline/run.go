@@ -38,7 +38,8 @@ const (
 func Run(ctx context.Context, o Options) (report *Report, err error) {
 	o = o.withDefaults()
 	if o.Accounts < shards || o.Batch < 1 || o.Streams < 1 || o.Window < 1 || o.Unary < 0 || o.For < 0 {
-		return nil, fmt.Errorf("baseline: want at least %d accounts, and a batch, stream and window of at least 1", shards)
+		return nil,
+			fmt.Errorf("baseline: accounts must be at least %d, and batch, streams and window at least 1", shards)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -48,7 +49,7 @@ func Run(ctx context.Context, o Options) (report *Report, err error) {
 	}
 	defer func() {
 		if problem := server.stop(); problem != nil && err == nil {
-			report, err = nil, fmt.Errorf("baseline: the server: %w", problem)
+			report, err = nil, fmt.Errorf("baseline: server: %w", problem)
 		}
 	}()
 	l, err := newLoad(o, server.address)
@@ -91,7 +92,7 @@ func startServer(ctx context.Context, o Options) (*server, error) {
 	if err == nil {
 		var line string
 		if line, err = s.out.ReadString('\n'); err != nil {
-			err = fmt.Errorf("the server did not say where it listens: %w", errors.Join(err, s.stop()))
+			err = fmt.Errorf("the server did not report its listen address: %w", errors.Join(err, s.stop()))
 		}
 		s.address = strings.TrimSpace(line)
 	}

@@ -122,7 +122,7 @@ var errStopping = status.Error(codes.Unavailable, "the server is stopping")
 // Put takes one event.
 func (s *service) Put(_ context.Context, r *baselinev1.PutRequest) (*baselinev1.PutResponse, error) {
 	if r.GetMeasurement() == nil {
-		return nil, status.Error(codes.InvalidArgument, "no measurement")
+		return nil, status.Error(codes.InvalidArgument, "the request has no measurement")
 	}
 	done := make(chan struct{})
 	of := &request{one: true, done: func(*request) { close(done) }}
@@ -149,7 +149,7 @@ func (s *service) PutStream(stream grpc.BidiStreamingServer[baselinev1.PutStream
 			return nil
 		}
 		if len(r.Measurements) == 0 {
-			return status.Error(codes.InvalidArgument, "a batch without measurements")
+			return status.Error(codes.InvalidArgument, "the batch has no measurements")
 		}
 		s.pipe.put(r.Measurements, &request{batch: r.Batch, done: answers.add})
 	}

@@ -194,7 +194,7 @@ func TestRefusedOptions(t *testing.T) {
 		"negative":      {Conns: conns, For: -1},
 	} {
 		feed := generated(1)
-		if want == "nothing" {
+		if want == "no event feed" {
 			feed = nil
 		}
 		if _, err := Run(t.Context(), Transactions(feed), o, nil); err == nil || !strings.Contains(err.Error(), want) {

@@ -102,11 +102,13 @@ func TestReadRefuses(t *testing.T) {
 		"fewer columns": {header + "1,2\n", "line 2"},
 		"number":        {header + good + "x,2018-04-01 00:00:31,596,3156,57.16,0,0\n", "line 3: TRANSACTION_ID"},
 		"time":          {header + "0,1st of April,596,3156,57.16,0,0\n", "line 2"},
-		"order":         {header + good + "1,2018-04-01 00:00:30,596,3156,57.16,0,0\n", "line 3: 2018-04-01 00:00:30 is before"},
-		"negative":      {header + "0,2018-04-01 00:00:31,596,3156,-1,0,0\n", "between 0 and"},
-		"not a number":  {header + "0,2018-04-01 00:00:31,596,3156,NaN,0,0\n", "between 0 and"},
-		"infinite":      {header + "0,2018-04-01 00:00:31,596,3156,Inf,0,0\n", "between 0 and"},
-		"fraud of two":  {header + "0,2018-04-01 00:00:31,596,3156,1,2,0\n", "TX_FRAUD"},
+		"order": {
+			header + good + "1,2018-04-01 00:00:30,596,3156,57.16,0,0\n", "line 3: 2018-04-01 00:00:30 is earlier",
+		},
+		"negative":     {header + "0,2018-04-01 00:00:31,596,3156,-1,0,0\n", "between 0 and"},
+		"not a number": {header + "0,2018-04-01 00:00:31,596,3156,NaN,0,0\n", "between 0 and"},
+		"infinite":     {header + "0,2018-04-01 00:00:31,596,3156,Inf,0,0\n", "between 0 and"},
+		"fraud of two": {header + "0,2018-04-01 00:00:31,596,3156,1,2,0\n", "TX_FRAUD"},
 	} {
 		f, err := Read("test.csv", strings.NewReader(test.text))
 		for err == nil {
