@@ -2043,7 +2043,7 @@ type Move struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Id of the destination node.
 	Node uint64 `protobuf:"varint,1,opt,name=node,proto3" json:"node,omitempty"`
-	// Current phase, such as "image" (Raft snapshot transfer), "catching up" or "promotion".
+	// Human-readable phase: waiting to be added, receiving a Raft snapshot, or catching up.
 	What string `protobuf:"bytes,2,opt,name=what,proto3" json:"what,omitempty"`
 	// Bytes of the Raft snapshot transferred so far.
 	BytesDone uint64 `protobuf:"varint,3,opt,name=bytes_done,json=bytesDone,proto3" json:"bytes_done,omitempty"`
