@@ -17,15 +17,12 @@ func (a *app) deadLetterCommand() *cobra.Command {
 	t := &target{}
 	cmd := &cobra.Command{
 		Use:   "deadletter",
-		Short: "look after the events whose turns failed: list, show, retry, drop",
-		Long: `A turn that fails (its handler panics or returns an error that is no rejection) leaves no trace in the state. Its
-event stays in the history of the grain as a dead letter, and so does one that was sent to a grain which does not take
-it. It is open until somebody retries or drops it.
-
-The usual way: see why it failed, deploy a version of the kind that can handle the event, retry it.`,
+		Short: "Inspect, retry and drop failed events",
+		Long: `An event becomes a dead letter when its handler panics or returns an error other than a rejection,
+or when it is sent to a grain that does not handle it. The grain's state is unchanged. The dead letter stays open
+until you retry or drop it. Usually you fix the handler, deploy it and retry.`,
 		Example: `  granary deadletter ls
-  granary deadletter show account/42 17
-  granary deadletter retry account/42 17`,
+  granary deadletter retry --all account`,
 	}
 	t.addTo(cmd)
 	return a.group(cmd, a.deadLetterListCommand(t), a.deadLetterShowCommand(t), a.deadLetterRetryCommand(t), a.deadLetterDropCommand(t))
@@ -45,14 +42,16 @@ func (l letterName) arguments() string { return fmt.Sprintf("%s %d", shellQuote(
 // oneLetter is the arguments KIND/KEY SEQ.
 func oneLetter(cmd *cobra.Command, args []string) (l letterName, err error) {
 	if len(args) != 2 {
-		return l, usageFailure(cmd, "%s wants a grain as KIND/KEY and the number of a record, for example account/42 17; got %s", cmd.CommandPath(), several(len(args), "argument"))
+		return l, usageFailure(cmd, "%s takes KIND/KEY and a sequence number, for example account/42 17; got %s",
+			cmd.CommandPath(), several(len(args), "argument"))
 	}
 	if _, err := grains.ParseRef(args[0]); err != nil {
 		return l, usageFailure(cmd, "%s: %w", cmd.CommandPath(), err)
 	}
 	seq, err := strconv.ParseUint(strings.TrimPrefix(args[1], "#"), 10, 64)
 	if err != nil || seq == 0 {
-		return l, usageFailure(cmd, "%s: %q is not the number of a record: want 1, 2, 3, …", cmd.CommandPath(), args[1])
+		return l,
+			usageFailure(cmd, "%s: invalid sequence number %q: want a positive integer", cmd.CommandPath(), args[1])
 	}
 	return letterName{args[0], seq}, nil
 }
@@ -75,9 +74,9 @@ func (n *nodeConn) letterFailure(asked string, l letterName, err error) *failure
 	case "NO_DEAD_LETTER":
 		f.next = "granary deadletter ls " + kind
 	case "NOT_RUNNABLE":
-		f.next = "run a version that has the kind and takes the event, and retry again; or: granary deadletter drop " + l.arguments()
+		f.next = "deploy a binary that handles this event and retry, or run: granary deadletter drop " + l.arguments()
 	case "LOGIC_MISSING":
-		f.next = "start a binary that has this version of kind " + kind + ", and retry again"
+		f.next = "deploy a binary that includes this version of kind " + kind + ", then retry"
 	}
 	return f
 }

@@ -15,16 +15,16 @@ func (a *app) deadLetterListCommand(t *target) *cobra.Command {
 	var limit uint64
 	cmd := &cobra.Command{
 		Use:   "ls [KIND[/PREFIX]]",
-		Short: "list the open dead letters: of all kinds, of a kind, or of keys with a prefix",
-		Long: `Lists the dead letters that nobody retried or dropped yet, in the order of their grains and numbers.
+		Short: "List open dead letters",
+		Long: `Lists open dead letters by grain and sequence number.
 
-With -o json: one object a line, with grain, seq, position, time, type, reason and sender (where a grain sent it).`,
+JSON output, one object per line: grain, seq, position, time, type, reason, sender (if a grain sent it).`,
 		Example: `  granary deadletter ls
-  granary deadletter ls account
   granary deadletter ls account/40 --limit 0 -o json`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 1 || len(args) == 1 && (args[0] == "" || strings.HasPrefix(args[0], "/")) {
-				return usageFailure(cmd, "%s wants nothing, a kind, or KIND/PREFIX, for example account or account/4", cmd.CommandPath())
+				return usageFailure(cmd, "%s takes an optional KIND or KIND/PREFIX, for example account or account/4",
+					cmd.CommandPath())
 			}
 			return nil
 		},
@@ -33,7 +33,7 @@ With -o json: one object a line, with grain, seq, position, time, type, reason a
 			return a.listDeadLetters(cmd.Context(), t, strings.Join(args, ""), limit)
 		},
 	}
-	cmd.Flags().Uint64Var(&limit, "limit", 1000, "at most this `number` of dead letters; 0 for all")
+	cmd.Flags().Uint64Var(&limit, "limit", 1000, "maximum `number` of dead letters; 0 for all")
 	return cmd
 }
 

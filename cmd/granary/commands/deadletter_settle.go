@@ -22,38 +22,29 @@ type settling struct {
 
 func (a *app) deadLetterRetryCommand(t *target) *cobra.Command {
 	return a.settleCommand(t, settling{"retry", "retried", "folded", (*nodeConn).retryLetter}, &cobra.Command{
-		Short: "run the event of a dead letter again, as a new record of its grain",
-		Long: `Runs the event of a dead letter again, as a new record of its grain, and settles the dead letter; both or neither. The
-event is run once, however often this is asked: the second time the command says what became of it. If the turn fails
-again, the new record is an open dead letter.
+		Short: "Run a dead letter's event again",
+		Long: `Atomically resolves a dead letter and runs its event as a new record. Repeating the command reports
+the earlier outcome. If the handler fails again, the new record becomes a dead letter. Exits 1 unless every
+retried event was applied.
 
-With --all the open dead letters of a kind, or of all kinds, are retried one after the other. Each is shown and asked
-for, unless --yes says that all are meant. What fails again is not tried a second time.
-
-The exit code is 1 unless every event that was run was folded.
-
-With -o json: one object a line, with grain, seq, outcome ("folded", "rejected", "dead-lettered", or "failed" where it
-was not run), retriedAs and reason; --all needs --yes.`,
-		Example: `  granary deadletter retry account/42 17
-  granary deadletter retry --all account
-  granary deadletter retry --all account --yes`,
+JSON output, one object per line: grain, seq, outcome, retriedAs, reason. The outcome is "folded" (applied),
+"rejected", "dead-lettered" or "failed" (not run).`,
+		Example: `  granary deadletter retry --all account
+  # With a grain and seq from "granary deadletter ls":
+  granary deadletter retry account/42 17`,
 	})
 }
 
 func (a *app) deadLetterDropCommand(t *target) *cobra.Command {
 	return a.settleCommand(t, settling{"drop", "dropped", "dropped", (*nodeConn).dropLetter}, &cobra.Command{
-		Short: "settle a dead letter without running its event",
-		Long: `Settles a dead letter without running its event. It stays in the history of the grain, and can be shown, but not
-retried any more.
+		Short: "Resolve a dead letter without running it",
+		Long: `Resolves a dead letter without running its event. It stays in the grain's history but can no longer
+be retried. --all includes dead letters addressed to unknown kinds.
 
-With --all the open dead letters of a kind, or of all kinds, are dropped one after the other, also those for a kind that
-is not there. Each is shown and asked for, unless --yes says that all are meant.
-
-With -o json: one object a line, with grain, seq, outcome ("dropped", or "failed" where it was not) and reason; --all
-needs --yes.`,
-		Example: `  granary deadletter drop account/42 17
-  granary deadletter drop --all account
-  granary deadletter drop --all account --yes`,
+JSON output, one object per line: grain, seq, outcome ("dropped" or "failed"), reason.`,
+		Example: `  granary deadletter drop --all account
+  # With a grain and seq from "granary deadletter ls":
+  granary deadletter drop account/42 17`,
 	})
 }
 
@@ -66,10 +57,11 @@ func (a *app) settleCommand(t *target, how settling, cmd *cobra.Command) *cobra.
 			return letterArgs(cmd, args)
 		}
 		if len(args) > 1 || len(args) == 1 && (args[0] == "" || strings.HasPrefix(args[0], "/")) {
-			return usageFailure(cmd, "%s --all wants nothing, a kind, or KIND/PREFIX, for example account or account/4", cmd.CommandPath())
+			return usageFailure(cmd,
+				"%s --all takes an optional KIND or KIND/PREFIX, for example account or account/4", cmd.CommandPath())
 		}
 		if a.format == formatJSON && !yes {
-			return usageFailure(cmd, "%s: -o json cannot ask: give --yes to %s all", cmd.CommandPath(), how.verb)
+			return usageFailure(cmd, "%s: cannot prompt with -o json; add --yes to %s all", cmd.CommandPath(), how.verb)
 		}
 		return nil
 	}
@@ -89,8 +81,8 @@ func (a *app) settleCommand(t *target, how settling, cmd *cobra.Command) *cobra.
 		}
 		return a.settleOne(cmd.Context(), t, how, l)
 	}
-	cmd.Flags().BoolVar(&all, "all", false, how.verb+" all open dead letters")
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "with --all: do not ask for each")
+	cmd.Flags().BoolVar(&all, "all", false, how.verb+" all matching open dead letters, prompting for each")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not prompt; required for --all with -o json")
 	return cmd
 }
 
@@ -107,9 +99,9 @@ func (a *app) tellSettled(s settledJSON) error {
 	if a.format == formatJSON {
 		return a.printJSONLine(s)
 	}
-	text := fmt.Sprintf("%s #%d: %s", s.Grain, s.Seq, s.Outcome)
+	text := fmt.Sprintf("%s #%d: %s", s.Grain, s.Seq, outcomeText(s.Outcome))
 	if s.RetriedAs != 0 {
-		text = fmt.Sprintf("%s #%d: retried as #%d: %s", s.Grain, s.Seq, s.RetriedAs, s.Outcome)
+		text = fmt.Sprintf("%s #%d: retried as #%d: %s", s.Grain, s.Seq, s.RetriedAs, outcomeText(s.Outcome))
 	}
 	if s.Reason != "" {
 		text += ": " + s.Reason
@@ -164,9 +156,11 @@ func (a *app) settleOne(ctx context.Context, t *target, how settling, l letterNa
 	}
 	switch s.Outcome {
 	case "dead-lettered":
-		return failed("granary deadletter show "+letterName{l.grain, s.RetriedAs}.arguments(), "deadletter retry %v: the turn failed again, as #%d", l, s.RetriedAs)
+		return failed("granary deadletter show "+letterName{l.grain, s.RetriedAs}.arguments(),
+			"deadletter retry %v: the handler failed again (record #%d)", l, s.RetriedAs)
 	case "rejected":
-		return failed("granary grain history "+shellQuote(l.grain)+" --newest --limit 5", "deadletter retry %v: the grain rejected the event, as #%d", l, s.RetriedAs)
+		return failed("granary grain history "+shellQuote(l.grain)+" --newest --limit 5",
+			"deadletter retry %v: the grain rejected the event (record #%d)", l, s.RetriedAs)
 	}
 	return nil
 }
@@ -184,7 +178,7 @@ type settleTally struct {
 func (r *settleTally) String() string {
 	text := several(r.done+r.rejected+r.dead, "dead letter") + " " + r.how.past
 	if r.how.goal != r.how.past {
-		text += ": " + count(r.done) + " " + r.how.goal
+		text += ": " + count(r.done) + " " + outcomeText(r.how.goal)
 	}
 	for _, more := range []struct {
 		n    int
@@ -198,7 +192,7 @@ func (r *settleTally) String() string {
 		text += fmt.Sprintf("; %s not %s", count(r.failed), r.how.past)
 	}
 	if r.left > 0 {
-		text += fmt.Sprintf("; %s not touched", several(r.left, "dead letter"))
+		text += fmt.Sprintf("; %s skipped", several(r.left, "dead letter"))
 	}
 	return text
 }
@@ -250,7 +244,8 @@ func (a *app) settleAll(ctx context.Context, t *target, how settling, argument s
 		return err
 	}
 	if tally.rejected+tally.dead+tally.failed > 0 {
-		return failed(strings.TrimSpace("granary deadletter ls "+argument), "%s: not every event was %s", asked, how.goal)
+		return failed(strings.TrimSpace("granary deadletter ls "+argument), "%s: not every event was %s", asked,
+			outcomeText(how.goal))
 	}
 	return nil
 }
@@ -296,7 +291,8 @@ func (a *app) askSettle(answers *bufio.Reader, how settling, d *granaryv1.DeadLe
 		}
 		if errors.Is(err, io.EOF) {
 			fmt.Fprintln(a.Err)
-			return false, false, failed("give --yes where nobody can answer", "deadletter %s --all: no answer", how.verb)
+			return false, false, failed("add --yes to run without prompts",
+				"deadletter %s --all: standard input ended without an answer", how.verb)
 		}
 		if err != nil {
 			return false, false, err

@@ -12,13 +12,14 @@ import (
 func (a *app) deadLetterShowCommand(t *target) *cobra.Command {
 	return &cobra.Command{
 		Use:   "show KIND/KEY SEQ",
-		Short: "show a dead letter: its event, why it failed, and whether it is open",
-		Long: `Shows a dead letter, open or settled: the event, who it came from, why its turn failed, and if it was retried, as which
-record. A payload of a type that the node does not know is told by its size; -o json leaves it out.
+		Short: "Show a dead letter and why it failed",
+		Long: `Shows an open or resolved dead letter with its event, sender and failure. A payload of unknown type
+is shown only by its size.
 
-With -o json: an object with grain, open, settled ("retried" or "dropped"; left out while it is open, and where so much
-came after it that this was not looked up), retriedAs, and the fields of granary grain history -o json.`,
-		Example:           `  granary deadletter show account/42 17`,
+JSON output: grain, open, settled ("retried" or "dropped"; omitted if open or resolved long ago), retriedAs, and
+the fields of "granary grain history".`,
+		Example: `  # With a grain and seq from "granary deadletter ls":
+  granary deadletter show account/42 17`,
 		Args:              letterArgs,
 		ValidArgsFunction: a.completeLetter(t),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -67,7 +68,7 @@ func (a *app) showDeadLetter(ctx context.Context, t *target, l letterName) error
 	line("type", r.GetType())
 	line("from", cameFrom(r))
 	line("id", r.GetId())
-	line("logic", logicText(r.GetLogicVersion()))
+	line("version", logicText(r.GetLogicVersion()))
 	line("position", r.GetPosition())
 	line("reason", r.GetReason())
 	line("status", letterStatus(got))
@@ -99,5 +100,5 @@ func letterStatus(got *granaryv1.DeadLetterServiceGetResponse) string {
 	case got.GetSettled() != "":
 		return got.GetSettled()
 	}
-	return "retried or dropped, long ago"
+	return "resolved (retried or dropped)"
 }

@@ -13,7 +13,7 @@ func (a *app) grainCommand() *cobra.Command {
 	t := &target{}
 	cmd := &cobra.Command{
 		Use:   "grain",
-		Short: "look at grains: what they know, how they came to know it, which there are",
+		Short: "Inspect, query and repair grains",
 		Example: `  granary grain ls account
   granary grain get account/42
   granary grain history account/42`,
@@ -26,7 +26,8 @@ func (a *app) grainCommand() *cobra.Command {
 // oneGrain is the argument KIND/KEY.
 func oneGrain(cmd *cobra.Command, args []string) error {
 	if len(args) != 1 {
-		return usageFailure(cmd, "%s wants one grain as KIND/KEY, for example account/42; got %s", cmd.CommandPath(), several(len(args), "argument"))
+		return usageFailure(cmd, "%s takes one KIND/KEY, for example account/42; got %s", cmd.CommandPath(),
+			several(len(args), "argument"))
 	}
 	if _, err := grains.ParseRef(args[0]); err != nil {
 		return usageFailure(cmd, "%s: %w", cmd.CommandPath(), err)

@@ -93,11 +93,11 @@ func effectText(e *granaryv1.HistoryEffect) string {
 	case *granaryv1.HistoryEffect_Cancel:
 		return fmt.Sprintf("cancel %d", e.Cancel.GetId())
 	case *granaryv1.HistoryEffect_Publish:
-		return lastPart(e.Publish.GetType()) + " into " + e.Publish.GetStream()
+		return lastPart(e.Publish.GetType()) + " to stream " + e.Publish.GetStream()
 	case *granaryv1.HistoryEffect_Defer:
 		return "defer"
 	case *granaryv1.HistoryEffect_Answer:
 		return fmt.Sprintf("answer %s to %s #%d", lastPart(e.Answer.GetType()), e.Answer.GetGrain(), e.Answer.GetSeq())
 	}
-	return "something that this version does not know"
+	return "unknown effect"
 }

@@ -24,20 +24,16 @@ func (a *app) grainGetCommand(t *target) *cobra.Command {
 	var g grainGet
 	cmd := &cobra.Command{
 		Use:   "get KIND/KEY",
-		Short: "show the state of a grain, now or at any moment of its past",
-		Long: `Shows what a grain knows: now, after its record with a given number (--at-seq), or after the last record
-that was journaled by a given time (--at). A grain without records has the empty state and seq 0.
+		Short: "Show a grain's current or past state",
+		Long: `Shows a grain's state. The read includes every acknowledged event unless --stale is set. A grain
+without records has the empty state and seq 0.
 
-The answer holds every event that was acknowledged before the question, unless --stale allows it to be old.
+--at takes an RFC 3339 time, a UTC date or minute (2026-03-01, "2026-03-01 12:00"), or an age (10m, 2d12h).
 
---at takes a time of RFC 3339 (2026-03-01T12:00:00Z), a day or minute in UTC (2026-03-01, "2026-03-01 12:00"), or
-how long ago (10m, 1h30m, 2d12h).
-
-With -o json: an object with grain, seq, position, time, logicVersion, stateType and state. The state is in the JSON
-form of protobuf, in which 64-bit numbers are strings.`,
+JSON output: grain, seq, position, time, logicVersion, stateType, state. The state is protobuf JSON, so 64-bit
+integers are strings.`,
 		Example: `  granary grain get account/42
-  granary grain get account/42 --at-seq 17
-  granary grain get account/42 --at 2026-03-01T12:00:00Z
+  granary grain get account/42 --at 10m
   granary grain get account/42 -o json | jq .state`,
 		Args:              oneGrain,
 		ValidArgsFunction: a.completeGrain(t),
@@ -49,9 +45,9 @@ form of protobuf, in which 64-bit numbers are strings.`,
 			return a.getGrain(cmd.Context(), t, req)
 		},
 	}
-	cmd.Flags().Uint64Var(&g.atSeq, "at-seq", 0, "the state after the record with this `number`")
-	cmd.Flags().StringVar(&g.at, "at", "", "the state at this `time`")
-	cmd.Flags().BoolVar(&g.stale, "stale", false, "do not wait for the confirmation that the answer is the newest")
+	cmd.Flags().Uint64Var(&g.atSeq, "at-seq", 0, "read the state as of this sequence `number`")
+	cmd.Flags().StringVar(&g.at, "at", "", "read the state as of this journal `time`")
+	cmd.Flags().BoolVar(&g.stale, "stale", false, "allow a stale read")
 	return cmd
 }
 
@@ -60,9 +56,9 @@ func (g *grainGet) request(cmd *cobra.Command, grain string) (*granaryv1.GetRequ
 	bySeq, byTime := cmd.Flags().Changed("at-seq"), cmd.Flags().Changed("at")
 	switch {
 	case bySeq && byTime:
-		return nil, usageFailure(cmd, "%s: --at-seq and --at both choose the moment; give one of them", cmd.CommandPath())
+		return nil, usageFailure(cmd, "%s: --at-seq and --at are mutually exclusive", cmd.CommandPath())
 	case bySeq && g.atSeq == 0:
-		return nil, usageFailure(cmd, "%s: --at-seq: the first record has the number 1", cmd.CommandPath())
+		return nil, usageFailure(cmd, "%s: --at-seq must be at least 1", cmd.CommandPath())
 	case bySeq:
 		req.At = &granaryv1.GetRequest_AtSeq{AtSeq: g.atSeq}
 	case byTime:
@@ -113,11 +109,11 @@ func (a *app) showState(got *granaryv1.GetResponse) error {
 	}
 	line("grain", got.GetGrain())
 	if got.GetSeq() == 0 {
-		line("seq", "0 (no record)")
+		line("seq", "0 (no records)")
 	} else {
 		line("seq", fmt.Sprint(got.GetSeq()))
 		line("time", timeText(got.GetTime()))
-		line("logic", fmt.Sprint(got.GetLogicVersion()))
+		line("version", fmt.Sprint(got.GetLogicVersion()))
 		line("position", got.GetPosition())
 	}
 	if got.GetState() != nil {

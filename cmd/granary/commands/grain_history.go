@@ -26,32 +26,26 @@ func (a *app) grainHistoryCommand(t *target) *cobra.Command {
 	var h grainHistory
 	cmd := &cobra.Command{
 		Use:   "history KIND/KEY",
-		Short: "show the records of a grain: its events and what came of each",
-		Long: `Shows the records of a grain, oldest first or, with --newest, newest first: number, journal time, type, outcome
-(folded, rejected with its reason, or dead-lettered), who it came from, its id, what it sent, and its payload. The event
-of a dead letter that was run again comes from a "retry of" that record, and has no id.
+		Short: "Show a grain's events and their outcomes",
+		Long: `Shows a grain's journal records, oldest first. --diff replays the state for every record, so use it
+with a small --limit.
 
-With --diff, what each record changed in the state is shown below it: the fields with their values before and after,
-and of lists the elements that went (-) and came (+). The node folds the state for each record, so ask for few.
-
-With -o json: one object a line, with seq, position, time, eventTime, type, id, source, producer,
-producerSequence, sender, cause, hops, headers, outcome ("folded", "rejected", "dead-lettered"), reason,
-effects ([{"send": {"grain", "type", "payload"}}]), payload and logicVersion; with --diff also changes ([{"path",
-"before", "after"}]). What a record does not have is left out.`,
+JSON output, one object per line, with empty fields omitted: seq, position, time, eventTime, type, id, source,
+producer, producerSequence, sender, cause, hops, headers, outcome, reason, effects, payload, logicVersion,
+reminder, reply and, with --diff, changes (path, before, after). The outcome is "folded" (applied), "rejected",
+"dead-lettered" or "state-replaced".`,
 		Example: `  granary grain history account/42
-  granary grain history account/42 --newest --limit 5
-  granary grain history account/42 --newest --limit 1 --diff
-  granary grain history account/42 --from-seq 1000 --limit 0 -o json`,
+  granary grain history account/42 --newest --limit 1 --diff`,
 		Args:              oneGrain,
 		ValidArgsFunction: a.completeGrain(t),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.history(cmd.Context(), t, args[0], h)
 		},
 	}
-	cmd.Flags().Uint64Var(&h.limit, "limit", 100, "at most this `number` of records; 0 for all")
-	cmd.Flags().BoolVar(&h.newest, "newest", false, "newest first")
-	cmd.Flags().Uint64Var(&h.fromSeq, "from-seq", 0, "begin with the record of this `number`, in either order")
-	cmd.Flags().BoolVar(&h.diff, "diff", false, "show what each record changed in the state")
+	cmd.Flags().Uint64Var(&h.limit, "limit", 100, "maximum `number` of records; 0 for all")
+	cmd.Flags().BoolVar(&h.newest, "newest", false, "show the newest records first")
+	cmd.Flags().Uint64Var(&h.fromSeq, "from-seq", 0, "start at this sequence `number`")
+	cmd.Flags().BoolVar(&h.diff, "diff", false, "show how each record changed the state")
 	return cmd
 }
 
@@ -63,7 +57,7 @@ func (a *app) history(ctx context.Context, t *target, grain string, h grainHisto
 	defer conn.Close()
 	client := granaryv1.NewGrainServiceClient(conn)
 	past := &pastStates{grain: grain, client: client, conn: conn}
-	table := a.newTable(">SEQ", "TIME", "TYPE", "OUTCOME", "FROM", "ID", "DID", "PAYLOAD")
+	table := a.newTable(">SEQ", "TIME", "TYPE", "OUTCOME", "FROM", "ID", "EFFECTS", "PAYLOAD")
 	return a.pages(table, h.limit, "record", func(size uint32, token string) (int, string, error) {
 		ctx, cancel := conn.call(ctx)
 		defer cancel()
@@ -136,9 +130,10 @@ func (p *pastStates) changes(ctx context.Context, seq uint64) ([]change, error) 
 func (a *app) showChanges(r *granaryv1.HistoryRecord, changed []change) error {
 	row := recordRow(r)
 	fmt.Fprintf(a.Out, "%s  %s  %s  %s\n", a.screen.out.bold("#"+plain(row[0])), plain(row[1]), plain(row[2]), plain(row[3]))
-	fmt.Fprintf(a.Out, "  from %s, id %s, did %s, payload %s\n", plain(row[4]), plain(row[5]), plain(row[6]), plain(row[7]))
+	fmt.Fprintf(a.Out, "  from %s, id %s, effects %s, payload %s\n", plain(row[4]), plain(row[5]), plain(row[6]),
+		plain(row[7]))
 	if len(changed) == 0 {
-		_, err := fmt.Fprintln(a.Out, "  changed nothing")
+		_, err := fmt.Fprintln(a.Out, "  no changes")
 		return err
 	}
 	width := 0
@@ -215,7 +210,7 @@ func outcomeName(o granaryv1.RecordOutcome) string {
 // recordRow is a record as a row of the table: types by their last part, and long texts clipped.
 func recordRow(r *granaryv1.HistoryRecord) []string {
 	const most = 60
-	outcome := outcomeName(r.GetOutcome())
+	outcome := outcomeText(outcomeName(r.GetOutcome()))
 	if r.GetReason() != "" {
 		outcome += ": " + r.GetReason()
 	}

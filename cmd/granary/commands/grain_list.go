@@ -14,17 +14,16 @@ func (a *app) grainListCommand(t *target) *cobra.Command {
 	var limit uint64
 	cmd := &cobra.Command{
 		Use:   "ls KIND[/PREFIX]",
-		Short: "list the grains of a kind in the order of their keys",
-		Long: `Lists the grains of a kind, or those whose keys begin with a prefix, in the order of their keys. It reads keys and
-loads no grain, so it is cheap however many there are.
+		Short: "List the grains of a kind",
+		Long: `Lists grains in key order without activating them.
 
-With -o json: one object a line, with grain, seq and time (of the grain's last record).`,
+JSON output, one object per line: grain, and the seq and time of its last record.`,
 		Example: `  granary grain ls account
-  granary grain ls account/40
-  granary grain ls account --limit 0 -o json | wc -l`,
+  granary grain ls account/40 --limit 0 -o json`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 1 || args[0] == "" || strings.HasPrefix(args[0], "/") {
-				return usageFailure(cmd, "%s wants a kind, or KIND/PREFIX, for example account or account/4", cmd.CommandPath())
+				return usageFailure(cmd, "%s takes a KIND or KIND/PREFIX, for example account or account/4",
+					cmd.CommandPath())
 			}
 			return nil
 		},
@@ -33,7 +32,7 @@ With -o json: one object a line, with grain, seq and time (of the grain's last r
 			return a.listGrains(cmd.Context(), t, args[0], limit)
 		},
 	}
-	cmd.Flags().Uint64Var(&limit, "limit", 1000, "at most this `number` of grains; 0 for all")
+	cmd.Flags().Uint64Var(&limit, "limit", 1000, "maximum `number` of grains; 0 for all")
 	return cmd
 }
 

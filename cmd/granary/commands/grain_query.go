@@ -16,14 +16,11 @@ func (a *app) grainQueryCommand(t *target) *cobra.Command {
 	var g grainGet // it has the same flags
 	cmd := &cobra.Command{
 		Use:   "query KIND/KEY TYPE [JSON|-]",
-		Short: "put a question to a grain, about now or any moment of its past",
-		Long: `Puts a question of a type that the grain's kind answers, see: granary kind show KIND. It changes nothing and is not
-journaled. The question is JSON; - reads it from standard input, and nothing stands for {}.
+		Short: "Run a read-only query on a grain",
+		Long: `Runs a read-only query, which is not journaled. The payload defaults to {}; - reads it from standard
+input. "granary kind show" lists the query types. Consistency and --at work as in "granary grain get".
 
-The answer rests on every event that was acknowledged before the question, unless --stale allows it to be old;
---at-seq and --at ask the state of a past moment, as granary grain get shows it.
-
-With -o json: an object with grain, seq, position (left out if seq is 0), logicVersion, replyType and reply.`,
+JSON output: grain, seq, position (omitted if seq is 0), logicVersion, replyType, reply.`,
 		Example: `  granary grain query account/42 Profile
   granary grain query account/42 Profile '{"merchant":"7"}' --at 1h
   granary grain query user/1 Recommend '{"limit":3}' -o json | jq .reply`,
@@ -48,9 +45,9 @@ With -o json: an object with grain, seq, position (left out if seq is 0), logicV
 			return a.queryGrain(cmd.Context(), t, req)
 		},
 	}
-	cmd.Flags().Uint64Var(&g.atSeq, "at-seq", 0, "ask the state after the record with this `number`")
-	cmd.Flags().StringVar(&g.at, "at", "", "ask the state at this `time`")
-	cmd.Flags().BoolVar(&g.stale, "stale", false, "do not wait for the confirmation that the answer is the newest")
+	cmd.Flags().Uint64Var(&g.atSeq, "at-seq", 0, "read the state as of this sequence `number`")
+	cmd.Flags().StringVar(&g.at, "at", "", "read the state as of this journal `time`")
+	cmd.Flags().BoolVar(&g.stale, "stale", false, "allow a stale read")
 	return cmd
 }
 
@@ -80,7 +77,7 @@ func (a *app) queryGrain(ctx context.Context, t *target, req *granaryv1.QueryReq
 		case f.reason == "UNKNOWN_QUERY", f.reason == "INVALID_PAYLOAD":
 			f.next = "granary kind show " + shellQuote(kind)
 		case f.reason == "REJECTED":
-			f.next = "granary grain get " + shellQuote(req.GetGrain()) + pastFlag(req) + " shows the state that was asked"
+			f.next = "granary grain get " + shellQuote(req.GetGrain()) + pastFlag(req) + " shows the queried state"
 		case f.code == codeName(int32(codes.OutOfRange)):
 			f.next = "granary grain history " + shellQuote(req.GetGrain()) + " --newest --limit 1"
 		}
@@ -92,10 +89,10 @@ func (a *app) queryGrain(ctx context.Context, t *target, req *granaryv1.QueryReq
 	}
 	seq := fmt.Sprint(got.GetSeq())
 	if got.GetSeq() == 0 {
-		seq = "0 (no record)"
+		seq = "0 (no records)"
 	}
 	fmt.Fprintf(a.Out, "%s  %s\n%s  %s\n", a.screen.out.bold("grain "), plain(got.GetGrain()), a.screen.out.bold("seq   "), seq)
-	return a.showReply("answer", typeName(got.GetReply().GetTypeUrl()), got.GetJson())
+	return a.showReply("reply ", typeName(got.GetReply().GetTypeUrl()), got.GetJson())
 }
 
 // pastFlag is the flag of grain get that shows the state that a query was about.

@@ -13,7 +13,7 @@ func (a *app) grainRepairCommand(t *target) *cobra.Command {
 	var reset, dryRun bool
 	cmd := &cobra.Command{
 		Use:   "repair KIND/KEY",
-		Short: "replace the state of a suspended grain and resume it",
+		Short: "Replace a suspended grain's state and resume it",
 		Long: `A grain is suspended when this binary cannot restore its state from the journal. If a handler was changed or a
 message renamed, correct the kind instead (Version and Earlier, or Aliases): the grain then resumes and loses nothing.
 
@@ -21,10 +21,10 @@ Otherwise repair it. By default the new state is what the running handlers compu
 cannot apply are skipped. With --reset it is the last good snapshot, or the empty state, and all later events are
 skipped. A repair cannot be undone. History, dead letters and pending reminders stay, and nothing is sent again.
 
-With -o json: one object with grain, seq (0 for a dry run), baseSeq, replayed and skipped.`,
-		Example: `  granary grain repair account/42 --dry-run
-  granary grain repair account/42
-  granary grain repair account/42 --reset`,
+JSON output: grain, seq (0 for a dry run), baseSeq, replayed, skipped.`,
+		Example: `  # With a grain from "granary grain suspended":
+  granary grain repair account/42 --dry-run
+  granary grain repair account/42`,
 		Args:              oneGrain,
 		ValidArgsFunction: a.completeGrain(t),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -14,11 +14,11 @@ func (a *app) grainSuspendedCommand(t *target) *cobra.Command {
 	var limit uint64
 	cmd := &cobra.Command{
 		Use:   "suspended [KIND]",
-		Short: "list suspended grains and the reason for each",
+		Short: "List suspended grains",
 		Long: `Lists the grains whose state this binary cannot restore from the journal. A shard's leader finds them when it
 loads them, so a grain that has not been used recently may be missing; granary verify checks every grain.
 
-With -o json: one object per line, with grain and reason.`,
+JSON output, one object per line: grain, reason.`,
 		Example: `  granary grain suspended
   granary grain suspended account -o json`,
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -32,7 +32,7 @@ With -o json: one object per line, with grain and reason.`,
 			return a.listSuspended(cmd.Context(), t, strings.Join(args, ""), limit)
 		},
 	}
-	cmd.Flags().Uint64Var(&limit, "limit", 1000, "at most this `number` of grains; 0 for all")
+	cmd.Flags().Uint64Var(&limit, "limit", 1000, "maximum `number` of grains; 0 for all")
 	return cmd
 }
 

@@ -43,7 +43,7 @@ func TestHelp(t *testing.T) {
 
 // pflag takes any backquoted word of a usage string as the placeholder.
 func TestFlagPlaceholders(t *testing.T) {
-	known := strings.Fields(`HOST:PORT NAME=VALUE date directory distribution duration file folder format id level mode name
+	known := strings.Fields(`HOST:PORT NAME=VALUE date directory distribution duration file format id level mode name
 		node number position rate seed size source time type`)
 	for _, cmd := range documented(new(app).root()) {
 		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {

@@ -139,3 +139,11 @@ func clip(s string, most int) string {
 	}
 	return s
 }
+
+// outcomeText names an outcome in tables and messages. JSON output keeps the released value.
+func outcomeText(outcome string) string {
+	if outcome == "folded" {
+		return "applied"
+	}
+	return outcome
+}

@@ -14,20 +14,20 @@ func (a *app) salvageCommand() *cobra.Command {
 	var accept, member bool
 	cmd := &cobra.Command{
 		Use:   "salvage --data-dir DIR --accept-data-loss",
-		Short: "make a damaged data directory start again, losing events",
-		Long: `Discards the write-ahead log of a stopped node from its first missing or damaged byte on, and recreates missing
-marker files. Acknowledged events after that point are lost. The original logs are kept in DIR/damaged-N. A damaged
-MANIFEST or table cannot be salvaged. Use this only when there is no copy of the directory.
+		Short: "Recover a corrupt data directory, with data loss",
+		Long: `Discards the write-ahead log of a stopped node from its first missing or corrupt byte on, and recreates
+missing marker files. Acknowledged events after that point are lost. The original logs are kept in DIR/damaged-N.
+A corrupt MANIFEST or table cannot be salvaged. Use this only when there is no copy of the directory.
 
 A cluster member rebuilds itself from its peers when it starts. Salvage one only if it refuses to, and stop all nodes
 first: it keeps its identity but forgets votes and entries, so other replicas can lose events or diverge.
 
-With -o json: an object with dir and changes.`,
+JSON output: dir, changes.`,
 		Example: "  granary salvage --data-dir ./data --accept-data-loss",
 		Args:    noArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if dir == "" {
-				return usageFailure(cmd, "%s needs the directory: --data-dir DIR", cmd.CommandPath())
+				return usageFailure(cmd, "%s requires --data-dir DIR", cmd.CommandPath())
 			}
 			if !accept {
 				return usageFailure(cmd, "salvage can discard acknowledged events: confirm with --accept-data-loss")
@@ -45,7 +45,7 @@ With -o json: an object with dir and changes.`,
 func (a *app) salvage(ctx context.Context, dir string, member bool) error {
 	recovery, err := persistence.Recover(persistence.Options{Dir: dir})
 	if err != nil {
-		return failed("give the data directory of a stopped node", "salvage: %w", err)
+		return failed("pass the data directory of a stopped node to --data-dir", "salvage: %w", err)
 	}
 	defer recovery.Close()
 	if id := recovery.Identity(); !member && (len(id.Peers) > 0 || id.NodeID > 1) {

@@ -260,7 +260,7 @@ func itemLine(i *granaryv1.SubscribeItem) string {
 		return plain(fmt.Sprintf("%s  %s #%d  %s  %s", timeText(m.GetTime()), i.GetGrain(), m.GetSeq(), lastPart(m.GetType()), clip(payload, most)))
 	}
 	r := i.GetRecord()
-	outcome := outcomeName(r.GetOutcome())
+	outcome := outcomeText(outcomeName(r.GetOutcome()))
 	if r.GetReason() != "" {
 		outcome += ": " + clip(r.GetReason(), most)
 	}

@@ -14,26 +14,24 @@ func (a *app) verifyCommand() *cobra.Command {
 	var dir string
 	cmd := &cobra.Command{
 		Use:   "verify --data-dir DIR",
-		Short: "check that a data folder is whole",
-		Long: `Reads a whole data folder, while no node runs on it, with a reader that shares no code with the one that wrote it.
-It checks every checksum, that the log of each shard is dense and its terms and fences right, that the turns run
-again give what was recorded and every snapshot, that sends arrived once, and that all derived keys are those that
-the log gives. It changes nothing. If something is wrong it says what and where, and the exit code is 1.
+		Short: "Check a data directory for corruption",
+		Long: `Checks a stopped node's data directory with an independent, read-only reader. It verifies checksums,
+log continuity, terms and fencing, replays every turn against the journal and snapshots, and checks that sends
+arrived once and that derived keys match the log. Exits 1 if it finds a problem.
 
-With -o json: an object with dir, nodeId, shards, files, bytes, entries, emptyEntries, changes, voidEntries, records
-(by type), grains, turns, unrun (by reason), unrunGrains, snapshots, sendsMatched, sendsPending, sendsUnchecked,
-shardsAbsent (those that other nodes of the cluster hold), keys, seconds, findings
-([{"shard", "index", "ordinal", "key", "file", "what"}], what does not apply left out) and findingsTotal.`,
+JSON output: dir, nodeId, shards, files, bytes, entries, emptyEntries, changes, voidEntries, records (by type),
+grains, turns, unrun (by reason), unrunGrains, snapshots, sendsMatched, sendsPending, sendsUnchecked, shardsAbsent
+(held by other nodes), keys, seconds, findings (shard, index, ordinal, key, file, what), findingsTotal.`,
 		Example: "  granary verify --data-dir ./data",
 		Args:    noArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if dir == "" {
-				return usageFailure(cmd, "%s needs the folder: --data-dir DIR", cmd.CommandPath())
+				return usageFailure(cmd, "%s requires --data-dir DIR", cmd.CommandPath())
 			}
 			return a.verify(cmd.Context(), dir)
 		},
 	}
-	cmd.Flags().StringVar(&dir, "data-dir", "", "`folder` to check")
+	cmd.Flags().StringVar(&dir, "data-dir", "", "data `directory` to check")
 	_ = cmd.MarkFlagDirname("data-dir")
 	return cmd
 }
@@ -49,19 +47,21 @@ func (a *app) verify(ctx context.Context, dir string) error {
 	}})
 	live.clear()
 	if err != nil {
-		return failed("granary verify --data-dir DIR, with the folder of a node that has stopped", "verify: %w", err)
+		return failed("pass the data directory of a stopped node to --data-dir", "verify: %w", err)
 	}
 	if err := a.showVerified(report); err != nil {
 		return err
 	}
 	if report.OtherLogic() {
-		return failed("a handler that computes something else needs a new version of its kind: raise it, and verify again; "+
+		return failed("if a handler changed, give its kind a new version and verify again; "+
 			"a renamed message needs Aliases; granary grain repair KIND/KEY repairs one grain; "+
-			"if no handler changed, keep a copy of the folder before anything else",
-			"verify: %s: the handlers of this binary do not come to what is stored in %s", several(report.Total, "finding"), dir)
+			"if no handler changed, back up the directory first",
+			"verify: %s: replay differs from the journal in %s: a handler changed or is not deterministic",
+			several(report.Total, "finding"), dir)
 	}
 	if !report.OK() {
-		return failed("keep a copy of the folder before anything else, and start no node on it", "verify: %s is not whole: %s", dir, several(report.Total, "finding"))
+		return failed("back up the directory and do not start a node on it; see docs/recovery.md",
+			"verify: %s is corrupt: %s", dir, several(report.Total, "finding"))
 	}
 	return nil
 }
@@ -124,34 +124,37 @@ func (a *app) showVerified(r *verify.Report) error {
 		return a.printJSON(verifiedOf(r))
 	}
 	for _, f := range r.Findings {
-		fmt.Fprintf(a.Out, "%s %s\n", a.screen.out.red("wrong:"), plain(f.String()))
+		fmt.Fprintf(a.Out, "%s %s\n", a.screen.out.red("problem:"), plain(f.String()))
 	}
 	if more := r.Total - uint64(len(r.Findings)); more > 0 {
-		fmt.Fprintf(a.Out, "… and %s\n", several(more, "further finding"))
+		fmt.Fprintf(a.Out, "… and %s\n", several(more, "more finding"))
 	}
-	verdict := a.screen.out.green("whole")
+	verdict := a.screen.out.green("intact")
 	switch {
 	case r.OtherLogic():
-		verdict = a.screen.out.red("whole, but its handlers come to something else")
+		verdict = a.screen.out.red("intact, but replay differs from the journal")
 	case !r.OK():
-		verdict = a.screen.out.red("not whole")
+		verdict = a.screen.out.red("corrupt")
 	}
 	shards := several(r.Shards, "shard")
 	if r.Absent > 0 {
-		shards = fmt.Sprintf("%s of %s; other nodes have the others", count(r.Shards-r.Absent), shards)
+		shards = fmt.Sprintf("%s of %s; the rest are on other nodes", count(r.Shards-r.Absent), shards)
 	}
 	figures := []figure{
-		{"folder", r.Dir + " is " + verdict},
+		{"directory", r.Dir + " is " + verdict},
 		{"log", fmt.Sprintf("%s entries in %s (%s empty, %s void)", count(r.Entries), shards, count(r.Empty), count(r.Void))},
 		{"records", breakdown(r.Records)},
-		{"turns", fmt.Sprintf("%s run again in %s, with %s", count(r.Turns), several(r.Grains, "grain"), several(r.Snapshots, "snapshot"))},
+		{"turns", fmt.Sprintf("%s replayed in %s, with %s", count(r.Turns), several(r.Grains, "grain"),
+			several(r.Snapshots, "snapshot"))},
 	}
 	if len(r.Unrun) > 0 {
-		figures = append(figures, figure{"not run", breakdown(r.Unrun) + "; cannot check " + several(r.UnrunGrains, "grain") + " from the beginning"})
+		figures = append(figures, figure{"not replayed",
+			breakdown(r.Unrun) + "; cannot check " + several(r.UnrunGrains, "grain") + " from the beginning"})
 	}
-	sends := fmt.Sprintf("%s arrived, %s still under way", count(r.SendsMatched), count(r.SendsPending))
+	sends := fmt.Sprintf("%s delivered, %s pending", count(r.SendsMatched), count(r.SendsPending))
 	if r.SendsUnchecked > 0 {
-		sends += fmt.Sprintf("; %s cannot be checked: the other side is on other nodes", count(r.SendsUnchecked))
+		sends += fmt.Sprintf("; %s not checked because the sender or receiver is on another node",
+			count(r.SendsUnchecked))
 	}
 	figures = append(figures,
 		figure{"sends", sends},
