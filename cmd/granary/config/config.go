@@ -65,7 +65,7 @@ const (
 )
 
 // clusterShards is how many shards a cluster of several nodes begins with: two for each core of all of them, rounded up to a power of
-// two, 16 to 256. Each has three replicas, so that a core has six or more to look after (docs/adr/0018).
+// two, 16 to 256. Each has three replicas, so that a core has six or more to look after (docs/adr/0017).
 func clusterShards(cores, nodes int) int {
 	n := max(cores, 1) * nodes * shardsPerCore
 	return min(max(1<<bits.Len(uint(n-1)), leastOfCluster), mostOfCluster)
