@@ -246,8 +246,9 @@ func (f *folder) fail(err error) error {
 func (f *folder) lacks(what string, version uint32) error {
 	return &failure{
 		outcome: LogicMissing,
-		err:     fmt.Errorf("%s version %d of the kind's logic, this binary has %d", what, version, f.kind.Version),
-		lack:    &Lack{Kind: f.kind.Name, Version: version, Have: f.kind.Version, Grains: 1},
+		err: fmt.Errorf("%s version %d of the kind's logic, but this binary has version %d", what, version,
+			f.kind.Version),
+		lack: &Lack{Kind: f.kind.Name, Version: version, Have: f.kind.Version, Grains: 1},
 	}
 }
 
@@ -262,7 +263,7 @@ func (f *folder) snapshot(at persistence.SnapshotPointer) (persistence.State, er
 		return base, f.fail(err)
 	}
 	if first.Logic > f.kind.Version {
-		return base, f.fail(f.lacks("its snapshot needs", first.Logic))
+		return base, f.fail(f.lacks("the snapshot needs", first.Logic))
 	}
 	base.Data = data
 	if first.Logic != 0 {
@@ -334,7 +335,7 @@ func (f *folder) collect(index, from, to uint64, all bool) ([]HistoryRecord, err
 		return nil, err
 	}
 	if found != to-from {
-		return nil, fmt.Errorf("%w: %d of the records %d to %d are there", entry.ErrCorrupt, found, from+1, to)
+		return nil, fmt.Errorf("%w: found only %d of records %d to %d", entry.ErrCorrupt, found, from+1, to)
 	}
 	slices.Reverse(tail)
 	return tail, nil

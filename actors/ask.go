@@ -97,7 +97,7 @@ func (s *Shard) awaits(b *Batch) bool {
 	if r.Duplicate { // the answer to a new event comes behind it
 		reply, err := s.storedReply(e.Kind.Name, e.Key, r.Seq, b.askedAt)
 		if err != nil {
-			r.Outcome, r.Reason = Corrupt, fmt.Sprintf("its reply cannot be read: %v", err)
+			r.Outcome, r.Reason = Corrupt, fmt.Sprintf("cannot read the event's reply: %v", err)
 			return false
 		}
 		if r.Reply = reply; reply != nil {
@@ -108,7 +108,8 @@ func (s *Shard) awaits(b *Batch) bool {
 		return false
 	}
 	if s.asks.count >= maxAsks {
-		r.Outcome, r.Reason = Overloaded, fmt.Sprintf("the event is journaled, but %d callers wait for deferred replies of this shard already; ask again with the same id", s.asks.count)
+		r.Outcome, r.Reason = Overloaded, fmt.Sprintf("the event is journaled, but %d callers are already waiting "+
+			"for deferred replies on this shard; ask again with the same id", s.asks.count)
 		return false
 	}
 	at := asked{e.Kind.Name, e.Key, r.Seq}
@@ -139,7 +140,8 @@ func (s *Shard) storedReply(kind, key string, seq uint64, at int64) ([]byte, err
 		return nil, err
 	}
 	if !more || rec.Type != entry.Answer || rec.Kind != kind || string(rec.Key) != key || rec.Seq != seq || len(rec.Reason) > 0 {
-		return nil, fmt.Errorf("index %d record %d: %w: it is not the answer to %s/%s seq %d", index, ordinal, entry.ErrCorrupt, kind, key, seq)
+		return nil, fmt.Errorf("index %d record %d: %w: expected the reply to %s/%s seq %d", index, ordinal,
+			entry.ErrCorrupt, kind, key, seq)
 	}
 	return replyOf(&rec)
 }
@@ -158,11 +160,12 @@ func (s *Shard) answerTo(m *Sent, fx *Effects) error {
 	var why string
 	to, seq, err := grains.ParseToken(string(m.Token))
 	if err != nil || to != (grains.Ref{Kind: at.kind, Key: at.key}) {
-		why = "the token names no event of this grain"
+		why = "the reply token matches no event of this grain"
 	} else {
 		rec.Seq, at.seq = seq, seq
 		if why, err = s.unanswerable(at, fx); err != nil {
-			return fmt.Errorf("shard %d: the reply to %s/%s seq %d cannot be taken in: %w", s.cfg.Shard, at.kind, at.key, seq, err)
+			return fmt.Errorf("shard %d: cannot deliver the reply to %s/%s seq %d: %w", s.cfg.Shard, at.kind, at.key,
+				seq, err)
 		}
 	}
 	s.room(fx)
@@ -180,7 +183,7 @@ func (s *Shard) answerTo(m *Sent, fx *Effects) error {
 // unanswerable tells why a reply to an event has no effect; "" when it has one. The event of a true token is committed,
 // for the token left its turn by a send; where there is one log, it is at least proposed.
 func (s *Shard) unanswerable(at asked, fx *Effects) (why string, err error) {
-	const before = "the event was answered before"
+	const before = "the event was already answered"
 	if s.asks.uncommitted[at] {
 		return before, nil
 	}
@@ -225,11 +228,11 @@ func (s *Shard) unanswerable(at asked, fx *Effects) (why string, err error) {
 	case err != nil:
 		return "", err
 	case event == nil:
-		return "", fmt.Errorf("%w: there is no record %d", entry.ErrCorrupt, at.seq)
+		return "", fmt.Errorf("%w: record %d not found", entry.ErrCorrupt, at.seq)
 	case !defers(event):
 		return "the event's turn did not defer its reply", nil
 	case event.Time < s.time-s.idWindow:
-		return "the event is older than ids are remembered, so that nobody can ask for it", nil
+		return "the event is older than the deduplication window, so its reply can no longer be requested", nil
 	}
 	if _, _, ok, err := s.index.Reply(grain, at.seq, event.Time, s.time); err != nil || ok {
 		return before, err
@@ -247,7 +250,7 @@ func (s *Shard) answered(rec *entry.Record, fx *Effects) {
 		r := &b.Results[0]
 		var err error
 		if r.Reply, err = replyOf(rec); err != nil {
-			r.Outcome, r.Reason = Corrupt, fmt.Sprintf("its reply cannot be read: %v", err)
+			r.Outcome, r.Reason = Corrupt, fmt.Sprintf("cannot read the event's reply: %v", err)
 		}
 		b.awaiting = false
 		s.asks.count--
@@ -274,7 +277,8 @@ func (s *Shard) giveUp(b *Batch, fx *Effects) {
 
 // loseAsks tells all who wait for a reply that it will not come from here.
 func (s *Shard) loseAsks(fx *Effects) {
-	s.leaveAsks(func(asked) bool { return true }, "the event is journaled, but the shard lost its leader before the reply came; ask again with the same id", fx)
+	s.leaveAsks(func(asked) bool { return true }, "the event is journaled, "+
+		"but the shard lost its leader before the reply arrived; ask again with the same id", fx)
 }
 
 // leaveAsks tells those who wait for the replies to some events that these will not come from here.

@@ -135,7 +135,8 @@ func (s *Shard) accept(now int64, p *producer, b *Batch, fx *Effects) bool {
 	case l.Epoch == p.Epoch && l.Previous == p.link && l.Previous != 0:
 		return true
 	case l.Epoch == p.Epoch || l.Previous != 0:
-		s.refuse(b, Gap, fmt.Sprintf("the batch follows sequence %d of producer %q in epoch %d, the shard has up to %d", l.Previous, l.Producer, l.Epoch, p.link), fx)
+		s.refuse(b, Gap, fmt.Sprintf("the batch follows sequence %d of producer %q in epoch %d, "+
+			"but the shard's last sequence is %d", l.Previous, l.Producer, l.Epoch, p.link), fx)
 		return false
 	}
 	// the first batch of a newer epoch: from now on an older stream of this producer is refused, also behind a crash
@@ -177,7 +178,8 @@ func (s *Shard) event(now int64, p *producer, b *Batch, i int, fx *Effects) erro
 			b.wait = max(b.wait, known.Index)
 			same := func(name string) bool { return known.Body == persistence.BodyHash(name, e.Payload) }
 			if !slices.ContainsFunc(e.Type.Names(), same) {
-				*r = Result{Outcome: Conflict, Deduplicated: true, Reason: fmt.Sprintf("id %q was published before with another body", e.ID)}
+				*r = Result{Outcome: Conflict, Deduplicated: true,
+					Reason: fmt.Sprintf("id %q was already published with a different body", e.ID)}
 				return nil
 			}
 			r.Duplicate = true
@@ -269,7 +271,8 @@ func (s *Shard) finish(b *Batch, fx *Effects) {
 			err = first(r, b, d, directory)
 		}
 		if err != nil {
-			*r = Result{Outcome: Corrupt, Duplicate: true, Deduplicated: true, Reason: fmt.Sprintf("its first result cannot be read: %v", err)}
+			*r = Result{Outcome: Corrupt, Duplicate: true, Deduplicated: true,
+				Reason: fmt.Sprintf("cannot read the event's original result: %v", err)}
 			at = 0
 			continue
 		}
@@ -303,7 +306,9 @@ func (s *Shard) search(e *Event, producer string) (found uint64, all bool, err e
 
 // neverHere is the result of an event below the watermark that is no repetition.
 func neverHere(sequence uint64) Result {
-	return Result{Outcome: Conflict, Deduplicated: true, Reason: fmt.Sprintf("sequence %d is not above the producer's watermark, and was not published to this shard before", sequence)}
+	return Result{Outcome: Conflict, Deduplicated: true,
+		Reason: fmt.Sprintf("sequence %d is at or below the producer's watermark but was never published to this "+
+			"shard", sequence)}
 }
 
 // first fills in the result that a duplicate had the first time.
@@ -327,7 +332,9 @@ func first(r *Result, b *Batch, d duplicate, directory *entry.Directory) error {
 			continue
 		}
 		if !slices.Contains(e.Type.Names(), rec.Event) || string(rec.Key) != e.Key || !bytes.Equal(rec.Payload, e.Payload) {
-			*r = Result{Outcome: Conflict, Deduplicated: true, Reason: fmt.Sprintf("it was published before, to %s/%s, with another body", rec.Kind, rec.Key)}
+			*r = Result{Outcome: Conflict, Deduplicated: true,
+				Reason: fmt.Sprintf("the event was already published to %s/%s with a different body", rec.Kind,
+					rec.Key)}
 			return nil
 		}
 		r.Seq, r.Position = rec.Seq, entry.Position{Index: d.index, Ordinal: rec.Ordinal}

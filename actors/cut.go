@@ -60,7 +60,7 @@ func (l Lack) String() string {
 	if l.Have == 0 {
 		have = "this binary does not have the kind"
 	}
-	return fmt.Sprintf("kind %q: %s version %d of its logic, %s", l.Kind, n, l.Version, have)
+	return fmt.Sprintf("kind %q: %s version %d, but %s", l.Kind, n, l.Version, have)
 }
 
 // Unfit is why a shard does not lead here although its group elected it.
@@ -74,7 +74,7 @@ func (u *Unfit) Error() string {
 	for _, l := range u.Lacks {
 		all = append(all, l.String())
 	}
-	return fmt.Sprintf("shard %d does not lead: %s", u.Shard, strings.Join(all, "; "))
+	return fmt.Sprintf("cannot lead shard %d: %s", u.Shard, strings.Join(all, "; "))
 }
 
 // planCuts finds the kinds whose journal has records of other versions than the catalog's. One that the catalog does not
@@ -306,5 +306,5 @@ func (s *Shard) absent() (Outcome, string, *Lack) {
 	if s.unfit != nil {
 		return LogicMissing, s.unfit.Error(), &s.unfit.Lacks[0]
 	}
-	return Unavailable, "the shard has no leader here", nil
+	return Unavailable, "this node does not lead the shard", nil
 }

@@ -109,7 +109,8 @@ func TestSnapshotOfOlderLogicIsTaken(t *testing.T) {
 	b := &actors.Batch{Events: []actors.Event{w.event("a", "+9", "")}}
 	w.publish(b)
 	w.settle()
-	if rd.Failed != actors.LogicMissing || !strings.Contains(rd.Why, "1 grain needs version 2 of its logic, this binary has version 1") {
+	if rd.Failed != actors.LogicMissing ||
+		!strings.Contains(rd.Why, "1 grain needs version 2, but this binary has version 1") {
 		t.Errorf("%v %s", rd.Failed, rd.Why)
 	}
 	for _, lack := range []*actors.Lack{rd.Lack, b.Lack} {
@@ -180,7 +181,8 @@ func TestRetiredKind(t *testing.T) {
 	r.commit(len(r.proposed))
 	w.publish(&actors.Batch{Events: []actors.Event{w.event("c", "+2", "")}})
 	r.idle() // cuts a
-	if retire(); r.unfit == nil || !strings.Contains(r.unfit.Error(), `kind "book": 1 grain needs version 1 of its logic, this binary does not have the kind; kind "book": 1 grain needs version 2`) {
+	if retire(); r.unfit == nil || !strings.Contains(r.unfit.Error(),
+		`kind "book": 1 grain needs version 1, but this binary does not have the kind; kind "book": 1 grain needs version 2`) {
 		t.Fatalf("%v", r.unfit)
 	}
 	w.catalog = bookCatalog(1000, 2, 1)

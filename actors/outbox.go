@@ -153,7 +153,7 @@ func (o *outbox) early(s *Shard, data []byte, fx *Effects) bool {
 		o.take(s, s.next, &o.record)
 	}
 	if err != nil {
-		panic(fmt.Errorf("shard %d: an entry that was just made cannot be read: %w", s.cfg.Shard, err))
+		panic(fmt.Errorf("shard %d: cannot decode a newly built entry: %w", s.cfg.Shard, err))
 	}
 	o.send(fx)
 	return true

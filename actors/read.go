@@ -163,7 +163,7 @@ func (s *Shard) getPast(g *Get) error {
 	}
 	seq := g.AtSeq
 	if seq > head.Seq {
-		return failf(OutOfRange, "%s/%s has %s, there is no seq %d", g.Kind.Name, g.Key, recordCount(head.Seq), seq)
+		return failf(OutOfRange, "%s/%s has %s; seq %d does not exist", g.Kind.Name, g.Key, recordCount(head.Seq), seq)
 	}
 	f := folder{shard: s, kind: g.Kind, key: []byte(g.Key), fetch: s.index.Directory}
 	if seq == 0 {

@@ -54,7 +54,8 @@ func (s *Shard) checkConf(e *raftpb.Entry, conf *raftpb.ConfState) error {
 		return nil
 	}
 	if err := s.index.Conf().Equivalent(conf); err != nil {
-		return fmt.Errorf("shard %d index %d: two configurations behind one entry: %w", s.cfg.Shard, e.GetIndex(), err)
+		return fmt.Errorf("shard %d index %d: conflicting Raft configurations after one entry: %w", s.cfg.Shard,
+			e.GetIndex(), err)
 	}
 	return nil
 }

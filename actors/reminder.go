@@ -115,12 +115,12 @@ func (s *Shard) fire(now int64, t *persistence.Timer, fx *Effects) error {
 	s.rec = entry.Record{Event: event, Payload: payload, Timer: t.ID, Time: s.advance(now, 0)}
 	why := ""
 	if !known {
-		why = fmt.Sprintf("there is no kind %q", kindName)
+		why = fmt.Sprintf("unknown kind %q", kindName)
 	}
 	if known {
 		e, takes := s.running(kind).Event(event)
 		if !takes {
-			why = fmt.Sprintf("kind %q takes no event %q", kindName, event)
+			why = fmt.Sprintf("kind %q has no handler for event %q", kindName, event)
 		} else if msg, err := e.Decode(payload); err != nil {
 			why = err.Error()
 		} else if _, err := s.turn(a, e, msg, grains.Ref{}, fx); err != nil {
@@ -142,7 +142,7 @@ func (s *Shard) fire(now int64, t *persistence.Timer, fx *Effects) error {
 func (s *Shard) holdBack(t *persistence.Timer, why error, fx *Effects) {
 	if len(s.reminders.stuck) >= maxStuck {
 		s.reminders.full = true
-		why = fmt.Errorf("more than %d reminders of this shard cannot fire, so that none does any more: %w", maxStuck, why)
+		why = fmt.Errorf("all reminders of this shard are paused because more than %d cannot fire: %w", maxStuck, why)
 	}
 	if s.reminders.stuck == nil {
 		s.reminders.stuck = map[string]bool{}

@@ -39,7 +39,7 @@ func TestReminderOfWhatIsGone(t *testing.T) {
 		catalog *grains.Catalog
 		why     string
 	}{
-		{bare, `there is no kind "book"`},
+		{bare, `unknown kind "book"`},
 		{other, `kind "book" takes no event "google.protobuf.StringValue"`},
 	} {
 		w := newWorld(t, 1, 1<<20, 1000)

@@ -55,7 +55,7 @@ func (f *folder) replayTurn(state proto.Message, r *HistoryRecord) error {
 	}
 	kind, ok := f.kind.At(r.Logic)
 	if !ok {
-		return f.lacks("it needs", r.Logic)
+		return f.lacks("the record needs", r.Logic)
 	}
 	out, err := f.rerun(kind, state, r)
 	if err == nil && !f.shard.sameOutcome(out, &r.Record) {

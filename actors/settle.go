@@ -114,7 +114,7 @@ func (s *Shard) settle(now int64, in *Settle, fx *Effects) {
 		return
 	}
 	if (in.Retry || in.Repair != nil) && s.pending > maxUncommitted {
-		s.failSettle(in, failf(Overloaded, "too much is uncommitted"), fx)
+		s.failSettle(in, failf(Overloaded, "the shard has too many uncommitted writes"), fx)
 		return
 	}
 	if in.Repair != nil {
@@ -167,11 +167,12 @@ func (s *Shard) retry(now int64, in *Settle, at persistence.DeadLetter, fx *Effe
 	}
 	e, ok := s.running(kind).Event(rec.Event)
 	if !ok {
-		return failf(Unrunnable, "version %d of kind %q takes no event %q", s.running(kind).Version, in.Kind, rec.Event)
+		return failf(Unrunnable, "version %d of kind %q has no handler for event %q", s.running(kind).Version, in.Kind,
+			rec.Event)
 	}
 	msg, err := e.Decode(rec.Payload)
 	if err != nil {
-		return failf(Unrunnable, "its payload cannot be decoded: %w", err)
+		return failf(Unrunnable, "cannot decode the payload: %w", err)
 	}
 	a, err := s.activate(kind, in.Key)
 	if err != nil {
@@ -212,30 +213,32 @@ func (s *Shard) landSettles(f *flight, fx *Effects) {
 // loseSettles answers those of one that may never be.
 func (s *Shard) loseSettles(f *flight, fx *Effects) {
 	for _, in := range f.settles {
-		s.failSettle(in, failf(Unavailable, "the shard lost its leader before the settlement was committed"), fx)
+		s.failSettle(in, failf(Unavailable, "the shard lost its leader before the resolution was committed"), fx)
 	}
 }
 
 // unsettled answers a settlement whose dead letter is not open.
 func (s *Shard) unsettled(in *Settle, l *DeadLetter, fx *Effects) {
 	if l.Open { // by now
-		s.failSettle(in, failf(Unavailable, "%s/%s #%d is a dead letter only since this was asked", l.Kind, l.Key, l.Seq), fx)
+		s.failSettle(in,
+			failf(Unavailable, "%s/%s #%d became a dead letter after this request was made", l.Kind, l.Key, l.Seq), fx)
 		return
 	}
 	in.Letter = l
-	s.failSettle(in, failf(NotOpen, "%s/%s #%d is settled: it was %s", l.Kind, l.Key, l.Seq, l.how()), fx)
+	s.failSettle(in, failf(NotOpen, "%s/%s #%d is already resolved: it was %s", l.Kind, l.Key, l.Seq, l.how()), fx)
 }
 
 // how says in words how a dead letter was settled.
 func (l *DeadLetter) how() string {
-	became := map[entry.Type]string{entry.Input: "folded", entry.Void: "rejected", entry.DeadLetter: "dead-lettered again"}
+	became := map[entry.Type]string{entry.Input: "applied", entry.Void: "rejected",
+		entry.DeadLetter: "dead-lettered again"}
 	switch {
 	case l.RetriedAs != 0:
 		return fmt.Sprintf("retried as #%d, which was %s", l.RetriedAs, became[l.Became])
 	case l.Settled != "":
 		return l.Settled
 	}
-	return "retried or dropped, long ago"
+	return "retried or dropped long ago"
 }
 
 // letterAt reads the record of an open dead letter.
@@ -253,7 +256,7 @@ func (s *Shard) letterAt(at persistence.DeadLetter) (rec entry.Record, err error
 	}
 	more, err := r.Next(&rec)
 	if err == nil && (!more || rec.Type != entry.DeadLetter || rec.Kind != at.Kind || string(rec.Key) != at.Key || rec.Seq != at.Seq) {
-		err = fmt.Errorf("%w: it is not at index %d, record %d", entry.ErrCorrupt, at.Index, at.Ordinal)
+		err = fmt.Errorf("%w: dead letter not found at index %d, record %d", entry.ErrCorrupt, at.Index, at.Ordinal)
 	}
 	if err != nil {
 		return fail(err)
@@ -273,7 +276,7 @@ func (s *Shard) readLetters(l *DeadLetters) (err error) {
 	for _, at := range l.Read {
 		rec, err := s.letterAt(at)
 		if err != nil { // the others must be seen
-			l.Summaries = append(l.Summaries, DeadLetterSummary{Reason: "its record cannot be read: " + err.Error()})
+			l.Summaries = append(l.Summaries, DeadLetterSummary{Reason: "cannot read the record: " + err.Error()})
 			continue
 		}
 		sum := DeadLetterSummary{Event: rec.Event, Reason: string(rec.Reason)}
@@ -304,7 +307,7 @@ func (s *Shard) readLetter(l *DeadLetter) error {
 		return f.fail(err)
 	}
 	if l.Seq == 0 || l.Seq > head.Seq {
-		return failf(NotFound, "%s/%s has %s, there is no #%d", l.Kind, l.Key, recordCount(head.Seq), l.Seq)
+		return failf(NotFound, "%s/%s has %s; #%d does not exist", l.Kind, l.Key, recordCount(head.Seq), l.Seq)
 	}
 	_, above, err := s.index.Snapshots(grain, l.Seq)
 	if err != nil {
@@ -322,11 +325,11 @@ func (s *Shard) readLetter(l *DeadLetter) error {
 		if tail[0].Type == entry.Replacement {
 			return failf(NotFound, "%s/%s #%d is a state replacement, not a dead letter", l.Kind, l.Key, l.Seq)
 		}
-		became := "folded"
+		became := "applied"
 		if tail[0].Type == entry.Void {
 			became = "rejected"
 		}
-		return failf(NotFound, "%s/%s #%d is no dead letter: its event was %s", l.Kind, l.Key, l.Seq, became)
+		return failf(NotFound, "%s/%s #%d is not a dead letter: its event was %s", l.Kind, l.Key, l.Seq, became)
 	}
 	l.Record, l.Lineage = tail[0], s.index.LineageOf(tail[0].Index)
 	if err := s.readSettlement(l, head); err != nil {

@@ -58,7 +58,7 @@ func (s *Shard) gave(kind string, key []byte) bool {
 }
 
 // errGave is what is said of a grain that is not here any more.
-const errGave = "the shard was split, and another one has the grain now"
+const errGave = "the shard was split and the grain now belongs to another shard"
 
 // gaveAny tells whether a batch has an event for a grain that is another shard's.
 func (s *Shard) gaveAny(b *Batch) bool {
@@ -110,7 +110,7 @@ func (s *Shard) halved(d entry.Division, index uint64, fx *Effects) error {
 		}
 	}
 	s.leaveAsks(func(at asked) bool { return s.gave(at.kind, []byte(at.key)) },
-		"the event is journaled, but its shard was split before the reply came; ask again with the same id", fx)
+		"the event is journaled, but its shard was split before the reply arrived; ask again with the same id", fx)
 	return nil
 }
 

@@ -73,6 +73,6 @@ func (s *Shard) giveUpRead(r *Read, fx *Effects) {
 	} else {
 		return // it was answered
 	}
-	r.Failed, r.Why = Unavailable, "it was given up"
+	r.Failed, r.Why = Unavailable, "the request was canceled"
 	fx.Reads = append(fx.Reads, r)
 }

@@ -47,7 +47,7 @@ func (s *Shard) run(a *activation, e *grains.EventType, in grains.Input, msg pro
 	}
 	a.mailbox.PostUserMessage(&s.message)
 	if !s.message.handled {
-		return grains.Outcome{Err: fmt.Errorf("the activation of %v did not take its turn", a.name)}
+		return grains.Outcome{Err: fmt.Errorf("the activation of %v did not run its turn", a.name)}
 	}
 	return s.message.outcome
 }
@@ -240,14 +240,14 @@ func (s *Shard) sent(now int64, in *Inbound, m *Sent, fx *Effects) error {
 	}
 	kind, ok := s.cfg.Catalog.Kind(m.Kind)
 	if !ok {
-		return s.deadLetter(m, nil, fmt.Sprintf("there is no kind %q", m.Kind), fx)
+		return s.deadLetter(m, nil, fmt.Sprintf("unknown kind %q", m.Kind), fx)
 	}
 	e, ok := s.running(kind).Event(m.Event)
 	if !ok {
-		return s.deadLetter(m, kind, fmt.Sprintf("kind %q takes no event %q", m.Kind, m.Event), fx)
+		return s.deadLetter(m, kind, fmt.Sprintf("kind %q has no handler for event %q", m.Kind, m.Event), fx)
 	}
 	if s.rec.Hops > maxHops {
-		return s.deadLetter(m, kind, fmt.Sprintf("more than %d sends follow from one event", maxHops), fx)
+		return s.deadLetter(m, kind, fmt.Sprintf("the chain of sends from one event exceeds %d hops", maxHops), fx)
 	}
 	msg, err := e.Decode(m.Payload)
 	if err != nil {
@@ -262,7 +262,7 @@ func (s *Shard) sent(now int64, in *Inbound, m *Sent, fx *Effects) error {
 	}
 	if err != nil {
 		// a replica with intact storage can still apply the send
-		return fmt.Errorf("a send to %s/%s cannot be taken in: %w", m.Kind, m.Key, err)
+		return fmt.Errorf("cannot deliver a send to %s/%s: %w", m.Kind, m.Key, err)
 	}
 	if _, err = s.turn(a, e, msg, grains.Ref{Kind: m.SenderKind, Key: string(m.SenderKey)}, fx); err != nil {
 		return fmt.Errorf("shard %d: %s/%s: %w", s.cfg.Shard, m.Kind, m.Key, err)

@@ -50,7 +50,7 @@ func (s *Store) Clone(from, to uint64, goOn func() bool) (*Clone, error) {
 	}
 	if at.index == 0 {
 		if err := s.copyShard(from, to, goOn); err != nil {
-			return nil, fmt.Errorf("shard %d cannot be made of shard %d: %w", to, from, err)
+			return nil, fmt.Errorf("cannot create shard %d from shard %d: %w", to, from, err)
 		}
 	}
 	c := &Clone{store: s, from: from, to: to}
@@ -93,7 +93,7 @@ func (c *Clone) Applied() uint64 { return c.index.at.index }
 func (c *Clone) Follow(upto uint64) error {
 	for c.index.at.index < upto && !c.Born() {
 		if err := c.some(upto); err != nil {
-			return fmt.Errorf("shard %d, made of shard %d: %w", c.to, c.from, err)
+			return fmt.Errorf("shard %d, split from shard %d: %w", c.to, c.from, err)
 		}
 	}
 	return nil
@@ -186,7 +186,7 @@ func (s *Store) SplitsOff() (all []SplitOff, err error) {
 			return nil, fmt.Errorf("shard %d: %w", shard, err)
 		}
 		if len(d.before) == 0 {
-			return nil, fmt.Errorf("shard %d: %w: nothing says which shard it was made of", shard, entry.ErrCorrupt)
+			return nil, fmt.Errorf("shard %d: %w: its parent shard is not recorded", shard, entry.ErrCorrupt)
 		}
 		from := d.before[len(d.before)-1]
 		all = append(all, SplitOff{Shard: shard, From: from.lineage, Index: from.last, First: d.first})
@@ -206,7 +206,7 @@ func (s *Store) Unmake(shard uint64) error {
 		return fmt.Errorf("shard %d: %w", shard, err)
 	}
 	if err := s.excise(nil, lower, upper); err != nil {
-		return fmt.Errorf("shard %d: its space cannot be freed: %w", shard, damage(err))
+		return fmt.Errorf("shard %d: cannot reclaim disk space: %w", shard, damage(err))
 	}
 	return nil
 }

@@ -22,7 +22,7 @@ func NextConf(before *raftpb.ConfState, typ raftpb.EntryType, data []byte) (*raf
 	// what a change costs in memory does not depend on these limits
 	c := confchange.Changer{Tracker: tracker.MakeProgressTracker(1, 0), LastIndex: 1}
 	if c.Tracker.Config, c.Tracker.Progress, err = confchange.Restore(c, before); err != nil {
-		return nil, fmt.Errorf("the configuration before it: %w", err)
+		return nil, fmt.Errorf("previous Raft configuration: %w", err)
 	}
 	if change.LeaveJoint() {
 		c.Tracker.Config, c.Tracker.Progress, err = c.LeaveJoint()
@@ -32,7 +32,7 @@ func NextConf(before *raftpb.ConfState, typ raftpb.EntryType, data []byte) (*raf
 		c.Tracker.Config, c.Tracker.Progress, err = c.Simple(change.Changes...)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("the configuration does not allow it: %w", err)
+		return nil, fmt.Errorf("invalid Raft configuration change: %w", err)
 	}
 	return c.Tracker.ConfState(), nil
 }
@@ -44,23 +44,23 @@ func DecodeChange(typ raftpb.EntryType, data []byte) (*raftpb.ConfChangeV2, erro
 	case raftpb.EntryConfChange:
 		v1 := &raftpb.ConfChange{}
 		if err := proto.Unmarshal(data, v1); err != nil {
-			return nil, fmt.Errorf("%w: change of the configuration: %w", entry.ErrCorrupt, err)
+			return nil, fmt.Errorf("%w: Raft configuration change: %w", entry.ErrCorrupt, err)
 		}
 		change = v1
 	case raftpb.EntryConfChangeV2:
 		v2 := &raftpb.ConfChangeV2{}
 		if err := proto.Unmarshal(data, v2); err != nil {
-			return nil, fmt.Errorf("%w: change of the configuration: %w", entry.ErrCorrupt, err)
+			return nil, fmt.Errorf("%w: Raft configuration change: %w", entry.ErrCorrupt, err)
 		}
 		change = v2
 	default:
-		return nil, fmt.Errorf("entry type %v of Raft: %w", typ, entry.ErrTooNew)
+		return nil, fmt.Errorf("Raft entry type %v: %w", typ, entry.ErrTooNew)
 	}
 	v2 := change.AsV2()
 	switch v2.GetTransition() { // Raft would panic
 	case raftpb.ConfChangeTransitionAuto, raftpb.ConfChangeTransitionJointImplicit, raftpb.ConfChangeTransitionJointExplicit:
 	default:
-		return nil, fmt.Errorf("transition %v of a configuration: %w", v2.GetTransition(), entry.ErrTooNew)
+		return nil, fmt.Errorf("Raft configuration transition %v: %w", v2.GetTransition(), entry.ErrTooNew)
 	}
 	return v2, nil
 }

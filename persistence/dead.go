@@ -100,7 +100,7 @@ func decodeDead(v []byte) (d deadLetter, err error) {
 	f := values{buf: v}
 	d.index, d.ordinal, d.time = f.uv(), uint32(f.uv()), int64(f.uv())
 	if f.bad || len(f.buf) != 0 {
-		return d, fmt.Errorf("dead: %w", entry.ErrCorrupt)
+		return d, fmt.Errorf("dead letter index: %w", entry.ErrCorrupt)
 	}
 	return d, nil
 }
@@ -164,7 +164,7 @@ func (x *Index) DeadLetters(kind, prefix string, after DeadLetter, limit int) ([
 		grain, seq, ok := cutDeadName(f.name)
 		_, rest, ok2 := strings.Cut(grain, "\x00")
 		if d.Kind, d.Key, _ = strings.Cut(rest, "\x00"); !ok || !ok2 {
-			return nil, fmt.Errorf("dead: %w", entry.ErrCorrupt)
+			return nil, fmt.Errorf("dead letter index: %w", entry.ErrCorrupt)
 		}
 		d.Seq = seq
 		out = append(out, d)

@@ -56,7 +56,7 @@ func decodeDescent(v []byte) (d descent, err error) {
 	}
 	d.divided, d.first, d.last, d.gave = true, f.fixed64(), f.fixed64(), f.uv()
 	if f.bad || len(f.buf) != 0 || d.first > d.last {
-		return descent{}, fmt.Errorf("descent: %w", entry.ErrCorrupt)
+		return descent{}, fmt.Errorf("split ancestry: %w", entry.ErrCorrupt)
 	}
 	return d, nil
 }
@@ -103,7 +103,8 @@ func (x *Index) divide(index uint64, r *entry.Record) error {
 		return err
 	}
 	if own := &x.descent; own.divided && (own.first != d.First || own.last != d.Last) {
-		return fmt.Errorf("%w: the shard has the hashes from %016x to %016x, and is split as if it had those from %016x to %016x", entry.ErrCorrupt, own.first, own.last, d.First, d.Last)
+		return fmt.Errorf("%w: the shard has hash range %016x to %016x, but the split record expects %016x to %016x",
+			entry.ErrCorrupt, own.first, own.last, d.First, d.Last)
 	}
 	next := descent{before: x.descent.before, divided: true, first: d.First, last: d.Middle - 1, gave: d.Shard}
 	if d.Shard == x.shard {

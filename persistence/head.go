@@ -178,7 +178,7 @@ func DecodeState(v []byte) (s State, err error) {
 	}
 	s.Data = f.buf[:len(f.buf)-8]
 	if binary.LittleEndian.Uint64(f.buf[len(s.Data):]) != stateDigest(s.Seq, s.Data) {
-		return State{}, fmt.Errorf("state: %w: its digest does not match", entry.ErrCorrupt)
+		return State{}, fmt.Errorf("state: %w: digest mismatch", entry.ErrCorrupt)
 	}
 	return s, nil
 }

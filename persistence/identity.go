@@ -26,7 +26,7 @@ const (
 
 // ErrIdentity is the error of a change to what a store is that it must not make: it belongs to another cluster, is another
 // node, or gave its vote away.
-var ErrIdentity = errors.New("this data folder is somebody else's")
+var ErrIdentity = errors.New("data directory identity mismatch")
 
 // Identity is what a store knows of itself.
 type Identity struct {
@@ -57,9 +57,9 @@ type Identity struct {
 func (o *Options) checkIdentity() error {
 	switch {
 	case o.Unregistered && o.NodeID != 0:
-		return fmt.Errorf("a store that is not registered yet cannot be node %d", o.NodeID)
+		return fmt.Errorf("an unregistered store cannot be node %d", o.NodeID)
 	case o.NodeID > MaxNodeID:
-		return fmt.Errorf("node id %d: at most %d", o.NodeID, uint64(MaxNodeID))
+		return fmt.Errorf("node id %d: must be at most %d", o.NodeID, uint64(MaxNodeID))
 	case o.NodeID == 0 && !o.Unregistered:
 		o.NodeID = 1
 	}
@@ -72,7 +72,7 @@ func (o *Options) checkIdentity() error {
 // checkStoreID refuses what is not 16 bytes as small hexadecimal digits.
 func checkStoreID(id string) error {
 	if b, err := hex.DecodeString(id); err != nil || len(b) != 16 || hex.EncodeToString(b) != id {
-		return fmt.Errorf("store id %q: must be 32 small hexadecimal digits", id)
+		return fmt.Errorf("store id %q: must be 32 lowercase hexadecimal digits", id)
 	}
 	return nil
 }
@@ -81,13 +81,13 @@ func checkStoreID(id string) error {
 func (s *Store) identify(o Options) error {
 	v, err := s.get(key(0, keyNode))
 	if err != nil {
-		return fmt.Errorf("its identity cannot be read: %w", err)
+		return fmt.Errorf("cannot read the store identity: %w", err)
 	}
 	id := Identity{Format: firstFormat, GoArch: runtime.GOARCH, Shards: o.Shards, NodeID: o.NodeID}
 	if v != nil {
 		id = Identity{}
 		if err := json.Unmarshal(v, &id); err != nil {
-			return fmt.Errorf("its identity cannot be read: %w", err)
+			return fmt.Errorf("cannot read the store identity: %w", err)
 		}
 		if err := id.check(); err != nil {
 			return err
@@ -107,10 +107,11 @@ func (id *Identity) check() error {
 		return fmt.Errorf("written by a later version of Granary (format %d; this one reads up to %d)", id.Format, StoreFormat)
 	}
 	if n := id.Shards; n < 1 || id.SplitOff < 0 || id.SplitOff > maxShards || n&(n-1) != 0 || id.NodeID > MaxNodeID || id.NodeID == 0 && id.BootEpoch == 0 {
-		return fmt.Errorf("its identity cannot be read: %w: %d shards, node %d", entry.ErrCorrupt, n, id.NodeID)
+		return fmt.Errorf("cannot read the store identity: %w: %d shards, node %d", entry.ErrCorrupt, n, id.NodeID)
 	}
 	if id.GoArch != runtime.GOARCH {
-		return fmt.Errorf("written on %s; this is %s, whose floating-point results may differ", id.GoArch, runtime.GOARCH)
+		return fmt.Errorf("written on %s, but this binary is built for %s, where floating-point results may differ",
+			id.GoArch, runtime.GOARCH)
 	}
 	return nil
 }
@@ -127,7 +128,7 @@ func (s *Store) Identity() Identity {
 // SplitOff tells the store, durably, that there are shards up to an id, which may be above those it was made with.
 func (s *Store) SplitOff(upto uint64) error {
 	if upto > maxShards {
-		return fmt.Errorf("shard %d: there are %d at most", upto, maxShards)
+		return fmt.Errorf("shard %d exceeds the limit of %d shards", upto, maxShards)
 	}
 	return s.change(func(id *Identity) (bool, error) {
 		if n := int(upto) - id.Shards; n > id.SplitOff {
@@ -148,7 +149,7 @@ func (s *Store) setIdentity(id Identity) error {
 		return err
 	}
 	if err := s.db.Set(key(0, keyNode), v, pebble.Sync); err != nil {
-		return fmt.Errorf("its identity cannot be written: %w", err)
+		return fmt.Errorf("cannot write the store identity: %w", err)
 	}
 	s.id = id
 	s.last.Store(uint64(id.Shards + id.SplitOff))
@@ -175,22 +176,23 @@ func (s *Store) change(fn func(id *Identity) (bool, error)) error {
 func (s *Store) Join(cluster uint64, name string, node uint64, shards int) error {
 	switch {
 	case shards < 1 || shards&(shards-1) != 0:
-		return fmt.Errorf("a cluster has a power of two of shards, not %d", shards)
+		return fmt.Errorf("the number of shards must be a power of two, not %d", shards)
 	case cluster == 0:
-		return errors.New("a cluster has an id other than 0")
+		return errors.New("the cluster id must not be 0")
 	case name == "" || len(name) > maxClusterName:
-		return fmt.Errorf("the name of a cluster has 1 to %d bytes, not %d", maxClusterName, len(name))
+		return fmt.Errorf("the cluster name must be 1 to %d bytes, not %d", maxClusterName, len(name))
 	case node == 0 || node > MaxNodeID:
 		return fmt.Errorf("node id %d: must be from 1 to %d", node, uint64(MaxNodeID))
 	}
 	return s.change(func(id *Identity) (bool, error) {
 		switch {
 		case id.ClusterID != 0 && id.ClusterID != cluster:
-			return false, fmt.Errorf("%w: it belongs to the cluster %q (%016x), not to %q (%016x)", ErrIdentity, id.ClusterName, id.ClusterID, name, cluster)
+			return false, fmt.Errorf("%w: it belongs to cluster %q (%016x), not %q (%016x)", ErrIdentity,
+				id.ClusterName, id.ClusterID, name, cluster)
 		case id.ClusterID != 0 && id.ClusterName != name:
 			return false, fmt.Errorf("%w: its cluster %016x is called %q, not %q", ErrIdentity, cluster, id.ClusterName, name)
 		case id.NodeID != 0 && id.NodeID != node && id.ClusterID != 0:
-			return false, fmt.Errorf("%w: it is node %d of the cluster %q, not node %d", ErrIdentity, id.NodeID, name, node)
+			return false, fmt.Errorf("%w: it is node %d of cluster %q, not node %d", ErrIdentity, id.NodeID, name, node)
 		case id.ClusterID != 0 && id.NodeID == node:
 			return false, nil
 		case id.NodeID != 0 && id.NodeID != node:
@@ -208,7 +210,8 @@ func (s *Store) Join(cluster uint64, name string, node uint64, shards int) error
 				return false, err
 			}
 			if used {
-				return false, fmt.Errorf("%w: it has %d shards, and the cluster %q has %d", ErrIdentity, id.Shards, name, shards)
+				return false,
+					fmt.Errorf("%w: it has %d shards, but cluster %q has %d", ErrIdentity, id.Shards, name, shards)
 			}
 			id.Shards, s.shards = shards, shards
 		}
@@ -242,9 +245,11 @@ func (s *Store) Vote(store string, withdrawn ...string) error {
 		case id.ClusterID == 0 && id.BirthVote == id.StoreID && store < id.StoreID:
 		case id.ClusterID == 0 && id.BirthVote != id.StoreID && slices.Contains(withdrawn, id.BirthVote):
 		case id.BirthVote != "":
-			return false, fmt.Errorf("%w: its birth vote is that of the store %s, and not to be had by %s", ErrIdentity, id.BirthVote, store)
+			return false, fmt.Errorf("%w: it gave its bootstrap vote to store %s and cannot vote for %s", ErrIdentity,
+				id.BirthVote, store)
 		case id.ClusterID != 0:
-			return false, fmt.Errorf("%w: it belongs to the cluster %q, and has no birth vote to give", ErrIdentity, id.ClusterName)
+			return false, fmt.Errorf("%w: it already belongs to cluster %q and cannot vote in a bootstrap",
+				ErrIdentity, id.ClusterName)
 		}
 		id.BirthVote = store
 		return true, nil
@@ -255,11 +260,11 @@ func (s *Store) Vote(store string, withdrawn ...string) error {
 // not written again.
 func (s *Store) SetPeers(peers []string) error {
 	if len(peers) > MaxPeers {
-		return fmt.Errorf("%d peers: at most %d are remembered", len(peers), MaxPeers)
+		return fmt.Errorf("%d peers: at most %d can be stored", len(peers), MaxPeers)
 	}
 	for _, p := range peers {
 		if p == "" || len(p) > MaxPeerBytes {
-			return fmt.Errorf("a peer of %d bytes: must be 1 to %d", len(p), MaxPeerBytes)
+			return fmt.Errorf("peer address of %d bytes: must be 1 to %d", len(p), MaxPeerBytes)
 		}
 	}
 	return s.change(func(id *Identity) (bool, error) {

@@ -90,10 +90,10 @@ type Image struct {
 }
 
 // ErrNoImage is the error of a shard that has nothing applied yet, and so nothing to make an image of.
-var ErrNoImage = errors.New("nothing was applied yet, so there is nothing to make an image of")
+var ErrNoImage = errors.New("cannot create a Raft snapshot: no entry has been applied yet")
 
 // ErrImageClosed is the error of an image that was closed while it was written.
-var ErrImageClosed = errors.New("the image was closed")
+var ErrImageClosed = errors.New("the Raft snapshot was closed")
 
 // span is all keys of a shard.
 func span(shard uint64) (lower, upper []byte) {
@@ -141,7 +141,7 @@ func (s *Store) Image(shard uint64) (*Image, error) {
 	}
 	size, err := s.db.EstimateDiskUsage(lower, upper)
 	if err != nil {
-		return fail(fmt.Errorf("shard %d: its size cannot be told: %w", shard, damage(err)))
+		return fail(fmt.Errorf("shard %d: cannot estimate its size: %w", shard, damage(err)))
 	}
 	m.meta = imageMeta(shard, m.at, size)
 	return m, nil
@@ -176,7 +176,7 @@ func (m *Image) begin() error {
 	case m.closed:
 		return fmt.Errorf("shard %d: %w", m.shard, ErrImageClosed)
 	case m.begun:
-		return fmt.Errorf("shard %d: the image was written before", m.shard)
+		return fmt.Errorf("shard %d: the Raft snapshot was already written", m.shard)
 	}
 	m.begun = true
 	m.busy.Add(1)
@@ -203,7 +203,7 @@ func (m *Image) Write(next func(chunk []byte) error) error {
 		err = w.out.err
 	}
 	if err != nil {
-		return fmt.Errorf("shard %d: image at index %d: %w", m.shard, m.at.index, err)
+		return fmt.Errorf("shard %d: Raft snapshot at index %d: %w", m.shard, m.at.index, err)
 	}
 	return nil
 }
@@ -348,7 +348,7 @@ type chunker struct {
 }
 
 // errGone is the error of a table that is given up.
-var errGone = errors.New("given up")
+var errGone = errors.New("aborted")
 
 // Write implements objstorage.Writable.
 func (c *chunker) Write(p []byte) error {

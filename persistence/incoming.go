@@ -25,10 +25,10 @@ const incomingDir = "incoming"
 const syncEvery = 1 << 20
 
 // ErrImageNotNeeded is the error of an image whose entries are all in the log of its receiver already.
-var ErrImageNotNeeded = errors.New("the image is not needed")
+var ErrImageNotNeeded = errors.New("the Raft snapshot is not needed")
 
 // ErrNoRoom is the error of an image that does not fit on the disk.
-var ErrNoRoom = errors.New("not enough room on the disk")
+var ErrNoRoom = errors.New("not enough disk space")
 
 // Incoming is an image that is being received: tables in a folder of their own, of which the shard sees nothing until
 // [Incoming.Install]. It belongs to one goroutine; only [Incoming.Received] may be called from any.
@@ -70,7 +70,7 @@ func (s *Store) NewIncoming(shard uint64) (*Incoming, error) {
 	in := &Incoming{store: s, shard: shard, Rest: func() error { return nil }}
 	in.dir = s.fs.PathJoin(s.dir, incomingDir, fmt.Sprintf("%d-%d", shard, s.incoming.Add(1)))
 	if err := s.fs.MkdirAll(in.dir, 0o755); err != nil {
-		return nil, fmt.Errorf("shard %d: no folder for an image can be made: %w", shard, err)
+		return nil, fmt.Errorf("shard %d: cannot create a directory for the Raft snapshot: %w", shard, err)
 	}
 	return in, nil
 }
@@ -88,7 +88,7 @@ func (in *Incoming) Complete() bool { return in.ended && in.err == nil && !in.ov
 // is left of what was received, and every later call fails with the same.
 func (in *Incoming) Write(chunk []byte) error {
 	if in.err == nil && in.over {
-		in.err = fmt.Errorf("shard %d: the image was given up", in.shard)
+		in.err = fmt.Errorf("shard %d: the Raft snapshot was aborted", in.shard)
 	}
 	if in.err != nil {
 		return in.err
@@ -106,7 +106,7 @@ func (in *Incoming) Write(chunk []byte) error {
 
 // fail gives the image up.
 func (in *Incoming) fail(err error) error {
-	in.err = fmt.Errorf("shard %d: image: %w", in.shard, err)
+	in.err = fmt.Errorf("shard %d: Raft snapshot: %w", in.shard, err)
 	if err := in.Abort(); err != nil {
 		in.err = errors.Join(in.err, err)
 	}
@@ -124,21 +124,21 @@ func (in *Incoming) Abort() error {
 		in.file = nil
 	}
 	if err := in.store.fs.RemoveAll(in.dir); err != nil {
-		return fmt.Errorf("shard %d: what came of an image cannot be removed: %w", in.shard, err)
+		return fmt.Errorf("shard %d: cannot remove a partial Raft snapshot: %w", in.shard, err)
 	}
 	return nil
 }
 
 func (in *Incoming) write(chunk []byte) error {
 	if len(chunk) < 2 || len(chunk) > MaxImageChunk {
-		return fmt.Errorf("%w: a chunk of %d bytes", entry.ErrCorrupt, len(chunk))
+		return fmt.Errorf("%w: invalid chunk size of %d bytes", entry.ErrCorrupt, len(chunk))
 	}
 	kind, body := chunk[0], chunk[1:]
 	switch {
 	case kind == 0 || kind > chunkEnd:
 		return fmt.Errorf("chunk type %d: %w", kind, entry.ErrTooNew)
 	case in.begun == (kind == chunkBegin) || in.ended:
-		return fmt.Errorf("%w: a chunk of type %d out of its turn", entry.ErrCorrupt, kind)
+		return fmt.Errorf("%w: out-of-order chunk of type %d", entry.ErrCorrupt, kind)
 	}
 	switch kind {
 	case chunkBegin:
@@ -156,18 +156,18 @@ func (in *Incoming) begin(body []byte) error {
 	f := values{buf: body}
 	format, shard, bytes := f.uv(), f.uv(), f.uv()
 	if !f.bad && format > imageFormat {
-		return fmt.Errorf("image format %d: %w", format, entry.ErrTooNew)
+		return fmt.Errorf("Raft snapshot format %d: %w", format, entry.ErrTooNew)
 	}
 	value := append([]byte(nil), f.buf...)
 	at, err := decodeApplied(value)
 	if f.bad || format == 0 || err != nil || at.index == 0 {
-		return fmt.Errorf("%w: its first chunk is not readable", entry.ErrCorrupt)
+		return fmt.Errorf("%w: cannot decode the first chunk", entry.ErrCorrupt)
 	}
 	if shard != in.shard {
-		return fmt.Errorf("it is of shard %d", shard)
+		return fmt.Errorf("it belongs to shard %d", shard)
 	}
 	if at.floor != 0 {
-		return fmt.Errorf("its log begins behind index %d: %w", at.floor, entry.ErrTooNew)
+		return fmt.Errorf("its log begins after index %d: %w", at.floor, entry.ErrTooNew)
 	}
 	in.begun, in.meta = true, imageMeta(shard, at, bytes)
 	in.check = inspector{shard: shard, want: at, applied: value}
@@ -182,10 +182,11 @@ func (in *Incoming) room(bytes uint64) error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("the room on the disk cannot be told: %w", err)
+		return fmt.Errorf("cannot read free disk space: %w", err)
 	}
 	if u.AvailBytes < bytes+s.reserve {
-		return fmt.Errorf("%w: it needs %d MiB beside the reserve of %d MiB, and the disk of %s has %d MiB free", ErrNoRoom,
+		return fmt.Errorf("%w: %d MiB are needed in addition to the reserve of %d MiB, "+
+			"but the disk of %s has %d MiB free", ErrNoRoom,
 			(bytes+1<<20-1)>>20, s.reserve>>20, s.dir, u.AvailBytes>>20)
 	}
 	return nil
@@ -203,12 +204,12 @@ func (in *Incoming) data(body []byte) error {
 		in.digest.Reset()
 	}
 	if in.size += uint64(len(body)); in.size > maxIncomingTable {
-		return fmt.Errorf("%w: table %d has more than %d MiB", entry.ErrCorrupt, len(in.paths), uint64(maxIncomingTable)>>20)
+		return fmt.Errorf("%w: table %d exceeds %d MiB", entry.ErrCorrupt, len(in.paths), uint64(maxIncomingTable)>>20)
 	}
 	_, _ = in.digest.Write(body)
 	in.buf = append(in.buf[:0], body...) // a file may change what it is given
 	if _, err := in.file.Write(in.buf); err != nil {
-		return fmt.Errorf("table %d cannot be written: %w", len(in.paths), err)
+		return fmt.Errorf("cannot write table %d: %w", len(in.paths), err)
 	}
 	return nil
 }
@@ -218,7 +219,7 @@ func (in *Incoming) create(name string) error {
 	path := in.store.fs.PathJoin(in.dir, name)
 	f, err := in.store.fs.Create(path, vfs.WriteCategoryUnspecified)
 	if err != nil {
-		return fmt.Errorf("table %s cannot be made: %w", name, err)
+		return fmt.Errorf("cannot create table %s: %w", name, err)
 	}
 	in.file = vfs.NewSyncingFile(f, vfs.SyncingFileOptions{BytesPerSync: syncEvery})
 	in.paths = append(in.paths, path)
@@ -231,18 +232,19 @@ func (in *Incoming) endTable(body []byte) error {
 	size, digest := f.uv(), f.fixed64()
 	switch {
 	case in.file == nil:
-		return fmt.Errorf("%w: a table without bytes behind table %d", entry.ErrCorrupt, n)
+		return fmt.Errorf("%w: empty table after table %d", entry.ErrCorrupt, n)
 	case f.bad || len(f.buf) != 0:
-		return fmt.Errorf("%w: the end of table %d is not readable", entry.ErrCorrupt, n)
+		return fmt.Errorf("%w: cannot decode the trailer of table %d", entry.ErrCorrupt, n)
 	case size != in.size:
-		return fmt.Errorf("%w: %d bytes came of table %d, which has %d", entry.ErrCorrupt, in.size, n, size)
+		return fmt.Errorf("%w: received %d bytes of table %d, expected %d", entry.ErrCorrupt, in.size, n, size)
 	case digest != in.digest.Sum64():
-		return fmt.Errorf("%w: the digest of table %d is %016x, it was sent as %016x", entry.ErrCorrupt, n, in.digest.Sum64(), digest)
+		return fmt.Errorf("%w: the digest of table %d is %016x, expected %016x", entry.ErrCorrupt, n,
+			in.digest.Sum64(), digest)
 	}
 	file := in.file
 	in.file = nil
 	if err := errors.Join(file.Sync(), file.Close()); err != nil {
-		return fmt.Errorf("table %d cannot be written: %w", n, err)
+		return fmt.Errorf("cannot write table %d: %w", n, err)
 	}
 	in.bytes += size
 	if err := in.inspect(in.paths[n-1]); err != nil {
@@ -272,7 +274,7 @@ func (in *Incoming) inspect(path string) (err error) {
 		return unreadable(err)
 	}
 	if props.NumDeletions != 0 || props.NumRangeDeletions != 0 || props.NumRangeKeys() != 0 {
-		return fmt.Errorf("%w: it deletes", entry.ErrCorrupt)
+		return fmt.Errorf("%w: the table contains deletions", entry.ErrCorrupt)
 	}
 	var blocks sstable.BufferPool // instead of new memory for each block
 	blocks.Init(4)
@@ -285,7 +287,7 @@ func (in *Incoming) inspect(path string) (err error) {
 	seen := 0
 	for kv := it.First(); kv != nil; kv = it.Next() {
 		if kv.K.Kind() != pebble.InternalKeyKindSet {
-			return fmt.Errorf("%w: a key that is not set", entry.ErrCorrupt)
+			return fmt.Errorf("%w: the table contains a key whose kind is not SET", entry.ErrCorrupt)
 		}
 		v, _, err := kv.Value(nil)
 		if err != nil {
@@ -320,11 +322,11 @@ func (in *Incoming) end(body []byte) error {
 	tables, bytes, keys := f.uv(), f.uv(), f.uv()
 	switch {
 	case f.bad || len(f.buf) != 0:
-		return fmt.Errorf("%w: its end is not readable", entry.ErrCorrupt)
+		return fmt.Errorf("%w: cannot decode the trailer", entry.ErrCorrupt)
 	case in.file != nil:
-		return fmt.Errorf("%w: it ends within table %d", entry.ErrCorrupt, len(in.paths))
+		return fmt.Errorf("%w: truncated in table %d", entry.ErrCorrupt, len(in.paths))
 	case tables != uint64(len(in.paths)) || bytes != in.bytes || keys != in.check.keys:
-		return fmt.Errorf("%w: %d tables with %d bytes and %d keys came, it has %d with %d and %d", entry.ErrCorrupt,
+		return fmt.Errorf("%w: received %d tables, %d bytes and %d keys, expected %d, %d and %d", entry.ErrCorrupt,
 			len(in.paths), in.bytes, in.check.keys, tables, bytes, keys)
 	}
 	if err := in.check.end(); err != nil {
@@ -344,7 +346,7 @@ func (in *Incoming) end(body []byte) error {
 // acknowledged.
 func (in *Incoming) Install(term, vote uint64) error {
 	if in.err == nil && !in.Complete() {
-		in.err = fmt.Errorf("shard %d: the image is not complete", in.shard)
+		in.err = fmt.Errorf("shard %d: the Raft snapshot is not complete", in.shard)
 	}
 	if in.err != nil {
 		return errors.Join(in.err, in.Abort())
@@ -364,11 +366,11 @@ func (in *Incoming) install(term, vote uint64) error {
 		term, vote = in.meta.Term, 0
 	}
 	if err := in.hard(term, vote); err != nil {
-		return fmt.Errorf("the hard state cannot be written: %w", err)
+		return fmt.Errorf("cannot write the hard state: %w", err)
 	}
 	lower, upper := span(in.shard)
 	if err := s.excise(in.paths, lower, upper); err != nil {
-		return fmt.Errorf("it cannot be installed: %w", damage(err))
+		return fmt.Errorf("installation failed: %w", damage(err))
 	}
 	return nil
 }
@@ -390,14 +392,16 @@ func (in *Incoming) needed(term, vote uint64) error {
 		}
 	}
 	if hard[0] > term || hard[0] == term && hard[1] != 0 && hard[1] != vote {
-		return fmt.Errorf("the replica's hard state is said to be term %d, vote %d, but the store has term %d, vote %d", term, vote, hard[0], hard[1])
+		return fmt.Errorf("the replica reports hard state term %d, vote %d, but the store has term %d, vote %d", term,
+			vote, hard[0], hard[1])
 	}
 	at, err := s.loadApplied(in.shard)
 	if err != nil {
 		return err
 	}
 	if commit := max(hard[2], at.index); commit >= in.meta.Index {
-		return fmt.Errorf("%w: the shard has committed up to index %d, the image is at %d", ErrImageNotNeeded, commit, in.meta.Index)
+		return fmt.Errorf("%w: the shard has committed up to index %d and the snapshot is at %d", ErrImageNotNeeded,
+			commit, in.meta.Index)
 	}
 	v, err = s.get(logKey(nil, in.shard, in.meta.Index))
 	if err != nil || v == nil {
@@ -408,7 +412,8 @@ func (in *Incoming) needed(term, vote uint64) error {
 		return err
 	}
 	if has == in.meta.Term {
-		return fmt.Errorf("%w: the log has its last entry, index %d of term %d", ErrImageNotNeeded, in.meta.Index, has)
+		return fmt.Errorf("%w: the log already has the snapshot's last entry, index %d of term %d", ErrImageNotNeeded,
+			in.meta.Index, has)
 	}
 	return nil
 }
@@ -448,7 +453,7 @@ type inspector struct {
 // key looks at the next key.
 func (c *inspector) key(k, v []byte) error {
 	if len(k) < 9 || binary.BigEndian.Uint64(k) != c.shard {
-		return fmt.Errorf("%w: key %x is not of the shard", entry.ErrCorrupt, k)
+		return fmt.Errorf("%w: key %x does not belong to the shard", entry.ErrCorrupt, k)
 	}
 	if string(c.last) >= string(k) {
 		return fmt.Errorf("%w: key %x follows %x", entry.ErrCorrupt, k, c.last)
@@ -464,17 +469,18 @@ func (c *inspector) key(k, v []byte) error {
 		c.from, err = decodeDescent(v)
 		return err
 	case typ == keyHard || typ == keyBanned || typ == keyNode:
-		return fmt.Errorf("%w: a key of type 0x%02x is not part of an image", entry.ErrCorrupt, typ)
+		return fmt.Errorf("%w: a key of type 0x%02x is not part of a Raft snapshot", entry.ErrCorrupt, typ)
 	case typ == keyApplied:
 		if len(k) != 9 || string(v) != string(c.applied) {
-			return fmt.Errorf("%w: its applied state is not the one it was announced with", entry.ErrCorrupt)
+			return fmt.Errorf("%w: the applied state does not match the header", entry.ErrCorrupt)
 		}
 		c.found = true
 		return nil
 	case meta && typ == keyMeta:
 		digest, _, err := decodeMeta(v)
 		if err == nil && digest != c.want.digest {
-			err = fmt.Errorf("%w: the digest of the state is %016x, it must be %016x", entry.ErrCorrupt, digest, c.want.digest)
+			err = fmt.Errorf("%w: the digest of the state is %016x, expected %016x", entry.ErrCorrupt, digest,
+				c.want.digest)
 		}
 		c.state = true
 		return err
@@ -494,14 +500,14 @@ func (c *inspector) key(k, v []byte) error {
 // log looks at the next entry.
 func (c *inspector) log(k, v []byte) error {
 	if len(k) != 17 {
-		return fmt.Errorf("%w: key %x is not that of an entry", entry.ErrCorrupt, k)
+		return fmt.Errorf("%w: key %x is not a log key", entry.ErrCorrupt, k)
 	}
 	index := binary.BigEndian.Uint64(k[9:])
 	switch {
 	case index != c.index+1:
 		return fmt.Errorf("%w: index %d is missing from the log", entry.ErrCorrupt, c.index+1)
 	case index > c.want.index:
-		return fmt.Errorf("%w: index %d is behind the applied index %d", entry.ErrCorrupt, index, c.want.index)
+		return fmt.Errorf("%w: index %d is beyond the applied index %d", entry.ErrCorrupt, index, c.want.index)
 	}
 	term, typ, data, err := entry.Frame(c.shard, index, v)
 	switch {
@@ -510,7 +516,7 @@ func (c *inspector) log(k, v []byte) error {
 	case typ > lastRaftType:
 		return fmt.Errorf("index %d: Raft entry type %d: %w", index, typ, entry.ErrTooNew)
 	case term < c.term:
-		return fmt.Errorf("index %d: %w: the term falls from %d to %d", index, entry.ErrCorrupt, c.term, term)
+		return fmt.Errorf("index %d: %w: the term decreases from %d to %d", index, entry.ErrCorrupt, c.term, term)
 	}
 	c.index, c.term = index, term
 	if typ != 0 || len(data) == 0 || c.shard == MetaShard {
@@ -536,15 +542,17 @@ func (c *inspector) end() error {
 	case !c.found:
 		return fmt.Errorf("%w: its applied state is missing", entry.ErrCorrupt)
 	case c.term != c.want.term:
-		return fmt.Errorf("%w: the applied entry is said to be of term %d, but is of %d", entry.ErrCorrupt, c.want.term, c.term)
+		return fmt.Errorf("%w: the applied state has term %d, but its entry has term %d", entry.ErrCorrupt,
+			c.want.term, c.term)
 	case c.shard == MetaShard && !c.state:
 		return fmt.Errorf("%w: the state of the meta group is missing", entry.ErrCorrupt)
 	case c.shard == MetaShard:
 		return nil
 	case c.lastData != c.want.lastData:
-		return fmt.Errorf("%w: its last data entry is %d, it must be %d", entry.ErrCorrupt, c.lastData, c.want.lastData)
+		return fmt.Errorf("%w: its last data entry is %d, expected %d", entry.ErrCorrupt, c.lastData, c.want.lastData)
 	case c.digest != c.want.digest:
-		return fmt.Errorf("%w: the digest of its entries is %016x, it must be %016x", entry.ErrCorrupt, c.digest, c.want.digest)
+		return fmt.Errorf("%w: the digest of its entries is %016x, expected %016x", entry.ErrCorrupt, c.digest,
+			c.want.digest)
 	}
 	return nil
 }

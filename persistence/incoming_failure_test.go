@@ -197,11 +197,13 @@ func TestImageRoom(t *testing.T) {
 	}
 	defer s.Close()
 	d.free = 64 << 20
-	if _, err := receive(s, 1, all); !errors.Is(err, ErrNoRoom) || !strings.Contains(err.Error(), "it needs 1 MiB beside the reserve of 64 MiB, and the disk of data has 64 MiB free") {
+	if _, err := receive(s, 1, all); !errors.Is(err, ErrNoRoom) || !strings.Contains(err.Error(),
+		"1 MiB are needed in addition to the reserve of 64 MiB, but the disk of data has 64 MiB free") {
 		t.Errorf("%v", err)
 	}
 	d.free = 90 << 20
-	if _, err := receive(s, 1, all); !errors.Is(err, ErrNoRoom) || !strings.Contains(err.Error(), "it needs 31 MiB") {
+	if _, err := receive(s, 1, all); !errors.Is(err, ErrNoRoom) ||
+		!strings.Contains(err.Error(), ": 31 MiB are needed") {
 		t.Errorf("%v", err)
 	}
 	if names := leftovers(t, s); len(names) != 0 {
@@ -239,7 +241,8 @@ func TestImageEnds(t *testing.T) {
 		if !errors.Is(err, gone) || n != after+1 {
 			t.Errorf("after %d chunks: %v, %d calls", after, err, n)
 		}
-		if err := m.Write(func([]byte) error { return nil }); err == nil || !strings.Contains(err.Error(), "written before") {
+		if err := m.Write(func([]byte) error { return nil }); err == nil ||
+			!strings.Contains(err.Error(), "already written") {
 			t.Errorf("written twice: %v", err)
 		}
 		if err := errors.Join(m.Close(), m.Close()); err != nil {

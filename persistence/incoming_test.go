@@ -142,25 +142,31 @@ func TestImageIsChecked(t *testing.T) {
 		says  string
 		cause error
 	}{
-		{"a log entry behind the applied index", add(logKey(nil, 1, 6), frame(6, 1, 0, nil)), "index 6 is behind the applied index 5", entry.ErrCorrupt},
+		{"a log entry behind the applied index", add(logKey(nil, 1, 6), frame(6, 1, 0, nil)),
+			"index 6 is beyond the applied index 5", entry.ErrCorrupt},
 		{"a gap in the log", with(func(keys []kv) []kv { return slices.Delete(keys, 2, 3) }), "index 3 is missing from the log", entry.ErrCorrupt},
 		{"a log that ends early", with(func(keys []kv) []kv { return slices.Delete(keys, 4, 5) }), "index 5 was applied, but the log ends at 4", entry.ErrCorrupt},
 		{"no log", with(func(keys []kv) []kv { return keys[5:] }), "the log ends at 0", entry.ErrCorrupt},
 		{"a flipped bit in an entry", set(3, flipped), "shard 1 index 3: corrupt: frame CRC", entry.ErrCorrupt},
 		{"an entry that is another", set(3, frame(3, 1, 0, nil)), "last data entry", nil},
-		{"an entry without its data", set(5, frame(5, 1, 0, nil)), "its last data entry is 4, it must be 5", entry.ErrCorrupt},
+		{"an entry without its data", set(5, frame(5, 1, 0, nil)), "its last data entry is 4, expected 5",
+			entry.ErrCorrupt},
 		{"data that is no entry", set(3, frame(3, 1, 0, []byte("no entry"))), "index 3: entry: corrupt", entry.ErrCorrupt},
-		{"a conf change that is none", set(3, frame(3, 1, 2, third)), "its last data entry is 2, it must be 5", entry.ErrCorrupt},
+		{"a conf change that is none", set(3, frame(3, 1, 2, third)), "its last data entry is 2, expected 5",
+			entry.ErrCorrupt},
 		{"an unknown type of Raft", set(3, frame(3, 1, 3, nil)), "index 3: Raft entry type 3: written by a later version", entry.ErrTooNew},
-		{"a term that falls", set(2, frame(2, 2, 0, nil)), "index 3: corrupt: the term falls from 2 to 1", entry.ErrCorrupt},
-		{"the hard state", add(key(1, keyHard), appendUvs(nil, 9, 9, 5)), "type 0x02 is not part of an image", entry.ErrCorrupt},
-		{"a quarantine", add(key(1, keyBanned), nil), "type 0x10 is not part of an image", entry.ErrCorrupt},
-		{"the node", add(key(1, keyNode), nil), "type 0x7f is not part of an image", entry.ErrCorrupt},
+		{"a term that falls", set(2, frame(2, 2, 0, nil)), "index 3: corrupt: the term decreases from 2 to 1",
+			entry.ErrCorrupt},
+		{"the hard state", add(key(1, keyHard), appendUvs(nil, 9, 9, 5)), "type 0x02 is not part of a Raft snapshot",
+			entry.ErrCorrupt},
+		{"a quarantine", add(key(1, keyBanned), nil), "type 0x10 is not part of a Raft snapshot", entry.ErrCorrupt},
+		{"the node", add(key(1, keyNode), nil), "type 0x7f is not part of a Raft snapshot", entry.ErrCorrupt},
 		{"a key to come", add(key(1, 0x20), nil), "key of type 0x20: written by a later version", entry.ErrTooNew},
 		{"the meta group's key", add(key(1, keyMeta), nil), "key of type 0x14: written by a later version", entry.ErrTooNew},
 		{"a reserved key", add(key(1, 0x0c), nil), "key of type 0x0c: written by a later version", entry.ErrTooNew},
-		{"another shard's key", add(key(2, keyHead), nil), "is not of the shard", entry.ErrCorrupt},
-		{"a state with a wrong digest", add(append(key(1, keyState), "\x00k\x00x"...), make([]byte, 20)), "its digest does not match", entry.ErrCorrupt},
+		{"another shard's key", add(key(2, keyHead), nil), "does not belong to the shard", entry.ErrCorrupt},
+		{"a state with a wrong digest", add(append(key(1, keyState), "\x00k\x00x"...), make([]byte, 20)),
+			"digest mismatch", entry.ErrCorrupt},
 		{"no applied state", with(func(keys []kv) []kv {
 			return slices.DeleteFunc(keys, func(e kv) bool { return e.k[8] == keyApplied })
 		}), "its applied state is missing", entry.ErrCorrupt},
@@ -169,32 +175,44 @@ func TestImageIsChecked(t *testing.T) {
 			a.conf = &raftpb.ConfState{Voters: []uint64{1, 2, 3}}
 			v, _ := a.append(nil)
 			return forge(t, s, 1, v, sound)
-		}, "its applied state is not the one it was announced with", entry.ErrCorrupt},
+		}, "the applied state does not match the header", entry.ErrCorrupt},
 		{"another digest", announced(func(a *applied) { a.digest++ }), "the digest of its entries is", entry.ErrCorrupt},
-		{"another term", announced(func(a *applied) { a.term = 2 }), "is said to be of term 2, but is of 1", entry.ErrCorrupt},
-		{"another lineage", announced(func(a *applied) { a.lineage = 2 }), "its last data entry is 0, it must be 5", entry.ErrCorrupt},
-		{"a floor", announced(func(a *applied) { a.floor = 2 }), "its log begins behind index 2: written by a later version", entry.ErrTooNew},
-		{"nothing applied", announced(func(a *applied) { a.index = 0 }), "its first chunk is not readable", entry.ErrCorrupt},
-		{"another shard", func() [][]byte { return forge(t, s, 2, value, nil) }, "it is of shard 2", nil},
+		{"another term", announced(func(a *applied) { a.term = 2 }), "has term 2, but its entry has term 1",
+			entry.ErrCorrupt},
+		{"another lineage", announced(func(a *applied) { a.lineage = 2 }), "its last data entry is 0, expected 5",
+			entry.ErrCorrupt},
+		{"a floor", announced(func(a *applied) { a.floor = 2 }),
+			"its log begins after index 2: written by a later version", entry.ErrTooNew},
+		{"nothing applied", announced(func(a *applied) { a.index = 0 }), "cannot decode the first chunk",
+			entry.ErrCorrupt},
+		{"another shard", func() [][]byte { return forge(t, s, 2, value, nil) }, "it belongs to shard 2", nil},
 		{"a later format", chunked(func(all [][]byte) [][]byte {
 			all[0] = append(appendUvs([]byte{chunkBegin}, imageFormat+1, 1, 0), value...)
 			return all
 		}), "image format 2: written by a later version", entry.ErrTooNew},
 		{"a later chunk", chunked(func(all [][]byte) [][]byte { return slices.Insert(all, 1, []byte{5, 0}) }), "chunk type 5: written by a later version", entry.ErrTooNew},
-		{"no beginning", chunked(func(all [][]byte) [][]byte { return all[1:] }), "a chunk of type 2 out of its turn", entry.ErrCorrupt},
-		{"two beginnings", chunked(func(all [][]byte) [][]byte { return slices.Insert(all, 1, all[0]) }), "a chunk of type 1 out of its turn", entry.ErrCorrupt},
-		{"more behind the end", chunked(func(all [][]byte) [][]byte { return append(all, all[1]) }), "a chunk of type 2 out of its turn", entry.ErrCorrupt},
-		{"a chunk lost", chunked(func(all [][]byte) [][]byte { return slices.Delete(all, 1, 2) }), "a table without bytes", entry.ErrCorrupt},
-		{"a chunk twice", chunked(func(all [][]byte) [][]byte { return slices.Insert(all, 1, all[1]) }), "bytes came of table 1, which has", entry.ErrCorrupt},
+		{"no beginning", chunked(func(all [][]byte) [][]byte { return all[1:] }), "out-of-order chunk of type 2",
+			entry.ErrCorrupt},
+		{"two beginnings", chunked(func(all [][]byte) [][]byte { return slices.Insert(all, 1, all[0]) }),
+			"out-of-order chunk of type 1", entry.ErrCorrupt},
+		{"more behind the end", chunked(func(all [][]byte) [][]byte { return append(all, all[1]) }),
+			"out-of-order chunk of type 2", entry.ErrCorrupt},
+		{"a chunk lost", chunked(func(all [][]byte) [][]byte { return slices.Delete(all, 1, 2) }), "empty table",
+			entry.ErrCorrupt},
+		{"a chunk twice", chunked(func(all [][]byte) [][]byte { return slices.Insert(all, 1, all[1]) }),
+			"bytes of table 1, expected", entry.ErrCorrupt},
 		{"the tables the other way round", chunked(func(all [][]byte) [][]byte {
 			return [][]byte{all[0], all[3], all[4], all[1], all[2], all[5]}
 		}), "key 000000000000000101", entry.ErrCorrupt},
-		{"a table lost", chunked(func(all [][]byte) [][]byte { return slices.Delete(all, 3, 5) }), "it has 2 with", entry.ErrCorrupt},
-		{"a table that does not end", chunked(func(all [][]byte) [][]byte { return slices.Delete(all, 4, 5) }), "it ends within table 2", entry.ErrCorrupt},
+		{"a table lost", chunked(func(all [][]byte) [][]byte { return slices.Delete(all, 3, 5) }), "keys, expected 2,",
+			entry.ErrCorrupt},
+		{"a table that does not end", chunked(func(all [][]byte) [][]byte { return slices.Delete(all, 4, 5) }),
+			"truncated in table 2", entry.ErrCorrupt},
 		{"a large chunk", chunked(func(all [][]byte) [][]byte {
 			return slices.Insert(all, 1, append([]byte{chunkData}, make([]byte, MaxImageChunk)...))
-		}), "a chunk of", entry.ErrCorrupt},
-		{"an empty chunk", chunked(func(all [][]byte) [][]byte { return slices.Insert(all, 1, nil) }), "a chunk of 0 bytes", entry.ErrCorrupt},
+		}), "invalid chunk size of", entry.ErrCorrupt},
+		{"an empty chunk", chunked(func(all [][]byte) [][]byte { return slices.Insert(all, 1, nil) }),
+			"invalid chunk size of 0 bytes", entry.ErrCorrupt},
 		{"a table that is none", chunked(func(all [][]byte) [][]byte {
 			body := bytes.Repeat([]byte("no table"), 100)
 			all[1] = append([]byte{chunkData}, body...)
@@ -207,7 +225,8 @@ func TestImageIsChecked(t *testing.T) {
 			if err == nil || !strings.Contains(err.Error(), test.says) || test.cause != nil && !errors.Is(err, test.cause) {
 				t.Errorf("%v\nwant it to say %q", err, test.says)
 			}
-			if err != nil && (!strings.HasPrefix(err.Error(), "shard 1: image: ") || strings.Contains(err.Error(), "\n")) {
+			if err != nil &&
+				(!strings.HasPrefix(err.Error(), "shard 1: Raft snapshot: ") || strings.Contains(err.Error(), "\n")) {
 				t.Errorf("not one line that names the shard: %v", err)
 			}
 			if again := in.Write([]byte{chunkEnd, 0}); again == nil {
@@ -249,7 +268,7 @@ func TestImageFlippedBit(t *testing.T) {
 		}
 		if err != nil {
 			refused++
-			if !strings.HasPrefix(err.Error(), "shard 1: image") || strings.Contains(err.Error(), "\n") {
+			if !strings.HasPrefix(err.Error(), "shard 1: Raft snapshot") || strings.Contains(err.Error(), "\n") {
 				t.Errorf("chunk %d bit %d: %v", n, at, err)
 			}
 		} else if got := dump(t, s, 1); !slices.Equal(got, want) {
@@ -301,12 +320,16 @@ func TestImageHardState(t *testing.T) {
 		{name: "newer than what is stored", hard: []uint64{8, 7, 4}, term: 9, vote: 1, want: hardKey(9, 1, 5)},
 		{name: "a vote that was not stored yet", hard: []uint64{8, 0, 4}, term: 8, vote: 1, want: hardKey(8, 1, 5)},
 		{name: "an entry that is another", hard: []uint64{8, 7, 4}, entry: 2, term: 8, vote: 7, want: hardKey(8, 7, 5)},
-		{name: "behind what is stored", hard: []uint64{8, 7, 4}, term: 7, vote: 7, says: "said to be term 7, vote 7, but the store has term 8, vote 7"},
-		{name: "another vote", hard: []uint64{8, 7, 4}, term: 8, vote: 2, says: "said to be term 8, vote 2, but the store has term 8, vote 7"},
-		{name: "no vote", hard: []uint64{8, 7, 4}, term: 8, says: "said to be term 8, vote 0"},
-		{name: "committed", hard: []uint64{8, 7, 5}, term: 8, vote: 7, says: "has committed up to index 5, the image is at 5", needless: true},
+		{name: "after what is stored", hard: []uint64{8, 7, 4}, term: 7, vote: 7,
+			says: "reports hard state term 7, vote 7, but the store has term 8, vote 7"},
+		{name: "another vote", hard: []uint64{8, 7, 4}, term: 8, vote: 2,
+			says: "reports hard state term 8, vote 2, but the store has term 8, vote 7"},
+		{name: "no vote", hard: []uint64{8, 7, 4}, term: 8, says: "reports hard state term 8, vote 0"},
+		{name: "committed", hard: []uint64{8, 7, 5}, term: 8, vote: 7,
+			says: "has committed up to index 5 and the snapshot is at 5", needless: true},
 		{name: "applied", hard: []uint64{8, 7, 0}, applied: 6, term: 8, vote: 7, says: "has committed up to index 6", needless: true},
-		{name: "in the log", hard: []uint64{8, 7, 4}, entry: 3, term: 8, vote: 7, says: "the log has its last entry, index 5 of term 3", needless: true},
+		{name: "in the log", hard: []uint64{8, 7, 4}, entry: 3, term: 8, vote: 7,
+			says: "the log already has the snapshot's last entry, index 5 of term 3", needless: true},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			s := openStore(t, vfs.NewMem())
@@ -418,7 +441,7 @@ func TestImageOfMeta(t *testing.T) {
 		}
 		other := binary.LittleEndian.AppendUint64([]byte("another"), xxhash.Sum64String("another"))
 		v[3] ^= 1
-		for says, v := range map[string][]byte{"stored is": v, "that of the applied state": other, "7 bytes": v[:7]} {
+		for says, v := range map[string][]byte{", expected": v, "but the applied state has": other, "7 bytes": v[:7]} {
 			if err := s.db.Set(key(MetaShard, keyMeta), v, pebble.Sync); err != nil {
 				t.Fatal(err)
 			}

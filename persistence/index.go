@@ -138,10 +138,10 @@ func (s *Store) OpenIndex(shard, voter uint64) (*Index, error) {
 		return nil, fmt.Errorf("shard %d: %w", shard, err)
 	}
 	if err := x.openLogic(); err != nil {
-		return nil, fmt.Errorf("shard %d: logic: %w", shard, err)
+		return nil, fmt.Errorf("shard %d: kind versions: %w", shard, err)
 	}
 	if err := x.openDead(); err != nil {
-		return nil, fmt.Errorf("shard %d: dead: %w", shard, err)
+		return nil, fmt.Errorf("shard %d: dead letter index: %w", shard, err)
 	}
 	v, err := s.get(key(shard, keyOutbox))
 	if err != nil {
@@ -197,7 +197,7 @@ func (x *Index) LastTime() int64 { return x.at.lastTime }
 func (x *Index) Digest() uint64 { return x.at.digest }
 
 // ErrFenced is the error of an entry whose place in the log is not the one it was made for. It has no effect.
-var ErrFenced = errors.New("fenced: the entry was made for another place in the log")
+var ErrFenced = errors.New("fenced: the entry was built for a different log position")
 
 // Apply takes the next committed entry in and calls visit for each of its records. Records alias the entry and are
 // valid during the call. An entry that is fenced off is applied as a whole without effect, and ErrFenced is returned;

@@ -433,8 +433,9 @@ func TestApplyRefuses(t *testing.T) {
 		{"a gap in a grain", build(1, input(1), input(3)), entry.ErrCorrupt, "seq 3 of k/a follows 1"},
 		{"a configuration of other bytes", conf, entry.ErrCorrupt, "index 1"},
 		{"an entry to come", unknown, entry.ErrTooNew, "index 1"},
-		{"a configuration without voters", changes("r1"), nil, "index 1: the configuration does not allow it: removed all voters"},
-		{"leaving what was not entered", changes(""), nil, "index 1: the configuration does not allow it"},
+		{"a configuration without voters", changes("r1"), nil,
+			"index 1: invalid Raft configuration change: removed all voters"},
+		{"leaving what was not entered", changes(""), nil, "index 1: invalid Raft configuration change"},
 		{"a logic change of nothing", build(1, entry.Record{Type: entry.LogicChange, Logic: 1}), entry.ErrCorrupt, "without a kind"},
 		{"a record to come", build(1, entry.Record{Type: entry.Tombstone, Kind: "k", Key: []byte("a"), Seq: 1}), entry.ErrTooNew, "tombstone"},
 	} {

@@ -364,7 +364,8 @@ func (l *Log) Append(b *pebble.Batch, entries []*raftpb.Entry) error {
 		op := b.SetDeferred(len(l.keyBuf), entry.FrameSize(e.GetTerm(), len(data)))
 		copy(op.Key, l.keyBuf)
 		if n := len(entry.AppendFrame(op.Value[:0], l.shard, e.GetIndex(), e.GetTerm(), byte(e.GetType()), data)); n != len(op.Value) {
-			return fmt.Errorf("shard %d index %d: a frame of %d bytes, not %d", l.shard, e.GetIndex(), n, len(op.Value))
+			return fmt.Errorf("shard %d index %d: frame is %d bytes, expected %d", l.shard, e.GetIndex(), n,
+				len(op.Value))
 		}
 		if err := op.Finish(); err != nil {
 			return err

@@ -31,14 +31,14 @@ func (s *Store) OpenMeta() (*MetaIndex, error) {
 	m := &MetaIndex{store: s, at: a}
 	v, err := s.get(key(MetaShard, keyMeta))
 	if err != nil {
-		return nil, fmt.Errorf("meta group: its state: %w", err)
+		return nil, fmt.Errorf("meta group state: %w", err)
 	}
 	if v == nil && a.conf == nil {
 		return m, nil
 	}
 	digest, state, err := decodeMeta(v)
 	if err == nil && digest != a.digest {
-		err = fmt.Errorf("%w: its digest is %016x, that of the applied state is %016x", entry.ErrCorrupt, digest, a.digest)
+		err = fmt.Errorf("%w: digest is %016x, but the applied state has %016x", entry.ErrCorrupt, digest, a.digest)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("meta group: %w", err)
@@ -50,12 +50,12 @@ func (s *Store) OpenMeta() (*MetaIndex, error) {
 // decodeMeta reads the value of the meta key. state aliases it.
 func decodeMeta(v []byte) (digest uint64, state []byte, err error) {
 	if len(v) < 8 {
-		return 0, nil, fmt.Errorf("its state: %w: %d bytes", entry.ErrCorrupt, len(v))
+		return 0, nil, fmt.Errorf("state: %w: truncated to %d bytes", entry.ErrCorrupt, len(v))
 	}
 	state = v[:len(v)-8]
 	digest = binary.LittleEndian.Uint64(v[len(state):])
 	if got := xxhash.Sum64(state); got != digest {
-		return 0, nil, fmt.Errorf("its state: %w: its digest is %016x, stored is %016x", entry.ErrCorrupt, got, digest)
+		return 0, nil, fmt.Errorf("state: %w: digest is %016x, expected %016x", entry.ErrCorrupt, got, digest)
 	}
 	return digest, state, nil
 }
@@ -77,9 +77,10 @@ func (m *MetaIndex) Digest() uint64 { return m.at.digest }
 func (m *MetaIndex) Checkpoint(index, term uint64, conf *raftpb.ConfState, state []byte) error {
 	switch {
 	case index == 0 || index < m.at.index || term < m.at.term:
-		return fmt.Errorf("meta group: a checkpoint at index %d of term %d behind one at %d of %d", index, term, m.at.index, m.at.term)
+		return fmt.Errorf("meta group: checkpoint at index %d, term %d is older than the previous one at index %d, "+
+			"term %d", index, term, m.at.index, m.at.term)
 	case len(conf.GetVoters()) == 0:
-		return fmt.Errorf("meta group: a checkpoint at index %d without voters", index)
+		return fmt.Errorf("meta group: checkpoint at index %d has no voters", index)
 	}
 	a := applied{index: index, term: term, lineage: MetaShard, digest: xxhash.Sum64(state), conf: proto.CloneOf(conf)}
 	v, err := a.append(nil)

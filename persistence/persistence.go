@@ -115,7 +115,7 @@ func (l logger) Errorf(format string, args ...any) {
 }
 func (l logger) Fatalf(format string, args ...any) {
 	msg := fmt.Sprintf(format, args...)
-	l.to.Error("storage failed, the node stops", "event", msg)
+	l.to.Error("storage failed; stopping the node", "event", msg)
 	l.fatal(msg)
 }
 
@@ -170,14 +170,14 @@ func Open(o Options) (*Store, error) {
 		o.Fatal = func(msg string) { panic("storage: " + msg) }
 	}
 	if err := o.FS.MkdirAll(o.Dir, 0o755); err != nil {
-		return nil, fmt.Errorf("data folder %s cannot be made: %w", o.Dir, err)
+		return nil, fmt.Errorf("data directory %s cannot be created: %w", o.Dir, err)
 	}
 	lock, err := pebble.LockDirectory(o.Dir, o.FS)
 	if err != nil {
 		if errors.Is(err, fs.ErrPermission) || strings.Contains(err.Error(), "read-only") {
-			return nil, fmt.Errorf("data folder %s is not writable: %w", o.Dir, err)
+			return nil, fmt.Errorf("data directory %s is not writable: %w", o.Dir, err)
 		}
-		return nil, fmt.Errorf("data folder %s is in use by another process: %w", o.Dir, err)
+		return nil, fmt.Errorf("data directory %s is in use by another process: %w", o.Dir, err)
 	}
 	checked, err := datadir.Check(context.Background(), o.directory())
 	if err == nil && len(checked.Problems) > 0 {
@@ -188,11 +188,12 @@ func Open(o Options) (*Store, error) {
 	}
 	if !checked.Exists {
 		if err := create(o, lock); err != nil {
-			return nil, errors.Join(fmt.Errorf("data folder %s cannot be made: %w", o.Dir, err), lock.Close())
+			return nil, errors.Join(fmt.Errorf("data directory %s cannot be created: %w", o.Dir, err), lock.Close())
 		}
 	}
 	if err := o.FS.RemoveAll(o.FS.PathJoin(o.Dir, incomingDir)); err != nil {
-		return nil, errors.Join(fmt.Errorf("data folder %s: what is left of a shard image cannot be removed: %w", o.Dir, err), lock.Close())
+		return nil, errors.Join(fmt.Errorf("data directory %s: cannot remove a partial Raft snapshot: %w", o.Dir, err),
+			lock.Close())
 	}
 	if err := checkRoom(o.FS, o.Dir); err != nil {
 		return nil, errors.Join(err, lock.Close())
@@ -229,7 +230,7 @@ func Open(o Options) (*Store, error) {
 	}
 	if err != nil {
 		_ = s.Close()
-		return nil, fmt.Errorf("data folder %s: %w", o.Dir, err)
+		return nil, fmt.Errorf("data directory %s: %w", o.Dir, err)
 	}
 	return s, nil
 }
@@ -246,7 +247,7 @@ func checkRoom(fs vfs.FS, dir string) error {
 	}
 	names, err := fs.List(dir)
 	if err != nil {
-		return fmt.Errorf("data folder %s cannot be read: %w", dir, err)
+		return fmt.Errorf("data directory %s cannot be read: %w", dir, err)
 	}
 	need := uint64(openingNeeds)
 	for _, name := range names {
@@ -255,12 +256,13 @@ func checkRoom(fs vfs.FS, dir string) error {
 		}
 		info, err := fs.Stat(fs.PathJoin(dir, name))
 		if err != nil {
-			return fmt.Errorf("data folder %s cannot be read: %w", dir, err)
+			return fmt.Errorf("data directory %s cannot be read: %w", dir, err)
 		}
 		need += uint64(info.Size())
 	}
 	if usage.AvailBytes < need {
-		return fmt.Errorf("data folder %s: its disk has %d MiB free, and opening it needs %d MiB for what is in the write-ahead log: make room and start again; nothing was changed",
+		return fmt.Errorf("data directory %s: the disk has %d MiB free, "+
+			"but replaying the write-ahead log needs %d MiB: free some space and start again; nothing was changed",
 			dir, usage.AvailBytes>>20, (need+1<<20-1)>>20)
 	}
 	return nil
@@ -268,9 +270,9 @@ func checkRoom(fs vfs.FS, dir string) error {
 
 func notOpened(dir string, err error) error {
 	if strings.Contains(err.Error(), "format major version") {
-		return fmt.Errorf("data folder %s was written by a later version of Granary: %w", dir, err)
+		return fmt.Errorf("data directory %s was written by a later version of Granary: %w", dir, err)
 	}
-	return fmt.Errorf("data folder %s cannot be opened: %w", dir, openDamage(err))
+	return fmt.Errorf("data directory %s cannot be opened: %w", dir, openDamage(err))
 }
 
 // openDamage marks the errors of pebble.Open that mean corruption. Those for missing and truncated tables have no type.
@@ -336,12 +338,12 @@ func pebbleOptions(o Options, cache *pebble.Cache, lock *pebble.Lock, found *dam
 	p.EventListener = &pebble.EventListener{
 		DataCorruption: func(i pebble.DataCorruptionInfo) {
 			if found.meet(i.Path) {
-				o.Logger.Error("stored bytes are corrupt", "detail", i.String())
+				o.Logger.Error("storage corruption detected", "detail", i.String())
 			}
 		},
 		BackgroundError: func(err error) {
 			if found.note(err) {
-				o.Logger.Error("the store's work in the background failed", "error", err)
+				o.Logger.Error("background storage operation failed", "error", err)
 			}
 		},
 	}

@@ -46,7 +46,8 @@ func TestOpenNeedsRoom(t *testing.T) {
 		t.Fatal(err)
 	}
 	fs.free = 20 << 20
-	if _, err := Open(Options{Dir: "data", FS: fs}); err == nil || !strings.Contains(err.Error(), "has 20 MiB free, and opening it needs 22 MiB") {
+	if _, err := Open(Options{Dir: "data", FS: fs}); err == nil ||
+		!strings.Contains(err.Error(), "has 20 MiB free, but replaying the write-ahead log needs 22 MiB") {
 		t.Fatalf("%v", err)
 	}
 	fs.free = 22 << 20
@@ -95,16 +96,18 @@ func TestOpenSaysWhy(t *testing.T) {
 			s := openStore(t, mem)
 			t.Cleanup(func() { _ = s.Close() })
 			return mem
-		}, []string{"data folder data is in use by another process"}},
+		}, []string{"data directory data is in use by another process"}},
 		{"read-only", func(t *testing.T, mem *vfs.MemFS) vfs.FS {
 			s := openStore(t, mem)
 			if err := s.Close(); err != nil {
 				t.Fatal(err)
 			}
 			return errorfs.Wrap(mem, readOnly)
-		}, []string{"data folder data is not writable", "read-only file system"}},
-		{"not permitted", func(_ *testing.T, mem *vfs.MemFS) vfs.FS { return errorfs.Wrap(mem, denied) }, []string{"data folder data is not writable", "permission denied"}},
-		{"no space", func(_ *testing.T, mem *vfs.MemFS) vfs.FS { return errorfs.Wrap(mem, full) }, []string{"data folder data", "no space left"}},
+		}, []string{"data directory data is not writable", "read-only file system"}},
+		{"not permitted", func(_ *testing.T, mem *vfs.MemFS) vfs.FS { return errorfs.Wrap(mem, denied) },
+			[]string{"data directory data is not writable", "permission denied"}},
+		{"no space", func(_ *testing.T, mem *vfs.MemFS) vfs.FS { return errorfs.Wrap(mem, full) },
+			[]string{"data directory data", "no space left"}},
 		{"cannot be made", func(_ *testing.T, mem *vfs.MemFS) vfs.FS {
 			return errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
 				if op.Kind == errorfs.OpMkdirAll {
@@ -112,12 +115,15 @@ func TestOpenSaysWhy(t *testing.T) {
 				}
 				return nil
 			}))
-		}, []string{"data folder data cannot be made", "permission denied"}},
+		}, []string{"data directory data cannot be created", "permission denied"}},
 		{"later keys", identity(fmt.Sprintf(`{"format":%d,"goarch":%q,"shards":2,"node_id":1}`, StoreFormat+1, runtime.GOARCH)),
-			[]string{"data folder data", "written by a later version of Granary", fmt.Sprintf("format %d", StoreFormat+1)}},
-		{"another processor", identity(`{"format":1,"goarch":"pdp11","shards":2,"node_id":1}`), []string{"data folder data", "written on pdp11", runtime.GOARCH}},
-		{"no identity", identity("not JSON"), []string{"data folder data", "its identity cannot be read"}},
-		{"no sensible identity", identity(fmt.Sprintf(`{"format":1,"goarch":%q,"shards":3,"node_id":1}`, runtime.GOARCH)), []string{"data folder data", "its identity cannot be read"}},
+			[]string{"data directory data", "written by a later version of Granary",
+				fmt.Sprintf("format %d", StoreFormat+1)}},
+		{"another processor", identity(`{"format":1,"goarch":"pdp11","shards":2,"node_id":1}`),
+			[]string{"data directory data", "written on pdp11", runtime.GOARCH}},
+		{"no identity", identity("not JSON"), []string{"data directory data", "cannot read the store identity"}},
+		{"no sensible identity", identity(fmt.Sprintf(`{"format":1,"goarch":%q,"shards":3,"node_id":1}`,
+			runtime.GOARCH)), []string{"data directory data", "cannot read the store identity"}},
 		{"later store", func(t *testing.T, mem *vfs.MemFS) vfs.FS {
 			s := openStore(t, mem)
 			if err := s.Close(); err != nil {
@@ -135,7 +141,7 @@ func TestOpenSaysWhy(t *testing.T) {
 				}
 			}
 			return mem
-		}, []string{"data folder data", "written by a later version of Granary"}},
+		}, []string{"data directory data", "written by a later version of Granary"}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			s, err := Open(Options{Dir: "data", FS: test.make(t, vfs.NewMem()), Shards: 2, CacheBytes: 1 << 20})

@@ -27,7 +27,7 @@ const dropsLittle = 64 << 20
 
 // ErrReplicaOver is the error of a replica that must not be opened any more: it was removed, or it is in quarantine. Its
 // node gets another replica, under another id.
-var ErrReplicaOver = errors.New("this replica must not be opened any more")
+var ErrReplicaOver = errors.New("this replica must not be reopened")
 
 func quarantineKey(shard, replica uint64) []byte {
 	k := key(0, keyBanned)
@@ -53,7 +53,7 @@ func (s *Store) over(b *pebble.Batch, shard, replica, how uint64, reason string)
 		return err
 	}
 	if replica == 0 {
-		return fmt.Errorf("shard %d: a replica has an id other than 0", shard)
+		return fmt.Errorf("shard %d: the replica id must not be 0", shard)
 	}
 	return b.Set(quarantineKey(shard, replica), append(appendUvs(nil, how), reason[:min(len(reason), maxReason)]...), nil)
 }
@@ -87,7 +87,8 @@ func (s *Store) drop(shard, replica, little uint64) error {
 		return nil
 	}
 	if err := s.excise(nil, lower, upper); err != nil {
-		return fmt.Errorf("shard %d: replica %d is dropped, but its space cannot be freed: %w", shard, replica, damage(err))
+		return fmt.Errorf("shard %d: replica %d was dropped, but its disk space cannot be reclaimed: %w", shard,
+			replica, damage(err))
 	}
 	return nil
 }
@@ -171,7 +172,7 @@ func (s *Store) Usable(shard, replica uint64) error {
 	}
 	what := "was removed"
 	if how == endQuarantined {
-		what = "is in quarantine"
+		what = "is quarantined"
 	}
 	if why != "" {
 		what += ": " + why

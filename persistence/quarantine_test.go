@@ -61,7 +61,7 @@ func TestDrop(t *testing.T) {
 		if got := dump(t, s, 1); len(got) == 0 {
 			t.Fatal("a quarantine deletes")
 		}
-		if err := s.Usable(1, 1); !strings.Contains(err.Error(), "shard 1: replica 1 is in quarantine: ") {
+		if err := s.Usable(1, 1); !strings.Contains(err.Error(), "shard 1: replica 1 is quarantined: ") {
 			t.Error(err)
 		}
 		if err := s.Drop(1, 1); err != nil {
@@ -168,7 +168,7 @@ func TestDropRules(t *testing.T) {
 	if err := s.Drop(3, 1); err == nil || !strings.Contains(err.Error(), "shards 1 to 2") {
 		t.Error(err)
 	}
-	if err := s.Drop(1, 0); err == nil || !strings.Contains(err.Error(), "other than 0") {
+	if err := s.Drop(1, 0); err == nil || !strings.Contains(err.Error(), "must not be 0") {
 		t.Error(err)
 	}
 	if err := s.Quarantine(1, 7, strings.Repeat("x", 5000)); err != nil {

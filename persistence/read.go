@@ -133,7 +133,7 @@ func (x *Index) Snapshots(grain []byte, seq uint64) (below, above SnapshotPointe
 		f := values{buf: v}
 		p = SnapshotPointer{Index: f.uv(), Ordinal: uint32(f.uv()), Time: int64(f.uv())}
 		if f.bad || len(rest) != 8 {
-			return p, fmt.Errorf("shard %d: snap: %w", x.shard, entry.ErrCorrupt)
+			return p, fmt.Errorf("shard %d: snapshot index: %w", x.shard, entry.ErrCorrupt)
 		}
 		p.Seq = binary.BigEndian.Uint64(rest)
 		return p, nil
@@ -193,7 +193,8 @@ func ReadSnapshot(fetch Fetch, p SnapshotPointer) (first entry.Record, state []b
 			return first, nil, fmt.Errorf("index %d: %w", p.Index, err)
 		}
 		if !more || rec.Type != entry.Snapshot || rec.Snapshot.Chunk != chunk {
-			return first, nil, fmt.Errorf("index %d: %w: chunk %d of the snapshot at ordinal %d is not there", p.Index, entry.ErrCorrupt, chunk, p.Ordinal)
+			return first, nil, fmt.Errorf("index %d: %w: chunk %d of the snapshot at ordinal %d is missing", p.Index,
+				entry.ErrCorrupt, chunk, p.Ordinal)
 		}
 		if rec.Snapshot.Codec != 0 || rec.Snapshot.Key != 0 {
 			return first, nil, fmt.Errorf("index %d: snapshot codec %d, key %d: %w", p.Index, rec.Snapshot.Codec, rec.Snapshot.Key, entry.ErrTooNew)
@@ -210,7 +211,8 @@ func ReadSnapshot(fetch Fetch, p SnapshotPointer) (first entry.Record, state []b
 		state = bytes.Join(chunks, nil)
 	}
 	if got := xxhash.Sum64(state); got != first.Snapshot.Digest {
-		return first, nil, fmt.Errorf("index %d: %w: digest of the snapshot at ordinal %d is %016x, stored is %016x", p.Index, entry.ErrCorrupt, p.Ordinal, got, first.Snapshot.Digest)
+		return first, nil, fmt.Errorf("index %d: %w: digest of the snapshot at ordinal %d is %016x, expected %016x",
+			p.Index, entry.ErrCorrupt, p.Ordinal, got, first.Snapshot.Digest)
 	}
 	return first, state, nil
 }

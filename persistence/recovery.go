@@ -36,7 +36,7 @@ func readIdentityCopy(d datadir.Dir, name string) (id Identity, err error) {
 	}
 	var c identityCopy
 	if json.Unmarshal(file, &c) != nil || crc32.ChecksumIEEE(c.Identity) != c.CRC {
-		return id, fmt.Errorf("file %s is damaged: %w", name, entry.ErrCorrupt)
+		return id, fmt.Errorf("file %s is corrupt: %w", name, entry.ErrCorrupt)
 	}
 	err = json.Unmarshal(c.Identity, &id)
 	return id, err

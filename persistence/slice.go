@@ -88,7 +88,7 @@ func (s *Sight) Log(from, upto uint64) (Slice, error) {
 		return out, s.named(next, err)
 	}
 	if size < sliceLogBytes && next <= upto {
-		return out, fmt.Errorf("shard %d index %d: %w: it is missing from the log", s.shard, next, entry.ErrCorrupt)
+		return out, fmt.Errorf("shard %d index %d: %w: missing from the log", s.shard, next, entry.ErrCorrupt)
 	}
 	out.Digest = digest.Sum64()
 	return out, nil
@@ -104,7 +104,7 @@ func (s *Sight) named(index uint64, err error) error {
 
 func checkEntry(shard, index uint64, key, value []byte) error {
 	if got := binary.BigEndian.Uint64(key[9:]); got != index {
-		return fmt.Errorf("shard %d index %d: %w: it is missing from the log", shard, index, entry.ErrCorrupt)
+		return fmt.Errorf("shard %d index %d: %w: missing from the log", shard, index, entry.ErrCorrupt)
 	}
 	_, _, _, err := entry.Frame(shard, index, value)
 	return err

@@ -108,7 +108,7 @@ func (x *Index) noteTimers(h *entry.Header, r *entry.Record, grain []byte) error
 		case entry.Remind:
 			t := Timer{Grain: string(grain), ID: e.Timer, Due: e.Due, Every: e.Every, Mark: Mark{h.Index, r.Ordinal, uint32(i)}}
 			if t.Due < 0 || t.Every < 0 {
-				return fmt.Errorf("%w: a reminder due at %d every %d µs", entry.ErrCorrupt, e.Due, e.Every)
+				return fmt.Errorf("%w: invalid reminder, due at %d every %d µs", entry.ErrCorrupt, e.Due, e.Every)
 			}
 			// its id is new: the seq of the record is part of it
 			x.timers.changed[t.Name()] = &timerSlot{Timer: t}
@@ -283,7 +283,7 @@ func (x *Index) storedDue(now int64, behind *Timer, limit int) (due []Timer, nex
 			return nil, 0, err
 		}
 		if !there || t.Due != at {
-			return nil, 0, fmt.Errorf("timer: %w: the key by due time is not that of the grain", entry.ErrCorrupt)
+			return nil, 0, fmt.Errorf("timer: %w: the due-time key does not match the grain's key", entry.ErrCorrupt)
 		}
 		due = append(due, t)
 	}

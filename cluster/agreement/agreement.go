@@ -192,7 +192,7 @@ func (m *Machine) judge() *Verdict {
 	}
 	v := &Verdict{Index: ask.GetIndex(), Known: right != nil}
 	for _, w := range wrong {
-		what := "nobody knows which is right, for no majority has the same"
+		what := "no majority agrees, so the correct replica is unknown"
 		if right != nil {
 			what = difference(ask, right, w)
 		}
@@ -242,10 +242,10 @@ func difference(ask *asked, right, wrong *peerv1.AgreementAnswer) string {
 		all = append(all, fmt.Sprintf("the log up to index %d", ask.GetIndex()))
 	}
 	if wrong.GetLogDigest() != right.GetLogDigest() {
-		all = append(all, fmt.Sprintf("the stored log from index %d on", ask.GetLogFrom()))
+		all = append(all, fmt.Sprintf("the stored log starting at index %d", ask.GetLogFrom()))
 	}
 	if wrong.GetKeysDigest() != right.GetKeysDigest() {
-		all = append(all, "what is derived, from "+persistence.KeyPlace(ask.GetKeysFrom())+" on")
+		all = append(all, "the derived state from "+persistence.KeyPlace(ask.GetKeysFrom())+" onward")
 	}
 	return strings.Join(all, "; ")
 }

@@ -19,7 +19,7 @@ func ReadAddresses(path string) ([]string, error) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("addresses of members: %w", err)
+		return nil, fmt.Errorf("saved member addresses: %w", err)
 	}
 	defer func() { _ = f.Close() }()
 	var all []string
@@ -38,7 +38,7 @@ func ReadAddresses(path string) ([]string, error) {
 func WriteAddresses(path string, addresses []string) error {
 	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+"-*")
 	if err != nil {
-		return fmt.Errorf("addresses of members: %w", err)
+		return fmt.Errorf("saved member addresses: %w", err)
 	}
 	_, err = f.WriteString(strings.Join(append(addresses[:len(addresses):len(addresses)], ""), "\n"))
 	err = errors.Join(err, f.Close())
@@ -47,7 +47,7 @@ func WriteAddresses(path string, addresses []string) error {
 	}
 	if err != nil {
 		_ = os.Remove(f.Name())
-		return fmt.Errorf("addresses of members: %w", err)
+		return fmt.Errorf("saved member addresses: %w", err)
 	}
 	return nil
 }

@@ -23,19 +23,19 @@ func (d delegate) NodeMeta(int) []byte {
 // NotifyAlive refuses what cannot be a node of ours before it enters any list.
 func (d delegate) NotifyAlive(n *memberlist.Node) error {
 	if len(n.Addr) != 4 && len(n.Addr) != 16 || n.Port == 0 {
-		return fmt.Errorf("its address has %d bytes and its port is %d", len(n.Addr), n.Port)
+		return fmt.Errorf("invalid member address: %d bytes, port %d", len(n.Addr), n.Port)
 	}
 	meta, err := decode(n.Meta)
 	if err != nil {
 		return err
 	}
 	if !meta.named(n.Name) {
-		return fmt.Errorf("its name does not agree with its metadata: folder %.8s, epoch %d", meta.store, meta.epoch)
+		return fmt.Errorf("member name does not match its metadata: store %.8s, epoch %d", meta.store, meta.epoch)
 	}
 	d.m.mu.Lock()
 	defer d.m.mu.Unlock()
 	if _, known := d.m.view.lives[n.Name]; !known && len(d.m.view.lives) >= maxMembers {
-		return fmt.Errorf("this node listens to %d others already", maxMembers)
+		return fmt.Errorf("limit of %d gossip members reached", maxMembers)
 	}
 	return nil
 }
@@ -63,12 +63,14 @@ func (d delegate) alive(n *memberlist.Node, joined bool) {
 	m.mu.Unlock()
 	switch {
 	case stranger:
-		m.log.Warn("gossip: a node of another cluster of the same name takes part; give one of them a name or a key of its own",
+		m.log.Warn("gossip: found a node of a different cluster with the same name; "+
+			"give each cluster its own name or gossip key",
 			"name", m.o.Cluster, "cluster", fmt.Sprintf("%016x", meta.cluster), "node", meta.node, "address", n.Address())
 	case twin:
-		m.log.Warn("gossip: two processes run on copies of one data folder", "store", meta.store, "epoch", meta.epoch, "address", n.Address())
+		m.log.Warn("gossip: two processes are running on copies of the same data directory", "store", meta.store,
+			"epoch", meta.epoch, "address", n.Address())
 	case joined && n.Name != m.name:
-		m.log.Debug("gossip: heard of a node", "name", n.Name, "node", meta.node, "address", n.Address())
+		m.log.Debug("gossip: discovered a node", "name", n.Name, "node", meta.node, "address", n.Address())
 	}
 	m.changed(changed)
 	if joined && n.Name != m.name {
@@ -87,7 +89,7 @@ func (d delegate) NotifyLeave(n *memberlist.Node) {
 	status, changed := m.view.gone(m.o.Now(), n.Name)
 	m.mu.Unlock()
 	if changed {
-		m.log.Debug("gossip: a node is gone", "name", n.Name, "status", status, "address", n.Address())
+		m.log.Debug("gossip: node left or failed", "name", n.Name, "status", status, "address", n.Address())
 	}
 	m.changed(changed)
 	signal(m.wake)
@@ -100,7 +102,8 @@ func (d delegate) NotifyPingComplete(n *memberlist.Node, _ time.Duration, _ []by
 
 // NotifyConflict is called when a process has the name of another one. As a name holds a random number, somebody forges it.
 func (d delegate) NotifyConflict(existing, other *memberlist.Node) {
-	d.m.log.Warn("gossip: one name at two addresses; the second is not believed", "name", existing.Name, "first", existing.Address(), "second", other.Address())
+	d.m.log.Warn("gossip: two addresses claim the same name; ignoring the second", "name", existing.Name, "first",
+		existing.Address(), "second", other.Address())
 }
 
 // AckPayload, NotifyMsg, GetBroadcasts, LocalState and MergeRemoteState are for messages of one's own, which there are none of.

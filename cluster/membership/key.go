@@ -15,7 +15,7 @@ const (
 	maxKeys    = 16
 	maxKeyFile = 64 << 10
 	// howToMake ends each error about a key, so that nobody has to look it up.
-	howToMake = "a key is 16, 24 or 32 random bytes in base64 or hex; make one with: openssl rand -base64 32"
+	howToMake = "a key is 16, 24 or 32 random bytes in base64 or hex; generate one with: openssl rand -base64 32"
 )
 
 // ReadKeys reads a file of gossip keys, for Options.Keys: one a line, of 16, 24 or 32 bytes, in base64 or hex. Empty lines and
@@ -41,7 +41,7 @@ func ReadKeys(path string) ([][]byte, error) {
 			return nil, fmt.Errorf("gossip key file %s, line %d: %w; %s", path, n, err, howToMake)
 		}
 		if slices.ContainsFunc(keys, func(k []byte) bool { return string(k) == string(key) }) {
-			return nil, fmt.Errorf("gossip key file %s, line %d: this key stands there twice", path, n)
+			return nil, fmt.Errorf("gossip key file %s, line %d: duplicate key", path, n)
 		}
 		if keys = append(keys, key); len(keys) > maxKeys {
 			return nil, fmt.Errorf("gossip key file %s: more than %d keys", path, maxKeys)
@@ -51,7 +51,7 @@ func ReadKeys(path string) ([][]byte, error) {
 		return nil, fmt.Errorf("gossip key file %s: %w", path, err)
 	}
 	if len(keys) == 0 {
-		return nil, fmt.Errorf("gossip key file %s: no key in it; %s", path, howToMake)
+		return nil, fmt.Errorf("gossip key file %s: no key found; %s", path, howToMake)
 	}
 	return keys, nil
 }

@@ -60,7 +60,7 @@ func (l *lines) Write(p []byte) (int, error) {
 		level = slog.LevelDebug // a connection that said nothing: somebody looked whether the port is open, or gave up
 	} else if f != nil {
 		if host := hostOf(f[3]); l.due("label "+f[2]+host, 0) {
-			l.log.Warn("gossip: nodes of another cluster send to this one and are ignored; look at their seeds, and at the names of both",
+			l.log.Warn("gossip: ignoring messages from another cluster; check its seeds and both cluster names",
 				"theirs", strings.Trim(f[2], `"`), "ours", l.cluster, "from", host)
 		}
 		return len(p), nil
@@ -71,7 +71,7 @@ func (l *lines) Write(p []byte) (int, error) {
 			host = hostOf(f[1])
 		}
 		if l.due("key "+host, nagRest) {
-			l.log.Warn("gossip: what came is closed with a key that this node does not have, and is ignored", "from", host)
+			l.log.Warn("gossip: ignoring a message encrypted with an unknown key", "from", host)
 		}
 		return len(p), nil
 	}

@@ -35,10 +35,10 @@ func TestLines(t *testing.T) {
 	in("[DEBUG] memberlist: %s", strings.Repeat("x", 2*maxLine))
 	in("without a level")
 	want := strings.Join([]string{
-		`level=WARN msg="gossip: nodes of another cluster send to this one and are ignored; look at their seeds, and at the names of both" theirs="th\\\"eirs" ours=ours from=10.0.0.1`,
+		`level=WARN msg="gossip: ignoring messages from another cluster; check its seeds and both cluster names" theirs="th\\\"eirs" ours=ours from=10.0.0.1`,
 		`level=DEBUG msg="gossip: discarding stream with unacceptable label \"\": from=10.0.0.2:0"`,
-		`level=WARN msg="gossip: nodes of another cluster send to this one and are ignored; look at their seeds, and at the names of both" theirs="" ours=ours from=10.0.0.2`,
-		`level=WARN msg="gossip: what came is closed with a key that this node does not have, and is ignored" from=10.0.0.3`,
+		`level=WARN msg="gossip: ignoring messages from another cluster; check its seeds and both cluster names" theirs="" ours=ours from=10.0.0.2`,
+		`level=WARN msg="gossip: ignoring a message encrypted with an unknown key" from=10.0.0.3`,
 		`level=WARN msg="gossip: Failed to send ping: no route to 10.0.0.0"`,
 		`level=DEBUG msg="gossip: Suspect x has failed, no acks received"`,
 		`level=WARN msg="gossip: Failed to send ping: no route to 10.0.0.9" like_it=4`,

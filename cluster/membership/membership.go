@@ -116,7 +116,7 @@ func Start(o Options) (*Membership, error) {
 		return nil, fmt.Errorf("gossip at %s: %w", o.Bind, err)
 	}
 	if host, _, _ := splitHostPort(o.Bind, true); len(o.Keys) == 0 && !Loopback(host) {
-		m.log.Warn("gossip without a key: whoever reaches the port is believed", "address", o.Bind)
+		m.log.Warn("gossip has no key: anyone who can reach the port is trusted", "address", o.Bind)
 	}
 	m.addr = m.list.LocalNode().Address()
 	m.teller.Go(m.tellAll)
@@ -222,7 +222,7 @@ func (m *Membership) end(leave bool) error {
 			// on its way only: the others pass it on.
 			_ = m.list.UpdateNode(3 * m.o.pace.gossip)
 			if left := m.list.Leave(m.o.pace.leave); left != nil {
-				m.log.Debug("gossip: nobody may have heard that this node leaves", "reason", left)
+				m.log.Debug("gossip: the leave announcement may not have reached any node", "reason", left)
 			}
 		}
 		m.mu.Lock()

@@ -57,7 +57,8 @@ func (m metadata) fits() error {
 	most.node, most.cluster, most.leaving, most.joins = math.MaxUint32, math.MaxUint64, true, true
 	most.load = Load{math.MaxUint32, math.MaxUint32, math.MaxUint32}
 	if n := len(most.encode()); n > maxMetadata {
-		return fmt.Errorf("what the node says of itself takes %d bytes and may take %d: shorten the peer address (%d), the API address (%d), the zone (%d) or the version (%d)",
+		return fmt.Errorf("node metadata is %d bytes, over the limit of %d: shorten the peer address (%d), "+
+			"the API address (%d), the zone (%d) or the version (%d)",
 			n, maxMetadata, len(m.peer), len(m.api), len(m.zone), len(m.version))
 	}
 	return nil
@@ -66,19 +67,20 @@ func (m metadata) fits() error {
 // decode reads what another node says of itself, and refuses what none of ours says.
 func decode(b []byte) (metadata, error) {
 	if len(b) > maxMetadata {
-		return metadata{}, fmt.Errorf("its metadata has %d bytes, more than %d", len(b), maxMetadata)
+		return metadata{}, fmt.Errorf("member metadata is %d bytes, over the limit of %d", len(b), maxMetadata)
 	}
 	var p gossipv1.Metadata
 	if err := proto.Unmarshal(b, &p); err != nil {
-		return metadata{}, fmt.Errorf("its metadata is not Granary's: %w", err)
+		return metadata{}, fmt.Errorf("member metadata is not in Granary's format: %w", err)
 	}
 	switch {
 	case len(p.Store) != storeBytes:
-		return metadata{}, fmt.Errorf("its metadata is not Granary's: a folder id of %d bytes", len(p.Store))
+		return metadata{},
+			fmt.Errorf("member metadata is not in Granary's format: the store id is %d bytes", len(p.Store))
 	case p.Epoch == 0:
-		return metadata{}, errors.New("its metadata has no boot epoch")
+		return metadata{}, errors.New("member metadata has no boot epoch")
 	case p.Node > math.MaxUint32:
-		return metadata{}, fmt.Errorf("its node id is %d, more than %d", p.Node, uint32(math.MaxUint32))
+		return metadata{}, fmt.Errorf("node id %d exceeds the maximum of %d", p.Node, uint32(math.MaxUint32))
 	}
 	return metadata{
 		store: hex.EncodeToString(p.Store), epoch: p.Epoch, node: p.Node, cluster: p.Cluster,

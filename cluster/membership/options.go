@@ -94,21 +94,22 @@ func (o Options) Check() error {
 	var wrong []error
 	bad := func(format string, args ...any) { wrong = append(wrong, fmt.Errorf(format, args...)) }
 	if len(o.Cluster) > memberlist.LabelMaxSize || !utf8.ValidString(o.Cluster) {
-		bad("the cluster's name has %d bytes; it is UTF-8 of %d bytes at most", len(o.Cluster), memberlist.LabelMaxSize)
+		bad("invalid cluster name of %d bytes: must be UTF-8 and at most %d bytes", len(o.Cluster),
+			memberlist.LabelMaxSize)
 	}
 	for i, k := range o.Keys {
 		if err := memberlist.ValidateKey(k); err != nil {
-			bad("gossip key %d has %d bytes; a key has 16, 24 or 32", i+1, len(k))
+			bad("gossip key %d is %d bytes; must be 16, 24 or 32", i+1, len(k))
 		}
 	}
 	if b, err := hex.DecodeString(o.Store); err != nil || len(b) != storeBytes || strings.ToLower(o.Store) != o.Store {
-		bad("the data folder's id %q is not %d hex digits", o.Store, 2*storeBytes)
+		bad("store id %q is not %d hex digits", o.Store, 2*storeBytes)
 	}
 	if o.Epoch == 0 {
-		bad("the boot epoch is 0; it counts from 1")
+		bad("the boot epoch is 0; must be at least 1")
 	}
 	if o.Node > 1<<32-1 {
-		bad("the node id is %d, more than %d", o.Node, uint32(1<<32-1))
+		bad("node id %d exceeds the maximum of %d", o.Node, uint32(1<<32-1))
 	}
 	host, _, err := splitHostPort(o.Bind, true)
 	if err != nil {
@@ -135,9 +136,9 @@ func (o Options) Check() error {
 	if len(o.Keys) == 0 && !o.Insecure && len(wrong) == 0 {
 		switch {
 		case !Loopback(host):
-			bad("%w: whoever reaches %s could join; give one, or bind to 127.0.0.1", ErrNoKey, o.Bind)
+			bad("%w: anyone who can reach %s could join; set a key or bind to 127.0.0.1", ErrNoKey, o.Bind)
 		case len(o.Seeds)+len(o.Known) > 0:
-			bad("%w: the node is to join others, and would believe whoever answers; give one", ErrNoKey)
+			bad("%w: a joining node would trust any process that responds; set a key", ErrNoKey)
 		}
 	}
 	return errors.Join(wrong...)
@@ -186,11 +187,11 @@ func Loopback(host string) bool {
 func splitHostPort(s string, zero bool) (host string, port int, err error) {
 	host, digits, err := net.SplitHostPort(s)
 	if err != nil {
-		return "", 0, errors.New("it is not HOST:PORT")
+		return "", 0, errors.New("expected HOST:PORT")
 	}
 	n, err := strconv.ParseUint(digits, 10, 16)
 	if err != nil || n == 0 && !zero {
-		return "", 0, fmt.Errorf("its port %q is not a number from 1 to 65535", digits)
+		return "", 0, fmt.Errorf("port %q is not a number from 1 to 65535", digits)
 	}
 	return host, int(n), nil
 }
@@ -213,7 +214,7 @@ func (o Options) bind(ctx context.Context) (ip string, port int, err error) {
 func (o Options) advertise(ctx context.Context, bound int) (ip string, port int, err error) {
 	if o.Advertise == "" {
 		if host, _, _ := splitHostPort(o.Bind, true); host == "::" {
-			return "", 0, errors.New("bound to all interfaces of IPv6: say which address to advertise")
+			return "", 0, errors.New("an advertise address is required when binding to all IPv6 interfaces")
 		}
 		return "", 0, nil
 	}
@@ -223,10 +224,10 @@ func (o Options) advertise(ctx context.Context, bound int) (ip string, port int,
 	}
 	a, err := o.one(ctx, strings.Trim(host, "[]"))
 	if err != nil {
-		return "", 0, fmt.Errorf("address to advertise: %w", err)
+		return "", 0, fmt.Errorf("advertise address: %w", err)
 	}
 	if a.IsUnspecified() {
-		return "", 0, fmt.Errorf("address to advertise: nobody can reach %s", a)
+		return "", 0, fmt.Errorf("advertise address: %s is not reachable by other nodes", a)
 	}
 	return a.String(), port, nil
 }
@@ -248,7 +249,7 @@ func (o Options) one(ctx context.Context, host string) (netip.Addr, error) {
 		}
 	}
 	if len(all) == 0 {
-		return netip.Addr{}, fmt.Errorf("%s has no address", host)
+		return netip.Addr{}, fmt.Errorf("%s does not resolve to an address", host)
 	}
 	return all[0], nil
 }

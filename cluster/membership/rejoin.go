@@ -152,9 +152,9 @@ func (m *Membership) failed(target, reason string) {
 	case reason == "":
 		m.log.Info("gossip: joined", "through", target)
 	case before == "" && slices.Contains(m.o.Seeds, target):
-		m.log.Warn("gossip: a seed cannot be joined; this node goes on trying", "seed", target, "reason", reason)
+		m.log.Warn("gossip: cannot join seed; retrying", "seed", target, "reason", reason)
 	default:
-		m.log.Debug("gossip: a node cannot be joined", "address", target, "reason", reason)
+		m.log.Debug("gossip: cannot join node", "address", target, "reason", reason)
 	}
 }
 
@@ -165,9 +165,9 @@ func joinError(err error) string {
 	text = strings.TrimPrefix(strings.TrimSpace(text[strings.LastIndex(text, "\n")+1:]), "* ")
 	switch {
 	case strings.HasSuffix(text, "EOF"), strings.Contains(text, "connection reset"):
-		return text + " (it closed the connection: has it another cluster name?)"
+		return text + " (the peer closed the connection; check that the cluster names match)"
 	case strings.Contains(text, "no installed keys could decrypt"), strings.Contains(text, "encrypt"):
-		return text + " (has it another gossip key?)"
+		return text + " (check that the gossip keys match)"
 	}
 	return text
 }

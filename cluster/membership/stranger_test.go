@@ -50,7 +50,8 @@ func TestOtherName(t *testing.T) {
 	if n := strings.Count(log.String(), "theirs=other ours=test from=127.0.0.1"); n != 1 {
 		t.Errorf("the stranger was named %d times, not once:\n%s", n, log)
 	}
-	if n := strings.Count(theirs.String(), "a seed cannot be joined"); n != 1 || !strings.Contains(theirs.String(), "cluster name?") {
+	if n := strings.Count(theirs.String(), "cannot join seed"); n != 1 ||
+		!strings.Contains(theirs.String(), "cluster names match") {
 		t.Errorf("the one that tried was told %d times why it may have failed, not once:\n%s", n, theirs)
 	}
 }
@@ -69,7 +70,8 @@ func TestOtherKey(t *testing.T) {
 			if n := strings.Count(log.String(), "\n"); n == 0 || n > 3 {
 				t.Errorf("%d warnings for one stranger:\n%s", n, log)
 			}
-			if n := strings.Count(theirs.String(), "a seed cannot be joined"); n != 1 || !strings.Contains(theirs.String(), "gossip key?") {
+			if n := strings.Count(theirs.String(), "cannot join seed"); n != 1 ||
+				!strings.Contains(theirs.String(), "gossip keys match") {
 				t.Errorf("the one that tried was told %d times why it may have failed, not once:\n%s", n, theirs)
 			}
 		})
@@ -122,10 +124,10 @@ func TestNoKey(t *testing.T) {
 		{"127.0.0.1:0", "", false, ""},
 		{"localhost:0", "", false, ""},
 		{"[::1]:7946", "", false, ""},
-		{"127.0.0.1:0", "127.0.0.1:7946", false, "the node is to join others"},
+		{"127.0.0.1:0", "127.0.0.1:7946", false, "a joining node would trust"},
 		{"127.0.0.1:0", "127.0.0.1:7946", true, ""},
 		{"0.0.0.0:7946", "", false, "whoever reaches 0.0.0.0:7946 could join"},
-		{":7946", "", false, "whoever reaches :7946 could join"},
+		{":7946", "", false, "anyone who can reach :7946 could join"},
 		{"10.0.0.1:7946", "", false, "whoever reaches 10.0.0.1:7946"},
 		{"10.0.0.1:7946", "", true, ""},
 	} {
@@ -149,16 +151,18 @@ func TestCheck(t *testing.T) {
 		want   []string
 	}{
 		{func(o *Options) { o.Store = "abc"; o.Epoch = 0; o.Node = 1 << 32 },
-			[]string{`the data folder's id "abc" is not 32 hex digits`, "the boot epoch is 0", "the node id is 4294967296, more than 4294967295"}},
-		{func(o *Options) { o.Cluster = strings.Repeat("x", 256) }, []string{"the cluster's name has 256 bytes"}},
-		{func(o *Options) { o.Keys = [][]byte{key1, {1, 2, 3}} }, []string{"gossip key 2 has 3 bytes; a key has 16, 24 or 32"}},
-		{func(o *Options) { o.Bind = "127.0.0.1" }, []string{`gossip address "127.0.0.1": it is not HOST:PORT`}},
-		{func(o *Options) { o.Bind = "127.0.0.1:70000" }, []string{`its port "70000" is not a number from 1 to 65535`}},
+			[]string{`store id "abc" is not 32 hex digits`, "the boot epoch is 0",
+				"node id 4294967296 exceeds the maximum of 4294967295"}},
+		{func(o *Options) { o.Cluster = strings.Repeat("x", 256) }, []string{"invalid cluster name of 256 bytes"}},
+		{func(o *Options) { o.Keys = [][]byte{key1, {1, 2, 3}} },
+			[]string{"gossip key 2 is 3 bytes; must be 16, 24 or 32"}},
+		{func(o *Options) { o.Bind = "127.0.0.1" }, []string{`gossip address "127.0.0.1": expected HOST:PORT`}},
+		{func(o *Options) { o.Bind = "127.0.0.1:70000" }, []string{`port "70000" is not a number from 1 to 65535`}},
 		{func(o *Options) { o.Seeds = []string{"a.example", ":1", "a:0"} },
-			[]string{`seed "a.example": it is not HOST:PORT`, `seed ":1" has no host`, `seed "a:0": its port "0"`}},
+			[]string{`seed "a.example": expected HOST:PORT`, `seed ":1" has no host`, `seed "a:0": its port "0"`}},
 		{func(o *Options) { o.Zone = "\xff" }, []string{"is not UTF-8"}},
 		{func(o *Options) { o.Zone = strings.Repeat("z", 450) },
-			[]string{"takes 552 bytes and may take 512", "the peer address (11)", "the zone (450)"}},
+			[]string{"is 552 bytes, over the limit of 512", "the peer address (11)", "the zone (450)"}},
 	} {
 		o := options()
 		test.change(&o)
@@ -171,7 +175,7 @@ func TestCheck(t *testing.T) {
 	}
 	o := options()
 	o.Advertise = "0.0.0.0:1"
-	if _, err := Start(o); err == nil || !strings.Contains(err.Error(), "nobody can reach 0.0.0.0") {
+	if _, err := Start(o); err == nil || !strings.Contains(err.Error(), "0.0.0.0 is not reachable") {
 		t.Error(err)
 	}
 	a := start(t, options())
@@ -274,7 +278,8 @@ func TestNoNodeOfOurs(t *testing.T) {
 		t.Error(err)
 	}
 	nowhere := &memberlist.Node{Name: lifeName(good.store, 3, 8), Addr: []byte{1, 2, 3}, Port: 1, Meta: good.encode()}
-	if err := (delegate{a}).NotifyAlive(nowhere); err == nil || !strings.Contains(err.Error(), "its address has 3 bytes") {
+	if err := (delegate{a}).NotifyAlive(nowhere); err == nil ||
+		!strings.Contains(err.Error(), "invalid member address: 3 bytes") {
 		t.Error(err)
 	}
 	if n := strings.Count(log.String(), "\n"); n > 8 {
@@ -303,7 +308,7 @@ func TestCrowd(t *testing.T) {
 	first := node()
 	for n := first; ; n = node() {
 		if err := d.NotifyAlive(n); err != nil {
-			if !strings.Contains(err.Error(), "1024 others already") {
+			if !strings.Contains(err.Error(), "limit of 1024 gossip members") {
 				t.Fatal(err)
 			}
 			break
@@ -326,7 +331,7 @@ func TestCopiedFolder(t *testing.T) {
 	o := options(a.Address())
 	b, c := start(t, o), start(t, o)
 	until(t, a, "both are seen", func(all []Member) bool { return len(all) == 3 })
-	if !strings.Contains(log.String(), "copies of one data folder") {
+	if !strings.Contains(log.String(), "copies of the same data directory") {
 		t.Errorf("not told: %s", log)
 	}
 	_ = c.Kill()
@@ -344,7 +349,7 @@ func TestOtherClusterOfTheName(t *testing.T) {
 	o.Node, o.ClusterID = 1, 200
 	b := start(t, o)
 	together(t, a, b)
-	if n := strings.Count(log.String(), "of another cluster of the same name"); n != 1 {
+	if n := strings.Count(log.String(), "of a different cluster with the same name"); n != 1 {
 		t.Errorf("told %d times, not once: %s", n, log)
 	}
 }
@@ -501,11 +506,12 @@ func TestReadKeys(t *testing.T) {
 		{"# now\nAAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=\n\n# before\n  00112233445566778899aabbccddeeff  ", []int{32, 16}, ""},
 		{"AAECAwQFBgcICQoLDA0ODxAREhMUFRYX", []int{24}, ""},
 		{"AAECAwQFBgcICQoLDA0ODw", []int{16}, ""},
-		{"", nil, path + ": no key in it; a key is 16, 24 or 32 random bytes in base64 or hex; make one with: openssl rand -base64 32"},
-		{"# nothing\n", nil, "no key in it"},
+		{"", nil, path + ": no key found; a key is 16, 24 or 32 random bytes in base64 or hex; generate one with: " +
+			"openssl rand -base64 32"},
+		{"# nothing\n", nil, "no key found"},
 		{"\nsecret!\n", nil, path + ", line 2: neither base64 nor hex (7 characters); a key is 16"},
 		{"00112233", nil, "line 1: 4 bytes; a key is 16"},
-		{"00112233445566778899aabbccddeeff\n00112233445566778899AABBCCDDEEFF", nil, "line 2: this key stands there twice"},
+		{"00112233445566778899aabbccddeeff\n00112233445566778899AABBCCDDEEFF", nil, "line 2: duplicate key"},
 		{many(17), nil, "more than 16 keys"},
 	} {
 		if err := os.WriteFile(path, []byte(test.text), 0o600); err != nil {

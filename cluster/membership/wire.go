@@ -110,7 +110,7 @@ func (w *wire) keep(c net.Conn, accepted bool) (net.Conn, error) {
 	defer w.mu.Unlock()
 	if w.shut || accepted && w.took >= maxStreams {
 		_ = c.Close()
-		return nil, errors.New("too many connections, or none any more")
+		return nil, errors.New("too many connections, or gossip is shutting down")
 	}
 	w.open[k] = accepted
 	if accepted {

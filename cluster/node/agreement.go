@@ -44,7 +44,7 @@ func (r *runner) toReplica(replica uint64, kind uint32, m proto.Message) {
 	}
 	data, err := proto.Marshal(m)
 	if err != nil {
-		r.node.opts.Logger.Error("a question to a replica cannot be written", "shard", r.id, "error", err)
+		r.node.opts.Logger.Error("cannot encode a consistency check message", "shard", r.id, "error", err)
 		return
 	}
 	_ = r.node.cluster.links.Input(node, r.id, kind, data) // lost: another one will be asked
@@ -106,9 +106,10 @@ func (r *runner) tell(now int64, q *peerv1.AgreementQuestion) error {
 		if err != nil {
 			a.Damage = err.Error()
 			if alone { // nobody could take over
-				n.opts.Logger.Error("a shard's store is damaged where no other replica can take its place", "shard", r.id, "error", err)
+				n.opts.Logger.Error("shard data is corrupt and no other replica can replace it", "shard", r.id,
+					"error", err)
 			} else {
-				r.post(fmt.Errorf("found when replicas were compared: %w", err))
+				r.post(fmt.Errorf("consistency check: %w", err))
 			}
 		}
 		r.toReplica(q.GetFrom(), inputAnswer, a)
@@ -128,7 +129,8 @@ func (r *runner) judged(v *agreement.Verdict) {
 	own, _ := r.holds()
 	for _, w := range v.Wrong {
 		c.agreement.differences.Add(1)
-		r.node.opts.Logger.Error("replicas differ", "shard", r.id, "index", v.Index, "node", placement.NodeOf(w.GetReplica()),
+		r.node.opts.Logger.Error("consistency check failed: replicas differ", "shard", r.id, "index", v.Index, "node",
+			placement.NodeOf(w.GetReplica()),
 			"replica", replicaName(w.GetReplica()), "what", w.What, "digest", fmt.Sprintf("%016x", w.GetDigest()), "keys", fmt.Sprintf("%016x", w.GetKeysDigest()))
 		if v.Known {
 			r.toReplica(w.GetReplica(), inputVerdict, &peerv1.AgreementVerdict{From: own, Replica: w.GetReplica(), Index: v.Index, What: w.What})
@@ -143,7 +145,7 @@ func (r *runner) found(v *peerv1.AgreementVerdict, fx *actors.Effects) {
 		return
 	}
 	r.shard.Abandon(fx)
-	r.condemn(fmt.Errorf("at index %d this replica has something else than most others: %s", v.GetIndex(), v.GetWhat()))
+	r.condemn(fmt.Errorf("this replica differs from the majority at index %d: %s", v.GetIndex(), v.GetWhat()))
 	r.settle()
 }
 

@@ -70,9 +70,9 @@ func (n *Node) checkAils() {
 	what, news := n.ails.look(time.Now(), what)
 	switch {
 	case news && what != "":
-		n.opts.Logger.Warn("this node hands over what it leads, to nodes that are well", "why", what)
+		n.opts.Logger.Warn("this node is degraded; transferring leadership to healthy nodes", "why", what)
 	case news:
-		n.opts.Logger.Info("this node is well again, and may lead")
+		n.opts.Logger.Info("this node is healthy again and eligible to lead")
 	}
 	if news {
 		n.cluster.poke()
@@ -166,7 +166,7 @@ func (n *Node) isWell(ctx context.Context, shard, replica uint64) bool {
 	}
 	a, err := n.cluster.links.Ready(ctx, addr, &peerv1.ReadyRequest{Shard: shard, Applied: own})
 	if err != nil {
-		n.opts.Logger.Debug("a node does not say whether it may lead", "node", node, "error", err)
+		n.opts.Logger.Debug("cannot query whether a node is fit to lead", "node", node, "error", err)
 		return false
 	}
 	n.cluster.reports.takeAilment(n.now(), node, a.GetAils())
@@ -189,7 +189,7 @@ func clockOff(peers []transport.Status) time.Duration {
 // clockText is for people.
 func clockText(off time.Duration) string {
 	if off > 0 {
-		return fmt.Sprintf("its clock is %v behind that of most nodes", off.Round(10*time.Millisecond))
+		return fmt.Sprintf("its clock is %v behind the majority of nodes", off.Round(10*time.Millisecond))
 	}
-	return fmt.Sprintf("its clock is %v ahead of that of most nodes", -off.Round(10*time.Millisecond))
+	return fmt.Sprintf("its clock is %v ahead of the majority of nodes", -off.Round(10*time.Millisecond))
 }

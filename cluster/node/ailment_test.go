@@ -50,7 +50,8 @@ func TestFullDiskLeadsNothing(t *testing.T) {
 		}
 	}
 	c.await("everybody says that it is full", func(n *Node) bool {
-		return strings.Contains((&clusterView{node: n}).View().Health().Sentence, "should lead nothing: the disk is full")
+		return strings.Contains((&clusterView{node: n}).View().Health().Sentence,
+			"is unfit to lead: free disk space is down")
 	})
 	// all are full: nobody is better
 	for _, d := range disks {

@@ -126,7 +126,7 @@ func (b *birth) waiting() string {
 // answer a request for the vote of this folder.
 func (b *birth) answer(name string, r *peerv1.VoteRequest) (*placement.VoteReply, error) {
 	if len(r.GetStore()) != len(placement.StoreID{}) {
-		return nil, errors.New("the candidate has no store id of 16 bytes")
+		return nil, errors.New("the candidate's store id is not 16 bytes")
 	}
 	q := placement.VoteRequest{From: placement.StoreID(r.GetStore()), To: b.cluster.store, Cluster: name, Expect: int(r.GetExpect())}
 	for _, w := range r.GetWithdrawn() {

@@ -50,7 +50,7 @@ func (c *cluster) boot(ctx context.Context) error {
 		select {
 		case <-time.After(joinRetry):
 		case <-ctx.Done():
-			return fmt.Errorf("the start of the node was not registered: %w", ctx.Err())
+			return fmt.Errorf("cannot register the node's start with the cluster: %w", ctx.Err())
 		}
 	}
 	for {
@@ -128,7 +128,8 @@ func (c *cluster) foreign(ctx context.Context) error {
 	if other == 0 {
 		return nil
 	}
-	return fmt.Errorf("data folder %s belongs to the cluster %q (%016x), and the nodes at %s to another one of that name (%016x): correct join, or use an empty folder",
+	return fmt.Errorf("data directory %s belongs to cluster %q (%016x), but the nodes at %s belong to a different "+
+		"cluster with that name (%016x): correct join or use an empty directory",
 		c.node.opts.DataDir, c.o.Name, own, c.seedsText(), other)
 }
 
@@ -172,6 +173,7 @@ func (c *cluster) single(ctx context.Context) error {
 	if err != nil || h.ClusterID != id.ClusterID || h.Node != id.NodeID || h.Nonce == c.nonce {
 		return nil //nolint:nilerr // nobody answers, so nobody is there, or another node is
 	}
-	return fmt.Errorf("data folder %s is a copy: node %d, whose folder it is, runs at %s; to add a node, start with an empty folder and another node.name",
+	return fmt.Errorf("data directory %s is a copy: its owner, node %d, is running at %s; to add a node, "+
+		"start with an empty directory and a different node.name",
 		c.node.opts.DataDir, id.NodeID, at)
 }

@@ -37,7 +37,7 @@ func TestClockOff(t *testing.T) {
 			t.Errorf("%v ms with a round trip of %d ms: %v, want %d ms", test.offsets, test.rtt, got, test.want)
 		}
 	}
-	if got := clockText(-3 * time.Second); got != "its clock is 3s ahead of that of most nodes" {
+	if got := clockText(-3 * time.Second); got != "its clock is 3s ahead of the majority of nodes" {
 		t.Error(got)
 	}
 }
@@ -69,7 +69,8 @@ func TestWrongClockLeadsNothing(t *testing.T) {
 			}
 		}
 		c.await("everybody says so", func(n *Node) bool {
-			return strings.Contains((&clusterView{node: n}).View().Health().Sentence, "should lead nothing: its clock is 3")
+			return strings.Contains((&clusterView{node: n}).View().Health().Sentence,
+				"is unfit to lead: its clock is 3")
 		})
 		time.Sleep(time.Second)
 		if got := n.led(); got > 0 {

@@ -93,11 +93,12 @@ func newCluster(ctx context.Context, n *Node, o ClusterOptions) (_ *cluster, err
 	id := n.store.Identity()
 	raw, err := hex.DecodeString(id.StoreID)
 	if err != nil || len(raw) != len(c.store) {
-		return nil, fmt.Errorf("data folder %s: its id %q is damaged", n.opts.DataDir, id.StoreID)
+		return nil, fmt.Errorf("data directory %s: store id %q is corrupt", n.opts.DataDir, id.StoreID)
 	}
 	copy(c.store[:], raw)
 	if id.ClusterID != 0 && id.ClusterName != o.Name {
-		return nil, fmt.Errorf("data folder %s belongs to the cluster %q, and the configuration names %q: correct cluster.name, or use another folder", n.opts.DataDir, id.ClusterName, o.Name)
+		return nil, fmt.Errorf("data directory %s belongs to cluster %q, but the configuration specifies %q: "+
+			"correct cluster.name or use another directory", n.opts.DataDir, id.ClusterName, o.Name)
 	}
 	c.birth, c.meta = newBirth(c), newMetaRunner(c)
 	defer func() {
@@ -121,7 +122,7 @@ func newCluster(ctx context.Context, n *Node, o ClusterOptions) (_ *cluster, err
 	go func() {
 		defer c.served.Done()
 		if err := c.links.Serve(); err != nil {
-			n.fail(fmt.Errorf("the port for other nodes: %w", err))
+			n.fail(fmt.Errorf("peer listener: %w", err))
 		}
 	}()
 	var keys [][]byte
@@ -145,7 +146,7 @@ func newCluster(ctx context.Context, n *Node, o ClusterOptions) (_ *cluster, err
 // remember keeps the addresses of the others for the next start.
 func (c *cluster) remember(addresses []string) {
 	if err := c.node.store.SetPeers(addresses); err != nil {
-		c.node.opts.Logger.Warn("the addresses of other nodes cannot be remembered", "error", err)
+		c.node.opts.Logger.Warn("cannot save peer addresses", "error", err)
 	}
 }
 
@@ -243,7 +244,7 @@ func (c *cluster) peerAddress(node uint64) (string, bool) {
 // node that has just joined is on its way.
 func (c *cluster) check(h transport.Hello) error {
 	if h.ClusterID == 0 || h.Node == 0 {
-		return fmt.Errorf("%v is no member yet", h)
+		return fmt.Errorf("%v is not a member yet", h)
 	}
 	if id := c.node.store.Identity(); id.ClusterID != h.ClusterID {
 		return fmt.Errorf("%v belongs to another cluster", h)
@@ -257,11 +258,13 @@ func (c *cluster) check(h transport.Hello) error {
 	case n == nil:
 		return nil
 	case !n.Member():
-		return fmt.Errorf("%v left the cluster, for it was drained or removed, or another node took its place: start with an empty data folder to join as a new node", h)
+		return fmt.Errorf("%v left the cluster (drained, removed or replaced): "+
+			"start with an empty data directory to join as a new node", h)
 	case h.Epoch < n.Epoch:
-		return fmt.Errorf("%v started with epoch %d before, and now says %d: its data folder is a copy, or was set back to an older state", h, n.Epoch, h.Epoch)
+		return fmt.Errorf("%v previously started with epoch %d but now reports %d: "+
+			"its data directory is a copy or was rolled back", h, n.Epoch, h.Epoch)
 	case h.Epoch == n.Epoch && n.Nonce != h.Nonce:
-		return fmt.Errorf("%v runs twice, on two copies of one data folder", h)
+		return fmt.Errorf("%v is running twice, on copies of the same data directory", h)
 	}
 	return nil
 }
@@ -276,9 +279,9 @@ func (c *cluster) propose(ctx context.Context, cmd *metav1.Command) (*metav1.Res
 		select {
 		case <-time.After(joinRetry):
 		case <-ctx.Done():
-			return nil, fmt.Errorf("the meta group did not take the command: %w (last: %w)", ctx.Err(), err)
+			return nil, fmt.Errorf("the meta group did not accept the command: %w (last error: %w)", ctx.Err(), err)
 		case <-c.node.stop:
-			return nil, fmt.Errorf("the node stops: %w", err)
+			return nil, fmt.Errorf("the node is stopping: %w", err)
 		}
 	}
 }
@@ -297,7 +300,7 @@ func (c *cluster) proposeOnce(ctx context.Context, cmd *metav1.Command) (*metav1
 	}
 	addr, ok := c.peerAddress(leader)
 	if !ok {
-		return nil, fmt.Errorf("the address of node %d, which leads the meta group, is not known", leader)
+		return nil, fmt.Errorf("the address of the meta group leader, node %d, is unknown", leader)
 	}
 	return c.proposeAt(ctx, addr, cmd)
 }
@@ -308,13 +311,13 @@ func (c *cluster) decide(ctx context.Context, cmd *metav1.Command) bool {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	cmd.Id = commandID()
-	c.node.opts.Logger.Info("the plan changes", "why", cmd.Why)
+	c.node.opts.Logger.Info("desired placement changed", "why", cmd.Why)
 	r, err := c.proposeOnce(ctx, cmd)
 	if err == nil {
 		err = placement.Refusal(cmd, r)
 	}
 	if err != nil {
-		c.node.opts.Logger.Debug("a decision was not taken", "why", cmd.Why, "error", err)
+		c.node.opts.Logger.Debug("placement decision was not applied", "why", cmd.Why, "error", err)
 	}
 	return err == nil
 }

@@ -30,23 +30,30 @@ func clusterDesc(name, help string, labels ...string) *prometheus.Desc {
 }
 
 var (
-	forwardedDesc     = clusterDesc("router_forwarded_total", "Requests sent to the nodes that lead their shards.")
-	forwardedSizeDesc = clusterDesc("router_forwarded_bytes_total", "Bytes of those.")
-	resentDesc        = clusterDesc("router_resent_total", "Requests that were sent again.")
-	forwardFailDesc   = clusterDesc("router_failed_total", "Requests to other nodes that failed, by why.", "reason")
-	underWayDesc      = clusterDesc("router_requests", "Requests to other nodes that are sent and not answered, or held up until a shard has a leader.", "state")
-	servedDesc        = clusterDesc("router_served_total", "Requests of other nodes.")
-	servedSizeDesc    = clusterDesc("router_served_bytes_total", "Bytes of those.")
-	notLeaderDesc     = clusterDesc("router_not_leader_total", "Requests of other nodes for shards that this one does not lead.")
-	groupsLedDesc     = clusterDesc("groups_led", "Raft groups that this node leads: shards, and the meta group.")
-	groupsKnownDesc   = clusterDesc("groups_with_leader", "Raft groups with a replica on this node that have a leader, as far as it knows.")
-	leaderChangeDesc  = clusterDesc("leader_changes_total", "Times that a group with a replica on this node got another leader.")
-	handOverDesc      = clusterDesc("hand_overs_total", "Times that this node began to hand the leadership of a group to another one.")
-	confChangeDesc    = clusterDesc("configuration_changes_total", "Changes of the replicas of groups that this node applied.")
-	lagDesc           = clusterDesc("replication_lag_entries", "How many entries the replica that is furthest behind lacks, of all groups that this node leads.")
-	raftDroppedDesc   = clusterDesc("raft_dropped_total", "Messages of Raft that were dropped because too many of their node waited for the commit loop; Raft repeats them.")
-	clockDesc         = clusterDesc("clock_offset_seconds", "How far the clocks of most nodes are ahead of this one's, as far as is certain.")
-	membersDesc       = clusterDesc("members", "Nodes that gossip knows, by what it thinks of them.", "status")
+	forwardedDesc     = clusterDesc("router_forwarded_total", "Requests forwarded to shard leaders on other nodes.")
+	forwardedSizeDesc = clusterDesc("router_forwarded_bytes_total", "Bytes sent to or received from the peer.")
+	resentDesc        = clusterDesc("router_resent_total", "Forwarded requests that were resent.")
+	forwardFailDesc   = clusterDesc("router_failed_total", "Forwarded requests that failed, by reason.", "reason")
+	underWayDesc      = clusterDesc("router_requests",
+		"Forwarded requests that are in flight or waiting for a shard leader.", "state")
+	servedDesc     = clusterDesc("router_served_total", "Requests received from other nodes.")
+	servedSizeDesc = clusterDesc("router_served_bytes_total", "Bytes sent to or received from the peer.")
+	notLeaderDesc  = clusterDesc("router_not_leader_total",
+		"Requests received from other nodes for shards that this node does not lead.")
+	groupsLedDesc    = clusterDesc("groups_led", "Raft groups that this node leads, including the meta group.")
+	groupsKnownDesc  = clusterDesc("groups_with_leader", "Raft groups with a replica on this node and a known leader.")
+	leaderChangeDesc = clusterDesc("leader_changes_total",
+		"Leader changes in Raft groups with a replica on this node.")
+	handOverDesc   = clusterDesc("hand_overs_total", "Leadership transfers started by this node.")
+	confChangeDesc = clusterDesc("configuration_changes_total", "Raft configuration changes applied by this node.")
+	lagDesc        = clusterDesc("replication_lag_entries",
+		"Largest follower lag, in entries, across the Raft groups that this node leads.")
+	raftDroppedDesc = clusterDesc("raft_dropped_total",
+		"Raft messages dropped because too many from their sender were queued for the commit loop. Raft resends them.")
+	clockDesc = clusterDesc("clock_offset_seconds",
+		"Offset of the majority's clocks from this node's, excluding measurement uncertainty. "+
+			"Positive if they are ahead.")
+	membersDesc = clusterDesc("members", "Nodes known to gossip, by status.", "status")
 
 	clusterDescs = []*prometheus.Desc{forwardedDesc, forwardedSizeDesc, resentDesc, forwardFailDesc, underWayDesc, servedDesc, servedSizeDesc, notLeaderDesc,
 		groupsLedDesc, groupsKnownDesc, leaderChangeDesc, handOverDesc, confChangeDesc, lagDesc, raftDroppedDesc, clockDesc, membersDesc}

@@ -86,7 +86,7 @@ func (r *runner) stands() (s standing, unavailable string) {
 	switch {
 	case r.err != nil:
 		s.leading = false
-		return s, "its journal is damaged: " + r.err.Error()
+		return s, "its journal is corrupt: " + r.err.Error()
 	case r.unfit != nil:
 		s.leading = false
 		return s, r.unfit.Error()

@@ -54,7 +54,8 @@ func TestViewOfOneNode(t *testing.T) {
 
 	p.node.runner(3).quarantine(fmt.Errorf("index 17 is not what it was"))
 	v = view.View()
-	if h := v.Health(); !h.Degraded || h.Led != 7 || h.Unavailable != 1 || !strings.Contains(h.Sentence, "shard 3: its journal is damaged: index 17") {
+	if h := v.Health(); !h.Degraded || h.Led != 7 || h.Unavailable != 1 ||
+		!strings.Contains(h.Sentence, "shard 3: its journal is corrupt: index 17") {
 		t.Errorf("with a shard in quarantine: %+v", h)
 	}
 	if l := view.Leaders()[2]; l.Node != 0 || l.API != "" {

@@ -188,7 +188,7 @@ func (c *committer) run() {
 		// the groups have something to do from the start: their elections
 		for c.host.Busy() {
 			if err := loop.Round(c.deliver, c.send); err != nil {
-				c.node.opts.Logger.Error("the commit loop failed, the node stops", "error", err)
+				c.node.opts.Logger.Error("commit loop failed; stopping the node", "error", err)
 				c.node.fail(err)
 				return
 			}
@@ -229,7 +229,7 @@ func (c *committer) run() {
 		c.mu.Unlock()
 		for i := range todo {
 			if err := c.do(loop, &todo[i]); err != nil {
-				c.node.opts.Logger.Error("the commit loop failed, the node stops", "error", err)
+				c.node.opts.Logger.Error("commit loop failed; stopping the node", "error", err)
 				c.node.fail(err)
 				return
 			}
@@ -368,11 +368,13 @@ func (c *committer) arrived(loop *replication.Loop, shard uint64, a *arrival) er
 		}
 	}
 	if c.host.Replica(shard) != a.replica {
-		a.done <- errors.Join(fmt.Errorf("replica %s of shard %s is not open here", replicaName(a.replica), shardName(shard)), a.incoming.Abort())
+		a.done <- errors.Join(fmt.Errorf("replica %s of shard %s is not open on this node", replicaName(a.replica),
+			shardName(shard)), a.incoming.Abort())
 		return nil
 	}
 	if c.settling[shard] { // its sender may have lost sight of us and tried again
-		a.done <- errors.Join(fmt.Errorf("an image of shard %s is being installed", shardName(shard)), a.incoming.Abort())
+		a.done <- errors.Join(fmt.Errorf("a Raft snapshot of shard %s is already being installed", shardName(shard)),
+			a.incoming.Abort())
 		return nil
 	}
 	if !c.host.MayInstall(shard, a.index, a.term) {
@@ -392,7 +394,7 @@ func (c *committer) arrived(loop *replication.Loop, shard uint64, a *arrival) er
 func (c *committer) installed(shard uint64, in *installed) error {
 	delete(c.settling, shard)
 	if c.dropping[shard] { // what was installed is deleted next, for another replica to take its place
-		in.done <- errors.New("another replica takes its place")
+		in.done <- errors.New("the replica is being replaced")
 		return nil
 	}
 	if in.err == nil { // it may have gone out of service meanwhile
@@ -402,10 +404,11 @@ func (c *committer) installed(shard uint64, in *installed) error {
 		in.err = c.host.Reopen(shard, in.replica, in.log, in.applied)
 	}
 	if in.err != nil {
-		c.node.opts.Logger.Error("an image cannot be installed: the replica is out of service until the node starts again", "shard", shardName(shard), "error", in.err)
+		c.node.opts.Logger.Error("cannot install Raft snapshot; the replica is out of service until the node restarts",
+			"shard", shardName(shard), "error", in.err)
 		c.host.Remove(shard)
 	} else {
-		c.node.opts.Logger.Debug("an image is installed", "shard", shardName(shard), "index", in.index)
+		c.node.opts.Logger.Debug("installed Raft snapshot", "shard", shardName(shard), "index", in.index)
 	}
 	in.done <- in.err
 	return nil
@@ -462,7 +465,7 @@ func (c *committer) look(detail bool) {
 	n.cluster.counts.changes(old.leaders, g.leaders)
 	for shard, l := range g.leaders {
 		if old.leaders[shard].replica != l.replica && replication.NodeOf(l.replica) == n.id {
-			n.opts.Logger.Debug("this node leads a group", "shard", shardName(shard), "term", l.term)
+			n.opts.Logger.Debug("became leader", "shard", shardName(shard), "term", l.term)
 		}
 	}
 	n.cluster.groups.Store(g)

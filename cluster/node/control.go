@@ -33,7 +33,7 @@ func (c control) Vote(_ context.Context, from transport.Hello, r *peerv1.VoteReq
 			}
 		}
 	} else {
-		a.Why = "it forms a cluster by itself"
+		a.Why = "it is bootstrapping its own cluster"
 	}
 	a.Hello = helloMessage(c.hello()) // behind the vote: with a cluster id it has none
 	return a, nil
@@ -43,7 +43,7 @@ func (c control) Vote(_ context.Context, from transport.Hello, r *peerv1.VoteReq
 func (c control) Join(ctx context.Context, from transport.Hello, r *peerv1.JoinRequest) (*peerv1.JoinResponse, error) {
 	t := c.table.Load()
 	if t == nil || c.node.store.Identity().ClusterID == 0 {
-		return nil, fmt.Errorf("node %q belongs to no cluster yet", c.name())
+		return nil, fmt.Errorf("node %q has not joined a cluster yet", c.name())
 	}
 	if err := checkClusterVersion(t, max(r.GetClusterVersion(), clusterversion.Initial)); err != nil {
 		return nil, err
@@ -135,7 +135,7 @@ func (c *cluster) proposeAt(ctx context.Context, addr string, cmd *metav1.Comman
 	}
 	r := &metav1.Result{}
 	if err := r.UnmarshalVT(a.GetResult()); err != nil {
-		return nil, fmt.Errorf("the answer of the meta group cannot be read: %w", err)
+		return nil, fmt.Errorf("cannot decode the meta group's response: %w", err)
 	}
 	return r, nil
 }

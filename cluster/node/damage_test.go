@@ -166,9 +166,11 @@ func TestFlippedBitInATable(t *testing.T) {
 		// What stands behind the log may be in the same block; and where the newest entry is too short to be found in the file, the one
 		// that is flipped is read first when replicas are compared. A merge of tables in the background may read it before that, and knows of
 		// no index.
-		{"at start", true, false, `shard=1 error="(found when replicas were compared: )?(shard 1( index [0-9]+)?: )?corrupt: .*`},
-		{"when compared", false, false, `error="((found when replicas were compared|outbox): shard 1 index [0-9]+|shard 1): corrupt: .*`},
-		{"while it runs", false, true, `error="((found when replicas were compared|outbox): shard 1 index [0-9]+|shard 1): corrupt: .*`},
+		{"at start", true, false, `shard=1 error="(consistency check: )?(shard 1( index [0-9]+)?: )?corrupt: .*`},
+		{"when compared", false, false,
+			`error="((consistency check|outbox): shard 1 index [0-9]+|shard 1): corrupt: .*`},
+		{"while it runs", false, true,
+			`error="((consistency check|outbox): shard 1 index [0-9]+|shard 1): corrupt: .*`},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
@@ -272,7 +274,7 @@ func TestFlippedBitInALog(t *testing.T) {
 	log := c.logged(bad)
 	c.count(leader, 2000, 20)
 	c.start(bad)
-	says(t, log.String(), filepath.Base(path), "is damaged at offset")
+	says(t, log.String(), filepath.Base(path), "is corrupt at offset")
 	c.settled(3)
 	c.kill(leader)
 	c.count(bad, 2020, 30)

@@ -154,7 +154,8 @@ func TestDeadLetters(t *testing.T) {
 				switch {
 				case err == nil && got.Result.Status == nil:
 					ran[name]++
-				case status.Code(err) != codes.FailedPrecondition || !strings.Contains(err.Error(), "was retried as #") || !strings.Contains(err.Error(), "folded"):
+				case status.Code(err) != codes.FailedPrecondition ||
+					!strings.Contains(err.Error(), "was retried as #") || !strings.Contains(err.Error(), "applied"):
 					t.Errorf("%s: %v %v", name, got, err)
 				}
 			})

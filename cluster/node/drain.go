@@ -38,7 +38,8 @@ func (v *clusterView) Drain(ctx context.Context, node string, force, cancel bool
 		if cancel {
 			return overview.Drain{}, notDraining(node)
 		}
-		return overview.Drain{}, &answer.Refusal{Code: codes.FailedPrecondition, Reason: answer.LastNode, Message: "this node is on its own, and somebody has to hold the data: there is no other node that could"}
+		return overview.Drain{}, &answer.Refusal{Code: codes.FailedPrecondition, Reason: answer.LastNode,
+			Message: "cannot drain a standalone node: no other node can take its data"}
 	}
 	t := c.table.Load()
 	n := named(t, node)
@@ -50,7 +51,9 @@ func (v *clusterView) Drain(ctx context.Context, node string, force, cancel bool
 	case !n.Member() && !cancel:
 		return overview.Drain{Node: n.ID, Name: n.Name, State: overview.Left}, nil
 	case !n.Member():
-		return overview.Drain{}, (&answer.Refusal{Code: codes.FailedPrecondition, Reason: answer.NodeDrained, Message: fmt.Sprintf("node %d has left: to have it back, start it with an empty folder", n.ID)}).With("node", strconv.FormatUint(n.ID, 10))
+		return overview.Drain{}, (&answer.Refusal{Code: codes.FailedPrecondition, Reason: answer.NodeDrained,
+			Message: fmt.Sprintf("node %d has left the cluster: to add it again, "+
+				"start it with an empty data directory", n.ID)}).With("node", strconv.FormatUint(n.ID, 10))
 	case !cancel && !force && !n.Draining():
 		if err := c.needed(t, n); err != nil {
 			return overview.Drain{}, err
@@ -65,7 +68,8 @@ func (v *clusterView) Drain(ctx context.Context, node string, force, cancel bool
 	defer end()
 	r, err := c.propose(ctx, cmd)
 	if err != nil {
-		return overview.Drain{}, &answer.Refusal{Code: codes.Unavailable, Reason: answer.MetaNoAnswer, Message: "the drain could not be noted: " + err.Error(), RetryAfter: time.Second}
+		return overview.Drain{}, &answer.Refusal{Code: codes.Unavailable, Reason: answer.MetaNoAnswer,
+			Message: "cannot record the drain: " + err.Error(), RetryAfter: time.Second}
 	}
 	if err := drainRefusal(n, cmd, r); err != nil {
 		return overview.Drain{}, err
@@ -83,7 +87,7 @@ func (v *clusterView) Drain(ctx context.Context, node string, force, cancel bool
 	}
 	out.Replicas, out.Leaders = v.View().Holds(n.ID)
 	if out.Changed {
-		v.node.opts.Logger.Info("a drain is asked for", "node", n.ID, "force", force, "cancel", cancel)
+		v.node.opts.Logger.Info("drain requested", "node", n.ID, "force", force, "cancel", cancel)
 	}
 	return out, nil
 }
@@ -94,11 +98,11 @@ func drainWhy(n *placement.Node, force, cancel bool) string {
 	case cancel && !n.Draining() || !cancel && n.Draining():
 		return ""
 	case cancel:
-		return n.Label() + ": somebody takes its drain back"
+		return n.Label() + ": drain canceled on request"
 	case force:
-		return n.Label() + ": somebody drains it, by force"
+		return n.Label() + ": forced drain requested"
 	}
-	return n.Label() + ": somebody drains it"
+	return n.Label() + ": drain requested"
 }
 
 // named is a node by its id or its name, a former member if there is no other.
@@ -137,12 +141,15 @@ func (c *cluster) needed(t *placement.Table, n *placement.Node) error {
 		return nil
 	}
 	return (&answer.Refusal{Code: codes.FailedPrecondition, Reason: answer.NodeNeeded, Message: fmt.Sprintf(
-		"node %d is needed: %s is down, and without it %d nodes would be left of the %d that the replication factor asks for: bring it back or add a node first, or force it and survive fewer failures",
+		"cannot drain node %d while %s is down: %d nodes would remain for a replication factor of %d; "+
+			"recover or add a node first, or force the drain and accept lower fault tolerance",
 		n.ID, strings.Join(down, ", "), left, t.Cluster.ReplicationFactor)}).With("node", strconv.FormatUint(n.ID, 10)).With("left", strconv.Itoa(left))
 }
 
 func notDraining(node string) *answer.Refusal {
-	return (&answer.Refusal{Code: codes.FailedPrecondition, Reason: answer.NotDraining, Message: fmt.Sprintf("node %s is not being drained, so there is nothing to take back", answer.Text(node, 64))}).With("node", answer.Text(node, 64))
+	return (&answer.Refusal{Code: codes.FailedPrecondition, Reason: answer.NotDraining,
+		Message: fmt.Sprintf("node %s is not draining, so there is nothing to cancel",
+			answer.Text(node, 64))}).With("node", answer.Text(node, 64))
 }
 
 // drainRefusal is what the meta group's refusal says to a client.
@@ -212,7 +219,8 @@ func (n *Node) Leave(ctx context.Context) error {
 		switch {
 		case err == nil, errors.As(err, &refused) && refused.Reason == transport.NotMember: // the others know it before the answer came
 			c.left.Store(true)
-			n.opts.Logger.Warn("this node was drained and has left the cluster: it holds nothing any more and may be stopped", "cluster", c.o.Name, "node", n.id)
+			n.opts.Logger.Warn("this node is drained and has left the cluster; "+
+				"it holds no replicas and can be stopped", "cluster", c.o.Name, "node", n.id)
 			return nil
 		case errors.As(err, &not):
 			return err
@@ -220,7 +228,8 @@ func (n *Node) Leave(ctx context.Context) error {
 		select {
 		case <-time.After(joinRetry):
 		case <-ctx.Done():
-			return fmt.Errorf("the node is drained and could not leave: %w (last: %w)", ctx.Err(), err)
+			return fmt.Errorf("the node is drained but could not leave the cluster: %w (last error: %w)", ctx.Err(),
+				err)
 		case <-n.stop:
 			return err
 		}

@@ -40,7 +40,7 @@ func (c *cluster) enter(ctx context.Context) error {
 		select {
 		case <-time.After(joinRetry):
 		case <-ctx.Done():
-			return fmt.Errorf("no cluster was entered: %w (%s)", ctx.Err(), c.birth.waiting())
+			return fmt.Errorf("cannot join or bootstrap a cluster: %w (%s)", ctx.Err(), c.birth.waiting())
 		}
 	}
 }
@@ -64,7 +64,8 @@ func (c *cluster) tryToEnter(ctx context.Context) (entered bool, err error) {
 			return err == nil, err
 		}
 		if stranger(err) {
-			err = fmt.Errorf("at %s, where node %d was, another cluster answers", m.PeerAddress, m.Node)
+			err = fmt.Errorf("%s, the last known address of node %d, now belongs to another cluster", m.PeerAddress,
+				m.Node)
 		}
 	}
 	return false, err
@@ -100,7 +101,7 @@ func (c *cluster) form() error {
 		return err
 	}
 	c.identify()
-	c.node.opts.Logger.Info("formed a cluster", "cluster", c.o.Name, "node", 1, "shards", shards)
+	c.node.opts.Logger.Info("bootstrapped a cluster", "cluster", c.o.Name, "node", 1, "shards", shards)
 	return nil
 }
 

@@ -119,7 +119,8 @@ func (c *cluster) Input(from, shard uint64, kind uint32, data []byte) {
 		in, err = agreementInput(from, kind, data)
 	}
 	if err != nil || in == nil {
-		c.node.opts.Logger.Error("an input of another node cannot be read", "node", from, "shard", shard, "kind", kind, "error", err)
+		c.node.opts.Logger.Error("cannot decode a message from a peer", "node", from, "shard", shard, "kind", kind,
+			"error", err)
 		return
 	}
 	c.node.runner(shard).post(in)
@@ -157,12 +158,12 @@ func (c *cluster) Answer(from, id uint64, data []byte) {
 
 // Up implements [transport.Receiver].
 func (c *cluster) Up(peer transport.Hello) {
-	c.node.opts.Logger.Info("linked with a node", "node", peer.Node, "epoch", peer.Epoch, "version", peer.Version)
+	c.node.opts.Logger.Info("peer is available", "node", peer.Node, "epoch", peer.Epoch, "version", peer.Version)
 }
 
 // Down implements [transport.Receiver].
 func (c *cluster) Down(node uint64) {
-	c.node.opts.Logger.Info("not linked with a node any more", "node", node)
+	c.node.opts.Logger.Info("peer is no longer available", "node", node)
 	if c.open.Load() {
 		c.router.Lost(node)
 		c.Unreachable(node)

@@ -81,7 +81,7 @@ func TestOneBecomesThree(t *testing.T) {
 	t.Parallel()
 	c := founded(t, 3)
 	c.count(0, 0, 200)
-	c.told(0, "healthy: one node leads all 2 shards", "no other that would survive its loss")
+	c.told(0, "healthy: 1 node, 2 shards", "no replication; fault tolerance: 0 nodes")
 	wait := c.callers(0, 4)
 	c.start(1)
 	c.settled(1)
@@ -93,10 +93,10 @@ func TestOneBecomesThree(t *testing.T) {
 		}
 		return true
 	})
-	c.told(0, "healthy: 2 nodes", "with 2 replicas each", "two nodes survive no failure")
+	c.told(0, "healthy: 2 nodes", "with 2 replicas each", "fault tolerance: 0 nodes (failover needs 3 nodes)")
 	c.start(2)
 	c.settled(3)
-	c.told(1, "healthy: 3 nodes", "with 3 replicas each", "the failure of any one node is survived")
+	c.told(1, "healthy: 3 nodes", "with 3 replicas each", "fault tolerance: 1 node")
 	calls, longest := wait()
 	t.Logf("%d calls, the longest %v", calls, longest)
 	for by := range 3 {
@@ -156,5 +156,5 @@ func TestWipedFolder(t *testing.T) {
 	if got := c.total(lost); got != 250 {
 		t.Errorf("%d events are known, 250 were acknowledged", got)
 	}
-	c.told(0, "degraded", "is down", "no further failure is survived")
+	c.told(0, "degraded", "is down", "fault tolerance: 0 nodes")
 }

@@ -38,7 +38,8 @@ func (n *Node) handOver(ctx context.Context, shard, to uint64) (done bool) {
 	begun, settled := time.Now(), time.Duration(0)
 	n.cluster.counts.handOvers.Add(1)
 	defer func() {
-		n.opts.Logger.Debug("a group was handed over", "shard", shardName(shard), "to", placement.NodeOf(to), "done", done, "settled", settled, "took", time.Since(begun))
+		n.opts.Logger.Debug("leadership transfer finished", "shard", shardName(shard), "to", placement.NodeOf(to),
+			"done", done, "settled", settled, "took", time.Since(begun))
 	}()
 	if shard != persistence.MetaShard {
 		r := n.runner(shard)
@@ -118,7 +119,8 @@ func (n *Node) getsReady(ctx context.Context, shard, replica uint64, patience ti
 	ask := func(q *peerv1.ReadyRequest) (ready, goesOn bool) {
 		a, err := n.cluster.links.Ready(ctx, addr, q)
 		if err != nil {
-			n.opts.Logger.Debug("a node does not say whether it is ready to lead a shard", "node", placement.NodeOf(replica), "shard", shard, "error", err)
+			n.opts.Logger.Debug("cannot query whether a node is ready to lead a shard", "node",
+				placement.NodeOf(replica), "shard", shard, "error", err)
 			return false, false
 		}
 		n.cluster.reports.takeAilment(n.now(), placement.NodeOf(replica), a.GetAils())
@@ -146,7 +148,8 @@ func (n *Node) getsReady(ctx context.Context, shard, replica uint64, patience ti
 				return false
 			}
 		}
-		n.opts.Logger.Debug("a replica is ready to lead", "shard", shard, "node", placement.NodeOf(replica), "states", count, "took", time.Since(begun))
+		n.opts.Logger.Debug("replica is ready to lead", "shard", shard, "node", placement.NodeOf(replica), "states",
+			count, "took", time.Since(begun))
 		return true
 	}
 	return false

@@ -112,7 +112,7 @@ func (c *cluster) hotGrainsOf(ctx context.Context, node uint64, limit int) (some
 	}
 	a, err := c.links.Heat(ctx, addr, &peerv1.HeatRequest{Limit: uint32(limit)})
 	if err != nil {
-		c.node.opts.Logger.Debug("a node does not tell what is hot", "node", node, "error", err)
+		c.node.opts.Logger.Debug("cannot fetch hot grains from a node", "node", node, "error", err)
 		return nil, false
 	}
 	for _, g := range a.GetGrains() {

@@ -186,7 +186,7 @@ func (l *life) follow(now int64, in any) {
 		l.step(now, in, &l.fx)
 	case *imageWanted:
 		if l.index != nil { // the machine is behind what the image must hold
-			l.node.cluster.sendImage(l.id, in.replica, errors.New("the shard begins anew"))
+			l.node.cluster.sendImage(l.id, in.replica, errors.New("the shard is restarting"))
 			return
 		}
 		l.step(now, in, &l.fx)

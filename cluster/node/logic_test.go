@@ -174,7 +174,7 @@ func TestRaisedVersion(t *testing.T) {
 	end(n)
 
 	n = begin(sums(t, 2))
-	if want := fmt.Sprintf(`shards do not lead: kind \"sum\": %d grains need version 1 of its logic, this binary has version 2" shards=4 of=4`, count); strings.Count(log.String(), "level=ERROR") != 1 || !strings.Contains(log.String(), want) {
+	if want := fmt.Sprintf(`cannot lead shards: kind \"sum\": %d grains need version 1, but this binary has version 2" shards=4 of=4`, count); strings.Count(log.String(), "level=ERROR") != 1 || !strings.Contains(log.String(), want) {
 		t.Errorf("the log should say %s:\n%s", want, &log)
 	}
 	if s := n.Stats(); s.Unfit != 4 || s.Turns != 0 {
@@ -187,7 +187,8 @@ func TestRaisedVersion(t *testing.T) {
 	n = begin(c2)
 	add(n, c2, count/2, count+100)
 	// a node that is stopping cuts no more, so it is waited for first
-	for deadline := time.Now().Add(patience); strings.Count(log.String(), "the cut is done") < 4; time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(patience); strings.Count(log.String(),
+		"version migration complete") < 4; time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatalf("%+v", n.Stats())
 		}
@@ -199,7 +200,7 @@ func TestRaisedVersion(t *testing.T) {
 		t.Errorf("%+v", s)
 	}
 	end(n)
-	if got := strings.Count(log.String(), "the cut is done"); got != 4 {
+	if got := strings.Count(log.String(), "version migration complete"); got != 4 {
 		t.Errorf("%d cuts are done:\n%s", got, &log)
 	}
 
@@ -250,7 +251,8 @@ func publishTo(t *testing.T, n *node.Node, c *grains.Catalog) {
 				info = i
 			}
 		}
-		if s.Code() != codes.FailedPrecondition || info.GetReason() != "LOGIC_MISSING" || !strings.Contains(s.Message(), "version 1 of its logic, this binary has version 2") {
+		if s.Code() != codes.FailedPrecondition || info.GetReason() != "LOGIC_MISSING" ||
+			!strings.Contains(s.Message(), "version 1, but this binary has version 2") {
 			t.Errorf("%v %v", s, info)
 		}
 		m := info.GetMetadata()

@@ -95,7 +95,7 @@ func (n *Node) mend(ctx context.Context, met error) error {
 		return n.beyond(met)
 	}
 	n.store.Mended()
-	n.opts.Logger.Warn("what was damaged in the store is rebuilt", "replicas", mended)
+	n.opts.Logger.Warn("rebuilt corrupt replicas", "replicas", mended)
 	return nil
 }
 
@@ -108,5 +108,6 @@ func (r *runner) renewed(old uint64) bool {
 
 // beyond is the line that a node ends with whose store cannot be mended.
 func (n *Node) beyond(err error) error {
-	return fmt.Errorf("data folder %s: a table is damaged, and not in what other nodes can give back: %w; start with an empty folder under the same node.name", n.opts.DataDir, err)
+	return fmt.Errorf("data directory %s: a corrupt table holds data that other nodes cannot restore: %w; "+
+		"start with an empty directory and the same node.name", n.opts.DataDir, err)
 }

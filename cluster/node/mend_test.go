@@ -46,7 +46,8 @@ func mends(t *testing.T) bool {
 		t.Error(err)
 	}
 	err := n.mend(n.context(), n.store.Check(t.Context(), 99))
-	if err == nil || !strings.Contains(err.Error(), "empty folder under the same node.name") || strings.Contains(err.Error(), "\n") {
+	if err == nil || !strings.Contains(err.Error(), "empty directory and the same node.name") ||
+		strings.Contains(err.Error(), "\n") {
 		t.Errorf("damage in no replica: %v", err)
 	}
 	return true

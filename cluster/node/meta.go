@@ -47,7 +47,7 @@ func (m *metaRunner) open(voter uint64) error {
 	var state *placement.State
 	if data := index.State(); len(data) > 0 {
 		if state, err = placement.Decode(data); err != nil {
-			return fmt.Errorf("the state of the meta group: %w", err)
+			return fmt.Errorf("meta group state: %w", err)
 		}
 	} else {
 		state = placement.NewState(&raftpb.ConfState{Voters: []uint64{voter}})
@@ -115,7 +115,7 @@ func (m *metaRunner) run() {
 		m.mu.Unlock()
 		for _, in := range queue {
 			if err := m.step(n.now(), in); err != nil {
-				n.opts.Logger.Error("the meta group's replica on this node cannot go on, the node stops", "error", err)
+				n.opts.Logger.Error("meta group replica failed; stopping the node", "error", err)
 				n.fail(err)
 				return
 			}
@@ -207,9 +207,9 @@ func (m *metaRunner) ask(ctx context.Context, c *placement.Command) error {
 	case <-done:
 		return c.Err
 	case <-ctx.Done():
-		return fmt.Errorf("the meta group did not answer: %w", ctx.Err())
+		return fmt.Errorf("the meta group did not respond: %w", ctx.Err())
 	}
 }
 
 // errNoLeader tells that nobody is known to lead the meta group.
-var errNoLeader = errors.New("no leader of the meta group is known")
+var errNoLeader = errors.New("the meta group has no known leader")

@@ -38,51 +38,83 @@ func gauge(name, help string, value func(*reading) float64) figure {
 }
 
 var figures = []figure{
-	counter("turns_total", "Turns run, of clients' events, of sends and of reminders.", func(r *reading) float64 { return float64(r.stats.Turns) }),
+	counter("turns_total", "Turns run for client events, sends and reminders.",
+		func(r *reading) float64 { return float64(r.stats.Turns) }),
 	counter("rejected_total", "Events that their grain rejected.", func(r *reading) float64 { return float64(r.stats.Rejected) }),
 	counter("dead_letters_total", "Events whose turn failed.", func(r *reading) float64 { return float64(r.stats.DeadLetters) }),
-	counter("abandoned_turns_total", "Turns given up because they ran longer than they may.", func(r *reading) float64 { return float64(r.stats.Abandoned) }),
-	gauge("open_dead_letters", "Dead letters that nobody retried or dropped yet.", func(r *reading) float64 { return float64(r.stats.OpenDeadLetters) }),
+	counter("abandoned_turns_total", "Turns abandoned for exceeding the turn limit.",
+		func(r *reading) float64 { return float64(r.stats.Abandoned) }),
+	gauge("open_dead_letters", "Dead letters not yet retried or dropped.",
+		func(r *reading) float64 { return float64(r.stats.OpenDeadLetters) }),
 	gauge("suspended_grains", "Suspended grains in the shards that this node leads.",
 		func(r *reading) float64 { return float64(r.stats.Suspended) }),
-	counter("duplicates_total", "Events that were published before.", func(r *reading) float64 { return float64(r.stats.Duplicates) }),
-	counter("sends_total", "Sends handed to their target shard.", func(r *reading) float64 { return float64(r.stats.Sends) }),
-	counter("answers_total", "Deferred replies that came.", func(r *reading) float64 { return float64(r.stats.Answers) }),
-	gauge("asking", "Callers who wait for a deferred reply.", func(r *reading) float64 { return float64(r.stats.Asking) }),
+	counter("duplicates_total", "Duplicate events detected.",
+		func(r *reading) float64 { return float64(r.stats.Duplicates) }),
+	counter("sends_total", "Sends dispatched to their target shard.",
+		func(r *reading) float64 { return float64(r.stats.Sends) }),
+	counter("answers_total", "Deferred replies received.",
+		func(r *reading) float64 { return float64(r.stats.Answers) }),
+	gauge("asking", "Callers waiting for a deferred reply.",
+		func(r *reading) float64 { return float64(r.stats.Asking) }),
 	counter("reminders_total", "Reminders that fired.", func(r *reading) float64 { return float64(r.stats.Reminders) }),
-	counter("snapshots_total", "Snapshots of grains taken.", func(r *reading) float64 { return float64(r.stats.Snapshots) }),
+	counter("snapshots_total", "Grain snapshots taken.",
+		func(r *reading) float64 { return float64(r.stats.Snapshots) }),
 	counter("activations_total", "Grains loaded.", func(r *reading) float64 { return float64(r.stats.Activations) }),
-	counter("passivations_total", "Grains dropped from memory.", func(r *reading) float64 { return float64(r.stats.Passivations) }),
+	counter("passivations_total", "Grains evicted from memory.",
+		func(r *reading) float64 { return float64(r.stats.Passivations) }),
 	counter("entries_total", "Entries proposed.", func(r *reading) float64 { return float64(r.stats.Entries) }),
 	counter("checkpoints_total", "Checkpoints of derived keys.", func(r *reading) float64 { return float64(r.stats.Checkpoints) }),
 	gauge("resident_grains", "Grains in memory.", func(r *reading) float64 { return float64(r.stats.Resident) }),
 	gauge("resident_bytes", "Estimated memory of the grains in memory.", func(r *reading) float64 { return float64(r.stats.Bytes) }),
-	counter("cut_grains_total", "Grains snapshotted because the version of their logic was raised.", func(r *reading) float64 { return float64(r.stats.Cut) }),
-	gauge("unfit_shards", "Shards that do not lead because this binary lacks logic that their journal needs.", func(r *reading) float64 { return float64(r.stats.Unfit) }),
-	gauge("quarantined_shards", "Shards that answer nothing because their journal is corrupt.", func(r *reading) float64 { return float64(r.stats.Quarantined) }),
-	gauge("apply_waiting_bytes", "Bytes of committed entries that wait for their shards on this node.", func(r *reading) float64 { return r.waiting }),
-	counter("apply_held_total", "Times that a shard was given no more committed entries until it had room.", func(r *reading) float64 { return r.held }),
-	counter("agreement_checks_total", "Comparisons of the replicas of shards that this node leads.", func(r *reading) float64 { return r.checks }),
-	counter("agreement_differences_total", "Replicas that were found to have something else than the others.", func(r *reading) float64 { return r.differences }),
-	counter("dropped_replicas_total", "Replicas of this node that were removed or wrong, and whose data was deleted.", func(r *reading) float64 { return r.dropped }),
-	counter("events_total", "Turns of events that clients published.", func(r *reading) float64 { return float64(r.stats.Events) }),
-	counter("event_bytes_total", "Bytes of the payloads of all turns.", func(r *reading) float64 { return float64(r.stats.EventBytes) }),
-	gauge("queued_events", "Events of clients that wait for their turn.", func(r *reading) float64 { return float64(r.load.Work.Queued) }),
-	gauge("load_ratio", "What the node does as a fraction of what it can do: the larger of granary_cpu_ratio and granary_queue_ratio.", func(r *reading) float64 { return r.load.Fraction() }),
-	gauge("cpu_ratio", "Fraction of its processors that the process used in the last seconds.", func(r *reading) float64 { return r.load.CPU }),
-	gauge("queue_ratio", "How full the fullest queue of a shard was in the last seconds, as a fraction.", func(r *reading) float64 { return r.load.Queue }),
-	gauge("commit_lag_seconds", "What one in a hundred entries took longer than in the last seconds, from its first turn until it was committed.", func(r *reading) float64 { return r.load.Work.CommitP99 }),
-	gauge("memory_bytes", "Memory of the process.", func(r *reading) float64 { return float64(r.load.MemoryBytes) }),
-	gauge("memory_limit_bytes", "Memory that the process may have; 0 where that is not known.", func(r *reading) float64 { return float64(r.load.MemoryLimit) }),
-	gauge("memory_headroom_ratio", "Fraction of granary_memory_limit_bytes that is left; 1 where that is not known.", func(r *reading) float64 { return r.load.MemoryHeadroom() }),
-	gauge("disk_free_bytes", "Bytes that are free on the disk of the store.", func(r *reading) float64 { return float64(r.load.DiskFree) }),
-	gauge("disk_headroom_ratio", "Fraction of the disk that may be written before new events are refused; 1 where that is not known.", func(r *reading) float64 { return r.load.DiskHeadroom() }),
-	gauge("disk_full", "1 while new events are refused because the disk is down to its reserve.", func(r *reading) float64 { return one(r.full) }),
-	gauge("store_damaged", "1 while new events are refused because a table of the store is damaged.", func(r *reading) float64 { return one(r.damaged) }),
-	gauge("store_disk_bytes", "Bytes that the store takes on disk.", func(r *reading) float64 { return r.diskBytes }),
-	gauge("store_layers", "Layers of tables that a look-up may have to go through: about ten at most, unless compactions do not keep up.", func(r *reading) float64 { return r.layers }),
+	counter("cut_grains_total", "Grains snapshotted by a version migration.",
+		func(r *reading) float64 { return float64(r.stats.Cut) }),
+	gauge("unfit_shards", "Shards that this node cannot lead because the binary lacks a kind version that their "+
+		"journal needs.", func(r *reading) float64 { return float64(r.stats.Unfit) }),
+	gauge("quarantined_shards", "Shards out of service because their journal is corrupt.",
+		func(r *reading) float64 { return float64(r.stats.Quarantined) }),
+	gauge("apply_waiting_bytes", "Bytes of committed entries waiting to be applied on this node.",
+		func(r *reading) float64 { return r.waiting }),
+	counter("apply_held_total", "Times that delivery of committed entries to a shard was paused because its queue "+
+		"was full.", func(r *reading) float64 { return r.held }),
+	counter("agreement_checks_total", "Replica consistency checks of the shards that this node leads.",
+		func(r *reading) float64 { return r.checks }),
+	counter("agreement_differences_total", "Divergent replicas found by consistency checks.",
+		func(r *reading) float64 { return r.differences }),
+	counter("dropped_replicas_total", "Removed or faulty replicas whose data was deleted from this node.",
+		func(r *reading) float64 { return r.dropped }),
+	counter("events_total", "Turns run for client events.",
+		func(r *reading) float64 { return float64(r.stats.Events) }),
+	counter("event_bytes_total", "Payload bytes of all turns.",
+		func(r *reading) float64 { return float64(r.stats.EventBytes) }),
+	gauge("queued_events", "Client events waiting to be processed.",
+		func(r *reading) float64 { return float64(r.load.Work.Queued) }),
+	gauge("load_ratio", "Node load as a fraction of capacity: the larger of granary_cpu_ratio and "+
+		"granary_queue_ratio.", func(r *reading) float64 { return r.load.Fraction() }),
+	gauge("cpu_ratio", "Fraction of the available CPU that the process used over the last few seconds.",
+		func(r *reading) float64 { return r.load.CPU }),
+	gauge("queue_ratio", "Fill ratio of the fullest shard queue over the last few seconds.",
+		func(r *reading) float64 { return r.load.Queue }),
+	gauge("commit_lag_seconds", "99th percentile of the time from an entry's first turn to its commit, "+
+		"over the last few seconds.", func(r *reading) float64 { return r.load.Work.CommitP99 }),
+	gauge("memory_bytes", "Memory used by the process.",
+		func(r *reading) float64 { return float64(r.load.MemoryBytes) }),
+	gauge("memory_limit_bytes", "Memory limit of the process; 0 if unknown.",
+		func(r *reading) float64 { return float64(r.load.MemoryLimit) }),
+	gauge("memory_headroom_ratio", "Unused fraction of granary_memory_limit_bytes; 1 if unknown.",
+		func(r *reading) float64 { return r.load.MemoryHeadroom() }),
+	gauge("disk_free_bytes", "Free bytes on the disk of the data directory.",
+		func(r *reading) float64 { return float64(r.load.DiskFree) }),
+	gauge("disk_headroom_ratio", "Fraction of the disk that can still be written before new events are refused; "+
+		"1 if unknown.", func(r *reading) float64 { return r.load.DiskHeadroom() }),
+	gauge("disk_full", "1 while new events are refused because free disk space is down to the reserve.",
+		func(r *reading) float64 { return one(r.full) }),
+	gauge("store_damaged", "1 while new events are refused because a table of the store is corrupt.",
+		func(r *reading) float64 { return one(r.damaged) }),
+	gauge("store_disk_bytes", "Size of the store on disk.", func(r *reading) float64 { return r.diskBytes }),
+	gauge("store_layers", "Read amplification: layers of tables that a lookup may search. "+
+		"At most about 10 unless compactions fall behind.", func(r *reading) float64 { return r.layers }),
 	counter("store_wal_bytes_total", "Bytes written to the write-ahead log.", func(r *reading) float64 { return r.walBytes }),
-	counter("store_flushes_total", "Flushes of the store.", func(r *reading) float64 { return r.flushes }),
+	counter("store_flushes_total", "Memtable flushes.", func(r *reading) float64 { return r.flushes }),
 	counter("store_compactions_total", "Compactions of the store.", func(r *reading) float64 { return r.compactions }),
 }
 
@@ -129,12 +161,16 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 }
 
 var (
-	commitDesc     = prometheus.NewDesc("granary_commit_seconds", "How long entries took from their first turn until they were committed.", nil, nil)
-	shardTurnsDesc = shardDesc("turns_per_second", "Turns a second in the last seconds, of a shard that this node leads.")
-	shardBytesDesc = shardDesc("bytes_per_second", "Bytes a second of the payloads of those turns.")
-	shardQueueDesc = shardDesc("queued_events", "Events of clients that wait for their turn in it.")
-	shardLagDesc   = shardDesc("commit_lag_seconds", "What one in a hundred of its entries took longer than, from its first turn until it was committed.")
-	shardDescs     = []*prometheus.Desc{commitDesc, shardTurnsDesc, shardBytesDesc, shardQueueDesc, shardLagDesc}
+	commitDesc = prometheus.NewDesc("granary_commit_seconds", "Time from an entry's first turn to its commit.",
+		nil, nil)
+	shardTurnsDesc = shardDesc("turns_per_second",
+		"Turns per second over the last few seconds, for each shard that this node leads.")
+	shardBytesDesc = shardDesc("bytes_per_second",
+		"Payload bytes per second over the last few seconds, for each shard that this node leads.")
+	shardQueueDesc = shardDesc("queued_events", "Client events waiting to be processed by the shard.")
+	shardLagDesc   = shardDesc("commit_lag_seconds",
+		"99th percentile of the time from an entry's first turn to its commit in the shard.")
+	shardDescs = []*prometheus.Desc{commitDesc, shardTurnsDesc, shardBytesDesc, shardQueueDesc, shardLagDesc}
 )
 
 func shardDesc(name, help string) *prometheus.Desc {

@@ -21,7 +21,8 @@ import (
 func (v *clusterView) Move(ctx context.Context, shard uint64, from, to string) (overview.Moved, error) {
 	c := v.node.cluster
 	if c == nil {
-		return overview.Moved{}, &answer.Refusal{Code: codes.FailedPrecondition, Reason: answer.CannotMove, Message: "this node is on its own: there is no other that a replica could move to"}
+		return overview.Moved{}, &answer.Refusal{Code: codes.FailedPrecondition, Reason: answer.CannotMove,
+			Message: "cannot move a replica: a standalone node has no peers"}
 	}
 	t := c.table.Load()
 	var nodes [2]*placement.Node
@@ -43,7 +44,8 @@ func (v *clusterView) Move(ctx context.Context, shard uint64, from, to string) (
 	cmd := d.Command(commandID())
 	r, err := c.propose(ctx, cmd)
 	if err != nil {
-		return overview.Moved{}, &answer.Refusal{Code: codes.Unavailable, Reason: answer.MetaNoAnswer, Message: "the move could not be noted: " + err.Error(), RetryAfter: time.Second}
+		return overview.Moved{}, &answer.Refusal{Code: codes.Unavailable, Reason: answer.MetaNoAnswer,
+			Message: "cannot record the move: " + err.Error(), RetryAfter: time.Second}
 	}
 	if err := placement.Refusal(cmd, r); err != nil {
 		if r.GetOutcome() == metav1.Outcome_OUTCOME_OLD_VERSION {
@@ -51,7 +53,7 @@ func (v *clusterView) Move(ctx context.Context, shard uint64, from, to string) (
 		}
 		return overview.Moved{}, (&answer.Refusal{Code: codes.FailedPrecondition, Reason: answer.CannotMove, Message: err.Error()}).With("shard", strconv.FormatUint(shard, 10))
 	}
-	v.node.opts.Logger.Info("a move is asked for", "why", d.Why)
+	v.node.opts.Logger.Info("replica move requested", "why", d.Why)
 	return overview.Moved{Shard: shard, From: nodes[0].ID, To: nodes[1].ID, Version: r.GetValue(), HeldUntil: v.node.opts.Now().Add(placement.Hold)}, nil
 }
 
@@ -83,7 +85,7 @@ func unmovable(shard uint64, err error) error {
 func (v *clusterView) Plan() (p overview.Plan) {
 	c := v.node.cluster
 	if c == nil {
-		return overview.Plan{Waits: []string{"this node is on its own: there is nothing to plan"}}
+		return overview.Plan{Waits: []string{"standalone node: nothing to plan"}}
 	}
 	t := c.table.Load()
 	ds, waits := placement.Explain(c.view(t), placement.Config{})

@@ -75,7 +75,8 @@ func TestMoveShard(t *testing.T) {
 	}
 	said := false
 	for _, r := range p.GetRecent() {
-		said = said || r.GetShard() == shard && r.GetTime() != nil && r.GetWhy() == fmt.Sprintf("shard %d: somebody moves its replica from %s to %s", shard, label(from), label(to))
+		said = said || r.GetShard() == shard && r.GetTime() != nil &&
+			r.GetWhy() == fmt.Sprintf("shard %d: replica move requested from %s to %s", shard, label(from), label(to))
 	}
 	if !said || len(p.GetWaits()) == 0 {
 		t.Errorf("the plan does not tell of the move: %v", p)

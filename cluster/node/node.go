@@ -154,7 +154,7 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 	}
 	if o.Fatal == nil {
 		o.Fatal = func(msg string) {
-			fmt.Fprintln(os.Stderr, "granary: the store failed, the node stops:", msg)
+			fmt.Fprintln(os.Stderr, "granary: storage failed; stopping the node:", msg)
 			os.Exit(1)
 		}
 	}
@@ -167,7 +167,8 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 		return nil, err
 	}
 	if id := store.Identity(); o.Cluster == nil && id.ClusterID != 0 {
-		return nil, errors.Join(fmt.Errorf("data folder %s belongs to the cluster %q, and this node is to be on its own: start it with granary start and gossip_key_file or insecure, as before",
+		return nil, errors.Join(fmt.Errorf("data directory %s belongs to cluster %q and cannot run standalone: "+
+			"use granary start with gossip_key_file or insecure, as before",
 			o.DataDir, id.ClusterName), store.Close())
 	}
 	if o.Cluster != nil {
@@ -229,7 +230,7 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 		return nil, err
 	case <-ctx.Done():
 		_ = n.end(true) // the first error is the one that matters
-		return nil, fmt.Errorf("the shards did not begin to lead: %w", ctx.Err())
+		return nil, fmt.Errorf("waiting for shard leaders: %w", ctx.Err())
 	}
 }
 
@@ -307,7 +308,8 @@ func (n *Node) tellLacks() {
 		}
 	}
 	for _, l := range all {
-		n.opts.Logger.Error("shards do not lead: "+l.String(), "shards", l.shards, "of", len(n.runners()), "next", "start a binary that has this version")
+		n.opts.Logger.Error("cannot lead shards: "+l.String(), "shards", l.shards, "of", len(n.runners()), "next",
+			"start a binary that has this version")
 	}
 }
 
@@ -363,7 +365,7 @@ func (n *Node) checkDamage() {
 	err := n.store.Damaged()
 	if err != nil && n.cluster != nil && n.cluster.company() {
 		if n.mending.CompareAndSwap(false, true) {
-			n.opts.Logger.Error("a table of the store is damaged: the replicas that are in it are rebuilt from the others", "error", err)
+			n.opts.Logger.Error("corrupt table in the store; rebuilding the affected replicas from peers", "error", err)
 			n.spawn(func() {
 				defer n.mending.Store(false)
 				if err := n.mend(n.context(), err); err != nil && !n.stopped() {
@@ -375,8 +377,10 @@ func (n *Node) checkDamage() {
 	}
 	if err != nil && !n.toldDamage {
 		n.toldDamage = true
-		n.opts.Logger.Error("a table of the store is damaged: new events are refused, reads of what is whole go on", "error", err,
-			"next", "stop the node, run granary verify --data-dir "+n.opts.DataDir+", and bring the file back from a copy")
+		n.opts.Logger.Error("corrupt table in the store; refusing new events, still serving reads of intact data",
+			"error", err,
+			"next",
+			"stop the node, run granary verify --data-dir "+n.opts.DataDir+", and restore the file from a backup")
 	}
 }
 
@@ -385,11 +389,12 @@ func (n *Node) checkSpace() {
 	free, err := n.store.CheckSpace()
 	switch full := n.store.Full(); {
 	case err != nil:
-		n.opts.Logger.Warn("free disk space cannot be read", "dir", n.opts.DataDir, "error", err)
+		n.opts.Logger.Warn("cannot read free disk space", "dir", n.opts.DataDir, "error", err)
 	case full && !was:
-		n.opts.Logger.Error("the disk is down to its reserve: new events are refused, reads go on", "dir", n.opts.DataDir, "free_bytes", free)
+		n.opts.Logger.Error("free disk space is down to the reserve; refusing new events, still serving reads", "dir",
+			n.opts.DataDir, "free_bytes", free)
 	case was && !full:
-		n.opts.Logger.Info("the disk has room again", "dir", n.opts.DataDir, "free_bytes", free)
+		n.opts.Logger.Info("free disk space is above the reserve again", "dir", n.opts.DataDir, "free_bytes", free)
 	}
 }
 
@@ -476,7 +481,7 @@ func (n *Node) Drain(ctx context.Context) error {
 		select {
 		case <-time.After(5 * time.Millisecond):
 		case <-ctx.Done():
-			return fmt.Errorf("some events were still on their way: %w", ctx.Err())
+			return fmt.Errorf("some events were still in flight: %w", ctx.Err())
 		}
 	}
 }

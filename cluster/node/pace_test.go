@@ -131,7 +131,7 @@ func TestOneImageAtATime(t *testing.T) {
 	}
 	select {
 	case err := <-images[1].done:
-		if err == nil || !strings.Contains(err.Error(), "is being installed") {
+		if err == nil || !strings.Contains(err.Error(), "is already being installed") {
 			t.Errorf("the second image: %v", err)
 		}
 	case <-time.After(hang):

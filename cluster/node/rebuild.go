@@ -112,7 +112,7 @@ func awaitReplaceable(ctx context.Context, o *Options, old persistence.Identity)
 		return err
 	}
 	defer members.Close()
-	err = errors.New("no member of the cluster answers")
+	err = errors.New("no member of the cluster responds")
 	answered := false
 	for start := time.Now(); time.Since(start) < c.waitsForName(); {
 		o.Waiting("the store is corrupt; waiting to rebuild from peers: " + err.Error())
@@ -147,10 +147,11 @@ func askReplaceable(ctx context.Context, addr string, old persistence.Identity) 
 	api := granaryv1.NewClusterServiceClient(conn)
 	about, err := api.Status(ctx, &granaryv1.StatusRequest{})
 	if err != nil {
-		return fmt.Errorf("a member does not answer at %s, its advertise.api, which other nodes must reach: %w", addr, err)
+		return fmt.Errorf("a member does not respond at %s, its advertise.api, which other nodes must reach: %w", addr,
+			err)
 	}
 	if about.GetClusterId() != fmt.Sprintf("%016x", old.ClusterID) {
-		return fmt.Errorf("another cluster answers at %s", addr)
+		return fmt.Errorf("another cluster responds at %s", addr)
 	}
 	nodes, err := api.ListNodes(ctx, &granaryv1.ListNodesRequest{})
 	if err != nil {

@@ -49,7 +49,7 @@ func stranger(err error) bool {
 }
 
 // refusedHere is the line that a node ends with.
-func refusedHere(err error) error { return fmt.Errorf("the cluster refuses this node: %w", err) }
+func refusedHere(err error) error { return fmt.Errorf("the cluster rejected this node: %w", err) }
 
 // teller tells a thing once, when it has been so for a while.
 type teller struct {

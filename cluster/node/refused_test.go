@@ -71,9 +71,9 @@ func TestRefusedFolders(t *testing.T) {
 
 	o := other.options(0)
 	o.Cluster.Seeds = c.gossip
-	says(t, refused(t, o), "to another one of that name", "use an empty folder")
+	says(t, refused(t, o), "to a different cluster with that name", "use an empty directory")
 	o.Cluster.Name = "payments"
-	says(t, refused(t, o), `belongs to the cluster "test"`, `names "payments"`, "use another folder")
+	says(t, refused(t, o), `belongs to cluster "test"`, `specifies "payments"`, "use another directory")
 
 	copied := t.TempDir()
 	if err := os.CopyFS(copied, os.DirFS(c.dirs[v])); err != nil {
@@ -82,7 +82,7 @@ func TestRefusedFolders(t *testing.T) {
 	o = c.options(v)
 	o.DataDir, o.Cluster.ListenGossip = copied, "127.0.0.1:0"
 	for range 3 { // from the second start on it was started more often than the one it was copied from
-		says(t, refused(t, o), "is a copy", "runs at", "start with an empty folder")
+		says(t, refused(t, o), "is a copy", "is running at", "start with an empty directory")
 	}
 	if m := c.procs[v].node; m.cluster.table.Load().Node(m.id).Nonce != m.cluster.nonce {
 		t.Error("the copy has taken the place of the node")
@@ -110,7 +110,7 @@ func TestRefusedFolders(t *testing.T) {
 	}
 	o = c.options(v)
 	o.DataDir = old
-	says(t, refused(t, o), "the cluster refuses this node", "set back")
+	says(t, refused(t, o), "the cluster rejected this node", "rolled back")
 	c.start(v)
 	c.settled(1)
 	c.count(1-v, 0, 50)
@@ -130,7 +130,7 @@ func TestJoinsNeverForm(t *testing.T) {
 	if _, err := Serve(ctx, o); err == nil {
 		t.Fatal("it formed a cluster alone")
 	} else {
-		says(t, err.Error(), "waiting for a node of the cluster to join")
+		says(t, err.Error(), "waiting to join")
 	}
 }
 
@@ -164,16 +164,18 @@ func TestRefusedBinaries(t *testing.T) {
 	}{
 		{func(o *ProcessOptions) { o.Cluster.goarch = other },
 			[]string{"runs on " + other, "node 1 on " + runtime.GOARCH, "run the same build on each"}},
-		{func(o *ProcessOptions) { o.Version = "v0.7.0" }, []string{"runs Granary v0.7.0", "node 1 v0.5.2", "update through those in between"}},
-		{func(o *ProcessOptions) { o.Version = "v0.3.9" }, []string{"runs Granary v0.3.9", "node 1 v0.5.2", "update through those in between"}},
+		{func(o *ProcessOptions) { o.Version = "v0.7.0" },
+			[]string{"runs Granary v0.7.0", "node 1 runs v0.5.2", "upgrade one minor version at a time"}},
+		{func(o *ProcessOptions) { o.Version = "v0.3.9" },
+			[]string{"runs Granary v0.3.9", "node 1 runs v0.5.2", "upgrade one minor version at a time"}},
 		{func(o *ProcessOptions) { o.Cluster.NodeName, o.Cluster.namePatience = "n1", 500*time.Millisecond },
-			[]string{`the name "n1" belongs to node 1, which is a member`, "choose another name, or stop that node"}},
+			[]string{`the name "n1" belongs to node 1, a current member`, "choose another name, or stop that node"}},
 	}
 	for _, test := range tests {
 		o := c.options(1)
 		o.DataDir, o.Cluster.ListenGossip = t.TempDir(), "127.0.0.1:0"
 		test.change(&o)
-		says(t, refused(t, o), append(test.says, "the cluster refuses this node: ")...)
+		says(t, refused(t, o), append(test.says, "the cluster rejected this node: ")...)
 		_ = os.RemoveAll(o.DataDir)
 	}
 	if got := len(members(c.procs[0].node)); got != 1 {
@@ -191,7 +193,7 @@ func TestRefusedBinaries(t *testing.T) {
 	for _, test := range tests {
 		o := c.options(1)
 		test.change(&o)
-		says(t, refused(t, o), append(test.says, "the cluster refuses this node: ")...)
+		says(t, refused(t, o), append(test.says, "the cluster rejected this node: ")...)
 	}
 	c.start(1)
 	c.settled(1)
@@ -252,8 +254,9 @@ func TestOtherNameHearsNothing(t *testing.T) {
 		c.procs[1] = p
 		t.Fatal("it entered a cluster of another name")
 	}
-	says(t, err.Error(), "no cluster was entered", "waiting for a node of the cluster to join")
-	if text := log.String(); strings.Count(text, "cluster name?") != 1 || strings.Count(text, "not in a cluster yet") != 1 {
+	says(t, err.Error(), "cannot join or bootstrap a cluster", "waiting to join")
+	if text := log.String(); strings.Count(text, "cluster names match") != 1 ||
+		strings.Count(text, "not in a cluster yet") != 1 {
 		t.Errorf("it has to say once that it waits, and what may be wrong:\n%s", text)
 	}
 	if got := len(members(c.procs[0].node)); got != 1 {

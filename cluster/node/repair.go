@@ -75,7 +75,7 @@ func (r *runner) missed(replica uint64) {
 	r.leave()
 }
 
-var errMissed = errors.New("this node was not there when its shard was split off")
+var errMissed = errors.New("this node missed the split that created the shard")
 
 // leave tells the commit loop that the replica is out of service.
 func (r *runner) leave() {
@@ -119,7 +119,8 @@ func (c *committer) takeOut(loop *replication.Loop, shard uint64, w *takeOut) er
 		if err := n.store.Quarantine(shard, w.replica, w.why.Error()); err != nil {
 			return err
 		}
-		n.opts.Logger.Warn("a replica is out of service for good: it is rebuilt from the others", "shard", shard, "replica", replicaName(w.replica))
+		n.opts.Logger.Warn("replica is permanently out of service; rebuilding it from peers", "shard", shard,
+			"replica", replicaName(w.replica))
 	}
 	if c.host.Replica(shard) != w.replica || !w.lasting && !n.cluster.companyOf(shard) {
 		return nil
@@ -181,11 +182,12 @@ func (c *committer) dropped(loop *replication.Loop, shard uint64, d *drop) error
 	delete(c.dropping, shard)
 	n := c.node
 	if d.err != nil {
-		n.opts.Logger.Error("what a replica held cannot be deleted", "shard", shard, "replica", replicaName(d.replica), "error", d.err)
+		n.opts.Logger.Error("cannot delete replica data", "shard", shard, "replica", replicaName(d.replica), "error",
+			d.err)
 		return nil
 	}
 	n.cluster.agreement.dropped.Add(1)
-	n.opts.Logger.Info("what a replica held is deleted", "shard", shard, "replica", replicaName(d.replica))
+	n.opts.Logger.Info("deleted replica data", "shard", shard, "replica", replicaName(d.replica))
 	if d.next != 0 {
 		return c.welcome(loop, shard, d.next)
 	}
@@ -219,7 +221,7 @@ func (c *committer) welcome(loop *replication.Loop, shard, replica uint64) error
 	}
 	switch what, err := loop.Welcome(shard, replica, held); {
 	case err != nil:
-		n.opts.Logger.Error("a replica cannot be opened", "shard", shardName(shard), "error", err)
+		n.opts.Logger.Error("cannot open replica", "shard", shardName(shard), "error", err)
 	case what == replication.Outdated:
 		return c.drop(loop, shard, &drop{replica: held, next: replica})
 	case what == replication.Opened && shard != persistence.MetaShard:
@@ -234,7 +236,7 @@ func (n *Node) leftover(shard uint64) error {
 	if err != nil || replica == 0 {
 		return err
 	}
-	n.opts.Logger.Info("a replica was removed: what it held is deleted", "shard", shard, "replica", replicaName(replica))
+	n.opts.Logger.Info("deleting the data of a removed replica", "shard", shard, "replica", replicaName(replica))
 	return n.store.Drop(shard, replica)
 }
 
@@ -331,4 +333,4 @@ func (r *reports) quarantined(now int64) map[uint64][]uint64 {
 }
 
 // overText is why a replica was not opened.
-func overText(err error) error { return fmt.Errorf("it was out of service before: %w", err) }
+func overText(err error) error { return fmt.Errorf("the replica was already out of service: %w", err) }

@@ -119,7 +119,7 @@ func (r *runner) image(in *imageWanted) {
 	err := func() error {
 		switch {
 		case r.shard == nil:
-			return errors.New("there is no replica here")
+			return errors.New("this node has no replica of the shard")
 		case !r.node.cluster.links.ImageRoom(): // it is asked for again; a checkpoint each time would be in vain
 			return transport.ErrOverloaded
 		}
@@ -158,7 +158,7 @@ func (m *metaRunner) replace(in *replace) error {
 func (m *metaRunner) image(in *imageWanted) error {
 	var err error
 	if m.machine == nil {
-		err = errors.New("there is no replica here")
+		err = errors.New("this node has no replica of the shard")
 	} else {
 		err = m.checkpoint()
 	}
@@ -178,13 +178,13 @@ func (c *cluster) sendImage(shard, replica uint64, failed error) {
 		return
 	}
 	if failed != nil {
-		c.node.opts.Logger.Warn("no image can be made", "shard", shardName(shard), "error", failed)
+		c.node.opts.Logger.Warn("cannot create Raft snapshot", "shard", shardName(shard), "error", failed)
 		tell(false)
 		return
 	}
 	image, err := c.node.store.Image(shard)
 	if err != nil {
-		c.node.opts.Logger.Warn("no image can be made", "shard", shardName(shard), "error", err)
+		c.node.opts.Logger.Warn("cannot create Raft snapshot", "shard", shardName(shard), "error", err)
 		tell(false)
 		return
 	}
@@ -211,9 +211,11 @@ func (c *cluster) sendImage(shard, replica uint64, failed error) {
 		}
 		switch {
 		case err != nil && !busy(err) && ctx.Err() == nil:
-			c.node.opts.Logger.Warn("an image was not sent", "shard", shardName(shard), "node", placement.NodeOf(replica), "bytes", sent, "error", err)
+			c.node.opts.Logger.Warn("cannot send Raft snapshot", "shard", shardName(shard), "node",
+				placement.NodeOf(replica), "bytes", sent, "error", err)
 		case err == nil:
-			c.node.opts.Logger.Debug("an image was sent", "shard", shardName(shard), "node", placement.NodeOf(replica), "index", meta.Index, "bytes", sent, "took", time.Since(start))
+			c.node.opts.Logger.Debug("sent Raft snapshot", "shard", shardName(shard), "node",
+				placement.NodeOf(replica), "index", meta.Index, "bytes", sent, "took", time.Since(start))
 		}
 		tell(err == nil)
 	})
@@ -239,7 +241,7 @@ func (c *chunks) take(data []byte, fn func([]byte) error) error {
 	for len(c.buf) >= 4 {
 		n := int(c.buf[0])<<24 | int(c.buf[1])<<16 | int(c.buf[2])<<8 | int(c.buf[3])
 		if n > persistence.MaxImageChunk {
-			return fmt.Errorf("a chunk of %d bytes: at most %d are sent", n, persistence.MaxImageChunk)
+			return fmt.Errorf("chunk of %d bytes exceeds the limit of %d", n, persistence.MaxImageChunk)
 		}
 		if len(c.buf) < 4+n {
 			return nil
@@ -258,13 +260,14 @@ func (c *cluster) Image(ctx context.Context, _ transport.Hello, h transport.Imag
 		return errors.New("the node is still starting")
 	}
 	if placement.NodeOf(h.Replica) != c.node.id {
-		return fmt.Errorf("replica %d.%d is not of this node", placement.NodeOf(h.Replica), placement.SerialOf(h.Replica))
+		return fmt.Errorf("replica %d.%d does not belong to this node", placement.NodeOf(h.Replica),
+			placement.SerialOf(h.Replica))
 	}
 	if h.Shard != persistence.MetaShard && (h.Shard < 1 || h.Shard > uint64(c.node.Table().Len())) {
-		return fmt.Errorf("shard %d: there are 1 to %d", h.Shard, c.node.Table().Len())
+		return fmt.Errorf("shard %d does not exist: valid shards are 1 to %d", h.Shard, c.node.Table().Len())
 	}
 	if c.node.store.Full() {
-		return errors.New("the disk is full up to its reserve")
+		return errors.New("free disk space is down to the reserve")
 	}
 	if h.Shard != persistence.MetaShard { // it may have been split off
 		if err := c.node.store.SplitOff(h.Shard); err != nil {
@@ -290,7 +293,7 @@ func (c *cluster) Image(ctx context.Context, _ transport.Hello, h transport.Imag
 		}
 	}
 	if !in.Complete() || len(cut.buf) > 0 {
-		return errors.Join(errors.New("the image is not whole"), in.Abort())
+		return errors.Join(errors.New("the Raft snapshot is incomplete"), in.Abort())
 	}
 	a := &arrival{replica: h.Replica, index: h.Index, term: h.Term, incoming: in, done: make(chan error, 1)}
 	c.node.commit.post(work{shard: h.Shard, arrival: a})
@@ -298,7 +301,7 @@ func (c *cluster) Image(ctx context.Context, _ transport.Hello, h transport.Imag
 	case err := <-a.done:
 		return err
 	case <-c.node.stop:
-		return errors.New("the node stops")
+		return errors.New("the node is stopping")
 	}
 }
 

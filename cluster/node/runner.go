@@ -248,7 +248,7 @@ func (r *runner) step(now int64, in any, fx *actors.Effects) {
 	}
 	if err := r.failure(); err != nil {
 		if r.goneForGood() {
-			refuse(in, actors.Unavailable, "this replica is out of service, another one is to lead the shard", fx)
+			refuse(in, actors.Unavailable, "this replica is out of service; another replica will lead the shard", fx)
 		} else {
 			refuse(in, actors.Corrupt, err.Error(), fx)
 		}
@@ -287,7 +287,7 @@ func (r *runner) elected(unfit *actors.Unfit, again bool) {
 	}
 	r.mu.Unlock()
 	if unfit != nil && again {
-		r.node.opts.Logger.Error("this binary lacks logic that the journal needs", "error", unfit)
+		r.node.opts.Logger.Error("this binary lacks a kind version that the journal needs", "error", unfit)
 	}
 }
 
@@ -316,9 +316,11 @@ func (r *runner) quarantine(err error) {
 	r.stats.Quarantined = 1
 	r.mu.Unlock()
 	if r.node.cluster != nil && r.node.cluster.companyOf(r.id) {
-		r.node.opts.Logger.Error("a shard's replica on this node is in quarantine: the others go on, and it is rebuilt from them", "shard", r.id, "error", err)
+		r.node.opts.Logger.Error("replica quarantined; the other replicas keep serving and will rebuild it", "shard",
+			r.id, "error", err)
 	} else {
-		r.node.opts.Logger.Error("shard in quarantine: it answers nothing until its journal is repaired", "shard", r.id, "error", err,
+		r.node.opts.Logger.Error("shard quarantined; it is unavailable until its journal is repaired", "shard", r.id,
+			"error", err,
 			"next", "stop the node and run: granary verify --data-dir "+r.node.opts.DataDir)
 	}
 	r.leave()
@@ -388,14 +390,17 @@ func (r *runner) do(fx *actors.Effects) {
 		r.tellTakenIn(fx.TakenIn)
 	}
 	for _, h := range fx.HeldBack {
-		r.node.opts.Logger.Error("a reminder is due and cannot fire: it stays pending until the node starts again", "shard", r.id, "grain", h.Kind+"/"+h.Key,
+		r.node.opts.Logger.Error("cannot fire a due reminder; it stays pending until the node restarts", "shard", r.id,
+			"grain", h.Kind+"/"+h.Key,
 			"reminder", h.Reminder, "due", time.UnixMicro(h.Due).UTC(), "error", h.Why, "next", "granary grain get "+h.Kind+"/"+h.Key)
 	}
 	for _, c := range fx.Cuts {
 		if c.Failed {
-			r.node.opts.Logger.Error("a grain could not be snapshotted by the logic it had: keep the earlier versions", "shard", r.id, "kind", c.Kind, "version", c.Version)
+			r.node.opts.Logger.Error("version migration could not snapshot a grain with its previous version; "+
+				"keep the earlier versions", "shard", r.id, "kind", c.Kind, "version", c.Version)
 		} else {
-			r.node.opts.Logger.Info("the cut is done: earlier versions are needed for reads of the past only", "shard", r.id, "kind", c.Kind, "version", c.Version)
+			r.node.opts.Logger.Info("version migration complete; earlier versions are now needed only for "+
+				"historical reads", "shard", r.id, "kind", c.Kind, "version", c.Version)
 		}
 	}
 	r.logKindFaults(fx)

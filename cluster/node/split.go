@@ -100,7 +100,8 @@ func (n *Node) openTable() error {
 		n.first = int(s.Shard) //nolint:gosec // some shards
 	}
 	if n.cluster == nil && table.Len() < n.first {
-		return fmt.Errorf("shard %d was split off, and shard %d is not there: %w", n.first, table.Len()+1, entry.ErrCorrupt)
+		return fmt.Errorf("shard %d was created by a split, but shard %d is missing: %w", n.first, table.Len()+1,
+			entry.ErrCorrupt)
 	}
 	n.table.Store(&table)
 	return nil
@@ -113,7 +114,8 @@ func whole(store *persistence.Store, dir string) error {
 	if err != nil || len(off) == 0 || store.Identity().ClusterID != 0 {
 		return err
 	}
-	return fmt.Errorf("data folder %s has shards that were split off before it belonged to a cluster, and no cluster can be formed of those yet: start it on its own, without gossip_key_file, insecure and join", dir)
+	return fmt.Errorf("data directory %s has shards that were split in standalone mode and cannot bootstrap a "+
+		"cluster: start it standalone, without gossip_key_file, insecure and join", dir)
 }
 
 // grow sees to it that there is a runner for each shard up to an id.
@@ -177,13 +179,14 @@ func (n *Node) Split(ctx context.Context, shard uint64) (uint64, error) {
 		return 0, &answer.Refusal{Code: code, Reason: reason, Message: fmt.Sprintf(format, args...)}
 	}
 	if shard < 1 || shard > uint64(n.Table().Len()) {
-		return refuse(codes.NotFound, answer.UnknownShard, "there is no shard %d: there are 1 to %d", shard, n.Table().Len())
+		return refuse(codes.NotFound, answer.UnknownShard, "shard %d does not exist: valid shards are 1 to %d", shard,
+			n.Table().Len())
 	}
 	if n.cluster != nil {
 		return n.cluster.split(ctx, shard)
 	}
 	if !n.splits.TryLock() {
-		return refuse(codes.Aborted, answer.CannotSplit, "another shard is being split: wait until that is done")
+		return refuse(codes.Aborted, answer.CannotSplit, "another shard is being split: wait for that split to finish")
 	}
 	defer n.splits.Unlock()
 	n.reading.RLock() // the store stays open meanwhile
@@ -212,7 +215,7 @@ func (n *Node) Split(ctx context.Context, shard uint64) (uint64, error) {
 			return 0, err
 		}
 	}
-	n.opts.Logger.Info("a shard that is to be split is copied", "shard", shard, "new", d.Shard, "took", time.Since(start))
+	n.opts.Logger.Info("copied shard for a pending split", "shard", shard, "new", d.Shard, "took", time.Since(start))
 	r.post(&propose{d})
 	if err := n.awaitShard(ctx, d.Shard); err != nil {
 		return 0, err
@@ -223,9 +226,9 @@ func (n *Node) Split(ctx context.Context, shard uint64) (uint64, error) {
 func cannot(why string, one bool) string {
 	switch {
 	case one:
-		return "it has one hash"
+		return "its range is a single hash"
 	case why == "":
-		return "it does not lead"
+		return "this node does not lead it"
 	}
 	return why
 }
@@ -302,7 +305,9 @@ func (n *Node) awaitShard(ctx context.Context, shard uint64) error {
 		case <-n.stop:
 			return answer.Stopping()
 		case <-ctx.Done():
-			return &answer.Refusal{Code: codes.DeadlineExceeded, Reason: answer.CannotSplit, Message: fmt.Sprintf("the split into shard %d is not done in time; it may be yet: look at the shards", shard)}
+			return &answer.Refusal{Code: codes.DeadlineExceeded, Reason: answer.CannotSplit,
+				Message: fmt.Sprintf("timed out waiting for the split into shard %d, which may still complete: "+
+					"check granary shard ls", shard)}
 		}
 	}
 }
@@ -363,7 +368,7 @@ func (r *runner) divide(d entry.Division, index uint64) error {
 		return err
 	}
 	if !clone.Born() {
-		return fmt.Errorf("shard %d is not there behind index %d", d.Shard, index)
+		return fmt.Errorf("shard %d does not exist after index %d", d.Shard, index)
 	}
 	in := &begun{replica: replica, stands: r.shard.Leading()}
 	var err error
@@ -391,7 +396,8 @@ func (r *runner) divide(d entry.Division, index uint64) error {
 func (n *Node) awaitHalf(shard uint64, d entry.Division, since time.Time) {
 	for begun := time.Now(); time.Since(begun) < bornPatience && !n.stopped(); pause(n.context(), time.Millisecond) {
 		if s, _ := n.runner(d.Shard).stands(); s.leading || n.follows(d.Shard) != 0 {
-			n.opts.Logger.Info("the half that a shard gave away is led", "shard", shard, "new", d.Shard, "first_hash", fmt.Sprintf("%016x", d.Middle), "took", time.Since(since))
+			n.opts.Logger.Info("new shard has a leader after split", "shard", shard, "new", d.Shard, "first_hash",
+				fmt.Sprintf("%016x", d.Middle), "took", time.Since(since))
 			return
 		}
 	}

@@ -81,10 +81,10 @@ func (s *steward) endSplit(ctx context.Context, shard, index uint64) {
 		err = placement.Refusal(cmd, r)
 	}
 	if err != nil {
-		s.node.opts.Logger.Debug("the meta group has not heard yet that a shard is split", "new", shard, "error", err)
+		s.node.opts.Logger.Debug("split not yet recorded by the meta group", "new", shard, "error", err)
 		return
 	}
-	s.node.opts.Logger.Info("a shard was split", "new", shard, "index", index)
+	s.node.opts.Logger.Info("shard split committed", "new", shard, "index", index)
 }
 
 // prepare makes this node's copy of a shard that is being split, feeds it until the split takes it, and tells the shard's leader again and
@@ -106,14 +106,15 @@ func (n *Node) prepare(r *runner, d entry.Division) {
 		}
 		switch {
 		case err != nil && ctx.Err() == nil:
-			n.opts.Logger.Warn("a shard that is to be split cannot be copied yet", "shard", r.id, "error", err)
+			n.opts.Logger.Warn("cannot copy shard for a pending split yet", "shard", r.id, "error", err)
 			pause(ctx, time.Second)
 		case err == nil && p.past(): // until this node hears of the split
 			pause(ctx, tickEvery)
 		case err == nil && lacks <= nearlyAll:
 			if !told {
 				told = true
-				n.opts.Logger.Info("a shard that is to be split is copied", "shard", r.id, "new", d.Shard, "took", time.Since(begun))
+				n.opts.Logger.Info("copied shard for a pending split", "shard", r.id, "new", d.Shard, "took",
+					time.Since(begun))
 			}
 			n.tellCopied(r.id, d.Shard)
 			pause(ctx, tickEvery)
@@ -130,7 +131,7 @@ func (n *Node) giveUp(r *runner, p *parting) {
 	}
 	p.taken = true
 	if err := n.store.Unmake(p.Shard); err != nil {
-		n.opts.Logger.Warn("a copy that is not needed cannot be deleted", "shard", r.id, "error", err)
+		n.opts.Logger.Warn("cannot delete an unused shard copy", "shard", r.id, "error", err)
 	}
 }
 
@@ -185,12 +186,13 @@ func (c *cluster) split(ctx context.Context, shard uint64) (uint64, error) {
 	defer cancel()
 	r, err := c.propose(asked, cmd)
 	if err != nil {
-		return 0, &answer.Refusal{Code: codes.Unavailable, Reason: answer.MetaNoAnswer, Message: "the split could not be noted: " + err.Error(), RetryAfter: time.Second}
+		return 0, &answer.Refusal{Code: codes.Unavailable, Reason: answer.MetaNoAnswer,
+			Message: "cannot record the split: " + err.Error(), RetryAfter: time.Second}
 	}
 	if err := placement.Refusal(cmd, r); err != nil {
 		return 0, &answer.Refusal{Code: codes.Aborted, Reason: answer.CannotSplit, Message: err.Error(), RetryAfter: time.Second}
 	}
-	c.node.opts.Logger.Info("a split is asked for", "shard", shard, "new", r.GetValue())
+	c.node.opts.Logger.Info("split requested", "shard", shard, "new", r.GetValue())
 	for made := r.GetValue(); ; pause(ctx, 5*time.Millisecond) {
 		if t := c.table.Load(); t.Shard(made) != nil {
 			if _, _, led := c.leading(made); led {
@@ -202,7 +204,8 @@ func (c *cluster) split(ctx context.Context, shard uint64) (uint64, error) {
 			return 0, answer.Stopping()
 		case ctx.Err() != nil:
 			return 0, &answer.Refusal{Code: codes.DeadlineExceeded, Reason: answer.CannotSplit,
-				Message: "the nodes still copy the shard, and go on to split it: look at the shards"}
+				Message: "the nodes are still copying the shard and the split continues in the background: " +
+					"check granary shard ls"}
 		}
 	}
 }

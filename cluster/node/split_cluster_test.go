@@ -105,7 +105,7 @@ func TestSplitShard(t *testing.T) {
 	c.level(4)
 	s.phase("it is back", begun)
 	s.end()
-	told := regexp.MustCompile(`gave away is led" .*took=(\S+)`).FindAllStringSubmatch(log.String(), -1)
+	told := regexp.MustCompile(`has a leader after split" .*took=(\S+)`).FindAllStringSubmatch(log.String(), -1)
 	for _, line := range told {
 		if took, err := time.ParseDuration(line[1]); err != nil || took <= 0 || took > bornPatience {
 			t.Errorf("a node tells that nobody led half of a shard's grains for %s: %v", line[1], err)

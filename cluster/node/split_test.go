@@ -34,7 +34,8 @@ func TestSplitFolderJoinsNoCluster(t *testing.T) {
 	}
 	several := o
 	several.Cluster = &ClusterOptions{Name: "test", NodeName: "n1", ListenPeer: "127.0.0.1:0", ListenGossip: "127.0.0.1:0", Insecure: true}
-	if n, err := Start(t.Context(), several); err == nil || !strings.Contains(err.Error(), "shards that were split off") {
+	if n, err := Start(t.Context(), several); err == nil ||
+		!strings.Contains(err.Error(), "shards that were split in standalone mode") {
 		if err == nil {
 			_ = n.Close()
 		}

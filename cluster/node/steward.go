@@ -255,7 +255,7 @@ func (s *steward) birth(ctx context.Context) {
 		err = placement.Refusal(cmd, r)
 	}
 	if err != nil {
-		s.node.opts.Logger.Warn("the birth of the cluster is not journaled yet", "error", err)
+		s.node.opts.Logger.Warn("cluster bootstrap is not committed yet", "error", err)
 	}
 }
 
@@ -292,7 +292,7 @@ func (s *steward) reconcile(t *placement.Table) {
 				continue
 			}
 			s.tried[g.shard] = time.Now()
-			s.node.opts.Logger.Debug("a group changes its replicas", "shard", wish.Name(), "why", step.Why)
+			s.node.opts.Logger.Debug("changing Raft configuration", "shard", wish.Name(), "why", step.Why)
 			s.node.toGroup(g.shard, actors.Reconfigure{Change: data, For: proto.CloneOf(g.group.Conf)})
 		case placement.Transfer:
 			// what was tried last may be the change to a joint configuration, which should not last: each commit needs more answers in it
@@ -336,7 +336,8 @@ func (c *cluster) wished(p pass) bool {
 		if g.shard == p.shard && wish != nil {
 			step := placement.Next(wish, g.group)
 			if step.Kind == placement.Transfer && step.To == p.to {
-				c.node.opts.Logger.Debug("a group is handed over", "shard", wish.Name(), "to", placement.NodeOf(step.To), "why", step.Why)
+				c.node.opts.Logger.Debug("transferring leadership", "shard", wish.Name(), "to",
+					placement.NodeOf(step.To), "why", step.Why)
 				return true
 			}
 		}
@@ -437,7 +438,7 @@ func (s *steward) report(ctx context.Context) {
 	a, err := s.links.Report(ctx, addr, &peerv1.ReportRequest{Shards: list, Quarantined: s.quarantined(), Ails: s.node.ails.why(), Load: load,
 		Supported: s.node.supportedVersions().Message()})
 	if err != nil {
-		s.node.opts.Logger.Debug("the leader of the meta group takes no report", "node", leader, "error", err)
+		s.node.opts.Logger.Debug("cannot report to the meta group leader", "node", leader, "error", err)
 		return
 	}
 	s.heard.Store(&begun)

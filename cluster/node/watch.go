@@ -73,9 +73,9 @@ func (r *runner) abandon(turn uint64) {
 	rest, group := l.rest()
 	stuck := r.shard.Strand(&l.fx)
 	r.condemned.Add(stuck.Identity, fmt.Sprintf("the turn ran longer than %v", r.node.opts.TurnLimit))
-	r.node.opts.Logger.Error("a turn is given up: it ran longer than it may; the shard begins anew without it", "shard", r.id,
+	r.node.opts.Logger.Error("turn exceeded the turn limit; abandoning it and restarting the shard", "shard", r.id,
 		"grain", stuck.Grain.String(), "event", stuck.Event, "limit", r.node.opts.TurnLimit,
-		"next", "find what its handler waits for or loops over: it runs on in a goroutine that only the end of the process ends")
+		"next", "find where the handler blocks or loops: its goroutine keeps running until the process exits")
 	next := newLife(r)
 	next.before, next.early = r.shard, rest
 	r.life = next
@@ -157,12 +157,14 @@ func (n *Node) remember() {
 		return
 	}
 	if err != nil {
-		n.opts.Logger.Warn("an event that ends the process will not be recognized: its note cannot be kept", "error", err)
+		n.opts.Logger.Warn("cannot record running turns; poison messages that crash the process will not be detected",
+			"error", err)
 		return
 	}
 	for _, d := range died {
-		n.opts.Logger.Error("the last process died during a turn", "shard", d.Shard, "grain", d.Grain, "event", d.Event, "deaths", d.Count,
-			"next", fmt.Sprintf("at %d deaths within a day the event is dead-lettered unrun", deadly))
+		n.opts.Logger.Error("the previous process crashed during a turn", "shard", d.Shard, "grain", d.Grain, "event",
+			d.Event, "deaths", d.Count,
+			"next", fmt.Sprintf("after %d crashes within a day the event is dead-lettered without being run", deadly))
 	}
 	n.turns = file
 	for _, r := range n.runners() {
@@ -170,7 +172,7 @@ func (n *Node) remember() {
 	}
 	for _, d := range file.Deaths(deadly) {
 		if d.Shard >= 1 && d.Shard <= uint64(len(n.runners())) {
-			n.runner(d.Shard).condemned.Add(actors.Identity(d.Identity), "its turn ended the process twice")
+			n.runner(d.Shard).condemned.Add(actors.Identity(d.Identity), "the event's turn crashed the process twice")
 		}
 	}
 }
@@ -178,7 +180,7 @@ func (n *Node) remember() {
 // dealt takes events that are dead-lettered off the list of those that end the process.
 func (r *runner) dealt(unrun []actors.Identity) {
 	for _, id := range unrun {
-		r.node.opts.Logger.Error("a condemned event is dead-lettered unrun", "shard", r.id)
+		r.node.opts.Logger.Error("dead-lettered a poison message without running it", "shard", r.id)
 		if r.node.turns != nil {
 			r.node.turns.Forget(uint64(id))
 		}

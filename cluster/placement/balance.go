@@ -85,7 +85,8 @@ func (p *planner) relieve(order []*plannedNode, failed []bool, share int) bool {
 			if i := p.movable(from, to); i < 0 {
 				failed[pair] = true
 			} else {
-				p.shards[i].explain("%s holds %s and %s %d", from.Label(), counted(from.load, "replica"), to.Label(), to.load)
+				p.shards[i].explain("%s holds %s while %s holds %d", from.Label(), counted(from.load, "replica"),
+					to.Label(), to.load)
 				p.replace(i, from, to)
 				return true
 			}

@@ -115,7 +115,7 @@ func (b *Birth) Step(input any, fx *BirthEffects) error {
 			b.ask(fx)
 		}
 	default:
-		return fmt.Errorf("birth: unknown input %T", input)
+		return fmt.Errorf("bootstrap: unknown input %T", input)
 	}
 	b.decide(fx)
 	return nil
@@ -180,10 +180,10 @@ func (b *Birth) answer(r VoteRequest, fx *BirthEffects) VoteReply {
 	case b.formed:
 		return reply
 	case r.Cluster != b.cfg.Cluster:
-		reply.Why = fmt.Sprintf("it was started for the cluster %q, not %q", b.cfg.Cluster, r.Cluster)
+		reply.Why = fmt.Sprintf("it is configured for cluster %q, not %q", b.cfg.Cluster, r.Cluster)
 		return reply
 	case b.cfg.Expect == 0:
-		reply.Why = "it was started to join a cluster, not to form one"
+		reply.Why = "it is configured to join a cluster, not to bootstrap one"
 		return reply
 	case r.Expect != b.cfg.Expect:
 		reply.Why = fmt.Sprintf("it was started with --bootstrap-expect %d, not %d", b.cfg.Expect, r.Expect)
@@ -223,23 +223,26 @@ func (b *Birth) Waiting() string {
 	}
 	switch {
 	case b.formed:
-		return "the cluster is formed"
+		return "the cluster is bootstrapped"
 	case b.join != nil:
-		return "joining the cluster that was found"
+		return "joining the discovered cluster"
 	case b.cfg.Expect == 0:
-		return "waiting for a node of the cluster to join; none of those that were named answers as a member"
+		return "waiting to join: none of the join addresses responds as a cluster member"
 	case empty < b.cfg.Expect:
-		return fmt.Sprintf("waiting for %d more of the %d nodes that form the cluster", b.cfg.Expect-empty, b.cfg.Expect)
+		return fmt.Sprintf("waiting for %d more of the %d nodes needed to bootstrap the cluster", b.cfg.Expect-empty,
+			b.cfg.Expect)
 	case b.vote != (StoreID{}) && b.vote != b.cfg.Self && !slices.ContainsFunc(b.seen, func(p Peer) bool { return p.Store == b.vote }):
-		return fmt.Sprintf("this folder gave its vote to the data folder %s, which is not seen: start that node, or, if its disk is gone, delete this empty folder too and start again", b.vote)
+		return fmt.Sprintf("this node gave its bootstrap vote to store %s, which is unreachable: "+
+			"start that node or, if its disk is lost, delete this node's empty data directory too and restart", b.vote)
 	}
 	for _, p := range b.seen {
 		if why := b.refused[p.Store]; why != "" {
-			return fmt.Sprintf("the node with data folder %s does not help to form the cluster: %s", p.Store, why)
+			return fmt.Sprintf("the node with store id %s refused its bootstrap vote: %s", p.Store, why)
 		}
 	}
 	if b.vote == b.cfg.Self {
-		return fmt.Sprintf("has %d of %d votes to form the cluster", len(b.granted)+1, b.cfg.Expect)
+		return fmt.Sprintf("received %d of the %d votes needed to bootstrap the cluster", len(b.granted)+1,
+			b.cfg.Expect)
 	}
-	return "waiting for another node to form the cluster"
+	return "waiting for another node to bootstrap the cluster"
 }

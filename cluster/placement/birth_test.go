@@ -232,11 +232,15 @@ func TestBirthSays(t *testing.T) {
 		want   string
 	}{
 		{"alone", config, placement.StoreID{}, []any{seen(a)}, "waiting for 1 more of the 3 nodes"},
-		{"joins", placement.BirthConfig{Self: b, Cluster: "granary"}, placement.StoreID{}, []any{seen(a, c)}, "waiting for a node of the cluster to join"},
-		{"not the smallest", config, placement.StoreID{}, []any{seen(a, c)}, "waiting for another node to form"},
-		{"vote is gone", config, a, []any{seen(c, placement.StoreID{4})}, "gave its vote to the data folder 01000000000000000000000000000000, which is not seen"},
-		{"asks", config, placement.StoreID{}, []any{seen(c, placement.StoreID{4}), placement.VoteReply{From: c, To: b, Granted: true}}, "has 2 of 3 votes"},
-		{"refused", config, placement.StoreID{}, []any{seen(c, placement.StoreID{4}), placement.VoteReply{From: c, To: b, Why: "no"}}, "does not help to form the cluster: no"},
+		{"joins", placement.BirthConfig{Self: b, Cluster: "granary"}, placement.StoreID{}, []any{seen(a, c)},
+			"waiting to join"},
+		{"not the smallest", config, placement.StoreID{}, []any{seen(a, c)}, "waiting for another node to bootstrap"},
+		{"vote is gone", config, a, []any{seen(c, placement.StoreID{4})},
+			"gave its bootstrap vote to store 01000000000000000000000000000000, which is unreachable"},
+		{"asks", config, placement.StoreID{}, []any{seen(c, placement.StoreID{4}),
+			placement.VoteReply{From: c, To: b, Granted: true}}, "received 2 of the 3 votes"},
+		{"refused", config, placement.StoreID{}, []any{seen(c, placement.StoreID{4}),
+			placement.VoteReply{From: c, To: b, Why: "no"}}, "refused its bootstrap vote: no"},
 		{"found", config, placement.StoreID{}, []any{placement.Seen{{Store: a, Formed: true}}}, "joining"},
 	} {
 		m := placement.NewBirth(test.config, test.vote)
@@ -254,9 +258,11 @@ func TestBirthSays(t *testing.T) {
 		ask    placement.VoteRequest
 		want   string
 	}{
-		{config, placement.VoteRequest{From: a, To: b, Cluster: "other", Expect: 3}, `started for the cluster "granary", not "other"`},
+		{config, placement.VoteRequest{From: a, To: b, Cluster: "other", Expect: 3},
+			`configured for cluster "granary", not "other"`},
 		{config, placement.VoteRequest{From: a, To: b, Cluster: "granary", Expect: 5}, "--bootstrap-expect 3, not 5"},
-		{placement.BirthConfig{Self: b, Cluster: "granary"}, placement.VoteRequest{From: a, To: b, Cluster: "granary", Expect: 3}, "started to join"},
+		{placement.BirthConfig{Self: b, Cluster: "granary"},
+			placement.VoteRequest{From: a, To: b, Cluster: "granary", Expect: 3}, "configured to join"},
 	} {
 		var fx placement.BirthEffects
 		if err := placement.NewBirth(test.config, placement.StoreID{}).Step(test.ask, &fx); err != nil {

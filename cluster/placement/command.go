@@ -13,9 +13,9 @@ var (
 	ErrNotLeading = errors.New("this node does not lead the meta group")
 	// ErrUnknown: leadership was lost while the command was under way. It may or may not take effect: ask again with the same
 	// id.
-	ErrUnknown = errors.New("the meta group lost its leader before the command was committed: repeat it with the same id")
+	ErrUnknown = errors.New("the meta group lost its leader before the command was committed: retry with the same id")
 	// ErrOverloaded: too many commands wait.
-	ErrOverloaded = errors.New("too many commands wait for the meta group")
+	ErrOverloaded = errors.New("too many commands are queued for the meta group")
 	// ErrInvalid: the command cannot be journaled.
 	ErrInvalid = errors.New("invalid command")
 )
@@ -57,58 +57,68 @@ func why(c *metav1.Command, r *metav1.Result) string {
 	shard := shardName(subject(c))
 	switch r.Outcome {
 	case metav1.Outcome_OUTCOME_NOT_BORN:
-		return "the cluster is not formed yet"
+		return "the cluster is not bootstrapped yet"
 	case metav1.Outcome_OUTCOME_BORN:
-		return "the meta group belongs to another cluster already"
+		return "the meta group already belongs to another cluster"
 	case metav1.Outcome_OUTCOME_INVALID:
-		return "the command has a value that is missing or out of its bounds"
+		return "the command has a missing or out-of-range value"
 	case metav1.Outcome_OUTCOME_UNKNOWN_NODE:
 		if c.GetDrainNode() != nil {
 			return fmt.Sprintf("the cluster has no node %d", r.Node)
 		}
-		return fmt.Sprintf("node %d is not known to this cluster: the data folder belongs to another one, or is newer than this cluster", r.Node)
+		return fmt.Sprintf("node %d is unknown to this cluster: "+
+			"its data directory belongs to another cluster or is newer than this one", r.Node)
 	case metav1.Outcome_OUTCOME_NODE_REMOVED:
 		if c.GetBoot() != nil && r.Value != 0 {
-			return fmt.Sprintf("node %d was replaced by node %d of the same name: start with an empty data folder and another name to join as a new node", r.Node, r.Value)
+			return fmt.Sprintf("node %d was replaced by node %d of the same name: "+
+				"start with an empty data directory and another name to join as a new node", r.Node, r.Value)
 		}
 		if c.GetDrainNode() != nil {
-			return fmt.Sprintf("node %d is no member any more", r.Node)
+			return fmt.Sprintf("node %d is no longer a member", r.Node)
 		}
-		return fmt.Sprintf("node %d left the cluster, for it was drained or removed: start with an empty data folder to join as a new node", r.Node)
+		return fmt.Sprintf("node %d left the cluster (drained or removed): "+
+			"start with an empty data directory to join as a new node", r.Node)
 	case metav1.Outcome_OUTCOME_NAME_TAKEN:
-		return fmt.Sprintf("the name %q belongs to node %d, which is a member: choose another name, or stop that node if this one takes its place", info.GetName(), r.Node)
+		return fmt.Sprintf("the name %q belongs to node %d, a current member: choose another name, "+
+			"or stop that node to replace it", info.GetName(), r.Node)
 	case metav1.Outcome_OUTCOME_OTHER_GOARCH:
-		return fmt.Sprintf("this binary is built for %s, and the cluster runs on another architecture: all nodes of a cluster need the same", info.GetGoarch())
+		return fmt.Sprintf("this binary is built for %s, but the cluster runs on another architecture: "+
+			"all nodes must use the same one", info.GetGoarch())
 	case metav1.Outcome_OUTCOME_OTHER_STORE:
-		return fmt.Sprintf("the data folder is not the one that node %d registered with", r.Node)
+		return fmt.Sprintf("the data directory is not the one that node %d registered with", r.Node)
 	case metav1.Outcome_OUTCOME_OLD_EPOCH:
-		return fmt.Sprintf("node %d started with epoch %d before, and this data folder is at epoch %d: it is a copy, or was set back to an older state", r.Node, r.Value, c.GetBoot().GetEpoch())
+		return fmt.Sprintf("node %d previously started with epoch %d, but this data directory is at epoch %d: "+
+			"it is a copy or was rolled back", r.Node, r.Value, c.GetBoot().GetEpoch())
 	case metav1.Outcome_OUTCOME_UNKNOWN_SHARD:
 		return shard + " does not exist"
 	case metav1.Outcome_OUTCOME_OLD_VERSION:
 		if c.GetSetVersions() != nil {
 			return "the table changed after the members reported their versions"
 		}
-		return fmt.Sprintf("the replicas of %s were changed meanwhile: their version is %d", shard, r.Value)
+		return fmt.Sprintf("the replicas of %s were changed concurrently: the current version is %d", shard, r.Value)
 	case metav1.Outcome_OUTCOME_BAD_REPLICAS:
-		return fmt.Sprintf("the replicas for %s cannot be wished (see node %d): each node once, new serials for new replicas, 1 to %d voters, and the preferred leader one of them", shard, r.Node, maxVoters)
+		return fmt.Sprintf("invalid desired placement for %s (see node %d): it needs distinct nodes, "+
+			"new serials for new replicas, 1 to %d voters, and a voter as preferred leader", shard, r.Node, maxVoters)
 	case metav1.Outcome_OUTCOME_LAST_NODE:
 		if c.GetDrainNode() != nil {
-			return fmt.Sprintf("node %d is the last one that is not drained, and somebody has to hold the data: add a node first", r.Node)
+			return fmt.Sprintf("cannot drain node %d: it is the last node that can hold the data; add a node first",
+				r.Node)
 		}
 		return fmt.Sprintf("node %d is the last member of the cluster", r.Node)
 	case metav1.Outcome_OUTCOME_NEEDED:
-		return fmt.Sprintf("node %d is needed: without it and those that are being drained there are %d nodes, fewer than the replication factor: add a node first, or force it and survive fewer failures", r.Node, r.Value)
+		return fmt.Sprintf("cannot drain node %d: %d non-draining nodes would remain, fewer than the replication "+
+			"factor; add a node first, or force the drain and accept lower fault tolerance", r.Node, r.Value)
 	case metav1.Outcome_OUTCOME_NOT_DRAINING:
-		return fmt.Sprintf("node %d is not being drained, or holds replicas yet", r.Node)
+		return fmt.Sprintf("node %d is not draining or still holds replicas", r.Node)
 	case metav1.Outcome_OUTCOME_DRAINED:
-		return fmt.Sprintf("node %d is drained, holds nothing any more and is about to leave: it is too late to take that back", r.Node)
+		return fmt.Sprintf("node %d is fully drained and about to leave: it is too late to cancel", r.Node)
 	case metav1.Outcome_OUTCOME_DRAINING:
-		return fmt.Sprintf("node %d is being drained and is given no replica", r.Node)
+		return fmt.Sprintf("node %d is draining and cannot receive replicas", r.Node)
 	case metav1.Outcome_OUTCOME_SPLITTING:
-		return fmt.Sprintf("%s is being split, and only one is at a time: wait until that is done", shardName(r.Value))
+		return fmt.Sprintf("%s is being split and only one split runs at a time: wait for it to finish",
+			shardName(r.Value))
 	case metav1.Outcome_OUTCOME_OTHER_COMMAND:
-		return "the id was used for another command before"
+		return "the id was already used for a different command"
 	}
 	return r.Outcome.String()
 }

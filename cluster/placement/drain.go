@@ -66,10 +66,11 @@ func (p *planner) leave() (ds []Decision) {
 		switch {
 		case !n.Member():
 		case n.Drain == metav1.Drain_DRAIN_UNDER_WAY && p.empty(n.ID):
-			ds = append(ds, Decision{Drain: &metav1.DrainNode{Node: n.ID, To: metav1.Drain_DRAIN_OVER}, Why: n.Label() + ": it is drained: it holds no replica any more"})
+			ds = append(ds, Decision{Drain: &metav1.DrainNode{Node: n.ID, To: metav1.Drain_DRAIN_OVER},
+				Why: n.Label() + ": drain complete, no replicas remain"})
 		case n.Drain == metav1.Drain_DRAIN_OVER && p.v.node(n.ID).Liveness == Dead && p.v.For(n.ID) >= p.cfg.LeaderGrace:
 			ds = append(ds, Decision{Remove: &metav1.RemoveNode{Node: n.ID, Drained: true},
-				Why: n.Label() + ": it was drained, and is dead for " + p.v.For(n.ID).Round(time.Second).String()})
+				Why: n.Label() + ": drained, and down for " + p.v.For(n.ID).Round(time.Second).String()})
 		}
 	}
 	return ds

@@ -40,20 +40,20 @@ func TestDrainCommands(t *testing.T) {
 		why   string
 	}{
 		{drain(0, 9, underWay, false), 0, "no node 9"},
-		{drain(0, 4, stays, false), 0, "not being drained"},
-		{drain(0, 4, over, false), 0, "not being drained"},
-		{leave(4), 0, "not being drained"},
+		{drain(0, 4, stays, false), 0, "not draining"},
+		{drain(0, 4, over, false), 0, "not draining"},
+		{leave(4), 0, "not draining"},
 		{drain(0, 4, underWay, false), 1, ""},
 		{drain(0, 4, underWay, false), 0, ""}, // it is
-		{drain(0, 3, underWay, false), 2, "there are 2 nodes, fewer than the replication factor"},
-		{setReplicas(0, 1, 1, 0, v(1, 0), v(2, 1), v(4, 2)), 1, "node 4 is being drained"},
+		{drain(0, 3, underWay, false), 2, "2 non-draining nodes would remain, fewer than the replication factor"},
+		{setReplicas(0, 1, 1, 0, v(1, 0), v(2, 1), v(4, 2)), 1, "node 4 is draining"},
 		{boot(0, 4, 1, 8, info(4, "d")), 1, ""},
 		{drain(0, 4, stays, false), 1, ""},
 		{setReplicas(0, 1, 1, 0, v(1, 0), v(2, 1), v(4, 2)), 2, ""},
 		{drain(0, 4, underWay, false), 1, ""},
 		{setReplicas(0, 1, 2, 2, v(1, 0), v(2, 1), v(4, 2)), 3, ""}, // what it has may stay for now
-		{drain(0, 4, over, false), 0, "holds replicas yet"},
-		{leave(4), 0, "not being drained"},
+		{drain(0, 4, over, false), 0, "still holds replicas"},
+		{leave(4), 0, "not draining"},
 		{setReplicas(0, 1, 3, 0, v(1, 0), v(2, 1), v(3, 3)), 4, ""},
 		{setReplicas(0, placement.MetaShard, 1, 0, v(1, 0), l(3, 1)), 2, ""},
 		{drain(0, 4, over, false), 1, ""},
@@ -62,11 +62,11 @@ func TestDrainCommands(t *testing.T) {
 		{drain(0, 4, stays, false), 0, "too late"},
 		{leave(4), 0, ""},
 		{leave(4), 0, ""},
-		{drain(0, 4, underWay, false), 0, "no member any more"},
+		{drain(0, 4, underWay, false), 0, "no longer a member"},
 		{boot(0, 4, 2, 9, info(4, "d")), 0, "node 4 left the cluster"},
 		{drain(0, 3, underWay, true), 1, ""},
 		{drain(0, 2, underWay, true), 1, ""},
-		{drain(0, 1, underWay, true), 0, "the last one"},
+		{drain(0, 1, underWay, true), 0, "the last node that can hold"},
 	} {
 		test.c.Id = commandID(1000 + i)
 		r, why := w.do(test.c)
@@ -112,7 +112,9 @@ func (f *fleet) tryDrain(node uint64, force, cancel bool) {
 		to = stays
 	}
 	f.id++
-	if _, why := f.w.do(drain(f.id, node, to, force)); why != "" && !strings.Contains(why, "needed") && !strings.Contains(why, "the last one") && !strings.Contains(why, "not being drained") && !strings.Contains(why, "too late") {
+	if _, why := f.w.do(drain(f.id, node, to, force)); why != "" && !strings.Contains(why,
+		"fewer than the replication factor") && !strings.Contains(why, "the last node that can hold") &&
+		!strings.Contains(why, "not draining") && !strings.Contains(why, "too late") {
 		f.t.Fatalf("drain of node %d: %s", node, why)
 	}
 }
@@ -206,7 +208,7 @@ func TestPlanDrains(t *testing.T) {
 	}
 	// three are needed, and two are what is left by force
 	f.id++
-	if _, why := f.w.do(drain(f.id, 3, underWay, false)); !strings.Contains(why, "is needed") {
+	if _, why := f.w.do(drain(f.id, 3, underWay, false)); !strings.Contains(why, "fewer than the replication factor") {
 		t.Errorf("one of three: %q", why)
 	}
 	f.tryDrain(3, true, false)
@@ -448,7 +450,7 @@ func TestNotBornYet(t *testing.T) {
 	w := newWorld(t, 1)
 	w.lead(0)
 	w.commitAll()
-	if _, why := w.do(boot(2, 1, 1, 8, info(1, "a"))); !strings.Contains(why, "not formed") {
+	if _, why := w.do(boot(2, 1, 1, 8, info(1, "a"))); !strings.Contains(why, "not bootstrapped") {
 		t.Fatalf("before the birth: %q", why)
 	}
 	w.do(birth(1, 4))

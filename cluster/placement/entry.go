@@ -69,11 +69,11 @@ func AppendEntry(dst []byte, e *Entry) ([]byte, error) {
 // DecodeEntry reads an entry. What it returns shares nothing with data.
 func DecodeEntry(data []byte) (*Entry, error) {
 	if len(data) < 5 {
-		return nil, fmt.Errorf("meta entry: %w: %d bytes are too few", ErrCorrupt, len(data))
+		return nil, fmt.Errorf("meta entry: %w: truncated to %d bytes", ErrCorrupt, len(data))
 	}
 	body, sum := data[:len(data)-4], binary.LittleEndian.Uint32(data[len(data)-4:])
 	if got := crc32.Checksum(body, castagnoli); got != sum {
-		return nil, fmt.Errorf("meta entry: %w: CRC is %08x, stored is %08x", ErrCorrupt, got, sum)
+		return nil, fmt.Errorf("meta entry: %w: CRC is %08x, expected %08x", ErrCorrupt, got, sum)
 	}
 	if body[0] != entryFormat {
 		return nil, fmt.Errorf("meta entry: format %d: %w", body[0], ErrTooNew)
@@ -100,7 +100,7 @@ func DecodeEntry(data []byte) (*Entry, error) {
 	for i := range count {
 		n := next()
 		if bad || n > uint64(len(body)) {
-			return nil, fmt.Errorf("meta entry: %w: command %d is cut short", ErrCorrupt, i)
+			return nil, fmt.Errorf("meta entry: %w: command %d is truncated", ErrCorrupt, i)
 		}
 		c := &metav1.Command{}
 		if err := c.UnmarshalVT(body[:n]); err != nil {
@@ -113,7 +113,7 @@ func DecodeEntry(data []byte) (*Entry, error) {
 		e.Commands = append(e.Commands, c)
 	}
 	if len(body) > 0 {
-		return nil, fmt.Errorf("meta entry: %w: %d bytes too many", ErrCorrupt, len(body))
+		return nil, fmt.Errorf("meta entry: %w: %d trailing bytes", ErrCorrupt, len(body))
 	}
 	return e, nil
 }

@@ -42,18 +42,20 @@ func (p *planner) divide() []Decision {
 		if load < splitLeast || load <= splitShare*mean {
 			break
 		}
-		what := fmt.Sprintf("%s does %.0f turns a second, of %.0f that a node does on average", s.Name(), load, mean)
+		what := fmt.Sprintf("%s runs %.0f turns per second (the mean per node is %.0f)", s.Name(), load, mean)
 		if grain := p.v.Hottest[s.ID]; grain > splitGrain {
-			p.wait("%s, and is not split: a single grain does %.0f %% of them, and a grain is never divided", what, 100*grain)
+			p.wait("%s but will not be split: a single grain accounts for %.0f %% of them, "+
+				"and a grain cannot be split", what, 100*grain)
 			continue
 		}
 		if rest := time.Duration(p.v.SplitRests-p.v.Now) * time.Microsecond; rest > 0 {
-			p.wait("%s, and is split in %s at the earliest: the last one took long", what, rest.Round(time.Second))
+			p.wait("%s but will not be split for another %s: the previous split was slow", what,
+				rest.Round(time.Second))
 			return nil
 		}
 		d, err := Split(p.v, s.ID)
 		if err != nil {
-			p.wait("%s, and is not split: %v", what, err)
+			p.wait("%s but cannot be split: %v", what, err)
 			continue
 		}
 		d.Why = what

@@ -38,7 +38,7 @@ func (p *planner) lead() {
 		case best != nil:
 			p.giveLead(i, best, p.lostLeader(s))
 		case s.preferred != 0 && !voter(s.replicas, s.preferred):
-			s.explain("%s; none of the voters answers, any may lead", p.lostLeader(s))
+			s.explain("%s; no voter is responding, so any voter may lead", p.lostLeader(s))
 			s.preferred = 0
 		}
 	}
@@ -65,21 +65,21 @@ func (p *planner) mayLead(s *plannedShard, node uint64) bool {
 func (p *planner) lostLeader(s *plannedShard) string {
 	switch {
 	case s.preferred == 0:
-		return "no leader was preferred"
+		return "it had no preferred leader"
 	case !voter(s.replicas, s.preferred):
-		return "its preferred leader is no voter any more"
+		return "its preferred leader is no longer a voter"
 	}
 	n := p.node(s.preferred)
 	if !n.Member() {
-		return "its preferred leader, " + n.Label() + ", left"
+		return "its preferred leader, " + n.Label() + ", left the cluster"
 	}
 	if n.Draining() {
-		return "its preferred leader, " + n.Label() + ", is drained"
+		return "its preferred leader, " + n.Label() + ", is draining"
 	}
 	if why := p.v.node(n.ID).Ails; why != "" {
-		return "its preferred leader, " + n.Label() + ", should lead nothing: " + why
+		return "its preferred leader, " + n.Label() + ", is unfit to lead: " + why
 	}
-	return "its preferred leader, " + n.Label() + ", is dead for " + p.v.For(n.ID).Round(time.Second).String()
+	return "its preferred leader, " + n.Label() + ", has been down for " + p.v.For(n.ID).Round(time.Second).String()
 }
 
 func voter(rs []Replica, node uint64) bool {
@@ -93,7 +93,7 @@ func voter(rs []Replica, node uint64) bool {
 
 func (p *planner) giveLead(i int, to *plannedNode, why string) {
 	s := p.shards[i]
-	s.explain("%s; %s is to lead it", why, to.Label())
+	s.explain("%s; %s becomes the preferred leader", why, to.Label())
 	s.preferred = to.ID
 	to.leads++
 	to.led = append(to.led, i)
@@ -160,7 +160,8 @@ func (p *planner) chain(from *plannedNode) bool {
 	if len(path) > p.transfers && p.transfers < p.cfg.MaxTransfers {
 		return false // the next plan has room for it
 	}
-	why := fmt.Sprintf("%s leads %s and %s %d", from.Label(), counted(from.leads, "shard"), end.Label(), end.leads)
+	why := fmt.Sprintf("%s leads %s while %s leads %d", from.Label(), counted(from.leads, "shard"), end.Label(),
+		end.leads)
 	for _, at := range path {
 		p.pass(given[at], p.node(before[at]), p.node(at), why)
 	}

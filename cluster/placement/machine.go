@@ -117,7 +117,7 @@ func (m *Machine) command(c *Command, fx *Effects) {
 	case len(c.Request.Id) != idBytes:
 		c.Err = fmt.Errorf("%w: its id has %d bytes instead of %d", ErrInvalid, len(c.Request.Id), idBytes)
 	case size > maxCommand:
-		c.Err = fmt.Errorf("%w: it has %d bytes, %d are allowed", ErrInvalid, size, maxCommand)
+		c.Err = fmt.Errorf("%w: %d bytes exceed the limit of %d", ErrInvalid, size, maxCommand)
 	case len(m.open) >= maxWaiting:
 		c.Err = ErrOverloaded
 	default:
@@ -203,7 +203,8 @@ func (m *Machine) apply(e *raftpb.Entry, conf *raftpb.ConfState, fx *Effects) er
 	switch e.GetType() {
 	case raftpb.EntryConfChange, raftpb.EntryConfChangeV2:
 		if conf == nil {
-			return fmt.Errorf("meta group: entry %d changes the configuration, and nobody says to what", e.GetIndex())
+			return fmt.Errorf("meta group: entry %d is a configuration change, "+
+				"but the resulting configuration is missing", e.GetIndex())
 		}
 		s.conf = proto.CloneOf(conf) // whoever else has it may encode it, which writes to it
 	case raftpb.EntryNormal:

@@ -205,8 +205,8 @@ func TestCommands(t *testing.T) {
 		node, value uint64
 		why         string
 	}{
-		{register(0, info(2, "b"), 0), 0, 0, "not formed yet"},
-		{badBirth, 0, 0, "out of its bounds"},
+		{register(0, info(2, "b"), 0), 0, 0, "not bootstrapped yet"},
+		{badBirth, 0, 0, "out-of-range value"},
 		{birth(0, 4), 1, 0, ""},
 		{birth(0, 4), 1, 0, ""}, // of the same cluster
 		{other, 0, 0, "another cluster"},
@@ -215,31 +215,35 @@ func TestCommands(t *testing.T) {
 		{register(0, info(3, "b"), 0), 2, 0, `the name "b" belongs to node 2`},
 		{register(0, info(3, "a"), 2), 1, 0, `the name "a" belongs to node 1`},
 		{register(0, arm, 0), 0, 0, "built for arm64"},
-		{register(0, nameless, 0), 0, 0, "out of its bounds"},
+		{register(0, nameless, 0), 0, 0, "out-of-range value"},
 		{register(0, info(3, "c"), 0), 3, 0, ""},
 		{boot(0, 2, 1, 5, info(2, "b")), 2, 1, ""},
 		{boot(0, 2, 1, 5, info(2, "b")), 2, 1, ""}, // once more
-		{boot(0, 2, 1, 6, info(2, "b")), 2, 1, "node 2 started with epoch 1 before, and this data folder is at epoch 1: it is a copy"},
+		{boot(0, 2, 1, 6, info(2, "b")), 2, 1,
+			"node 2 previously started with epoch 1, but this data directory is at epoch 1: it is a copy"},
 		{boot(0, 2, 3, 7, info(2, "b")), 2, 3, ""},
-		{boot(0, 2, 2, 8, info(2, "b")), 2, 3, "node 2 started with epoch 3 before, and this data folder is at epoch 2"},
+		{boot(0, 2, 2, 8, info(2, "b")), 2, 3,
+			"node 2 previously started with epoch 3, but this data directory is at epoch 2"},
 		{boot(0, 2, 4, 8, info(9, "b")), 2, 0, "not the one that node 2 registered with"},
-		{boot(0, 9, 4, 8, info(9, "b")), 9, 0, "node 9 is not known"},
+		{boot(0, 9, 4, 8, info(9, "b")), 9, 0, "node 9 is unknown"},
 		{boot(0, 2, 4, 8, info(2, "a")), 1, 0, `the name "a" belongs to node 1`},
 		{boot(0, 2, 4, 8, moved), 2, 4, ""},
 		{setReplicas(0, 9, 1, 0, v(1, 0)), 0, 0, "shard 9 does not exist"},
-		{setReplicas(0, 2, 2, 0, v(1, 0)), 0, 1, "shard 2 were changed meanwhile: their version is 1"},
-		{setReplicas(0, 2, 1, 0, v(7, 1)), 7, 1, "node 7 is not known"},
-		{setReplicas(0, 2, 1, 0, l(1, 0)), 0, 1, "cannot be wished"},                   // no voter
-		{setReplicas(0, 2, 1, 2, v(1, 0), l(2, 1)), 2, 1, "cannot be wished"},          // the leader is a learner
-		{setReplicas(0, 2, 1, 0, v(1, 0), v(2, 0)), 2, 1, "cannot be wished"},          // an old serial
-		{setReplicas(0, 2, 1, 0, v(1, 0), v(2, 1), v(2, 2)), 2, 1, "cannot be wished"}, // twice on a node
-		{setReplicas(0, 2, 1, 0, v(1, 0), v(2, 100)), 2, 1, "cannot be wished"},        // a serial far off
+		{setReplicas(0, 2, 2, 0, v(1, 0)), 0, 1, "shard 2 were changed concurrently: the current version is 1"},
+		{setReplicas(0, 2, 1, 0, v(7, 1)), 7, 1, "node 7 is unknown"},
+		{setReplicas(0, 2, 1, 0, l(1, 0)), 0, 1, "invalid desired placement"}, // no voter
+		{setReplicas(0, 2, 1, 2, v(1, 0), l(2, 1)), 2, 1, "invalid desired placement"},
+		// the leader is a learner
+		{setReplicas(0, 2, 1, 0, v(1, 0), v(2, 0)), 2, 1, "invalid desired placement"},          // an old serial
+		{setReplicas(0, 2, 1, 0, v(1, 0), v(2, 1), v(2, 2)), 2, 1, "invalid desired placement"}, // twice on a node
+		{setReplicas(0, 2, 1, 0, v(1, 0), v(2, 100)), 2, 1, "invalid desired placement"},        // a serial far off
 		{setReplicas(0, 2, 1, 2, v(1, 0), v(2, 1), v(3, 2)), 0, 2, ""},
 		{setReplicas(0, 2, 2, 0, v(2, 1), v(3, 2)), 0, 3, ""},
-		{setReplicas(0, 2, 3, 0, v(1, 0), v(2, 1), v(3, 2)), 1, 3, "cannot be wished"}, // a replica that was given up
+		{setReplicas(0, 2, 3, 0, v(1, 0), v(2, 1), v(3, 2)), 1, 3, "invalid desired placement"},
+		// a replica that was given up
 		{setReplicas(0, 2, 3, 0, v(1, 3), v(2, 1), v(3, 2)), 0, 4, ""},
 		{setReplicas(0, placement.MetaShard, 1, 0, v(1, 0), l(2, 1)), 0, 2, ""},
-		{remove(0, 9), 9, 0, "node 9 is not known"},
+		{remove(0, 9), 9, 0, "node 9 is unknown"},
 		{remove(0, 3), 3, 0, ""},
 		{remove(0, 3), 3, 0, ""},
 		{boot(0, 3, 1, 8, info(3, "c")), 3, 0, "node 3 left the cluster"},
@@ -250,7 +254,7 @@ func TestCommands(t *testing.T) {
 		{boot(0, 2, 9, 9, moved), 2, 4, "node 2 was replaced by node 4"},
 		{remove(0, 4), 4, 0, ""},
 		{remove(0, 1), 1, 0, "last member"},
-		{&metav1.Command{}, 0, 0, "out of its bounds"},
+		{&metav1.Command{}, 0, 0, "out-of-range value"},
 	} {
 		test.c.Id = commandID(1000 + i)
 		r, why := w.do(test.c)
@@ -269,7 +273,7 @@ func TestCommands(t *testing.T) {
 	}
 	// one id, two commands
 	w.do(remove(5000, 4))
-	if _, why := w.do(birth(5000, 4)); !strings.Contains(why, "used for another command") {
+	if _, why := w.do(birth(5000, 4)); !strings.Contains(why, "used for a different command") {
 		t.Errorf("an id was used twice: %q", why)
 	}
 }
@@ -393,7 +397,7 @@ func TestMisfit(t *testing.T) {
 	}
 	var fx placement.Effects
 	err := w.replicas[0].machine.Step(0, &actors.Committed{Entries: []*raftpb.Entry{{Term: &w.term, Index: new(uint64(len(w.log) + 1)), Type: raftpb.EntryConfChangeV2.Enum()}}}, &fx)
-	if err == nil || !strings.Contains(err.Error(), "nobody says to what") {
+	if err == nil || !strings.Contains(err.Error(), "resulting configuration is missing") {
 		t.Errorf("a change without a configuration: %v", err)
 	}
 }
@@ -417,7 +421,7 @@ func TestForgetsOldResults(t *testing.T) {
 	if r, why := w.do(setReplicas(10+1499-1000, 1, version-1001, 0, v(1, 0))); why != "" || r.Value != version-1000 {
 		t.Errorf("one of the last thousand is not remembered: %v %s", r, why)
 	}
-	if _, why := w.do(setReplicas(10, 1, 1, 0, v(1, 0))); !strings.Contains(why, "changed meanwhile") {
+	if _, why := w.do(setReplicas(10, 1, 1, 0, v(1, 0))); !strings.Contains(why, "changed concurrently") {
 		t.Errorf("an old one: %q", why)
 	}
 }

@@ -75,13 +75,13 @@ func (p *planner) planMeta() {
 		}
 		switch {
 		case !stays:
-			s.explain("%s left", n.Label())
+			s.explain("%s left the cluster", n.Label())
 		case r.Voter && !now.Voter && n.Draining():
-			s.explain("%s is drained and votes no more", n.Label())
+			s.explain("%s is draining and loses its vote", n.Label())
 		case r.Voter && !now.Voter && !n.usable:
-			s.explain("%s is dead for %s and votes no more", n.Label(), p.v.For(n.ID).Round(time.Second))
+			s.explain("%s has been down for %s and loses its vote", n.Label(), p.v.For(n.ID).Round(time.Second))
 		case r.Voter != now.Voter:
-			s.explain("there are %d nodes, so it has %s", p.usable, counted(voters, "voter"))
+			s.explain("the cluster has %d nodes, so the group needs %s", p.usable, counted(voters, "voter"))
 		}
 	}
 	for _, n := range fresh {

@@ -62,35 +62,38 @@ func Move(view View, shard, from, to uint64) (*Decision, error) {
 	case s == nil || shard == MetaShard:
 		return nil, unmovable(UnknownShard, "the cluster has no shard %d", shard)
 	case a == nil:
-		return nil, unmovable(UnknownNode, "node %d is no member of the cluster", from)
+		return nil, unmovable(UnknownNode, "node %d is not a member of the cluster", from)
 	case b == nil:
-		return nil, unmovable(UnknownNode, "node %d is no member of the cluster", to)
+		return nil, unmovable(UnknownNode, "node %d is not a member of the cluster", to)
 	}
 	old, has := s.Replica(from)
 	_, holds := s.Replica(to)
 	report, reported := view.report(shard, Config{}.defaults(t).ReportAge)
 	switch {
 	case holds:
-		return nil, unmovable(HasReplica, "%s holds a replica of shard %d already", b.Label(), shard)
+		return nil, unmovable(HasReplica, "%s already holds a replica of shard %d", b.Label(), shard)
 	case !has:
 		return nil, unmovable(NoReplica, "%s holds no replica of shard %d", a.Label(), shard)
 	case b.Draining():
-		return nil, unmovable(GoesAway, "%s is being drained and is given nothing", b.Label())
+		return nil, unmovable(GoesAway, "%s is draining and cannot receive replicas", b.Label())
 	case view.node(to).Liveness != Alive:
-		return nil, unmovable(NotWell, "%s does not answer", b.Label())
+		return nil, unmovable(NotWell, "%s is not responding", b.Label())
 	case view.node(to).Ails != "":
-		return nil, unmovable(NotWell, "%s is given nothing: %s", b.Label(), view.node(to).Ails)
+		return nil, unmovable(NotWell, "%s cannot receive replicas: %s", b.Label(), view.node(to).Ails)
 	case !reported:
-		return nil, unmovable(NotReported, "no leader of shard %d has reported lately", shard)
+		return nil, unmovable(NotReported, "no leader of shard %d has reported recently", shard)
 	case !Agrees(s, report.Conf):
-		return nil, unmovable(UnderWay, "the replicas of shard %d are changing already: wait until that is done", shard)
+		return nil,
+			unmovable(UnderWay, "the replicas of shard %d are being changed: wait for that change to finish", shard)
 	}
 	if room, known := view.Room[to]; known && room < view.Sizes[shard] {
-		return nil, unmovable(NoRoom, "shard %d takes %d MiB, and the disk of %s has room for %d MiB", shard, view.Sizes[shard]>>20, b.Label(), room>>20)
+		return nil, unmovable(NoRoom, "shard %d needs %d MiB, but %s has only %d MiB of disk space available", shard,
+			view.Sizes[shard]>>20, b.Label(), room>>20)
 	}
 	for _, r := range s.Replicas {
 		if n := t.Node(r.Node); r.Node != from && b.Zone != "" && n.Zone == b.Zone && a.Zone != b.Zone {
-			return nil, unmovable(SameZone, "%s is in zone %q like %s, which holds a replica of shard %d: they would fail together", b.Label(), b.Zone, n.Label(), shard)
+			return nil, unmovable(SameZone, "%s shares zone %q with %s, which holds a replica of shard %d: "+
+				"a zone failure would affect both", b.Label(), b.Zone, n.Label(), shard)
 		}
 	}
 	next := slices.DeleteFunc(slices.Clone(s.Replicas), func(r Replica) bool { return r.Node == from })
@@ -100,6 +103,6 @@ func Move(view View, shard, from, to uint64) (*Decision, error) {
 	if leader == from {
 		leader = to
 	}
-	return &Decision{Why: fmt.Sprintf("%s: somebody moves its replica from %s to %s", s.Name(), a.Label(), b.Label()),
+	return &Decision{Why: fmt.Sprintf("%s: replica move requested from %s to %s", s.Name(), a.Label(), b.Label()),
 		Set: &metav1.SetReplicas{Shard: shard, ExpectedVersion: s.Version, Replicas: messages(next), PreferredLeader: leader, Hold: uint64(Hold.Microseconds())}}, nil
 }

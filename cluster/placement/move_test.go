@@ -123,12 +123,12 @@ func TestMoveRefused(t *testing.T) {
 	refused(placement.HasReplica, "holds a replica", v, shard, 1, other)
 	refused(placement.HasReplica, "holds a replica", v, shard, 1, 1)
 	v.Sizes, v.Room = map[uint64]uint64{shard: 300 << 20}, map[uint64]uint64{to: 100 << 20}
-	refused(placement.NoRoom, "takes 300 MiB", v, shard, 1, to)
+	refused(placement.NoRoom, "needs 300 MiB", v, shard, 1, to)
 	v = f.view()
 	delete(v.Reports, shard)
-	refused(placement.NotReported, "reported lately", v, shard, 1, to)
+	refused(placement.NotReported, "reported recently", v, shard, 1, to)
 	f.set(to, placement.Dead)
-	refused(placement.NotWell, "does not answer", f.view(), shard, 1, to)
+	refused(placement.NotWell, "is not responding", f.view(), shard, 1, to)
 	f.nodes[to] = placement.NodeView{Liveness: placement.Alive, Ails: "its disk is full"}
 	refused(placement.NotWell, "its disk is full", f.view(), shard, 1, to)
 	f.set(to, placement.Alive)
@@ -148,12 +148,13 @@ func TestMoveRefused(t *testing.T) {
 	if r, why := f.w.do(two.Command(commandID(1000))); r.GetOutcome() != metav1.Outcome_OUTCOME_OLD_VERSION {
 		t.Errorf("the second: %v %s", r, why)
 	}
-	refused(placement.UnderWay, "changing already", f.view(), shard, other, none)
+	refused(placement.UnderWay, "are being changed", f.view(), shard, other, none)
 	f.reconcile()
 	f.do(drain(0, none, metav1.Drain_DRAIN_UNDER_WAY, true))
-	refused(placement.GoesAway, "being drained", f.view(), shard, other, none)
+	refused(placement.GoesAway, "draining", f.view(), shard, other, none)
 	changes := f.table().Changes()
-	if last := changes[len(changes)-1]; last.Shard != shard || !strings.Contains(last.Why, "somebody moves its replica from a (node 1) to") {
+	if last := changes[len(changes)-1]; last.Shard != shard ||
+		!strings.Contains(last.Why, "replica move requested from a (node 1) to") {
 		t.Errorf("the last change is %+v", last)
 	}
 
@@ -164,7 +165,7 @@ func TestMoveRefused(t *testing.T) {
 	zoned.settle(10)
 	for s := range zoned.table().Shards() {
 		if _, holds := s.Replica(4); !holds {
-			refused(placement.SameZone, "fail together", zoned.view(), s.ID, 1, 4)
+			refused(placement.SameZone, "a zone failure would affect both", zoned.view(), s.ID, 1, 4)
 			break
 		}
 	}
@@ -198,7 +199,8 @@ func TestPlanRoom(t *testing.T) {
 	if got != 10 {
 		t.Errorf("a node with room for 10 shards gets %d", got)
 	}
-	if said := fmt.Sprint(waits); !strings.Contains(said, "n3 (node 3) is given no more replicas: its disk has room for 0 MiB") {
+	if said := fmt.Sprint(waits); !strings.Contains(said,
+		"n3 (node 3) cannot receive more replicas: its available disk space, 0 MiB") {
 		t.Errorf("the plan does not say why: %s", said)
 	}
 }

@@ -289,7 +289,7 @@ func (p *planner) rebuild() {
 			if !slices.Contains(bad, r.ID()) || r.Node == s.leader || !p.node(r.Node).steady {
 				continue
 			}
-			s.explain("the replica %s on %s is in quarantine", name(r.ID()), p.node(r.Node).Label())
+			s.explain("replica %s on %s is quarantined", name(r.ID()), p.node(r.Node).Label())
 			next[j].Serial = s.serial
 			s.serial++
 		}
@@ -543,19 +543,20 @@ func (p *planner) assign(i int, next []Replica, voters int) {
 		}
 		switch {
 		case n.usable:
-			s.explain("the replica on %s is not needed any more", n.Label())
+			s.explain("the replica on %s is no longer needed", n.Label())
 		case n.Status == metav1.Status_STATUS_REPLACED:
 			s.explain("%s was replaced by node %d", n.Label(), n.ReplacedBy)
 		case !n.Member():
 			s.explain("%s was removed", n.Label())
 		case n.Draining():
-			s.explain("%s is drained", n.Label())
+			s.explain("%s is draining", n.Label())
 		default:
-			s.explain("%s is dead for %s", n.Label(), p.v.For(n.ID).Round(time.Second))
+			s.explain("%s has been down for %s", n.Label(), p.v.For(n.ID).Round(time.Second))
 		}
 	}
 	if len(s.why) == 0 {
-		s.explain("there are %d nodes, so it gets %s", p.usable, counted(voters, "voter")+learnersToo(len(next)-voters))
+		s.explain("the cluster has %d nodes, so the shard needs %s", p.usable,
+			counted(voters, "voter")+learnersToo(len(next)-voters))
 	}
 	p.move(i, next)
 }
@@ -583,7 +584,7 @@ func (p *planner) move(i int, next []Replica) {
 		n.holds = append(n.holds, i)
 		if !s.holds(r.Node) {
 			p.take(n, s)
-			s.explain("%s takes a replica", n.Label())
+			s.explain("%s receives a replica", n.Label())
 		}
 	}
 	if !s.pending && !s.moved {

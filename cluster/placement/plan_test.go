@@ -453,7 +453,7 @@ func TestPlanPatience(t *testing.T) {
 	quiet("dead for 14 s")
 	f.pass(2 * time.Second)
 	ds := f.plan()
-	if len(ds) == 0 || f.moves != 0 && !strings.Contains(ds[0].Why, "n2 (node 2), is dead for 16s") {
+	if len(ds) == 0 || f.moves != 0 && !strings.Contains(ds[0].Why, "n2 (node 2), has been down for 16s") {
 		t.Fatalf("dead for 16 s: %v", ds)
 	}
 	for _, d := range ds {

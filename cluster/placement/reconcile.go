@@ -87,24 +87,25 @@ func Next(wish *Shard, g Group) Step {
 	c := g.Conf
 	switch {
 	case g.Pending:
-		return Step{Kind: Wait, Why: "a step is under way"}
+		return Step{Kind: Wait, Why: "a step is in progress"}
 	case !slices.Contains(c.GetVoters(), g.Self) && !slices.Contains(c.GetVotersOutgoing(), g.Self):
-		return Step{Kind: Wait, Why: "this replica is no voter any more, another one will lead"}
+		return Step{Kind: Wait, Why: "this replica is no longer a voter; another replica will lead"}
 	case len(c.GetVotersOutgoing()) > 0:
 		return leave(wish, g)
 	case slices.ContainsFunc(slices.Concat(c.Voters, c.Learners), func(id uint64) bool { return SerialOf(id) >= wish.NextSerial }):
 		// this node was cut off, and would undo what others did since: bring a replica back to a node that is told to leave
-		return Step{Kind: Wait, Why: "the group has replicas that were wished later than this node has heard of"}
+		return Step{Kind: Wait, Why: "the group has replicas from a newer desired placement than this node has seen"}
 	}
 	voters, learners := ids(wish, true), ids(wish, false)
 	for _, id := range c.Learners {
 		if !slices.Contains(voters, id) && !slices.Contains(learners, id) {
-			return simple(raftpb.ConfChangeRemoveNode, id, "learner %s is not wished", name(id))
+			return simple(raftpb.ConfChangeRemoveNode, id, "learner %s is not in the desired placement", name(id))
 		}
 	}
 	for _, id := range c.Learners {
 		if g.active(id) && !g.caughtUp(id) {
-			return Step{Kind: Wait, To: id, Why: fmt.Sprintf("learner %s catches up: it is at %d of %d", name(id), g.Progress[id].Match, g.Last)}
+			return Step{Kind: Wait, To: id, Why: fmt.Sprintf("learner %s is catching up: at index %d of %d", name(id),
+				g.Progress[id].Match, g.Last)}
 		}
 	}
 	for _, id := range append(slices.Clone(voters), learners...) {
@@ -113,7 +114,7 @@ func Next(wish *Shard, g Group) Step {
 		}
 		// a node holds one replica of a shard: an older one has to go first
 		if !slices.ContainsFunc(c.Voters, func(v uint64) bool { return NodeOf(v) == NodeOf(id) }) {
-			return simple(raftpb.ConfChangeAddLearnerNode, id, "replica %s is wished", name(id))
+			return simple(raftpb.ConfChangeAddLearnerNode, id, "replica %s is in the desired placement", name(id))
 		}
 	}
 	// what is still missing waits for an older replica on its node to go
@@ -125,7 +126,8 @@ func Next(wish *Shard, g Group) Step {
 		if slices.Contains(c.Voters, r.ID()) && g.caughtUp(r.ID()) {
 			return Step{Kind: Transfer, To: r.ID(), Why: fmt.Sprintf("node %d is the preferred leader", r.Node)}
 		}
-		return Step{Kind: Wait, To: r.ID(), Why: fmt.Sprintf("node %d is the preferred leader, but behind or silent", r.Node)}
+		return Step{Kind: Wait, To: r.ID(),
+			Why: fmt.Sprintf("node %d is the preferred leader but is lagging or unresponsive", r.Node)}
 	}
 	return Step{Kind: Settled}
 }
@@ -140,7 +142,7 @@ func joint(wish *Shard, g Group, voters, learners []uint64) (Step, bool) {
 	for _, id := range voters {
 		if !slices.Contains(c.Voters, id) {
 			if !g.caughtUp(id) {
-				return Step{Kind: Wait, To: id, Why: fmt.Sprintf("learner %s does not answer", name(id))}, true
+				return Step{Kind: Wait, To: id, Why: fmt.Sprintf("learner %s is not responding", name(id))}, true
 			}
 			add(raftpb.ConfChangeAddNode, id)
 		}
@@ -160,14 +162,14 @@ func joint(wish *Shard, g Group, voters, learners []uint64) (Step, bool) {
 	case len(voters) == 0:
 		return Step{Kind: Wait, Why: "no voter would remain"}, true
 	case !g.quorum(voters) || !g.quorum(c.Voters):
-		return Step{Kind: Wait, Why: "too few of the voters answer"}, true
+		return Step{Kind: Wait, Why: "too few voters are responding"}, true
 	}
 	if !slices.Contains(voters, g.Self) {
 		// hand over while there is somebody to hand over to who stays, unless who is to lead has no vote before this change
 		stay := slices.DeleteFunc(slices.Clone(voters), func(id uint64) bool { return !slices.Contains(c.Voters, id) })
 		next := successor(wish, g, voters)
 		if to := successor(wish, g, stay); to != 0 && (to == next || NodeOf(next) != wish.Preferred) {
-			return Step{Kind: Transfer, To: to, Why: "the leader is to go"}, true
+			return Step{Kind: Transfer, To: to, Why: "the leader is being removed"}, true
 		}
 	}
 	return Step{Kind: Change, Change: change, Why: fmt.Sprintf("voters become %s", names(voters))}, true
@@ -177,13 +179,13 @@ func joint(wish *Shard, g Group, voters, learners []uint64) (Step, bool) {
 func leave(wish *Shard, g Group) Step {
 	c := g.Conf
 	if c.GetAutoLeave() {
-		return Step{Kind: Wait, Why: "the joint configuration is left by itself"}
+		return Step{Kind: Wait, Why: "Raft will leave the joint configuration automatically"}
 	}
 	if !slices.Contains(c.Voters, g.Self) {
 		if to := successor(wish, g, c.Voters); to != 0 {
-			return Step{Kind: Transfer, To: to, Why: "the leader is to go"}
+			return Step{Kind: Transfer, To: to, Why: "the leader is being removed"}
 		}
-		return Step{Kind: Wait, Why: "the leader is to go, and no voter that stays has caught up"}
+		return Step{Kind: Wait, Why: "the leader is being removed, but no remaining voter has caught up"}
 	}
 	// Raft takes a change without changes for this one; the context keeps its bytes from being none
 	return Step{Kind: Change, Change: &raftpb.ConfChangeV2{Context: []byte("leave")}, Why: fmt.Sprintf("voters are %s", names(c.Voters))}

@@ -22,30 +22,35 @@ func (p *planner) waiting() []string {
 			pending++
 		}
 		if s.held {
-			p.wait("%s stays where somebody placed it for another %s", s.Name(), (time.Duration(s.HeldUntil-p.v.Now) * time.Microsecond).Round(time.Second))
+			p.wait("%s was moved manually and stays pinned for another %s", s.Name(),
+				(time.Duration(s.HeldUntil-p.v.Now) * time.Microsecond).Round(time.Second))
 		}
 	}
 	if s := p.v.Table.Parting(); s != nil {
 		p.wait("%s is being split: half of its grains go to shard %d", s.Name(), s.Gives)
 	}
 	if silent > 0 {
-		p.wait("nothing is done about %s that no leader reported of lately", counted(silent, "shard"))
+		p.wait("skipping %s with no recent leader report", counted(silent, "shard"))
 	}
 	if p.moves <= 0 {
-		p.wait("%s under way or decided, and no more at a time", counted(max(pending, p.cfg.MaxMoves-p.moves), "move"))
+		p.wait("%s in progress or planned: the concurrency limit is reached",
+			counted(max(pending, p.cfg.MaxMoves-p.moves), "move"))
 	} else if p.relocations <= 0 {
-		p.wait("%s under way or decided, and no more at a time of shards that lack no replica", counted(max(pending, p.cfg.MaxRelocations-p.relocations), "move"))
+		p.wait("%s in progress or planned: the concurrency limit for fully replicated shards is reached",
+			counted(max(pending, p.cfg.MaxRelocations-p.relocations), "move"))
 	}
 	for _, n := range p.nodes {
 		v := p.v.node(n.ID)
 		switch {
 		case !n.Member() || n.Draining():
 		case v.Liveness == Dead && n.usable:
-			p.wait("%s is dead for %s: its replicas are replaced after %s", n.Label(), p.v.For(n.ID).Round(time.Second), p.cfg.Grace)
+			p.wait("%s has been down for %s: its replicas will be replaced after %s", n.Label(),
+				p.v.For(n.ID).Round(time.Second), p.cfg.Grace)
 		case v.Ails != "":
-			p.wait("%s is given nothing: %s", n.Label(), v.Ails)
+			p.wait("%s cannot receive replicas: %s", n.Label(), v.Ails)
 		case n.target && p.full(n):
-			p.wait("%s is given no more replicas: its disk has room for %d MiB, and a shard takes more", n.Label(), n.room>>20)
+			p.wait("%s cannot receive more replicas: its available disk space, %d MiB, is less than a shard needs",
+				n.Label(), n.room>>20)
 		}
 	}
 	return p.waits

@@ -23,18 +23,22 @@ func Split(view View, shard uint64) (*Decision, error) {
 	report, reported := view.report(shard, Config{}.defaults(t).ReportAge)
 	switch o := t.Parting(); {
 	case o != nil:
-		return nil, unmovable(UnderWay, "%s is being split, and only one is at a time: wait until that is done", o.Name())
+		return nil,
+			unmovable(UnderWay, "%s is being split and only one split runs at a time: wait for it to finish", o.Name())
 	case !reported:
-		return nil, unmovable(NotReported, "no leader of shard %d has reported lately", shard)
+		return nil, unmovable(NotReported, "no leader of shard %d has reported recently", shard)
 	case !Agrees(s, report.Conf):
-		return nil, unmovable(UnderWay, "the replicas of shard %d are changing: wait until that is done", shard)
+		return nil,
+			unmovable(UnderWay, "the replicas of shard %d are being changed: wait for that change to finish", shard)
 	}
 	for _, r := range s.Replicas {
 		if room, known := view.Room[r.Node]; known && room < view.Sizes[shard] {
-			return nil, unmovable(NoRoom, "each node keeps the past of shard %d twice, which takes %d MiB, and the disk of %s has room for %d MiB", shard, view.Sizes[shard]>>20, t.Node(r.Node).Label(), room>>20)
+			return nil, unmovable(NoRoom, "splitting shard %d copies its history on each node and needs %d MiB, "+
+				"but %s has only %d MiB of disk space available", shard, view.Sizes[shard]>>20, t.Node(r.Node).Label(),
+				room>>20)
 		}
 	}
-	return &Decision{Why: s.Name() + ": somebody splits it", Split: &metav1.SplitShard{Shard: shard}}, nil
+	return &Decision{Why: s.Name() + ": split requested", Split: &metav1.SplitShard{Shard: shard}}, nil
 }
 
 // splitShard begins to split a shard. The result's value is the new one.
@@ -137,11 +141,11 @@ func Parts(wish *Shard, g Group, ready func(replica uint64) bool) (now bool, why
 		if ready(id) {
 			have++
 		} else if g.active(id) {
-			return false, fmt.Sprintf("node %d makes its copy of %s", NodeOf(id), wish.Name())
+			return false, fmt.Sprintf("node %d is copying %s", NodeOf(id), wish.Name())
 		}
 	}
 	if have <= len(g.Conf.Voters)/2 {
-		return false, fmt.Sprintf("%d of %d nodes have their copy of %s", have, len(g.Conf.Voters), wish.Name())
+		return false, fmt.Sprintf("%d of %d nodes have copied %s", have, len(g.Conf.Voters), wish.Name())
 	}
 	return true, ""
 }

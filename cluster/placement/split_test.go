@@ -40,7 +40,7 @@ func TestSplitCommands(t *testing.T) {
 		{splitShard(0, 2), 1, "shard 1 is being split"},
 		{setReplicas(0, 1, 1, 2, v(1, 0), v(2, 1), v(3, 2)), 2, ""}, // it may be moved meanwhile
 		{endSplit(0, 4, 7), 4, "shard 4 does not exist"},
-		{endSplit(0, 3, 0), 3, "out of its bounds"},
+		{endSplit(0, 3, 0), 3, "out-of-range value"},
 		{endSplit(0, 3, 7), 3, ""},
 		{endSplit(0, 3, 7), 3, ""}, // another leader says it, too
 		{endSplit(0, 3, 8), 3, "shard 3 does not exist"},
@@ -91,9 +91,9 @@ func TestParts(t *testing.T) {
 		want   string
 	}{
 		{conf(v(1, 0), v(2, 1), v(3, 2)), []uint64{1, 2, 3}, 0, ""},
-		{conf(v(1, 0), v(2, 1), v(3, 2)), []uint64{1, 2}, 0, "node 3 makes its copy"},
+		{conf(v(1, 0), v(2, 1), v(3, 2)), []uint64{1, 2}, 0, "node 3 is copying"},
 		{conf(v(1, 0), v(2, 1), v(3, 2)), []uint64{1, 2}, 3, ""},
-		{conf(v(1, 0), v(2, 1), v(3, 2)), []uint64{1}, 3, "node 2 makes its copy"},
+		{conf(v(1, 0), v(2, 1), v(3, 2)), []uint64{1}, 3, "node 2 is copying"},
 		{conf(v(1, 0), v(2, 1)), []uint64{1, 2}, 0, "are being changed"},
 	} {
 		g := placement.Group{Self: 1, Conf: test.conf, Progress: map[uint64]placement.Progress{}}

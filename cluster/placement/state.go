@@ -126,11 +126,11 @@ func sortedConf(c *raftpb.ConfState) *raftpb.ConfState {
 // Decode reads an encoded state.
 func Decode(data []byte) (*State, error) {
 	if len(data) < 5 {
-		return nil, fmt.Errorf("meta state: %w: %d bytes are too few", ErrCorrupt, len(data))
+		return nil, fmt.Errorf("meta state: %w: truncated to %d bytes", ErrCorrupt, len(data))
 	}
 	body, sum := data[:len(data)-4], binary.LittleEndian.Uint32(data[len(data)-4:])
 	if got := crc32.Checksum(body, castagnoli); got != sum {
-		return nil, fmt.Errorf("meta state: %w: CRC is %08x, stored is %08x", ErrCorrupt, got, sum)
+		return nil, fmt.Errorf("meta state: %w: CRC is %08x, expected %08x", ErrCorrupt, got, sum)
 	}
 	if body[0] != stateFormat {
 		return nil, fmt.Errorf("meta state: format %d: %w", body[0], ErrTooNew)
@@ -150,7 +150,7 @@ func Decode(data []byte) (*State, error) {
 	t.Active, t.BootstrapVoters = VersionsOf(m.Active), int(m.BootstrapVoters)
 	for i, n := range m.Nodes {
 		if n.Id != uint64(i)+1 || len(n.Info.GetStoreId()) != idBytes {
-			return nil, fmt.Errorf("meta state: %w: node %d at place %d", ErrCorrupt, n.Id, i+1)
+			return nil, fmt.Errorf("meta state: %w: node %d at position %d", ErrCorrupt, n.Id, i+1)
 		}
 		node := newNode(n.Id, n.Info)
 		node.Status, node.ReplacedBy, node.Epoch, node.Nonce, node.Joined, node.Left = n.Status, n.ReplacedBy, n.Epoch, n.Nonce, n.Joined, n.Left
@@ -159,7 +159,7 @@ func Decode(data []byte) (*State, error) {
 	}
 	for i, sh := range m.Shards {
 		if i > 0 && sh.Id <= m.Shards[i-1].Id {
-			return nil, fmt.Errorf("meta state: %w: shard %d behind shard %d", ErrCorrupt, sh.Id, m.Shards[i-1].Id)
+			return nil, fmt.Errorf("meta state: %w: shard %d after shard %d", ErrCorrupt, sh.Id, m.Shards[i-1].Id)
 		}
 		t.shards = append(t.shards, &Shard{ID: sh.Id, FirstHash: sh.FirstHash, Lineage: sh.Lineage, Version: sh.Version,
 			Replicas: replicas(sh.Replicas), Preferred: sh.PreferredLeader, NextSerial: sh.NextSerial, HeldUntil: sh.HeldUntil,

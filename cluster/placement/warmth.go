@@ -90,7 +90,7 @@ func (p *planner) swap() bool {
 	if give == nothing {
 		return false
 	}
-	why := fmt.Sprintf("%s does %.0f turns a second where the mean is %.0f", hot.Label(), loads[hot.ID], mean)
+	why := fmt.Sprintf("%s runs %.0f turns per second (the mean is %.0f)", hot.Label(), loads[hot.ID], mean)
 	p.pass(give, hot, to, why)
 	if take != nothing {
 		p.pass(take, to, hot, why)

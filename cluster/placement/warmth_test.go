@@ -95,7 +95,7 @@ func TestWarm(t *testing.T) {
 	f.load[1] = 90_000
 	v := f.view()
 	v.Load = f.load
-	if d := placement.Plan(v, f.cfg); len(d) > 0 && !strings.Contains(d[0].Why, "turns a second where the mean is") {
+	if d := placement.Plan(v, f.cfg); len(d) > 0 && !strings.Contains(d[0].Why, "turns per second (the mean is") {
 		t.Errorf("why: %q", d[0].Why)
 	}
 }
@@ -204,7 +204,8 @@ func TestHotShards(t *testing.T) {
 	}
 	v := f.view()
 	v.Load, v.Hottest = f.warmth.Load(), f.hottest
-	if _, waits := placement.Explain(v, f.cfg); !strings.Contains(strings.Join(waits, "\n"), "a single grain does 80 % of them") {
+	if _, waits := placement.Explain(v, f.cfg); !strings.Contains(strings.Join(waits, "\n"),
+		"a single grain accounts for 80 % of them") {
 		t.Errorf("nobody says why shard 2 is not split: %q", waits)
 	}
 }
@@ -222,7 +223,8 @@ func TestSplitsRest(t *testing.T) {
 		if waited == 60 {
 			v := f.view()
 			v.Load, v.SplitRests, v.Hottest = f.warmth.Load(), f.warmth.SplitRests(), f.hottest
-			if _, waits := placement.Explain(v, f.cfg); !strings.Contains(strings.Join(waits, "\n"), "is split in 1m0s at the earliest") {
+			if _, waits := placement.Explain(v, f.cfg); !strings.Contains(strings.Join(waits, "\n"),
+				"will not be split for another 1m0s") {
 				t.Errorf("nobody says why nothing is split: %q", waits)
 			}
 		}

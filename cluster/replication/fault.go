@@ -28,7 +28,8 @@ func (h *Host) try(g *group, fn func(*group) error) (err error) {
 			why := cause(p)
 			h.fail(g, why)
 			if g.sent > g.durable {
-				err = fmt.Errorf("shard %d: entries up to %d may not be written, and their sends have left: %w", g.shard, g.sent, why)
+				err = fmt.Errorf("shard %d: entries up to %d may not be durable, "+
+					"but their sends were already dispatched: %w", g.shard, g.sent, why)
 			}
 		}
 	}()

@@ -77,7 +77,7 @@ func (h *Host) Reopen(shard, replica uint64, log *persistence.Log, applied uint6
 	if g == nil {
 		g = &group{shard: shard}
 	} else if len(g.responses) > 0 {
-		return fmt.Errorf("shard %d: opened anew in the middle of a round", shard)
+		return fmt.Errorf("shard %d: reopened in the middle of a round", shard)
 	}
 	lost := g.leading
 	if err := h.open(g, replica, log, applied); err != nil {
@@ -120,7 +120,7 @@ func (l *Loop) flush() error {
 		return nil
 	}
 	if err := l.batch.Commit(pebble.Sync); err != nil {
-		return fmt.Errorf("the journal could not be written: %w", err)
+		return fmt.Errorf("cannot write the journal: %w", err)
 	}
 	err := l.batch.Close()
 	l.batch = l.store.NewBatch()

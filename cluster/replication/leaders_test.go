@@ -84,8 +84,8 @@ func TestTransfer(t *testing.T) {
 		to   uint64
 		says string
 	}{
-		{l, to.replica, "does not lead"},
-		{to, 77, "no voter"},
+		{l, to.replica, "is not the leader"},
+		{to, 77, "not a voter"},
 		{to, to.replica, ""},
 	} {
 		if err := test.from.host.Transfer(1, test.to); fmt.Sprint(err) != "<nil>" && test.says == "" || test.says != "" && !strings.Contains(fmt.Sprint(err), test.says) {
@@ -111,7 +111,7 @@ func TestTransfer(t *testing.T) {
 		t.Error("somebody is still to take over")
 	}
 	c.pass(2 * electionTicks)
-	if err := l.host.Transfer(1, to.replica); err == nil || !strings.Contains(err.Error(), "has its log up to") {
+	if err := l.host.Transfer(1, to.replica); err == nil || !strings.Contains(err.Error(), "is lagging, at index") {
 		t.Errorf("handed over to who is not there: %v", err)
 	}
 	to.down = false

@@ -36,7 +36,7 @@ func (l *Loop) Round(tell func(Event), send func([]Message)) error {
 		return nil
 	}
 	if err := l.batch.Commit(pebble.Sync); err != nil {
-		return fmt.Errorf("the journal could not be written: %w", err)
+		return fmt.Errorf("cannot write the journal: %w", err)
 	}
 	if err := l.batch.Close(); err != nil {
 		return err

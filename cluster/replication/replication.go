@@ -157,7 +157,7 @@ func NewHost(node uint64) *Host {
 // applied the log.
 func (h *Host) Add(shard, replica uint64, log *persistence.Log, applied uint64) error {
 	if h.groups[shard] != nil {
-		return fmt.Errorf("shard %d: it is open", shard)
+		return fmt.Errorf("shard %d: already open", shard)
 	}
 	g := &group{shard: shard}
 	if err := h.open(g, replica, log, applied); err != nil {
@@ -353,17 +353,17 @@ func (h *Host) NodeUnreachable(node uint64) {
 func (h *Host) Transfer(shard, replica uint64) error {
 	g := h.at(shard)
 	if g == nil || !g.leading {
-		return fmt.Errorf("shard %d: this node does not lead it", shard)
+		return fmt.Errorf("shard %d: this node is not the leader", shard)
 	}
 	if !slices.Contains(g.conf.GetVoters(), replica) {
-		return fmt.Errorf("shard %d: replica %d of node %d is no voter", shard, replica>>32, NodeOf(replica))
+		return fmt.Errorf("shard %d: replica %d of node %d is not a voter", shard, replica>>32, NodeOf(replica))
 	}
 	if replica == g.replica {
 		return nil
 	}
 	p := g.node.Status().Progress[replica]
 	if !h.answers(g, replica) || p.Match+maxInflight < g.last {
-		return fmt.Errorf("shard %d: node %d has its log up to %d of %d", shard, NodeOf(replica), p.Match, g.last)
+		return fmt.Errorf("shard %d: node %d is lagging, at index %d of %d", shard, NodeOf(replica), p.Match, g.last)
 	}
 	g.node.TransferLeader(replica)
 	h.touch(g)
@@ -402,7 +402,7 @@ func lost(shard uint64, p actors.Proposal) error {
 	if !p.Sent {
 		return nil
 	}
-	return fmt.Errorf("shard %d: entry %d cannot be written, and its sends have left", shard, p.Index)
+	return fmt.Errorf("shard %d: cannot write entry %d, whose sends were already dispatched", shard, p.Index)
 }
 
 func (h *Host) propose(g *group, p actors.Proposal) error {

@@ -225,7 +225,7 @@ func TestSentIsWritten(t *testing.T) {
 	breaks := &raftpb.Message{Type: raftpb.MsgHeartbeat.Enum(), From: proto.Uint64(2), To: proto.Uint64(1), Term: proto.Uint64(3), Commit: proto.Uint64(50)}
 	wantStop := func(when string, err error) {
 		t.Helper()
-		if err == nil || !strings.Contains(err.Error(), "sends have left") {
+		if err == nil || !strings.Contains(err.Error(), "sends were already dispatched") {
 			t.Errorf("%s: %v", when, err)
 		}
 	}

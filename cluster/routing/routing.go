@@ -15,16 +15,16 @@ import (
 )
 
 // ErrOverloaded is returned by a Router whose shard has no room for more at the moment.
-var ErrOverloaded = errors.New("the shard has no room for more events")
+var ErrOverloaded = errors.New("the shard's event queue is full")
 
 // ErrStopping is returned by a Router that takes no more events because its node stops.
 var ErrStopping = errors.New("the node is stopping")
 
 // ErrDiskFull is returned by a Router that takes no more events because its disk is down to the reserve.
-var ErrDiskFull = errors.New("the disk is full up to its reserve")
+var ErrDiskFull = errors.New("free disk space is down to the reserve")
 
 // ErrDamaged is returned by a Router that takes no more events because a file of its store is damaged.
-var ErrDamaged = errors.New("a file of this node's store is damaged, it takes no events until an operator has brought the file back")
+var ErrDamaged = errors.New("a file in this node's store is corrupt; the node refuses events until an operator restores the file")
 
 // OutcomeError is returned by a Router that asked a shard, or looked for its leader, and was told this instead of an answer.
 type OutcomeError struct {

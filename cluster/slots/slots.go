@@ -112,7 +112,7 @@ func Open(dir string, shards int, now time.Time) (*File, []Death, error) {
 	}
 	data, err := mapFile(f, int(want))
 	if err != nil {
-		return nil, nil, fmt.Errorf("%s cannot be mapped: %w", f.Name(), err)
+		return nil, nil, fmt.Errorf("cannot mmap %s: %w", f.Name(), err)
 	}
 	all := unsafe.Slice((*slot)(unsafe.Pointer(&data[size])), shards+deaths)
 	file := &File{data: data, all: all, shards: shards}

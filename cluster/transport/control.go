@@ -128,7 +128,7 @@ func (c *pooled) release() {
 // caller checks who calls: any node that this one goes together with, or only a member.
 func (s service) caller(m *peerv1.Hello, member bool) (Hello, error) {
 	if s.t.o.Control == nil {
-		return Hello{}, refuse(codes.Unimplemented, Internal, "%v answers no such calls", s.t.Self())
+		return Hello{}, refuse(codes.Unimplemented, Internal, "%v does not serve control calls", s.t.Self())
 	}
 	var err error
 	from := helloOf(m)
@@ -176,7 +176,7 @@ func (s service) Join(ctx context.Context, r *peerv1.JoinRequest) (*peerv1.JoinR
 func (s service) Boot(ctx context.Context, r *peerv1.BootRequest) (*peerv1.BootResponse, error) {
 	from, err := s.caller(r.GetHello(), false)
 	if err == nil && from.Node == 0 {
-		err = refuse(codes.FailedPrecondition, NoCluster, "a node without an id has no start to register")
+		err = refuse(codes.FailedPrecondition, NoCluster, "a node without an id cannot register its start")
 	}
 	if err != nil {
 		return nil, outcome(err)

@@ -103,15 +103,20 @@ func TestCalls(t *testing.T) {
 		}
 	}
 	_, err = young.Boot(ctx, addr, &peerv1.BootRequest{})
-	refusal("boot without an id", err, codes.FailedPrecondition, NoCluster, "a node without an id has no start to register")
+	refusal("boot without an id", err, codes.FailedPrecondition, NoCluster,
+		"a node without an id cannot register its start")
 	_, err = young.Propose(ctx, addr, &peerv1.ProposeRequest{})
-	refusal("proposal of no member", err, codes.FailedPrecondition, NoCluster, "a node without an id belongs to no cluster yet, it cannot link to node 1")
+	refusal("proposal of no member", err, codes.FailedPrecondition, NoCluster,
+		"a node without an id has not joined a cluster yet, so it cannot connect to node 1")
 	_, err = young.Report(ctx, addr, &peerv1.ReportRequest{})
-	refusal("report of no member", err, codes.FailedPrecondition, NoCluster, "a node without an id belongs to no cluster yet, it cannot link to node 1")
+	refusal("report of no member", err, codes.FailedPrecondition, NoCluster,
+		"a node without an id has not joined a cluster yet, so it cannot connect to node 1")
 	_, err = young.Heat(ctx, addr, &peerv1.HeatRequest{})
-	refusal("heat asked by no member", err, codes.FailedPrecondition, NoCluster, "a node without an id belongs to no cluster yet, it cannot link to node 1")
+	refusal("heat asked by no member", err, codes.FailedPrecondition, NoCluster,
+		"a node without an id has not joined a cluster yet, so it cannot connect to node 1")
 	_, err = young.Ready(ctx, addr, &peerv1.ReadyRequest{})
-	refusal("a shard asked about by no member", err, codes.FailedPrecondition, NoCluster, "a node without an id belongs to no cluster yet, it cannot link to node 1")
+	refusal("a shard asked about by no member", err, codes.FailedPrecondition, NoCluster,
+		"a node without an id has not joined a cluster yet, so it cannot connect to node 1")
 	// It becomes node 7, and is linked to without a restart.
 	young.Identify(hello(7, 1))
 	w.mu.Lock()
@@ -148,7 +153,7 @@ func TestCalls(t *testing.T) {
 	stranger := hello(0, 1)
 	stranger.ClusterName = "prod"
 	other := w.start(stranger)
-	line := `a node without an id belongs to a cluster named "prod", node 1 to one named "test"`
+	line := `a node without an id belongs to cluster "prod", but node 1 belongs to cluster "test"`
 	_, err = other.Hello(ctx, addr)
 	refusal("hello of a stranger", err, codes.FailedPrecondition, OtherCluster, line)
 	_, err = other.Join(ctx, addr, &peerv1.JoinRequest{})
@@ -157,7 +162,8 @@ func TestCalls(t *testing.T) {
 	foreign.ClusterID = 0xbad
 	_, err = w.start(foreign).Join(ctx, addr, &peerv1.JoinRequest{})
 	refusal("join with the folder of another cluster", err, codes.FailedPrecondition, OtherCluster,
-		"a node without an id belongs to cluster 0000000000000bad, node 1 to cluster 0000000000c0ffee; both are named \"test\"")
+		"a node without an id belongs to cluster 0000000000000bad, but node 1 belongs to cluster 0000000000c0ffee; "+
+			"both are named \"test\"")
 	removed := w.start(hello(9, 1))
 	_, err = removed.Propose(ctx, addr, &peerv1.ProposeRequest{})
 	refusal("proposal of a removed node", err, codes.FailedPrecondition, NotMember, "node 9 was removed")
@@ -186,7 +192,8 @@ func TestCalls(t *testing.T) {
 func TestProtocol(t *testing.T) {
 	h := hello(2, 1).proto()
 	h.Protocol = 2
-	if err := compare(hello(1, 1), h); err == nil || err.Error() != "node 2 speaks protocol 2, node 1 protocol 1" {
+	if err := compare(hello(1, 1), h); err == nil ||
+		err.Error() != "node 2 uses protocol 2, but node 1 uses protocol 1" {
 		t.Error(err)
 	}
 }
@@ -199,9 +206,11 @@ func TestBadFrames(t *testing.T) {
 		frames []*peerv1.LinkRequest
 		want   string
 	}{
-		{"no hello", []*peerv1.LinkRequest{{}}, "the first frame of a link is no hello"},
-		{"two", []*peerv1.LinkRequest{{Hello: hello(2, 1).proto()}, {Hello: hello(2, 1).proto()}}, "a second hello"},
-		{"longer than allowed", []*peerv1.LinkRequest{{Hello: hello(2, 1).proto()}, long}, "frame: field 4: a message is longer than 9437184 bytes"},
+		{"no hello", []*peerv1.LinkRequest{{}}, "the connection does not start with a handshake"},
+		{"two", []*peerv1.LinkRequest{{Hello: hello(2, 1).proto()}, {Hello: hello(2, 1).proto()}},
+			"duplicate handshake"},
+		{"longer than allowed", []*peerv1.LinkRequest{{Hello: hello(2, 1).proto()}, long},
+			"frame: field 4: message exceeds 9437184 bytes"},
 		{"no message of Raft", []*peerv1.LinkRequest{{Hello: hello(2, 1).proto()}, {Raft: []*peerv1.RaftMessage{{Shard: 1, Message: []byte{0xff}}}}}, "frame: field 2: unexpected EOF"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -263,7 +272,7 @@ func TestTLS(t *testing.T) {
 	}
 	plain := w.start(hello(3, 1))
 	plain.Connect(1)
-	plain.rec.wait("failure", func() bool { return strings.Contains(plain.rec.log(), "cannot reach a node") })
+	plain.rec.wait("failure", func() bool { return strings.Contains(plain.rec.log(), "cannot reach peer") })
 	if p := plain.Peers(); len(p) != 1 || p[0].Out {
 		t.Errorf("a node without TLS is linked: %v", p)
 	}
@@ -337,9 +346,10 @@ func TestLimits(t *testing.T) {
 		l    Limits
 		want string
 	}{
-		{Limits{RaftQueue: 1 << 20}, "transport: a queue of 1048576 bytes has no room for a message of Raft of 16777216"},
-		{Limits{AnswerQueue: 1 << 20}, "transport: a queue of 1048576 bytes has no room for a message of 9437184"},
-		{Limits{BackoffMin: time.Minute}, "transport: the shortest pause before dialing again, 1m0s, is longer than the longest, 1s"},
+		{Limits{RaftQueue: 1 << 20},
+			"transport: a queue of 1048576 bytes cannot hold a Raft message of 16777216 bytes"},
+		{Limits{AnswerQueue: 1 << 20}, "transport: a queue of 1048576 bytes cannot hold a message of 9437184 bytes"},
+		{Limits{BackoffMin: time.Minute}, "transport: minimum dial backoff 1m0s exceeds the maximum 1s"},
 		{Limits{Window: 10}, "transport: a window of 10 bytes is not between 64 KiB and 1 GiB"},
 	} {
 		if err := test.l.fill(); err == nil || err.Error() != test.want {
@@ -347,7 +357,7 @@ func TestLimits(t *testing.T) {
 		}
 	}
 	l := Limits{ImageRate: -1}
-	if err := l.fill(); err == nil || !strings.HasPrefix(err.Error(), "transport: a limit is below 0") {
+	if err := l.fill(); err == nil || !strings.HasPrefix(err.Error(), "transport: negative limit") {
 		t.Error(err)
 	}
 }

@@ -54,15 +54,23 @@ func compare(self Hello, m *peerv1.Hello) error {
 	peer := helloOf(m)
 	switch {
 	case m.GetProtocol() != protocol:
-		return refuse(codes.FailedPrecondition, OtherProtocol, "%v speaks protocol %d, %v protocol %d", peer, m.GetProtocol(), self, protocol)
+		return refuse(codes.FailedPrecondition, OtherProtocol, "%v uses protocol %d, but %v uses protocol %d", peer,
+			m.GetProtocol(), self, protocol)
 	case peer.ClusterName != self.ClusterName:
-		return refuse(codes.FailedPrecondition, OtherCluster, "%v belongs to a cluster named %q, %v to one named %q", peer, peer.ClusterName, self, self.ClusterName)
+		return refuse(codes.FailedPrecondition, OtherCluster, "%v belongs to cluster %q, but %v belongs to cluster %q",
+			peer, peer.ClusterName, self, self.ClusterName)
 	case peer.ClusterID != self.ClusterID && peer.ClusterID != 0 && self.ClusterID != 0:
-		return refuse(codes.FailedPrecondition, OtherCluster, "%v belongs to cluster %016x, %v to cluster %016x; both are named %q", peer, peer.ClusterID, self, self.ClusterID, self.ClusterName)
+		return refuse(codes.FailedPrecondition, OtherCluster,
+			"%v belongs to cluster %016x, but %v belongs to cluster %016x; both are named %q", peer, peer.ClusterID,
+			self, self.ClusterID, self.ClusterName)
 	case peer.GOARCH != self.GOARCH:
-		return refuse(codes.FailedPrecondition, OtherProcessor, "%v runs on %s, %v on %s: all nodes of a cluster need one GOARCH, run the same build on each", peer, peer.GOARCH, self, self.GOARCH)
+		return refuse(codes.FailedPrecondition, OtherProcessor,
+			"%v runs on %s, but %v runs on %s: all nodes need the same GOARCH; run the same build on each", peer,
+			peer.GOARCH, self, self.GOARCH)
 	case !goTogether(peer.Version, self.Version):
-		return refuse(codes.FailedPrecondition, OtherVersion, "%v runs Granary %s, %v %s: nodes of a cluster may differ by one minor version, update through those in between", peer, peer.Version, self, self.Version)
+		return refuse(codes.FailedPrecondition, OtherVersion,
+			"%v runs Granary %s, but %v runs %s: nodes may differ by at most one minor version; "+
+				"upgrade one minor version at a time", peer, peer.Version, self, self.Version)
 	}
 	return nil
 }
@@ -97,9 +105,13 @@ type seen struct{ epoch, nonce uint64 }
 func (s seen) meet(peer Hello) error {
 	switch {
 	case peer.Epoch < s.epoch:
-		return refuse(codes.FailedPrecondition, OldEpoch, "%v was here with boot epoch %d, this one has %d: it runs on an older copy of that data folder", peer, s.epoch, peer.Epoch)
+		return refuse(codes.FailedPrecondition, OldEpoch,
+			"%v previously connected with boot epoch %d but now reports %d: "+
+				"it is running on an older copy of its data directory", peer, s.epoch, peer.Epoch)
 	case peer.Epoch == s.epoch && peer.Nonce != s.nonce:
-		return refuse(codes.FailedPrecondition, ClonedFolder, "two processes say that they are %v with boot epoch %d: one runs on a copy of the other's data folder", peer, s.epoch)
+		return refuse(codes.FailedPrecondition, ClonedFolder,
+			"two processes claim to be %v with boot epoch %d: one is running on a copy of the other's data directory",
+			peer, s.epoch)
 	}
 	return nil
 }
@@ -113,13 +125,17 @@ func (t *Transport) admit(m *peerv1.Hello) (Hello, error) {
 	}
 	switch {
 	case self.Node == 0 || self.ClusterID == 0:
-		return peer, refuse(codes.FailedPrecondition, NoCluster, "%v belongs to no cluster yet, %v cannot link to it", self, peer)
+		return peer, refuse(codes.FailedPrecondition, NoCluster,
+			"%v has not joined a cluster yet, so %v cannot connect to it", self, peer)
 	case peer.Node == 0 || peer.ClusterID == 0:
-		return peer, refuse(codes.FailedPrecondition, NoCluster, "%v belongs to no cluster yet, it cannot link to %v", peer, self)
+		return peer, refuse(codes.FailedPrecondition, NoCluster,
+			"%v has not joined a cluster yet, so it cannot connect to %v", peer, self)
 	case peer.Node == self.Node && peer.Epoch == self.Epoch && peer.Nonce == self.Nonce:
-		return peer, refuse(codes.FailedPrecondition, OtherNode, "%v has reached itself: it was told its own address as that of another node", peer)
+		return peer, refuse(codes.FailedPrecondition, OtherNode,
+			"%v connected to itself: its own address was given as another node's", peer)
 	case peer.Node == self.Node:
-		return peer, refuse(codes.FailedPrecondition, ClonedFolder, "another process says that it is %v, which is this node: one of them runs on a copy of the other's data folder", peer)
+		return peer, refuse(codes.FailedPrecondition, ClonedFolder,
+			"another process claims to be this node, %v: one is running on a copy of the other's data directory", peer)
 	}
 	if t.o.Check != nil {
 		if err := t.o.Check(peer); err != nil {

@@ -83,7 +83,8 @@ func (t *Transport) sendImage(ctx context.Context, to uint64, h ImageHeader, wri
 	}
 	w := &imageWriter{t: t, ctx: ctx, stream: stream, progress: progress}
 	w.stall = time.AfterFunc(t.limits.ImageStall, func() {
-		cancel(refuse(codes.Unavailable, Stalled, "node %d has taken nothing of the image of shard %d for %v", to, h.Shard, t.limits.ImageStall))
+		cancel(refuse(codes.Unavailable, Stalled, "node %d has accepted no Raft snapshot data of shard %d for %v", to,
+			h.Shard, t.limits.ImageStall))
 	})
 	defer w.stall.Stop()
 	header := &peerv1.ImageHeader{Hello: t.Self().proto(), To: to, Shard: h.Shard, Replica: h.Replica, Index: h.Index, Term: h.Term,
@@ -112,7 +113,7 @@ func (t *Transport) sendImage(ctx context.Context, to uint64, h ImageHeader, wri
 }
 
 // errNotNeeded ends the writing of an image whose receiver was content before its end.
-var errNotNeeded = errors.New("the image is not needed any more")
+var errNotNeeded = errors.New("the Raft snapshot is no longer needed")
 
 // imageWriter sends what is written to it as chunks.
 type imageWriter struct {
@@ -184,7 +185,7 @@ func (s service) Image(stream grpc.ClientStreamingServer[peerv1.ImageRequest, pe
 	}
 	h := first.GetHeader()
 	if h == nil {
-		return refuse(codes.InvalidArgument, BadImage, "the first message of an image is no header")
+		return refuse(codes.InvalidArgument, BadImage, "the Raft snapshot does not start with a header")
 	}
 	from, err := t.admit(h.GetHello())
 	if err != nil {
@@ -192,11 +193,13 @@ func (s service) Image(stream grpc.ClientStreamingServer[peerv1.ImageRequest, pe
 		return outcome(err)
 	}
 	if self := t.Self(); h.GetTo() != self.Node {
-		return refuse(codes.FailedPrecondition, OtherNode, "the image of shard %d is for node %d, this is %v", h.GetShard(), h.GetTo(), self)
+		return refuse(codes.FailedPrecondition, OtherNode,
+			"the Raft snapshot of shard %d is for node %d, but this is %v", h.GetShard(), h.GetTo(), self)
 	}
 	if t.images.in.Add(1) > int64(t.limits.ImagesIn) {
 		t.images.in.Add(-1)
-		return refuse(codes.ResourceExhausted, Busy, "%v takes %d images already", t.Self(), t.limits.ImagesIn)
+		return refuse(codes.ResourceExhausted, Busy, "%v is already receiving %d Raft snapshots", t.Self(),
+			t.limits.ImagesIn)
 	}
 	if !t.begin() {
 		t.images.in.Add(-1)
@@ -206,7 +209,8 @@ func (s service) Image(stream grpc.ClientStreamingServer[peerv1.ImageRequest, pe
 	ctx, cancel := context.WithCancelCause(stream.Context())
 	r := &imageReader{t: t, stream: stream, ctx: ctx}
 	r.stall = time.AfterFunc(t.limits.ImageStall, func() {
-		cancel(refuse(codes.Unavailable, Stalled, "nothing has come of the image of shard %d for %v", h.GetShard(), t.limits.ImageStall))
+		cancel(refuse(codes.Unavailable, Stalled, "received no Raft snapshot data of shard %d for %v", h.GetShard(),
+			t.limits.ImageStall))
 	})
 	ended := make(chan error, 1)
 	go func() {
@@ -265,11 +269,11 @@ func (r *imageReader) read() ([]byte, error) {
 	case err != nil && errors.Is(context.Cause(r.ctx), context.Canceled),
 		// gRPC may tell the reader of the end before it ends the context.
 		status.Code(err) == codes.Canceled && context.Cause(r.ctx) == nil:
-		return nil, refuse(codes.Canceled, GivenUp, "the sender has given the image up")
+		return nil, refuse(codes.Canceled, GivenUp, "the sender aborted the Raft snapshot")
 	case err != nil && context.Cause(r.ctx) != nil:
 		return nil, context.Cause(r.ctx)
 	case errors.Is(err, io.EOF):
-		return nil, refuse(codes.DataLoss, BadImage, "the image ends behind %d bytes, without its end", r.bytes)
+		return nil, refuse(codes.DataLoss, BadImage, "Raft snapshot truncated after %d bytes", r.bytes)
 	case err != nil:
 		return nil, err
 	}
@@ -277,10 +281,13 @@ func (r *imageReader) read() ([]byte, error) {
 	case *peerv1.ImageRequest_Chunk:
 		data := part.Chunk.GetData()
 		if len(data) > maxChunk || len(data) == 0 {
-			return nil, refuse(codes.InvalidArgument, BadImage, "chunk %d has %d bytes, not 1 to %d", r.chunks, len(data), maxChunk)
+			return nil, refuse(codes.InvalidArgument, BadImage, "chunk %d is %d bytes; must be 1 to %d", r.chunks,
+				len(data), maxChunk)
 		}
 		if sum := crc32.Checksum(data, castagnoli); sum != part.Chunk.GetCrc32C() {
-			return nil, refuse(codes.DataLoss, BadImage, "chunk %d, at byte %d, was damaged on its way: its checksum is %08x, not %08x", r.chunks, r.bytes, sum, part.Chunk.GetCrc32C())
+			return nil, refuse(codes.DataLoss, BadImage,
+				"chunk %d at byte %d was corrupted in transit: checksum is %08x, expected %08x", r.chunks, r.bytes,
+				sum, part.Chunk.GetCrc32C())
 		}
 		r.chunks++
 		r.bytes += uint64(len(data))
@@ -288,9 +295,11 @@ func (r *imageReader) read() ([]byte, error) {
 		return data, nil
 	case *peerv1.ImageRequest_End:
 		if part.End.GetBytes() != r.bytes {
-			return nil, refuse(codes.DataLoss, BadImage, "the image has %d bytes, %d have come", part.End.GetBytes(), r.bytes)
+			return nil, refuse(codes.DataLoss, BadImage, "the Raft snapshot has %d bytes, but %d were received",
+				part.End.GetBytes(), r.bytes)
 		}
 		return nil, io.EOF
 	}
-	return nil, refuse(codes.InvalidArgument, BadImage, "a message of an image is neither chunk nor end: %T", r.part.message.GetPart())
+	return nil,
+		refuse(codes.InvalidArgument, BadImage, "unexpected message in a Raft snapshot: %T", r.part.message.GetPart())
 }

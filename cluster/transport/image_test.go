@@ -118,7 +118,7 @@ func TestImagesThatFail(t *testing.T) {
 	}{
 		{"source fails", func(a *node, ctx context.Context, begun <-chan struct{}) error {
 			return a.SendImage(ctx, 2, header, func(w io.Writer) error { _ = write(1 << 20)(w); <-begun; return errors.New("disk broken") }, nil)
-		}, nil, "disk broken", "the sender has given the image up"},
+		}, nil, "disk broken", "the sender aborted the Raft snapshot"},
 		{"source lets go of an error", func(a *node, ctx context.Context, begun <-chan struct{}) error {
 			return a.SendImage(ctx, 2, header, func(w io.Writer) error {
 				for range 100 {
@@ -132,7 +132,7 @@ func TestImagesThatFail(t *testing.T) {
 		{"canceled", func(a *node, ctx context.Context, begun <-chan struct{}) error {
 			ctx, cancel := context.WithCancel(ctx)
 			return a.SendImage(ctx, 2, header, func(w io.Writer) error { _ = write(1 << 20)(w); <-begun; cancel(); return write(1 << 20)(w) }, nil)
-		}, nil, "context canceled", "the sender has given the image up"},
+		}, nil, "context canceled", "the sender aborted the Raft snapshot"},
 		{"refused at the end", func(a *node, ctx context.Context, begun <-chan struct{}) error {
 			return a.SendImage(ctx, 2, header, write(100), nil)
 		},
@@ -206,7 +206,8 @@ func TestImageBounds(t *testing.T) {
 	b.rec.wait("the first image", func() bool { return running.Load() == 1 })
 	err := a.SendImage(t.Context(), 2, header, func(w io.Writer) error { return nil }, nil)
 	var r *Refusal
-	if !errors.As(err, &r) || r.Reason != Busy || r.Code != codes.ResourceExhausted || r.Message != "node 2 takes 1 images already" {
+	if !errors.As(err, &r) || r.Reason != Busy || r.Code != codes.ResourceExhausted ||
+		r.Message != "node 2 is already receiving 1 Raft snapshots" {
 		t.Errorf("the second is answered %v", err)
 	}
 	hang := make(chan struct{})
@@ -223,7 +224,8 @@ func TestImageBounds(t *testing.T) {
 	stalled := 0
 	for range 2 {
 		err := <-results
-		if errors.As(err, &r) && r.Reason == Stalled && r.Message == "nothing has come of the image of shard 5 for 300ms" {
+		if errors.As(err, &r) && r.Reason == Stalled &&
+			r.Message == "received no Raft snapshot data of shard 5 for 300ms" {
 			stalled++
 		}
 	}
@@ -275,15 +277,22 @@ func TestDamagedImages(t *testing.T) {
 		reason string
 	}{
 		{"flipped bit", []*peerv1.ImageRequest{head(2, hello(1, 1)), good, chunk("abd", good.GetChunk().Crc32C), end(6)},
-			"chunk 1, at byte 3, was damaged on its way: its checksum is e2815b5c, not 364b3fb7", BadImage},
-		{"missing chunk", []*peerv1.ImageRequest{head(2, hello(1, 1)), good, end(6)}, "the image has 6 bytes, 3 have come", BadImage},
-		{"no end", []*peerv1.ImageRequest{head(2, hello(1, 1)), good}, "the image ends behind 3 bytes, without its end", BadImage},
-		{"no header", []*peerv1.ImageRequest{good}, "the first message of an image is no header", BadImage},
-		{"empty chunk", []*peerv1.ImageRequest{head(2, hello(1, 1)), chunk("", 0)}, "chunk 0 has 0 bytes, not 1 to 262144", BadImage},
-		{"long chunk", []*peerv1.ImageRequest{head(2, hello(1, 1)), chunk(strings.Repeat("x", maxChunk+1), 0)}, "chunk 0 has 262145 bytes, not 1 to 262144", BadImage},
-		{"second header", []*peerv1.ImageRequest{head(2, hello(1, 1)), head(2, hello(1, 1))}, "a message of an image is neither chunk nor end: *peerv1.ImageRequest_Header", BadImage},
-		{"another node", []*peerv1.ImageRequest{head(3, hello(1, 1))}, "the image of shard 5 is for node 3, this is node 2", OtherNode},
-		{"stranger", []*peerv1.ImageRequest{head(2, stranger)}, `node 1 belongs to a cluster named "prod", node 2 to one named "test"`, OtherCluster},
+			"chunk 1 at byte 3 was corrupted in transit: checksum is e2815b5c, expected 364b3fb7", BadImage},
+		{"missing chunk", []*peerv1.ImageRequest{head(2, hello(1, 1)), good, end(6)},
+			"the Raft snapshot has 6 bytes, but 3 were received", BadImage},
+		{"no end", []*peerv1.ImageRequest{head(2, hello(1, 1)), good}, "Raft snapshot truncated after 3 bytes",
+			BadImage},
+		{"no header", []*peerv1.ImageRequest{good}, "the Raft snapshot does not start with a header", BadImage},
+		{"empty chunk", []*peerv1.ImageRequest{head(2, hello(1, 1)), chunk("", 0)},
+			"chunk 0 is 0 bytes; must be 1 to 262144", BadImage},
+		{"long chunk", []*peerv1.ImageRequest{head(2, hello(1, 1)), chunk(strings.Repeat("x", maxChunk+1), 0)},
+			"chunk 0 is 262145 bytes; must be 1 to 262144", BadImage},
+		{"second header", []*peerv1.ImageRequest{head(2, hello(1, 1)), head(2, hello(1, 1))},
+			"unexpected message in a Raft snapshot: *peerv1.ImageRequest_Header", BadImage},
+		{"another node", []*peerv1.ImageRequest{head(3, hello(1, 1))},
+			"the Raft snapshot of shard 5 is for node 3, but this is node 2", OtherNode},
+		{"stranger", []*peerv1.ImageRequest{head(2, stranger)},
+			`node 1 belongs to cluster "prod", but node 2 belongs to cluster "test"`, OtherCluster},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			w := newWorld(t)

@@ -72,13 +72,15 @@ func (l *Limits) fill() error {
 	span(&l.ImageStall, 30*time.Second)
 	switch {
 	case !positive:
-		return fmt.Errorf("transport: a limit is below 0: %+v", *l)
+		return fmt.Errorf("transport: negative limit: %+v", *l)
 	case l.RaftQueue <= l.MaxRaft:
-		return fmt.Errorf("transport: a queue of %d bytes has no room for a message of Raft of %d", l.RaftQueue, l.MaxRaft)
+		return fmt.Errorf("transport: a queue of %d bytes cannot hold a Raft message of %d bytes", l.RaftQueue,
+			l.MaxRaft)
 	case min(l.InputQueue, l.RequestQueue, l.AnswerQueue) <= l.MaxMessage:
-		return fmt.Errorf("transport: a queue of %d bytes has no room for a message of %d", min(l.InputQueue, l.RequestQueue, l.AnswerQueue), l.MaxMessage)
+		return fmt.Errorf("transport: a queue of %d bytes cannot hold a message of %d bytes",
+			min(l.InputQueue, l.RequestQueue, l.AnswerQueue), l.MaxMessage)
 	case l.BackoffMin > l.BackoffMax:
-		return fmt.Errorf("transport: the shortest pause before dialing again, %v, is longer than the longest, %v", l.BackoffMin, l.BackoffMax)
+		return fmt.Errorf("transport: minimum dial backoff %v exceeds the maximum %v", l.BackoffMin, l.BackoffMax)
 	case l.Window < 64<<10 || l.Window > 1<<30:
 		return fmt.Errorf("transport: a window of %d bytes is not between 64 KiB and 1 GiB", l.Window)
 	}

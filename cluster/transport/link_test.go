@@ -31,24 +31,24 @@ func TestRefusals(t *testing.T) {
 		want   string
 	}{
 		{"other name", func(h *Hello) { h.ClusterName = "prod" }, nil,
-			`node 2 belongs to a cluster named "prod", node 1 to one named "test"`},
+			`node 2 belongs to cluster "prod", but node 1 belongs to cluster "test"`},
 		{"other id", func(h *Hello) { h.ClusterID = 0xbad }, nil,
-			`node 2 belongs to cluster 0000000000000bad, node 1 to cluster 0000000000c0ffee; both are named "test"`},
+			`node 2 belongs to cluster 0000000000000bad, but node 1 belongs to cluster 0000000000c0ffee; both are named "test"`},
 		{"other processor", func(h *Hello) { h.GOARCH = "arm64" }, nil,
-			`node 2 runs on arm64, node 1 on amd64: all nodes of a cluster need one GOARCH, run the same build on each`},
+			`node 2 runs on arm64, but node 1 runs on amd64: all nodes need the same GOARCH; run the same build on each`},
 		{"version", func(h *Hello) { h.Version = "v0.5.0" }, nil,
-			`node 2 runs Granary v0.5.0, node 1 v0.3.1: nodes of a cluster may differ by one minor version, update through those in between`},
+			`node 2 runs Granary v0.5.0, but node runs 1 v0.3.1: nodes may differ by at most one minor version; upgrade one minor version at a time`},
 		{"major version", func(h *Hello) { h.Version = "v1.3.1" }, nil,
-			`node 2 runs Granary v1.3.1, node 1 v0.3.1: nodes of a cluster may differ by one minor version, update through those in between`},
+			`node 2 runs Granary v1.3.1, but node runs 1 v0.3.1: nodes may differ by at most one minor version; upgrade one minor version at a time`},
 		{"no cluster", nil, func(o *Options) { o.Self.ClusterID, o.Self.Node = 0, 0 },
-			`a node without an id belongs to no cluster yet, node 2 cannot link to it`},
+			`a node without an id has not joined a cluster yet, so node 2 cannot connect to it`},
 		{"not a member", nil, func(o *Options) {
 			o.Check = func(h Hello) error { return fmt.Errorf("%v was removed from the cluster", h) }
 		}, `node 2 was removed from the cluster`},
 		{"its own id", func(h *Hello) { h.Node, h.Epoch = 1, 4 }, nil,
-			`another process says that it is node 1, which is this node: one of them runs on a copy of the other's data folder`},
+			`another process claims to be this node, node 1: one is running on a copy of the other's data directory`},
 		{"itself", func(h *Hello) { *h = hello(1, 1) }, nil,
-			`node 1 has reached itself: it was told its own address as that of another node`},
+			`node 1 connected to itself: its own address was given as another node's`},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			w := newWorld(t)
@@ -68,13 +68,13 @@ func TestRefusals(t *testing.T) {
 				to = 7
 			}
 			b.Connect(to)
-			b.rec.wait("refusal", func() bool { return strings.Contains(b.rec.log(), "no link to a node: ") })
-			a.rec.wait("refusal", func() bool { return strings.Contains(a.rec.log(), "refused the link of a node: ") })
+			b.rec.wait("refusal", func() bool { return strings.Contains(b.rec.log(), "cannot connect to peer: ") })
+			a.rec.wait("refusal", func() bool { return strings.Contains(a.rec.log(), "rejected peer connection: ") })
 			time.Sleep(300 * time.Millisecond) // it tries again, and says no more
-			if got, want := b.rec.log(), "no link to a node: "+test.want; got != want {
+			if got, want := b.rec.log(), "cannot connect to peer: "+test.want; got != want {
 				t.Errorf("the caller logs\n%s\nwant\n%s", got, want)
 			}
-			if got, want := a.rec.log(), "refused the link of a node: "+test.want; got != want {
+			if got, want := a.rec.log(), "rejected peer connection: "+test.want; got != want {
 				t.Errorf("the node that was called logs\n%s\nwant\n%s", got, want)
 			}
 			b.Transport.Raft(to, []RaftMessage{beat(1, 1)})
@@ -119,7 +119,7 @@ func TestAnotherNodeAnswers(t *testing.T) {
 	a.Connect(2)
 	want := func() string {
 		addr, _ := w.resolve(3)
-		return "no link to a node: node 2 is expected at " + addr + ", but node 3 answers"
+		return "cannot connect to peer: expected node 2 at " + addr + ", but node 3 answers"
 	}()
 	a.rec.wait(want, func() bool { return strings.Contains(a.rec.log(), want) })
 	if err := a.Request(2, 1, nil); !errors.Is(err, ErrUnlinked) {
@@ -136,7 +136,8 @@ func TestNewestStartWins(t *testing.T) {
 	young := w.start(hello(2, 5)) // the old one lives on
 	linkUp(young, a)
 	a.rec.wait("up", func() bool { return a.rec.count("up 2.5") == 1 })
-	line := "no link to a node: node 2 was here with boot epoch 5, this one has 4: it runs on an older copy of that data folder"
+	line := "cannot connect to peer: node 2 previously connected with boot epoch 5 but now reports 4: " +
+		"it is running on an older copy of its data directory"
 	old.rec.wait(line, func() bool { return strings.Contains(old.rec.log(), line) })
 	if err := old.Request(1, 1, nil); !errors.Is(err, ErrUnlinked) {
 		t.Errorf("the older start may still send: %v", err)
@@ -153,7 +154,8 @@ func TestNewestStartWins(t *testing.T) {
 	clone.Nonce++
 	copied := w.start(clone)
 	copied.Connect(1)
-	line = "no link to a node: two processes say that they are node 2 with boot epoch 5: one runs on a copy of the other's data folder"
+	line = "cannot connect to peer: two processes claim to be node 2 with boot epoch 5: " +
+		"one is running on a copy of the other's data directory"
 	copied.rec.wait(line, func() bool { return strings.Contains(copied.rec.log(), line) })
 	if err := young.Request(1, 1, nil); err != nil {
 		t.Errorf("the clone broke the link of the node: %v", err)
@@ -299,7 +301,7 @@ func TestMoved(t *testing.T) {
 	w.addrs[2] = "127.0.0.1:1"
 	w.mu.Unlock()
 	a.Connect(2)
-	a.rec.wait("failure", func() bool { return strings.Contains(a.rec.log(), "cannot reach a node") })
+	a.rec.wait("failure", func() bool { return strings.Contains(a.rec.log(), "cannot reach peer") })
 	b := w.start(hello(2, 1))
 	linkUp(a, b)
 }
@@ -546,7 +548,8 @@ func TestForget(t *testing.T) {
 	linkUp(a, b)
 	removed.Store(true)
 	a.Forget(2)
-	b.rec.wait("refusal", func() bool { return strings.Contains(b.rec.log(), "no link to a node: node 2 was removed") })
+	b.rec.wait("refusal",
+		func() bool { return strings.Contains(b.rec.log(), "cannot connect to peer: node 2 was removed") })
 	if peers := a.Peers(); len(peers) != 0 {
 		t.Errorf("a forgotten node is still a peer: %v", peers)
 	}
@@ -615,7 +618,8 @@ func TestSilentCaller(t *testing.T) {
 	_, first := link.Recv()
 	for _, err := range []error{first, image.RecvMsg(&peerv1.ImageResponse{})} {
 		var r *Refusal
-		if !errors.As(refusalOf(t.Context(), err), &r) || r.Reason != Stalled || r.Message != "nothing has come within 100ms" {
+		if !errors.As(refusalOf(t.Context(), err), &r) || r.Reason != Stalled ||
+			r.Message != "nothing received within 100ms" {
 			t.Error(err)
 		}
 	}

@@ -60,17 +60,19 @@ func describe(name, help string, labels ...string) *prometheus.Desc {
 }
 
 var (
-	linkedDesc      = describe("linked", "1 while the link to the node stands.", "node")
-	linksDesc       = describe("links_total", "Links made to the node.", "node")
-	rttDesc         = describe("rtt_seconds", "How long the last answer of the node to a ping took.", "node")
-	framesDesc      = describe("frames_total", "Frames sent to the node, or received from it.", "node", "direction")
-	bytesDesc       = describe("bytes_total", "Bytes of those.", "node", "direction")
-	messagesDesc    = describe("messages_total", "Messages in those; of a long one each part that was sent counts.", "node", "direction", "class")
-	droppedDesc     = describe("dropped_total", "Messages for the node that were not sent: they had no room, or the link was down.", "node", "class")
-	queueDesc       = describe("queue_bytes", "Bytes that wait to be sent to the node.", "node", "class")
-	imagesDesc      = describe("images_total", "Images of shards sent or taken, by whether they were installed.", "direction", "outcome")
-	imageBytesDesc  = describe("image_bytes_total", "Bytes of images sent and received.", "direction")
-	imagesNowDesc   = describe("images", "Images of shards under way.", "direction")
+	linkedDesc   = describe("linked", "1 while the peer is connected.", "node")
+	linksDesc    = describe("links_total", "Connections established to the peer.", "node")
+	rttDesc      = describe("rtt_seconds", "Round-trip time of the last ping to the peer.", "node")
+	framesDesc   = describe("frames_total", "Frames sent to or received from the peer.", "node", "direction")
+	bytesDesc    = describe("bytes_total", "Bytes sent to or received from the peer.", "node", "direction")
+	messagesDesc = describe("messages_total", "Messages sent to or received from the peer. "+
+		"Each sent fragment of a large message counts as one.", "node", "direction", "class")
+	droppedDesc = describe("dropped_total",
+		"Messages to the peer dropped because the queue was full or the connection was down.", "node", "class")
+	queueDesc       = describe("queue_bytes", "Bytes queued for the peer.", "node", "class")
+	imagesDesc      = describe("images_total", "Raft snapshots sent or received, by outcome.", "direction", "outcome")
+	imageBytesDesc  = describe("image_bytes_total", "Bytes of Raft snapshots sent or received.", "direction")
+	imagesNowDesc   = describe("images", "Raft snapshot transfers in progress.", "direction")
 	allDescriptions = []*prometheus.Desc{linkedDesc, linksDesc, rttDesc, framesDesc, bytesDesc, messagesDesc, droppedDesc, queueDesc,
 		imagesDesc, imageBytesDesc, imagesNowDesc}
 )

@@ -102,7 +102,7 @@ func (p *peer) meet(peer Hello) {
 	p.mu.Unlock()
 	for _, l := range []*link{out, in} {
 		if l != nil && l.hello.Epoch < peer.Epoch {
-			l.cut(fmt.Errorf("%v has started again, with boot epoch %d", peer, peer.Epoch))
+			l.cut(fmt.Errorf("%v restarted with boot epoch %d", peer, peer.Epoch))
 		}
 	}
 }
@@ -122,7 +122,7 @@ func (p *peer) raft(messages []RaftMessage) {
 	}
 	p.mu.Unlock()
 	if err != nil {
-		p.t.log.Error("a message of Raft cannot be sent", "to", p.node, "err", err)
+		p.t.log.Error("cannot send Raft message", "to", p.node, "err", err)
 	}
 	if dropped < len(messages) {
 		rouse(p.urges)
@@ -148,7 +148,7 @@ func (p *peer) send(class frame.Class, size int, add func(*frame.Queue) bool) er
 		p.mu.Unlock()
 		p.counts.dropped[class].Add(1)
 		if class == frame.Answers && size <= frame.ShortAnswer {
-			out.cut(errors.New("it does not take its answers"))
+			out.cut(errors.New("the peer is not reading its responses"))
 		}
 		return ErrOverloaded
 	}
@@ -209,11 +209,11 @@ func (p *peer) run() {
 			said[line] = true
 			switch {
 			case linked:
-				p.t.log.Warn("lost the link to a node", "node", p.node, "addr", addr, "err", err)
+				p.t.log.Warn("lost connection to peer", "node", p.node, "addr", addr, "err", err)
 			case refused(err):
-				p.t.log.Error("no link to a node: "+line, "node", p.node, "addr", addr)
+				p.t.log.Error("cannot connect to peer: "+line, "node", p.node, "addr", addr)
 			default:
-				p.t.log.Warn("cannot reach a node, trying again", "node", p.node, "addr", addr, "err", err)
+				p.t.log.Warn("cannot reach peer; retrying", "node", p.node, "addr", addr, "err", err)
 			}
 		}
 		longest := p.t.limits.BackoffMax
@@ -269,11 +269,11 @@ func (p *peer) link(addr string) (linked bool, err error) {
 	ctx, cut := context.WithCancelCause(p.ctx)
 	var helpers sync.WaitGroup
 	defer func() {
-		cut(errors.New("the link has ended"))
+		cut(errors.New("connection closed"))
 		_ = conn.Close()
 		helpers.Wait()
 	}()
-	late := time.AfterFunc(l.DialTimeout, func() { cut(fmt.Errorf("no answer within %v", l.DialTimeout)) })
+	late := time.AfterFunc(l.DialTimeout, func() { cut(fmt.Errorf("no response within %v", l.DialTimeout)) })
 	defer late.Stop()
 	client := peerv1.NewPeerServiceClient(conn)
 	stream, err := client.Link(ctx)
@@ -293,7 +293,7 @@ func (p *peer) link(addr string) (linked bool, err error) {
 	}
 	other, err := t.admit(answer.GetHello())
 	if err == nil && other.Node != p.node {
-		err = refuse(codes.FailedPrecondition, OtherNode, "node %d is expected at %s, but %v answers", p.node, addr, other)
+		err = refuse(codes.FailedPrecondition, OtherNode, "expected node %d at %s, but found %v", p.node, addr, other)
 	}
 	if err != nil {
 		return false, err
@@ -315,13 +315,13 @@ func (p *peer) link(addr string) (linked bool, err error) {
 		}
 	})
 	if old {
-		return false, fmt.Errorf("%v has started again meanwhile", other)
+		return false, fmt.Errorf("%v has restarted", other)
 	}
 	p.counts.links.Add(1)
 	if t.o.Linked != nil {
 		t.o.Linked()
 	}
-	t.log.Info("linked to a node", "node", p.node, "addr", addr, "epoch", other.Epoch, "version", other.Version)
+	t.log.Info("connected to peer", "node", p.node, "addr", addr, "epoch", other.Epoch, "version", other.Version)
 	defer func() {
 		p.change(func() {
 			p.out = nil
@@ -339,7 +339,7 @@ func (p *peer) link(addr string) (linked bool, err error) {
 	helpers.Go(func() {
 		_, err := stream.Recv()
 		if err == nil {
-			err = errors.New("it said hello twice")
+			err = errors.New("duplicate handshake")
 		}
 		cut(refusalOf(ctx, err))
 	})
@@ -420,7 +420,7 @@ func (p *peer) ping(ctx context.Context, cut context.CancelCauseFunc, client pee
 		clock, err := readClock(asked, client)
 		if errors.Is(refusalOf(asked, err), context.DeadlineExceeded) {
 			done()
-			cut(fmt.Errorf("it does not answer within %v", l.PingTimeout))
+			cut(fmt.Errorf("no ping response within %v", l.PingTimeout))
 			return
 		} else if err != nil {
 			done()

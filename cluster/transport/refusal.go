@@ -36,9 +36,9 @@ const domain = "granary.dev"
 
 // Errors of a call that was not sent. All but ErrTooLarge may be retried.
 var (
-	ErrUnlinked   = errors.New("there is no link to the node at the moment")
-	ErrOverloaded = errors.New("too much waits for the node")
-	ErrTooLarge   = errors.New("the message is longer than a link takes")
+	ErrUnlinked   = errors.New("not connected to the node")
+	ErrOverloaded = errors.New("the send queue for the node is full")
+	ErrTooLarge   = errors.New("the message exceeds the transport's size limit")
 	ErrClosed     = errors.New("the transport is closed")
 )
 
@@ -83,7 +83,7 @@ func outcome(err error) error {
 	case errors.As(err, &r):
 		return r
 	case errors.Is(err, ErrClosed):
-		return refuse(codes.Unavailable, Closing, "the node stops")
+		return refuse(codes.Unavailable, Closing, "the node is stopping")
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
 		return status.FromContextError(err).Err()
 	}

@@ -33,7 +33,7 @@ func (s service) Link(stream grpc.BidiStreamingServer[peerv1.LinkRequest, peerv1
 	}
 	var hello peerv1.Hello
 	if err := hello.UnmarshalVT(in.frame.Hello); err != nil || in.frame.Hello == nil {
-		return refuse(codes.InvalidArgument, BadFrame, "the first frame of a link is no hello")
+		return refuse(codes.InvalidArgument, BadFrame, "the connection does not start with a handshake")
 	}
 	from, err := t.admit(&hello)
 	if err != nil {
@@ -60,10 +60,10 @@ func (s service) Link(stream grpc.BidiStreamingServer[peerv1.LinkRequest, peerv1
 		}
 	})
 	if old {
-		return refuse(codes.Aborted, Replaced, "%v has started again meanwhile", from)
+		return refuse(codes.Aborted, Replaced, "%v has restarted", from)
 	}
 	if before != nil { // what came by it goes first
-		before.cut(refuse(codes.Aborted, Replaced, "%v has made another link", from))
+		before.cut(refuse(codes.Aborted, Replaced, "%v opened a new connection", from))
 		select {
 		case <-before.done:
 		case <-ctx.Done():
@@ -89,7 +89,7 @@ func (s service) Link(stream grpc.BidiStreamingServer[peerv1.LinkRequest, peerv1
 		defer close(l.done)
 		err := p.read(stream, in, l)
 		if errors.Is(err, io.EOF) {
-			err = errors.New("it has ended the link")
+			err = errors.New("the peer closed the connection")
 		}
 		cut(err)
 	}()
@@ -129,7 +129,7 @@ func (t *Transport) first(receive func() error) error {
 	case <-t.ctx.Done():
 		return ErrClosed
 	case <-late.C:
-		return refuse(codes.DeadlineExceeded, Stalled, "nothing has come within %v", t.limits.DialTimeout)
+		return refuse(codes.DeadlineExceeded, Stalled, "nothing received within %v", t.limits.DialTimeout)
 	}
 }
 
@@ -166,7 +166,7 @@ func (p *peer) read(stream grpc.ServerStream, in *received, l *link) error {
 		}
 		f := in.frame
 		if f.Hello != nil {
-			return refuse(codes.InvalidArgument, BadFrame, "a second hello")
+			return refuse(codes.InvalidArgument, BadFrame, "duplicate handshake")
 		}
 		if shows(f) {
 			p.there()
@@ -204,6 +204,6 @@ func (t *Transport) complain(hello *peerv1.Hello, err error) {
 	t.complained[hello.GetNode()] = line
 	t.mu.Unlock()
 	if !known {
-		t.log.Error("refused the link of a node: "+line, "node", hello.GetNode(), "epoch", hello.GetEpoch())
+		t.log.Error("rejected peer connection: "+line, "node", hello.GetNode(), "epoch", hello.GetEpoch())
 	}
 }

@@ -142,7 +142,7 @@ func New(o Options) (*Transport, error) {
 		return nil, err
 	}
 	if o.Receiver == nil || o.Resolve == nil || o.Listener == nil {
-		return nil, errors.New("transport: a listener, a receiver and a way to resolve nodes are needed")
+		return nil, errors.New("transport: a listener, a receiver and a resolver are required")
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)

@@ -30,7 +30,7 @@ type Problem struct {
 
 func (p Problem) String() string {
 	if rest, ok := strings.CutPrefix(p.What, "at offset "); ok {
-		return "file " + p.File + " is damaged at offset " + strings.Replace(rest, " ", ": ", 1)
+		return "file " + p.File + " is corrupt at offset " + strings.Replace(rest, " ", ": ", 1)
 	}
 	return "file " + p.File + " " + p.What
 }
@@ -110,7 +110,7 @@ func (c *checker) run(ctx context.Context) error {
 	}
 	closed, err := c.checkWALs(ctx, first)
 	if tracked && !marked && !closed {
-		c.problem(WatermarkFile, 0, "is missing or damaged after an unclean stop, so the WAL may be incomplete")
+		c.problem(WatermarkFile, 0, "is missing or corrupt after an unclean stop, so the WAL may be incomplete")
 	}
 	return err
 }
@@ -227,7 +227,7 @@ func (c *checker) checkStream(name string, number uint64, length int64) (closed 
 	case info.Size() < length:
 		c.problem(name, intact, "is truncated: it has %d bytes, and %d were synced", info.Size(), length)
 	case intact < length:
-		c.problem(name, intact, "is damaged at offset %d: %d bytes were synced", intact, length)
+		c.problem(name, intact, "is corrupt at offset %d: %d bytes were synced", intact, length)
 	}
 	return false, err
 }

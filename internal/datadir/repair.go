@@ -72,7 +72,7 @@ func Salvage(ctx context.Context, d Dir, accept func() error) (changes []string,
 	}
 	manifest := manifestFile.newest(names)
 	if manifest == 0 {
-		return nil, errors.New("it has no MANIFEST")
+		return nil, errors.New("the data directory has no MANIFEST")
 	}
 	for _, m := range [][2]string{{manifestMarker, manifestFile.name(manifest)}, {formatMarker, PebbleFormat.String()}} {
 		if !slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name, m[0]) }) {

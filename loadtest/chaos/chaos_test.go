@@ -128,7 +128,8 @@ func TestKillNine(t *testing.T) {
 			t.Fatalf("seed %d: it does not come back: %v", s, err)
 		}
 	}
-	if err := load.Wait(); err != nil || !strings.Contains(said.String(), "nothing lost, nothing twice") {
+	if err := load.Wait(); err != nil ||
+		!strings.Contains(said.String(), "verified: no events or sends lost, duplicated or reordered") {
 		t.Errorf("seed %d: %v\n%s", s, err, &said)
 	}
 	if err := p.stop(ctx); err != nil {

@@ -206,7 +206,8 @@ func Read(r io.ReaderAt, size int64, number uint32, fn func(Damage)) error {
 				return err
 			}
 			c.cut()
-			fn(Damage{Offset: at + int64(p), What: fmt.Sprintf("the bytes up to offset %d are not what was written there", later)})
+			fn(Damage{Offset: at + int64(p),
+				What: fmt.Sprintf("the bytes up to offset %d differ from what was written", later)})
 			// go on in the block of the later chunk; what comes before it there is not looked at
 			at = later / Block * Block
 			if block, err = readBlock(r, size, at, buf); err != nil {

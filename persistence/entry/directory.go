@@ -35,7 +35,7 @@ func NewDirectory(data []byte) (*Directory, error) {
 		d.hashes[i] = directoryHash(key)
 	}
 	if len(r.rest) != 0 {
-		return nil, fmt.Errorf("entry: %w: %d bytes behind the last record", ErrCorrupt, len(r.rest))
+		return nil, fmt.Errorf("entry: %w: %d bytes after the last record", ErrCorrupt, len(r.rest))
 	}
 	d.size = len(data) + 8*r.Count + 256
 	return d, nil

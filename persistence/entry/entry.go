@@ -78,11 +78,13 @@ func FrameSize(term uint64, n int) int { return 2 + (bits.Len64(term|1)+6)/7 + n
 // Frame reads a stored value. data aliases value.
 func Frame(shard, index uint64, value []byte) (term uint64, raftType byte, data []byte, err error) {
 	if len(value) < 2+1+4 {
-		return 0, 0, nil, fmt.Errorf("shard %d index %d: %w: %d bytes are too few for a frame", shard, index, ErrCorrupt, len(value))
+		return 0, 0, nil,
+			fmt.Errorf("shard %d index %d: %w: frame truncated to %d bytes", shard, index, ErrCorrupt, len(value))
 	}
 	body, sum := value[:len(value)-4], binary.LittleEndian.Uint32(value[len(value)-4:])
 	if got := frameCRC(shard, index, body); got != sum {
-		return 0, 0, nil, fmt.Errorf("shard %d index %d: %w: frame CRC is %08x, stored is %08x", shard, index, ErrCorrupt, got, sum)
+		return 0, 0, nil,
+			fmt.Errorf("shard %d index %d: %w: frame CRC is %08x, expected %08x", shard, index, ErrCorrupt, got, sum)
 	}
 	if body[0] != FrameFormat {
 		return 0, 0, nil, fmt.Errorf("shard %d index %d: frame format %d: %w", shard, index, body[0], ErrTooNew)
@@ -216,11 +218,11 @@ func Open(data []byte) (*Reader, error) {
 // Reset is [Open] into an existing reader.
 func (r *Reader) Reset(data []byte) error {
 	if len(data) < 5 {
-		return fmt.Errorf("entry: %w: %d bytes are too few", ErrCorrupt, len(data))
+		return fmt.Errorf("entry: %w: truncated to %d bytes", ErrCorrupt, len(data))
 	}
 	body, sum := data[:len(data)-4], binary.LittleEndian.Uint32(data[len(data)-4:])
 	if got := crc32.Checksum(body, castagnoli); got != sum {
-		return fmt.Errorf("entry: %w: CRC is %08x, stored is %08x", ErrCorrupt, got, sum)
+		return fmt.Errorf("entry: %w: CRC is %08x, expected %08x", ErrCorrupt, got, sum)
 	}
 	if body[0] != Format {
 		return fmt.Errorf("entry: format %d: %w", body[0], ErrTooNew)
@@ -251,7 +253,7 @@ func (r *Reader) Reset(data []byte) error {
 	}
 	r.Count = d.count(3)
 	if d.bad {
-		return fmt.Errorf("entry: %w: bad table of names or count of records", ErrCorrupt)
+		return fmt.Errorf("entry: %w: bad name table or record count", ErrCorrupt)
 	}
 	r.rest, r.next, r.data = d.buf, 0, data
 	return nil
@@ -262,7 +264,7 @@ func (r *Reader) Reset(data []byte) error {
 func (r *Reader) Next(rec *Record) (bool, error) {
 	if r.next == r.Count {
 		if len(r.rest) != 0 {
-			return false, fmt.Errorf("entry: %w: %d bytes behind the last record", ErrCorrupt, len(r.rest))
+			return false, fmt.Errorf("entry: %w: %d bytes after the last record", ErrCorrupt, len(r.rest))
 		}
 		return false, nil
 	}

@@ -28,7 +28,7 @@ func ReadDivision(payload []byte) (Division, error) {
 	r := decoder{buf: payload}
 	d := Division{Shard: r.uv(), First: r.fixed64(), Middle: r.fixed64(), Last: r.fixed64()}
 	if r.bad || len(r.buf) != 0 || d.Shard == 0 || d.Middle <= d.First || d.Middle > d.Last {
-		return Division{}, fmt.Errorf("%w: a split without two halves", ErrCorrupt)
+		return Division{}, fmt.Errorf("%w: the split record does not define two halves", ErrCorrupt)
 	}
 	return d, nil
 }

@@ -23,11 +23,11 @@ func (c *conf) change(kind byte, data []byte) error {
 	if kind == byte(raftpb.EntryConfChange) {
 		one := &raftpb.ConfChange{}
 		if err := proto.Unmarshal(data, one); err != nil {
-			return fmt.Errorf("a change of the configuration that is not readable: %w", err)
+			return fmt.Errorf("cannot decode the configuration change: %w", err)
 		}
 		cc.Changes = []*raftpb.ConfChangeSingle{{Type: one.Type, NodeId: one.NodeId}}
 	} else if err := proto.Unmarshal(data, cc); err != nil {
-		return fmt.Errorf("a change of the configuration that is not readable: %w", err)
+		return fmt.Errorf("cannot decode the configuration change: %w", err)
 	}
 	c.changes++
 	joint := len(c.outgoing) > 0
@@ -35,13 +35,13 @@ func (c *conf) change(kind byte, data []byte) error {
 	switch enters := len(cc.GetChanges()) > 1 || cc.GetTransition() != raftpb.ConfChangeTransitionAuto; {
 	case len(cc.GetChanges()) == 0 && !enters:
 		if !joint {
-			return errors.New("it leaves a joint configuration, and there was none")
+			return errors.New("the entry leaves a joint configuration, but the configuration is not joint")
 		}
 		c.learners = append(c.learners, c.next...)
 		c.outgoing, c.next, c.autoLeave = nil, nil, false
 		return nil
 	case joint:
-		return errors.New("the configuration is changed while it is joint")
+		return errors.New("configuration change during a joint configuration")
 	case enters:
 		c.outgoing, c.autoLeave = slices.Clone(c.voters), !explicit
 	}
@@ -81,7 +81,7 @@ func (c *conf) single(typ raftpb.ConfChangeType, id uint64) error {
 		}
 	case raftpb.ConfChangeRemoveNode:
 	default:
-		return fmt.Errorf("a change of the configuration of type %v", typ)
+		return fmt.Errorf("unknown configuration change type %v", typ)
 	}
 	return nil
 }

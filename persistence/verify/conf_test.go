@@ -59,9 +59,11 @@ func TestStoredConfiguration(t *testing.T) {
 		says   string
 	}{
 		{stored: nil},
-		{stored: &raftpb.ConfState{Voters: []uint64{1}}, says: "shard 1, applied: configuration is voters [1], learners [], outgoing [], next [], the log up to index 3 gives voters [1], learners [100000002]"},
+		{stored: &raftpb.ConfState{Voters: []uint64{1}},
+			says: "shard 1, applied: configuration is voters [1], learners [], outgoing [], next [], " +
+				"but the log up to index 3 implies voters [1], learners [100000002]"},
 		{stored: &raftpb.ConfState{Voters: []uint64{1}, Learners: []uint64{2}}, says: "configuration is voters [1], learners [2]"},
-		{spoil: "\xff", says: "shard 1, index 2: a change of the configuration that is not readable"},
+		{spoil: "\xff", says: "shard 1, index 2: cannot decode the configuration change"},
 	} {
 		fs := vfs.NewMem()
 		store, err := persistence.Open(persistence.Options{Dir: "data", FS: fs, Shards: 1, CacheBytes: 1 << 20})

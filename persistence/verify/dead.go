@@ -57,7 +57,8 @@ func (r *record) retryOf() string {
 // endsAlone reports that no settlement came behind the second run of an event that was sent.
 func (s *shard) endsAlone() {
 	if s.last.again {
-		s.find(s.last.index, int(s.last.ordinal), describeGrain([]byte(s.last.grain)), "seq %d has a sender and no cause, but no settlement of a dead letter follows", s.last.seq)
+		s.find(s.last.index, int(s.last.ordinal), describeGrain([]byte(s.last.grain)),
+			"seq %d has a sender and no cause, but no dead letter resolution follows", s.last.seq)
 	}
 	s.last.again = false
 }
@@ -70,20 +71,22 @@ func (s *shard) settle(r *record, grain string) {
 	delete(s.dead, name)
 	if d == nil {
 		if !s.cut {
-			s.at(r, "seq %d is settled, but is no open dead letter", r.seq)
+			s.at(r, "seq %d is resolved but is not an open dead letter", r.seq)
 		}
 	}
 	switch {
 	case string(r.reason) == "dropped":
 		return
 	case string(r.reason) != "retried":
-		s.at(r, "seq %d is settled as %s; this version knows retried and dropped", r.seq, printable(r.reason))
+		s.at(r, "seq %d is resolved as %s; expected retried or dropped", r.seq, printable(r.reason))
 	case s.last.index != s.index || s.last.grain != grain:
-		s.at(r, "seq %d is settled as retried, but its run is not in front of that in the same entry", r.seq)
+		s.at(r, "seq %d is resolved as retried, but no retry precedes the resolution in the same entry", r.seq)
 	case s.last.of != strconv.FormatUint(r.seq, 10):
-		s.at(r, "seq %d is settled as retried, but the run in front of that, seq %d, does not say that it is of it", r.seq, s.last.seq)
+		s.at(r, "seq %d is resolved as retried, but the preceding turn, seq %d, does not refer to it", r.seq,
+			s.last.seq)
 	case d != nil && s.last.body != d.body:
-		s.at(r, "seq %d is settled as retried, but the run in front of that, seq %d, is of another event", r.seq, s.last.seq)
+		s.at(r, "seq %d is resolved as retried, but the preceding turn, seq %d, ran a different event", r.seq,
+			s.last.seq)
 	}
 	s.last.again = false
 }
@@ -93,7 +96,7 @@ func (s *shard) compareDead(k, rest []byte, c *cursor) {
 	if len(rest) == 0 {
 		s.deadUpTo, s.deadKept = c.number("index"), true
 		if s.valueOf(k, c) && s.deadUpTo > s.applied.index {
-			s.wrongKey(k, "index %d lies behind the applied index %d", s.deadUpTo, s.applied.index)
+			s.wrongKey(k, "index %d is beyond the applied index %d", s.deadUpTo, s.applied.index)
 		}
 		return
 	}
@@ -102,23 +105,24 @@ func (s *shard) compareDead(k, rest []byte, c *cursor) {
 		return
 	}
 	if n := len(rest) - 9; n < 0 || rest[n] != 0 || bytes.Count(rest[:n], []byte{0}) != 2 {
-		s.wrongKey(k, "not the form of a dead key")
+		s.wrongKey(k, "malformed dead letter key")
 		return
 	}
 	if !s.deadKept {
-		s.wrongKey(k, "is there without the key that says up to which index there are such keys")
+		s.wrongKey(k, "exists without the watermark key of the dead letter index")
 		return
 	}
 	d := s.dead[string(rest)]
 	if d == nil {
 		if !s.cut || index >= s.first {
-			s.wrongKey(k, "the log up to the applied index %d has no such dead letter that is open", s.applied.index)
+			s.wrongKey(k, "the log up to the applied index %d has no such open dead letter", s.applied.index)
 		}
 		return
 	}
 	d.met = true
 	if d.index != index || d.ordinal != ordinal || d.time != time {
-		s.wrongKey(k, "index %d, record %d, time %d; the log gives index %d, record %d, time %d", index, ordinal, time, d.index, d.ordinal, d.time)
+		s.wrongKey(k, "index %d, record %d, time %d; the log implies index %d, record %d, time %d", index, ordinal,
+			time, d.index, d.ordinal, d.time)
 	}
 }
 
@@ -130,7 +134,8 @@ func (s *shard) missingDead() {
 	}
 	for _, name := range sortedKeys(s.dead) {
 		if d := s.dead[name]; !d.met && d.index <= s.deadUpTo {
-			s.find(d.index, int(d.ordinal), "dead "+describeDead([]byte(name)), "is missing, though the log up to the applied index %d gives it", s.applied.index)
+			s.find(d.index, int(d.ordinal), "dead "+describeDead([]byte(name)),
+				"is missing, but the log up to the applied index %d requires it", s.applied.index)
 		}
 	}
 }

@@ -133,15 +133,15 @@ func TestDefects(t *testing.T) {
 		}, "shard 2, index 1: CRC of the frame is"},
 		{"empty log value", func(w *world) {
 			w.after = append(w.after, func(keys map[string][]byte) { keys[bkey(2, 1, big(3))] = []byte{} })
-		}, "shard 2, index 3: 0 bytes are too few"},
+		}, "shard 2, index 3: frame truncated to 0 bytes"},
 		{"log key of another form", func(w *world) {
 			w.after = append(w.after, func(keys map[string][]byte) { keys[bkey(2, 1, []byte{0, 1})] = []byte{} })
-		}, "not the form of a log key"},
+		}, "malformed log key"},
 		{"term falls", func(w *world) {
 			s := w.shards[2]
 			last := s.entries[len(s.entries)-1]
 			last.raftTerm, last.term = 1, 1
-		}, "Raft's term falls from 2 to 1"},
+		}, "the Raft term decreases from 2 to 1"},
 		{"frame format", func(w *world) { w.shards[3].entries[2].frameFormat = 1 }, "shard 3, index 3: frame format 2: written by a later version"},
 		{"Raft type", func(w *world) { w.shards[3].entries[2].raftType = 3 }, "shard 3, index 3: Raft entry type 3: written by a later version"},
 		{"entry format", func(w *world) { w.shards[3].entries[2].format = 2 }, "shard 3, index 3: entry format 2: written by a later version"},
@@ -149,23 +149,25 @@ func TestDefects(t *testing.T) {
 		{"record type", func(w *world) { w.shards[3].entries[2].recordTypeToCome = true }, "shard 3, index 3: record 0: record type 15: written by a later version"},
 		{"record field", func(w *world) { w.shards[3].entries[2].unknownRecordBits = true }, "fields 0x40000000: written by a later version"},
 		{"odd extension", func(w *world) { w.shards[3].entries[2].oddExtension = true }, "extension 7: written by a later version"},
-		{"bytes behind the records", func(w *world) { w.shards[3].entries[2].extra = []byte{0} }, "shard 3, index 3: 1 bytes behind the last record"},
+		{"bytes behind the records", func(w *world) { w.shards[3].entries[2].extra = []byte{0} },
+			"shard 3, index 3: 1 bytes after the last record"},
 		{"record of no use yet", func(w *world) {
 			_, _, r := w.counterAt(3)
 			r.kindOf = tombstone
-		}, "counter/c1: a tombstone record: nothing writes these yet"},
+		}, "counter/c1: cannot check a tombstone record"},
 		{"time runs back", func(w *world) {
 			_, e, r := w.find(func(_ *testShard, e *testEntry, r *record) bool { return r.ordinal == 1 && e.index > 3 })
 			e.base -= 1000
 			r.time -= 1000
-		}, "journal time runs back from"},
+		}, "journal time decreases from"},
 
 		// --- grains ---
 		{"seq leaps", func(w *world) { _, _, r := w.counterAt(3); r.seq = 4 }, "counter/c1: seq 4 follows 2"},
 		{"seq twice", func(w *world) { _, _, r := w.counterAt(3); r.seq = 2 }, "counter/c1: seq 2 follows 2"},
 		{"first seq", func(w *world) { _, _, r := w.counterAt(1); r.seq = 2 }, "counter/c1: seq 2 follows 0"},
 		{"back", func(w *world) { _, _, r := w.counterAt(4); r.back++ }, "counter/c1: back is"},
-		{"back in the first entry", func(w *world) { _, _, r := w.counterAt(1); r.back = 1 }, "counter/c1: back is 1, the grain's entry before is 0 behind"},
+		{"back in the first entry", func(w *world) { _, _, r := w.counterAt(1); r.back = 1 },
+			"counter/c1: back pointer is 1, but the grain's previous entry is 0 entries earlier"},
 		{"grain in another shard", func(w *world) {
 			_, _, r := w.find(func(_ *testShard, _ *testEntry, r *record) bool { return r.kind == "counter" })
 			for i := 0; ; i++ {
@@ -179,11 +181,12 @@ func TestDefects(t *testing.T) {
 				}
 			}
 		}, "this grain belongs to shard 4"},
-		{"record without a grain", func(w *world) { _, _, r := w.counterAt(3); r.kind, r.key = "", nil }, "a record without a grain"},
+		{"record without a grain", func(w *world) { _, _, r := w.counterAt(3); r.kind, r.key = "", nil },
+			"record has no grain"},
 		{"id twice", func(w *world) {
 			_, _, r := w.find(func(_ *testShard, _ *testEntry, r *record) bool { return r.source == "pos" && string(r.id) == "b" })
 			r.id = []byte("a")
-		}, "id a of source pos is that of index"},
+		}, "id a of source pos duplicates index"},
 
 		// --- producers ---
 		{"sequence twice", func(w *world) {
@@ -199,24 +202,24 @@ func TestDefects(t *testing.T) {
 		{"epoch falls", func(w *world) {
 			_, _, r := w.find(func(_ *testShard, _ *testEntry, r *record) bool { return r.epoch == 2 && r.sequence > 50 })
 			r.epoch = 1
-		}, "epoch of producer gen falls from 2 to 1"},
+		}, "epoch of producer gen decreases from 2 to 1"},
 		{"session epoch falls", func(w *world) {
 			s := w.shards[1]
 			w.now++
 			s.open = append(s.open, &record{kindOf: session, producer: "fresh", epoch: 3, time: w.now})
 			w.flush()
-		}, "epoch of producer fresh falls from 4 to 3"},
+		}, "epoch of producer fresh decreases from 4 to 3"},
 		{"expiry of nobody", func(w *world) {
 			_, _, r := w.find(func(_ *testShard, _ *testEntry, r *record) bool { return r.kindOf == expiry })
 			r.producer = "ghost"
-		}, "producer ghost expires, but nothing is known of it"},
+		}, "expiry of unknown producer ghost"},
 		{"session without a producer", func(w *world) {
 			_, _, r := w.find(func(_ *testShard, _ *testEntry, r *record) bool { return r.kindOf == session })
 			r.producer = ""
-		}, "a session without a producer"},
+		}, "session record has no producer"},
 
 		// --- turns ---
-		{"digest", func(w *world) { _, _, r := w.counterAt(3); r.digest++ }, "counter/c1: digest of the outcome is"},
+		{"digest", func(w *world) { _, _, r := w.counterAt(3); r.digest++ }, "counter/c1: outcome digest is"},
 		{"effect is not the turn's", func(w *world) {
 			_, _, r := w.counterAt(3)
 			r.effects[0].payload = append(r.effects[0].payload, 0x18, 0x01)
@@ -226,11 +229,11 @@ func TestDefects(t *testing.T) {
 			_, _, r := w.counterAt(3)
 			r.effects = nil
 			r.digest = 0
-		}, "0 effects are journaled, the turn run again has 1"},
+		}, "0 effects are journaled, but replay produces 1"},
 		{"turn fails", func(w *world) {
 			_, _, r := w.counterAt(3)
 			r.payload, _ = proto.Marshal(&accountv1.Charged{AmountCents: -1})
-		}, "counter/c1: journaled as folded, but the turn fails when it is run again: amount must be positive"},
+		}, "counter/c1: journaled as applied, but the turn fails on replay: amount must be positive"},
 		{"payload broken", func(w *world) { _, _, r := w.counterAt(3); r.payload = []byte{0xff} }, "counter/c1: the payload cannot be decoded"},
 		{"event unknown", func(w *world) { _, _, r := w.counterAt(3); r.event = "x.Y" }, "kind counter has no event x.Y"},
 		{"event by its short name", func(w *world) { _, _, r := w.counterAt(3); r.event = "Charged" }, "kind counter has no event Charged"},
@@ -240,12 +243,12 @@ func TestDefects(t *testing.T) {
 			r := w.snapshotOf("c1")
 			r.payload[1]++
 			r.snap.digest = xxhash.Sum64(r.payload)
-		}, "is not the fold before it"},
+		}, "differs from the replayed state"},
 		{"snapshot of later", func(w *world) {
 			_, _, r := w.counterAt(1)
 			r.payload, _ = proto.Marshal(&accountv1.Charged{AmountCents: 1000, Merchant: "m1", TransactionId: "x"})
-		}, "is not the fold before it"},
-		{"snapshot digest", func(w *world) { w.snapshotOf("c1").snap.digest++ }, "its bytes give"},
+		}, "differs from the replayed state"},
+		{"snapshot digest", func(w *world) { w.snapshotOf("c1").snap.digest++ }, "its bytes hash to"},
 		{"snapshot seq", func(w *world) { w.snapshotOf("c1").seq-- }, "counter/c1: a snapshot at seq"},
 		{"snapshot chunk missing", func(w *world) {
 			r := w.snapshotOf("c2")
@@ -265,15 +268,15 @@ func TestDefects(t *testing.T) {
 			again.seq, again.time = w.seqs["tally/"+string(r.key)]+1, w.now
 			s.open = append(s.open, &again)
 			w.flush()
-		}, "was taken in behind"},
+		}, "was received after"},
 		{"never taken in", func(w *world) {
 			_, e, r := w.arrived()
 			e.records = without(e.records, r)
-		}, "was never taken in by shard"},
+		}, "was never received by shard"},
 		{"payload changed on the way", func(w *world) {
 			_, _, r := w.arrived()
 			r.payload = append(r.payload, 0x18, 0x05)
-		}, "there it is with another payload, sender or trace"},
+		}, "it arrived with a different payload, sender or trace"},
 		{"type changed on the way", func(w *world) { _, _, r := w.arrived(); r.event = "x.Y" }, "there it is a x.Y"},
 		{"target changed on the way", func(w *world) {
 			s, _, r := w.arrived()
@@ -287,7 +290,8 @@ func TestDefects(t *testing.T) {
 		}, "there it is to tally/other"},
 		{"hops", func(w *world) { _, _, r := w.arrived(); r.hops = 3 }, "there it is after 3 hops"},
 		{"event time on the way", func(w *world) { _, _, r := w.arrived(); r.eventTime++ }, "there it is of event time"},
-		{"trace on the way", func(w *world) { _, _, r := w.arrived(); r.trace = []byte("x") }, "there it is with another payload, sender or trace"},
+		{"trace on the way", func(w *world) { _, _, r := w.arrived(); r.trace = []byte("x") },
+			"it arrived with a different payload, sender or trace"},
 		{"lineage of the cause", func(w *world) { _, _, r := w.arrived(); r.cause.lineage = 99 }, "there it is from lineage 99"},
 		{"nobody sent it", func(w *world) {
 			s, _, r := w.arrived()
@@ -298,13 +302,14 @@ func TestDefects(t *testing.T) {
 			s.open = append(s.open, &stray)
 			w.flush()
 		}, "which sent no such event"},
-		{"shard of the sender", func(w *world) { _, _, r := w.arrived(); r.sender.shard = 9 }, "in shard 9, which belongs to shard"},
+		{"shard of the sender", func(w *world) { _, _, r := w.arrived(); r.sender.shard = 9 },
+			"from shard 9, but that grain belongs to shard"},
 
 		// --- derived keys ---
 		{"head seq", func(w *world) { w.change(w.with(4), 4, edit(3, func(f []uint64) { f[0]++ })) }, "the log up to the applied index"},
 		{"head index", func(w *world) { w.change(w.with(4), 4, edit(3, func(f []uint64) { f[1]-- })) }, "the log up to the applied index"},
 		{"head time", func(w *world) { w.change(w.with(4), 4, edit(3, func(f []uint64) { f[2]++ })) }, "the log up to the applied index"},
-		{"head missing", func(w *world) { w.change(w.with(4), 4, set(nil)) }, "is missing, though the log"},
+		{"head missing", func(w *world) { w.change(w.with(4), 4, set(nil)) }, "is missing, but the log"},
 		{"head of nobody", func(w *world) {
 			w.after = append(w.after, func(keys map[string][]byte) {
 				keys[bkey(1, 4, []byte("\x00counter\x00nobody"))] = uvs(nil, 1, 2, 3)
@@ -312,34 +317,38 @@ func TestDefects(t *testing.T) {
 		}, "shard 1, head counter/nobody: the log up to the applied index"},
 		{"head too long", func(w *world) {
 			w.change(w.with(4), 4, func(_ string, v []byte) []byte { return append(v, 0) })
-		}, "the state in it: "},
+		}, "inline state: "},
 		{"head newer than applied", func(w *world) { w.shards[w.with(4)].lag = 0; w.newer() }, "the log up to the applied index"},
-		{"snap place", func(w *world) { w.change(w.with(5), 5, edit(3, func(f []uint64) { f[0]++ })) }, "the log gives index"},
-		{"snap missing", func(w *world) { w.change(w.with(5), 5, set(nil)) }, "is missing, though the log"},
+		{"snap place", func(w *world) { w.change(w.with(5), 5, edit(3, func(f []uint64) { f[0]++ })) },
+			"the log implies index"},
+		{"snap missing", func(w *world) { w.change(w.with(5), 5, set(nil)) }, "is missing, but the log"},
 		{"snap of nobody", func(w *world) {
 			w.after = append(w.after, func(keys map[string][]byte) {
 				keys[bkey(1, 5, []byte("\x00counter\x00nobody\x00"), big(3))] = uvs(nil, 1, 2, 3)
 			})
 		}, "shard 1, snap counter/nobody seq 3: the log up to the applied index"},
 		{"inbox", func(w *world) { w.change(w.with(6), 6, edit(3, func(f []uint64) { f[0]-- })) }, "gives effect"},
-		{"inbox missing", func(w *world) { w.change(w.with(6), 6, set(nil)) }, "is missing, though the log"},
+		{"inbox missing", func(w *world) { w.change(w.with(6), 6, set(nil)) }, "is missing, but the log"},
 		{"inbox of nobody", func(w *world) {
 			w.after = append(w.after, func(keys map[string][]byte) { keys[bkey(1, 6, big(77))] = uvs(nil, 1, 0, 0) })
-		}, "shard 1, inbox 77: nothing was taken in from there"},
-		{"outbox ahead", func(w *world) { w.shards[2].cursor = 9999 }, "shard 2, outbox: index 9999 lies behind the applied index"},
+		}, "shard 1, inbox 77: no send was received from that source"},
+		{"outbox ahead", func(w *world) { w.shards[2].cursor = 9999 },
+			"shard 2, outbox: index 9999 is beyond the applied index"},
 		{"producer watermark", func(w *world) { w.producer(func(f []uint64) { f[1]++ }) }, "producer gen: epoch 2, watermark"},
 		{"producer epoch", func(w *world) { w.producer(func(f []uint64) { f[0]++ }) }, "producer gen: epoch 3"},
 		{"producer time", func(w *world) { w.producer(func(f []uint64) { f[2]++ }) }, "producer gen: epoch 2"},
 		{"producer entries", func(w *world) { w.producer(func(f []uint64) { f[4]++ }) }, "producer gen: the newest entries are"},
-		{"producer missing", func(w *world) { w.change(w.with(8), 8, set(nil)) }, "is missing, though the log"},
+		{"producer missing", func(w *world) { w.change(w.with(8), 8, set(nil)) }, "is missing, but the log"},
 		{"producer expired", func(w *world) {
 			w.after = append(w.after, func(keys map[string][]byte) { keys[bkey(1, 8, []byte("old"))] = uvs(nil, 1, 0, 5, 0) })
 		}, "shard 1, producer old: the log up to the applied index"},
 		{"id body", func(w *world) {
 			w.change(w.with(9), 9, func(_ string, v []byte) []byte { v[len(v)-1]++; return v })
-		}, "the log gives index"},
-		{"id place", func(w *world) { w.change(w.with(9), 9, edit(3, func(f []uint64) { f[1]++ })) }, "the log gives index"},
-		{"id time", func(w *world) { w.change(w.with(9), 9, edit(3, func(f []uint64) { f[2]++ })) }, "the log gives index"},
+		}, "the log implies index"},
+		{"id place", func(w *world) { w.change(w.with(9), 9, edit(3, func(f []uint64) { f[1]++ })) },
+			"the log implies index"},
+		{"id time", func(w *world) { w.change(w.with(9), 9, edit(3, func(f []uint64) { f[2]++ })) },
+			"the log implies index"},
 		{"id bucket", func(w *world) {
 			w.after = append(w.after, func(keys map[string][]byte) {
 				for _, k := range sortedKeys(keys) {
@@ -351,7 +360,7 @@ func TestDefects(t *testing.T) {
 				}
 			})
 		}, "belongs to bucket"},
-		{"id missing", func(w *world) { w.change(w.with(9), 9, set(nil)) }, "is missing, though the log"},
+		{"id missing", func(w *world) { w.change(w.with(9), 9, set(nil)) }, "is missing, but the log"},
 		{"id of nobody", func(w *world) {
 			w.after = append(w.after, func(keys map[string][]byte) { keys[bkey(1, 9, big(1), big(2))] = append(uvs(nil, 2, 0, 5), big(9)...) })
 		}, "record 0 of index 2 is not the event with this id"},
@@ -370,40 +379,41 @@ func TestDefects(t *testing.T) {
 			})
 		}, "shard 1, state counter/nobody: its record"},
 		{"state not applied", func(w *world) { w.stateKeyWith("c3", func(f []uint64) { f[0] = 1000 }) }, "state counter/c3: its record, seq 1000, is not in the log"},
-		{"snapshot of a state", func(w *world) { w.stateKeyWith("c2", func(f []uint64) { f[3]-- }) }, "state counter/c2: it names the snapshot at seq"},
+		{"snapshot of a state", func(w *world) { w.stateKeyWith("c2", func(f []uint64) { f[3]-- }) },
+			"state counter/c2: refers to the snapshot at seq"},
 		{"later snapshot of a state", func(w *world) {
 			_, e, r := w.find(func(_ *testShard, _ *testEntry, r *record) bool {
 				return r.kindOf == snapshot && string(r.key) == "c1" && r.seq > 10
 			})
 			w.stateKeyWith("c1", func(f []uint64) { f[2], f[3], f[4], f[5] = r.seq, e.index, uint64(r.ordinal), uint64(r.time) })
-		}, "state counter/c1: it names the snapshot at seq 12"},
+		}, "state counter/c1: refers to the snapshot at seq 12"},
 		{"flipped bit in an inline state", func(w *world) {
 			w.inlineWith("p1", func(v []byte) []byte { v[len(v)-9] ^= 0x10; return v })
-		}, "head counter/p1: the state in it: the digest of the state is"},
+		}, "head counter/p1: inline state: the digest of the state is"},
 		{"flipped bit in the digest of an inline state", func(w *world) {
 			w.inlineWith("p1", func(v []byte) []byte { v[len(v)-1] ^= 0x10; return v })
-		}, "head counter/p1: the state in it: the digest of the state is"},
+		}, "head counter/p1: inline state: the digest of the state is"},
 		{"inline state cut off", func(w *world) {
 			w.inlineWith("p1", func(v []byte) []byte { return v[:9] })
-		}, "head counter/p1: the state in it: no digest at the end"},
+		}, "head counter/p1: inline state: no digest at the end"},
 		{"one byte behind a head", func(w *world) {
 			w.inlineWith("p1", func([]byte) []byte { return []byte{1} })
-		}, "head counter/p1: the state in it: logic version is not a number"},
+		}, "head counter/p1: inline state: logic version is not a number"},
 		{"inline state of another seq", func(w *world) {
 			w.inlineWith("p1", func(v []byte) []byte { return w.sealed("p1", numbers(v, 6, func(f []uint64) { f[0]-- })) })
-		}, "head counter/p1: the state in it is of seq 22, the head of seq 23"},
+		}, "head counter/p1: the inline state is at seq 22, but the head is at seq 23"},
 		{"inline state of the past", func(w *world) { // as a head kept from before the last record has it
 			w.charge("p1", "", 1)
 			w.flush()
 			i := slices.IndexFunc(w.kept, func(k keptState) bool { return k.key == "p1" })
 			w.kept[i].seq++
-		}, "head counter/p1: the state in it is not the fold of the records up to seq 24"},
+		}, "head counter/p1: the inline state differs from the replay of the records up to seq 24"},
 		{"inline state is not the fold", func(w *world) {
 			w.kept[slices.IndexFunc(w.kept, func(k keptState) bool { return k.key == "p1" })].state[1]++
-		}, "head counter/p1: the state in it is not the fold of the records up to seq 23"},
+		}, "head counter/p1: the inline state differs from the replay of the records up to seq 23"},
 		{"snapshot of an inline state", func(w *world) {
 			w.inlineWith("c2", func(v []byte) []byte { return w.sealed("c2", numbers(v, 6, func(f []uint64) { f[3]-- })) })
-		}, "head counter/c2: the state in it names the snapshot at seq"},
+		}, "head counter/c2: the inline state refers to the snapshot at seq"},
 		{"inline state of nobody", func(w *world) {
 			w.after = append(w.after, func(keys map[string][]byte) {
 				keys[bkey(1, 4, []byte("\x00counter\x00nobody"))] = keys[bkey(ownerOf("counter", "p1", 4), 4, []byte("\x00counter\x00p1"))]
@@ -413,7 +423,8 @@ func TestDefects(t *testing.T) {
 			w.change(2, 3, func(_ string, v []byte) []byte { v[len(v)-3]++; return v })
 		}, "shard 2, applied: digest is"},
 		{"applied term", func(w *world) { w.change(2, 3, edit(6, func(f []uint64) { f[1]-- })) }, "shard 2, applied: term is 1"},
-		{"applied lineage", func(w *world) { w.change(2, 3, edit(6, func(f []uint64) { f[3]++ })) }, "applied: the lineage is 3, that of the first data entry is 2"},
+		{"applied lineage", func(w *world) { w.change(2, 3, edit(6, func(f []uint64) { f[3]++ })) },
+			"applied: the lineage is 3, but the first data entry has 2"},
 		{"applied last data", func(w *world) { w.change(2, 3, edit(6, func(f []uint64) { f[4]-- })) }, "shard 2, applied: last data entry is"},
 		{"applied last time", func(w *world) { w.change(2, 3, edit(6, func(f []uint64) { f[5]++ })) }, "shard 2, applied: last journal time is"},
 		{"applied behind what is there", func(w *world) { w.change(2, 3, edit(6, func(f []uint64) { f[0]-- })) }, "the log up to"},
@@ -430,12 +441,12 @@ func TestDefects(t *testing.T) {
 		{"hard missing", func(w *world) { w.change(2, 2, set(nil)) }, "shard 2, hard: is missing"},
 		{"hard too long", func(w *world) {
 			w.change(2, 2, func(_ string, v []byte) []byte { return append(v, 1) })
-		}, "shard 2, hard: 1 bytes behind the last field"},
+		}, "shard 2, hard: 1 bytes after the last field"},
 
 		// --- keys that should not be ---
 		{"timer key of no form", func(w *world) {
 			w.after = append(w.after, func(keys map[string][]byte) { keys[bkey(2, 0x0a, []byte("x"))] = []byte{1} })
-		}, "shard 2, timer x: not the form of a timer key"},
+		}, "shard 2, timer x: malformed timer key"},
 		{"unknown key", func(w *world) {
 			w.after = append(w.after, func(keys map[string][]byte) { keys[bkey(2, 0x44)] = []byte{1} })
 		}, "shard 2, key of type 0x44: no such key"},
@@ -447,13 +458,13 @@ func TestDefects(t *testing.T) {
 		}, "shard 2, descent: the log up to the applied index"},
 		{"key of the node", func(w *world) {
 			w.after = append(w.after, func(keys map[string][]byte) { keys[bkey(0, 1)] = []byte{1} })
-		}, "the node's own keys have no such key"},
+		}, "unknown node-level key"},
 		{"shard that is not there", func(w *world) {
 			w.after = append(w.after, func(keys map[string][]byte) { keys[bkey(5, 2)] = []byte{1} })
-		}, "shard 5 hard: a key of a shard that is not there: the store has 4"},
+		}, "shard 5 hard: key of a nonexistent shard: the store has 4"},
 		{"key of no form", func(w *world) {
 			w.after = append(w.after, func(keys map[string][]byte) { keys["zzz"] = []byte{1} })
-		}, "key 7a7a7a: a key of a shard that is not there"},
+		}, "key 7a7a7a: key of a nonexistent shard"},
 		{"short key inside", func(w *world) {
 			w.after = append(w.after, func(keys map[string][]byte) { keys[string(big(2))] = []byte{1} })
 		}, "key 0000000000000002"},

@@ -23,7 +23,7 @@ func (s *shard) derived() error {
 	last, err := s.v.store.scan(s.v.ctx, prefix(s.id, 0), prefix(s.id+1, 0), func(k, v []byte) bool {
 		if len(k) < 9 {
 			if s.mine() {
-				s.wrongKey(k, "not the form of a key")
+				s.wrongKey(k, "malformed key")
 			}
 			return true
 		}
@@ -37,7 +37,7 @@ func (s *shard) derived() error {
 		switch kind {
 		case keyHard, keyApplied:
 			if len(rest) != 0 {
-				s.wrongKey(k, "not the form of its type")
+				s.wrongKey(k, "malformed key for its type")
 			}
 		case keyDescent:
 			s.compareDescent(k, c)
@@ -52,7 +52,7 @@ func (s *shard) derived() error {
 			s.valueOf(k, c)
 			s.v.sends.outbox(s.id, at)
 			if at > s.applied.index {
-				s.wrongKey(k, "index %d lies behind the applied index %d", at, s.applied.index)
+				s.wrongKey(k, "index %d is beyond the applied index %d", at, s.applied.index)
 			}
 		case keyProducer:
 			s.compareProducer(k, rest, c)
@@ -68,7 +68,7 @@ func (s *shard) derived() error {
 		case keyDead:
 			s.compareDead(k, rest, c)
 		default:
-			s.wrongKey(k, "no such key is written by this version")
+			s.wrongKey(k, "unknown key type")
 		}
 		return true
 	})
@@ -78,7 +78,7 @@ func (s *shard) derived() error {
 	if err != nil {
 		// what could not be read must not be called missing as well
 		if s.mine() {
-			s.find(0, None, "behind "+describeKey(last), "the keys cannot be read: %v", err)
+			s.find(0, None, "after "+describeKey(last), "the keys cannot be read: %v", err)
 		}
 		return nil
 	}
@@ -98,7 +98,7 @@ func (s *shard) wrongKey(k []byte, format string, args ...any) {
 // valueOf reports a value that is not of its form, and tells whether it is.
 func (s *shard) valueOf(k []byte, c *cursor) bool {
 	if c.err == nil && len(c.rest) != 0 {
-		c.fail("%d bytes behind the last field", len(c.rest))
+		c.fail("%d bytes after the last field", len(c.rest))
 	}
 	if c.err != nil {
 		s.wrongKey(k, "%v", c.err)
@@ -113,7 +113,7 @@ func (s *shard) comparePlace() {
 		return
 	}
 	differs := func(what string, got, want any) {
-		s.find(0, None, "applied", "%s is %v, the log up to index %d gives %v", what, got, a.index, want)
+		s.find(0, None, "applied", "%s is %v, but the log up to index %d implies %v", what, got, a.index, want)
 	}
 	if a.index > 0 && a.term != s.term {
 		differs("term", a.term, s.term)
@@ -147,7 +147,7 @@ func (s *shard) compareHead(k, rest []byte, c *cursor) (met int) {
 	if c.err == nil && len(c.rest) > 0 {
 		st, err := readState(c)
 		if err != nil {
-			s.wrongKey(k, "the state in it: %v", err)
+			s.wrongKey(k, "inline state: %v", err)
 		} else {
 			s.compareInline(k, seq, st, g)
 		}
@@ -162,7 +162,7 @@ func (s *shard) compareHead(k, rest []byte, c *cursor) (met int) {
 	}
 	g.met = true
 	if seq != g.seq || index != g.entry || time != g.time && g.time != 0 {
-		s.wrongKey(k, "seq %d, index %d, time %d; the log up to the applied index %d gives seq %d, index %d, time %d",
+		s.wrongKey(k, "seq %d, index %d, time %d; the log up to the applied index %d implies seq %d, index %d, time %d",
 			seq, index, time, s.applied.index, g.seq, g.entry, g.time)
 	}
 	return 1
@@ -172,7 +172,7 @@ func (s *shard) compareSnap(k, rest []byte, c *cursor) (met int) {
 	n := len(rest) - 9
 	if n < 0 || rest[n] != 0 {
 		if s.mine() {
-			s.wrongKey(k, "not the form of a snap key")
+			s.wrongKey(k, "malformed snap key")
 		}
 		return 0
 	}
@@ -201,7 +201,8 @@ func (s *shard) compareSnap(k, rest []byte, c *cursor) (met int) {
 		}
 		return 0
 	case at.index != index || at.ordinal != ordinal || at.time != time:
-		s.wrongKey(k, "index %d, record %d, time %d; the log gives index %d, record %d, time %d", index, ordinal, time, at.index, at.ordinal, at.time)
+		s.wrongKey(k, "index %d, record %d, time %d; the log implies index %d, record %d, time %d", index, ordinal,
+			time, at.index, at.ordinal, at.time)
 	}
 	at.met = true
 	return 1
@@ -213,17 +214,17 @@ func (s *shard) compareInbox(k, rest []byte, c *cursor) {
 		return
 	}
 	if len(rest) != 8 {
-		s.wrongKey(k, "not the form of an inbox key")
+		s.wrongKey(k, "malformed inbox key")
 		return
 	}
 	want := s.inbox[binary.BigEndian.Uint64(rest)]
 	switch {
 	case want == nil:
 		if !s.cut {
-			s.wrongKey(k, "nothing was taken in from there up to the applied index %d", s.applied.index)
+			s.wrongKey(k, "no send was received from that source up to the applied index %d", s.applied.index)
 		}
 	case *want != m:
-		s.wrongKey(k, "says %v; the log up to the applied index %d gives %v", m, s.applied.index, *want)
+		s.wrongKey(k, "holds %v; the log up to the applied index %d implies %v", m, s.applied.index, *want)
 	}
 }
 
@@ -237,17 +238,19 @@ func (s *shard) compareProducer(k, rest []byte, c *cursor) {
 	want := s.producers[string(rest)]
 	if want == nil {
 		if !s.cut {
-			s.wrongKey(k, "the log up to the applied index %d knows no such producer", s.applied.index)
+			s.wrongKey(k, "the log up to the applied index %d has no such producer", s.applied.index)
 		}
 		return
 	}
 	want.met = true
 	if got.epoch != want.epoch || got.watermark != want.watermark || got.time != want.time {
-		s.wrongKey(k, "epoch %d, watermark %d, time %d; the log up to the applied index %d gives epoch %d, watermark %d, time %d",
+		s.wrongKey(k, "epoch %d, watermark %d, time %d; the log up to the applied index %d implies epoch %d, "+
+			"watermark %d, time %d",
 			got.epoch, got.watermark, got.time, s.applied.index, want.epoch, want.watermark, want.time)
 	}
 	if !s.cut && !slices.Equal(got.runs, want.runs) {
-		s.wrongKey(k, "the newest entries are %v; the log up to the applied index %d gives %v (last sequence, index)", got.runs, s.applied.index, want.runs)
+		s.wrongKey(k, "the newest entries are %v; the log up to the applied index %d implies %v (last sequence, "+
+			"index)", got.runs, s.applied.index, want.runs)
 	}
 }
 
@@ -257,7 +260,7 @@ func (s *shard) compareID(k, rest []byte, c *cursor) {
 		return
 	}
 	if len(rest) != 16 {
-		s.wrongKey(k, "not the form of an id key")
+		s.wrongKey(k, "malformed id key")
 		return
 	}
 	bucket, hash := binary.BigEndian.Uint64(rest), binary.BigEndian.Uint64(rest[8:])
@@ -277,11 +280,12 @@ func (s *shard) compareID(k, rest []byte, c *cursor) {
 		s.ids[hash] = want
 	}
 	if want.index != index || want.ordinal != ordinal || want.time != time || want.body != body {
-		s.wrongKey(k, "index %d, record %d, time %d, body %016x; the log gives index %d, record %d, time %d, body %016x",
+		s.wrongKey(k,
+			"index %d, record %d, time %d, body %016x; the log implies index %d, record %d, time %d, body %016x",
 			index, ordinal, time, body, want.index, want.ordinal, want.time, want.body)
 	}
 	if bucket != uint64(time)/bucketMicros {
-		s.wrongKey(k, "is in bucket %d, its time %d belongs to bucket %d", bucket, time, uint64(time)/bucketMicros)
+		s.wrongKey(k, "is in bucket %d, but its time %d belongs to bucket %d", bucket, time, uint64(time)/bucketMicros)
 	}
 }
 
@@ -313,7 +317,8 @@ func (s *shard) idAt(index uint64, ordinal uint32, hash uint64) (k knownID, foun
 // missing finds what the log gives and no key has. heads and snaps are how many of them have one.
 func (s *shard) missing(heads, snaps int) {
 	gone := func(what, name string) {
-		s.find(0, None, what+" "+name, "is missing, though the log up to the applied index %d gives it", s.applied.index)
+		s.find(0, None, what+" "+name, "is missing, but the log up to the applied index %d requires it",
+			s.applied.index)
 	}
 	want := 0
 	for _, g := range s.grains {

@@ -19,7 +19,7 @@ func (v *verifier) streams() error {
 	v.progress(Progress{Stage: "files", Of: 1})
 	checked, err := datadir.Check(v.ctx, datadir.Dir{FS: v.o.FS, Path: v.o.Dir})
 	if err != nil {
-		return fmt.Errorf("data folder %s cannot be read: %w", v.o.Dir, err)
+		return fmt.Errorf("data directory %s cannot be read: %w", v.o.Dir, err)
 	}
 	v.report.Files += checked.Files
 	v.report.Bytes += checked.Bytes
@@ -105,7 +105,7 @@ func (v *verifier) tables() error {
 	}
 	v.progress(Progress{Stage: "levels"})
 	if err := v.store.db.CheckLevels(nil); err != nil {
-		v.find(Finding{Ordinal: None, What: fmt.Sprintf("the tables do not fit together: %v", err)})
+		v.find(Finding{Ordinal: None, What: fmt.Sprintf("the tables are inconsistent: %v", err)})
 	}
 	return v.ctx.Err()
 }
@@ -201,7 +201,8 @@ func (v *verifier) table(name string, of []part) error {
 		if (p.what == "data" || p.what == "value") && v.unread(r, of) {
 			continue // nothing that is there needs it
 		}
-		finding := Finding{Ordinal: None, File: name, What: fmt.Sprintf("the %s block at offset %d is not what was written: %v", p.what, p.Offset, err)}
+		finding := Finding{Ordinal: None, File: name,
+			What: fmt.Sprintf("the %s block at offset %d is corrupt: %v", p.what, p.Offset, err)}
 		if p.what == "data" && !named {
 			// keys of the first bad data block only: the table cannot be walked past it
 			named = true
@@ -223,5 +224,5 @@ func (v *verifier) keysBefore(r *sstable.Reader) string {
 	for kv := it.First(); kv != nil; kv = it.Next() {
 		last = describeKey(kv.K.UserKey)
 	}
-	return "behind " + last
+	return "after " + last
 }

@@ -216,7 +216,7 @@ func TestFlippedLogEntry(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, want := range []string{
-		fmt.Sprintf("%s, behind shard %d log 2: the data block at offset", name, s.id),
+		fmt.Sprintf("%s, after shard %d log 2: the data block at offset", name, s.id),
 		fmt.Sprintf("shard %d, index 3: this entry cannot be read", s.id),
 	} {
 		if !strings.Contains(fmt.Sprint(r.Findings), want) {

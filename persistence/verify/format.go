@@ -26,7 +26,7 @@ func (c *cursor) fail(format string, args ...any) {
 
 func (c *cursor) take(n uint64, what string) []byte {
 	if n > uint64(len(c.rest)) {
-		c.fail("%s wants %d bytes, %d are left", what, n, len(c.rest))
+		c.fail("%s needs %d bytes, but only %d remain", what, n, len(c.rest))
 		return nil
 	}
 	head := c.rest[:n]
@@ -100,14 +100,14 @@ const (
 
 func readFrame(shard, index uint64, value []byte) (f frame, err error) {
 	if len(value) < 7 {
-		return f, fmt.Errorf("%d bytes are too few for a frame", len(value))
+		return f, fmt.Errorf("frame truncated to %d bytes", len(value))
 	}
 	body, stored := value[:len(value)-4], binary.LittleEndian.Uint32(value[len(value)-4:])
 	sum := crc32.New(crc32c)
 	_ = binary.Write(sum, binary.BigEndian, [2]uint64{shard, index})
 	_, _ = sum.Write(body)
 	if got := sum.Sum32(); got != stored {
-		return f, fmt.Errorf("CRC of the frame is %08x, stored is %08x", got, stored)
+		return f, fmt.Errorf("CRC of the frame is %08x, expected %08x", got, stored)
 	}
 	c := cursor{rest: body}
 	if format := c.octet("format"); format != 1 {
@@ -133,11 +133,11 @@ type header struct {
 // false to stop. begin is called before the first record and returns false to skip them all.
 func readEntry(data []byte, begin func(header) bool, fn func(*record) bool) error {
 	if len(data) < 4 {
-		return fmt.Errorf("%d bytes are too few for an entry", len(data))
+		return fmt.Errorf("entry truncated to %d bytes", len(data))
 	}
 	body, stored := data[:len(data)-4], binary.LittleEndian.Uint32(data[len(data)-4:])
 	if got := crc32.Checksum(body, crc32c); got != stored {
-		return fmt.Errorf("CRC of the entry is %08x, stored is %08x", got, stored)
+		return fmt.Errorf("CRC of the entry is %08x, expected %08x", got, stored)
 	}
 	c := cursor{rest: body}
 	if format := c.octet("format"); c.err == nil && format != 1 {
@@ -181,7 +181,7 @@ func readEntry(data []byte, begin func(header) bool, fn func(*record) bool) erro
 		return nil
 	}
 	if c.err == nil && len(c.rest) != 0 {
-		c.fail("%d bytes behind the last record", len(c.rest))
+		c.fail("%d bytes after the last record", len(c.rest))
 	}
 	return c.err
 }
@@ -295,7 +295,7 @@ type recordReader struct {
 func (d *recordReader) name(what string) string {
 	i := d.c.number(what)
 	if d.c.err == nil && i >= uint64(len(d.names)) {
-		d.c.fail("%s is name %d of %d", what, i, len(d.names))
+		d.c.fail("%s refers to name %d of %d", what, i, len(d.names))
 	}
 	if d.c.err != nil {
 		return ""
@@ -404,7 +404,7 @@ func (d *recordReader) read(b []byte) error {
 		}
 	}
 	if d.c.err == nil && len(d.c.rest) != 0 {
-		d.c.fail("%d bytes behind the last field", len(d.c.rest))
+		d.c.fail("%d bytes after the last field", len(d.c.rest))
 	}
 	return d.c.err
 }

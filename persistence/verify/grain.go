@@ -56,7 +56,7 @@ func (s *shard) newGrain(r *record) *grain {
 	case !ok:
 		g.unknown = fmt.Sprintf("kind %s is not in the catalog", printable([]byte(r.kind)))
 	case s.cut && r.seq > 1:
-		g.kind, g.unknown = kind, "earlier records were removed and no snapshot came yet"
+		g.kind, g.unknown = kind, "earlier records were removed and no snapshot has followed yet"
 		g.seq = r.seq - 1
 		if r.kindOf == snapshot {
 			g.seq = r.seq
@@ -81,7 +81,7 @@ func (g *grain) numbered(s *shard, r *record) {
 		g.open = nil
 	}
 	if want := g.back(s.index); r.back != want {
-		s.at(r, "back is %d, the grain's entry before is %d behind", r.back, want)
+		s.at(r, "back pointer is %d, but the grain's previous entry is %d entries earlier", r.back, want)
 	}
 	if g.entry != s.index {
 		g.before, g.entry = g.entry, s.index
@@ -120,7 +120,7 @@ func (g *grain) unrun(s *shard, why string) {
 // turn runs a turn again and compares what comes of it.
 func (g *grain) turn(s *shard, r *record) {
 	if g.ranBy != 0 && g.ranBy != r.logic {
-		s.at(r, "version %d of the logic runs behind records of version %d that no snapshot covers", r.logic, g.ranBy)
+		s.at(r, "kind version %d follows records of version %d that no snapshot covers", r.logic, g.ranBy)
 	}
 	g.ranBy = r.logic
 	var kind *grains.Definition // as it was
@@ -133,7 +133,8 @@ func (g *grain) turn(s *shard, r *record) {
 		g.unrun(s, g.unknown)
 		return
 	case !known:
-		g.unrun(s, fmt.Sprintf("kind %s ran with logic version %d, the catalog has %d", g.kind.Name, r.logic, g.kind.Version))
+		g.unrun(s, fmt.Sprintf("kind %s ran with version %d, but the catalog has version %d", g.kind.Name, r.logic,
+			g.kind.Version))
 		return
 	case g.state == nil:
 		g.unrun(s, g.unknown)
@@ -141,7 +142,7 @@ func (g *grain) turn(s *shard, r *record) {
 	}
 	lost := func(format string, args ...any) {
 		g.differs(s, r, format, args...)
-		g.state, g.unknown = nil, "an earlier turn of the grain could not be run again"
+		g.state, g.unknown = nil, "an earlier turn of the grain could not be replayed"
 	}
 	event, ok := kind.Event(r.event)
 	if !ok || !slices.Contains(event.Names(), r.event) {
@@ -160,7 +161,7 @@ func (g *grain) turn(s *shard, r *record) {
 	out := s.runner.Run(event, in, g.state, msg)
 	s.v.report.Turns++
 	if out.Err != nil {
-		lost("journaled as folded, but the turn fails when it is run again: %v", out.Err)
+		lost("journaled as applied, but the turn fails on replay: %v", out.Err)
 		return
 	}
 	if !g.matchesDigest(r) {
@@ -168,7 +169,7 @@ func (g *grain) turn(s *shard, r *record) {
 		return
 	}
 	if len(out.Effects) != len(r.effects) {
-		g.differs(s, r, "%d effects are journaled, the turn run again has %d", len(r.effects), len(out.Effects))
+		g.differs(s, r, "%d effects are journaled, but replay produces %d", len(r.effects), len(out.Effects))
 		return
 	}
 	for i, want := range out.Effects {
@@ -178,14 +179,15 @@ func (g *grain) turn(s *shard, r *record) {
 		if got := r.effects[i]; !got.is(effectOf(&want)) {
 			again := effectOf(&want).name()
 			if again == got.name() {
-				again = "another of these"
+				again = "one with different contents"
 			}
-			g.differs(s, r, "effect %d is %s, and %s when the turn is run again", i, got.name(), again)
+			g.differs(s, r, "effect %d is %s, but replay produces %s", i, got.name(), again)
 			return
 		}
 	}
 	if !bytes.Equal(r.reply, out.Reply) && !s.v.o.Catalog.RenamedReply(r.reply, out.Reply) {
-		g.differs(s, r, "the reply of %d bytes is not that of the turn run again, of %d", len(r.reply), len(out.Reply))
+		g.differs(s, r, "the journaled reply (%d bytes) differs from the replayed reply (%d bytes)", len(r.reply),
+			len(out.Reply))
 	}
 }
 
@@ -207,17 +209,17 @@ func (e *effect) name() string {
 	switch e.kindOf {
 	case send:
 		if len(e.token) > 0 {
-			return "an answer to " + grainName("", e.kind, e.key) + ", " + what
+			return "a reply to " + grainName("", e.kind, e.key) + ", " + what
 		}
 		return "a send to " + grainName("", e.kind, e.key) + ", " + what
 	case remind:
 		return fmt.Sprintf("reminder %d, %s, due at %s", e.timer, what, time.UnixMicro(int64(e.due)).UTC().Format(time.RFC3339Nano))
 	case cancel:
-		return fmt.Sprintf("a cancelled reminder, %d", e.timer)
+		return fmt.Sprintf("the cancellation of reminder %d", e.timer)
 	case publish:
-		return "published to " + e.stream + ", " + what
+		return "an event published to " + e.stream + ", " + what
 	case deferred:
-		return "a reply left for later"
+		return "a deferred reply"
 	}
 	return "unknown"
 }
@@ -231,7 +233,7 @@ func turnSeed(lineage uint64, key []byte) uint64 {
 func (g *grain) snapshot(s *shard, r *record) {
 	part := r.snap
 	if r.back != 0 && r.back != g.back(s.index) {
-		s.at(r, "back is %d, the grain's entry before is %d behind", r.back, g.back(s.index))
+		s.at(r, "back pointer is %d, but the grain's previous entry is %d entries earlier", r.back, g.back(s.index))
 	}
 	switch {
 	case part.codec != 0 || part.key != 0:
@@ -242,7 +244,7 @@ func (g *grain) snapshot(s *shard, r *record) {
 			s.at(r, "the snapshot at seq %d has %d of %d chunks", g.openAt.seq, g.open.chunk, g.open.chunks)
 		}
 		if r.seq != g.seq {
-			s.at(r, "a snapshot at seq %d behind seq %d", r.seq, g.seq)
+			s.at(r, "a snapshot at seq %d follows seq %d", r.seq, g.seq)
 		}
 		at := snapshotAt{seq: r.seq, index: s.index, ordinal: r.ordinal, time: r.time}
 		if n := len(g.snapshots); n > 0 && g.snapshots[n-1].seq == at.seq {
@@ -253,7 +255,7 @@ func (g *grain) snapshot(s *shard, r *record) {
 		if g.state != nil {
 			var err error
 			if g.openWant, err = g.kind.AppendState([]byte{}, g.state); err != nil {
-				g.differs(s, r, "the fold cannot be encoded: %v", err)
+				g.differs(s, r, "cannot encode the replayed state: %v", err)
 				g.openWant = nil
 			}
 		}
@@ -266,14 +268,14 @@ func (g *grain) snapshot(s *shard, r *record) {
 	g.open = &part
 	g.chunks = append(g.chunks, r.payload...)
 	if part.chunk > part.chunks {
-		s.at(r, "chunk %d of %d", part.chunk, part.chunks)
+		s.at(r, "unexpected chunk %d of %d", part.chunk, part.chunks)
 	}
 	if part.chunk < part.chunks {
 		return
 	}
 	g.open = nil
 	if got := xxhash.Sum64(g.chunks); got != part.digest {
-		s.at(r, "digest of the snapshot is %016x, its bytes give %016x", part.digest, got)
+		s.at(r, "snapshot digest is %016x, but its bytes hash to %016x", part.digest, got)
 	}
 	replaced := g.replaced
 	if g.replaced = false; g.kind == nil {
@@ -282,7 +284,8 @@ func (g *grain) snapshot(s *shard, r *record) {
 	if g.openWant != nil {
 		s.v.report.Snapshots++
 		if !bytes.Equal(g.openWant, g.chunks) {
-			g.differs(s, r, "the snapshot at seq %d is not the fold before it: %s", r.seq, difference(g.chunks, g.openWant))
+			g.differs(s, r, "the snapshot at seq %d differs from the replayed state: %s", r.seq,
+				difference(g.chunks, g.openWant))
 		}
 	}
 	// from here on the snapshot counts, as it does for a node that loads it
@@ -304,5 +307,5 @@ func difference(got, want []byte) string {
 	for i < len(got) && i < len(want) && got[i] == want[i] {
 		i++
 	}
-	return fmt.Sprintf("%d bytes, the fold gives %d, they part at byte %d", len(got), len(want), i)
+	return fmt.Sprintf("%d bytes stored, %d bytes replayed, first difference at byte %d", len(got), len(want), i)
 }

@@ -37,18 +37,19 @@ func (s *shard) ran(r *record) {
 func (s *shard) raise(r *record) {
 	if r.kind == "" || len(r.key) != 0 || r.seq != 0 || r.logic == 0 {
 		if s.mine() {
-			s.at(r, "a logic change that does not name just a kind and a version")
+			s.at(r, "a logic change record must contain only a kind and a version")
 		}
 		return
 	}
 	for _, name := range sortedKeys(s.grains) {
 		if g := s.grains[name]; g.ref.Kind == r.kind && g.ranBy != 0 && g.ranBy < r.logic && !s.gaveAway(name) {
-			s.at(r, "the logic of kind %s changes to version %d, but %s has records of version %d that no snapshot covers", r.kind, r.logic, g.name, g.ranBy)
+			s.at(r, "kind %s changes to version %d, but %s has records of version %d that no snapshot covers", r.kind,
+				r.logic, g.name, g.ranBy)
 		}
 	}
 	v := s.versionsOf(r.kind)
 	if n := len(v.eras); s.mine() && n > 0 && v.eras[n-1].version > r.logic {
-		s.at(r, "the logic of kind %s changes to version %d behind records of version %d", r.kind, r.logic, v.eras[n-1].version)
+		s.at(r, "kind %s changes to version %d after records of version %d", r.kind, r.logic, v.eras[n-1].version)
 	}
 	v.cut = s.index
 	v.eras = slices.DeleteFunc(v.eras, func(e era) bool { return e.version < r.logic })
@@ -74,7 +75,7 @@ func (s *shard) compareLogic(k, rest []byte, c *cursor) {
 	}
 	want.met = true
 	if !s.cut && (got.cut != want.cut || !slices.Equal(got.eras, want.eras)) {
-		s.wrongKey(k, "says %v; the log up to the applied index %d gives %v", got, s.applied.index, *want)
+		s.wrongKey(k, "holds %v; the log up to the applied index %d implies %v", got, s.applied.index, *want)
 	}
 }
 

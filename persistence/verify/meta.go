@@ -30,7 +30,7 @@ func (s *shard) metaLog() error {
 	r := s.v.report
 	_, err := s.v.store.scan(s.v.ctx, logKey(s.id, 0), prefix(s.id, keyLog+1), func(k, value []byte) bool {
 		if len(k) != 17 {
-			s.wrongKey(k, "not the form of a log key")
+			s.wrongKey(k, "malformed log key")
 			return true
 		}
 		index := binary.BigEndian.Uint64(k[9:])
@@ -44,10 +44,10 @@ func (s *shard) metaLog() error {
 			return false
 		}
 		if f.term < s.term {
-			s.find(index, None, "", "Raft's term falls from %d to %d", s.term, f.term)
+			s.find(index, None, "", "the Raft term decreases from %d to %d", s.term, f.term)
 		}
 		if index == s.applied.index && f.term != s.applied.term {
-			s.find(0, None, "applied", "term is %d, the log has %d", s.applied.term, f.term)
+			s.find(0, None, "applied", "term is %d, but the log has %d", s.applied.term, f.term)
 		}
 		s.index, s.term = index, max(s.term, f.term)
 		r.Entries++
@@ -74,7 +74,7 @@ func (s *shard) metaKeys() error {
 	state := false
 	last, err := s.v.store.scan(s.v.ctx, prefix(s.id, 0)[:8], prefix(s.id+1, 0)[:8], func(k, value []byte) bool {
 		if len(k) < 9 {
-			s.wrongKey(k, "not the form of a key")
+			s.wrongKey(k, "malformed key")
 			return true
 		}
 		switch kind := k[8]; {
@@ -83,7 +83,7 @@ func (s *shard) metaKeys() error {
 		case kind != keyHard && kind != keyApplied && kind != keyMeta:
 			s.wrongKey(k, "the meta group has no such key")
 		case len(k) != 9:
-			s.wrongKey(k, "not the form of its type")
+			s.wrongKey(k, "malformed key for its type")
 		case kind == keyMeta:
 			state = true
 			s.metaState(k, value)
@@ -96,9 +96,9 @@ func (s *shard) metaKeys() error {
 	}
 	switch {
 	case err != nil:
-		s.find(0, None, "behind "+describeInShard(last), "cannot be read: %v", err)
+		s.find(0, None, "after "+describeInShard(last), "cannot be read: %v", err)
 	case state && !s.applied.there:
-		s.find(0, None, "meta", "there is a state, but nothing was applied")
+		s.find(0, None, "meta", "a state is stored, but no entry was applied")
 	case !state && s.applied.there:
 		s.find(0, None, "meta", "is missing, though index %d was applied", s.applied.index)
 	}
@@ -110,26 +110,26 @@ func (s *shard) metaKeys() error {
 
 func (s *shard) metaState(k, value []byte) {
 	if len(value) < 8 {
-		s.wrongKey(k, "%d bytes are too few", len(value))
+		s.wrongKey(k, "truncated to %d bytes", len(value))
 		return
 	}
 	state, stored := value[:len(value)-8], binary.LittleEndian.Uint64(value[len(value)-8:])
 	if got := xxhash.Sum64(state); got != stored {
-		s.wrongKey(k, "the digest of the state is %016x, stored is %016x", got, stored)
+		s.wrongKey(k, "the digest of the state is %016x, expected %016x", got, stored)
 	} else if s.applied.there && !s.applied.unreadable && s.applied.digest != stored {
-		s.find(0, None, "applied", "digest is %016x, that of the state is %016x", s.applied.digest, stored)
+		s.find(0, None, "applied", "digest is %016x, but the state has %016x", s.applied.digest, stored)
 	}
 }
 
 // quarantine checks a key that says that a replica must not be opened any more.
 func (v *verifier) quarantine(k, value []byte) {
 	c := &cursor{rest: value}
-	how := c.number("how it ended")
+	how := c.number("replica status")
 	if c.err == nil && (how == 0 || how > 2) {
-		c.fail("it ended in way %d: written by a later version", how)
+		c.fail("replica status %d: written by a later version", how)
 	}
 	if c.err == nil && binary.BigEndian.Uint64(k[17:]) == 0 {
-		c.fail("replica 0")
+		c.fail("replica id is 0")
 	}
 	if c.err != nil {
 		v.find(Finding{Ordinal: None, Key: describeKey(k), What: c.err.Error()})

@@ -39,7 +39,7 @@ func (s *shard) reminders(r *record, grain string) {
 	case r.timer != 0:
 		s.fired(r, grain)
 	case r.kindOf == timer:
-		s.at(r, "a timer record without the id of a reminder")
+		s.at(r, "timer record has no reminder id")
 	}
 	for i := range r.effects {
 		e := &r.effects[i]
@@ -47,7 +47,7 @@ func (s *shard) reminders(r *record, grain string) {
 		switch e.kindOf {
 		case remind:
 			if s.pending[name] != nil {
-				s.at(r, "effect %d sets reminder %d, which is pending", i, e.timer)
+				s.at(r, "effect %d sets reminder %d, which is already pending", i, e.timer)
 			}
 			if e.timer == 0 || e.due < uint64(r.time) {
 				s.at(r, "effect %d sets reminder %d, due at %d, before the time of the record", i, e.timer, e.due)
@@ -67,20 +67,20 @@ func (s *shard) fired(r *record, grain string) {
 		s.at(r, "reminder %d fires in a record of type %s", r.timer, recordNames[r.kindOf])
 	}
 	if r.sequence != 0 || r.sender.kind != "" || len(r.id) > 0 {
-		s.at(r, "reminder %d fires, and the event has another origin as well", r.timer)
+		s.at(r, "reminder %d fires, but the event also has another origin", r.timer)
 	}
 	name := timerName(grain, r.timer)
 	p := s.pending[name]
 	switch {
 	case p == nil:
 		if !s.cut {
-			s.at(r, "reminder %d fires, which is not pending", r.timer)
+			s.at(r, "reminder %d fires but is not pending", r.timer)
 		}
 		return
 	case uint64(r.time) < p.due:
 		s.at(r, "reminder %d fires %d µs early", r.timer, p.due-uint64(r.time))
 	case p.body != bodyHash(r.event, r.payload):
-		s.at(r, "reminder %d fires with another event than the one it was set with by %v", r.timer, p.at)
+		s.at(r, "reminder %d fires with a different event from the one set by %v", r.timer, p.at)
 	}
 	if p.every == 0 {
 		delete(s.pending, name)
@@ -98,7 +98,7 @@ func (s *shard) fired(r *record, grain string) {
 func (s *shard) compareTimer(k, rest []byte, c *cursor) {
 	form := func() {
 		if s.mine() {
-			s.wrongKey(k, "not the form of a timer key")
+			s.wrongKey(k, "malformed timer key")
 		}
 	}
 	if len(rest) == 0 || rest[0] > timersByGrain {
@@ -134,13 +134,13 @@ func (s *shard) compareTimer(k, rest []byte, c *cursor) {
 	switch {
 	case p == nil:
 		if !s.cut {
-			s.wrongKey(k, "no such reminder is pending by the log up to the applied index %d", s.applied.index)
+			s.wrongKey(k, "the log up to the applied index %d has no such pending reminder", s.applied.index)
 		}
 		return
 	case due != p.due:
-		s.wrongKey(k, "due at %d; the log up to the applied index %d gives %d", due, s.applied.index, p.due)
+		s.wrongKey(k, "due at %d; the log up to the applied index %d implies %d", due, s.applied.index, p.due)
 	case family == timersByGrain && (every != p.every || at != p.at):
-		s.wrongKey(k, "every %d µs, set by %v; the log gives every %d µs, set by %v", every, at, p.every, p.at)
+		s.wrongKey(k, "every %d µs, set by %v; the log implies every %d µs, set by %v", every, at, p.every, p.at)
 	}
 	p.met[family] = true
 }
@@ -151,7 +151,8 @@ func (s *shard) missingTimers() {
 		p := s.pending[name]
 		for family, what := range [...]string{"timer by due time", "timer by grain"} {
 			if !p.met[family] {
-				s.find(0, None, what+" "+p.name(), "is missing, though the log up to the applied index %d gives it", s.applied.index)
+				s.find(0, None, what+" "+p.name(), "is missing, but the log up to the applied index %d requires it",
+					s.applied.index)
 			}
 		}
 	}

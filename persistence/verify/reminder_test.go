@@ -73,20 +73,25 @@ func TestReminders(t *testing.T) {
 		spoil func(w *world)
 		want  string
 	}{
-		{"fires twice", func(w *world) { w.fire("c1", 1, 0, false); w.flush(); w.fill() }, "counter/c1: reminder 1024 fires, which is not pending"},
-		{"fires although canceled", func(w *world) { w.fire("c3", 1, 0, false); w.flush(); w.fill() }, "counter/c3: reminder 1024 fires, which is not pending"},
+		{"fires twice", func(w *world) { w.fire("c1", 1, 0, false); w.flush(); w.fill() },
+			"counter/c1: reminder 1024 fires but is not pending"},
+		{"fires although canceled", func(w *world) { w.fire("c3", 1, 0, false); w.flush(); w.fill() },
+			"counter/c3: reminder 1024 fires but is not pending"},
 		{"fires early", func(w *world) { w.fire("c1", 2, 0, false); w.flush(); w.fill() }, "counter/c1: reminder 2048 fires 4"},
 		{"repeats early", func(w *world) { w.fire("c2", 1, 0, true); w.flush(); w.fill() }, "counter/c2: reminder 1024 fires"},
-		{"fires before it is set", func(w *world) { w.fire("c5", 1, 0, false); w.flush(); w.fill() }, "counter/c5: reminder 1024 fires, which is not pending"},
+		{"fires before it is set", func(w *world) { w.fire("c5", 1, 0, false); w.flush(); w.fill() },
+			"counter/c5: reminder 1024 fires but is not pending"},
 		{"fires with another event", func(w *world) {
 			w.now += 60_000_000
 			w.fire("c1", 2, 0, true)
 			w.flush()
 			w.fill()
-		}, "counter/c1: reminder 2048 fires with another event"},
-		{"a timer record without id", func(w *world) { _, r := w.counter("c1", 3); r.timer = 0 }, "counter/c1: a timer record without the id of a reminder"},
+		}, "counter/c1: reminder 2048 fires with a different event"},
+		{"a timer record without id", func(w *world) { _, r := w.counter("c1", 3); r.timer = 0 },
+			"counter/c1: timer record has no reminder id"},
 		{"an input with id", func(w *world) { _, r := w.counter("c1", 3); r.kindOf = input }, "counter/c1: reminder 1024 fires in a record of type input"},
-		{"an origin beside", func(w *world) { _, r := w.counter("c1", 3); r.id = []byte("x") }, "the event has another origin as well"},
+		{"an origin beside", func(w *world) { _, r := w.counter("c1", 3); r.id = []byte("x") },
+			"the event also has another origin"},
 		{"due before it is set", func(w *world) { _, r := w.counter("c1", 2); r.effects[0].due = 7 }, "effect 0 sets reminder 2048, due at 7, before"},
 		{"key missing by grain", func(w *world) { w.edit(func(k map[string][]byte) { delete(k, byGrain("c1", 2048)) }) },
 			"timer by grain counter/c1 reminder 2048: is missing"},
@@ -101,10 +106,10 @@ func TestReminders(t *testing.T) {
 		}, "timer by due time counter/c2 reminder 1024: is missing"},
 		{"key that should be gone", func(w *world) {
 			w.edit(func(k map[string][]byte) { k[byGrain("c1", 1024)] = uvs(nil, 1, 0, 2, 0, 0) })
-		}, "no such reminder is pending"},
+		}, "no such pending reminder"},
 		{"canceled key", func(w *world) {
 			w.edit(func(k map[string][]byte) { k[bkey(1, 0x0a, []byte{0}, big(5), name("c3", 1024))] = nil })
-		}, "no such reminder is pending"},
+		}, "no such pending reminder"},
 		{"another due time", func(w *world) {
 			w.edit(func(k map[string][]byte) { k[bkey(1, 0x0a, []byte{0}, big(5), name("c1", 2048))] = nil })
 		}, "due at 5; the log up to"},
@@ -119,7 +124,8 @@ func TestReminders(t *testing.T) {
 		{"another place", func(w *world) {
 			w.edit(func(k map[string][]byte) { v := k[byGrain("c1", 2048)]; v[len(v)-1]++ })
 		}, "set by effect 1 of"},
-		{"family", func(w *world) { w.edit(func(k map[string][]byte) { k[bkey(1, 0x0a, []byte{2, 1})] = nil }) }, "not the form of a timer key"},
+		{"family", func(w *world) { w.edit(func(k map[string][]byte) { k[bkey(1, 0x0a, []byte{2, 1})] = nil }) },
+			"malformed timer key"},
 		{"value by due time", func(w *world) {
 			w.edit(func(k map[string][]byte) {
 				for key := range k {
@@ -128,7 +134,7 @@ func TestReminders(t *testing.T) {
 					}
 				}
 			})
-		}, "1 bytes behind the last field"},
+		}, "1 bytes after the last field"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			w := reminding(t)

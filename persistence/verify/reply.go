@@ -77,7 +77,7 @@ func (s *shard) answer(r *record) {
 		return
 	}
 	if r.kind == "" || len(r.key) == 0 || r.event == "" {
-		s.at(r, "an answer without a grain or a type")
+		s.at(r, "reply record has no grain or no type")
 		return
 	}
 	grain := grainKey(r.tenant, r.kind, r.key)
@@ -85,12 +85,12 @@ func (s *shard) answer(r *record) {
 		s.at(r, "this grain belongs to shard %d", s.v.owner(grain))
 	}
 	if r.sender.kind == "" {
-		s.at(r, "an answer that nobody sent")
+		s.at(r, "reply record has no sender")
 	} else {
 		s.arrived(r)
 	}
 	if r.back != 0 || r.logic != 0 || len(r.effects)+len(r.reply) > 0 {
-		s.at(r, "an answer that looks like a turn")
+		s.at(r, "reply record has the fields of a turn")
 	}
 	x, k := &s.replies, askedKey(grain, r.seq)
 	asked, deferred := x.deferred[k]
@@ -98,12 +98,13 @@ func (s *shard) answer(r *record) {
 	switch {
 	case len(r.reason) > 0:
 		if deferred && !before && r.time-asked < s.window(r.kind) && !tooEarly(r) {
-			s.at(r, "an answer without effect (%s), though seq %d deferred its reply and was not answered before", printable(r.reason), r.seq)
+			s.at(r, "reply was ignored (%s), but seq %d deferred its reply and was still unanswered",
+				printable(r.reason), r.seq)
 		}
 	case before:
-		s.at(r, "seq %d is answered again; index %d record %d was the answer", r.seq, first.index, first.ordinal)
+		s.at(r, "duplicate reply to seq %d; the first is at index %d record %d", r.seq, first.index, first.ordinal)
 	case !deferred && !s.cut:
-		s.at(r, "an answer to seq %d, which did not defer its reply, or so long ago that nobody can ask for it", r.seq)
+		s.at(r, "reply to seq %d, which did not defer its reply or is older than the deduplication window", r.seq)
 	default:
 		if !deferred {
 			x.order = append(x.order, k)
@@ -134,7 +135,7 @@ func (s *shard) compareReply(k, rest []byte, c *cursor) {
 		return
 	}
 	if len(rest) < 8+9 || rest[len(rest)-9] != 0 {
-		s.wrongKey(k, "not the form of a reply key")
+		s.wrongKey(k, "malformed reply key")
 		return
 	}
 	if s.cut && index < s.first {
@@ -145,7 +146,7 @@ func (s *shard) compareReply(k, rest []byte, c *cursor) {
 	if !known || want.index != index || want.ordinal != ordinal {
 		var found bool
 		if want, found = s.answerAt(index, ordinal, asked); !found || known {
-			s.wrongKey(k, "record %d of index %d is not the answer that counts", ordinal, index)
+			s.wrongKey(k, "record %d of index %d is not the accepted reply", ordinal, index)
 			return
 		}
 	} else {
@@ -153,7 +154,7 @@ func (s *shard) compareReply(k, rest []byte, c *cursor) {
 		s.replies.answers[asked] = want
 	}
 	if b := uint64(want.time) / bucketMicros; bucket != b {
-		s.wrongKey(k, "is in bucket %d, the answer's time %d belongs to bucket %d", bucket, want.time, b)
+		s.wrongKey(k, "is in bucket %d, but the reply's time %d belongs to bucket %d", bucket, want.time, b)
 	}
 }
 

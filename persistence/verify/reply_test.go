@@ -123,9 +123,11 @@ func TestReplies(t *testing.T) {
 		{"one that came too early, it says", func(w *world) {
 			_, _, r := w.anAnswer(true)
 			r.reason = fmt.Appendf(nil, "the grain has %d records", r.seq)
-		}, "deferred its reply and was not answered before"},
-		{"a second answer that counts", func(w *world) { _, _, r := w.anAnswer(false); r.reason = nil }, "is answered again; index"},
-		{"a first one without effect", func(w *world) { _, _, r := w.anAnswer(true); r.reason = []byte("why") }, "deferred its reply and was not answered before"},
+		}, "deferred its reply and was still unanswered"},
+		{"a second answer that counts", func(w *world) { _, _, r := w.anAnswer(false); r.reason = nil },
+			"; the first is at index"},
+		{"a first one without effect", func(w *world) { _, _, r := w.anAnswer(true); r.reason = []byte("why") },
+			"deferred its reply and was still unanswered"},
 		{"to another event", func(w *world) { _, _, r := w.anAnswer(true); r.seq = 5 }, "answer"},
 		{"to an event that did not defer", func(w *world) {
 			_, _, r := w.find(func(_ *testShard, _ *testEntry, r *record) bool { return r.kindOf == answer && string(r.key) == "c1" })
@@ -135,25 +137,26 @@ func TestReplies(t *testing.T) {
 			_, _, r := w.anAnswer(true)
 			r.payload = binary.AppendUvarint(bytes.Clone(r.payload), 0x38)
 			r.payload = append(r.payload, 1)
-		}, "with another payload"},
-		{"of nobody", func(w *world) { _, _, r := w.anAnswer(true); r.sender, r.cause = sender{}, cause{} }, "an answer that nobody sent"},
+		}, "with a different payload"},
+		{"of nobody", func(w *world) { _, _, r := w.anAnswer(true); r.sender, r.cause = sender{}, cause{} },
+			"reply record has no sender"},
 		{"with effects", func(w *world) {
 			_, _, r := w.anAnswer(true)
 			r.effects = []effect{{kindOf: 5}}
 			r.digest = digestOf(r)
-		}, "looks like a turn"},
+		}, "has the fields of a turn"},
 		{"taken in twice", func(w *world) {
 			_, e, r := w.anAnswer(false)
 			twin := *r
 			twin.ordinal = uint32(len(e.records))
 			e.records = append(e.records, &twin)
-		}, "was taken in behind"},
+		}, "was received after"},
 		{"key missing", func(w *world) {
 			w.changeReply(func(keys map[string][]byte, key string) { delete(keys, key) })
-		}, "is missing, though the log up to"},
+		}, "is missing, but the log up to"},
 		{"key of another record", func(w *world) {
 			w.changeReply(func(keys map[string][]byte, key string) { keys[key] = uvs(nil, 2, 0) })
-		}, "is not the answer that counts"},
+		}, "is not the accepted reply"},
 		{"key in another bucket", func(w *world) {
 			w.changeReply(func(keys map[string][]byte, key string) {
 				k := []byte(key)
@@ -164,10 +167,10 @@ func TestReplies(t *testing.T) {
 		}, "belongs to bucket"},
 		{"key too short", func(w *world) {
 			w.after = append(w.after, func(keys map[string][]byte) { keys[bkey(2, 0x12, big(1))] = uvs(nil, 2, 0) })
-		}, "not the form of a reply key"},
+		}, "malformed reply key"},
 		{"key too long", func(w *world) {
 			w.changeReply(func(keys map[string][]byte, key string) { keys[key] = append(keys[key], 1) })
-		}, "1 bytes behind the last field"},
+		}, "1 bytes after the last field"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			w := asked(t)

@@ -145,7 +145,8 @@ func (x *sends) sent(s *shard, r *record) {
 func (x *sends) taken(s *shard, r *record, m mark) {
 	sender := grainKey(r.tenant, r.sender.kind, r.sender.key)
 	if !s.v.owned(sender, r.sender.shard, m.index) {
-		s.at(r, "was sent by %s in shard %d, which belongs to shard %d", grainName(r.tenant, r.sender.kind, r.sender.key), r.sender.shard, s.v.owner(sender))
+		s.at(r, "was sent by %s from shard %d, but that grain belongs to shard %d",
+			grainName(r.tenant, r.sender.kind, r.sender.key), r.sender.shard, s.v.owner(sender))
 	}
 	t := x.of(pair{r.sender.shard, s.v.owner(grainKey(r.tenant, r.kind, r.key))})
 	t.taken.add(arrival(r, m))
@@ -182,7 +183,9 @@ func (v *verifier) reconcile() error {
 			continue
 		}
 		if readings++; known && readings > maxCloseReadings {
-			v.find(Finding{Shard: p.from, Ordinal: None, What: fmt.Sprintf("its sends to shard %d are not what was taken in there (%d sent, %d taken in)", p.to, t.sent.count, t.taken.count)})
+			v.find(Finding{Shard: p.from, Ordinal: None,
+				What: fmt.Sprintf("sends to shard %d differ from what it received (%d sent, %d received)", p.to,
+					t.sent.count, t.taken.count)})
 			continue
 		}
 		if err := v.reconcileClosely(p, t.last); err != nil {
@@ -220,7 +223,8 @@ func (v *verifier) pending(p pair, n uint64, first mark) {
 	v.report.SendsPending += n
 	if n > 0 && first.index <= cursor {
 		v.find(Finding{Shard: p.from, Index: first.index, Ordinal: int(first.ordinal), Key: fmt.Sprintf("effect %d", first.effect),
-			What: fmt.Sprintf("was not taken in by shard %d, though the outbox says that all up to index %d were", p.to, cursor)})
+			What: fmt.Sprintf("was not received by shard %d, "+
+				"but the outbox marks all sends up to index %d as delivered", p.to, cursor)})
 	}
 }
 
@@ -262,22 +266,23 @@ func (v *verifier) reconcileClosely(p pair, last mark) error {
 					first = d.mark
 				}
 			case !ok:
-				wrong("effect %d, to %s, was never taken in by shard %d, though later ones were", d.effect, grainName(r.tenant, e.kind, e.key), p.to)
+				wrong("effect %d, to %s, was never received by shard %d, though later ones were", d.effect,
+					grainName(r.tenant, e.kind, e.key), p.to)
 			case a.print != d.print:
-				what := "with another payload, sender or trace"
+				what := "with a different payload, sender or trace"
 				switch to := grainName(r.tenant, e.kind, e.key); {
 				case a.grain != to:
-					what = "to " + a.grain
+					what = "addressed to " + a.grain
 				case a.r.event != e.event:
-					what = "a " + printable([]byte(a.r.event))
+					what = "as a " + printable([]byte(a.r.event))
 				case a.r.cause.lineage != s.lineageOf(s.index):
 					what = fmt.Sprintf("from lineage %d", a.r.cause.lineage)
 				case a.r.hops != r.hops+1:
 					what = fmt.Sprintf("after %d hops", a.r.hops)
 				case a.r.eventTime != eventTimeOf(r):
-					what = fmt.Sprintf("of event time %d", a.r.eventTime)
+					what = fmt.Sprintf("with event time %d", a.r.eventTime)
 				}
-				wrong("effect %d, a %s to %s, is not what shard %d took in at index %d record %d: there it is %s",
+				wrong("effect %d, a %s to %s, differs from what shard %d received at index %d record %d: it arrived %s",
 					d.effect, printable([]byte(e.event)), grainName(r.tenant, e.kind, e.key), p.to, a.index, a.ordinal, what)
 			default:
 				v.report.SendsMatched++
@@ -292,7 +297,7 @@ func (v *verifier) reconcileClosely(p pair, last mark) error {
 	for _, m := range marks {
 		a := in[m]
 		v.find(Finding{Shard: p.to, Index: a.index, Ordinal: int(a.ordinal), Key: a.grain,
-			What: fmt.Sprintf("was taken in as %v of shard %d, which sent no such event", m, p.from)})
+			What: fmt.Sprintf("was received as %v of shard %d, which sent no such event", m, p.from)})
 	}
 	v.pending(p, pending, first)
 	return nil
@@ -330,7 +335,7 @@ func (v *verifier) records(id uint64, fn func(*shard, *record)) error {
 		return v.ctx.Err()
 	}
 	if err != nil {
-		v.find(Finding{Shard: id, Ordinal: None, What: fmt.Sprintf("the log cannot be read a second time: %v", err)})
+		v.find(Finding{Shard: id, Ordinal: None, What: fmt.Sprintf("cannot reread the log: %v", err)})
 	}
 	return nil
 }

@@ -137,7 +137,8 @@ func (v *verifier) shard(id, of uint64) error {
 		return v.ctx.Err()
 	}
 	if err != nil {
-		v.find(Finding{Shard: id, Ordinal: None, Key: "behind " + describeKey(last), What: fmt.Sprintf("the heads cannot be read: %v", err)})
+		v.find(Finding{Shard: id, Ordinal: None, Key: "after " + describeKey(last),
+			What: fmt.Sprintf("the heads cannot be read: %v", err)})
 	}
 	parts := 1 + heads/uint64(v.o.MaxGrains)
 	for part := range parts {
@@ -228,7 +229,7 @@ func (s *shard) log() error {
 	_, err := s.v.store.scan(s.v.ctx, logKey(s.id, 0), prefix(s.id, keyLog+1), func(k, value []byte) bool {
 		if len(k) != 17 {
 			if s.mine() {
-				s.wrongKey(k, "not the form of a log key")
+				s.wrongKey(k, "malformed log key")
 			}
 			return true
 		}
@@ -270,7 +271,7 @@ func (s *shard) unreadable(err error) {
 			break
 		}
 	}
-	where := fmt.Sprintf("the log behind index %d", from-1)
+	where := fmt.Sprintf("the log after index %d", from-1)
 	if to == from {
 		where = "this entry"
 	} else if to > from {
@@ -302,7 +303,7 @@ func (s *shard) entry(index uint64, value []byte) error {
 	if s.mine() {
 		r.Entries++
 		if f.term < s.term {
-			s.find(index, None, "", "Raft's term falls from %d to %d", s.term, f.term)
+			s.find(index, None, "", "the Raft term decreases from %d to %d", s.term, f.term)
 		}
 	}
 	s.index, s.term = index, max(s.term, f.term)
@@ -352,7 +353,8 @@ func (s *shard) firstData(h header) {
 	}
 	if h.index == s.index && h.lineage != s.lineageOf(s.index) && len(s.descent.lineages) == 0 {
 		if s.mine() {
-			s.find(s.index, None, "applied", "the lineage is %d, that of the first data entry is %d", s.applied.lineage, h.lineage)
+			s.find(s.index, None, "applied", "the lineage is %d, but the first data entry has %d", s.applied.lineage,
+				h.lineage)
 		}
 		s.applied.lineage = h.lineage
 	}
@@ -363,10 +365,10 @@ func (s *shard) record(r *record) {
 	if s.mine() {
 		s.v.report.Records[recordNames[r.kindOf]]++
 		if r.time < s.lastTime {
-			s.at(r, "journal time runs back from %d to %d µs", s.lastTime, r.time)
+			s.at(r, "journal time decreases from %d to %d µs", s.lastTime, r.time)
 		}
 		if got := r.outcome(); got != r.digest {
-			s.at(r, "digest of the outcome is %016x, its effects and reply give %016x", r.digest, got)
+			s.at(r, "outcome digest is %016x, but the effects and reply hash to %016x", r.digest, got)
 		}
 	}
 	s.lastTime = max(s.lastTime, r.time)
@@ -389,7 +391,7 @@ func (s *shard) record(r *record) {
 		return
 	case tombstone, compaction:
 		if s.mine() {
-			s.at(r, "a %s record: nothing writes these yet, and what it means cannot be checked", recordNames[r.kindOf])
+			s.at(r, "cannot check a %s record: this version never writes that type", recordNames[r.kindOf])
 		}
 		if r.kind == "" || len(r.key) == 0 {
 			return
@@ -397,7 +399,7 @@ func (s *shard) record(r *record) {
 	}
 	if r.kind == "" || len(r.key) == 0 {
 		if s.mine() {
-			s.at(r, "a record without a grain")
+			s.at(r, "record has no grain")
 		}
 		return
 	}
@@ -443,13 +445,13 @@ func (s *shard) origin(r *record, grain string) {
 	case r.sequence != 0:
 		p := s.producer(r.producer)
 		if r.producer == "" {
-			s.at(r, "a sequence without a producer")
+			s.at(r, "record has a sequence but no producer")
 		}
 		if r.sequence <= p.watermark {
 			s.at(r, "sequence %d of producer %s follows %d", r.sequence, printable([]byte(r.producer)), p.watermark)
 		}
 		if r.epoch < p.epoch {
-			s.at(r, "epoch of producer %s falls from %d to %d", printable([]byte(r.producer)), p.epoch, r.epoch)
+			s.at(r, "epoch of producer %s decreases from %d to %d", printable([]byte(r.producer)), p.epoch, r.epoch)
 		}
 		p.epoch, p.watermark, p.time = max(p.epoch, r.epoch), r.sequence, r.time
 		if n := len(p.runs); n > 0 && p.runs[n-1].index == s.index {
@@ -471,7 +473,7 @@ func (s *shard) origin(r *record, grain string) {
 func (s *shard) arrived(r *record) {
 	m := mark{r.cause.index, r.cause.ordinal, r.sender.effect}
 	if last := s.inbox[r.cause.lineage]; last != nil && !last.less(m) {
-		s.at(r, "%v of lineage %d was taken in behind %v", m, r.cause.lineage, *last)
+		s.at(r, "%v of lineage %d was received after %v", m, r.cause.lineage, *last)
 	}
 	s.inbox[r.cause.lineage] = &m
 	if !s.copied() {
@@ -493,19 +495,19 @@ func (s *shard) session(r *record) {
 		return
 	}
 	if r.producer == "" {
-		s.at(r, "a session without a producer")
+		s.at(r, "session record has no producer")
 		return
 	}
 	p := s.producer(r.producer)
 	if r.epoch < p.epoch {
-		s.at(r, "epoch of producer %s falls from %d to %d", printable([]byte(r.producer)), p.epoch, r.epoch)
+		s.at(r, "epoch of producer %s decreases from %d to %d", printable([]byte(r.producer)), p.epoch, r.epoch)
 	}
 	p.epoch, p.time = max(p.epoch, r.epoch), r.time
 }
 
 func (s *shard) expiry(r *record) {
 	if s.mine() && s.producers[r.producer] == nil && !s.cut {
-		s.at(r, "producer %s expires, but nothing is known of it", printable([]byte(r.producer)))
+		s.at(r, "expiry of unknown producer %s", printable([]byte(r.producer)))
 	}
 	delete(s.producers, r.producer)
 }
@@ -530,7 +532,8 @@ func (s *shard) eventID(r *record, grain string) {
 	hash := idHash(grain, r.source, r.id)
 	k := knownID{index: s.index, ordinal: r.ordinal, time: r.time, window: s.window(r.kind), body: bodyHash(r.event, r.payload)}
 	if old, ok := s.ids[hash]; ok && r.time-old.time < k.window {
-		s.at(r, "id %s of source %s is that of index %d record %d, and still remembered", printable(r.id), printable([]byte(r.source)), old.index, old.ordinal)
+		s.at(r, "id %s of source %s duplicates index %d record %d within the deduplication window", printable(r.id),
+			printable([]byte(r.source)), old.index, old.ordinal)
 	}
 	s.ids[hash] = k
 	s.idOrder = append(s.idOrder, hash)
@@ -567,7 +570,7 @@ func (s *shard) readApplied() {
 	conf := &raftpb.ConfState{}
 	if c.err == nil {
 		if err := proto.Unmarshal(c.rest, conf); err != nil {
-			c.fail("the configuration is not readable: %v", err)
+			c.fail("cannot decode the configuration: %v", err)
 		} else if len(conf.GetVoters()) == 0 {
 			c.fail("the configuration has no voters")
 		}
@@ -594,7 +597,7 @@ func (s *shard) value(kind byte) (*cursor, bool) {
 // whole reports a value that is not of its form.
 func (s *shard) whole(c *cursor, key string) {
 	if c.err == nil && len(c.rest) != 0 {
-		c.fail("%d bytes behind the last field", len(c.rest))
+		c.fail("%d bytes after the last field", len(c.rest))
 	}
 	if c.err != nil && s.mine() {
 		s.find(0, None, key, "%v", c.err)

@@ -28,12 +28,12 @@ func readDescent(c *cursor) (d descent) {
 	c.times("lineages", func() {
 		h := half{shard: c.number("lineage"), index: c.number("last index of a lineage")}
 		if h.index <= before {
-			c.fail("lineage %d ends at index %d, behind one that ends at %d", h.shard, h.index, before)
+			c.fail("lineage %d ends at index %d, after one that ends at %d", h.shard, h.index, before)
 		}
 		before = h.index
 		d.lineages = append(d.lineages, h)
 	})
-	d.first, d.last, d.gave, d.there = c.fixed("first hash"), c.fixed("last hash"), c.number("newest shard made of it"), true
+	d.first, d.last, d.gave, d.there = c.fixed("first hash"), c.fixed("last hash"), c.number("newest child shard"), true
 	return d
 }
 
@@ -43,7 +43,7 @@ func (s *shard) readDescent() {
 	if c, there := s.value(keyDescent); there {
 		s.descent = readDescent(c)
 		if c.err == nil && len(c.rest) != 0 {
-			c.fail("%d bytes behind the last field", len(c.rest))
+			c.fail("%d bytes after the last field", len(c.rest))
 		}
 		s.descent.there = true
 		if c.err != nil {
@@ -178,12 +178,13 @@ func (s *shard) split(r *record) {
 	to, first, middle, last := c.number("new shard"), c.fixed("first hash"), c.fixed("first hash of the new shard"), c.fixed("last hash")
 	switch {
 	case c.err != nil || len(c.rest) != 0 || middle <= first || middle > last:
-		s.at(r, "a split without two halves")
+		s.at(r, "the split record does not define two halves")
 		return
 	case r.ordinal != 0 || r.kind != "":
-		s.at(r, "a split that is not alone in its entry, or has a grain")
+		s.at(r, "the split record is not alone in its entry, or names a grain")
 	case s.divided && (first != s.first0 || last != s.last0):
-		s.at(r, "it is split as if it had the hashes from %016x to %016x, and has those from %016x to %016x", first, last, s.first0, s.last0)
+		s.at(r, "the split record expects hash range %016x to %016x, but the shard has %016x to %016x", first, last,
+			s.first0, s.last0)
 	}
 	s.divided = true
 	if s.lineageOf(s.index+1) == to {
@@ -203,9 +204,11 @@ func (s *shard) compareDescent(k []byte, c *cursor) {
 	case !s.divided:
 		s.wrongKey(k, "the log up to the applied index %d has no split", s.applied.index)
 	case d.first != s.first0 || d.last != s.last0:
-		s.wrongKey(k, "hashes from %016x to %016x; the log up to the applied index %d gives %016x to %016x", d.first, d.last, s.applied.index, s.first0, s.last0)
+		s.wrongKey(k, "hashes from %016x to %016x; the log up to the applied index %d implies %016x to %016x", d.first,
+			d.last, s.applied.index, s.first0, s.last0)
 	case d.gave != s.gave0:
-		s.wrongKey(k, "the newest shard made of it is %d; the log up to the applied index %d gives %d", d.gave, s.applied.index, s.gave0)
+		s.wrongKey(k, "the newest child shard is %d; the log up to the applied index %d implies %d", d.gave,
+			s.applied.index, s.gave0)
 	}
 }
 

@@ -36,7 +36,7 @@ func (s *shard) loadStates() error {
 		return s.v.ctx.Err()
 	}
 	if err != nil && s.mine() {
-		s.find(0, None, "behind "+describeKey(last), "the states cannot be read: %v", err)
+		s.find(0, None, "after "+describeKey(last), "the states cannot be read: %v", err)
 	}
 	return nil
 }
@@ -58,7 +58,7 @@ func readState(c *cursor) (*stored, error) {
 	_, _ = whole.Write(c.rest[:n])
 	_, _ = whole.Write(binary.LittleEndian.AppendUint64(nil, st.seq))
 	if got, want := whole.Sum64(), binary.LittleEndian.Uint64(c.rest[n:]); got != want {
-		return nil, fmt.Errorf("the digest of the state is %016x, stored is %016x", got, want)
+		return nil, fmt.Errorf("the digest of the state is %016x, expected %016x", got, want)
 	}
 	c.rest = nil
 	return st, nil
@@ -69,12 +69,13 @@ func readState(c *cursor) (*stored, error) {
 func (s *shard) compareInline(k []byte, seq uint64, st *stored, g *grain) {
 	switch {
 	case st.seq != seq:
-		s.wrongKey(k, "the state in it is of seq %d, the head of seq %d", st.seq, seq)
+		s.wrongKey(k, "the inline state is at seq %d, but the head is at seq %d", st.seq, seq)
 		return
 	case g == nil || st.seq != g.seq:
 		return // the head is wrong, and said to be
 	case !s.cut && !st.names(g.snapshots):
-		s.wrongKey(k, "the state in it names the snapshot at seq %d, index %d, record %d, which is not there, or not below its own seq %d",
+		s.wrongKey(k, "the inline state refers to the snapshot at seq %d, index %d, record %d, "+
+			"which is missing or not before its own seq %d",
 			st.snap.seq, st.snap.index, st.snap.ordinal, st.seq)
 	}
 	if g.state == nil {
@@ -82,10 +83,10 @@ func (s *shard) compareInline(k []byte, seq uint64, st *stored, g *grain) {
 	}
 	state, err := g.kind.AppendState(nil, g.state)
 	if err != nil {
-		s.wrongKey(k, "the fold cannot be encoded: %v", err)
+		s.wrongKey(k, "cannot encode the replayed state: %v", err)
 	} else if xxhash.Sum64(state) != st.sum {
 		g.hold(Finding{Shard: s.id, Ordinal: None, Key: describeInShard(k),
-			What: fmt.Sprintf("the state in it is not the fold of the records up to seq %d", st.seq)})
+			What: fmt.Sprintf("the inline state differs from the replay of the records up to seq %d", st.seq)})
 	}
 }
 
@@ -101,9 +102,9 @@ func (s *shard) compareState(name string, g *grain, r *record) {
 	}
 	state, err := g.kind.AppendState(nil, g.state)
 	if err != nil {
-		g.differs(s, r, "the fold cannot be encoded: %v", err)
+		g.differs(s, r, "cannot encode the replayed state: %v", err)
 	} else if xxhash.Sum64(state) != st.sum {
-		g.differs(s, r, "the stored state of %s at seq %d is not the fold of its records", g.name, st.seq)
+		g.differs(s, r, "the stored state of %s at seq %d differs from the replay of its records", g.name, st.seq)
 	}
 }
 
@@ -120,7 +121,8 @@ func (s *shard) compareStates() {
 		case g == nil || !st.met:
 			wrong("its record, seq %d, is not in the log up to the applied index %d", st.seq, s.applied.index)
 		case !st.names(g.snapshots):
-			wrong("it names the snapshot at seq %d, index %d, record %d, which is not there, or not below its own seq %d", st.snap.seq, st.snap.index, st.snap.ordinal, st.seq)
+			wrong("refers to the snapshot at seq %d, index %d, record %d, "+
+				"which is missing or not before its own seq %d", st.snap.seq, st.snap.index, st.snap.ordinal, st.seq)
 		}
 	}
 }

@@ -213,12 +213,16 @@ func (id *identity) wrong() (what []string) {
 		}
 	}
 	say(id.NodeID == 0 && id.BootEpoch == 0, "node id is 0")
-	say(id.NodeID == 0 && id.ClusterID != 0, "it belongs to a cluster, but has no node id")
+	say(id.NodeID == 0 && id.ClusterID != 0, "the store belongs to a cluster but has no node id")
 	say(id.NodeID > math.MaxUint32, "node id %d is too large", id.NodeID)
-	say(id.StoreID != "" && !storeID.MatchString(id.StoreID), "store id %s is not of 32 hexadecimal digits", printable([]byte(id.StoreID)))
-	say(id.BirthVote != "" && !storeID.MatchString(id.BirthVote), "the birth vote %s is not a store id", printable([]byte(id.BirthVote)))
-	say((id.ClusterID == 0) != (id.ClusterName == ""), "cluster %016x is called %s", id.ClusterID, printable([]byte(id.ClusterName)))
-	say(len(id.Peers) > 64, "%d peers: at most 64 are remembered", len(id.Peers))
+	say(id.StoreID != "" && !storeID.MatchString(id.StoreID), "store id %s is not 32 hexadecimal digits",
+		printable([]byte(id.StoreID)))
+	say(id.BirthVote != "" && !storeID.MatchString(id.BirthVote), "the bootstrap vote %s is not a store id",
+		printable([]byte(id.BirthVote)))
+	say((id.ClusterID == 0) != (id.ClusterName == ""),
+		"cluster id %016x and name %s must both be set or both be empty", id.ClusterID,
+		printable([]byte(id.ClusterName)))
+	say(len(id.Peers) > 64, "%d peers: at most 64 can be stored", len(id.Peers))
 	return what
 }
 
@@ -235,12 +239,12 @@ func (v *verifier) identity() (uint64, error) {
 			return true
 		}
 		if len(k) != 9 || k[8] != keyNode {
-			v.find(Finding{Ordinal: None, Key: describeKey(k), What: "the node's own keys have no such key"})
+			v.find(Finding{Ordinal: None, Key: describeKey(k), What: "unknown node-level key"})
 			return true
 		}
 		found = true
 		if err := json.Unmarshal(val, &id); err != nil {
-			wrong("not readable: %v", err)
+			wrong("cannot be decoded: %v", err)
 			known = false
 		}
 		return true
@@ -252,7 +256,7 @@ func (v *verifier) identity() (uint64, error) {
 	case err != nil:
 		wrong("cannot be read: %v", err)
 	case !found:
-		wrong("is missing: this store was not made by Granary, or not to the end")
+		wrong("is missing: this store was not created by Granary, or its creation was interrupted")
 	case !known:
 	case id.Format != 1 && id.Format != 2:
 		wrong("format %d: written by a later version", id.Format)
@@ -263,10 +267,10 @@ func (v *verifier) identity() (uint64, error) {
 			wrong("%s", what)
 		}
 		if id.GoArch != runtime.GOARCH {
-			wrong("written on %s; turns that are run again on %s may round floats differently", id.GoArch, runtime.GOARCH)
+			wrong("written on %s; replay on %s may round floats differently", id.GoArch, runtime.GOARCH)
 		}
 		if (id.SplitOff > 0) != (id.Format == 2) {
-			wrong("format %d, with %d shards made by splits", id.Format, id.SplitOff)
+			wrong("format %d is inconsistent with %d shards created by splits", id.Format, id.SplitOff)
 		}
 		v.findHalves(id.Shards, id.Shards+id.SplitOff)
 		v.report.NodeID, v.report.Shards = id.NodeID, id.Shards+uint64(len(v.halves))
@@ -280,11 +284,13 @@ func (v *verifier) identity() (uint64, error) {
 func (v *verifier) strayShards(n uint64) {
 	for _, gap := range [][2][]byte{{prefix(n+1, 0), prefix(metaShard, 0)[:8]}, {prefix(metaShard+1, 0)[:8], nil}} {
 		last, err := v.store.scan(v.ctx, gap[0], gap[1], func(k, _ []byte) bool {
-			v.find(Finding{Ordinal: None, Key: describeKey(k), What: fmt.Sprintf("a key of a shard that is not there: the store has %d", n)})
+			v.find(Finding{Ordinal: None, Key: describeKey(k),
+				What: fmt.Sprintf("key of a nonexistent shard: the store has %d", n)})
 			return v.report.Total < uint64(v.o.MaxFindings)
 		})
 		if err != nil && v.ctx.Err() == nil {
-			v.find(Finding{Ordinal: None, Key: "behind " + describeKey(last), What: fmt.Sprintf("cannot be read: %v", err)})
+			v.find(Finding{Ordinal: None, Key: "after " + describeKey(last),
+				What: fmt.Sprintf("cannot be read: %v", err)})
 		}
 	}
 }

@@ -83,9 +83,10 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	lock, err := pebble.LockDirectory(o.Dir, o.FS)
 	if err != nil {
 		if errors.Is(err, fs.ErrPermission) || strings.Contains(err.Error(), "read-only") {
-			return nil, fmt.Errorf("data folder %s cannot be locked against a node that starts meanwhile: %w", o.Dir, err)
+			return nil, fmt.Errorf("data directory %s cannot be locked to keep a node from starting during the "+
+				"check: %w", o.Dir, err)
 		}
-		return nil, fmt.Errorf("data folder %s is in use by another process; stop the node first: %w", o.Dir, err)
+		return nil, fmt.Errorf("data directory %s is in use by another process; stop the node first: %w", o.Dir, err)
 	}
 	defer lock.Close()
 
@@ -98,19 +99,20 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 // look tells what the folder is, before anything in it is touched.
 func look(o Options) error {
 	if info, err := o.FS.Stat(o.Dir); err != nil {
-		return fmt.Errorf("data folder %s cannot be read: %w", o.Dir, err)
+		return fmt.Errorf("data directory %s cannot be read: %w", o.Dir, err)
 	} else if !info.IsDir() {
-		return fmt.Errorf("%s is not a folder", o.Dir)
+		return fmt.Errorf("%s is not a directory", o.Dir)
 	}
 	d, err := pebble.Peek(o.Dir, o.FS)
 	if err != nil {
-		return fmt.Errorf("data folder %s cannot be read: %w", o.Dir, err)
+		return fmt.Errorf("data directory %s cannot be read: %w", o.Dir, err)
 	}
 	if names, _ := o.FS.List(o.Dir); !d.Exists && !datadir.Exists(names) { // Peek has just listed it
-		return fmt.Errorf("%s is not a data folder of Granary: it holds no store", o.Dir)
+		return fmt.Errorf("%s is not a Granary data directory: it holds no store", o.Dir)
 	}
 	if d.FormatMajorVersion > datadir.PebbleFormat {
-		return fmt.Errorf("data folder %s was written by a later version of Granary (store format %d)", o.Dir, d.FormatMajorVersion)
+		return fmt.Errorf("data directory %s was written by a later version of Granary (store format %d)", o.Dir,
+			d.FormatMajorVersion)
 	}
 	return nil
 }

@@ -152,7 +152,7 @@ func TestOutstanding(t *testing.T) {
 		// the outbox must not say that they were taken in
 		s := w.shardOf("counter", "c")
 		s.cursor = uint64(len(s.entries))
-		if r := w.check(nil); !strings.Contains(fmt.Sprint(r.Findings), "though the outbox says") {
+		if r := w.check(nil); !strings.Contains(fmt.Sprint(r.Findings), "but the outbox marks") {
 			t.Errorf("%d pending below the outbox cursor: %v", many, r.Findings)
 		}
 	}
@@ -219,7 +219,7 @@ func TestIDWindow(t *testing.T) {
 			}
 		}
 	})
-	if r := w.check(nil); r.OK() || !strings.Contains(fmt.Sprint(r.Findings), "is missing, though the log") {
+	if r := w.check(nil); r.OK() || !strings.Contains(fmt.Sprint(r.Findings), "is missing, but the log") {
 		t.Errorf("ids were dropped too early: %v", r.Findings)
 	}
 	// one that is over, with a wrong body
@@ -231,7 +231,8 @@ func TestIDWindow(t *testing.T) {
 			}
 		}
 	}}
-	if r := w.check(nil); r.Total != 1 || !strings.Contains(r.Findings[0].String(), "the log gives index 2, record 0") {
+	if r := w.check(nil); r.Total != 1 ||
+		!strings.Contains(r.Findings[0].String(), "the log implies index 2, record 0") {
 		t.Errorf("an old id is wrong: %v", r.Findings)
 	}
 }
@@ -252,7 +253,8 @@ func TestRemovedHistory(t *testing.T) {
 	})
 	r := w.check(nil)
 	none(t, r)
-	if r.Unrun["earlier records were removed and no snapshot came yet"] == 0 || r.Snapshots == 0 || r.Turns == 0 {
+	if r.Unrun["earlier records were removed and no snapshot has followed yet"] == 0 || r.Snapshots == 0 ||
+		r.Turns == 0 {
 		t.Errorf("%+v", r)
 	}
 	_, _, rec := w.counterAt(12)
@@ -276,7 +278,8 @@ func TestOtherLogic(t *testing.T) {
 	}
 	r := w.check(nil)
 	none(t, r)
-	if r.Turns != 1 || r.Unrun["kind counter ran with logic version 2, the catalog has 1"] != 3 || r.Unrun["kind stranger is not in the catalog"] != 1 || r.UnrunGrains != 2 {
+	if r.Turns != 1 || r.Unrun["kind counter ran with version 2, but the catalog has version 1"] != 3 ||
+		r.Unrun["kind stranger is not in the catalog"] != 1 || r.UnrunGrains != 2 {
 		t.Errorf("%d turns, unrun %v in %d grains", r.Turns, r.Unrun, r.UnrunGrains)
 	}
 }
@@ -315,7 +318,8 @@ func TestVersions(t *testing.T) {
 	}
 	r = w.check(func(o *Options) { o.Catalog = raisedCatalog(t) })
 	none(t, r)
-	if r.Turns != 4 || r.Unrun["kind counter ran with logic version 1, the catalog has 2"] != 3 || r.UnrunGrains != 2 {
+	if r.Turns != 4 || r.Unrun["kind counter ran with version 1, but the catalog has version 2"] != 3 ||
+		r.UnrunGrains != 2 {
 		t.Errorf("without version 1: %+v", r)
 	}
 	for want, spoil := range map[string]func(w *world, change *record){
@@ -397,7 +401,7 @@ func TestRefusedFolders(t *testing.T) {
 	if got := run(dir+"/none", nil); !strings.Contains(got, "cannot be read") {
 		t.Error(got)
 	}
-	if got := run(dir, nil); !strings.Contains(got, "is not a data folder of Granary") {
+	if got := run(dir, nil); !strings.Contains(got, "is not a Granary data directory") {
 		t.Error(got)
 	}
 	if names, err := os.ReadDir(dir); err != nil || len(names) > 0 {
@@ -406,7 +410,7 @@ func TestRefusedFolders(t *testing.T) {
 	if err := os.WriteFile(dir+"/file", nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if got := run(dir+"/file", nil); !strings.Contains(got, "is not a folder") {
+	if got := run(dir+"/file", nil); !strings.Contains(got, "is not a directory") {
 		t.Error(got)
 	}
 

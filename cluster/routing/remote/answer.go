@@ -66,7 +66,7 @@ func decodeReply(data []byte) (r reply, err error) {
 			continue
 		}
 		if body.id != 0 {
-			return r, malformed("fields %d and %d of an answer", body.id, f.id)
+			return r, malformed("conflicting response fields %d and %d", body.id, f.id)
 		}
 		if body, err = f, f.is(protowire.BytesType); err != nil {
 			return r, err
@@ -92,7 +92,7 @@ func decodeReply(data []byte) (r reply, err error) {
 		err = unmarshal(&m, body.bytes)
 		r.verdict, r.skew = skewed, &Skew{Why: owned(m.GetWhy()), Kind: owned(m.GetKind()), Have: m.GetHave()}
 	default:
-		err = malformed("an answer without a body that this version knows")
+		err = malformed("missing or unknown response body")
 	}
 	return r, err
 }
@@ -153,7 +153,7 @@ func lackOf(m *remotev1.Lack) *actors.Lack {
 
 func outcomeOf(n uint32) (actors.Outcome, error) {
 	if n > 0xff {
-		return 0, malformed("outcome %d", n)
+		return 0, malformed("unknown outcome %d", n)
 	}
 	return actors.Outcome(n), nil
 }
@@ -215,7 +215,7 @@ func wireLetter(l *actors.DeadLetter) *remotev1.DeadLetterAnswer {
 
 func letterOf(l *actors.DeadLetter, m *remotev1.DeadLetterAnswer) error {
 	if m.GetBecame() > 0xff {
-		return malformed("a record of type %d", m.GetBecame())
+		return malformed("unknown record type %d", m.GetBecame())
 	}
 	l.Lineage, l.Open, l.Settled, l.RetriedAs, l.Became = m.GetLineage(), m.GetOpen(), m.GetSettled(), m.GetRetriedAs(), entry.Type(m.GetBecame())
 	records, err := recordsOf(m.GetRecord())
@@ -224,7 +224,7 @@ func letterOf(l *actors.DeadLetter, m *remotev1.DeadLetterAnswer) error {
 	}
 	l.Record = actors.HistoryRecord{}
 	if len(records) > 1 {
-		return malformed("%d records of a dead letter", len(records))
+		return malformed("%d records for one dead letter", len(records))
 	}
 	if len(records) == 1 {
 		l.Record = records[0]
@@ -291,7 +291,7 @@ func decodeReadAnswer(r *actors.Read, data []byte) error {
 	if r.Failed != actors.Folded {
 		return nil
 	}
-	other := malformed("the answer to another read: %T", m.GetBody())
+	other := malformed("response does not match the read: %T", m.GetBody())
 	switch {
 	case r.Get != nil:
 		a, ok := m.GetBody().(*remotev1.ReadAnswer_Get)
@@ -341,7 +341,7 @@ func decodeReadAnswer(r *actors.Read, data []byte) error {
 		}
 		lettersOf(r.DeadLetters, a.DeadLetters)
 		if r.DeadLetters.Read != nil && len(r.DeadLetters.Summaries) != len(r.DeadLetters.Read) {
-			return malformed("%d summaries of %d dead letters", len(r.DeadLetters.Summaries), len(r.DeadLetters.Read))
+			return malformed("%d summaries for %d dead letters", len(r.DeadLetters.Summaries), len(r.DeadLetters.Read))
 		}
 	case r.Reminders != nil:
 		a, ok := m.GetBody().(*remotev1.ReadAnswer_Reminders)

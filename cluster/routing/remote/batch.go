@@ -264,7 +264,8 @@ func decodeType(catalog *grains.Catalog, f *field) (t knownType, err error) {
 		t.typ, ok = active.Event(name)
 	}
 	if !ok || t.typ.Name != name && !slices.Contains(t.typ.Names(), name) {
-		return t, &Skew{Why: "version " + decimal(t.kind.Version) + " of kind " + quoted(kind) + " takes no event " + quoted(name), Kind: strings.Clone(kind), Have: t.kind.Version}
+		return t, &Skew{Why: "version " + decimal(t.kind.Version) + " of kind " + quoted(kind) +
+			" has no handler for event " + quoted(name), Kind: strings.Clone(kind), Have: t.kind.Version}
 	}
 	return t, nil
 }
@@ -313,7 +314,7 @@ func decodeEvent(b *actors.Batch, types []knownType, f *field) error {
 		}
 	}
 	if uint64(number) >= uint64(len(types)) {
-		return malformed("an event of type %d of %d", number, len(types))
+		return malformed("event type index %d is out of range for %d types", number, len(types))
 	}
 	e.Kind, e.Type = types[number].kind, types[number].typ
 	if headers > 0 {

@@ -323,7 +323,7 @@ func (c *Calls) pump(now time.Duration, shard uint64, l *lane, m *Moves) {
 	l.node = node
 	for _, call := range l.held {
 		if call.ctx != nil && call.ctx.Err() != nil {
-			c.fail(call, actors.Unavailable, "the caller went away before the events were sent to their shard", m)
+			c.fail(call, actors.Unavailable, "the caller canceled before the events were sent to their shard", m)
 			continue
 		}
 		l.flying++
@@ -440,7 +440,8 @@ func (c *Calls) Answered(now time.Duration, from, id uint64, r reply, m *Moves) 
 		c.finish(call, m)
 	case skewed:
 		call.reply = r
-		c.fail(call, actors.LogicMissing, fmt.Sprintf("node %d, which leads the shard, runs another binary: %s", from, r.skew.Why), m)
+		c.fail(call, actors.LogicMissing,
+			fmt.Sprintf("the shard leader, node %d, runs a different binary: %s", from, r.skew.Why), m)
 	case notLeader:
 		c.learn(call.shard, from, r.leader, r.term)
 		err := fmt.Errorf("node %d does not lead the shard", from)
@@ -474,7 +475,7 @@ func (c *Calls) Answered(now time.Duration, from, id uint64, r reply, m *Moves) 
 type hinted struct{ from, leader uint64 }
 
 func (h *hinted) Error() string {
-	return fmt.Sprintf("node %d does not lead the shard, it names node %d", h.from, h.leader)
+	return fmt.Sprintf("node %d does not lead the shard and redirects to node %d", h.from, h.leader)
 }
 
 // stop lets nothing more of a lane be sent until all that is under way is answered.
@@ -489,7 +490,7 @@ func (c *Calls) back(now time.Duration, call *Call, l *lane, why error, m *Moves
 	call.refusal = why
 	switch {
 	case call.gaveUp:
-		c.fail(call, actors.Unavailable, "it was given up before it reached its shard", m)
+		c.fail(call, actors.Unavailable, "the request was canceled before it reached its shard", m)
 		return
 	case call.tries >= maxTries:
 		c.failLeaderless(call, m)
@@ -564,7 +565,7 @@ func (c *Calls) Lost(now time.Duration, node uint64, m *Moves) {
 		}
 	}
 	slices.SortFunc(lost, func(a, b *Call) int { return cmp.Compare(a.id, b.id) })
-	c.lose(now, lost, fmt.Sprintf("the link to node %d was lost", node), m)
+	c.lose(now, lost, fmt.Sprintf("the connection to node %d was lost", node), m)
 }
 
 // lose gives up on answers to calls under way: reads are asked again, the rest may have been taken.
@@ -580,7 +581,7 @@ func (c *Calls) lose(now time.Duration, lost []*Call, why string, m *Moves) {
 			if l != nil {
 				c.stop(l)
 			}
-			c.fail(call, actors.Unavailable, why+"; whether the request was taken is not known", m)
+			c.fail(call, actors.Unavailable, why+"; the request may or may not have been applied", m)
 		}
 	}
 	for _, call := range lost {
@@ -605,7 +606,7 @@ func (c *Calls) GiveUp(call *Call, m *Moves) {
 		m.Sends = append(m.Sends, Send{Call: call, Node: call.node, ID: call.id, GiveUp: true})
 		return
 	}
-	c.fail(call, actors.Unavailable, "it was given up before it reached its shard", m)
+	c.fail(call, actors.Unavailable, "the request was canceled before it reached its shard", m)
 	c.tidy()
 }
 
@@ -622,7 +623,7 @@ func (c *Calls) Tick(now time.Duration, m *Moves) {
 		for _, call := range l.held {
 			switch {
 			case call.ctx != nil && call.ctx.Err() != nil:
-				c.fail(call, actors.Unavailable, "the caller went away before the events were sent to their shard", m)
+				c.fail(call, actors.Unavailable, "the caller canceled before the events were sent to their shard", m)
 			case l.full:
 				call.since = now
 			case now-call.since >= hold:
@@ -663,7 +664,7 @@ func (c *Calls) sweep(now time.Duration, m *Moves) {
 			call.repeatable = false // it was tried for long enough
 		}
 	}
-	c.lose(now, lost, "there was no answer in time", m)
+	c.lose(now, lost, "timed out waiting for a response", m)
 }
 
 // Garbled tells that the answer to a request cannot be read.
@@ -674,7 +675,7 @@ func (c *Calls) Garbled(now time.Duration, from, id uint64, err error, m *Moves)
 		return
 	}
 	call.repeatable = false
-	c.lose(now, []*Call{call}, fmt.Sprintf("the answer of node %d cannot be read: %v", from, err), m)
+	c.lose(now, []*Call{call}, fmt.Sprintf("cannot decode the response from node %d: %v", from, err), m)
 }
 
 // Stop fails everything: the node stops.
@@ -688,7 +689,7 @@ func (c *Calls) Stop(m *Moves) {
 	slices.SortFunc(all, func(a, b *Call) int { return cmp.Compare(a.id, b.id) })
 	for _, call := range all {
 		c.land(call.node, call.id, m)
-		c.fail(call, actors.Unavailable, "the node stopped; whether the request was taken is not known", m)
+		c.fail(call, actors.Unavailable, "the node stopped; the request may or may not have been applied", m)
 	}
 	for shard, l := range c.lanes {
 		for _, call := range l.held {
@@ -705,7 +706,7 @@ func (c *Calls) Stop(m *Moves) {
 
 func (c *Calls) finish(call *Call, m *Moves) {
 	if call.finished {
-		panic("remote: a call ends twice")
+		panic("remote: call completed twice")
 	}
 	call.finished = true
 	m.Done = append(m.Done, call)
@@ -733,7 +734,7 @@ func (c *Calls) failLeaderless(call *Call, m *Moves) {
 	case errors.Is(call.refusal, routing.ErrStopping):
 		o = actors.Stopping
 	}
-	why := fmt.Sprintf("no leader of shard %d was reached", call.shard)
+	why := fmt.Sprintf("cannot reach a leader of shard %d", call.shard)
 	if call.refusal != nil {
 		why += ": " + call.refusal.Error()
 	}

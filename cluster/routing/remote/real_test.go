@@ -288,7 +288,8 @@ func TestRealShards(t *testing.T) {
 		next(r)
 		select {
 		case r := <-waits:
-			if (r.Failed != actors.Unavailable || r.Why != "it was given up") && (r.Failed != actors.Folded || r.Tail.Place.Index <= tail.Index) {
+			if (r.Failed != actors.Unavailable || r.Why != "the request was canceled") &&
+				(r.Failed != actors.Folded || r.Tail.Place.Index <= tail.Index) {
 				t.Errorf("%+v", r)
 			}
 		case <-time.After(time.Minute):

@@ -39,7 +39,7 @@ type Skew struct {
 func (s *Skew) Error() string { return s.Why }
 
 func noKind(name string) *Skew {
-	return &Skew{Why: "it has no kind " + quoted(name), Kind: string(append([]byte(nil), name...))}
+	return &Skew{Why: "unknown kind " + quoted(name), Kind: string(append([]byte(nil), name...))}
 }
 
 func decimal(n uint32) string { return strconv.FormatUint(uint64(n), 10) }
@@ -126,7 +126,7 @@ func decodeRequest(catalog *grains.Catalog, data []byte) (r request, err error) 
 			r.shard, err = f.value, f.is(protowire.VarintType)
 		case requestPublish, requestRead, requestSettle, requestEntries, requestGiveUp, requestRepair:
 			if body.id != 0 {
-				err = malformed("fields %d and %d of a request", body.id, f.id)
+				err = malformed("conflicting request fields %d and %d", body.id, f.id)
 				break
 			}
 			body, err = f, f.is(protowire.BytesType)
@@ -160,10 +160,10 @@ func decodeRequest(catalog *grains.Catalog, data []byte) (r request, err error) 
 		var m remotev1.GiveUp
 		err = unmarshal(&m, body.bytes)
 		if r.giveUp = m.GetId(); err == nil && r.giveUp == 0 {
-			err = malformed("a request without an id is given up")
+			err = malformed("cancellation without a request id")
 		}
 	default:
-		err = &Skew{Why: "it does not know this request"}
+		err = &Skew{Why: "unknown request type"}
 	}
 	return r, err
 }
@@ -241,7 +241,7 @@ func readOf(catalog *grains.Catalog, m *remotev1.Read) (*actors.Read, error) {
 		}
 		h := m.History
 		if h.GetLimit() == 0 {
-			return nil, malformed("a history of no records")
+			return nil, malformed("history request for zero records")
 		}
 		r.History = &actors.History{Kind: kind, Key: h.GetKey(), From: h.GetFrom(), To: h.GetTo(), Limit: limitOf(h.GetLimit()), NewestFirst: h.GetNewestFirst()}
 	case *remotev1.Read_List:
@@ -269,7 +269,7 @@ func readOf(catalog *grains.Catalog, m *remotev1.Read) (*actors.Read, error) {
 		r.Reminders = &actors.Reminders{Kind: l.GetKind(), Prefix: l.GetPrefix(), Key: l.GetKey(), AfterKey: l.GetAfterKey(), AfterID: l.GetAfterId(),
 			Limit: limitOf(l.GetLimit()), Bytes: int(min(l.GetBytes(), math.MaxInt32))}
 	default:
-		return nil, &Skew{Why: "it does not know this read"}
+		return nil, &Skew{Why: "unknown read type"}
 	}
 	return r, nil
 }

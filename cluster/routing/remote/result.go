@@ -141,7 +141,7 @@ func decodeResult(r *actors.Result, data []byte, lineage uint64) error {
 func decodeOutcome(f *field) (actors.Outcome, error) {
 	n, err := f.number()
 	if err == nil && n > 0xff {
-		err = malformed("outcome %d", n)
+		err = malformed("unknown outcome %d", n)
 	}
 	return actors.Outcome(n), err
 }
@@ -229,7 +229,7 @@ func decodePublished(b *actors.Batch, data []byte) error {
 		b.Results = nil
 		return nil
 	case b.Refused != actors.Folded || results != len(b.Events):
-		return malformed("%d results for %d events of a batch that is %v", results, len(b.Events), b.Refused)
+		return malformed("%d results for %d events in a batch with outcome %v", results, len(b.Events), b.Refused)
 	}
 	if cap(b.Results) < results {
 		b.Results = make([]actors.Result, results)

@@ -462,7 +462,7 @@ func tellBatch(c *Call, b *actors.Batch) {
 		refuse(c.failure, c.why)
 	} else if !c.local {
 		if err := decodeAs(c, answerPublished, func(body []byte) error { return decodePublished(b, body) }); err != nil {
-			refuse(actors.Unavailable, err.Error()+"; whether the events were taken is not known")
+			refuse(actors.Unavailable, err.Error()+"; the events may or may not have been applied")
 		}
 	}
 	b.Done(b)
@@ -471,7 +471,7 @@ func tellBatch(c *Call, b *actors.Batch) {
 // decodeAs reads an answer, which must be of a sort.
 func decodeAs(c *Call, id int, read func([]byte) error) error {
 	if int(c.reply.id) != id {
-		return malformed("answer %d to a request that has answers %d", c.reply.id, id)
+		return malformed("response has type %d, expected %d", c.reply.id, id)
 	}
 	return read(c.reply.body)
 }

@@ -283,7 +283,8 @@ func TestLost(t *testing.T) {
 	d.take(t, 2)
 	d.leads = 3
 	d.Lost(2)
-	if b := *done; b == nil || b.Refused != actors.Unavailable || b.Why != "the link to node 2 was lost; whether the request was taken is not known" {
+	if b := *done; b == nil || b.Refused != actors.Unavailable ||
+		b.Why != "the connection to node 2 was lost; the request may or may not have been applied" {
 		t.Fatalf("%+v", b)
 	}
 	d.pass(100 * time.Millisecond)
@@ -311,7 +312,8 @@ func TestNobodyLeads(t *testing.T) {
 		t.Fatal("it did not wait")
 	}
 	d.pass(1100 * time.Millisecond)
-	if b := *early; b == nil || b.Refused != actors.NoLeader || !strings.Contains(b.Why, "no leader of shard 3 was reached") || b.Results != nil {
+	if b := *early; b == nil || b.Refused != actors.NoLeader ||
+		!strings.Contains(b.Why, "cannot reach a leader of shard 3") || b.Results != nil {
 		t.Fatalf("%+v", b)
 	}
 	d.leads = 2
@@ -340,7 +342,7 @@ func TestNobodyLeads(t *testing.T) {
 		}
 		d.pass(10 * time.Millisecond)
 	}
-	if b := *round; b.Refused != actors.NotLeader || !strings.Contains(b.Why, "it names node") {
+	if b := *round; b.Refused != actors.NotLeader || !strings.Contains(b.Why, "redirects to node") {
 		t.Errorf("%+v", b)
 	}
 	// A node that stops has not taken anything.
@@ -479,7 +481,7 @@ func TestContextEnds(t *testing.T) {
 	d.leads = 2
 	d.Tick()
 	d.take(t, 0)
-	if done == nil || done.Refused != actors.Unavailable || !strings.Contains(done.Why, "went away") {
+	if done == nil || done.Refused != actors.Unavailable || !strings.Contains(done.Why, "caller canceled") {
 		t.Errorf("%+v", done)
 	}
 }
@@ -518,10 +520,10 @@ func TestSkewIsTold(t *testing.T) {
 	d := newDesk()
 	done := d.publish(t, 1, true)
 	kind := batchOf(1).Events[0].Kind
-	d.Answered(2, d.take(t, 1)[0].id, skewAnswer(&Skew{Why: `it has no kind "probe"`, Kind: "probe"}))
+	d.Answered(2, d.take(t, 1)[0].id, skewAnswer(&Skew{Why: `unknown kind "probe"`, Kind: "probe"}))
 	b := *done
 	if b == nil || b.Refused != actors.LogicMissing || b.Lack == nil || *b.Lack != (actors.Lack{Kind: "probe", Version: kind.Version}) ||
-		b.Why != `node 2, which leads the shard, runs another binary: it has no kind "probe"` {
+		b.Why != `the shard leader, node 2, runs a different binary: unknown kind "probe"` {
 		t.Errorf("%+v", b)
 	}
 }
@@ -532,7 +534,8 @@ func TestGarbled(t *testing.T) {
 	for _, data := range [][]byte{nil, {0xff}, taken(7), appendSettled(nil, &actors.Settle{}), {0x0a, 2, 0x3a, 9}} {
 		done := d.publish(t, 1, true)
 		d.Answered(2, d.take(t, 1)[0].id, data)
-		if b := *done; b == nil || b.Refused != actors.Unavailable || !strings.Contains(b.Why, "not known") || b.Results != nil {
+		if b := *done; b == nil || b.Refused != actors.Unavailable ||
+			!strings.Contains(b.Why, "may or may not have been applied") || b.Results != nil {
 			t.Errorf("%x: %+v", data, b)
 		}
 	}

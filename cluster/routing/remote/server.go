@@ -43,7 +43,8 @@ func (s *server) serve(from, id uint64, data []byte) {
 	s.stats.ServedBytes += uint64(len(data))
 	s.mu.Unlock()
 	if len(data) > MaxRequest {
-		s.skew(from, id, &Skew{Why: fmt.Sprintf("the request has %d bytes, at most %d are allowed", len(data), MaxRequest)})
+		s.skew(from, id,
+			&Skew{Why: fmt.Sprintf("the request is %d bytes, over the limit of %d", len(data), MaxRequest)})
 		return
 	}
 	r, err := decodeRequest(s.opts.Catalog, data)
@@ -59,7 +60,7 @@ func (s *server) serve(from, id uint64, data []byte) {
 		s.giveUp(origin{from, r.giveUp})
 		return
 	case r.shard == 0:
-		s.skew(from, id, &Skew{Why: "it has no shard 0"})
+		s.skew(from, id, &Skew{Why: "shard 0 does not exist"})
 		return
 	}
 	if r.order != 0 {
@@ -170,7 +171,7 @@ func (s *server) read(from, id uint64, req *request) {
 			return
 		}
 		if err := s.opts.Link.Answer(from, id, appendReadAnswer(nil, in)); err != nil { // a large state may not fit
-			why := "the leader cannot forward the answer; retry, or ask the leader directly: " + err.Error()
+			why := "the leader cannot forward the response; retry, or ask the leader directly: " + err.Error()
 			s.answer(from, id, appendReadAnswer(nil, &actors.Read{Failed: actors.Overloaded, Why: why}))
 		}
 	}

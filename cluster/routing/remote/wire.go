@@ -10,7 +10,7 @@ import (
 )
 
 // ErrMalformed is in every error about bytes that are not what another node sends.
-var ErrMalformed = errors.New("not what a node of this version sends")
+var ErrMalformed = errors.New("malformed peer message")
 
 func malformed(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrMalformed, fmt.Sprintf(format, args...))
@@ -45,7 +45,7 @@ func nextField(data []byte) (f field, rest []byte, err error) {
 		n = protowire.ConsumeFieldValue(id, typ, data)
 	}
 	if n < 0 {
-		return f, nil, malformed("field %d is cut off", id)
+		return f, nil, malformed("field %d is truncated", id)
 	}
 	return f, data[n:], nil
 }
@@ -53,7 +53,7 @@ func nextField(data []byte) (f field, rest []byte, err error) {
 // is tells whether the field has a type; else it is of nobody's version.
 func (f *field) is(typ protowire.Type) error {
 	if f.typ != typ {
-		return malformed("field %d is of type %d", f.id, f.typ)
+		return malformed("field %d has unexpected wire type %d", f.id, f.typ)
 	}
 	return nil
 }
@@ -64,7 +64,7 @@ func (f *field) number() (uint32, error) {
 		return 0, err
 	}
 	if f.value > math.MaxUint32 {
-		return 0, malformed("field %d is %d", f.id, f.value)
+		return 0, malformed("field %d has out-of-range value %d", f.id, f.value)
 	}
 	return uint32(f.value), nil
 }

@@ -243,7 +243,7 @@ func (n *localRouter) take(s *shard, b *actors.Batch) {
 	w := n.w
 	b.Refused, b.Untaken, b.Results = actors.Folded, false, nil
 	if s.leader != n.id {
-		b.Refused, b.Untaken, b.Why = actors.Unavailable, true, "the shard has no leader here"
+		b.Refused, b.Untaken, b.Why = actors.Unavailable, true, "this node does not lead the shard"
 		b.Done(b)
 		return
 	}
@@ -353,7 +353,7 @@ func (n *localRouter) GiveUpRead(id uint64, r *actors.Read) {
 	n.w.after(n.w.some(2), func() {
 		if i := slices.Index(s.tails, r); i >= 0 {
 			s.tails = slices.Delete(s.tails, i, i+1)
-			r.Failed, r.Why = actors.Unavailable, "it was given up"
+			r.Failed, r.Why = actors.Unavailable, "the request was canceled"
 			r.Done(r)
 		}
 	})

@@ -114,11 +114,11 @@ func TestInvalidFragments(t *testing.T) {
 		many = append(many, fragmentOf(id, Raft, 1)...)
 	}
 	for want, data := range map[string][]byte{
-		"longer than 1073741824": fragmentOf(1, Raft, -1),
-		"longer than 9 bytes":    slices.Concat(fragmentOf(1, Raft, MaxFragmented-10), fragmentOf(2, Raft, 10)),
-		"does not continue":      slices.Concat(fragmentOf(1, Raft, 5), fragmentOf(1, Raft, 1)),
-		"unknown class":          fragmentOf(1, Inputs, 0),
-		"incomplete messages":    many,
+		"exceeds 1073741824":  fragmentOf(1, Raft, -1),
+		"exceeds 9 bytes":     slices.Concat(fragmentOf(1, Raft, MaxFragmented-10), fragmentOf(2, Raft, 10)),
+		"does not continue":   slices.Concat(fragmentOf(1, Raft, 5), fragmentOf(1, Raft, 1)),
+		"unknown class":       fragmentOf(1, Inputs, 0),
+		"incomplete messages": many,
 	} {
 		if _, err := NewDecoder(100).Decode(data); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)

@@ -163,7 +163,7 @@ func (d *Decoder) Decode(data []byte) (*Frame, error) {
 
 var (
 	errItems    = fmt.Errorf("frame: more than %d messages and entries", maxItems)
-	errWireType = errors.New("the wire type is wrong")
+	errWireType = errors.New("wrong wire type")
 )
 
 // survey checks the outermost level of a frame, and returns how often each field is there and how many bytes are Raft's.
@@ -263,20 +263,20 @@ func decodePart(class Class, data []byte) (partial, error) {
 func (begun *partial) join(p partial, limit int) (partial, bool, error) {
 	if begun.more == 0 { // nothing has
 		if uint64(len(p.data)) > uint64(limit) || p.more > uint64(limit-len(p.data)) {
-			return p, false, fmt.Errorf("a message is longer than %d bytes", limit)
+			return p, false, fmt.Errorf("message exceeds %d bytes", limit)
 		}
 		if p.more == 0 {
 			return p, true, nil
 		}
 		if len(p.data) == 0 {
-			return p, false, errors.New("a part is empty")
+			return p, false, errors.New("empty message part")
 		}
 		// The room is made as the parts come: a number alone must not take memory.
 		*begun = partial{a: p.a, b: p.b, data: append([]byte(nil), p.data...), more: p.more}
 		return p, false, nil
 	}
 	if p.a != begun.a || p.b != begun.b || len(p.data) == 0 || uint64(len(p.data))+p.more != begun.more {
-		return p, false, errors.New("a part does not continue the one before")
+		return p, false, errors.New("message part does not continue the previous one")
 	}
 	if n := uint64(len(begun.data) + len(p.data)); n > uint64(cap(begun.data)) {
 		// Grow in few steps: append would copy a large message five times over.

@@ -243,11 +243,13 @@ func TestBounds(t *testing.T) {
 	q.Next()
 	long := RaftMessage{7, &raftpb.Message{Type: raftpb.MsgApp.Enum(), Context: make([]byte, 500)}}
 	dropped, err := q.Raft([]RaftMessage{beat, long, beat})
-	if want := "shard 7: a MsgApp has 505 bytes, more than the 500 that a link takes"; dropped != 1 || err == nil || err.Error() != want {
+	if want := "shard 7: MsgApp is 505 bytes, over the transport limit of 500"; dropped != 1 || err == nil ||
+		err.Error() != want {
 		t.Errorf("%d were dropped, %v; want 1, %s", dropped, err, want)
 	}
 	dropped, err = q.Raft([]RaftMessage{{7, &raftpb.Message{Type: raftpb.MsgSnap.Enum()}}, beat})
-	if want := "shard 7: a MsgSnap is not for the network"; dropped != 1 || err == nil || err.Error() != want {
+	if want := "shard 7: MsgSnap must not be sent over a peer connection"; dropped != 1 || err == nil ||
+		err.Error() != want {
 		t.Errorf("%d were dropped, %v; want 1, %s", dropped, err, want)
 	}
 	count := func(add func() bool) (n int) {
@@ -323,17 +325,22 @@ func TestRefusedFrames(t *testing.T) {
 		{"unknown fields everywhere", slices.Concat(message(9, 1, 1), message(5, 1, 1, 2, x, 14, x), message(2, 1, 1, 2, slices.Concat(app, []byte{15 << 3, 1}), 9, x)), ""},
 		{"a later type of Raft's", message(2, 1, 1, 2, []byte{raftType << 3, 99}), ""},
 		{"cut off", message(5, 1, 1, 2, x)[:3], "frame: unexpected EOF"},
-		{"number where a message must be", []byte{5 << 3, 1}, "frame: field 5: the wire type is wrong"},
-		{"too long", message(4, 1, 1, 2, make([]byte, 101)), "frame: field 4: a message is longer than 100 bytes"},
-		{"too long with what follows", message(4, 1, 1, 2, x, 3, 100), "frame: field 4: a message is longer than 100 bytes"},
-		{"longer than there are numbers", message(4, 1, 1, 2, x, 3, -1), "frame: field 4: a message is longer than 100 bytes"},
-		{"empty part", message(3, 1, 1, 4, 5), "frame: field 3: a part is empty"},
-		{"part of another", slices.Concat(message(5, 1, 1, 2, x, 3, 1), message(5, 1, 2, 2, x)), "frame: field 5: a part does not continue the one before"},
-		{"part left out", slices.Concat(message(5, 1, 1, 2, x, 3, 5), message(5, 1, 1, 2, x, 3, 1)), "frame: field 5: a part does not continue the one before"},
-		{"snapshot", message(2, 1, 1, 2, slices.Concat(app, []byte{raftSnapshot<<3 | 2, 0})), "frame: field 2: a message with a snapshot or with responses is not for the network"},
-		{"responses", message(2, 1, 1, 2, slices.Concat(app, []byte{raftResponses<<3 | 2, 0})), "frame: field 2: a message with a snapshot or with responses is not for the network"},
-		{"of a thread of the node", message(2, 1, 1, 2, []byte{raftType << 3, byte(raftpb.MsgStorageAppend)}), "frame: field 2: a MsgStorageAppend is not for the network"},
-		{"no message", message(2, 1, 1), "frame: field 2: a MsgHup is not for the network"},
+		{"number where a message must be", []byte{5 << 3, 1}, "frame: field 5: wrong wire type"},
+		{"too long", message(4, 1, 1, 2, make([]byte, 101)), "frame: field 4: message exceeds 100 bytes"},
+		{"too long with what follows", message(4, 1, 1, 2, x, 3, 100), "frame: field 4: message exceeds 100 bytes"},
+		{"longer than there are numbers", message(4, 1, 1, 2, x, 3, -1), "frame: field 4: message exceeds 100 bytes"},
+		{"empty part", message(3, 1, 1, 4, 5), "frame: field 3: empty message part"},
+		{"part of another", slices.Concat(message(5, 1, 1, 2, x, 3, 1), message(5, 1, 2, 2, x)),
+			"frame: field 5: message part does not continue the previous one"},
+		{"part left out", slices.Concat(message(5, 1, 1, 2, x, 3, 5), message(5, 1, 1, 2, x, 3, 1)),
+			"frame: field 5: message part does not continue the previous one"},
+		{"snapshot", message(2, 1, 1, 2, slices.Concat(app, []byte{raftSnapshot<<3 | 2, 0})),
+			"frame: field 2: a message with a snapshot or responses must not be sent over a peer connection"},
+		{"responses", message(2, 1, 1, 2, slices.Concat(app, []byte{raftResponses<<3 | 2, 0})),
+			"frame: field 2: a message with a snapshot or responses must not be sent over a peer connection"},
+		{"of a thread of the node", message(2, 1, 1, 2, []byte{raftType << 3, byte(raftpb.MsgStorageAppend)}),
+			"frame: field 2: MsgStorageAppend must not be sent over a peer connection"},
+		{"no message", message(2, 1, 1), "frame: field 2: MsgHup must not be sent over a peer connection"},
 		{"bombs", bytes.Repeat([]byte{5<<3 | 2, 0}, maxItems+1), "frame: more than 262144 messages and entries"},
 		{"bombs of entries", message(2, 1, 1, 2, slices.Concat(app, bytes.Repeat([]byte{raftEntries<<3 | 2, 0}, maxItems+1))), "frame: field 2: frame: more than 262144 messages and entries"},
 	} {

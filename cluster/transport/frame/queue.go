@@ -83,7 +83,8 @@ func (q *Queue) fits(m RaftMessage, size int) error {
 		return fmt.Errorf("shard %d: %w", m.Shard, err)
 	}
 	if size > q.maxRaft && !q.CanFragment(size) {
-		return fmt.Errorf("shard %d: a %v has %d bytes, more than the %d that a link takes", m.Shard, m.M.GetType(), size, q.maxRaft)
+		return fmt.Errorf("shard %d: %v is %d bytes, over the transport limit of %d", m.Shard, m.M.GetType(), size,
+			q.maxRaft)
 	}
 	return nil
 }

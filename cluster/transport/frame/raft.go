@@ -40,11 +40,11 @@ func Fits(m *raftpb.Message) error {
 		raftpb.MsgReadIndex, raftpb.MsgReadIndexResp:
 		return nil
 	}
-	return fmt.Errorf("a %v is not for the network", m.GetType())
+	return fmt.Errorf("%v must not be sent over a peer connection", m.GetType())
 }
 
 // errLater is a message of a type that a later version of Raft has.
-var errLater = errors.New("a message of an unknown type")
+var errLater = errors.New("unknown message type")
 
 // decoded is a message with room for what it points to, so that it is one allocation.
 type decoded struct {
@@ -118,7 +118,7 @@ func decodeMessage(data []byte, own bool, items *int) (*raftpb.Message, error) {
 			}
 			v, n = protowire.ConsumeVarint(rest)
 		case raftSnapshot, raftResponses:
-			return nil, errors.New("a message with a snapshot or with responses is not for the network")
+			return nil, errors.New("a message with a snapshot or responses must not be sent over a peer connection")
 		default:
 			n = protowire.ConsumeFieldValue(number, typ, rest)
 		}
@@ -161,7 +161,7 @@ func decodeMessage(data []byte, own bool, items *int) (*raftpb.Message, error) {
 			}
 			e := &entries[len(m.Entries)]
 			if err := decodeEntry(value, own, e); err != nil {
-				return nil, fmt.Errorf("an entry: %w", err)
+				return nil, fmt.Errorf("entry: %w", err)
 			}
 			m.Entries = append(m.Entries, &e.e)
 		}
