@@ -12,7 +12,7 @@ import (
 // leaves. Where it is not, most that come do not come back before long, and each that stays costs the garbage collector more than it
 // saves. From then on who comes goes through a queue that may hold an eighth of the budget. Who is still busy at its end, or comes back
 // soon, stays as long as there is room, unless it is left alone while many others come. That is the 2Q of Johnson and Shasha
-// (VLDB 1994), but for its beginning and its end (docs/adr/0033).
+// (VLDB 1994), but for its beginning and its end (docs/adr/0007).
 type residents struct {
 	budget int64
 	count  int

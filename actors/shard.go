@@ -78,7 +78,7 @@ type Config struct {
 	Scarce func() bool
 	// OneLog tells that the entries of all shards that this one sends to stand in one log, in the order in which they are proposed,
 	// and are committed by being written there: on a node without others. Then sends leave with the proposal of their entry and not
-	// behind its commit, as long as entries are small (docs/adr/0032).
+	// behind its commit, as long as entries are small (docs/adr/0002).
 	OneLog bool
 	// Watch is told of each turn; may be nil. Condemned are events whose turns are not to run; nil with Watch.
 	Watch     Watch
@@ -651,7 +651,7 @@ func (s *Shard) checkpoint(force bool) error {
 // storeStates adds states to the next checkpoint, so that a grain that is loaded again starts there instead of reading its
 // records one by one: those of busy grains, under keys of their own, and while grains leave memory those of small ones, in
 // the heads that are written anyway. Where all grains stay in memory that would cost an encoding of each for nothing
-// (docs/adr/0014).
+// (docs/adr/0007).
 func (s *Shard) storeStates() {
 	applied, _ := s.index.Applied()
 	records, _ := s.index.Pending()

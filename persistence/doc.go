@@ -77,14 +77,14 @@
 // the head, and it may be missing; it only shortens the way from the last snapshot. The entries behind the last checkpoint
 // are kept in memory as well.
 //
-// A state of up to 1 KiB stands in the head instead, if it is that of the head's seq (docs/adr/0014): the grain is then
+// A state of up to 1 KiB stands in the head instead, if it is that of the head's seq (docs/adr/0007): the grain is then
 // loaded by one look-up. It is never older than the state key, which may stay behind. A head that is written for newer
 // records without their state takes the place of the one with the older state; a version that knows no inline states
 // reads the three numbers and writes heads without them.
 //
 // The eras of a kind say which version of its logic ran where: an era begins with the first record that names another
 // version than the record of the kind before it. A logic change drops the eras of lower versions: no grain has records of
-// them behind its last snapshot. If that leaves none, it begins one itself (docs/adr/0010).
+// them behind its last snapshot. If that leaves none, it begins one itself (docs/adr/0008).
 //
 // A dead key is written for a dead letter and goes with the settlement that names its seq. The one without a grain is
 // written with every checkpoint. Where it is missing or names another index than applied, a version that knows no dead keys
@@ -97,7 +97,7 @@
 // is in the log only.
 //
 // A grain's records are found from its head backwards: each names the entry before it that has records of the grain
-// (docs/adr/0002). Snapshots have keys of their own, so that a moment in the past is found without walking from the end.
+// (docs/adr/0001). Snapshots have keys of their own, so that a moment in the past is found without walking from the end.
 //
 // # Splits
 //

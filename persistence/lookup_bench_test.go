@@ -13,7 +13,7 @@ import (
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
-// How a grain's records are found again (docs/adr/0002): by a key for each record, or by a head key and back pointers.
+// How a grain's records are found again (docs/adr/0001): by a key for each record, or by a head key and back pointers.
 //
 //	go test ./persistence -run '^$' -bench Lookup -benchtime 2000000x -grains 10000000 -count 5
 var benchGrains = flag.Int("grains", 1_000_000, "grains of the lookup benchmarks, drawn uniformly")

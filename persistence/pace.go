@@ -72,7 +72,7 @@ func (p *pace) Create(name string, what vfs.DiskWriteCategory) (vfs.File, error)
 
 // beat says when a flush or a compaction may write more. Who sleeps wakes late where processors are scarce, and a flush makes up for that, over all
 // its tables: if the next table in memory were full before it is done, Pebble would take and clear 64 MiB for another one while all commits
-// wait (docs/adr/0037).
+// wait (docs/adr/0018).
 type beat struct {
 	free time.Time
 	late bool // time that was slept too long is not made up for

@@ -18,7 +18,7 @@ type logs struct {
 
 // pages is a log file. What is written to it ends with a whole page, zeros behind the data. Log files are used again: of a page that is
 // written in part only, the system must read the rest from the disk first, if it has let go of it since the file was written last, and each
-// commit waits for that (docs/adr/0039). Pebble takes zeros behind the last record for the end of the log.
+// commit waits for that (docs/adr/0010). Pebble takes zeros behind the last record for the end of the log.
 type pages struct {
 	vfs.File
 	of  *logs

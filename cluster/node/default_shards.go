@@ -11,7 +11,7 @@ const (
 
 // defaultShards is how many shards a new data folder of a node alone has: four for each core, rounded up to a power of
 // two, 8 to 64. Fewer would leave cores idle, and each more makes of one batch of events more and smaller entries, parts
-// and sends (docs/adr/0018).
+// and sends (docs/adr/0017).
 func defaultShards(cores int) int {
 	n := max(cores, 1) * shardsPerCore
 	return min(max(1<<bits.Len(uint(n-1)), minShards), maxShards)

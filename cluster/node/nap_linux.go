@@ -15,7 +15,7 @@ const (
 
 // CalmSysmon lets the thread with which Go watches over a process look around once a millisecond instead of ten times, where the process has
 // one processor (GOMAXPROCS). Each look takes a processor from somebody, and there it nearly always finds something to do: a goroutine that
-// reads, writes or syncs for more than 20 µs, whose place it gives to another thread (docs/adr/0041).
+// reads, writes or syncs for more than 20 µs, whose place it gives to another thread (docs/adr/0020).
 //
 // That thread cannot be told alone, so that all of the process sleep up to a millisecond longer; nap does not. Binaries with cgo stay as they are.
 func CalmSysmon() {
