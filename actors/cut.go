@@ -19,10 +19,10 @@ const (
 	cutPending = 1 << 20
 )
 
-// cut is the raising of the version of one kind in this shard (docs/adr/0008). A grain with records of an earlier version
-// behind its last snapshot is snapshotted by the logic that made them: before its first turn under the present version, or
-// when the cut comes to it. Turns run by the present version from the beginning. When the cut is through, a logic change
-// is journaled, and the earlier versions are needed for reads of the past only.
+// cut is the raising of the version of one kind in this shard (docs/adr/0008). A grain with records of an earlier
+// version behind its last snapshot is snapshotted by the logic that made them: before its first turn under the present
+// version, or when the cut comes to it. Turns run by the present version from the beginning. When the cut is through, a
+// logic change is journaled, and the earlier versions are needed for reads of the past only.
 type cut struct {
 	name string
 	kind *grains.Definition // nil: the catalog does not have it

@@ -182,7 +182,8 @@ func TestRetiredKind(t *testing.T) {
 	w.publish(&actors.Batch{Events: []actors.Event{w.event("c", "+2", "")}})
 	r.idle() // cuts a
 	if retire(); r.unfit == nil || !strings.Contains(r.unfit.Error(),
-		`kind "book": 1 grain needs version 1, but this binary does not have the kind; kind "book": 1 grain needs version 2`) {
+		`kind "book": 1 grain needs version 1, but this binary does not have the kind; `+
+			`kind "book": 1 grain needs version 2`) {
 		t.Fatalf("%v", r.unfit)
 	}
 	w.catalog = bookCatalog(1000, 2, 1)

@@ -122,7 +122,8 @@ func TestTwoConfigurations(t *testing.T) {
 	e := r.proposed[0]
 	var fx actors.Effects
 	err := r.shard.Step(w.now, &actors.Committed{Entries: []*raftpb.Entry{e}, Confs: map[uint64]*raftpb.ConfState{e.GetIndex(): {Voters: []uint64{1, 2}}}}, &fx)
-	if err == nil || !strings.Contains(err.Error(), "shard 1 index 2: two configurations after one entry") {
+	if err == nil ||
+		!strings.Contains(err.Error(), "shard 1 index 2: conflicting Raft configurations after one entry") {
 		t.Errorf("%v", err)
 	}
 	r.shard.Abandon(&fx)

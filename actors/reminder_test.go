@@ -40,7 +40,7 @@ func TestReminderOfWhatIsGone(t *testing.T) {
 		why     string
 	}{
 		{bare, `unknown kind "book"`},
-		{other, `kind "book" takes no event "google.protobuf.StringValue"`},
+		{other, `kind "book" has no handler for event "google.protobuf.StringValue"`},
 	} {
 		w := newWorld(t, 1, 1<<20, 1000)
 		r := w.shards[0]

@@ -97,7 +97,8 @@
 // is in the log only.
 //
 // A grain's records are found from its head backwards: each names the entry before it that has records of the grain
-// (docs/adr/0001). Snapshots have keys of their own, so that a moment in the past is found without walking from the end.
+// (docs/adr/0001). Snapshots have keys of their own, so that a moment in the past is found without walking from the
+// end.
 //
 // # Splits
 //

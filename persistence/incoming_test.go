@@ -189,7 +189,7 @@ func TestImageIsChecked(t *testing.T) {
 		{"a later format", chunked(func(all [][]byte) [][]byte {
 			all[0] = append(appendUvs([]byte{chunkBegin}, imageFormat+1, 1, 0), value...)
 			return all
-		}), "image format 2: written by a later version", entry.ErrTooNew},
+		}), "Raft snapshot format 2: written by a later version", entry.ErrTooNew},
 		{"a later chunk", chunked(func(all [][]byte) [][]byte { return slices.Insert(all, 1, []byte{5, 0}) }), "chunk type 5: written by a later version", entry.ErrTooNew},
 		{"no beginning", chunked(func(all [][]byte) [][]byte { return all[1:] }), "out-of-order chunk of type 2",
 			entry.ErrCorrupt},

@@ -324,7 +324,8 @@ func pebbleOptions(o Options, cache *pebble.Cache, lock *pebble.Lock, found *dam
 		// grain is looked for in each sublevel. This is between the two (docs/adr/0007).
 		L0CompactionThreshold: level0Compacts,
 		L0StopWritesThreshold: 5 * level0Compacts,
-		// A journal only grows at its end, so that its tables overlap none: what goes straight to the last level is not written again (docs/adr/0010).
+		// A journal only grows at its end, so that its tables overlap none: what goes straight to the last level is not
+		// written again (docs/adr/0010).
 		LBaseMaxBytes: 2 << 30,
 		Logger:        logger{o.Logger, o.Fatal},
 	}

@@ -113,7 +113,8 @@ const (
 )
 
 // written returns when the tables have all of a span. A busy store writes its memory soon, and is waited for: for a flush that is asked for
-// Pebble takes and clears another 64 MiB while all commits wait, which took up to a second where processors are scarce (docs/adr/0018).
+// Pebble takes and clears another 64 MiB while all commits wait, which took up to a second where processors are scarce
+// (docs/adr/0018).
 func (s *Store) written(lower, upper []byte) error {
 	if s.pace == nil { // a test's file system, whose time may stand still
 		return s.db.Flush()

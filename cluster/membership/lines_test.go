@@ -35,9 +35,11 @@ func TestLines(t *testing.T) {
 	in("[DEBUG] memberlist: %s", strings.Repeat("x", 2*maxLine))
 	in("without a level")
 	want := strings.Join([]string{
-		`level=WARN msg="gossip: ignoring messages from another cluster; check its seeds and both cluster names" theirs="th\\\"eirs" ours=ours from=10.0.0.1`,
+		`level=WARN msg="gossip: ignoring messages from another cluster; ` +
+			`check its seeds and both cluster names" theirs="th\\\"eirs" ours=ours from=10.0.0.1`,
 		`level=DEBUG msg="gossip: discarding stream with unacceptable label \"\": from=10.0.0.2:0"`,
-		`level=WARN msg="gossip: ignoring messages from another cluster; check its seeds and both cluster names" theirs="" ours=ours from=10.0.0.2`,
+		`level=WARN msg="gossip: ignoring messages from another cluster; ` +
+			`check its seeds and both cluster names" theirs="" ours=ours from=10.0.0.2`,
 		`level=WARN msg="gossip: ignoring a message encrypted with an unknown key" from=10.0.0.3`,
 		`level=WARN msg="gossip: Failed to send ping: no route to 10.0.0.0"`,
 		`level=DEBUG msg="gossip: Suspect x has failed, no acks received"`,

@@ -126,9 +126,9 @@ func TestNoKey(t *testing.T) {
 		{"[::1]:7946", "", false, ""},
 		{"127.0.0.1:0", "127.0.0.1:7946", false, "a joining node would trust"},
 		{"127.0.0.1:0", "127.0.0.1:7946", true, ""},
-		{"0.0.0.0:7946", "", false, "whoever reaches 0.0.0.0:7946 could join"},
+		{"0.0.0.0:7946", "", false, "anyone who can reach 0.0.0.0:7946 could join"},
 		{":7946", "", false, "anyone who can reach :7946 could join"},
-		{"10.0.0.1:7946", "", false, "whoever reaches 10.0.0.1:7946"},
+		{"10.0.0.1:7946", "", false, "anyone who can reach 10.0.0.1:7946"},
 		{"10.0.0.1:7946", "", true, ""},
 	} {
 		o := options()
@@ -159,7 +159,7 @@ func TestCheck(t *testing.T) {
 		{func(o *Options) { o.Bind = "127.0.0.1" }, []string{`gossip address "127.0.0.1": expected HOST:PORT`}},
 		{func(o *Options) { o.Bind = "127.0.0.1:70000" }, []string{`port "70000" is not a number from 1 to 65535`}},
 		{func(o *Options) { o.Seeds = []string{"a.example", ":1", "a:0"} },
-			[]string{`seed "a.example": expected HOST:PORT`, `seed ":1" has no host`, `seed "a:0": its port "0"`}},
+			[]string{`seed "a.example": expected HOST:PORT`, `seed ":1" has no host`, `seed "a:0": port "0"`}},
 		{func(o *Options) { o.Zone = "\xff" }, []string{"is not UTF-8"}},
 		{func(o *Options) { o.Zone = strings.Repeat("z", 450) },
 			[]string{"is 552 bytes, over the limit of 512", "the peer address (11)", "the zone (450)"}},

@@ -174,7 +174,9 @@ func TestRaisedVersion(t *testing.T) {
 	end(n)
 
 	n = begin(sums(t, 2))
-	if want := fmt.Sprintf(`cannot lead shards: kind \"sum\": %d grains need version 1, but this binary has version 2" shards=4 of=4`, count); strings.Count(log.String(), "level=ERROR") != 1 || !strings.Contains(log.String(), want) {
+	want := fmt.Sprintf(`cannot lead shards: kind \"sum\": %d grains need version 1, but this binary has version 2"`+
+		" shards=4 of=4", count)
+	if strings.Count(log.String(), "level=ERROR") != 1 || !strings.Contains(log.String(), want) {
 		t.Errorf("the log should say %s:\n%s", want, &log)
 	}
 	if s := n.Stats(); s.Unfit != 4 || s.Turns != 0 {

@@ -29,7 +29,7 @@ func TestPlanAiling(t *testing.T) {
 	f.ails("full", 2)
 	f.pass(1)
 	ds := f.plan()
-	if len(ds) != 8 || !strings.Contains(ds[0].Why, "should lead nothing: full") {
+	if len(ds) != 8 || !strings.Contains(ds[0].Why, "is unfit to lead: full") {
 		t.Errorf("%d decisions: %v", len(ds), ds)
 	}
 	f.settle(10)

@@ -24,7 +24,8 @@ var ErrStopping = errors.New("the node is stopping")
 var ErrDiskFull = errors.New("free disk space is down to the reserve")
 
 // ErrDamaged is returned by a Router that takes no more events because a file of its store is damaged.
-var ErrDamaged = errors.New("a file in this node's store is corrupt; the node refuses events until an operator restores the file")
+var ErrDamaged = errors.New(
+	"a file in this node's store is corrupt; the node refuses events until an operator restores the file")
 
 // OutcomeError is returned by a Router that asked a shard, or looked for its leader, and was told this instead of an answer.
 type OutcomeError struct {

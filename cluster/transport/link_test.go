@@ -33,13 +33,17 @@ func TestRefusals(t *testing.T) {
 		{"other name", func(h *Hello) { h.ClusterName = "prod" }, nil,
 			`node 2 belongs to cluster "prod", but node 1 belongs to cluster "test"`},
 		{"other id", func(h *Hello) { h.ClusterID = 0xbad }, nil,
-			`node 2 belongs to cluster 0000000000000bad, but node 1 belongs to cluster 0000000000c0ffee; both are named "test"`},
+			`node 2 belongs to cluster 0000000000000bad, but node 1 belongs to cluster 0000000000c0ffee; ` +
+				`both are named "test"`},
 		{"other processor", func(h *Hello) { h.GOARCH = "arm64" }, nil,
-			`node 2 runs on arm64, but node 1 runs on amd64: all nodes need the same GOARCH; run the same build on each`},
+			`node 2 runs on arm64, but node 1 runs on amd64: all nodes need the same GOARCH; ` +
+				`run the same build on each`},
 		{"version", func(h *Hello) { h.Version = "v0.5.0" }, nil,
-			`node 2 runs Granary v0.5.0, but node runs 1 v0.3.1: nodes may differ by at most one minor version; upgrade one minor version at a time`},
+			`node 2 runs Granary v0.5.0, but node 1 runs v0.3.1: nodes may differ by at most one minor version; ` +
+				`upgrade one minor version at a time`},
 		{"major version", func(h *Hello) { h.Version = "v1.3.1" }, nil,
-			`node 2 runs Granary v1.3.1, but node runs 1 v0.3.1: nodes may differ by at most one minor version; upgrade one minor version at a time`},
+			`node 2 runs Granary v1.3.1, but node 1 runs v0.3.1: nodes may differ by at most one minor version; ` +
+				`upgrade one minor version at a time`},
 		{"no cluster", nil, func(o *Options) { o.Self.ClusterID, o.Self.Node = 0, 0 },
 			`a node without an id has not joined a cluster yet, so node 2 cannot connect to it`},
 		{"not a member", nil, func(o *Options) {
@@ -119,7 +123,7 @@ func TestAnotherNodeAnswers(t *testing.T) {
 	a.Connect(2)
 	want := func() string {
 		addr, _ := w.resolve(3)
-		return "cannot connect to peer: expected node 2 at " + addr + ", but node 3 answers"
+		return "cannot connect to peer: expected node 2 at " + addr + ", but found node 3"
 	}()
 	a.rec.wait(want, func() bool { return strings.Contains(a.rec.log(), want) })
 	if err := a.Request(2, 1, nil); !errors.Is(err, ErrUnlinked) {

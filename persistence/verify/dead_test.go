@@ -114,19 +114,19 @@ func TestDeadLetters(t *testing.T) {
 		"index 3, record 1": func(w *world, l letters) {
 			on(w, func(keys map[string][]byte) { keys[openKey(l)] = uvs(nil, 3, 1, uint64(l.open.time)) })
 		},
-		"not the form of a dead key": func(w *world, _ letters) {
+		"malformed dead letter key": func(w *world, _ letters) {
 			on(w, func(keys map[string][]byte) { keys[bkey(1, 0x13, []byte("\x00counter"))] = uvs(nil, 3, 1, 1) })
 		},
 		"time is not a number": func(w *world, l letters) {
 			on(w, func(keys map[string][]byte) { keys[openKey(l)] = uvs(nil, 3, 1) })
 		},
-		"lies behind the applied index": func(w *world, _ letters) {
+		"is beyond the applied index": func(w *world, _ letters) {
 			on(w, func(keys map[string][]byte) { keys[bkey(1, 0x13)] = uvs(nil, 99) })
 		},
-		"is there without the key that says": func(w *world, _ letters) {
+		"exists without the watermark key": func(w *world, _ letters) {
 			on(w, func(keys map[string][]byte) { delete(keys, bkey(1, 0x13)) })
 		},
-		"its run is not in front of that in the same entry": func(w *world, l letters) {
+		"no retry precedes the resolution in the same entry": func(w *world, l letters) {
 			s := w.shards[1]
 			e := s.entries[len(s.entries)-2]
 			e.records = without(e.records, l.settled)
@@ -134,23 +134,23 @@ func TestDeadLetters(t *testing.T) {
 			last.records = append([]*record{l.settled}, last.records...)
 			renumber(last)
 		},
-		"seq 1 is settled, but is no open dead letter": func(w *world, l letters) {
+		"seq 1 is resolved but is not an open dead letter": func(w *world, l letters) {
 			l.settled.seq = 1
 			l.run.headers[0][1] = []byte("1")
 			l.settled.key = []byte("d")
 			l.retried.kindOf = void
 		},
-		"seq 2 is settled, but is no open dead letter": func(w *world, l letters) {
+		"seq 2 is resolved but is not an open dead letter": func(w *world, l letters) {
 			last := w.shards[1].entries[len(w.shards[1].entries)-1]
 			for range 2 {
 				last.records = append(last.records, &record{kindOf: settlement, kind: "counter", key: []byte("c"), seq: 2, time: w.now, reason: []byte("dropped")})
 			}
 			renumber(last)
 		},
-		"does not say that it is of it": func(_ *world, l letters) { l.run.headers[0][1] = []byte("7") },
-		"is of another event":           func(_ *world, l letters) { l.run.payload = l.open.payload },
-		"is settled as lost":            func(_ *world, l letters) { l.settled.reason = []byte("lost") },
-		"has a sender and no cause, but no settlement": func(_ *world, l letters) {
+		"does not refer to it":  func(_ *world, l letters) { l.run.headers[0][1] = []byte("7") },
+		"ran a different event": func(_ *world, l letters) { l.run.payload = l.open.payload },
+		"is resolved as lost":   func(_ *world, l letters) { l.settled.reason = []byte("lost") },
+		"has a sender and no cause, but no dead letter resolution": func(_ *world, l letters) {
 			l.run.sender = sender{shard: 1, kind: "counter", key: []byte("c")}
 			l.settled.reason = []byte("dropped")
 		},

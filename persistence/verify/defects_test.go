@@ -165,7 +165,7 @@ func TestDefects(t *testing.T) {
 		{"seq leaps", func(w *world) { _, _, r := w.counterAt(3); r.seq = 4 }, "counter/c1: seq 4 follows 2"},
 		{"seq twice", func(w *world) { _, _, r := w.counterAt(3); r.seq = 2 }, "counter/c1: seq 2 follows 2"},
 		{"first seq", func(w *world) { _, _, r := w.counterAt(1); r.seq = 2 }, "counter/c1: seq 2 follows 0"},
-		{"back", func(w *world) { _, _, r := w.counterAt(4); r.back++ }, "counter/c1: back is"},
+		{"back", func(w *world) { _, _, r := w.counterAt(4); r.back++ }, "counter/c1: back pointer is"},
 		{"back in the first entry", func(w *world) { _, _, r := w.counterAt(1); r.back = 1 },
 			"counter/c1: back pointer is 1, but the grain's previous entry is 0 entries earlier"},
 		{"grain in another shard", func(w *world) {
@@ -277,7 +277,7 @@ func TestDefects(t *testing.T) {
 			_, _, r := w.arrived()
 			r.payload = append(r.payload, 0x18, 0x05)
 		}, "it arrived with a different payload, sender or trace"},
-		{"type changed on the way", func(w *world) { _, _, r := w.arrived(); r.event = "x.Y" }, "there it is a x.Y"},
+		{"type changed on the way", func(w *world) { _, _, r := w.arrived(); r.event = "x.Y" }, "it arrived as a x.Y"},
 		{"target changed on the way", func(w *world) {
 			s, _, r := w.arrived()
 			for i := 0; ; i++ {
@@ -287,12 +287,14 @@ func TestDefects(t *testing.T) {
 					return
 				}
 			}
-		}, "there it is to tally/other"},
-		{"hops", func(w *world) { _, _, r := w.arrived(); r.hops = 3 }, "there it is after 3 hops"},
-		{"event time on the way", func(w *world) { _, _, r := w.arrived(); r.eventTime++ }, "there it is of event time"},
+		}, "it arrived addressed to tally/other"},
+		{"hops", func(w *world) { _, _, r := w.arrived(); r.hops = 3 }, "it arrived after 3 hops"},
+		{"event time on the way", func(w *world) { _, _, r := w.arrived(); r.eventTime++ },
+			"it arrived with event time"},
 		{"trace on the way", func(w *world) { _, _, r := w.arrived(); r.trace = []byte("x") },
 			"it arrived with a different payload, sender or trace"},
-		{"lineage of the cause", func(w *world) { _, _, r := w.arrived(); r.cause.lineage = 99 }, "there it is from lineage 99"},
+		{"lineage of the cause", func(w *world) { _, _, r := w.arrived(); r.cause.lineage = 99 },
+			"it arrived from lineage 99"},
 		{"nobody sent it", func(w *world) {
 			s, _, r := w.arrived()
 			stray := *r
@@ -327,7 +329,7 @@ func TestDefects(t *testing.T) {
 				keys[bkey(1, 5, []byte("\x00counter\x00nobody\x00"), big(3))] = uvs(nil, 1, 2, 3)
 			})
 		}, "shard 1, snap counter/nobody seq 3: the log up to the applied index"},
-		{"inbox", func(w *world) { w.change(w.with(6), 6, edit(3, func(f []uint64) { f[0]-- })) }, "gives effect"},
+		{"inbox", func(w *world) { w.change(w.with(6), 6, edit(3, func(f []uint64) { f[0]-- })) }, "implies effect"},
 		{"inbox missing", func(w *world) { w.change(w.with(6), 6, set(nil)) }, "is missing, but the log"},
 		{"inbox of nobody", func(w *world) {
 			w.after = append(w.after, func(keys map[string][]byte) { keys[bkey(1, 6, big(77))] = uvs(nil, 1, 0, 0) })
@@ -449,10 +451,10 @@ func TestDefects(t *testing.T) {
 		}, "shard 2, timer x: malformed timer key"},
 		{"unknown key", func(w *world) {
 			w.after = append(w.after, func(keys map[string][]byte) { keys[bkey(2, 0x44)] = []byte{1} })
-		}, "shard 2, key of type 0x44: no such key"},
+		}, "shard 2, key of type 0x44: unknown key type"},
 		{"key type to come", func(w *world) {
 			w.after = append(w.after, func(keys map[string][]byte) { keys[bkey(2, 0x15)] = []byte{1} })
-		}, "shard 2, key of type 0x15: no such key"},
+		}, "shard 2, key of type 0x15: unknown key type"},
 		{"descent without a split", func(w *world) {
 			w.after = append(w.after, func(keys map[string][]byte) { keys[bkey(2, 0)] = make([]byte, 18) })
 		}, "shard 2, descent: the log up to the applied index"},
@@ -473,7 +475,8 @@ func TestDefects(t *testing.T) {
 		{"node missing", func(w *world) { w.change(0, 0x7f, set(nil)) }, "shard 0 node: is missing"},
 		{"node format", func(w *world) { w.change(0, 0x7f, set([]byte(`{"format":3,"shards":4}`))) }, "format 3: written by a later version"},
 		{"node shards", func(w *world) { w.change(0, 0x7f, set([]byte(`{"format":1,"shards":3}`))) }, "3 shards: must be a power of two"},
-		{"node not readable", func(w *world) { w.change(0, 0x7f, set([]byte(`{`))) }, "shard 0 node: not readable"},
+		{"node not readable", func(w *world) { w.change(0, 0x7f, set([]byte(`{`))) },
+			"shard 0 node: cannot be decoded"},
 		{"node of another processor", func(w *world) {
 			w.change(0, 0x7f, set([]byte(`{"format":1,"goarch":"other","shards":4,"node_id":1}`)))
 		}, "written on other"},

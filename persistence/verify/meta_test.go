@@ -82,7 +82,8 @@ func TestMeta(t *testing.T) {
 		{"a shard beside it", put(bkey(meta+1, 2), nil), "key of a nonexistent shard"},
 		{"a shard before it", put(bkey(meta-1, 2), nil), "key of a nonexistent shard"},
 		{"a quarantine within a shard", put(bkey(1, 0x10), nil), "shard 1, quarantine: unknown key type"},
-		{"a quarantine for no reason", put(bkey(0, 0x10, big(2), big(1)), nil), "shard 0 quarantine of shard 2 replica 1: how it ended is not a number"},
+		{"a quarantine for no reason", put(bkey(0, 0x10, big(2), big(1)), nil),
+			"shard 0 quarantine of shard 2 replica 1: replica status is not a number"},
 		{"an end to come", put(bkey(0, 0x10, big(2), big(1)), []byte{3}),
 			"replica status 3: written by a later version"},
 		{"a quarantine of nobody", put(bkey(0, 0x10, big(2), big(0)), []byte{1}), "replica 0"},
@@ -91,8 +92,9 @@ func TestMeta(t *testing.T) {
 			"belongs to a cluster but has no node id"},
 		{"a large node", node(`"node_id":4294967296`), "node id 4294967296 is too large"},
 		{"a store id", node(`"node_id":1,"store_id":"XYZ"`), "store id XYZ is not"},
-		{"a vote", node(`"node_id":1,"birth_vote":"XYZ"`), "birth vote XYZ is not"},
-		{"a cluster without a name", node(`"node_id":1,"cluster_id":255`), "cluster 00000000000000ff is called"},
+		{"a vote", node(`"node_id":1,"birth_vote":"XYZ"`), "bootstrap vote XYZ is not"},
+		{"a cluster without a name", node(`"node_id":1,"cluster_id":255`),
+			"cluster id 00000000000000ff and name must both be set"},
 		{"many peers", node(`"node_id":1,"peers":["` + strings.Repeat(`x","`, 64) + `y"]`), "65 peers"},
 	} {
 		t.Run(test.name, func(t *testing.T) {

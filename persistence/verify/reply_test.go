@@ -128,7 +128,7 @@ func TestReplies(t *testing.T) {
 			"; the first is at index"},
 		{"a first one without effect", func(w *world) { _, _, r := w.anAnswer(true); r.reason = []byte("why") },
 			"deferred its reply and was still unanswered"},
-		{"to another event", func(w *world) { _, _, r := w.anAnswer(true); r.seq = 5 }, "answer"},
+		{"to another event", func(w *world) { _, _, r := w.anAnswer(true); r.seq = 5 }, "reply to seq"},
 		{"to an event that did not defer", func(w *world) {
 			_, _, r := w.find(func(_ *testShard, _ *testEntry, r *record) bool { return r.kindOf == answer && string(r.key) == "c1" })
 			r.seq = w.seqs["counter/c1"]

@@ -323,13 +323,13 @@ func TestVersions(t *testing.T) {
 		t.Errorf("without version 1: %+v", r)
 	}
 	for want, spoil := range map[string]func(w *world, change *record){
-		"the snapshot at seq 4 is not the fold before it": func(w *world, _ *record) {
+		"the snapshot at seq 4 differs from the replayed state": func(w *world, _ *record) {
 			w.states["counter/cut"].(*accountv1.Account).Count-- // as version 1 would count
 			w.snapshot("counter", "cut", 1)
 			w.flush()
 			w.fill()
 		},
-		"version 2 of the logic runs behind records of version 1 that no snapshot covers": func(w *world, _ *record) {
+		"kind version 2 follows records of version 1 that no snapshot covers": func(w *world, _ *record) {
 			e := w.shards[1].entries[2]
 			e.records = e.records[1:]
 		},
@@ -337,9 +337,9 @@ func TestVersions(t *testing.T) {
 			e := w.shards[1].entries[3]
 			e.records = e.records[2:]
 		},
-		"changes to version 1 behind records of version 2": func(_ *world, change *record) { change.logic = 1 },
-		"a logic change that does not name just a kind":    func(_ *world, change *record) { change.logic = 0 },
-		"says version 2 from index 9": func(w *world, _ *record) {
+		"changes to version 1 after records of version 2": func(_ *world, change *record) { change.logic = 1 },
+		"a logic change record must contain only a kind":  func(_ *world, change *record) { change.logic = 0 },
+		"holds version 2 from index 9": func(w *world, _ *record) {
 			w.after = append(w.after, func(keys map[string][]byte) { keys[logicKey("counter")] = uvs(nil, 4, 1, 2, 9) })
 		},
 		"logic counter: is missing": func(w *world, _ *record) {

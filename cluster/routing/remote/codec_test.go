@@ -516,12 +516,15 @@ func TestSkew(t *testing.T) {
 		have    uint32
 		why     string
 	}{
-		{"kind", request{batch: &actors.Batch{Events: []actors.Event{{Kind: &other, Type: typ, Key: "k"}}}}, "newer", 0, `no kind "newer"`},
+		{"kind", request{batch: &actors.Batch{Events: []actors.Event{{Kind: &other, Type: typ, Key: "k"}}}}, "newer",
+			0, `unknown kind "newer"`},
 		{"type", request{batch: &actors.Batch{Events: []actors.Event{{Kind: probe, Type: otherType(t, "account"),
 			Key: "k"}}}}, "probe", probe.Version, "has no handler for event"},
 		{"payload", request{batch: &actors.Batch{Events: []actors.Event{{Kind: probe, Type: typ, Key: "k", Payload: []byte{0xff}}}}}, "probe", probe.Version, "cannot be decoded"},
-		{"get", request{read: &actors.Read{Get: &actors.Get{Kind: &other, Key: "k"}}}, "newer", 0, `no kind "newer"`},
-		{"history", request{read: &actors.Read{History: &actors.History{Kind: &other, Key: "k", Limit: 1}}}, "newer", 0, `no kind "newer"`},
+		{"get", request{read: &actors.Read{Get: &actors.Get{Kind: &other, Key: "k"}}}, "newer", 0,
+			`unknown kind "newer"`},
+		{"history", request{read: &actors.Read{History: &actors.History{Kind: &other, Key: "k", Limit: 1}}}, "newer",
+			0, `unknown kind "newer"`},
 		{"read", request{read: &actors.Read{}}, "", 0, "unknown read type"},
 	} {
 		_, err := decodeRequest(kinds, appendRequest(nil, &test.request))
