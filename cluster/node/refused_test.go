@@ -163,7 +163,7 @@ func TestRefusedBinaries(t *testing.T) {
 		says   []string
 	}{
 		{func(o *ProcessOptions) { o.Cluster.goarch = other },
-			[]string{"runs on " + other, "node 1 on " + runtime.GOARCH, "run the same build on each"}},
+			[]string{"runs on " + other, "node 1 runs on " + runtime.GOARCH, "run the same build on each"}},
 		{func(o *ProcessOptions) { o.Version = "v0.7.0" },
 			[]string{"runs Granary v0.7.0", "node 1 runs v0.5.2", "upgrade one minor version at a time"}},
 		{func(o *ProcessOptions) { o.Version = "v0.3.9" },

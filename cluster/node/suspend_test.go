@@ -31,7 +31,9 @@ type notes struct {
 
 func newNotes(t *testing.T, nodes int, turnLimit time.Duration, text func(event string) string) *notes {
 	kinds, err := grains.NewCatalog(grains.Kind[*wrapperspb.StringValue]{Name: "note", Version: 1, SnapshotEvery: 4,
-		Handlers: grains.Handlers[*wrapperspb.StringValue]{grains.On(func(_ *grains.Turn, s, e *wrapperspb.StringValue) error {
+		Handlers: grains.Handlers[*wrapperspb.StringValue]{grains.On(func(
+			_ *grains.Turn, s, e *wrapperspb.StringValue,
+		) error {
 			if e.GetValue() == "fail" {
 				return errors.New("as told")
 			}
