@@ -266,7 +266,7 @@ func TestPoison(t *testing.T) {
 		case 500:
 			text = "the turn ran longer than 1s"
 		case 1200:
-			text = "its turn ended the process twice"
+			text = "turn crashed the process twice"
 		}
 		if got := outcomes[i+1]; (text == "") != (got == "") || !strings.Contains(got, text) {
 			t.Errorf("event %d: %q, want %q", i, got, text)
@@ -279,7 +279,7 @@ func TestPoison(t *testing.T) {
 	}
 	said := p.said.String()
 	// an innocent turn of another shard may have been under way as well: that is said of it, too, and remembered for a day
-	for text, times := range map[string]int{"goroutine stack exceeds": 2, "it is started again in": 2, "a turn is given up": 1, "grain=trap/g0 event=google.protobuf.StringValue deaths=": 2} {
+	for text, times := range map[string]int{"goroutine stack exceeds": 2, "restarting in": 2, "turn exceeded the turn limit": 1, "grain=trap/g0 event=google.protobuf.StringValue deaths=": 2} {
 		if n := strings.Count(said, text); n != times {
 			t.Errorf("%q is said %d times, want %d", text, n, times)
 		}
@@ -381,10 +381,10 @@ func TestKilledDuringATurn(t *testing.T) {
 	for range 8 { // some may come before the event does
 		select {
 		case r := <-answer:
-			if !strings.Contains(r.GetStatus().GetMessage(), "its turn ended the process twice") || r.GetSeq() != 1 {
+			if !strings.Contains(r.GetStatus().GetMessage(), "turn crashed the process twice") || r.GetSeq() != 1 {
 				t.Errorf("it is answered with %v", r)
 			}
-			if n := strings.Count(p.said.String(), "the last process died during a turn"); n != 2 {
+			if n := strings.Count(p.said.String(), "the previous process crashed during a turn"); n != 2 {
 				t.Errorf("the event is condemned after %d deaths", n)
 			}
 			return

@@ -29,7 +29,7 @@ for shard in $(seq "$moves"); do
 	"$granary" shard move "$shard" --from "$from" --to "$to" --wait --target "$(some)" >/dev/null 2>"$folder/moves.log" || { cat "$folder/moves.log"; exit 1; }
 	ended=$(now)
 	printf '%5s %5s %5s %8.1f %10s\n' "$shard" "$from" "$to" "$(awk -v a="$begun" -v b="$ended" 'BEGIN { print b - a }')" \
-		"$(cat "$folder"/node*.log | grep "a group was handed over\" shard=$shard to=$to " | sort | tail -1 | took)"
+		"$(cat "$folder"/node*.log | grep "leadership transfer finished\" shard=$shard to=$to " | sort | tail -1 | took)"
 done
 printf '%5s %5s %5s %8s %10s\n' split new '' seconds 'pause, ms'
 for shard in $(seq "${SPLITS:-5}"); do
@@ -37,7 +37,7 @@ for shard in $(seq "${SPLITS:-5}"); do
 	"$granary" shard split "$shard" --timeout 5m --target "$(some)" >/dev/null 2>"$folder/moves.log" || { cat "$folder/moves.log"; exit 1; }
 	ended=$(now)
 	sleep 1 # its leader may log it a moment later
-	line=$(grep -h "gave away is led\" shard=$shard " "$folder"/node*.log | sort | tail -1)
+	line=$(grep -h "has a leader after split\" shard=$shard " "$folder"/node*.log | sort | tail -1)
 	printf '%5s %5s %5s %8.1f %10s\n' "$shard" "$(sed 's/.* new=\([0-9]*\) .*/\1/' <<<"$line")" '' "$(awk -v a="$begun" -v b="$ended" 'BEGIN { print b - a }')" "$(took <<<"$line")"
 done
 kill -TERM "$load"

@@ -124,7 +124,7 @@ under() {
 	at=$(for log in "$folder"/node*.log; do
 		skip=$(awk -v file="$log" '$1 == file { print $2 }' "$folder/marks")
 		tail -n "+$((${skip:-0} + 1))" "$log"
-	done | grep 'a group was handed over' | grep -v 'meta group' | took |
+	done | grep 'leadership transfer finished' | grep -v 'meta group' | took |
 		awk '{ n++; if ($1 > most) most = $1 } END { printf "%d %.0f", n, most }')
 	bytes=$(cat "$folder/bytes" 2>/dev/null || echo 0)
 	local bad

@@ -15,4 +15,4 @@ for i in $(seq "$rounds"); do
 	printf '%7d %10.0f %9.0f   %s\n' "$((10 * i))" "$(value events_per_second "$folder/most")" "$(value p99_ms "$folder/most")" \
 		"$("$granary" shard ls --target "$(some)" -o json | grep -o '"leader": *[0-9]*' | grep -o '[0-9]*$' | paste -sd ' ')"
 done
-{ grep -h 'gave away is led' "$folder"/node*.log || true; } | sort | sed 's/.* \(shard=[0-9]*\) \(new=[0-9]*\) .*took=/split: \1 \2, without a leader for /'
+{ grep -h 'has a leader after split' "$folder"/node*.log || true; } | sort | sed 's/.* \(shard=[0-9]*\) \(new=[0-9]*\) .*took=/split: \1 \2, without a leader for /'
