@@ -8,6 +8,7 @@ shift
 
 export CGO_ENABLED=0
 umask 022
+if [[ $(tar --version) == *GNU* ]]; then owner=(--owner=0 --group=0); else owner=(--uid 0 --gid 0); fi
 stage=$(mktemp -d)
 trap 'rm -rf "$stage"' EXIT
 rm -f "$out"/granary_*.tar.gz "$out"/granary_*.deb "$out/SHA256SUMS"
@@ -37,7 +38,7 @@ for platform in "$@"; do
 	mv "$stage/granary" "$stage/$name"
 	cp LICENSE docs/granary.yaml "$stage/$name"
 	GOOS=$os GOARCH=$arch notices >"$stage/$name/NOTICES"
-	COPYFILE_DISABLE=1 tar --owner=0 --group=0 -czf "$out/$name.tar.gz" -C "$stage" "$name"
+	COPYFILE_DISABLE=1 tar "${owner[@]}" -czf "$out/$name.tar.gz" -C "$stage" "$name"
 	if [ "$os" = linux ]; then
 		VERSION=$version ARCH=$arch STAGE=$stage/$name \
 			go tool -modfile=tools/nfpm.mod nfpm package --config packaging/nfpm.yaml --target "$out/$name.deb"
