@@ -29,7 +29,10 @@ linters:
         client:
           list-mode: lax
           files: ["**/client/**", "!$test"]
-          allow: [github.com/granary-dev/granary/client, github.com/granary-dev/granary/proto]
+          allow:
+            - github.com/granary-dev/granary/client
+            - github.com/granary-dev/granary/internal/excerpt
+            - github.com/granary-dev/granary/proto
           deny:
             - {pkg: github.com/granary-dev/granary, desc: the client sees only proto}
         grains:
@@ -41,7 +44,11 @@ linters:
         persistence:
           list-mode: lax
           files: ["**/persistence/**", "!**/persistence/verify/**", "!$test"]
-          allow: [github.com/granary-dev/granary/persistence, github.com/granary-dev/granary/proto]
+          allow:
+            - github.com/granary-dev/granary/internal/datadir
+            - github.com/granary-dev/granary/internal/fdlimit
+            - github.com/granary-dev/granary/persistence
+            - github.com/granary-dev/granary/proto
           deny:
             - {pkg: github.com/granary-dev/granary, desc: "persistence stores bytes: it knows no grains, actors or gateway"}
         actors:
@@ -50,6 +57,7 @@ linters:
           allow:
             - github.com/granary-dev/granary/actors
             - github.com/granary-dev/granary/grains$
+            - github.com/granary-dev/granary/internal/clusterversion
             - github.com/granary-dev/granary/persistence
             - github.com/granary-dev/granary/proto
           deny:
