@@ -68,7 +68,7 @@ func TestStalledShardDegradesStatusOnEveryNode(t *testing.T) {
 	}()
 	c.await("degraded", func(n *Node) bool { return strings.Contains(healthOf(n).Sentence, "shard 1: no commit") })
 	hung.Store(false)
-	<-committed
+	t.Log("result of the stalled call:", <-committed)
 	c.await("healthy again", func(n *Node) bool { return !healthOf(n).Degraded })
 }
 

@@ -109,11 +109,11 @@ func (v *clusterView) shard(s *placement.Shard, now int64) overview.Shard {
 		if slices.Contains(r.Conf.GetVoters(), w.ID()) {
 			continue
 		}
-		m := overview.Move{Node: w.Node, What: "is to be added"}
+		m := overview.Move{Node: w.Node, What: "waiting to be added"}
 		for _, p := range r.raw.GetReplicas() {
 			if p.GetReplica() == w.ID() {
-				if m.What, m.BytesDone, m.BytesTotal = "catches up", p.GetImageBytes(), p.GetImageTotal(); m.BytesTotal > 0 {
-					m.What = "gets an image"
+				if m.What, m.BytesDone, m.BytesTotal = "catching up", p.GetImageBytes(), p.GetImageTotal(); m.BytesTotal > 0 {
+					m.What = "receiving a Raft snapshot"
 				}
 			}
 		}

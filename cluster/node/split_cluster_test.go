@@ -43,16 +43,24 @@ func TestSplitIsToldByOthers(t *testing.T) {
 	c := newThree(t, 3, 2)
 	c.start(0, 1, 2)
 	c.settled(3)
+	c.await("shard 1 has its preferred leader", func(n *Node) bool {
+		id, _ := n.cluster.leader(1)
+		return id == n.cluster.table.Load().Shard(1).Preferred
+	})
 	id, _ := c.procs[0].node.cluster.leader(1)
-	var leader *Node
+	var leader, other *Node
 	for _, p := range c.procs {
 		if p.node.id == id {
 			leader = p.node
+		} else {
+			other = p.node // a node that has left cannot forward commands
 		}
 	}
 	leader.cluster.left.Store(true) // its steward rests, and so the split is written here
 	cmd := &metav1.Command{Id: commandID(), What: &metav1.Command_SplitShard{SplitShard: &metav1.SplitShard{Shard: 1}}}
-	if r, err := c.procs[0].node.cluster.propose(t.Context(), cmd); err != nil || r.GetValue() != 3 {
+	ctx, cancel := context.WithTimeout(t.Context(), hang)
+	defer cancel()
+	if r, err := other.cluster.propose(ctx, cmd); err != nil || r.GetValue() != 3 {
 		t.Fatal(r, err)
 	}
 	c.await("the split is wished", func(n *Node) bool { return n.cluster.table.Load().Parting() != nil })
