@@ -98,6 +98,8 @@ type Node struct {
 	first   int                       // shards that there were at the start
 	splits  sync.Mutex                // held while a shard is split
 	routes  sync.Mutex                // held while shards or table grow
+	// lastSplit is the last split that a standalone node proposed; guarded by splits.
+	lastSplit struct{ from, to uint64 }
 	// unordered splits are those that the table cannot take yet.
 	unordered routing.Splits
 	running   bool // the lives of the shards have begun

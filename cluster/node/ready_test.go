@@ -43,18 +43,23 @@ func TestIsolatedNodeIsNotReadyAndEndsSubscriptions(t *testing.T) {
 	c.await("ready with a quorum", func(n *Node) bool { return n.Ready() == nil })
 }
 
+// hangingDisk blocks syncs of the WAL while hung is set.
+func hangingDisk(hung *atomic.Bool) vfs.FS {
+	return errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+		for hung.Load() && strings.HasSuffix(op.Path, ".log") && op.Kind == errorfs.OpFileSyncData {
+			time.Sleep(10 * time.Millisecond)
+		}
+		return nil
+	}))
+}
+
 func TestStalledShardDegradesStatusOnEveryNode(t *testing.T) {
 	t.Parallel()
 	c := newThree(t, 2, 1)
 	var hung atomic.Bool
 	defer hung.Store(false)
 	c.change = func(_ int, o *ProcessOptions) {
-		o.FS = errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
-			for hung.Load() && strings.HasSuffix(op.Path, ".log") && op.Kind == errorfs.OpFileSyncData {
-				time.Sleep(10 * time.Millisecond)
-			}
-			return nil
-		}))
+		o.FS = hangingDisk(&hung)
 	}
 	c.start(0, 1)
 	c.await("healthy", func(n *Node) bool { return !healthOf(n).Degraded })

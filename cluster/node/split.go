@@ -197,6 +197,9 @@ func (n *Node) Split(ctx context.Context, shard uint64) (uint64, error) {
 	if err := routing.Takes(n.store); err != nil {
 		return 0, answer.Routing(err)
 	}
+	if n.splitPending(ctx) {
+		return refuse(codes.Aborted, answer.CannotSplit, "the split of shard %d has not finished yet", n.lastSplit.from)
+	}
 	table := n.Table()
 	first, last := table.Range(shard)
 	d := entry.Division{Shard: uint64(table.Len()) + 1, First: first, Middle: first + (last-first)/2 + 1, Last: last}
@@ -216,11 +219,22 @@ func (n *Node) Split(ctx context.Context, shard uint64) (uint64, error) {
 		}
 	}
 	n.opts.Logger.Info("copied shard for a pending split", "shard", shard, "new", d.Shard, "took", time.Since(start))
+	n.lastSplit.from, n.lastSplit.to = shard, d.Shard
 	r.post(&propose{d})
 	if err := n.awaitShard(ctx, d.Shard); err != nil {
 		return 0, err
 	}
 	return d.Shard, nil
+}
+
+// splitPending reports whether the last proposed split may still take the next shard id. Its caller may have given
+// up, and a second split with that id would overwrite the new shard.
+func (n *Node) splitPending(ctx context.Context) bool {
+	if n.lastSplit.to <= uint64(n.Table().Len()) {
+		return false
+	}
+	over := false
+	return !n.runner(n.lastSplit.from).aside(ctx, func(s *actors.Shard) { over = s.Leading() && !s.Giving() }) || !over
 }
 
 func cannot(why string, one bool) string {
@@ -295,7 +309,7 @@ func (n *Node) awaitShard(ctx context.Context, shard uint64) error {
 	t := time.NewTicker(time.Millisecond)
 	defer t.Stop()
 	for {
-		if shard <= uint64(len(n.runners())) {
+		if shard <= uint64(n.Table().Len()) {
 			if s, _ := n.runner(shard).stands(); s.leading {
 				return nil
 			}
