@@ -161,8 +161,8 @@ type Cut struct {
 	Failed  bool
 }
 
-// HeldBack is a reminder that does not fire because its event cannot be read or its grain's records are corrupt. It stays
-// pending: the next leader, or this one after a restart, tries again.
+// HeldBack is a reminder that does not fire because its event cannot be read or its grain's records are corrupt.
+// It stays pending: the next leader, or this one after a restart, tries again.
 type HeldBack struct {
 	Kind, Key string
 	Reminder  uint64

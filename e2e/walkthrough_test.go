@@ -37,7 +37,8 @@ func TestWalkThrough(t *testing.T) {
 	listen.Close() // so that the node may have it
 
 	w := &walk{t: t, dir: t.TempDir()}
-	clone := regexp.MustCompile(`(?m)^    (go mod edit .* -replace github.com/granary-dev/granary=)\S+$`).FindSubmatch(page)
+	clone := regexp.MustCompile(`(?m)^    (go mod edit .* -replace github.com/granary-dev/granary=)\S+$`).
+		FindSubmatch(page)
 	if clone == nil {
 		t.Fatal("the page does not say how to use a clone")
 	}

@@ -14,11 +14,12 @@
 // Records keep the version that ran, and are folded by it for ever. So when a handler is to compute something else:
 //
 //  1. copy the handlers that change and give the copies the name of their version: charged becomes chargedV2;
-//  2. list them, with the unchanged ones and the queries, under Earlier: {Version: 2, Handlers: {On(chargedV2), On(labelled)}};
+//  2. list them, with the unchanged ones and the queries, under Earlier:
+//     {Version: 2, Handlers: {On(chargedV2), On(labelled)}};
 //  3. change charged, and raise Version to 3;
 //  4. start the new binary on every node: version 2 runs until the last one has it, and each grain is then
 //     snapshotted by its old logic before it runs under the new one;
-//  5. keep the old logic until every node has logged that the cut is done; longer, if somebody reads states of the past
+//  5. keep the old logic until every shard has logged "version migration complete", and while you read past states
 //     (at_seq, at_time) from before it.
 //
 // The state stays the same protobuf message through all versions: fields are added, never given another meaning. A node

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Reports Go lines over 120 characters in files added since the limit was introduced, except generated ones.
+# Reports Go lines over 120 characters that were added since the limit was introduced. Generated files are exempt,
+# and so are edits of lines that were already too long.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -10,14 +11,20 @@ if ! git cat-file -e "$base" 2>/dev/null; then
 fi
 
 {
-	git diff -z --name-only --find-renames --diff-filter=A "$base" -- '*.go'
-	git ls-files -z --others --exclude-standard '*.go'
-} | LC_ALL=C xargs -0 awk '
-	FNR == 1 { generated = 0 }
-	/^\/\/ Code generated .* DO NOT EDIT\.$/ { generated = 1 }
-	{ gsub(/[\200-\277]/, "") } # UTF-8 continuation bytes
-	!generated && length($0) > 120 {
-		printf "%s:%d: line has %d characters; wrap it at 120\n", FILENAME, FNR, length($0)
-		failed = 1
+	git diff -U0 --no-prefix --no-color --find-renames "$base" -- '*.go' ':!*.pb.go' ':!*.connect.go'
+	git ls-files --others --exclude-standard '*.go' ':!*.pb.go' ':!*.connect.go' | while read -r file; do
+		git diff -U0 --no-prefix --no-color --no-index /dev/null "$file" || true # exits 1 on a difference
+	done
+} | LC_ALL=C awk '
+	{ gsub(/[\200-\277]/, ""); width = length($0) - 1 } # without UTF-8 continuation bytes and the diff marker
+	/^\+\+\+ / { file = $2; next }
+	/^@@ / { line = int($3); exempt = 0 }
+	/^-/ && width > 120 { exempt++ }
+	/^\+/ {
+		if (width > 120 && exempt-- <= 0) {
+			printf "%s:%d: line has %d characters; wrap it at 120\n", file, line, width
+			failed = 1
+		}
+		line++
 	}
 	END { exit failed }'

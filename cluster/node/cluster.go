@@ -37,8 +37,7 @@ type cluster struct {
 	version string
 	store   placement.StoreID
 	nonce   uint64
-	started time.Time // for monotonic intervals only
-	birth   *birth    // of a folder that belonged to no cluster when the node started; nil where there is nothing to decide
+	birth   *birth // of a folder that belonged to no cluster when the node started; nil where there is nothing to decide
 	members *membership.Membership
 	links   *transport.Transport
 	meta    *metaRunner
@@ -70,6 +69,7 @@ type cluster struct {
 	time        *clusterclock.Clock
 	supported   versionReports
 	inferred    legacykinds.Versions
+	started     time.Time   // for monotonic intervals only
 	soleMember  atomic.Bool // the cluster has no other member and expects none
 	foreignLink atomic.Bool // a member of another cluster has tried to link
 	formedAlone time.Time   // when this process bootstrapped a single-node cluster

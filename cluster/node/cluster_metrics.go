@@ -31,13 +31,13 @@ func clusterDesc(name, help string, labels ...string) *prometheus.Desc {
 
 var (
 	forwardedDesc     = clusterDesc("router_forwarded_total", "Requests forwarded to shard leaders on other nodes.")
-	forwardedSizeDesc = clusterDesc("router_forwarded_bytes_total", "Bytes sent to or received from the peer.")
+	forwardedSizeDesc = clusterDesc("router_forwarded_bytes_total", "Bytes of requests forwarded to other nodes.")
 	resentDesc        = clusterDesc("router_resent_total", "Forwarded requests that were resent.")
 	forwardFailDesc   = clusterDesc("router_failed_total", "Forwarded requests that failed, by reason.", "reason")
 	underWayDesc      = clusterDesc("router_requests",
 		"Forwarded requests that are in flight or waiting for a shard leader.", "state")
 	servedDesc     = clusterDesc("router_served_total", "Requests received from other nodes.")
-	servedSizeDesc = clusterDesc("router_served_bytes_total", "Bytes sent to or received from the peer.")
+	servedSizeDesc = clusterDesc("router_served_bytes_total", "Bytes of requests received from other nodes.")
 	notLeaderDesc  = clusterDesc("router_not_leader_total",
 		"Requests received from other nodes for shards that this node does not lead.")
 	groupsLedDesc    = clusterDesc("groups_led", "Raft groups that this node leads, including the meta group.")

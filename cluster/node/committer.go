@@ -149,8 +149,8 @@ func (c *committer) vouch() {
 	}
 }
 
-// answerHeartbeats is the follower's counterpart of vouch. All followers write a large entry at the same time, and their
-// leader would step down if none answered meanwhile. The answers carry no context, so they confirm no read.
+// answerHeartbeats is the follower's counterpart of vouch. All followers write a large entry at the same time,
+// and their leader would step down if none answered meanwhile. The answers carry no context, so they confirm no read.
 func (c *committer) answerHeartbeats(from uint64, messages []transport.RaftMessage) {
 	if late := c.late.Load(); late < fewTicks || late > heldTicks {
 		return

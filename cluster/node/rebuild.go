@@ -75,7 +75,7 @@ func setAside(ctx context.Context, o *Options, p persistence.Options, cause erro
 	}
 	defer recovery.Close()
 	advice := "acknowledged events may be lost: restore the directory from a copy, or keep what is intact with: " +
-		"granary salvage --data-dir " + p.Dir
+		"granary salvage --accept-data-loss --data-dir " + p.Dir
 	old := recovery.Identity()
 	if o.Cluster == nil || old.ClusterID != 0 && len(old.Peers)+len(o.Cluster.Seeds) == 0 {
 		return fmt.Errorf("%w; %s", cause, advice)

@@ -1,5 +1,4 @@
-// Package grainstest is the test kit for kinds: give it a kind and a way to make events, and it finds out whether the
-// kind keeps the promises that the runtime builds on.
+// Package grainstest tests a kind with scripts and random events.
 //
 //	func TestAccount(t *testing.T) {
 //		grainstest.Check(t, grainstest.Suite{
@@ -7,7 +6,7 @@
 //		})
 //	}
 //
-// Here live scripts (files that tell a story and its outcome) and the checks on random sequences of events:
+// It checks these properties:
 //
 //   - determinism: the same events give the same outcomes, effects and state bytes, with a used and with a fresh runner;
 //   - snapshot: a grain that is encoded and decoded after every event goes on exactly like one that never was;
@@ -15,25 +14,22 @@
 //   - reject: a refused event leaves the state's bytes as they were and sends nothing; no event is changed by its
 //     handler; nothing is dead-lettered.
 //
-// A failure of a random sequence is shrunk, and ends with the flags that repeat it. Here never live a shard, a journal or
-// a clock: everything is decided by the suite. What one process cannot see (an order that is the same for a whole
-// process, another GOARCH) is for the scripts to catch: their expected output comes from another run.
+// A failing sequence is shrunk and printed with the flags that reproduce it. Scripts also catch differences between
+// processes or architectures, because their expected output comes from another run.
 //
 // # Scripts
 //
-// A script is a file of directives. Each is a line, perhaps with input under it, then "----" and what must come out.
-// `go test -rewrite` writes the files anew; the diff is then to be read as a change of behaviour.
+// Each directive is followed by optional input, "----" and the expected output, in which "folded" means applied.
+// `go test -rewrite` updates the output; review the diff.
 //
 //	grain KEY
-//	    Goes on with a new grain of the kind; a file need not begin with this.
+//	    Switches to a new grain. Optional at the start of a file.
 //	event TYPE [at=TIME] [now=TIME] [from=KIND/KEY] [times=N]
-//	    Gives the grain an event of the type, whose JSON is the input. TIME is RFC 3339, or "+1h30m": that much after
-//	    the time before it. at is the event time (none if left out), now the journal time, from the grain that sent it.
-//	    times repeats the event, each with its own relative time. Prints what came of it (of the last, if repeated), its
-//	    effects, and the fields of the state that changed.
+//	    Applies the JSON input as an event and prints the outcome, effects and changed fields. at is the event time,
+//	    now the journal time, from the sender, and times a repeat count. TIME is RFC 3339 or an offset from the
+//	    previous time, such as +1h30m.
 //	query TYPE [now=TIME]
-//	    Puts a question of the type, whose JSON is the input, to the grain, and prints the answer. now is the time that it
-//	    is for the question; that of the last event if left out.
+//	    Runs the JSON input as a query and prints the reply. now defaults to the time of the last event.
 //	state
 //	    Prints the whole state.
 //

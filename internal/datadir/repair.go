@@ -94,7 +94,8 @@ func Salvage(ctx context.Context, d Dir, accept func() error) (changes []string,
 			return changes, err
 		}
 		changes = append(changes,
-			fmt.Sprintf("discarded the WAL from offset %d of %s on; the originals are in %s", p.intact, p.File, aside))
+			fmt.Sprintf("truncated the WAL at offset %d of %s; any files cut or removed are saved in %s",
+				p.intact, p.File, aside))
 	case p.File != WatermarkFile:
 		return changes, errors.New(p.String())
 	}

@@ -18,7 +18,7 @@ func (a *app) planCommand() *cobra.Command {
 		Use:   "plan",
 		Short: "Show planned and recent placement changes",
 		Long: `Shows planned, waiting and recent changes to replica and leader placement, each with its reason,
-including manual drains and moves. The plan is the target node's view; the metadata group's leader applies it
+including manual drains and moves. The plan is the target node's view; the meta group's leader applies it
 within seconds. "granary top" shows the progress of moves.
 
 JSON output: next (why, shard), waits, recent (why, shard, time).`,

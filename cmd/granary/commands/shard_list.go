@@ -46,7 +46,6 @@ turnsPerSecond, bytesPerSecond, queuedEvents, queuedBytes, commitSeconds, commit
 		},
 	}
 	cmd.Flags().Uint64Var(&node, "node", 0, "show only shards with a replica on this node `id`")
-	cmd.Flags().Lookup("node").DefValue = ""
 	cmd.Flags().BoolVar(&under, "under-replicated", false, "show only under-replicated shards")
 	cmd.Flags().Uint64Var(&limit, "limit", 1000, "maximum `number` of shards; 0 for all")
 	return cmd

@@ -14,7 +14,7 @@ func (a *app) startCommand() *cobra.Command {
 	var show bool
 	cmd := &cobra.Command{
 		Use:   "start",
-		Short: "Start a node from a configuration file",
+		Short: "Start a node from flags or a configuration file",
 		Long: `Starts a node. Flags override environment variables such as GRANARY_LISTEN_API, which override the
 configuration file. docs/configuration.md describes every key.
 

@@ -142,7 +142,8 @@ func (a *app) showVerified(r *verify.Report) error {
 	}
 	figures := []figure{
 		{"directory", r.Dir + " is " + verdict},
-		{"log", fmt.Sprintf("%s entries in %s (%s empty, %s void)", count(r.Entries), shards, count(r.Empty), count(r.Void))},
+		{"log", fmt.Sprintf("%s entries (%s no-op, %s fenced) in %s",
+			count(r.Entries), count(r.Empty), count(r.Void), shards)},
 		{"records", breakdown(r.Records)},
 		{"turns", fmt.Sprintf("%s replayed in %s, with %s", count(r.Turns), several(r.Grains, "grain"),
 			several(r.Snapshots, "snapshot"))},

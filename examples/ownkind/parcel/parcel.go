@@ -1,4 +1,4 @@
-// Package parcel is the kind "parcel": where a parcel was seen, and who has it.
+// Package parcel defines the kind "parcel", which tracks scans and delivery.
 //
 // Invariant: nothing changes a parcel after its delivery.
 package parcel
@@ -11,13 +11,13 @@ import (
 	parcelv1 "example.com/ownkind/parcel/v1"
 )
 
-// maxPlaces are remembered; the state of a grain needs an upper size.
+// maxPlaces bounds the scan history, and so the size of the state.
 const maxPlaces = 8
 
-// patience is how long nobody may see a booked parcel before it counts as lost. Real ones take days; this can be watched.
-const patience = 30 * time.Second
+// lostAfter is how long a booked parcel may go without a scan. It is short for the tutorial.
+const lostAfter = 30 * time.Second
 
-// lostStream is where parcels publish that they are lost.
+// lostStream receives a message for each lost parcel.
 const lostStream = "parcels.lost"
 
 // Kind is the declaration of the kind.
@@ -57,7 +57,7 @@ func scanned(t *grains.Turn, s *parcelv1.Parcel, e *parcelv1.Scanned) error {
 	return nil
 }
 
-// delivered ends the way of the parcel.
+// delivered records the recipient.
 func delivered(t *grains.Turn, s *parcelv1.Parcel, e *parcelv1.Delivered) error {
 	switch {
 	case e.To == "":
@@ -70,7 +70,7 @@ func delivered(t *grains.Turn, s *parcelv1.Parcel, e *parcelv1.Delivered) error 
 	return nil
 }
 
-// book gives a receipt, and sets a reminder in case that nobody sees the parcel again.
+// book replies with a receipt and sets a reminder that fires unless the parcel is scanned.
 func book(t *grains.Turn, s *parcelv1.Parcel, e *parcelv1.Book) error {
 	switch {
 	case e.Depot == "":
@@ -80,13 +80,13 @@ func book(t *grains.Turn, s *parcelv1.Parcel, e *parcelv1.Book) error {
 	}
 	seen(t, s)
 	s.Depot = e.Depot
-	s.LastSeen = max(s.LastSeen, t.Now().UnixMicro()) // an older scan that comes late does not find it again
-	s.Reminder = t.After(patience, &parcelv1.Forgotten{})
+	s.LastSeen = max(s.LastSeen, t.Now().UnixMicro()) // a scan from before the booking must not cancel the reminder
+	s.Reminder = t.After(lostAfter, &parcelv1.Forgotten{})
 	t.Reply(&parcelv1.Receipt{Number: t.Seq()})
 	return nil
 }
 
-// forgotten is what the reminder brings: the parcel is lost.
+// forgotten handles the reminder and marks the parcel as lost.
 func forgotten(t *grains.Turn, s *parcelv1.Parcel, _ *parcelv1.Forgotten) error {
 	if s.Reminder == 0 { // clients can publish any event, this one too
 		return grains.Reject("no scan is expected")
@@ -96,7 +96,7 @@ func forgotten(t *grains.Turn, s *parcelv1.Parcel, _ *parcelv1.Forgotten) error 
 	return nil
 }
 
-// seen takes the reminder back: the parcel is there.
+// seen cancels the reminder and clears the lost flag.
 func seen(t *grains.Turn, s *parcelv1.Parcel) {
 	if s.Reminder != 0 {
 		t.Cancel(s.Reminder)
@@ -104,7 +104,7 @@ func seen(t *grains.Turn, s *parcelv1.Parcel) {
 	s.Reminder, s.Lost = 0, false
 }
 
-// where answers with the place where the parcel was scanned last.
+// where returns the location of the latest scan.
 func where(_ *grains.View, s *parcelv1.Parcel, _ *parcelv1.Where) (*parcelv1.Place, error) {
 	if len(s.Places) == 0 {
 		return nil, grains.Reject("the parcel has not been scanned")

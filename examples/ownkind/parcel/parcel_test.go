@@ -10,12 +10,12 @@ import (
 	parcelv1 "example.com/ownkind/parcel/v1"
 )
 
-// TestParcel lets the kit look for what would break a kind in a cluster, with random events and with the story in testdata.
+// TestParcel checks the kind with random events and the scripts in testdata.
 func TestParcel(t *testing.T) {
 	grainstest.Check(t, grainstest.Suite{Kind: Kind.MustDefine(), Key: "JD014", Generate: generate, Scripts: "testdata"})
 }
 
-// generate draws a parcel's way: scans, some late and some bad, now and then a booking, which may be forgotten, and a delivery.
+// generate returns random scans, bookings, reminders and deliveries, some late or invalid.
 func generate(t *rapid.T) (events []grainstest.Event) {
 	at := time.Date(2026, 3, 1, 8, 0, 0, 0, time.UTC)
 	place := rapid.SampledFrom([]string{"", "lyon", "köln", "oslo"})
