@@ -82,9 +82,12 @@ walkthrough: ## Follow docs/kinds.md in an empty directory (downloads Go modules
 # goroutines, and the chaos and documentation tests, which drive other processes.
 pure = $(shell awk '/^```pure/ { p = 1; next } /^```/ { p = 0 } p { sub("/[.][.][.]$$", ""); print }' ARCHITECTURE.md | paste -sd '|' -)
 
+# These test data volume, which the race detector makes very slow. `make test-long` runs them without it.
+bulk_tests := TestLargeEntries|TestLargeStateThroughEveryNode|TestPendingRemindersAreOnDisk|TestRatings
+
 .PHONY: race
 race: ## Test the concurrent packages with the race detector (needs a C compiler)
-	CGO_ENABLED=1 $(go_test) -race -skip '^(TestQuickStart|TestOperationsPage)$$' \
+	CGO_ENABLED=1 $(go_test) -race -timeout=20m -skip '^(TestQuickStart|TestOperationsPage|$(bulk_tests))$$' \
 	  $(if $(all_packages),./cluster/node $$(go list ./... | grep -vE '/loadtest/(chaos|sim)$$|/granary/($(pure))(/|$$)'),$(PKG))
 
 .PHONY: check
