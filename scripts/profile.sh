@@ -18,7 +18,7 @@ stop() {
 trap stop EXIT
 
 # without what an older profile has made of it
-go build -pgo=off -o "$folder/granary" ./cmd/granary
+go build -trimpath -pgo=off -o "$folder/granary" ./cmd/granary
 for mode in streams unary; do
 	load=()
 	[ "$mode" = streams ] || load=(--unary 64)
