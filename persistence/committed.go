@@ -99,7 +99,7 @@ func committed(after Place, shard, index uint64, value []byte) (*entry.Reader, e
 	case raftpb.EntryConfChange, raftpb.EntryConfChangeV2:
 		return nil, nil
 	default:
-		return nil, fmt.Errorf("Raft entry type %v: %w", t, entry.ErrTooNew)
+		return nil, fmt.Errorf("unknown Raft entry type %v: %w", t, entry.ErrTooNew)
 	}
 	if len(data) == 0 {
 		return nil, nil

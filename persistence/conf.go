@@ -54,13 +54,13 @@ func DecodeChange(typ raftpb.EntryType, data []byte) (*raftpb.ConfChangeV2, erro
 		}
 		change = v2
 	default:
-		return nil, fmt.Errorf("Raft entry type %v: %w", typ, entry.ErrTooNew)
+		return nil, fmt.Errorf("unknown Raft entry type %v: %w", typ, entry.ErrTooNew)
 	}
 	v2 := change.AsV2()
 	switch v2.GetTransition() { // Raft would panic
 	case raftpb.ConfChangeTransitionAuto, raftpb.ConfChangeTransitionJointImplicit, raftpb.ConfChangeTransitionJointExplicit:
 	default:
-		return nil, fmt.Errorf("Raft configuration transition %v: %w", v2.GetTransition(), entry.ErrTooNew)
+		return nil, fmt.Errorf("unknown Raft configuration transition %v: %w", v2.GetTransition(), entry.ErrTooNew)
 	}
 	return v2, nil
 }

@@ -156,7 +156,7 @@ func (in *Incoming) begin(body []byte) error {
 	f := values{buf: body}
 	format, shard, bytes := f.uv(), f.uv(), f.uv()
 	if !f.bad && format > imageFormat {
-		return fmt.Errorf("Raft snapshot format %d: %w", format, entry.ErrTooNew)
+		return fmt.Errorf("unknown Raft snapshot format %d: %w", format, entry.ErrTooNew)
 	}
 	value := append([]byte(nil), f.buf...)
 	at, err := decodeApplied(value)
