@@ -36,6 +36,6 @@ func TestSalvageNeedsConfirmation(t *testing.T) {
 		t.Fatal(err)
 	}
 	expect("--accept-data-loss", "--unsafe-cluster-member", "1")
-	expect("--accept-data-loss --unsafe-cluster-member", "discarded the WAL", "0")
+	expect("--accept-data-loss --unsafe-cluster-member", "truncated the WAL", "0")
 	expect("--accept-data-loss --unsafe-cluster-member", "0 changes", "0")
 }
