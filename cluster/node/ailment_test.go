@@ -64,7 +64,8 @@ func TestFullDiskLeadsNothing(t *testing.T) {
 		}
 		return sum
 	}
-	time.Sleep(reportEvery) // until those have begun that were agreed upon before
+	// A transfer agreed before the disks filled may wait calmPatience for idle shards before it starts.
+	time.Sleep(calmPatience + 2*reportEvery)
 	before := handOvers()
 	for end := time.Now().Add(stepPatience + time.Second); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
 		for _, p := range c.procs { // what one of them heard of the others is old
