@@ -78,7 +78,7 @@ type Config struct {
 	Scarce func() bool
 	// OneLog tells that the entries of all shards that this one sends to stand in one log, in the order in which they are proposed,
 	// and are committed by being written there: on a node without others. Then sends leave with the proposal of their entry and not
-	// behind its commit, as long as entries are small (docs/adr/0002).
+	// after its commit, as long as entries are small (docs/adr/0002).
 	OneLog bool
 	// Watch is told of each turn; may be nil. Condemned are events whose turns are not to run; nil with Watch.
 	Watch     Watch
