@@ -34,6 +34,9 @@ type Definition struct {
 
 	recursive bool // the state can nest deeper than the decoder allows
 
+	requires []*Definition
+	group    []*Definition // set by Optional
+
 	earlier []*Definition // by version; none in those themselves
 }
 
@@ -242,10 +245,11 @@ type Catalog struct {
 	active func(kind string) uint32 // nil: the newest versions run
 }
 
-// NewCatalog makes a catalog. Two kinds of one name are an error.
+// NewCatalog makes a catalog of the kinds and those they require. Two kinds of one name are an error, unless one is
+// [Optional].
 func NewCatalog(kinds ...*Definition) (*Catalog, error) {
 	c := &Catalog{byName: map[string]*Definition{}}
-	for _, k := range kinds {
+	for _, k := range resolve(kinds) {
 		if _, twice := c.byName[k.Name]; twice {
 			return nil, fmt.Errorf("duplicate kind name %q", k.Name)
 		}

@@ -72,6 +72,9 @@ type Kind[S proto.Message] struct {
 	// {"shop.v1.Added": &shopv1.ItemAdded{}}. The journal names events, sends, reminders, stream messages and replies,
 	// so an alias must stay as long as records with the former name are replayed. States need none.
 	Aliases map[string]proto.Message
+	// Requires lists the kinds that this one needs. A catalog adds each of them unless it has a kind of that name.
+	// Names that start with "granary." are reserved for Granary's own helper kinds.
+	Requires []*Definition
 }
 
 // Logic is the logic of a kind as it was in an earlier version. One that lists no queries uses the newest ones.
@@ -123,7 +126,7 @@ func (k Kind[S]) Define() (*Definition, error) {
 	var s S
 	d := &Definition{
 		Name: k.Name, Version: k.Version, Doc: k.Doc,
-		SnapshotEvery: k.SnapshotEvery, IDWindow: k.IDWindow,
+		SnapshotEvery: k.SnapshotEvery, IDWindow: k.IDWindow, requires: k.Requires,
 		state: newMessageType(s.ProtoReflect().Type()),
 	}
 	d.recursive = recursive(d.StateDescriptor(), map[protoreflect.FullName]bool{})

@@ -37,11 +37,12 @@ func ParseRef(s string) (Ref, error) {
 }
 
 // validName tells whether s has the form of a kind's name: ^[a-z][a-z0-9_-]{0,63}$. By hand, because every send asks, and
-// a regular expression took half of a small turn.
+// a regular expression took half of a small turn. The name may also start with the reserved prefix.
 func validName(s string) bool {
 	if len(s) == 0 || len(s) > 64 || s[0] < 'a' || s[0] > 'z' {
 		return false
 	}
+	s = strings.TrimPrefix(s, reservedPrefix)
 	for i := range len(s) {
 		switch c := s[i]; {
 		case 'a' <= c && c <= 'z', '0' <= c && c <= '9', c == '_', c == '-':
@@ -49,7 +50,7 @@ func validName(s string) bool {
 			return false
 		}
 	}
-	return true
+	return s != ""
 }
 
 // CheckKey tells what is wrong with a key, or nil.
