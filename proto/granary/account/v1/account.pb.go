@@ -23,13 +23,13 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Reason is a factor that raised a transaction's fraud score.
+// Reason is a warning sign in a transaction, or the part of the policy that decided it.
 type Reason int32
 
 const (
 	// Not used.
 	Reason_REASON_UNSPECIFIED Reason = 0
-	// The amount is at least three times the mean of the last 30 days.
+	// The amount is at least three times the account's typical amount.
 	Reason_REASON_AMOUNT_FAR_ABOVE_MEAN Reason = 1
 	// The amount is the account's largest so far.
 	Reason_REASON_LARGEST_AMOUNT_YET Reason = 2
@@ -37,25 +37,40 @@ const (
 	Reason_REASON_BUSY_DAY Reason = 3
 	// The merchant is not among the last 64 that the account paid.
 	Reason_REASON_NEW_MERCHANT Reason = 4
-	// A transaction of the last 30 days was labelled as fraud.
+	// A transaction of the last 150 days was labelled as fraud in the last 30.
 	Reason_REASON_RECENT_FRAUD Reason = 5
-	// At least 100 in 1000 of the merchant's settled transactions were fraud. Only in a Decision.
+	// At least 100 in 1000 of the merchant's recent transactions were fraud.
 	Reason_REASON_RISKY_MERCHANT Reason = 6
-	// The amount is at least five times the mean of what the merchant took in the last 30 days. Only in a Decision.
+	// The amount is at least five times the merchant's typical amount.
 	Reason_REASON_UNUSUAL_FOR_MERCHANT Reason = 7
+	// The account made at least ten attempts in ten minutes.
+	Reason_REASON_HIGH_VELOCITY Reason = 8
+	// The account or merchant is on a block list.
+	Reason_REASON_BLOCK_LIST Reason = 9
+	// The account or merchant is on an allow list.
+	Reason_REASON_ALLOW_LIST Reason = 10
+	// A policy rule matched.
+	Reason_REASON_RULE Reason = 11
+	// The trained model's probability reached the review threshold.
+	Reason_REASON_MODEL Reason = 12
 )
 
 // Enum value maps for Reason.
 var (
 	Reason_name = map[int32]string{
-		0: "REASON_UNSPECIFIED",
-		1: "REASON_AMOUNT_FAR_ABOVE_MEAN",
-		2: "REASON_LARGEST_AMOUNT_YET",
-		3: "REASON_BUSY_DAY",
-		4: "REASON_NEW_MERCHANT",
-		5: "REASON_RECENT_FRAUD",
-		6: "REASON_RISKY_MERCHANT",
-		7: "REASON_UNUSUAL_FOR_MERCHANT",
+		0:  "REASON_UNSPECIFIED",
+		1:  "REASON_AMOUNT_FAR_ABOVE_MEAN",
+		2:  "REASON_LARGEST_AMOUNT_YET",
+		3:  "REASON_BUSY_DAY",
+		4:  "REASON_NEW_MERCHANT",
+		5:  "REASON_RECENT_FRAUD",
+		6:  "REASON_RISKY_MERCHANT",
+		7:  "REASON_UNUSUAL_FOR_MERCHANT",
+		8:  "REASON_HIGH_VELOCITY",
+		9:  "REASON_BLOCK_LIST",
+		10: "REASON_ALLOW_LIST",
+		11: "REASON_RULE",
+		12: "REASON_MODEL",
 	}
 	Reason_value = map[string]int32{
 		"REASON_UNSPECIFIED":           0,
@@ -66,6 +81,11 @@ var (
 		"REASON_RECENT_FRAUD":          5,
 		"REASON_RISKY_MERCHANT":        6,
 		"REASON_UNUSUAL_FOR_MERCHANT":  7,
+		"REASON_HIGH_VELOCITY":         8,
+		"REASON_BLOCK_LIST":            9,
+		"REASON_ALLOW_LIST":            10,
+		"REASON_RULE":                  11,
+		"REASON_MODEL":                 12,
 	}
 )
 
@@ -96,15 +116,75 @@ func (Reason) EnumDescriptor() ([]byte, []int) {
 	return file_granary_account_v1_account_proto_rawDescGZIP(), []int{0}
 }
 
+// Outcome is what to do with a transaction.
+type Outcome int32
+
+const (
+	// Only in decisions made before version 3 of the account kind.
+	Outcome_OUTCOME_UNSPECIFIED Outcome = 0
+	// Accept it.
+	Outcome_OUTCOME_APPROVE Outcome = 1
+	// Hold it for a further check.
+	Outcome_OUTCOME_REVIEW Outcome = 2
+	// Refuse it.
+	Outcome_OUTCOME_DECLINE Outcome = 3
+)
+
+// Enum value maps for Outcome.
+var (
+	Outcome_name = map[int32]string{
+		0: "OUTCOME_UNSPECIFIED",
+		1: "OUTCOME_APPROVE",
+		2: "OUTCOME_REVIEW",
+		3: "OUTCOME_DECLINE",
+	}
+	Outcome_value = map[string]int32{
+		"OUTCOME_UNSPECIFIED": 0,
+		"OUTCOME_APPROVE":     1,
+		"OUTCOME_REVIEW":      2,
+		"OUTCOME_DECLINE":     3,
+	}
+)
+
+func (x Outcome) Enum() *Outcome {
+	p := new(Outcome)
+	*p = x
+	return p
+}
+
+func (x Outcome) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Outcome) Descriptor() protoreflect.EnumDescriptor {
+	return file_granary_account_v1_account_proto_enumTypes[1].Descriptor()
+}
+
+func (Outcome) Type() protoreflect.EnumType {
+	return &file_granary_account_v1_account_proto_enumTypes[1]
+}
+
+func (x Outcome) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Outcome.Descriptor instead.
+func (Outcome) EnumDescriptor() ([]byte, []int) {
+	return file_granary_account_v1_account_proto_rawDescGZIP(), []int{1}
+}
+
 // Charged records a card transaction. The event time is the transaction time. A fraud label may follow as Labelled.
+// Repeating a transaction id that is in the account's Ledger has no effect, or is rejected if the details differ.
 type Charged struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Transaction id assigned by the publisher: 1 to 128 bytes.
 	TransactionId string `protobuf:"bytes,1,opt,name=transaction_id,json=transactionId,proto3" json:"transaction_id,omitempty"`
 	// Merchant key. The transaction is forwarded to the grain "merchant/KEY".
 	Merchant string `protobuf:"bytes,2,opt,name=merchant,proto3" json:"merchant,omitempty"`
-	// Amount in cents: 0 (a card check) to 10^12.
-	AmountCents   int64 `protobuf:"varint,3,opt,name=amount_cents,json=amountCents,proto3" json:"amount_cents,omitempty"`
+	// Amount in the currency's minor unit: 0 (a card check) to 10^12.
+	AmountCents int64 `protobuf:"varint,3,opt,name=amount_cents,json=amountCents,proto3" json:"amount_cents,omitempty"`
+	// ISO 4217 code such as "EUR". Empty counts as a currency of its own.
+	Currency      string `protobuf:"bytes,4,opt,name=currency,proto3" json:"currency,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -160,15 +240,106 @@ func (x *Charged) GetAmountCents() int64 {
 	return 0
 }
 
-// Labelled marks an earlier transaction as fraudulent or genuine, typically a week later. Within the account's last 32
-// labels, repeating a label has no effect and the opposite label corrects it.
+func (x *Charged) GetCurrency() string {
+	if x != nil {
+		return x.Currency
+	}
+	return ""
+}
+
+// Refunded returns money to the account. Refunds are totalled separately from charges.
+type Refunded struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Id of the refund, which counts once: 1 to 128 bytes. Defaults to transaction_id, so each further partial refund of
+	// a charge needs its own.
+	RefundId string `protobuf:"bytes,1,opt,name=refund_id,json=refundId,proto3" json:"refund_id,omitempty"`
+	// Id of the refunded charge, if known. Its refunds must not exceed it.
+	TransactionId string `protobuf:"bytes,2,opt,name=transaction_id,json=transactionId,proto3" json:"transaction_id,omitempty"`
+	// Merchant key. Optional if the charge is in the account's Ledger.
+	Merchant string `protobuf:"bytes,3,opt,name=merchant,proto3" json:"merchant,omitempty"`
+	// Amount in the currency's minor unit: 1 to 10^12.
+	AmountCents int64 `protobuf:"varint,4,opt,name=amount_cents,json=amountCents,proto3" json:"amount_cents,omitempty"`
+	// Currency code. Optional if the charge is in the account's Ledger.
+	Currency      string `protobuf:"bytes,5,opt,name=currency,proto3" json:"currency,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Refunded) Reset() {
+	*x = Refunded{}
+	mi := &file_granary_account_v1_account_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Refunded) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Refunded) ProtoMessage() {}
+
+func (x *Refunded) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_account_v1_account_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Refunded.ProtoReflect.Descriptor instead.
+func (*Refunded) Descriptor() ([]byte, []int) {
+	return file_granary_account_v1_account_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Refunded) GetRefundId() string {
+	if x != nil {
+		return x.RefundId
+	}
+	return ""
+}
+
+func (x *Refunded) GetTransactionId() string {
+	if x != nil {
+		return x.TransactionId
+	}
+	return ""
+}
+
+func (x *Refunded) GetMerchant() string {
+	if x != nil {
+		return x.Merchant
+	}
+	return ""
+}
+
+func (x *Refunded) GetAmountCents() int64 {
+	if x != nil {
+		return x.AmountCents
+	}
+	return 0
+}
+
+func (x *Refunded) GetCurrency() string {
+	if x != nil {
+		return x.Currency
+	}
+	return ""
+}
+
+// Labelled marks an earlier transaction as fraudulent or genuine, typically a week later. Of a transaction's labels,
+// the one with the latest event time counts; on a tie, the last to arrive.
 type Labelled struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Transaction id, as in Charged.
 	TransactionId string `protobuf:"bytes,1,opt,name=transaction_id,json=transactionId,proto3" json:"transaction_id,omitempty"`
-	// Key of the merchant that was paid, as in the transaction's Charged.
+	// Merchant key. Optional if the charge is in the account's Ledger, and rejected if it differs.
 	Merchant string `protobuf:"bytes,2,opt,name=merchant,proto3" json:"merchant,omitempty"`
-	// Event time of the transaction's Charged, in Unix microseconds. Must not be after the label's event time.
+	// Event time of the transaction's Charged, in Unix microseconds. Needed only if the charge is not in the account's
+	// Ledger. Must not be after the label's event time.
 	ChargedAtMicros int64 `protobuf:"varint,3,opt,name=charged_at_micros,json=chargedAtMicros,proto3" json:"charged_at_micros,omitempty"`
 	// True if it was fraud, false if it was found genuine.
 	Fraud         bool `protobuf:"varint,4,opt,name=fraud,proto3" json:"fraud,omitempty"`
@@ -178,7 +349,7 @@ type Labelled struct {
 
 func (x *Labelled) Reset() {
 	*x = Labelled{}
-	mi := &file_granary_account_v1_account_proto_msgTypes[1]
+	mi := &file_granary_account_v1_account_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -190,7 +361,7 @@ func (x *Labelled) String() string {
 func (*Labelled) ProtoMessage() {}
 
 func (x *Labelled) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_account_v1_account_proto_msgTypes[1]
+	mi := &file_granary_account_v1_account_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -203,7 +374,7 @@ func (x *Labelled) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Labelled.ProtoReflect.Descriptor instead.
 func (*Labelled) Descriptor() ([]byte, []int) {
-	return file_granary_account_v1_account_proto_rawDescGZIP(), []int{1}
+	return file_granary_account_v1_account_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Labelled) GetTransactionId() string {
@@ -234,8 +405,73 @@ func (x *Labelled) GetFraud() bool {
 	return false
 }
 
+// Contribution is one feature's effect on a fraud probability.
+type Contribution struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Name of the feature, as used in policy rules.
+	Feature string `protobuf:"bytes,1,opt,name=feature,proto3" json:"feature,omitempty"`
+	// Its value for the transaction.
+	Value float64 `protobuf:"fixed64,2,opt,name=value,proto3" json:"value,omitempty"`
+	// What it added to the log-odds of fraud. Negative values speak for a genuine transaction.
+	LogOdds       float64 `protobuf:"fixed64,3,opt,name=log_odds,json=logOdds,proto3" json:"log_odds,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Contribution) Reset() {
+	*x = Contribution{}
+	mi := &file_granary_account_v1_account_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Contribution) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Contribution) ProtoMessage() {}
+
+func (x *Contribution) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_account_v1_account_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Contribution.ProtoReflect.Descriptor instead.
+func (*Contribution) Descriptor() ([]byte, []int) {
+	return file_granary_account_v1_account_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Contribution) GetFeature() string {
+	if x != nil {
+		return x.Feature
+	}
+	return ""
+}
+
+func (x *Contribution) GetValue() float64 {
+	if x != nil {
+		return x.Value
+	}
+	return 0
+}
+
+func (x *Contribution) GetLogOdds() float64 {
+	if x != nil {
+		return x.LogOdds
+	}
+	return 0
+}
+
 // Account is the state of one account. Figures count Charged events unless they mention labels. The last day, week and
-// month are windows of 24, 168 and 720 hourly buckets, ending with the hour of the newest event time.
+// month are windows of 24, 168 and 720 hourly buckets, ending with the hour of the newest event time. Counts cover
+// all currencies. Sums, minimum and maximum cover only the first entry of currencies.
 type Account struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Total number of transactions.
@@ -294,19 +530,23 @@ type Account struct {
 	HourCents []int64 `protobuf:"varint,26,rep,packed,name=hour_cents,json=hourCents,proto3" json:"hour_cents,omitempty"`
 	// FNV-1a hashes of the keys of the last 64 distinct merchants, most recently paid first.
 	MerchantHashes []uint32 `protobuf:"fixed32,27,rep,packed,name=merchant_hashes,json=merchantHashes,proto3" json:"merchant_hashes,omitempty"`
-	// FNV-1a hashes of the ids of the last 32 labelled transactions, ordered by first label.
+	// FNV-1a hashes of the ids of the last 32 transactions labelled before version 3 of the kind.
 	LabelHashes []uint64 `protobuf:"fixed64,28,rep,packed,name=label_hashes,json=labelHashes,proto3" json:"label_hashes,omitempty"`
 	// Labels, parallel to label_hashes: true for fraud.
 	LabelFrauds []bool `protobuf:"varint,29,rep,packed,name=label_frauds,json=labelFrauds,proto3" json:"label_frauds,omitempty"`
 	// Number of authorization requests.
 	AuthorizeCount uint64 `protobuf:"varint,30,opt,name=authorize_count,json=authorizeCount,proto3" json:"authorize_count,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Totals per currency, in order of first use.
+	Currencies []*CurrencyTotal `protobuf:"bytes,31,rep,name=currencies,proto3" json:"currencies,omitempty"`
+	// Recent transactions.
+	Ledger        *Ledger `protobuf:"bytes,32,opt,name=ledger,proto3" json:"ledger,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Account) Reset() {
 	*x = Account{}
-	mi := &file_granary_account_v1_account_proto_msgTypes[2]
+	mi := &file_granary_account_v1_account_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -318,7 +558,7 @@ func (x *Account) String() string {
 func (*Account) ProtoMessage() {}
 
 func (x *Account) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_account_v1_account_proto_msgTypes[2]
+	mi := &file_granary_account_v1_account_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -331,7 +571,7 @@ func (x *Account) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Account.ProtoReflect.Descriptor instead.
 func (*Account) Descriptor() ([]byte, []int) {
-	return file_granary_account_v1_account_proto_rawDescGZIP(), []int{2}
+	return file_granary_account_v1_account_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Account) GetCount() uint64 {
@@ -544,23 +784,222 @@ func (x *Account) GetAuthorizeCount() uint64 {
 	return 0
 }
 
+func (x *Account) GetCurrencies() []*CurrencyTotal {
+	if x != nil {
+		return x.Currencies
+	}
+	return nil
+}
+
+func (x *Account) GetLedger() *Ledger {
+	if x != nil {
+		return x.Ledger
+	}
+	return nil
+}
+
+// CurrencyTotal sums the transactions of an account or merchant in one currency.
+type CurrencyTotal struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Currency code, or empty.
+	Currency string `protobuf:"bytes,1,opt,name=currency,proto3" json:"currency,omitempty"`
+	// Number of charges.
+	Count uint64 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
+	// Their sum, in the currency's minor unit.
+	Cents int64 `protobuf:"varint,3,opt,name=cents,proto3" json:"cents,omitempty"`
+	// Number of refunds.
+	RefundCount uint64 `protobuf:"varint,4,opt,name=refund_count,json=refundCount,proto3" json:"refund_count,omitempty"`
+	// Their sum.
+	RefundedCents int64 `protobuf:"varint,5,opt,name=refunded_cents,json=refundedCents,proto3" json:"refunded_cents,omitempty"`
+	// The largest charge.
+	MaxCents      int64 `protobuf:"varint,6,opt,name=max_cents,json=maxCents,proto3" json:"max_cents,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CurrencyTotal) Reset() {
+	*x = CurrencyTotal{}
+	mi := &file_granary_account_v1_account_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CurrencyTotal) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CurrencyTotal) ProtoMessage() {}
+
+func (x *CurrencyTotal) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_account_v1_account_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CurrencyTotal.ProtoReflect.Descriptor instead.
+func (*CurrencyTotal) Descriptor() ([]byte, []int) {
+	return file_granary_account_v1_account_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *CurrencyTotal) GetCurrency() string {
+	if x != nil {
+		return x.Currency
+	}
+	return ""
+}
+
+func (x *CurrencyTotal) GetCount() uint64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *CurrencyTotal) GetCents() int64 {
+	if x != nil {
+		return x.Cents
+	}
+	return 0
+}
+
+func (x *CurrencyTotal) GetRefundCount() uint64 {
+	if x != nil {
+		return x.RefundCount
+	}
+	return 0
+}
+
+func (x *CurrencyTotal) GetRefundedCents() int64 {
+	if x != nil {
+		return x.RefundedCents
+	}
+	return 0
+}
+
+func (x *CurrencyTotal) GetMaxCents() int64 {
+	if x != nil {
+		return x.MaxCents
+	}
+	return 0
+}
+
+// Ledger holds an account's transactions of the last 150 days, at most 4,096, for deduplication, labels and features.
+// Its layout is internal.
+type Ledger struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Fixed-size records of the charges, by time.
+	Charges []byte `protobuf:"bytes,1,opt,name=charges,proto3" json:"charges,omitempty"`
+	// Merchant keys that the records refer to.
+	Merchants []string `protobuf:"bytes,2,rep,name=merchants,proto3" json:"merchants,omitempty"`
+	// Labels that are or were fraud, or whose charge has not arrived.
+	Disputes []*Ledger_Dispute `protobuf:"bytes,3,rep,name=disputes,proto3" json:"disputes,omitempty"`
+	// Refunds in order of arrival.
+	Refunds []*Ledger_Refund `protobuf:"bytes,4,rep,name=refunds,proto3" json:"refunds,omitempty"`
+	// Hashed transaction ids of the recent authorization requests that have not become charges.
+	AttemptIds []uint64 `protobuf:"fixed64,5,rep,packed,name=attempt_ids,json=attemptIds,proto3" json:"attempt_ids,omitempty"`
+	// Their times in Unix microseconds.
+	AttemptAtMicros []int64 `protobuf:"varint,6,rep,packed,name=attempt_at_micros,json=attemptAtMicros,proto3" json:"attempt_at_micros,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *Ledger) Reset() {
+	*x = Ledger{}
+	mi := &file_granary_account_v1_account_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Ledger) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Ledger) ProtoMessage() {}
+
+func (x *Ledger) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_account_v1_account_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Ledger.ProtoReflect.Descriptor instead.
+func (*Ledger) Descriptor() ([]byte, []int) {
+	return file_granary_account_v1_account_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *Ledger) GetCharges() []byte {
+	if x != nil {
+		return x.Charges
+	}
+	return nil
+}
+
+func (x *Ledger) GetMerchants() []string {
+	if x != nil {
+		return x.Merchants
+	}
+	return nil
+}
+
+func (x *Ledger) GetDisputes() []*Ledger_Dispute {
+	if x != nil {
+		return x.Disputes
+	}
+	return nil
+}
+
+func (x *Ledger) GetRefunds() []*Ledger_Refund {
+	if x != nil {
+		return x.Refunds
+	}
+	return nil
+}
+
+func (x *Ledger) GetAttemptIds() []uint64 {
+	if x != nil {
+		return x.AttemptIds
+	}
+	return nil
+}
+
+func (x *Ledger) GetAttemptAtMicros() []int64 {
+	if x != nil {
+		return x.AttemptAtMicros
+	}
+	return nil
+}
+
 // Authorize asks whether to approve a transaction; only Charged records that it took place. The event time is the
-// transaction time. The account sends its score to the merchant grain, which replies with a Decision.
+// transaction time. The reply is a Decision.
 type Authorize struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Transaction id assigned by the publisher: 1 to 128 bytes.
 	TransactionId string `protobuf:"bytes,1,opt,name=transaction_id,json=transactionId,proto3" json:"transaction_id,omitempty"`
 	// Merchant key.
 	Merchant string `protobuf:"bytes,2,opt,name=merchant,proto3" json:"merchant,omitempty"`
-	// Amount in cents: 0 to 10^12.
-	AmountCents   int64 `protobuf:"varint,3,opt,name=amount_cents,json=amountCents,proto3" json:"amount_cents,omitempty"`
+	// Amount in the currency's minor unit: 0 to 10^12.
+	AmountCents int64 `protobuf:"varint,3,opt,name=amount_cents,json=amountCents,proto3" json:"amount_cents,omitempty"`
+	// Currency code, as in Charged.
+	Currency      string `protobuf:"bytes,4,opt,name=currency,proto3" json:"currency,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Authorize) Reset() {
 	*x = Authorize{}
-	mi := &file_granary_account_v1_account_proto_msgTypes[3]
+	mi := &file_granary_account_v1_account_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -572,7 +1011,7 @@ func (x *Authorize) String() string {
 func (*Authorize) ProtoMessage() {}
 
 func (x *Authorize) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_account_v1_account_proto_msgTypes[3]
+	mi := &file_granary_account_v1_account_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -585,7 +1024,7 @@ func (x *Authorize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Authorize.ProtoReflect.Descriptor instead.
 func (*Authorize) Descriptor() ([]byte, []int) {
-	return file_granary_account_v1_account_proto_rawDescGZIP(), []int{3}
+	return file_granary_account_v1_account_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Authorize) GetTransactionId() string {
@@ -609,26 +1048,45 @@ func (x *Authorize) GetAmountCents() int64 {
 	return 0
 }
 
+func (x *Authorize) GetCurrency() string {
+	if x != nil {
+		return x.Currency
+	}
+	return ""
+}
+
 // Decision is the reply to Authorize.
 type Decision struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// True if the score is below 600.
+	// True if the outcome is approve.
 	Approved bool `protobuf:"varint,1,opt,name=approved,proto3" json:"approved,omitempty"`
-	// Combined fraud score of the account and the merchant: 0 (no risk found) to 1000.
+	// Fraud score that rises with the probability: 0 to 599 for approve, 700 to 849 for review, 850 to 1000 for decline.
 	Score uint32 `protobuf:"varint,2,opt,name=score,proto3" json:"score,omitempty"`
 	// Score that the account would give the transaction.
 	AccountScore uint32 `protobuf:"varint,3,opt,name=account_score,json=accountScore,proto3" json:"account_score,omitempty"`
 	// The merchant's risk at the time.
 	MerchantRisk uint32 `protobuf:"varint,4,opt,name=merchant_risk,json=merchantRisk,proto3" json:"merchant_risk,omitempty"`
 	// Factors that raised the score, in enum order.
-	Reasons       []Reason `protobuf:"varint,5,rep,packed,name=reasons,proto3,enum=granary.account.v1.Reason" json:"reasons,omitempty"`
+	Reasons []Reason `protobuf:"varint,5,rep,packed,name=reasons,proto3,enum=granary.account.v1.Reason" json:"reasons,omitempty"`
+	// What to do with the transaction.
+	Outcome Outcome `protobuf:"varint,6,opt,name=outcome,proto3,enum=granary.account.v1.Outcome" json:"outcome,omitempty"`
+	// Estimated probability of fraud, above 0 and below 1. Lists and rules do not change it.
+	Probability float64 `protobuf:"fixed64,7,opt,name=probability,proto3" json:"probability,omitempty"`
+	// Version of the model; 0 for the starter rules.
+	ModelVersion *uint64 `protobuf:"varint,8,opt,name=model_version,json=modelVersion,proto3,oneof" json:"model_version,omitempty"`
+	// Up to five features with the largest effect, largest first.
+	Contributions []*Contribution `protobuf:"bytes,9,rep,name=contributions,proto3" json:"contributions,omitempty"`
+	// Name of the policy rule that decided, if any.
+	Rule string `protobuf:"bytes,10,opt,name=rule,proto3" json:"rule,omitempty"`
+	// Version of the policy; 0 for the default.
+	PolicyVersion uint64 `protobuf:"varint,11,opt,name=policy_version,json=policyVersion,proto3" json:"policy_version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Decision) Reset() {
 	*x = Decision{}
-	mi := &file_granary_account_v1_account_proto_msgTypes[4]
+	mi := &file_granary_account_v1_account_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -640,7 +1098,7 @@ func (x *Decision) String() string {
 func (*Decision) ProtoMessage() {}
 
 func (x *Decision) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_account_v1_account_proto_msgTypes[4]
+	mi := &file_granary_account_v1_account_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -653,7 +1111,7 @@ func (x *Decision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Decision.ProtoReflect.Descriptor instead.
 func (*Decision) Descriptor() ([]byte, []int) {
-	return file_granary_account_v1_account_proto_rawDescGZIP(), []int{4}
+	return file_granary_account_v1_account_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Decision) GetApproved() bool {
@@ -691,6 +1149,48 @@ func (x *Decision) GetReasons() []Reason {
 	return nil
 }
 
+func (x *Decision) GetOutcome() Outcome {
+	if x != nil {
+		return x.Outcome
+	}
+	return Outcome_OUTCOME_UNSPECIFIED
+}
+
+func (x *Decision) GetProbability() float64 {
+	if x != nil {
+		return x.Probability
+	}
+	return 0
+}
+
+func (x *Decision) GetModelVersion() uint64 {
+	if x != nil && x.ModelVersion != nil {
+		return *x.ModelVersion
+	}
+	return 0
+}
+
+func (x *Decision) GetContributions() []*Contribution {
+	if x != nil {
+		return x.Contributions
+	}
+	return nil
+}
+
+func (x *Decision) GetRule() string {
+	if x != nil {
+		return x.Rule
+	}
+	return ""
+}
+
+func (x *Decision) GetPolicyVersion() uint64 {
+	if x != nil {
+		return x.PolicyVersion
+	}
+	return 0
+}
+
 // Profile queries the account's spending profile.
 type Profile struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -702,7 +1202,7 @@ type Profile struct {
 
 func (x *Profile) Reset() {
 	*x = Profile{}
-	mi := &file_granary_account_v1_account_proto_msgTypes[5]
+	mi := &file_granary_account_v1_account_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -714,7 +1214,7 @@ func (x *Profile) String() string {
 func (*Profile) ProtoMessage() {}
 
 func (x *Profile) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_account_v1_account_proto_msgTypes[5]
+	mi := &file_granary_account_v1_account_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -727,7 +1227,7 @@ func (x *Profile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Profile.ProtoReflect.Descriptor instead.
 func (*Profile) Descriptor() ([]byte, []int) {
-	return file_granary_account_v1_account_proto_rawDescGZIP(), []int{5}
+	return file_granary_account_v1_account_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Profile) GetMerchant() string {
@@ -757,14 +1257,16 @@ type ProfileReply struct {
 	// True if the requested merchant is among the last 64 that the account paid.
 	MerchantKnown bool `protobuf:"varint,8,opt,name=merchant_known,json=merchantKnown,proto3" json:"merchant_known,omitempty"`
 	// Transactions that were labelled as fraud.
-	FraudCount    uint64 `protobuf:"varint,9,opt,name=fraud_count,json=fraudCount,proto3" json:"fraud_count,omitempty"`
+	FraudCount uint64 `protobuf:"varint,9,opt,name=fraud_count,json=fraudCount,proto3" json:"fraud_count,omitempty"`
+	// Totals per currency. The sums, means and deviation above cover only the first.
+	Currencies    []*CurrencyTotal `protobuf:"bytes,10,rep,name=currencies,proto3" json:"currencies,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ProfileReply) Reset() {
 	*x = ProfileReply{}
-	mi := &file_granary_account_v1_account_proto_msgTypes[6]
+	mi := &file_granary_account_v1_account_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -776,7 +1278,7 @@ func (x *ProfileReply) String() string {
 func (*ProfileReply) ProtoMessage() {}
 
 func (x *ProfileReply) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_account_v1_account_proto_msgTypes[6]
+	mi := &file_granary_account_v1_account_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -789,7 +1291,7 @@ func (x *ProfileReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProfileReply.ProtoReflect.Descriptor instead.
 func (*ProfileReply) Descriptor() ([]byte, []int) {
-	return file_granary_account_v1_account_proto_rawDescGZIP(), []int{6}
+	return file_granary_account_v1_account_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ProfileReply) GetCount() uint64 {
@@ -855,6 +1357,13 @@ func (x *ProfileReply) GetFraudCount() uint64 {
 	return 0
 }
 
+func (x *ProfileReply) GetCurrencies() []*CurrencyTotal {
+	if x != nil {
+		return x.Currencies
+	}
+	return nil
+}
+
 // Window aggregates an account's transactions over a period ending now.
 type Window struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -870,7 +1379,7 @@ type Window struct {
 
 func (x *Window) Reset() {
 	*x = Window{}
-	mi := &file_granary_account_v1_account_proto_msgTypes[7]
+	mi := &file_granary_account_v1_account_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -882,7 +1391,7 @@ func (x *Window) String() string {
 func (*Window) ProtoMessage() {}
 
 func (x *Window) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_account_v1_account_proto_msgTypes[7]
+	mi := &file_granary_account_v1_account_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -895,7 +1404,7 @@ func (x *Window) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Window.ProtoReflect.Descriptor instead.
 func (*Window) Descriptor() ([]byte, []int) {
-	return file_granary_account_v1_account_proto_rawDescGZIP(), []int{7}
+	return file_granary_account_v1_account_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Window) GetCount() uint64 {
@@ -919,7 +1428,7 @@ func (x *Window) GetMeanCents() int64 {
 	return 0
 }
 
-// Alert reports a suspected fraudulent transaction. The account publishes it to the stream "fraud.alerts".
+// Alert reports a charge whose outcome is review or decline. The account publishes it to the stream "fraud.alerts".
 type Alert struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Transaction id, as in Charged.
@@ -933,14 +1442,20 @@ type Alert struct {
 	// Score of the transaction: 700 to 1000.
 	Score uint32 `protobuf:"varint,5,opt,name=score,proto3" json:"score,omitempty"`
 	// Factors that raised the score, in enum order.
-	Reasons       []Reason `protobuf:"varint,6,rep,packed,name=reasons,proto3,enum=granary.account.v1.Reason" json:"reasons,omitempty"`
+	Reasons []Reason `protobuf:"varint,6,rep,packed,name=reasons,proto3,enum=granary.account.v1.Reason" json:"reasons,omitempty"`
+	// Account key.
+	Account string `protobuf:"bytes,7,opt,name=account,proto3" json:"account,omitempty"`
+	// Currency code, or empty.
+	Currency string `protobuf:"bytes,8,opt,name=currency,proto3" json:"currency,omitempty"`
+	// The full decision.
+	Decision      *Decision `protobuf:"bytes,9,opt,name=decision,proto3" json:"decision,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Alert) Reset() {
 	*x = Alert{}
-	mi := &file_granary_account_v1_account_proto_msgTypes[8]
+	mi := &file_granary_account_v1_account_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -952,7 +1467,7 @@ func (x *Alert) String() string {
 func (*Alert) ProtoMessage() {}
 
 func (x *Alert) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_account_v1_account_proto_msgTypes[8]
+	mi := &file_granary_account_v1_account_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -965,7 +1480,7 @@ func (x *Alert) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Alert.ProtoReflect.Descriptor instead.
 func (*Alert) Descriptor() ([]byte, []int) {
-	return file_granary_account_v1_account_proto_rawDescGZIP(), []int{8}
+	return file_granary_account_v1_account_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Alert) GetTransactionId() string {
@@ -1010,20 +1525,207 @@ func (x *Alert) GetReasons() []Reason {
 	return nil
 }
 
+func (x *Alert) GetAccount() string {
+	if x != nil {
+		return x.Account
+	}
+	return ""
+}
+
+func (x *Alert) GetCurrency() string {
+	if x != nil {
+		return x.Currency
+	}
+	return ""
+}
+
+func (x *Alert) GetDecision() *Decision {
+	if x != nil {
+		return x.Decision
+	}
+	return nil
+}
+
+// Dispute is the current label of a transaction.
+type Ledger_Dispute struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Hashed transaction id.
+	Id uint64 `protobuf:"fixed64,1,opt,name=id,proto3" json:"id,omitempty"`
+	// Merchant key.
+	Merchant string `protobuf:"bytes,2,opt,name=merchant,proto3" json:"merchant,omitempty"`
+	// Transaction time in Unix microseconds.
+	AtMicros int64 `protobuf:"varint,3,opt,name=at_micros,json=atMicros,proto3" json:"at_micros,omitempty"`
+	// Event time of the label in Unix microseconds.
+	LabelledAtMicros int64 `protobuf:"varint,4,opt,name=labelled_at_micros,json=labelledAtMicros,proto3" json:"labelled_at_micros,omitempty"`
+	// True for fraud.
+	Fraud         bool `protobuf:"varint,5,opt,name=fraud,proto3" json:"fraud,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Ledger_Dispute) Reset() {
+	*x = Ledger_Dispute{}
+	mi := &file_granary_account_v1_account_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Ledger_Dispute) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Ledger_Dispute) ProtoMessage() {}
+
+func (x *Ledger_Dispute) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_account_v1_account_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Ledger_Dispute.ProtoReflect.Descriptor instead.
+func (*Ledger_Dispute) Descriptor() ([]byte, []int) {
+	return file_granary_account_v1_account_proto_rawDescGZIP(), []int{6, 0}
+}
+
+func (x *Ledger_Dispute) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *Ledger_Dispute) GetMerchant() string {
+	if x != nil {
+		return x.Merchant
+	}
+	return ""
+}
+
+func (x *Ledger_Dispute) GetAtMicros() int64 {
+	if x != nil {
+		return x.AtMicros
+	}
+	return 0
+}
+
+func (x *Ledger_Dispute) GetLabelledAtMicros() int64 {
+	if x != nil {
+		return x.LabelledAtMicros
+	}
+	return 0
+}
+
+func (x *Ledger_Dispute) GetFraud() bool {
+	if x != nil {
+		return x.Fraud
+	}
+	return false
+}
+
+// Refund is one refund.
+type Ledger_Refund struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Hashed refund id.
+	Id uint64 `protobuf:"fixed64,1,opt,name=id,proto3" json:"id,omitempty"`
+	// Hashed transaction id of the charge.
+	Charge uint64 `protobuf:"fixed64,2,opt,name=charge,proto3" json:"charge,omitempty"`
+	// Event time in Unix microseconds.
+	AtMicros int64 `protobuf:"varint,3,opt,name=at_micros,json=atMicros,proto3" json:"at_micros,omitempty"`
+	// Amount.
+	Cents         int64 `protobuf:"varint,4,opt,name=cents,proto3" json:"cents,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Ledger_Refund) Reset() {
+	*x = Ledger_Refund{}
+	mi := &file_granary_account_v1_account_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Ledger_Refund) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Ledger_Refund) ProtoMessage() {}
+
+func (x *Ledger_Refund) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_account_v1_account_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Ledger_Refund.ProtoReflect.Descriptor instead.
+func (*Ledger_Refund) Descriptor() ([]byte, []int) {
+	return file_granary_account_v1_account_proto_rawDescGZIP(), []int{6, 1}
+}
+
+func (x *Ledger_Refund) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *Ledger_Refund) GetCharge() uint64 {
+	if x != nil {
+		return x.Charge
+	}
+	return 0
+}
+
+func (x *Ledger_Refund) GetAtMicros() int64 {
+	if x != nil {
+		return x.AtMicros
+	}
+	return 0
+}
+
+func (x *Ledger_Refund) GetCents() int64 {
+	if x != nil {
+		return x.Cents
+	}
+	return 0
+}
+
 var File_granary_account_v1_account_proto protoreflect.FileDescriptor
 
 const file_granary_account_v1_account_proto_rawDesc = "" +
 	"\n" +
-	" granary/account/v1/account.proto\x12\x12granary.account.v1\"o\n" +
+	" granary/account/v1/account.proto\x12\x12granary.account.v1\"\x8b\x01\n" +
 	"\aCharged\x12%\n" +
 	"\x0etransaction_id\x18\x01 \x01(\tR\rtransactionId\x12\x1a\n" +
 	"\bmerchant\x18\x02 \x01(\tR\bmerchant\x12!\n" +
-	"\famount_cents\x18\x03 \x01(\x03R\vamountCents\"\x8f\x01\n" +
+	"\famount_cents\x18\x03 \x01(\x03R\vamountCents\x12\x1a\n" +
+	"\bcurrency\x18\x04 \x01(\tR\bcurrency\"\xa9\x01\n" +
+	"\bRefunded\x12\x1b\n" +
+	"\trefund_id\x18\x01 \x01(\tR\brefundId\x12%\n" +
+	"\x0etransaction_id\x18\x02 \x01(\tR\rtransactionId\x12\x1a\n" +
+	"\bmerchant\x18\x03 \x01(\tR\bmerchant\x12!\n" +
+	"\famount_cents\x18\x04 \x01(\x03R\vamountCents\x12\x1a\n" +
+	"\bcurrency\x18\x05 \x01(\tR\bcurrency\"\x8f\x01\n" +
 	"\bLabelled\x12%\n" +
 	"\x0etransaction_id\x18\x01 \x01(\tR\rtransactionId\x12\x1a\n" +
 	"\bmerchant\x18\x02 \x01(\tR\bmerchant\x12*\n" +
 	"\x11charged_at_micros\x18\x03 \x01(\x03R\x0fchargedAtMicros\x12\x14\n" +
-	"\x05fraud\x18\x04 \x01(\bR\x05fraud\"\x85\b\n" +
+	"\x05fraud\x18\x04 \x01(\bR\x05fraud\"Y\n" +
+	"\fContribution\x12\x18\n" +
+	"\afeature\x18\x01 \x01(\tR\afeature\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x01R\x05value\x12\x19\n" +
+	"\blog_odds\x18\x03 \x01(\x01R\alogOdds\"\xfc\b\n" +
 	"\aAccount\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\x04R\x05count\x12\x14\n" +
 	"\x05cents\x18\x02 \x01(\x03R\x05cents\x12\x1b\n" +
@@ -1064,19 +1766,58 @@ const file_granary_account_v1_account_proto_rawDesc = "" +
 	"\x0fmerchant_hashes\x18\x1b \x03(\aR\x0emerchantHashes\x12!\n" +
 	"\flabel_hashes\x18\x1c \x03(\x06R\vlabelHashes\x12!\n" +
 	"\flabel_frauds\x18\x1d \x03(\bR\vlabelFrauds\x12'\n" +
-	"\x0fauthorize_count\x18\x1e \x01(\x04R\x0eauthorizeCount\"q\n" +
+	"\x0fauthorize_count\x18\x1e \x01(\x04R\x0eauthorizeCount\x12A\n" +
+	"\n" +
+	"currencies\x18\x1f \x03(\v2!.granary.account.v1.CurrencyTotalR\n" +
+	"currencies\x122\n" +
+	"\x06ledger\x18  \x01(\v2\x1a.granary.account.v1.LedgerR\x06ledger\"\xbe\x01\n" +
+	"\rCurrencyTotal\x12\x1a\n" +
+	"\bcurrency\x18\x01 \x01(\tR\bcurrency\x12\x14\n" +
+	"\x05count\x18\x02 \x01(\x04R\x05count\x12\x14\n" +
+	"\x05cents\x18\x03 \x01(\x03R\x05cents\x12!\n" +
+	"\frefund_count\x18\x04 \x01(\x04R\vrefundCount\x12%\n" +
+	"\x0erefunded_cents\x18\x05 \x01(\x03R\rrefundedCents\x12\x1b\n" +
+	"\tmax_cents\x18\x06 \x01(\x03R\bmaxCents\"\x88\x04\n" +
+	"\x06Ledger\x12\x18\n" +
+	"\acharges\x18\x01 \x01(\fR\acharges\x12\x1c\n" +
+	"\tmerchants\x18\x02 \x03(\tR\tmerchants\x12>\n" +
+	"\bdisputes\x18\x03 \x03(\v2\".granary.account.v1.Ledger.DisputeR\bdisputes\x12;\n" +
+	"\arefunds\x18\x04 \x03(\v2!.granary.account.v1.Ledger.RefundR\arefunds\x12\x1f\n" +
+	"\vattempt_ids\x18\x05 \x03(\x06R\n" +
+	"attemptIds\x12*\n" +
+	"\x11attempt_at_micros\x18\x06 \x03(\x03R\x0fattemptAtMicros\x1a\x96\x01\n" +
+	"\aDispute\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x1a\n" +
+	"\bmerchant\x18\x02 \x01(\tR\bmerchant\x12\x1b\n" +
+	"\tat_micros\x18\x03 \x01(\x03R\batMicros\x12,\n" +
+	"\x12labelled_at_micros\x18\x04 \x01(\x03R\x10labelledAtMicros\x12\x14\n" +
+	"\x05fraud\x18\x05 \x01(\bR\x05fraud\x1ac\n" +
+	"\x06Refund\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x16\n" +
+	"\x06charge\x18\x02 \x01(\x06R\x06charge\x12\x1b\n" +
+	"\tat_micros\x18\x03 \x01(\x03R\batMicros\x12\x14\n" +
+	"\x05cents\x18\x04 \x01(\x03R\x05cents\"\x8d\x01\n" +
 	"\tAuthorize\x12%\n" +
 	"\x0etransaction_id\x18\x01 \x01(\tR\rtransactionId\x12\x1a\n" +
 	"\bmerchant\x18\x02 \x01(\tR\bmerchant\x12!\n" +
-	"\famount_cents\x18\x03 \x01(\x03R\vamountCents\"\xbc\x01\n" +
+	"\famount_cents\x18\x03 \x01(\x03R\vamountCents\x12\x1a\n" +
+	"\bcurrency\x18\x04 \x01(\tR\bcurrency\"\xd4\x03\n" +
 	"\bDecision\x12\x1a\n" +
 	"\bapproved\x18\x01 \x01(\bR\bapproved\x12\x14\n" +
 	"\x05score\x18\x02 \x01(\rR\x05score\x12#\n" +
 	"\raccount_score\x18\x03 \x01(\rR\faccountScore\x12#\n" +
 	"\rmerchant_risk\x18\x04 \x01(\rR\fmerchantRisk\x124\n" +
-	"\areasons\x18\x05 \x03(\x0e2\x1a.granary.account.v1.ReasonR\areasons\"%\n" +
+	"\areasons\x18\x05 \x03(\x0e2\x1a.granary.account.v1.ReasonR\areasons\x125\n" +
+	"\aoutcome\x18\x06 \x01(\x0e2\x1b.granary.account.v1.OutcomeR\aoutcome\x12 \n" +
+	"\vprobability\x18\a \x01(\x01R\vprobability\x12(\n" +
+	"\rmodel_version\x18\b \x01(\x04H\x00R\fmodelVersion\x88\x01\x01\x12F\n" +
+	"\rcontributions\x18\t \x03(\v2 .granary.account.v1.ContributionR\rcontributions\x12\x12\n" +
+	"\x04rule\x18\n" +
+	" \x01(\tR\x04rule\x12%\n" +
+	"\x0epolicy_version\x18\v \x01(\x04R\rpolicyVersionB\x10\n" +
+	"\x0e_model_version\"%\n" +
 	"\aProfile\x12\x1a\n" +
-	"\bmerchant\x18\x01 \x01(\tR\bmerchant\"\xea\x02\n" +
+	"\bmerchant\x18\x01 \x01(\tR\bmerchant\"\xad\x03\n" +
 	"\fProfileReply\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\x04R\x05count\x12\x1d\n" +
 	"\n" +
@@ -1088,19 +1829,26 @@ const file_granary_account_v1_account_proto_rawDesc = "" +
 	"\x0elast_at_micros\x18\a \x01(\x03R\flastAtMicros\x12%\n" +
 	"\x0emerchant_known\x18\b \x01(\bR\rmerchantKnown\x12\x1f\n" +
 	"\vfraud_count\x18\t \x01(\x04R\n" +
-	"fraudCount\"S\n" +
+	"fraudCount\x12A\n" +
+	"\n" +
+	"currencies\x18\n" +
+	" \x03(\v2!.granary.account.v1.CurrencyTotalR\n" +
+	"currencies\"S\n" +
 	"\x06Window\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\x04R\x05count\x12\x14\n" +
 	"\x05cents\x18\x02 \x01(\x03R\x05cents\x12\x1d\n" +
 	"\n" +
-	"mean_cents\x18\x03 \x01(\x03R\tmeanCents\"\xe5\x01\n" +
+	"mean_cents\x18\x03 \x01(\x03R\tmeanCents\"\xd5\x02\n" +
 	"\x05Alert\x12%\n" +
 	"\x0etransaction_id\x18\x01 \x01(\tR\rtransactionId\x12\x1a\n" +
 	"\bmerchant\x18\x02 \x01(\tR\bmerchant\x12!\n" +
 	"\famount_cents\x18\x03 \x01(\x03R\vamountCents\x12*\n" +
 	"\x11charged_at_micros\x18\x04 \x01(\x03R\x0fchargedAtMicros\x12\x14\n" +
 	"\x05score\x18\x05 \x01(\rR\x05score\x124\n" +
-	"\areasons\x18\x06 \x03(\x0e2\x1a.granary.account.v1.ReasonR\areasons*\xe4\x01\n" +
+	"\areasons\x18\x06 \x03(\x0e2\x1a.granary.account.v1.ReasonR\areasons\x12\x18\n" +
+	"\aaccount\x18\a \x01(\tR\aaccount\x12\x1a\n" +
+	"\bcurrency\x18\b \x01(\tR\bcurrency\x128\n" +
+	"\bdecision\x18\t \x01(\v2\x1c.granary.account.v1.DecisionR\bdecision*\xcf\x02\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12 \n" +
 	"\x1cREASON_AMOUNT_FAR_ABOVE_MEAN\x10\x01\x12\x1d\n" +
@@ -1109,7 +1857,18 @@ const file_granary_account_v1_account_proto_rawDesc = "" +
 	"\x13REASON_NEW_MERCHANT\x10\x04\x12\x17\n" +
 	"\x13REASON_RECENT_FRAUD\x10\x05\x12\x19\n" +
 	"\x15REASON_RISKY_MERCHANT\x10\x06\x12\x1f\n" +
-	"\x1bREASON_UNUSUAL_FOR_MERCHANT\x10\aBCZAgithub.com/granary-dev/granary/proto/granary/account/v1;accountv1b\x06proto3"
+	"\x1bREASON_UNUSUAL_FOR_MERCHANT\x10\a\x12\x18\n" +
+	"\x14REASON_HIGH_VELOCITY\x10\b\x12\x15\n" +
+	"\x11REASON_BLOCK_LIST\x10\t\x12\x15\n" +
+	"\x11REASON_ALLOW_LIST\x10\n" +
+	"\x12\x0f\n" +
+	"\vREASON_RULE\x10\v\x12\x10\n" +
+	"\fREASON_MODEL\x10\f*`\n" +
+	"\aOutcome\x12\x17\n" +
+	"\x13OUTCOME_UNSPECIFIED\x10\x00\x12\x13\n" +
+	"\x0fOUTCOME_APPROVE\x10\x01\x12\x12\n" +
+	"\x0eOUTCOME_REVIEW\x10\x02\x12\x13\n" +
+	"\x0fOUTCOME_DECLINE\x10\x03BCZAgithub.com/granary-dev/granary/proto/granary/account/v1;accountv1b\x06proto3"
 
 var (
 	file_granary_account_v1_account_proto_rawDescOnce sync.Once
@@ -1123,32 +1882,47 @@ func file_granary_account_v1_account_proto_rawDescGZIP() []byte {
 	return file_granary_account_v1_account_proto_rawDescData
 }
 
-var file_granary_account_v1_account_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_granary_account_v1_account_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_granary_account_v1_account_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_granary_account_v1_account_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_granary_account_v1_account_proto_goTypes = []any{
-	(Reason)(0),          // 0: granary.account.v1.Reason
-	(*Charged)(nil),      // 1: granary.account.v1.Charged
-	(*Labelled)(nil),     // 2: granary.account.v1.Labelled
-	(*Account)(nil),      // 3: granary.account.v1.Account
-	(*Authorize)(nil),    // 4: granary.account.v1.Authorize
-	(*Decision)(nil),     // 5: granary.account.v1.Decision
-	(*Profile)(nil),      // 6: granary.account.v1.Profile
-	(*ProfileReply)(nil), // 7: granary.account.v1.ProfileReply
-	(*Window)(nil),       // 8: granary.account.v1.Window
-	(*Alert)(nil),        // 9: granary.account.v1.Alert
+	(Reason)(0),            // 0: granary.account.v1.Reason
+	(Outcome)(0),           // 1: granary.account.v1.Outcome
+	(*Charged)(nil),        // 2: granary.account.v1.Charged
+	(*Refunded)(nil),       // 3: granary.account.v1.Refunded
+	(*Labelled)(nil),       // 4: granary.account.v1.Labelled
+	(*Contribution)(nil),   // 5: granary.account.v1.Contribution
+	(*Account)(nil),        // 6: granary.account.v1.Account
+	(*CurrencyTotal)(nil),  // 7: granary.account.v1.CurrencyTotal
+	(*Ledger)(nil),         // 8: granary.account.v1.Ledger
+	(*Authorize)(nil),      // 9: granary.account.v1.Authorize
+	(*Decision)(nil),       // 10: granary.account.v1.Decision
+	(*Profile)(nil),        // 11: granary.account.v1.Profile
+	(*ProfileReply)(nil),   // 12: granary.account.v1.ProfileReply
+	(*Window)(nil),         // 13: granary.account.v1.Window
+	(*Alert)(nil),          // 14: granary.account.v1.Alert
+	(*Ledger_Dispute)(nil), // 15: granary.account.v1.Ledger.Dispute
+	(*Ledger_Refund)(nil),  // 16: granary.account.v1.Ledger.Refund
 }
 var file_granary_account_v1_account_proto_depIdxs = []int32{
-	0, // 0: granary.account.v1.Account.reasons:type_name -> granary.account.v1.Reason
-	0, // 1: granary.account.v1.Decision.reasons:type_name -> granary.account.v1.Reason
-	8, // 2: granary.account.v1.ProfileReply.day:type_name -> granary.account.v1.Window
-	8, // 3: granary.account.v1.ProfileReply.week:type_name -> granary.account.v1.Window
-	8, // 4: granary.account.v1.ProfileReply.month:type_name -> granary.account.v1.Window
-	0, // 5: granary.account.v1.Alert.reasons:type_name -> granary.account.v1.Reason
-	6, // [6:6] is the sub-list for method output_type
-	6, // [6:6] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	0,  // 0: granary.account.v1.Account.reasons:type_name -> granary.account.v1.Reason
+	7,  // 1: granary.account.v1.Account.currencies:type_name -> granary.account.v1.CurrencyTotal
+	8,  // 2: granary.account.v1.Account.ledger:type_name -> granary.account.v1.Ledger
+	15, // 3: granary.account.v1.Ledger.disputes:type_name -> granary.account.v1.Ledger.Dispute
+	16, // 4: granary.account.v1.Ledger.refunds:type_name -> granary.account.v1.Ledger.Refund
+	0,  // 5: granary.account.v1.Decision.reasons:type_name -> granary.account.v1.Reason
+	1,  // 6: granary.account.v1.Decision.outcome:type_name -> granary.account.v1.Outcome
+	5,  // 7: granary.account.v1.Decision.contributions:type_name -> granary.account.v1.Contribution
+	13, // 8: granary.account.v1.ProfileReply.day:type_name -> granary.account.v1.Window
+	13, // 9: granary.account.v1.ProfileReply.week:type_name -> granary.account.v1.Window
+	13, // 10: granary.account.v1.ProfileReply.month:type_name -> granary.account.v1.Window
+	7,  // 11: granary.account.v1.ProfileReply.currencies:type_name -> granary.account.v1.CurrencyTotal
+	0,  // 12: granary.account.v1.Alert.reasons:type_name -> granary.account.v1.Reason
+	10, // 13: granary.account.v1.Alert.decision:type_name -> granary.account.v1.Decision
+	14, // [14:14] is the sub-list for method output_type
+	14, // [14:14] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_granary_account_v1_account_proto_init() }
@@ -1156,13 +1930,14 @@ func file_granary_account_v1_account_proto_init() {
 	if File_granary_account_v1_account_proto != nil {
 		return
 	}
+	file_granary_account_v1_account_proto_msgTypes[8].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_account_v1_account_proto_rawDesc), len(file_granary_account_v1_account_proto_rawDesc)),
-			NumEnums:      1,
-			NumMessages:   9,
+			NumEnums:      2,
+			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

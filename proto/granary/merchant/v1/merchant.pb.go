@@ -33,7 +33,11 @@ type Seen struct {
 	// Key of the account that paid.
 	Account string `protobuf:"bytes,2,opt,name=account,proto3" json:"account,omitempty"`
 	// Amount in cents: 0 to 10^12.
-	AmountCents   int64 `protobuf:"varint,3,opt,name=amount_cents,json=amountCents,proto3" json:"amount_cents,omitempty"`
+	AmountCents int64 `protobuf:"varint,3,opt,name=amount_cents,json=amountCents,proto3" json:"amount_cents,omitempty"`
+	// Currency code, or empty.
+	Currency string `protobuf:"bytes,4,opt,name=currency,proto3" json:"currency,omitempty"`
+	// The account's features. Trailing zeros are omitted.
+	Features      []float32 `protobuf:"fixed32,5,rep,packed,name=features,proto3" json:"features,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -89,6 +93,20 @@ func (x *Seen) GetAmountCents() int64 {
 	return 0
 }
 
+func (x *Seen) GetCurrency() string {
+	if x != nil {
+		return x.Currency
+	}
+	return ""
+}
+
+func (x *Seen) GetFeatures() []float32 {
+	if x != nil {
+		return x.Features
+	}
+	return nil
+}
+
 // Flagged marks a transaction as fraud, or withdraws that flag. The account grain sends it whenever a verdict changes,
 // but not when a transaction's first label is genuine.
 type Flagged struct {
@@ -100,7 +118,9 @@ type Flagged struct {
 	// Event time of the transaction's Seen, in Unix microseconds. Must not be after the flag's event time.
 	ChargedAtMicros int64 `protobuf:"varint,3,opt,name=charged_at_micros,json=chargedAtMicros,proto3" json:"charged_at_micros,omitempty"`
 	// True if the transaction was flagged before and turned out to be genuine.
-	Withdrawn     bool `protobuf:"varint,4,opt,name=withdrawn,proto3" json:"withdrawn,omitempty"`
+	Withdrawn bool `protobuf:"varint,4,opt,name=withdrawn,proto3" json:"withdrawn,omitempty"`
+	// The account's packed features at the time of the transaction, if it has them.
+	Features      []byte `protobuf:"bytes,5,opt,name=features,proto3" json:"features,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -163,9 +183,127 @@ func (x *Flagged) GetWithdrawn() bool {
 	return false
 }
 
+func (x *Flagged) GetFeatures() []byte {
+	if x != nil {
+		return x.Features
+	}
+	return nil
+}
+
+// Learn passes a label that changes no fraud count to the model: a first genuine label, or one that arrived before its
+// charge. The account grain sends it.
+type Learn struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Transaction id, as in Seen.
+	TransactionId string `protobuf:"bytes,1,opt,name=transaction_id,json=transactionId,proto3" json:"transaction_id,omitempty"`
+	// Event time of the transaction's Seen, in Unix microseconds.
+	ChargedAtMicros int64 `protobuf:"varint,2,opt,name=charged_at_micros,json=chargedAtMicros,proto3" json:"charged_at_micros,omitempty"`
+	// True for fraud.
+	Fraud bool `protobuf:"varint,3,opt,name=fraud,proto3" json:"fraud,omitempty"`
+	// The account's packed features at the time of the transaction.
+	Features      []byte `protobuf:"bytes,4,opt,name=features,proto3" json:"features,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Learn) Reset() {
+	*x = Learn{}
+	mi := &file_granary_merchant_v1_merchant_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Learn) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Learn) ProtoMessage() {}
+
+func (x *Learn) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_merchant_v1_merchant_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Learn.ProtoReflect.Descriptor instead.
+func (*Learn) Descriptor() ([]byte, []int) {
+	return file_granary_merchant_v1_merchant_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Learn) GetTransactionId() string {
+	if x != nil {
+		return x.TransactionId
+	}
+	return ""
+}
+
+func (x *Learn) GetChargedAtMicros() int64 {
+	if x != nil {
+		return x.ChargedAtMicros
+	}
+	return 0
+}
+
+func (x *Learn) GetFraud() bool {
+	if x != nil {
+		return x.Fraud
+	}
+	return false
+}
+
+func (x *Learn) GetFeatures() []byte {
+	if x != nil {
+		return x.Features
+	}
+	return nil
+}
+
+// Refused counts a Vet request that was not approved. A scorer sends it.
+type Refused struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Refused) Reset() {
+	*x = Refused{}
+	mi := &file_granary_merchant_v1_merchant_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Refused) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Refused) ProtoMessage() {}
+
+func (x *Refused) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_merchant_v1_merchant_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Refused.ProtoReflect.Descriptor instead.
+func (*Refused) Descriptor() ([]byte, []int) {
+	return file_granary_merchant_v1_merchant_proto_rawDescGZIP(), []int{3}
+}
+
 // Merchant is the state of one merchant. The last day, week and month are windows of 24, 168 and 720 hourly buckets,
 // ending with the hour of the newest transaction. The settled windows have the same lengths but end 168 hours earlier,
-// because most fraud labels take a week to arrive.
+// because most fraud labels take a week to arrive. Counts cover all currencies, sums only the first entry of currencies.
 type Merchant struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Total number of transactions.
@@ -202,7 +340,7 @@ type Merchant struct {
 	SettledMonthFrauds uint64 `protobuf:"varint,16,opt,name=settled_month_frauds,json=settledMonthFrauds,proto3" json:"settled_month_frauds,omitempty"`
 	// Total number of frauds, excluding withdrawn flags.
 	FraudCount uint64 `protobuf:"varint,17,opt,name=fraud_count,json=fraudCount,proto3" json:"fraud_count,omitempty"`
-	// Frauds per 1000 transactions in the settled month, smoothed by adding ten genuine transactions. At most 1000.
+	// Frauds per 1000 transactions in the last 37 days, smoothed by adding ten genuine transactions. At most 1000.
 	Risk uint32 `protobuf:"varint,18,opt,name=risk,proto3" json:"risk,omitempty"`
 	// Ids of the last 16 transactions by event time, oldest first. The next three fields are parallel arrays.
 	RecentIds []string `protobuf:"bytes,19,rep,name=recent_ids,json=recentIds,proto3" json:"recent_ids,omitempty"`
@@ -225,15 +363,23 @@ type Merchant struct {
 	FraudHourCounts []uint64 `protobuf:"varint,27,rep,packed,name=fraud_hour_counts,json=fraudHourCounts,proto3" json:"fraud_hour_counts,omitempty"`
 	// Number of Vet requests.
 	VettedCount uint64 `protobuf:"varint,28,opt,name=vetted_count,json=vettedCount,proto3" json:"vetted_count,omitempty"`
-	// Number of Vet requests that were declined.
-	RefusedCount  uint64 `protobuf:"varint,29,opt,name=refused_count,json=refusedCount,proto3" json:"refused_count,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// Number of Vet requests that were not approved.
+	RefusedCount uint64 `protobuf:"varint,29,opt,name=refused_count,json=refusedCount,proto3" json:"refused_count,omitempty"`
+	// Totals per currency, in order of first use.
+	Currencies []*v1.CurrencyTotal `protobuf:"bytes,30,rep,name=currencies,proto3" json:"currencies,omitempty"`
+	// The latest 64 frauds, by transaction time.
+	Frauds []*Merchant_Fraud `protobuf:"bytes,31,rep,name=frauds,proto3" json:"frauds,omitempty"`
+	// Times at which the merchant's features changed, in Unix microseconds, ascending.
+	FeatureAtMicros []int64 `protobuf:"varint,32,rep,packed,name=feature_at_micros,json=featureAtMicros,proto3" json:"feature_at_micros,omitempty"`
+	// The packed features from each of those times on.
+	FeatureHistory []byte `protobuf:"bytes,33,opt,name=feature_history,json=featureHistory,proto3" json:"feature_history,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Merchant) Reset() {
 	*x = Merchant{}
-	mi := &file_granary_merchant_v1_merchant_proto_msgTypes[2]
+	mi := &file_granary_merchant_v1_merchant_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -245,7 +391,7 @@ func (x *Merchant) String() string {
 func (*Merchant) ProtoMessage() {}
 
 func (x *Merchant) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_merchant_v1_merchant_proto_msgTypes[2]
+	mi := &file_granary_merchant_v1_merchant_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -258,7 +404,7 @@ func (x *Merchant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Merchant.ProtoReflect.Descriptor instead.
 func (*Merchant) Descriptor() ([]byte, []int) {
-	return file_granary_merchant_v1_merchant_proto_rawDescGZIP(), []int{2}
+	return file_granary_merchant_v1_merchant_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Merchant) GetCount() uint64 {
@@ -464,6 +610,34 @@ func (x *Merchant) GetRefusedCount() uint64 {
 	return 0
 }
 
+func (x *Merchant) GetCurrencies() []*v1.CurrencyTotal {
+	if x != nil {
+		return x.Currencies
+	}
+	return nil
+}
+
+func (x *Merchant) GetFrauds() []*Merchant_Fraud {
+	if x != nil {
+		return x.Frauds
+	}
+	return nil
+}
+
+func (x *Merchant) GetFeatureAtMicros() []int64 {
+	if x != nil {
+		return x.FeatureAtMicros
+	}
+	return nil
+}
+
+func (x *Merchant) GetFeatureHistory() []byte {
+	if x != nil {
+		return x.FeatureHistory
+	}
+	return nil
+}
+
 // Vet requests an authorization decision. The account grain sends it, with the transaction time as the event time. The
 // Decision is the deferred reply to the account's Authorize.
 type Vet struct {
@@ -480,13 +654,17 @@ type Vet struct {
 	AccountScore uint32 `protobuf:"varint,5,opt,name=account_score,json=accountScore,proto3" json:"account_score,omitempty"`
 	// Factors that raised account_score.
 	AccountReasons []v1.Reason `protobuf:"varint,6,rep,packed,name=account_reasons,json=accountReasons,proto3,enum=granary.account.v1.Reason" json:"account_reasons,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Currency code, or empty.
+	Currency string `protobuf:"bytes,7,opt,name=currency,proto3" json:"currency,omitempty"`
+	// The account's features, as in Seen.
+	Features      []float32 `protobuf:"fixed32,8,rep,packed,name=features,proto3" json:"features,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Vet) Reset() {
 	*x = Vet{}
-	mi := &file_granary_merchant_v1_merchant_proto_msgTypes[3]
+	mi := &file_granary_merchant_v1_merchant_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -498,7 +676,7 @@ func (x *Vet) String() string {
 func (*Vet) ProtoMessage() {}
 
 func (x *Vet) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_merchant_v1_merchant_proto_msgTypes[3]
+	mi := &file_granary_merchant_v1_merchant_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -511,7 +689,7 @@ func (x *Vet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Vet.ProtoReflect.Descriptor instead.
 func (*Vet) Descriptor() ([]byte, []int) {
-	return file_granary_merchant_v1_merchant_proto_rawDescGZIP(), []int{3}
+	return file_granary_merchant_v1_merchant_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Vet) GetTransactionId() string {
@@ -556,20 +734,117 @@ func (x *Vet) GetAccountReasons() []v1.Reason {
 	return nil
 }
 
+func (x *Vet) GetCurrency() string {
+	if x != nil {
+		return x.Currency
+	}
+	return ""
+}
+
+func (x *Vet) GetFeatures() []float32 {
+	if x != nil {
+		return x.Features
+	}
+	return nil
+}
+
+// Fraud is one flagged transaction.
+type Merchant_Fraud struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Hash of the account key and the transaction id.
+	Id uint64 `protobuf:"fixed64,1,opt,name=id,proto3" json:"id,omitempty"`
+	// Transaction time in Unix microseconds.
+	AtMicros int64 `protobuf:"varint,2,opt,name=at_micros,json=atMicros,proto3" json:"at_micros,omitempty"`
+	// Event time of the label in Unix microseconds.
+	LabelledAtMicros int64 `protobuf:"varint,3,opt,name=labelled_at_micros,json=labelledAtMicros,proto3" json:"labelled_at_micros,omitempty"`
+	// The transaction's amount_ratio feature.
+	AmountRatio   float32 `protobuf:"fixed32,4,opt,name=amount_ratio,json=amountRatio,proto3" json:"amount_ratio,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Merchant_Fraud) Reset() {
+	*x = Merchant_Fraud{}
+	mi := &file_granary_merchant_v1_merchant_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Merchant_Fraud) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Merchant_Fraud) ProtoMessage() {}
+
+func (x *Merchant_Fraud) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_merchant_v1_merchant_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Merchant_Fraud.ProtoReflect.Descriptor instead.
+func (*Merchant_Fraud) Descriptor() ([]byte, []int) {
+	return file_granary_merchant_v1_merchant_proto_rawDescGZIP(), []int{4, 0}
+}
+
+func (x *Merchant_Fraud) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *Merchant_Fraud) GetAtMicros() int64 {
+	if x != nil {
+		return x.AtMicros
+	}
+	return 0
+}
+
+func (x *Merchant_Fraud) GetLabelledAtMicros() int64 {
+	if x != nil {
+		return x.LabelledAtMicros
+	}
+	return 0
+}
+
+func (x *Merchant_Fraud) GetAmountRatio() float32 {
+	if x != nil {
+		return x.AmountRatio
+	}
+	return 0
+}
+
 var File_granary_merchant_v1_merchant_proto protoreflect.FileDescriptor
 
 const file_granary_merchant_v1_merchant_proto_rawDesc = "" +
 	"\n" +
-	"\"granary/merchant/v1/merchant.proto\x12\x13granary.merchant.v1\x1a granary/account/v1/account.proto\"j\n" +
+	"\"granary/merchant/v1/merchant.proto\x12\x13granary.merchant.v1\x1a granary/account/v1/account.proto\"\xa2\x01\n" +
 	"\x04Seen\x12%\n" +
 	"\x0etransaction_id\x18\x01 \x01(\tR\rtransactionId\x12\x18\n" +
 	"\aaccount\x18\x02 \x01(\tR\aaccount\x12!\n" +
-	"\famount_cents\x18\x03 \x01(\x03R\vamountCents\"\x94\x01\n" +
+	"\famount_cents\x18\x03 \x01(\x03R\vamountCents\x12\x1a\n" +
+	"\bcurrency\x18\x04 \x01(\tR\bcurrency\x12\x1a\n" +
+	"\bfeatures\x18\x05 \x03(\x02R\bfeatures\"\xb0\x01\n" +
 	"\aFlagged\x12%\n" +
 	"\x0etransaction_id\x18\x01 \x01(\tR\rtransactionId\x12\x18\n" +
 	"\aaccount\x18\x02 \x01(\tR\aaccount\x12*\n" +
 	"\x11charged_at_micros\x18\x03 \x01(\x03R\x0fchargedAtMicros\x12\x1c\n" +
-	"\twithdrawn\x18\x04 \x01(\bR\twithdrawn\"\x8d\b\n" +
+	"\twithdrawn\x18\x04 \x01(\bR\twithdrawn\x12\x1a\n" +
+	"\bfeatures\x18\x05 \x01(\fR\bfeatures\"\x8c\x01\n" +
+	"\x05Learn\x12%\n" +
+	"\x0etransaction_id\x18\x01 \x01(\tR\rtransactionId\x12*\n" +
+	"\x11charged_at_micros\x18\x02 \x01(\x03R\x0fchargedAtMicros\x12\x14\n" +
+	"\x05fraud\x18\x03 \x01(\bR\x05fraud\x12\x1a\n" +
+	"\bfeatures\x18\x04 \x01(\fR\bfeatures\"\t\n" +
+	"\aRefused\"\xea\n" +
+	"\n" +
 	"\bMerchant\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\x04R\x05count\x12\x14\n" +
 	"\x05cents\x18\x02 \x01(\x03R\x05cents\x12&\n" +
@@ -609,14 +884,27 @@ const file_granary_merchant_v1_merchant_proto_rawDesc = "" +
 	"fraudHours\x12*\n" +
 	"\x11fraud_hour_counts\x18\x1b \x03(\x04R\x0ffraudHourCounts\x12!\n" +
 	"\fvetted_count\x18\x1c \x01(\x04R\vvettedCount\x12#\n" +
-	"\rrefused_count\x18\x1d \x01(\x04R\frefusedCount\"\xe9\x01\n" +
+	"\rrefused_count\x18\x1d \x01(\x04R\frefusedCount\x12A\n" +
+	"\n" +
+	"currencies\x18\x1e \x03(\v2!.granary.account.v1.CurrencyTotalR\n" +
+	"currencies\x12;\n" +
+	"\x06frauds\x18\x1f \x03(\v2#.granary.merchant.v1.Merchant.FraudR\x06frauds\x12*\n" +
+	"\x11feature_at_micros\x18  \x03(\x03R\x0ffeatureAtMicros\x12'\n" +
+	"\x0ffeature_history\x18! \x01(\fR\x0efeatureHistory\x1a\x85\x01\n" +
+	"\x05Fraud\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x1b\n" +
+	"\tat_micros\x18\x02 \x01(\x03R\batMicros\x12,\n" +
+	"\x12labelled_at_micros\x18\x03 \x01(\x03R\x10labelledAtMicros\x12!\n" +
+	"\famount_ratio\x18\x04 \x01(\x02R\vamountRatio\"\xa1\x02\n" +
 	"\x03Vet\x12%\n" +
 	"\x0etransaction_id\x18\x01 \x01(\tR\rtransactionId\x12\x18\n" +
 	"\aaccount\x18\x02 \x01(\tR\aaccount\x12!\n" +
 	"\famount_cents\x18\x03 \x01(\x03R\vamountCents\x12\x14\n" +
 	"\x05token\x18\x04 \x01(\tR\x05token\x12#\n" +
 	"\raccount_score\x18\x05 \x01(\rR\faccountScore\x12C\n" +
-	"\x0faccount_reasons\x18\x06 \x03(\x0e2\x1a.granary.account.v1.ReasonR\x0eaccountReasonsBEZCgithub.com/granary-dev/granary/proto/granary/merchant/v1;merchantv1b\x06proto3"
+	"\x0faccount_reasons\x18\x06 \x03(\x0e2\x1a.granary.account.v1.ReasonR\x0eaccountReasons\x12\x1a\n" +
+	"\bcurrency\x18\a \x01(\tR\bcurrency\x12\x1a\n" +
+	"\bfeatures\x18\b \x03(\x02R\bfeaturesBEZCgithub.com/granary-dev/granary/proto/granary/merchant/v1;merchantv1b\x06proto3"
 
 var (
 	file_granary_merchant_v1_merchant_proto_rawDescOnce sync.Once
@@ -630,21 +918,27 @@ func file_granary_merchant_v1_merchant_proto_rawDescGZIP() []byte {
 	return file_granary_merchant_v1_merchant_proto_rawDescData
 }
 
-var file_granary_merchant_v1_merchant_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_granary_merchant_v1_merchant_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_granary_merchant_v1_merchant_proto_goTypes = []any{
-	(*Seen)(nil),     // 0: granary.merchant.v1.Seen
-	(*Flagged)(nil),  // 1: granary.merchant.v1.Flagged
-	(*Merchant)(nil), // 2: granary.merchant.v1.Merchant
-	(*Vet)(nil),      // 3: granary.merchant.v1.Vet
-	(v1.Reason)(0),   // 4: granary.account.v1.Reason
+	(*Seen)(nil),             // 0: granary.merchant.v1.Seen
+	(*Flagged)(nil),          // 1: granary.merchant.v1.Flagged
+	(*Learn)(nil),            // 2: granary.merchant.v1.Learn
+	(*Refused)(nil),          // 3: granary.merchant.v1.Refused
+	(*Merchant)(nil),         // 4: granary.merchant.v1.Merchant
+	(*Vet)(nil),              // 5: granary.merchant.v1.Vet
+	(*Merchant_Fraud)(nil),   // 6: granary.merchant.v1.Merchant.Fraud
+	(*v1.CurrencyTotal)(nil), // 7: granary.account.v1.CurrencyTotal
+	(v1.Reason)(0),           // 8: granary.account.v1.Reason
 }
 var file_granary_merchant_v1_merchant_proto_depIdxs = []int32{
-	4, // 0: granary.merchant.v1.Vet.account_reasons:type_name -> granary.account.v1.Reason
-	1, // [1:1] is the sub-list for method output_type
-	1, // [1:1] is the sub-list for method input_type
-	1, // [1:1] is the sub-list for extension type_name
-	1, // [1:1] is the sub-list for extension extendee
-	0, // [0:1] is the sub-list for field type_name
+	7, // 0: granary.merchant.v1.Merchant.currencies:type_name -> granary.account.v1.CurrencyTotal
+	6, // 1: granary.merchant.v1.Merchant.frauds:type_name -> granary.merchant.v1.Merchant.Fraud
+	8, // 2: granary.merchant.v1.Vet.account_reasons:type_name -> granary.account.v1.Reason
+	3, // [3:3] is the sub-list for method output_type
+	3, // [3:3] is the sub-list for method input_type
+	3, // [3:3] is the sub-list for extension type_name
+	3, // [3:3] is the sub-list for extension extendee
+	0, // [0:3] is the sub-list for field type_name
 }
 
 func init() { file_granary_merchant_v1_merchant_proto_init() }
@@ -658,7 +952,7 @@ func file_granary_merchant_v1_merchant_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_merchant_v1_merchant_proto_rawDesc), len(file_granary_merchant_v1_merchant_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   4,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
