@@ -1,0 +1,104 @@
+// Package monitor is the kind "monitor": it runs three drift detectors over a series of numbers.
+//
+// Default thresholds follow the spread of the series, so error rates and latencies both work without configuration.
+package monitor
+
+import (
+	"cmp"
+	"math"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/granary-dev/granary/grains"
+	monitorv1 "github.com/granary-dev/granary/proto/granary/monitor/v1"
+)
+
+// DriftStream receives a [monitorv1.Drift] for each change that a detector finds.
+const DriftStream = "monitor.drift"
+
+const (
+	maxValue  = 1e100 // keeps sums of squares finite
+	maxRecent = 16
+
+	defaultADWINDelta   = 0.002
+	defaultPSIPeriod    = 1000
+	defaultPSIThreshold = 0.25
+)
+
+// Kind declares the kind. A copy may be registered under another name.
+var Kind = grains.Kind[*monitorv1.Monitor]{
+	Name:     "monitor",
+	Version:  1,
+	Doc:      "drift detection on a series of numbers: ADWIN, Page-Hinkley and PSI",
+	Streams:  []string{DriftStream},
+	Handlers: grains.Handlers[*monitorv1.Monitor]{grains.On(observed), grains.On(configure), grains.Query(status)},
+}
+
+// result is the outcome of a detector's test. The zero value means no drift.
+type result struct{ statistic, threshold float64 }
+
+func (r result) drifted() bool { return math.Abs(r.statistic) > r.threshold }
+
+func observed(t *grains.Turn, s *monitorv1.Monitor, e *monitorv1.Observed) error {
+	if !(math.Abs(e.Value) <= maxValue) {
+		return grains.Rejectf("value is %v; it must be between %v and %v", e.Value, -maxValue, maxValue)
+	}
+	if s.Adwin == nil {
+		restart(s)
+	}
+	delta := cmp.Or(s.Settings.GetAdwinDelta(), defaultADWINDelta)
+	report(t, s, monitorv1.Detector_DETECTOR_ADWIN, adwin(s.Adwin, e.Value, delta))
+	report(t, s, monitorv1.Detector_DETECTOR_PAGE_HINKLEY,
+		pageHinkley(s.PageHinkley, e.Value, s.Adwin.Total, s.Settings))
+	report(t, s, monitorv1.Detector_DETECTOR_PSI, psi(s.Psi, e.Value, s.Settings))
+	s.Count++
+	return nil
+}
+
+func report(t *grains.Turn, s *monitorv1.Monitor, detector monitorv1.Detector, r result) {
+	if !r.drifted() {
+		return
+	}
+	drift := &monitorv1.Drift{
+		Detector: detector, Index: s.Count, Time: timestamppb.New(t.EventTime()),
+		Statistic: r.statistic, Threshold: r.threshold,
+	}
+	t.Publish(DriftStream, drift)
+	s.DriftCount++
+	s.Recent = append(s.Recent[max(0, len(s.Recent)+1-maxRecent):], drift)
+}
+
+func configure(_ *grains.Turn, s *monitorv1.Monitor, e *monitorv1.Configure) error {
+	valid := func(x float64) bool { return x >= 0 && x <= maxValue }
+	switch {
+	case !valid(e.AdwinDelta) || e.AdwinDelta >= 1:
+		return grains.Rejectf("adwin_delta is %v; it must be at least 0 and below 1", e.AdwinDelta)
+	case !valid(e.PageHinkleyDelta) || !valid(e.PageHinkleyThreshold):
+		return grains.Rejectf("page_hinkley_delta and page_hinkley_threshold must be between 0 and %v", maxValue)
+	case !valid(e.PsiThreshold):
+		return grains.Rejectf("psi_threshold is %v; it must be between 0 and %v", e.PsiThreshold, maxValue)
+	case e.PsiPeriod != 0 && (e.PsiPeriod < minPeriod || e.PsiPeriod > maxPeriod):
+		return grains.Rejectf("psi_period is %d; it must be between %d and %d", e.PsiPeriod, minPeriod, maxPeriod)
+	}
+	s.Settings = &monitorv1.Configure{
+		AdwinDelta: e.AdwinDelta, PsiPeriod: e.PsiPeriod, PsiThreshold: e.PsiThreshold,
+		PageHinkleyDelta: e.PageHinkleyDelta, PageHinkleyThreshold: e.PageHinkleyThreshold,
+		PageHinkleyIncreaseOnly: e.PageHinkleyIncreaseOnly,
+	}
+	restart(s)
+	return nil
+}
+
+func restart(s *monitorv1.Monitor) {
+	s.Adwin = &monitorv1.Adwin{Total: &monitorv1.Summary{}}
+	s.PageHinkley = &monitorv1.PageHinkley{}
+	s.Psi = &monitorv1.Psi{}
+}
+
+func status(_ *grains.View, s *monitorv1.Monitor, _ *monitorv1.Status) (*monitorv1.Report, error) {
+	window := s.Adwin.GetTotal()
+	return &monitorv1.Report{
+		Count: s.Count, WindowCount: window.GetCount(), Mean: window.GetMean(), StandardDeviation: deviation(window),
+		Psi: s.Psi.GetLast(), DriftCount: s.DriftCount, Recent: s.Recent,
+	}, nil
+}
