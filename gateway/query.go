@@ -96,11 +96,11 @@ func (g *Gateway) query(ctx context.Context, req *granaryv1.QueryRequest) (*gran
 		<-g.queries
 		return nil, err
 	}
-	view := &grains.View{Grain: grains.Ref{Kind: kind.Name, Key: key}, Seq: get.Seq, Now: now}
+	view := grains.View{Grain: grains.Ref{Kind: kind.Name, Key: key}, Seq: get.Seq, Now: now}
 	done := make(chan queried, 1)
 	go func() {
 		defer func() { <-g.queries }()
-		done <- ask(view, q, get, question)
+		done <- ask(view.WithSource(g.source(ctx, req, get)), q, get, question)
 	}()
 	select {
 	case out := <-done:
@@ -166,6 +166,9 @@ func (g *Gateway) queryResponse(req *granaryv1.QueryRequest, q *grains.QueryType
 	if reason, rejected := grains.Rejection(out.err); rejected {
 		return nil, (&answer.Refusal{Code: codes.FailedPrecondition, Reason: answer.Rejected,
 			Message: "the grain rejected the query: " + reason}).With("type", q.Name)
+	}
+	if refusal := (*answer.Refusal)(nil); errors.As(out.err, &refusal) {
+		return nil, refusal // from reading another grain
 	}
 	if out.err != nil {
 		if panicked := (*grains.Panicked)(nil); errors.As(out.err, &panicked) {

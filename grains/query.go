@@ -15,11 +15,13 @@ type View struct {
 	Seq uint64
 	// Now is the node's clock when the state was read or, for a state of the past, the moment that was asked for.
 	Now time.Time
+
+	reads reads
 }
 
 // Query makes a handler out of a function that answers a question Q about a state S with R. It is pure: it changes
 // nothing, sends nothing, and nothing of it is journaled; it gets a copy of the state. It refuses a question by returning
-// [Reject].
+// [Reject], and reads other grains with [Read].
 func Query[S, Q, R proto.Message](fn func(v *View, s S, q Q) (R, error)) Handler[S] {
 	var q Q
 	var r R
@@ -47,6 +49,9 @@ func (q *QueryType) Ask(v *View, state, query proto.Message) (reply proto.Messag
 	defer func() {
 		if p := recover(); p != nil {
 			reply, err = nil, &Panicked{p}
+		}
+		if v != nil && v.reads.err != nil {
+			reply, err = nil, v.reads.err
 		}
 	}()
 	if reply, err = q.ask(v, state, query); err != nil {

@@ -10,6 +10,15 @@ import (
 	"github.com/granary-dev/granary/grains"
 )
 
+// States holds the grains that a query under test reads, by "kind/key". Any other grain has the empty state.
+type States map[string]proto.Message
+
+// Read is a [grains.Source] that returns copies of the states.
+func (s States) Read(ref grains.Ref) grains.PendingRead {
+	state := s[ref.String()]
+	return func() (proto.Message, int, error) { return proto.Clone(state), proto.Size(state), nil }
+}
+
 // ask puts a question to the grain as it is, with a copy of its state, twice. It fails where the kind breaks a promise:
 // where the answers differ, or the state or the question is changed.
 func (g *grain) ask(q *grains.QueryType, question proto.Message, now time.Time) (reply proto.Message, refused error, err error) {
@@ -29,7 +38,8 @@ func (g *grain) ask(q *grains.QueryType, question proto.Message, now time.Time) 
 		}
 		before := reply
 		was := refused
-		reply, refused = q.Ask(&grains.View{Grain: g.ref, Seq: g.seq, Now: now.UTC()}, state, msg)
+		view := grains.View{Grain: g.ref, Seq: g.seq, Now: now.UTC()}
+		reply, refused = q.Ask(view.WithSource(States{g.ref.String(): g.state}.Read), state, msg)
 		var wire []byte
 		if refused == nil {
 			if wire, err = q.Reply.Append(nil, reply); err != nil {

@@ -1,0 +1,56 @@
+package gateway
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/grains"
+	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+)
+
+// source serves [grains.Read] for a query whose own grain was read as own. It uses ordinary reads, which nodes of
+// every release answer.
+func (g *Gateway) source(ctx context.Context, req *granaryv1.QueryRequest, own *actors.Get) grains.Source {
+	at := own.AtTime
+	if _, bySeq := req.GetAt().(*granaryv1.QueryRequest_AtSeq); bySeq {
+		at = max(own.Time, 1) // 0 would mean the present
+	}
+	return func(ref grains.Ref) grains.PendingRead {
+		kind, refusal := g.intake.Kind("kind", ref.Kind)
+		if refusal != nil {
+			return failedRead(fmt.Errorf("it reads kind %q, which this binary lacks", answer.Text(ref.Kind, 64)))
+		}
+		r := &actors.Read{Stale: req.GetStale(), Get: &actors.Get{Kind: kind, Key: ref.Key, AtTime: at}}
+		done, err := g.ask(g.router.Table().Shard("", ref.Kind, ref.Key), r)
+		if err != nil {
+			return failedRead(whileReading(ref, answer.Routing(err)))
+		}
+		return func() (proto.Message, int, error) {
+			if err := finished(ctx, r, done); err != nil {
+				return nil, 0, whileReading(ref, err)
+			}
+			state, err := kind.DecodeState(r.Get.State)
+			return state, len(r.Get.State), err
+		}
+	}
+}
+
+func failedRead(err error) grains.PendingRead {
+	return func() (proto.Message, int, error) { return nil, 0, err }
+}
+
+// whileReading names the grain in a refusal and keeps its code, by which clients decide to retry.
+func whileReading(ref grains.Ref, err error) error {
+	var refusal *answer.Refusal
+	if !errors.As(err, &refusal) {
+		return err
+	}
+	named := *refusal
+	named.Message = fmt.Sprintf("reading %s: %s", ref, refusal.Message)
+	return &named
+}
