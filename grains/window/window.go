@@ -1,12 +1,9 @@
-// Package window counts and sums over the last hours of event time, exactly and in bounded space, and keeps the latest
-// few events.
+// Package window aggregates events by event time, in bounded space that is part of a grain's state.
 //
-// Here live [Series], a sparse row of hour buckets and the sums of some trailing [Span]s over it, laid out as parallel
-// slices and plain numbers so that they can be the fields of a grain's state; and [Place] and [Put], which keep parallel
-// lists of the latest events in the order of their times. Here never live clocks, messages or floats: standard library
-// only, integers only.
+// [Set] provides tumbling, sliding and session windows with a watermark. [Series] keeps exact counts and sums over
+// trailing [Span]s of hours. [Place] and [Put] keep the latest few events in time order.
 //
-// # What "the last 7 days" means
+// # What "the last 7 days" means in a Series
 //
 // Event time is cut into the hours of UTC, counted since 1970 ([Hour]). The newest hour is the hour of the newest event
 // that the series was told of; it never goes back, and no wall clock moves it. The last 7 days are the newest hour and
