@@ -13,6 +13,7 @@ import (
 
 	"github.com/granary-dev/granary/cmd/granary/config"
 	"github.com/granary-dev/granary/cmd/granary/fleet"
+	apps "github.com/granary-dev/granary/internal/demo"
 )
 
 // Bounds of a demo.
@@ -30,6 +31,7 @@ type demo struct {
 	rate  float64
 	run   time.Duration
 	keep  bool
+	app   *apps.App // nil without --app
 
 	dir   string
 	fleet *fleet.Fleet
@@ -38,6 +40,7 @@ type demo struct {
 // demoCommand is `granary demo`.
 func (a *app) demoCommand() *cobra.Command {
 	d := &demo{}
+	var kind string
 	cmd := &cobra.Command{
 		Use:   "demo",
 		Short: "Run a local cluster with sample traffic",
@@ -48,10 +51,16 @@ failover. Failed nodes are not restarted automatically.
 Ctrl-C stops the traffic, verifies every event, stops the nodes and removes their data. A second Ctrl-C exits
 immediately.
 
+With --app, the demo sends generated events to one application instead, and prints its query replies and up to
+three messages per stream and second. Events are not verified on exit. The kinds are ` +
+			strings.Join(apps.Kinds(), ", ") + `.
+
 JSON output: once healthy, dir and nodes (name, pid, listen, config, dataDir, log); on exit, the report of
-"granary load run transactions".`,
+"granary load run transactions". With --app, a line for every message or reply (stream or query, grain, payload);
+on exit, acknowledged and messages.`,
 		Example: `  granary demo --nodes 3
-  granary demo --rate 1000 --for 30s`,
+  granary demo --rate 1000 --for 30s
+  granary demo --app demand`,
 		Args: noArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {
@@ -64,6 +73,10 @@ JSON output: once healthy, dir and nodes (name, pid, listen, config, dataDir, lo
 			case a.Executable == "":
 				return failed("run granary by its full path", "demo: cannot locate this executable to start the nodes")
 			}
+			var err error
+			if d.app, err = a.findApp(cmd, kind); err != nil {
+				return err
+			}
 			// when whoever reads what it says is gone, it ends as by Ctrl-C, and leaves nothing behind
 			ctx, cancel := signal.NotifyContext(cmd.Context(), syscall.SIGPIPE)
 			defer cancel()
@@ -75,6 +88,8 @@ JSON output: once healthy, dir and nodes (name, pid, listen, config, dataDir, lo
 	f.Float64Var(&d.rate, "rate", 200, "event `rate` per second; 0 for no traffic")
 	f.DurationVar(&d.run, "for", 0, "how long to run (default: until Ctrl-C)")
 	f.BoolVar(&d.keep, "keep", false, "keep the nodes' data, configuration and logs")
+	f.StringVar(&kind, "app", "", "run the application of the kind with this `name`")
+	_ = cmd.RegisterFlagCompletionFunc("app", cobra.FixedCompletions(apps.Kinds(), cobra.ShellCompDirectiveNoFileComp))
 	return cmd
 }
 
@@ -234,13 +249,18 @@ func (a *app) announceDemo(d *demo) error {
 	fmt.Fprintf(&b, "data directory %s (%s)\n", d.dir, kept)
 	first, victim := nodes[0], nodes[min(1, len(nodes)-1)]
 	fmt.Fprintf(&b, "\nTry in another terminal:\n  granary top --target %[1]s\n  granary status --target %[1]s\n  granary shard ls --target %[1]s\n", first.API)
-	if d.rate > 0 {
+	if d.app != nil {
+		b.WriteString(appSuggestions(d.app, first.API))
+	} else if d.rate > 0 {
 		fmt.Fprintf(&b, "  granary grain ls account --limit 10 --target %[1]s\n  granary grain get account/1 --target %[1]s\n", first.API)
 	}
 	fmt.Fprintf(&b, "  granary node add    # add a node and watch the cluster rebalance\n")
 	fmt.Fprintf(&b, "  granary node kill %s    # simulate a crash, then check the status\n", victim.Name)
 	fmt.Fprintf(&b, "  granary node restart %s    # bring the node back\n", victim.Name)
 	fmt.Fprintf(&b, "\nPress Ctrl-C to stop.\n")
+	if d.app != nil {
+		fmt.Fprintf(&b, "\n%s\n", d.app.Summary)
+	}
 	_, err := fmt.Fprint(a.Out, b.String())
 	return err
 }

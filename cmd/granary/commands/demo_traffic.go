@@ -59,7 +59,8 @@ func startTraffic(ctx context.Context, d *demo) (*traffic, error) {
 	}
 	t.known = len(nodes)
 	// few customers, so that each is soon known
-	feed := transactions.Plain(transactions.Generate(transactions.Parameters{Customers: 200, Terminals: 400}))
+	source := transactions.Generate(transactions.Parameters{Customers: 200, Terminals: 400})
+	feed := transactions.Plain(&liveSource{Source: source, start: time.Now(), rate: d.rate})
 	o := driver.Options{Conns: t.conns, Rate: d.rate, Streams: len(t.conns), Batch: 20, Every: time.Second}
 	go func() {
 		defer close(t.done)
@@ -73,6 +74,21 @@ func startTraffic(ctx context.Context, d *demo) (*traffic, error) {
 		t.report, t.err = report, err
 	}()
 	return t, nil
+}
+
+// liveSource stamps transactions with the time at which they are due to be sent. The clock would be too early,
+// because the driver reads ahead.
+type liveSource struct {
+	transactions.Source
+	start      time.Time
+	rate, read float64
+}
+
+func (s *liveSource) Next() (transactions.Transaction, error) {
+	t, err := s.Source.Next()
+	t.Time = time.Unix(s.start.Unix()+int64(s.read/s.rate), 0)
+	s.read++
+	return t, err
 }
 
 // ways to all nodes, from one of them on.
@@ -121,6 +137,9 @@ func (a *app) runDemo(ctx context.Context, d *demo, gone <-chan string) error {
 		var done context.CancelFunc
 		ctx, done = context.WithTimeout(ctx, d.run)
 		defer done()
+	}
+	if d.app != nil {
+		return a.runApp(ctx, d, gone)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
