@@ -1,0 +1,154 @@
+// Package extsort sorts more records than fit in memory, by merging sorted runs from a temporary file.
+package extsort
+
+import (
+	"bufio"
+	"bytes"
+	"container/heap"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"os"
+	"slices"
+)
+
+const (
+	defaultMemory = 16 << 20
+	sliceOverhead = 32
+)
+
+// Sorter orders records bytewise. The zero value is ready to use.
+type Sorter struct {
+	memory  int // 0 means defaultMemory
+	used    int
+	records [][]byte
+	file    *os.File
+	ends    []int64 // of the runs in file
+}
+
+// Add adds a copy of the record. It must not be called during an iteration.
+func (s *Sorter) Add(record []byte) error {
+	if s.memory == 0 {
+		s.memory = defaultMemory
+	}
+	s.records = append(s.records, bytes.Clone(record))
+	if s.used += len(record) + sliceOverhead; s.used < s.memory {
+		return nil
+	}
+	return s.spill()
+}
+
+// TempFile creates a file without a name, so that even a killed process leaves no user data behind.
+func TempFile() (*os.File, error) {
+	f, err := os.CreateTemp("", "granary-")
+	if err != nil {
+		return nil, fmt.Errorf("%w; set TMPDIR to a writable directory", err)
+	}
+	_ = os.Remove(f.Name()) // Windows cannot remove an open file
+	return f, nil
+}
+
+func (s *Sorter) spill() (err error) {
+	if s.file == nil {
+		if s.file, err = TempFile(); err != nil {
+			return err
+		}
+	}
+	slices.SortFunc(s.records, bytes.Compare)
+	w := bufio.NewWriterSize(s.file, 1<<16)
+	for _, r := range s.records { // Flush reports write errors
+		_, _ = w.Write(binary.AppendUvarint(w.AvailableBuffer(), uint64(len(r))))
+		_, _ = w.Write(r)
+	}
+	if err := w.Flush(); err != nil {
+		return fmt.Errorf("%w; set TMPDIR to a directory with more space", err)
+	}
+	end, err := s.file.Seek(0, io.SeekCurrent)
+	s.ends, s.records, s.used = append(s.ends, end), nil, 0
+	return err
+}
+
+// All yields the records in order, each valid until the next. Iterations may be repeated and nested.
+func (s *Sorter) All() iter.Seq2[[]byte, error] {
+	return func(yield func([]byte, error) bool) {
+		if s.file != nil {
+			if err := s.merge(yield); err != nil {
+				yield(nil, err)
+			}
+			return
+		}
+		slices.SortFunc(s.records, bytes.Compare)
+		for _, r := range s.records {
+			if !yield(r, nil) {
+				return
+			}
+		}
+	}
+}
+
+func (s *Sorter) merge(yield func([]byte, error) bool) error {
+	if len(s.records) > 0 {
+		if err := s.spill(); err != nil {
+			return err
+		}
+	}
+	var open runs
+	var start int64
+	for _, end := range s.ends {
+		r := &run{in: bufio.NewReaderSize(io.NewSectionReader(s.file, start, end-start), 16<<10)}
+		if err := r.advance(); err != nil {
+			return err
+		}
+		heap.Push(&open, r)
+		start = end
+	}
+	for len(open) > 0 && yield(open[0].head, nil) {
+		switch err := open[0].advance(); {
+		case errors.Is(err, io.EOF):
+			heap.Pop(&open)
+		case err != nil:
+			return err
+		default:
+			heap.Fix(&open, 0)
+		}
+	}
+	return nil
+}
+
+// Close discards the records.
+func (s *Sorter) Close() {
+	if s.file != nil {
+		s.file.Close()
+	}
+	*s = Sorter{}
+}
+
+type run struct {
+	in   *bufio.Reader
+	head []byte
+}
+
+func (r *run) advance() error {
+	n, err := binary.ReadUvarint(r.in)
+	if err != nil {
+		return err
+	}
+	r.head = slices.Grow(r.head[:0], int(n))[:n]
+	_, err = io.ReadFull(r.in, r.head)
+	return err
+}
+
+type runs []*run
+
+func (h runs) Len() int           { return len(h) }
+func (h runs) Less(i, j int) bool { return bytes.Compare(h[i].head, h[j].head) < 0 }
+func (h runs) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
+func (h *runs) Push(r any)        { *h = append(*h, r.(*run)) }
+
+func (h *runs) Pop() any {
+	last := (*h)[len(*h)-1]
+	*h = (*h)[:len(*h)-1]
+	return last
+}

@@ -1,0 +1,172 @@
+package tabular
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+var (
+	errOpenQuote  = errors.New("a quote is not closed")
+	errAfterQuote = errors.New(`text follows a closing quote; write a quote inside quotes as ""`)
+
+	// decoration matches the rules and row counts of SQL shells.
+	decoration = regexp.MustCompile(`^(?:[-+|,;:\s]*---[-+|,;:\s]*|\(\d+ rows?( affected)?\))$`)
+)
+
+// splitter splits rows into cells. encoding/csv either refuses a quote in an unquoted cell or, with LazyQuotes, lets
+// a stray one swallow the following rows. It also has no limit on the size of a row.
+type splitter struct {
+	delimiter string
+	// more returns the next line, for a quoted cell that continues there.
+	more func() (string, bool)
+	size int
+}
+
+func (s *splitter) split(cells []string, text string) ([]string, error) {
+	s.size = len(text)
+	for found := true; found; {
+		var cell string
+		if quoted, ok := strings.CutPrefix(strings.TrimLeft(text, " "), `"`); ok && s.startsCell(text) {
+			var err error
+			if cell, text, err = s.unquote(quoted); err != nil {
+				return cells, err
+			}
+			var extra string
+			if extra, text, found = strings.Cut(text, s.delimiter); strings.TrimSpace(extra) != "" {
+				return append(cells, cell+`"`+extra, text), errAfterQuote
+			}
+		} else {
+			cell, text, found = strings.Cut(text, s.delimiter)
+		}
+		cells = append(cells, strings.TrimSpace(cell))
+	}
+	return cells, nil
+}
+
+func (s *splitter) startsCell(text string) bool { return !strings.HasPrefix(text, s.delimiter) }
+
+// unquote reads up to the closing quote.
+func (s *splitter) unquote(text string) (cell, rest string, err error) {
+	var b strings.Builder
+	for {
+		before, after, found := strings.Cut(text, `"`)
+		switch {
+		case !found:
+			text, found = s.more()
+			if s.size += len(text) + 1; !found || s.size > maxRowBytes {
+				return "", "", errOpenQuote
+			}
+			b.WriteString(before + "\n")
+		case strings.HasPrefix(after, `"`):
+			b.WriteString(before + `"`)
+			text = after[1:]
+		default:
+			return b.String() + before, after, nil
+		}
+	}
+}
+
+// findHeader picks the line and delimiter that match the most fields, and among those give the most columns.
+func (t *Table) findHeader(head []string, fields []Field) {
+	delimiters := []string{",", ";", "\t", "|"}
+	if t.options.Delimiter != "" {
+		delimiters = []string{t.options.Delimiter}
+	}
+	t.delimiter = delimiters[0]
+	var best []int
+	for i, text := range head {
+		for _, delimiter := range delimiters {
+			end := i + 1
+			s := splitter{delimiter: delimiter, more: func() (string, bool) {
+				end++
+				return head[min(end, len(head))-1], end <= len(head)
+			}}
+			cells, err := s.split(nil, text)
+			if err != nil || len(cells) > maxColumns {
+				continue
+			}
+			if score := t.scoreHeader(cells, fields); slices.Compare(score, best) > 0 {
+				best, t.Header, t.delimiter, t.headerLine = score, cells, delimiter, end
+			}
+		}
+	}
+	if len(t.options.Columns) > 0 {
+		t.Header, t.headerLine = t.options.Columns, 0
+	}
+}
+
+func (t *Table) scoreHeader(cells []string, fields []Field) []int {
+	width := len(trimEmpty(cells))
+	if n := len(t.options.Columns); n > 0 {
+		return []int{-max(n-width, width-n)}
+	}
+	matched := 0
+	for _, f := range fields {
+		if found, _ := f.find(cells); len(found) > 0 {
+			matched++
+		}
+	}
+	return []int{matched, width}
+}
+
+func trimEmpty(cells []string) []string {
+	for len(cells) > 0 && cells[len(cells)-1] == "" {
+		cells = cells[:len(cells)-1]
+	}
+	return cells
+}
+
+func (t *Table) delimitedRows(l *lineReader, yield func(*Row) bool) error {
+	s := splitter{delimiter: t.delimiter, more: l.next}
+	r := &Row{table: t}
+	firstWidth := 0
+	for text, ok := l.next(); ok; text, ok = l.next() {
+		if l.line <= t.headerLine {
+			continue
+		}
+		var err error
+		r.Line, r.Err = l.line, nil
+		r.Cells, err = s.split(r.Cells[:0], text)
+		switch {
+		case err != nil && l.line > r.Line: // the start of the next row is unknown
+			return cmp.Or(l.err, fmt.Errorf("line %d: %w", r.Line, errOpenQuote))
+		case err != nil:
+			r.Err = &RowError{Line: r.Line, Problem: err.Error()}
+		case t.isFiller(text, r.Cells):
+			continue
+		default:
+			firstWidth = cmp.Or(firstWidth, len(r.Cells))
+			r.checkWidth(firstWidth)
+		}
+		if !yield(r) {
+			return nil
+		}
+	}
+	return l.err
+}
+
+// isFiller reports whether a line is empty, a repeated header, a comment or a decoration.
+func (t *Table) isFiller(text string, cells []string) bool {
+	return len(trimEmpty(cells)) == 0 || slices.Equal(cells, t.Header) ||
+		text[0] == '#' && len(cells) == 1 && len(t.Header) > 1 ||
+		strings.Contains("-+|(", text[:1]) && decoration.MatchString(text)
+}
+
+// checkWidth refuses a row whose cells may have shifted. Trailing delimiters are fine if the first row has them too.
+func (r *Row) checkWidth(firstWidth int) {
+	header, n := r.table.Header, len(r.Cells)
+	var hint string
+	switch {
+	case n < len(trimEmpty(header)):
+		hint = "add the missing cells, or delete the line if it is not data"
+	case n > len(header) && (n != firstWidth || len(trimEmpty(r.Cells)) > len(header)):
+		hint = fmt.Sprintf("put quotes around values that contain %q", r.table.delimiter)
+	default:
+		return
+	}
+	r.Fail(nil, "the header has %d columns and this row has %d; %s", len(header), n, hint)
+}

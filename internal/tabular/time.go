@@ -1,0 +1,123 @@
+package tabular
+
+import (
+	"cmp"
+	"math/big"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+)
+
+var (
+	numericTime = regexp.MustCompile(`^\d{1,19}([.,]\d{1,18})?$`)
+	compactTime = regexp.MustCompile(
+		`^((?:19|20)\d\d)(\d\d)(\d\d)(?:[T _-]?(\d\d):?(\d\d):?(\d\d(?:\.\d+)?)?(Z|[-+][\d:]+)?)?$`)
+	// The groups are: date, hour, minute, second, fraction, AM or PM, and the rest.
+	clockTime = regexp.MustCompile(
+		`(?i)^(.*?)(?:T|,? +(?:at )?|[_:])(\d\d?):(\d\d)(?::(\d\d)(?:[.,](\d{1,9}))?)? *(?:([ap])\.?m\b\.?)? *(.*)$`)
+	trailingYear = regexp.MustCompile(`(^| )\d{4}$`)
+	zoneOffset   = regexp.MustCompile(`^(?:UTC|GMT)?([-+])([01]?\d)(?::?([0-5]\d))?(?: [A-Z]+| \(.*\)|\[.*\])?$`)
+
+	timeUnits = map[string]time.Duration{
+		"s": time.Second, "ms": time.Millisecond, "us": time.Microsecond, "ns": 1, "excel": 24 * time.Hour,
+	}
+	// Unix times from 1973 on can be told apart by their length.
+	unitByDigits = map[int]string{9: "s", 10: "s", 12: "ms", 13: "ms", 15: "us", 16: "us", 18: "ns", 19: "ns"}
+)
+
+const notATime = "is not a date or time; use a form such as 2024-03-04 09:15:00"
+
+// Time parses a date with an optional time and zone, or a Unix time. The result is in UTC, to the microsecond.
+func (r *Row) Time(c *Column) time.Time { return r.parseTime(c).UTC().Truncate(time.Microsecond) }
+
+func (r *Row) parseTime(c *Column) time.Time {
+	text := r.Text(c)
+	if wall, err := time.Parse(time.DateTime, text); err == nil {
+		return r.inZone(c, wall, "")
+	}
+	if at, err := time.Parse(time.RFC3339, text); err == nil {
+		return at
+	}
+	if numericTime.MatchString(text) && (r.table.options.TimeUnit != "" || !compactTime.MatchString(text)) {
+		return r.numericTime(c, strings.Replace(text, ",", ".", 1))
+	}
+	date, clock, zone := splitTime(text)
+	return r.inZone(c, r.date(c, date).Add(clock), zone)
+}
+
+// splitTime separates the parts of a time. The date is empty if the time of day is invalid.
+func splitTime(text string) (date string, clock time.Duration, zone string) {
+	if m := compactTime.FindStringSubmatch(text); m != nil {
+		text = strings.Join(m[1:4], "-") + " " +
+			cmp.Or(m[4], "00") + ":" + cmp.Or(m[5], "00") + ":" + cmp.Or(m[6], "00") + m[7]
+	}
+	text = plainMarks.Replace(text)
+	m := clockTime.FindStringSubmatch(text)
+	if m == nil {
+		return text, 0, ""
+	}
+	hour, minute, second, nanos := atoi(m[2]), atoi(m[3]), atoi(m[4]), atoi((m[5] + "000000000")[:9])
+	if hour > 23 || minute > 59 || second > 59 || m[6] != "" && hour > 12 {
+		return "", 0, ""
+	}
+	switch m[6] {
+	case "a", "A":
+		hour %= 12
+	case "p", "P":
+		hour = hour%12 + 12
+	}
+	year := trailingYear.FindString(m[7]) // as in "Mon Mar 4 09:15:00 UTC 2024"
+	clock = time.Duration(hour*3600+minute*60+second)*time.Second + time.Duration(nanos)
+	return strings.TrimSpace(m[1] + " " + year), clock, strings.TrimSuffix(m[7], year)
+}
+
+// inZone interprets a wall-clock time, which is passed as UTC.
+func (r *Row) inZone(c *Column, wall time.Time, zone string) time.Time {
+	location := r.table.options.Location
+	if zone == "" && location == time.UTC || strings.EqualFold(zone, "Z") || zone == "UTC" || zone == "GMT" {
+		return wall
+	}
+	if m := zoneOffset.FindStringSubmatch(zone); m != nil {
+		return wall.Add(-time.Duration(atoi(m[1]+m[2])*60+atoi(m[1]+m[3])) * time.Minute)
+	}
+	// Try the offsets before and after a clock change. A repeated hour gets the first, unless the zone is named.
+	for _, days := range []int{-1, 1} {
+		_, offset := wall.AddDate(0, 0, days).In(location).Zone()
+		at := wall.Add(-time.Duration(offset) * time.Second)
+		if name, actual := at.In(location).Zone(); actual == offset && (zone == "" || zone == name) {
+			return at
+		}
+	}
+	if zone == "" {
+		r.Fail(c, "does not exist in %s, where the clocks went forward; check --timezone", location)
+	}
+	r.Fail(c, "has an unknown time zone; pass the place that uses it, such as --timezone America/New_York")
+	return wall
+}
+
+func (r *Row) numericTime(c *Column, text string) time.Time {
+	whole, _, _ := strings.Cut(text, ".")
+	unit := cmp.Or(r.table.options.TimeUnit, unitByDigits[len(whole)])
+	if unit == "" {
+		r.Fail(c, "could be a Unix time or a spreadsheet date; pass --time-unit s, ms, us, ns or excel")
+		return time.Time{}
+	}
+	n, _ := new(big.Rat).SetString(text)
+	n.Mul(n, big.NewRat(int64(timeUnits[unit]), 1))
+	nanos := new(big.Int).Quo(n.Num(), n.Denom())
+	if !nanos.IsInt64() {
+		r.Fail(c, "is out of range; check --time-unit")
+	}
+	if unit == "excel" {
+		epoch := time.Date(1899, time.December, 30, 0, 0, 0, 0, time.UTC)
+		return r.inZone(c, epoch.Add(time.Duration(nanos.Int64())).Round(time.Second), "")
+	}
+	return time.Unix(0, nanos.Int64())
+}
+
+// atoi converts digits that a pattern has matched. An absent group is 0.
+func atoi(digits string) int {
+	n, _ := strconv.Atoi(digits)
+	return n
+}
