@@ -1,40 +1,35 @@
 package account
 
 import (
-	"google.golang.org/protobuf/proto"
-
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/window"
+	"github.com/granary-dev/granary/internal/fraud"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 	merchantv1 "github.com/granary-dev/granary/proto/granary/merchant/v1"
 )
 
-// authorize asks the merchant for a decision on a transaction that may take place, and tells it what is unusual from here.
-// The merchant gives the reply.
+// authorize counts an attempt and sends its features to the merchant. A scorer gives the reply.
 func authorize(t *grains.Turn, s *accountv1.Account, e *accountv1.Authorize) error {
-	at := t.EventTime().UnixMicro()
-	if err := checkTransaction(e.TransactionId, e.Merchant, at); err != nil {
+	tx, err := parse(t, s, e)
+	if err != nil {
 		return err
 	}
-	if err := window.CheckCents(e.AmountCents, s.Cents); err != nil {
-		return grains.Rejectf("amount_cents: %v", err)
+
+	l := ledgerOf(s)
+	features := featuresOf(s, l, tx)
+	s.Ledger = l.Ledger
+	s.AuthorizeCount++
+	l.dropAttempts(tx.id, min(tx.at, t.Now().UnixMicro()))
+	if l.find(tx.id) == nil {
+		l.AttemptIds = window.Put(l.AttemptIds, len(l.AttemptIds), tx.id, maxAttempts)
+		l.AttemptAtMicros = window.Put(l.AttemptAtMicros, len(l.AttemptAtMicros), tx.at, maxAttempts)
 	}
 
-	s.AuthorizeCount++
-	// what it would score is found out on a copy: it may never take place
-	would := proto.CloneOf(s)
-	moveOn(would, at)
-	score(would, &accountv1.Charged{TransactionId: e.TransactionId, Merchant: e.Merchant, AmountCents: e.AmountCents}, at)
-	t.Send("merchant/"+e.Merchant, &merchantv1.Vet{
-		TransactionId: e.TransactionId, Account: t.Key(), AmountCents: e.AmountCents, Token: t.Defer(),
-		AccountScore: would.Score, AccountReasons: would.Reasons,
-	})
+	vet := &merchantv1.Vet{
+		TransactionId: e.TransactionId, Account: t.Key(), AmountCents: tx.cents, Currency: tx.total().Currency,
+		Features: features.List(), Token: t.Defer(),
+	}
+	vet.AccountScore, vet.AccountReasons = fraud.Signs(&features)
+	t.Send("merchant/"+e.Merchant, vet)
 	return nil
-}
-
-// moveOn moves the windows of a copy on to a time, if that is ahead. What is kept of the account's own clock stays.
-func moveOn(s *accountv1.Account, at int64) {
-	seen := window.Hour(s.LastAtMicros)
-	w := charges(s)
-	w.Advance(seen, max(seen, window.Hour(at)))
 }

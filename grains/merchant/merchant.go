@@ -1,16 +1,13 @@
-// Package merchant is the kind "merchant": one place that takes cards, what it takes, and how often it is defrauded.
+// Package merchant is the kind "merchant": one place that takes cards, with its totals and frauds. It adds its fraud
+// features to the transactions that accounts send, and passes them to a scorer. See docs/fraud.md.
 //
-// Here lives what is known from the transactions and frauds that accounts send: totals, windows, recent history and a
-// plain risk. Here never lives what clients say: they publish to accounts. Integers only, so that no compiler and no
-// machine can round differently.
-//
-// Invariant: count, cents and the windows equal a recount of the transactions seen (package window says which of them a
-// window holds), whatever the order of their arrival; and the state has an upper size, whatever comes.
+// The totals and windows equal a recount of the transactions in any order of arrival. The state is bounded.
 package merchant
 
 import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/window"
+	"github.com/granary-dev/granary/internal/fraud"
 	merchantv1 "github.com/granary-dev/granary/proto/granary/merchant/v1"
 )
 
@@ -29,31 +26,22 @@ const (
 // Kind is the declaration of the kind.
 var Kind = grains.Kind[*merchantv1.Merchant]{
 	Name:    "merchant",
-	Version: 1,
+	Version: 2,
 	Doc:     "a merchant: card transaction volume and fraud rate",
 	Handlers: grains.Handlers[*merchantv1.Merchant]{
 		grains.On(seen), grains.On(flagged), grains.On(vet),
+		fraud.OnSent(learn), fraud.OnSent(refunded), fraud.OnSent(refused),
 	},
+	Earlier:  earlier,
+	Requires: fraud.Kinds(),
 }
 
-// seen folds a transaction that an account passed on.
-func seen(t *grains.Turn, s *merchantv1.Merchant, e *merchantv1.Seen) error {
-	at := t.EventTime().UnixMicro()
-	if err := checkTransaction(e.TransactionId, e.Account, at); err != nil {
-		return err
-	}
-	if err := window.CheckCents(e.AmountCents, s.Cents); err != nil {
-		return grains.Rejectf("amount_cents: %v", err)
-	}
-
-	newest := advance(s, at)
-	w := charges(s)
-	w.Add(newest, window.Hour(at), e.AmountCents)
+// count adds a transaction to the figures that cover all currencies.
+func count(s *merchantv1.Merchant, e *merchantv1.Seen, at int64) {
 	if s.Count == 0 {
 		s.FirstAtMicros = at
 	}
 	s.Count++
-	s.Cents += e.AmountCents
 	s.FirstAtMicros = min(s.FirstAtMicros, at)
 	if i, ok := window.Place(s.RecentAtMicros, at, maxRecent); ok {
 		s.RecentIds = window.Put(s.RecentIds, i, e.TransactionId, maxRecent)
@@ -61,12 +49,9 @@ func seen(t *grains.Turn, s *merchantv1.Merchant, e *merchantv1.Seen) error {
 		s.RecentAccounts = window.Put(s.RecentAccounts, i, e.Account, maxRecent)
 		s.RecentCents = window.Put(s.RecentCents, i, e.AmountCents, maxRecent)
 	}
-	s.Risk = risk(s)
-	return nil
 }
 
-// flagged folds a fraud, or its withdrawal, into the hour in which the transaction took place.
-func flagged(t *grains.Turn, s *merchantv1.Merchant, e *merchantv1.Flagged) error {
+func checkFlag(t *grains.Turn, s *merchantv1.Merchant, e *merchantv1.Flagged) error {
 	if err := checkTransaction(e.TransactionId, e.Account, e.ChargedAtMicros); err != nil {
 		return err
 	}
@@ -76,17 +61,6 @@ func flagged(t *grains.Turn, s *merchantv1.Merchant, e *merchantv1.Flagged) erro
 	if e.Withdrawn && s.FraudCount == 0 {
 		return grains.Reject("the merchant has no fraud flag to withdraw")
 	}
-
-	newest := advance(s, e.ChargedAtMicros)
-	w := frauds(s)
-	if e.Withdrawn {
-		s.FraudCount--
-		w.Remove(newest, window.Hour(e.ChargedAtMicros), 0)
-	} else {
-		s.FraudCount++
-		w.Add(newest, window.Hour(e.ChargedAtMicros), 0)
-	}
-	s.Risk = risk(s)
 	return nil
 }
 
@@ -149,10 +123,4 @@ func frauds(s *merchantv1.Merchant) window.Series {
 			{Skip: settleHours, Length: window.Month, Count: &s.SettledMonthFrauds},
 		},
 	}
-}
-
-// risk is the share of frauds in the settled month, in permille. A fraud whose transaction was not seen, because its
-// label overtook it, cannot push it above 1000.
-func risk(s *merchantv1.Merchant) uint32 {
-	return uint32(min(maxRisk, 1000*s.SettledMonthFrauds/(s.SettledMonthCount+doubt)))
 }

@@ -889,7 +889,7 @@ func (x *CurrencyTotal) GetMaxCents() int64 {
 	return 0
 }
 
-// Ledger holds an account's transactions of the last 150 days, at most 4,096, for deduplication, labels and features.
+// Ledger holds an account's transactions of the last 120 days, at most 2,048, for deduplication, labels and features.
 // Its layout is internal.
 type Ledger struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -897,7 +897,7 @@ type Ledger struct {
 	Charges []byte `protobuf:"bytes,1,opt,name=charges,proto3" json:"charges,omitempty"`
 	// Merchant keys that the records refer to.
 	Merchants []string `protobuf:"bytes,2,rep,name=merchants,proto3" json:"merchants,omitempty"`
-	// Labels that are or were fraud, or whose charge has not arrived.
+	// The latest 1,024 labels that are or were fraud, or that came without their charge.
 	Disputes []*Ledger_Dispute `protobuf:"bytes,3,rep,name=disputes,proto3" json:"disputes,omitempty"`
 	// Refunds in order of arrival.
 	Refunds []*Ledger_Refund `protobuf:"bytes,4,rep,name=refunds,proto3" json:"refunds,omitempty"`

@@ -87,7 +87,7 @@ func (Label) EnumDescriptor() ([]byte, []int) {
 // lists, the allow lists, the rules in order, the thresholds.
 type Policy struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Probability from which a transaction is reviewed: above 0, at most decline_threshold. Default 0.3.
+	// Probability from which a transaction is reviewed: above 0, at most decline_threshold. Default 0.15.
 	ReviewThreshold *float64 `protobuf:"fixed64,1,opt,name=review_threshold,json=reviewThreshold,proto3,oneof" json:"review_threshold,omitempty"`
 	// Probability from which a transaction is declined: at most 1, which means never. Default 0.8.
 	DeclineThreshold *float64 `protobuf:"fixed64,2,opt,name=decline_threshold,json=declineThreshold,proto3,oneof" json:"decline_threshold,omitempty"`
@@ -612,8 +612,12 @@ type Scorer struct {
 	Policy *ActivePolicy `protobuf:"bytes,1,opt,name=policy,proto3" json:"policy,omitempty"`
 	// Unset until a model is trained.
 	Model *Model `protobuf:"bytes,2,opt,name=model,proto3" json:"model,omitempty"`
-	// Charges are sampled for training at a base rate of 0.8 to this power.
-	SamplingLevel uint32 `protobuf:"varint,3,opt,name=sampling_level,json=samplingLevel,proto3" json:"sampling_level,omitempty"`
+	// Samples charges for training.
+	Charges *Sampler `protobuf:"bytes,3,opt,name=charges,proto3" json:"charges,omitempty"`
+	// Samples frauds for training.
+	Frauds *Sampler `protobuf:"bytes,4,opt,name=frauds,proto3" json:"frauds,omitempty"`
+	// Example ids of the latest sampled charges, whose labels the trainer needs.
+	Sampled       []uint64 `protobuf:"fixed64,5,rep,packed,name=sampled,proto3" json:"sampled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -662,9 +666,78 @@ func (x *Scorer) GetModel() *Model {
 	return nil
 }
 
-func (x *Scorer) GetSamplingLevel() uint32 {
+func (x *Scorer) GetCharges() *Sampler {
 	if x != nil {
-		return x.SamplingLevel
+		return x.Charges
+	}
+	return nil
+}
+
+func (x *Scorer) GetFrauds() *Sampler {
+	if x != nil {
+		return x.Frauds
+	}
+	return nil
+}
+
+func (x *Scorer) GetSampled() []uint64 {
+	if x != nil {
+		return x.Sampled
+	}
+	return nil
+}
+
+// Sampler picks a steady number of examples per day of event time, whatever the traffic.
+type Sampler struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Decaying sum of the importance of all candidates.
+	Mass float64 `protobuf:"fixed64,1,opt,name=mass,proto3" json:"mass,omitempty"`
+	// Event time of the last decay, in Unix microseconds.
+	ClockMicros   int64 `protobuf:"varint,2,opt,name=clock_micros,json=clockMicros,proto3" json:"clock_micros,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Sampler) Reset() {
+	*x = Sampler{}
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Sampler) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Sampler) ProtoMessage() {}
+
+func (x *Sampler) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Sampler.ProtoReflect.Descriptor instead.
+func (*Sampler) Descriptor() ([]byte, []int) {
+	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *Sampler) GetMass() float64 {
+	if x != nil {
+		return x.Mass
+	}
+	return 0
+}
+
+func (x *Sampler) GetClockMicros() int64 {
+	if x != nil {
+		return x.ClockMicros
 	}
 	return 0
 }
@@ -692,7 +765,7 @@ type Model struct {
 
 func (x *Model) Reset() {
 	*x = Model{}
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[9]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -704,7 +777,7 @@ func (x *Model) String() string {
 func (*Model) ProtoMessage() {}
 
 func (x *Model) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[9]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -717,7 +790,7 @@ func (x *Model) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Model.ProtoReflect.Descriptor instead.
 func (*Model) Descriptor() ([]byte, []int) {
-	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{9}
+	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Model) GetVersion() uint64 {
@@ -767,52 +840,6 @@ func (x *Model) GetValues() []float32 {
 		return x.Values
 	}
 	return nil
-}
-
-// SamplingChanged sets a scorer's sampling level.
-type SamplingChanged struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// See Scorer.sampling_level.
-	Level         uint32 `protobuf:"varint,1,opt,name=level,proto3" json:"level,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *SamplingChanged) Reset() {
-	*x = SamplingChanged{}
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[10]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *SamplingChanged) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*SamplingChanged) ProtoMessage() {}
-
-func (x *SamplingChanged) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[10]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use SamplingChanged.ProtoReflect.Descriptor instead.
-func (*SamplingChanged) Descriptor() ([]byte, []int) {
-	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{10}
-}
-
-func (x *SamplingChanged) GetLevel() uint32 {
-	if x != nil {
-		return x.Level
-	}
-	return 0
 }
 
 // MaturityChanged passes Policy.maturity_days to the trainer.
@@ -872,10 +899,8 @@ type Example struct {
 	Features []byte `protobuf:"bytes,3,opt,name=features,proto3" json:"features,omitempty"`
 	// The current label.
 	Label Label `protobuf:"varint,4,opt,name=label,proto3,enum=granary.fraud.v1.Label" json:"label,omitempty"`
-	// Probability that the scorer gave it.
-	Probability float32 `protobuf:"fixed32,5,opt,name=probability,proto3" json:"probability,omitempty"`
-	// Probability that it was sampled.
-	Inclusion     float32 `protobuf:"fixed32,6,opt,name=inclusion,proto3" json:"inclusion,omitempty"`
+	// Number of charges that it stands for; 0 if it only updates a label.
+	Weight        float32 `protobuf:"fixed32,5,opt,name=weight,proto3" json:"weight,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -938,16 +963,9 @@ func (x *Example) GetLabel() Label {
 	return Label_LABEL_UNSPECIFIED
 }
 
-func (x *Example) GetProbability() float32 {
+func (x *Example) GetWeight() float32 {
 	if x != nil {
-		return x.Probability
-	}
-	return 0
-}
-
-func (x *Example) GetInclusion() float32 {
-	if x != nil {
-		return x.Inclusion
+		return x.Weight
 	}
 	return 0
 }
@@ -992,26 +1010,22 @@ func (*Train) Descriptor() ([]byte, []int) {
 // Trainer is the state of "granary.trainer/fraud".
 type Trainer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Sample of the charges that are not known as fraud, by time.
+	// Sample of all charges, by time.
 	Charges []*Example `protobuf:"bytes,1,rep,name=charges,proto3" json:"charges,omitempty"`
 	// Sample of the frauds, by time.
 	Frauds []*Example `protobuf:"bytes,2,rep,name=frauds,proto3" json:"frauds,omitempty"`
-	// Sampling level of the charges; see Scorer.sampling_level.
-	ChargeLevel uint32 `protobuf:"varint,3,opt,name=charge_level,json=chargeLevel,proto3" json:"charge_level,omitempty"`
-	// Sampling level of the frauds.
-	FraudLevel uint32 `protobuf:"varint,4,opt,name=fraud_level,json=fraudLevel,proto3" json:"fraud_level,omitempty"`
 	// Examples received since the last training.
-	Fresh uint32 `protobuf:"varint,5,opt,name=fresh,proto3" json:"fresh,omitempty"`
+	Fresh uint32 `protobuf:"varint,3,opt,name=fresh,proto3" json:"fresh,omitempty"`
 	// Their latest event time in Unix microseconds. Charges mature by this clock.
-	ClockMicros int64 `protobuf:"varint,6,opt,name=clock_micros,json=clockMicros,proto3" json:"clock_micros,omitempty"`
+	ClockMicros int64 `protobuf:"varint,4,opt,name=clock_micros,json=clockMicros,proto3" json:"clock_micros,omitempty"`
 	// True while a Train reminder is pending.
-	Scheduled bool `protobuf:"varint,7,opt,name=scheduled,proto3" json:"scheduled,omitempty"`
+	Scheduled bool `protobuf:"varint,5,opt,name=scheduled,proto3" json:"scheduled,omitempty"`
 	// See Policy.maturity_days.
-	MaturityDays *uint32 `protobuf:"varint,8,opt,name=maturity_days,json=maturityDays,proto3,oneof" json:"maturity_days,omitempty"`
+	MaturityDays *uint32 `protobuf:"varint,6,opt,name=maturity_days,json=maturityDays,proto3,oneof" json:"maturity_days,omitempty"`
 	// Version of the current model.
-	ModelVersion uint64 `protobuf:"varint,9,opt,name=model_version,json=modelVersion,proto3" json:"model_version,omitempty"`
+	ModelVersion uint64 `protobuf:"varint,7,opt,name=model_version,json=modelVersion,proto3" json:"model_version,omitempty"`
 	// Journal time at which it was trained, in Unix microseconds.
-	TrainedAtMicros int64 `protobuf:"varint,10,opt,name=trained_at_micros,json=trainedAtMicros,proto3" json:"trained_at_micros,omitempty"`
+	TrainedAtMicros int64 `protobuf:"varint,8,opt,name=trained_at_micros,json=trainedAtMicros,proto3" json:"trained_at_micros,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -1058,20 +1072,6 @@ func (x *Trainer) GetFrauds() []*Example {
 		return x.Frauds
 	}
 	return nil
-}
-
-func (x *Trainer) GetChargeLevel() uint32 {
-	if x != nil {
-		return x.ChargeLevel
-	}
-	return 0
-}
-
-func (x *Trainer) GetFraudLevel() uint32 {
-	if x != nil {
-		return x.FraudLevel
-	}
-	return 0
 }
 
 func (x *Trainer) GetFresh() uint32 {
@@ -1293,11 +1293,16 @@ const file_granary_fraud_v1_fraud_proto_rawDesc = "" +
 	"\x05score\x18\x01 \x01(\v2\x17.granary.fraud.v1.ScoreR\x05score\"\x85\x01\n" +
 	"\vExplanation\x128\n" +
 	"\bdecision\x18\x01 \x01(\v2\x1c.granary.account.v1.DecisionR\bdecision\x12<\n" +
-	"\bfeatures\x18\x02 \x03(\v2 .granary.account.v1.ContributionR\bfeatures\"\x96\x01\n" +
+	"\bfeatures\x18\x02 \x03(\v2 .granary.account.v1.ContributionR\bfeatures\"\xf1\x01\n" +
 	"\x06Scorer\x126\n" +
 	"\x06policy\x18\x01 \x01(\v2\x1e.granary.fraud.v1.ActivePolicyR\x06policy\x12-\n" +
-	"\x05model\x18\x02 \x01(\v2\x17.granary.fraud.v1.ModelR\x05model\x12%\n" +
-	"\x0esampling_level\x18\x03 \x01(\rR\rsamplingLevel\"\xbb\x01\n" +
+	"\x05model\x18\x02 \x01(\v2\x17.granary.fraud.v1.ModelR\x05model\x123\n" +
+	"\acharges\x18\x03 \x01(\v2\x19.granary.fraud.v1.SamplerR\acharges\x121\n" +
+	"\x06frauds\x18\x04 \x01(\v2\x19.granary.fraud.v1.SamplerR\x06frauds\x12\x18\n" +
+	"\asampled\x18\x05 \x03(\x06R\asampled\"@\n" +
+	"\aSampler\x12\x12\n" +
+	"\x04mass\x18\x01 \x01(\x01R\x04mass\x12!\n" +
+	"\fclock_micros\x18\x02 \x01(\x03R\vclockMicros\"\xbb\x01\n" +
 	"\x05Model\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x12\n" +
 	"\x04bias\x18\x02 \x01(\x01R\x04bias\x12\x14\n" +
@@ -1307,32 +1312,25 @@ const file_granary_fraud_v1_fraud_proto_rawDesc = "" +
 	"\n" +
 	"thresholds\x18\x06 \x03(\x02R\n" +
 	"thresholds\x12\x16\n" +
-	"\x06values\x18\a \x03(\x02R\x06values\"'\n" +
-	"\x0fSamplingChanged\x12\x14\n" +
-	"\x05level\x18\x01 \x01(\rR\x05level\"%\n" +
+	"\x06values\x18\a \x03(\x02R\x06values\"%\n" +
 	"\x0fMaturityChanged\x12\x12\n" +
-	"\x04days\x18\x01 \x01(\rR\x04days\"\xc1\x01\n" +
+	"\x04days\x18\x01 \x01(\rR\x04days\"\x99\x01\n" +
 	"\aExample\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x1b\n" +
 	"\tat_micros\x18\x02 \x01(\x03R\batMicros\x12\x1a\n" +
 	"\bfeatures\x18\x03 \x01(\fR\bfeatures\x12-\n" +
-	"\x05label\x18\x04 \x01(\x0e2\x17.granary.fraud.v1.LabelR\x05label\x12 \n" +
-	"\vprobability\x18\x05 \x01(\x02R\vprobability\x12\x1c\n" +
-	"\tinclusion\x18\x06 \x01(\x02R\tinclusion\"\a\n" +
-	"\x05Train\"\x99\x03\n" +
+	"\x05label\x18\x04 \x01(\x0e2\x17.granary.fraud.v1.LabelR\x05label\x12\x16\n" +
+	"\x06weight\x18\x05 \x01(\x02R\x06weight\"\a\n" +
+	"\x05Train\"\xd5\x02\n" +
 	"\aTrainer\x123\n" +
 	"\acharges\x18\x01 \x03(\v2\x19.granary.fraud.v1.ExampleR\acharges\x121\n" +
-	"\x06frauds\x18\x02 \x03(\v2\x19.granary.fraud.v1.ExampleR\x06frauds\x12!\n" +
-	"\fcharge_level\x18\x03 \x01(\rR\vchargeLevel\x12\x1f\n" +
-	"\vfraud_level\x18\x04 \x01(\rR\n" +
-	"fraudLevel\x12\x14\n" +
-	"\x05fresh\x18\x05 \x01(\rR\x05fresh\x12!\n" +
-	"\fclock_micros\x18\x06 \x01(\x03R\vclockMicros\x12\x1c\n" +
-	"\tscheduled\x18\a \x01(\bR\tscheduled\x12(\n" +
-	"\rmaturity_days\x18\b \x01(\rH\x00R\fmaturityDays\x88\x01\x01\x12#\n" +
-	"\rmodel_version\x18\t \x01(\x04R\fmodelVersion\x12*\n" +
-	"\x11trained_at_micros\x18\n" +
-	" \x01(\x03R\x0ftrainedAtMicrosB\x10\n" +
+	"\x06frauds\x18\x02 \x03(\v2\x19.granary.fraud.v1.ExampleR\x06frauds\x12\x14\n" +
+	"\x05fresh\x18\x03 \x01(\rR\x05fresh\x12!\n" +
+	"\fclock_micros\x18\x04 \x01(\x03R\vclockMicros\x12\x1c\n" +
+	"\tscheduled\x18\x05 \x01(\bR\tscheduled\x12(\n" +
+	"\rmaturity_days\x18\x06 \x01(\rH\x00R\fmaturityDays\x88\x01\x01\x12#\n" +
+	"\rmodel_version\x18\a \x01(\x04R\fmodelVersion\x12*\n" +
+	"\x11trained_at_micros\x18\b \x01(\x03R\x0ftrainedAtMicrosB\x10\n" +
 	"\x0e_maturity_days\"\v\n" +
 	"\tGetStatus\"\xe5\x01\n" +
 	"\x06Status\x12#\n" +
@@ -1376,8 +1374,8 @@ var file_granary_fraud_v1_fraud_proto_goTypes = []any{
 	(*Explain)(nil),         // 7: granary.fraud.v1.Explain
 	(*Explanation)(nil),     // 8: granary.fraud.v1.Explanation
 	(*Scorer)(nil),          // 9: granary.fraud.v1.Scorer
-	(*Model)(nil),           // 10: granary.fraud.v1.Model
-	(*SamplingChanged)(nil), // 11: granary.fraud.v1.SamplingChanged
+	(*Sampler)(nil),         // 10: granary.fraud.v1.Sampler
+	(*Model)(nil),           // 11: granary.fraud.v1.Model
 	(*MaturityChanged)(nil), // 12: granary.fraud.v1.MaturityChanged
 	(*Example)(nil),         // 13: granary.fraud.v1.Example
 	(*Train)(nil),           // 14: granary.fraud.v1.Train
@@ -1397,15 +1395,17 @@ var file_granary_fraud_v1_fraud_proto_depIdxs = []int32{
 	19, // 5: granary.fraud.v1.Explanation.decision:type_name -> granary.account.v1.Decision
 	20, // 6: granary.fraud.v1.Explanation.features:type_name -> granary.account.v1.Contribution
 	4,  // 7: granary.fraud.v1.Scorer.policy:type_name -> granary.fraud.v1.ActivePolicy
-	10, // 8: granary.fraud.v1.Scorer.model:type_name -> granary.fraud.v1.Model
-	0,  // 9: granary.fraud.v1.Example.label:type_name -> granary.fraud.v1.Label
-	13, // 10: granary.fraud.v1.Trainer.charges:type_name -> granary.fraud.v1.Example
-	13, // 11: granary.fraud.v1.Trainer.frauds:type_name -> granary.fraud.v1.Example
-	12, // [12:12] is the sub-list for method output_type
-	12, // [12:12] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	11, // 8: granary.fraud.v1.Scorer.model:type_name -> granary.fraud.v1.Model
+	10, // 9: granary.fraud.v1.Scorer.charges:type_name -> granary.fraud.v1.Sampler
+	10, // 10: granary.fraud.v1.Scorer.frauds:type_name -> granary.fraud.v1.Sampler
+	0,  // 11: granary.fraud.v1.Example.label:type_name -> granary.fraud.v1.Label
+	13, // 12: granary.fraud.v1.Trainer.charges:type_name -> granary.fraud.v1.Example
+	13, // 13: granary.fraud.v1.Trainer.frauds:type_name -> granary.fraud.v1.Example
+	14, // [14:14] is the sub-list for method output_type
+	14, // [14:14] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_granary_fraud_v1_fraud_proto_init() }

@@ -200,7 +200,7 @@ type Learn struct {
 	ChargedAtMicros int64 `protobuf:"varint,2,opt,name=charged_at_micros,json=chargedAtMicros,proto3" json:"charged_at_micros,omitempty"`
 	// True for fraud.
 	Fraud bool `protobuf:"varint,3,opt,name=fraud,proto3" json:"fraud,omitempty"`
-	// The account's packed features at the time of the transaction.
+	// For a fraud, the account's packed features at the time of the transaction.
 	Features      []byte `protobuf:"bytes,4,opt,name=features,proto3" json:"features,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -22,8 +22,8 @@ const (
 	refusedFrom   = 600
 )
 
-// vet answers whoever asked an account to authorize a transaction.
-func vet(t *grains.Turn, s *merchantv1.Merchant, e *merchantv1.Vet) error {
+// vetV1 decides without a scorer.
+func vetV1(t *grains.Turn, s *merchantv1.Merchant, e *merchantv1.Vet) error {
 	if err := checkTransaction(e.TransactionId, e.Account, t.EventTime().UnixMicro()); err != nil {
 		return err
 	}

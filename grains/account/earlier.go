@@ -1,0 +1,117 @@
+package account
+
+import (
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/grains/window"
+	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
+	merchantv1 "github.com/granary-dev/granary/proto/granary/merchant/v1"
+)
+
+// earlier replays old journals, so its results must not change.
+var earlier = []grains.Logic[*accountv1.Account]{
+	{Version: 1, Handlers: handlers{grains.On(chargedV1), grains.On(labelledV1), grains.On(authorizeV1)}},
+	{Version: 2, Handlers: handlers{grains.On(chargedV2), grains.On(labelledV1), grains.On(authorizeV1)}},
+}
+
+const alertScore = 700
+
+func chargedV2(t *grains.Turn, s *accountv1.Account, e *accountv1.Charged) error {
+	if err := chargedV1(t, s, e); err != nil {
+		return err
+	}
+	if s.Score >= alertScore {
+		alert(t, s, e)
+	}
+	return nil
+}
+
+func chargedV1(t *grains.Turn, s *accountv1.Account, e *accountv1.Charged) error {
+	at := t.EventTime().UnixMicro()
+	if err := checkTransaction(e.TransactionId, e.Merchant, at); err != nil {
+		return err
+	}
+	if err := window.CheckCents(e.AmountCents, s.Cents); err != nil {
+		return grains.Rejectf("amount_cents: %v", err)
+	}
+
+	hour, seen := window.Hour(at), window.Hour(s.LastAtMicros)
+	newest := max(hour, seen)
+	w := charges(s)
+	w.Advance(seen, newest)
+	score(s, e, at)
+	w.Add(newest, hour, e.AmountCents)
+	total(s, e.AmountCents, at)
+	addRecent(s, e, at)
+
+	t.Send("merchant/"+e.Merchant, &merchantv1.Seen{
+		TransactionId: e.TransactionId, Account: t.Key(), AmountCents: e.AmountCents,
+	})
+	return nil
+}
+
+func labelledV1(t *grains.Turn, s *accountv1.Account, e *accountv1.Labelled) error {
+	if err := checkTransaction(e.TransactionId, e.Merchant, e.ChargedAtMicros); err != nil {
+		return err
+	}
+	if e.ChargedAtMicros > t.EventTime().UnixMicro() {
+		return grains.Reject("charged_at_micros is after the label's event time")
+	}
+
+	id := hash64(e.TransactionId)
+	i := slices.Index(s.LabelHashes, id)
+	switch {
+	case i >= 0 && s.LabelFrauds[i] == e.Fraud:
+		return nil
+	case i >= 0:
+		s.LabelFrauds[i] = e.Fraud
+	default:
+		s.LabelHashes = window.Put(s.LabelHashes, len(s.LabelHashes), id, maxLabels)
+		s.LabelFrauds = window.Put(s.LabelFrauds, len(s.LabelFrauds), e.Fraud, maxLabels)
+		s.LabelledCount++
+		if !e.Fraud {
+			return nil
+		}
+	}
+	if e.Fraud {
+		s.FraudCount++
+		s.LastFraudAtMicros = max(s.LastFraudAtMicros, e.ChargedAtMicros)
+	} else if s.FraudCount--; s.FraudCount == 0 {
+		s.LastFraudAtMicros = 0 // with others left, the time of the newest of them is not known any more
+	}
+	t.Send("merchant/"+e.Merchant, &merchantv1.Flagged{
+		TransactionId: e.TransactionId, Account: t.Key(), ChargedAtMicros: e.ChargedAtMicros, Withdrawn: !e.Fraud,
+	})
+	return nil
+}
+
+func authorizeV1(t *grains.Turn, s *accountv1.Account, e *accountv1.Authorize) error {
+	at := t.EventTime().UnixMicro()
+	if err := checkTransaction(e.TransactionId, e.Merchant, at); err != nil {
+		return err
+	}
+	if err := window.CheckCents(e.AmountCents, s.Cents); err != nil {
+		return grains.Rejectf("amount_cents: %v", err)
+	}
+
+	s.AuthorizeCount++
+	// what it would score is found out on a copy: it may never take place
+	would := proto.CloneOf(s)
+	moveOn(would, at)
+	score(would, &accountv1.Charged{Merchant: e.Merchant, AmountCents: e.AmountCents}, at)
+	t.Send("merchant/"+e.Merchant, &merchantv1.Vet{
+		TransactionId: e.TransactionId, Account: t.Key(), AmountCents: e.AmountCents, Token: t.Defer(),
+		AccountScore: would.Score, AccountReasons: would.Reasons,
+	})
+	return nil
+}
+
+func alert(t *grains.Turn, s *accountv1.Account, e *accountv1.Charged) {
+	t.Publish(alertStream, &accountv1.Alert{
+		TransactionId: e.TransactionId, Merchant: e.Merchant, AmountCents: e.AmountCents,
+		ChargedAtMicros: t.EventTime().UnixMicro(), Score: s.Score, Reasons: s.Reasons,
+	})
+}

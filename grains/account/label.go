@@ -1,0 +1,119 @@
+package account
+
+import (
+	"slices"
+
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/grains/window"
+	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
+	merchantv1 "github.com/granary-dev/granary/proto/granary/merchant/v1"
+)
+
+type dispute = accountv1.Ledger_Dispute
+
+// labelled keeps the latest label of a transaction and reports a change to its merchant.
+func labelled(t *grains.Turn, s *accountv1.Account, e *accountv1.Labelled) error {
+	l, id := ledgerOf(s), hash64(e.TransactionId)
+	c := l.find(id)
+	label, err := resolveLabel(t, l, c, e)
+	if err != nil {
+		return err
+	}
+	previous := currentLabel(s, l, c, id)
+	if label.LabelledAtMicros < previous.GetLabelledAtMicros() {
+		return nil
+	}
+
+	s.Ledger = l.Ledger
+	if previous == nil {
+		s.LabelledCount++
+	}
+	if c != nil && !e.Fraud && !previous.GetFraud() && l.dispute(id) == nil {
+		c.setCleared(label.LabelledAtMicros) // most labels are of this sort, and take no space
+	} else {
+		l.setDispute(label)
+	}
+	switch {
+	case e.Fraud != previous.GetFraud():
+		countFraud(s, l, e.Fraud)
+		t.Send("merchant/"+label.Merchant, &merchantv1.Flagged{
+			TransactionId: e.TransactionId, Account: t.Key(), ChargedAtMicros: label.AtMicros, Withdrawn: !e.Fraud,
+			Features: c.inputs(),
+		})
+	case previous == nil && c.inputs() != nil:
+		t.Send("merchant/"+label.Merchant, &merchantv1.Learn{TransactionId: e.TransactionId, ChargedAtMicros: c.at()})
+	}
+	return nil
+}
+
+// resolveLabel checks a label and completes it from an earlier label or from its charge, which may be nil.
+func resolveLabel(t *grains.Turn, l ledger, c charge, e *accountv1.Labelled) (*dispute, error) {
+	label := &dispute{
+		Id: hash64(e.TransactionId), Merchant: e.Merchant, AtMicros: e.ChargedAtMicros,
+		LabelledAtMicros: t.EventTime().UnixMicro(), Fraud: e.Fraud,
+	}
+	switch earlier := l.dispute(label.Id); {
+	case earlier != nil:
+		label.Merchant, label.AtMicros = earlier.Merchant, earlier.AtMicros
+	case c != nil:
+		label.Merchant, label.AtMicros = l.merchant(c), c.at()
+	case e.TransactionId != "" && (e.Merchant == "" || e.ChargedAtMicros == 0):
+		return nil, grains.Rejectf("transaction %.128q is not among the account's recent charges: "+
+			"check the id, or set merchant and charged_at_micros", e.TransactionId)
+	}
+	switch {
+	case e.Merchant != "" && e.Merchant != label.Merchant:
+		return nil, wrongMerchant(e.TransactionId, label.Merchant, e.Merchant)
+	case label.AtMicros > label.LabelledAtMicros:
+		return nil, grains.Reject("charged_at_micros is after the label's event time")
+	}
+	return label, checkTransaction(e.TransactionId, label.Merchant, label.AtMicros)
+}
+
+func wrongMerchant(transaction, charged, named string) error {
+	return grains.Rejectf("transaction %q was charged by merchant %q, not %.128q", transaction, charged, named)
+}
+
+// currentLabel returns the verdict and time of a transaction's label, or nil if it has none.
+func currentLabel(s *accountv1.Account, l ledger, c charge, id uint64) *dispute {
+	if d := l.dispute(id); d != nil {
+		return d
+	}
+	if c != nil {
+		if at, ok := c.clearedAt(); ok {
+			return &dispute{LabelledAtMicros: at}
+		}
+	}
+	if i := slices.Index(s.LabelHashes, id); i >= 0 { // from an earlier version
+		return &dispute{Fraud: s.LabelFrauds[i]}
+	}
+	return nil
+}
+
+func countFraud(s *accountv1.Account, l ledger, added bool) {
+	if added {
+		s.FraudCount++
+	} else if s.FraudCount > 0 {
+		s.FraudCount--
+	}
+	s.LastFraudAtMicros = 0
+	for _, d := range l.Disputes {
+		if d.Fraud {
+			s.LastFraudAtMicros = max(s.LastFraudAtMicros, d.AtMicros)
+		}
+	}
+}
+
+func (l ledger) dispute(id uint64) *dispute {
+	if i := slices.IndexFunc(l.Disputes, func(d *dispute) bool { return d.Id == id }); i >= 0 {
+		return l.Disputes[i]
+	}
+	return nil
+}
+
+func (l ledger) setDispute(label *dispute) {
+	l.Disputes = slices.DeleteFunc(l.Disputes, func(d *dispute) bool {
+		return d.Id == label.Id || d.Id == 0 && d.AtMicros == label.AtMicros // see ledgerOf
+	})
+	l.Disputes = window.Put(l.Disputes, len(l.Disputes), label, maxDisputes)
+}

@@ -1,0 +1,203 @@
+package boost
+
+import (
+	"slices"
+
+	"github.com/granary-dev/granary/grains/portable"
+	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
+)
+
+const (
+	maxBins      = 128
+	trees        = 40
+	maxDepth     = 4
+	learningRate = 0.25
+	maxStep      = 3 // a Newton step overshoots where positives are rare
+	l2           = 5
+	minGain      = 10
+	minRows      = 10
+)
+
+// Row is one training example. Regularization assumes that positive rows have a mean weight of 1.
+type Row struct {
+	Inputs   []float32
+	Positive bool
+	Weight   float64
+}
+
+// point is a row during training.
+type point struct {
+	bins                   []uint8
+	label, weight, logOdds float64
+	sums
+}
+
+// sums holds the gradient and Hessian of the log loss over some rows.
+type sums struct {
+	gradient, hessian float64
+	rows              int
+}
+
+func (s *sums) add(o sums) {
+	*s = sums{s.gradient + o.gradient, s.hessian + o.hessian, s.rows + o.rows}
+}
+
+func (s sums) minus(o sums) sums {
+	return sums{s.gradient - o.gradient, s.hessian - o.hessian, s.rows - o.rows}
+}
+
+// step is the change in log-odds that lowers the loss most.
+func (s sums) step() float64 { return max(-maxStep, min(maxStep, -s.gradient/(s.hessian+l2))) }
+
+// gain is how much that step lowers the loss.
+func (s sums) gain() float64 {
+	step := s.step()
+	return float64(-step * (s.gradient + float64((s.hessian+l2)*step/2)))
+}
+
+// histogram holds sums by input and bin.
+type histogram [][maxBins]sums
+
+type fitter struct {
+	model *fraudv1.Model
+	edges [][]float32 // by input: the lower bound of each bin but the first
+	spare []histogram // by depth
+}
+
+// Fit trains a model. The rows must include both labels.
+func Fit(rows []Row) *fraudv1.Model {
+	f := fitter{model: &fraudv1.Model{}}
+	points := f.bin(rows)
+	var weights [2]float64
+	for _, p := range points {
+		weights[int(p.label)] += p.weight
+	}
+	f.model.Bias = portable.Log(weights[1] / weights[0])
+	for range maxDepth + 1 {
+		f.spare = append(f.spare, make(histogram, len(f.edges)))
+	}
+	for range trees {
+		for i := range points {
+			p := &points[i]
+			probability := portable.Sigmoid(f.model.Bias + p.logOdds)
+			p.sums = sums{float64(p.weight * (probability - p.label)), float64(p.weight * probability * (1 - probability)), 1}
+		}
+		root := f.addNode()
+		f.model.Roots = append(f.model.Roots, root)
+		f.grow(root, points, f.count(points, 0), 0)
+	}
+	return f.model
+}
+
+// bin replaces each input by the number of its quantile.
+func (f *fitter) bin(rows []Row) []point {
+	column := make([]float32, len(rows))
+	for input := range rows[0].Inputs {
+		for i, row := range rows {
+			column[i] = row.Inputs[input]
+		}
+		slices.Sort(column)
+		edges := make([]float32, maxBins)
+		for i := range edges {
+			edges[i] = column[i*(len(column)-1)/(maxBins-1)]
+		}
+		f.edges = append(f.edges, slices.Compact(edges)[1:])
+	}
+	points := make([]point, len(rows))
+	for i, row := range rows {
+		points[i] = point{bins: make([]uint8, len(f.edges)), weight: row.Weight}
+		if row.Positive {
+			points[i].label = 1
+		}
+		for input, value := range row.Inputs {
+			bin, onEdge := slices.BinarySearch(f.edges[input], value)
+			if onEdge {
+				bin++
+			}
+			points[i].bins[input] = uint8(bin)
+		}
+	}
+	return points
+}
+
+func (f *fitter) addNode() uint32 {
+	m := f.model
+	m.Children, m.Features = append(m.Children, 0), append(m.Features, 0)
+	m.Thresholds, m.Values = append(m.Thresholds, 0), append(m.Values, 0)
+	return uint32(len(m.Values) - 1)
+}
+
+func (f *fitter) count(points []point, depth int) histogram {
+	h := f.spare[depth]
+	clear(h)
+	for i := range points {
+		for input, bin := range points[i].bins {
+			h[input][bin].add(points[i].sums)
+		}
+	}
+	return h
+}
+
+// grow builds the subtree at a node and returns the weight of its points. It overwrites their histogram.
+func (f *fitter) grow(node uint32, points []point, h histogram, depth int) (weight float64) {
+	m := f.model
+	var total sums
+	for _, bin := range &h[0] {
+		total.add(bin)
+	}
+	input, bin, ok := f.bestSplit(h, total)
+	if !ok || depth == maxDepth {
+		m.Values[node] = float32(learningRate * total.step())
+		for i := range points {
+			points[i].logOdds += float64(m.Values[node])
+			weight += points[i].weight
+		}
+		return weight
+	}
+
+	a, b := f.addNode(), f.addNode()
+	m.Children[node], m.Features[node], m.Thresholds[node] = a, uint32(input), f.edges[input][bin]
+	pointsA, pointsB := partition(points, input, bin)
+	if len(pointsA) > len(pointsB) { // count the smaller side, and get the other by subtraction
+		a, b, pointsA, pointsB = b, a, pointsB, pointsA
+	}
+	smaller := f.count(pointsA, depth+1)
+	for input, edges := range f.edges {
+		for bin := range len(edges) + 1 {
+			h[input][bin] = h[input][bin].minus(smaller[input][bin])
+		}
+	}
+	weightA, weightB := f.grow(a, pointsA, smaller, depth+1), f.grow(b, pointsB, h, depth+1)
+	weight = weightA + weightB
+	m.Values[node] = float32((float64(weightA*float64(m.Values[a])) + float64(weightB*float64(m.Values[b]))) / weight)
+	return weight
+}
+
+// bestSplit returns the input, and the last bin of its left side, that lower the loss most.
+func (f *fitter) bestSplit(h histogram, total sums) (input, bin int, ok bool) {
+	best := total.gain() + minGain
+	for i, edges := range f.edges {
+		var left sums
+		for b := range edges {
+			left.add(h[i][b])
+			right := total.minus(left)
+			if gain := left.gain() + right.gain(); gain > best && min(left.rows, right.rows) >= minRows {
+				best, input, bin, ok = gain, i, b, true
+			}
+		}
+	}
+	return input, bin, ok
+}
+
+func partition(points []point, input, lastBin int) (left, right []point) {
+	n := len(points)
+	for i := 0; i < n; {
+		if int(points[i].bins[input]) <= lastBin {
+			i++
+			continue
+		}
+		n--
+		points[i], points[n] = points[n], points[i]
+	}
+	return points[:n], points[n:]
+}

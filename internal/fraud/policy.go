@@ -1,0 +1,112 @@
+package fraud
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/fraud/rule"
+	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
+)
+
+const (
+	maxPolicyBytes  = 768 << 10
+	maxRules        = 256
+	maxMaturityDays = 120
+)
+
+// defaultPolicy has rules for extremes that a model may never have seen in training.
+var defaultPolicy = &fraudv1.Policy{
+	ReviewThreshold: new(0.15), DeclineThreshold: new(0.8), MaturityDays: new(uint32(14)),
+	Rules: []*fraudv1.Rule{
+		{Name: "card-testing", When: "attempts_10m >= 10", Outcome: decline},
+		{Name: "extreme-amount", When: "amount_ratio >= 50 && largest_amount", Outcome: review},
+	},
+}
+
+var policy = grains.Kind[*fraudv1.ActivePolicy]{
+	Name:     policyKind,
+	Version:  1,
+	Doc:      "helper: the thresholds, lists and rules of fraud decisions",
+	Handlers: grains.Handlers[*fraudv1.ActivePolicy]{grains.On(applyPolicy), grains.Query(getPolicy)},
+}
+
+func policyOf(active *fraudv1.ActivePolicy) *fraudv1.Policy {
+	return cmp.Or(active.GetPolicy(), defaultPolicy)
+}
+
+func getPolicy(_ *grains.View, s *fraudv1.ActivePolicy, _ *fraudv1.GetPolicy) (*fraudv1.ActivePolicy, error) {
+	return &fraudv1.ActivePolicy{Version: s.Version, Policy: proto.CloneOf(policyOf(s))}, nil
+}
+
+func applyPolicy(t *grains.Turn, s *fraudv1.ActivePolicy, e *fraudv1.Policy) error {
+	if t.Grain().String() != PolicyGrain {
+		return grains.Rejectf("send the policy to %s", PolicyGrain)
+	}
+	p := proto.CloneOf(e)
+	p.DeclineThreshold = cmp.Or(p.DeclineThreshold, new(max(*defaultPolicy.DeclineThreshold, e.GetReviewThreshold())))
+	p.ReviewThreshold = cmp.Or(p.ReviewThreshold, new(min(*defaultPolicy.ReviewThreshold, *p.DeclineThreshold)))
+	p.MaturityDays = cmp.Or(p.MaturityDays, new(*defaultPolicy.MaturityDays))
+	if err := checkLimits(p); err != nil {
+		return grains.Reject(err.Error())
+	}
+	if err := cmp.Or(
+		sortKeys("blocked_accounts", &p.BlockedAccounts), sortKeys("blocked_merchants", &p.BlockedMerchants),
+		sortKeys("allowed_accounts", &p.AllowedAccounts), sortKeys("allowed_merchants", &p.AllowedMerchants),
+	); err != nil {
+		return grains.Reject(err.Error())
+	}
+	for i, r := range p.Rules {
+		if err := checkRule(r, p.Rules[:i]); err != nil {
+			return grains.Rejectf("rule %d (%.64q): %v", i+1, r.Name, err)
+		}
+	}
+
+	s.Version, s.Policy = s.Version+1, p
+	t.Send(TrainerGrain, &fraudv1.MaturityChanged{Days: *p.MaturityDays})
+	t.Send(scorers[0], &fraudv1.PolicyChanged{Active: s, Token: t.Defer()})
+	return nil
+}
+
+func checkLimits(p *fraudv1.Policy) error {
+	switch low, high := *p.ReviewThreshold, *p.DeclineThreshold; {
+	case !(0 < low && low <= high && high <= 1):
+		return fmt.Errorf("review_threshold is %v and decline_threshold is %v; want 0 < review <= decline <= 1", low, high)
+	case *p.MaturityDays > maxMaturityDays:
+		return fmt.Errorf("maturity_days is %d; at most %d are allowed", *p.MaturityDays, maxMaturityDays)
+	case len(p.Rules) > maxRules:
+		return fmt.Errorf("the policy has %d rules; at most %d are allowed", len(p.Rules), maxRules)
+	case p.SizeVT() > maxPolicyBytes:
+		return fmt.Errorf("the policy has %d bytes; at most %d are allowed", p.SizeVT(), maxPolicyBytes)
+	}
+	return nil
+}
+
+// sortKeys checks a list and prepares it for binary search.
+func sortKeys(field string, keys *[]string) error {
+	for i, key := range *keys {
+		if err := grains.CheckKey(key); err != nil {
+			return fmt.Errorf("%s, entry %d: %w", field, i+1, err)
+		}
+	}
+	slices.Sort(*keys)
+	*keys = slices.Compact(*keys)
+	return nil
+}
+
+func checkRule(r *fraudv1.Rule, earlier []*fraudv1.Rule) error {
+	switch {
+	case grains.CheckKey(r.Name) != nil:
+		return fmt.Errorf("the name must be 1 to %d bytes without control characters", grains.MaxKeyBytes)
+	case slices.ContainsFunc(earlier, func(other *fraudv1.Rule) bool { return other.Name == r.Name }):
+		return errors.New("an earlier rule has the same name")
+	case r.Outcome < approve || r.Outcome > decline:
+		return errors.New("the outcome must be approve, review or decline")
+	}
+	_, err := rule.Compile(r.When)
+	return err
+}
