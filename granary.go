@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/signal"
 	"runtime/debug"
+	"slices"
 	"syscall"
 
 	"github.com/granary-dev/granary/cluster/node"
@@ -21,6 +22,7 @@ import (
 	"github.com/granary-dev/granary/cmd/granary/supervise"
 	"github.com/granary-dev/granary/gateway"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/importlog"
 	"github.com/granary-dev/granary/persistence/verify"
 )
 
@@ -39,7 +41,7 @@ func Main(kinds ...*grains.Definition) {
 		debug.SetGCPercent(gcPercent)
 	}
 	node.CalmSysmon()
-	catalog, err := grains.NewCatalog(kinds...)
+	catalog, err := grains.NewCatalog(append(slices.Clip(kinds), importlog.Kind.MustDefine())...)
 	if err != nil {
 		fmt.Fprintf(os.Stderr, "error: invalid kind definitions: %v\n", err)
 		os.Exit(commands.ExitUsage)

@@ -54,6 +54,8 @@ type Summary struct {
 	Table *tabular.Table
 	// Len counts the rows in the set, Duplicates the repeats that were left out, and Bad the rejected rows.
 	Len, Duplicates, Bad int
+	// Skipped counts the rows left out on request.
+	Skipped int
 	// First and Last are the earliest and latest time. They are zero if the rows have no times.
 	First, Last time.Time
 }
@@ -120,7 +122,7 @@ func read[T any](ctx context.Context, t *tabular.Table, o Options, f format[T]) 
 	}
 	var byID extsort.Sorter
 	defer byID.Close()
-	if err := f.parseAll(t, &byID, reject); err != nil {
+	if err := s.parseAll(f, &byID, reject); err != nil {
 		return nil, err
 	}
 	if err := s.addDistinct(ctx, &byID, f.idName, reject); err != nil {
@@ -130,17 +132,19 @@ func read[T any](ctx context.Context, t *tabular.Table, o Options, f format[T]) 
 	return s, nil
 }
 
-func (f format[T]) parseAll(t *tabular.Table, byID *extsort.Sorter, reject func(*tabular.RowError) error) error {
+func (s *Set[T]) parseAll(f format[T], byID *extsort.Sorter, reject func(*tabular.RowError) error) error {
 	var p parsed
 	var record extsort.Record
-	for r, err := range t.Rows() {
+	for r, err := range s.Table.Rows() {
 		if err != nil {
 			return err
 		}
 		p = parsed{id: p.id[:0], body: p.body[:0], labels: p.labels[:0]}
 		if keep := r.Err == nil && f.parse(r, &p); r.Err != nil {
 			err = reject(r.Err)
-		} else if keep {
+		} else if !keep {
+			s.Skipped++
+		} else {
 			hasID := len(p.id) > 0
 			if !hasID {
 				p.id = append(p.id.Int(p.time.UnixMicro()), p.body...)

@@ -58,7 +58,7 @@ func configure(fields []Field, o Options) ([]Field, error) {
 		found := findName(fieldNames(fields), name)
 		if len(found) == 0 {
 			return nil, fmt.Errorf("unknown field %q in --map or --set; the fields are %s",
-				excerpt.Of(name), list(fieldNames(fields)))
+				excerpt.Of(name), List(fieldNames(fields)))
 		}
 		f := &fields[found[0]]
 		if f.mapped != "" || f.constant != "" {
@@ -77,7 +77,8 @@ func fieldNames(fields []Field) (names []string) {
 	return names
 }
 
-func list(names []string) string { return excerpt.Message(strings.Join(names, ", "), 600) }
+// List joins names for a message.
+func List(names []string) string { return excerpt.Message(strings.Join(names, ", "), 600) }
 
 // findName returns the columns that best match one of the names.
 func findName(header []string, names ...string) (found []int) {
@@ -145,9 +146,9 @@ func (t *Table) bind(fields []Field) error {
 		switch {
 		case len(found) > 1 && !join:
 			return fmt.Errorf("several columns match %s: %s; rename one, or choose with --map %[1]s=COLUMN",
-				f.Name, list(names))
+				f.Name, List(names))
 		case len(found) == 0 && f.mapped != "":
-			return fmt.Errorf("no column %q for %s; found: %s", excerpt.Of(f.mapped), f.Name, list(t.Header))
+			return fmt.Errorf("no column %q for %s; found: %s", excerpt.Of(f.mapped), f.Name, List(t.Header))
 		case !c.Present() && !f.Optional:
 			missing = append(missing, f)
 		}
@@ -163,7 +164,7 @@ func (t *Table) bind(fields []Field) error {
 		hint = fmt.Sprintf("pass --map %s=COLUMN, or --map %[1]s= if the file has none", missing[0].Name)
 	}
 	return fmt.Errorf("no column for %s; found: %s; wanted: %s; %s",
-		list(fieldNames(missing)), list(t.Header), list(fieldNames(fields)), hint)
+		List(fieldNames(missing)), List(t.Header), List(fieldNames(fields)), hint)
 }
 
 // Ignored returns the columns that no field uses.

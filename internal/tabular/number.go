@@ -118,3 +118,9 @@ func (t *Table) decimalMark(c *Column) string {
 	}
 	return *c.decimal
 }
+
+// IsNumber reports whether text is a number under either decimal mark.
+func IsNumber(text string) bool {
+	n := parseNumber(text)
+	return n.point != "" || n.comma != ""
+}

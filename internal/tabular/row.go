@@ -35,16 +35,24 @@ type Row struct {
 
 // Fail marks the row as bad. With a column, the message continues a sentence that starts with the cell's value.
 func (r *Row) Fail(c *Column, format string, args ...any) {
+	switch problem := fmt.Sprintf(format, args...); {
+	case c == nil:
+		r.FailCell(c, problem)
+	case r.cell(c) == "":
+		r.FailCell(c, "the value is missing")
+	default:
+		r.FailCell(c, fmt.Sprintf("%q %s", excerpt.Of(r.cell(c)), problem))
+	}
+}
+
+// FailCell is like Fail, with a complete message.
+func (r *Row) FailCell(c *Column, problem string) {
 	if r.Err != nil {
 		return
 	}
-	r.Err = &RowError{Line: r.Line, Problem: fmt.Sprintf(format, args...)}
+	r.Err = &RowError{Line: r.Line, Problem: problem}
 	if c != nil {
 		r.Err.Column, r.Err.NeedsOption = cmp.Or(c.Name, c.Field+" (from --set)"), c.Constant != ""
-		r.Err.Problem = fmt.Sprintf("%q %s", excerpt.Of(r.cell(c)), r.Err.Problem)
-		if r.cell(c) == "" {
-			r.Err.Problem = "the value is missing"
-		}
 	}
 	if slices.ContainsFunc(r.Cells, totalLabel.MatchString) {
 		r.Err.Problem += " (this looks like a total row; if so, delete it)"
