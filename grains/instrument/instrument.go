@@ -42,10 +42,9 @@ var Kind = grains.Kind[*instrumentv1.Instrument]{
 	},
 }
 
-// bars returns the windows of s under the settings c. Closing a bar may append to signals.
-func bars(
-	s *instrumentv1.Instrument, c *instrumentv1.Configure, signals *instrumentv1.Signals,
-) window.Set[*instrumentv1.Bar] {
+// bars returns the windows of s. Closing a bar may append to signals.
+func bars(s *instrumentv1.Instrument, signals *instrumentv1.Signals) window.Set[*instrumentv1.Bar] {
+	c := settings(s)
 	return window.Set[*instrumentv1.Bar]{
 		Shape: window.Tumbling(c.Bar.AsDuration()), Lateness: c.Lateness.AsDuration(),
 		Idle: idle, Reminder: &instrumentv1.CloseIdle{}, LateStream: LateStream,
@@ -60,7 +59,7 @@ func tick(t *grains.Turn, s *instrumentv1.Instrument, e *instrumentv1.Tick) erro
 		return err
 	}
 	var signals instrumentv1.Signals
-	open, err := bars(s, settings(s), &signals).Add(t, e)
+	open, err := bars(s, &signals).Add(t, e)
 	if err != nil {
 		return err
 	}
@@ -86,7 +85,7 @@ func addTick(bar *instrumentv1.Bar, e *instrumentv1.Tick, at int64) {
 
 func closeIdle(t *grains.Turn, s *instrumentv1.Instrument, _ *instrumentv1.CloseIdle) error {
 	var signals instrumentv1.Signals
-	bars(s, settings(s), &signals).CloseIdle(t)
+	bars(s, &signals).CloseIdle(t)
 	notify(t, s, &signals)
 	return nil
 }

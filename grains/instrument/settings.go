@@ -13,8 +13,9 @@ import (
 )
 
 const (
-	maxPeriod = 1000
-	maxBar    = 366 * 24 * time.Hour
+	maxLateBars = 100
+	maxPeriod   = 1000
+	maxBar      = 366 * 24 * time.Hour
 )
 
 var defaults = withDefaults(&instrumentv1.Configure{})
@@ -48,20 +49,17 @@ func configure(t *grains.Turn, s *instrumentv1.Instrument, e *instrumentv1.Confi
 	longest := max(c.SmaPeriod, c.EmaPeriod, c.RsiPeriod, c.MacdSlowPeriod, c.MacdSignalPeriod, c.BollingerPeriod)
 	if err := cmp.Or(
 		check.Range("bar", c.Bar.AsDuration(), time.Second, maxBar),
-		check.Range("lateness", c.Lateness.AsDuration(), 0, maxBar),
+		check.Range("lateness", c.Lateness.AsDuration(), 0, maxLateBars*c.Bar.AsDuration()),
 		check.Range("the longest period", longest, 1, maxPeriod),
 		check.Range("macd_fast_period", c.MacdFastPeriod, 1, c.MacdSlowPeriod-1),
 	); err != nil {
 		return err
 	}
-	var signals instrumentv1.Signals
-	if bars(s, c, &signals).Validate() != nil {
-		return grains.Reject("too many bars could be open at once: use a longer bar or less lateness")
-	}
 	if proto.Equal(c, settings(s)) {
 		return nil
 	}
-	bars(s, settings(s), &signals).Flush(t)
+	var signals instrumentv1.Signals
+	bars(s, &signals).Flush(t)
 	notify(t, s, &signals)
 	s.Settings, s.Series = c, nil
 	return nil

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/grains/internal/check"
 	monitorv1 "github.com/granary-dev/granary/proto/granary/monitor/v1"
 )
 
@@ -40,8 +41,8 @@ type result struct{ statistic, threshold float64 }
 func (r result) drifted() bool { return math.Abs(r.statistic) > r.threshold }
 
 func observed(t *grains.Turn, s *monitorv1.Monitor, e *monitorv1.Observed) error {
-	if !(math.Abs(e.Value) <= maxValue) {
-		return grains.Rejectf("value is %v; it must be between %v and %v", e.Value, -maxValue, maxValue)
+	if err := check.Range("value", e.Value, -maxValue, maxValue); err != nil {
+		return err
 	}
 	if s.Adwin == nil {
 		restart(s)
@@ -69,16 +70,14 @@ func report(t *grains.Turn, s *monitorv1.Monitor, detector monitorv1.Detector, r
 }
 
 func configure(_ *grains.Turn, s *monitorv1.Monitor, e *monitorv1.Configure) error {
-	valid := func(x float64) bool { return x >= 0 && x <= maxValue }
-	switch {
-	case !valid(e.AdwinDelta) || e.AdwinDelta >= 1:
-		return grains.Rejectf("adwin_delta is %v; it must be at least 0 and below 1", e.AdwinDelta)
-	case !valid(e.PageHinkleyDelta) || !valid(e.PageHinkleyThreshold):
-		return grains.Rejectf("page_hinkley_delta and page_hinkley_threshold must be between 0 and %v", maxValue)
-	case !valid(e.PsiThreshold):
-		return grains.Rejectf("psi_threshold is %v; it must be between 0 and %v", e.PsiThreshold, maxValue)
-	case e.PsiPeriod != 0 && (e.PsiPeriod < minPeriod || e.PsiPeriod > maxPeriod):
-		return grains.Rejectf("psi_period is %d; it must be between %d and %d", e.PsiPeriod, minPeriod, maxPeriod)
+	if err := cmp.Or(
+		check.Range("adwin_delta", cmp.Or(e.AdwinDelta, defaultADWINDelta), 1e-100, 0.5),
+		check.Range("page_hinkley_delta", e.PageHinkleyDelta, 0, maxValue),
+		check.Range("page_hinkley_threshold", e.PageHinkleyThreshold, 0, maxValue),
+		check.Range("psi_period", cmp.Or(e.PsiPeriod, defaultPSIPeriod), minPeriod, maxPeriod),
+		check.Range("psi_threshold", e.PsiThreshold, 0, maxValue),
+	); err != nil {
+		return err
 	}
 	s.Settings = &monitorv1.Configure{
 		AdwinDelta: e.AdwinDelta, PsiPeriod: e.PsiPeriod, PsiThreshold: e.PsiThreshold,

@@ -139,7 +139,7 @@ type Configure struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Length of a bar: 1 second to 366 days. Default 1 minute.
 	Bar *durationpb.Duration `protobuf:"bytes,1,opt,name=bar,proto3" json:"bar,omitempty"`
-	// How far a tick may lag the newest one. Default 5 seconds.
+	// How far a tick may lag the newest one: at most 100 bars. Default 5 seconds.
 	Lateness *durationpb.Duration `protobuf:"bytes,2,opt,name=lateness,proto3" json:"lateness,omitempty"`
 	// Default 14.
 	SmaPeriod uint32 `protobuf:"varint,3,opt,name=sma_period,json=smaPeriod,proto3" json:"sma_period,omitempty"`

@@ -130,7 +130,7 @@ func (x *Observed) GetValue() float64 {
 // Configure replaces the settings and restarts the detectors. A zero field selects its default.
 type Configure struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// ADWIN's bound on the probability of a false alarm per test: below 1. Default 0.002.
+	// ADWIN's bound on the probability of a false alarm per test: at most 0.5. Default 0.002.
 	AdwinDelta float64 `protobuf:"fixed64,1,opt,name=adwin_delta,json=adwinDelta,proto3" json:"adwin_delta,omitempty"`
 	// Change of the mean that Page-Hinkley tolerates. Default: 0.25 standard deviations.
 	PageHinkleyDelta float64 `protobuf:"fixed64,2,opt,name=page_hinkley_delta,json=pageHinkleyDelta,proto3" json:"page_hinkley_delta,omitempty"`

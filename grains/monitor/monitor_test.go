@@ -1,0 +1,110 @@
+package monitor
+
+import (
+	"math"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"pgregory.net/rapid"
+
+	"github.com/granary-dev/granary/grains/grainstest"
+	monitorv1 "github.com/granary-dev/granary/proto/granary/monitor/v1"
+)
+
+func TestKind(t *testing.T) {
+	grainstest.Check(t, grainstest.Suite{Kind: Kind.MustDefine(), Generate: generate, Scripts: "testdata"})
+}
+
+func generate(t *rapid.T) []grainstest.Event {
+	values := grainstest.Evenly(0, math.Copysign(0, -1), 1, 0.1, -maxValue, 1e-300, math.NaN(), math.Inf(1))
+	events := []grainstest.Event{{Message: &monitorv1.Configure{PageHinkleyThreshold: values.Draw(t, "threshold")}}}
+	for _, x := range rapid.SliceOfN(values, 0, 8).Draw(t, "values") {
+		events = append(events, slices.Repeat([]grainstest.Event{{Message: &monitorv1.Observed{Value: x}}}, 12)...)
+	}
+	return events
+}
+
+func observe(t *testing.T, n int, value func(i int) float64) *monitorv1.Monitor {
+	t.Helper()
+	c := grainstest.NewCluster(t, Kind.MustDefine())
+	for i := range n {
+		if _, err := c.Publish("monitor/m", grainstest.Event{Message: &monitorv1.Observed{Value: value(i)}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s := c.State("monitor/m").(*monitorv1.Monitor)
+	if published := len(c.Stream(DriftStream)); published != int(s.DriftCount) {
+		t.Errorf("published %d of %d drift events", published, s.DriftCount)
+	}
+	return s
+}
+
+func TestShiftIsDetectedAtAnyScale(t *testing.T) {
+	for _, scale := range []float64{1e-6, 1, -1e9} {
+		r := rand.New(rand.NewPCG(1, 1))
+		s := observe(t, 6000, func(i int) float64 { return scale * (r.NormFloat64() + float64(i/3000*2)) })
+		found := map[monitorv1.Detector]bool{}
+		for _, d := range s.Recent {
+			found[d.Detector] = true
+			ok := d.Index >= 3000 && d.Index < 3150 && d.Statistic*scale > 0
+			if d.Detector == monitorv1.Detector_DETECTOR_PSI {
+				ok = d.Index == 3999
+			}
+			if !ok {
+				t.Errorf("scale %v: unexpected drift %v", scale, d)
+			}
+		}
+		if mean := s.Adwin.Total.Mean / scale; len(found) != 3 || math.Abs(mean-2) > 0.1 {
+			t.Errorf("scale %v: detectors %v, mean %v; want all three and 2", scale, found, mean)
+		}
+	}
+}
+
+func TestStationarySeriesIsQuiet(t *testing.T) {
+	r := rand.New(rand.NewPCG(1, 2))
+	for name, value := range map[string]func(int) float64{
+		"constant":    func(int) float64 { return 0.1 },
+		"rare errors": func(int) float64 { return float64(r.IntN(300) / 299) },
+		"latency":     func(int) float64 { return 100 * math.Exp(r.NormFloat64()) },
+	} {
+		if s := observe(t, 20_000, value); s.DriftCount > 0 {
+			t.Errorf("%s: %v", name, s.Recent)
+		}
+	}
+}
+
+func TestWindowIsBoundedAndMatchesRecount(t *testing.T) {
+	const n = maxWindow + 10_001
+	a := &monitorv1.Adwin{Total: &monitorv1.Summary{}}
+	for i := range n {
+		adwin(a, float64(i%7), defaultADWINDelta)
+	}
+	var mean, square float64
+	for i := n - a.Total.Count; i < n; i++ {
+		mean += float64(i%7) / float64(a.Total.Count)
+		square += float64(i%7*(i%7)) / float64(a.Total.Count)
+	}
+	if a.Total.Count > maxWindow || len(a.Buckets) > 60 ||
+		math.Abs(a.Total.Mean-mean)+math.Abs(deviation(a.Total)-math.Sqrt(square-mean*mean)) > 1e-9 {
+		t.Errorf("%d buckets with %v; want mean %v and mean square %v", len(a.Buckets), a.Total, mean, square)
+	}
+}
+
+func TestPSIMatchesFormula(t *testing.T) {
+	// The share of ones falls from 1/2 to 1/4.
+	s := observe(t, 2000, func(i int) float64 { return float64(1 - min(1, i%(2+i/1000*2))) })
+	if want := 0.25*math.Log(0.75/0.5) - 0.25*math.Log(0.25/0.5); math.Abs(s.Psi.Last-want) > 1e-3 {
+		t.Errorf("PSI = %v, want %v", s.Psi.Last, want)
+	}
+}
+
+func TestSnapshotsAcrossDrift(t *testing.T) {
+	events := []grainstest.Event{{Message: &monitorv1.Configure{PsiPeriod: minPeriod}}}
+	for i := range 600 {
+		events = append(events, grainstest.Event{Message: &monitorv1.Observed{Value: float64(i%3 + i/300*9)}})
+	}
+	if err := (grainstest.Suite{Kind: Kind.MustDefine()}).Examine(events); err != nil {
+		t.Error(err)
+	}
+}
