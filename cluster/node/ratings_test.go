@@ -16,7 +16,7 @@ import (
 )
 
 // serveInMemory runs a node whose disk is memory until the test ends, and returns a connection to it.
-func serveInMemory(t *testing.T) *grpc.ClientConn {
+func serveInMemory(t testing.TB) *grpc.ClientConn {
 	t.Helper()
 	p, err := node.Serve(t.Context(), node.ProcessOptions{
 		Options: node.Options{DataDir: "data", FS: vfs.NewMem(), Catalog: catalog.Builtin(), Shards: 4}, Listen: "127.0.0.1:0",
@@ -66,7 +66,7 @@ func TestRatings(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if q := split.Judge(next); round == "first" && (float64(q.Hits) < 3*q.ByChance || q.Empty > 50) {
+		if q := split.Judge(next); round == "first" && (float64(q.Hits) < 3*q.ByChance || q.Empty > 0) {
 			t.Errorf("%+v", q)
 		}
 	}

@@ -2,7 +2,7 @@ package catalog
 
 import (
 	"fmt"
-	"maps"
+	"reflect"
 	"slices"
 	"testing"
 	"time"
@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/grains/grainstest"
 	productv1 "github.com/granary-dev/granary/proto/granary/product/v1"
 	userv1 "github.com/granary-dev/granary/proto/granary/user/v1"
 )
@@ -90,86 +91,111 @@ func (w *world) deliver(rt *rapid.T) bool {
 	return true
 }
 
-// TestUsersTeachProducts: users rate and view, sends arrive in any order, and in the end each product holds the very
-// ratings of its users and the very numbers of fans in common; one event costs a bounded number of turns.
+// tastes is a direct model of the users: their current ratings, and their likes in order with "" where withdrawn.
+type tastes struct {
+	ratings map[[2]string]uint32
+	likes   map[string][]string
+}
+
+// draw returns a random event of a user and applies it to the model.
+func (m tastes) draw(rt *rapid.T, user string) proto.Message {
+	product := fmt.Sprint("p", rapid.IntRange(1, 12).Draw(rt, "product"))
+	key := [2]string{user, product}
+	var msg proto.Message = &userv1.Viewed{Product: product}
+	liked := m.ratings[key] == 0 || m.ratings[key] >= 8
+	switch stars := grainstest.Evenly(-1, 0, 1, 7, 8, 9, 10, 10).Draw(rt, "half stars"); {
+	case stars == 0:
+		delete(m.ratings, key)
+		msg, liked = &userv1.Unrated{Product: product}, false
+	case stars > 0:
+		m.ratings[key] = uint32(stars)
+		msg, liked = &userv1.Rated{Product: product, HalfStars: uint32(stars)}, stars >= 8
+	}
+	likes := m.likes[user]
+	if i := slices.Index(likes, product); liked && i < 0 {
+		likes = append(likes, product)
+	} else if !liked && i >= 0 {
+		likes[i] = ""
+	}
+	for len(likes) > 0 && likes[len(likes)-1] == "" {
+		likes = likes[:len(likes)-1]
+	}
+	m.likes[user] = likes
+	return msg
+}
+
+type productFigures struct {
+	count, halfStars, fans uint64
+	pairs, weights         map[string]uint64
+}
+
+func (m tastes) recount(product string) productFigures {
+	f := productFigures{pairs: map[string]uint64{}, weights: map[string]uint64{}}
+	for key, halfStars := range m.ratings {
+		if key[1] == product {
+			f.count++
+			f.halfStars += uint64(halfStars)
+		}
+	}
+	for _, likes := range m.likes {
+		i := slices.Index(likes, product)
+		if i < 0 {
+			continue
+		}
+		f.fans++
+		for k, other := range likes {
+			if distance := max(k-i, i-k); other != "" && k != i && distance <= 8 {
+				f.pairs[other]++
+				f.weights[other] += uint64(10 - distance)
+				if k > i {
+					f.weights[other] += uint64(10 - distance)
+				}
+			}
+		}
+	}
+	return f
+}
+
+// In whatever order sends arrive, products end with exactly the ratings, fans and pairs that were not withdrawn.
 func TestUsersTeachProducts(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
-		w := newWorld()
+		w, m := newWorld(), tastes{map[[2]string]uint32{}, map[string][]string{}}
 		at := time.Date(2015, 3, 1, 0, 0, 0, 0, time.UTC)
-		ratings := map[[2]string]uint32{}
-		recent := map[string][]string{} // of each user, the latest to be of interest last
-		told := map[[2]string]bool{}
-		fans := map[string]uint64{}
-		both := map[[2]string]uint64{}
 		events := rapid.IntRange(1, 60).Draw(rt, "events")
 		for range events {
 			at = at.Add(time.Minute)
-			user, product := fmt.Sprint("u", rapid.IntRange(1, 5).Draw(rt, "user")), fmt.Sprint("p", rapid.IntRange(1, 12).Draw(rt, "product"))
-			var msg proto.Message = &userv1.Viewed{Product: product}
-			halfStars, rated := ratings[[2]string{user, product}]
-			interest := !rated || halfStars >= 8
-			if rapid.IntRange(0, 3).Draw(rt, "turn") > 0 {
-				halfStars = rapid.Uint32Range(5, 10).Draw(rt, "half stars")
-				ratings[[2]string{user, product}] = halfStars
-				msg, interest = &userv1.Rated{Product: product, HalfStars: halfStars}, halfStars >= 8
-			}
-			if old := recent[user]; interest {
-				left := slices.DeleteFunc(slices.Clone(old), func(p string) bool { return p == product })
-				if !told[[2]string{user, product}] {
-					told[[2]string{user, product}] = true
-					fans[product]++
-					for _, other := range left[max(0, len(left)-8):] {
-						both[[2]string{product, other}]++
-						both[[2]string{other, product}]++
-					}
-				}
-				recent[user] = append(left, product)
-			} else {
-				recent[user] = slices.DeleteFunc(slices.Clone(old), func(p string) bool { return p == product })
-			}
+			user := fmt.Sprint("u", rapid.IntRange(1, 3).Draw(rt, "user"))
+			msg := m.draw(rt, user)
 			payload, err := proto.Marshal(msg)
 			if err != nil {
 				rt.Fatal(err)
 			}
-			w.turn(rt, grains.Ref{}, grains.Ref{Kind: "user", Key: user}, delivery{string(msg.ProtoReflect().Descriptor().FullName()), payload, at, 0})
+			d := delivery{string(proto.MessageName(msg)), payload, at, 0}
+			w.turn(rt, grains.Ref{}, grains.Ref{Kind: "user", Key: user}, d)
 			for range rapid.IntRange(0, 12).Draw(rt, "deliveries") {
 				w.deliver(rt)
 			}
 		}
 		for w.deliver(rt) {
 		}
-		// The event itself, what it tells the product, 8 times there and back between products, and the answer.
-		if most := events * (1 + 2 + 16 + 1); w.turns > most {
+		// The event, two sends to the product, 8 pairs both ways, the suggestions and the trend.
+		if most := events * (1 + 2 + 16 + 2); w.turns > most {
 			rt.Fatalf("%d events made %d turns; at most %d are allowed", events, w.turns, most)
 		}
-		w.compare(rt, ratings, fans, both)
+		w.compare(rt, m)
 	})
 }
 
-func (w *world) compare(rt *rapid.T, ratings map[[2]string]uint32, fans map[string]uint64, both map[[2]string]uint64) {
-	for _, ref := range slices.SortedFunc(maps.Keys(w.states), func(a, b grains.Ref) int { return len(a.Key) - len(b.Key) }) {
-		s, ok := w.states[ref].(*productv1.Product)
-		if !ok {
-			continue
+func (w *world) compare(rt *rapid.T, m tastes) {
+	for p := range 12 {
+		key := fmt.Sprint("p", p+1)
+		s, _ := w.states[grains.Ref{Kind: "product", Key: key}].(*productv1.Product)
+		got := productFigures{s.GetCount(), s.GetHalfStars(), s.GetFans(), map[string]uint64{}, map[string]uint64{}}
+		for i, other := range s.GetSimilar() {
+			got.pairs[other], got.weights[other] = s.SimilarCounts[i], s.SimilarWeights[i]
 		}
-		want := &productv1.Product{Fans: fans[ref.Key]}
-		for who, halfStars := range ratings {
-			if who[1] == ref.Key {
-				want.Count++
-				want.HalfStars += uint64(halfStars)
-			}
-		}
-		if s.Count != want.Count || s.HalfStars != want.HalfStars || s.Fans != want.Fans {
-			rt.Fatalf("%s: %v, want %v", ref, s, want)
-		}
-		got := map[string]uint64{}
-		for i, other := range s.Similar {
-			got[other] = s.SimilarCounts[i]
-		}
-		for pair, n := range both {
-			if pair[0] == ref.Key && got[pair[1]] != n {
-				rt.Fatalf("%s and %s have %d fans in common, want %d", ref, pair[1], got[pair[1]], n)
-			}
+		if want := m.recount(key); !reflect.DeepEqual(got, want) || s.GetMonthCount() != want.count {
+			rt.Fatalf("%s has %+v, want %+v", key, got, want)
 		}
 	}
 }

@@ -1,29 +1,24 @@
-// Package product is the kind "product": one thing that users rate and view, how it is received, and what goes with it.
+// Package product is the kind "product": a product's ratings, views, categories and similar products.
 //
-// Here lives what is known from the ratings, views and interests that users' grains pass on, and from the other products
-// that have fans in common with this one: totals, windows, and a list of similar products that is learnt as they come.
-// Here never lives what clients say: they publish to users. Integers only, so that no compiler and no machine can round
-// differently.
+// Ratings, views and interests come from user grains, and pairs from other products. Clients publish only Categorized,
+// Hidden and Unhidden.
 //
-// Invariant: count, half_stars and the windows equal a recount of the ratings that hold and of the views (package window
-// says which of them a window holds), whatever the order of their arrival; and the state has an upper size, whatever
-// comes.
+// Invariant: count, half_stars and the windows equal a recount of the current ratings and of the views, whatever the
+// order of their arrival.
 package product
 
 import (
-	"math"
-
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/window"
+	"github.com/granary-dev/granary/internal/recommend"
 	productv1 "github.com/granary-dev/granary/proto/granary/product/v1"
-	userv1 "github.com/granary-dev/granary/proto/granary/user/v1"
 )
 
 const (
-	maxProductBytes = 128
+	maxProductBytes = recommend.MaxNameBytes
 	maxHalfStars    = 10
 	// maxOthers is part of what [productv1.Interested] promises.
-	maxOthers = 8
+	maxOthers = recommend.MaxDistance
 	// maxSuggestions is how many similar products a user is told of.
 	maxSuggestions = 20
 )
@@ -31,17 +26,27 @@ const (
 // Kind is the declaration of the kind.
 var Kind = grains.Kind[*productv1.Product]{
 	Name:    "product",
-	Version: 1,
+	Version: 2,
 	Doc:     "a product: ratings, views and similar products",
 	Handlers: grains.Handlers[*productv1.Product]{
-		grains.On(rated), grains.On(viewed), grains.On(interested), grains.On(together),
-		grains.Query(similar),
+		grains.On(rated), grains.On(viewed), grains.On(unrated),
+		grains.On(interested), grains.On(withdrawn), grains.On(together), grains.On(apart),
+		grains.On(categorized), grains.On(hidden), grains.On(unhidden), grains.Query(visibleSimilar),
 	},
+	Earlier:  []grains.Logic[*productv1.Product]{version1},
+	Requires: []*grains.Definition{recommend.Trending},
 }
 
-// rated folds a rating, and takes out the one that it replaces.
 func rated(t *grains.Turn, s *productv1.Product, e *productv1.Rated) error {
-	at := t.EventTime().UnixMicro()
+	return applyRating(s, e, recommend.EventTime(t))
+}
+
+func viewed(t *grains.Turn, s *productv1.Product, e *productv1.Viewed) error {
+	return applyView(s, e, recommend.EventTime(t))
+}
+
+// applyRating adds a rating and removes the one that it replaces.
+func applyRating(s *productv1.Product, e *productv1.Rated, at int64) error {
 	if err := check(e.User, at); err != nil {
 		return err
 	}
@@ -73,9 +78,22 @@ func rated(t *grains.Turn, s *productv1.Product, e *productv1.Rated) error {
 	return nil
 }
 
-// viewed counts a view.
-func viewed(t *grains.Turn, s *productv1.Product, e *productv1.Viewed) error {
-	at := t.EventTime().UnixMicro()
+func unrated(_ *grains.Turn, s *productv1.Product, e *productv1.Unrated) error {
+	if err := check(e.User, e.RatedAtMicros); err != nil {
+		return err
+	}
+	if e.HalfStars < 1 || e.HalfStars > maxHalfStars || s.Count == 0 || s.HalfStars < uint64(e.HalfStars)+s.Count-1 {
+		return grains.Rejectf("the product has no rating of %d half stars to remove", e.HalfStars)
+	}
+	s.Count--
+	s.HalfStars -= uint64(e.HalfStars)
+	w := ratings(s)
+	w.Remove(window.Hour(s.LastAtMicros), window.Hour(e.RatedAtMicros), int64(e.HalfStars))
+	s.MeanCentistars = uint32(s.HalfStars * 50 / max(s.Count, 1))
+	return nil
+}
+
+func applyView(s *productv1.Product, e *productv1.Viewed, at int64) error {
 	if err := check(e.User, at); err != nil {
 		return err
 	}
@@ -83,55 +101,6 @@ func viewed(t *grains.Turn, s *productv1.Product, e *productv1.Viewed) error {
 	w := views(s)
 	w.Add(newest, window.Hour(at), 0)
 	s.ViewCount++
-	return nil
-}
-
-// interested counts a fan, tells the other products that they have this fan in common, and answers with what goes with
-// this one.
-func interested(t *grains.Turn, s *productv1.Product, e *productv1.Interested) error {
-	if err := checkUser(e.User); err != nil {
-		return err
-	}
-	if len(e.Others) > maxOthers {
-		return grains.Rejectf("others has %d products; at most %d are allowed", len(e.Others), maxOthers)
-	}
-	for _, other := range e.Others {
-		if err := checkOther(t, "others", other); err != nil {
-			return err
-		}
-	}
-
-	if !e.Again && s.Fans < math.MaxUint32 {
-		s.Fans++
-		compareAll(s)
-		for _, other := range e.Others {
-			t.Send("product/"+other, &productv1.Together{Other: t.Key(), Fans: s.Fans})
-		}
-	}
-	answer := &userv1.Suggested{Product: t.Key()}
-	for i, other := range s.Similar {
-		if i == maxSuggestions || s.Similarities[i] == 0 {
-			break
-		}
-		answer.Others = append(answer.Others, other)
-		answer.Similarities = append(answer.Similarities, s.Similarities[i])
-	}
-	t.Send("user/"+e.User, answer)
-	return nil
-}
-
-// together learns of a fan in common, and lets the other product learn it too.
-func together(t *grains.Turn, s *productv1.Product, e *productv1.Together) error {
-	if err := checkOther(t, "other", e.Other); err != nil {
-		return err
-	}
-	if e.Fans > math.MaxUint32 {
-		return grains.Rejectf("fans is %d; at most %d are allowed", e.Fans, uint32(math.MaxUint32))
-	}
-	learn(s, e.Other, e.Fans)
-	if !e.Answer {
-		t.Send("product/"+e.Other, &productv1.Together{Other: t.Key(), Fans: s.Fans, Answer: true})
-	}
 	return nil
 }
 

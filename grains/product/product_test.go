@@ -18,9 +18,29 @@ import (
 
 func TestProduct(t *testing.T) {
 	grainstest.Check(t, grainstest.Suite{
-		Kind: Kind.MustDefine(), Key: "alien", Generate: generate, Scripts: "testdata",
+		Kind: Kind.MustDefine(), Key: "alien", Generate: generateV2,
 		Questions: []proto.Message{&productv1.Similar{Limit: 2}, &productv1.Similar{Limit: 99}},
 	})
+}
+
+// The scripts hold the output of the release that ran version 1.
+func TestVersion1IsUnchanged(t *testing.T) {
+	grainstest.Check(t, grainstest.Suite{Kind: Kind.MustDefine().AtLeast(1), Key: "alien", Scripts: "testdata"})
+}
+
+// generateV2 mixes in the events that version 2 added.
+func generateV2(rt *rapid.T) []grainstest.Event {
+	events := generate(rt)
+	for i := 3; i < len(events); i += 4 {
+		other := fmt.Sprint("p", rapid.IntRange(1, 5).Draw(rt, "other"))
+		events[i].Message = grainstest.Evenly[proto.Message](
+			&productv1.Unrated{User: "1", HalfStars: 8}, &productv1.Hidden{}, &productv1.Unhidden{},
+			&productv1.Withdrawn{User: "1", Others: []string{other}, InterestedAtMicros: rapid.Int64().Draw(rt, "at")},
+			&productv1.Apart{Pair: &productv1.Together{Other: other, Distance: 99}}, &productv1.Apart{},
+			&productv1.Categorized{Categories: []string{other, "a"}}, &productv1.Categorized{Categories: []string{""}},
+		).Draw(rt, "event")
+	}
+	return events
 }
 
 const day = 24 * time.Hour
@@ -108,7 +128,7 @@ type host struct {
 	seq    uint64
 }
 
-func newHost() *host { return &host{def: Kind.MustDefine(), state: &productv1.Product{}} }
+func newHost() *host { return &host{def: Kind.MustDefine().AtLeast(1), state: &productv1.Product{}} }
 
 func (h *host) turn(at time.Time, m proto.Message) grains.Outcome {
 	h.seq++

@@ -1,9 +1,10 @@
 package product
 
 import (
-	"math"
 	"math/bits"
 	"slices"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/grains"
 	productv1 "github.com/granary-dev/granary/proto/granary/product/v1"
@@ -16,39 +17,23 @@ const maxSimilar = 64
 // taken for twins.
 const doubt = 5
 
-// learn counts a fan in common with another product. When the list is full, a newcomer takes one from the least count,
-// and the place once that has nothing left: so those that come once contend for the last place and leave the others
-// alone, and one that comes often gets in. It is the scheme of Misra and Gries (Finding Repeated Elements, Science of Computer
-// Programming 2, 1982) with one counter lowered instead of all.
-func learn(s *productv1.Product, other string, fans uint64) {
-	i := slices.Index(s.Similar, other)
-	if i < 0 && len(s.Similar) == maxSimilar {
-		least := 0
-		for k, n := range s.SimilarCounts {
-			if n <= s.SimilarCounts[least] {
-				least = k // of several, the least similar
-			}
-		}
-		s.SimilarCounts[least]--
-		if s.SimilarCounts[least] > 0 {
-			settle(s, least)
-			return
-		}
-		s.Similar = slices.Delete(s.Similar, least, least+1)
-		s.SimilarCounts = slices.Delete(s.SimilarCounts, least, least+1)
-		s.SimilarFans = slices.Delete(s.SimilarFans, least, least+1)
-		s.Similarities = slices.Delete(s.Similarities, least, least+1)
+func addSimilar(s *productv1.Product, other string) (index int) {
+	s.Similar = append(s.Similar, other)
+	s.SimilarCounts = append(s.SimilarCounts, 0)
+	s.SimilarFans = append(s.SimilarFans, 0)
+	s.Similarities = append(s.Similarities, 0)
+	return len(s.Similar) - 1
+}
+
+func removeSimilar(s *productv1.Product, i int) {
+	s.Similar = slices.Delete(s.Similar, i, i+1)
+	s.SimilarCounts = slices.Delete(s.SimilarCounts, i, i+1)
+	s.SimilarFans = slices.Delete(s.SimilarFans, i, i+1)
+	s.Similarities = slices.Delete(s.Similarities, i, i+1)
+	if len(s.SimilarWeights) > 0 { // version 1 has none
+		s.SimilarWeights = slices.Delete(s.SimilarWeights, i, i+1)
+		s.SimilarPairedAt = slices.Delete(s.SimilarPairedAt, i, i+1)
 	}
-	if i < 0 {
-		i = len(s.Similar)
-		s.Similar = append(s.Similar, other)
-		s.SimilarCounts = append(s.SimilarCounts, 0)
-		s.SimilarFans = append(s.SimilarFans, 0)
-		s.Similarities = append(s.Similarities, 0)
-	}
-	s.SimilarCounts[i] = min(s.SimilarCounts[i]+1, math.MaxUint32)
-	s.SimilarFans[i] = max(s.SimilarFans[i], fans)
-	settle(s, i)
 }
 
 // settle computes the similarity of the i-th of the list anew and moves it to where it belongs: behind those that are as
@@ -68,6 +53,10 @@ func swap(s *productv1.Product, i, k int) {
 	s.SimilarCounts[i], s.SimilarCounts[k] = s.SimilarCounts[k], s.SimilarCounts[i]
 	s.SimilarFans[i], s.SimilarFans[k] = s.SimilarFans[k], s.SimilarFans[i]
 	s.Similarities[i], s.Similarities[k] = s.Similarities[k], s.Similarities[i]
+	if len(s.SimilarWeights) > 0 { // version 1 has none
+		s.SimilarWeights[i], s.SimilarWeights[k] = s.SimilarWeights[k], s.SimilarWeights[i]
+		s.SimilarPairedAt[i], s.SimilarPairedAt[k] = s.SimilarPairedAt[k], s.SimilarPairedAt[i]
+	}
 }
 
 // compareAll computes all similarities anew, after the number of fans has changed. It is an insertion sort: the order
@@ -104,6 +93,21 @@ func root(n uint64) uint64 {
 		}
 	}
 	return low
+}
+
+// visibleSimilar is similar without the hidden products.
+func visibleSimilar(v *grains.View, s *productv1.Product, q *productv1.Similar) (*productv1.SimilarProducts, error) {
+	others, err := grains.Read[*productv1.Product](v, "product", s.Similar...)
+	if err != nil {
+		return nil, err
+	}
+	visible := proto.CloneOf(s)
+	for i, other := range slices.Backward(others) {
+		if other.Hidden {
+			removeSimilar(visible, i)
+		}
+	}
+	return similar(v, visible, q)
 }
 
 // similar answers a query with what goes with the product.

@@ -63,7 +63,7 @@ func TestLearn(t *testing.T) {
 					}
 					other := fmt.Sprint(rapid.IntRange(1, others).Draw(rt, "other"))
 					truth[other]++
-					learn(s, other, rapid.Uint64Range(1, 20).Draw(rt, "fans"))
+					learnV1(s, other, rapid.Uint64Range(1, 20).Draw(rt, "fans"))
 				}
 				for i, other := range s.Similar {
 					switch n := s.SimilarCounts[i]; {
@@ -94,17 +94,17 @@ func TestNewcomers(t *testing.T) {
 	s := &productv1.Product{Fans: 100}
 	for i := range maxSimilar {
 		for range 20 {
-			learn(s, fmt.Sprint("old", i), 50)
+			learnV1(s, fmt.Sprint("old", i), 50)
 		}
 	}
 	for i := range 300 {
-		learn(s, fmt.Sprint("once", i), 50)
+		learnV1(s, fmt.Sprint("once", i), 50)
 	}
 	if slices.ContainsFunc(s.Similar[:maxSimilar-1], func(k string) bool { return k[:3] != "old" }) {
 		t.Errorf("driven out: %v", s.Similar)
 	}
 	for range 3_000 {
-		learn(s, "new", 50)
+		learnV1(s, "new", 50)
 	}
 	if s.Similar[0] != "new" {
 		t.Errorf("not let in: %v, %v", s.Similar, s.SimilarCounts)

@@ -10,10 +10,12 @@ import (
 // maxKnown is part of what [userv1.User] promises.
 const maxKnown = 4096
 
-// A mark is the rating in half stars, which needs four bits, and one more.
+// A mark is the rating in half stars, which needs four bits, and flags.
 const (
 	ratingMask     = 1<<4 - 1
 	interestedMark = 1 << 4
+	withdrawnMark  = 1 << 5
+	removedMark    = 1 << 6
 )
 
 // memory is what the user remembers of one product.
@@ -22,7 +24,18 @@ type memory struct {
 	at         int64
 	halfStars  uint32 // 0 for a product only viewed
 	interested bool   // now or earlier
+	withdrawn  bool   // the interest has been unlearned
+	removed    bool   // at is the time of an Unrated
 }
+
+// fan reports whether the product counts the user among its fans.
+func (m memory) fan() bool { return m.interested && !m.withdrawn }
+
+// seen reports whether a rating or view keeps the product from being recommended.
+func (m memory) seen() bool { return m.halfStars > 0 || m.fan() }
+
+// supersedes reports whether a rating or removal with this event time comes too late.
+func (m memory) supersedes(at int64) bool { return (m.halfStars > 0 || m.removed) && m.at > at }
 
 // place is where a product is in the lists of what is known, or would be.
 type place struct {
@@ -44,6 +57,7 @@ func recall(s *userv1.User, product string) (place, memory) {
 	mark := s.KnownMarks[p.index]
 	return p, memory{
 		known: true, at: s.KnownAtMicros[p.index], halfStars: mark & ratingMask, interested: mark&interestedMark != 0,
+		withdrawn: mark&withdrawnMark != 0, removed: mark&removedMark != 0,
 	}
 }
 
@@ -52,6 +66,9 @@ func remember(s *userv1.User, p place, m memory) {
 	mark := m.halfStars
 	if m.interested {
 		mark |= interestedMark
+	}
+	if m.removed {
+		mark |= removedMark
 	}
 	if p.found {
 		s.KnownAtMicros[p.index], s.KnownMarks[p.index] = m.at, mark

@@ -1,22 +1,84 @@
 package user
 
 import (
+	"cmp"
+	"slices"
+
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/recommend"
+	productv1 "github.com/granary-dev/granary/proto/granary/product/v1"
 	userv1 "github.com/granary-dev/granary/proto/granary/user/v1"
 )
 
-// recommend tells what comes next, with what speaks for it.
-func recommend(_ *grains.View, s *userv1.User, q *userv1.Recommend) (*userv1.Recommendations, error) {
-	if q.Limit > maxNext {
-		return nil, grains.Rejectf("limit is %d; it must be at most %d", q.Limit, maxNext)
+const (
+	defaultLimit = 10
+	maxLimit     = 100
+	maxExclude   = 1000
+	// recentInterests are always read. The older ones are read only if these suggest too little.
+	recentInterests = 8
+)
+
+// recommendations ranks the products similar to the user's interests together with the trending ones.
+func recommendations(v *grains.View, s *userv1.User, q *userv1.Recommend) (*userv1.Recommendations, error) {
+	if err := checkQuery(q); err != nil {
+		return nil, err
 	}
-	n := len(s.Next)
-	if q.Limit > 0 {
-		n = min(n, int(q.Limit))
+	limit := int(cmp.Or(q.Limit, defaultLimit))
+	r := newRanking(s, q.Exclude)
+	newestFirst := slices.Clone(s.Interests)
+	slices.Reverse(newestFirst)
+	for interests := range slices.Chunk(newestFirst, recentInterests) {
+		products, err := grains.Read[*productv1.Product](v, "product", interests...)
+		if err != nil {
+			return nil, err
+		}
+		for i, product := range products {
+			r.addSimilar(interests[i], product)
+		}
+		if len(r.candidates) >= limit {
+			break
+		}
 	}
+	trending, err := recommend.ReadTrending(v, q.Category)
+	if err != nil {
+		return nil, err
+	}
+	r.addTrending(trending)
+	return firstEligible(v, r.sorted(), q.Category, limit)
+}
+
+// firstEligible checks candidates against their own grains, so that hiding a product takes effect at once. The first
+// batch usually suffices. Later ones grow fast enough to reach every candidate within the limits of [grains.Read].
+func firstEligible(v *grains.View, rest []candidate, category string, limit int) (*userv1.Recommendations, error) {
 	out := &userv1.Recommendations{}
-	for i, product := range s.Next[:n] {
-		out.Products = append(out.Products, &userv1.Recommendation{Product: product, Score: s.NextScores[i], Because: s.NextBecause[i]})
+	for batch := 3; len(rest) > 0 && len(out.Products) < limit; batch *= 4 {
+		keys := make([]string, min(max(batch, limit-len(out.Products)), len(rest)))
+		for i := range keys {
+			keys[i] = rest[i].product
+		}
+		products, err := grains.Read[*productv1.Product](v, "product", keys...)
+		if err != nil {
+			return nil, err
+		}
+		for i, p := range products {
+			inCategory := category == "" || slices.Contains(p.Categories, category)
+			if inCategory && !p.Hidden && p.Fans > 0 && len(out.Products) < limit {
+				out.Products = append(out.Products, rest[i].recommendation())
+			}
+		}
+		rest = rest[len(keys):]
 	}
 	return out, nil
+}
+
+func checkQuery(q *userv1.Recommend) error {
+	switch {
+	case q.Limit > maxLimit:
+		return grains.Rejectf("limit is %d; it must be at most %d", q.Limit, maxLimit)
+	case len(q.Exclude) > maxExclude:
+		return grains.Rejectf("exclude has %d products; at most %d are allowed", len(q.Exclude), maxExclude)
+	case q.Category != "":
+		return recommend.CheckName("category", q.Category)
+	}
+	return nil
 }

@@ -1,47 +1,64 @@
-// Package user is the kind "user": what one user rated and viewed, what it seems to like, and what may come next.
+// Package user is the kind "user": one user's ratings, views and recommendations.
 //
-// Here lives what is known from the user's own ratings and views, and what products answered to it: totals, a memory of
-// what the user knows, its latest interests, and a ranking of what they suggest, with the reason of each. Here never live
-// other users: who likes what together is for the products to learn, and they learn it from what users tell them. Integers
-// only, so that no compiler and no machine can round differently.
+// A user sends each interest to its product, paired with the preceding ones, and logs it so that it can be withdrawn.
+// The query Recommend ranks what those products and the trending lists hold at the time of the read.
 //
-// Invariant: count and half_stars equal a recount of the ratings that hold, where of several ratings of one product the
-// one with the latest event time holds (of equal ones the last to arrive), as far as the memory reaches; nothing that the
-// memory holds is suggested; and the state has an upper size, whatever comes.
+// Invariant: count and half_stars equal a recount of the current ratings, as far as the memory reaches. Of several
+// ratings of one product the one with the latest event time is current, and of equal ones the last to arrive.
 package user
 
 import (
 	"slices"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/recommend"
 	productv1 "github.com/granary-dev/granary/proto/granary/product/v1"
 	userv1 "github.com/granary-dev/granary/proto/granary/user/v1"
 )
 
 const (
-	maxProductBytes = 128
-	maxHalfStars    = 10
+	maxHalfStars = 10
 	// liked is the least rating that shows an interest: four stars, as is usual for data with five.
 	liked = 8
 	// maxTogether bounds what one interest costs: it is told together with so many interests before it, and each of them
 	// is two sends between products.
-	maxTogether = 8
+	maxTogether = recommend.MaxDistance
 )
 
 // Kind is the declaration of the kind.
 var Kind = grains.Kind[*userv1.User]{
 	Name:    "user",
-	Version: 1,
+	Version: 2,
 	Doc:     "a user: rated and viewed products, interests and recommendations",
 	Handlers: grains.Handlers[*userv1.User]{
-		grains.On(rated), grains.On(viewed), grains.On(suggested),
-		grains.Query(recommend),
+		grains.On(rated), grains.On(viewed), grains.On(unrated), grains.On(suggested),
+		grains.On(hidden), grains.On(unhidden), grains.Query(recommendations),
 	},
+	Earlier:  []grains.Logic[*userv1.User]{version1},
+	Requires: []*grains.Definition{recommend.Trending},
 }
 
-// rated folds a rating, tells the product, and takes it for an interest, or for the end of one.
+// A learner applies the start or end of an interest. It is the part of a turn that differs between versions.
+type learner func(t *grains.Turn, s *userv1.User, c change)
+
+// change is what an event says about the interest in a product.
+type change struct {
+	product string
+	at      int64
+	liked   bool
+	before  memory
+}
+
 func rated(t *grains.Turn, s *userv1.User, e *userv1.Rated) error {
-	at := t.EventTime().UnixMicro()
+	return applyRating(t, s, e, recommend.EventTime(t), learn)
+}
+
+func viewed(t *grains.Turn, s *userv1.User, e *userv1.Viewed) error {
+	return applyView(t, s, e, recommend.EventTime(t), learn)
+}
+
+// applyRating stores a rating and forwards it to the product.
+func applyRating(t *grains.Turn, s *userv1.User, e *userv1.Rated, at int64, learn learner) error {
 	if err := check(e.Product, at); err != nil {
 		return err
 	}
@@ -51,7 +68,7 @@ func rated(t *grains.Turn, s *userv1.User, e *userv1.Rated) error {
 
 	clock(s, at)
 	k, before := recall(s, e.Product)
-	if before.halfStars > 0 && before.at > at {
+	if before.supersedes(at) {
 		s.OutdatedCount++
 		return nil
 	}
@@ -69,18 +86,13 @@ func rated(t *grains.Turn, s *userv1.User, e *userv1.Rated) error {
 
 	remember(s, k, now)
 	forgetSuggestion(s, e.Product)
-	if e.HalfStars >= liked {
-		interested(t, s, e.Product, at, before.interested)
-	} else {
-		dropInterest(s, e.Product)
-	}
+	learn(t, s, change{e.Product, at, e.HalfStars >= liked, before})
 	rank(s)
 	return nil
 }
 
-// viewed counts a view, tells the product, and takes it for an interest, unless the user has said otherwise.
-func viewed(t *grains.Turn, s *userv1.User, e *userv1.Viewed) error {
-	at := t.EventTime().UnixMicro()
+// applyView counts a view and forwards it to the product. It is an interest unless a rating says otherwise.
+func applyView(t *grains.Turn, s *userv1.User, e *userv1.Viewed, at int64, learn learner) error {
 	if err := check(e.Product, at); err != nil {
 		return err
 	}
@@ -90,23 +102,47 @@ func viewed(t *grains.Turn, s *userv1.User, e *userv1.Viewed) error {
 	t.Send("product/"+e.Product, &productv1.Viewed{User: t.Key()})
 
 	k, before := recall(s, e.Product)
-	if before.halfStars > 0 && before.halfStars < liked {
+	if before.halfStars > 0 && before.halfStars < liked || before.removed && before.at > at {
 		return nil
 	}
-	now := memory{at: before.at, halfStars: before.halfStars, interested: true}
+	now := memory{at: before.at, halfStars: before.halfStars, interested: true, removed: before.removed}
 	if !before.known {
 		now.at = at
 	}
 	remember(s, k, now)
 	forgetSuggestion(s, e.Product)
-	interested(t, s, e.Product, at, before.interested)
+	learn(t, s, change{e.Product, at, true, before})
+	rank(s)
+	return nil
+}
+
+// unrated removes a rating. The removal is remembered, because an older rating may still arrive.
+func unrated(t *grains.Turn, s *userv1.User, e *userv1.Unrated) error {
+	at := recommend.EventTime(t)
+	if err := check(e.Product, at); err != nil {
+		return err
+	}
+	clock(s, at)
+	k, before := recall(s, e.Product)
+	if before.supersedes(at) {
+		s.OutdatedCount++
+		return nil
+	}
+	if before.halfStars > 0 {
+		s.Count--
+		s.HalfStars -= uint64(before.halfStars)
+		t.Send("product/"+e.Product,
+			&productv1.Unrated{User: t.Key(), HalfStars: before.halfStars, RatedAtMicros: before.at})
+	}
+	remember(s, k, memory{at: at, interested: before.interested, removed: true})
+	learn(t, s, change{e.Product, at, false, before})
 	rank(s)
 	return nil
 }
 
 // suggested takes in what a product answers, if it is still among the interests.
 func suggested(_ *grains.Turn, s *userv1.User, e *userv1.Suggested) error {
-	if err := checkProduct("product", e.Product); err != nil {
+	if err := recommend.CheckName("product", e.Product); err != nil {
 		return err
 	}
 	if len(e.Others) > maxSuggestions || len(e.Others) != len(e.Similarities) {
@@ -115,7 +151,7 @@ func suggested(_ *grains.Turn, s *userv1.User, e *userv1.Suggested) error {
 			len(e.Similarities), maxSuggestions)
 	}
 	for i, other := range e.Others {
-		if err := checkProduct("others", other); err != nil {
+		if err := recommend.CheckName("others", other); err != nil {
 			return err
 		}
 		if slices.Contains(e.Others[:i], other) {
@@ -132,7 +168,7 @@ func suggested(_ *grains.Turn, s *userv1.User, e *userv1.Suggested) error {
 
 // check checks what ratings and views have in common.
 func check(product string, atMicros int64) error {
-	if err := checkProduct("product", product); err != nil {
+	if err := recommend.CheckName("product", product); err != nil {
 		return err
 	}
 	if atMicros < 0 {
@@ -141,22 +177,9 @@ func check(product string, atMicros int64) error {
 	return nil
 }
 
-func checkProduct(field, key string) error {
-	if key == "" {
-		return grains.Rejectf("%s is empty", field)
-	}
-	if len(key) > maxProductBytes {
-		return grains.Rejectf("%s has %d bytes; at most %d are allowed", field, len(key), maxProductBytes)
-	}
-	if err := grains.CheckKey(key); err != nil {
-		return grains.Rejectf("%s: %v", field, err)
-	}
-	return nil
-}
-
 // clock moves the first and the newest time.
 func clock(s *userv1.User, at int64) {
-	if s.Count == 0 && s.ViewCount == 0 {
+	if s.Count == 0 && s.ViewCount == 0 && len(s.KnownHashes) == 0 {
 		s.FirstAtMicros, s.LastAtMicros = at, at
 	}
 	s.FirstAtMicros, s.LastAtMicros = min(s.FirstAtMicros, at), max(s.LastAtMicros, at)

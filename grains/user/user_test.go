@@ -20,9 +20,27 @@ import (
 
 func TestUser(t *testing.T) {
 	grainstest.Check(t, grainstest.Suite{
-		Kind: Kind.MustDefine(), Key: "ada", Generate: generate, Scripts: "testdata",
+		Kind: Kind.MustDefine(), Key: "ada", Generate: generateV2,
 		Questions: []proto.Message{&userv1.Recommend{Limit: 3}, &userv1.Recommend{Limit: 99}},
 	})
+}
+
+// The scripts hold the output of the release that ran version 1.
+func TestVersion1IsUnchanged(t *testing.T) {
+	grainstest.Check(t, grainstest.Suite{Kind: Kind.MustDefine().AtLeast(1), Key: "ada", Scripts: "testdata"})
+}
+
+// generateV2 mixes in the events that version 2 added.
+func generateV2(rt *rapid.T) []grainstest.Event {
+	events := generate(rt)
+	for i := 3; i < len(events); i += 4 {
+		product := fmt.Sprint("p", rapid.IntRange(1, 30).Draw(rt, "product"))
+		events[i].Message = grainstest.Evenly[proto.Message](
+			&userv1.Unrated{Product: product}, &userv1.Hidden{Product: product}, &userv1.Unhidden{Product: product},
+			&userv1.Unrated{}, &userv1.Hidden{},
+		).Draw(rt, "event")
+	}
+	return events
 }
 
 var (
@@ -108,7 +126,7 @@ type host struct {
 	seq    uint64
 }
 
-func newHost() *host { return &host{def: Kind.MustDefine(), state: &userv1.User{}} }
+func newHost() *host { return &host{def: Kind.MustDefine().AtLeast(1), state: &userv1.User{}} }
 
 func (h *host) turn(e grainstest.Event) grains.Outcome {
 	h.seq++

@@ -9,7 +9,10 @@ import (
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
-const viewedType = "granary.user.v1.Viewed"
+const (
+	viewedType  = "granary.user.v1.Viewed"
+	unratedType = "granary.user.v1.Unrated"
+)
 
 // maxKnown is how many products a user promises to remember. What a user who knows more forgets, and rates again, cannot
 // be recounted.
@@ -41,6 +44,14 @@ type tasteWorkload struct {
 type holding struct {
 	count     uint64
 	halfStars uint64
+}
+
+// add counts a rating unless it was removed.
+func (h *holding) add(r rated) {
+	if r.halfStars > 0 {
+		h.count++
+		h.halfStars += uint64(r.halfStars)
+	}
 }
 
 func (*tasteWorkload) words() words {
@@ -92,7 +103,7 @@ func (u *user) read(r *granaryv1.HistoryRecord) error {
 	u.tell.Reset()
 	u.view.Reset()
 	switch r.GetType() {
-	case ratings.RatedType:
+	case ratings.RatedType, unratedType: // on the wire, Unrated is a Rated without stars
 		return u.tell.UnmarshalVT(r.GetPayloadProtobuf())
 	case viewedType:
 		return u.view.UnmarshalVT(r.GetPayloadProtobuf())
@@ -114,7 +125,7 @@ func (u *user) fold(r *granaryv1.HistoryRecord, sent *Note) (product string, hal
 	case viewedType:
 		u.views++
 		u.viewed[u.view.GetProduct()] = true
-	case ratings.RatedType:
+	case ratings.RatedType, unratedType:
 		now := rated{micros: r.GetTime().AsTime().UnixMicro(), halfStars: u.tell.GetHalfStars()}
 		if r.GetEventTime() != nil {
 			now.micros = r.GetEventTime().AsTime().UnixMicro()
@@ -128,7 +139,7 @@ func (u *user) fold(r *granaryv1.HistoryRecord, sent *Note) (product string, hal
 			return "", 0, false
 		}
 		u.rated[u.tell.GetProduct()] = now
-		return u.tell.GetProduct(), int64(now.halfStars), true
+		return u.tell.GetProduct(), int64(now.halfStars), now.halfStars > 0
 	}
 	return "", 0, false
 }
@@ -136,8 +147,7 @@ func (u *user) fold(r *granaryv1.HistoryRecord, sent *Note) (product string, hal
 func (u *user) settle() {
 	for product, r := range u.rated {
 		h := u.w.holding[product]
-		h.count++
-		h.halfStars += uint64(r.halfStars)
+		h.add(r)
 		u.w.holding[product] = h
 	}
 	if u.forgetful() {
@@ -158,9 +168,9 @@ func (u *user) forgetful() bool {
 func (u *user) state() unmarshaler { return &u.held }
 
 func (u *user) wrong() string {
-	want := holding{count: uint64(len(u.rated))}
+	var want holding
 	for _, r := range u.rated {
-		want.halfStars += uint64(r.halfStars)
+		want.add(r)
 	}
 	if u.held.GetViewCount() == u.views && (u.forgetful() || want == holding{u.held.GetCount(), u.held.GetHalfStars()}) {
 		return ""

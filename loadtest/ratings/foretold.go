@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -21,7 +22,7 @@ const (
 	mostLooks = 50
 )
 
-// Foretold reads what the users' grains say comes next, as product keys, the best first. It waits until nothing changes
+// Foretold queries the users' recommendations, as product keys, the best first. It waits until nothing changes
 // any more, for some seconds at most.
 func Foretold(ctx context.Context, conn grpc.ClientConnInterface, users []uint32) (map[uint32][]string, error) {
 	seqs, next, err := look(ctx, conn, users)
@@ -34,8 +35,9 @@ func Foretold(ctx context.Context, conn grpc.ClientConnInterface, users []uint32
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
-		before := seqs
-		if seqs, next, err = look(ctx, conn, users); err == nil && maps.Equal(seqs, before) {
+		seqsBefore, nextBefore := seqs, next
+		seqs, next, err = look(ctx, conn, users)
+		if err == nil && maps.Equal(seqs, seqsBefore) && maps.EqualFunc(next, nextBefore, slices.Equal) {
 			return next, nil
 		}
 	}
@@ -57,12 +59,13 @@ func Touched(ctx context.Context, conn grpc.ClientConnInterface, users []uint32)
 // look reads each user once.
 func look(ctx context.Context, conn grpc.ClientConnInterface, users []uint32) (seqs map[uint32]uint64, next map[uint32][]string, err error) {
 	grains := granaryv1.NewGrainServiceClient(conn)
-	answers := make([]*granaryv1.GetResponse, len(users))
+	answers := make([]*granaryv1.QueryResponse, len(users))
 	group, limited := errgroup.WithContext(ctx)
 	group.SetLimit(parallel)
 	for i, number := range users {
 		group.Go(func() (err error) {
-			answers[i], err = grains.Get(limited, &granaryv1.GetRequest{
+			answers[i], err = grains.Query(limited, &granaryv1.QueryRequest{
+				Type:  "Recommend",
 				Grain: UserKind + "/" + Key(number), Format: granaryv1.StateFormat_STATE_FORMAT_PROTOBUF,
 			})
 			return err
@@ -73,11 +76,14 @@ func look(ctx context.Context, conn grpc.ClientConnInterface, users []uint32) (s
 	}
 	seqs, next = map[uint32]uint64{}, map[uint32][]string{}
 	for i, number := range users {
-		var user userv1.User
-		if err := user.UnmarshalVT(answers[i].GetState().GetValue()); err != nil {
-			return nil, nil, fmt.Errorf("%s/%d: state: %w", UserKind, number, err)
+		var reply userv1.Recommendations
+		if err := reply.UnmarshalVT(answers[i].GetReply().GetValue()); err != nil {
+			return nil, nil, fmt.Errorf("%s/%d: recommendations: %w", UserKind, number, err)
 		}
-		seqs[number], next[number] = answers[i].GetSeq(), user.GetNext()
+		seqs[number], next[number] = answers[i].GetSeq(), nil
+		for _, r := range reply.GetProducts() {
+			next[number] = append(next[number], r.GetProduct())
+		}
 	}
 	return seqs, next, nil
 }

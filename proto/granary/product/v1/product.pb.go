@@ -97,6 +97,190 @@ func (x *Rated) GetPreviousAtMicros() int64 {
 	return 0
 }
 
+// Unrated removes a rating. The user grain sends it.
+type Unrated struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Key of the user.
+	User string `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
+	// The removed rating, in half stars.
+	HalfStars uint32 `protobuf:"varint,2,opt,name=half_stars,json=halfStars,proto3" json:"half_stars,omitempty"`
+	// Event time of the removed rating, in Unix microseconds.
+	RatedAtMicros int64 `protobuf:"varint,3,opt,name=rated_at_micros,json=ratedAtMicros,proto3" json:"rated_at_micros,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Unrated) Reset() {
+	*x = Unrated{}
+	mi := &file_granary_product_v1_product_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Unrated) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Unrated) ProtoMessage() {}
+
+func (x *Unrated) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_product_v1_product_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Unrated.ProtoReflect.Descriptor instead.
+func (*Unrated) Descriptor() ([]byte, []int) {
+	return file_granary_product_v1_product_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Unrated) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *Unrated) GetHalfStars() uint32 {
+	if x != nil {
+		return x.HalfStars
+	}
+	return 0
+}
+
+func (x *Unrated) GetRatedAtMicros() int64 {
+	if x != nil {
+		return x.RatedAtMicros
+	}
+	return 0
+}
+
+// Hidden keeps the product out of all replies to Recommend and Similar. The product goes on learning.
+type Hidden struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Hidden) Reset() {
+	*x = Hidden{}
+	mi := &file_granary_product_v1_product_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Hidden) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Hidden) ProtoMessage() {}
+
+func (x *Hidden) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_product_v1_product_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Hidden.ProtoReflect.Descriptor instead.
+func (*Hidden) Descriptor() ([]byte, []int) {
+	return file_granary_product_v1_product_proto_rawDescGZIP(), []int{2}
+}
+
+// Unhidden reverses Hidden.
+type Unhidden struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Unhidden) Reset() {
+	*x = Unhidden{}
+	mi := &file_granary_product_v1_product_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Unhidden) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Unhidden) ProtoMessage() {}
+
+func (x *Unhidden) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_product_v1_product_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Unhidden.ProtoReflect.Descriptor instead.
+func (*Unhidden) Descriptor() ([]byte, []int) {
+	return file_granary_product_v1_product_proto_rawDescGZIP(), []int{3}
+}
+
+// Categorized replaces the product's categories.
+type Categorized struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Up to 16 case-sensitive names of 1 to 128 bytes.
+	Categories    []string `protobuf:"bytes,1,rep,name=categories,proto3" json:"categories,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Categorized) Reset() {
+	*x = Categorized{}
+	mi := &file_granary_product_v1_product_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Categorized) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Categorized) ProtoMessage() {}
+
+func (x *Categorized) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_product_v1_product_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Categorized.ProtoReflect.Descriptor instead.
+func (*Categorized) Descriptor() ([]byte, []int) {
+	return file_granary_product_v1_product_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *Categorized) GetCategories() []string {
+	if x != nil {
+		return x.Categories
+	}
+	return nil
+}
+
 // Viewed records a view of this product. The user grain sends it once per view. The event time is the time of the view.
 type Viewed struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -108,7 +292,7 @@ type Viewed struct {
 
 func (x *Viewed) Reset() {
 	*x = Viewed{}
-	mi := &file_granary_product_v1_product_proto_msgTypes[1]
+	mi := &file_granary_product_v1_product_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -120,7 +304,7 @@ func (x *Viewed) String() string {
 func (*Viewed) ProtoMessage() {}
 
 func (x *Viewed) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_product_v1_product_proto_msgTypes[1]
+	mi := &file_granary_product_v1_product_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -133,7 +317,7 @@ func (x *Viewed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Viewed.ProtoReflect.Descriptor instead.
 func (*Viewed) Descriptor() ([]byte, []int) {
-	return file_granary_product_v1_product_proto_rawDescGZIP(), []int{1}
+	return file_granary_product_v1_product_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Viewed) GetUser() string {
@@ -152,14 +336,16 @@ type Interested struct {
 	// True if the interest is already recorded and the user only requests suggestions.
 	Again bool `protobuf:"varint,2,opt,name=again,proto3" json:"again,omitempty"`
 	// Keys of the user's preceding interests, newest first; at most 8.
-	Others        []string `protobuf:"bytes,3,rep,name=others,proto3" json:"others,omitempty"`
+	Others []string `protobuf:"bytes,3,rep,name=others,proto3" json:"others,omitempty"`
+	// How many interests ago each of the others was, 1 to 8. Version 1 leaves it empty.
+	Distances     []uint32 `protobuf:"varint,4,rep,packed,name=distances,proto3" json:"distances,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Interested) Reset() {
 	*x = Interested{}
-	mi := &file_granary_product_v1_product_proto_msgTypes[2]
+	mi := &file_granary_product_v1_product_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -171,7 +357,7 @@ func (x *Interested) String() string {
 func (*Interested) ProtoMessage() {}
 
 func (x *Interested) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_product_v1_product_proto_msgTypes[2]
+	mi := &file_granary_product_v1_product_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -184,7 +370,7 @@ func (x *Interested) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Interested.ProtoReflect.Descriptor instead.
 func (*Interested) Descriptor() ([]byte, []int) {
-	return file_granary_product_v1_product_proto_rawDescGZIP(), []int{2}
+	return file_granary_product_v1_product_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Interested) GetUser() string {
@@ -208,6 +394,95 @@ func (x *Interested) GetOthers() []string {
 	return nil
 }
 
+func (x *Interested) GetDistances() []uint32 {
+	if x != nil {
+		return x.Distances
+	}
+	return nil
+}
+
+// Withdrawn reverses all or part of an Interested. The user grain sends it.
+type Withdrawn struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Key of the user.
+	User string `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
+	// True if the user is still interested in this product, and only the pairs end.
+	PairsOnly bool `protobuf:"varint,2,opt,name=pairs_only,json=pairsOnly,proto3" json:"pairs_only,omitempty"`
+	// Products whose pairs with this one end; at most 8.
+	Others []string `protobuf:"bytes,3,rep,name=others,proto3" json:"others,omitempty"`
+	// Their distances, as in Interested.
+	Distances []uint32 `protobuf:"varint,4,rep,packed,name=distances,proto3" json:"distances,omitempty"`
+	// Event time of the withdrawn interest, in Unix microseconds.
+	InterestedAtMicros int64 `protobuf:"varint,5,opt,name=interested_at_micros,json=interestedAtMicros,proto3" json:"interested_at_micros,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
+}
+
+func (x *Withdrawn) Reset() {
+	*x = Withdrawn{}
+	mi := &file_granary_product_v1_product_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Withdrawn) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Withdrawn) ProtoMessage() {}
+
+func (x *Withdrawn) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_product_v1_product_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Withdrawn.ProtoReflect.Descriptor instead.
+func (*Withdrawn) Descriptor() ([]byte, []int) {
+	return file_granary_product_v1_product_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *Withdrawn) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *Withdrawn) GetPairsOnly() bool {
+	if x != nil {
+		return x.PairsOnly
+	}
+	return false
+}
+
+func (x *Withdrawn) GetOthers() []string {
+	if x != nil {
+		return x.Others
+	}
+	return nil
+}
+
+func (x *Withdrawn) GetDistances() []uint32 {
+	if x != nil {
+		return x.Distances
+	}
+	return nil
+}
+
+func (x *Withdrawn) GetInterestedAtMicros() int64 {
+	if x != nil {
+		return x.InterestedAtMicros
+	}
+	return 0
+}
+
 // Together records that one user is interested in two products. The first product to learn of it sends Together to the
 // other, which sends one back.
 type Together struct {
@@ -217,14 +492,16 @@ type Together struct {
 	// Number of users interested in the sending product.
 	Fans uint64 `protobuf:"varint,2,opt,name=fans,proto3" json:"fans,omitempty"`
 	// True for the response, which ends the exchange.
-	Answer        bool `protobuf:"varint,3,opt,name=answer,proto3" json:"answer,omitempty"`
+	Answer bool `protobuf:"varint,3,opt,name=answer,proto3" json:"answer,omitempty"`
+	// How many interests apart the two were, 1 to 8; 0 if unknown.
+	Distance      uint32 `protobuf:"varint,4,opt,name=distance,proto3" json:"distance,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Together) Reset() {
 	*x = Together{}
-	mi := &file_granary_product_v1_product_proto_msgTypes[3]
+	mi := &file_granary_product_v1_product_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -236,7 +513,7 @@ func (x *Together) String() string {
 func (*Together) ProtoMessage() {}
 
 func (x *Together) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_product_v1_product_proto_msgTypes[3]
+	mi := &file_granary_product_v1_product_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -249,7 +526,7 @@ func (x *Together) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Together.ProtoReflect.Descriptor instead.
 func (*Together) Descriptor() ([]byte, []int) {
-	return file_granary_product_v1_product_proto_rawDescGZIP(), []int{3}
+	return file_granary_product_v1_product_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Together) GetOther() string {
@@ -273,6 +550,59 @@ func (x *Together) GetAnswer() bool {
 	return false
 }
 
+func (x *Together) GetDistance() uint32 {
+	if x != nil {
+		return x.Distance
+	}
+	return 0
+}
+
+// Apart reverses a Together, and is exchanged in the same way.
+type Apart struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The pair that ends.
+	Pair          *Together `protobuf:"bytes,1,opt,name=pair,proto3" json:"pair,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Apart) Reset() {
+	*x = Apart{}
+	mi := &file_granary_product_v1_product_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Apart) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Apart) ProtoMessage() {}
+
+func (x *Apart) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_product_v1_product_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Apart.ProtoReflect.Descriptor instead.
+func (*Apart) Descriptor() ([]byte, []int) {
+	return file_granary_product_v1_product_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *Apart) GetPair() *Together {
+	if x != nil {
+		return x.Pair
+	}
+	return nil
+}
+
 // Product is the state of one product. The last day, week and month are windows of 24, 168 and 720 hourly buckets,
 // ending with the hour of the newest event time.
 type Product struct {
@@ -287,7 +617,7 @@ type Product struct {
 	ChangedCount uint64 `protobuf:"varint,4,opt,name=changed_count,json=changedCount,proto3" json:"changed_count,omitempty"`
 	// Total number of views.
 	ViewCount uint64 `protobuf:"varint,5,opt,name=view_count,json=viewCount,proto3" json:"view_count,omitempty"`
-	// Users that were ever interested: they viewed the product or gave it four stars or more.
+	// Interested users: they viewed the product or gave it four stars or more, and have not withdrawn that.
 	Fans uint64 `protobuf:"varint,6,opt,name=fans,proto3" json:"fans,omitempty"`
 	// The newest event time of a rating or view, in Unix microseconds. The windows end with its hour.
 	LastAtMicros int64 `protobuf:"varint,7,opt,name=last_at_micros,json=lastAtMicros,proto3" json:"last_at_micros,omitempty"`
@@ -313,8 +643,8 @@ type Product struct {
 	Similar []string `protobuf:"bytes,17,rep,name=similar,proto3" json:"similar,omitempty"`
 	// Similarity of each product, 0 to 1000.
 	Similarities []uint32 `protobuf:"varint,18,rep,packed,name=similarities,proto3" json:"similarities,omitempty"`
-	// Number of users with both products among their recent interests. A lower bound: counts are decremented while the
-	// list is full.
+	// Number of users with both products among their recent interests. A lower bound: a product that is evicted from
+	// the list loses its count.
 	SimilarCounts []uint64 `protobuf:"varint,19,rep,packed,name=similar_counts,json=similarCounts,proto3" json:"similar_counts,omitempty"`
 	// Number of users interested in the other product, as it last reported.
 	SimilarFans []uint64 `protobuf:"varint,20,rep,packed,name=similar_fans,json=similarFans,proto3" json:"similar_fans,omitempty"`
@@ -329,13 +659,28 @@ type Product struct {
 	ViewHours []uint32 `protobuf:"varint,24,rep,packed,name=view_hours,json=viewHours,proto3" json:"view_hours,omitempty"`
 	// Number of views per bucket, parallel to view_hours.
 	ViewHourCounts []uint64 `protobuf:"varint,25,rep,packed,name=view_hour_counts,json=viewHourCounts,proto3" json:"view_hour_counts,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Sum of the weights of the pairs, parallel to similar. Empty while the state is as version 1 left it.
+	SimilarWeights []uint64 `protobuf:"varint,26,rep,packed,name=similar_weights,json=similarWeights,proto3" json:"similar_weights,omitempty"`
+	// Value of pair_count when each was last paired, parallel to similar_weights.
+	SimilarPairedAt []uint64 `protobuf:"varint,27,rep,packed,name=similar_paired_at,json=similarPairedAt,proto3" json:"similar_paired_at,omitempty"`
+	// Number of pairs learned.
+	PairCount uint64 `protobuf:"varint,28,opt,name=pair_count,json=pairCount,proto3" json:"pair_count,omitempty"`
+	// Logarithm of the number of fans, where a fan counts twice as much as one 30 days earlier. Only differences between
+	// products have a meaning. 0 without fans.
+	Trend float64 `protobuf:"fixed64,29,opt,name=trend,proto3" json:"trend,omitempty"`
+	// The trend that was last sent to the trending lists.
+	ReportedTrend float64 `protobuf:"fixed64,30,opt,name=reported_trend,json=reportedTrend,proto3" json:"reported_trend,omitempty"`
+	// True between Hidden and Unhidden.
+	Hidden bool `protobuf:"varint,31,opt,name=hidden,proto3" json:"hidden,omitempty"`
+	// Categories, ascending.
+	Categories    []string `protobuf:"bytes,32,rep,name=categories,proto3" json:"categories,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Product) Reset() {
 	*x = Product{}
-	mi := &file_granary_product_v1_product_proto_msgTypes[4]
+	mi := &file_granary_product_v1_product_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -347,7 +692,7 @@ func (x *Product) String() string {
 func (*Product) ProtoMessage() {}
 
 func (x *Product) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_product_v1_product_proto_msgTypes[4]
+	mi := &file_granary_product_v1_product_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -360,7 +705,7 @@ func (x *Product) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Product.ProtoReflect.Descriptor instead.
 func (*Product) Descriptor() ([]byte, []int) {
-	return file_granary_product_v1_product_proto_rawDescGZIP(), []int{4}
+	return file_granary_product_v1_product_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Product) GetCount() uint64 {
@@ -538,6 +883,55 @@ func (x *Product) GetViewHourCounts() []uint64 {
 	return nil
 }
 
+func (x *Product) GetSimilarWeights() []uint64 {
+	if x != nil {
+		return x.SimilarWeights
+	}
+	return nil
+}
+
+func (x *Product) GetSimilarPairedAt() []uint64 {
+	if x != nil {
+		return x.SimilarPairedAt
+	}
+	return nil
+}
+
+func (x *Product) GetPairCount() uint64 {
+	if x != nil {
+		return x.PairCount
+	}
+	return 0
+}
+
+func (x *Product) GetTrend() float64 {
+	if x != nil {
+		return x.Trend
+	}
+	return 0
+}
+
+func (x *Product) GetReportedTrend() float64 {
+	if x != nil {
+		return x.ReportedTrend
+	}
+	return 0
+}
+
+func (x *Product) GetHidden() bool {
+	if x != nil {
+		return x.Hidden
+	}
+	return false
+}
+
+func (x *Product) GetCategories() []string {
+	if x != nil {
+		return x.Categories
+	}
+	return nil
+}
+
 // Similar queries the products most similar to this one.
 type Similar struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -549,7 +943,7 @@ type Similar struct {
 
 func (x *Similar) Reset() {
 	*x = Similar{}
-	mi := &file_granary_product_v1_product_proto_msgTypes[5]
+	mi := &file_granary_product_v1_product_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -561,7 +955,7 @@ func (x *Similar) String() string {
 func (*Similar) ProtoMessage() {}
 
 func (x *Similar) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_product_v1_product_proto_msgTypes[5]
+	mi := &file_granary_product_v1_product_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -574,7 +968,7 @@ func (x *Similar) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Similar.ProtoReflect.Descriptor instead.
 func (*Similar) Descriptor() ([]byte, []int) {
-	return file_granary_product_v1_product_proto_rawDescGZIP(), []int{5}
+	return file_granary_product_v1_product_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Similar) GetLimit() uint32 {
@@ -595,7 +989,7 @@ type SimilarProducts struct {
 
 func (x *SimilarProducts) Reset() {
 	*x = SimilarProducts{}
-	mi := &file_granary_product_v1_product_proto_msgTypes[6]
+	mi := &file_granary_product_v1_product_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -607,7 +1001,7 @@ func (x *SimilarProducts) String() string {
 func (*SimilarProducts) ProtoMessage() {}
 
 func (x *SimilarProducts) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_product_v1_product_proto_msgTypes[6]
+	mi := &file_granary_product_v1_product_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -620,7 +1014,7 @@ func (x *SimilarProducts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SimilarProducts.ProtoReflect.Descriptor instead.
 func (*SimilarProducts) Descriptor() ([]byte, []int) {
-	return file_granary_product_v1_product_proto_rawDescGZIP(), []int{6}
+	return file_granary_product_v1_product_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *SimilarProducts) GetProducts() []*SimilarProduct {
@@ -645,7 +1039,7 @@ type SimilarProduct struct {
 
 func (x *SimilarProduct) Reset() {
 	*x = SimilarProduct{}
-	mi := &file_granary_product_v1_product_proto_msgTypes[7]
+	mi := &file_granary_product_v1_product_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -657,7 +1051,7 @@ func (x *SimilarProduct) String() string {
 func (*SimilarProduct) ProtoMessage() {}
 
 func (x *SimilarProduct) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_product_v1_product_proto_msgTypes[7]
+	mi := &file_granary_product_v1_product_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -670,7 +1064,7 @@ func (x *SimilarProduct) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SimilarProduct.ProtoReflect.Descriptor instead.
 func (*SimilarProduct) Descriptor() ([]byte, []int) {
-	return file_granary_product_v1_product_proto_rawDescGZIP(), []int{7}
+	return file_granary_product_v1_product_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *SimilarProduct) GetProduct() string {
@@ -704,18 +1098,41 @@ const file_granary_product_v1_product_proto_rawDesc = "" +
 	"\n" +
 	"half_stars\x18\x02 \x01(\rR\thalfStars\x12.\n" +
 	"\x13previous_half_stars\x18\x03 \x01(\rR\x11previousHalfStars\x12,\n" +
-	"\x12previous_at_micros\x18\x04 \x01(\x03R\x10previousAtMicros\"\x1c\n" +
+	"\x12previous_at_micros\x18\x04 \x01(\x03R\x10previousAtMicros\"d\n" +
+	"\aUnrated\x12\x12\n" +
+	"\x04user\x18\x01 \x01(\tR\x04user\x12\x1d\n" +
+	"\n" +
+	"half_stars\x18\x02 \x01(\rR\thalfStars\x12&\n" +
+	"\x0frated_at_micros\x18\x03 \x01(\x03R\rratedAtMicros\"\b\n" +
+	"\x06Hidden\"\n" +
+	"\n" +
+	"\bUnhidden\"-\n" +
+	"\vCategorized\x12\x1e\n" +
+	"\n" +
+	"categories\x18\x01 \x03(\tR\n" +
+	"categories\"\x1c\n" +
 	"\x06Viewed\x12\x12\n" +
-	"\x04user\x18\x01 \x01(\tR\x04user\"N\n" +
+	"\x04user\x18\x01 \x01(\tR\x04user\"l\n" +
 	"\n" +
 	"Interested\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x14\n" +
 	"\x05again\x18\x02 \x01(\bR\x05again\x12\x16\n" +
-	"\x06others\x18\x03 \x03(\tR\x06others\"L\n" +
+	"\x06others\x18\x03 \x03(\tR\x06others\x12\x1c\n" +
+	"\tdistances\x18\x04 \x03(\rR\tdistances\"\xa6\x01\n" +
+	"\tWithdrawn\x12\x12\n" +
+	"\x04user\x18\x01 \x01(\tR\x04user\x12\x1d\n" +
+	"\n" +
+	"pairs_only\x18\x02 \x01(\bR\tpairsOnly\x12\x16\n" +
+	"\x06others\x18\x03 \x03(\tR\x06others\x12\x1c\n" +
+	"\tdistances\x18\x04 \x03(\rR\tdistances\x120\n" +
+	"\x14interested_at_micros\x18\x05 \x01(\x03R\x12interestedAtMicros\"h\n" +
 	"\bTogether\x12\x14\n" +
 	"\x05other\x18\x01 \x01(\tR\x05other\x12\x12\n" +
 	"\x04fans\x18\x02 \x01(\x04R\x04fans\x12\x16\n" +
-	"\x06answer\x18\x03 \x01(\bR\x06answer\"\xc7\x06\n" +
+	"\x06answer\x18\x03 \x01(\bR\x06answer\x12\x1a\n" +
+	"\bdistance\x18\x04 \x01(\rR\bdistance\"9\n" +
+	"\x05Apart\x120\n" +
+	"\x04pair\x18\x01 \x01(\v2\x1c.granary.product.v1.TogetherR\x04pair\"\xb0\b\n" +
 	"\aProduct\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\x04R\x05count\x12\x1d\n" +
 	"\n" +
@@ -750,7 +1167,17 @@ const file_granary_product_v1_product_proto_rawDesc = "" +
 	"\x0fhour_half_stars\x18\x17 \x03(\x03R\rhourHalfStars\x12\x1d\n" +
 	"\n" +
 	"view_hours\x18\x18 \x03(\rR\tviewHours\x12(\n" +
-	"\x10view_hour_counts\x18\x19 \x03(\x04R\x0eviewHourCounts\"\x1f\n" +
+	"\x10view_hour_counts\x18\x19 \x03(\x04R\x0eviewHourCounts\x12'\n" +
+	"\x0fsimilar_weights\x18\x1a \x03(\x04R\x0esimilarWeights\x12*\n" +
+	"\x11similar_paired_at\x18\x1b \x03(\x04R\x0fsimilarPairedAt\x12\x1d\n" +
+	"\n" +
+	"pair_count\x18\x1c \x01(\x04R\tpairCount\x12\x14\n" +
+	"\x05trend\x18\x1d \x01(\x01R\x05trend\x12%\n" +
+	"\x0ereported_trend\x18\x1e \x01(\x01R\rreportedTrend\x12\x16\n" +
+	"\x06hidden\x18\x1f \x01(\bR\x06hidden\x12\x1e\n" +
+	"\n" +
+	"categories\x18  \x03(\tR\n" +
+	"categories\"\x1f\n" +
 	"\aSimilar\x12\x14\n" +
 	"\x05limit\x18\x01 \x01(\rR\x05limit\"Q\n" +
 	"\x0fSimilarProducts\x12>\n" +
@@ -774,24 +1201,31 @@ func file_granary_product_v1_product_proto_rawDescGZIP() []byte {
 	return file_granary_product_v1_product_proto_rawDescData
 }
 
-var file_granary_product_v1_product_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_granary_product_v1_product_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 var file_granary_product_v1_product_proto_goTypes = []any{
 	(*Rated)(nil),           // 0: granary.product.v1.Rated
-	(*Viewed)(nil),          // 1: granary.product.v1.Viewed
-	(*Interested)(nil),      // 2: granary.product.v1.Interested
-	(*Together)(nil),        // 3: granary.product.v1.Together
-	(*Product)(nil),         // 4: granary.product.v1.Product
-	(*Similar)(nil),         // 5: granary.product.v1.Similar
-	(*SimilarProducts)(nil), // 6: granary.product.v1.SimilarProducts
-	(*SimilarProduct)(nil),  // 7: granary.product.v1.SimilarProduct
+	(*Unrated)(nil),         // 1: granary.product.v1.Unrated
+	(*Hidden)(nil),          // 2: granary.product.v1.Hidden
+	(*Unhidden)(nil),        // 3: granary.product.v1.Unhidden
+	(*Categorized)(nil),     // 4: granary.product.v1.Categorized
+	(*Viewed)(nil),          // 5: granary.product.v1.Viewed
+	(*Interested)(nil),      // 6: granary.product.v1.Interested
+	(*Withdrawn)(nil),       // 7: granary.product.v1.Withdrawn
+	(*Together)(nil),        // 8: granary.product.v1.Together
+	(*Apart)(nil),           // 9: granary.product.v1.Apart
+	(*Product)(nil),         // 10: granary.product.v1.Product
+	(*Similar)(nil),         // 11: granary.product.v1.Similar
+	(*SimilarProducts)(nil), // 12: granary.product.v1.SimilarProducts
+	(*SimilarProduct)(nil),  // 13: granary.product.v1.SimilarProduct
 }
 var file_granary_product_v1_product_proto_depIdxs = []int32{
-	7, // 0: granary.product.v1.SimilarProducts.products:type_name -> granary.product.v1.SimilarProduct
-	1, // [1:1] is the sub-list for method output_type
-	1, // [1:1] is the sub-list for method input_type
-	1, // [1:1] is the sub-list for extension type_name
-	1, // [1:1] is the sub-list for extension extendee
-	0, // [0:1] is the sub-list for field type_name
+	8,  // 0: granary.product.v1.Apart.pair:type_name -> granary.product.v1.Together
+	13, // 1: granary.product.v1.SimilarProducts.products:type_name -> granary.product.v1.SimilarProduct
+	2,  // [2:2] is the sub-list for method output_type
+	2,  // [2:2] is the sub-list for method input_type
+	2,  // [2:2] is the sub-list for extension type_name
+	2,  // [2:2] is the sub-list for extension extendee
+	0,  // [0:2] is the sub-list for field type_name
 }
 
 func init() { file_granary_product_v1_product_proto_init() }
@@ -805,7 +1239,7 @@ func file_granary_product_v1_product_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_product_v1_product_proto_rawDesc), len(file_granary_product_v1_product_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   8,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

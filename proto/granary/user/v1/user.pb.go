@@ -23,6 +23,59 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// Reason is the source of a recommendation.
+type Reason int32
+
+const (
+	// Version 1 of the kind gives no reason.
+	Reason_REASON_UNSPECIFIED Reason = 0
+	// Users who liked the product named by `because` also liked this one.
+	Reason_REASON_LIKED_TOGETHER Reason = 1
+	// The product is popular at the moment.
+	Reason_REASON_TRENDING Reason = 2
+)
+
+// Enum value maps for Reason.
+var (
+	Reason_name = map[int32]string{
+		0: "REASON_UNSPECIFIED",
+		1: "REASON_LIKED_TOGETHER",
+		2: "REASON_TRENDING",
+	}
+	Reason_value = map[string]int32{
+		"REASON_UNSPECIFIED":    0,
+		"REASON_LIKED_TOGETHER": 1,
+		"REASON_TRENDING":       2,
+	}
+)
+
+func (x Reason) Enum() *Reason {
+	p := new(Reason)
+	*p = x
+	return p
+}
+
+func (x Reason) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Reason) Descriptor() protoreflect.EnumDescriptor {
+	return file_granary_user_v1_user_proto_enumTypes[0].Descriptor()
+}
+
+func (Reason) Type() protoreflect.EnumType {
+	return &file_granary_user_v1_user_proto_enumTypes[0]
+}
+
+func (x Reason) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Reason.Descriptor instead.
+func (Reason) EnumDescriptor() ([]byte, []int) {
+	return file_granary_user_v1_user_proto_rawDescGZIP(), []int{0}
+}
+
 // Rated records the user's rating of a product. The event time is the time of the rating. It replaces an existing
 // rating of the product unless that has a later event time.
 type Rated struct {
@@ -126,6 +179,145 @@ func (x *Viewed) GetProduct() string {
 	return ""
 }
 
+// Unrated removes the user's rating of a product and withdraws the interest in it, so that it can be recommended again.
+// Like Rated, it is ignored if the product has a rating with a later event time.
+type Unrated struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Product key, 1 to 128 bytes.
+	Product       string `protobuf:"bytes,1,opt,name=product,proto3" json:"product,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Unrated) Reset() {
+	*x = Unrated{}
+	mi := &file_granary_user_v1_user_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Unrated) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Unrated) ProtoMessage() {}
+
+func (x *Unrated) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_user_v1_user_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Unrated.ProtoReflect.Descriptor instead.
+func (*Unrated) Descriptor() ([]byte, []int) {
+	return file_granary_user_v1_user_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Unrated) GetProduct() string {
+	if x != nil {
+		return x.Product
+	}
+	return ""
+}
+
+// Hidden keeps a product out of this user's recommendations. A user can hide up to 2,000 products.
+type Hidden struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Product key, 1 to 128 bytes.
+	Product       string `protobuf:"bytes,1,opt,name=product,proto3" json:"product,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Hidden) Reset() {
+	*x = Hidden{}
+	mi := &file_granary_user_v1_user_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Hidden) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Hidden) ProtoMessage() {}
+
+func (x *Hidden) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_user_v1_user_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Hidden.ProtoReflect.Descriptor instead.
+func (*Hidden) Descriptor() ([]byte, []int) {
+	return file_granary_user_v1_user_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Hidden) GetProduct() string {
+	if x != nil {
+		return x.Product
+	}
+	return ""
+}
+
+// Unhidden reverses Hidden.
+type Unhidden struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Product key, 1 to 128 bytes.
+	Product       string `protobuf:"bytes,1,opt,name=product,proto3" json:"product,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Unhidden) Reset() {
+	*x = Unhidden{}
+	mi := &file_granary_user_v1_user_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Unhidden) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Unhidden) ProtoMessage() {}
+
+func (x *Unhidden) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_user_v1_user_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Unhidden.ProtoReflect.Descriptor instead.
+func (*Unhidden) Descriptor() ([]byte, []int) {
+	return file_granary_user_v1_user_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *Unhidden) GetProduct() string {
+	if x != nil {
+		return x.Product
+	}
+	return ""
+}
+
 // Suggested lists products similar to one of the user's interests. The product grain sends it in response to
 // Interested.
 type Suggested struct {
@@ -142,7 +334,7 @@ type Suggested struct {
 
 func (x *Suggested) Reset() {
 	*x = Suggested{}
-	mi := &file_granary_user_v1_user_proto_msgTypes[2]
+	mi := &file_granary_user_v1_user_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -154,7 +346,7 @@ func (x *Suggested) String() string {
 func (*Suggested) ProtoMessage() {}
 
 func (x *Suggested) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_user_v1_user_proto_msgTypes[2]
+	mi := &file_granary_user_v1_user_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -167,7 +359,7 @@ func (x *Suggested) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Suggested.ProtoReflect.Descriptor instead.
 func (*Suggested) Descriptor() ([]byte, []int) {
-	return file_granary_user_v1_user_proto_rawDescGZIP(), []int{2}
+	return file_granary_user_v1_user_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Suggested) GetProduct() string {
@@ -215,7 +407,8 @@ type User struct {
 	KnownHashes []uint64 `protobuf:"fixed64,9,rep,packed,name=known_hashes,json=knownHashes,proto3" json:"known_hashes,omitempty"`
 	// Event time of each product's current rating, or of its first view if unrated, in Unix microseconds.
 	KnownAtMicros []int64 `protobuf:"fixed64,10,rep,packed,name=known_at_micros,json=knownAtMicros,proto3" json:"known_at_micros,omitempty"`
-	// Current rating in half stars (0 if only viewed), plus 16 if the user was ever interested.
+	// Current rating in half stars (0 if only viewed), plus 16 if the user was ever interested, 32 if that interest is
+	// withdrawn, and 64 if the rating is removed.
 	KnownMarks []uint32 `protobuf:"varint,11,rep,packed,name=known_marks,json=knownMarks,proto3" json:"known_marks,omitempty"`
 	// Product keys of the last 16 interests by event time, oldest first. The next two fields are parallel arrays.
 	Interests []string `protobuf:"bytes,12,rep,name=interests,proto3" json:"interests,omitempty"`
@@ -227,19 +420,29 @@ type User struct {
 	Suggestions []string `protobuf:"bytes,15,rep,name=suggestions,proto3" json:"suggestions,omitempty"`
 	// Similarity of each suggestion to its interest, parallel to suggestions: 1 to 1000.
 	SuggestionSimilarities []uint32 `protobuf:"varint,16,rep,packed,name=suggestion_similarities,json=suggestionSimilarities,proto3" json:"suggestion_similarities,omitempty"`
-	// Keys of up to 10 recommended products, best first. The next two fields are parallel arrays.
+	// Keys of up to 10 recommended products, best first, as of the user's last interest. Unlike Recommend, it is not
+	// refreshed or filtered. The next two fields are parallel arrays.
 	Next []string `protobuf:"bytes,17,rep,name=next,proto3" json:"next,omitempty"`
 	// Score: the sum of the product's similarities to the interests that suggest it.
 	NextScores []uint32 `protobuf:"varint,18,rep,packed,name=next_scores,json=nextScores,proto3" json:"next_scores,omitempty"`
 	// The interest most similar to each product; the newest one wins a tie.
-	NextBecause   []string `protobuf:"bytes,19,rep,name=next_because,json=nextBecause,proto3" json:"next_because,omitempty"`
+	NextBecause []string `protobuf:"bytes,19,rep,name=next_because,json=nextBecause,proto3" json:"next_because,omitempty"`
+	// Product keys of the last 1,024 interests in order of arrival, empty where withdrawn. Entries up to 8 places apart
+	// were paired.
+	Likes []string `protobuf:"bytes,20,rep,name=likes,proto3" json:"likes,omitempty"`
+	// Event times, parallel to likes, in Unix microseconds.
+	LikeAtMicros []int64 `protobuf:"fixed64,21,rep,packed,name=like_at_micros,json=likeAtMicros,proto3" json:"like_at_micros,omitempty"`
+	// False while the state is as version 1 left it, without likes.
+	LikesTracked bool `protobuf:"varint,22,opt,name=likes_tracked,json=likesTracked,proto3" json:"likes_tracked,omitempty"`
+	// Keys of the products that the user has hidden, ascending.
+	Hidden        []string `protobuf:"bytes,23,rep,name=hidden,proto3" json:"hidden,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *User) Reset() {
 	*x = User{}
-	mi := &file_granary_user_v1_user_proto_msgTypes[3]
+	mi := &file_granary_user_v1_user_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -251,7 +454,7 @@ func (x *User) String() string {
 func (*User) ProtoMessage() {}
 
 func (x *User) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_user_v1_user_proto_msgTypes[3]
+	mi := &file_granary_user_v1_user_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -264,7 +467,7 @@ func (x *User) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use User.ProtoReflect.Descriptor instead.
 func (*User) Descriptor() ([]byte, []int) {
-	return file_granary_user_v1_user_proto_rawDescGZIP(), []int{3}
+	return file_granary_user_v1_user_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *User) GetCount() uint64 {
@@ -400,18 +603,50 @@ func (x *User) GetNextBecause() []string {
 	return nil
 }
 
+func (x *User) GetLikes() []string {
+	if x != nil {
+		return x.Likes
+	}
+	return nil
+}
+
+func (x *User) GetLikeAtMicros() []int64 {
+	if x != nil {
+		return x.LikeAtMicros
+	}
+	return nil
+}
+
+func (x *User) GetLikesTracked() bool {
+	if x != nil {
+		return x.LikesTracked
+	}
+	return false
+}
+
+func (x *User) GetHidden() []string {
+	if x != nil {
+		return x.Hidden
+	}
+	return nil
+}
+
 // Recommend queries the user's recommendations.
 type Recommend struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Maximum number of products, 1 to 10; 0 means 10.
-	Limit         uint32 `protobuf:"varint,1,opt,name=limit,proto3" json:"limit,omitempty"`
+	// Maximum number of products, 1 to 100; 0 means 10.
+	Limit uint32 `protobuf:"varint,1,opt,name=limit,proto3" json:"limit,omitempty"`
+	// If set, only products of this category are returned.
+	Category string `protobuf:"bytes,2,opt,name=category,proto3" json:"category,omitempty"`
+	// Keys of up to 1,000 products to leave out.
+	Exclude       []string `protobuf:"bytes,3,rep,name=exclude,proto3" json:"exclude,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Recommend) Reset() {
 	*x = Recommend{}
-	mi := &file_granary_user_v1_user_proto_msgTypes[4]
+	mi := &file_granary_user_v1_user_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -423,7 +658,7 @@ func (x *Recommend) String() string {
 func (*Recommend) ProtoMessage() {}
 
 func (x *Recommend) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_user_v1_user_proto_msgTypes[4]
+	mi := &file_granary_user_v1_user_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -436,7 +671,7 @@ func (x *Recommend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recommend.ProtoReflect.Descriptor instead.
 func (*Recommend) Descriptor() ([]byte, []int) {
-	return file_granary_user_v1_user_proto_rawDescGZIP(), []int{4}
+	return file_granary_user_v1_user_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Recommend) GetLimit() uint32 {
@@ -444,6 +679,20 @@ func (x *Recommend) GetLimit() uint32 {
 		return x.Limit
 	}
 	return 0
+}
+
+func (x *Recommend) GetCategory() string {
+	if x != nil {
+		return x.Category
+	}
+	return ""
+}
+
+func (x *Recommend) GetExclude() []string {
+	if x != nil {
+		return x.Exclude
+	}
+	return nil
 }
 
 // Recommendations is the reply to Recommend.
@@ -457,7 +706,7 @@ type Recommendations struct {
 
 func (x *Recommendations) Reset() {
 	*x = Recommendations{}
-	mi := &file_granary_user_v1_user_proto_msgTypes[5]
+	mi := &file_granary_user_v1_user_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -469,7 +718,7 @@ func (x *Recommendations) String() string {
 func (*Recommendations) ProtoMessage() {}
 
 func (x *Recommendations) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_user_v1_user_proto_msgTypes[5]
+	mi := &file_granary_user_v1_user_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -482,7 +731,7 @@ func (x *Recommendations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recommendations.ProtoReflect.Descriptor instead.
 func (*Recommendations) Descriptor() ([]byte, []int) {
-	return file_granary_user_v1_user_proto_rawDescGZIP(), []int{5}
+	return file_granary_user_v1_user_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Recommendations) GetProducts() []*Recommendation {
@@ -497,17 +746,19 @@ type Recommendation struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Key of the product.
 	Product string `protobuf:"bytes,1,opt,name=product,proto3" json:"product,omitempty"`
-	// Score: the sum of the product's similarities to the interests that suggest it.
+	// Strength of the recommendation, at least 1. Scores are comparable within one reply.
 	Score uint32 `protobuf:"varint,2,opt,name=score,proto3" json:"score,omitempty"`
-	// Key of the user's interest that is most similar to this product.
-	Because       string `protobuf:"bytes,3,opt,name=because,proto3" json:"because,omitempty"`
+	// Key of the user's interest that adds most to the score; empty if the product is only trending.
+	Because string `protobuf:"bytes,3,opt,name=because,proto3" json:"because,omitempty"`
+	// Why the product is recommended.
+	Reason        Reason `protobuf:"varint,4,opt,name=reason,proto3,enum=granary.user.v1.Reason" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Recommendation) Reset() {
 	*x = Recommendation{}
-	mi := &file_granary_user_v1_user_proto_msgTypes[6]
+	mi := &file_granary_user_v1_user_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -519,7 +770,7 @@ func (x *Recommendation) String() string {
 func (*Recommendation) ProtoMessage() {}
 
 func (x *Recommendation) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_user_v1_user_proto_msgTypes[6]
+	mi := &file_granary_user_v1_user_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -532,7 +783,7 @@ func (x *Recommendation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recommendation.ProtoReflect.Descriptor instead.
 func (*Recommendation) Descriptor() ([]byte, []int) {
-	return file_granary_user_v1_user_proto_rawDescGZIP(), []int{6}
+	return file_granary_user_v1_user_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Recommendation) GetProduct() string {
@@ -556,6 +807,13 @@ func (x *Recommendation) GetBecause() string {
 	return ""
 }
 
+func (x *Recommendation) GetReason() Reason {
+	if x != nil {
+		return x.Reason
+	}
+	return Reason_REASON_UNSPECIFIED
+}
+
 var File_granary_user_v1_user_proto protoreflect.FileDescriptor
 
 const file_granary_user_v1_user_proto_rawDesc = "" +
@@ -566,11 +824,17 @@ const file_granary_user_v1_user_proto_rawDesc = "" +
 	"\n" +
 	"half_stars\x18\x02 \x01(\rR\thalfStars\"\"\n" +
 	"\x06Viewed\x12\x18\n" +
+	"\aproduct\x18\x01 \x01(\tR\aproduct\"#\n" +
+	"\aUnrated\x12\x18\n" +
+	"\aproduct\x18\x01 \x01(\tR\aproduct\"\"\n" +
+	"\x06Hidden\x12\x18\n" +
+	"\aproduct\x18\x01 \x01(\tR\aproduct\"$\n" +
+	"\bUnhidden\x12\x18\n" +
 	"\aproduct\x18\x01 \x01(\tR\aproduct\"a\n" +
 	"\tSuggested\x12\x18\n" +
 	"\aproduct\x18\x01 \x01(\tR\aproduct\x12\x16\n" +
 	"\x06others\x18\x02 \x03(\tR\x06others\x12\"\n" +
-	"\fsimilarities\x18\x03 \x03(\rR\fsimilarities\"\xb9\x05\n" +
+	"\fsimilarities\x18\x03 \x03(\rR\fsimilarities\"\xb2\x06\n" +
 	"\x04User\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\x04R\x05count\x12\x1d\n" +
 	"\n" +
@@ -595,15 +859,26 @@ const file_granary_user_v1_user_proto_rawDesc = "" +
 	"\x04next\x18\x11 \x03(\tR\x04next\x12\x1f\n" +
 	"\vnext_scores\x18\x12 \x03(\rR\n" +
 	"nextScores\x12!\n" +
-	"\fnext_because\x18\x13 \x03(\tR\vnextBecause\"!\n" +
+	"\fnext_because\x18\x13 \x03(\tR\vnextBecause\x12\x14\n" +
+	"\x05likes\x18\x14 \x03(\tR\x05likes\x12$\n" +
+	"\x0elike_at_micros\x18\x15 \x03(\x10R\flikeAtMicros\x12#\n" +
+	"\rlikes_tracked\x18\x16 \x01(\bR\flikesTracked\x12\x16\n" +
+	"\x06hidden\x18\x17 \x03(\tR\x06hidden\"W\n" +
 	"\tRecommend\x12\x14\n" +
-	"\x05limit\x18\x01 \x01(\rR\x05limit\"N\n" +
+	"\x05limit\x18\x01 \x01(\rR\x05limit\x12\x1a\n" +
+	"\bcategory\x18\x02 \x01(\tR\bcategory\x12\x18\n" +
+	"\aexclude\x18\x03 \x03(\tR\aexclude\"N\n" +
 	"\x0fRecommendations\x12;\n" +
-	"\bproducts\x18\x01 \x03(\v2\x1f.granary.user.v1.RecommendationR\bproducts\"Z\n" +
+	"\bproducts\x18\x01 \x03(\v2\x1f.granary.user.v1.RecommendationR\bproducts\"\x8b\x01\n" +
 	"\x0eRecommendation\x12\x18\n" +
 	"\aproduct\x18\x01 \x01(\tR\aproduct\x12\x14\n" +
 	"\x05score\x18\x02 \x01(\rR\x05score\x12\x18\n" +
-	"\abecause\x18\x03 \x01(\tR\abecauseB=Z;github.com/granary-dev/granary/proto/granary/user/v1;userv1b\x06proto3"
+	"\abecause\x18\x03 \x01(\tR\abecause\x12/\n" +
+	"\x06reason\x18\x04 \x01(\x0e2\x17.granary.user.v1.ReasonR\x06reason*P\n" +
+	"\x06Reason\x12\x16\n" +
+	"\x12REASON_UNSPECIFIED\x10\x00\x12\x19\n" +
+	"\x15REASON_LIKED_TOGETHER\x10\x01\x12\x13\n" +
+	"\x0fREASON_TRENDING\x10\x02B=Z;github.com/granary-dev/granary/proto/granary/user/v1;userv1b\x06proto3"
 
 var (
 	file_granary_user_v1_user_proto_rawDescOnce sync.Once
@@ -617,23 +892,29 @@ func file_granary_user_v1_user_proto_rawDescGZIP() []byte {
 	return file_granary_user_v1_user_proto_rawDescData
 }
 
-var file_granary_user_v1_user_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_granary_user_v1_user_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_granary_user_v1_user_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_granary_user_v1_user_proto_goTypes = []any{
-	(*Rated)(nil),           // 0: granary.user.v1.Rated
-	(*Viewed)(nil),          // 1: granary.user.v1.Viewed
-	(*Suggested)(nil),       // 2: granary.user.v1.Suggested
-	(*User)(nil),            // 3: granary.user.v1.User
-	(*Recommend)(nil),       // 4: granary.user.v1.Recommend
-	(*Recommendations)(nil), // 5: granary.user.v1.Recommendations
-	(*Recommendation)(nil),  // 6: granary.user.v1.Recommendation
+	(Reason)(0),             // 0: granary.user.v1.Reason
+	(*Rated)(nil),           // 1: granary.user.v1.Rated
+	(*Viewed)(nil),          // 2: granary.user.v1.Viewed
+	(*Unrated)(nil),         // 3: granary.user.v1.Unrated
+	(*Hidden)(nil),          // 4: granary.user.v1.Hidden
+	(*Unhidden)(nil),        // 5: granary.user.v1.Unhidden
+	(*Suggested)(nil),       // 6: granary.user.v1.Suggested
+	(*User)(nil),            // 7: granary.user.v1.User
+	(*Recommend)(nil),       // 8: granary.user.v1.Recommend
+	(*Recommendations)(nil), // 9: granary.user.v1.Recommendations
+	(*Recommendation)(nil),  // 10: granary.user.v1.Recommendation
 }
 var file_granary_user_v1_user_proto_depIdxs = []int32{
-	6, // 0: granary.user.v1.Recommendations.products:type_name -> granary.user.v1.Recommendation
-	1, // [1:1] is the sub-list for method output_type
-	1, // [1:1] is the sub-list for method input_type
-	1, // [1:1] is the sub-list for extension type_name
-	1, // [1:1] is the sub-list for extension extendee
-	0, // [0:1] is the sub-list for field type_name
+	10, // 0: granary.user.v1.Recommendations.products:type_name -> granary.user.v1.Recommendation
+	0,  // 1: granary.user.v1.Recommendation.reason:type_name -> granary.user.v1.Reason
+	2,  // [2:2] is the sub-list for method output_type
+	2,  // [2:2] is the sub-list for method input_type
+	2,  // [2:2] is the sub-list for extension type_name
+	2,  // [2:2] is the sub-list for extension extendee
+	0,  // [0:2] is the sub-list for field type_name
 }
 
 func init() { file_granary_user_v1_user_proto_init() }
@@ -646,13 +927,14 @@ func file_granary_user_v1_user_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_user_v1_user_proto_rawDesc), len(file_granary_user_v1_user_proto_rawDesc)),
-			NumEnums:      0,
-			NumMessages:   7,
+			NumEnums:      1,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
 		GoTypes:           file_granary_user_v1_user_proto_goTypes,
 		DependencyIndexes: file_granary_user_v1_user_proto_depIdxs,
+		EnumInfos:         file_granary_user_v1_user_proto_enumTypes,
 		MessageInfos:      file_granary_user_v1_user_proto_msgTypes,
 	}.Build()
 	File_granary_user_v1_user_proto = out.File
