@@ -18,9 +18,13 @@ import (
 
 func TestAccount(t *testing.T) {
 	grainstest.Check(t, grainstest.Suite{
-		Kind: Kind.MustDefine(), Key: "4711", Generate: generate, Scripts: "testdata",
+		Kind: Kind.MustDefine(), Key: "4711", Generate: generate,
 		Questions: []proto.Message{&accountv1.Profile{Merchant: "a1"}, &accountv1.Profile{Merchant: "\x00"}},
 	})
+}
+
+func TestVersionTwoIsUnchanged(t *testing.T) {
+	grainstest.Check(t, grainstest.Suite{Kind: Kind.MustDefine().AtLeast(2), Key: "4711", Scripts: "testdata"})
 }
 
 var (
@@ -99,13 +103,14 @@ func TestRecount(t *testing.T) {
 		s := def.NewState().(*accountv1.Account)
 		var runner grains.Runner
 		var taken []taken
-		sends := 0
+		sends, ids := 0, map[string]bool{}
 		for i, e := range events {
 			typ, _ := def.Event(string(e.Message.ProtoReflect().Descriptor().Name()))
 			out := runner.Run(typ, grains.Input{
 				Grain: grains.Ref{Kind: "account", Key: "1"}, Seq: uint64(i + 1), EventTime: e.At.UnixNano(),
 			}, s, e.Message)
-			if c, ok := e.Message.(*accountv1.Charged); ok && out.Err == nil {
+			if c, ok := e.Message.(*accountv1.Charged); ok && out.Err == nil && !ids[c.TransactionId] {
+				ids[c.TransactionId] = true
 				taken = append(taken, takenOf(c, e.At))
 				for _, f := range out.Effects {
 					if f.Type == "granary.merchant.v1.Seen" {

@@ -13,7 +13,7 @@ import (
 
 // TestAlerts: a transaction is published if its score is high, as what it is, and only then.
 func TestAlerts(t *testing.T) {
-	def := Kind.MustDefine()
+	def := Kind.MustDefine().AtLeast(2)
 	alerts := 0
 	rapid.Check(t, func(rt *rapid.T) {
 		var runner grains.Runner
@@ -56,8 +56,8 @@ func TestAlerts(t *testing.T) {
 // TestVersionOneFoldsAsItDid: the logic that journals of version 1 are replayed with publishes nothing, and otherwise does
 // what the present one does.
 func TestVersionOneFoldsAsItDid(t *testing.T) {
-	now := Kind.MustDefine()
-	one, ok := now.At(1)
+	now := Kind.MustDefine().AtLeast(2)
+	one, ok := Kind.MustDefine().At(1)
 	if !ok {
 		t.Fatal("version 1 is gone")
 	}

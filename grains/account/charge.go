@@ -64,8 +64,9 @@ func charged(t *grains.Turn, s *accountv1.Account, e *accountv1.Charged) error {
 	s.Ledger, s.Currencies = l.Ledger, tx.totals
 	addToTotals(t, s, tx)
 	addRecent(s, e, tx.at)
-	l.expire(s.LastAtMicros)
-	l.dropAttempts(tx.id, min(tx.at, s.LastAtMicros))
+	now := min(tx.at, s.LastAtMicros) // either may be misdated
+	l.expire(now)
+	l.dropAttempts(tx.id, now)
 	c := l.add(tx, &features)
 
 	t.Send("merchant/"+e.Merchant, &merchantv1.Seen{

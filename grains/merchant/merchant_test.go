@@ -16,9 +16,13 @@ import (
 	merchantv1 "github.com/granary-dev/granary/proto/granary/merchant/v1"
 )
 
+func TestVersionOneIsUnchanged(t *testing.T) {
+	grainstest.Check(t, grainstest.Suite{Kind: Kind.MustDefine().AtLeast(1), Key: "m1", Scripts: "testdata"})
+}
+
 func TestMerchant(t *testing.T) {
 	grainstest.Check(t, grainstest.Suite{
-		Kind: Kind.MustDefine(), Key: "m1", Generate: generate, Scripts: "testdata",
+		Kind: Kind.MustDefine(), Key: "m1", Generate: generate,
 	})
 }
 

@@ -47,29 +47,37 @@ func applyPolicy(t *grains.Turn, s *fraudv1.ActivePolicy, e *fraudv1.Policy) err
 	if t.Grain().String() != PolicyGrain {
 		return grains.Rejectf("send the policy to %s", PolicyGrain)
 	}
+	p, err := CompletePolicy(e)
+	if err != nil {
+		return grains.Reject(err.Error())
+	}
+	s.Version, s.Policy = s.Version+1, p
+	t.Send(TrainerGrain, &fraudv1.MaturityChanged{Days: *p.MaturityDays})
+	t.Send(scorers[0], &fraudv1.PolicyChanged{Active: s, Token: t.Defer()})
+	return nil
+}
+
+// CompletePolicy checks a policy and returns a copy with defaults filled in and lists sorted.
+func CompletePolicy(e *fraudv1.Policy) (*fraudv1.Policy, error) {
 	p := proto.CloneOf(e)
 	p.DeclineThreshold = cmp.Or(p.DeclineThreshold, new(max(*defaultPolicy.DeclineThreshold, e.GetReviewThreshold())))
 	p.ReviewThreshold = cmp.Or(p.ReviewThreshold, new(min(*defaultPolicy.ReviewThreshold, *p.DeclineThreshold)))
 	p.MaturityDays = cmp.Or(p.MaturityDays, new(*defaultPolicy.MaturityDays))
 	if err := checkLimits(p); err != nil {
-		return grains.Reject(err.Error())
+		return nil, err
 	}
 	if err := cmp.Or(
 		sortKeys("blocked_accounts", &p.BlockedAccounts), sortKeys("blocked_merchants", &p.BlockedMerchants),
 		sortKeys("allowed_accounts", &p.AllowedAccounts), sortKeys("allowed_merchants", &p.AllowedMerchants),
 	); err != nil {
-		return grains.Reject(err.Error())
+		return nil, err
 	}
 	for i, r := range p.Rules {
 		if err := checkRule(r, p.Rules[:i]); err != nil {
-			return grains.Rejectf("rule %d (%.64q): %v", i+1, r.Name, err)
+			return nil, fmt.Errorf("rule %d (%.64q): %w", i+1, r.Name, err)
 		}
 	}
-
-	s.Version, s.Policy = s.Version+1, p
-	t.Send(TrainerGrain, &fraudv1.MaturityChanged{Days: *p.MaturityDays})
-	t.Send(scorers[0], &fraudv1.PolicyChanged{Active: s, Token: t.Defer()})
-	return nil
+	return p, nil
 }
 
 func checkLimits(p *fraudv1.Policy) error {

@@ -27,6 +27,7 @@ func signs(v *feature.Vector) (found []sign) {
 		}
 	}
 	ratio, frauds, risk := v[feature.AmountRatio], v[feature.Frauds30d], v[feature.MerchantRisk]
+	unusual := v[feature.MerchantAmountRatio] >= 5
 	busy := v[feature.ActivityRatio] >= 3 && v[feature.Charges1d] >= 3
 	add(accountv1.Reason_REASON_AMOUNT_FAR_ABOVE_MEAN, feature.AmountRatio, ratio >= 3, 100*min(ratio, 8))
 	add(accountv1.Reason_REASON_LARGEST_AMOUNT_YET, feature.LargestAmount, v[feature.LargestAmount] > 0, 100)
@@ -34,7 +35,7 @@ func signs(v *feature.Vector) (found []sign) {
 	add(accountv1.Reason_REASON_NEW_MERCHANT, feature.NewMerchant, v[feature.NewMerchant] > 0, 100)
 	add(accountv1.Reason_REASON_RECENT_FRAUD, feature.Frauds30d, frauds > 0, fraudPoints(v))
 	add(accountv1.Reason_REASON_RISKY_MERCHANT, feature.MerchantRisk, risk >= 100, min(2*risk, 1000))
-	add(accountv1.Reason_REASON_UNUSUAL_FOR_MERCHANT, feature.MerchantAmountRatio, v[feature.MerchantAmountRatio] >= 5, 150)
+	add(accountv1.Reason_REASON_UNUSUAL_FOR_MERCHANT, feature.MerchantAmountRatio, unusual, 150)
 	add(accountv1.Reason_REASON_HIGH_VELOCITY, feature.Attempts10m, v[feature.Attempts10m] >= 10, 900)
 	return found
 }
