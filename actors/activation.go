@@ -132,6 +132,11 @@ func (s *Shard) load(kind *grains.Definition, key string, shared *persistence.St
 		return nil, failf(Corrupt, "shard %d: %v: %w", s.cfg.Shard, a.name, err)
 	}
 	a.seq, a.last, a.time, a.logic = head.Seq, head.Last, head.Time, s.running(kind).Version
+	if s.stateless(kind) {
+		a.state = kind.NewState()
+		a.size(s, 0)
+		return a, nil
+	}
 	if ok {
 		a.snapshot = base.Snapshot
 	}

@@ -164,6 +164,9 @@ func (c *cut) above(version uint32) bool { return c.kind != nil && version > c.k
 
 // hasTail tells whether a grain has committed records behind its last snapshot.
 func (s *Shard) hasTail(kind string, g persistence.Listed) (bool, error) {
+	if d, _ := s.cfg.Catalog.Kind(kind); s.stateless(d) {
+		return false, nil
+	}
 	s.keyBuf = persistence.AppendGrain(s.keyBuf[:0], "", kind, g.Key)
 	snapshot, _, err := s.index.Snapshots(s.keyBuf, g.Seq)
 	if err != nil {
@@ -262,6 +265,9 @@ func (s *Shard) cutKind(c *cut, fx *Effects) error {
 
 // cutGrain snapshots a grain whose tail is of an earlier version, unless that is done.
 func (s *Shard) cutGrain(a *activation) error {
+	if s.stateless(a.kind) {
+		return nil
+	}
 	for _, c := range s.cuts {
 		if c.name != a.name.Kind || a.seq <= a.snapshot.Seq || a.last >= c.from && a.logic >= s.running(a.kind).Version {
 			continue

@@ -11,7 +11,9 @@ import (
 )
 
 // folded reports whether a record is a turn that may have changed the state.
-func folded(r *entry.Record) bool { return r.Type == entry.Input || r.Type == entry.Timer }
+func folded(r *entry.Record) bool {
+	return (r.Type == entry.Input || r.Type == entry.Timer) && !r.Stateless()
+}
 
 func missingEvent(kind *grains.Definition, event string) error {
 	return failf(LogicMissing, "the journal has events of type %s, but version %d of kind %q has no handler for it: "+

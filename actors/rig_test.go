@@ -78,7 +78,7 @@ func (r *rig) must(err error) {
 }
 
 // restart is a crash, followed by the start of a binary with this kind.
-func (r *rig) restart(kind grains.Kind[*probev1.Reply]) {
+func (r *rig) restart(kind interface{ MustDefine() *grains.Definition }) {
 	cfg := r.cfg
 	cfg.Shard, cfg.Shards, cfg.System, cfg.Route, cfg.MemoryBudget = 1, 1, r.w.system, shardOf, 1<<30
 	var err error

@@ -678,6 +678,9 @@ func (s *Shard) storeStates() {
 // storeState adds the state of a grain, which holds nothing uncommitted, to the next checkpoint: inHead if it may stand in
 // the head, beside if it may have a key of its own.
 func (s *Shard) storeState(a *activation, inHead, beside bool) {
+	if a.kind.Stateless() {
+		return
+	}
 	state, err := s.encode(a.kind, a.state)
 	if err != nil {
 		return // told of at the next read; the journal has it all

@@ -53,8 +53,8 @@ func (s *Shard) Share(x *Sharing) (more bool) {
 	part := x.grains[:min(shareAtOnce, len(x.grains))]
 	x.grains = x.grains[len(part):]
 	for _, a := range part {
-		if s.grains[a.name.Kind][a.name.Key] != a || a.state == nil {
-			continue // it left memory or was suspended
+		if s.grains[a.name.Kind][a.name.Key] != a || a.state == nil || a.kind.Stateless() {
+			continue // it left memory, was suspended or has nothing to share
 		}
 		data, err := s.encode(a.kind, a.state)
 		if err != nil || len(data) > shareState {

@@ -72,7 +72,7 @@ func (s *Shard) turn(a *activation, e *grains.EventType, msg proto.Message, send
 	rec.Kind, rec.Key, rec.Seq, rec.Logic = a.kind.Name, a.keyBytes, a.seq+1, a.logic
 	out := s.run(a, e, grains.Input{Grain: a.name, Seq: rec.Seq, Now: rec.Time, EventTime: rec.EventTime, Sender: sender,
 		Seed: seed(s.index.Lineage(), a.keyBytes)}, msg)
-	if out.Err == nil {
+	if out.Err == nil && !s.stateless(a.kind) {
 		out.Err = s.checkState(a, e, fx)
 	}
 	if reason, ok := grains.Rejection(out.Err); ok {
@@ -81,7 +81,7 @@ func (s *Shard) turn(a *activation, e *grains.EventType, msg proto.Message, send
 	} else if out.Err != nil {
 		rec.Type, rec.Reason = entry.DeadLetter, []byte(out.Err.Error())
 		s.Stats.DeadLetters++
-		if !unrun(out.Err) {
+		if !unrun(out.Err) && !s.stateless(a.kind) {
 			if err := s.rebuild(a, fx); err != nil {
 				return 0, err
 			}
@@ -130,10 +130,14 @@ func (s *Shard) number(a *activation) (ordinal uint32) {
 	default:
 		rec.Back = s.next - a.last
 	}
+	if s.stateless(a.kind) {
+		rec.Extensions, a.since = statelessMark, 0
+	} else {
+		a.since++
+		s.residents.grow(a, int64(len(rec.Payload)))
+	}
 	ordinal = s.append(rec)
 	a.seq, a.last, a.back, a.ordinal, a.placed, a.time = rec.Seq, s.next, rec.Back, ordinal, true, rec.Time
-	a.since++
-	s.residents.grow(a, int64(len(rec.Payload)))
 	s.residents.touch(a)
 	// One batch must not pile up large snapshots in memory, so they wait until earlier entries are committed.
 	if a.state != nil && a.since >= a.kind.SnapshotEvery && (a.encoded < largeState || s.pending <= maxUncommitted) {

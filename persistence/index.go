@@ -260,18 +260,24 @@ func ChainDigest(before uint64, data []byte) uint64 {
 	return xxhash.Sum64(b[:])
 }
 
+func (x *Index) noteSnapshot(r *entry.Record, index uint64) {
+	grain := x.grain(r)
+	p := SnapshotPointer{Seq: r.Seq, Index: index, Ordinal: r.Ordinal, Time: r.Time}
+	x.snapshots[string(grain)] = append(x.snapshots[string(grain)], p)
+}
+
 func (x *Index) apply(h *entry.Header, r *entry.Record) error {
 	x.records++
 	x.at.lastTime = max(x.at.lastTime, r.Time)
 	switch r.Type {
 	case entry.Input, entry.Void, entry.DeadLetter, entry.Timer, entry.Replacement:
-	case entry.Snapshot:
-		if r.Snapshot.Chunk != 1 {
-			return nil
+		if r.SeekPoint() {
+			x.noteSnapshot(r, h.Index)
 		}
-		grain := x.grain(r)
-		p := SnapshotPointer{Seq: r.Seq, Index: h.Index, Ordinal: r.Ordinal, Time: r.Time}
-		x.snapshots[string(grain)] = append(x.snapshots[string(grain)], p)
+	case entry.Snapshot:
+		if r.Snapshot.Chunk == 1 {
+			x.noteSnapshot(r, h.Index)
+		}
 		return nil
 	case entry.Session:
 		p, err := x.producer(r.Producer)

@@ -174,7 +174,8 @@ func (x *Index) SnapshotsByTime(grain []byte, t int64) (below, above SnapshotPoi
 	}
 }
 
-// ReadSnapshot returns the first record of a snapshot and the whole state, checked against its digest.
+// ReadSnapshot returns the first record of a snapshot and the whole state, checked against its digest. A seek point
+// has the empty state.
 func ReadSnapshot(fetch Fetch, p SnapshotPointer) (first entry.Record, state []byte, err error) {
 	d, err := fetch(p.Index)
 	if err != nil {
@@ -191,6 +192,9 @@ func ReadSnapshot(fetch Fetch, p SnapshotPointer) (first entry.Record, state []b
 		more, err := r.Next(&rec)
 		if err != nil {
 			return first, nil, fmt.Errorf("index %d: %w", p.Index, err)
+		}
+		if more && chunk == 1 && rec.SeekPoint() {
+			return rec, nil, nil
 		}
 		if !more || rec.Type != entry.Snapshot || rec.Snapshot.Chunk != chunk {
 			return first, nil, fmt.Errorf("index %d: %w: chunk %d of the snapshot at ordinal %d is missing", p.Index,

@@ -10,7 +10,9 @@ const (
 	Initial uint32 = 1
 	// GrainRepair adds versions to the meta group and the state-replacement record to the journal.
 	GrainRepair uint32 = 2
+	// StatelessKinds marks the records of stateless kinds, and indexes some of them in place of snapshots.
+	StatelessKinds uint32 = 3
 
 	// Latest is the highest version that this binary supports.
-	Latest = GrainRepair
+	Latest = StatelessKinds
 )

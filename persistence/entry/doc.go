@@ -91,6 +91,9 @@
 // repair in reason. A snapshot with the same seq follows it immediately and holds the new state. Replay never crosses
 // it. Reminders and dead letters are not affected.
 //
+// Extension 6 has no data and marks a numbered record of a stateless kind. If its seq is a multiple of 256, the record
+// is a seek point: it gets a snap key, and reads as a snapshot of the empty state.
+//
 // Extension 2 is the state digest of a turn: 8 bytes, the XXH64 of the encoded state after it. Only some turns have
 // one. Extension 4 marks a digest written by a handler that was known to contradict earlier digests. It names those
 // turns, of grains of the same kind, each as uv seq and key as bytes.

@@ -93,6 +93,7 @@ func (g *grain) numbered(s *shard, r *record) {
 	case replacement:
 		g.replace()
 	}
+	g.noteStateless(s, r)
 }
 
 // back is the distance from an entry to the grain's entry before it, 0 where there is none.
