@@ -39,6 +39,7 @@ func describeKind(d *grains.Definition, earlier []uint32) *granaryv1.Kind {
 	k := &granaryv1.Kind{
 		Name: d.Name, Version: d.Version, Description: d.Doc, State: string(d.StateDescriptor().FullName()),
 		IdWindow: durationpb.New(d.IDWindow), EarlierVersions: earlier, Streams: d.Streams(),
+		Stateless: d.Stateless(), IgnoreUnknownJson: d.IgnoreUnknownJSON,
 	}
 	for _, e := range d.Events() {
 		k.Events = append(k.Events, describeEvent(e))
@@ -73,7 +74,9 @@ func (g *Gateway) describe(_ context.Context, req *granaryv1.DescribeRequest) (*
 }
 
 func describeEvent(e *grains.EventType) *granaryv1.EventType {
-	return &granaryv1.EventType{Name: e.Name, Example: example(e.New()), Fields: fieldsOf(e.Descriptor())}
+	return &granaryv1.EventType{
+		Name: e.Name, Example: example(e.New()), Fields: fieldsOf(e.Descriptor()), ExternalTypes: e.ExternalTypes(),
+	}
 }
 
 func fieldsOf(d protoreflect.MessageDescriptor) (fields []*granaryv1.Field) {

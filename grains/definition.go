@@ -24,6 +24,8 @@ type Definition struct {
 	Doc           string
 	SnapshotEvery int
 	IDWindow      time.Duration
+	// IgnoreUnknownJSON as in [Kind].
+	IgnoreUnknownJSON bool
 
 	state   messageType
 	events  []*EventType
@@ -59,7 +61,7 @@ func (d *Definition) Earlier() []*Definition { return d.earlier }
 // Events are the event types of the kind in the order of their full names.
 func (d *Definition) Events() []*EventType { return d.events }
 
-// Event finds an event type by its full name or by its last part. A leading URL of the Any form
+// Event finds an event type by its full name, its last part or an external name. A leading URL of the Any form
 // ("type.googleapis.com/…") is not taken.
 func (d *Definition) Event(name string) (*EventType, bool) {
 	e, ok := d.byName[name]
@@ -119,9 +121,10 @@ func recursive(d protoreflect.MessageDescriptor, onPath map[protoreflect.FullNam
 // EventType is one event message of a kind, with its handler.
 type EventType struct {
 	messageType
-	kind    *Definition
-	aliases []string
-	handle  func(t *Turn, state, event proto.Message) error
+	kind     *Definition
+	aliases  []string
+	external []string
+	handle   func(t *Turn, state, event proto.Message) error
 }
 
 // messageType makes, reads and writes messages of one protobuf type by the fastest way the type offers.

@@ -75,6 +75,11 @@ type Kind[S proto.Message] struct {
 	// Requires lists the kinds that this one needs. A catalog adds each of them unless it has a kind of that name.
 	// Names that start with "granary." are reserved for Granary's own helper kinds.
 	Requires []*Definition
+	// ExternalTypes maps the type names of other systems to events of the kind, for example
+	// {"com.example.card.charged": &cardv1.Charged{}}. The journal has the message's own name, so these may change.
+	ExternalTypes map[string]proto.Message
+	// IgnoreUnknownJSON discards the JSON fields that an event's message lacks, instead of refusing the event.
+	IgnoreUnknownJSON bool
 }
 
 // Logic is the logic of a kind as it was in an earlier version. One that lists no queries uses the newest ones.
@@ -127,7 +132,8 @@ func (k Kind[S]) Define() (*Definition, error) {
 	d := &Definition{
 		Name: k.Name, Version: k.Version, Doc: k.Doc,
 		SnapshotEvery: k.SnapshotEvery, IDWindow: k.IDWindow, requires: k.Requires,
-		state: newMessageType(s.ProtoReflect().Type()),
+		IgnoreUnknownJSON: k.IgnoreUnknownJSON,
+		state:             newMessageType(s.ProtoReflect().Type()),
 	}
 	d.recursive = recursive(d.StateDescriptor(), map[protoreflect.FullName]bool{})
 	if d.SnapshotEvery == 0 {
@@ -168,6 +174,9 @@ func (k Kind[S]) Define() (*Definition, error) {
 	}
 	sort.Slice(d.earlier, func(i, j int) bool { return d.earlier[i].Version < d.earlier[j].Version })
 	if err := d.defineAliases(k.Aliases); err != nil {
+		return nil, err
+	}
+	if err := d.defineExternalTypes(k.ExternalTypes); err != nil {
 		return nil, err
 	}
 	return d, nil

@@ -242,7 +242,7 @@ func notActive(kind *grains.Definition, message string) *answer.Refusal {
 func unknownType(kind *grains.Definition, name string) *answer.Refusal {
 	var known []string
 	for _, e := range kind.Events() {
-		known = append(known, e.Name)
+		known = append(append(known, e.Name), e.ExternalTypes()...)
 	}
 	list := strings.Join(known, ", ")
 	return answer.Invalid(answer.UnknownEventType, "type", "kind %q has no event type %q; available types: %s",
@@ -333,7 +333,7 @@ func (in *Intake) payload(e *granaryv1.Event, out *actors.Event) *answer.Refusal
 		out.Message, bad = fromProtobuf(p.Protobuf, out.Type, out.Type.Name, in.checks[out.Type])
 		out.Payload = p.Protobuf
 	case *granaryv1.Event_Json:
-		out.Message, out.Payload, bad = fromJSON(p.Json, out.Type, in.checks[out.Type])
+		out.Message, out.Payload, bad = fromJSON(p.Json, out.Type, in.checks[out.Type], out.Kind.IgnoreUnknownJSON)
 	default:
 		return answer.Invalid(answer.PayloadMissing, "payload",
 			"is required; set protobuf or json (to an empty value if the event has no fields)")

@@ -1,6 +1,7 @@
 package intake
 
 import (
+	"fmt"
 	"maps"
 	"math"
 	"slices"
@@ -17,7 +18,9 @@ import (
 const maxExact = 1<<53 - 1
 
 // fromJSON decodes a payload from JSON: it is journaled as if it had come as protobuf, in deterministic wire form.
-func fromJSON(s *structpb.Struct, t decoder, k *check) (msg proto.Message, payload []byte, bad *fault) {
+func fromJSON(
+	s *structpb.Struct, t decoder, k *check, ignoreUnknown bool,
+) (msg proto.Message, payload []byte, bad *fault) {
 	if bad := structure(s, t.Descriptor(), 1); bad != nil {
 		return nil, nil, bad
 	}
@@ -26,7 +29,8 @@ func fromJSON(s *structpb.Struct, t decoder, k *check) (msg proto.Message, paylo
 		return nil, nil, &fault{what: clean(err)}
 	}
 	msg = t.New()
-	if err := (protojson.UnmarshalOptions{RecursionLimit: 2 * MaxNesting}).Unmarshal(text, msg); err != nil {
+	options := protojson.UnmarshalOptions{RecursionLimit: 2 * MaxNesting, DiscardUnknown: ignoreUnknown}
+	if err := options.Unmarshal(text, msg); err != nil {
 		return nil, nil, &fault{what: clean(err)}
 	}
 	if payload, err = t.Append(nil, msg); err != nil {
@@ -74,6 +78,8 @@ func value(v *structpb.Value, f protoreflect.FieldDescriptor, depth int) *fault 
 		if f != nil && integer(f.Kind()) && math.Abs(v.NumberValue) > maxExact {
 			return &fault{what: "integers of 2^53 or more lose precision as JSON numbers; write them as strings"}
 		}
+	case *structpb.Value_StringValue:
+		return enumName(v.StringValue, f)
 	case *structpb.Value_StructValue:
 		switch {
 		case f != nil && f.IsMap():
@@ -93,6 +99,15 @@ func value(v *structpb.Value, f protoreflect.FieldDescriptor, depth int) *fault 
 		}
 	}
 	return nil
+}
+
+// enumName refuses an unknown enum value, which protojson would discard along with unknown fields.
+func enumName(name string, f protoreflect.FieldDescriptor) *fault {
+	if f == nil || f.Enum() == nil || f.Enum().FullName() == "google.protobuf.NullValue" ||
+		f.Enum().Values().ByName(protoreflect.Name(name)) != nil {
+		return nil
+	}
+	return &fault{what: fmt.Sprintf("%q is not a value of enum %s", answer.Text(name, 64), f.Enum().FullName())}
 }
 
 func mapping(s *structpb.Struct, f protoreflect.FieldDescriptor, depth int) *fault {

@@ -27,7 +27,7 @@ func (in *Intake) Question(kind *grains.Definition, req *granaryv1.QueryRequest)
 	case *granaryv1.QueryRequest_Protobuf:
 		msg, bad = fromProtobuf(p.Protobuf, q, q.Name, in.questions[q])
 	case *granaryv1.QueryRequest_Json:
-		msg, _, bad = fromJSON(p.Json, q, in.questions[q])
+		msg, _, bad = fromJSON(p.Json, q, in.questions[q], false)
 	default:
 		msg = q.New()
 	}

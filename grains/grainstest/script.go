@@ -82,7 +82,8 @@ func (sc *script) event(d *datadriven.TestData) (string, error) {
 		return "", fmt.Errorf("kind %q has no event %q", sc.grain.kind.Name, d.CmdArgs[0].Key)
 	}
 	e := Event{Message: typ.New()}
-	if err := protojson.Unmarshal([]byte(d.Input), e.Message); err != nil {
+	options := protojson.UnmarshalOptions{DiscardUnknown: sc.grain.kind.IgnoreUnknownJSON}
+	if err := options.Unmarshal([]byte(d.Input), e.Message); err != nil {
 		return "", err
 	}
 	var at, now string

@@ -35,6 +35,9 @@ type kindJSON struct {
 	Events      []eventTypeJSON `json:"events"`
 	Queries     []queryTypeJSON `json:"queries,omitempty"`
 	Streams     []string        `json:"streams,omitempty"`
+
+	Stateless         bool `json:"stateless,omitempty"`
+	IgnoreUnknownJSON bool `json:"ignoreUnknownJson,omitempty"`
 }
 
 type queryTypeJSON struct {
@@ -46,6 +49,8 @@ type eventTypeJSON struct {
 	Name    string          `json:"name"`
 	Fields  []fieldJSON     `json:"fields"`
 	Example json.RawMessage `json:"example,omitempty"`
+
+	ExternalTypes []string `json:"externalTypes,omitempty"`
 }
 
 type fieldJSON struct {
@@ -57,9 +62,12 @@ func kindOf(k *granaryv1.Kind) kindJSON {
 	out := kindJSON{
 		Name: k.GetName(), Version: k.GetVersion(), Earlier: k.GetEarlierVersions(), Description: k.GetDescription(), State: k.GetState(),
 		IDWindow: k.GetIdWindow().AsDuration().String(), Events: []eventTypeJSON{},
+		Stateless: k.GetStateless(), IgnoreUnknownJSON: k.GetIgnoreUnknownJson(),
 	}
 	for _, e := range k.GetEvents() {
-		out.Events = append(out.Events, typeOf(e.GetName(), e.GetFields(), e.GetExample()))
+		event := typeOf(e.GetName(), e.GetFields(), e.GetExample())
+		event.ExternalTypes = e.GetExternalTypes()
+		out.Events = append(out.Events, event)
 	}
 	for _, q := range k.GetQueries() {
 		out.Queries = append(out.Queries, queryTypeJSON{typeOf(q.GetName(), q.GetFields(), q.GetExample()), q.GetReply()})
@@ -192,7 +200,14 @@ func (a *app) describeKind(k kindJSON, t *target) error {
 			strings.ReplaceAll(strings.Trim(fmt.Sprint(k.Earlier), "[]"), " ", ", "))
 	}
 	fmt.Fprintf(a.Out, "%s version %d%s: %s\n", bold(plain(k.Name)), k.Version, earlier, plain(k.Description))
-	fmt.Fprintf(a.Out, "state %s, deduplication window %s\n", plain(k.State), k.IDWindow)
+	state := "state " + plain(k.State)
+	if k.Stateless {
+		state = "stateless"
+	}
+	fmt.Fprintf(a.Out, "%s, deduplication window %s\n", state, k.IDWindow)
+	if k.IgnoreUnknownJSON {
+		fmt.Fprintln(a.Out, "ignores unknown JSON fields in events")
+	}
 	if len(k.Streams) > 0 {
 		fmt.Fprintf(a.Out, "publishes to %s\n", plain(strings.Join(k.Streams, ", ")))
 	}
@@ -207,6 +222,9 @@ func (a *app) describeKind(k kindJSON, t *target) error {
 	}
 	for _, e := range k.Events {
 		fmt.Fprintf(a.Out, "\n%s\n", bold(plain(e.Name)))
+		if len(e.ExternalTypes) > 0 {
+			fmt.Fprintf(a.Out, "  also accepted as %s\n", plain(strings.Join(e.ExternalTypes, ", ")))
+		}
 		fields(e.Fields)
 		if e.Example != nil {
 			fmt.Fprintf(a.Out, "  %s\n", exampleLine(k.Name+"/1", e, string(t.address[0])))

@@ -227,9 +227,13 @@ type Kind struct {
 	// Query types, ordered by name.
 	Queries []*QueryType `protobuf:"bytes,8,rep,name=queries,proto3" json:"queries,omitempty"`
 	// Streams that the kind publishes to, ordered by name.
-	Streams       []string `protobuf:"bytes,9,rep,name=streams,proto3" json:"streams,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Streams []string `protobuf:"bytes,9,rep,name=streams,proto3" json:"streams,omitempty"`
+	// True if the kind keeps no state.
+	Stateless bool `protobuf:"varint,10,opt,name=stateless,proto3" json:"stateless,omitempty"`
+	// True if unknown fields in the JSON of an event are discarded instead of refused.
+	IgnoreUnknownJson bool `protobuf:"varint,11,opt,name=ignore_unknown_json,json=ignoreUnknownJson,proto3" json:"ignore_unknown_json,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *Kind) Reset() {
@@ -325,6 +329,20 @@ func (x *Kind) GetStreams() []string {
 	return nil
 }
 
+func (x *Kind) GetStateless() bool {
+	if x != nil {
+		return x.Stateless
+	}
+	return false
+}
+
+func (x *Kind) GetIgnoreUnknownJson() bool {
+	if x != nil {
+		return x.IgnoreUnknownJson
+	}
+	return false
+}
+
 // QueryType is one type of query that a kind handles.
 type QueryType struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -406,7 +424,9 @@ type EventType struct {
 	// Fields of the message.
 	Fields []*Field `protobuf:"bytes,2,rep,name=fields,proto3" json:"fields,omitempty"`
 	// Example of the message in JSON, with every field set.
-	Example       string `protobuf:"bytes,3,opt,name=example,proto3" json:"example,omitempty"`
+	Example string `protobuf:"bytes,3,opt,name=example,proto3" json:"example,omitempty"`
+	// Other type names under which the event can be published, in order.
+	ExternalTypes []string `protobuf:"bytes,4,rep,name=external_types,json=externalTypes,proto3" json:"external_types,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -460,6 +480,13 @@ func (x *EventType) GetExample() string {
 		return x.Example
 	}
 	return ""
+}
+
+func (x *EventType) GetExternalTypes() []string {
+	if x != nil {
+		return x.ExternalTypes
+	}
+	return nil
 }
 
 // Field is one field of an event or query.
@@ -530,7 +557,7 @@ const file_granary_v1_kind_proto_rawDesc = "" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\"h\n" +
 	"\x10DescribeResponse\x12$\n" +
 	"\x04kind\x18\x01 \x01(\v2\x10.granary.v1.KindR\x04kind\x12.\n" +
-	"\x13file_descriptor_set\x18\x02 \x01(\fR\x11fileDescriptorSet\"\xc9\x02\n" +
+	"\x13file_descriptor_set\x18\x02 \x01(\fR\x11fileDescriptorSet\"\x97\x03\n" +
 	"\x04Kind\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\rR\aversion\x12 \n" +
@@ -540,16 +567,20 @@ const file_granary_v1_kind_proto_rawDesc = "" +
 	"\tid_window\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\bidWindow\x12)\n" +
 	"\x10earlier_versions\x18\a \x03(\rR\x0fearlierVersions\x12/\n" +
 	"\aqueries\x18\b \x03(\v2\x15.granary.v1.QueryTypeR\aqueries\x12\x18\n" +
-	"\astreams\x18\t \x03(\tR\astreams\"z\n" +
+	"\astreams\x18\t \x03(\tR\astreams\x12\x1c\n" +
+	"\tstateless\x18\n" +
+	" \x01(\bR\tstateless\x12.\n" +
+	"\x13ignore_unknown_json\x18\v \x01(\bR\x11ignoreUnknownJson\"z\n" +
 	"\tQueryType\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12)\n" +
 	"\x06fields\x18\x02 \x03(\v2\x11.granary.v1.FieldR\x06fields\x12\x18\n" +
 	"\aexample\x18\x03 \x01(\tR\aexample\x12\x14\n" +
-	"\x05reply\x18\x04 \x01(\tR\x05reply\"d\n" +
+	"\x05reply\x18\x04 \x01(\tR\x05reply\"\x8b\x01\n" +
 	"\tEventType\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12)\n" +
 	"\x06fields\x18\x02 \x03(\v2\x11.granary.v1.FieldR\x06fields\x12\x18\n" +
-	"\aexample\x18\x03 \x01(\tR\aexample\"/\n" +
+	"\aexample\x18\x03 \x01(\tR\aexample\x12%\n" +
+	"\x0eexternal_types\x18\x04 \x03(\tR\rexternalTypes\"/\n" +
 	"\x05Field\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type2\xa5\x01\n" +
