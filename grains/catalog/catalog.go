@@ -8,23 +8,44 @@
 package catalog
 
 import (
+	"slices"
+
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/account"
+	"github.com/granary-dev/granary/grains/demand"
+	"github.com/granary-dev/granary/grains/feed"
+	"github.com/granary-dev/granary/grains/heartbeat"
+	"github.com/granary-dev/granary/grains/inbox"
+	"github.com/granary-dev/granary/grains/instrument"
+	"github.com/granary-dev/granary/grains/job"
+	"github.com/granary-dev/granary/grains/lane"
 	"github.com/granary-dev/granary/grains/merchant"
+	"github.com/granary-dev/granary/grains/monitor"
+	"github.com/granary-dev/granary/grains/portfolio"
 	"github.com/granary-dev/granary/grains/probe"
 	"github.com/granary-dev/granary/grains/product"
+	"github.com/granary-dev/granary/grains/shipment"
 	"github.com/granary-dev/granary/grains/user"
 )
 
 // Definitions are the built-in kinds, to be combined with kinds of one's own.
 func Definitions() []*grains.Definition {
-	return []*grains.Definition{
+	core := []*grains.Definition{
 		account.Kind.MustDefine(),
 		merchant.Kind.MustDefine(),
 		probe.Kind.MustDefine(),
 		product.Kind.MustDefine(),
 		user.Kind.MustDefine(),
 	}
+	return slices.Concat(core,
+		grains.Optional(demand.Kind.MustDefine()),
+		grains.Optional(feed.Kind.MustDefine()),
+		grains.Optional(heartbeat.Kind.MustDefine()),
+		grains.Optional(inbox.Kind.MustDefine(), job.Kind.MustDefine()),
+		grains.Optional(instrument.Kind.MustDefine(), portfolio.Kind.MustDefine()),
+		grains.Optional(lane.Kind.MustDefine(), shipment.Kind.MustDefine()),
+		grains.Optional(monitor.Kind.MustDefine()),
+	)
 }
 
 // Builtin is the catalog of the built-in kinds.
