@@ -34,10 +34,20 @@ func (g *Gateway) source(ctx context.Context, req *granaryv1.QueryRequest, own *
 			if err := finished(ctx, r, done); err != nil {
 				return nil, 0, whileReading(ref, err)
 			}
-			state, err := kind.DecodeState(r.Get.State)
+			state, err := decodeOwned(kind, r.Get.State)
 			return state, len(r.Get.State), err
 		}
 	}
+}
+
+// decodeOwned decodes a state that its shard has validated, and whose bytes nobody else uses. Sharing them saves an
+// allocation for each string, which is most of the cost of decoding.
+func decodeOwned(kind *grains.Definition, data []byte) (proto.Message, error) {
+	state := kind.NewState()
+	if fast, ok := state.(interface{ UnmarshalVTUnsafe([]byte) error }); ok {
+		return state, fast.UnmarshalVTUnsafe(data)
+	}
+	return kind.DecodeState(data)
 }
 
 func failedRead(err error) grains.PendingRead {

@@ -16,8 +16,6 @@ const (
 	interestDecay = 0.8
 	// trendingScore is what the product with the highest trend gains.
 	trendingScore = 0.4
-	// usualCandidates sizes a ranking so that it seldom grows.
-	usualCandidates = 512
 	// excluded is the index of a product that must not be recommended.
 	excluded = -1
 )
@@ -37,10 +35,10 @@ type candidate struct {
 	best    float64 // what it added
 }
 
-func newRanking(user *userv1.User, exclude []string) *ranking {
+func newRanking(user *userv1.User, exclude []string, capacity int) *ranking {
 	r := &ranking{
 		user: user, recency: 1,
-		candidates: make([]candidate, 0, usualCandidates), index: make(map[string]int, usualCandidates),
+		candidates: make([]candidate, 0, capacity), index: make(map[string]int, capacity),
 	}
 	for _, product := range slices.Concat(exclude, user.Hidden) {
 		r.index[product] = excluded
@@ -93,15 +91,25 @@ func (r *ranking) add(product string, score float64, interest string) {
 	}
 }
 
-// sorted ends the ranking and returns the candidates, best first.
-func (r *ranking) sorted() []candidate {
-	slices.SortFunc(r.candidates, func(a, b candidate) int {
-		if a.score != b.score {
-			return cmp.Compare(b.score, a.score)
+// sortBest moves the n best candidates to the front, in order. A query seldom needs more than a few of hundreds.
+func sortBest(all []candidate, n int) {
+	best := all[:n]
+	slices.SortFunc(best, compareCandidates)
+	for i := n; i < len(all); i++ {
+		if c := all[i]; compareCandidates(c, best[n-1]) < 0 {
+			at, _ := slices.BinarySearchFunc(best, c, compareCandidates)
+			all[i] = best[n-1]
+			copy(best[at+1:], best[at:])
+			best[at] = c
 		}
-		return cmp.Compare(a.product, b.product)
-	})
-	return r.candidates
+	}
+}
+
+func compareCandidates(a, b candidate) int {
+	if a.score != b.score {
+		return cmp.Compare(b.score, a.score)
+	}
+	return cmp.Compare(a.product, b.product)
 }
 
 func (c candidate) recommendation() *userv1.Recommendation {

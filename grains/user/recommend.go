@@ -24,7 +24,12 @@ func recommendations(v *grains.View, s *userv1.User, q *userv1.Recommend) (*user
 		return nil, err
 	}
 	limit := int(cmp.Or(q.Limit, defaultLimit))
-	r := newRanking(s, q.Exclude)
+	trending, err := recommend.ReadTrending(v, q.Category)
+	if err != nil {
+		return nil, err
+	}
+	// Interests usually add about as many candidates as the trending lists do.
+	r := newRanking(s, q.Exclude, 2*len(trending)*len(trending[0].Products))
 	newestFirst := slices.Clone(s.Interests)
 	slices.Reverse(newestFirst)
 	for interests := range slices.Chunk(newestFirst, recentInterests) {
@@ -39,12 +44,8 @@ func recommendations(v *grains.View, s *userv1.User, q *userv1.Recommend) (*user
 			break
 		}
 	}
-	trending, err := recommend.ReadTrending(v, q.Category)
-	if err != nil {
-		return nil, err
-	}
 	r.addTrending(trending)
-	return firstEligible(v, r.sorted(), q.Category, limit)
+	return firstEligible(v, r.candidates, q.Category, limit)
 }
 
 // firstEligible checks candidates against their own grains, so that hiding a product takes effect at once. The first
@@ -53,6 +54,7 @@ func firstEligible(v *grains.View, rest []candidate, category string, limit int)
 	out := &userv1.Recommendations{}
 	for batch := 3; len(rest) > 0 && len(out.Products) < limit; batch *= 4 {
 		keys := make([]string, min(max(batch, limit-len(out.Products)), len(rest)))
+		sortBest(rest, len(keys))
 		for i := range keys {
 			keys[i] = rest[i].product
 		}
