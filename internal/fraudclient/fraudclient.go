@@ -1,0 +1,2 @@
+// Package fraudclient reads and writes fraud policy files, and finds past fraud decisions through the public API.
+package fraudclient
