@@ -177,8 +177,9 @@ added.`,
 	root.SetHelpFunc(a.help)
 	root.SetHelpCommand(a.helpCommand())
 	addSection(root, "RUN NODES", a.devCommand(), a.startCommand(), a.demoCommand(), a.keyCommand())
-	addSection(root, "WORK WITH GRAINS", a.publishCommand(), a.askCommand(), a.grainCommand(), a.kindCommand(),
-		a.tailCommand(), a.reminderCommand(), a.deadLetterCommand())
+	addSection(root, "WORK WITH GRAINS", a.publishCommand(), a.importCommand(), a.askCommand(), a.grainCommand(),
+		a.kindCommand(), a.tailCommand(), a.reminderCommand(), a.deadLetterCommand())
+	addSection(root, "FRAUD AND RECOMMENDATIONS", a.fraudCommand(), a.evalCommand())
 	addSection(root, "OPERATE A CLUSTER", a.statusCommand(), a.topCommand(), a.nodeCommand(), a.shardCommand(),
 		a.planCommand(), a.verifyCommand(), a.salvageCommand())
 	root.AddCommand(a.loadCommand(), a.protoCommand(), a.versionCommand())

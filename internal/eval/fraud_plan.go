@@ -1,0 +1,126 @@
+package eval
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/granary-dev/granary/internal/dataset"
+)
+
+const day = 24 * time.Hour
+
+// FraudProtocol says how transactions are replayed and which are tested.
+type FraudProtocol struct {
+	// Period starts by default at the last fifth of the rows before its end.
+	Period
+	LabelDelay time.Duration `json:"-"`
+	// FraudsOnly withholds the labels of genuine transactions.
+	FraudsOnly bool `json:"fraudsOnly"`
+	// ExcludeKnownFrom, if set, leaves an account untested from the first UTC day after a label revealed a fraud that
+	// took place at or after this time.
+	ExcludeKnownFrom time.Time `json:"excludeKnownFrom,omitzero"`
+}
+
+// FraudPlan is a fraud evaluation that is ready to run once.
+type FraudPlan struct {
+	data   Data[dataset.Transaction]
+	result FraudResult
+	cases  []fraudCase
+}
+
+// fraudCase is a tested transaction with each method's verdict.
+type fraudCase struct {
+	dataset.Transaction
+	row                              int
+	probability                      float64
+	model                            uint64
+	rule, decided, declined, alerted bool
+}
+
+// labelQueue holds the charges whose labels are not yet known, oldest first.
+type labelQueue []dataset.Transaction
+
+// until removes and returns the charges up to a time.
+func (q *labelQueue) until(t time.Time) []dataset.Transaction {
+	n := 0
+	for n < len(*q) && !(*q)[n].Time.After(t) {
+		n++
+	}
+	due := (*q)[:n]
+	*q = (*q)[n:]
+	return due
+}
+
+// PlanFraud selects the tested transactions. It fails unless they include both frauds and genuine charges.
+func PlanFraud(ctx context.Context, data Data[dataset.Transaction], protocol FraudProtocol) (_ *FraudPlan, err error) {
+	if protocol.From.IsZero() {
+		if protocol.From, err = lastFifth(ctx, data, protocol.Period); err != nil {
+			return nil, err
+		}
+	}
+	p := &FraudPlan{data: data, result: FraudResult{Replay: Replay{Data: data.Name}, FraudProtocol: protocol,
+		LabelDelaySeconds: protocol.LabelDelay.Seconds()}}
+	if err := p.selectCases(ctx); err != nil {
+		return nil, err
+	}
+	return p, p.countCases()
+}
+
+func lastFifth(ctx context.Context, data Data[dataset.Transaction], period Period) (time.Time, error) {
+	var times []int64
+	for t, err := range data.Rows {
+		if err := cmp.Or(err, ctx.Err()); err != nil {
+			return time.Time{}, err
+		}
+		if period.over(t.Time) {
+			break
+		}
+		times = append(times, t.Time.UnixMicro())
+	}
+	if len(times) == 0 {
+		return period.Until, nil
+	}
+	return time.UnixMicro(times[len(times)*4/5]).UTC(), nil
+}
+
+func (p *FraudPlan) selectCases(ctx context.Context) error {
+	r, rule := &p.result, newFraudRule(p.result.LabelDelay)
+	revealed := map[string]time.Time{}
+	for t, err := range p.data.Rows {
+		if err := cmp.Or(err, ctx.Err()); err != nil || r.over(t.Time) {
+			return err
+		}
+		if r.Replayed++; t.Cents < 0 {
+			continue
+		}
+		flagged := rule.next(t)
+		since, known := revealed[t.Account]
+		switch {
+		case t.Time.Before(r.From):
+		case known && since.Before(t.Time.Truncate(day)):
+			r.Excluded++
+		default:
+			p.cases = append(p.cases, fraudCase{Transaction: t, row: r.Replayed - 1, rule: flagged})
+		}
+		if t.Fraud && !known && !r.ExcludeKnownFrom.IsZero() && !t.Time.Before(r.ExcludeKnownFrom) {
+			revealed[t.Account] = t.Time.Add(r.LabelDelay)
+		}
+	}
+	return nil
+}
+
+func (p *FraudPlan) countCases() error {
+	r := &p.result
+	r.Tested, r.Frauds, r.Unlabelled = len(p.cases), 0, 0
+	for _, c := range p.cases {
+		r.Frauds += indicator(c.Fraud)
+		r.Unlabelled += indicator(!c.Labelled)
+	}
+	if r.Frauds == 0 || r.Frauds == r.Tested {
+		return fmt.Errorf("the test period (%s) has %d fraudulent and %d genuine charges, but needs both",
+			r.describe(), r.Frauds, r.Tested-r.Frauds)
+	}
+	return nil
+}
