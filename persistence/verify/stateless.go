@@ -15,6 +15,9 @@ func (g *grain) noteStateless(s *shard, r *record) {
 	if marked || g.kind != nil && g.kind.Stateless() { // earlier cluster versions do not mark records
 		g.ranBy = 0
 	}
+	if marked && g.kind != nil {
+		g.state = g.kind.NewState() // known even if the turn could not be replayed
+	}
 	if marked && r.seq%seekEvery == 0 {
 		g.snapshots = append(g.snapshots, snapshotAt{seq: r.seq, index: s.index, ordinal: r.ordinal, time: r.time})
 	}
