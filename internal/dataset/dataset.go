@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"io"
 	"iter"
 	"slices"
 	"time"
@@ -110,6 +111,22 @@ func (s *Set[T]) All() iter.Seq2[T, error] {
 
 // Close releases the temporary file.
 func (s *Set[T]) Close() { s.sorted.Close() }
+
+// Reader is ReadTransactions, ReadRatings or Schema.Read.
+type Reader[T any] func(context.Context, io.ReaderAt, Options) (*Set[T], error)
+
+// FromStream reads a stream with default options. The name is for error messages.
+func FromStream[T any](name string, in io.Reader, read Reader[T]) (set *Set[T], err error) {
+	file, err := tabular.Spool(in)
+	if err == nil {
+		defer file.Close()
+		set, err = read(context.Background(), file, Options{})
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	return set, nil
+}
 
 // read sorts the rows twice: by id to find repeats, then by time.
 func read[T any](ctx context.Context, t *tabular.Table, o Options, f format[T]) (*Set[T], error) {

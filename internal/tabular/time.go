@@ -26,6 +26,9 @@ var (
 	unitByDigits = map[int]string{9: "s", 10: "s", 12: "ms", 13: "ms", 15: "us", 16: "us", 18: "ns", 19: "ns"}
 )
 
+// The spreadsheet dates of 1970 and 2100.
+const firstSerial, lastSerial = 25569, 73051
+
 const notATime = "is not a date or time; use a form such as 2024-03-04 09:15:00"
 
 // Time parses a date with an optional time and zone, or a Unix time. The result is in UTC, to the microsecond.
@@ -99,6 +102,10 @@ func (r *Row) inZone(c *Column, wall time.Time, zone string) time.Time {
 func (r *Row) numericTime(c *Column, text string) time.Time {
 	whole, _, _ := strings.Cut(text, ".")
 	unit := cmp.Or(r.table.options.TimeUnit, unitByDigits[len(whole)])
+	if n := atoi(whole); unit == "" && n < 1e8 && (n < firstSerial || n > lastSerial) &&
+		Normalize(c.Name) == "timestamp" {
+		unit = "s"
+	}
 	if unit == "" {
 		r.Fail(c, "could be a Unix time or a spreadsheet date; pass --time-unit s, ms, us, ns or excel")
 		return time.Time{}

@@ -2,6 +2,7 @@ package driver
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"strconv"
@@ -49,7 +50,7 @@ func Ask(ctx context.Context, o AskOptions) (*AskReport, error) {
 	latency := newTally().all
 	var mu sync.Mutex
 	var asking sync.WaitGroup
-	start := time.Now()
+	start, run := time.Now(), rand.Text()[:6] // an account recognizes the ids of an earlier run
 	for i := 0; ; i++ {
 		due := start.Add(time.Duration(float64(i) / o.Rate * float64(time.Second)))
 		select {
@@ -63,7 +64,10 @@ func Ask(ctx context.Context, o AskOptions) (*AskReport, error) {
 		asking.Go(func() {
 			var d accountv1.Decision
 			_, err := client.Ask(context.WithoutCancel(ctx), o.Conns[i%len(o.Conns)], "account/"+strconv.Itoa(o.First+i%o.Accounts),
-				&accountv1.Authorize{TransactionId: fmt.Sprintf("ask-%d", i), Merchant: strconv.Itoa(i % o.Terminals), AmountCents: 1 + int64(i%20_000)}, &d)
+				&accountv1.Authorize{
+					TransactionId: fmt.Sprintf("ask-%d-%s", i, run), Merchant: strconv.Itoa(i % o.Terminals),
+					AmountCents: 1 + int64(i%20_000),
+				}, &d)
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {

@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/granary-dev/granary/loadtest/internal/keys"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -20,15 +20,15 @@ const settlePause = 200 * time.Millisecond
 
 // checkPartners reads the grains that owners passed something on to, a few at a time.
 func (c *check) checkPartners(ctx context.Context) error {
-	keys := slices.DeleteFunc(slices.Sorted(maps.Keys(c.partners)), func(key string) bool {
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(c.partners)), func(key string) bool {
 		return !sampled(xxhash.Sum64String(key), c.o.Sample)
 	})
-	c.w.numbers(&c.report, len(c.owners), len(keys))
-	c.total += len(keys)
+	c.w.numbers(&c.report, len(c.owners), len(names))
+	c.total += len(names)
 	deadline := time.Now().Add(c.o.Settle)
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(c.o.Parallel)
-	for _, key := range keys {
+	for _, key := range names {
 		group.Go(func() error {
 			if err := c.checkPartner(ctx, key, deadline); err != nil {
 				return fmt.Errorf("%s/%s: %w", c.w.words().partner, key, err)
@@ -131,10 +131,6 @@ func (c *check) looksAt(grain string) bool {
 	if !ok {
 		return false
 	}
-	number, err := strconv.ParseUint(key, 10, 32)
-	if err != nil || strconv.FormatUint(number, 10) != key {
-		return false
-	}
-	_, ok = c.owners[uint32(number)]
+	_, ok = c.owners[keys.Number(key)]
 	return ok
 }

@@ -2,7 +2,7 @@
 // is learnt from them foretells one that was held out.
 //
 // They come from a file of the MovieLens form ([Open]) or from a generator of look-alikes that follows the published
-// figures of its small data set ([Generate]). The package may import proto and rows and nothing else of Granary: it reads
+// figures of its small data set ([Generate]). The package imports nothing of the server: it reads
 // what users are foretold ([Foretold]), and does not publish or measure time.
 //
 // Invariant: what is held out is in no event of its user.
@@ -15,6 +15,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/granary-dev/granary/loadtest/internal/keys"
 	userv1 "github.com/granary-dev/granary/proto/granary/user/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -83,7 +84,7 @@ func ParseEventID(id string) (rating uint64, ok bool) {
 }
 
 // Key is the key of a user's or a product's grain.
-func Key(number uint32) string { return strconv.FormatUint(uint64(number), 10) }
+func Key(number uint32) string { return keys.Text(number) }
 
 // Events are the ratings as events of their users, in the same order. All carry the source.
 func Events(source string, all []Rating) []*granaryv1.Event {

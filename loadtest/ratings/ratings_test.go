@@ -46,18 +46,18 @@ func TestReadRefuses(t *testing.T) {
 	const good = "1,10,4.0,2000\n"
 	for name, test := range map[string]struct{ text, want string }{
 		"empty":         {"", "test.csv: the file is empty"},
-		"columns":       {"a,b,c,d\n", "the columns are a,b,c,d"},
+		"columns":       {"a,b,c,d\n", "found: a, b, c, d"},
 		"fewer columns": {header + "1,2\n", "line 2"},
-		"user":          {header + good + "x,10,4.0,2000\n", "line 3: userId"},
-		"product":       {header + "1,-1,4.0,2000\n", "movieId"},
+		"user":          {header + good + ",10,4.0,2000\n", "line 3, column userId"},
+		"product":       {header + "1,,4.0,2000\n", "movieId"},
 		"time":          {header + "1,10,4.0,-5\n", "timestamp"},
 		"far time":      {header + "1,10,4.0,9999999999999\n", "timestamp"},
 		"no number":     {header + "1,10,good,2000\n", "rating"},
-		"zero":          {header + "1,10,0,2000\n", "rating 0 must be"},
-		"six":           {header + "1,10,6,2000\n", "rating 6 must be"},
-		"quarter":       {header + "1,10,4.25,2000\n", "rating 4.25 must be"},
-		"not a number":  {header + "1,10,NaN,2000\n", "rating NaN must be"},
-		"infinite":      {header + "1,10,Inf,2000\n", "rating Inf must be"},
+		"zero":          {header + "1,10,0,2000\n", "is not a rating"},
+		"six":           {header + "1,10,6,2000\n", "is not a rating"},
+		"quarter":       {header + "1,10,4.25,2000\n", "is not a rating"},
+		"not a number":  {header + "1,10,NaN,2000\n", "is not a number"},
+		"infinite":      {header + "1,10,Inf,2000\n", "is not a number"},
 	} {
 		if _, err := Read("test.csv", strings.NewReader(test.text)); err == nil || !strings.Contains(err.Error(), test.want) {
 			t.Errorf("%s: got %v, want something with %q", name, err, test.want)

@@ -1,102 +1,86 @@
-// Package rows reads the CSV files that workloads come from: packed or not, with a first line that names the columns.
+// Package rows reads named columns from a file in any format that `granary import` reads.
 //
-// Here live the opening, the unpacking and errors that name file and line. Here never lives what a row means. The package
-// may import nothing of Granary.
-//
-// Invariant: a file with other columns than asked for yields no row.
+// Deprecated: Use the Open functions of the packages transactions and ratings.
 package rows
 
 import (
-	"bufio"
-	"compress/gzip"
-	"encoding/csv"
-	"errors"
+	"context"
 	"fmt"
 	"io"
+	"iter"
 	"os"
-	"slices"
 	"strconv"
-	"strings"
+
+	"github.com/granary-dev/granary/internal/tabular"
 )
 
 // File is an open file.
 type File struct {
 	name    string
 	columns []string
-	rows    *csv.Reader
-	closer  []io.Closer
+	spool   *os.File
+	table   *tabular.Table
+	next    func() (*tabular.Row, error, bool)
+	stop    func()
+	line    int
 }
 
-// Open opens a CSV file, unpacking it if its name ends in .gz.
+// Open opens a file that has the columns.
 func Open(path string, columns []string) (*File, error) {
-	raw, err := os.Open(path)
+	in, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
-	var in io.Reader = bufio.NewReaderSize(raw, 1<<16)
-	closer := []io.Closer{raw}
-	if strings.HasSuffix(path, ".gz") {
-		unzipped, err := gzip.NewReader(in)
-		if err != nil {
-			raw.Close()
-			return nil, fmt.Errorf("%s: %w", path, err)
-		}
-		in, closer = unzipped, []io.Closer{unzipped, raw}
-	}
-	f, err := Read(path, in, columns)
-	if err != nil {
-		raw.Close()
-		return nil, err
-	}
-	f.closer = closer
-	return f, nil
+	defer in.Close()
+	return Read(path, in, columns)
 }
 
-// Read reads CSV. The name is for error messages.
-func Read(name string, in io.Reader, columns []string) (*File, error) {
-	rows := csv.NewReader(in)
-	rows.ReuseRecord = true
-	rows.FieldsPerRecord = len(columns)
-	head, err := rows.Read()
-	if errors.Is(err, io.EOF) {
-		return nil, fmt.Errorf("%s: the file is empty; expected the header %s", name, strings.Join(columns, ","))
+// Read is like [Open]. The name is for error messages.
+func Read(name string, in io.Reader, columns []string) (f *File, err error) {
+	var fields []tabular.Field
+	for _, column := range columns {
+		fields = append(fields, tabular.Field{Name: column})
 	}
-	if err != nil {
+	f = &File{name: name, columns: columns}
+	if f.spool, err = tabular.Spool(in); err != nil {
+		return nil, err
+	}
+	if f.table, err = tabular.Open(context.Background(), f.spool, fields, tabular.Options{}); err != nil {
+		f.spool.Close()
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
-	if !slices.Equal(head, columns) {
-		return nil,
-			fmt.Errorf("%s: the columns are %s; expected %s", name, strings.Join(head, ","), strings.Join(columns, ","))
-	}
-	return &File{name: name, columns: columns, rows: rows}, nil
+	f.next, f.stop = iter.Pull2(f.table.Rows())
+	return f, nil
 }
 
 // Close closes the file. It does not close what was given to [Read].
 func (f *File) Close() error {
-	var errs []error
-	for _, c := range f.closer {
-		errs = append(errs, c.Close())
-	}
-	return errors.Join(errs...)
+	f.stop()
+	return f.spool.Close()
 }
 
-// Next returns the next row, valid until the one after it, or [io.EOF].
+// Next returns the next row, or [io.EOF].
 func (f *File) Next() (Row, error) {
-	fields, err := f.rows.Read()
-	if errors.Is(err, io.EOF) {
+	r, err, ok := f.next()
+	if !ok {
 		return Row{}, io.EOF
+	}
+	if err == nil && r.Err != nil {
+		err = r.Err
 	}
 	if err != nil {
 		return Row{}, fmt.Errorf("%s: %w", f.name, err)
 	}
-	return Row{Fields: fields, columns: f.columns}, nil
+	f.line = r.Line
+	row := Row{columns: f.columns}
+	for _, c := range f.table.Columns {
+		row.Fields = append(row.Fields, r.Text(c))
+	}
+	return row, nil
 }
 
 // Wrong says what is wrong with the latest row, and where it is.
-func (f *File) Wrong(err error) error {
-	line, _ := f.rows.FieldPos(0)
-	return fmt.Errorf("%s: line %d: %w", f.name, line, err)
-}
+func (f *File) Wrong(err error) error { return fmt.Errorf("%s: line %d: %w", f.name, f.line, err) }
 
 // Row is one line. It remembers the first number that was none.
 type Row struct {

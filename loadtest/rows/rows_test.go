@@ -44,7 +44,7 @@ func TestPackedAndPlain(t *testing.T) {
 		if err := f.Close(); err != nil {
 			t.Error(err)
 		}
-		if _, err := Open(path, []string{"b", "a"}); err == nil || !strings.Contains(err.Error(), "the columns are a,b; expected b,a") {
+		if _, err := Open(path, []string{"c", "a"}); err == nil || !strings.Contains(err.Error(), "no column for c") {
 			t.Errorf("%s: other columns: %v", name, err)
 		}
 	}

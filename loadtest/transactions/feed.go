@@ -72,7 +72,7 @@ func (l *labelled) Next() (Happening, error) {
 	}
 	t := *l.next
 	l.next = nil
-	if t.Fraud || l.labels.Genuine {
+	if t.Fraud || l.labels.Genuine && t.Cents >= 0 {
 		l.pending = append(l.pending, t)
 	}
 	return Happening{Transaction: t, At: t.Time}, nil

@@ -2,15 +2,17 @@
 //
 // They come from the file of the Fraud Detection Handbook ([Open]) or from a generator of look-alikes that follows its
 // published parameters ([Generate]). [Plain] turns either into events of accounts; [Labelled] adds, days later, what was
-// fraud. The package may import proto and rows and nothing else of Granary: it does not send, wait or measure.
+// fraud. The package imports nothing of the server: it does not send, wait or measure.
 //
 // Invariant: a transaction never carries its own label. What is fraud is told only by later events.
 package transactions
 
 import (
 	"strconv"
+	"strings"
 	"time"
 
+	"github.com/granary-dev/granary/loadtest/internal/keys"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -26,12 +28,14 @@ type Transaction struct {
 	Customer uint32
 	// Terminal that took the card; the number is the key of the merchant.
 	Terminal uint32
-	// Cents paid. 0 occurs: it is a check of the card.
+	// Cents paid. 0 occurs: it is a check of the card. A negative amount is a refund.
 	Cents int64
 	// Fraud is the truth about the transaction.
 	Fraud bool
 	// Scenario of the fraud, 1 to 3 as the handbook numbers them; 0 for genuine transactions.
 	Scenario uint8
+	// Currency code, or empty.
+	Currency string
 }
 
 // Source yields transactions in the order of their times. After the last one Next returns [io.EOF].
@@ -64,18 +68,20 @@ const (
 	ChargedType = "granary.account.v1.Charged"
 	// LabelledType is the type of an event that tells whether a transaction was fraud.
 	LabelledType = "granary.account.v1.Labelled"
+	// RefundedType is the type of a refund.
+	RefundedType = "granary.account.v1.Refunded"
 
 	labelSuffix = "/label"
 )
 
 // Account is the grain of the customer, "account/7".
 func (t Transaction) Account() string {
-	return AccountKind + "/" + strconv.FormatUint(uint64(t.Customer), 10)
+	return AccountKind + "/" + keys.Text(t.Customer)
 }
 
 // Merchant is the grain of the terminal, "merchant/7".
 func (t Transaction) Merchant() string {
-	return MerchantKind + "/" + strconv.FormatUint(uint64(t.Terminal), 10)
+	return MerchantKind + "/" + keys.Text(t.Terminal)
 }
 
 // EventID is the id of the event that tells the happening: the transaction's number, or that with "/label".
@@ -98,6 +104,16 @@ func ParseEventID(id string) (transaction uint64, label, ok bool) {
 	return transaction, label, canonical
 }
 
+// PayloadID is the transaction id that an account receives. Accounts ignore a repeated id, so the driver's default
+// source, "loadtest/RUN", adds the start of RUN to make the transactions of each run new.
+func PayloadID(source string, number uint64) string {
+	id := strconv.AppendUint(make([]byte, 0, 32), number, 10)
+	if run, ok := strings.CutPrefix(source, "loadtest/"); ok {
+		id = append(append(id, '-'), run[:min(len(run), 6)]...)
+	}
+	return string(id)
+}
+
 // envelope holds all that one event is made of, so that a batch of events is one allocation.
 type envelope struct {
 	event   granaryv1.Event
@@ -117,13 +133,19 @@ func Events(source string, happenings []Happening) []*granaryv1.Event {
 		e.time.Seconds, e.time.Nanos = h.At.Unix(), int32(h.At.Nanosecond())
 		e.event.Grain, e.event.Id, e.event.Source, e.event.Time = t.Account(), h.EventID(), source, &e.time
 		e.event.Payload = &e.payload
-		id, merchant := strconv.FormatUint(t.ID, 10), strconv.FormatUint(uint64(t.Terminal), 10)
-		if h.Label {
+		id, merchant := PayloadID(source, t.ID), keys.Text(t.Terminal)
+		switch {
+		case h.Label:
 			labelled.TransactionId, labelled.Merchant = id, merchant
 			labelled.ChargedAtMicros, labelled.Fraud = t.Time.UnixMicro(), t.Fraud
 			e.event.Type = LabelledType
 			e.payload.Protobuf = encode(&labelled)
-		} else {
+		case t.Cents < 0:
+			e.event.Type = RefundedType
+			e.payload.Protobuf = encode(
+				&accountv1.Refunded{RefundId: id, Merchant: merchant, AmountCents: -t.Cents, Currency: t.Currency})
+		default:
+			charged.Currency = t.Currency
 			charged.TransactionId, charged.Merchant, charged.AmountCents = id, merchant, t.Cents
 			e.event.Type = ChargedType
 			e.payload.Protobuf = encode(&charged)

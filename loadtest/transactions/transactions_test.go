@@ -98,17 +98,12 @@ func TestReadRefuses(t *testing.T) {
 	const good = "0,2018-04-01 00:00:31,596,3156,57.16,0,0\n"
 	for name, test := range map[string]struct{ text, want string }{
 		"empty":         {"", "test.csv: the file is empty"},
-		"columns":       {"a,b,c,d,e,f,g\n", "the columns are a,b,c,d,e,f,g"},
+		"columns":       {"a,b,c,d,e,f,g\n", "found: a, b, c, d, e, f, g"},
 		"fewer columns": {header + "1,2\n", "line 2"},
-		"number":        {header + good + "x,2018-04-01 00:00:31,596,3156,57.16,0,0\n", "line 3: TRANSACTION_ID"},
 		"time":          {header + "0,1st of April,596,3156,57.16,0,0\n", "line 2"},
-		"order": {
-			header + good + "1,2018-04-01 00:00:30,596,3156,57.16,0,0\n", "line 3: 2018-04-01 00:00:30 is earlier",
-		},
-		"negative":     {header + "0,2018-04-01 00:00:31,596,3156,-1,0,0\n", "between 0 and"},
-		"not a number": {header + "0,2018-04-01 00:00:31,596,3156,NaN,0,0\n", "between 0 and"},
-		"infinite":     {header + "0,2018-04-01 00:00:31,596,3156,Inf,0,0\n", "between 0 and"},
-		"fraud of two": {header + "0,2018-04-01 00:00:31,596,3156,1,2,0\n", "TX_FRAUD"},
+		"not a number":  {header + "0,2018-04-01 00:00:31,596,3156,NaN,0,0\n", "is not a number"},
+		"infinite":      {header + "0,2018-04-01 00:00:31,596,3156,Inf,0,0\n", "is not a number"},
+		"fraud of two":  {header + "0,2018-04-01 00:00:31,596,3156,1,2,0\n", "TX_FRAUD"},
 	} {
 		f, err := Read("test.csv", strings.NewReader(test.text))
 		for err == nil {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"strings"
 
@@ -24,8 +23,6 @@ type inputFile struct {
 	rejects tabular.Rejects
 }
 
-type setReader[T any] func(context.Context, io.ReaderAt, dataset.Options) (*dataset.Set[T], error)
-
 func (a *app) readTransactions(
 	ctx context.Context, path string, in *inputFlags,
 ) (*dataset.Set[dataset.Transaction], error) {
@@ -37,7 +34,7 @@ func (a *app) readRatings(ctx context.Context, path string, in *inputFlags) (*da
 }
 
 func readFile[T any](
-	ctx context.Context, a *app, path string, flags *inputFlags, read setReader[T],
+	ctx context.Context, a *app, path string, flags *inputFlags, read dataset.Reader[T],
 ) (*dataset.Set[T], error) {
 	in, err := a.openInput(path, flags)
 	if err != nil {
@@ -77,7 +74,7 @@ func (in *inputFile) close() {
 }
 
 // readSet reads and validates the whole file.
-func readSet[T any](ctx context.Context, in *inputFile, read setReader[T]) (*dataset.Set[T], error) {
+func readSet[T any](ctx context.Context, in *inputFile, read dataset.Reader[T]) (*dataset.Set[T], error) {
 	defer in.line.clear()
 	o := in.flags.Options
 	o.Reject = in.rejects.Add

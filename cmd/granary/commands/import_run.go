@@ -50,7 +50,8 @@ func (r *importRun) command(cmd *cobra.Command) *cobra.Command {
 }
 
 func runImport[T any](
-	ctx context.Context, r *importRun, path string, read setReader[T], events func(*dataset.Set[T]) importer.Input,
+	ctx context.Context, r *importRun, path string, read dataset.Reader[T],
+	events func(*dataset.Set[T]) importer.Input,
 ) error {
 	in, err := r.app.openInput(path, &r.input)
 	if err != nil {

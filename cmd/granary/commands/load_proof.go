@@ -19,6 +19,7 @@ import (
 // loadShape holds the flags of all loads that end with a ledger.
 type loadShape struct {
 	from   string
+	input  inputFlags
 	rate   eventRate
 	ledger ledgerMode
 	driver driver.Options

@@ -25,7 +25,7 @@ func (a *app) loadRatingsCommand() *cobra.Command {
 		Use:   "ratings",
 		Short: "Send product ratings and verify them",
 		Long: `Streams ratings in time order to users, which forward them to products to build recommendations. The
-ratings are synthetic unless --from names a MovieLens file. Verification works as in "granary load run
+ratings are synthetic unless --from names a file. Verification works as in "granary load run
 transactions".
 
 --hold-out withholds each user's last rating of four stars or more, and reports how often that product is among
@@ -47,8 +47,9 @@ JSON output: load and ledger as for transactions, with users and products instea
 	t.addTo(cmd)
 	l.addTo(cmd)
 	l.addLedger(cmd)
+	l.input.addRatingFlags(cmd)
 	f := cmd.Flags()
-	f.StringVar(&l.from, "from", "", "input `file`, .csv or .csv.gz (default: synthetic data)")
+	f.StringVar(&l.from, "from", "", "input `file`, as for granary import (default: synthetic data)")
 	f.DurationVar(&l.driver.For, "for", 0, "maximum run time (default: until the last rating)")
 	f.BoolVar(&l.holdOut, "hold-out", false, "measure recommendation quality on held-out ratings")
 	f.IntVar(&l.parameters.Users, "users", 610, "`number` of generated users")
@@ -59,9 +60,9 @@ JSON output: load and ledger as for transactions, with users and products instea
 }
 
 func (a *app) loadRatings(ctx context.Context, t *target, l loadRatings) error {
-	all, err := l.ratings()
+	all, err := l.ratings(ctx, a)
 	if err != nil {
-		return failed("granary load run ratings --help", "load run ratings: %w", err)
+		return err
 	}
 	p := proof[ratings.Rating]{what: "load run ratings", kinds: "user and product", check: ledger.CheckRatings}
 	if l.holdOut {
@@ -90,12 +91,16 @@ func (a *app) loadRatings(ctx context.Context, t *target, l loadRatings) error {
 }
 
 // ratings opens or generates what is sent.
-func (l *loadRatings) ratings() ([]ratings.Rating, error) {
+func (l *loadRatings) ratings(ctx context.Context, a *app) ([]ratings.Rating, error) {
 	if l.from != "" {
-		return ratings.Open(l.from)
+		set, err := a.readRatings(ctx, l.from, &l.input)
+		if err != nil {
+			return nil, err
+		}
+		return ratings.FromSet(set)
 	}
 	if err := l.parameters.Check(); err != nil {
-		return nil, err
+		return nil, failed("granary load run ratings --help", "load run ratings: %w", err)
 	}
 	return ratings.Generate(l.parameters), nil
 }

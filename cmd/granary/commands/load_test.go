@@ -89,7 +89,7 @@ func TestLoadFlags(t *testing.T) {
 	start := time.Date(2020, time.May, 1, 0, 0, 0, 0, time.UTC)
 	for _, access := range []accessMode{{text: "handbook"}, {text: "uniform", Access: transactions.Access{Even: true}}} {
 		l := load{access: access, parameters: transactions.Parameters{Customers: 100, Terminals: 100, Start: start}}
-		feed, _, err := l.feed()
+		feed, _, err := l.open(t.Context(), nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -98,14 +98,14 @@ func TestLoadFlags(t *testing.T) {
 		}
 	}
 	l := load{loadShape: loadShape{from: "no-such-file.csv.gz"}}
-	if _, _, err := l.feed(); err == nil || !strings.Contains(err.Error(), "no-such-file.csv.gz") {
+	if _, _, err := l.open(t.Context(), nil); err == nil || !strings.Contains(err.Error(), "no-such-file.csv.gz") {
 		t.Errorf("no file: %v", err)
 	}
 	for want, l := range map[string]loadRatings{
 		"no-such-file.csv.gz": {loadShape: loadShape{from: "no-such-file.csv.gz"}},
 		"negative":            {parameters: ratings.Parameters{Users: -1}},
 	} {
-		if _, err := l.ratings(); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := l.ratings(t.Context(), nil); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want something with %q", err, want)
 		}
 	}

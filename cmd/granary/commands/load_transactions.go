@@ -27,7 +27,7 @@ func (a *app) loadTransactionsCommand() *cobra.Command {
 		Use:   "transactions",
 		Short: "Send card transactions and verify them",
 		Long: `Streams card transactions to accounts, which forward them to merchants. The transactions are
-synthetic unless --from names a Fraud Detection Handbook file.
+synthetic unless --from names a file. Every run uses new transaction ids; to load data once, use "granary import".
 
 Afterwards it compares each affected grain's history with its ledger of sent and acknowledged events. It exits 1
 if an event is missing, duplicated, reordered or altered, or if a count or sum is wrong. Ctrl-C skips to this
@@ -77,8 +77,9 @@ answered, failed, latency).`,
 	t.addTo(cmd)
 	l.addTo(cmd)
 	l.addLedger(cmd)
+	l.input.addTransactionFlags(cmd)
 	f := cmd.Flags()
-	f.StringVar(&l.from, "from", "", "input `file`, .csv or .csv.gz (default: synthetic data)")
+	f.StringVar(&l.from, "from", "", "input `file`, as for granary import (default: synthetic data)")
 	f.DurationVar(&l.driver.For, "for", time.Minute,
 		"how long to run; --from and --fill run to the end unless this is set")
 	f.DurationVar(&l.driver.WarmUp, "warm-up", 0,
@@ -98,9 +99,9 @@ answered, failed, latency).`,
 }
 
 func (a *app) loadTransactions(ctx context.Context, t *target, l load) error {
-	feed, closeFeed, err := l.feed()
+	feed, closeFeed, err := l.open(ctx, a)
 	if err != nil {
-		return failed("granary load run transactions --help", "load run transactions: %w", err)
+		return err
 	}
 	defer closeFeed()
 	return prove(ctx, a, t, l.loadShape, proof[transactions.Happening]{
@@ -112,16 +113,17 @@ func (a *app) loadTransactions(ctx context.Context, t *target, l load) error {
 // ahead is how many transactions are generated before a load at full speed begins: some seconds' worth.
 const ahead = 1 << 20
 
-// feed opens or generates what is sent.
-func (l *load) feed() (feed transactions.Feed, done func(), err error) {
+// open reads or generates what is sent.
+func (l *load) open(ctx context.Context, a *app) (feed transactions.Feed, done func(), err error) {
 	var source transactions.Source
 	done = func() {}
 	switch {
 	case l.from != "":
-		file, err := transactions.Open(l.from)
+		set, err := a.readTransactions(ctx, l.from, &l.input)
 		if err != nil {
 			return nil, nil, err
 		}
+		file := transactions.FromSet(set)
 		source, done = file, func() { _ = file.Close() } // it was only read
 	case l.access.own():
 		source = transactions.Spread(l.parameters, l.access.Access)
