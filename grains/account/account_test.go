@@ -3,6 +3,7 @@ package account
 import (
 	"math/big"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -239,8 +240,7 @@ func newCard(gap time.Duration) *card {
 	c.typ, _ = c.def.Event("Charged")
 	for i := range 1024 {
 		c.events = append(c.events, &accountv1.Charged{
-			TransactionId: "tx-" + string(rune('a'+i%26)) + string(rune('a'+i/26%26)),
-			Merchant:      string(rune('A' + i*7%50)), AmountCents: int64(500 + i*37%9000),
+			Merchant: string(rune('A' + i*7%50)), AmountCents: int64(500 + i*37%9000),
 		})
 	}
 	for range 2048 {
@@ -255,6 +255,7 @@ func (c *card) charge() grains.Outcome {
 	}
 	c.seq++
 	c.now = c.now.Add(c.gap)
+	c.events[c.seq%1024].TransactionId = strconv.FormatUint(c.seq, 10)
 	return c.runner.Run(c.typ, grains.Input{
 		Grain: grains.Ref{Kind: "account", Key: "4711"}, Seq: c.seq, EventTime: c.now.UnixNano(), Now: c.now.UnixMicro(),
 	}, c.state, c.events[c.seq%1024])

@@ -22,6 +22,7 @@ func BenchmarkOrdinary(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
 				seq++
+				e.TransactionId = fmt.Sprint(seq)
 				at += 3_600_000_000_000
 				if out := runner.Run(typ, grains.Input{Grain: grains.Ref{Kind: "account", Key: "1"}, Seq: seq, EventTime: at}, s, e); out.Err != nil || len(out.Effects) != 1 {
 					b.Fatal(out.Err, len(out.Effects))

@@ -170,6 +170,7 @@ func recount(all []transaction) *merchantv1.Merchant {
 		s.LastAtMicros = max(s.LastAtMicros, e.at)
 	}
 	newest := time.UnixMicro(s.LastAtMicros).UTC().Truncate(time.Hour)
+	var riskCount, riskFrauds uint64
 	for _, e := range all {
 		s.Count += uint64(e.seen)
 		s.Cents += e.cents
@@ -183,6 +184,7 @@ func recount(all []transaction) *merchantv1.Merchant {
 			{0, 1, &s.DayCount, nil, &s.DayCents},
 			{0, 7, &s.WeekCount, nil, &s.WeekCents},
 			{0, 30, &s.MonthCount, nil, &s.MonthCents},
+			{0, 37, &riskCount, &riskFrauds, nil},
 			{7, 8, &s.SettledDayCount, &s.SettledDayFrauds, nil},
 			{7, 14, &s.SettledWeekCount, &s.SettledWeekFrauds, nil},
 			{7, 37, &s.SettledMonthCount, &s.SettledMonthFrauds, nil},
@@ -199,7 +201,7 @@ func recount(all []transaction) *merchantv1.Merchant {
 			}
 		}
 	}
-	share := 1000 * float64(s.SettledMonthFrauds) / float64(s.SettledMonthCount+10)
+	share := 1000 * float64(riskFrauds) / float64(riskCount+10)
 	s.Risk = uint32(math.Floor(min(1000, share)))
 	return s
 }

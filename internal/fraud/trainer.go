@@ -43,18 +43,19 @@ func addExample(t *grains.Turn, s *fraudv1.Trainer, e *fraudv1.Example) error {
 	} else {
 		relabel(s, e)
 	}
-	if now := t.EventTime().UnixMicro(); s.Fresh == 0 || now > s.ClockMicros {
+	// The clock takes two events to move and restarts after each training, so misdated events do not mature charges.
+	at := t.EventTime().UnixMicro()
+	if now := min(at, s.LastAtMicros); s.Fresh == 0 || now > s.ClockMicros {
 		s.ClockMicros = now
 	}
-	s.Fresh++
+	s.Fresh, s.LastAtMicros = s.Fresh+1, at
 
 	// Training needs a share of new examples, which bounds its cost per event, also in a replay. An import trains
 	// without waiting for the reminder, and more often while the model is young.
 	switch fresh, size := int(s.Fresh), len(s.Charges)+len(s.Frauds); {
-	case len(s.Frauds) < minFrauds:
 	case fresh >= min(size/8, 100*int(s.ModelVersion+1)):
 		train(t, s)
-	case !s.Scheduled && (fresh >= size/100 || s.ModelVersion == 0):
+	case !s.Scheduled && len(s.Frauds) >= minFrauds && (fresh >= size/100 || s.ModelVersion == 0):
 		s.Scheduled = true
 		t.After(trainDelay, &fraudv1.Train{})
 	}

@@ -1016,7 +1016,7 @@ type Trainer struct {
 	Frauds []*Example `protobuf:"bytes,2,rep,name=frauds,proto3" json:"frauds,omitempty"`
 	// Examples received since the last training.
 	Fresh uint32 `protobuf:"varint,3,opt,name=fresh,proto3" json:"fresh,omitempty"`
-	// Their latest event time in Unix microseconds. Charges mature by this clock.
+	// The latest event time that two of them in a row reached, in Unix microseconds. Charges mature by this clock.
 	ClockMicros int64 `protobuf:"varint,4,opt,name=clock_micros,json=clockMicros,proto3" json:"clock_micros,omitempty"`
 	// True while a Train reminder is pending.
 	Scheduled bool `protobuf:"varint,5,opt,name=scheduled,proto3" json:"scheduled,omitempty"`
@@ -1026,8 +1026,10 @@ type Trainer struct {
 	ModelVersion uint64 `protobuf:"varint,7,opt,name=model_version,json=modelVersion,proto3" json:"model_version,omitempty"`
 	// Journal time at which it was trained, in Unix microseconds.
 	TrainedAtMicros int64 `protobuf:"varint,8,opt,name=trained_at_micros,json=trainedAtMicros,proto3" json:"trained_at_micros,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Event time of the last example, in Unix microseconds.
+	LastAtMicros  int64 `protobuf:"varint,9,opt,name=last_at_micros,json=lastAtMicros,proto3" json:"last_at_micros,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Trainer) Reset() {
@@ -1112,6 +1114,13 @@ func (x *Trainer) GetModelVersion() uint64 {
 func (x *Trainer) GetTrainedAtMicros() int64 {
 	if x != nil {
 		return x.TrainedAtMicros
+	}
+	return 0
+}
+
+func (x *Trainer) GetLastAtMicros() int64 {
+	if x != nil {
+		return x.LastAtMicros
 	}
 	return 0
 }
@@ -1321,7 +1330,7 @@ const file_granary_fraud_v1_fraud_proto_rawDesc = "" +
 	"\bfeatures\x18\x03 \x01(\fR\bfeatures\x12-\n" +
 	"\x05label\x18\x04 \x01(\x0e2\x17.granary.fraud.v1.LabelR\x05label\x12\x16\n" +
 	"\x06weight\x18\x05 \x01(\x02R\x06weight\"\a\n" +
-	"\x05Train\"\xd5\x02\n" +
+	"\x05Train\"\xfb\x02\n" +
 	"\aTrainer\x123\n" +
 	"\acharges\x18\x01 \x03(\v2\x19.granary.fraud.v1.ExampleR\acharges\x121\n" +
 	"\x06frauds\x18\x02 \x03(\v2\x19.granary.fraud.v1.ExampleR\x06frauds\x12\x14\n" +
@@ -1330,7 +1339,8 @@ const file_granary_fraud_v1_fraud_proto_rawDesc = "" +
 	"\tscheduled\x18\x05 \x01(\bR\tscheduled\x12(\n" +
 	"\rmaturity_days\x18\x06 \x01(\rH\x00R\fmaturityDays\x88\x01\x01\x12#\n" +
 	"\rmodel_version\x18\a \x01(\x04R\fmodelVersion\x12*\n" +
-	"\x11trained_at_micros\x18\b \x01(\x03R\x0ftrainedAtMicrosB\x10\n" +
+	"\x11trained_at_micros\x18\b \x01(\x03R\x0ftrainedAtMicros\x12$\n" +
+	"\x0elast_at_micros\x18\t \x01(\x03R\flastAtMicrosB\x10\n" +
 	"\x0e_maturity_days\"\v\n" +
 	"\tGetStatus\"\xe5\x01\n" +
 	"\x06Status\x12#\n" +

@@ -897,6 +897,11 @@ func (m *Trainer) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.LastAtMicros != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.LastAtMicros))
+		i--
+		dAtA[i] = 0x48
+	}
 	if m.TrainedAtMicros != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.TrainedAtMicros))
 		i--
@@ -1417,6 +1422,9 @@ func (m *Trainer) SizeVT() (n int) {
 	}
 	if m.TrainedAtMicros != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.TrainedAtMicros))
+	}
+	if m.LastAtMicros != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.LastAtMicros))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -3841,6 +3849,25 @@ func (m *Trainer) UnmarshalVT(dAtA []byte) error {
 				b := dAtA[iNdEx]
 				iNdEx++
 				m.TrainedAtMicros |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 9:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field LastAtMicros", wireType)
+			}
+			m.LastAtMicros = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.LastAtMicros |= int64(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}
@@ -6525,6 +6552,25 @@ func (m *Trainer) UnmarshalVTUnsafe(dAtA []byte) error {
 				b := dAtA[iNdEx]
 				iNdEx++
 				m.TrainedAtMicros |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 9:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field LastAtMicros", wireType)
+			}
+			m.LastAtMicros = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.LastAtMicros |= int64(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}

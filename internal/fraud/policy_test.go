@@ -1,0 +1,69 @@
+package fraud_test
+
+import (
+	"fmt"
+	"math"
+	"testing"
+
+	"github.com/granary-dev/granary/internal/fraud"
+	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
+	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
+)
+
+func reviewWhen(conditions ...string) *fraudv1.Policy {
+	p := &fraudv1.Policy{}
+	for i, when := range conditions {
+		rule := &fraudv1.Rule{Name: fmt.Sprint("r", i+1), When: when, Outcome: accountv1.Outcome_OUTCOME_REVIEW}
+		p.Rules = append(p.Rules, rule)
+	}
+	return p
+}
+
+func TestPolicyDecides(t *testing.T) {
+	b := newBank(t)
+	p := reviewWhen("1 / charges_1d > 0", `amount_cents == 100000001 && merchant.startsWith("m") && !new_merchant`)
+	p.BlockedMerchants, p.AllowedAccounts = []string{"z", "y", "bad"}, []string{"vip"}
+	b.want("version", "1", b.send(fraud.PolicyGrain, 0, p).(*fraudv1.ActivePolicy).Version)
+	scorers := map[string]bool{}
+	for i := range 100 {
+		d := b.ask(fmt.Sprint(i), "m", 100_000_001, 0)
+		b.want("rule", "OUTCOME_REVIEW r2 1", d.Outcome, d.Rule, d.PolicyVersion)
+		scorers[fraud.ScorerOf(fmt.Sprint(i))] = true
+	}
+	b.want("scorers used", "16", len(scorers))
+	b.want("no match", "true", b.ask("a", "m", 100_000_000, 0).Approved)
+	b.want("allowed", "true", b.ask("vip", "m", 100_000_001, 0).Approved)
+	d := b.ask("vip", "bad", 1, 0)
+	b.want("blocked", "OUTCOME_DECLINE [REASON_BLOCK_LIST]", d.Outcome, d.Reasons)
+
+	p.DeclineThreshold = new(1e-6)
+	b.send(fraud.PolicyGrain, 0, p)
+	b.want("threshold over a review rule", "OUTCOME_DECLINE", b.ask("a", "m", 100_000_001, 0).Outcome)
+}
+
+func TestBadPolicyIsRefused(t *testing.T) {
+	b := newBank(t)
+	for reason, p := range map[string]*fraudv1.Policy{
+		`rule 2 ("r2"): line 2, column 2: undeclared`: reviewWhen("true", "hour > 1 &&\n amonut > 5"),
+		"line 1, column 7":                            reviewWhen("hour >"),
+		"want bool":                                   reviewWhen("hour"),
+		"undeclared":                                  reviewWhen("{1: 2}.exists(k, k > 0)"),
+		"timestamps":                                  reviewWhen(`timestamp(0).getHours("Local") > 1`),
+		"invalid matches argument":                    reviewWhen(`merchant.matches("(")`),
+		"outcome must be":                             {Rules: []*fraudv1.Rule{{Name: "r", When: "true"}}},
+		"review <= decline":                           {ReviewThreshold: new(0.9), DeclineThreshold: new(0.5)},
+		"NaN":                                         {ReviewThreshold: new(math.NaN())},
+		"blocked_accounts, entry 2":                   {BlockedAccounts: []string{"a", ""}},
+	} {
+		b.rejects(fraud.PolicyGrain, p, reason)
+	}
+	b.rejects("granary.policy/other", &fraudv1.Policy{}, fraud.PolicyGrain)
+}
+
+func TestDefaultPolicyIsValid(t *testing.T) {
+	b := newBank(t)
+	reply, _ := b.Query(fraud.PolicyGrain, &fraudv1.GetPolicy{})
+	if _, err := fraud.CompletePolicy(reply.(*fraudv1.ActivePolicy).Policy); err != nil {
+		t.Fatal(err)
+	}
+}
