@@ -74,7 +74,7 @@ func TestExploration(t *testing.T) {
 	publish(t, c, "feed/u", &feedv1.Posted{Post: "new"}, start)
 	explored := 0
 	for range 50 {
-		publish(t, c, "feed/u", &feedv1.Posted{Post: "old"}, start.Add(-12*time.Hour))
+		publish(t, c, "feed/u", &feedv1.Posted{Post: "old"}, start.Add(-6*time.Hour))
 		if top(t, c, &feedv1.Rank{})[0].Post == "old" {
 			explored++
 		}

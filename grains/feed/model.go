@@ -20,6 +20,7 @@ const (
 	halveAt      = 1000 // impressions; forgetting lets the ranking follow a change of taste
 	priorClicks  = 2    // evidence that an unknown author or topic is average
 	halfLife     = 24 * time.Hour
+	exploration  = 0.5 // largest noise in standard deviations; small, because the best of many noisy scores is chosen
 )
 
 // reaction is what an event adds to the counts.
@@ -84,7 +85,7 @@ func rank(v *grains.View, s *feedv1.Feed, q *feedv1.Rank) (*feedv1.Ranking, erro
 		ranked.Score = portable.Log(ranked.Lift) - math.Ln2*float64(age)/float64(halfLife.Microseconds())
 		if !q.NoExploration {
 			noise := float64(random.Float64()) - float64(random.Float64())
-			ranked.Score += float64(noise * math.Sqrt(authorVariance+topicVariance))
+			ranked.Score += float64(exploration * noise * math.Sqrt(authorVariance+topicVariance))
 		}
 		posts = append(posts, ranked)
 	}
