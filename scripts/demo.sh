@@ -1,57 +1,125 @@
 #!/usr/bin/env bash
-# One node, ten seconds of card transactions, three look-ups. `make demo` builds bin/granary first.
+# A tour of one node: a declined payment, an alert, a recommendation and a crash. It fails if any of them is missing.
+# Usage: scripts/demo.sh [duration of the load during the crash] [binary]. `make demo` builds bin/granary first.
 set -euo pipefail
-cd "$(dirname "$0")/.."
-granary=bin/granary
-run_for=${1:-10s}
+run_for=${1:-3s}
+binary=${2:-$(cd "$(dirname "$0")/.." && pwd)/bin/granary}
+now=$(date +%s)
+target=127.0.0.1:0
+bold= normal=
+if [ -t 1 ] && [ -z "${NO_COLOR:-}" ]; then bold=$'\033[1m' normal=$'\033[0m'; fi
 
-folder=$(mktemp -d)
-node=
+dir=$(mktemp -d)
+cd "$dir"
 stop() {
 	code=$?
-	if [ -n "$node" ]; then
-		kill "$node" 2>/dev/null || true
-		wait "$node" 2>/dev/null || true
-	fi
-	[ $code -eq 0 ] || tail -n 20 "$folder/node.log" >&2
-	rm -rf "$folder"
-	exit $code
+	{ kill -9 $(jobs -pr) && wait; } 2>/dev/null || true
+	[ $code -eq 0 ] || tail -n 20 node.log >&2 || true
+	rm -rf "$dir"
 }
 trap stop EXIT
 
-# say shows a command before it runs.
-say() {
-	printf '\n\033[1m$ %s\033[0m\n' "$*"
+granary() { "$binary" "$@" --target "$target"; }
+step() { printf '\n%s== %s%s\n' "$bold" "$1" "$normal"; }
+
+# show prints a command, then runs it.
+show() {
+	printf '\n$'
+	for word; do
+		if [[ $word == '{'* ]]; then printf " '%s'" "$word"; else printf ' %s' "$word"; fi
+	done
+	echo
 	"$@"
 }
 
-# look is the same for what may be long: it shows the beginning.
-look() {
-	say "$@" >"$folder/look"
-	head -n 24 "$folder/look"
-	[ "$(wc -l <"$folder/look")" -le 24 ] || echo '…'
+# await repeats a command until its output matches a pattern.
+await() {
+	local pattern=$1 deadline=$((SECONDS + 60)) output
+	shift
+	until output=$("$@" 2>&1) && [[ $output =~ $pattern ]]; do
+		[ $SECONDS -lt $deadline ] && kill -0 $node || { echo "$* did not show $pattern: $output" >&2; exit 1; }
+		sleep 0.05
+	done
 }
 
-# first prints the first grain of a kind.
-first() { "$granary" grain ls "$1" --target "$target" 2>/dev/null | grep -o "$1/[^\", ]*" | sed -n 1p; }
+start_node() {
+	: >node.log
+	"$binary" dev -o json --supervise=false --listen "$target" --data-dir data >>node.log 2>&1 </dev/null &
+	node=$!
+	await '"listen":"([^"]*)"' cat node.log
+	target=${BASH_REMATCH[1]}
+}
 
-printf '\033[1m$ %s dev --listen 127.0.0.1:0 --data-dir %s &\033[0m\n' "$granary" "$folder/data"
-: >"$folder/node.log"
-"$granary" dev -o json --listen 127.0.0.1:0 --data-dir "$folder/data" >"$folder/node.log" 2>&1 </dev/null &
-node=$!
-for _ in $(seq 100); do
-	target=$(sed -n 's/^{"listen":"\([^"]*\)".*/\1/p' "$folder/node.log")
-	[ -z "$target" ] || break
-	kill -0 "$node" 2>/dev/null || break
-	sleep 0.1
-done
-[ -n "$target" ] || { echo "the node did not start:" >&2; exit 1; }
+# payments prints a month of card payments up to now. A few, of five to twelve times the usual amount, are fraud.
+payments() {
+	echo id,time,account,merchant,amount,currency,fraud
+	RANDOM=1
+	for ((i = 0; i < 4000; i++)); do
+		card=$((i % 100)) fraud=$((i > 500 && card != 42 && RANDOM % 15 == 0))
+		cents=$(((20 + card) * (50 + RANDOM % 100) * (fraud ? 5 + RANDOM % 8 : 1)))
+		printf 'tx-%d,%d,%d,shop-%d,%d.%02d,EUR,%d\n' $i $((now - (4000 - i) * 648)) $card $((RANDOM % 200)) \
+			$((cents / 100)) $((cents % 100)) $fraud
+	done
+}
 
-say "$granary" load run transactions --rate 20000 --for "$run_for" --target "$target"
-account=$(first account)
-merchant=$(first merchant)
-look "$granary" grain get "$account" --target "$target"
-look "$granary" grain get "$merchant" --target "$target"
-say "$granary" grain ls account --limit 10 --target "$target"
+# ratings prints today's ratings by people who like either science fiction or romance.
+ratings() {
+	local films=(alien amelie blade-runner casablanca dune notting-hill solaris titanic)
+	echo time,user,product,rating
+	for ((i = 0; i < 120; i++)); do
+		echo "$((now - (120 - i) * 60)),viewer-$((i % 40)),${films[RANDOM % 4 * 2 + i % 2]},5"
+	done
+	echo "$now,alice,alien,5"
+}
 
-printf '\nThe demo is complete. To try failover on a local cluster, run: %s demo --nodes 3\n' "$granary"
+step "Start a node and learn from a month of simulated card payments"
+start_node
+payments >payments.csv
+show granary import transactions payments.csv
+await 'version [1-9]' granary fraud model
+show granary fraud model
+
+step "Change the policy while the node runs: decline from a fraud probability of 0.4"
+granary fraud policy show | sed 's/^decline_threshold.*/decline_threshold: 0.4/; /^review_threshold/d' >policy.yaml
+show granary fraud policy apply policy.yaml
+
+step "A declined payment: card 42 usually pays about 60 EUR, and now tries 900"
+payment='{"transactionId":"tv","merchant":"shop-7","amountCents":90000,"currency":"EUR"}'
+show granary ask account/42 Authorize "$payment" | grep -E '^$|^\$|"outcome"'
+await decline granary fraud explain account/42 tv
+show granary fraud explain account/42 tv
+
+step "An alert: the shop charges the card anyway"
+show granary ask account/42 Charged "$payment" | grep -E '^$|^\$'
+await '"tv"' granary tail fraud.alerts/42 --from beginning --until-live -o json
+show granary tail fraud.alerts/42 --from beginning --until-live 2>/dev/null
+
+step "A recommendation: Alice has just liked Alien"
+ratings >ratings.csv
+show granary import ratings ratings.csv
+await '"because": "alien"' granary grain query user/alice Recommend -o json
+show granary grain query user/alice Recommend '{"limit":2}'
+
+step "A crash: kill the node under load, restart it, and count every acknowledged event"
+before=$(granary fraud explain account/42 tv)
+load=(load run measurements --rate 5000 --probes 100 --for "$run_for")
+printf '\n$ granary %s &\n' "${load[*]}"
+"$binary" "${load[@]}" --target "$target" >load.log 2>&1 &
+loader=$!
+await probe/ granary grain ls probe
+{ show kill -9 $node && wait $node; } 2>/dev/null || true
+start_node
+printf '$ granary dev --data-dir data &\n\n'
+wait $loader || { cat load.log; exit 1; }
+cat load.log
+[ "$(granary fraud explain account/42 tv)" = "$before" ] || { echo "the decision on card 42 changed" >&2; exit 1; }
+
+cat <<EOF
+
+${bold}Nothing was lost or counted twice, and the decision on card 42 is still in the journal.${normal}
+
+Next:
+  bin/granary eval fraud FILE      # measure the model on your own transactions
+  bin/granary demo --app demand    # watch a stream application
+  bin/granary demo --nodes 3       # try failover on a local cluster
+EOF

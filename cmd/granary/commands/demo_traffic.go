@@ -58,8 +58,8 @@ func startTraffic(ctx context.Context, d *demo) (*traffic, error) {
 		t.conns, t.close, t.ways = append(t.conns, conn), append(t.close, conn.Close), append(t.ways, r)
 	}
 	t.known = len(nodes)
-	// few customers, so that each is soon known
-	source := transactions.Generate(transactions.Parameters{Customers: 200, Terminals: 400})
+	// With fewer customers, all of them would break the velocity rule.
+	source := transactions.Generate(transactions.Parameters{Customers: 50_000, Terminals: 400})
 	feed := transactions.Plain(&liveSource{Source: source, start: time.Now(), rate: d.rate})
 	o := driver.Options{Conns: t.conns, Rate: d.rate, Streams: len(t.conns), Batch: 20, Every: time.Second}
 	go func() {
@@ -87,6 +87,9 @@ type liveSource struct {
 func (s *liveSource) Next() (transactions.Transaction, error) {
 	t, err := s.Source.Next()
 	t.Time = time.Unix(s.start.Unix()+int64(s.read/s.rate), 0)
+	if int64(s.read)%100 == 0 {
+		t.Customer = 1 // one busy card, which has state to look at and raises alerts
+	}
 	s.read++
 	return t, err
 }
