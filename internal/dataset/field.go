@@ -72,8 +72,11 @@ func (f *field) set(r *tabular.Row, m protoreflect.Message) {
 	if oneof := f.ContainingOneof(); oneof != nil && m.WhichOneof(oneof) != nil {
 		r.Fail(f.column, "cannot be combined with %s", m.WhichOneof(oneof).JSONName())
 	}
-	part := m.New()
-	text, err := json.Marshal(map[string]any{f.JSONName(): f.value(r)})
+	part, value := m.New(), f.value(r)
+	if f.ParentFile().Path() != "google/protobuf/wrappers.proto" { // whose JSON is the bare value
+		value = map[string]any{f.JSONName(): value}
+	}
+	text, err := json.Marshal(value)
 	if err == nil {
 		err = protojson.UnmarshalOptions{AllowPartial: true}.Unmarshal(text, part.Interface())
 	}

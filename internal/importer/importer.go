@@ -35,8 +35,8 @@ type Options struct {
 	Force bool
 	// DryRun only counts.
 	DryRun bool
-	// RetryFor is how long to wait for an unavailable cluster.
-	RetryFor time.Duration
+	// RetryFor is how long to wait for an unavailable cluster, and Timeout how long for one request.
+	RetryFor, Timeout time.Duration
 	// Reject receives the row of each refused event.
 	Reject func(*tabular.RowError) error
 	// Progress is called now and then with a number of events. The total is 0 while it is unknown.
@@ -64,11 +64,7 @@ func Run(ctx context.Context, in Input, o Options) (Report, error) {
 		p.decisions.Close()
 		p.fallback.revision = p.importedAt.UnixMicro()
 	}
-	s, err := newSender(o)
-	if err != nil {
-		return Report{}, err
-	}
-	defer s.producer.Close()
+	s := &sender{Options: o}
 	if err = execute(ctx, in, p, s); err == nil {
 		err = s.flush(ctx)
 	}

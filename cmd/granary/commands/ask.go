@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/structpb"
 
+	"github.com/granary-dev/granary/internal/retry"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -138,9 +139,9 @@ func (a *app) ask(ctx context.Context, t *target, event *granaryv1.Event, wait t
 	defer cancel()
 	var got *granaryv1.AskResponse
 	begun, left := time.Now(), wait
-	for patience := (patience{within: wait}); ; left = max(wait-time.Since(begun), time.Millisecond) {
+	for patience := (retry.Backoff{Within: wait}); ; left = max(wait-time.Since(begun), time.Millisecond) {
 		got, err = granaryv1.NewEventServiceClient(conn).Ask(ctx, &granaryv1.AskRequest{Event: event, Wait: durationpb.New(left)})
-		if !conn.mayBeBack(err) || !patience.wait(ctx, retryDelay(status.Convert(err).Proto())) {
+		if !conn.mayBeBack(err) || !patience.Wait(ctx, retry.Delay(status.Convert(err).Proto())) {
 			break
 		}
 	}

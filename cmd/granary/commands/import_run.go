@@ -107,7 +107,7 @@ func (r *importRun) send(ctx context.Context, in *inputFile, events importer.Inp
 	}
 	defer conn.Close()
 	o := r.options
-	conn.timeout = o.RetryFor
+	o.Timeout, conn.timeout = conn.timeout, o.RetryFor
 	o.Conn, o.File, o.Reject, o.Progress = conn, in.name, in.rejects.Add, in.showProgress
 	report, err := importer.Run(ctx, events, o)
 	in.line.clear()

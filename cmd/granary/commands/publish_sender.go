@@ -9,13 +9,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"google.golang.org/genproto/googleapis/rpc/errdetails"
-	spb "google.golang.org/genproto/googleapis/rpc/status"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/client/cloudevents"
+	"github.com/granary-dev/granary/internal/retry"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -120,7 +119,7 @@ func (s *eventSender) take(ctx context.Context, wait bool) (next item, ok bool) 
 // send sends a batch until each of its events has an outcome.
 func (s *eventSender) send(ctx context.Context, batch []item) error {
 	s.tally.sending(len(batch))
-	patience := patience{within: s.retryFor}
+	backoff := retry.Backoff{Within: s.retryFor}
 	for {
 		again, delay, err := s.call(ctx, batch)
 		if rest, ok := s.without(batch, err); ok {
@@ -129,16 +128,17 @@ func (s *eventSender) send(ctx context.Context, batch []item) error {
 			}
 			continue
 		}
-		if err != nil && (!retryable(status.Code(err)) || ctx.Err() != nil || !s.tally.answered && s.conn.isDown(err) && !s.conn.mayBeBack(err)) {
+		if err != nil && (!retry.Allowed(status.Code(err)) || ctx.Err() != nil ||
+			!s.tally.answered && s.conn.isDown(err) && !s.conn.mayBeBack(err)) {
 			return err
 		}
 		if len(again) < len(batch) {
-			patience.restart()
+			backoff.Restart()
 		}
 		if batch = again; len(batch) == 0 {
 			return nil
 		}
-		if !patience.wait(ctx, delay) {
+		if !backoff.Wait(ctx, delay) {
 			if err == nil {
 				err = ctx.Err()
 			}
@@ -160,16 +160,16 @@ func (s *eventSender) call(ctx context.Context, batch []item) (again []item, del
 	}
 	resp, err := s.client.Publish(ctx, req)
 	if err != nil {
-		return batch, retryDelay(status.Convert(err).Proto()), err
+		return batch, retry.Delay(status.Convert(err).Proto()), err
 	}
 	if len(resp.GetResults()) != len(batch) {
 		return nil, 0, failed(hints[codes.Internal], "publish at %s: the node returned %d results for %d events",
 			s.conn.target, len(resp.GetResults()), len(batch))
 	}
 	for i, result := range resp.GetResults() {
-		if st := result.GetStatus(); retryable(codes.Code(st.GetCode())) {
+		if st := result.GetStatus(); retry.Allowed(codes.Code(st.GetCode())) {
 			s.tally.refusal = st
-			delay = max(delay, retryDelay(st))
+			delay = max(delay, retry.Delay(st))
 			again = append(again, batch[i])
 			continue
 		}
@@ -216,53 +216,6 @@ func (s *eventSender) without(batch []item, err error) (rest []item, ok bool) {
 
 // isDown tells whether an error means that nobody listens at the target.
 func (n *nodeConn) isDown(err error) bool { return n.unreachable(status.Convert(err), err) }
-
-// retryable tells whether an event with this outcome may yet be taken.
-func retryable(c codes.Code) bool {
-	switch c {
-	case codes.Unavailable, codes.ResourceExhausted, codes.Aborted, codes.DeadlineExceeded:
-		return true
-	}
-	return false
-}
-
-func retryDelay(st *spb.Status) time.Duration {
-	for _, detail := range status.FromProto(st).Details() {
-		if d, ok := detail.(*errdetails.RetryInfo); ok {
-			return d.GetRetryDelay().AsDuration()
-		}
-	}
-	return 0
-}
-
-// patience is how long and how often something is tried again.
-type patience struct {
-	within time.Duration
-	since  time.Time
-	delay  time.Duration
-}
-
-// restart begins anew, because there was progress.
-func (p *patience) restart() { *p = patience{within: p.within} }
-
-// wait waits before the next try, at least as long as asked. It is false when there shall be none.
-func (p *patience) wait(ctx context.Context, atLeast time.Duration) bool {
-	const first, most = 20 * time.Millisecond, 2 * time.Second
-	if p.since.IsZero() {
-		p.since, p.delay = time.Now(), first
-	}
-	delay := max(p.delay, atLeast)
-	if time.Since(p.since)+delay > p.within {
-		return false
-	}
-	p.delay = min(2*p.delay, most)
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(delay):
-		return true
-	}
-}
 
 // countingReader counts the bytes read, for the progress. The count may be read at any time.
 type countingReader struct {
