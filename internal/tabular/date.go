@@ -67,6 +67,9 @@ func (r *Row) date(c *Column, text string) time.Time {
 		if len(readDate(text, "")) > 0 {
 			r.Fail(c, "does not fit --date-order %s", order)
 		}
+		if len(c.indexes) > 1 {
+			r.Fail(c, "is not a date followed by a time of day; to use one column, pass --map %s=COLUMN", c.Field)
+		}
 		r.Fail(c, notATime)
 		return time.Time{}
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"regexp"
 	"slices"
 	"strings"
@@ -70,7 +71,7 @@ func (s *splitter) unquote(text string) (cell, rest string, err error) {
 	}
 }
 
-// findHeader picks the line and delimiter that match the most fields, and among those give the most columns.
+// findHeader picks the first line with all required fields, or else the one with the most fields, then columns.
 func (t *Table) findHeader(head []string, fields []Field) {
 	delimiters := []string{",", ";", "\t", "|"}
 	if t.options.Delimiter != "" {
@@ -104,11 +105,17 @@ func (t *Table) scoreHeader(cells []string, fields []Field) []int {
 	if n := len(t.options.Columns); n > 0 {
 		return []int{-max(n-width, width-n)}
 	}
-	matched := 0
+	matched, complete := 0, true
 	for _, f := range fields {
 		if found, _ := f.find(cells); len(found) > 0 {
 			matched++
+		} else if !f.Optional && f.constant == "" {
+			complete = false
 		}
+	}
+	// A later and wider header, as in concatenated files, must not turn the rows above it into titles.
+	if complete && matched > 1 {
+		return []int{math.MaxInt}
 	}
 	return []int{matched, width}
 }
@@ -131,6 +138,9 @@ func (t *Table) delimitedRows(l *lineReader, yield func(*Row) bool) error {
 		var err error
 		r.Line, r.Err = l.line, nil
 		r.Cells, err = s.split(r.Cells[:0], text)
+		if errors.Is(err, errAfterQuote) && l.line == r.Line { // Spark and MySQL escape quotes with a backslash
+			r.Cells, err = s.split(r.Cells[:0], strings.ReplaceAll(text, `\"`, `""`))
+		}
 		switch {
 		case err != nil && l.line > r.Line: // the start of the next row is unknown
 			return cmp.Or(l.err, fmt.Errorf("line %d: %w", r.Line, errOpenQuote))

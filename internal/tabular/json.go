@@ -1,6 +1,7 @@
 package tabular
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -16,12 +17,21 @@ const (
 )
 
 var (
-	jsonObject = regexp.MustCompile(`^\{\s*("|\}|$)`)
-	jsonArray  = regexp.MustCompile(`^\[\s*(\{|\]|$)`)
+	jsonObject  = regexp.MustCompile(`^\{\s*("|\}|$)`)
+	jsonArray   = regexp.MustCompile(`^\[\s*(\{|\]|$)`)
+	stringOrNaN = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|NaN`)
 )
 
 // flatten visits the members of an object, and those of nested objects as "outer.inner".
 func flatten(object []byte, prefix string, depth int, visit func(name string, value []byte)) error {
+	if depth == 1 && bytes.Contains(object, []byte("NaN")) { // Python's missing number
+		object = stringOrNaN.ReplaceAllFunc(object, func(token []byte) []byte {
+			if token[0] == '"' {
+				return token
+			}
+			return []byte("null")
+		})
+	}
 	var members map[string]json.RawMessage
 	if err := json.Unmarshal(object, &members); err != nil {
 		return err
@@ -58,7 +68,7 @@ func (t *Table) collectKeys() error {
 func (t *Table) jsonRows(l *lineReader, yield func(*Row) bool) error {
 	r := &Row{table: t, Cells: make([]string, len(t.Header)), typed: make([]bool, len(t.Header))}
 	for text, ok := l.next(); ok; text, ok = l.next() {
-		if text = strings.TrimSpace(text); text == "" {
+		if text = strings.TrimSpace(text); isBlankOrComment(text) {
 			continue
 		}
 		r.Line, r.Err = l.line, nil

@@ -131,9 +131,11 @@ func (t *Table) head() (head []string, err error) {
 	return head, l.err
 }
 
+func isBlankOrComment(line string) bool { return line == "" || strings.HasPrefix(line, "//") }
+
 func firstLine(lines []string) string {
 	for _, line := range lines {
-		if line = strings.TrimSpace(line); line != "" {
+		if line = strings.TrimSpace(line); !isBlankOrComment(line) {
 			return line
 		}
 	}

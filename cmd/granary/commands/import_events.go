@@ -3,6 +3,7 @@ package commands
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -44,7 +45,7 @@ func (a *app) importEventsCommand() *cobra.Command {
 		return func(text string) error { return assignField(to, field+"="+text) }
 	}
 	f.StringVar(&r.options.Kind, "kind", "", "`kind` of the grains")
-	f.StringVar(&eventType, "type", "", "event `type`, by short or full name")
+	f.StringVar(&eventType, "type", "", "event `type`, by short, full or external name")
 	f.Func("key", "`column` with the grain's key", assign(r.input.Map, dataset.KeyField))
 	f.Func("key-value", "send all rows to the grain with this `key`", assign(r.input.Set, dataset.KeyField))
 	f.Func("time", "`column` with the event time (default: detected)", assign(r.input.Map, dataset.TimeField))
@@ -58,6 +59,10 @@ func (a *app) importEventsCommand() *cobra.Command {
 func eventDescriptor(kind *granaryv1.DescribeResponse, name string) (protoreflect.MessageDescriptor, error) {
 	var found []string
 	for _, e := range kind.GetKind().GetEvents() {
+		if e.GetName() == name || slices.Contains(e.GetExternalTypes(), name) {
+			found = []string{e.GetName()}
+			break
+		}
 		if strings.HasSuffix(strings.ToLower("."+e.GetName()), strings.ToLower("."+name)) {
 			found = append(found, e.GetName())
 		}

@@ -1,0 +1,72 @@
+package commands
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/granary-dev/granary/cluster/node"
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/grains/catalog"
+	"github.com/granary-dev/granary/internal/importlog"
+)
+
+func TestImportAndLoadFiles(t *testing.T) {
+	kinds, _ := grains.NewCatalog(append(catalog.Definitions(), importlog.Kind.MustDefine())...)
+	p, err := node.Serve(t.Context(), node.ProcessOptions{
+		Options: node.Options{DataDir: t.TempDir(), Catalog: kinds, Shards: 2}, Listen: "127.0.0.1:0",
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = p.Shutdown(context.WithoutCancel(t.Context())) }()
+	run := func(command, input string, exit int, wants ...string) {
+		t.Helper()
+		var out strings.Builder
+		code := Run(t.Context(), Environment{
+			Args: append(strings.Fields(command), "--target", p.Addr()), In: strings.NewReader(input),
+			Out: &out, Err: &out, Getenv: func(string) string { return "" },
+		})
+		for _, want := range wants {
+			if code != exit || !strings.Contains(strings.Join(strings.Fields(out.String()), " "), want) {
+				t.Errorf("%s: exit %d, want %d and %q in:\n%.2000s", command, code, exit, want, &out)
+			}
+		}
+	}
+	const (
+		file = "id,time,card,merchant,amount,currency,fraud\nr,2023-05-19,007,m,-2,EUR,\n" +
+			"b,2023-05-18,007,m,500,JPY,\na,2023-05-17,007,m,8.40,EUR,"
+		bad      = "0\nc,2023-05-17,007,m,=1+1,EUR,"
+		transfer = "import transactions - --map account=card"
+		account  = "grain get account/007 -o json"
+	)
+	rejects := filepath.Join(t.TempDir(), "rejects.csv")
+	run(transfer, file+bad, ExitFailed, "line 5, column amount")
+	run(transfer+" --dry-run", file+"0", ExitDone, "would publish 4 events")
+	run(transfer+" --rejects "+rejects, file+bad, ExitDone, "published 4 events", "invalid 1 row")
+	run("import transactions "+rejects+" --rejects "+rejects, "", ExitFailed, "overwrite")
+	if got, _ := os.ReadFile(rejects); !strings.HasSuffix(string(got), ",c,2023-05-17,007,m,'=1+1,EUR,\n") {
+		t.Errorf("rejects: %s", got)
+	}
+	for _, label := range []string{"1", "0", "1"} {
+		run(transfer, file+label, ExitDone, "published 1 event already imported 3")
+	}
+	run(transfer, strings.Replace(file, "8.40", "9", 1), ExitFailed, "line 4: was imported before")
+	run(account, "", ExitDone, `"count": "2"`, `"cents": "840"`, `"fraudCount": "1"`, `"200"`)
+
+	// The ledger has to allow for these repeats, which the account ignores.
+	run(transfer+" --source other", file, ExitDone, "published 3")
+	for _, forwarded := range []string{"forwarded 4,", "forwarded 6,"} {
+		run("load run transactions --labels --from - --map account=card", file+"1", ExitDone, "refused 0", forwarded)
+	}
+
+	const ratings = "user,product,time,rating\nann,tea,2023-05-17,"
+	run("import ratings -", ratings+"2", ExitDone, "published 1")
+	run("import ratings - -o json", ratings+"4.5", ExitDone, `"published": 1`)
+	run("grain get user/ann -o json", "", ExitDone, `"count": "1"`, `"halfStars": "9"`)
+	run("load run ratings --from -", ratings+"3", ExitDone, "verified")
+	run("import events - --kind user --type Viewed --key user", ratings, ExitDone, "published 1")
+	run("import events - --kind user --type Seen --key-value ann", ratings, ExitFailed, "Viewed")
+}

@@ -1,0 +1,153 @@
+package tabular
+
+import (
+	"bytes"
+	"compress/gzip"
+	"encoding/csv"
+	"strings"
+	"testing"
+	"time"
+	_ "time/tzdata"
+
+	"golang.org/x/text/encoding/unicode"
+)
+
+type parser func(*Row, *Column) string
+
+func asID(r *Row, c *Column) string   { return r.ID(c, 16) }
+func asTime(r *Row, c *Column) string { return r.Time(c).Format("2006-01-02 15:04:05.999999") }
+
+func asAmount(r *Row, c *Column) string {
+	value, currency := r.Amount(c)
+	return value + currency
+}
+
+// check reads the field v. It wants its values joined by "|", or after "!" a part of the first error.
+func check(t *testing.T, file string, o Options, parse parser, want string) {
+	t.Helper()
+	var values []string
+	table, err := Open(t.Context(), strings.NewReader(file), []Field{{Name: "k"}, {Name: "v", Time: true}}, o)
+	if err == nil {
+		var r *Row
+		for r, err = range table.Rows() {
+			if err != nil {
+				break
+			}
+			if values = append(values, parse(r, table.Columns[1])); r.Err != nil {
+				err = r.Err
+				break
+			}
+		}
+	}
+	got := strings.Join(values, "|")
+	if err == nil && got != want || err != nil && (want[0] != '!' || !strings.Contains(err.Error(), want[1:])) {
+		t.Errorf("%.80q: got %q, %v; want %q", file, got, err, want)
+	}
+}
+
+func column(values string) string { return "k;v\n1;" + strings.ReplaceAll(values, "|", "\n1;") }
+
+func TestLayouts(t *testing.T) {
+	const plain = "k,v\n1,007\n2,é\n"
+	var zipped bytes.Buffer
+	z := gzip.NewWriter(&zipped)
+	_, _ = z.Write([]byte(plain))
+	z.Close()
+	little, _ := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(plain)
+	big, _ := unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM).NewEncoder().String(plain)
+	for _, file := range []string{
+		plain, zipped.String(), little, big, "\ufeff" + plain, "V\tx\tK\r007\t\t1\ré\t\t2",
+		"sep=;\r\nReport, May\r\n\r\nk;v\r\n1;=\"007\"\r\n;\r\nk;v\r\n2; \"é\" \r\n",
+		" k | v\n---+---\n 1 | 007\n 2 | é\n(2 rows)\n", "k,v\n1,007,\n2,é,\n",
+		"k,v\n\"a,\n\"\"b\",007\n5\" nail,é\n", "k,v\n\"say \\\"a\\\"\",007\n2,é\n",
+		`{"v":"007","x":NaN}` + "\n\n" + `{"k":2,"v":"\u00e9"}`,
+	} {
+		check(t, file, Options{}, asID, "007|é")
+	}
+	for file, want := range map[string]string{
+		"": "empty", "PK\x03\x04": "Excel", `[{"k":1}]`: "JSON array", zipped.String()[:zipped.Len()-4]: "truncated",
+		"k,w\n": "found: k, w; wanted: k, v", "k,v,v\n": "several columns", "1,2\n": "--columns",
+		"k,v\n1,12,50\n": "line 2: the header has 2", "k,v,x\n1,2\n": "line 2: the header has 3",
+		plain + "k,v,x\n1,2,3\n": "line 4", "k,v\n1,\"a\n2,b\n": "line 2: a quote", "k,v\n1,\xe9": "--encoding",
+		plain + "Total,\n": "total row", strings.Repeat("x", maxRowBytes+1): "longer than",
+	} {
+		check(t, file, Options{}, asID, "!"+want)
+	}
+	check(t, "1;\xe9", Options{Encoding: "latin1", Columns: []string{"k", "v"}}, asID, "é")
+	check(t, `{"k":1,"a":{"b":9007199254740993}}`, Options{Map: map[string]string{"v": "a.b"}}, asID, "9007199254740993")
+}
+
+func TestIDs(t *testing.T) {
+	for values, want := range map[string]string{
+		"11.0|12.0": "11|12", "1.0|1.1": "1.0|1.1", "12e45": "12e45", "4.11111E+15": "!rounded", "NULL": "!missing",
+		"#REF!": "!spreadsheet", "a\x1bb": "!control",
+	} {
+		check(t, column(values), Options{}, asID, want)
+	}
+	check(t, column("NA"), Options{Null: []string{}}, asID, "NA")
+}
+
+func TestAmounts(t *testing.T) {
+	for values, want := range map[string]string{
+		"1,234.5|1.234,5|1\u00a0234,5|1'234.5": "1234.5|1234.5|1234.5|1234.5", "1,23,456.00": "123456.00",
+		"($5.00)|5-|−5|-€5|EUR 5": "-5.00$|-5|-5|-5€|5EUR", "1.200|3,5": "1200|3.5", "1.200|3.5": "1.200|3.5",
+		"1.200": "!--decimal", "1,200|3.5|3,5": "!--decimal", "0,125": "0.125", "1.5E+3": "1.5E+3",
+	} {
+		check(t, column(values), Options{}, asAmount, want)
+	}
+	for _, bad := range []string{"1,2,3", "1 2", "5k", "5%", "5 CR", "--5", "12,-", "0x10", "NaN", "1-2"} {
+		check(t, column(bad), Options{}, asAmount, "!not a number")
+	}
+	check(t, column("1.200"), Options{Decimal: "comma"}, asAmount, "1200")
+	check(t, column("1.25"), Options{Decimal: "comma"}, asAmount, "!decimal comma")
+	check(t, `{"k":1,"v":1.200}`, Options{}, asAmount, "1.200")
+}
+
+func TestTimes(t *testing.T) {
+	const want = "2023-05-17 14:30:00"
+	for _, text := range []string{
+		want, "2023-05-17T14:30", "2023-05-17 16:30:00+02", "2023-05-17 11:00:00.000 -0330", "2023/5/17 14:30 UTC",
+		"5/17/23 2:30\u202fPM", "17.05.23 14:30", "17-MAY-23 14:30", "May 17th, 2023 at 2:30 p.m.", "20230517T143000Z",
+		"Wed, 17 May 2023 14:30:00 GMT", "Wed May 17 14:30:00 UTC 2023", "17/May/2023:14:30:00 +0000", "202305171430",
+		"1684333800", "1684333800.0", "1684333800000", "1684333800000000000",
+	} {
+		check(t, column(text), Options{}, asTime, want)
+	}
+	for values, want := range map[string]string{
+		"1/2/2023 12:00 AM|13/2/2023": "2023-02-01 00:00:00|2023-02-13 00:00:00", "1.2.2023": "2023-02-01 00:00:00",
+		"1/2/2023|2/13/2023": "2023-01-02 00:00:00|2023-02-13 00:00:00", "1/2/2023|5 May 2023": "!--date-order",
+		"1/2/2023|13/2/2023|2/13/2023": "!--date-order", "23-05-17": "!--date-order", "45063": "!--time-unit",
+		"2023-02-30": "!not a date", "2023-05-17 25:00": "!not a date", want + " CST": "!--timezone",
+	} {
+		check(t, column(values), Options{}, asTime, want)
+	}
+	check(t, "k,Time,Date\n1,14:30,2023-05-17", Options{}, asTime, want)
+	check(t, column("23-05-17 14:30"), Options{DateOrder: "ymd"}, asTime, want)
+	check(t, column("45063,6041666667"), Options{TimeUnit: "excel"}, asTime, want)
+	paris, _ := time.LoadLocation("Europe/Paris")
+	for text, want := range map[string]string{
+		"2023-05-17 16:30:00": want, "2023-03-26 02:30": "!does not exist",
+		"2023-10-29 02:30": "2023-10-29 00:30:00", "2023-10-29 02:30 CET": "2023-10-29 01:30:00",
+	} {
+		check(t, column(text), Options{Location: paris}, asTime, want)
+	}
+}
+
+// FuzzSplit checks that the splitter reads what encoding/csv writes.
+func FuzzSplit(f *testing.F) {
+	f.Add(`a"b`, " c,\nd")
+	f.Fuzz(func(t *testing.T, a, b string) {
+		var file strings.Builder
+		_ = csv.NewWriter(&file).WriteAll([][]string{{a, b}})
+		rest := file.String()
+		s := splitter{delimiter: ",", more: func() (line string, ok bool) {
+			line, rest, ok = strings.Cut(rest, "\n")
+			return line, ok
+		}}
+		line, _ := s.more()
+		got, err := s.split(nil, line)
+		if err != nil || len(got) != 2 || got[0] != strings.TrimSpace(a) || got[1] != strings.TrimSpace(b) {
+			t.Errorf("%q: got %q, %v", file.String(), got, err)
+		}
+	})
+}
