@@ -13,7 +13,6 @@ import (
 
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/internal/check"
-	"github.com/granary-dev/granary/grains/window"
 	lanev1 "github.com/granary-dev/granary/proto/granary/lane/v1"
 )
 
@@ -21,7 +20,7 @@ const (
 	defaultRoute = "default"
 	maxTransit   = 366 * 24 * time.Hour
 	maxLegs      = 128
-	maxHistory   = 256 // above maxSample, so that a late booking still finds earlier deliveries
+	maxHistory   = 32_768 // far above maxSample, because the shards of an import reach the lane out of order
 	maxSample    = 64
 	minSample    = 5
 	retiredAfter = 30 * 24 * time.Hour
@@ -32,7 +31,7 @@ var Kind = grains.Kind[*lanev1.Lane]{
 	Name:          "lane",
 	Version:       1,
 	Doc:           "transit times by route between an origin and a destination",
-	SnapshotEvery: 512, // the state is large compared with an event
+	SnapshotEvery: 2048, // the state is large compared with an event
 	Handlers:      grains.Handlers[*lanev1.Lane]{grains.On(transit), grains.On(estimate), grains.Query(routes)},
 }
 
@@ -54,12 +53,15 @@ func transit(t *grains.Turn, s *lanev1.Lane, e *lanev1.Transit) error {
 		leg = &lanev1.Leg{Route: route, Location: e.Location}
 		s.Legs = append(s.Legs, leg)
 	}
-	if i, ok := window.Place(leg.EndMicros, end.UnixMicro(), maxHistory); ok {
-		leg.EndMicros = window.Put(leg.EndMicros, i, end.UnixMicro(), maxHistory)
-		leg.DurationMicros = window.Put(leg.DurationMicros, i, duration.Microseconds(), maxHistory)
-	}
+	i, _ := slices.BinarySearch(leg.EndMicros, end.UnixMicro()+1)
+	leg.EndMicros = slices.Insert(leg.EndMicros, i, end.UnixMicro())
+	leg.DurationMicros = slices.Insert(leg.DurationMicros, i, duration.Microseconds())
 	if len(s.Legs) > maxLegs {
 		evict(s)
+	}
+	for _, leg := range s.Legs {
+		excess := max(0, len(leg.EndMicros)-maxHistory/len(s.Legs))
+		leg.EndMicros, leg.DurationMicros = leg.EndMicros[excess:], leg.DurationMicros[excess:]
 	}
 	return nil
 }

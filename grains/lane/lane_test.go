@@ -72,7 +72,7 @@ func TestLocationsDoNotDisplaceRoutes(t *testing.T) {
 	}
 	s := c.State("lane/l").(*lanev1.Lane)
 	history := len(find(s, defaultRoute, "").GetEndMicros())
-	if len(s.Legs) != maxLegs || history != maxHistory || find(s, defaultRoute, "599") == nil {
+	if len(s.Legs) != maxLegs || history != maxHistory/maxLegs || find(s, defaultRoute, "599") == nil {
 		t.Errorf("%d legs and %d transits; want both at their limit, and the newest leg", len(s.Legs), history)
 	}
 }

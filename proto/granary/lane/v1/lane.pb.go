@@ -467,7 +467,7 @@ func (x *Route) GetLastDelivery() *timestamppb.Timestamp {
 // Lane is the state.
 type Lane struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// At most 128 legs.
+	// At most 128 legs, each with an equal share of 32,768 transits.
 	Legs          []*Leg `protobuf:"bytes,1,rep,name=legs,proto3" json:"legs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -510,7 +510,7 @@ func (x *Lane) GetLegs() []*Leg {
 	return nil
 }
 
-// Leg holds the latest 256 transits from one point of a route to the destination.
+// Leg holds the latest transits from one point of a route to the destination.
 type Leg struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// As in Transit.
