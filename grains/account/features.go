@@ -55,7 +55,7 @@ func addCharges(v *feature.Vector, l ledger, n int, tx transaction) {
 	var spent int64
 	for i := n - 1; i >= 0 && tx.at-l.charge(i).at() < 30*fraud.Day; i-- {
 		c := l.charge(i)
-		if c.id() == tx.id {
+		if l.id(i) == tx.id {
 			continue
 		}
 		age := max(0, tx.at-c.at())
@@ -71,7 +71,7 @@ func addCharges(v *feature.Vector, l ledger, n int, tx transaction) {
 			v[feature.Outliers30d]++
 			v[feature.Outliers7d] += within(age, 7*fraud.Day)
 			v[feature.Outliers2d] += within(age, 2*fraud.Day)
-			v[feature.OutlierRunDays] = float32(age) / float32(fraud.Day)
+			v[feature.OutlierRunDays] = float32(age / fraud.Day)
 		}
 	}
 	v[feature.Spent1d] = float32(spent)
@@ -99,7 +99,7 @@ func within(age, length int64) float32 {
 func typicalCents(l ledger, n int, tx transaction) (mean float64) {
 	amounts := make([]int64, 0, typicalOf)
 	for i := n - 1; i >= 0 && len(amounts) < typicalOf; i-- {
-		if c := l.charge(i); c.currency() == tx.currency && c.cents() > 0 && c.id() != tx.id {
+		if c := l.charge(i); c.currency() == tx.currency && c.cents() > 0 && l.id(i) != tx.id {
 			amounts = append(amounts, c.cents())
 		}
 	}

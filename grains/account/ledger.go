@@ -1,6 +1,7 @@
 package account
 
 import (
+	"bytes"
 	"encoding/binary"
 	"math"
 	"slices"
@@ -18,7 +19,7 @@ const (
 	maxDisputes = 1024
 	maxRefunds  = 1024
 	maxAttempts = 1024
-	// expiryBatch is how many charges expire together, because expiry rewrites the ledger.
+	// expiryBatch is the fewest charges that expire together, because expiry rewrites the ledger.
 	expiryBatch = 32
 )
 
@@ -27,21 +28,25 @@ type charge []byte
 
 // Offsets of a charge's little-endian fields. This is a stored format.
 const (
-	offsetID       = 0  // hash of the transaction id
-	offsetTime     = 8  // Unix microseconds
-	offsetCents    = 16 // 40 bits
-	offsetCurrency = 21 // index in Account.Currencies
-	offsetMerchant = 22 // index in Ledger.Merchants
-	offsetCleared  = 24 // 1 + the seconds until its genuine label; 0 without one
-	offsetInputs   = 28 // the account's model inputs
+	offsetTime     = 0 // Unix microseconds
+	offsetCents    = 7
+	offsetCurrency = 12 // index in Account.Currencies
+	offsetMerchant = 13 // position in Ledger.Merchants
+	offsetCleared  = 16 // 1 + the seconds until its genuine label; 0 without one
+	offsetInputs   = 20 // the account's model inputs
 	chargeSize     = offsetInputs + feature.AccountBytes
 )
 
 var le = binary.LittleEndian
 
-func (c charge) id() uint64    { return le.Uint64(c[offsetID:]) }
-func (c charge) at() int64     { return int64(le.Uint64(c[offsetTime:])) }
-func (c charge) cents() int64  { return int64(le.Uint64(c[offsetCents:]) & (1<<40 - 1)) }
+func (c charge) get(from, to int) int64 { return int64(le.Uint64(c[from:]) & (1<<(8*(to-from)) - 1)) }
+
+func (c charge) set(from, to int, value int64) {
+	copy(c[from:to], le.AppendUint64(make([]byte, 0, 8), uint64(value)))
+}
+
+func (c charge) at() int64     { return c.get(offsetTime, offsetCents) }
+func (c charge) cents() int64  { return c.get(offsetCents, offsetCurrency) }
 func (c charge) currency() int { return int(c[offsetCurrency]) }
 
 func (c charge) feature(id feature.ID) float32 { return feature.At(c[offsetInputs:], id) }
@@ -85,13 +90,27 @@ func (l ledger) len() int { return len(l.Charges) / chargeSize }
 
 func (l ledger) charge(i int) charge { return l.Charges[i*chargeSize:][:chargeSize] }
 
-func (l ledger) merchant(c charge) string { return l.Merchants[le.Uint16(c[offsetMerchant:])] }
+func (l ledger) id(i int) uint64 { return le.Uint64(l.Ids[8*i:]) }
+
+func (l ledger) merchant(c charge) string {
+	key, _, _ := bytes.Cut(l.Merchants[c.get(offsetMerchant, offsetCleared):], []byte{0})
+	return string(key)
+}
+
+// setMerchant stores each key once. A key that ends another one shares its bytes.
+func (l ledger) setMerchant(c charge, key string) {
+	position := bytes.Index(l.Merchants, []byte(key+"\x00"))
+	if position < 0 {
+		position, l.Merchants = len(l.Merchants), append(l.Merchants, key+"\x00"...)
+	}
+	c.set(offsetMerchant, offsetCleared, int64(position))
+}
 
 // find returns the charge with an id, or nil.
 func (l ledger) find(id uint64) charge {
-	for i := l.len() - 1; i >= 0; i-- {
-		if c := l.charge(i); c.id() == id {
-			return c
+	for i := range l.len() {
+		if l.id(i) == id {
+			return l.charge(i)
 		}
 	}
 	return nil
@@ -99,22 +118,20 @@ func (l ledger) find(id uint64) charge {
 
 // countUntil returns the number of charges up to and including a time.
 func (l ledger) countUntil(at int64) int {
+	if n := l.len(); n == 0 || l.charge(n-1).at() <= at {
+		return n
+	}
 	return sort.Search(l.len(), func(i int) bool { return l.charge(i).at() > at })
 }
 
 func (l ledger) add(tx transaction, features *feature.Vector) charge {
-	merchant := slices.Index(l.Merchants, tx.merchant)
-	if merchant < 0 {
-		merchant, l.Merchants = len(l.Merchants), append(l.Merchants, tx.merchant)
-	}
-	c := make([]byte, offsetInputs, chargeSize)
-	le.PutUint64(c[offsetID:], tx.id)
-	le.PutUint64(c[offsetTime:], uint64(tx.at))
-	le.PutUint64(c[offsetCents:], uint64(tx.cents))
+	c := charge(features.Pack(make([]byte, offsetInputs, chargeSize), feature.FirstInput, feature.FirstMerchant))
+	c.set(offsetTime, offsetCents, tx.at)
+	c.set(offsetCents, offsetCurrency, tx.cents)
 	c[offsetCurrency] = byte(tx.currency)
-	le.PutUint16(c[offsetMerchant:], uint16(merchant))
-	c = feature.Pack(c, features[feature.FirstInput:feature.FirstMerchant])
+	l.setMerchant(c, tx.merchant)
 	i := l.countUntil(tx.at)
+	l.Ids = slices.Insert(l.Ids, 8*i, le.AppendUint64(make([]byte, 0, 8), tx.id)...)
 	l.Charges = slices.Insert(l.Charges, i*chargeSize, c...)
 	return l.charge(i)
 }
@@ -122,23 +139,17 @@ func (l ledger) add(tx transaction, features *feature.Vector) charge {
 // expire drops old charges and the merchants that only they refer to. An idle account keeps enough for its typical
 // amount.
 func (l ledger) expire(now int64) {
-	n := max(min(l.countUntil(now-retention), l.len()-typicalOf), l.len()-maxCharges)
-	if n < expiryBatch {
+	full := l.len() >= maxCharges+maxCharges/8
+	if !full && (l.len() < typicalOf+expiryBatch || l.charge(max(expiryBatch, l.len()/8)).at() > now-retention) {
 		return
 	}
-	l.Charges = slices.Delete(l.Charges, 0, n*chargeSize)
-	var kept []string
-	renumbered := make([]int, len(l.Merchants)) // the new index + 1
+	n := max(min(l.countUntil(now-retention), l.len()-typicalOf), l.len()-maxCharges)
+	l.Ids, l.Charges = slices.Delete(l.Ids, 0, 8*n), slices.Delete(l.Charges, 0, n*chargeSize)
+	old := ledger{&accountv1.Ledger{Merchants: l.Merchants}}
+	l.Merchants = nil
 	for i := range l.len() {
-		field := l.charge(i)[offsetMerchant:]
-		old := le.Uint16(field)
-		if renumbered[old] == 0 {
-			kept = append(kept, l.Merchants[old])
-			renumbered[old] = len(kept)
-		}
-		le.PutUint16(field, uint16(renumbered[old]-1))
+		l.setMerchant(l.charge(i), old.merchant(l.charge(i)))
 	}
-	l.Merchants = kept
 }
 
 // dropAttempts forgets the authorization request of a transaction, and those too old for any velocity window.

@@ -33,9 +33,9 @@ func refunded(t *grains.Turn, s *accountv1.Account, e *accountv1.Refunded) error
 		}
 		return grains.Rejectf("refund %q was already made with other details; use a new refund_id", e.RefundId)
 	}
-	if c != nil && r.Cents > l.refundable(c) {
+	if c != nil && r.Cents > l.refundable(r.Charge) {
 		return grains.Rejectf("amount_cents is %d, but only %d of transaction %q are left to refund",
-			r.Cents, l.refundable(c), e.TransactionId)
+			r.Cents, l.refundable(r.Charge), e.TransactionId)
 	}
 
 	s.Ledger, s.Currencies = l.Ledger, totals
@@ -70,10 +70,10 @@ func resolveRefund(s *accountv1.Account, l ledger, c charge, e *accountv1.Refund
 	return full, nil
 }
 
-func (l ledger) refundable(c charge) int64 {
-	left := c.cents()
+func (l ledger) refundable(id uint64) int64 {
+	left := l.find(id).cents()
 	for _, r := range l.Refunds {
-		if r.Charge == c.id() {
+		if r.Charge == id {
 			left -= r.Cents
 		}
 	}

@@ -30,7 +30,7 @@ func inputsAt(s *merchantv1.Merchant, at int64) []byte {
 
 // recordInputs records the inputs of a charge before it is counted.
 func recordInputs(s *merchantv1.Merchant, features *feature.Vector, at int64) {
-	inputs := feature.Pack(make([]byte, 0, inputsSize), features[feature.FirstMerchant:])
+	inputs := features.Pack(make([]byte, 0, inputsSize), feature.FirstMerchant, feature.Count)
 	if bytes.Equal(inputs, inputsAt(s, at)) {
 		return
 	}

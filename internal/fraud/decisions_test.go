@@ -151,7 +151,7 @@ func TestTransactionCountsOnce(t *testing.T) {
 	}
 	b.send("account/a", 0, again)
 	b.want("totals", "1001 500 1 500", b.card().Count, b.card().Cents, b.shop().Count, b.shop().Cents)
-	b.want("old merchants expire", "true", len(b.card().Ledger.Merchants) < 180)
+	b.want("old merchants expire", "true", len(b.card().Ledger.Merchants) < 4*190)
 	again.AmountCents++
 	b.rejects("account/a", again, "already charged")
 }

@@ -63,7 +63,7 @@ func TestLearnsFromLabels(t *testing.T) {
 		state, _ := proto.MarshalOptions{Deterministic: true}.Marshal(b.State(grain))
 		digest.Write(state)
 	}
-	b.want("states, which change only with a new kind version", "b87845b27a4e64f9", fmt.Sprintf("%.8x", digest.Sum(nil)))
+	b.want("states, which change only with a new kind version", "85edd35eb3690c38", fmt.Sprintf("%.8x", digest.Sum(nil)))
 }
 
 func TestLearnsTheSameWithoutFMA(t *testing.T) {

@@ -63,7 +63,7 @@ func sampleCharge(t *grains.Turn, s *fraudv1.Scorer, e *fraudv1.Score, p float64
 	}
 	s.Sampled = window.Put(s.Sampled, len(s.Sampled), id, maxSampled)
 	features := feature.Of(e.Features)
-	inputs := feature.Pack(nil, features[feature.FirstInput:])
+	inputs := features.Pack(nil, feature.FirstInput, feature.Count)
 	t.Send(TrainerGrain, &fraudv1.Example{Id: id, AtMicros: at, Features: inputs, Weight: weight})
 }
 

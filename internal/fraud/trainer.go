@@ -16,7 +16,7 @@ import (
 
 const (
 	// The samples keep the state below 1 MiB and bound the time of a training turn.
-	maxCharges = 9216
+	maxCharges = 10240
 	maxFrauds  = 4096
 
 	minFrauds  = 30

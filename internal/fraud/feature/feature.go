@@ -1,11 +1,6 @@
 // Package feature defines the values that describe a transaction to the fraud model and to policy rules.
 package feature
 
-import (
-	"encoding/binary"
-	"math"
-)
-
 // ID is a position in a [Vector]. Positions are stored in journals and models, so they must not change.
 type ID int
 
@@ -50,12 +45,6 @@ const (
 	FirstMerchant = MerchantRisk
 )
 
-// Sizes of the packed inputs in bytes.
-const (
-	AccountBytes  = 2 * int(FirstMerchant-FirstInput)
-	MerchantBytes = 2 * int(Count-FirstMerchant)
-)
-
 // Type is a feature's type in rules.
 type Type string
 
@@ -94,7 +83,7 @@ var All = [Count]Info{
 	Outliers30d:     {"outliers_30d", Int, "Earlier charges of 2.5 times the typical amount or more in 30 days"},
 	Outliers7d:      {"outliers_7d", Int, "Those in 7 days"},
 	Outliers2d:      {"outliers_2d", Int, "Those in 2 days"},
-	OutlierRunDays:  {"outlier_run_days", Double, "Days since the first of those in 30 days"},
+	OutlierRunDays:  {"outlier_run_days", Int, "Days since the first of those in 30 days"},
 	Frauds30d:       {"frauds_30d", Int, "The account's frauds reported in 30 days"},
 	Refunds30d:      {"refunds_30d", Int, "The account's refunds in 30 days"},
 
@@ -130,29 +119,4 @@ func (v *Vector) SetIf(id ID, condition bool) {
 	if condition {
 		v[id] = 1
 	}
-}
-
-// Pack appends values as bfloat16, which halves the stored history and is accurate to 0.8 %.
-func Pack(dst []byte, values []float32) []byte {
-	for _, value := range values {
-		dst = binary.LittleEndian.AppendUint16(dst, uint16(math.Float32bits(value)>>16))
-	}
-	return dst
-}
-
-// At returns one of the packed model inputs, or 0 if they end before it.
-func At(inputs []byte, id ID) float32 {
-	i := 2 * int(id-FirstInput)
-	if i+2 > len(inputs) {
-		return 0
-	}
-	return math.Float32frombits(uint32(binary.LittleEndian.Uint16(inputs[i:])) << 16)
-}
-
-// Unpack returns the vector of packed model inputs.
-func Unpack(inputs []byte) (v Vector) {
-	for id := FirstInput; id < Count; id++ {
-		v[id] = At(inputs, id)
-	}
-	return v
 }

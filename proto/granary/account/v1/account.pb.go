@@ -895,8 +895,10 @@ type Ledger struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Fixed-size records of the charges, by time.
 	Charges []byte `protobuf:"bytes,1,opt,name=charges,proto3" json:"charges,omitempty"`
-	// Merchant keys that the records refer to.
-	Merchants []string `protobuf:"bytes,2,rep,name=merchants,proto3" json:"merchants,omitempty"`
+	// Merchant keys that the records refer to, each followed by a zero byte.
+	Merchants []byte `protobuf:"bytes,2,opt,name=merchants,proto3" json:"merchants,omitempty"`
+	// Hashed transaction ids of the records, 8 bytes each.
+	Ids []byte `protobuf:"bytes,7,opt,name=ids,proto3" json:"ids,omitempty"`
 	// The latest 1,024 labels that are or were fraud, or that came without their charge.
 	Disputes []*Ledger_Dispute `protobuf:"bytes,3,rep,name=disputes,proto3" json:"disputes,omitempty"`
 	// Refunds in order of arrival.
@@ -946,9 +948,16 @@ func (x *Ledger) GetCharges() []byte {
 	return nil
 }
 
-func (x *Ledger) GetMerchants() []string {
+func (x *Ledger) GetMerchants() []byte {
 	if x != nil {
 		return x.Merchants
+	}
+	return nil
+}
+
+func (x *Ledger) GetIds() []byte {
+	if x != nil {
+		return x.Ids
 	}
 	return nil
 }
@@ -1777,10 +1786,11 @@ const file_granary_account_v1_account_proto_rawDesc = "" +
 	"\x05cents\x18\x03 \x01(\x03R\x05cents\x12!\n" +
 	"\frefund_count\x18\x04 \x01(\x04R\vrefundCount\x12%\n" +
 	"\x0erefunded_cents\x18\x05 \x01(\x03R\rrefundedCents\x12\x1b\n" +
-	"\tmax_cents\x18\x06 \x01(\x03R\bmaxCents\"\x88\x04\n" +
+	"\tmax_cents\x18\x06 \x01(\x03R\bmaxCents\"\x9a\x04\n" +
 	"\x06Ledger\x12\x18\n" +
 	"\acharges\x18\x01 \x01(\fR\acharges\x12\x1c\n" +
-	"\tmerchants\x18\x02 \x03(\tR\tmerchants\x12>\n" +
+	"\tmerchants\x18\x02 \x01(\fR\tmerchants\x12\x10\n" +
+	"\x03ids\x18\a \x01(\fR\x03ids\x12>\n" +
 	"\bdisputes\x18\x03 \x03(\v2\".granary.account.v1.Ledger.DisputeR\bdisputes\x12;\n" +
 	"\arefunds\x18\x04 \x03(\v2!.granary.account.v1.Ledger.RefundR\arefunds\x12\x1f\n" +
 	"\vattempt_ids\x18\x05 \x03(\x06R\n" +

@@ -895,7 +895,7 @@ type Example struct {
 	Id uint64 `protobuf:"fixed64,1,opt,name=id,proto3" json:"id,omitempty"`
 	// Transaction time in Unix microseconds.
 	AtMicros int64 `protobuf:"varint,2,opt,name=at_micros,json=atMicros,proto3" json:"at_micros,omitempty"`
-	// Features at that time, as little-endian bfloat16 values.
+	// Packed features at that time.
 	Features []byte `protobuf:"bytes,3,opt,name=features,proto3" json:"features,omitempty"`
 	// The current label.
 	Label Label `protobuf:"varint,4,opt,name=label,proto3,enum=granary.fraud.v1.Label" json:"label,omitempty"`
