@@ -48,7 +48,9 @@ type activation struct {
 const overhead = 2 << 10
 
 // size sets the estimate of a state that takes n bytes encoded.
-func (a *activation) size(s *Shard, n int64) { s.residents.grow(a, overhead+3*n-a.bytes) }
+func (a *activation) size(s *Shard, n int64) {
+	s.residents.grow(a, overhead+footprint(a.state, n)-a.bytes)
+}
 
 // activate returns the activation of a grain, loading it if need be.
 func (s *Shard) activate(kind *grains.Definition, key string) (*activation, error) {
