@@ -39,7 +39,7 @@ func newDemand(r *rand.Rand) Generator {
 		case n == 0:
 			return []Event{sale(r.IntN(demandProducts), 1, now.Add(-2*time.Hour))}
 		case n < 100:
-			return []Event{sale(int(now.Sub(start).Seconds())/10%demandProducts, 100, now)}
+			return []Event{sale(int(now.Sub(start).Seconds())/10%demandProducts, 300, now)}
 		}
 		return []Event{sale(r.IntN(demandProducts), 1+r.Int32N(3), now.Add(-time.Duration(r.IntN(90))*time.Second))}
 	}
