@@ -38,7 +38,11 @@ linters:
         grains:
           list-mode: lax
           files: ["**/grains/**", "!$test"]
-          allow: [github.com/granary-dev/granary/grains, github.com/granary-dev/granary/proto]
+          allow:
+            - github.com/granary-dev/granary/grains
+            - github.com/granary-dev/granary/internal/fraud
+            - github.com/granary-dev/granary/internal/recommend
+            - github.com/granary-dev/granary/proto
           deny:
             - {pkg: github.com/granary-dev/granary, desc: "kinds see only grains and proto; effects go through the turn"}
         persistence:
@@ -130,7 +134,7 @@ linters:
     presets: [std-error-handling]
     rules:
       # Only the pure packages are held to it; `go` statements in them are found by architecture_test.go.
-      - path-except: ^(actors|client/session|cluster/agreement|cluster/placement|cluster/replication|cluster/routing|cluster/transport/frame|gateway/session|gateway/subscription|grains|loadtest/judge|loadtest/workload|persistence/entry)/
+      - path-except: ^(actors|client/session|cluster/agreement|cluster/placement|cluster/replication|cluster/routing|cluster/transport/frame|gateway/session|gateway/subscription|grains|internal/fraud|internal/recommend|loadtest/judge|loadtest/workload|persistence/entry)/
         linters: [forbidigo]
       - path: _test\.go$
         linters: [forbidigo]

@@ -40,8 +40,8 @@ type handlers = grains.Handlers[*accountv1.Account]
 const alertStream = "fraud.alerts"
 
 // publishAlert publishes for a scorer, because subscribers identify the account by the grain of the message.
-func publishAlert(t *grains.Turn, _ *accountv1.Account, e *accountv1.Alert) error {
-	t.Publish(alertStream, e)
+func publishAlert(t *grains.Turn, _ *accountv1.Account, e *accountv1.Suspected) error {
+	t.Publish(alertStream, e.Alert)
 	return nil
 }
 

@@ -233,7 +233,7 @@ func TestRefunds(t *testing.T) {
 
 func TestClientsCannotSendInternalEvents(t *testing.T) {
 	b := newBank(t)
-	b.rejects("account/a", &accountv1.Alert{}, "between grains")
+	b.rejects("account/a", &accountv1.Suspected{}, "between grains")
 	b.rejects(fraud.ScorerOf("a"), &fraudv1.Model{Roots: []uint32{9}}, "between grains")
 	b.rejects(fraud.TrainerGrain, &fraudv1.Example{}, "between grains")
 }

@@ -41,11 +41,11 @@ func score(t *grains.Turn, s *fraudv1.Scorer, e *fraudv1.Score) error {
 	}
 	if v.outcome != approve {
 		d := v.explain(s, e).Decision
-		t.Send("account/"+e.Account, &accountv1.Alert{
+		t.Send("account/"+e.Account, &accountv1.Suspected{Alert: &accountv1.Alert{
 			TransactionId: e.TransactionId, Account: e.Account, Merchant: e.Merchant,
 			AmountCents: e.AmountCents, Currency: e.Currency, ChargedAtMicros: t.EventTime().UnixMicro(),
 			Score: d.Score, Reasons: d.Reasons, Decision: d,
-		})
+		}})
 	}
 	sampleCharge(t, s, e, v.probability)
 	return nil

@@ -208,7 +208,7 @@ func (a *app) firstTry(ctx context.Context, address string) string {
 	}
 	for _, k := range got.GetKinds() {
 		for _, e := range kindOf(k).Events {
-			if e.Example == nil {
+			if e.Example == nil || strings.HasPrefix(k.GetName(), "granary.") {
 				continue
 			}
 			grain := k.GetName() + "/42"

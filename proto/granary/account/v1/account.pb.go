@@ -1437,6 +1437,52 @@ func (x *Window) GetMeanCents() int64 {
 	return 0
 }
 
+// Suspected has the account publish an alert. Only a scorer may send it.
+type Suspected struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The alert.
+	Alert         *Alert `protobuf:"bytes,1,opt,name=alert,proto3" json:"alert,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Suspected) Reset() {
+	*x = Suspected{}
+	mi := &file_granary_account_v1_account_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Suspected) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Suspected) ProtoMessage() {}
+
+func (x *Suspected) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_account_v1_account_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Suspected.ProtoReflect.Descriptor instead.
+func (*Suspected) Descriptor() ([]byte, []int) {
+	return file_granary_account_v1_account_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *Suspected) GetAlert() *Alert {
+	if x != nil {
+		return x.Alert
+	}
+	return nil
+}
+
 // Alert reports a charge whose outcome is review or decline. The account publishes it to the stream "fraud.alerts".
 type Alert struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1464,7 +1510,7 @@ type Alert struct {
 
 func (x *Alert) Reset() {
 	*x = Alert{}
-	mi := &file_granary_account_v1_account_proto_msgTypes[12]
+	mi := &file_granary_account_v1_account_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1476,7 +1522,7 @@ func (x *Alert) String() string {
 func (*Alert) ProtoMessage() {}
 
 func (x *Alert) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_account_v1_account_proto_msgTypes[12]
+	mi := &file_granary_account_v1_account_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1489,7 +1535,7 @@ func (x *Alert) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Alert.ProtoReflect.Descriptor instead.
 func (*Alert) Descriptor() ([]byte, []int) {
-	return file_granary_account_v1_account_proto_rawDescGZIP(), []int{12}
+	return file_granary_account_v1_account_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Alert) GetTransactionId() string {
@@ -1574,7 +1620,7 @@ type Ledger_Dispute struct {
 
 func (x *Ledger_Dispute) Reset() {
 	*x = Ledger_Dispute{}
-	mi := &file_granary_account_v1_account_proto_msgTypes[13]
+	mi := &file_granary_account_v1_account_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1586,7 +1632,7 @@ func (x *Ledger_Dispute) String() string {
 func (*Ledger_Dispute) ProtoMessage() {}
 
 func (x *Ledger_Dispute) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_account_v1_account_proto_msgTypes[13]
+	mi := &file_granary_account_v1_account_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1654,7 +1700,7 @@ type Ledger_Refund struct {
 
 func (x *Ledger_Refund) Reset() {
 	*x = Ledger_Refund{}
-	mi := &file_granary_account_v1_account_proto_msgTypes[14]
+	mi := &file_granary_account_v1_account_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1666,7 +1712,7 @@ func (x *Ledger_Refund) String() string {
 func (*Ledger_Refund) ProtoMessage() {}
 
 func (x *Ledger_Refund) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_account_v1_account_proto_msgTypes[14]
+	mi := &file_granary_account_v1_account_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1848,7 +1894,9 @@ const file_granary_account_v1_account_proto_rawDesc = "" +
 	"\x05count\x18\x01 \x01(\x04R\x05count\x12\x14\n" +
 	"\x05cents\x18\x02 \x01(\x03R\x05cents\x12\x1d\n" +
 	"\n" +
-	"mean_cents\x18\x03 \x01(\x03R\tmeanCents\"\xd5\x02\n" +
+	"mean_cents\x18\x03 \x01(\x03R\tmeanCents\"<\n" +
+	"\tSuspected\x12/\n" +
+	"\x05alert\x18\x01 \x01(\v2\x19.granary.account.v1.AlertR\x05alert\"\xd5\x02\n" +
 	"\x05Alert\x12%\n" +
 	"\x0etransaction_id\x18\x01 \x01(\tR\rtransactionId\x12\x1a\n" +
 	"\bmerchant\x18\x02 \x01(\tR\bmerchant\x12!\n" +
@@ -1893,7 +1941,7 @@ func file_granary_account_v1_account_proto_rawDescGZIP() []byte {
 }
 
 var file_granary_account_v1_account_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_granary_account_v1_account_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+var file_granary_account_v1_account_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_granary_account_v1_account_proto_goTypes = []any{
 	(Reason)(0),            // 0: granary.account.v1.Reason
 	(Outcome)(0),           // 1: granary.account.v1.Outcome
@@ -1909,16 +1957,17 @@ var file_granary_account_v1_account_proto_goTypes = []any{
 	(*Profile)(nil),        // 11: granary.account.v1.Profile
 	(*ProfileReply)(nil),   // 12: granary.account.v1.ProfileReply
 	(*Window)(nil),         // 13: granary.account.v1.Window
-	(*Alert)(nil),          // 14: granary.account.v1.Alert
-	(*Ledger_Dispute)(nil), // 15: granary.account.v1.Ledger.Dispute
-	(*Ledger_Refund)(nil),  // 16: granary.account.v1.Ledger.Refund
+	(*Suspected)(nil),      // 14: granary.account.v1.Suspected
+	(*Alert)(nil),          // 15: granary.account.v1.Alert
+	(*Ledger_Dispute)(nil), // 16: granary.account.v1.Ledger.Dispute
+	(*Ledger_Refund)(nil),  // 17: granary.account.v1.Ledger.Refund
 }
 var file_granary_account_v1_account_proto_depIdxs = []int32{
 	0,  // 0: granary.account.v1.Account.reasons:type_name -> granary.account.v1.Reason
 	7,  // 1: granary.account.v1.Account.currencies:type_name -> granary.account.v1.CurrencyTotal
 	8,  // 2: granary.account.v1.Account.ledger:type_name -> granary.account.v1.Ledger
-	15, // 3: granary.account.v1.Ledger.disputes:type_name -> granary.account.v1.Ledger.Dispute
-	16, // 4: granary.account.v1.Ledger.refunds:type_name -> granary.account.v1.Ledger.Refund
+	16, // 3: granary.account.v1.Ledger.disputes:type_name -> granary.account.v1.Ledger.Dispute
+	17, // 4: granary.account.v1.Ledger.refunds:type_name -> granary.account.v1.Ledger.Refund
 	0,  // 5: granary.account.v1.Decision.reasons:type_name -> granary.account.v1.Reason
 	1,  // 6: granary.account.v1.Decision.outcome:type_name -> granary.account.v1.Outcome
 	5,  // 7: granary.account.v1.Decision.contributions:type_name -> granary.account.v1.Contribution
@@ -1926,13 +1975,14 @@ var file_granary_account_v1_account_proto_depIdxs = []int32{
 	13, // 9: granary.account.v1.ProfileReply.week:type_name -> granary.account.v1.Window
 	13, // 10: granary.account.v1.ProfileReply.month:type_name -> granary.account.v1.Window
 	7,  // 11: granary.account.v1.ProfileReply.currencies:type_name -> granary.account.v1.CurrencyTotal
-	0,  // 12: granary.account.v1.Alert.reasons:type_name -> granary.account.v1.Reason
-	10, // 13: granary.account.v1.Alert.decision:type_name -> granary.account.v1.Decision
-	14, // [14:14] is the sub-list for method output_type
-	14, // [14:14] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	15, // 12: granary.account.v1.Suspected.alert:type_name -> granary.account.v1.Alert
+	0,  // 13: granary.account.v1.Alert.reasons:type_name -> granary.account.v1.Reason
+	10, // 14: granary.account.v1.Alert.decision:type_name -> granary.account.v1.Decision
+	15, // [15:15] is the sub-list for method output_type
+	15, // [15:15] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_granary_account_v1_account_proto_init() }
@@ -1947,7 +1997,7 @@ func file_granary_account_v1_account_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_account_v1_account_proto_rawDesc), len(file_granary_account_v1_account_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   15,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
