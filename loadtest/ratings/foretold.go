@@ -25,7 +25,7 @@ const (
 // Foretold queries the users' recommendations, as product keys, the best first. It waits until nothing changes
 // any more, for some seconds at most.
 func Foretold(ctx context.Context, conn grpc.ClientConnInterface, users []uint32) (map[uint32][]string, error) {
-	seqs, next, err := look(ctx, conn, users)
+	next, err := look(ctx, conn, users)
 	for range mostLooks {
 		if err != nil {
 			return nil, err
@@ -35,9 +35,8 @@ func Foretold(ctx context.Context, conn grpc.ClientConnInterface, users []uint32
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
-		seqsBefore, nextBefore := seqs, next
-		seqs, next, err = look(ctx, conn, users)
-		if err == nil && maps.Equal(seqs, seqsBefore) && maps.EqualFunc(next, nextBefore, slices.Equal) {
+		before := next
+		if next, err = look(ctx, conn, users); err == nil && maps.EqualFunc(next, before, slices.Equal) {
 			return next, nil
 		}
 	}
@@ -47,7 +46,11 @@ func Foretold(ctx context.Context, conn grpc.ClientConnInterface, users []uint32
 // Touched returns the first of the users whose grain has records already, and how many; 0 if there is none. What is learnt
 // from ratings that others sent would be judged as if it were from the split.
 func Touched(ctx context.Context, conn grpc.ClientConnInterface, users []uint32) (user uint32, records uint64, err error) {
-	seqs, _, err := look(ctx, conn, users)
+	seqs, err := readUsers(ctx, users, func(ctx context.Context, grain string) (uint64, error) {
+		got, err := granaryv1.NewGrainServiceClient(conn).Get(ctx,
+			&granaryv1.GetRequest{Grain: grain, Format: granaryv1.StateFormat_STATE_FORMAT_PROTOBUF})
+		return got.GetSeq(), err
+	})
 	for _, number := range users {
 		if seqs[number] > 0 {
 			return number, seqs[number], nil
@@ -56,34 +59,45 @@ func Touched(ctx context.Context, conn grpc.ClientConnInterface, users []uint32)
 	return 0, 0, err
 }
 
-// look reads each user once.
-func look(ctx context.Context, conn grpc.ClientConnInterface, users []uint32) (seqs map[uint32]uint64, next map[uint32][]string, err error) {
-	grains := granaryv1.NewGrainServiceClient(conn)
-	answers := make([]*granaryv1.QueryResponse, len(users))
+// look queries each user once.
+func look(ctx context.Context, conn grpc.ClientConnInterface, users []uint32) (map[uint32][]string, error) {
+	return readUsers(ctx, users, func(ctx context.Context, grain string) (products []string, _ error) {
+		got, err := granaryv1.NewGrainServiceClient(conn).Query(ctx, &granaryv1.QueryRequest{
+			Grain: grain, Type: "Recommend", Format: granaryv1.StateFormat_STATE_FORMAT_PROTOBUF,
+		})
+		if err != nil {
+			return nil, err
+		}
+		var reply userv1.Recommendations
+		if err := reply.UnmarshalVT(got.GetReply().GetValue()); err != nil {
+			return nil, fmt.Errorf("%s: recommendations: %w", grain, err)
+		}
+		for _, r := range reply.GetProducts() {
+			products = append(products, r.GetProduct())
+		}
+		return products, nil
+	})
+}
+
+// readUsers calls read for the grain of each user, in parallel.
+func readUsers[T any](
+	ctx context.Context, users []uint32, read func(ctx context.Context, grain string) (T, error),
+) (map[uint32]T, error) {
+	results := make([]T, len(users))
 	group, limited := errgroup.WithContext(ctx)
 	group.SetLimit(parallel)
 	for i, number := range users {
 		group.Go(func() (err error) {
-			answers[i], err = grains.Query(limited, &granaryv1.QueryRequest{
-				Type:  "Recommend",
-				Grain: UserKind + "/" + Key(number), Format: granaryv1.StateFormat_STATE_FORMAT_PROTOBUF,
-			})
+			results[i], err = read(limited, UserKind+"/"+Key(number))
 			return err
 		})
 	}
 	if err := group.Wait(); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	seqs, next = map[uint32]uint64{}, map[uint32][]string{}
+	byUser := map[uint32]T{}
 	for i, number := range users {
-		var reply userv1.Recommendations
-		if err := reply.UnmarshalVT(answers[i].GetReply().GetValue()); err != nil {
-			return nil, nil, fmt.Errorf("%s/%d: recommendations: %w", UserKind, number, err)
-		}
-		seqs[number], next[number] = answers[i].GetSeq(), nil
-		for _, r := range reply.GetProducts() {
-			next[number] = append(next[number], r.GetProduct())
-		}
+		byUser[number] = results[i]
 	}
-	return seqs, next, nil
+	return byUser, nil
 }
