@@ -23,7 +23,10 @@ func describe[T any](t *testing.T, read Reader[T], file string, o Options, show 
 	}
 	defer s.Close()
 	var rows []string
-	for row := range s.All() {
+	for row, err := range s.All() {
+		if err != nil {
+			t.Fatal(err)
+		}
 		rows = append(rows, show(row))
 	}
 	return fmt.Sprint(rows)
@@ -83,7 +86,10 @@ func TestTimelineDelaysLabels(t *testing.T) {
 		DefaultLabelDelay: "a1 b5 label:a8 c9 label:c10 ", 0: "a1 label:a1 b5 c9 label:c9 ",
 	} {
 		got := ""
-		for step := range Timeline(s, delay, s.Last.AddDate(0, 0, 1)) {
+		for step, err := range Timeline(s, delay, s.Last.AddDate(0, 0, 1)) {
+			if err != nil {
+				t.Fatal(err)
+			}
 			if step.Label {
 				got += "label:"
 			}
@@ -144,7 +150,10 @@ func FuzzRead(f *testing.F) {
 			return
 		}
 		previous := time.Unix(0, 0)
-		for tx := range s.All() {
+		for tx, err := range s.All() {
+			if err != nil {
+				t.Fatal(err)
+			}
 			if tx.Time.Before(previous) || tx.Account == "" || max(tx.Cents, -tx.Cents) > maxCents {
 				t.Errorf("accepted %+v", tx)
 			}

@@ -201,7 +201,10 @@ func TestHashesAreStable(t *testing.T) {
 	events, _ := dataset.FromStream("", strings.NewReader(file), schema.Read)
 	all := record()
 	for _, in := range []Input{Transactions(transactions, 0), Ratings(ratings), Events(events, schema)} {
-		for it := range in.items {
+		for it, err := range in.items {
+			if err != nil {
+				t.Fatal(err)
+			}
 			all = all.Int(it.identity).Int(it.content)
 		}
 	}

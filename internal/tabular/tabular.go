@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"strings"
 	"time"
 
 	"github.com/granary-dev/granary/internal/excerpt"
@@ -70,6 +71,8 @@ func Open(ctx context.Context, in io.ReaderAt, fields []Field, o Options) (*Tabl
 		return nil, err
 	case firstLine(head) == "":
 		return nil, errors.New("the file is empty")
+	case strings.Contains(firstLine(head), "\x00"):
+		return nil, errors.New("the file is not text; save it as CSV or JSON Lines")
 	case jsonArray.MatchString(firstLine(head)):
 		return nil, errors.New("the file is a JSON array; convert it to JSON Lines with: jq -c '.[]'")
 	case jsonObject.MatchString(firstLine(head)):

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"compress/gzip"
 	"encoding/csv"
+	"math/big"
 	"strings"
 	"testing"
 	"time"
@@ -69,7 +70,7 @@ func TestLayouts(t *testing.T) {
 		"k,w\n": "found: k, w; wanted: k, v", "k,v,v\n": "several columns", "1,2\n": "--columns",
 		"k,v\n1,12,50\n": "line 2: the header has 2", "k,v,x\n1,2\n": "line 2: the header has 3",
 		plain + "k,v,x\n1,2,3\n": "line 4", "k,v\n1,\"a\n2,b\n": "line 2: a quote", "k,v\n1,\xe9": "--encoding",
-		plain + "Total,\n": "total row", strings.Repeat("x", maxRowBytes+1): "longer than",
+		"ELF\x00": "not text", plain + "Total,\n": "total row", strings.Repeat("x", maxRowBytes+1): "longer than",
 	} {
 		check(t, file, Options{}, asID, "!"+want)
 	}
@@ -131,6 +132,24 @@ func TestTimes(t *testing.T) {
 	} {
 		check(t, column(text), Options{Location: paris}, asTime, want)
 	}
+}
+
+// FuzzCell checks that no cell panics a parser, and that accepted numbers are in Go syntax.
+func FuzzCell(f *testing.F) {
+	for _, seed := range []string{"(1.234,5 €)", "1e-3", "Wed, 17 May 23 2:30:00.5 PM +02", "20230517T1430Z", "45063.6"} {
+		f.Add(seed)
+	}
+	c := &Column{indexes: []int{0}}
+	f.Fuzz(func(t *testing.T, text string) {
+		for _, unit := range []string{"", "excel"} {
+			o := Options{Decimal: "comma", DateOrder: "dmy", TimeUnit: unit, Location: time.FixedZone("X", 3600)}
+			r := &Row{Cells: []string{text}, table: &Table{options: o}}
+			if _, ok := new(big.Rat).SetString(r.Number(c)); !ok {
+				t.Errorf("%q became %q", text, r.Number(c))
+			}
+			r.Time(c)
+		}
+	})
 }
 
 // FuzzSplit checks that the splitter reads what encoding/csv writes.

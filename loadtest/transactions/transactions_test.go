@@ -95,7 +95,6 @@ func TestRead(t *testing.T) {
 }
 
 func TestReadRefuses(t *testing.T) {
-	const good = "0,2018-04-01 00:00:31,596,3156,57.16,0,0\n"
 	for name, test := range map[string]struct{ text, want string }{
 		"empty":         {"", "test.csv: the file is empty"},
 		"columns":       {"a,b,c,d,e,f,g\n", "found: a, b, c, d, e, f, g"},
