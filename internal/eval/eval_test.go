@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -126,7 +125,7 @@ func checkPage(t *testing.T, r Report) {
 	var b strings.Builder
 	check(t, r.WriteHTML(&b))
 	has := func(s string) bool { return strings.Contains(b.String(), s) }
-	if !has("&lt;b&gt;.csv") || !has("<title>granary</title>") || slices.ContainsFunc([]string{"NaN", "http", "<b>"}, has) {
+	if !has("&lt;b&gt;.csv") || !has("<title>granary</title>") || has("NaN") || has("http") || has("<b>") {
 		t.Error(b.String())
 	}
 }

@@ -18,8 +18,8 @@ import (
 	"github.com/granary-dev/granary/internal/eval"
 )
 
-// evalShards keeps a few cores busy. More would only add to the cost of waiting for each batch.
-const evalShards = 4
+// Every shard adds to the cost of waiting for a batch, and ratings are mostly replayed one at a time.
+const fraudShards, recommendShards = 4, 1
 
 func (a *app) evalCommand() *cobra.Command {
 	return a.group(&cobra.Command{
@@ -39,10 +39,10 @@ type evalResult interface{ Report() eval.Report }
 type evalRun func(context.Context, *target, *nodeConn, eval.Progress) (evalResult, error)
 
 // evaluate runs an evaluation on a temporary node and shows the result.
-func (a *app) evaluate(ctx context.Context, reportPath string, run evalRun) error {
+func (a *app) evaluate(ctx context.Context, shards int, reportPath string, run evalRun) error {
 	ctx, cancel := signal.NotifyContext(ctx, syscall.SIGPIPE) // a closed pipe must not skip the cleanup
 	defer cancel()
-	t, stop, err := a.startTemporaryNode(ctx)
+	t, stop, err := a.startTemporaryNode(ctx, shards)
 	if err != nil {
 		return err
 	}
@@ -68,13 +68,13 @@ func (a *app) evaluate(ctx context.Context, reportPath string, run evalRun) erro
 }
 
 // startTemporaryNode starts a node on loopback in this process. Stopping it removes its data.
-func (a *app) startTemporaryNode(ctx context.Context) (_ *target, stop func(), err error) {
+func (a *app) startTemporaryNode(ctx context.Context, shards int) (_ *target, stop func(), err error) {
 	const next = "set TMPDIR to a writable directory with free space"
 	c, err := config.Load(config.Sources{Form: config.Alone})
 	if err != nil {
 		return nil, nil, err
 	}
-	c.Listen.API, c.Shards, c.LogLevel = "127.0.0.1:0", evalShards, slog.LevelError
+	c.Listen.API, c.Shards, c.LogLevel = "127.0.0.1:0", shards, slog.LevelError
 	if c.DataDir, err = os.MkdirTemp("", "granary-eval-"); err != nil {
 		return nil, nil, failed(next, "eval: %w", err)
 	}

@@ -91,7 +91,7 @@ func (a *app) evalFraud(ctx context.Context, e *fraudEvaluation, args []string) 
 	if err != nil {
 		return cmp.Or[error](ctx.Err(), failed("use more data, or change --test-from or --test-until", "eval fraud: %w", err))
 	}
-	return a.evaluate(ctx, e.report, func(ctx context.Context, t *target, conn *nodeConn,
+	return a.evaluate(ctx, fraudShards, e.report, func(ctx context.Context, t *target, conn *nodeConn,
 		progress eval.Progress) (evalResult, error) {
 		if policy != nil {
 			if _, err := t.applyPolicy(ctx, policy); err != nil {

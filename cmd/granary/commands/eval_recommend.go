@@ -65,7 +65,7 @@ func (a *app) evalRecommend(ctx context.Context, e *evalFlags, protocol eval.Rec
 		return cmp.Or[error](ctx.Err(),
 			failed("use more data, or change --min-rating, --test-from or --test-until", "eval recommend: %w", err))
 	}
-	return a.evaluate(ctx, e.report, func(ctx context.Context, _ *target, conn *nodeConn,
+	return a.evaluate(ctx, recommendShards, e.report, func(ctx context.Context, _ *target, conn *nodeConn,
 		progress eval.Progress) (evalResult, error) {
 		return plan.Run(ctx, conn, progress)
 	})
