@@ -41,7 +41,7 @@ type Set[W Window] struct {
 	Shape Shape
 	// Lateness is how far an event may lag the newest one and still reach all its windows.
 	Lateness time.Duration
-	// Idle is the journal time without events after which the watermark advances by the time that has passed. With 0,
+	// Idle is the journal time without events after which windows close as if event time had kept running. With 0,
 	// only events close windows.
 	Idle time.Duration
 	// Reminder is an event of the kind whose handler calls [Set.CloseIdle]. Idle requires it.
@@ -114,9 +114,10 @@ func (s Set[W]) CloseIdle(t *grains.Turn) {
 		return
 	}
 	clock[clockReminder] = 0
-	// Jumping to the journal time instead would make the rest of a paused import late.
-	if idle := now - clock[clockArrival]; idle >= s.Idle.Microseconds() {
-		s.advance(t, clock[clockNewest]+idle)
+	idle, lateness := now-clock[clockArrival], s.Lateness.Microseconds()
+	if n := s.firstEndingAfter(clock[clockNewest] + idle - lateness); n > 0 && idle >= s.Idle.Microseconds() {
+		// Going beyond the last window that closes would make the whole backlog of an outage late.
+		s.advance(t, (*s.Open)[n-1].GetEndMicros()+lateness)
 	}
 	s.schedule(t)
 }

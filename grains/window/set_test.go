@@ -160,6 +160,18 @@ func TestIdleKeyClosesOnTime(t *testing.T) {
 	}
 }
 
+func TestBacklogIsLateOnlyForWindowsThatClosed(t *testing.T) {
+	c := newCounter(t, Tumbling(time.Minute), 5*time.Second, time.Hour)
+	start := c.Now()
+	_ = count(c, start, 1)
+	c.Advance(2 * time.Hour)
+	_ = count(c, start.Add(59*time.Second), 2)
+	_ = count(c, start.Add(time.Minute), 4)
+	if got := lateUnits(t, c); got != 2 {
+		t.Errorf("%d late units, want 2", got)
+	}
+}
+
 func TestFutureEventsMakeNoOthersLate(t *testing.T) {
 	c := newCounter(t, Tumbling(time.Second), 0, 0)
 	for _, ahead := range []time.Duration{time.Hour, time.Minute, 0} {
