@@ -63,3 +63,19 @@ func TestTopSellersAmongMoreProductsThanCandidates(t *testing.T) {
 		c.Advance(2 * time.Hour)
 	}
 }
+
+func TestEarlyBurstStaysOnTopForAnHour(t *testing.T) {
+	c := grainstest.NewCluster(t, Kind.MustDefine())
+	sell(t, c, "burst", 100)
+	c.Advance(55 * time.Minute)
+	for i := range (len(partitions) + 1) * maxCandidates {
+		sell(t, c, fmt.Sprint("p", i), 30)
+	}
+	reply, err := c.Query("demand/all", &demandv1.TopSellers{Limit: 1})
+	if err != nil || reply.(*demandv1.Ranking).Products[0].Product != "burst" {
+		t.Errorf("top seller: %v, %v", reply, err)
+	}
+	if n := len(c.State(candidatesKind.Name + "/0").(*demandv1.Candidates).Products); n != maxCandidates {
+		t.Errorf("%d candidates, want %d", n, maxCandidates)
+	}
+}

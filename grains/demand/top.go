@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	maxCandidates     = 100 // per partition; one query reads all of them
+	maxCandidates     = 1000 // per partition, and read by one query
 	renominateMinutes = 10
 	defaultLimit      = 10
 	maxLimit          = 50
@@ -21,10 +21,11 @@ var partitions = []string{"0", "1", "2", "3", "4", "5", "6", "7"}
 
 // candidatesKind only selects the products that topSellers reads, so its figures may be stale.
 var candidatesKind = grains.Kind[*demandv1.Candidates]{
-	Name:     "granary.top-sellers",
-	Version:  1,
-	Doc:      "candidates for the TopSellers query of demand",
-	Handlers: grains.Handlers[*demandv1.Candidates]{grains.On(nominated)},
+	Name:          "granary.top-sellers",
+	Version:       1,
+	Doc:           "candidates for the TopSellers query of demand",
+	SnapshotEvery: 2048, // the state is large compared with an event
+	Handlers:      grains.Handlers[*demandv1.Candidates]{grains.On(nominated)},
 }
 
 // nominate reports the hour's total when it has grown by a quarter or the last report is old.
@@ -57,12 +58,19 @@ func nominated(t *grains.Turn, s *demandv1.Candidates, e *demandv1.Nominate) err
 	return nil
 }
 
-// weakest assumes that a candidate's units leave the hour at an even rate.
+// potential is a candidate's units, for as long as any of its sales can be in the hour that ends with the minute last.
+// It does not decay, because a burst counts in full until it leaves the hour.
+func potential(s *demandv1.Candidates, i int, last int64) int64 {
+	if s.Minutes[i]+renominateMinutes+hourMinutes <= last {
+		return 0
+	}
+	return s.Units[i]
+}
+
 func weakest(s *demandv1.Candidates) (index int) {
-	expired := slices.Max(s.Minutes) - hourMinutes - renominateMinutes
-	score := func(i int) int64 { return s.Units[i] * max(s.Minutes[i]-expired, 0) }
+	last := slices.Max(s.Minutes)
 	for i := range s.Products {
-		if score(i) < score(index) {
+		if potential(s, i, last) < potential(s, index, last) {
 			index = i
 		}
 	}
@@ -73,13 +81,20 @@ func topSellers(v *grains.View, _ *demandv1.Demand, q *demandv1.TopSellers) (*de
 	if q.Limit > maxLimit {
 		return nil, grains.Rejectf("limit must be at most %d, not %d", maxLimit, q.Limit)
 	}
-	products, states, err := readCandidates(v)
+	lists, err := grains.Read[*demandv1.Candidates](v, candidatesKind.Name, partitions...)
 	if err != nil {
 		return nil, err
 	}
 	last := minuteOf(v.Now)
 	if q.Latest {
-		last = 0
+		last = newestNomination(lists)
+	}
+	products := strongest(lists, last)
+	states, err := grains.Read[*demandv1.Demand](v, kindName, products...)
+	if err != nil {
+		return nil, err
+	}
+	if q.Latest {
 		for _, s := range states {
 			last = max(last, s.NewestMinute)
 		}
@@ -90,20 +105,36 @@ func topSellers(v *grains.View, _ *demandv1.Demand, q *demandv1.TopSellers) (*de
 			top = append(top, total)
 		}
 	}
-	slices.SortFunc(top, func(a, b *demandv1.Sales) int {
-		return cmp.Or(cmp.Compare(b.Units, a.Units), cmp.Compare(a.Product, b.Product))
-	})
-	return &demandv1.Ranking{Products: top[:min(len(top), cmp.Or(int(q.Limit), defaultLimit))]}, nil
+	return &demandv1.Ranking{Products: best(top, cmp.Or(int(q.Limit), defaultLimit))}, nil
 }
 
-func readCandidates(v *grains.View) (products []string, states []*demandv1.Demand, err error) {
-	lists, err := grains.Read[*demandv1.Candidates](v, candidatesKind.Name, partitions...)
-	if err != nil {
-		return nil, nil, err
-	}
+func newestNomination(lists []*demandv1.Candidates) (newest int64) {
 	for _, list := range lists {
-		products = append(products, list.Products...)
+		for _, minute := range list.Minutes {
+			newest = max(newest, minute)
+		}
 	}
-	states, err = grains.Read[*demandv1.Demand](v, kindName, products...)
-	return products, states, err
+	return newest
+}
+
+func strongest(lists []*demandv1.Candidates, last int64) (products []string) {
+	var active []*demandv1.Sales
+	for _, list := range lists {
+		for i, product := range list.Products {
+			if n := potential(list, i, last); n > 0 {
+				active = append(active, &demandv1.Sales{Product: product, Units: n})
+			}
+		}
+	}
+	for _, candidate := range best(active, maxCandidates) {
+		products = append(products, candidate.Product)
+	}
+	return products
+}
+
+func best(list []*demandv1.Sales, n int) []*demandv1.Sales {
+	slices.SortFunc(list, func(a, b *demandv1.Sales) int {
+		return cmp.Or(cmp.Compare(b.Units, a.Units), cmp.Compare(a.Product, b.Product))
+	})
+	return list[:min(len(list), n)]
 }
