@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/grains/internal/check"
 	inboxv1 "github.com/granary-dev/granary/proto/granary/inbox/v1"
 	jobv1 "github.com/granary-dev/granary/proto/granary/job/v1"
 )
@@ -78,6 +79,9 @@ func discardUnknownParts(s *jobv1.Job) {
 func report(t *grains.Turn, s *jobv1.Job, e *jobv1.Report) error {
 	if parts := cmp.Or(s.Start.GetParts(), maxParts); e.Part < 1 || e.Part > parts {
 		return grains.Rejectf("part must be 1 to %d, not %d", parts, e.Part)
+	}
+	if err := check.NotFuture(t, "event time", t.EventTime()); err != nil {
+		return err
 	}
 	if s.Status > jobv1.Status_STATUS_RUNNING || seen(s, e.Part) {
 		return nil

@@ -48,3 +48,15 @@ func TestOwnerIsNotifiedOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestReportFromTheFutureDoesNotExpireTheJob(t *testing.T) {
+	c := grainstest.NewCluster(t, Kind.MustDefine(), inbox.Kind.MustDefine())
+	settings := &jobv1.Start{Owner: "ada", Parts: 2, TimeoutSeconds: 60}
+	if _, err := c.Publish("job/1", grainstest.Event{Message: settings}); err != nil {
+		t.Fatal(err)
+	}
+	wrongYear := grainstest.Event{Message: &jobv1.Report{Part: 1}, Now: c.Now(), At: c.Now().AddDate(1, 0, 0)}
+	if _, err := c.Publish("job/1", wrongYear); err == nil || len(c.Stream(finishedStream)) > 0 {
+		t.Errorf("rejection %v, finished %v", err, c.Stream(finishedStream))
+	}
+}
