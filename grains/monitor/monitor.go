@@ -47,13 +47,17 @@ func observed(t *grains.Turn, s *monitorv1.Monitor, e *monitorv1.Observed) error
 	if s.Adwin == nil {
 		restart(s)
 	}
-	delta := cmp.Or(s.Settings.GetAdwinDelta(), defaultADWINDelta)
-	report(t, s, monitorv1.Detector_DETECTOR_ADWIN, adwin(s.Adwin, e.Value, delta))
-	report(t, s, monitorv1.Detector_DETECTOR_PAGE_HINKLEY,
-		pageHinkley(s.PageHinkley, e.Value, s.Adwin.Total, s.Settings))
+	testMean(t, s, clipIsolated(s, e.Value))
+	calibrate(t, s, e.Value)
 	report(t, s, monitorv1.Detector_DETECTOR_PSI, psi(s.Psi, e.Value, s.Settings))
 	s.Count++
 	return nil
+}
+
+func testMean(t *grains.Turn, s *monitorv1.Monitor, x float64) {
+	delta := cmp.Or(s.Settings.GetAdwinDelta(), defaultADWINDelta)
+	report(t, s, monitorv1.Detector_DETECTOR_ADWIN, adwin(s.Adwin, x, delta))
+	report(t, s, monitorv1.Detector_DETECTOR_PAGE_HINKLEY, pageHinkley(s.PageHinkley, x, s.Adwin.Total, s.Settings))
 }
 
 func report(t *grains.Turn, s *monitorv1.Monitor, detector monitorv1.Detector, r result) {
@@ -92,6 +96,7 @@ func restart(s *monitorv1.Monitor) {
 	s.Adwin = &monitorv1.Adwin{Total: &monitorv1.Summary{}}
 	s.PageHinkley = &monitorv1.PageHinkley{}
 	s.Psi = &monitorv1.Psi{}
+	s.First, s.Outliers = nil, 0
 }
 
 func status(_ *grains.View, s *monitorv1.Monitor, _ *monitorv1.Status) (*monitorv1.Report, error) {

@@ -61,11 +61,31 @@ func TestShiftIsDetectedAtAnyScale(t *testing.T) {
 	}
 }
 
+func TestOutlierDoesNotHideShift(t *testing.T) {
+	for at, shift := range map[int]float64{0: 2, 10: 2, 500: 2, 600: 1e6} {
+		r := rand.New(rand.NewPCG(1, 3))
+		s := observe(t, 1200, func(i int) float64 {
+			if i == at {
+				return 1e12
+			}
+			return r.NormFloat64() + float64(i/1000)*shift
+		})
+		found := map[monitorv1.Detector]bool{}
+		for _, d := range s.Recent {
+			found[d.Detector] = true
+		}
+		if len(found) != 2 || s.Recent[0].Index < 1000 || math.Abs(s.Adwin.Total.Mean/shift-1) > 0.2 {
+			t.Errorf("outlier at %d: drift %v, window %v", at, s.Recent, s.Adwin.Total)
+		}
+	}
+}
+
 func TestStationarySeriesIsQuiet(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for name, value := range map[string]func(int) float64{
 		"constant":    func(int) float64 { return 0.1 },
 		"rare errors": func(int) float64 { return float64(r.IntN(300) / 299) },
+		"rare losses": func(int) float64 { return float64(r.IntN(100)/99) + r.Float64()/1000 },
 		"latency":     func(int) float64 { return 100 * math.Exp(r.NormFloat64()) },
 	} {
 		if s := observe(t, 20_000, value); s.DriftCount > 0 {

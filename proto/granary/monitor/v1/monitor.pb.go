@@ -344,7 +344,7 @@ type Report struct {
 	Count uint64 `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"`
 	// Values in ADWIN's window, which starts near the last change of the mean.
 	WindowCount uint64 `protobuf:"varint,2,opt,name=window_count,json=windowCount,proto3" json:"window_count,omitempty"`
-	// Mean of that window.
+	// Mean of that window, with outliers clipped.
 	Mean float64 `protobuf:"fixed64,3,opt,name=mean,proto3" json:"mean,omitempty"`
 	// Population standard deviation of that window.
 	StandardDeviation float64 `protobuf:"fixed64,4,opt,name=standard_deviation,json=standardDeviation,proto3" json:"standard_deviation,omitempty"`
@@ -453,7 +453,11 @@ type Monitor struct {
 	// Drift events published.
 	DriftCount uint64 `protobuf:"varint,6,opt,name=drift_count,json=driftCount,proto3" json:"drift_count,omitempty"`
 	// The last 16 of them, oldest first.
-	Recent        []*Drift `protobuf:"bytes,7,rep,name=recent,proto3" json:"recent,omitempty"`
+	Recent []*Drift `protobuf:"bytes,7,rep,name=recent,proto3" json:"recent,omitempty"`
+	// The first values since the detectors started.
+	First []float64 `protobuf:"fixed64,8,rep,packed,name=first,proto3" json:"first,omitempty"`
+	// Number of consecutive outliers up to the last value.
+	Outliers      uint32 `protobuf:"varint,9,opt,name=outliers,proto3" json:"outliers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -535,6 +539,20 @@ func (x *Monitor) GetRecent() []*Drift {
 		return x.Recent
 	}
 	return nil
+}
+
+func (x *Monitor) GetFirst() []float64 {
+	if x != nil {
+		return x.First
+	}
+	return nil
+}
+
+func (x *Monitor) GetOutliers() uint32 {
+	if x != nil {
+		return x.Outliers
+	}
+	return 0
 }
 
 // Summary describes consecutive values.
@@ -869,7 +887,7 @@ const file_granary_monitor_v1_monitor_proto_rawDesc = "" +
 	"\x03psi\x18\x05 \x01(\x01R\x03psi\x12\x1f\n" +
 	"\vdrift_count\x18\x06 \x01(\x04R\n" +
 	"driftCount\x121\n" +
-	"\x06recent\x18\a \x03(\v2\x19.granary.monitor.v1.DriftR\x06recent\"\xce\x02\n" +
+	"\x06recent\x18\a \x03(\v2\x19.granary.monitor.v1.DriftR\x06recent\"\x80\x03\n" +
 	"\aMonitor\x129\n" +
 	"\bsettings\x18\x01 \x01(\v2\x1d.granary.monitor.v1.ConfigureR\bsettings\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\x04R\x05count\x12/\n" +
@@ -878,7 +896,9 @@ const file_granary_monitor_v1_monitor_proto_rawDesc = "" +
 	"\x03psi\x18\x05 \x01(\v2\x17.granary.monitor.v1.PsiR\x03psi\x12\x1f\n" +
 	"\vdrift_count\x18\x06 \x01(\x04R\n" +
 	"driftCount\x121\n" +
-	"\x06recent\x18\a \x03(\v2\x19.granary.monitor.v1.DriftR\x06recent\"q\n" +
+	"\x06recent\x18\a \x03(\v2\x19.granary.monitor.v1.DriftR\x06recent\x12\x14\n" +
+	"\x05first\x18\b \x03(\x01R\x05first\x12\x1a\n" +
+	"\boutliers\x18\t \x01(\rR\boutliers\"q\n" +
 	"\aSummary\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\x04R\x05count\x12\x12\n" +
 	"\x04mean\x18\x02 \x01(\x01R\x04mean\x12\x18\n" +
