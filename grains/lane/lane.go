@@ -32,7 +32,7 @@ var Kind = grains.Kind[*lanev1.Lane]{
 	Version:       1,
 	Doc:           "transit times by route between an origin and a destination",
 	SnapshotEvery: 2048, // the state is large compared with an event
-	Handlers:      grains.Handlers[*lanev1.Lane]{grains.On(transit), grains.On(estimate), grains.Query(routes)},
+	Handlers:      grains.Handlers[*lanev1.Lane]{grains.On(transit), grains.On(answer), grains.Query(routes)},
 }
 
 func transit(t *grains.Turn, s *lanev1.Lane, e *lanev1.Transit) error {
@@ -86,26 +86,28 @@ func find(s *lanev1.Lane, route, location string) *lanev1.Leg {
 	return nil
 }
 
-func estimate(t *grains.Turn, s *lanev1.Lane, e *lanev1.Estimate) error {
+func answer(t *grains.Turn, s *lanev1.Lane, e *lanev1.Estimate) error {
 	sender, err := check.Sender(t, "shipment")
 	if err != nil {
 		return err
 	}
-	start := e.Start.AsTime()
+	t.Send(sender.String(), Estimate(s, e))
+	return nil
+}
+
+// Estimate predicts an arrival. The reply has no times if there are too few deliveries before the start.
+func Estimate(s *lanev1.Lane, e *lanev1.Estimate) *lanev1.Estimated {
+	start, reply := e.Start.AsTime(), &lanev1.Estimated{Location: e.Location}
 	route := summarize(find(s, cmp.Or(e.Route, defaultRoute), e.Location), start)
 	if route == nil {
-		return nil
+		return reply
 	}
-	reply := &lanev1.Estimated{
-		Location: e.Location,
-		Eta:      timestamppb.New(start.Add(route.Median.AsDuration())),
-		Latest:   timestamppb.New(start.Add(route.P95.AsDuration())),
-	}
+	arrival := func(d *durationpb.Duration) *timestamppb.Timestamp { return timestamppb.New(start.Add(d.AsDuration())) }
+	reply.Earliest, reply.Eta, reply.Latest = arrival(route.P10), arrival(route.Median), arrival(route.P95)
 	if e.Location == "" {
 		reply.Suggestion = suggest(s, route.Median.AsDuration(), start)
 	}
-	t.Send(sender.String(), reply)
-	return nil
+	return reply
 }
 
 func suggest(s *lanev1.Lane, median time.Duration, start time.Time) *lanev1.Suggestion {
@@ -153,7 +155,7 @@ func summarize(leg *lanev1.Leg, before time.Time) *lanev1.Route {
 		return durationpb.New(time.Duration(sample[len(sample)*p/100]) * time.Microsecond)
 	}
 	return &lanev1.Route{
-		Name: leg.Route, Median: percentile(50), P95: percentile(95), Deliveries: uint32(len(sample)),
-		LastDelivery: timestamppb.New(time.UnixMicro(leg.EndMicros[n-1])),
+		Name: leg.Route, P10: percentile(10), Median: percentile(50), P95: percentile(95),
+		Deliveries: uint32(len(sample)), LastDelivery: timestamppb.New(time.UnixMicro(leg.EndMicros[n-1])),
 	}
 }

@@ -51,6 +51,7 @@ func TestOnlyEarlierDeliveriesCount(t *testing.T) {
 		if sample := slices.Sorted(slices.Values(hours[max(0, before-64):before])); len(sample) >= 5 {
 			want.Routes = []*lanev1.Route{{
 				Name: "default", Deliveries: uint32(len(sample)), LastDelivery: hour(before - 1),
+				P10:    durationpb.New(time.Duration(sample[len(sample)/10]) * time.Hour),
 				Median: durationpb.New(time.Duration(sample[len(sample)/2]) * time.Hour),
 				P95:    durationpb.New(time.Duration(sample[len(sample)*19/20]) * time.Hour),
 			}}

@@ -9,7 +9,7 @@ import (
 	shipmentv1 "github.com/granary-dev/granary/proto/granary/shipment/v1"
 )
 
-// importGrace postpones a deadline that has already passed when it is set: the delivery may follow in the same import.
+// importGrace is the wait for deliveries that may follow their bookings in an import.
 const importGrace = time.Hour
 
 // review reports the delay that the events so far show, and keeps a reminder pending while it is needed.
@@ -20,7 +20,7 @@ func review(t *grains.Turn, s *shipmentv1.Shipment) {
 	case ended(s):
 	case after(lastScan(s).GetTime(), s.Deadline):
 		alert(t, s, shipmentv1.Delay_DELAY_OVERDUE)
-	case after(s.Eta, s.Deadline):
+	case after(s.Earliest, s.Deadline): // the ETA is a median, which half of the shipments beat
 		alert(t, s, shipmentv1.Delay_DELAY_EXPECTED)
 	}
 

@@ -35,8 +35,8 @@ var Kind = grains.Kind[*shipmentv1.Shipment]{
 	Doc:     "a shipment: tracking, estimated arrival and delay alerts",
 	Streams: []string{DelayStream, SuggestionStream},
 	Handlers: grains.Handlers[*shipmentv1.Shipment]{
-		grains.On(booked), grains.On(scanned), grains.On(delivered), grains.On(canceled),
-		grains.On(estimated), grains.On(checkDeadline), grains.Query(track),
+		grains.On(booked), grains.On(rerouted), grains.On(scanned), grains.On(delivered), grains.On(canceled),
+		grains.On(estimated), grains.On(reestimate), grains.On(checkDeadline), grains.Query(track),
 	},
 }
 
@@ -50,21 +50,38 @@ func booked(t *grains.Turn, s *shipmentv1.Shipment, e *shipmentv1.Booked) error 
 		return grains.Rejectf("promised must be a valid time at most %d years ahead", maxPromiseYears)
 	}
 	if s.Booked != nil {
-		if s.Lane != key || s.Route != e.Route || !s.Promised.AsTime().Equal(promised) {
-			return grains.Reject("already booked with another lane, route or promised time: use a new shipment key")
+		if s.Lane != key || s.BookedRoute != e.Route || !s.Promised.AsTime().Equal(promised) {
+			return grains.Reject("already booked with another lane, route or promised time: use Rerouted or a new key")
 		}
 		return nil
 	}
 	s.Status = max(s.Status, shipmentv1.Status_STATUS_BOOKED)
-	s.Lane, s.Route, s.Booked = key, e.Route, timestamppb.New(t.EventTime())
+	s.Lane, s.BookedRoute, s.Booked = key, e.Route, timestamppb.New(t.EventTime())
+	s.Route = cmp.Or(s.Route, e.Route)
 	if e.Promised != nil {
 		s.Promised, s.Deadline = timestamppb.New(promised), timestamppb.New(promised)
 	}
+	requestETAs(t, s, checkpoints(s)...)
 	for _, from := range checkpoints(s) {
-		requestETA(t, s, from)
 		reportTransit(t, s, from)
 	}
 	review(t, s)
+	return nil
+}
+
+func rerouted(t *grains.Turn, s *shipmentv1.Shipment, e *shipmentv1.Rerouted) error {
+	at := timestamppb.New(t.EventTime())
+	if err := cmp.Or(check.Name("route", e.Route), checkTime(t)); err != nil || after(s.Rerouted, at) {
+		return err
+	}
+	if e.Route != s.Route {
+		if s.Booked != nil && s.Delivered != nil {
+			return grains.Reject("the delivery already counts for another route: publish Rerouted before Delivered")
+		}
+		s.Route = e.Route
+		requestETAs(t, s, checkpoints(s)...)
+	}
+	s.Rerouted = at
 	return nil
 }
 
@@ -82,7 +99,7 @@ func scanned(t *grains.Turn, s *shipmentv1.Shipment, e *shipmentv1.Scanned) erro
 	s.Status = max(s.Status, shipmentv1.Status_STATUS_IN_TRANSIT)
 	s.Scans = window.Put(s.Scans, i, scan, maxScans)
 	if scan == lastScan(s) {
-		requestETA(t, s, scan)
+		requestETAs(t, s, scan)
 	}
 	reportTransit(t, s, scan)
 	review(t, s)
@@ -90,7 +107,8 @@ func scanned(t *grains.Turn, s *shipmentv1.Shipment, e *shipmentv1.Scanned) erro
 }
 
 func delivered(t *grains.Turn, s *shipmentv1.Shipment, _ *shipmentv1.Delivered) error {
-	if err := checkTime(t); err != nil || s.Delivered != nil {
+	final := s.Delivered != nil && !after(s.Booked, s.Delivered) // a time before the booking can be corrected
+	if err := checkTime(t); err != nil || final {
 		return err
 	}
 	s.Status, s.Delivered = shipmentv1.Status_STATUS_DELIVERED, timestamppb.New(t.EventTime())
@@ -105,32 +123,6 @@ func canceled(t *grains.Turn, s *shipmentv1.Shipment, _ *shipmentv1.Canceled) er
 	s.Status = max(s.Status, shipmentv1.Status_STATUS_CANCELED)
 	review(t, s)
 	return nil
-}
-
-// estimated relies on the lane answering in the order of the requests.
-func estimated(t *grains.Turn, s *shipmentv1.Shipment, e *lanev1.Estimated) error {
-	if _, err := check.Sender(t, "lane"); err != nil {
-		return err
-	}
-	s.Eta, s.Deadline = e.Eta, cmp.Or(s.Deadline, e.Latest)
-	if e.Location == "" {
-		s.InitialEta, s.Suggestion = e.Eta, e.Suggestion
-	}
-	if e.Suggestion != nil && !ended(s) {
-		t.Publish(SuggestionStream, e.Suggestion)
-	}
-	review(t, s)
-	return nil
-}
-
-func track(_ *grains.View, s *shipmentv1.Shipment, _ *shipmentv1.Track) (*shipmentv1.Shipment, error) {
-	return s, nil
-}
-
-func requestETA(t *grains.Turn, s *shipmentv1.Shipment, from *shipmentv1.Scan) {
-	if s.Booked != nil && !after(s.Booked, from.Time) {
-		t.Send("lane/"+s.Lane, &lanev1.Estimate{Route: s.Route, Location: from.Location, Start: from.Time})
-	}
 }
 
 // reportTransit takes effect for the last to arrive of the booking, the scan and the delivery, so exactly once.

@@ -38,7 +38,8 @@ func randomEvent(t *rapid.T) grainstest.Event {
 		Message: grainstest.Evenly[proto.Message](
 			&shipmentv1.Booked{Lane: name, Promised: due}, &shipmentv1.Booked{}, &shipmentv1.Scanned{Location: name},
 			&shipmentv1.Delivered{}, &shipmentv1.Canceled{}, &shipmentv1.CheckDeadline{},
-			&lanev1.Estimated{Eta: due, Latest: timestamppb.New(day(4))},
+			&shipmentv1.Rerouted{Route: name}, &shipmentv1.Reestimate{}, &lanev1.Estimated{},
+			&lanev1.Estimated{Earliest: due, Eta: due, Latest: timestamppb.New(day(4))},
 		).Draw(t, "message"),
 		At: day(days.Draw(t, "at")), Now: day(3), From: grains.Ref{Kind: "lane", Key: "a"},
 	}
@@ -76,6 +77,60 @@ func TestETAAndSuggestion(t *testing.T) {
 	want := &lanev1.Suggestion{Route: "rail", Saving: durationpb.New(48 * time.Hour)}
 	if got := c.Stream(SuggestionStream); len(got) != 1 || !proto.Equal(got[0], want) {
 		t.Errorf("suggestions = %v, want %v", got, want)
+	}
+}
+
+func tracked(t *testing.T, c *grainstest.Cluster) *shipmentv1.Shipment {
+	t.Helper()
+	s, err := c.Query("shipment/s", &shipmentv1.Track{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s.(*shipmentv1.Shipment)
+}
+
+func TestLatestRouteCounts(t *testing.T) {
+	events := []proto.Message{
+		&shipmentv1.Booked{Route: "road"}, &shipmentv1.Rerouted{Route: "sea"}, &shipmentv1.Rerouted{Route: "rail"},
+	}
+	for _, order := range [][]int{{0, 1, 2, 0}, {2, 1, 0}, {0, 2, 1, 2}} {
+		c := trained(t)
+		for _, i := range order {
+			publish(t, c, "shipment/s", events[i], start.Add(time.Duration(i)*time.Minute))
+		}
+		if s := tracked(t, c); s.Route != "rail" || !s.Eta.AsTime().Equal(day(2)) || s.Suggestion != nil {
+			t.Errorf("order %v: %v, want rail and an ETA on day 2", order, s)
+		}
+	}
+}
+
+func TestHistoryImportedAfterBooking(t *testing.T) {
+	// Transits take 4 to 8 days. A promise of 5 is before the ETA, but likely enough to need no warning.
+	for promised, warnings := range map[int]int{3: 1, 5: 0} {
+		c := grainstest.NewCluster(t, Kind.MustDefine(), lane.Kind.MustDefine())
+		publish(t, c, "shipment/s", &shipmentv1.Booked{Promised: timestamppb.New(day(promised))}, day(0))
+		for i := range 5 {
+			transit := &lanev1.Transit{Start: timestamppb.New(day(-9)), End: timestamppb.New(day(i - 5))}
+			publish(t, c, "lane/default", transit, day(0))
+		}
+		if s := tracked(t, c); !s.Eta.AsTime().Equal(day(6)) {
+			t.Errorf("%v, want an ETA on day 6", s)
+		}
+		c.Advance(importGrace)
+		if got := c.Stream(DelayStream); len(got) != warnings {
+			t.Errorf("promised on day %d: alerts = %v, want %d", promised, got, warnings)
+		}
+	}
+}
+
+func TestDeliveryBeforeBookingCanBeCorrected(t *testing.T) {
+	c := trained(t)
+	publish(t, c, "shipment/s", &shipmentv1.Booked{}, day(0))
+	for _, n := range []int{-362, 3, 4} {
+		publish(t, c, "shipment/s", &shipmentv1.Delivered{}, day(n))
+	}
+	if s := tracked(t, c); !s.Delivered.AsTime().Equal(day(3)) {
+		t.Errorf("%v, want the delivery on day 3", s)
 	}
 }
 

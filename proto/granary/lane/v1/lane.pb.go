@@ -98,7 +98,7 @@ func (x *Transit) GetEnd() *timestamppb.Timestamp {
 	return nil
 }
 
-// Estimate is sent by a shipment. The lane answers with Estimated if it has enough deliveries before the start.
+// Estimate is sent by a shipment. The lane answers with Estimated.
 type Estimate struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// As in Transit.
@@ -162,7 +162,7 @@ func (x *Estimate) GetStart() *timestamppb.Timestamp {
 	return nil
 }
 
-// Estimated is sent to a shipment.
+// Estimated is sent to a shipment. It has no times if there are too few deliveries before the start.
 type Estimated struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// As in Estimate.
@@ -172,7 +172,9 @@ type Estimated struct {
 	// 95th percentile of the arrival time.
 	Latest *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=latest,proto3" json:"latest,omitempty"`
 	// For a booking, a faster route if there is one.
-	Suggestion    *Suggestion `protobuf:"bytes,4,opt,name=suggestion,proto3" json:"suggestion,omitempty"`
+	Suggestion *Suggestion `protobuf:"bytes,4,opt,name=suggestion,proto3" json:"suggestion,omitempty"`
+	// 10th percentile of the arrival time.
+	Earliest      *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=earliest,proto3" json:"earliest,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -231,6 +233,13 @@ func (x *Estimated) GetLatest() *timestamppb.Timestamp {
 func (x *Estimated) GetSuggestion() *Suggestion {
 	if x != nil {
 		return x.Suggestion
+	}
+	return nil
+}
+
+func (x *Estimated) GetEarliest() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Earliest
 	}
 	return nil
 }
@@ -394,7 +403,9 @@ type Route struct {
 	// Deliveries used: 5 to 64.
 	Deliveries uint32 `protobuf:"varint,4,opt,name=deliveries,proto3" json:"deliveries,omitempty"`
 	// Time of the latest one.
-	LastDelivery  *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=last_delivery,json=lastDelivery,proto3" json:"last_delivery,omitempty"`
+	LastDelivery *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=last_delivery,json=lastDelivery,proto3" json:"last_delivery,omitempty"`
+	// 10th percentile of the transit time.
+	P10           *durationpb.Duration `protobuf:"bytes,6,opt,name=p10,proto3" json:"p10,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -460,6 +471,13 @@ func (x *Route) GetDeliveries() uint32 {
 func (x *Route) GetLastDelivery() *timestamppb.Timestamp {
 	if x != nil {
 		return x.LastDelivery
+	}
+	return nil
+}
+
+func (x *Route) GetP10() *durationpb.Duration {
+	if x != nil {
+		return x.P10
 	}
 	return nil
 }
@@ -596,14 +614,15 @@ const file_granary_lane_v1_lane_proto_rawDesc = "" +
 	"\bEstimate\x12\x14\n" +
 	"\x05route\x18\x01 \x01(\tR\x05route\x12\x1a\n" +
 	"\blocation\x18\x02 \x01(\tR\blocation\x120\n" +
-	"\x05start\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x05start\"\xc6\x01\n" +
+	"\x05start\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x05start\"\xfe\x01\n" +
 	"\tEstimated\x12\x1a\n" +
 	"\blocation\x18\x01 \x01(\tR\blocation\x12,\n" +
 	"\x03eta\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x03eta\x122\n" +
 	"\x06latest\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x06latest\x12;\n" +
 	"\n" +
 	"suggestion\x18\x04 \x01(\v2\x1b.granary.lane.v1.SuggestionR\n" +
-	"suggestion\"U\n" +
+	"suggestion\x126\n" +
+	"\bearliest\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\bearliest\"U\n" +
 	"\n" +
 	"Suggestion\x12\x14\n" +
 	"\x05route\x18\x01 \x01(\tR\x05route\x121\n" +
@@ -611,7 +630,7 @@ const file_granary_lane_v1_lane_proto_rawDesc = "" +
 	"\x06Routes\x122\n" +
 	"\x06before\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x06before\";\n" +
 	"\tRouteList\x12.\n" +
-	"\x06routes\x18\x01 \x03(\v2\x16.granary.lane.v1.RouteR\x06routes\"\xdc\x01\n" +
+	"\x06routes\x18\x01 \x03(\v2\x16.granary.lane.v1.RouteR\x06routes\"\x89\x02\n" +
 	"\x05Route\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x121\n" +
 	"\x06median\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x06median\x12+\n" +
@@ -619,7 +638,8 @@ const file_granary_lane_v1_lane_proto_rawDesc = "" +
 	"\n" +
 	"deliveries\x18\x04 \x01(\rR\n" +
 	"deliveries\x12?\n" +
-	"\rlast_delivery\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\flastDelivery\"0\n" +
+	"\rlast_delivery\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\flastDelivery\x12+\n" +
+	"\x03p10\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\x03p10\"0\n" +
 	"\x04Lane\x12(\n" +
 	"\x04legs\x18\x01 \x03(\v2\x14.granary.lane.v1.LegR\x04legs\"\x7f\n" +
 	"\x03Leg\x12\x14\n" +
@@ -662,18 +682,20 @@ var file_granary_lane_v1_lane_proto_depIdxs = []int32{
 	9,  // 3: granary.lane.v1.Estimated.eta:type_name -> google.protobuf.Timestamp
 	9,  // 4: granary.lane.v1.Estimated.latest:type_name -> google.protobuf.Timestamp
 	3,  // 5: granary.lane.v1.Estimated.suggestion:type_name -> granary.lane.v1.Suggestion
-	10, // 6: granary.lane.v1.Suggestion.saving:type_name -> google.protobuf.Duration
-	9,  // 7: granary.lane.v1.Routes.before:type_name -> google.protobuf.Timestamp
-	6,  // 8: granary.lane.v1.RouteList.routes:type_name -> granary.lane.v1.Route
-	10, // 9: granary.lane.v1.Route.median:type_name -> google.protobuf.Duration
-	10, // 10: granary.lane.v1.Route.p95:type_name -> google.protobuf.Duration
-	9,  // 11: granary.lane.v1.Route.last_delivery:type_name -> google.protobuf.Timestamp
-	8,  // 12: granary.lane.v1.Lane.legs:type_name -> granary.lane.v1.Leg
-	13, // [13:13] is the sub-list for method output_type
-	13, // [13:13] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	9,  // 6: granary.lane.v1.Estimated.earliest:type_name -> google.protobuf.Timestamp
+	10, // 7: granary.lane.v1.Suggestion.saving:type_name -> google.protobuf.Duration
+	9,  // 8: granary.lane.v1.Routes.before:type_name -> google.protobuf.Timestamp
+	6,  // 9: granary.lane.v1.RouteList.routes:type_name -> granary.lane.v1.Route
+	10, // 10: granary.lane.v1.Route.median:type_name -> google.protobuf.Duration
+	10, // 11: granary.lane.v1.Route.p95:type_name -> google.protobuf.Duration
+	9,  // 12: granary.lane.v1.Route.last_delivery:type_name -> google.protobuf.Timestamp
+	10, // 13: granary.lane.v1.Route.p10:type_name -> google.protobuf.Duration
+	8,  // 14: granary.lane.v1.Lane.legs:type_name -> granary.lane.v1.Leg
+	15, // [15:15] is the sub-list for method output_type
+	15, // [15:15] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_granary_lane_v1_lane_proto_init() }

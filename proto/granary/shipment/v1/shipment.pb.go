@@ -31,7 +31,7 @@ type Delay int32
 const (
 	// No delay was reported.
 	Delay_DELAY_UNSPECIFIED Delay = 0
-	// The ETA is after the deadline.
+	// At least 90% of recent deliveries took longer than the time left until the deadline.
 	Delay_DELAY_EXPECTED Delay = 1
 	// The deadline passed without a delivery.
 	Delay_DELAY_OVERDUE Delay = 2
@@ -207,6 +207,52 @@ func (x *Booked) GetPromised() *timestamppb.Timestamp {
 	return nil
 }
 
+// Rerouted changes the route of an undelivered shipment. The latest event time counts.
+type Rerouted struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The new route: 1 to 128 bytes.
+	Route         string `protobuf:"bytes,1,opt,name=route,proto3" json:"route,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Rerouted) Reset() {
+	*x = Rerouted{}
+	mi := &file_granary_shipment_v1_shipment_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Rerouted) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Rerouted) ProtoMessage() {}
+
+func (x *Rerouted) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_shipment_v1_shipment_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Rerouted.ProtoReflect.Descriptor instead.
+func (*Rerouted) Descriptor() ([]byte, []int) {
+	return file_granary_shipment_v1_shipment_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Rerouted) GetRoute() string {
+	if x != nil {
+		return x.Route
+	}
+	return ""
+}
+
 // Scanned records where the shipment was at the event time.
 type Scanned struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -218,7 +264,7 @@ type Scanned struct {
 
 func (x *Scanned) Reset() {
 	*x = Scanned{}
-	mi := &file_granary_shipment_v1_shipment_proto_msgTypes[1]
+	mi := &file_granary_shipment_v1_shipment_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -230,7 +276,7 @@ func (x *Scanned) String() string {
 func (*Scanned) ProtoMessage() {}
 
 func (x *Scanned) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_shipment_v1_shipment_proto_msgTypes[1]
+	mi := &file_granary_shipment_v1_shipment_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -243,7 +289,7 @@ func (x *Scanned) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Scanned.ProtoReflect.Descriptor instead.
 func (*Scanned) Descriptor() ([]byte, []int) {
-	return file_granary_shipment_v1_shipment_proto_rawDescGZIP(), []int{1}
+	return file_granary_shipment_v1_shipment_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Scanned) GetLocation() string {
@@ -253,7 +299,7 @@ func (x *Scanned) GetLocation() string {
 	return ""
 }
 
-// Delivered ends the shipment at the event time. The first one counts.
+// Delivered ends the shipment at the event time. The first one counts, unless it is before the booking.
 type Delivered struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -262,7 +308,7 @@ type Delivered struct {
 
 func (x *Delivered) Reset() {
 	*x = Delivered{}
-	mi := &file_granary_shipment_v1_shipment_proto_msgTypes[2]
+	mi := &file_granary_shipment_v1_shipment_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -274,7 +320,7 @@ func (x *Delivered) String() string {
 func (*Delivered) ProtoMessage() {}
 
 func (x *Delivered) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_shipment_v1_shipment_proto_msgTypes[2]
+	mi := &file_granary_shipment_v1_shipment_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -287,7 +333,7 @@ func (x *Delivered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivered.ProtoReflect.Descriptor instead.
 func (*Delivered) Descriptor() ([]byte, []int) {
-	return file_granary_shipment_v1_shipment_proto_rawDescGZIP(), []int{2}
+	return file_granary_shipment_v1_shipment_proto_rawDescGZIP(), []int{3}
 }
 
 // Canceled stops the alerts of an undelivered shipment.
@@ -299,7 +345,7 @@ type Canceled struct {
 
 func (x *Canceled) Reset() {
 	*x = Canceled{}
-	mi := &file_granary_shipment_v1_shipment_proto_msgTypes[3]
+	mi := &file_granary_shipment_v1_shipment_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -311,7 +357,7 @@ func (x *Canceled) String() string {
 func (*Canceled) ProtoMessage() {}
 
 func (x *Canceled) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_shipment_v1_shipment_proto_msgTypes[3]
+	mi := &file_granary_shipment_v1_shipment_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -324,7 +370,7 @@ func (x *Canceled) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Canceled.ProtoReflect.Descriptor instead.
 func (*Canceled) Descriptor() ([]byte, []int) {
-	return file_granary_shipment_v1_shipment_proto_rawDescGZIP(), []int{3}
+	return file_granary_shipment_v1_shipment_proto_rawDescGZIP(), []int{4}
 }
 
 // CheckDeadline is the reminder that reports an overdue shipment.
@@ -336,7 +382,7 @@ type CheckDeadline struct {
 
 func (x *CheckDeadline) Reset() {
 	*x = CheckDeadline{}
-	mi := &file_granary_shipment_v1_shipment_proto_msgTypes[4]
+	mi := &file_granary_shipment_v1_shipment_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -348,7 +394,7 @@ func (x *CheckDeadline) String() string {
 func (*CheckDeadline) ProtoMessage() {}
 
 func (x *CheckDeadline) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_shipment_v1_shipment_proto_msgTypes[4]
+	mi := &file_granary_shipment_v1_shipment_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -361,7 +407,44 @@ func (x *CheckDeadline) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckDeadline.ProtoReflect.Descriptor instead.
 func (*CheckDeadline) Descriptor() ([]byte, []int) {
-	return file_granary_shipment_v1_shipment_proto_rawDescGZIP(), []int{4}
+	return file_granary_shipment_v1_shipment_proto_rawDescGZIP(), []int{5}
+}
+
+// Reestimate asks the lane for the ETAs again.
+type Reestimate struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Reestimate) Reset() {
+	*x = Reestimate{}
+	mi := &file_granary_shipment_v1_shipment_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Reestimate) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Reestimate) ProtoMessage() {}
+
+func (x *Reestimate) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_shipment_v1_shipment_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Reestimate.ProtoReflect.Descriptor instead.
+func (*Reestimate) Descriptor() ([]byte, []int) {
+	return file_granary_shipment_v1_shipment_proto_rawDescGZIP(), []int{6}
 }
 
 // Delayed is published to the stream "shipment.delays", at most once for each value of Delay.
@@ -381,7 +464,7 @@ type Delayed struct {
 
 func (x *Delayed) Reset() {
 	*x = Delayed{}
-	mi := &file_granary_shipment_v1_shipment_proto_msgTypes[5]
+	mi := &file_granary_shipment_v1_shipment_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -393,7 +476,7 @@ func (x *Delayed) String() string {
 func (*Delayed) ProtoMessage() {}
 
 func (x *Delayed) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_shipment_v1_shipment_proto_msgTypes[5]
+	mi := &file_granary_shipment_v1_shipment_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -406,7 +489,7 @@ func (x *Delayed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delayed.ProtoReflect.Descriptor instead.
 func (*Delayed) Descriptor() ([]byte, []int) {
-	return file_granary_shipment_v1_shipment_proto_rawDescGZIP(), []int{5}
+	return file_granary_shipment_v1_shipment_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Delayed) GetDelay() Delay {
@@ -446,7 +529,7 @@ type Track struct {
 
 func (x *Track) Reset() {
 	*x = Track{}
-	mi := &file_granary_shipment_v1_shipment_proto_msgTypes[6]
+	mi := &file_granary_shipment_v1_shipment_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -458,7 +541,7 @@ func (x *Track) String() string {
 func (*Track) ProtoMessage() {}
 
 func (x *Track) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_shipment_v1_shipment_proto_msgTypes[6]
+	mi := &file_granary_shipment_v1_shipment_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -471,7 +554,7 @@ func (x *Track) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Track.ProtoReflect.Descriptor instead.
 func (*Track) Descriptor() ([]byte, []int) {
-	return file_granary_shipment_v1_shipment_proto_rawDescGZIP(), []int{6}
+	return file_granary_shipment_v1_shipment_proto_rawDescGZIP(), []int{8}
 }
 
 // Scan is one point of the tracking history.
@@ -487,7 +570,7 @@ type Scan struct {
 
 func (x *Scan) Reset() {
 	*x = Scan{}
-	mi := &file_granary_shipment_v1_shipment_proto_msgTypes[7]
+	mi := &file_granary_shipment_v1_shipment_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -499,7 +582,7 @@ func (x *Scan) String() string {
 func (*Scan) ProtoMessage() {}
 
 func (x *Scan) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_shipment_v1_shipment_proto_msgTypes[7]
+	mi := &file_granary_shipment_v1_shipment_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -512,7 +595,7 @@ func (x *Scan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Scan.ProtoReflect.Descriptor instead.
 func (*Scan) Descriptor() ([]byte, []int) {
-	return file_granary_shipment_v1_shipment_proto_rawDescGZIP(), []int{7}
+	return file_granary_shipment_v1_shipment_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Scan) GetLocation() string {
@@ -536,7 +619,7 @@ type Shipment struct {
 	Status Status `protobuf:"varint,1,opt,name=status,proto3,enum=granary.shipment.v1.Status" json:"status,omitempty"`
 	// Key of the lane.
 	Lane string `protobuf:"bytes,2,opt,name=lane,proto3" json:"lane,omitempty"`
-	// Route as booked.
+	// Current route.
 	Route string `protobuf:"bytes,3,opt,name=route,proto3" json:"route,omitempty"`
 	// Time of the order.
 	Booked *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=booked,proto3" json:"booked,omitempty"`
@@ -557,14 +640,22 @@ type Shipment struct {
 	// A faster route. Also published to the stream "shipment.suggestions".
 	Suggestion *v1.Suggestion `protobuf:"bytes,12,opt,name=suggestion,proto3" json:"suggestion,omitempty"`
 	// Id of the pending CheckDeadline, or 0.
-	Reminder      uint64 `protobuf:"varint,13,opt,name=reminder,proto3" json:"reminder,omitempty"`
+	Reminder uint64 `protobuf:"varint,13,opt,name=reminder,proto3" json:"reminder,omitempty"`
+	// Route as booked.
+	BookedRoute string `protobuf:"bytes,14,opt,name=booked_route,json=bookedRoute,proto3" json:"booked_route,omitempty"`
+	// Time of the latest change of route.
+	Rerouted *timestamppb.Timestamp `protobuf:"bytes,15,opt,name=rerouted,proto3" json:"rerouted,omitempty"`
+	// 10th percentile of the arrival time whose median is eta.
+	Earliest *timestamppb.Timestamp `protobuf:"bytes,16,opt,name=earliest,proto3" json:"earliest,omitempty"`
+	// Whether a Reestimate was scheduled because the lane had too few deliveries.
+	Retried       bool `protobuf:"varint,17,opt,name=retried,proto3" json:"retried,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Shipment) Reset() {
 	*x = Shipment{}
-	mi := &file_granary_shipment_v1_shipment_proto_msgTypes[8]
+	mi := &file_granary_shipment_v1_shipment_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -576,7 +667,7 @@ func (x *Shipment) String() string {
 func (*Shipment) ProtoMessage() {}
 
 func (x *Shipment) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_shipment_v1_shipment_proto_msgTypes[8]
+	mi := &file_granary_shipment_v1_shipment_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -589,7 +680,7 @@ func (x *Shipment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shipment.ProtoReflect.Descriptor instead.
 func (*Shipment) Descriptor() ([]byte, []int) {
-	return file_granary_shipment_v1_shipment_proto_rawDescGZIP(), []int{8}
+	return file_granary_shipment_v1_shipment_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Shipment) GetStatus() Status {
@@ -683,6 +774,34 @@ func (x *Shipment) GetReminder() uint64 {
 	return 0
 }
 
+func (x *Shipment) GetBookedRoute() string {
+	if x != nil {
+		return x.BookedRoute
+	}
+	return ""
+}
+
+func (x *Shipment) GetRerouted() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Rerouted
+	}
+	return nil
+}
+
+func (x *Shipment) GetEarliest() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Earliest
+	}
+	return nil
+}
+
+func (x *Shipment) GetRetried() bool {
+	if x != nil {
+		return x.Retried
+	}
+	return false
+}
+
 var File_granary_shipment_v1_shipment_proto protoreflect.FileDescriptor
 
 const file_granary_shipment_v1_shipment_proto_rawDesc = "" +
@@ -691,13 +810,17 @@ const file_granary_shipment_v1_shipment_proto_rawDesc = "" +
 	"\x06Booked\x12\x12\n" +
 	"\x04lane\x18\x01 \x01(\tR\x04lane\x12\x14\n" +
 	"\x05route\x18\x02 \x01(\tR\x05route\x126\n" +
-	"\bpromised\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\bpromised\"%\n" +
+	"\bpromised\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\bpromised\" \n" +
+	"\bRerouted\x12\x14\n" +
+	"\x05route\x18\x01 \x01(\tR\x05route\"%\n" +
 	"\aScanned\x12\x1a\n" +
 	"\blocation\x18\x01 \x01(\tR\blocation\"\v\n" +
 	"\tDelivered\"\n" +
 	"\n" +
 	"\bCanceled\"\x0f\n" +
-	"\rCheckDeadline\"\xbd\x01\n" +
+	"\rCheckDeadline\"\f\n" +
+	"\n" +
+	"Reestimate\"\xbd\x01\n" +
 	"\aDelayed\x120\n" +
 	"\x05delay\x18\x01 \x01(\x0e2\x1a.granary.shipment.v1.DelayR\x05delay\x126\n" +
 	"\bdeadline\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\bdeadline\x12,\n" +
@@ -706,7 +829,7 @@ const file_granary_shipment_v1_shipment_proto_rawDesc = "" +
 	"\x05Track\"R\n" +
 	"\x04Scan\x12\x1a\n" +
 	"\blocation\x18\x01 \x01(\tR\blocation\x12.\n" +
-	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\xee\x04\n" +
+	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\x9b\x06\n" +
 	"\bShipment\x123\n" +
 	"\x06status\x18\x01 \x01(\x0e2\x1b.granary.shipment.v1.StatusR\x06status\x12\x12\n" +
 	"\x04lane\x18\x02 \x01(\tR\x04lane\x12\x14\n" +
@@ -724,7 +847,11 @@ const file_granary_shipment_v1_shipment_proto_rawDesc = "" +
 	"\n" +
 	"suggestion\x18\f \x01(\v2\x1b.granary.lane.v1.SuggestionR\n" +
 	"suggestion\x12\x1a\n" +
-	"\breminder\x18\r \x01(\x04R\breminder*_\n" +
+	"\breminder\x18\r \x01(\x04R\breminder\x12!\n" +
+	"\fbooked_route\x18\x0e \x01(\tR\vbookedRoute\x126\n" +
+	"\brerouted\x18\x0f \x01(\v2\x1a.google.protobuf.TimestampR\brerouted\x126\n" +
+	"\bearliest\x18\x10 \x01(\v2\x1a.google.protobuf.TimestampR\bearliest\x12\x18\n" +
+	"\aretried\x18\x11 \x01(\bR\aretried*_\n" +
 	"\x05Delay\x12\x15\n" +
 	"\x11DELAY_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eDELAY_EXPECTED\x10\x01\x12\x11\n" +
@@ -750,43 +877,47 @@ func file_granary_shipment_v1_shipment_proto_rawDescGZIP() []byte {
 }
 
 var file_granary_shipment_v1_shipment_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_granary_shipment_v1_shipment_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_granary_shipment_v1_shipment_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_granary_shipment_v1_shipment_proto_goTypes = []any{
 	(Delay)(0),                    // 0: granary.shipment.v1.Delay
 	(Status)(0),                   // 1: granary.shipment.v1.Status
 	(*Booked)(nil),                // 2: granary.shipment.v1.Booked
-	(*Scanned)(nil),               // 3: granary.shipment.v1.Scanned
-	(*Delivered)(nil),             // 4: granary.shipment.v1.Delivered
-	(*Canceled)(nil),              // 5: granary.shipment.v1.Canceled
-	(*CheckDeadline)(nil),         // 6: granary.shipment.v1.CheckDeadline
-	(*Delayed)(nil),               // 7: granary.shipment.v1.Delayed
-	(*Track)(nil),                 // 8: granary.shipment.v1.Track
-	(*Scan)(nil),                  // 9: granary.shipment.v1.Scan
-	(*Shipment)(nil),              // 10: granary.shipment.v1.Shipment
-	(*timestamppb.Timestamp)(nil), // 11: google.protobuf.Timestamp
-	(*v1.Suggestion)(nil),         // 12: granary.lane.v1.Suggestion
+	(*Rerouted)(nil),              // 3: granary.shipment.v1.Rerouted
+	(*Scanned)(nil),               // 4: granary.shipment.v1.Scanned
+	(*Delivered)(nil),             // 5: granary.shipment.v1.Delivered
+	(*Canceled)(nil),              // 6: granary.shipment.v1.Canceled
+	(*CheckDeadline)(nil),         // 7: granary.shipment.v1.CheckDeadline
+	(*Reestimate)(nil),            // 8: granary.shipment.v1.Reestimate
+	(*Delayed)(nil),               // 9: granary.shipment.v1.Delayed
+	(*Track)(nil),                 // 10: granary.shipment.v1.Track
+	(*Scan)(nil),                  // 11: granary.shipment.v1.Scan
+	(*Shipment)(nil),              // 12: granary.shipment.v1.Shipment
+	(*timestamppb.Timestamp)(nil), // 13: google.protobuf.Timestamp
+	(*v1.Suggestion)(nil),         // 14: granary.lane.v1.Suggestion
 }
 var file_granary_shipment_v1_shipment_proto_depIdxs = []int32{
-	11, // 0: granary.shipment.v1.Booked.promised:type_name -> google.protobuf.Timestamp
+	13, // 0: granary.shipment.v1.Booked.promised:type_name -> google.protobuf.Timestamp
 	0,  // 1: granary.shipment.v1.Delayed.delay:type_name -> granary.shipment.v1.Delay
-	11, // 2: granary.shipment.v1.Delayed.deadline:type_name -> google.protobuf.Timestamp
-	11, // 3: granary.shipment.v1.Delayed.eta:type_name -> google.protobuf.Timestamp
-	11, // 4: granary.shipment.v1.Scan.time:type_name -> google.protobuf.Timestamp
+	13, // 2: granary.shipment.v1.Delayed.deadline:type_name -> google.protobuf.Timestamp
+	13, // 3: granary.shipment.v1.Delayed.eta:type_name -> google.protobuf.Timestamp
+	13, // 4: granary.shipment.v1.Scan.time:type_name -> google.protobuf.Timestamp
 	1,  // 5: granary.shipment.v1.Shipment.status:type_name -> granary.shipment.v1.Status
-	11, // 6: granary.shipment.v1.Shipment.booked:type_name -> google.protobuf.Timestamp
-	11, // 7: granary.shipment.v1.Shipment.promised:type_name -> google.protobuf.Timestamp
-	11, // 8: granary.shipment.v1.Shipment.delivered:type_name -> google.protobuf.Timestamp
-	9,  // 9: granary.shipment.v1.Shipment.scans:type_name -> granary.shipment.v1.Scan
-	11, // 10: granary.shipment.v1.Shipment.initial_eta:type_name -> google.protobuf.Timestamp
-	11, // 11: granary.shipment.v1.Shipment.eta:type_name -> google.protobuf.Timestamp
-	11, // 12: granary.shipment.v1.Shipment.deadline:type_name -> google.protobuf.Timestamp
+	13, // 6: granary.shipment.v1.Shipment.booked:type_name -> google.protobuf.Timestamp
+	13, // 7: granary.shipment.v1.Shipment.promised:type_name -> google.protobuf.Timestamp
+	13, // 8: granary.shipment.v1.Shipment.delivered:type_name -> google.protobuf.Timestamp
+	11, // 9: granary.shipment.v1.Shipment.scans:type_name -> granary.shipment.v1.Scan
+	13, // 10: granary.shipment.v1.Shipment.initial_eta:type_name -> google.protobuf.Timestamp
+	13, // 11: granary.shipment.v1.Shipment.eta:type_name -> google.protobuf.Timestamp
+	13, // 12: granary.shipment.v1.Shipment.deadline:type_name -> google.protobuf.Timestamp
 	0,  // 13: granary.shipment.v1.Shipment.delay:type_name -> granary.shipment.v1.Delay
-	12, // 14: granary.shipment.v1.Shipment.suggestion:type_name -> granary.lane.v1.Suggestion
-	15, // [15:15] is the sub-list for method output_type
-	15, // [15:15] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	14, // 14: granary.shipment.v1.Shipment.suggestion:type_name -> granary.lane.v1.Suggestion
+	13, // 15: granary.shipment.v1.Shipment.rerouted:type_name -> google.protobuf.Timestamp
+	13, // 16: granary.shipment.v1.Shipment.earliest:type_name -> google.protobuf.Timestamp
+	17, // [17:17] is the sub-list for method output_type
+	17, // [17:17] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_granary_shipment_v1_shipment_proto_init() }
@@ -800,7 +931,7 @@ func file_granary_shipment_v1_shipment_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_shipment_v1_shipment_proto_rawDesc), len(file_granary_shipment_v1_shipment_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   9,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
