@@ -37,7 +37,7 @@ build: ## Build bin/granary
 	go build -o bin/granary ./cmd/granary
 
 .PHONY: demo
-demo: build ## Start a node, send card transactions and query the results
+demo: build ## Show a declined payment, an alert, a recommendation and crash recovery
 	scripts/demo.sh
 
 .PHONY: demo-cluster
@@ -105,6 +105,10 @@ lint: build/proto ## Run buf lint, gofmt, the line length check and golangci-lin
 	scripts/line-length.sh
 	cd examples/ownkind && go vet ./...
 	$(golangci) run --allow-serial-runners --build-tags compat,dist,examples ./...
+
+.PHONY: portable-math
+portable-math: ## Check that the built-in kinds compute the same on every CPU
+	scripts/portable-math.sh
 
 .PHONY: tools
 tools: ## Build the pinned generators and linters in advance

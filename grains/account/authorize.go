@@ -19,7 +19,7 @@ func authorize(t *grains.Turn, s *accountv1.Account, e *accountv1.Authorize) err
 	features := featuresOf(s, l, tx)
 	s.Ledger = l.Ledger
 	s.AuthorizeCount++
-	l.dropAttempts(tx.id, min(tx.at, t.Now().UnixMicro()))
+	l.dropAttempts(tx.id, tx.at)
 	if l.find(tx.id) == nil {
 		l.AttemptIds = window.Put(l.AttemptIds, len(l.AttemptIds), tx.id, maxAttempts)
 		l.AttemptAtMicros = window.Put(l.AttemptAtMicros, len(l.AttemptAtMicros), tx.at, maxAttempts)

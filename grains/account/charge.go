@@ -62,11 +62,10 @@ func charged(t *grains.Turn, s *accountv1.Account, e *accountv1.Charged) error {
 	features := featuresOf(s, l, tx)
 	s.Score, s.Reasons = fraud.Signs(&features)
 	s.Ledger, s.Currencies = l.Ledger, tx.totals
-	addToTotals(t, s, tx)
+	addToTotals(s, tx)
 	addRecent(s, e, tx.at)
-	now := min(tx.at, s.LastAtMicros) // either may be misdated
-	l.expire(now)
-	l.dropAttempts(tx.id, now)
+	l.expire(tx.at)
+	l.dropAttempts(tx.id, tx.at)
 	c := l.add(tx, &features)
 
 	t.Send("merchant/"+e.Merchant, &merchantv1.Seen{
@@ -74,15 +73,13 @@ func charged(t *grains.Turn, s *accountv1.Account, e *accountv1.Charged) error {
 		Features: features.List(),
 	})
 	if early := l.dispute(tx.id); early != nil {
-		t.Send("merchant/"+e.Merchant, &merchantv1.Learn{
-			TransactionId: e.TransactionId, ChargedAtMicros: tx.at, Fraud: early.Fraud, Features: c.inputs(),
-		})
+		attachLabel(t, s, early, e, c)
 	}
 	return nil
 }
 
 // addToTotals counts a charge. The top-level sums take only the account's first currency.
-func addToTotals(t *grains.Turn, s *accountv1.Account, tx transaction) {
+func addToTotals(s *accountv1.Account, tx transaction) {
 	tx.totals.Charge(tx.currency, tx.cents)
 	if s.Count++; s.Count == 1 || tx.at < s.FirstAtMicros {
 		s.FirstAtMicros = tx.at
@@ -96,10 +93,8 @@ func addToTotals(t *grains.Turn, s *accountv1.Account, tx transaction) {
 		s.Cents, s.MaxCents = s.Cents+cents, max(s.MaxCents, cents)
 		addSquare(s, cents)
 	}
-	if !fraud.Misdated(t, tx.at, s.LastAtMicros) {
-		moveOn(s, tx.at)
-		s.LastAtMicros = max(s.LastAtMicros, tx.at)
-		w := charges(s)
-		w.Add(window.Hour(s.LastAtMicros), window.Hour(tx.at), cents)
-	}
+	moveOn(s, tx.at)
+	s.LastAtMicros = max(s.LastAtMicros, tx.at)
+	w := charges(s)
+	w.Add(window.Hour(s.LastAtMicros), window.Hour(tx.at), cents)
 }

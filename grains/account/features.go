@@ -12,6 +12,8 @@ const (
 	// typicalOf is how many of the latest charges define the typical amount.
 	typicalOf    = 96
 	outlierRatio = 2.5
+	// minTypicalCents keeps a history of tiny amounts from making every purchase an outlier.
+	minTypicalCents = 400
 	// clockSkew is how much later than a transaction an earlier arrival may be dated and still count as its history.
 	clockSkew = fraud.Minute
 )
@@ -94,28 +96,37 @@ func within(age, length int64) float32 {
 	return 0
 }
 
-// typicalCents returns the mean amount in the transaction's currency among the first n charges, or 0 if there are too
-// few. It leaves out card checks and outliers, so that a thief cannot raise it.
-func typicalCents(l ledger, n int, tx transaction) (mean float64) {
+// typicalCents returns the usual amount among the first n charges, or 0 if too few are comparable. Charges without a
+// currency are compared with the first named one and vice versa, so that a client can start to send currencies.
+func typicalCents(l ledger, n int, tx transaction) float64 {
+	typical := typicalIn(l, n, tx.currency, tx.id)
+	if typical == 0 && len(tx.totals) > 1 && tx.currency < 2 && min(tx.totals[0].Currency, tx.totals[1].Currency) == "" {
+		return typicalIn(l, n, 1-tx.currency, tx.id)
+	}
+	return typical
+}
+
+// typicalIn returns the mean of the latest amounts in a currency. It leaves out card checks and rare outliers, so that
+// a thief cannot raise it.
+func typicalIn(l ledger, n, currency int, except uint64) (mean float64) {
 	amounts := make([]int64, 0, typicalOf)
 	for i := n - 1; i >= 0 && len(amounts) < typicalOf; i-- {
-		if c := l.charge(i); c.currency() == tx.currency && c.cents() > 0 && l.id(i) != tx.id {
+		if c := l.charge(i); c.currency() == currency && c.cents() > 0 && l.id(i) != except {
 			amounts = append(amounts, c.cents())
 		}
 	}
 	if len(amounts) < minHistory {
 		return 0
 	}
-	for range 3 {
+	fewest := len(amounts) * 5 / 6
+	for before := 0; len(amounts) != before && len(amounts) >= fewest; {
 		var sum int64
 		for _, cents := range amounts {
 			sum += cents
 		}
-		mean = float64(sum) / float64(len(amounts))
-		limit, before := int64(outlierRatio*mean), len(amounts)
-		if amounts = slices.DeleteFunc(amounts, func(cents int64) bool { return cents > limit }); len(amounts) == before {
-			break
-		}
+		mean, before = float64(sum)/float64(len(amounts)), len(amounts)
+		limit := int64(outlierRatio * mean)
+		amounts = slices.DeleteFunc(amounts, func(cents int64) bool { return cents > limit })
 	}
-	return mean
+	return max(mean, minTypicalCents)
 }

@@ -2,6 +2,7 @@ package account
 
 import (
 	"slices"
+	"time"
 
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/window"
@@ -41,9 +42,25 @@ func labelled(t *grains.Turn, s *accountv1.Account, e *accountv1.Labelled) error
 			Features: c.inputs(),
 		})
 	case previous == nil && c.inputs() != nil:
-		t.Send("merchant/"+label.Merchant, &merchantv1.Learn{TransactionId: e.TransactionId, ChargedAtMicros: c.at()})
+		t.Send("merchant/"+label.Merchant, &merchantv1.Verified{TransactionId: e.TransactionId, ChargedAtMicros: c.at()})
 	}
 	return nil
+}
+
+// attachLabel applies a label that arrived before its charge, and corrects the merchant and time that it named.
+func attachLabel(t *grains.Turn, s *accountv1.Account, label *dispute, e *accountv1.Charged, c charge) {
+	if label.Fraud {
+		t.Send("merchant/"+label.Merchant, &merchantv1.Flagged{
+			TransactionId: e.TransactionId, Account: t.Key(), ChargedAtMicros: label.AtMicros, Withdrawn: true,
+		})
+		t.Send("merchant/"+e.Merchant, &merchantv1.Flagged{
+			TransactionId: e.TransactionId, Account: t.Key(), ChargedAtMicros: c.at(), Features: c.inputs(),
+		})
+	} else {
+		t.Send("merchant/"+e.Merchant, &merchantv1.Verified{TransactionId: e.TransactionId, ChargedAtMicros: c.at()})
+	}
+	label.Merchant, label.AtMicros = e.Merchant, c.at()
+	s.LastFraudAtMicros = ledgerOf(s).lastFraudAt()
 }
 
 // resolveLabel checks a label and completes it from an earlier label or from its charge, which may be nil.
@@ -65,7 +82,8 @@ func resolveLabel(t *grains.Turn, l ledger, c charge, e *accountv1.Labelled) (*d
 	case e.Merchant != "" && e.Merchant != label.Merchant:
 		return nil, wrongMerchant(e.TransactionId, label.Merchant, e.Merchant)
 	case label.AtMicros > label.LabelledAtMicros:
-		return nil, grains.Reject("charged_at_micros is after the label's event time")
+		return nil, grains.Rejectf("the label is dated %s, before its charge at %s",
+			t.EventTime().Format(time.RFC3339Nano), time.UnixMicro(label.AtMicros).UTC().Format(time.RFC3339Nano))
 	}
 	return label, checkTransaction(e.TransactionId, label.Merchant, label.AtMicros)
 }
@@ -96,12 +114,16 @@ func countFraud(s *accountv1.Account, l ledger, added bool) {
 	} else if s.FraudCount > 0 {
 		s.FraudCount--
 	}
-	s.LastFraudAtMicros = 0
+	s.LastFraudAtMicros = l.lastFraudAt()
+}
+
+func (l ledger) lastFraudAt() (at int64) {
 	for _, d := range l.Disputes {
 		if d.Fraud {
-			s.LastFraudAtMicros = max(s.LastFraudAtMicros, d.AtMicros)
+			at = max(at, d.AtMicros)
 		}
 	}
+	return at
 }
 
 func (l ledger) dispute(id uint64) *dispute {

@@ -79,9 +79,12 @@ func ledgerOf(s *accountv1.Account) ledger {
 	for i, id := range s.RecentIds {
 		tx := transaction{id: hash64(id), at: s.RecentAtMicros[i], cents: s.RecentCents[i], merchant: s.RecentMerchants[i]}
 		l.add(tx, &feature.Vector{})
+		if k := slices.Index(s.LabelHashes, tx.id); k >= 0 && s.LabelFrauds[k] {
+			l.setDispute(&dispute{Id: tx.id, Merchant: tx.merchant, AtMicros: tx.at, LabelledAtMicros: tx.at, Fraud: true})
+		}
 	}
-	if at := s.LastFraudAtMicros; s.FraudCount > 0 { // its id was not kept
-		l.Disputes = []*dispute{{AtMicros: at, LabelledAtMicros: at, Fraud: true}}
+	if at := s.LastFraudAtMicros; s.FraudCount > 0 && len(l.Disputes) == 0 { // its id was not kept
+		l.setDispute(&dispute{AtMicros: at, LabelledAtMicros: at, Fraud: true})
 	}
 	return l
 }

@@ -29,12 +29,12 @@ func TestVersionThreeUsesEarlierState(t *testing.T) {
 	apply(2, &accountv1.Labelled{TransactionId: "5", Merchant: "m", ChargedAtMicros: at.UnixMicro(), Fraud: true})
 
 	apply(3, &accountv1.Charged{TransactionId: "0", Merchant: "m", AmountCents: 100})
-	apply(3, &accountv1.Charged{TransactionId: "6", Merchant: "m", AmountCents: 900})
+	apply(3, &accountv1.Charged{TransactionId: "6", Merchant: "m", AmountCents: 1900})
 	want := []accountv1.Reason{
 		accountv1.Reason_REASON_AMOUNT_FAR_ABOVE_MEAN, accountv1.Reason_REASON_LARGEST_AMOUNT_YET,
 		accountv1.Reason_REASON_RECENT_FRAUD,
 	}
-	if s.Count != 7 || s.Currencies[0].Cents != 1500 || !slices.Equal(s.Reasons, want) {
+	if s.Count != 7 || s.Currencies[0].Cents != 2500 || !slices.Equal(s.Reasons, want) {
 		t.Errorf("count %d, totals %v, reasons %v", s.Count, s.Currencies, s.Reasons)
 	}
 	apply(3, &accountv1.Labelled{TransactionId: "5"})

@@ -16,7 +16,9 @@ const maxFrauds = 64
 
 // flagged counts a fraud or its withdrawal, and passes it to the model.
 func flagged(t *grains.Turn, s *merchantv1.Merchant, e *merchantv1.Flagged) error {
-	if err := checkFlag(t, s, e); err != nil {
+	// A charge withdraws the flag of an early label, which may have named a later time.
+	withdrawal := e.Withdrawn && fromAccount(t) && s.FraudCount > 0
+	if err := checkFlag(t, s, e); err != nil && !withdrawal {
 		return err
 	}
 
@@ -34,9 +36,7 @@ func flagged(t *grains.Turn, s *merchantv1.Merchant, e *merchantv1.Flagged) erro
 			AmountRatio: feature.At(e.Features, feature.AmountRatio),
 		})
 		s.Frauds = s.Frauds[max(0, len(s.Frauds)-maxFrauds):]
-		if !fraud.Misdated(t, at, s.LastAtMicros) {
-			w.Add(advance(s, at), window.Hour(at), 0)
-		}
+		w.Add(advance(s, at), window.Hour(at), 0)
 	}
 	s.Risk = risk(s, s.LastAtMicros)
 	if fromAccount(t) && (len(e.Features) > 0 || e.Withdrawn) {
@@ -45,12 +45,8 @@ func flagged(t *grains.Turn, s *merchantv1.Merchant, e *merchantv1.Flagged) erro
 	return nil
 }
 
-func learn(t *grains.Turn, s *merchantv1.Merchant, e *merchantv1.Learn) error {
-	label := fraudv1.Label_LABEL_GENUINE
-	if e.Fraud {
-		label = fraudv1.Label_LABEL_FRAUD
-	}
-	sendExample(t, s, e.TransactionId, e.ChargedAtMicros, label, e.Features)
+func verified(t *grains.Turn, s *merchantv1.Merchant, e *merchantv1.Verified) error {
+	sendExample(t, s, e.TransactionId, e.ChargedAtMicros, fraudv1.Label_LABEL_GENUINE, nil)
 	return nil
 }
 

@@ -30,7 +30,7 @@ var Kind = grains.Kind[*merchantv1.Merchant]{
 	Doc:     "a merchant: card transaction volume and fraud rate",
 	Handlers: grains.Handlers[*merchantv1.Merchant]{
 		grains.On(seen), grains.On(flagged), grains.On(vet),
-		fraud.OnSent(learn), fraud.OnSent(refunded), fraud.OnSent(refused),
+		fraud.OnSent(verified), fraud.OnSent(refunded), fraud.OnSent(refused),
 	},
 	Earlier:  earlier,
 	Requires: fraud.Kinds(),

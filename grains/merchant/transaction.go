@@ -34,10 +34,8 @@ func seen(t *grains.Turn, s *merchantv1.Merchant, e *merchantv1.Seen) error {
 	totals.Charge(currency, e.AmountCents)
 	s.Currencies, s.Cents = totals, s.Cents+cents
 	count(s, e, at)
-	if !fraud.Misdated(t, at, s.LastAtMicros) {
-		w := charges(s)
-		w.Add(advance(s, at), window.Hour(at), cents)
-	}
+	w := charges(s)
+	w.Add(advance(s, at), window.Hour(at), cents)
 	s.Risk = risk(s, s.LastAtMicros)
 	return nil
 }

@@ -94,7 +94,6 @@ func TestMerchantFraudsCountOnArrivalAndExpire(t *testing.T) {
 		b.label(card, b.charge(card, "m", 900, -day), true, 0)
 	}
 	b.charge("b", "old", 900, -392*day)
-	b.charge("b", "m", 900, 9000*day) // a wrong year must not hide the frauds
 	old, recent := b.ask("a", "old", 500, 0), b.ask("a", "m", 500, 0)
 	b.want("old frauds", "true 0", old.Approved, old.MerchantRisk)
 	b.want("recent frauds", "OUTCOME_DECLINE 666", recent.Outcome, recent.MerchantRisk)
@@ -125,6 +124,26 @@ func TestIdleCardKeepsItsTypicalAmount(t *testing.T) {
 		alert := alerts[0].(*accountv1.Alert)
 		b.want("alert", "1 "+id+" true", len(alerts), alert.TransactionId, proto.Equal(alert.Decision, d))
 	}
+}
+
+func TestOrdinarySpendingIsApproved(t *testing.T) {
+	b := newBank(t)
+	for i := range time.Duration(60) {
+		b.charge("checks", "m", 1, (i-60)*day)
+		b.charge("mixed", "n", []int64{400, 400, 400, 400, 6000}[i%5], (i-60)*day)
+	}
+	b.want("approved", "true true", b.ask("checks", "m", 1000, 0).Approved, b.ask("mixed", "n", 6000, 0).Approved)
+	request := &accountv1.Authorize{TransactionId: "x", Merchant: "n", AmountCents: 100_000_000, Currency: "USD"}
+	b.want("first use of a currency", "false", b.send("account/mixed", 0, request).(*accountv1.Decision).Approved)
+}
+
+func TestChargeCorrectsItsEarlyLabel(t *testing.T) {
+	b := newBank(t)
+	early := &accountv1.Labelled{TransactionId: "t1", Merchant: "x", ChargedAtMicros: today.UnixMicro(), Fraud: true}
+	b.send("account/a", 0, early)
+	b.charge("a", "m", 500, -day)
+	wrong := b.State("merchant/x").(*merchantv1.Merchant)
+	b.want("frauds", "1 1 0 1", b.card().FraudCount, b.shop().FraudCount, wrong.FraudCount, len(b.trainer().Frauds))
 }
 
 func TestVelocityCountsAttempts(t *testing.T) {
@@ -195,6 +214,7 @@ func TestCurrenciesAreNeverAdded(t *testing.T) {
 	pay := func(cents int64, currency string) *accountv1.Charged {
 		return &accountv1.Charged{TransactionId: b.id(), Merchant: "m", AmountCents: cents, Currency: currency}
 	}
+	b.send("account/a", -day, &accountv1.Refunded{RefundId: "r", Merchant: "m", AmountCents: 1, Currency: "IDR"})
 	for i := range time.Duration(6) {
 		b.send("account/a", (i-6)*time.Hour, pay(100, "EUR"))
 	}

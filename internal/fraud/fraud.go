@@ -64,13 +64,6 @@ func Recent(chargedAt, labelledAt, at int64) bool {
 	return chargedAt <= at && at-labelledAt < 30*Day && at-chargedAt < 150*Day
 }
 
-// Misdated reports whether a transaction time is far in the future, unlike the grain's earlier ones. It must not move
-// the grain's windows, which would then miss every correctly dated transaction.
-func Misdated(t *grains.Turn, at, newest int64) bool {
-	now := t.Now().UnixMicro()
-	return at > now+30*Day && newest != 0 && newest <= now+Day
-}
-
 // OnSent is [grains.On] for an event that only grains may send.
 func OnSent[S, E proto.Message](handle func(*grains.Turn, S, E) error) grains.Handler[S] {
 	return grains.On(func(t *grains.Turn, s S, e E) error {

@@ -63,7 +63,12 @@ func TestLearnsFromLabels(t *testing.T) {
 		state, _ := proto.MarshalOptions{Deterministic: true}.Marshal(b.State(grain))
 		digest.Write(state)
 	}
-	b.want("states, which change only with a new kind version", "85edd35eb3690c38", fmt.Sprintf("%.8x", digest.Sum(nil)))
+	b.want("states, which change only with a new kind version", "4e9d1ce7bd1a6794", fmt.Sprintf("%.8x", digest.Sum(nil)))
+
+	for range 20 { // a pattern that the model has not seen
+		b.label("a", b.charge("a", "m", 8000, -day), true, 0)
+	}
+	b.want("compromised", "false false", b.ask("a", "n", 8000, 0).Approved, b.ask("b", "m", 8000, 0).Approved)
 }
 
 func TestLearnsTheSameWithoutFMA(t *testing.T) {

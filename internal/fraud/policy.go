@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -25,8 +26,13 @@ var defaultPolicy = &fraudv1.Policy{
 	Rules: []*fraudv1.Rule{
 		{Name: "card-testing", When: "attempts_10m >= 10", Outcome: decline},
 		{Name: "extreme-amount", When: "amount_ratio >= 50 && largest_amount", Outcome: review},
+		{Name: "compromised-card", When: "frauds_30d >= 3 && frauds_30d >= charges_30d", Outcome: review},
+		{Name: "compromised-merchant", When: "merchant_risk >= 500 && merchant_fraud_days in [1, 2, 3]", Outcome: review},
 	},
 }
+
+// DefaultRules returns the rules of the default policy.
+func DefaultRules() []*fraudv1.Rule { return proto.CloneOf(defaultPolicy).Rules }
 
 var policy = grains.Kind[*fraudv1.ActivePolicy]{
 	Name:     policyKind,
@@ -99,6 +105,9 @@ func sortKeys(field string, keys *[]string) error {
 	for i, key := range *keys {
 		if err := grains.CheckKey(key); err != nil {
 			return fmt.Errorf("%s, entry %d: %w", field, i+1, err)
+		}
+		if kind, rest, ok := strings.Cut(key, "/"); ok && strings.HasSuffix(field, "_"+kind+"s") {
+			return fmt.Errorf("%s, entry %d: write the key without the kind: %q", field, i+1, rest)
 		}
 	}
 	slices.Sort(*keys)

@@ -52,6 +52,7 @@ func TestBadPolicyIsRefused(t *testing.T) {
 		"invalid matches argument":                    reviewWhen(`merchant.matches("(")`),
 		"outcome must be":                             {Rules: []*fraudv1.Rule{{Name: "r", When: "true"}}},
 		"review <= decline":                           {ReviewThreshold: new(0.9), DeclineThreshold: new(0.5)},
+		"without the kind":                            {BlockedAccounts: []string{"account/a"}},
 		"NaN":                                         {ReviewThreshold: new(math.NaN())},
 		"blocked_accounts, entry 2":                   {BlockedAccounts: []string{"a", ""}},
 	} {

@@ -30,6 +30,9 @@ func (ts Totals) With(currency string, cents int64) (Totals, int, error) {
 	if err := window.CheckCents(cents, max(ts[i].Cents, ts[i].RefundedCents)); err != nil {
 		return nil, 0, grains.Rejectf("amount_cents: %v", err)
 	}
+	if i > 0 && ts[0].Count == 0 { // a refund came first, but the first place is for the first charge
+		return slices.Concat(ts[i:i+1], ts[:i], ts[i+1:]), 0, nil
+	}
 	return ts, i, nil
 }
 

@@ -174,6 +174,7 @@ func status(_ *grains.View, s *fraudv1.Trainer, _ *fraudv1.GetStatus) (*fraudv1.
 	out := &fraudv1.Status{
 		ModelVersion: s.ModelVersion, TrainedAtMicros: s.TrainedAtMicros,
 		Frauds: uint32(len(frauds)), Genuine: uint32(len(genuine)), MinFrauds: minFrauds, MinGenuine: minGenuine,
+		WaitingFrauds: uint32(len(s.Frauds) - len(frauds)),
 	}
 	for _, e := range s.Charges {
 		if !resolved(s, e) {

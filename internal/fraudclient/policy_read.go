@@ -48,7 +48,7 @@ func ReadPolicy(r io.Reader) (*fraudv1.Policy, error) {
 	case !errors.Is(decoder.Decode(&second), io.EOF):
 		return nil, errors.New("unexpected text after the policy; a file holds one document")
 	}
-	policy := &fraudv1.Policy{}
+	policy := &fraudv1.Policy{Rules: fraud.DefaultRules()}
 	if err := readMessage(document.Content[0], policy.ProtoReflect()); err != nil {
 		return nil, err
 	}
@@ -76,6 +76,7 @@ func readMessage(n *yaml.Node, m protoreflect.Message) error {
 			return errorAt(key, "%s appears twice", key.Value)
 		}
 		seen[field.Number()] = true
+		m.Clear(field) // replaces the default
 		if err := readField(n.Content[i+1], m, field); err != nil {
 			return err
 		}

@@ -56,7 +56,8 @@ JSON output: the message granary.fraud.v1.Status.`,
 				figure{"model", model},
 				figure{"frauds", fmt.Sprintf("%s sampled (minimum %s)", count(s.GetFrauds()), count(s.GetMinFrauds()))},
 				figure{"genuine", fmt.Sprintf("%s sampled (minimum %s)", count(s.GetGenuine()), count(s.GetMinGenuine()))},
-				figure{"waiting", count(s.GetWaiting()) + " sampled, until labelled or mature"},
+				figure{"waiting", count(s.GetWaiting()) + " charges and " + count(s.GetWaitingFrauds()) +
+					" frauds, until their period is labelled or mature"},
 			)
 		},
 	}

@@ -52,8 +52,8 @@ func (a *app) policyApplyCommand(t *target) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "apply FILE|-",
 		Short: "Replace the fraud policy",
-		Long: `Replaces the whole policy with a YAML or JSON file, and returns once every scorer uses it. Omitted numbers
-get their defaults, but omitted rules are removed, so start from "granary fraud policy show".
+		Long: `Replaces the whole policy with a YAML or JSON file, and returns once every scorer uses it. Omitted keys
+get their defaults. Your rules replace the default ones, so start from "granary fraud policy show".
 The first match decides: block lists, allow lists, rules in order, then thresholds.
 
 ` + samplePolicy + `
@@ -84,7 +84,7 @@ JSON output: version.`,
 	return cmd
 }
 
-const samplePolicy = `  review_threshold: 0.3
+const samplePolicy = `  review_threshold: 0.15
   decline_threshold: 0.8
   maturity_days: 14         # then an unlabelled charge counts as genuine
   blocked_merchants: [m-9]  # also blocked_accounts

@@ -1178,7 +1178,9 @@ type Status struct {
 	// Frauds that a model needs.
 	MinFrauds uint32 `protobuf:"varint,6,opt,name=min_frauds,json=minFrauds,proto3" json:"min_frauds,omitempty"`
 	// Genuine charges that a model needs.
-	MinGenuine    uint32 `protobuf:"varint,7,opt,name=min_genuine,json=minGenuine,proto3" json:"min_genuine,omitempty"`
+	MinGenuine uint32 `protobuf:"varint,7,opt,name=min_genuine,json=minGenuine,proto3" json:"min_genuine,omitempty"`
+	// Sampled frauds outside the training period, which wait until the charges of their time are labelled or mature.
+	WaitingFrauds uint32 `protobuf:"varint,8,opt,name=waiting_frauds,json=waitingFrauds,proto3" json:"waiting_frauds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1258,6 +1260,13 @@ func (x *Status) GetMinFrauds() uint32 {
 func (x *Status) GetMinGenuine() uint32 {
 	if x != nil {
 		return x.MinGenuine
+	}
+	return 0
+}
+
+func (x *Status) GetWaitingFrauds() uint32 {
+	if x != nil {
+		return x.WaitingFrauds
 	}
 	return 0
 }
@@ -1342,7 +1351,7 @@ const file_granary_fraud_v1_fraud_proto_rawDesc = "" +
 	"\x11trained_at_micros\x18\b \x01(\x03R\x0ftrainedAtMicros\x12$\n" +
 	"\x0elast_at_micros\x18\t \x01(\x03R\flastAtMicrosB\x10\n" +
 	"\x0e_maturity_days\"\v\n" +
-	"\tGetStatus\"\xe5\x01\n" +
+	"\tGetStatus\"\x8c\x02\n" +
 	"\x06Status\x12#\n" +
 	"\rmodel_version\x18\x01 \x01(\x04R\fmodelVersion\x12*\n" +
 	"\x11trained_at_micros\x18\x02 \x01(\x03R\x0ftrainedAtMicros\x12\x16\n" +
@@ -1352,7 +1361,8 @@ const file_granary_fraud_v1_fraud_proto_rawDesc = "" +
 	"\n" +
 	"min_frauds\x18\x06 \x01(\rR\tminFrauds\x12\x1f\n" +
 	"\vmin_genuine\x18\a \x01(\rR\n" +
-	"minGenuine*W\n" +
+	"minGenuine\x12%\n" +
+	"\x0ewaiting_frauds\x18\b \x01(\rR\rwaitingFrauds*W\n" +
 	"\x05Label\x12\x15\n" +
 	"\x11LABEL_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rLABEL_GENUINE\x10\x01\x12\x0f\n" +

@@ -1027,6 +1027,11 @@ func (m *Status) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.WaitingFrauds != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.WaitingFrauds))
+		i--
+		dAtA[i] = 0x40
+	}
 	if m.MinGenuine != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.MinGenuine))
 		i--
@@ -1466,6 +1471,9 @@ func (m *Status) SizeVT() (n int) {
 	}
 	if m.MinGenuine != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.MinGenuine))
+	}
+	if m.WaitingFrauds != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.WaitingFrauds))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -4103,6 +4111,25 @@ func (m *Status) UnmarshalVT(dAtA []byte) error {
 				b := dAtA[iNdEx]
 				iNdEx++
 				m.MinGenuine |= uint32(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 8:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field WaitingFrauds", wireType)
+			}
+			m.WaitingFrauds = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.WaitingFrauds |= uint32(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}
@@ -6806,6 +6833,25 @@ func (m *Status) UnmarshalVTUnsafe(dAtA []byte) error {
 				b := dAtA[iNdEx]
 				iNdEx++
 				m.MinGenuine |= uint32(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 8:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field WaitingFrauds", wireType)
+			}
+			m.WaitingFrauds = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.WaitingFrauds |= uint32(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}

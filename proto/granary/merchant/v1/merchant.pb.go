@@ -190,36 +190,31 @@ func (x *Flagged) GetFeatures() []byte {
 	return nil
 }
 
-// Learn passes a label that changes no fraud count to the model: a first genuine label, or one that arrived before its
-// charge. The account grain sends it.
-type Learn struct {
+// Verified passes a transaction's first label to the model if it is genuine. The account grain sends it.
+type Verified struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Transaction id, as in Seen.
 	TransactionId string `protobuf:"bytes,1,opt,name=transaction_id,json=transactionId,proto3" json:"transaction_id,omitempty"`
 	// Event time of the transaction's Seen, in Unix microseconds.
 	ChargedAtMicros int64 `protobuf:"varint,2,opt,name=charged_at_micros,json=chargedAtMicros,proto3" json:"charged_at_micros,omitempty"`
-	// True for fraud.
-	Fraud bool `protobuf:"varint,3,opt,name=fraud,proto3" json:"fraud,omitempty"`
-	// For a fraud, the account's packed features at the time of the transaction.
-	Features      []byte `protobuf:"bytes,4,opt,name=features,proto3" json:"features,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
-func (x *Learn) Reset() {
-	*x = Learn{}
+func (x *Verified) Reset() {
+	*x = Verified{}
 	mi := &file_granary_merchant_v1_merchant_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *Learn) String() string {
+func (x *Verified) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*Learn) ProtoMessage() {}
+func (*Verified) ProtoMessage() {}
 
-func (x *Learn) ProtoReflect() protoreflect.Message {
+func (x *Verified) ProtoReflect() protoreflect.Message {
 	mi := &file_granary_merchant_v1_merchant_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -231,37 +226,23 @@ func (x *Learn) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use Learn.ProtoReflect.Descriptor instead.
-func (*Learn) Descriptor() ([]byte, []int) {
+// Deprecated: Use Verified.ProtoReflect.Descriptor instead.
+func (*Verified) Descriptor() ([]byte, []int) {
 	return file_granary_merchant_v1_merchant_proto_rawDescGZIP(), []int{2}
 }
 
-func (x *Learn) GetTransactionId() string {
+func (x *Verified) GetTransactionId() string {
 	if x != nil {
 		return x.TransactionId
 	}
 	return ""
 }
 
-func (x *Learn) GetChargedAtMicros() int64 {
+func (x *Verified) GetChargedAtMicros() int64 {
 	if x != nil {
 		return x.ChargedAtMicros
 	}
 	return 0
-}
-
-func (x *Learn) GetFraud() bool {
-	if x != nil {
-		return x.Fraud
-	}
-	return false
-}
-
-func (x *Learn) GetFeatures() []byte {
-	if x != nil {
-		return x.Features
-	}
-	return nil
 }
 
 // Refused counts a Vet request that was not approved. A scorer sends it.
@@ -837,12 +818,10 @@ const file_granary_merchant_v1_merchant_proto_rawDesc = "" +
 	"\aaccount\x18\x02 \x01(\tR\aaccount\x12*\n" +
 	"\x11charged_at_micros\x18\x03 \x01(\x03R\x0fchargedAtMicros\x12\x1c\n" +
 	"\twithdrawn\x18\x04 \x01(\bR\twithdrawn\x12\x1a\n" +
-	"\bfeatures\x18\x05 \x01(\fR\bfeatures\"\x8c\x01\n" +
-	"\x05Learn\x12%\n" +
+	"\bfeatures\x18\x05 \x01(\fR\bfeatures\"]\n" +
+	"\bVerified\x12%\n" +
 	"\x0etransaction_id\x18\x01 \x01(\tR\rtransactionId\x12*\n" +
-	"\x11charged_at_micros\x18\x02 \x01(\x03R\x0fchargedAtMicros\x12\x14\n" +
-	"\x05fraud\x18\x03 \x01(\bR\x05fraud\x12\x1a\n" +
-	"\bfeatures\x18\x04 \x01(\fR\bfeatures\"\t\n" +
+	"\x11charged_at_micros\x18\x02 \x01(\x03R\x0fchargedAtMicros\"\t\n" +
 	"\aRefused\"\xea\n" +
 	"\n" +
 	"\bMerchant\x12\x14\n" +
@@ -922,7 +901,7 @@ var file_granary_merchant_v1_merchant_proto_msgTypes = make([]protoimpl.MessageI
 var file_granary_merchant_v1_merchant_proto_goTypes = []any{
 	(*Seen)(nil),             // 0: granary.merchant.v1.Seen
 	(*Flagged)(nil),          // 1: granary.merchant.v1.Flagged
-	(*Learn)(nil),            // 2: granary.merchant.v1.Learn
+	(*Verified)(nil),         // 2: granary.merchant.v1.Verified
 	(*Refused)(nil),          // 3: granary.merchant.v1.Refused
 	(*Merchant)(nil),         // 4: granary.merchant.v1.Merchant
 	(*Vet)(nil),              // 5: granary.merchant.v1.Vet
