@@ -5,6 +5,7 @@ package feed
 
 import (
 	"cmp"
+	"hash/crc32"
 	"slices"
 
 	"github.com/granary-dev/granary/grains"
@@ -37,7 +38,8 @@ func posted(t *grains.Turn, s *feedv1.Feed, e *feedv1.Posted) error {
 		describe(s, s.History[i], e.Author, e.Topic)
 		return nil
 	}
-	p := &feedv1.Post{Id: e.Post, Author: e.Author, Topic: e.Topic, PostedMicros: t.EventTime().UnixMicro()}
+	p := newPost(e.Post)
+	p.Author, p.Topic, p.PostedMicros = e.Author, e.Topic, t.EventTime().UnixMicro()
 	i := len(s.Candidates)
 	for i > 0 && s.Candidates[i-1].PostedMicros > p.PostedMicros {
 		i--
@@ -71,7 +73,7 @@ func removed(_ *grains.Turn, s *feedv1.Feed, e *feedv1.Removed) error {
 
 // retire returns the post's entry in the history, moving it there or creating it if necessary.
 func retire(s *feedv1.Feed, id string) *feedv1.Post {
-	p := &feedv1.Post{Id: id}
+	p := newPost(id)
 	if i := index(s.Candidates, id); i >= 0 {
 		p.Author, p.Topic = s.Candidates[i].Author, s.Candidates[i].Topic
 		s.Candidates = slices.Delete(s.Candidates, i, i+1)
@@ -97,10 +99,15 @@ func checkPost(id, author, topic string) error {
 	return cmp.Or(check.Name("post", id), check.OptionalName("author", author), check.OptionalName("topic", topic))
 }
 
+func newPost(id string) *feedv1.Post {
+	return &feedv1.Post{Id: id, IdHash: crc32.ChecksumIEEE([]byte(id))}
+}
+
 // index searches backwards because most events concern recent posts.
 func index(posts []*feedv1.Post, id string) int {
+	want := newPost(id)
 	for i, p := range slices.Backward(posts) {
-		if p.Id == id {
+		if p.IdHash == want.IdHash && p.Id == id {
 			return i
 		}
 	}

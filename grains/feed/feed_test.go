@@ -93,7 +93,9 @@ func TestOrderAndRepeatsDoNotMatter(t *testing.T) {
 		&feedv1.Removed{Post: "p"},
 	}
 	want := &feedv1.Feed{
-		History:     []*feedv1.Post{{Id: "p", Author: "a", Topic: "t", Shown: true, Clicked: true}},
+		History: []*feedv1.Post{
+			{Id: "p", IdHash: 0x82079eb1, Author: "a", Topic: "t", Shown: true, Clicked: true},
+		},
 		Authors:     []*feedv1.Interest{{Name: "a", Impressions: 1, Clicks: 1}},
 		Topics:      []*feedv1.Interest{{Name: "t", Impressions: 1, Clicks: 1}},
 		Impressions: 1, Clicks: 1,

@@ -540,7 +540,9 @@ type Post struct {
 	// Whether the impression was counted.
 	Shown bool `protobuf:"varint,5,opt,name=shown,proto3" json:"shown,omitempty"`
 	// Whether a click was counted.
-	Clicked       bool `protobuf:"varint,6,opt,name=clicked,proto3" json:"clicked,omitempty"`
+	Clicked bool `protobuf:"varint,6,opt,name=clicked,proto3" json:"clicked,omitempty"`
+	// CRC-32 of the id, which speeds up searches.
+	IdHash        uint32 `protobuf:"fixed32,7,opt,name=id_hash,json=idHash,proto3" json:"id_hash,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -615,6 +617,13 @@ func (x *Post) GetClicked() bool {
 		return x.Clicked
 	}
 	return false
+}
+
+func (x *Post) GetIdHash() uint32 {
+	if x != nil {
+		return x.IdHash
+	}
+	return 0
 }
 
 // Interest counts the reactions to an author or topic.
@@ -719,14 +728,15 @@ const file_granary_feed_v1_feed_proto_rawDesc = "" +
 	"\aauthors\x18\x03 \x03(\v2\x19.granary.feed.v1.InterestR\aauthors\x121\n" +
 	"\x06topics\x18\x04 \x03(\v2\x19.granary.feed.v1.InterestR\x06topics\x12 \n" +
 	"\vimpressions\x18\x05 \x01(\x01R\vimpressions\x12\x16\n" +
-	"\x06clicks\x18\x06 \x01(\x01R\x06clicks\"\x99\x01\n" +
+	"\x06clicks\x18\x06 \x01(\x01R\x06clicks\"\xb2\x01\n" +
 	"\x04Post\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06author\x18\x02 \x01(\tR\x06author\x12\x14\n" +
 	"\x05topic\x18\x03 \x01(\tR\x05topic\x12#\n" +
 	"\rposted_micros\x18\x04 \x01(\x03R\fpostedMicros\x12\x14\n" +
 	"\x05shown\x18\x05 \x01(\bR\x05shown\x12\x18\n" +
-	"\aclicked\x18\x06 \x01(\bR\aclicked\"X\n" +
+	"\aclicked\x18\x06 \x01(\bR\aclicked\x12\x17\n" +
+	"\aid_hash\x18\a \x01(\aR\x06idHash\"X\n" +
 	"\bInterest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12 \n" +
 	"\vimpressions\x18\x02 \x01(\x01R\vimpressions\x12\x16\n" +

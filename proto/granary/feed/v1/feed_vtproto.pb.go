@@ -501,6 +501,12 @@ func (m *Post) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.IdHash != 0 {
+		i -= 4
+		binary.LittleEndian.PutUint32(dAtA[i:], uint32(m.IdHash))
+		i--
+		dAtA[i] = 0x3d
+	}
 	if m.Clicked {
 		i--
 		if m.Clicked {
@@ -803,6 +809,9 @@ func (m *Post) SizeVT() (n int) {
 	}
 	if m.Clicked {
 		n += 2
+	}
+	if m.IdHash != 0 {
+		n += 5
 	}
 	n += len(m.unknownFields)
 	return n
@@ -2045,6 +2054,16 @@ func (m *Post) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.Clicked = bool(v != 0)
+		case 7:
+			if wireType != 5 {
+				return fmt.Errorf("proto: wrong wireType = %d for field IdHash", wireType)
+			}
+			m.IdHash = 0
+			if (iNdEx + 4) > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.IdHash = uint32(binary.LittleEndian.Uint32(dAtA[iNdEx:]))
+			iNdEx += 4
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -3445,6 +3464,16 @@ func (m *Post) UnmarshalVTUnsafe(dAtA []byte) error {
 				}
 			}
 			m.Clicked = bool(v != 0)
+		case 7:
+			if wireType != 5 {
+				return fmt.Errorf("proto: wrong wireType = %d for field IdHash", wireType)
+			}
+			m.IdHash = 0
+			if (iNdEx + 4) > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.IdHash = uint32(binary.LittleEndian.Uint32(dAtA[iNdEx:]))
+			iNdEx += 4
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
