@@ -36,6 +36,7 @@ type activation struct {
 	inline    bool   // that is in the head, and is gone when a checkpoint writes the head without it
 
 	encoded, added int64 // bytes of the state when it was last measured, and of the payloads since
+	read           readCache
 
 	bytes      int64  // estimate
 	came       uint64 // see residents, with the rest
@@ -49,6 +50,7 @@ const overhead = 2 << 10
 
 // size sets the estimate of a state that takes n bytes encoded.
 func (a *activation) size(s *Shard, n int64) {
+	a.read = readCache{}
 	s.residents.grow(a, overhead+footprint(a.state, n)-a.bytes)
 }
 

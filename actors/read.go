@@ -134,7 +134,7 @@ func (s *Shard) getNow(g *Get) error {
 		}
 		a.ordinal, a.placed = tail[0].Ordinal, true
 	}
-	state, err := s.encode(a.kind, a.state)
+	state, err := s.encodeForRead(a)
 	if err != nil {
 		return s.discard(a, err)
 	}
