@@ -7,7 +7,6 @@ import (
 	"strconv"
 	"time"
 
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
@@ -36,13 +35,20 @@ type askRequest struct {
 	format granaryv1.StateFormat
 }
 
-func newAskRequest(req *granaryv1.AskRequest) *askRequest {
-	in := &askRequest{wait: req.GetWait(), format: req.GetFormat()}
-	in.Bytes = req.SizeVT()
+func (r *askRequest) fromProto(req *granaryv1.AskRequest) {
+	var events []*granaryv1.Event
 	if req.GetEvent() != nil {
-		in.Events = []*granaryv1.Event{req.GetEvent()}
+		events = append(events, req.GetEvent())
 	}
-	return in
+	r.setEvents(events, req)
+	r.wait, r.format = req.GetWait(), req.GetFormat()
+}
+
+func (r *askRequest) toProto(req *granaryv1.AskRequest) {
+	req.Wait, req.Format = r.wait, r.format
+	if len(r.Events) > 0 {
+		req.Event = r.Events[0]
+	}
 }
 
 func (r *askRequest) decode(data []byte) {
@@ -70,21 +76,6 @@ func (r *askRequest) decode(data []byte) {
 		return nil
 	})
 	r.end(count, err)
-}
-
-// askHandler is EventService.Ask for gRPC.
-func (g *Gateway) askHandler() grpc.MethodDesc {
-	return grpc.MethodDesc{MethodName: "Ask", Handler: func(_ any, ctx context.Context, dec func(any) error, _ grpc.UnaryServerInterceptor) (any, error) {
-		var in askRequest
-		bad, err := received(ctx, &in, dec)
-		if err != nil {
-			return nil, err
-		}
-		if bad == nil {
-			bad = in.refusal
-		}
-		return served(ctx, g, askMethod, bad, &in, g.askFor)
-	}}
 }
 
 // waitOf is how long a caller wants to wait.
@@ -234,13 +225,10 @@ func placed(r *answer.Refusal, result *actors.Result) *answer.Refusal {
 // controllerKey is the context's key of the connection that a call over HTTP/1.1 came by.
 type controllerKey struct{}
 
-func withController(ctx context.Context, w http.ResponseWriter) context.Context {
-	return context.WithValue(ctx, controllerKey{}, http.NewResponseController(w))
-}
-
 // allowTime gives a call over HTTP/1.1, whose request was read, as long as it wants to wait.
 func allowTime(ctx context.Context, wait time.Duration) {
-	if c, ok := ctx.Value(controllerKey{}).(*http.ResponseController); ok {
+	if w, ok := ctx.Value(controllerKey{}).(http.ResponseWriter); ok {
+		c := http.NewResponseController(w)
 		end := time.Now().Add(wait + 2*lastWord)
 		_ = c.SetReadDeadline(end) // net/http looks for the end of the connection meanwhile
 		_ = c.SetWriteDeadline(end)

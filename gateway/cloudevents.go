@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -40,10 +41,11 @@ func (g *Gateway) cloudEvents(w http.ResponseWriter, r *http.Request) {
 		refuseContent(w, malformedCloudEvent(err))
 		return
 	}
+	e, in := g.endpoints[granaryv1.EventService_Publish_FullMethodName], &publishRequest{}
+	in.Events, in.Bytes = events, len(body)
 	out := &granaryv1.PublishResponse{}
-	if len(events) > 0 { // unlike Publish, the JSON batch format allows an empty batch
-		batch := &eventBatch{Request: intake.Request{Events: events, Bytes: len(body)}}
-		out, err = served(r.Context(), g, publishMethod, nil, batch, g.publish)
+	if len(events) > 0 || g.interceptor != nil { // an empty batch needs no node, but an interceptor may refuse it
+		out, err = serveUnary(g.callContext(r), e, g.interceptor, in, nil, (*Gateway).publishCloudEvents)
 	}
 	if err != nil {
 		refuse(w, inCloudEvents(answer.Of(err), batched))
@@ -60,6 +62,13 @@ func (g *Gateway) cloudEvents(w http.ResponseWriter, r *http.Request) {
 	}
 	w.Header().Set("Content-Type", "application/json")
 	_, _ = w.Write(text)
+}
+
+func (g *Gateway) publishCloudEvents(ctx context.Context, in *publishRequest) (*granaryv1.PublishResponse, error) {
+	if len(in.Events) == 0 { // unlike Publish, the JSON batch format allows an empty batch
+		return &granaryv1.PublishResponse{}, nil
+	}
+	return g.publish(ctx, in)
 }
 
 // refuseContent answers 415 for an unsupported media type or encoding, as senders of CloudEvents expect.

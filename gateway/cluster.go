@@ -6,9 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"connectrpc.com/connect"
 	"github.com/cespare/xxhash/v2"
-	"google.golang.org/grpc"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/granary-dev/granary/gateway/answer"
@@ -39,62 +37,6 @@ type Cluster interface {
 	Plan() overview.Plan
 }
 
-// registerCluster puts the ClusterService on the gRPC server.
-func (g *Gateway) registerCluster(s *grpc.Server) {
-	if g.opts.Cluster == nil {
-		return
-	}
-	cluster := granaryv1.ClusterService_ServiceDesc
-	cluster.HandlerType = nil
-	cluster.Methods = []grpc.MethodDesc{
-		unary(g, "Status", clusterStatusMethod, g.clusterStatus),
-		unary(g, "ListNodes", listNodesMethod, g.listNodes),
-		unary(g, "ListShards", listShardsMethod, g.listShards),
-		unary(g, "Table", tableMethod, g.table),
-		unary(g, "ListHotGrains", listHotGrainsMethod, g.listHotGrains),
-		unary(g, "DrainNode", drainNodeMethod, g.drainNode),
-		unary(g, "SplitShard", splitShardMethod, g.splitShard),
-		unary(g, "MoveShard", moveShardMethod, g.moveShard),
-		unary(g, "Plan", planMethod, g.plan),
-	}
-	s.RegisterService(&cluster, nil)
-}
-
-// clusterService is the same methods for Connect.
-type clusterService struct{ g *Gateway }
-
-func (s clusterService) Status(ctx context.Context, req *connect.Request[granaryv1.StatusRequest]) (*connect.Response[granaryv1.StatusResponse], error) {
-	return answered(served(ctx, s.g, clusterStatusMethod, nil, req.Msg, s.g.clusterStatus))
-}
-
-func (s clusterService) ListNodes(ctx context.Context, req *connect.Request[granaryv1.ListNodesRequest]) (*connect.Response[granaryv1.ListNodesResponse], error) {
-	return answered(served(ctx, s.g, listNodesMethod, nil, req.Msg, s.g.listNodes))
-}
-
-func (s clusterService) ListShards(ctx context.Context, req *connect.Request[granaryv1.ListShardsRequest]) (*connect.Response[granaryv1.ListShardsResponse], error) {
-	return answered(served(ctx, s.g, listShardsMethod, nil, req.Msg, s.g.listShards))
-}
-
-func (s clusterService) Table(ctx context.Context, req *connect.Request[granaryv1.TableRequest]) (*connect.Response[granaryv1.TableResponse], error) {
-	return answered(served(ctx, s.g, tableMethod, nil, req.Msg, s.g.table))
-}
-
-func (s clusterService) ListHotGrains(ctx context.Context, req *connect.Request[granaryv1.ListHotGrainsRequest]) (*connect.Response[granaryv1.ListHotGrainsResponse], error) {
-	return answered(served(ctx, s.g, listHotGrainsMethod, nil, req.Msg, s.g.listHotGrains))
-}
-
-func (s clusterService) DrainNode(ctx context.Context, req *connect.Request[granaryv1.DrainNodeRequest]) (*connect.Response[granaryv1.DrainNodeResponse], error) {
-	return answered(served(ctx, s.g, drainNodeMethod, nil, req.Msg, s.g.drainNode))
-}
-
-func (s clusterService) MoveShard(ctx context.Context, req *connect.Request[granaryv1.MoveShardRequest]) (*connect.Response[granaryv1.MoveShardResponse], error) {
-	return answered(served(ctx, s.g, moveShardMethod, nil, req.Msg, s.g.moveShard))
-}
-
-func (s clusterService) Plan(ctx context.Context, req *connect.Request[granaryv1.PlanRequest]) (*connect.Response[granaryv1.PlanResponse], error) {
-	return answered(served(ctx, s.g, planMethod, nil, req.Msg, s.g.plan))
-}
-
 // drainNode is ClusterService.DrainNode.
 func (g *Gateway) drainNode(ctx context.Context, req *granaryv1.DrainNodeRequest) (*granaryv1.DrainNodeResponse, error) {
 	if req.GetNode() == "" {
@@ -108,10 +50,6 @@ func (g *Gateway) drainNode(ctx context.Context, req *granaryv1.DrainNodeRequest
 		return nil, err
 	}
 	return &granaryv1.DrainNodeResponse{Node: d.Node, Name: d.Name, State: granaryv1.DrainState(d.State), Replicas: uint32(d.Replicas), Leaders: uint32(d.Leaders), Changed: d.Changed}, nil
-}
-
-func (s clusterService) SplitShard(ctx context.Context, req *connect.Request[granaryv1.SplitShardRequest]) (*connect.Response[granaryv1.SplitShardResponse], error) {
-	return answered(served(ctx, s.g, splitShardMethod, nil, req.Msg, s.g.splitShard))
 }
 
 // splitShard is ClusterService.SplitShard.

@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"fmt"
+	"slices"
 
 	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/encoding/protowire"
@@ -18,7 +19,18 @@ import (
 type codec struct{}
 
 // incoming is a request that can be read from the wire. It may keep data, which is never used again.
-type incoming interface{ decode(data []byte) }
+type incoming interface {
+	decode(data []byte)
+	refused() *answer.Refusal
+}
+
+// input is a request as its handler takes it. Req is the generated message, which JSON and interceptors use.
+type input[In, Req any] interface {
+	*In
+	incoming
+	fromProto(*Req)
+	toProto(*Req)
+}
 
 type fastMessage interface {
 	SizeVT() int
@@ -71,19 +83,24 @@ func (codec) Unmarshal(data mem.BufferSlice, v any) error {
 }
 
 // request is a request of a method without events.
-type request[M any, P interface {
-	*M
-	UnmarshalVT([]byte) error
-}] struct {
-	msg     M
+type request[Req any] struct {
+	msg     *Req
+	decoded Req // saves msg an allocation
 	refusal *answer.Refusal
 }
 
-func (r *request[M, P]) decode(data []byte) {
-	if err := P(&r.msg).UnmarshalVT(data); err != nil {
+func (r *request[Req]) decode(data []byte) {
+	*r = request[Req]{msg: &r.decoded}
+	if err := any(r.msg).(interface{ UnmarshalVT([]byte) error }).UnmarshalVT(data); err != nil {
 		r.refusal = malformed(err)
 	}
 }
+
+func (r *request[Req]) refused() *answer.Refusal { return r.refusal }
+func (r *request[Req]) fromProto(req *Req)       { r.msg = req }
+func (r *request[Req]) toProto(req *Req)         { proto.Merge(asMessage(req), asMessage(r.msg)) }
+
+func asMessage(generated any) proto.Message { return generated.(proto.Message) }
 
 func malformed(err error) *answer.Refusal {
 	return answer.Invalid(answer.MalformedRequest, "request", "cannot be decoded: %v", err)
@@ -94,6 +111,18 @@ type eventBatch struct {
 	intake.Request
 	refusal *answer.Refusal
 	spare   []*granaryv1.Event // to decode into
+}
+
+func (b *eventBatch) refused() *answer.Refusal { return b.refusal }
+
+// setEvents takes the events of a generated message. A batch that was decoded here keeps its size on the wire.
+func (b *eventBatch) setEvents(events []*granaryv1.Event, req fastMessage) {
+	if len(b.Deep) > 0 && !slices.Equal(b.Events, events) {
+		b.refusal = intake.TooDeep("events") // an interceptor changed the batch, so Deep no longer indexes it
+	}
+	if b.Events = events; b.Bytes == 0 {
+		b.Bytes = req.SizeVT()
+	}
 }
 
 // reset makes room for the next request and keeps the events to decode into. Strings and payloads are let go of.
@@ -141,6 +170,9 @@ func (b *eventBatch) end(count int, err error) {
 // publishRequest is a granary.v1.PublishRequest.
 type publishRequest struct{ eventBatch }
 
+func (r *publishRequest) fromProto(req *granaryv1.PublishRequest) { r.setEvents(req.GetEvents(), req) }
+func (r *publishRequest) toProto(req *granaryv1.PublishRequest)   { req.Events = slices.Clone(r.Events) }
+
 func (r *publishRequest) decode(data []byte) {
 	r.reset(len(data))
 	count := 0
@@ -163,6 +195,15 @@ type streamRequest struct {
 	eventBatch
 	producer *granaryv1.Producer
 	batch    uint64
+}
+
+func (r *streamRequest) fromProto(req *granaryv1.PublishStreamRequest) {
+	r.setEvents(req.GetEvents(), req)
+	r.producer, r.batch, r.FirstSequence = req.GetProducer(), req.GetBatch(), req.GetFirstSequence()
+}
+
+func (r *streamRequest) toProto(req *granaryv1.PublishStreamRequest) {
+	req.Producer, req.Batch, req.FirstSequence, req.Events = r.producer, r.batch, r.FirstSequence, slices.Clone(r.Events)
 }
 
 func (r *streamRequest) decode(data []byte) {

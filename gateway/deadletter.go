@@ -8,9 +8,6 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"connectrpc.com/connect"
-	"google.golang.org/grpc"
-
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/intake"
@@ -22,44 +19,9 @@ import (
 // maxReason is how much of the reason of a dead letter a list shows, in bytes. All of it is in the dead letter itself.
 const maxReason = 512
 
-// registerDeadLetters puts the DeadLetterService on the gRPC server.
-func (g *Gateway) registerDeadLetters(s *grpc.Server) {
-	letters := granaryv1.DeadLetterService_ServiceDesc
-	letters.HandlerType = nil
-	letters.Methods = []grpc.MethodDesc{
-		unary(g, "List", listDeadLettersMethod, g.listDeadLetters),
-		unary(g, "Get", getDeadLetterMethod, g.getDeadLetter),
-		unary(g, "Retry", retryMethod, g.retry),
-		unary(g, "Drop", dropMethod, g.drop),
-	}
-	s.RegisterService(&letters, nil)
-}
-
-// deadLetterService is the same methods for Connect.
-type deadLetterService struct{ g *Gateway }
-
-func (s deadLetterService) List(ctx context.Context, req *connect.Request[granaryv1.DeadLetterServiceListRequest]) (*connect.Response[granaryv1.DeadLetterServiceListResponse], error) {
-	return answered(served(ctx, s.g, listDeadLettersMethod, nil, req.Msg, s.g.listDeadLetters))
-}
-
-func (s deadLetterService) Get(ctx context.Context, req *connect.Request[granaryv1.DeadLetterServiceGetRequest]) (*connect.Response[granaryv1.DeadLetterServiceGetResponse], error) {
-	return answered(served(ctx, s.g, getDeadLetterMethod, nil, req.Msg, s.g.getDeadLetter))
-}
-
-func (s deadLetterService) Retry(ctx context.Context, req *connect.Request[granaryv1.RetryRequest]) (*connect.Response[granaryv1.RetryResponse], error) {
-	return answered(served(ctx, s.g, retryMethod, nil, req.Msg, s.g.retry))
-}
-
-func (s deadLetterService) Drop(ctx context.Context, req *connect.Request[granaryv1.DropRequest]) (*connect.Response[granaryv1.DropResponse], error) {
-	return answered(served(ctx, s.g, dropMethod, nil, req.Msg, s.g.drop))
-}
-
 // letterNamed checks the name of a dead letter and finds its shard. The kind need not be one that this cluster runs:
 // events for kinds that are not there are dead letters too.
-func (g *Gateway) letterNamed(tenant, grain string, seq uint64) (ref grains.Ref, shard uint64, err error) {
-	if tenant != "" {
-		return ref, 0, noTenants()
-	}
+func (g *Gateway) letterNamed(grain string, seq uint64) (ref grains.Ref, shard uint64, err error) {
 	if ref, err = grains.ParseRef(grain); err != nil {
 		return ref, 0, answer.Invalid(answer.InvalidGrain, "grain", "%v", err)
 	}
@@ -71,7 +33,7 @@ func (g *Gateway) letterNamed(tenant, grain string, seq uint64) (ref grains.Ref,
 
 // getDeadLetter is DeadLetterService.Get.
 func (g *Gateway) getDeadLetter(ctx context.Context, req *granaryv1.DeadLetterServiceGetRequest) (*granaryv1.DeadLetterServiceGetResponse, error) {
-	ref, shard, err := g.letterNamed(req.GetTenant(), req.GetGrain(), req.GetSeq())
+	ref, shard, err := g.letterNamed(req.GetGrain(), req.GetSeq())
 	if err != nil {
 		return nil, err
 	}
@@ -94,7 +56,7 @@ func (g *Gateway) getDeadLetter(ctx context.Context, req *granaryv1.DeadLetterSe
 
 // retry is DeadLetterService.Retry.
 func (g *Gateway) retry(ctx context.Context, req *granaryv1.RetryRequest) (*granaryv1.RetryResponse, error) {
-	in, err := g.settle(ctx, req.GetTenant(), req.GetGrain(), req.GetSeq(), true)
+	in, err := g.settle(ctx, req.GetGrain(), req.GetSeq(), true)
 	if err != nil {
 		return nil, err
 	}
@@ -103,15 +65,15 @@ func (g *Gateway) retry(ctx context.Context, req *granaryv1.RetryRequest) (*gran
 
 // drop is DeadLetterService.Drop.
 func (g *Gateway) drop(ctx context.Context, req *granaryv1.DropRequest) (*granaryv1.DropResponse, error) {
-	if _, err := g.settle(ctx, req.GetTenant(), req.GetGrain(), req.GetSeq(), false); err != nil {
+	if _, err := g.settle(ctx, req.GetGrain(), req.GetSeq(), false); err != nil {
 		return nil, err
 	}
 	return &granaryv1.DropResponse{}, nil
 }
 
 // settle asks the shard of a dead letter to settle it, and waits.
-func (g *Gateway) settle(ctx context.Context, tenant, grain string, seq uint64, retry bool) (*actors.Settle, error) {
-	ref, shard, err := g.letterNamed(tenant, grain, seq)
+func (g *Gateway) settle(ctx context.Context, grain string, seq uint64, retry bool) (*actors.Settle, error) {
+	ref, shard, err := g.letterNamed(grain, seq)
 	if err != nil {
 		return nil, err
 	}
@@ -144,9 +106,6 @@ func (g *Gateway) awaitSettle(ctx context.Context, shard uint64, in *actors.Sett
 // listDeadLetters is DeadLetterService.List: the shards are asked for keys, and those that have some of the page for what
 // these say.
 func (g *Gateway) listDeadLetters(ctx context.Context, req *granaryv1.DeadLetterServiceListRequest) (*granaryv1.DeadLetterServiceListResponse, error) {
-	if req.GetTenant() != "" {
-		return nil, noTenants()
-	}
 	if req.GetKind() != "" {
 		if _, err := grains.ParseRef(req.GetKind() + "/key"); err != nil {
 			_, r := g.intake.Kind("kind", req.GetKind())

@@ -68,6 +68,14 @@ type Options struct {
 	MetricsHandler http.Handler
 	// ProfileHandler serves /debug/pprof/. Default: not found.
 	ProfileHandler http.Handler
+	// UnaryInterceptors run in order around every unary call, also over HTTP/1.1, where request headers are the
+	// incoming metadata and response metadata is not supported. CloudEvents arrive as EventService.Publish.
+	// StreamInterceptors run around every stream, and must derive any new context from the stream's.
+	//
+	// Both see the generated message types, and may refuse a call with a gRPC status; see [answer.FromStatus]. They see
+	// API calls only once the node has started, but gRPC health checks and reflection at any time.
+	UnaryInterceptors  []grpc.UnaryServerInterceptor
+	StreamInterceptors []grpc.StreamServerInterceptor
 	// Limits; the zero value of each means its default.
 	Limits Limits
 }
@@ -184,6 +192,9 @@ type Gateway struct {
 
 	subscriptions atomic.Int64
 
+	endpoints   map[string]*endpoint        // by path
+	interceptor grpc.UnaryServerInterceptor // nil if there is none
+
 	port   *port
 	grpc   *grpc.Server
 	http   *http.Server
@@ -227,17 +238,21 @@ func newGateway(opts Options) *Gateway {
 		metrics: newMetrics(opts.Metrics), budget: semaphore.NewWeighted(opts.Limits.InFlight),
 		stopping: make(chan struct{}), queries: make(chan struct{}, maxQueries),
 		streams: map[*stream]struct{}{}, stopped: make(chan struct{}),
+		endpoints: map[string]*endpoint{}, interceptor: chain(opts.UnaryInterceptors),
 	}
 	g.gate.drained = make(chan struct{})
 	g.port = newPort(opts.Limits, opts.Logger, g.metrics)
-	g.grpc = g.newGRPC()
-	g.http = g.newHTTP()
+	mux := http.NewServeMux()
+	g.grpc, g.http = g.newGRPC(), g.newHTTP(mux)
+	g.register(g.grpc, mux)
+	g.health = registerHealth(g.grpc, g.ready)
+	reflection.Register(g.grpc)
 	return g
 }
 
 func (g *Gateway) newGRPC() *grpc.Server {
 	l := g.opts.Limits
-	s := grpc.NewServer(
+	return grpc.NewServer(
 		grpc.ForceServerCodecV2(codec{}),
 		grpc.MaxRecvMsgSize(maxReceive),
 		grpc.MaxConcurrentStreams(uint32(l.Streams)),
@@ -250,12 +265,10 @@ func (g *Gateway) newGRPC() *grpc.Server {
 		grpc.WaitForHandlers(true),
 		grpc.UnknownServiceHandler(unknownMethod),
 		grpc.NumStreamWorkers(callWorkers),
-		grpc.StreamInterceptor(g.admitStream),
+		grpc.UnaryInterceptor(g.interceptor),
+		grpc.StreamInterceptor(g.serveStream),
+		grpc.ChainStreamInterceptor(g.opts.StreamInterceptors...),
 	)
-	g.register(s)
-	g.health = registerHealth(s, g.ready)
-	reflection.Register(s)
-	return s
 }
 
 // Serve accepts connections until Stop, and returns nil then. It closes the listener. It may be called once.

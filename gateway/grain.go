@@ -50,11 +50,8 @@ func finished(ctx context.Context, r *actors.Read, done <-chan struct{}) error {
 	return nil
 }
 
-// named checks the tenant and the grain of a read, and finds its shard.
-func (g *Gateway) named(tenant, grain string) (kind *grains.Definition, key string, shard uint64, err error) {
-	if tenant != "" {
-		return nil, "", 0, noTenants()
-	}
+// named checks the grain of a read, and finds its shard.
+func (g *Gateway) named(grain string) (kind *grains.Definition, key string, shard uint64, err error) {
 	kind, key, r := g.intake.Grain("grain", grain)
 	if r != nil {
 		return nil, "", 0, r
@@ -62,13 +59,16 @@ func (g *Gateway) named(tenant, grain string) (kind *grains.Definition, key stri
 	return kind, key, g.router.Table().Shard("", kind.Name, key), nil
 }
 
-func noTenants() *answer.Refusal {
-	return answer.Invalid(answer.TenantNotSupported, "tenant", "tenants are not supported yet; leave it empty")
+func checkTenant(req any) error {
+	if r, ok := req.(interface{ GetTenant() string }); ok && r.GetTenant() != "" {
+		return answer.Invalid(answer.TenantNotSupported, "tenant", "tenants are not supported yet; leave it empty")
+	}
+	return nil
 }
 
 // get is GrainService.Get.
 func (g *Gateway) get(ctx context.Context, req *granaryv1.GetRequest) (*granaryv1.GetResponse, error) {
-	kind, key, shard, err := g.named(req.GetTenant(), req.GetGrain())
+	kind, key, shard, err := g.named(req.GetGrain())
 	if err != nil {
 		return nil, err
 	}
@@ -163,7 +163,7 @@ func pageSize(n uint32) (int, error) {
 
 // history is GrainService.History.
 func (g *Gateway) history(ctx context.Context, req *granaryv1.HistoryRequest) (*granaryv1.HistoryResponse, error) {
-	kind, key, shard, err := g.named(req.GetTenant(), req.GetGrain())
+	kind, key, shard, err := g.named(req.GetGrain())
 	if err != nil {
 		return nil, err
 	}
@@ -283,9 +283,6 @@ func recordOutcome(t entry.Type) granaryv1.RecordOutcome {
 
 // list is GrainService.List: every shard has some of the grains of a kind, and knows their order.
 func (g *Gateway) list(ctx context.Context, req *granaryv1.ListRequest) (*granaryv1.ListResponse, error) {
-	if req.GetTenant() != "" {
-		return nil, noTenants()
-	}
 	kind, refusal := g.intake.Kind("kind", req.GetKind())
 	if refusal != nil {
 		return nil, refusal

@@ -23,41 +23,18 @@ import (
 	"github.com/granary-dev/granary/gateway/intake"
 	"github.com/granary-dev/granary/internal/excerpt"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
-	"github.com/granary-dev/granary/proto/granary/v1/granaryv1connect"
 )
 
 // maxBodyNesting is how deep a JSON body may nest before it is read no further. It leaves room for a payload that is too
 // deep to be told so.
 const maxBodyNesting = 4 * intake.MaxNesting
 
+var connectOptions = connect.WithHandlerOptions(
+	connect.WithCodec(jsonCodec{}), connect.WithCodec(protoCodec{}), connect.WithCompressMinBytes(1<<10))
+
 // newHTTP makes the server of everything that is not HTTP/2.
-func (g *Gateway) newHTTP() *http.Server {
+func (g *Gateway) newHTTP(mux *http.ServeMux) *http.Server {
 	l := g.opts.Limits
-	mux := http.NewServeMux()
-	options := []connect.HandlerOption{
-		connect.WithCodec(jsonCodec{}), connect.WithCodec(protoCodec{}), connect.WithCompressMinBytes(1 << 10),
-	}
-	handle := func(path string, h http.Handler) { mux.Handle(path, front(h)) }
-	handle(granaryv1connect.NewEventServiceHandler(eventService{g: g}, options...))
-	handle(granaryv1connect.NewGrainServiceHandler(grainService{g}, options...))
-	handle(granaryv1connect.NewKindServiceHandler(kindService{g}, options...))
-	handle(granaryv1connect.NewStreamServiceHandler(streamService{g: g}, options...))
-	handle(granaryv1connect.NewDeadLetterServiceHandler(deadLetterService{g}, options...))
-	handle(granaryv1connect.NewRepairServiceHandler(repairService{g}, options...))
-	if g.opts.Cluster != nil {
-		handle(granaryv1connect.NewClusterServiceHandler(clusterService{g}, options...))
-	}
-	needsHTTP2 := func(path, message string) {
-		mux.HandleFunc(path, func(w http.ResponseWriter, _ *http.Request) {
-			refuse(w, &answer.Refusal{Code: codes.Unimplemented, Reason: answer.StreamNeedsHTTP2, Message: message})
-		})
-	}
-	needsHTTP2(granaryv1connect.EventServicePublishStreamProcedure,
-		"PublishStream requires HTTP/2: use gRPC on the same port, or send batches to "+
-			granaryv1connect.EventServicePublishProcedure)
-	needsHTTP2(granaryv1connect.StreamServiceSubscribeProcedure,
-		"Subscribe requires HTTP/2: use gRPC on the same port, or read one grain's records from "+
-			granaryv1connect.GrainServiceHistoryProcedure)
 	mux.HandleFunc(cloudEventsPath, g.cloudEvents)
 	if g.opts.MetricsHandler != nil {
 		mux.Handle("GET /metrics", g.opts.MetricsHandler)
@@ -77,76 +54,8 @@ func (g *Gateway) newHTTP() *http.Server {
 func notFound(w http.ResponseWriter, r *http.Request) {
 	refuse(w, &answer.Refusal{Code: codes.NotFound, Reason: answer.UnknownMethod,
 		Message: "unknown path " + answer.Text(r.URL.Path, 128) + "; call methods with POST to a path such as " +
-			granaryv1connect.EventServicePublishProcedure})
+			granaryv1.EventService_Publish_FullMethodName})
 }
-
-// eventService, grainService and kindService are the same methods for Connect.
-type eventService struct {
-	granaryv1connect.UnimplementedEventServiceHandler
-	g *Gateway
-}
-
-func (s eventService) Publish(ctx context.Context, req *connect.Request[granaryv1.PublishRequest]) (*connect.Response[granaryv1.PublishResponse], error) {
-	in := &eventBatch{Request: intake.Request{Events: req.Msg.GetEvents(), Bytes: req.Msg.SizeVT()}}
-	return answered(served(ctx, s.g, publishMethod, nil, in, s.g.publish))
-}
-
-func (s eventService) Ask(ctx context.Context, req *connect.Request[granaryv1.AskRequest]) (*connect.Response[granaryv1.AskResponse], error) {
-	return answered(served(ctx, s.g, askMethod, nil, newAskRequest(req.Msg), s.g.askFor))
-}
-
-type grainService struct {
-	g *Gateway
-}
-
-func (s grainService) Get(ctx context.Context, req *connect.Request[granaryv1.GetRequest]) (*connect.Response[granaryv1.GetResponse], error) {
-	return answered(served(ctx, s.g, getMethod, nil, req.Msg, s.g.get))
-}
-
-func (s grainService) History(ctx context.Context, req *connect.Request[granaryv1.HistoryRequest]) (*connect.Response[granaryv1.HistoryResponse], error) {
-	return answered(served(ctx, s.g, historyMethod, nil, req.Msg, s.g.history))
-}
-
-func (s grainService) List(ctx context.Context, req *connect.Request[granaryv1.ListRequest]) (*connect.Response[granaryv1.ListResponse], error) {
-	return answered(served(ctx, s.g, listMethod, nil, req.Msg, s.g.list))
-}
-
-func (s grainService) Query(ctx context.Context, req *connect.Request[granaryv1.QueryRequest]) (*connect.Response[granaryv1.QueryResponse], error) {
-	return answered(served(ctx, s.g, queryMethod, nil, req.Msg, s.g.query))
-}
-
-func (s grainService) ListReminders(ctx context.Context, req *connect.Request[granaryv1.ListRemindersRequest]) (*connect.Response[granaryv1.ListRemindersResponse], error) {
-	return answered(served(ctx, s.g, listRemindersMethod, nil, req.Msg, s.g.listReminders))
-}
-
-type kindService struct{ g *Gateway }
-
-func (s kindService) List(ctx context.Context, req *connect.Request[granaryv1.KindServiceListRequest]) (*connect.Response[granaryv1.KindServiceListResponse], error) {
-	return answered(served(ctx, s.g, listKindsMethod, nil, req.Msg, s.g.listKinds))
-}
-
-func (s kindService) Describe(ctx context.Context, req *connect.Request[granaryv1.DescribeRequest]) (*connect.Response[granaryv1.DescribeResponse], error) {
-	return answered(served(ctx, s.g, describeMethod, nil, req.Msg, s.g.describe))
-}
-
-type streamService struct {
-	granaryv1connect.UnimplementedStreamServiceHandler
-	g *Gateway
-}
-
-func (s streamService) List(ctx context.Context, req *connect.Request[granaryv1.StreamServiceListRequest]) (*connect.Response[granaryv1.StreamServiceListResponse], error) {
-	return answered(served(ctx, s.g, listStreamsMethod, nil, req.Msg, s.g.listStreams))
-}
-
-// answered is an answer in Connect's terms.
-func answered[M any](msg *M, err error) (*connect.Response[M], error) {
-	if err != nil {
-		return nil, connectError(answer.Of(err))
-	}
-	return connect.NewResponse(msg), nil
-}
-
-func connectError(r *answer.Refusal) *connect.Error { return connectStatus(r.Proto()) }
 
 // connectStatus is a status in Connect's terms. What is to be tried again says when also in the words of HTTP.
 func connectStatus(s *spb.Status) *connect.Error {
@@ -179,7 +88,7 @@ var (
 
 // front stands before the methods: it turns away what is not theirs, and gives the errors that Connect makes by itself,
 // of requests that do not get as far as a method, the details that all errors have.
-func front(next http.Handler) http.Handler {
+func (g *Gateway) front(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodPost {
 			w.Header().Set("Allow", http.MethodPost)
@@ -197,7 +106,7 @@ func front(next http.Handler) http.Handler {
 			refuse(w, refusal)
 			return
 		}
-		r = r.WithContext(withController(r.Context(), w))
+		r = r.WithContext(context.WithValue(g.callContext(r), controllerKey{}, w))
 		r.Body, r.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
 		r.Header.Del("Content-Encoding")
 		d := &dresser{ResponseWriter: w}
@@ -298,27 +207,17 @@ type jsonCodec struct{}
 func (jsonCodec) Name() string { return "json" }
 
 // Marshal is of connect.Codec.
-func (jsonCodec) Marshal(v any) ([]byte, error) {
-	m, ok := v.(proto.Message)
-	if !ok {
-		return nil, errors.New("not a protobuf message")
-	}
-	return protojson.Marshal(m)
-}
+func (jsonCodec) Marshal(v any) ([]byte, error) { return protojson.Marshal(asMessage(v)) }
 
 // Unmarshal is of connect.Codec.
 func (jsonCodec) Unmarshal(data []byte, v any) error {
-	m, ok := v.(proto.Message)
-	if !ok {
-		return errors.New("not a protobuf message")
-	}
 	if len(data) == 0 {
 		return errors.New("the body is empty; send a JSON object, such as {}")
 	}
 	if err := surveyJSON(data); err != nil {
 		return err
 	}
-	if err := (protojson.UnmarshalOptions{RecursionLimit: maxBodyNesting}).Unmarshal(data, m); err != nil {
+	if err := (protojson.UnmarshalOptions{RecursionLimit: maxBodyNesting}).Unmarshal(data, asMessage(v)); err != nil {
 		return errors.New(strings.TrimPrefix(strings.ReplaceAll(err.Error(), "\u00a0", " "), "proto: "))
 	}
 	return nil
@@ -331,20 +230,10 @@ type protoCodec struct{}
 func (protoCodec) Name() string { return "proto" }
 
 // Marshal is of connect.Codec.
-func (protoCodec) Marshal(v any) ([]byte, error) {
-	m, ok := v.(proto.Message)
-	if !ok {
-		return nil, errors.New("not a protobuf message")
-	}
-	return proto.Marshal(m)
-}
+func (protoCodec) Marshal(v any) ([]byte, error) { return proto.Marshal(asMessage(v)) }
 
 // Unmarshal is of connect.Codec.
 func (protoCodec) Unmarshal(data []byte, v any) error {
-	m, ok := v.(proto.Message)
-	if !ok {
-		return errors.New("not a protobuf message")
-	}
 	if p, ok := v.(*granaryv1.PublishRequest); ok {
 		var in publishRequest
 		in.decode(bytes.Clone(data)) // Connect uses data again, and events point into it
@@ -359,7 +248,7 @@ func (protoCodec) Unmarshal(data []byte, v any) error {
 		p.Events = in.Events
 		return nil
 	}
-	return proto.Unmarshal(data, m)
+	return proto.Unmarshal(data, asMessage(v))
 }
 
 // surveyJSON looks at a body before anything is made of it: how deep it nests, and how many objects stand where events

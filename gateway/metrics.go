@@ -8,50 +8,14 @@ import (
 	"google.golang.org/grpc/codes"
 )
 
-// method names a unary method in metrics and logs.
-type method int
-
-const (
-	publishMethod method = iota
-	getMethod
-	historyMethod
-	listMethod
-	askMethod
-	queryMethod
-	listRemindersMethod
-	listKindsMethod
-	describeMethod
-	listStreamsMethod
-	listDeadLettersMethod
-	getDeadLetterMethod
-	retryMethod
-	dropMethod
-	clusterStatusMethod
-	listNodesMethod
-	listShardsMethod
-	tableMethod
-	listHotGrainsMethod
-	drainNodeMethod
-	splitShardMethod
-	moveShardMethod
-	planMethod
-	listSuspendedMethod
-	repairMethod
-	methods
-)
-
-var methodNames = [methods]string{"Publish", "Get", "History", "List", "Ask", "Query", "ListReminders", "ListKinds", "Describe", "ListStreams",
-	"ListDeadLetters", "GetDeadLetter", "RetryDeadLetter", "DropDeadLetter", "ClusterStatus", "ListNodes", "ListShards", "Table", "ListHotGrains", "DrainNode", "SplitShard", "MoveShard", "Plan",
-	"ListSuspended", "RepairGrain"}
-
 // lastCode is the largest status code of gRPC.
 const lastCode = codes.Unauthenticated
 
 // metrics are the gateway's figures. They are taken once a call or a batch, never once an event; labels are resolved
 // here, so that the hot path only adds.
 type metrics struct {
-	calls              [methods][lastCode + 1]prometheus.Counter
-	callSeconds        [methods]prometheus.Observer
+	calls              *prometheus.CounterVec
+	callSeconds        *prometheus.HistogramVec
 	events             prometheus.Counter
 	exceptions         prometheus.Counter
 	batches            prometheus.Counter
@@ -84,6 +48,7 @@ func newMetrics(r prometheus.Registerer) *metrics {
 	batchSeconds := prometheus.NewHistogram(prometheus.HistogramOpts{Namespace: namespace, Subsystem: subsystem, Name: "batch_seconds",
 		Help: "Latency of streamed batches, from arrival to acknowledgement.", Buckets: buckets})
 	m := &metrics{
+		calls: calls, callSeconds: callSeconds,
 		events:       counter("events_total", "Events received from clients, including refused ones."),
 		exceptions:   counter("exceptions_total", "Events whose result was not OK."),
 		batches:      counter("batches_total", "Batches received on publish streams."),
@@ -100,12 +65,6 @@ func newMetrics(r prometheus.Registerer) *metrics {
 		cutConnections: counter("connections_cut_total",
 			"Connections closed after a timeout waiting for their first bytes."),
 	}
-	for i, name := range methodNames {
-		m.callSeconds[i] = callSeconds.WithLabelValues(name)
-		for code := range lastCode + 1 {
-			m.calls[i][code] = calls.WithLabelValues(name, code.String())
-		}
-	}
 	if r != nil {
 		r.MustRegister(calls, callSeconds, batchSeconds, m.events, m.exceptions, m.batches, m.responses, m.streams,
 			m.cutStreams, m.subscriptions, m.subscriptionItems, m.connections, m.refusedConnections, m.cutConnections)
@@ -113,12 +72,26 @@ func newMetrics(r prometheus.Registerer) *metrics {
 	return m
 }
 
-func (m *metrics) call(of method, code codes.Code, took time.Duration) {
+// callMetrics are the series of one unary method.
+type callMetrics struct {
+	calls   [lastCode + 1]prometheus.Counter
+	seconds prometheus.Observer
+}
+
+func (m *metrics) forMethod(name string) callMetrics {
+	c := callMetrics{seconds: m.callSeconds.WithLabelValues(name)}
+	for code := range lastCode + 1 {
+		c.calls[code] = m.calls.WithLabelValues(name, code.String())
+	}
+	return c
+}
+
+func (m *callMetrics) observe(code codes.Code, took time.Duration) {
 	if code > lastCode {
 		code = codes.Unknown
 	}
-	m.calls[of][code].Inc()
-	m.callSeconds[of].Observe(took.Seconds())
+	m.calls[code].Inc()
+	m.seconds.Observe(took.Seconds())
 }
 
 func (m *metrics) streamsNow() int64 { return m.openStreams.Load() }

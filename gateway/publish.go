@@ -33,7 +33,7 @@ func (c *call) leave(n int) {
 }
 
 // publish is EventService.Publish.
-func (g *Gateway) publish(ctx context.Context, in *eventBatch) (*granaryv1.PublishResponse, error) {
+func (g *Gateway) publish(ctx context.Context, in *publishRequest) (*granaryv1.PublishResponse, error) {
 	if !g.gate.enter() {
 		return nil, answer.Stopping()
 	}

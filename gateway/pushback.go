@@ -24,13 +24,13 @@ const longestPushback = 5 * time.Second
 // pushBack tells gRPC's retry policies in the trailer what RetryInfo tells people's code: when to try again. A policy has
 // five attempts and no more, and one that is told always the same would have used them up within an election; so the pause is
 // four times as long after each attempt.
-func pushBack(ctx context.Context, r *answer.Refusal) {
-	if r.RetryAfter <= 0 {
+func pushBack(ctx context.Context, after time.Duration) {
+	if after <= 0 {
 		return
 	}
 	attempts := previousAttempts(ctx)
 	// It fails for calls that did not come by gRPC, which read RetryInfo.
-	_ = grpc.SetTrailer(ctx, metadata.Pairs(pushbackHeader, strconv.FormatInt(pushback(r.RetryAfter, attempts).Milliseconds(), 10)))
+	_ = grpc.SetTrailer(ctx, metadata.Pairs(pushbackHeader, strconv.FormatInt(pushback(after, attempts).Milliseconds(), 10)))
 }
 
 // previousAttempts returns how often a gRPC retry policy has already sent this call.
@@ -41,14 +41,14 @@ func previousAttempts(ctx context.Context) (attempts int) {
 	return attempts
 }
 
-// refuseRetry rejects automatic retries of SplitShard, which would take effect twice. Deployed clients have
+// refuseRetry rejects automatic retries of a method that would take effect twice. Deployed clients have
 // retry policies that cover whole services.
-func refuseRetry(ctx context.Context, of method) error {
-	if of != splitShardMethod || previousAttempts(ctx) == 0 {
+func (e *endpoint) refuseRetry(ctx context.Context) error {
+	if !e.noRetries || previousAttempts(ctx) == 0 {
 		return nil
 	}
 	return &answer.Refusal{Code: codes.FailedPrecondition, Reason: answer.NotIdempotent,
-		Message: methodNames[of] + " must not be retried automatically: check whether the first attempt took effect, " +
+		Message: e.name + " must not be retried automatically: check whether the first attempt took effect, " +
 			"and remove the method from the client's retry policy"}
 }
 

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
@@ -31,8 +30,7 @@ const (
 
 // queryRequest is a granary.v1.QueryRequest.
 type queryRequest struct {
-	msg     granaryv1.QueryRequest
-	refusal *answer.Refusal
+	request[granaryv1.QueryRequest]
 }
 
 func (r *queryRequest) decode(data []byte) {
@@ -42,37 +40,24 @@ func (r *queryRequest) decode(data []byte) {
 		deep = deep || number == jsonField && typ == protowire.BytesType && intake.DeepJSON(value)
 		return nil
 	})
-	if deep {
+	switch {
+	case deep:
 		r.refusal = intake.TooDeep("query")
-		return
-	}
-	if err == nil {
-		err = r.msg.UnmarshalVT(data)
-	}
-	if err != nil {
+	case err != nil:
 		r.refusal = malformed(err)
+	default:
+		r.request.decode(data)
 	}
-}
-
-// queryHandler is GrainService.Query for gRPC.
-func (g *Gateway) queryHandler() grpc.MethodDesc {
-	return grpc.MethodDesc{MethodName: "Query", Handler: func(_ any, ctx context.Context, dec func(any) error, _ grpc.UnaryServerInterceptor) (any, error) {
-		var in queryRequest
-		bad, err := received(ctx, &in, dec)
-		if err != nil {
-			return nil, err
-		}
-		if bad == nil {
-			bad = in.refusal
-		}
-		return served(ctx, g, queryMethod, bad, &in.msg, g.query)
-	}}
 }
 
 // query is GrainService.Query: the state as Get gives it, and the query's handler run on a copy of it, here and not in the
 // shard. So it can neither change anything nor hold anybody up.
-func (g *Gateway) query(ctx context.Context, req *granaryv1.QueryRequest) (*granaryv1.QueryResponse, error) {
-	kind, key, shard, err := g.named(req.GetTenant(), req.GetGrain())
+func (g *Gateway) query(ctx context.Context, in *queryRequest) (*granaryv1.QueryResponse, error) {
+	req := in.msg
+	if err := checkTenant(req); err != nil {
+		return nil, err
+	}
+	kind, key, shard, err := g.named(req.GetGrain())
 	if err != nil {
 		return nil, err
 	}

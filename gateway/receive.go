@@ -71,6 +71,19 @@ func receive(w wire, in incoming) error {
 	return nil
 }
 
+// receiveRequest reads the only request of a call. fallback is grpc-go's way to receive it.
+func receiveRequest(ctx context.Context, in incoming, fallback func(any) error) (err error) {
+	if w := wireOf(ctx); w != nil {
+		err = receiveOne(w, in)
+	} else {
+		err = fallback(in)
+	}
+	if err == nil && in.refused() != nil {
+		return in.refused()
+	}
+	return err
+}
+
 // receiveOne reads the message of a unary call, and that there is no other.
 func receiveOne(w wire, in incoming) error {
 	if err := receive(w, in); err != nil {

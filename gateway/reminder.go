@@ -17,9 +17,6 @@ import (
 
 // listReminders is GrainService.ListReminders: of one grain from its shard, of a kind from all.
 func (g *Gateway) listReminders(ctx context.Context, req *granaryv1.ListRemindersRequest) (*granaryv1.ListRemindersResponse, error) {
-	if req.GetTenant() != "" {
-		return nil, noTenants()
-	}
 	kind, refusal := g.intake.Kind("kind", req.GetKind())
 	if refusal != nil {
 		return nil, refusal

@@ -5,43 +5,14 @@ import (
 	"slices"
 	"strings"
 
-	"connectrpc.com/connect"
-	"google.golang.org/grpc"
-
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
-// registerRepair puts the RepairService on the gRPC server.
-func (g *Gateway) registerRepair(s *grpc.Server) {
-	desc := granaryv1.RepairService_ServiceDesc
-	desc.HandlerType = nil
-	desc.Methods = []grpc.MethodDesc{
-		unary(g, "ListSuspended", listSuspendedMethod, g.listSuspended),
-		unary(g, "Repair", repairMethod, g.repair),
-	}
-	s.RegisterService(&desc, nil)
-}
-
-// repairService serves the same methods through Connect.
-type repairService struct{ g *Gateway }
-
-func (s repairService) ListSuspended(
-	ctx context.Context, req *connect.Request[granaryv1.ListSuspendedRequest],
-) (*connect.Response[granaryv1.ListSuspendedResponse], error) {
-	return answered(served(ctx, s.g, listSuspendedMethod, nil, req.Msg, s.g.listSuspended))
-}
-
-func (s repairService) Repair(
-	ctx context.Context, req *connect.Request[granaryv1.RepairRequest],
-) (*connect.Response[granaryv1.RepairResponse], error) {
-	return answered(served(ctx, s.g, repairMethod, nil, req.Msg, s.g.repair))
-}
-
 // repair is RepairService.Repair.
 func (g *Gateway) repair(ctx context.Context, req *granaryv1.RepairRequest) (*granaryv1.RepairResponse, error) {
-	kind, key, shard, err := g.named(req.GetTenant(), req.GetGrain())
+	kind, key, shard, err := g.named(req.GetGrain())
 	if err != nil {
 		return nil, err
 	}
@@ -62,9 +33,6 @@ func (g *Gateway) repair(ctx context.Context, req *granaryv1.RepairRequest) (*gr
 func (g *Gateway) listSuspended(
 	ctx context.Context, req *granaryv1.ListSuspendedRequest,
 ) (*granaryv1.ListSuspendedResponse, error) {
-	if req.GetTenant() != "" {
-		return nil, noTenants()
-	}
 	if req.GetKind() != "" {
 		if _, refusal := g.intake.Kind("kind", req.GetKind()); refusal != nil {
 			return nil, refusal

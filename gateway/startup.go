@@ -2,10 +2,8 @@ package gateway
 
 import (
 	"context"
-	"strings"
 	"time"
 
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 
 	"github.com/granary-dev/granary/cluster/routing"
@@ -21,7 +19,7 @@ const retryStarting = 100 * time.Millisecond
 // from [Gateway.Attach] instead of the options. Until then API calls fail with UNAVAILABLE and the reason that
 // Options.Ready gives; for the time hold they first wait for Attach, so that a quick restart fails no call.
 func NewStarting(opts Options, hold time.Duration) *Gateway {
-	opts.Cluster = struct{ Cluster }{} // registers ClusterService; admit keeps calls away until Attach replaces it
+	opts.Cluster = struct{ Cluster }{} // registers ClusterService; awaitNode keeps calls away until Attach replaces it
 	g := newGateway(opts)
 	g.holdUntil = time.Now().Add(hold)
 	return g
@@ -42,24 +40,6 @@ func (g *Gateway) isAttached() bool {
 	default:
 		return false
 	}
-}
-
-// admit returns why a unary call must not run, or nil.
-func (g *Gateway) admit(ctx context.Context, of method) error {
-	if err := refuseRetry(ctx, of); err != nil {
-		return err
-	}
-	return g.awaitNode(ctx)
-}
-
-// admitStream holds back the streams of the API. Health and reflection need no node.
-func (g *Gateway) admitStream(srv any, s grpc.ServerStream, info *grpc.StreamServerInfo, h grpc.StreamHandler) error {
-	if strings.HasPrefix(info.FullMethod, "/"+apiPrefix) {
-		if err := g.awaitNode(s.Context()); err != nil {
-			return err
-		}
-	}
-	return h(srv, s)
 }
 
 func (g *Gateway) awaitNode(ctx context.Context) error {

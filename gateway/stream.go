@@ -204,15 +204,8 @@ func (s *stream) receive() {
 	var in streamRequest
 	var request session.Request
 	var fx session.Effects
-	w := wireOf(s.ctx)
 	for s.waitForRoom() {
-		var err error
-		if w != nil {
-			err = receive(w, &in)
-		} else {
-			err = s.srv.RecvMsg(&in)
-		}
-		if err != nil {
+		if err := s.srv.RecvMsg(&in); err != nil {
 			if errors.Is(err, io.EOF) {
 				s.step(session.End{}, &fx)
 				poke(s.wake)

@@ -3,7 +3,6 @@ package gateway
 import (
 	"context"
 	"errors"
-	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
@@ -59,23 +58,8 @@ type subscriber struct {
 }
 
 // subscribe is StreamService.Subscribe.
-func (g *Gateway) subscribe(srv grpc.ServerStream) (err error) {
-	defer func() {
-		if p := recover(); p != nil {
-			g.log.Error("bug: subscription panicked", "panic", p, "stack", string(debug.Stack()))
-			err = bug()
-		}
-	}()
-	var in request[granaryv1.SubscribeRequest, *granaryv1.SubscribeRequest]
-	if bad, err := received(srv.Context(), &in, srv.RecvMsg); err != nil {
-		return err
-	} else if bad != nil {
-		return bad
-	}
-	if in.refusal != nil {
-		return in.refusal
-	}
-	cfg, refusal := g.subscriptionConfig(&in.msg)
+func (g *Gateway) subscribe(req *granaryv1.SubscribeRequest, srv grpc.ServerStream) error {
+	cfg, refusal := g.subscriptionConfig(req)
 	if refusal != nil {
 		return refusal
 	}

@@ -12,10 +12,13 @@ package answer
 import (
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
 
+	"google.golang.org/genproto/googleapis/rpc/code"
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	spb "google.golang.org/genproto/googleapis/rpc/status"
 	"google.golang.org/grpc/codes"
@@ -230,6 +233,35 @@ func Of(err error) *Refusal {
 		return r
 	}
 	return &Refusal{Code: codes.Internal, Reason: InternalError, Message: err.Error()}
+}
+
+// FromStatus is like [Of], but a gRPC status keeps its code, message, ErrorInfo, BadRequest and RetryInfo. Without an
+// ErrorInfo, the reason is the name of the code.
+func FromStatus(err error) *Refusal {
+	if r, ok := errors.AsType[*Refusal](err); ok {
+		return r
+	}
+	s, ok := status.FromError(err)
+	if !ok {
+		return Routing(err)
+	}
+	r := &Refusal{Code: s.Code(), Reason: code.Code(s.Code()).String(), Message: s.Message()}
+	for _, detail := range s.Details() {
+		switch d := detail.(type) {
+		case *errdetails.ErrorInfo:
+			r.Reason = d.GetReason()
+			for _, key := range slices.Sorted(maps.Keys(d.GetMetadata())) {
+				r = r.With(key, d.GetMetadata()[key])
+			}
+		case *errdetails.BadRequest:
+			for _, v := range d.GetFieldViolations() {
+				r.Violations = append(r.Violations, Violation{v.GetField(), v.GetDescription()})
+			}
+		case *errdetails.RetryInfo:
+			r.RetryAfter = d.GetRetryDelay().AsDuration()
+		}
+	}
+	return r
 }
 
 // Stopping is the refusal of a node that stops.
