@@ -149,18 +149,14 @@ func (g *Gateway) listDeadLetters(ctx context.Context, req *granaryv1.DeadLetter
 
 // findDeadLetters asks all shards at once and merges what they have.
 func (g *Gateway) findDeadLetters(ctx context.Context, want actors.DeadLetters) ([]actors.DeadLetterAt, error) {
-	asked := map[uint64]*actors.DeadLetters{}
 	shards := g.router.Table().Len()
-	for shard := uint64(1); shard <= uint64(shards); shard++ {
-		l := want
-		asked[shard] = &l
-	}
-	if err := g.askDeadLetters(ctx, asked); err != nil {
-		return nil, err
-	}
+	read := func(uint64) *actors.Read { return &actors.Read{DeadLetters: new(want)} }
 	var all []actors.DeadLetterAt
-	for _, l := range asked {
-		all = append(all, l.Found...)
+	for r, err := range g.scatter(ctx, shards, read) {
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, r.DeadLetters.Found...)
 	}
 	slices.SortFunc(all, func(a, b actors.DeadLetterAt) int {
 		return cmp.Or(strings.Compare(a.Kind, b.Kind), strings.Compare(a.Key, b.Key), cmp.Compare(a.Seq, b.Seq))
@@ -170,21 +166,22 @@ func (g *Gateway) findDeadLetters(ctx context.Context, want actors.DeadLetters) 
 
 // readDeadLetters reads what dead letters say, each from its shard.
 func (g *Gateway) readDeadLetters(ctx context.Context, found []actors.DeadLetterAt) ([]*granaryv1.DeadLetter, error) {
-	asked := map[uint64]*actors.DeadLetters{}
-	shards := make([]uint64, len(found))
-	for i, at := range found {
-		shards[i] = g.router.Table().Shard("", at.Kind, at.Key)
-		if asked[shards[i]] == nil {
-			asked[shards[i]] = &actors.DeadLetters{}
+	table, asked := g.router.Table(), map[uint64]*actors.Read{}
+	for _, at := range found {
+		shard := table.Shard("", at.Kind, at.Key)
+		if asked[shard] == nil {
+			asked[shard] = &actors.Read{DeadLetters: &actors.DeadLetters{}}
 		}
-		asked[shards[i]].Read = append(asked[shards[i]].Read, at)
+		asked[shard].DeadLetters.Read = append(asked[shard].DeadLetters.Read, at)
 	}
-	if err := g.askDeadLetters(ctx, asked); err != nil {
-		return nil, err
+	for _, err := range g.scatter(ctx, table.Len(), func(shard uint64) *actors.Read { return asked[shard] }) {
+		if err != nil {
+			return nil, err
+		}
 	}
 	out := make([]*granaryv1.DeadLetter, len(found))
 	for i, at := range found {
-		l := asked[shards[i]]
+		l := asked[table.Shard("", at.Kind, at.Key)].DeadLetters
 		sum := l.Summaries[0]
 		l.Summaries = l.Summaries[1:]
 		out[i] = &granaryv1.DeadLetter{
@@ -193,29 +190,6 @@ func (g *Gateway) readDeadLetters(ctx context.Context, found []actors.DeadLetter
 		}
 	}
 	return out, nil
-}
-
-// askDeadLetters asks some shards at once and waits for all.
-func (g *Gateway) askDeadLetters(ctx context.Context, asked map[uint64]*actors.DeadLetters) error {
-	type waiting struct {
-		read *actors.Read
-		done <-chan struct{}
-	}
-	var all []waiting
-	for shard, l := range asked {
-		r := &actors.Read{DeadLetters: l}
-		done, err := g.ask(shard, r)
-		if err != nil {
-			return answer.Routing(err)
-		}
-		all = append(all, waiting{r, done})
-	}
-	for _, w := range all {
-		if err := finished(ctx, w.read, w.done); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // deadLetterPage is what the pages of one list of dead letters have in common.

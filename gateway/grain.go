@@ -1,8 +1,8 @@
 package gateway
 
 import (
-	"container/heap"
 	"context"
+	"iter"
 	"strings"
 	"time"
 
@@ -48,6 +48,29 @@ func finished(ctx context.Context, r *actors.Read, done <-chan struct{}) error {
 		return refusal
 	}
 	return nil
+}
+
+// scatter sends reads to shards 1 to n at once, and yields them in that order as they finish. It skips the shards for
+// which readOf returns nil.
+func (g *Gateway) scatter(ctx context.Context, n int, readOf func(uint64) *actors.Read) iter.Seq2[*actors.Read, error] {
+	return func(yield func(*actors.Read, error) bool) {
+		reads, done := make([]*actors.Read, n), make([]<-chan struct{}, n)
+		for i := range reads {
+			if reads[i] = readOf(uint64(i + 1)); reads[i] == nil {
+				continue
+			}
+			var err error
+			if done[i], err = g.ask(uint64(i+1), reads[i]); err != nil {
+				yield(nil, answer.Routing(err))
+				return
+			}
+		}
+		for i, r := range reads {
+			if r != nil && !yield(r, finished(ctx, r, done[i])) {
+				return
+			}
+		}
+	}
 }
 
 // named checks the grain of a read, and finds its shard.
@@ -302,9 +325,14 @@ func (g *Gateway) list(ctx context.Context, req *granaryv1.ListRequest) (*granar
 		}
 	}
 	// One more than wanted, from each: then what is left over tells whether there is another page.
-	lists, err := g.askAll(ctx, actors.List{Kind: kind.Name, Prefix: req.GetPrefix(), After: after, Limit: limit + 1})
-	if err != nil {
-		return nil, err
+	want := actors.List{Kind: kind.Name, Prefix: req.GetPrefix(), After: after, Limit: limit + 1}
+	shards := g.router.Table().Len()
+	var lists [][]actors.ListedGrain
+	for r, err := range g.scatter(ctx, shards, func(uint64) *actors.Read { return &actors.Read{List: new(want)} }) {
+		if err != nil {
+			return nil, err
+		}
+		lists = append(lists, r.List.Grains)
 	}
 	out := &granaryv1.ListResponse{}
 	merged := merge(lists, limit+1)
@@ -314,30 +342,7 @@ func (g *Gateway) list(ctx context.Context, req *granaryv1.ListRequest) (*granar
 	if len(merged) > limit {
 		out.NextPageToken = page.token(merged[limit-1].Key)
 	}
-	return out, nil
-}
-
-// askAll asks all shards at once and waits for all.
-func (g *Gateway) askAll(ctx context.Context, want actors.List) ([][]actors.ListedGrain, error) {
-	n := g.router.Table().Len()
-	reads := make([]actors.Read, n)
-	done := make([]<-chan struct{}, n)
-	for i := range reads {
-		l := want
-		reads[i].List = &l
-		var err error
-		if done[i], err = g.ask(uint64(i+1), &reads[i]); err != nil {
-			return nil, answer.Routing(err)
-		}
-	}
-	lists := make([][]actors.ListedGrain, n)
-	for i := range reads {
-		if err := finished(ctx, &reads[i], done[i]); err != nil {
-			return nil, err
-		}
-		lists[i] = reads[i].List.Grains
-	}
-	return lists, g.undivided(n)
+	return out, g.undivided(shards)
 }
 
 // undivided refuses what all shards were asked for if one was split meanwhile: half of its grains may be in none of the answers.
@@ -349,37 +354,18 @@ func (g *Gateway) undivided(shards int) error {
 }
 
 // merge returns the first n of several ordered lists. No grain is in two of them.
-func merge(lists [][]actors.ListedGrain, n int) []actors.ListedGrain {
-	var fronts listHeap
-	for _, l := range lists {
-		if len(l) > 0 {
-			fronts = append(fronts, l)
+func merge(lists [][]actors.ListedGrain, n int) (out []actors.ListedGrain) {
+	for len(out) < n {
+		first := -1
+		for i, l := range lists {
+			if len(l) > 0 && (first < 0 || l[0].Key < lists[first][0].Key) {
+				first = i
+			}
 		}
-	}
-	heap.Init(&fronts)
-	var out []actors.ListedGrain
-	for len(out) < n && len(fronts) > 0 {
-		front := &fronts[0]
-		out = append(out, (*front)[0])
-		if *front = (*front)[1:]; len(*front) == 0 {
-			heap.Pop(&fronts)
-		} else {
-			heap.Fix(&fronts, 0)
+		if first < 0 {
+			break
 		}
+		out, lists[first] = append(out, lists[first][0]), lists[first][1:]
 	}
 	return out
-}
-
-// listHeap has the list with the smallest key in front.
-type listHeap [][]actors.ListedGrain
-
-func (h listHeap) Len() int           { return len(h) }
-func (h listHeap) Less(i, j int) bool { return h[i][0].Key < h[j][0].Key }
-func (h listHeap) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
-func (h *listHeap) Push(l any)        { *h = append(*h, l.([]actors.ListedGrain)) }
-func (h *listHeap) Pop() any {
-	last := len(*h) - 1
-	l := (*h)[last]
-	*h = (*h)[:last]
-	return l
 }

@@ -73,30 +73,22 @@ func (g *Gateway) listReminders(ctx context.Context, req *granaryv1.ListReminder
 // pendingReminders asks the shards that have some, at once, and merges what they answer.
 func (g *Gateway) pendingReminders(ctx context.Context, want actors.Reminders) (found []actors.PendingReminder, more bool, err error) {
 	table := g.router.Table()
-	shards := make([]uint64, 0, table.Len())
-	if want.Key != "" {
-		shards = append(shards, table.Shard("", want.Kind, want.Key))
-	} else {
-		for i := range table.Len() {
-			shards = append(shards, uint64(i+1))
-		}
+	if want.Bytes = maxPageBytes; want.Key == "" {
+		want.Bytes /= table.Len()
 	}
-	want.Bytes = maxPageBytes / len(shards)
-	reads := make([]actors.Read, len(shards))
-	done := make([]<-chan struct{}, len(shards))
-	for i, shard := range shards {
-		l := want
-		reads[i].Reminders = &l
-		if done[i], err = g.ask(shard, &reads[i]); err != nil {
-			return nil, false, answer.Routing(err)
+	owner := table.Shard("", want.Kind, want.Key)
+	read := func(shard uint64) *actors.Read {
+		if want.Key != "" && shard != owner {
+			return nil
 		}
+		return &actors.Read{Reminders: new(want)}
 	}
-	lists := make([]*actors.Reminders, len(shards))
-	for i := range reads {
-		if err := finished(ctx, &reads[i], done[i]); err != nil {
+	var lists []*actors.Reminders
+	for r, err := range g.scatter(ctx, table.Len(), read) {
+		if err != nil {
 			return nil, false, err
 		}
-		lists[i] = reads[i].Reminders
+		lists = append(lists, r.Reminders)
 	}
 	found, more = mergeReminders(lists, want.Limit)
 	return found, more, g.undivided(table.Len())
