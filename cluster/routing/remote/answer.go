@@ -291,67 +291,37 @@ func decodeReadAnswer(r *actors.Read, data []byte) error {
 	if r.Failed != actors.Folded {
 		return nil
 	}
-	other := malformed("response does not match the read: %T", m.GetBody())
 	switch {
-	case r.Get != nil:
-		a, ok := m.GetBody().(*remotev1.ReadAnswer_Get)
-		if !ok {
-			return other
-		}
-		g := a.Get
+	case r.Get != nil && m.GetGet() != nil:
+		g := m.GetGet()
 		r.Get.State, r.Get.Seq, r.Get.Time = g.GetState(), g.GetSeq(), g.GetTime()
 		r.Get.Position = position(g.GetLineage(), g.GetIndex(), g.GetOrdinal())
-	case r.History != nil:
-		a, ok := m.GetBody().(*remotev1.ReadAnswer_History)
-		if !ok {
-			return other
-		}
-		r.History.Lineage, r.History.More = a.History.GetLineage(), a.History.GetMore()
-		r.History.Records, err = recordsOf(a.History.GetRecords())
-	case r.List != nil:
-		a, ok := m.GetBody().(*remotev1.ReadAnswer_List)
-		if !ok {
-			return other
-		}
+	case r.History != nil && m.GetHistory() != nil:
+		r.History.Lineage, r.History.More = m.GetHistory().GetLineage(), m.GetHistory().GetMore()
+		r.History.Records, err = recordsOf(m.GetHistory().GetRecords())
+	case r.List != nil && m.GetList() != nil:
 		r.List.Grains = nil
-		for _, g := range a.List.GetGrains() {
+		for _, g := range m.GetList().GetGrains() {
 			r.List.Grains = append(r.List.Grains, actors.ListedGrain{Key: g.GetKey(), Seq: g.GetSeq(), Time: g.GetTime()})
 		}
-	case r.Suspensions != nil:
-		if m.GetSuspensions() == nil {
-			return other
-		}
+	case r.Suspensions != nil && m.GetSuspensions() != nil:
 		r.Suspensions.Found = suspensionsOf(m.GetSuspensions())
-	case r.Tail != nil:
-		a, ok := m.GetBody().(*remotev1.ReadAnswer_Tail)
-		if !ok {
-			return other
-		}
-		r.Tail.Place = placeOf(a.Tail)
-	case r.DeadLetter != nil:
-		a, ok := m.GetBody().(*remotev1.ReadAnswer_DeadLetter)
-		if !ok {
-			return other
-		}
-		err = letterOf(r.DeadLetter, a.DeadLetter)
-	case r.DeadLetters != nil:
-		a, ok := m.GetBody().(*remotev1.ReadAnswer_DeadLetters)
-		if !ok {
-			return other
-		}
-		lettersOf(r.DeadLetters, a.DeadLetters)
+	case r.Tail != nil && m.GetTail() != nil:
+		r.Tail.Place = placeOf(m.GetTail())
+	case r.DeadLetter != nil && m.GetDeadLetter() != nil:
+		err = letterOf(r.DeadLetter, m.GetDeadLetter())
+	case r.DeadLetters != nil && m.GetDeadLetters() != nil:
+		lettersOf(r.DeadLetters, m.GetDeadLetters())
 		if r.DeadLetters.Read != nil && len(r.DeadLetters.Summaries) != len(r.DeadLetters.Read) {
 			return malformed("%d summaries for %d dead letters", len(r.DeadLetters.Summaries), len(r.DeadLetters.Read))
 		}
-	case r.Reminders != nil:
-		a, ok := m.GetBody().(*remotev1.ReadAnswer_Reminders)
-		if !ok {
-			return other
-		}
-		r.Reminders.More, r.Reminders.Pending = a.Reminders.GetMore(), nil
-		for _, p := range a.Reminders.GetPending() {
+	case r.Reminders != nil && m.GetReminders() != nil:
+		r.Reminders.More, r.Reminders.Pending = m.GetReminders().GetMore(), nil
+		for _, p := range m.GetReminders().GetPending() {
 			r.Reminders.Pending = append(r.Reminders.Pending, actors.PendingReminder{Key: p.GetKey(), ID: p.GetId(), Due: p.GetDue(), Every: p.GetEvery(), Event: p.GetEvent(), Payload: p.GetPayload()})
 		}
+	default:
+		return malformed("response does not match the read: %T", m.GetBody())
 	}
 	return err
 }

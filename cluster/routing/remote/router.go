@@ -216,6 +216,7 @@ func (r *Router) here(s *Send) {
 
 // submit hands a call to the tracker, when there is room for it.
 func (r *Router) submit(c *Call) error {
+	c.data = appendRequest(nil, &c.request)
 	for {
 		r.mu.Lock()
 		if r.stopped {
@@ -262,7 +263,6 @@ func (r *Router) Publish(ctx context.Context, shard uint64, b *actors.Batch, wai
 		return r.opts.Local.Publish(ctx, shard, b, wait)
 	}
 	c := &Call{shard: shard, ordered: !b.Ask, wait: wait && !b.Ask, unknownLength: b.Ask, ctx: ctx, request: request{shard: shard, batch: b}}
-	c.data = appendRequest(nil, &c.request)
 	return r.submit(c)
 }
 
@@ -302,7 +302,6 @@ func (r *Router) Read(shard uint64, in *actors.Read) error {
 		return r.opts.Local.Read(shard, in)
 	}
 	c := &Call{shard: shard, repeatable: true, unknownLength: in.Tail != nil, request: request{shard: shard, read: in}}
-	c.data = appendRequest(nil, &c.request)
 	return r.submit(c)
 }
 
@@ -318,9 +317,7 @@ func (r *Router) Settle(shard uint64, in *actors.Settle) error {
 	if r.direct(shard, false) {
 		return r.opts.Local.Settle(shard, in)
 	}
-	c := &Call{shard: shard, request: request{shard: shard, settle: in}}
-	c.data = appendRequest(nil, &c.request)
-	return r.submit(c)
+	return r.submit(&Call{shard: shard, request: request{shard: shard, settle: in}})
 }
 
 // Entries implements [routing.Router].
@@ -330,7 +327,6 @@ func (r *Router) Entries(ctx context.Context, shard uint64, after routing.Place,
 	}
 	c := &Call{shard: shard, repeatable: true, ctx: ctx, entries: make(chan entriesResult, 1),
 		request: request{shard: shard, entries: &entriesRequest{after: after, upto: upto, maxBytes: maxBytes}}}
-	c.data = appendRequest(nil, &c.request)
 	if err := r.submit(c); err != nil {
 		return nil, after, err
 	}
