@@ -142,8 +142,8 @@ type Read struct {
 	DeadLetter  *DeadLetter
 	DeadLetters *DeadLetters
 	// Reminders is a list too.
-	Reminders   *Reminders
-	Suspensions *Suspensions
+	Reminders *Reminders
+	Call      *Call
 	// Failed is the outcome when the read failed, Folded otherwise. Why says it in words. Lack is what is missing, for a
 	// LogicMissing that is for want of a version: the first of it if it keeps the shard from leading, or what this grain
 	// needs; nil otherwise.

@@ -69,11 +69,11 @@ func (s *Shard) answer(fx *Effects) {
 		}
 		var err error
 		switch {
-		case r.settle != nil && r.settle.Repair != nil:
+		case r.settle != nil && r.settle.Call != nil:
 			fx.Settles = append(fx.Settles, r.settle)
 			continue
-		case r.Suspensions != nil:
-			s.listSuspended(r.Suspensions)
+		case r.Call != nil:
+			err = runCall(s, r.Call, readMethods, s)
 		case r.Tail != nil:
 			if applied <= r.Tail.After {
 				if s.keepTail(r) {

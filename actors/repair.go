@@ -9,8 +9,7 @@ import (
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
-// Repair makes a [Settle] replace the state of a suspended grain. It fails with NotOpen if the grain is not suspended,
-// and with Unrunnable if the cluster version does not allow it yet.
+// Repair holds the options and the report of [Writer.Repair].
 type Repair struct {
 	// Reset takes the newest snapshot that can be decoded. Otherwise the running handlers replay the journal.
 	Reset bool
@@ -22,57 +21,50 @@ type Repair struct {
 	Base, Replayed, Skipped uint64
 }
 
-// repair journals a state replacement and the snapshot that holds the new state, in one entry.
-func (s *Shard) repair(now int64, in *Settle, fx *Effects) error {
-	a, err := s.repairable(in)
+// Repair replaces the state of a suspended grain. It journals the replacement and its snapshot in one entry. The
+// outcome is NotOpen if the grain is not suspended, and Unrunnable if the cluster version does not allow repairs yet.
+func (w Writer) Repair(kind, key string, r *Repair) Result {
+	s := w.shard
+	fail := func(err error) Result { return Result{Outcome: outcomeOf(err), Reason: err.Error()} }
+	a, err := s.repairable(kind, key)
 	if err != nil {
-		return err
+		return fail(err)
 	}
-	s.flush(fx) // the open entry cannot be read
-	r := in.Repair
+	s.flush(w.fx) // the open entry cannot be read
 	data, err := s.replacement(a, r)
 	if err != nil {
-		return err
+		return fail(err)
 	}
 	state, err := a.kind.DecodeState(data)
 	if err != nil || !s.replicable(len(data)) {
-		return failf(LogicMissing, "the replacement state of %v (%d bytes) cannot be stored", a.name, len(data))
+		return fail(failf(LogicMissing, "the replacement state of %v (%d bytes) cannot be stored", a.name, len(data)))
 	}
 	if r.DryRun {
-		s.answerLikeRead(in)
-		return nil
+		return Result{}
 	}
 	a.logic = s.running(a.kind).Version
 	s.rec = entry.Record{Type: entry.Replacement, Kind: a.kind.Name, Key: a.keyBytes, Seq: a.seq + 1, Logic: a.logic,
-		Time:   s.advance(now, 0),
+		Time:   s.advance(w.now, 0),
 		Reason: fmt.Appendf(nil, "from seq %d: %d replayed, %d skipped", r.Base, r.Replayed, r.Skipped)}
 	ordinal := s.number(a)
 	a.state, a.fault = state, nil
 	s.appendSnapshot(a, data)
 	delete(s.suspended, a.name)
 	s.retryCut(a.kind.Name)
-	in.Result = Result{Seq: a.seq, Position: entry.Position{Lineage: s.index.Lineage(), Index: s.next, Ordinal: ordinal}}
-	s.open.settles = append(s.open.settles, in)
-	return nil
-}
-
-// answerLikeRead holds back the answer to a repair that journals nothing until all that it saw is committed. An earlier
-// repair of the same grain may still be lost.
-func (s *Shard) answerLikeRead(in *Settle) {
-	s.reads = append(s.reads, &Read{settle: in, wait: s.last(), token: s.token + 1})
+	return Result{Seq: a.seq, Position: entry.Position{Lineage: s.index.Lineage(), Index: s.next, Ordinal: ordinal}}
 }
 
 // repairable returns the stateless activation of the suspended grain that a repair names.
-func (s *Shard) repairable(in *Settle) (*activation, error) {
+func (s *Shard) repairable(kindName, key string) (*activation, error) {
 	if !s.supports(clusterversion.GrainRepair) {
 		return nil, failf(Unrunnable, "repairing a grain needs cluster version %d: upgrade every node first",
 			clusterversion.GrainRepair)
 	}
-	kind, ok := s.cfg.Catalog.Kind(in.Kind)
+	kind, ok := s.cfg.Catalog.Kind(kindName)
 	if !ok {
-		return nil, failf(LogicMissing, "the leader of the shard has no kind %q", in.Kind)
+		return nil, failf(LogicMissing, "the leader of the shard has no kind %q", kindName)
 	}
-	a, err := s.bare(kind, kind.Name, in.Key)
+	a, err := s.bare(kind, kind.Name, key)
 	if err != nil || a.state == nil {
 		return a, err
 	}

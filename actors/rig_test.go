@@ -194,9 +194,10 @@ func (r *rig) contains(text string, words ...string) {
 // repair expects an outcome, and the answer that is filled into want.
 func (r *rig) repair(outcome actors.Outcome, key string, want actors.Repair) uint64 {
 	r.t.Helper()
-	in := &actors.Settle{Kind: "cart", Key: key, Repair: &actors.Repair{Reset: want.Reset, DryRun: want.DryRun}}
-	if r.step(in); in.Failed != outcome || *in.Repair != want {
-		r.t.Fatalf("repair of %s: %v (%s) %+v, want %v %+v", key, in.Failed, in.Why, *in.Repair, outcome, want)
+	got, result := actors.Repair{Reset: want.Reset, DryRun: want.DryRun}, actors.Result{}
+	in := writeCall(func(w actors.Writer) { result = w.Repair("cart", key, &got) })
+	if r.step(in); in.Failed != actors.Folded || result.Outcome != outcome || got != want {
+		r.t.Fatalf("repair of %s: %v, %+v, %+v, want %v %+v", key, in.Failed, result, got, outcome, want)
 	}
-	return in.Result.Seq
+	return result.Seq
 }

@@ -28,8 +28,8 @@ type Settle struct {
 	Seq       uint64
 	// Retry runs the event again; else it is dropped.
 	Retry bool
-	// Repair, if set, asks for the repair of the grain instead; Seq and Retry are unused.
-	Repair *Repair
+	// Call, if set, runs a write method instead; the fields above are unused.
+	Call *Call
 	// Failed is the outcome when nothing was settled (NotFound, NotOpen, Unrunnable, Overloaded, and those of reads), Folded
 	// otherwise.
 	// Why says it in words, and Lack is the version of logic that is missing, for LogicMissing where that is known.
@@ -109,19 +109,16 @@ func (s *Shard) settle(now int64, in *Settle, fx *Effects) {
 		s.failSettle(in, &failure{outcome: o, err: errors.New(why), lack: lack}, fx)
 		return
 	}
-	if s.gave(in.Kind, []byte(in.Key)) {
+	if in.Call == nil && s.gave(in.Kind, []byte(in.Key)) {
 		s.failSettle(in, failf(Moved, errGave), fx)
 		return
 	}
-	if (in.Retry || in.Repair != nil) && s.pending > maxUncommitted {
+	if (in.Retry || in.Call != nil) && s.pending > maxUncommitted {
 		s.failSettle(in, failf(Overloaded, "the shard has too many uncommitted writes"), fx)
 		return
 	}
-	if in.Repair != nil {
-		if err := s.repair(now, in, fx); err != nil {
-			in.Failed, in.Why = outcomeOf(err), err.Error()
-			s.answerLikeRead(in)
-		}
+	if in.Call != nil {
+		s.write(now, in, fx)
 		return
 	}
 	open := false

@@ -20,16 +20,6 @@ type Suspension struct {
 	Reason string
 }
 
-// Suspensions asks for the suspended grains of a shard, ordered by name.
-type Suspensions struct {
-	// Kind is empty for all kinds. After is the last grain of the previous page.
-	Kind, After string
-	Limit       int
-
-	// The answer.
-	Found []Suspension
-}
-
 // kindFault reports whether an error from restoring a grain is due to its kind rather than to storage.
 func kindFault(err error) bool { return err != nil && outcomeOf(err) == LogicMissing }
 
@@ -56,15 +46,15 @@ func (s *Shard) discard(a *activation, cause error) error {
 	return a.fault
 }
 
-func (s *Shard) listSuspended(l *Suspensions) {
-	l.Found = nil
+// Suspensions returns the suspended grains whose names follow after, in order. An empty kind means all kinds.
+func (s *Shard) Suspensions(kind, after string, limit int) (found []Suspension) {
 	for name, cause := range s.suspended {
-		if grain := name.String(); (l.Kind == "" || l.Kind == name.Kind) && grain > l.After {
-			l.Found = append(l.Found, Suspension{grain, excerpt(cause.Error())})
+		if grain := name.String(); (kind == "" || kind == name.Kind) && grain > after {
+			found = append(found, Suspension{grain, excerpt(cause.Error())})
 		}
 	}
-	slices.SortFunc(l.Found, func(a, b Suspension) int { return strings.Compare(a.Grain, b.Grain) })
-	l.Found = l.Found[:min(len(l.Found), l.Limit)]
+	slices.SortFunc(found, func(a, b Suspension) int { return strings.Compare(a.Grain, b.Grain) })
+	return found[:min(len(found), limit)]
 }
 
 // excerpt bounds a reason, which may quote a handler's error.

@@ -3,6 +3,7 @@ package gateway
 import v1 "github.com/granary-dev/granary/proto/granary/v1"
 
 // methods declares the public API. A row has the method's path, its name in metrics and logs, and its handler.
+// CONTRIBUTING.md has the steps for adding one.
 var methods = []method{
 	customUnary(v1.EventService_Publish_FullMethodName, "Publish", (*Gateway).publish),
 	customUnary(v1.EventService_Ask_FullMethodName, "Ask", (*Gateway).askFor),
@@ -28,8 +29,8 @@ var methods = []method{
 	unary(v1.DeadLetterService_Retry_FullMethodName, "RetryDeadLetter", (*Gateway).retry),
 	unary(v1.DeadLetterService_Drop_FullMethodName, "DropDeadLetter", (*Gateway).drop),
 
-	unary(v1.RepairService_ListSuspended_FullMethodName, "ListSuspended", (*Gateway).listSuspended),
-	unary(v1.RepairService_Repair_FullMethodName, "RepairGrain", (*Gateway).repair),
+	shardRead(v1.RepairService_ListSuspended_FullMethodName, "ListSuspended", (*Gateway).listSuspended, suspendedIn),
+	shardWrite(v1.RepairService_Repair_FullMethodName, "RepairGrain", (*Gateway).repair, repairIn),
 
 	unary(v1.ClusterService_Status_FullMethodName, "ClusterStatus", (*Gateway).clusterStatus),
 	unary(v1.ClusterService_ListNodes_FullMethodName, "ListNodes", (*Gateway).listNodes),

@@ -5,83 +5,88 @@ import (
 	"slices"
 	"strings"
 
+	"google.golang.org/grpc/codes"
+
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
 // repair is RepairService.Repair.
-func (g *Gateway) repair(ctx context.Context, req *granaryv1.RepairRequest) (*granaryv1.RepairResponse, error) {
-	kind, key, shard, err := g.named(req.GetGrain())
-	if err != nil {
-		return nil, err
+func (g *Gateway) repair(
+	ctx context.Context, req *granaryv1.RepairRequest, call shardCall[granaryv1.RepairResponse],
+) (*granaryv1.RepairResponse, error) {
+	if _, _, refusal := g.intake.Grain("grain", req.GetGrain()); refusal != nil {
+		return nil, refusal
 	}
 	if _, known := granaryv1.RepairMode_name[int32(req.GetMode())]; !known {
 		return nil, answer.Invalid(answer.InvalidMode, "mode",
 			"%d is not a repair mode; use REPAIR_MODE_REPLAY or REPAIR_MODE_RESET", req.GetMode())
 	}
+	return call.onGrain(ctx, req.GetGrain())
+}
+
+func repairIn(w actors.Writer, req *granaryv1.RepairRequest) (*granaryv1.RepairResponse, error) {
+	kind, key, _ := strings.Cut(req.GetGrain(), "/")
 	r := &actors.Repair{Reset: req.GetMode() == granaryv1.RepairMode_REPAIR_MODE_RESET, DryRun: req.GetDryRun()}
-	in := &actors.Settle{Kind: kind.Name, Key: key, Repair: r}
-	if err := g.awaitSettle(ctx, shard, in); err != nil {
-		return nil, err
+	result := w.Repair(kind, key, r)
+	switch result.Outcome {
+	case actors.Folded:
+		return &granaryv1.RepairResponse{Seq: result.Seq, Position: answer.Position(result.Position),
+			BaseSeq: r.Base, Replayed: r.Replayed, Skipped: r.Skipped}, nil
+	case actors.NotOpen:
+		return nil, &answer.Refusal{Code: codes.FailedPrecondition, Reason: answer.NotSuspended, Message: result.Reason}
+	case actors.Unrunnable:
+		return nil, &answer.Refusal{Code: codes.FailedPrecondition, Reason: answer.UpgradePending, Message: result.Reason}
 	}
-	return &granaryv1.RepairResponse{Seq: in.Result.Seq, Position: answer.Position(in.Result.Position),
-		BaseSeq: r.Base, Replayed: r.Replayed, Skipped: r.Skipped}, nil
+	return nil, answer.Outcome(result.Outcome, result.Reason)
 }
 
 // listSuspended is RepairService.ListSuspended.
 func (g *Gateway) listSuspended(
-	ctx context.Context, req *granaryv1.ListSuspendedRequest,
+	ctx context.Context, req *granaryv1.ListSuspendedRequest, call shardCall[granaryv1.ListSuspendedResponse],
 ) (*granaryv1.ListSuspendedResponse, error) {
 	if req.GetKind() != "" {
 		if _, refusal := g.intake.Kind("kind", req.GetKind()); refusal != nil {
 			return nil, refusal
 		}
 	}
-	limit, err := pageSize(req.GetPageSize())
-	if err != nil {
-		return nil, err
-	}
-	page := listPage{prefix: req.GetKind()} // pages of GrainService.List always have a kind, so tokens differ
-	want := actors.Suspensions{Kind: req.GetKind(), Limit: limit + 1}
-	if req.GetPageToken() != "" {
-		if want.After, err = page.parse(req.GetPageToken()); err != nil {
-			return nil, err
-		}
-	}
-	found, err := g.findSuspended(ctx, want)
+	page, _, limit, err := suspendedPage(req)
 	if err != nil {
 		return nil, err
 	}
 	out := &granaryv1.ListSuspendedResponse{}
-	if len(found) > limit {
-		found = found[:limit]
-		out.NextPageToken = page.token(found[limit-1].Grain)
+	for part, err := range call.onAll(ctx) {
+		// A leader of an older release refuses the read as LOGIC_MISSING, and suspends no grains.
+		if err != nil && answer.Of(err).Reason != answer.LogicMissing {
+			return nil, err
+		}
+		out.Grains = append(out.Grains, part.GetGrains()...)
 	}
-	for _, s := range found {
-		out.Grains = append(out.Grains, &granaryv1.SuspendedGrain{Grain: s.Grain, Reason: s.Reason})
+	slices.SortFunc(out.Grains, func(a, b *granaryv1.SuspendedGrain) int { return strings.Compare(a.Grain, b.Grain) })
+	if len(out.Grains) > limit {
+		out.Grains, out.NextPageToken = out.Grains[:limit], page.token(out.Grains[limit-1].Grain)
 	}
 	return out, nil
 }
 
-// findSuspended merges the suspended grains of all shards.
-func (g *Gateway) findSuspended(ctx context.Context, want actors.Suspensions) (found []actors.Suspension, err error) {
-	reads := make([]actors.Read, g.router.Table().Len())
-	done := make([]<-chan struct{}, len(reads))
-	for i := range reads {
-		l := want
-		reads[i].Suspensions = &l
-		if done[i], err = g.ask(uint64(i+1), &reads[i]); err != nil {
-			return nil, answer.Routing(err)
-		}
+// suspendedIn returns one grain more than a page, which shows whether another page follows.
+func suspendedIn(s *actors.Shard, req *granaryv1.ListSuspendedRequest) (*granaryv1.ListSuspendedResponse, error) {
+	_, after, limit, err := suspendedPage(req)
+	if err != nil {
+		return nil, err
 	}
-	for i := range reads {
-		// A leader of an older release refuses the read as LOGIC_MISSING, and suspends no grains.
-		if err := finished(ctx, &reads[i], done[i]); err != nil && answer.Of(err).Reason != answer.LogicMissing {
-			return nil, err
-		}
-		found = append(found, reads[i].Suspensions.Found...)
+	out := &granaryv1.ListSuspendedResponse{}
+	for _, found := range s.Suspensions(req.GetKind(), after, limit+1) {
+		out.Grains = append(out.Grains, &granaryv1.SuspendedGrain{Grain: found.Grain, Reason: found.Reason})
 	}
-	slices.SortFunc(found, func(a, b actors.Suspension) int { return strings.Compare(a.Grain, b.Grain) })
-	return found, g.undivided(len(reads))
+	return out, nil
+}
+
+func suspendedPage(req *granaryv1.ListSuspendedRequest) (page listPage, after string, limit int, err error) {
+	page = listPage{prefix: req.GetKind()} // pages of GrainService.List always have a kind, so tokens differ
+	if limit, err = pageSize(req.GetPageSize()); err == nil && req.GetPageToken() != "" {
+		after, err = page.parse(req.GetPageToken())
+	}
+	return page, after, limit, err
 }

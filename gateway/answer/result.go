@@ -95,12 +95,6 @@ func Read(r *actors.Read) *Refusal { return lacking(Outcome(r.Failed, r.Why), r.
 
 // Settle is the refusal of a settlement that did not come to be; nil if it did.
 func Settle(in *actors.Settle) *Refusal {
-	switch {
-	case in.Repair != nil && in.Failed == actors.NotOpen:
-		return &Refusal{Code: codes.FailedPrecondition, Reason: NotSuspended, Message: in.Why}
-	case in.Repair != nil && in.Failed == actors.Unrunnable:
-		return &Refusal{Code: codes.FailedPrecondition, Reason: UpgradePending, Message: in.Why}
-	}
 	r := lacking(Outcome(in.Failed, in.Why), in.Lack)
 	if r == nil || in.Letter == nil {
 		return r

@@ -248,12 +248,8 @@ func appendReadAnswer(dst []byte, r *actors.Read) []byte {
 			list.Grains = append(list.Grains, &remotev1.ListedGrain{Key: g.Key, Seq: g.Seq, Time: g.Time})
 		}
 		m.Body = &remotev1.ReadAnswer_List{List: list}
-	case r.Suspensions != nil:
-		list := &remotev1.SuspensionsAnswer{}
-		for _, s := range r.Suspensions.Found {
-			list.Found = append(list.Found, &remotev1.Suspension{Grain: s.Grain, Reason: s.Reason})
-		}
-		m.Body = &remotev1.ReadAnswer_Suspensions{Suspensions: list}
+	case r.Call != nil:
+		m.Body = &remotev1.ReadAnswer_Response{Response: r.Call.Response}
 	case r.Tail != nil:
 		m.Body = &remotev1.ReadAnswer_Tail{Tail: wirePlace(r.Tail.Place)}
 	case r.DeadLetter != nil:
@@ -304,8 +300,8 @@ func decodeReadAnswer(r *actors.Read, data []byte) error {
 		for _, g := range m.GetList().GetGrains() {
 			r.List.Grains = append(r.List.Grains, actors.ListedGrain{Key: g.GetKey(), Seq: g.GetSeq(), Time: g.GetTime()})
 		}
-	case r.Suspensions != nil && m.GetSuspensions() != nil:
-		r.Suspensions.Found = suspensionsOf(m.GetSuspensions())
+	case r.Call != nil && m.GetResponse() != nil:
+		r.Call.Response = m.GetResponse()
 	case r.Tail != nil && m.GetTail() != nil:
 		r.Tail.Place = placeOf(m.GetTail())
 	case r.DeadLetter != nil && m.GetDeadLetter() != nil:
@@ -326,13 +322,6 @@ func decodeReadAnswer(r *actors.Read, data []byte) error {
 	return err
 }
 
-func suspensionsOf(m *remotev1.SuspensionsAnswer) (found []actors.Suspension) {
-	for _, s := range m.GetFound() {
-		found = append(found, actors.Suspension{Grain: s.GetGrain(), Reason: s.GetReason()})
-	}
-	return found
-}
-
 func lettersOf(l *actors.DeadLetters, m *remotev1.DeadLettersAnswer) {
 	l.Lineage, l.Found, l.Summaries = m.GetLineage(), nil, nil
 	for _, at := range m.GetFound() {
@@ -349,8 +338,8 @@ func appendSettled(dst []byte, in *actors.Settle) []byte {
 	if l := in.Letter; l != nil {
 		m.Letter = &remotev1.SettledLetter{Kind: l.Kind, Key: l.Key, Seq: l.Seq, Letter: wireLetter(l)}
 	}
-	if r := in.Repair; r != nil {
-		m.Base, m.Replayed, m.Skipped = r.Base, r.Replayed, r.Skipped
+	if in.Call != nil {
+		m.Response = in.Call.Response
 	}
 	lineage := in.Result.Position.Lineage
 	m.Lineage = lineage
@@ -379,8 +368,8 @@ func decodeSettled(in *actors.Settle, data []byte) error {
 			return err
 		}
 	}
-	if r := in.Repair; r != nil {
-		r.Base, r.Replayed, r.Skipped = m.GetBase(), m.GetReplayed(), m.GetSkipped()
+	if in.Call != nil {
+		in.Call.Response = m.GetResponse()
 	}
 	r := m.GetResult()
 	if in.Result.Outcome, err = outcomeOf(r.GetOutcome()); err != nil {

@@ -19,7 +19,7 @@ const (
 	requestSettle  = 5
 	requestEntries = 6
 	requestGiveUp  = 7
-	requestRepair  = 8
+	requestWrite   = 9
 )
 
 // maxLimit bounds what one read may ask for. It is above what a gateway asks for.
@@ -76,10 +76,8 @@ func appendRequest(dst []byte, r *request) []byte {
 		return appendPublish(dst, r.batch)
 	case r.read != nil:
 		return appendMessage(dst, requestRead, wireRead(r.read))
-	case r.settle != nil && r.settle.Repair != nil: // a request of its own, so that an older node refuses it
-		in := r.settle
-		return appendMessage(dst, requestRepair,
-			&remotev1.Repair{Kind: in.Kind, Key: in.Key, ToSnapshot: in.Repair.Reset, DryRun: in.Repair.DryRun})
+	case r.settle != nil && r.settle.Call != nil: // a request of its own, so that an older node refuses it
+		return appendMessage(dst, requestWrite, wireCall(r.settle.Call))
 	case r.settle != nil:
 		in := r.settle
 		return appendMessage(dst, requestSettle, &remotev1.Settle{Kind: in.Kind, Key: in.Key, Seq: in.Seq, Retry: in.Retry})
@@ -124,7 +122,7 @@ func decodeRequest(catalog *grains.Catalog, data []byte) (r request, err error) 
 			r.order, err = f.value, f.is(protowire.Fixed64Type)
 		case requestShard:
 			r.shard, err = f.value, f.is(protowire.VarintType)
-		case requestPublish, requestRead, requestSettle, requestEntries, requestGiveUp, requestRepair:
+		case requestPublish, requestRead, requestSettle, requestEntries, requestGiveUp, requestWrite:
 			if body.id != 0 {
 				err = malformed("conflicting request fields %d and %d", body.id, f.id)
 				break
@@ -147,11 +145,10 @@ func decodeRequest(catalog *grains.Catalog, data []byte) (r request, err error) 
 		var m remotev1.Settle
 		err = unmarshal(&m, body.bytes)
 		r.settle = &actors.Settle{Kind: m.GetKind(), Key: m.GetKey(), Seq: m.GetSeq(), Retry: m.GetRetry()}
-	case requestRepair:
-		var m remotev1.Repair
+	case requestWrite:
+		var m remotev1.Call
 		err = unmarshal(&m, body.bytes)
-		r.settle = &actors.Settle{Kind: m.GetKind(), Key: m.GetKey(),
-			Repair: &actors.Repair{Reset: m.GetToSnapshot(), DryRun: m.GetDryRun()}}
+		r.settle = &actors.Settle{Call: callOf(&m)}
 	case requestEntries:
 		var m remotev1.Entries
 		err = unmarshal(&m, body.bytes)
@@ -173,6 +170,14 @@ func unmarshal(m interface{ UnmarshalVTUnsafe([]byte) error }, data []byte) erro
 		return malformed("%v", err)
 	}
 	return nil
+}
+
+func wireCall(c *actors.Call) *remotev1.Call {
+	return &remotev1.Call{Method: c.Method, Kind: c.Kind, Key: c.Key, Request: c.Request}
+}
+
+func callOf(m *remotev1.Call) *actors.Call {
+	return &actors.Call{Method: m.GetMethod(), Kind: m.GetKind(), Key: m.GetKey(), Request: m.GetRequest()}
 }
 
 func wirePlace(p routing.Place) *remotev1.Place {
@@ -200,10 +205,8 @@ func wireRead(r *actors.Read) *remotev1.Read {
 	case r.List != nil:
 		l := r.List
 		out.Body = &remotev1.Read_List{List: &remotev1.List{Kind: l.Kind, Prefix: l.Prefix, After: l.After, Limit: wireLimit(l.Limit)}}
-	case r.Suspensions != nil:
-		l := r.Suspensions
-		m := &remotev1.Suspensions{Kind: l.Kind, After: l.After, Limit: wireLimit(l.Limit)}
-		out.Body = &remotev1.Read_Suspensions{Suspensions: m}
+	case r.Call != nil:
+		out.Body = &remotev1.Read_Call{Call: wireCall(r.Call)}
 	case r.Tail != nil:
 		out.Body = &remotev1.Read_Tail{Tail: &remotev1.Tail{After: r.Tail.After}}
 	case r.DeadLetter != nil:
@@ -247,9 +250,8 @@ func readOf(catalog *grains.Catalog, m *remotev1.Read) (*actors.Read, error) {
 	case *remotev1.Read_List:
 		l := m.List
 		r.List = &actors.List{Kind: l.GetKind(), Prefix: l.GetPrefix(), After: l.GetAfter(), Limit: limitOf(l.GetLimit())}
-	case *remotev1.Read_Suspensions:
-		l := m.Suspensions
-		r.Suspensions = &actors.Suspensions{Kind: l.GetKind(), After: l.GetAfter(), Limit: limitOf(l.GetLimit())}
+	case *remotev1.Read_Call:
+		r.Call = callOf(m.Call)
 	case *remotev1.Read_Tail:
 		r.Tail = &actors.Tail{After: m.Tail.GetAfter()}
 	case *remotev1.Read_DeadLetter:

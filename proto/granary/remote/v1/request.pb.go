@@ -99,7 +99,7 @@ type Request struct {
 	//	*Request_Settle
 	//	*Request_Entries
 	//	*Request_GiveUp
-	//	*Request_Repair
+	//	*Request_Write
 	Body          isRequest_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -201,10 +201,10 @@ func (x *Request) GetGiveUp() *GiveUp {
 	return nil
 }
 
-func (x *Request) GetRepair() *Repair {
+func (x *Request) GetWrite() *Call {
 	if x != nil {
-		if x, ok := x.Body.(*Request_Repair); ok {
-			return x.Repair
+		if x, ok := x.Body.(*Request_Write); ok {
+			return x.Write
 		}
 	}
 	return nil
@@ -239,9 +239,9 @@ type Request_GiveUp struct {
 	GiveUp *GiveUp `protobuf:"bytes,7,opt,name=give_up,json=giveUp,proto3,oneof"`
 }
 
-type Request_Repair struct {
-	// repair replaces the state of a suspended grain. The answer is Settled.
-	Repair *Repair `protobuf:"bytes,8,opt,name=repair,proto3,oneof"`
+type Request_Write struct {
+	// write runs a method that may append to the journal. The answer is Settled.
+	Write *Call `protobuf:"bytes,9,opt,name=write,proto3,oneof"`
 }
 
 func (*Request_Publish) isRequest_Body() {}
@@ -254,7 +254,7 @@ func (*Request_Entries) isRequest_Body() {}
 
 func (*Request_GiveUp) isRequest_Body() {}
 
-func (*Request_Repair) isRequest_Body() {}
+func (*Request_Write) isRequest_Body() {}
 
 // GiveUp names a request of the same node.
 type GiveUp struct {
@@ -683,7 +683,7 @@ type Read struct {
 	//	*Read_DeadLetter
 	//	*Read_DeadLetters
 	//	*Read_Reminders
-	//	*Read_Suspensions
+	//	*Read_Call
 	Body          isRead_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -796,10 +796,10 @@ func (x *Read) GetReminders() *Reminders {
 	return nil
 }
 
-func (x *Read) GetSuspensions() *Suspensions {
+func (x *Read) GetCall() *Call {
 	if x != nil {
-		if x, ok := x.Body.(*Read_Suspensions); ok {
-			return x.Suspensions
+		if x, ok := x.Body.(*Read_Call); ok {
+			return x.Call
 		}
 	}
 	return nil
@@ -844,9 +844,9 @@ type Read_Reminders struct {
 	Reminders *Reminders `protobuf:"bytes,8,opt,name=reminders,proto3,oneof"`
 }
 
-type Read_Suspensions struct {
-	// suspensions asks for suspended grains.
-	Suspensions *Suspensions `protobuf:"bytes,9,opt,name=suspensions,proto3,oneof"`
+type Read_Call struct {
+	// call runs a method that changes nothing.
+	Call *Call `protobuf:"bytes,10,opt,name=call,proto3,oneof"`
 }
 
 func (*Read_Get) isRead_Body() {}
@@ -863,7 +863,7 @@ func (*Read_DeadLetters) isRead_Body() {}
 
 func (*Read_Reminders) isRead_Body() {}
 
-func (*Read_Suspensions) isRead_Body() {}
+func (*Read_Call) isRead_Body() {}
 
 // Get asks for the state of a grain, now or at a moment.
 type Get struct {
@@ -2424,7 +2424,7 @@ type ReadAnswer struct {
 	//	*ReadAnswer_DeadLetter
 	//	*ReadAnswer_DeadLetters
 	//	*ReadAnswer_Reminders
-	//	*ReadAnswer_Suspensions
+	//	*ReadAnswer_Response
 	Body          isReadAnswer_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2551,10 +2551,10 @@ func (x *ReadAnswer) GetReminders() *RemindersAnswer {
 	return nil
 }
 
-func (x *ReadAnswer) GetSuspensions() *SuspensionsAnswer {
+func (x *ReadAnswer) GetResponse() []byte {
 	if x != nil {
-		if x, ok := x.Body.(*ReadAnswer_Suspensions); ok {
-			return x.Suspensions
+		if x, ok := x.Body.(*ReadAnswer_Response); ok {
+			return x.Response
 		}
 	}
 	return nil
@@ -2599,9 +2599,9 @@ type ReadAnswer_Reminders struct {
 	Reminders *RemindersAnswer `protobuf:"bytes,10,opt,name=reminders,proto3,oneof"`
 }
 
-type ReadAnswer_Suspensions struct {
-	// suspensions are suspended grains.
-	Suspensions *SuspensionsAnswer `protobuf:"bytes,11,opt,name=suspensions,proto3,oneof"`
+type ReadAnswer_Response struct {
+	// response to a Call.
+	Response []byte `protobuf:"bytes,12,opt,name=response,proto3,oneof"`
 }
 
 func (*ReadAnswer_Get) isReadAnswer_Body() {}
@@ -2618,7 +2618,7 @@ func (*ReadAnswer_DeadLetters) isReadAnswer_Body() {}
 
 func (*ReadAnswer_Reminders) isReadAnswer_Body() {}
 
-func (*ReadAnswer_Suspensions) isReadAnswer_Body() {}
+func (*ReadAnswer_Response) isReadAnswer_Body() {}
 
 // GetAnswer is the state of a grain.
 type GetAnswer struct {
@@ -3329,12 +3329,8 @@ type Settled struct {
 	Lineage uint64 `protobuf:"varint,5,opt,name=lineage,proto3" json:"lineage,omitempty"`
 	// result of the run.
 	Result *Result `protobuf:"bytes,6,opt,name=result,proto3" json:"result,omitempty"`
-	// base is the seq of the saved state that a repair started from.
-	Base uint64 `protobuf:"varint,7,opt,name=base,proto3" json:"base,omitempty"`
-	// replayed is the number of events that a repair applied.
-	Replayed uint64 `protobuf:"varint,8,opt,name=replayed,proto3" json:"replayed,omitempty"`
-	// skipped is the number of events that a repair left out.
-	Skipped       uint64 `protobuf:"varint,9,opt,name=skipped,proto3" json:"skipped,omitempty"`
+	// response to a Call.
+	Response      []byte `protobuf:"bytes,10,opt,name=response,proto3" json:"response,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3411,25 +3407,11 @@ func (x *Settled) GetResult() *Result {
 	return nil
 }
 
-func (x *Settled) GetBase() uint64 {
+func (x *Settled) GetResponse() []byte {
 	if x != nil {
-		return x.Base
+		return x.Response
 	}
-	return 0
-}
-
-func (x *Settled) GetReplayed() uint64 {
-	if x != nil {
-		return x.Replayed
-	}
-	return 0
-}
-
-func (x *Settled) GetSkipped() uint64 {
-	if x != nil {
-		return x.Skipped
-	}
-	return 0
+	return nil
 }
 
 // SettledLetter is a dead letter that is not open.
@@ -4042,35 +4024,36 @@ func (x *Ack) GetGave() uint64 {
 	return 0
 }
 
-// Repair replaces the state of a suspended grain.
-type Repair struct {
+// Call runs a method of the public API on a shard leader. Its response is an encoded google.rpc.Status; if that is OK,
+// its only detail is the method's response message.
+type Call struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// kind by name.
-	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
-	// key of the grain.
-	Key string `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
-	// to_snapshot resets the grain instead of replaying its journal.
-	ToSnapshot bool `protobuf:"varint,3,opt,name=to_snapshot,json=toSnapshot,proto3" json:"to_snapshot,omitempty"`
-	// dry_run journals nothing.
-	DryRun        bool `protobuf:"varint,4,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// method is the gRPC path.
+	Method string `protobuf:"bytes,1,opt,name=method,proto3" json:"method,omitempty"`
+	// kind of the grain that the shard must own; empty for a call to the shard as a whole.
+	Kind string `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
+	// key of that grain.
+	Key string `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
+	// request is the method's encoded request message.
+	Request       []byte `protobuf:"bytes,4,opt,name=request,proto3" json:"request,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *Repair) Reset() {
-	*x = Repair{}
+func (x *Call) Reset() {
+	*x = Call{}
 	mi := &file_granary_remote_v1_request_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *Repair) String() string {
+func (x *Call) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*Repair) ProtoMessage() {}
+func (*Call) ProtoMessage() {}
 
-func (x *Repair) ProtoReflect() protoreflect.Message {
+func (x *Call) ProtoReflect() protoreflect.Message {
 	mi := &file_granary_remote_v1_request_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -4082,209 +4065,44 @@ func (x *Repair) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use Repair.ProtoReflect.Descriptor instead.
-func (*Repair) Descriptor() ([]byte, []int) {
+// Deprecated: Use Call.ProtoReflect.Descriptor instead.
+func (*Call) Descriptor() ([]byte, []int) {
 	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{46}
 }
 
-func (x *Repair) GetKind() string {
+func (x *Call) GetMethod() string {
+	if x != nil {
+		return x.Method
+	}
+	return ""
+}
+
+func (x *Call) GetKind() string {
 	if x != nil {
 		return x.Kind
 	}
 	return ""
 }
 
-func (x *Repair) GetKey() string {
+func (x *Call) GetKey() string {
 	if x != nil {
 		return x.Key
 	}
 	return ""
 }
 
-func (x *Repair) GetToSnapshot() bool {
+func (x *Call) GetRequest() []byte {
 	if x != nil {
-		return x.ToSnapshot
-	}
-	return false
-}
-
-func (x *Repair) GetDryRun() bool {
-	if x != nil {
-		return x.DryRun
-	}
-	return false
-}
-
-// Suspensions asks for suspended grains.
-type Suspensions struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// kind by name; empty for all.
-	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
-	// after is the last grain of the previous page.
-	After string `protobuf:"bytes,2,opt,name=after,proto3" json:"after,omitempty"`
-	// limit of their number.
-	Limit         uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Suspensions) Reset() {
-	*x = Suspensions{}
-	mi := &file_granary_remote_v1_request_proto_msgTypes[47]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Suspensions) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Suspensions) ProtoMessage() {}
-
-func (x *Suspensions) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_remote_v1_request_proto_msgTypes[47]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Suspensions.ProtoReflect.Descriptor instead.
-func (*Suspensions) Descriptor() ([]byte, []int) {
-	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{47}
-}
-
-func (x *Suspensions) GetKind() string {
-	if x != nil {
-		return x.Kind
-	}
-	return ""
-}
-
-func (x *Suspensions) GetAfter() string {
-	if x != nil {
-		return x.After
-	}
-	return ""
-}
-
-func (x *Suspensions) GetLimit() uint32 {
-	if x != nil {
-		return x.Limit
-	}
-	return 0
-}
-
-// SuspensionsAnswer is a page of suspended grains.
-type SuspensionsAnswer struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// found grains, ordered by name.
-	Found         []*Suspension `protobuf:"bytes,1,rep,name=found,proto3" json:"found,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *SuspensionsAnswer) Reset() {
-	*x = SuspensionsAnswer{}
-	mi := &file_granary_remote_v1_request_proto_msgTypes[48]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *SuspensionsAnswer) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*SuspensionsAnswer) ProtoMessage() {}
-
-func (x *SuspensionsAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_remote_v1_request_proto_msgTypes[48]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use SuspensionsAnswer.ProtoReflect.Descriptor instead.
-func (*SuspensionsAnswer) Descriptor() ([]byte, []int) {
-	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{48}
-}
-
-func (x *SuspensionsAnswer) GetFound() []*Suspension {
-	if x != nil {
-		return x.Found
+		return x.Request
 	}
 	return nil
-}
-
-// Suspension is a suspended grain.
-type Suspension struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// grain as "kind/key".
-	Grain string `protobuf:"bytes,1,opt,name=grain,proto3" json:"grain,omitempty"`
-	// reason of the suspension.
-	Reason        string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Suspension) Reset() {
-	*x = Suspension{}
-	mi := &file_granary_remote_v1_request_proto_msgTypes[49]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Suspension) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Suspension) ProtoMessage() {}
-
-func (x *Suspension) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_remote_v1_request_proto_msgTypes[49]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Suspension.ProtoReflect.Descriptor instead.
-func (*Suspension) Descriptor() ([]byte, []int) {
-	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{49}
-}
-
-func (x *Suspension) GetGrain() string {
-	if x != nil {
-		return x.Grain
-	}
-	return ""
-}
-
-func (x *Suspension) GetReason() string {
-	if x != nil {
-		return x.Reason
-	}
-	return ""
 }
 
 var File_granary_remote_v1_request_proto protoreflect.FileDescriptor
 
 const file_granary_remote_v1_request_proto_rawDesc = "" +
 	"\n" +
-	"\x1fgranary/remote/v1/request.proto\x12\x11granary.remote.v1\"\xfc\x02\n" +
+	"\x1fgranary/remote/v1/request.proto\x12\x11granary.remote.v1\"\xfe\x02\n" +
 	"\aRequest\x12\x14\n" +
 	"\x05order\x18\x01 \x01(\x06R\x05order\x12\x14\n" +
 	"\x05shard\x18\x02 \x01(\x04R\x05shard\x126\n" +
@@ -4292,9 +4110,9 @@ const file_granary_remote_v1_request_proto_rawDesc = "" +
 	"\x04read\x18\x04 \x01(\v2\x17.granary.remote.v1.ReadH\x00R\x04read\x123\n" +
 	"\x06settle\x18\x05 \x01(\v2\x19.granary.remote.v1.SettleH\x00R\x06settle\x126\n" +
 	"\aentries\x18\x06 \x01(\v2\x1a.granary.remote.v1.EntriesH\x00R\aentries\x124\n" +
-	"\agive_up\x18\a \x01(\v2\x19.granary.remote.v1.GiveUpH\x00R\x06giveUp\x123\n" +
-	"\x06repair\x18\b \x01(\v2\x19.granary.remote.v1.RepairH\x00R\x06repairB\x06\n" +
-	"\x04body\"\x18\n" +
+	"\agive_up\x18\a \x01(\v2\x19.granary.remote.v1.GiveUpH\x00R\x06giveUp\x12/\n" +
+	"\x05write\x18\t \x01(\v2\x17.granary.remote.v1.CallH\x00R\x05writeB\x06\n" +
+	"\x04bodyJ\x04\b\b\x10\t\"\x18\n" +
 	"\x06GiveUp\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\"\xae\x01\n" +
 	"\aPublish\x12+\n" +
@@ -4321,7 +4139,7 @@ const file_granary_remote_v1_request_proto_rawDesc = "" +
 	"\bsequence\x18\t \x01(\x04R\bsequence\"5\n" +
 	"\tAttribute\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\fR\x04name\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value\"\xef\x03\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value\"\xe0\x03\n" +
 	"\x04Read\x12\x14\n" +
 	"\x05stale\x18\x01 \x01(\bR\x05stale\x12*\n" +
 	"\x03get\x18\x02 \x01(\v2\x16.granary.remote.v1.GetH\x00R\x03get\x126\n" +
@@ -4331,9 +4149,11 @@ const file_granary_remote_v1_request_proto_rawDesc = "" +
 	"\vdead_letter\x18\x06 \x01(\v2\x1d.granary.remote.v1.DeadLetterH\x00R\n" +
 	"deadLetter\x12C\n" +
 	"\fdead_letters\x18\a \x01(\v2\x1e.granary.remote.v1.DeadLettersH\x00R\vdeadLetters\x12<\n" +
-	"\treminders\x18\b \x01(\v2\x1c.granary.remote.v1.RemindersH\x00R\treminders\x12B\n" +
-	"\vsuspensions\x18\t \x01(\v2\x1e.granary.remote.v1.SuspensionsH\x00R\vsuspensionsB\x06\n" +
-	"\x04body\"[\n" +
+	"\treminders\x18\b \x01(\v2\x1c.granary.remote.v1.RemindersH\x00R\treminders\x12-\n" +
+	"\x04call\x18\n" +
+	" \x01(\v2\x17.granary.remote.v1.CallH\x00R\x04callB\x06\n" +
+	"\x04bodyJ\x04\b\t\x10\n" +
+	"\"[\n" +
 	"\x03Get\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x15\n" +
@@ -4443,7 +4263,7 @@ const file_granary_remote_v1_request_proto_rawDesc = "" +
 	" \x01(\bR\bdeferredB\n" +
 	"\n" +
 	"\b_lineageB\b\n" +
-	"\x06_reply\"\xe1\x04\n" +
+	"\x06_reply\"\xbb\x04\n" +
 	"\n" +
 	"ReadAnswer\x12\x16\n" +
 	"\x06failed\x18\x01 \x01(\rR\x06failed\x12\x10\n" +
@@ -4457,9 +4277,9 @@ const file_granary_remote_v1_request_proto_rawDesc = "" +
 	"deadLetter\x12I\n" +
 	"\fdead_letters\x18\t \x01(\v2$.granary.remote.v1.DeadLettersAnswerH\x00R\vdeadLetters\x12B\n" +
 	"\treminders\x18\n" +
-	" \x01(\v2\".granary.remote.v1.RemindersAnswerH\x00R\treminders\x12H\n" +
-	"\vsuspensions\x18\v \x01(\v2$.granary.remote.v1.SuspensionsAnswerH\x00R\vsuspensionsB\x06\n" +
-	"\x04body\"\x91\x01\n" +
+	" \x01(\v2\".granary.remote.v1.RemindersAnswerH\x00R\treminders\x12\x1c\n" +
+	"\bresponse\x18\f \x01(\fH\x00R\bresponseB\x06\n" +
+	"\x04bodyJ\x04\b\v\x10\f\"\x91\x01\n" +
 	"\tGetAnswer\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\fR\x05state\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x18\n" +
@@ -4507,17 +4327,17 @@ const file_granary_remote_v1_request_proto_rawDesc = "" +
 	"\x03due\x18\x03 \x01(\x03R\x03due\x12\x14\n" +
 	"\x05every\x18\x04 \x01(\x03R\x05every\x12\x14\n" +
 	"\x05event\x18\x05 \x01(\tR\x05event\x12\x18\n" +
-	"\apayload\x18\x06 \x01(\fR\apayload\"\xb1\x02\n" +
+	"\apayload\x18\x06 \x01(\fR\apayload\"\x89\x02\n" +
 	"\aSettled\x12\x16\n" +
 	"\x06failed\x18\x01 \x01(\rR\x06failed\x12\x10\n" +
 	"\x03why\x18\x02 \x01(\tR\x03why\x12+\n" +
 	"\x04lack\x18\x03 \x01(\v2\x17.granary.remote.v1.LackR\x04lack\x128\n" +
 	"\x06letter\x18\x04 \x01(\v2 .granary.remote.v1.SettledLetterR\x06letter\x12\x18\n" +
 	"\alineage\x18\x05 \x01(\x04R\alineage\x121\n" +
-	"\x06result\x18\x06 \x01(\v2\x19.granary.remote.v1.ResultR\x06result\x12\x12\n" +
-	"\x04base\x18\a \x01(\x04R\x04base\x12\x1a\n" +
-	"\breplayed\x18\b \x01(\x04R\breplayed\x12\x18\n" +
-	"\askipped\x18\t \x01(\x04R\askipped\"\x84\x01\n" +
+	"\x06result\x18\x06 \x01(\v2\x19.granary.remote.v1.ResultR\x06result\x12\x1a\n" +
+	"\bresponse\x18\n" +
+	" \x01(\fR\bresponseJ\x04\b\a\x10\n" +
+	"\"\x84\x01\n" +
 	"\rSettledLetter\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x10\n" +
@@ -4567,23 +4387,12 @@ const file_granary_remote_v1_request_proto_rawDesc = "" +
 	"\alineage\x18\x03 \x01(\x04R\alineage\x12+\n" +
 	"\x04mark\x18\x04 \x01(\v2\x17.granary.remote.v1.MarkR\x04mark\x12\x18\n" +
 	"\arefused\x18\x05 \x01(\bR\arefused\x12\x12\n" +
-	"\x04gave\x18\x06 \x01(\x04R\x04gave\"h\n" +
-	"\x06Repair\x12\x12\n" +
-	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x10\n" +
-	"\x03key\x18\x02 \x01(\tR\x03key\x12\x1f\n" +
-	"\vto_snapshot\x18\x03 \x01(\bR\n" +
-	"toSnapshot\x12\x17\n" +
-	"\adry_run\x18\x04 \x01(\bR\x06dryRun\"M\n" +
-	"\vSuspensions\x12\x12\n" +
-	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x14\n" +
-	"\x05after\x18\x02 \x01(\tR\x05after\x12\x14\n" +
-	"\x05limit\x18\x03 \x01(\rR\x05limit\"H\n" +
-	"\x11SuspensionsAnswer\x123\n" +
-	"\x05found\x18\x01 \x03(\v2\x1d.granary.remote.v1.SuspensionR\x05found\":\n" +
-	"\n" +
-	"Suspension\x12\x14\n" +
-	"\x05grain\x18\x01 \x01(\tR\x05grain\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reason*\x9f\x01\n" +
+	"\x04gave\x18\x06 \x01(\x04R\x04gave\"^\n" +
+	"\x04Call\x12\x16\n" +
+	"\x06method\x18\x01 \x01(\tR\x06method\x12\x12\n" +
+	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x10\n" +
+	"\x03key\x18\x03 \x01(\tR\x03key\x12\x18\n" +
+	"\arequest\x18\x04 \x01(\fR\arequest*\x9f\x01\n" +
 	"\fRefusedCause\x12\x1d\n" +
 	"\x19REFUSED_CAUSE_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18REFUSED_CAUSE_OVERLOADED\x10\x01\x12\x1a\n" +
@@ -4604,7 +4413,7 @@ func file_granary_remote_v1_request_proto_rawDescGZIP() []byte {
 }
 
 var file_granary_remote_v1_request_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_granary_remote_v1_request_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
+var file_granary_remote_v1_request_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
 var file_granary_remote_v1_request_proto_goTypes = []any{
 	(RefusedCause)(0),         // 0: granary.remote.v1.RefusedCause
 	(*Request)(nil),           // 1: granary.remote.v1.Request
@@ -4653,10 +4462,7 @@ var file_granary_remote_v1_request_proto_goTypes = []any{
 	(*Mark)(nil),              // 44: granary.remote.v1.Mark
 	(*Sent)(nil),              // 45: granary.remote.v1.Sent
 	(*Ack)(nil),               // 46: granary.remote.v1.Ack
-	(*Repair)(nil),            // 47: granary.remote.v1.Repair
-	(*Suspensions)(nil),       // 48: granary.remote.v1.Suspensions
-	(*SuspensionsAnswer)(nil), // 49: granary.remote.v1.SuspensionsAnswer
-	(*Suspension)(nil),        // 50: granary.remote.v1.Suspension
+	(*Call)(nil),              // 47: granary.remote.v1.Call
 }
 var file_granary_remote_v1_request_proto_depIdxs = []int32{
 	3,  // 0: granary.remote.v1.Request.publish:type_name -> granary.remote.v1.Publish
@@ -4664,7 +4470,7 @@ var file_granary_remote_v1_request_proto_depIdxs = []int32{
 	17, // 2: granary.remote.v1.Request.settle:type_name -> granary.remote.v1.Settle
 	18, // 3: granary.remote.v1.Request.entries:type_name -> granary.remote.v1.Entries
 	2,  // 4: granary.remote.v1.Request.give_up:type_name -> granary.remote.v1.GiveUp
-	47, // 5: granary.remote.v1.Request.repair:type_name -> granary.remote.v1.Repair
+	47, // 5: granary.remote.v1.Request.write:type_name -> granary.remote.v1.Call
 	4,  // 6: granary.remote.v1.Publish.link:type_name -> granary.remote.v1.Link
 	5,  // 7: granary.remote.v1.Publish.types:type_name -> granary.remote.v1.EventType
 	6,  // 8: granary.remote.v1.Publish.events:type_name -> granary.remote.v1.Event
@@ -4676,7 +4482,7 @@ var file_granary_remote_v1_request_proto_depIdxs = []int32{
 	13, // 14: granary.remote.v1.Read.dead_letter:type_name -> granary.remote.v1.DeadLetter
 	14, // 15: granary.remote.v1.Read.dead_letters:type_name -> granary.remote.v1.DeadLetters
 	16, // 16: granary.remote.v1.Read.reminders:type_name -> granary.remote.v1.Reminders
-	48, // 17: granary.remote.v1.Read.suspensions:type_name -> granary.remote.v1.Suspensions
+	47, // 17: granary.remote.v1.Read.call:type_name -> granary.remote.v1.Call
 	15, // 18: granary.remote.v1.DeadLetters.after:type_name -> granary.remote.v1.DeadLetterAt
 	15, // 19: granary.remote.v1.DeadLetters.read:type_name -> granary.remote.v1.DeadLetterAt
 	19, // 20: granary.remote.v1.Entries.after:type_name -> granary.remote.v1.Place
@@ -4699,28 +4505,26 @@ var file_granary_remote_v1_request_proto_depIdxs = []int32{
 	34, // 37: granary.remote.v1.ReadAnswer.dead_letter:type_name -> granary.remote.v1.DeadLetterAnswer
 	35, // 38: granary.remote.v1.ReadAnswer.dead_letters:type_name -> granary.remote.v1.DeadLettersAnswer
 	37, // 39: granary.remote.v1.ReadAnswer.reminders:type_name -> granary.remote.v1.RemindersAnswer
-	49, // 40: granary.remote.v1.ReadAnswer.suspensions:type_name -> granary.remote.v1.SuspensionsAnswer
-	31, // 41: granary.remote.v1.HistoryAnswer.records:type_name -> granary.remote.v1.Records
-	33, // 42: granary.remote.v1.ListAnswer.grains:type_name -> granary.remote.v1.ListedGrain
-	31, // 43: granary.remote.v1.DeadLetterAnswer.record:type_name -> granary.remote.v1.Records
-	15, // 44: granary.remote.v1.DeadLettersAnswer.found:type_name -> granary.remote.v1.DeadLetterAt
-	36, // 45: granary.remote.v1.DeadLettersAnswer.summaries:type_name -> granary.remote.v1.DeadLetterSummary
-	38, // 46: granary.remote.v1.RemindersAnswer.pending:type_name -> granary.remote.v1.PendingReminder
-	25, // 47: granary.remote.v1.Settled.lack:type_name -> granary.remote.v1.Lack
-	40, // 48: granary.remote.v1.Settled.letter:type_name -> granary.remote.v1.SettledLetter
-	27, // 49: granary.remote.v1.Settled.result:type_name -> granary.remote.v1.Result
-	34, // 50: granary.remote.v1.SettledLetter.letter:type_name -> granary.remote.v1.DeadLetterAnswer
-	19, // 51: granary.remote.v1.EntriesAnswer.behind:type_name -> granary.remote.v1.Place
-	42, // 52: granary.remote.v1.EntriesAnswer.failed:type_name -> granary.remote.v1.EntryFailure
-	44, // 53: granary.remote.v1.Inbound.previous:type_name -> granary.remote.v1.Mark
-	45, // 54: granary.remote.v1.Inbound.sends:type_name -> granary.remote.v1.Sent
-	44, // 55: granary.remote.v1.Ack.mark:type_name -> granary.remote.v1.Mark
-	50, // 56: granary.remote.v1.SuspensionsAnswer.found:type_name -> granary.remote.v1.Suspension
-	57, // [57:57] is the sub-list for method output_type
-	57, // [57:57] is the sub-list for method input_type
-	57, // [57:57] is the sub-list for extension type_name
-	57, // [57:57] is the sub-list for extension extendee
-	0,  // [0:57] is the sub-list for field type_name
+	31, // 40: granary.remote.v1.HistoryAnswer.records:type_name -> granary.remote.v1.Records
+	33, // 41: granary.remote.v1.ListAnswer.grains:type_name -> granary.remote.v1.ListedGrain
+	31, // 42: granary.remote.v1.DeadLetterAnswer.record:type_name -> granary.remote.v1.Records
+	15, // 43: granary.remote.v1.DeadLettersAnswer.found:type_name -> granary.remote.v1.DeadLetterAt
+	36, // 44: granary.remote.v1.DeadLettersAnswer.summaries:type_name -> granary.remote.v1.DeadLetterSummary
+	38, // 45: granary.remote.v1.RemindersAnswer.pending:type_name -> granary.remote.v1.PendingReminder
+	25, // 46: granary.remote.v1.Settled.lack:type_name -> granary.remote.v1.Lack
+	40, // 47: granary.remote.v1.Settled.letter:type_name -> granary.remote.v1.SettledLetter
+	27, // 48: granary.remote.v1.Settled.result:type_name -> granary.remote.v1.Result
+	34, // 49: granary.remote.v1.SettledLetter.letter:type_name -> granary.remote.v1.DeadLetterAnswer
+	19, // 50: granary.remote.v1.EntriesAnswer.behind:type_name -> granary.remote.v1.Place
+	42, // 51: granary.remote.v1.EntriesAnswer.failed:type_name -> granary.remote.v1.EntryFailure
+	44, // 52: granary.remote.v1.Inbound.previous:type_name -> granary.remote.v1.Mark
+	45, // 53: granary.remote.v1.Inbound.sends:type_name -> granary.remote.v1.Sent
+	44, // 54: granary.remote.v1.Ack.mark:type_name -> granary.remote.v1.Mark
+	55, // [55:55] is the sub-list for method output_type
+	55, // [55:55] is the sub-list for method input_type
+	55, // [55:55] is the sub-list for extension type_name
+	55, // [55:55] is the sub-list for extension extendee
+	0,  // [0:55] is the sub-list for field type_name
 }
 
 func init() { file_granary_remote_v1_request_proto_init() }
@@ -4734,7 +4538,7 @@ func file_granary_remote_v1_request_proto_init() {
 		(*Request_Settle)(nil),
 		(*Request_Entries)(nil),
 		(*Request_GiveUp)(nil),
-		(*Request_Repair)(nil),
+		(*Request_Write)(nil),
 	}
 	file_granary_remote_v1_request_proto_msgTypes[7].OneofWrappers = []any{
 		(*Read_Get)(nil),
@@ -4744,7 +4548,7 @@ func file_granary_remote_v1_request_proto_init() {
 		(*Read_DeadLetter)(nil),
 		(*Read_DeadLetters)(nil),
 		(*Read_Reminders)(nil),
-		(*Read_Suspensions)(nil),
+		(*Read_Call)(nil),
 	}
 	file_granary_remote_v1_request_proto_msgTypes[19].OneofWrappers = []any{
 		(*Answer_Published)(nil),
@@ -4765,7 +4569,7 @@ func file_granary_remote_v1_request_proto_init() {
 		(*ReadAnswer_DeadLetter)(nil),
 		(*ReadAnswer_DeadLetters)(nil),
 		(*ReadAnswer_Reminders)(nil),
-		(*ReadAnswer_Suspensions)(nil),
+		(*ReadAnswer_Response)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -4773,7 +4577,7 @@ func file_granary_remote_v1_request_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_remote_v1_request_proto_rawDesc), len(file_granary_remote_v1_request_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   50,
+			NumMessages:   47,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

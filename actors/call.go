@@ -1,0 +1,52 @@
+package actors
+
+// Call runs a registered method on the leader of a shard, as part of a [Read] or a [Settle]. Request and Response are
+// opaque, so a new method needs no change to forwarding. A leader without the method answers LogicMissing.
+type Call struct {
+	Method string
+	// Kind and Key name the grain that the shard must still own. They are empty for a call to the shard as a whole.
+	Kind, Key         string
+	Request, Response []byte
+}
+
+// Writer gives a method the operations that append to the journal. It is valid until the method returns.
+type Writer struct {
+	shard *Shard
+	now   int64
+	fx    *Effects
+}
+
+var (
+	readMethods  = map[string]func(*Shard, []byte) []byte{}
+	writeMethods = map[string]func(Writer, []byte) []byte{}
+)
+
+// RegisterRead declares a method that changes nothing and may be repeated. It runs once all earlier writes are
+// committed and leadership is confirmed. Register methods only during package initialization.
+func RegisterRead(name string, method func(*Shard, []byte) []byte) { readMethods[name] = method }
+
+// RegisterWrite declares a method that is never resent once a shard may have run it. Its response is held until all
+// that it saw and wrote is committed.
+func RegisterWrite(name string, method func(Writer, []byte) []byte) { writeMethods[name] = method }
+
+func runCall[On any](s *Shard, c *Call, methods map[string]func(On, []byte) []byte, on On) error {
+	switch {
+	case methods[c.Method] == nil:
+		return failf(LogicMissing, "the shard leader has no method %q: upgrade every node first", excerpt(c.Method))
+	case c.Kind != "" && s.gave(c.Kind, []byte(c.Key)):
+		return failf(Moved, errGave)
+	}
+	c.Response = methods[c.Method](on, c.Request)
+	return nil
+}
+
+func (s *Shard) write(now int64, in *Settle, fx *Effects) {
+	switch err := runCall(s, in.Call, writeMethods, Writer{s, now, fx}); {
+	case err != nil:
+		s.failSettle(in, err, fx)
+	case s.builder.Len() > 0:
+		s.open.settles = append(s.open.settles, in)
+	default: // answered like a read, because earlier writes may still be lost
+		s.reads = append(s.reads, &Read{settle: in, wait: s.last(), token: s.token + 1})
+	}
+}
