@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/cespare/xxhash/v2"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/granary-dev/granary/gateway/answer"
@@ -111,27 +110,21 @@ func (g *Gateway) listNodes(context.Context, *granaryv1.ListNodesRequest) (*gran
 
 // listShards is ClusterService.ListShards.
 func (g *Gateway) listShards(_ context.Context, req *granaryv1.ListShardsRequest) (*granaryv1.ListShardsResponse, error) {
-	limit, err := pageSize(req.GetPageSize())
+	var after uint64
+	page, err := openPage(req, shardToken, numberScope(req.GetNode(), req.GetUnderReplicated()), numberCursor(&after, 1))
 	if err != nil {
 		return nil, err
-	}
-	page := shardPage{req.GetNode(), req.GetUnderReplicated()}
-	after := uint64(0)
-	if req.GetPageToken() != "" {
-		if after, err = page.parse(req.GetPageToken()); err != nil {
-			return nil, err
-		}
 	}
 	v := g.opts.Cluster.View()
 	out := &granaryv1.ListShardsResponse{}
 	for i := range v.Shards {
 		s := &v.Shards[i]
 		under := v.UnderReplicated(s)
-		if s.ID <= after || page.under && !under || page.node != 0 && !heldBy(s, page.node) {
+		if s.ID <= after || req.GetUnderReplicated() && !under || req.GetNode() != 0 && !heldBy(s, req.GetNode()) {
 			continue
 		}
-		if len(out.Shards) == limit {
-			out.NextPageToken = page.token(out.Shards[limit-1].GetId())
+		if len(out.Shards) == page.limit {
+			out.NextPageToken = page.token(binary.AppendUvarint(nil, out.Shards[page.limit-1].GetId()))
 			break
 		}
 		out.Shards = append(out.Shards, describeShard(s, under))
@@ -208,34 +201,4 @@ func timeOf(t time.Time) *timestamppb.Timestamp {
 		return nil
 	}
 	return timestamppb.New(t)
-}
-
-// shardPage is what the pages of one list of shards have in common.
-type shardPage struct {
-	node  uint64
-	under bool
-}
-
-const shardToken = 's'
-
-func (p shardPage) check() uint64 {
-	b := binary.AppendUvarint(nil, p.node)
-	if p.under {
-		b = append(b, 1)
-	}
-	return xxhash.Sum64(b)
-}
-
-// token of the page behind a shard.
-func (p shardPage) token(last uint64) string {
-	return seal(shardToken, p.check(), binary.AppendUvarint(nil, last))
-}
-
-func (p shardPage) parse(token string) (after uint64, err error) {
-	place, ok := unseal(token, shardToken, p.check())
-	after, n := binary.Uvarint(place)
-	if !ok || n != len(place) || n <= 0 || after == 0 {
-		return 0, badToken()
-	}
-	return after, nil
 }

@@ -118,17 +118,12 @@ func (g *Gateway) listDeadLetters(ctx context.Context, req *granaryv1.DeadLetter
 	} else if p != "" && req.GetKind() == "" {
 		return nil, answer.Invalid(answer.InvalidPrefix, "prefix", "requires a kind")
 	}
-	limit, err := pageSize(req.GetPageSize())
+	want := actors.DeadLetters{Kind: req.GetKind(), Prefix: req.GetPrefix()}
+	page, err := openPage(req, deadLetterToken, want.Kind+"\x00"+want.Prefix, letterCursor(&want))
 	if err != nil {
 		return nil, err
 	}
-	page := deadLetterPage{req.GetKind(), req.GetPrefix()}
-	want := actors.DeadLetters{Kind: req.GetKind(), Prefix: req.GetPrefix(), Limit: limit + 1}
-	if req.GetPageToken() != "" {
-		if want.After, err = page.parse(req.GetPageToken()); err != nil {
-			return nil, err
-		}
-	}
+	want.Limit = page.limit + 1
 	found, err := g.findDeadLetters(ctx, want)
 	if err != nil {
 		return nil, err
@@ -139,9 +134,10 @@ func (g *Gateway) listDeadLetters(ctx context.Context, req *granaryv1.DeadLetter
 		}
 	}
 	out := &granaryv1.DeadLetterServiceListResponse{}
-	if len(found) > limit {
-		found = found[:limit]
-		out.NextPageToken = page.token(found[limit-1])
+	if len(found) > page.limit {
+		found = found[:page.limit]
+		last := found[page.limit-1]
+		out.NextPageToken = page.token(binary.AppendUvarint([]byte(last.Kind+"/"+last.Key+"\x00"), last.Seq))
 	}
 	out.DeadLetters, err = g.readDeadLetters(ctx, found)
 	return out, err
@@ -192,25 +188,12 @@ func (g *Gateway) readDeadLetters(ctx context.Context, found []actors.DeadLetter
 	return out, nil
 }
 
-// deadLetterPage is what the pages of one list of dead letters have in common.
-type deadLetterPage struct{ kind, prefix string }
-
-const deadLetterToken = 'd'
-
-func (p deadLetterPage) check() uint64 { return listPage(p).check() }
-
-// token of the page behind a dead letter.
-func (p deadLetterPage) token(last actors.DeadLetterAt) string {
-	return seal(deadLetterToken, p.check(), binary.AppendUvarint([]byte(last.Kind+"/"+last.Key+"\x00"), last.Seq))
-}
-
-func (p deadLetterPage) parse(token string) (at actors.DeadLetterAt, err error) {
-	place, ok := unseal(token, deadLetterToken, p.check())
-	name, rest, cut := strings.Cut(string(place), "\x00")
-	ref, err := grains.ParseRef(name)
-	seq, n := binary.Uvarint([]byte(rest))
-	if !ok || !cut || err != nil || n != len(rest) || !utf8.ValidString(name) || p.kind != "" && ref.Kind != p.kind {
-		return at, badToken()
+func letterCursor(want *actors.DeadLetters) func([]byte) bool {
+	return func(cursor []byte) bool {
+		name, rest, cut := strings.Cut(string(cursor), "\x00")
+		ref, err := grains.ParseRef(name)
+		seq, n := binary.Uvarint([]byte(rest))
+		want.After = actors.DeadLetterAt{Kind: ref.Kind, Key: ref.Key, Seq: seq}
+		return cut && err == nil && n == len(rest) && utf8.ValidString(name) && (want.Kind == "" || ref.Kind == want.Kind)
 	}
-	return actors.DeadLetterAt{Kind: ref.Kind, Key: ref.Key, Seq: seq}, nil
 }

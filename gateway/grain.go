@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"context"
+	"encoding/binary"
 	"iter"
 	"strings"
 	"time"
@@ -174,39 +175,23 @@ const (
 	maxPageBytes = 3 << 20
 )
 
-func pageSize(n uint32) (int, error) {
-	switch {
-	case n == 0:
-		return defaultPage, nil
-	case n > maxPage:
-		return 0, answer.Invalid(answer.InvalidPage, "page_size", "%d is too large; at most %d are allowed", n, maxPage)
-	}
-	return int(n), nil
-}
-
 // history is GrainService.History.
 func (g *Gateway) history(ctx context.Context, req *granaryv1.HistoryRequest) (*granaryv1.HistoryResponse, error) {
 	kind, key, shard, err := g.named(req.GetGrain())
 	if err != nil {
 		return nil, err
 	}
-	limit, err := pageSize(req.GetPageSize())
+	h := &actors.History{Kind: kind, Key: key, From: max(req.GetFromSeq(), 1), NewestFirst: req.GetNewestFirst()}
+	next := &h.From
+	if h.NewestFirst {
+		next = &h.To
+	}
+	scope := req.GetGrain() + "\x00" + numberScope(req.GetFromSeq(), h.NewestFirst)
+	page, err := openPage(req, historyToken, scope, numberCursor(next, h.From))
 	if err != nil {
 		return nil, err
 	}
-	page := historyPage{grain: req.GetGrain(), from: req.GetFromSeq(), newestFirst: req.GetNewestFirst()}
-	h := &actors.History{Kind: kind, Key: key, From: max(req.GetFromSeq(), 1), Limit: limit, NewestFirst: page.newestFirst}
-	if req.GetPageToken() != "" {
-		next, err := page.parse(req.GetPageToken())
-		if err != nil {
-			return nil, err
-		}
-		if page.newestFirst {
-			h.To = next
-		} else {
-			h.From = next
-		}
-	}
+	h.Limit = page.limit
 	if err := g.read(ctx, shard, &actors.Read{History: h}); err != nil {
 		return nil, err
 	}
@@ -214,7 +199,7 @@ func (g *Gateway) history(ctx context.Context, req *granaryv1.HistoryRequest) (*
 }
 
 // historyResponse shows as many records as fit into a page.
-func (g *Gateway) historyResponse(h *actors.History, page historyPage, format granaryv1.StateFormat) *granaryv1.HistoryResponse {
+func (g *Gateway) historyResponse(h *actors.History, page page, format granaryv1.StateFormat) *granaryv1.HistoryResponse {
 	out := &granaryv1.HistoryResponse{}
 	size, more := 0, h.More
 	for i := range h.Records {
@@ -232,10 +217,10 @@ func (g *Gateway) historyResponse(h *actors.History, page historyPage, format gr
 	}
 	if n := len(out.Records); more && n > 0 {
 		last := out.Records[n-1].Seq
-		if !page.newestFirst {
-			out.NextPageToken = page.token(last + 1)
+		if !h.NewestFirst {
+			out.NextPageToken = page.token(binary.AppendUvarint(nil, last+1))
 		} else if last > h.From {
-			out.NextPageToken = page.token(last - 1)
+			out.NextPageToken = page.token(binary.AppendUvarint(nil, last-1))
 		}
 	}
 	return out
@@ -313,17 +298,12 @@ func (g *Gateway) list(ctx context.Context, req *granaryv1.ListRequest) (*granar
 	if refusal := validPrefix("prefix", req.GetPrefix()); refusal != nil {
 		return nil, refusal
 	}
-	limit, err := pageSize(req.GetPageSize())
+	var after string
+	page, err := openPage(req, listToken, kind.Name+"\x00"+req.GetPrefix(), keyCursor(&after))
 	if err != nil {
 		return nil, err
 	}
-	page := listPage{kind: kind.Name, prefix: req.GetPrefix()}
-	after := ""
-	if req.GetPageToken() != "" {
-		if after, err = page.parse(req.GetPageToken()); err != nil {
-			return nil, err
-		}
-	}
+	limit := page.limit
 	// One more than wanted, from each: then what is left over tells whether there is another page.
 	want := actors.List{Kind: kind.Name, Prefix: req.GetPrefix(), After: after, Limit: limit + 1}
 	shards := g.router.Table().Len()
@@ -340,7 +320,7 @@ func (g *Gateway) list(ctx context.Context, req *granaryv1.ListRequest) (*granar
 		out.Grains = append(out.Grains, &granaryv1.GrainSummary{Grain: kind.Name + "/" + found.Key, Seq: found.Seq, Time: moment(found.Time)})
 	}
 	if len(merged) > limit {
-		out.NextPageToken = page.token(merged[limit-1].Key)
+		out.NextPageToken = page.token([]byte(merged[limit-1].Key))
 	}
 	return out, g.undivided(shards)
 }

@@ -1,8 +1,10 @@
 package gateway
 
 import (
+	"bytes"
 	"encoding/base64"
 	"encoding/binary"
+	"slices"
 	"unicode/utf8"
 
 	"github.com/cespare/xxhash/v2"
@@ -14,79 +16,73 @@ import (
 // Tokens of pages are base64url over a format byte, a check that ties them to the request they belong to, and where the
 // next page begins. They are not secret: a client that forges one only turns to another page.
 const (
-	historyToken = 'h'
-	listToken    = 'l'
-	// of a list of reminders
-	reminderToken = 'r'
+	historyToken    = 'h'
+	listToken       = 'l'
+	reminderToken   = 'r'
+	deadLetterToken = 'd'
+	shardToken      = 's'
 )
 
 var tokenText = base64.RawURLEncoding.Strict()
 
-func seal(format byte, check uint64, place []byte) string {
-	b := binary.LittleEndian.AppendUint32([]byte{format}, uint32(check))
-	return tokenText.EncodeToString(append(b, place...))
+type pagedRequest interface {
+	GetPageSize() uint32
+	GetPageToken() string
 }
 
-func unseal(token string, format byte, check uint64) ([]byte, bool) {
-	if len(token) > 2*grains.MaxKeyBytes {
-		return nil, false
-	}
-	b, err := tokenText.DecodeString(token)
-	if err != nil || len(b) < 5 || b[0] != format || binary.LittleEndian.Uint32(b[1:]) != uint32(check) {
-		return nil, false
-	}
-	return b[5:], true
+// page is a validated request for one page of a listing.
+type page struct {
+	limit  int
+	header []byte // of its tokens
 }
 
-func badToken() error {
-	return answer.Invalid(answer.InvalidPage, "page_token",
+// openPage checks the page size and token. scope encodes the fields that must not change between pages. If there is a
+// token, resume parses its cursor and reports whether that is valid.
+func openPage(req pagedRequest, format byte, scope string, resume func(cursor []byte) bool) (page, error) {
+	p := page{defaultPage, binary.LittleEndian.AppendUint32([]byte{format}, uint32(xxhash.Sum64String(scope)))}
+	if n := req.GetPageSize(); n > maxPage {
+		return p, answer.Invalid(answer.InvalidPage, "page_size", "%d is too large; at most %d are allowed", n, maxPage)
+	} else if n > 0 {
+		p.limit = int(n)
+	}
+	token := req.GetPageToken()
+	if token == "" {
+		return p, nil
+	}
+	if len(token) <= 2*grains.MaxKeyBytes {
+		b, err := tokenText.DecodeString(token)
+		if cursor, ok := bytes.CutPrefix(b, p.header); err == nil && ok && resume(cursor) {
+			return p, nil
+		}
+	}
+	return p, answer.Invalid(answer.InvalidPage, "page_token",
 		"does not match this request; keep the other fields unchanged between pages, or omit the token to start over")
 }
 
-// historyPage is what the pages of one history have in common.
-type historyPage struct {
-	grain       string
-	from        uint64
-	newestFirst bool
+func (p page) token(cursor []byte) string {
+	return tokenText.EncodeToString(slices.Concat(p.header, cursor))
 }
 
-func (p historyPage) check() uint64 {
-	b := binary.AppendUvarint([]byte(p.grain+"\x00"), p.from)
-	if p.newestFirst {
+// numberScope encodes a number and a flag as the end of a scope.
+func numberScope(n uint64, flag bool) string {
+	b := binary.AppendUvarint(nil, n)
+	if flag {
 		b = append(b, 1)
 	}
-	return xxhash.Sum64(b)
+	return string(b)
 }
 
-// token of the page that begins with a seq.
-func (p historyPage) token(next uint64) string {
-	return seal(historyToken, p.check(), binary.AppendUvarint(nil, next))
+func numberCursor(into *uint64, least uint64) func([]byte) bool {
+	return func(cursor []byte) bool {
+		var size int
+		*into, size = binary.Uvarint(cursor)
+		return size == len(cursor) && *into >= least
+	}
 }
 
-func (p historyPage) parse(token string) (next uint64, err error) {
-	place, ok := unseal(token, historyToken, p.check())
-	if !ok {
-		return 0, badToken()
+func keyCursor(into *string) func([]byte) bool {
+	return func(cursor []byte) bool {
+		*into = string(cursor)
+		return len(cursor) > 0 && utf8.Valid(cursor)
 	}
-	next, n := binary.Uvarint(place)
-	if n != len(place) || next == 0 || next < p.from {
-		return 0, badToken()
-	}
-	return next, nil
-}
-
-// listPage is what the pages of one list have in common.
-type listPage struct{ kind, prefix string }
-
-func (p listPage) check() uint64 { return xxhash.Sum64String(p.kind + "\x00" + p.prefix) }
-
-// token of the page behind a key.
-func (p listPage) token(after string) string { return seal(listToken, p.check(), []byte(after)) }
-
-func (p listPage) parse(token string) (after string, err error) {
-	place, ok := unseal(token, listToken, p.check())
-	if !ok || len(place) == 0 || !utf8.Valid(place) {
-		return "", badToken()
-	}
-	return string(place), nil
 }

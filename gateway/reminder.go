@@ -5,9 +5,6 @@ import (
 	"context"
 	"encoding/binary"
 	"slices"
-	"unicode/utf8"
-
-	"github.com/cespare/xxhash/v2"
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
@@ -32,17 +29,15 @@ func (g *Gateway) listReminders(ctx context.Context, req *granaryv1.ListReminder
 			return nil, answer.Invalid(answer.InvalidPrefix, "prefix", "cannot be combined with key")
 		}
 	}
-	limit, err := pageSize(req.GetPageSize())
+	want := actors.Reminders{Kind: kind.Name, Prefix: req.GetPrefix(), Key: req.GetKey()}
+	page, err := openPage(req, reminderToken, want.Kind+"\x00"+want.Prefix+"\x00"+want.Key, func(cursor []byte) bool {
+		n, err := binary.Decode(cursor, binary.BigEndian, &want.AfterID)
+		return err == nil && keyCursor(&want.AfterKey)(cursor[n:])
+	})
 	if err != nil {
 		return nil, err
 	}
-	want := actors.Reminders{Kind: kind.Name, Prefix: req.GetPrefix(), Key: req.GetKey(), Limit: limit}
-	page := reminderPage{kind: kind.Name, prefix: req.GetPrefix(), key: req.GetKey()}
-	if req.GetPageToken() != "" {
-		if want.AfterKey, want.AfterID, err = page.parse(req.GetPageToken()); err != nil {
-			return nil, err
-		}
-	}
+	want.Limit = page.limit
 	found, more, err := g.pendingReminders(ctx, want)
 	if err != nil {
 		return nil, err
@@ -65,7 +60,7 @@ func (g *Gateway) listReminders(ctx context.Context, req *granaryv1.ListReminder
 		out.Reminders = append(out.Reminders, r)
 	}
 	if n := len(out.Reminders); more && n > 0 {
-		out.NextPageToken = page.token(found[n-1].Key, found[n-1].ID)
+		out.NextPageToken = page.token(append(binary.BigEndian.AppendUint64(nil, found[n-1].ID), found[n-1].Key...))
 	}
 	return out, nil
 }
@@ -116,24 +111,4 @@ func mergeReminders(lists []*actors.Reminders, n int) (merged []actors.PendingRe
 		merged = merged[:i+1]
 	}
 	return merged[:min(n, len(merged))], more || len(merged) > n
-}
-
-// reminderPage is what the pages of one list of reminders have in common.
-type reminderPage struct{ kind, prefix, key string }
-
-func (p reminderPage) check() uint64 {
-	return xxhash.Sum64String(p.kind + "\x00" + p.prefix + "\x00" + p.key)
-}
-
-// token of the page behind a reminder.
-func (p reminderPage) token(afterKey string, afterID uint64) string {
-	return seal(reminderToken, p.check(), append(binary.BigEndian.AppendUint64(nil, afterID), afterKey...))
-}
-
-func (p reminderPage) parse(token string) (afterKey string, afterID uint64, err error) {
-	place, ok := unseal(token, reminderToken, p.check())
-	if !ok || len(place) <= 8 || !utf8.Valid(place[8:]) {
-		return "", 0, badToken()
-	}
-	return string(place[8:]), binary.BigEndian.Uint64(place), nil
 }

@@ -51,7 +51,7 @@ func (g *Gateway) listSuspended(
 			return nil, refusal
 		}
 	}
-	page, _, limit, err := suspendedPage(req)
+	page, err := suspendedPage(req, new(string))
 	if err != nil {
 		return nil, err
 	}
@@ -64,29 +64,27 @@ func (g *Gateway) listSuspended(
 		out.Grains = append(out.Grains, part.GetGrains()...)
 	}
 	slices.SortFunc(out.Grains, func(a, b *granaryv1.SuspendedGrain) int { return strings.Compare(a.Grain, b.Grain) })
-	if len(out.Grains) > limit {
-		out.Grains, out.NextPageToken = out.Grains[:limit], page.token(out.Grains[limit-1].Grain)
+	if limit := page.limit; len(out.Grains) > limit {
+		out.Grains, out.NextPageToken = out.Grains[:limit], page.token([]byte(out.Grains[limit-1].Grain))
 	}
 	return out, nil
 }
 
 // suspendedIn returns one grain more than a page, which shows whether another page follows.
 func suspendedIn(s *actors.Shard, req *granaryv1.ListSuspendedRequest) (*granaryv1.ListSuspendedResponse, error) {
-	_, after, limit, err := suspendedPage(req)
+	var after string
+	page, err := suspendedPage(req, &after)
 	if err != nil {
 		return nil, err
 	}
 	out := &granaryv1.ListSuspendedResponse{}
-	for _, found := range s.Suspensions(req.GetKind(), after, limit+1) {
+	for _, found := range s.Suspensions(req.GetKind(), after, page.limit+1) {
 		out.Grains = append(out.Grains, &granaryv1.SuspendedGrain{Grain: found.Grain, Reason: found.Reason})
 	}
 	return out, nil
 }
 
-func suspendedPage(req *granaryv1.ListSuspendedRequest) (page listPage, after string, limit int, err error) {
-	page = listPage{prefix: req.GetKind()} // pages of GrainService.List always have a kind, so tokens differ
-	if limit, err = pageSize(req.GetPageSize()); err == nil && req.GetPageToken() != "" {
-		after, err = page.parse(req.GetPageToken())
-	}
-	return page, after, limit, err
+func suspendedPage(req *granaryv1.ListSuspendedRequest, after *string) (page, error) {
+	// Scopes of GrainService.List start with a kind, so tokens differ.
+	return openPage(req, listToken, "\x00"+req.GetKind(), keyCursor(after))
 }
