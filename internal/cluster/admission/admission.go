@@ -1,0 +1,165 @@
+// Package admission throttles a node's background work with one byte budget. The budget shrinks while the CPU or the
+// store is overloaded and grows while work waits for it. See docs/adr/0025-admission-control.md.
+//
+// Invariant: every class makes progress under any load, and recovery gets at least [RecoveryRate].
+package admission
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/time/rate"
+)
+
+// Class is the priority of background work. When classes compete, each gets four times the share of the next.
+type Class int
+
+// The classes, from the highest priority to the lowest.
+const (
+	Recovery    Class = iota // Raft snapshots that restore a shard's fault tolerance
+	Rebalance                // moves and split copies
+	Maintenance              // consistency checks and other scans
+	classCount
+)
+
+func (c Class) String() string { return [...]string{"recovery", "rebalance", "maintenance"}[c] }
+
+// cost is the virtual time that bytes take in fair queuing.
+func (c Class) cost(bytes int) uint64 { return uint64(bytes) << (2 * c) }
+
+const (
+	// Quantum is the largest grant in bytes. Larger requests are divided so that they do not block other classes.
+	Quantum = 256 << 10
+	// RecoveryRate is the number of bytes per second that recovery may use in addition to its share of the budget.
+	RecoveryRate = 16 << 20
+
+	sampleInterval     = 250 * time.Millisecond
+	idleSampleInterval = 2 * time.Second
+	// burstTime is how much unused budget is kept. It makes up for late timers.
+	burstTime = 20 * time.Millisecond
+)
+
+// ErrStopped is returned to work that waits when the controller stops.
+var ErrStopped = errors.New("the node is stopping")
+
+type request struct {
+	bytes   int
+	start   uint64 // virtual time
+	granted chan struct{}
+}
+
+// Controller shares the budget among the classes by start-time fair queuing. It is safe for concurrent use.
+type Controller struct {
+	sample   func() Signals
+	reserved *rate.Limiter // for recovery only
+	metrics  metrics
+	wake     chan struct{}
+	stopped  chan struct{}
+
+	mu      sync.Mutex
+	queue   []*request         // ordered by start
+	virtual uint64             // start of the last grant
+	finish  [classCount]uint64 // virtual time at which each class's last request ends
+}
+
+// New returns a controller that reads the node's load from sample, usually a [Sampler]. Call [Controller.Run] next.
+func New(sample func() Signals) *Controller {
+	return &Controller{
+		sample:   sample,
+		reserved: rate.NewLimiter(RecoveryRate, RecoveryRate/4),
+		metrics:  newMetrics(),
+		wake:     make(chan struct{}, 1),
+		stopped:  make(chan struct{}),
+	}
+}
+
+// Wait blocks until the caller may read or write the given number of bytes.
+func (c *Controller) Wait(ctx context.Context, class Class, bytes int) error {
+	start := time.Now()
+	defer func() { c.metrics.waited.WithLabelValues(class.String()).Add(time.Since(start).Seconds()) }()
+	for ; bytes > 0 && ctx.Err() == nil; bytes -= Quantum {
+		n := min(bytes, Quantum)
+		if class != Recovery || !c.reserved.AllowN(time.Now(), n) {
+			if err := c.await(ctx, c.enqueue(class, n)); err != nil {
+				return err
+			}
+		}
+		c.metrics.admitted.WithLabelValues(class.String()).Add(float64(n))
+	}
+	return ctx.Err()
+}
+
+func (c *Controller) enqueue(class Class, bytes int) *request {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	r := &request{bytes: bytes, start: max(c.virtual, c.finish[class]), granted: make(chan struct{})}
+	c.finish[class] = r.start + class.cost(bytes)
+	i := len(c.queue)
+	for i > 0 && c.queue[i-1].start > r.start {
+		i--
+	}
+	c.queue = slices.Insert(c.queue, i, r)
+	select {
+	case c.wake <- struct{}{}:
+	default:
+	}
+	return r
+}
+
+func (c *Controller) await(ctx context.Context, r *request) error {
+	select {
+	case <-r.granted:
+		return nil
+	case <-c.stopped:
+		return ErrStopped
+	case <-ctx.Done():
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.queue = slices.DeleteFunc(c.queue, func(other *request) bool { return other == r })
+		return ctx.Err()
+	}
+}
+
+// grant admits the first request and returns its size, or 0 if none waits.
+func (c *Controller) grant() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.queue) == 0 {
+		return 0
+	}
+	r := c.queue[0]
+	c.queue, c.virtual = slices.Delete(c.queue, 0, 1), r.start
+	close(r.granted)
+	return r.bytes
+}
+
+// Run grants requests and adjusts the budget until ctx ends. It takes no sample after it returns.
+func (c *Controller) Run(ctx context.Context) {
+	defer close(c.stopped)
+	b := budget{rate: initialRate}
+	limiter := rate.NewLimiter(initialRate, Quantum)
+	sampled, used := time.Now(), 0
+	for ctx.Err() == nil {
+		if elapsed := time.Since(sampled); elapsed >= sampleInterval {
+			overloaded := b.update(c.sample(), float64(used)/elapsed.Seconds())
+			c.metrics.observe(b.rate, overloaded, elapsed)
+			limiter.SetLimit(rate.Limit(b.rate))
+			limiter.SetBurst(max(Quantum, int(b.rate*burstTime.Seconds())))
+			sampled, used = time.Now(), 0
+		}
+		delay, wake := idleSampleInterval, c.wake
+		// The delay follows the grant, so its receiver can queue again before the next request is chosen.
+		if n := c.grant(); n > 0 {
+			used += n
+			delay, wake = limiter.ReserveN(time.Now(), n).Delay(), nil
+		}
+		select {
+		case <-time.After(delay):
+		case <-wake:
+		case <-ctx.Done():
+		}
+	}
+}
