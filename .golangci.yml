@@ -31,6 +31,7 @@ linters:
           files: ["**/client/**", "!$test"]
           allow:
             - github.com/granary-dev/granary/client
+            - github.com/granary-dev/granary/internal/certs
             - github.com/granary-dev/granary/internal/excerpt
             - github.com/granary-dev/granary/proto
           deny:

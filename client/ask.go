@@ -9,7 +9,6 @@ import (
 	mathrand "math/rand/v2"
 	"time"
 
-	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -123,12 +122,8 @@ func persist(ctx context.Context, call func() error) error {
 		default:
 			return err
 		}
-		for _, d := range st.Details() {
-			if retry, ok := d.(*errdetails.RetryInfo); ok {
-				pause = max(pause, retry.GetRetryDelay().AsDuration())
-			}
-		}
-		t := time.NewTimer(pause/2 + mathrand.N(pause/2+1))
+		asked, _ := pauseAsked(err)
+		t := time.NewTimer(max(asked, pause/2) + mathrand.N(pause/2+1))
 		select {
 		case <-t.C:
 		case <-ctx.Done():

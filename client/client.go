@@ -41,7 +41,7 @@ const (
 // Dial makes a connection to HOST:PORT, without waiting for it; or to one of several, as in "a:7080,b:7080,c:7080": the first
 // that answers, and when it is lost or not ready, the next. So calls and producers go on while one is ready;
 // [DialCluster] also learns of nodes that it was not given. The connection is not encrypted unless the options say so;
-// options override what Dial sets.
+// see [Credentials]. Options override what Dial sets.
 //
 // Calls that fail for a while are repeated, see [RetryServiceConfig]; Publish and Ask only if every event has an id.
 func Dial(target string, options ...grpc.DialOption) (*grpc.ClientConn, error) {

@@ -191,7 +191,7 @@ func waitAsAsked(ctx context.Context, err error) error {
 	if pause <= 0 || lostLeader(reasonOf(err)) {
 		return nil
 	}
-	t := time.NewTimer(pause/2 + rand.N(pause/2+1))
+	t := time.NewTimer(pause + rand.N(pause/4+1))
 	defer t.Stop()
 	select {
 	case <-t.C:
@@ -289,8 +289,11 @@ func (c *Cluster) follow(ctx context.Context) {
 		switch {
 		case status.Code(err) == codes.Unimplemented:
 			return // a node without a cluster
+		case status.Code(err) == codes.Unauthenticated || status.Code(err) == codes.PermissionDenied:
+			// An early retry would only fill the audit log.
 		case err != nil:
-			pause = refreshSoon
+			asked, _ := pauseAsked(err)
+			pause = max(refreshSoon, asked)
 		default:
 			version = table
 		}
