@@ -106,6 +106,9 @@ func startNode(ctx context.Context, o commands.NodeOptions) (commands.Node, erro
 	if err != nil {
 		return nil, err
 	}
+	if err := enableTLS(ctx, &o, &cluster); err != nil {
+		return nil, err
+	}
 	return node.Serve(ctx, node.ProcessOptions{
 		Limits: l,
 		Options: node.Options{
@@ -128,8 +131,8 @@ func clusterOptions(c *config.Config) (o node.ClusterOptions, err error) {
 		AdvertiseAPI: c.Advertise.API, AdvertisePeer: c.Advertise.Peer, AdvertiseGossip: c.Advertise.Gossip,
 		Seeds: c.Join, Expect: c.BootstrapExpect, Insecure: c.Insecure, ReplicationFactor: c.ReplicationFactor,
 	}
-	if c.GossipKeyFile != "" {
-		o.GossipKey, err = config.ReadKey(c.GossipKeyFile)
+	if o.Gossip.KeyFile = c.GossipKeyPath(); o.Gossip.KeyFile != "" {
+		o.GossipKey, err = config.ReadKey(o.Gossip.KeyFile)
 	}
 	return o, err
 }

@@ -48,12 +48,20 @@ join: []
 # once the node is a member.
 bootstrap_expect: 0
 
-# File with the gossip encryption key, the same on all nodes. Create it with granary key generate
-# FILE.
+# File with the gossip encryption keys, one per line, the same on all nodes. Create it with granary
+# key generate FILE. Defaults to gossip.key in certs_dir.
 gossip_key_file: ""
 
-# Allow non-loopback listen addresses, and gossip without a key. There is no TLS or authentication:
-# anyone who can reach a port can read and write all data.
+# Directory with ca.crt, node.crt and node.key, reloaded every second. Enables TLS and authentication.
+# Create it with granary cert init DIR.
+certs_dir: ""
+
+# With certs_dir, require refuses plaintext. A running plaintext cluster first moves to allow (accept
+# both, dial plaintext), then to prefer (accept both, dial TLS).
+tls_mode: require
+
+# Allow non-loopback listen addresses without TLS, and gossip without a key. Without TLS, anyone who
+# can reach a port can read and write all data.
 insecure: false
 
 # Replicas per shard: 1, 3 or 5. Fixed at bootstrap. A cluster with fewer nodes keeps one replica on

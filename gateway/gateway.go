@@ -15,7 +15,8 @@
 //
 // A connection that opens with the HTTP/2 preface is served by grpc-go natively: the services of the API, health and
 // reflection. Any other is served as HTTP/1.1: the unary methods by the Connect protocol (POST of JSON, so curl will do),
-// CloudEvents at POST /v1/events, /metrics, /healthz and /readyz.
+// CloudEvents at POST /v1/events, /metrics, /healthz and /readyz. With TLS, these are also served over HTTP/2:
+// the first request of a connection decides between the two servers.
 //
 // # Unary publishing is all or nothing at the door
 //
@@ -26,6 +27,7 @@ package gateway
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -55,6 +57,10 @@ type Options struct {
 	Router routing.Router
 	// Cluster tells of the cluster. Default: there is no ClusterService.
 	Cluster Cluster
+	// TLS makes the port serve TLS. Handlers find the connection state in http.Request.TLS, or in the gRPC peer's
+	// AuthInfo as credentials.TLSInfo. Plaintext calls are then refused, unless AllowPlaintext is set.
+	TLS            *tls.Config
+	AllowPlaintext bool
 	// Logger for what an operator should see. Default: slog.Default().
 	Logger *slog.Logger
 	// Now is the clock against which the times of events are checked. Default: time.Now.
@@ -247,12 +253,14 @@ func newGateway(opts Options) *Gateway {
 	g.register(g.grpc, mux)
 	g.health = registerHealth(g.grpc, g.ready)
 	reflection.Register(g.grpc)
+	g.port.useTLS(opts.TLS, opts.AllowPlaintext, g.http)
 	return g
 }
 
 func (g *Gateway) newGRPC() *grpc.Server {
 	l := g.opts.Limits
 	return grpc.NewServer(
+		grpc.Creds(newPortCredentials()),
 		grpc.ForceServerCodecV2(codec{}),
 		grpc.MaxRecvMsgSize(maxReceive),
 		grpc.MaxConcurrentStreams(uint32(l.Streams)),

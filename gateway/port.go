@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"crypto/tls"
 	"errors"
 	"log/slog"
 	"maps"
@@ -16,13 +17,16 @@ import (
 // preface is what every HTTP/2 connection opens with (RFC 9113, 3.4). No request of HTTP/1.1 can begin like that.
 const preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 
-// port accepts connections and sorts them by their first bytes: those of HTTP/2 to one listener, all others to another.
+// port accepts connections and sorts them by their first bytes: those of gRPC to one listener, all others to another.
 type port struct {
 	limits  Limits
 	log     *slog.Logger
 	metrics *metrics
 	http1   *door
 	http2   *door
+
+	tls        *tls.Config // nil without TLS
+	requireTLS bool
 
 	open     atomic.Int64
 	sniffers sync.WaitGroup
@@ -133,14 +137,22 @@ func (p *port) sniff(c *conn) {
 	}
 	_ = c.SetReadDeadline(time.Time{})
 	c.ahead = buf[:have]
-	if have == len(buf) && string(buf) == preface {
-		p.mu.Lock()
-		p.served[c.RemoteAddr().String()] = c
-		p.mu.Unlock()
-		p.http2.let(c)
-	} else {
+	switch {
+	case buf[0] == handshakeRecord:
+		p.sniffTLS(c)
+	case string(c.ahead) == preface && !p.requireTLS:
+		p.serveGRPC(c, c)
+	default: // the HTTP server also refuses plaintext where TLS is required
 		p.http1.let(c)
 	}
+}
+
+// serveGRPC passes stream, which is c or its decrypted form, to the gRPC server.
+func (p *port) serveGRPC(c *conn, stream net.Conn) {
+	p.mu.Lock()
+	p.served[c.RemoteAddr().String()] = c
+	p.mu.Unlock()
+	p.http2.let(stream)
 }
 
 // maxCuts is how many streams of one connection may be cut for not being read before the connection is. A cut stream

@@ -85,6 +85,12 @@ func Start(o Options) (*Membership, error) {
 		return nil, err
 	}
 	o = o.complete()
+	var err error
+	if file := o.Encryption.KeyFile; file != "" {
+		if o.Keys, err = ReadKeys(file); err != nil {
+			return nil, err
+		}
+	}
 	var nonce [4]byte
 	_, _ = rand.Read(nonce[:]) // never fails
 	m := &Membership{
@@ -101,7 +107,6 @@ func Start(o Options) (*Membership, error) {
 	m.view.remember(o.Known)
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	lines := log.New(newLines(m.ctx, o.Logger, o.Cluster, o.Now), "", 0)
-	var err error
 	if m.wire, err = listen(o, lines); err != nil {
 		m.cancel()
 		return nil, err
@@ -122,6 +127,9 @@ func Start(o Options) (*Membership, error) {
 	m.teller.Go(m.tellAll)
 	m.others.Go(m.beat)
 	m.others.Go(m.rejoin)
+	if o.Encryption.KeyFile != "" {
+		m.others.Go(func() { m.watchKeys(config.Keyring) })
+	}
 	return m, nil
 }
 
@@ -143,6 +151,7 @@ func (m *Membership) config(lines *log.Logger) (*memberlist.Config, error) {
 			return nil, err
 		}
 	}
+	c.GossipVerifyIncoming, c.GossipVerifyOutgoing = !m.o.Encryption.AcceptPlaintext, !m.o.Encryption.SendPlaintext
 	p := m.o.pace
 	c.ProbeInterval, c.ProbeTimeout, c.SuspicionMult = p.probe, p.probeTimeout, p.suspicion
 	c.GossipInterval, c.GossipToTheDeadTime, c.PushPullInterval = p.gossip, p.deadGossip, p.pushPull

@@ -30,6 +30,8 @@ type Options struct {
 	Keys    [][]byte // of gossip, see ReadKeys: all open, the first one closes. None needs Insecure, unless the node is alone
 	// Insecure allows gossip without a key.
 	Insecure bool
+	// Encryption rotates the keys.
+	Encryption Encryption
 
 	Bind      string // HOST:PORT of the gossip port, TCP and UDP. Port 0 takes a free one; no host means all interfaces
 	Advertise string // HOST or HOST:PORT where others reach it. Default: what it is bound to, or the machine's private address
@@ -133,7 +135,7 @@ func (o Options) Check() error {
 			bad("%w", err)
 		}
 	}
-	if len(o.Keys) == 0 && !o.Insecure && len(wrong) == 0 {
+	if len(o.Keys) == 0 && o.Encryption.KeyFile == "" && !o.Insecure && len(wrong) == 0 {
 		switch {
 		case !Loopback(host):
 			bad("%w: anyone who can reach %s could join; set a key or bind to 127.0.0.1", ErrNoKey, o.Bind)

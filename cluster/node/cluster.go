@@ -114,6 +114,7 @@ func newCluster(ctx context.Context, n *Node, o ClusterOptions) (_ *cluster, err
 	c.o.AdvertisePeer = o.advertised(o.AdvertisePeer, listener.Addr().String())
 	listener = netutil.LimitListener(listener, fdlimit.Current().Peer)
 	if c.links, err = transport.New(transport.Options{Self: c.hello(), Listener: listener, Resolve: c.peerAddress, Check: c.check,
+		ClientCredentials: o.TLS.PeerCredentials(), ServerCredentials: o.TLS.PeerCredentials(),
 		Linked: c.compareClocks, Outvoted: c.time.Outvoted, Foreign: func() { c.foreignLink.Store(true) },
 		Receiver: c, Control: control{c}, Logger: n.opts.Logger, Now: localTime}); err != nil {
 		return nil, errors.Join(err, listener.Close())
@@ -131,7 +132,8 @@ func newCluster(ctx context.Context, n *Node, o ClusterOptions) (_ *cluster, err
 	}
 	advertise := o.advertisedGossip()
 	if c.members, err = membership.Start(membership.Options{Cluster: o.Name, Keys: keys, Insecure: o.Insecure, Bind: o.ListenGossip, Advertise: advertise,
-		Seeds: o.Seeds, Known: id.Peers, Remember: c.remember, Store: id.StoreID, Epoch: id.BootEpoch, Node: id.NodeID, ClusterID: id.ClusterID, Joins: c.o.founders() == 0,
+		Encryption: o.Gossip,
+		Seeds:      o.Seeds, Known: id.Peers, Remember: c.remember, Store: id.StoreID, Epoch: id.BootEpoch, Node: id.NodeID, ClusterID: id.ClusterID, Joins: c.o.founders() == 0,
 		PeerAddress: c.o.AdvertisePeer, APIAddress: c.apiAddress, Zone: o.Zone, Version: c.version, Logger: n.opts.Logger}); err != nil {
 		return nil, err
 	}

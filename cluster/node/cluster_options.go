@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/cluster/agreement"
+	"github.com/granary-dev/granary/cluster/membership"
+	"github.com/granary-dev/granary/internal/nodetls"
 )
 
 // ClusterOptions say how a node is one of several. Plain data: what of it goes together was checked by whoever read it.
@@ -30,6 +32,10 @@ type ClusterOptions struct {
 	// GossipKey encrypts gossip, 32 bytes. Nil needs Insecure, if the node is to have company: without either it is a
 	// cluster of one that nobody can join, and its peer and gossip ports stay closed.
 	GossipKey []byte
+	// Gossip rotates the gossip key.
+	Gossip membership.Encryption
+	// TLS secures the API and peer ports. Nil means plaintext.
+	TLS *nodetls.Store
 	// Insecure allows gossip without a key.
 	Insecure bool
 	// ReplicationFactor of a cluster that is formed: 1, 3 or 5; 3 by default. A cluster keeps the one it has.

@@ -108,10 +108,11 @@ func Serve(ctx context.Context, o ProcessOptions) (*Process, error) {
 func (p *Process) newGateway(o *ProcessOptions, registry *prometheus.Registry) *gateway.Gateway {
 	g := gateway.Options{
 		Logger: cmp.Or(o.Logger, slog.New(slog.DiscardHandler)), Limits: o.Limits, Ready: p.ready,
+		TLS: o.Cluster.TLS.ServerConfig(), AllowPlaintext: o.Cluster.TLS.AllowsPlaintext(),
 		Now: func() time.Time { return p.node.opts.Now() }, // the cluster's clock; only admitted calls read it
 	}
 	if o.Metrics {
-		registry.MustRegister(collectors.NewGoCollector(),
+		registry.MustRegister(o.Cluster.TLS, collectors.NewGoCollector(),
 			collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 		g.Metrics, g.MetricsHandler = registry, promhttp.HandlerFor(registry, promhttp.HandlerOpts{})
 	}

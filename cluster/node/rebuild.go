@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/status"
 
 	"github.com/granary-dev/granary/cluster/membership"
@@ -103,7 +103,7 @@ func awaitReplaceable(ctx context.Context, o *Options, old persistence.Identity)
 	c := o.Cluster
 	gossip := membership.Options{Cluster: c.Name, Insecure: c.Insecure, Bind: c.ListenGossip,
 		Advertise: c.advertisedGossip(), Seeds: c.Seeds, Known: old.Peers, Store: newStoreID(), Epoch: 1, Joins: true,
-		Version: o.Version, Logger: o.Logger, Now: o.Now}
+		Version: o.Version, Logger: o.Logger, Now: o.Now, Encryption: c.Gossip}
 	if c.GossipKey != nil {
 		gossip.Keys = [][]byte{c.GossipKey}
 	}
@@ -123,7 +123,7 @@ func awaitReplaceable(ctx context.Context, o *Options, old persistence.Identity)
 			if m.Cluster != old.ClusterID || !m.Status.Up() {
 				continue
 			}
-			obstacle := askReplaceable(ctx, m.APIAddress, old)
+			obstacle := askReplaceable(ctx, m.APIAddress, c.TLS.PeerCredentials(), old)
 			if obstacle == nil || errors.Is(obstacle, errNoRebuild) {
 				return obstacle
 			}
@@ -136,8 +136,10 @@ func awaitReplaceable(ctx context.Context, o *Options, old persistence.Identity)
 }
 
 // askReplaceable uses the client API: it has no side effects, needs no node id, and earlier releases answer it.
-func askReplaceable(ctx context.Context, addr string, old persistence.Identity) error {
-	conn, err := grpc.NewClient(addr, grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithNoProxy())
+func askReplaceable(ctx context.Context, addr string, creds credentials.TransportCredentials,
+	old persistence.Identity,
+) error {
+	conn, err := grpc.NewClient(addr, grpc.WithTransportCredentials(creds), grpc.WithNoProxy())
 	if err != nil {
 		return err
 	}

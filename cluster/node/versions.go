@@ -86,7 +86,7 @@ func (c *cluster) inferVersions(ctx context.Context) bool {
 			addresses = append(addresses, m.Client)
 		}
 	}
-	return c.inferred.Ask(ctx, addresses)
+	return c.inferred.Ask(ctx, addresses, c.o.TLS.PeerCredentials())
 }
 
 // checkClusterVersion refuses a binary that cannot read what the cluster writes.

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/granary-dev/granary/client"
 	"github.com/granary-dev/granary/cluster/transport"
@@ -91,7 +92,7 @@ func TestKindVersionWaitsForEveryMember(t *testing.T) {
 	says(t, fmt.Sprint(publishAdded()), "becomes active when every node has it")
 	says(t, healthOf(c.procs[0].node).Sentence, "inactive until every node is upgraded: added version 1, probe version 2")
 	var inferred legacykinds.Versions
-	inferred.Ask(t.Context(), []string{c.procs[0].Addr()})
+	inferred.Ask(t.Context(), []string{c.procs[0].Addr()}, insecure.NewCredentials())
 	if kinds := versionedCatalog(t, 2).Kinds(); inferred.Version(kinds[0]) != 0 || inferred.Version(kinds[1]) != 1 {
 		t.Error("the kind list shows versions that are not active")
 	}

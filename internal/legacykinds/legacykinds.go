@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/credentials"
 
 	"github.com/granary-dev/granary/grains"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
@@ -45,12 +45,12 @@ func (v *Versions) Version(kind *grains.Definition) uint32 {
 }
 
 // Ask lists the kinds at the API addresses of other members, and reports whether any has answered.
-func (v *Versions) Ask(ctx context.Context, addresses []string) bool {
+func (v *Versions) Ask(ctx context.Context, addresses []string, creds credentials.TransportCredentials) bool {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	var wg sync.WaitGroup
 	for _, address := range addresses {
-		wg.Go(func() { v.ask(ctx, address) })
+		wg.Go(func() { v.ask(ctx, address, creds) })
 	}
 	wg.Wait()
 	v.mu.RLock()
@@ -58,9 +58,8 @@ func (v *Versions) Ask(ctx context.Context, addresses []string) bool {
 	return v.answered
 }
 
-func (v *Versions) ask(ctx context.Context, address string) {
-	conn, err := grpc.NewClient("passthrough:///"+address,
-		grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithNoProxy())
+func (v *Versions) ask(ctx context.Context, address string, creds credentials.TransportCredentials) {
+	conn, err := grpc.NewClient("passthrough:///"+address, grpc.WithTransportCredentials(creds), grpc.WithNoProxy())
 	if err != nil {
 		return
 	}

@@ -166,8 +166,9 @@ added.`,
 		Args:          a.noSubcommand,
 		Version:       readBuild().Version,
 		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-		PersistentPreRun: func(*cobra.Command, []string) {
+		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
 			a.running = true
+			return a.applyEnv(cmd)
 		},
 	}
 	root.SetVersionTemplate("granary {{.Version}}\n")
@@ -176,7 +177,7 @@ added.`,
 	root.SetFlagErrorFunc(flagFailure)
 	root.SetHelpFunc(a.help)
 	root.SetHelpCommand(a.helpCommand())
-	addSection(root, "RUN NODES", a.devCommand(), a.startCommand(), a.demoCommand(), a.keyCommand())
+	addSection(root, "RUN NODES", a.devCommand(), a.startCommand(), a.demoCommand(), a.certCommand(), a.keyCommand())
 	addSection(root, "WORK WITH GRAINS", a.publishCommand(), a.importCommand(), a.askCommand(), a.grainCommand(),
 		a.kindCommand(), a.tailCommand(), a.reminderCommand(), a.deadLetterCommand())
 	addSection(root, "FRAUD AND RECOMMENDATIONS", a.fraudCommand(), a.evalCommand())

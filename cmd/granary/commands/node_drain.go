@@ -126,7 +126,7 @@ func (a *app) awaitDrain(ctx context.Context, t *target, conn *nodeConn, r *gran
 	live := a.newLiveLine()
 	defer live.clear()
 	asked := conn
-	others := &target{timeout: t.timeout}
+	others := &target{timeout: t.timeout, credentials: t.credentials}
 	for {
 		nodes, err := asked.nodes(ctx, "node drain")
 		switch {

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"time"
@@ -14,6 +15,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/granary-dev/granary/cmd/granary/config"
+	"github.com/granary-dev/granary/internal/certs"
+	"github.com/granary-dev/granary/internal/netaddr"
 	"github.com/granary-dev/granary/persistence/entry"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -93,7 +96,7 @@ func (a *app) node(ctx context.Context, n *nodeRun) (err error) {
 	if err != nil {
 		return startFailure(n, err)
 	}
-	a.announce(ctx, node.Addr(), n.DataDir, temporary, n.Metrics)
+	a.announce(ctx, node.Addr(), &n.Config, temporary)
 	select {
 	case err := <-node.Done():
 		if err == nil {
@@ -169,9 +172,9 @@ type readyJSON struct {
 }
 
 // announce says where the node is and what to try first, if anybody still reads it.
-func (a *app) announce(ctx context.Context, address, dir string, temporary, metrics bool) {
+func (a *app) announce(ctx context.Context, address string, c *config.Config, temporary bool) {
 	if a.format == formatJSON {
-		_ = a.printJSONLine(readyJSON{address, dir, temporary})
+		_ = a.printJSONLine(readyJSON{address, c.DataDir, temporary})
 		return
 	}
 	bold := a.screen.out.bold
@@ -180,11 +183,24 @@ func (a *app) announce(ctx context.Context, address, dir string, temporary, metr
 		kept = "temporary, removed on exit"
 	}
 	fmt.Fprintf(a.Out, "%s is listening on %s for gRPC and JSON\n", bold("granary"), bold(address))
-	fmt.Fprintf(a.Out, "  data     %s (%s)\n", dir, kept)
-	if metrics {
-		fmt.Fprintf(a.Out, "  metrics  http://%s/metrics\n", address)
+	fmt.Fprintf(a.Out, "  data     %s (%s)\n", c.DataDir, kept)
+	scheme, try := "https", firstTryTLS(address, c.CertsDir)
+	if c.CertsDir == "" {
+		scheme, try = "http", a.firstTry(ctx, address)
 	}
-	fmt.Fprintf(a.Out, "\nTry in another terminal:\n%s\nPress Ctrl-C to stop.\n", a.firstTry(ctx, address))
+	if c.Metrics {
+		fmt.Fprintf(a.Out, "  metrics  %s://%s/metrics\n", scheme, address)
+	}
+	fmt.Fprintf(a.Out, "\nTry in another terminal:\n%s\nPress Ctrl-C to stop.\n", try)
+}
+
+// firstTryTLS suggests a command for a node with certificates, which never name a wildcard address.
+func firstTryTLS(address, dir string) string {
+	if !certs.Exists(filepath.Join(dir, certs.ClientCert)) {
+		dir = "CLIENT_DIR"
+	}
+	address = netaddr.Dialable(address, "127.0.0.1")
+	return "  granary status --target " + address + " --certs-dir " + shellQuote(dir) + "\n"
 }
 
 // firstTry are commands that work with this node: an event for one of its kinds, and two ways to look at the grain.

@@ -49,7 +49,7 @@ func reference(root *cobra.Command) string {
 	new(target).addTo(client)
 	common := client.PersistentFlags()
 	common.AddFlagSet(root.PersistentFlags())
-	b.WriteString("\n## Common flags\n\nAll commands take `-o`. Those that call a node also take the other two.\n")
+	b.WriteString("\n## Common flags\n\nAll commands take `-o`. Those that call a node also take the others.\n")
 	fmt.Fprintf(&b, "\n```text\n%s```\n\n## Exit codes\n\n```text\n%s\n```\n", common.FlagUsages(), exits)
 	for _, c := range documented(root)[1:] {
 		commandReference(&b, c, common)

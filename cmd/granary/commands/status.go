@@ -29,6 +29,8 @@ var hints = map[codes.Code]string{
 	codes.Internal:           "check the node's log for the cause",
 	codes.Unknown:            "check the node's log for the cause",
 	codes.DataLoss:           "stop the node and run: granary verify --data-dir DIR",
+	codes.Unauthenticated:    "pass valid credentials: --certs-dir DIR, or --ca-file FILE with GRANARY_TOKEN",
+	codes.PermissionDenied:   "use a token or client certificate that has the required role",
 	codes.Aborted:            "try again",
 }
 
@@ -49,6 +51,8 @@ var reasonHints = map[string]string{
 	"QUERY_FAILED": "fix the kind's query handler and deploy the new binary",
 	"LOGIC_MISSING": "deploy a binary with the kind version that wrote these records; " +
 		"a changed handler needs a new version",
+	"TLS_REQUIRED":          "add --certs-dir DIR, or --ca-file FILE with GRANARY_TOKEN",
+	"TLS_HANDSHAKE_FAILED":  "check that --certs-dir or --ca-file (or its variable) and --target match this cluster",
 	"UNKNOWN_NODE":          "list the nodes with: granary node ls",
 	"NODE_NEEDED":           "add a node first, or use --force to accept lower fault tolerance",
 	"LAST_NODE":             "add a node first",

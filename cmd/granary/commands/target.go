@@ -20,9 +20,10 @@ const defaultTarget = "127.0.0.1:7080"
 
 // target holds the flags by which a client command finds its node.
 type target struct {
-	address hostPorts
-	first   int // which of them is called first
-	timeout time.Duration
+	address     hostPorts
+	first       int // which of them is called first
+	timeout     time.Duration
+	credentials client.Credentials
 }
 
 // addTo gives a command, and those below it, the flags.
@@ -31,6 +32,8 @@ func (t *target) addTo(cmd *cobra.Command) {
 	cmd.PersistentFlags().Var(&t.address, "target", "API address of a node, or a comma-separated list")
 	t.timeout = 10 * time.Second
 	cmd.PersistentFlags().Var((*timeout)(&t.timeout), "timeout", "timeout for each request")
+	bindEnv(cmd.PersistentFlags(), "target")
+	addCredentialFlags(cmd.PersistentFlags(), &t.credentials)
 }
 
 // timeout is the value of a flag that is how long to wait. Whoever waits for no time gets no answer, whatever is there.
@@ -79,26 +82,30 @@ func (t *target) dial() (*nodeConn, error) { return t.dialWith(grpc.WithDisableR
 func (t *target) dialPatient() (*nodeConn, error) { return t.dialWith() }
 
 func (t *target) dialWith(options ...grpc.DialOption) (*nodeConn, error) {
-	return t.connect(func(to string, dialer grpc.DialOption) (connection, error) {
+	return t.connect(func(to string, common []grpc.DialOption) (connection, error) {
 		if len(t.address) == 1 {
 			// passthrough leaves looking the host up to the dialer, whose errors can be told.
 			to = "passthrough:///" + to
 		}
-		return client.Dial(to, append(options, dialer)...)
+		return client.Dial(to, append(options, common...)...)
 	})
 }
 
 // dialCluster prepares a connection to the cluster that the targets are of. It goes on with any node when they are gone.
 func (t *target) dialCluster() (*nodeConn, error) {
-	return t.connect(func(to string, dialer grpc.DialOption) (connection, error) {
-		return client.DialCluster(strings.Split(to, ","), dialer)
+	return t.connect(func(to string, common []grpc.DialOption) (connection, error) {
+		return client.DialCluster(strings.Split(to, ","), common...)
 	})
 }
 
 // connect prepares a connection by a way to make one.
-func (t *target) connect(dial func(to string, dialer grpc.DialOption) (connection, error)) (*nodeConn, error) {
+func (t *target) connect(dial func(to string, common []grpc.DialOption) (connection, error)) (*nodeConn, error) {
 	n := &nodeConn{target: t.address.from(t.first), timeout: t.timeout}
-	conn, err := dial(n.target, grpc.WithContextDialer(n.dialContext))
+	common, err := t.credentials.DialOptions()
+	if err != nil {
+		return nil, failed("check the credential flags and their GRANARY_ variables", "load credentials: %w", err)
+	}
+	conn, err := dial(n.target, append(common, grpc.WithContextDialer(n.dialContext)))
 	if err != nil {
 		return nil, failed("granary --help", "invalid target %s: %w", n.target, err)
 	}

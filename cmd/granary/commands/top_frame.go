@@ -76,7 +76,8 @@ func (w *topWatch) frame(ctx context.Context) (f *topFrame, moved []string, err 
 	for range w.addresses {
 		address := w.addresses[w.at%len(w.addresses)]
 		if w.conn == nil {
-			one := &target{address: hostPorts{hostPort(address)}, timeout: min(w.target.timeout, topPatience)}
+			one := &target{address: hostPorts{hostPort(address)}, timeout: min(w.target.timeout, topPatience),
+				credentials: w.target.credentials}
 			if w.conn, err = one.dial(); err != nil {
 				return nil, moved, err
 			}

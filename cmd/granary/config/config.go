@@ -3,7 +3,7 @@
 //
 // Here live the keys with what they mean ([Keys]), the reading of each source with errors that name file and line, the
 // rules that hold between values ([Effective.Check]), and the forms in which all of it is printed. Here never lives what a
-// node does with a value, and nothing is opened here but the file itself and the key file.
+// node does with a value, and nothing is opened here but the file itself, keys and certificates.
 //
 // Invariant: a value that was written somewhere is either in force or was refused with its place; none is dropped in
 // silence.
@@ -32,6 +32,8 @@ type Config struct {
 	Join              []string
 	BootstrapExpect   int
 	GossipKeyFile     string
+	CertsDir          string
+	TLSMode           string
 	Insecure          bool
 	ReplicationFactor int
 	Shards            int
@@ -76,6 +78,7 @@ func Default() Config {
 	return Config{
 		ClusterName:       "granary",
 		Listen:            Addresses{API: "127.0.0.1:7080", Peer: "127.0.0.1:7081", Gossip: "127.0.0.1:7082"},
+		TLSMode:           tlsRequire,
 		ReplicationFactor: 3,
 		MemoryBudget:      256 << 20,
 		MaxStateSize:      64 << 20,

@@ -6,24 +6,27 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"strings"
+
+	"github.com/granary-dev/granary/cluster/membership"
 )
 
 // keyBytes is how long a gossip key is: that of AES-256.
 const keyBytes = 32
 
-// ReadKey reads a gossip key from its file: the base64 of 32 bytes, on a line.
+// ReadKey returns the first key of a gossip key file, which has the base64 of 32 bytes on each line.
 func ReadKey(path string) ([]byte, error) {
-	b, err := readFile(path)
-	if err != nil {
+	if _, err := readFile(path); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	key, err := base64.StdEncoding.DecodeString(strings.TrimSpace(string(b)))
-	if err != nil || len(key) != keyBytes {
+	keys, err := membership.ReadKeys(path)
+	if err != nil {
+		return nil, err
+	}
+	if len(keys[0]) != keyBytes {
 		return nil,
 			fmt.Errorf("%s: want %d bytes in base64; create a key with granary key generate FILE", path, keyBytes)
 	}
-	return key, nil
+	return keys[0], nil
 }
 
 // ErrKeyExists is returned by [GenerateKey] where there is a file already.

@@ -96,13 +96,21 @@ func Keys() []Key {
 				"Ignored once the node is a member.",
 			value: func(c *Config) Value { return number{&c.BootstrapExpect} }},
 		{Name: keyGossipKey, Flag: "gossip-key-file", Usage: "gossip key `file`, from granary key generate",
-			Doc: "File with the gossip encryption key, the same on all nodes. " +
-				"Create it with granary key generate FILE.",
+			Doc: "File with the gossip encryption keys, one per line, the same on all nodes. " +
+				"Create it with granary key generate FILE. Defaults to gossip.key in certs_dir.",
 			value: func(c *Config) Value { return text{&c.GossipKeyFile} }},
-		{Name: "insecure", Flag: "insecure", Usage: "allow non-loopback addresses and unencrypted gossip; " +
-			"there is no TLS or authentication", Alone: true,
-			Doc: "Allow non-loopback listen addresses, and gossip without a key. " +
-				"There is no TLS or authentication: anyone who can reach a port can read and write all data.",
+		{Name: keyCertsDir, Flag: "certs-dir", Usage: "certificate `directory`, from granary cert init",
+			Doc: "Directory with ca.crt, node.crt and node.key, reloaded every second. " +
+				"Enables TLS and authentication. Create it with granary cert init DIR.",
+			value: func(c *Config) Value { return text{&c.CertsDir} }},
+		{Name: keyTLSMode, Flag: "tls-mode", Usage: "TLS migration `mode`: allow, prefer or require",
+			Doc: "With certs_dir, require refuses plaintext. A running plaintext cluster first moves to allow " +
+				"(accept both, dial plaintext), then to prefer (accept both, dial TLS).",
+			value: func(c *Config) Value { return choice{&c.TLSMode, []string{"allow", "prefer", tlsRequire}} }},
+		{Name: "insecure", Flag: "insecure", Alone: true,
+			Usage: "allow non-loopback addresses without TLS or authentication, and unencrypted gossip",
+			Doc: "Allow non-loopback listen addresses without TLS, and gossip without a key. " +
+				"Without TLS, anyone who can reach a port can read and write all data.",
 			value: func(c *Config) Value { return flag{&c.Insecure} }},
 		{Name: keyFactor, Flag: "replication-factor",
 			Usage: "`number` of replicas per shard, set at bootstrap: 1, 3 or 5",

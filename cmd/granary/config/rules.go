@@ -2,10 +2,12 @@ package config
 
 import (
 	"net"
+	"path/filepath"
 	"slices"
 	"sort"
 	"strings"
 
+	"github.com/granary-dev/granary/internal/certs"
 	"github.com/granary-dev/granary/internal/netaddr"
 )
 
@@ -25,6 +27,7 @@ func (e *Effective) check(s Sources, problems *Problems) {
 		wrong(keyStateSize, "%v: want 1MiB to 256MiB", Size{&e.MaxStateSize})
 	}
 	e.checkLimits(s, problems)
+	e.checkTLS(wrong)
 	e.checkReach(wrong)
 	if e.form == Clustered {
 		e.checkCluster(wrong)
@@ -71,9 +74,9 @@ func (e *Effective) checkReach(wrong func(key, format string, args ...any)) {
 			continue
 		}
 		host, port, _ := net.SplitHostPort(l.at)
-		if !e.Insecure && !loopback(host) {
+		if !e.Insecure && !e.requiresTLS() && !loopback(host) {
 			wrong(l.key, "%s is reachable from other machines, which could read and write all data without TLS or "+
-				"authentication; listen on 127.0.0.1, or add --insecure", l.at)
+				"authentication; listen on 127.0.0.1, require TLS with start --certs-dir, or add --insecure", l.at)
 		}
 		if e.Cluster() && l.advertised == "" {
 			switch {
@@ -115,10 +118,13 @@ func (e *Effective) checkCluster(wrong func(key, format string, args ...any)) {
 			e.BootstrapExpect)
 	}
 	switch {
-	case e.GossipKeyFile != "":
-		if _, err := ReadKey(e.GossipKeyFile); err != nil {
+	case e.GossipKeyPath() != "":
+		if _, err := ReadKey(e.GossipKeyPath()); err != nil {
 			wrong(keyGossipKey, "%v", err)
 		}
+	case e.CertsDir != "" && (e.Cluster() || e.Insecure): // insecure opens the gossip port
+		wrong(keyCertsDir, "the gossip key is missing; create one for all nodes with granary key generate %s, "+
+			"or set gossip_key_file", filepath.Join(e.CertsDir, certs.GossipKey))
 	case e.Cluster() && !e.Insecure:
 		wrong(keyGossipKey, "a multi-node cluster requires a shared gossip key; "+
 			"create one with granary key generate FILE, or add --insecure")

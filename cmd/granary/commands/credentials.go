@@ -1,0 +1,51 @@
+package commands
+
+import (
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/granary-dev/granary/client"
+)
+
+// envAnnotation marks a flag that defaults to an environment variable, and holds the variable's name.
+const envAnnotation = "env"
+
+func addCredentialFlags(f *pflag.FlagSet, c *client.Credentials) {
+	f.StringVar(&c.CertsDir, "certs-dir", "", "`directory` with ca.crt and, optionally, client.crt and client.key")
+	f.StringVar(&c.CAFile, "ca-file", "", "CA certificate `file`")
+	f.StringVar(&c.CertFile, "cert-file", "", "client certificate `file`")
+	f.StringVar(&c.KeyFile, "key-file", "", "client key `file`")
+	f.BoolVar(&c.TLS, "tls", false, "use TLS with the system's CAs")
+	f.StringVar(&c.Token, "token", "", "API `key` or OIDC token")
+	f.StringVar(&c.TokenFile, "token-file", "", "`file` with the token")
+	bindEnv(f, "certs-dir", "ca-file", "cert-file", "key-file", "tls", "token", "token-file")
+}
+
+func bindEnv(f *pflag.FlagSet, names ...string) {
+	for _, name := range names {
+		variable := "GRANARY_" + strings.ToUpper(strings.ReplaceAll(name, "-", "_"))
+		f.Lookup(name).Usage += " [$" + variable + "]"
+		_ = f.SetAnnotation(name, envAnnotation, []string{variable})
+	}
+}
+
+// applyEnv fills in the flags that were not given. As flag defaults, the values would appear in help.
+func (a *app) applyEnv(cmd *cobra.Command) (err error) {
+	flags := cmd.Flags()
+	tokenGiven := flags.Changed("token") || flags.Changed("token-file")
+	flags.VisitAll(func(f *pflag.Flag) {
+		if f.Changed || a.Getenv == nil || tokenGiven && strings.HasPrefix(f.Name, "token") {
+			return
+		}
+		for _, variable := range f.Annotations[envAnnotation] {
+			if value := a.Getenv(variable); value != "" {
+				if invalid := f.Value.Set(value); invalid != nil {
+					err = usageFailure(cmd, "invalid %s: %v", variable, invalid)
+				}
+			}
+		}
+	})
+	return err
+}
