@@ -26,7 +26,7 @@ const (
 	maxFuture   = 5 * time.Minute
 )
 
-var timeAliases = []string{"timestamp", "datetime", "date", "ts", "eventtime", "createdat", "created"}
+var timeAliases = []string{"timestamp", "datetime", "date", "ts", "eventtime", "createdat", "createddate", "created"}
 
 // Options say how to read a file.
 type Options struct {

@@ -48,6 +48,8 @@ func TestMoney(t *testing.T) {
 		{"amount", "-1|-2|3", "[100 200 -300]", Options{Charges: "negative"}},
 		{"amount", "¥500", "--set currency", Options{}},
 		{"amount,currency", "€5,USD", "is in EUR", Options{}},
+		{"amount,object,created", "1250,charge,1", "--amount-unit", Options{}},
+		{"amount,object,created", "1250,charge,1", "[1250]", Options{AmountUnit: "minor"}},
 		{"amount", "1e999", "limit", Options{}},
 	} {
 		file := "id,time,account,merchant," + test.columns
@@ -60,6 +62,14 @@ func TestMoney(t *testing.T) {
 		if !strings.Contains(got, test.want) {
 			t.Errorf("%s %s: got %s, want %s", test.columns, test.rows, got, test.want)
 		}
+	}
+}
+
+func TestStripeDashboardColumns(t *testing.T) {
+	const file = "id,Created date (UTC),Amount,Amount Refunded,Customer ID,Merchant\nch_1,2023-05-17 14:30,12.50,0,c,m"
+	got := describe(t, ReadTransactions, file, Options{}, func(t Transaction) string { return fmt.Sprint(t.Cents) })
+	if got != "[1250]" {
+		t.Error(got)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -70,6 +71,12 @@ func ReadTransactions(ctx context.Context, in io.ReaderAt, o Options) (*Set[Tran
 	p := &transactionParser{
 		id: c[0], time: c[1], account: c[2], merchant: c[3], money: newMoney(c[4], c[5], o), fraud: c[6],
 		scenario: slices.Index(t.Header, "TX_FRAUD_SCENARIO"), negate: o.Charges == "negative",
+	}
+	// Stripe's API has cents under the name "amount", whereas its dashboard exports dollars.
+	if o.AmountUnit == "" && !p.money.minor && slices.Contains(t.Header, "object") &&
+		slices.Contains(t.Header, "created") {
+		return nil, errors.New("the rows look like Stripe API objects, whose amounts are in cents; " +
+			"pass --amount-unit minor, or --amount-unit major if they are not")
 	}
 	s, err := read(ctx, t, o, format[Transaction]{idName: "account and id", parse: p.parse, decode: decodeTransaction})
 	// Bank statements show spending as negative amounts.

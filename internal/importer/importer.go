@@ -87,6 +87,8 @@ func execute(ctx context.Context, in Input, p *plan, s *sender) error {
 		switch {
 		case d.action == skip:
 			s.report.AlreadyImported++
+		case s.refusedLines.Bit(it.line) == 1: // the label of a refused charge
+			s.report.Refused++
 		case d.action == publish || s.Force:
 			err = s.add(ctx, it, d.revision)
 		default:

@@ -17,6 +17,8 @@ import (
 	"github.com/granary-dev/granary/client"
 	"github.com/granary-dev/granary/cluster/node"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/grains/account"
+	"github.com/granary-dev/granary/grains/merchant"
 	"github.com/granary-dev/granary/internal/dataset"
 	"github.com/granary-dev/granary/internal/importlog"
 	"github.com/granary-dev/granary/internal/tabular"
@@ -65,6 +67,7 @@ func TestRerunCountsNothingTwice(t *testing.T) {
 	const two, timed = "id,value a,1 b,2", "time,value 2023-01-01,1 2023-01-01,1 "
 	long := "value" + strings.Repeat(" 1", batchEvents+5)
 	conn := startNode(t)
+	t.Run("label of an edited row", func(t *testing.T) { checkLabelOfEditedRow(t, conn) })
 	for name, attempts := range map[string][]attempt{
 		"same rows": {
 			{two, "dry", Report{2, 0, 0}, nil, 0},
@@ -99,6 +102,26 @@ func TestRerunCountsNothingTwice(t *testing.T) {
 	} {
 		for i, a := range attempts {
 			t.Run(fmt.Sprint(name, i), func(t *testing.T) { a.run(t, conn, name) })
+		}
+	}
+}
+
+// Without an id column an edit changes the derived id, so the label would mark a second transaction.
+func checkLabelOfEditedRow(t *testing.T, conn grpc.ClientConnInterface) {
+	o := Options{
+		Conn: conn, Kind: "account", IDWindow: time.Hour, RetryFor: time.Minute, Timeout: time.Minute,
+		Reject: func(*tabular.RowError) error { return nil }, Progress: func(string, int, int) {},
+	}
+	for i, want := range []Report{{Published: 2}, {Refused: 2}} {
+		file := fmt.Sprint("time,account,merchant,fraud,amount\n2023-01-01,a,m,1,", i+1)
+		set, err := dataset.ReadTransactions(t.Context(), strings.NewReader(file),
+			dataset.Options{Options: tabular.Options{Map: map[string]string{"id": ""}}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(set.Close)
+		if got, err := Run(t.Context(), Transactions(set, 0), o); got != want || err != nil {
+			t.Errorf("run %d: got %+v, %v; want %+v", i, got, err, want)
 		}
 	}
 }
@@ -141,7 +164,8 @@ func (a attempt) run(t *testing.T, conn grpc.ClientConnInterface, key string) {
 }
 
 func startNode(t *testing.T) grpc.ClientConnInterface {
-	kinds, _ := grains.NewCatalog(balance.MustDefine(), importlog.Kind.MustDefine())
+	kinds, _ := grains.NewCatalog(balance.MustDefine(), importlog.Kind.MustDefine(),
+		account.Kind.MustDefine(), merchant.Kind.MustDefine())
 	ctx := context.WithoutCancel(t.Context())
 	p, err := node.Serve(ctx, node.ProcessOptions{
 		Options: node.Options{DataDir: t.TempDir(), Catalog: kinds, Shards: 2}, Listen: "127.0.0.1:0",

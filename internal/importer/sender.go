@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/base64"
+	"math/big"
 	"path"
 	"slices"
 
@@ -25,6 +26,8 @@ const (
 type sender struct {
 	Options
 	report Report
+	// refusedLines is a bit set.
+	refusedLines big.Int
 
 	items  []item
 	events []*granaryv1.Event
@@ -33,6 +36,7 @@ type sender struct {
 
 func (s *sender) refuse(line int, problem string) error {
 	s.report.Refused++
+	s.refusedLines.SetBit(&s.refusedLines, line, 1)
 	return s.Reject(&tabular.RowError{Line: line, Problem: problem})
 }
 

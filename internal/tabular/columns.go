@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+	"unicode/utf8"
 
 	"github.com/granary-dev/granary/internal/excerpt"
 )
@@ -17,7 +18,7 @@ type Field struct {
 	Aliases []string
 	// Optional fields need no column. An Omittable field needs one unless Options.Map leaves it out.
 	Optional, Omittable bool
-	// Time makes the field combine separate date and time columns.
+	// Time makes the field combine separate date, time and time zone columns.
 	Time bool
 	// Explicit fields get a column only from Options.Map.
 	Explicit bool
@@ -101,19 +102,18 @@ func findName(header []string, names ...string) (found []int) {
 	return found
 }
 
-// find returns the candidate columns of a field. If join is true, they are two parts of one value.
+// find returns the candidate columns of a field. If join is true, they are parts of one value.
 func (f Field) find(header []string) (found []int, join bool) {
 	if f.Explicit {
 		if found = findName(header, f.mapped); len(found) > 0 {
 			return found, false
 		}
-		first, second, _ := strings.Cut(f.mapped, "+")
-		return findPair(header, first, second)
+		return findParts(header, strings.Split(f.mapped, "+")...)
 	}
 	if f.Time {
 		for _, prefix := range []string{"", "transaction", "tx"} {
-			if found, join = findPair(header, prefix+"date", prefix+"time"); join {
-				return found, true
+			if found, join = findParts(header, prefix+"date", prefix+"time"); join {
+				return append(found, findName(header, prefix+"timezone")...), true
 			}
 		}
 	}
@@ -127,11 +127,13 @@ func (f Field) find(header []string) (found []int, join bool) {
 	return slices.Compact(found), false
 }
 
-func findPair(header []string, first, second string) ([]int, bool) {
-	if a, b := findName(header, first), findName(header, second); len(a) == 1 && len(b) == 1 {
-		return append(a, b...), true
+func findParts(header []string, names ...string) (found []int, ok bool) {
+	for i, name := range names {
+		if found = append(found, findName(header, name)...); len(found) != i+1 {
+			return nil, false
+		}
 	}
-	return nil, false
+	return found, true
 }
 
 func (t *Table) bind(fields []Field) error {
@@ -147,6 +149,8 @@ func (t *Table) bind(fields []Field) error {
 		case len(found) > 1 && !join:
 			return fmt.Errorf("several columns match %s: %s; rename one, or choose with --map %[1]s=COLUMN",
 				f.Name, List(names))
+		case len(found) == 0 && f.mapped != "" && !utf8.ValidString(strings.Join(t.Header, ",")):
+			return fmt.Errorf("no column %q for %s, and the header %s", excerpt.Of(f.mapped), f.Name, notUTF8)
 		case len(found) == 0 && f.mapped != "":
 			return fmt.Errorf("no column %q for %s; found: %s", excerpt.Of(f.mapped), f.Name, List(t.Header))
 		case !c.Present() && !f.Optional:

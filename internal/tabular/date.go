@@ -88,12 +88,21 @@ func (r *Row) date(c *Column, text string) time.Time {
 	return first
 }
 
+const fiveYears = 5 * 365 * 24 * 3600
+
+// span is a range of Unix times. The zero value is empty.
+type span struct{ first, last int64 }
+
+func (s span) with(at int64) span { return span{min(cmp.Or(s.first, at), at), max(s.last, at)} }
+func (s span) length() int64      { return s.last - s.first }
+
 // dateOrder returns the only order that fits all numeric dates of a column, or "".
 func (t *Table) dateOrder(c *Column) string {
 	if c.dateOrder != nil {
 		return *c.dateOrder
 	}
 	orders, dotted, previous := []string{"dmy", "mdy", "ymd"}, true, ""
+	spans := map[string]span{}
 	for text := range t.values(c) {
 		date, _, _ := splitTime(text)
 		if date == previous {
@@ -108,6 +117,13 @@ func (t *Table) dateOrder(c *Column) string {
 		}
 		dotted = dotted && strings.Contains(date, ".")
 		orders = slices.DeleteFunc(orders, func(o string) bool { return len(readDate(date, o)) == 0 })
+		for _, o := range readings {
+			spans[o.order] = spans[o.order].with(o.day.Unix())
+		}
+	}
+	// Every dd/mm/yy date is also a valid yy/mm/dd, but that reading scatters the days of a month over decades.
+	if slices.Equal(orders, []string{"dmy", "ymd"}) && spans["ymd"].length() > 10*spans["dmy"].length()+fiveYears {
+		orders = orders[:1]
 	}
 	c.dateOrder = new("")
 	if first := cmp.Or(orders...); len(orders) == 1 || dotted && first == "dmy" { // 04.03.2024 is day first by custom

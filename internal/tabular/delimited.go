@@ -15,7 +15,8 @@ var (
 	errAfterQuote = errors.New(`text follows a closing quote; write a quote inside quotes as ""`)
 
 	// decoration matches the rules and row counts of SQL shells.
-	decoration = regexp.MustCompile(`^(?:[-+|,;:\s]*---[-+|,;:\s]*|\(\d+ rows?( affected)?\))$`)
+	decoration = regexp.MustCompile(`^(?:[-+|,;:\s]*---[-+|,;:\s]*|\(\d+ rows?( affected)?\)|` +
+		`\d+ rows? (in set.*|selected\.)|Completion time: .*)$`)
 )
 
 // splitter splits rows into cells. encoding/csv either refuses a quote in an unquoted cell or, with LazyQuotes, lets
@@ -163,7 +164,7 @@ func (t *Table) delimitedRows(l *lineReader, yield func(*Row) bool) error {
 func (t *Table) isFiller(text string, cells []string) bool {
 	return len(trimEmpty(cells)) == 0 || slices.Equal(cells, t.Header) ||
 		text[0] == '#' && len(cells) == 1 && len(t.Header) > 1 ||
-		strings.Contains("-+|(", text[:1]) && decoration.MatchString(text)
+		(len(cells) == 1 || strings.Contains("-+|", text[:1])) && decoration.MatchString(text)
 }
 
 // checkWidth refuses a row whose cells may have shifted. Trailing delimiters are fine if the first row has them too.

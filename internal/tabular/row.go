@@ -22,6 +22,8 @@ var (
 	totalLabel    = regexp.MustCompile(`(?i)^((grand |sub-?)?totals?|sum|summe|gesamt):?$`)
 )
 
+const notUTF8 = "is not UTF-8; pass the file's encoding, such as --encoding windows-1252"
+
 // Row is one data row. Its methods parse cells and record the first problem in Err.
 type Row struct {
 	// Line is where the row starts, from 1.
@@ -103,7 +105,7 @@ func (r *Row) isNull(c *Column, spellings []string) bool {
 func (r *Row) Text(c *Column) string {
 	text := r.cell(c)
 	if !utf8.ValidString(text) {
-		r.NeedOption(c, "is not UTF-8; pass the file's encoding, such as --encoding windows-1252")
+		r.NeedOption(c, notUTF8)
 	}
 	return text
 }

@@ -18,7 +18,7 @@ import (
 
 // Options override what is otherwise detected.
 type Options struct {
-	// Map assigns columns to fields. "A+B" joins two columns, and "" leaves the field out.
+	// Map assigns columns to fields. "A+B" joins columns, and "" leaves the field out.
 	Map map[string]string
 	// Set assigns constant values to fields.
 	Set map[string]string
@@ -54,6 +54,7 @@ type Table struct {
 	options    Options
 	delimiter  string // empty for JSON Lines
 	headerLine int
+	zones      map[string]*time.Location
 }
 
 // Open detects the format and the header of a file. The context also ends later reads.
@@ -61,7 +62,7 @@ func Open(ctx context.Context, in io.ReaderAt, fields []Field, o Options) (*Tabl
 	if o.Location == nil {
 		o.Location = time.UTC
 	}
-	t := &Table{ctx: ctx, in: in, options: o}
+	t := &Table{ctx: ctx, in: in, options: o, zones: map[string]*time.Location{}}
 	fields, err := configure(fields, o)
 	if err != nil {
 		return nil, err

@@ -61,6 +61,8 @@ func TestLayouts(t *testing.T) {
 		"sep=;\r\nReport, May\r\n\r\nk;v\r\n1;=\"007\"\r\n;\r\nk;v\r\n2; \"é\" \r\n",
 		" k | v\n---+---\n 1 | 007\n 2 | é\n(2 rows)\n", "k,v\n1,007,\n2,é,\n",
 		"k,v\n\"a,\n\"\"b\",007\n5\" nail,é\n", "k,v\n\"say \\\"a\\\"\",007\n2,é\n",
+		"+---+\n| k | v |\n| 1 | 007 |\n| 2 | é |\n+---+\n2 rows in set (0.00 sec)", plain + "\n2 rows selected.",
+		plain + "(2 rows affected)\n\nCompletion time: 2023-05-17T14:30:00",
 		`{"v":"007","x":NaN}` + "\n\n" + `{"k":2,"v":"\u00e9"}`,
 	} {
 		check(t, file, Options{}, asID, "007|é")
@@ -74,6 +76,7 @@ func TestLayouts(t *testing.T) {
 	} {
 		check(t, file, Options{}, asID, "!"+want)
 	}
+	check(t, "k;H\xe4ndler\n1;a", Options{Map: map[string]string{"v": "Händler"}}, asID, "!--encoding")
 	check(t, "1;\xe9", Options{Encoding: "latin1", Columns: []string{"k", "v"}}, asID, "é")
 	check(t, `{"k":1,"a":{"b":9007199254740993}}`, Options{Map: map[string]string{"v": "a.b"}}, asID, "9007199254740993")
 }
@@ -110,6 +113,8 @@ func TestTimes(t *testing.T) {
 		want, "2023-05-17T14:30", "2023-05-17 16:30:00+02", "2023-05-17 11:00:00.000 -0330", "2023/5/17 14:30 UTC",
 		"5/17/23 2:30\u202fPM", "17.05.23 14:30", "17-MAY-23 14:30", "May 17th, 2023 at 2:30 p.m.", "20230517T143000Z",
 		"Wed, 17 May 2023 14:30:00 GMT", "Wed May 17 14:30:00 UTC 2023", "17/May/2023:14:30:00 +0000", "202305171430",
+		"17-MAY-23 02.30.00.000000 PM", "17.5.2023 14.30", "2023-05-17-14.30.00.000000", "Wednesday 17.05.2023 14:30",
+		"2023-05-17 16:30:00.000 Europe/Paris",
 		"1684333800", "1684333800.0", "1684333800000", "1684333800000000000",
 	} {
 		check(t, column(text), Options{}, asTime, want)
@@ -118,13 +123,18 @@ func TestTimes(t *testing.T) {
 		"1/2/2023 12:00 AM|13/2/2023": "2023-02-01 00:00:00|2023-02-13 00:00:00", "1.2.2023": "2023-02-01 00:00:00",
 		"1/2/2023|2/13/2023": "2023-01-02 00:00:00|2023-02-13 00:00:00", "1/2/2023|5 May 2023": "!--date-order",
 		"1/2/2023|13/2/2023|2/13/2023": "!--date-order", "23-05-17": "!--date-order", "45063": "!--time-unit",
-		"2023-02-30": "!not a date", "2023-05-17 25:00": "!not a date", want + " CST": "!--timezone",
+		"02/05/23|17/05/23": "2023-05-02 00:00:00|2023-05-17 00:00:00", "23/05/02|23/05/17": "!--date-order",
+		"22/05/01|23/05/01": "!--date-order",
+		"2023-02-30":        "!not a date", "2023-05-17 25:00": "!not a date", want + " CST": "!--timezone",
 	} {
 		check(t, column(values), Options{}, asTime, want)
 	}
 	check(t, "k,Time,Date\n1,14:30,2023-05-17", Options{}, asTime, want)
 	check(t, column("23-05-17 14:30"), Options{DateOrder: "ymd"}, asTime, want)
 	check(t, column("45063,6041666667"), Options{TimeUnit: "excel"}, asTime, want)
+	check(t, "k,Date,Time,TimeZone\n1,2023-05-17,16:30,+02:00", Options{}, asTime, want)
+	check(t, "k,Date,Time,TimeZone\n1,2023-05-17,07:30,PDT", Options{}, asTime, "!--timezone")
+	check(t, "k,Date\n1,45063.6041666667", Options{Map: map[string]string{"v": "Date"}}, asTime, want)
 	paris, _ := time.LoadLocation("Europe/Paris")
 	for text, want := range map[string]string{
 		"2023-05-17 16:30:00": want, "2023-03-26 02:30": "!does not exist",
@@ -143,7 +153,7 @@ func FuzzCell(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		for _, unit := range []string{"", "excel"} {
 			o := Options{Decimal: "comma", DateOrder: "dmy", TimeUnit: unit, Location: time.FixedZone("X", 3600)}
-			r := &Row{Cells: []string{text}, table: &Table{options: o}}
+			r := &Row{Cells: []string{text}, table: &Table{options: o, zones: map[string]*time.Location{}}}
 			if _, ok := new(big.Rat).SetString(r.Number(c)); !ok {
 				t.Errorf("%q became %q", text, r.Number(c))
 			}

@@ -16,6 +16,9 @@ var (
 	// The groups are: date, hour, minute, second, fraction, AM or PM, and the rest.
 	clockTime = regexp.MustCompile(
 		`(?i)^(.*?)(?:T|,? +(?:at )?|[_:])(\d\d?):(\d\d)(?::(\d\d)(?:[.,](\d{1,9}))?)? *(?:([ap])\.?m\b\.?)? *(.*)$`)
+	// Oracle, Db2 and Nordic spreadsheets write 09.15.00.
+	dottedClock  = regexp.MustCompile(`^(\S{6,})[ -](\d\d?)\.(\d\d)(?:\.(\d\d))?(.*)$`)
+	zoneName     = regexp.MustCompile(`^[A-Z]\w+(/[A-Z][-+\w]+)+$`)
 	trailingYear = regexp.MustCompile(`(^| )\d{4}$`)
 	zoneOffset   = regexp.MustCompile(`^(?:UTC|GMT)?([-+])([01]?\d)(?::?([0-5]\d))?(?: [A-Z]+| \(.*\)|\[.*\])?$`)
 
@@ -56,6 +59,9 @@ func splitTime(text string) (date string, clock time.Duration, zone string) {
 			cmp.Or(m[4], "00") + ":" + cmp.Or(m[5], "00") + ":" + cmp.Or(m[6], "00") + m[7]
 	}
 	text = plainMarks.Replace(text)
+	if m := dottedClock.FindStringSubmatch(text); m != nil && readDate(m[1], "") != nil {
+		text = m[1] + " " + m[2] + ":" + m[3] + ":" + cmp.Or(m[4], "00") + m[5]
+	}
 	m := clockTime.FindStringSubmatch(text)
 	if m == nil {
 		return text, 0, ""
@@ -84,6 +90,9 @@ func (r *Row) inZone(c *Column, wall time.Time, zone string) time.Time {
 	if m := zoneOffset.FindStringSubmatch(zone); m != nil {
 		return wall.Add(-time.Duration(atoi(m[1]+m[2])*60+atoi(m[1]+m[3])) * time.Minute)
 	}
+	if named := r.table.namedZone(zone); named != nil {
+		location, zone = named, ""
+	}
 	// Try the offsets before and after a clock change. A repeated hour gets the first, unless the zone is named.
 	for _, days := range []int{-1, 1} {
 		_, offset := wall.AddDate(0, 0, days).In(location).Zone()
@@ -99,14 +108,26 @@ func (r *Row) inZone(c *Column, wall time.Time, zone string) time.Time {
 	return wall
 }
 
+// namedZone returns a zone such as Europe/Paris, or nil.
+func (t *Table) namedZone(name string) *time.Location {
+	if t.zones[name] == nil && zoneName.MatchString(name) {
+		if location, err := time.LoadLocation(name); err == nil {
+			t.zones[name] = location
+		}
+	}
+	return t.zones[name]
+}
+
 func (r *Row) numericTime(c *Column, text string) time.Time {
 	whole, _, _ := strings.Cut(text, ".")
 	unit := cmp.Or(r.table.options.TimeUnit, unitByDigits[len(whole)])
-	if n := atoi(whole); unit == "" && n < 1e8 && (n < firstSerial || n > lastSerial) &&
-		Normalize(c.Name) == "timestamp" {
+	switch serial := atoi(whole) >= firstSerial && atoi(whole) <= lastSerial; {
+	case unit != "":
+	case serial && strings.Contains(Normalize(c.Name), "date"): // a column called "time" may count seconds
+		unit = "excel"
+	case !serial && atoi(whole) < 1e8 && Normalize(c.Name) == "timestamp":
 		unit = "s"
-	}
-	if unit == "" {
+	default:
 		r.Fail(c, "could be a Unix time or a spreadsheet date; pass --time-unit s, ms, us, ns or excel")
 		return time.Time{}
 	}
