@@ -1,12 +1,10 @@
 package fraudclient
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"strconv"
 	"strings"
 
@@ -19,32 +17,20 @@ import (
 	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
 )
 
-const maxPolicyFile = 4 << 20
-
-// bareNegation finds an unquoted "!" at the start of a condition. YAML takes it for a tag and may drop it silently.
-var bareNegation = regexp.MustCompile(`(?m)^(?:[ -]*|[^#\n]*[{,] *)"?when"? *:\s+!`)
-
 // ReadPolicy parses and validates a policy in YAML or JSON. It walks the syntax tree itself, so that errors have
 // positions and an unquoted key such as 007 keeps its spelling.
 func ReadPolicy(r io.Reader) (*fraudv1.Policy, error) {
-	text, err := io.ReadAll(io.LimitReader(r, maxPolicyFile+1))
+	text, err := readPolicyText(r)
 	if err != nil {
 		return nil, err
 	}
-	if len(text) > maxPolicyFile {
-		return nil, fmt.Errorf("larger than %d MiB", maxPolicyFile>>20)
-	}
-	if at := bareNegation.FindIndex(text); at != nil {
-		line := 1 + bytes.Count(text[:at[1]], []byte("\n"))
-		return nil, fmt.Errorf("line %d: put a condition that starts with ! in quotes", line)
-	}
 	var document, second yaml.Node
-	decoder := yaml.NewDecoder(bytes.NewReader(text))
+	decoder := yaml.NewDecoder(strings.NewReader(text))
 	switch err := decoder.Decode(&document); {
 	case errors.Is(err, io.EOF):
 		return nil, errors.New("the policy is empty; write {} to restore the defaults")
 	case err != nil:
-		return nil, err
+		return nil, withSyntaxHint(err, text)
 	case !errors.Is(decoder.Decode(&second), io.EOF):
 		return nil, errors.New("unexpected text after the policy; a file holds one document")
 	}
@@ -139,7 +125,7 @@ func readScalar(n *yaml.Node, field protoreflect.FieldDescriptor) (protoreflect.
 		}
 		want = "a probability above 0 and at most 1"
 	case kind == protoreflect.Uint32Kind:
-		if u, err := strconv.ParseUint(n.Value, 10, 32); err == nil {
+		if u, err := strconv.ParseUint(strings.TrimSuffix(n.Value, ".0"), 10, 32); err == nil {
 			return protoreflect.ValueOfUint32(uint32(u)), nil
 		}
 		want = "a whole number, 0 or more"

@@ -5,9 +5,11 @@ import (
 	"strings"
 	"testing"
 
+	"golang.org/x/text/encoding/unicode"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/granary-dev/granary/internal/fraud"
 	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
 )
 
@@ -40,10 +42,44 @@ func TestReadPolicy(t *testing.T) {
 	}
 }
 
+func TestPolicyWithoutRulesKeepsDefaultRules(t *testing.T) {
+	defaults := fraud.DefaultRules()
+	if len(defaults) == 0 {
+		t.Fatal("no default rules")
+	}
+	for text, want := range map[string]*fraudv1.Policy{
+		"{}":                    {Rules: defaults},
+		"blocked_accounts: [a]": {Rules: defaults, BlockedAccounts: []string{"a"}},
+		"rules: []":             {},
+	} {
+		if got, err := ReadPolicy(strings.NewReader(text)); err != nil || !proto.Equal(got, want) {
+			t.Errorf("%s: got %v, %v", text, got, err)
+		}
+	}
+}
+
+func inUTF16(text string) string {
+	text, _ = unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(text)
+	return text
+}
+
+func TestPolicySpellings(t *testing.T) {
+	const json = `{"maturityDays": 7.0, "blockedAccounts": ["a\/b", "c\\/d", "\ud83d\ude00"]}`
+	for _, text := range []string{json, inUTF16(json), "```json\n" + json + "\n```\n"} {
+		got, err := ReadPolicy(strings.NewReader(text))
+		if err != nil || got.GetMaturityDays() != 7 || strings.Join(got.GetBlockedAccounts(), " ") != `a/b c\/d 😀` {
+			t.Errorf("%q: got %v, %v", text, got, err)
+		}
+	}
+}
+
 func TestBadPolicy(t *testing.T) {
 	for _, c := range [][2]string{
 		{"# nothing", "empty"},
 		{"{}\n---\n{}", "one document"},
+		{"rules:\n\t- name: a", "line 2 is indented with a tab"},
+		{"maturity_days:\u00a01\nrules: []", "line 1 has a non-breaking space"},
+		{"// note\n{\n\"rules\": []}", "comment on line 1"},
 		{"[]", "want a mapping"},
 		{"rules: []\ntreshold: 1", `line 2, column 1: unknown key "treshold"`},
 		{`{"rules": [{"if": ""}]}`, `line 1, column 13: unknown key "if"`},
@@ -54,6 +90,10 @@ func TestBadPolicy(t *testing.T) {
 		{"blocked_accounts: 7", "must be a list"},
 		{"rules:\n- outcome: deny", "line 2, column 12: outcome: want approve"},
 		{"rules:\n- name: a\n  when: probability > typo", "line 3, column 9"},
+		{inUTF16("rules:\n- when: ! largest_amount"), "line 2: put a condition"},
+		{"rules:\r- when: ! largest_amount", "line 2: put a condition"},
+		{"rules:\n- 'when': &a # why\n    ! largest_amount", "line 3: put a condition"},
+		{`rules: [{name: "rule #1", when: ! largest_amount}]`, "line 1: put a condition"},
 		{"rules:\n- when: !largest_amount", "in quotes"},
 		{"rules:\n- name: a\n  outcome: review\n  when: ! largest_amount", "in quotes"},
 	} {
