@@ -46,6 +46,7 @@ func TestMoney(t *testing.T) {
 		{"amount", "1.005|2.5", "[101 250]", Options{Round: true}},
 		{"amount", "-1|-2|3", "--charges", Options{}},
 		{"amount", "-1|-2|3", "[100 200 -300]", Options{Charges: "negative"}},
+		{"amount", "１，２１２．５０|－３", "[121250 -300]", Options{}},
 		{"amount", "¥500", "--set currency", Options{}},
 		{"amount,currency", "€5,USD", "is in EUR", Options{}},
 		{"amount,object,created", "1250,charge,1", "--amount-unit", Options{}},

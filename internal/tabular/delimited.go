@@ -163,7 +163,7 @@ func (t *Table) delimitedRows(l *lineReader, yield func(*Row) bool) error {
 // isFiller reports whether a line is empty, a repeated header, a comment or a decoration.
 func (t *Table) isFiller(text string, cells []string) bool {
 	return len(trimEmpty(cells)) == 0 || slices.Equal(cells, t.Header) ||
-		text[0] == '#' && len(cells) == 1 && len(t.Header) > 1 ||
+		(text[0] == '#' || isBlankOrComment(text)) && len(cells) == 1 && len(t.Header) > 1 ||
 		(len(cells) == 1 || strings.Contains("-+|", text[:1])) && decoration.MatchString(text)
 }
 

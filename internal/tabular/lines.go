@@ -131,7 +131,10 @@ func (t *Table) head() (head []string, err error) {
 	return head, l.err
 }
 
-func isBlankOrComment(line string) bool { return line == "" || strings.HasPrefix(line, "//") }
+// isBlankOrComment also accepts the code fence around text copied from Markdown.
+func isBlankOrComment(line string) bool {
+	return line == "" || strings.HasPrefix(line, "//") || strings.HasPrefix(line, "```")
+}
 
 func firstLine(lines []string) string {
 	for _, line := range lines {

@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"strings"
 	"unicode"
+
+	"golang.org/x/text/width"
 )
 
 var (
@@ -30,7 +32,7 @@ func parseNumber(text string) (n number) {
 			return number{point: text}
 		}
 	}
-	text = plainMarks.Replace(text)
+	text = plainMarks.Replace(width.Fold.String(text))
 	start, end := strings.IndexAny(text, "0123456789.,"), strings.LastIndexAny(text, "0123456789.,")+1
 	if start < 0 {
 		return n

@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"golang.org/x/text/width"
 )
 
 var (
@@ -58,7 +60,7 @@ func splitTime(text string) (date string, clock time.Duration, zone string) {
 		text = strings.Join(m[1:4], "-") + " " +
 			cmp.Or(m[4], "00") + ":" + cmp.Or(m[5], "00") + ":" + cmp.Or(m[6], "00") + m[7]
 	}
-	text = plainMarks.Replace(text)
+	text = plainMarks.Replace(width.Fold.String(text))
 	if m := dottedClock.FindStringSubmatch(text); m != nil && readDate(m[1], "") != nil {
 		text = m[1] + " " + m[2] + ":" + m[3] + ":" + cmp.Or(m[4], "00") + m[5]
 	}
