@@ -149,6 +149,29 @@ func TestTrending(t *testing.T) {
 	s.expect("new", topTen, "E C B A")
 }
 
+func TestWithdrawnLikeRestoresOldTrend(t *testing.T) {
+	for _, oldFirst := range []bool{true, false} {
+		s := newShop(t)
+		s.like("1 2 3", "A")
+		s.like("4", "C")
+		old := s.at
+		if oldFirst {
+			s.like("5 6 7 8", "B")
+		}
+		s.at = old.AddDate(8, 0, 0)
+		s.like("x y", "B")
+		if !oldFirst {
+			s.at = old
+			s.like("5 6 7 8", "B")
+		}
+		s.at = old.AddDate(8, 0, 1)
+		s.rate("7 8 y", "B", 1)
+		s.expect("new", topTen, "B A C")
+		s.rate("x", "B", 1)
+		s.expect("new", topTen, "A B C")
+	}
+}
+
 func TestRecommendationFilters(t *testing.T) {
 	s := newShop(t)
 	s.like("1 2", "A B C")

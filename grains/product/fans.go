@@ -15,7 +15,7 @@ func interested(t *grains.Turn, s *productv1.Product, e *productv1.Interested) e
 		return err
 	}
 	if !e.Again && s.Fans < math.MaxUint32 {
-		s.Trend = addFan(trend(t, s), recommend.EventTime(t))
+		raiseTrend(t, s, fanTrend(recommend.EventTime(t)))
 		s.Fans++
 		compareAll(s)
 		for i, other := range e.Others {
@@ -33,9 +33,9 @@ func withdrawn(t *grains.Turn, s *productv1.Product, e *productv1.Withdrawn) err
 		return err
 	}
 	if !e.PairsOnly && s.Fans > 0 {
-		s.Trend = removeFan(trend(t, s), e.InterestedAtMicros)
+		lowerTrend(t, s, fanTrend(e.InterestedAtMicros))
 		if s.Fans--; s.Fans == 0 {
-			s.Trend = 0
+			s.Trend, s.DormantTrend = 0, 0
 		}
 		compareAll(s)
 		reportTrend(t, s)

@@ -20,6 +20,8 @@ const (
 	reportStep = 0.02
 	// minRemainder is the share of a trend below which a subtraction leaves only rounding error.
 	minRemainder = 1e-9
+	// dormantGap is the difference, a factor of about a million, from which the smaller trend is also stored separately.
+	dormantGap = 14
 )
 
 // fanTrend returns the trend of a single fan.
@@ -27,16 +29,40 @@ func fanTrend(atMicros int64) float64 {
 	return minTrend + float64(max(atMicros, 0))*math.Ln2/float64(trendHalfLife.Microseconds())
 }
 
-func addFan(trend float64, atMicros int64) float64 {
-	fan := fanTrend(atMicros)
+func raiseTrend(t *grains.Turn, s *productv1.Product, fan float64) {
+	before := trend(t, s)
+	switch {
+	case fan-before > dormantGap:
+		s.DormantTrend = before
+	case before-fan > dormantGap:
+		s.DormantTrend = addFan(s.DormantTrend, fan)
+	}
+	s.Trend = addFan(before, fan)
+}
+
+// lowerTrend reverses raiseTrend. Subtracting the last recent fan leaves a rounding error that outweighs fans from
+// years before, so their stored trend replaces the result.
+func lowerTrend(t *grains.Turn, s *productv1.Product, fan float64) {
+	before := trend(t, s)
+	s.Trend = removeFan(before, fan)
+	switch {
+	case s.DormantTrend == 0:
+	case fan < s.DormantTrend+minRemainder:
+		s.DormantTrend = removeFan(s.DormantTrend, fan)
+	case before-s.Trend > dormantGap:
+		s.Trend, s.DormantTrend = s.DormantTrend, 0
+	}
+}
+
+func addFan(trend, fan float64) float64 {
 	if trend == 0 {
 		return fan
 	}
 	return max(trend, fan) + portable.Log(1+portable.Exp(-math.Abs(trend-fan)))
 }
 
-func removeFan(trend float64, atMicros int64) float64 {
-	remainder := max(1-portable.Exp(fanTrend(atMicros)-trend), minRemainder)
+func removeFan(trend, fan float64) float64 {
+	remainder := max(1-portable.Exp(fan-trend), minRemainder)
 	return max(trend+portable.Log(remainder), minTrend)
 }
 

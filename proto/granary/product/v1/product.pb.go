@@ -673,7 +673,9 @@ type Product struct {
 	// True between Hidden and Unhidden.
 	Hidden bool `protobuf:"varint,31,opt,name=hidden,proto3" json:"hidden,omitempty"`
 	// Categories, ascending.
-	Categories    []string `protobuf:"bytes,32,rep,name=categories,proto3" json:"categories,omitempty"`
+	Categories []string `protobuf:"bytes,32,rep,name=categories,proto3" json:"categories,omitempty"`
+	// The part of trend from fans that are about 600 days older than the rest, which rounding would lose. 0 without any.
+	DormantTrend  float64 `protobuf:"fixed64,33,opt,name=dormant_trend,json=dormantTrend,proto3" json:"dormant_trend,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -932,6 +934,13 @@ func (x *Product) GetCategories() []string {
 	return nil
 }
 
+func (x *Product) GetDormantTrend() float64 {
+	if x != nil {
+		return x.DormantTrend
+	}
+	return 0
+}
+
 // Similar queries the products most similar to this one.
 type Similar struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1132,7 +1141,7 @@ const file_granary_product_v1_product_proto_rawDesc = "" +
 	"\x06answer\x18\x03 \x01(\bR\x06answer\x12\x1a\n" +
 	"\bdistance\x18\x04 \x01(\rR\bdistance\"9\n" +
 	"\x05Apart\x120\n" +
-	"\x04pair\x18\x01 \x01(\v2\x1c.granary.product.v1.TogetherR\x04pair\"\xb0\b\n" +
+	"\x04pair\x18\x01 \x01(\v2\x1c.granary.product.v1.TogetherR\x04pair\"\xd5\b\n" +
 	"\aProduct\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\x04R\x05count\x12\x1d\n" +
 	"\n" +
@@ -1177,7 +1186,8 @@ const file_granary_product_v1_product_proto_rawDesc = "" +
 	"\x06hidden\x18\x1f \x01(\bR\x06hidden\x12\x1e\n" +
 	"\n" +
 	"categories\x18  \x03(\tR\n" +
-	"categories\"\x1f\n" +
+	"categories\x12#\n" +
+	"\rdormant_trend\x18! \x01(\x01R\fdormantTrend\"\x1f\n" +
 	"\aSimilar\x12\x14\n" +
 	"\x05limit\x18\x01 \x01(\rR\x05limit\"Q\n" +
 	"\x0fSimilarProducts\x12>\n" +

@@ -570,6 +570,14 @@ func (m *Product) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.DormantTrend != 0 {
+		i -= 8
+		binary.LittleEndian.PutUint64(dAtA[i:], uint64(math.Float64bits(float64(m.DormantTrend))))
+		i--
+		dAtA[i] = 0x2
+		i--
+		dAtA[i] = 0x89
+	}
 	if len(m.Categories) > 0 {
 		for iNdEx := len(m.Categories) - 1; iNdEx >= 0; iNdEx-- {
 			i -= len(m.Categories[iNdEx])
@@ -1406,6 +1414,9 @@ func (m *Product) SizeVT() (n int) {
 			l = len(s)
 			n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
 		}
+	}
+	if m.DormantTrend != 0 {
+		n += 10
 	}
 	n += len(m.unknownFields)
 	return n
@@ -3876,6 +3887,17 @@ func (m *Product) UnmarshalVT(dAtA []byte) error {
 			}
 			m.Categories = append(m.Categories, string(dAtA[iNdEx:postIndex]))
 			iNdEx = postIndex
+		case 33:
+			if wireType != 1 {
+				return fmt.Errorf("proto: wrong wireType = %d for field DormantTrend", wireType)
+			}
+			var v uint64
+			if (iNdEx + 8) > l {
+				return io.ErrUnexpectedEOF
+			}
+			v = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
+			iNdEx += 8
+			m.DormantTrend = float64(math.Float64frombits(v))
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -6634,6 +6656,17 @@ func (m *Product) UnmarshalVTUnsafe(dAtA []byte) error {
 			}
 			m.Categories = append(m.Categories, stringValue)
 			iNdEx = postIndex
+		case 33:
+			if wireType != 1 {
+				return fmt.Errorf("proto: wrong wireType = %d for field DormantTrend", wireType)
+			}
+			var v uint64
+			if (iNdEx + 8) > l {
+				return io.ErrUnexpectedEOF
+			}
+			v = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
+			iNdEx += 8
+			m.DormantTrend = float64(math.Float64frombits(v))
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
