@@ -247,7 +247,8 @@ func TestImportPictureBites(t *testing.T) {
 // TestGrainsStandAlone: who writes a grain needs the standard library and protobuf, and downloads nothing else.
 func TestGrainsStandAlone(t *testing.T) {
 	for _, p := range listPackages(t, "-deps", "./grains") {
-		if !p.Standard && !strings.HasPrefix(p.ImportPath, "google.golang.org/protobuf/") && p.path() != "grains" {
+		sdk := p.path() == "grains" || p.path() == "proto/granary/stateless/v1"
+		if !p.Standard && !strings.HasPrefix(p.ImportPath, "google.golang.org/protobuf/") && !sdk {
 			t.Errorf("grains depends on %s", p.ImportPath)
 		}
 	}

@@ -16,6 +16,7 @@ plugins:
     out: proto
     opt: [paths=source_relative, features=marshal+unmarshal+unmarshal_unsafe+size]
     strategy: all
+    exclude_types: [granary.stateless.v1] # the SDK imports it, and depends only on protobuf
   - local: [go, tool, -modfile=tools/gen.mod, protoc-gen-connect-go]
     out: proto
     opt: paths=source_relative

@@ -6,6 +6,5 @@ import "embed"
 
 // Sources holds the .proto files by import path. Unlike compiled descriptors, they include comments.
 //
-//go:embed granary/v1/*.proto granary/account/*/*.proto granary/merchant/*/*.proto granary/probe/*/*.proto
-//go:embed granary/product/*/*.proto granary/user/*/*.proto
+//go:embed granary/v1/*.proto granary/*/*/*.proto
 var Sources embed.FS

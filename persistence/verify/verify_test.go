@@ -459,7 +459,7 @@ func TestIndependent(t *testing.T) {
 	const module = "github.com/granary-dev/granary/"
 	for _, path := range strings.Fields(string(out)) {
 		if p, ok := strings.CutPrefix(path, module); ok && p != "persistence/verify" && p != "persistence/chunk" && p != "grains" &&
-			p != "internal/datadir" {
+			p != "internal/datadir" && p != "proto/granary/stateless/v1" {
 			t.Errorf("depends on %s", p)
 		}
 	}
