@@ -109,7 +109,7 @@ func startNode(ctx context.Context, o commands.NodeOptions) (commands.Node, erro
 	if err := enableTLS(ctx, &o, &cluster); err != nil {
 		return nil, err
 	}
-	return node.Serve(ctx, node.ProcessOptions{
+	return serveTraced(ctx, &o, node.ProcessOptions{
 		Limits: l,
 		Options: node.Options{
 			DataDir: o.DataDir, Catalog: o.Catalog, Shards: o.Shards, MemoryBudget: o.MemoryBudget,

@@ -83,6 +83,8 @@ type Config struct {
 	// Watch is told of each turn; may be nil. Condemned are events whose turns are not to run; nil with Watch.
 	Watch     Watch
 	Condemned *Condemned
+	// Tracer may be nil.
+	Tracer Tracer
 }
 
 // Shard is the machine of one shard. See the package documentation.

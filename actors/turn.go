@@ -70,6 +70,10 @@ func (s *Shard) turn(a *activation, e *grains.EventType, msg proto.Message, send
 	}
 	a.logic = s.running(a.kind).Version
 	rec.Kind, rec.Key, rec.Seq, rec.Logic = a.kind.Name, a.keyBytes, a.seq+1, a.logic
+	var endSpan func(entry.Type)
+	if s.traced() {
+		endSpan = s.startSpan()
+	}
 	out := s.run(a, e, grains.Input{Grain: a.name, Seq: rec.Seq, Now: rec.Time, EventTime: rec.EventTime, Sender: sender,
 		Seed: seed(s.index.Lineage(), a.keyBytes)}, msg)
 	if out.Err == nil && !s.stateless(a.kind) {
@@ -92,6 +96,9 @@ func (s *Shard) turn(a *activation, e *grains.EventType, msg proto.Message, send
 		}
 		rec.Effects, rec.Reply = s.journaled(out.Effects), out.Reply
 		rec.Digest = rec.OutcomeDigest()
+	}
+	if endSpan != nil {
+		endSpan(rec.Type)
 	}
 	ordinal = s.number(a)
 	s.claimCanceled(rec)
@@ -295,5 +302,8 @@ func (s *Shard) appendDeadLetter(a *activation, why string, fx *Effects) (ordina
 	s.rec.Type, s.rec.Reason = entry.DeadLetter, []byte(why)
 	s.rec.Kind, s.rec.Key, s.rec.Seq = a.name.Kind, a.keyBytes, a.seq+1
 	s.Stats.DeadLetters++
+	if s.traced() {
+		s.startSpan()(entry.DeadLetter)
+	}
 	return s.number(a)
 }

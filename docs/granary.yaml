@@ -108,6 +108,13 @@ metrics: true
 # Serve CPU and memory profiles at /debug/pprof/ on the API port, without authentication.
 profiles: false
 
+tracing:
+  # URL of an OTLP/HTTP collector, such as http://collector:4318. Tracing is off without it.
+  endpoint: ""
+
+  # Fraction of requests without a traceparent that start a trace, 0 to 1.
+  ratio: 0
+
 log:
   # Minimum log level: debug, info, warn or error. Logs go to standard error.
   level: warn

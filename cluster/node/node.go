@@ -57,6 +57,8 @@ type Options struct {
 	MaxStateBytes int64
 	// Waiting is called with the reason while Start waits for other nodes; may be nil.
 	Waiting func(reason string)
+	// Tracer observes the turns of traced events; may be nil.
+	Tracer actors.Tracer
 	// Logger; silent by default.
 	Logger *slog.Logger
 	// Now is the clock; time.Now by default.

@@ -15,7 +15,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+	"google.golang.org/grpc"
 
+	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway"
 	"github.com/granary-dev/granary/internal/fdlimit"
 )
@@ -42,6 +44,10 @@ type ProcessOptions struct {
 	Profiles bool
 	// Limits of the gateway.
 	Limits gateway.Limits
+	// UnaryInterceptors of the gateway.
+	UnaryInterceptors []grpc.UnaryServerInterceptor
+	// WrapRouter decorates the router that the gateway uses; may be nil.
+	WrapRouter func(routing.Router) routing.Router
 }
 
 // Process is a node with its gateway on one port.
@@ -100,7 +106,11 @@ func Serve(ctx context.Context, o ProcessOptions) (*Process, error) {
 	if o.Metrics {
 		registry.MustRegister(n.Collector())
 	}
-	p.gate.Attach(n.opts.Catalog, n.Router(), newClusterView(n, &o, listener.Addr().String()))
+	router := n.Router()
+	if o.WrapRouter != nil {
+		router = o.WrapRouter(router)
+	}
+	p.gate.Attach(n.opts.Catalog, router, newClusterView(n, &o, listener.Addr().String()))
 	go p.watch()
 	return p, nil
 }
@@ -111,6 +121,7 @@ func (p *Process) newGateway(o *ProcessOptions, registry *prometheus.Registry) *
 		TLS: o.Cluster.TLS.ServerConfig(), AllowPlaintext: o.Cluster.TLS.AllowsPlaintext(),
 		Now: func() time.Time { return p.node.opts.Now() }, // the cluster's clock; only admitted calls read it
 	}
+	g.UnaryInterceptors = o.UnaryInterceptors
 	if o.Metrics {
 		registry.MustRegister(o.Cluster.TLS, collectors.NewGoCollector(),
 			collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))

@@ -83,7 +83,7 @@ func (n *Node) machine(r *runner, index *persistence.Index) *actors.Shard {
 	return actors.NewShard(actors.Config{Shard: r.id, Shards: count, Catalog: n.opts.Catalog, Index: index, System: n.system,
 		Route:        func(kind string, key []byte) uint64 { return table.ShardOf("", kind, key) },
 		MemoryBudget: n.opts.MemoryBudget / int64(count), CheckpointRecords: n.checkpointRecords(int(count)),
-		MaxStateBytes: n.opts.MaxStateBytes, ClusterVersion: n.clusterVersion,
+		MaxStateBytes: n.opts.MaxStateBytes, ClusterVersion: n.clusterVersion, Tracer: n.opts.Tracer,
 		OneLog: n.cluster == nil, Scarce: n.scarce.Load, Watch: r.life, Condemned: &r.condemned, Split: r.divide})
 }
 

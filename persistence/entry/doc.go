@@ -60,7 +60,7 @@
 //	11   cause             uv lineage, uv index, uv ordinal of the record that sent this event
 //	12   sender            uv shard, uv number of the effect in the cause, name of the kind, key as bytes
 //	13   hops              uv
-//	14   trace             bytes, W3C trace context
+//	14   trace             bytes, a W3C traceparent as text; a send passes it on unchanged
 //	15   headers           uv count, then name and value as bytes each
 //	16   schema            uv, schema id of payload or state
 //	17   logic             uv, version of the kind's logic that ran

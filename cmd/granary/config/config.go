@@ -44,6 +44,8 @@ type Config struct {
 	Supervise         bool
 	Metrics           bool
 	Profiles          bool
+	TracingEndpoint   string
+	TracingRatio      float64
 	LogLevel          slog.Level
 	LogFormat         string
 }

@@ -110,7 +110,7 @@ func TestEveryFieldHasAKey(t *testing.T) {
 	c := Default()
 	values := map[string]string{"number": "5", "size": "1GiB", "duration": "7s", "level": "error", "format": "json",
 		"HOST:PORT": "[::1]:9", "HOST:PORT,…": "a:1,b:2",
-		"NAME=VALUE": "connections=3", "name": "n", "string": "s"}
+		"NAME=VALUE": "connections=3", "name": "n", "string": "s", "URL": "https://h", "fraction": "0.5"}
 	for _, k := range Keys() {
 		v := k.value(&c)
 		text := values[v.Type()]
