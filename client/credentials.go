@@ -30,7 +30,8 @@ type Credentials struct {
 	TLS bool
 	// Token is an API key or an OIDC token. Without TLS it is sent to loopback addresses only.
 	Token string `json:"-"`
-	// TokenFile holds the token instead. It is read again at most once per second.
+	// TokenFile holds the token instead. A change takes effect within a second, and a stream that the node ends
+	// for the previous token fails with UNAVAILABLE, so that it is reopened.
 	TokenFile string
 }
 
@@ -70,7 +71,7 @@ func (c Credentials) DialOptions() ([]grpc.DialOption, error) {
 		if err != nil {
 			return nil, err
 		}
-		options = append(options, grpc.WithPerRPCCredentials(token))
+		options = append(options, grpc.WithPerRPCCredentials(token), grpc.WithChainStreamInterceptor(token.stream))
 	}
 	if (c.CertFile == "") != (c.KeyFile == "") {
 		return nil, errors.New("a client certificate needs both a certificate file and a key file")

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/url"
 	"os"
@@ -12,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/status"
@@ -78,16 +80,47 @@ func (b *bearer) GetRequestMetadata(ctx context.Context, uri ...string) (map[str
 		return nil, status.Error(codes.Unauthenticated,
 			"refusing to send the token without TLS to an address other than loopback; set the cluster's CA file")
 	}
+	return b.current(time.Second), nil
+}
+
+// current returns the header, after reading the file if the last read is maxAge old.
+func (b *bearer) current(maxAge time.Duration) map[string]string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.file != "" && time.Since(b.readAt) >= time.Second {
+	if b.file != "" && time.Since(b.readAt) >= maxAge {
 		_ = b.read() // the previous token serves while the file is being replaced
 	}
-	return b.header, nil
+	return b.header
 }
 
 // isLoopback goes by the target and not the socket, which may lead to a local proxy.
 func isLoopback(uri string) bool {
 	u, err := url.Parse(uri)
 	return err == nil && (u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback())
+}
+
+// stream lets producers and subscriptions outlive a token whose file has been renewed.
+func (b *bearer) stream(ctx context.Context, desc *grpc.StreamDesc, conn *grpc.ClientConn, method string,
+	open grpc.Streamer, options ...grpc.CallOption,
+) (grpc.ClientStream, error) {
+	header := b.current(0)
+	stream, err := open(ctx, desc, conn, method, options...)
+	if err != nil {
+		return nil, err
+	}
+	return &bearerStream{stream, b, header}, nil
+}
+
+type bearerStream struct {
+	grpc.ClientStream
+	bearer *bearer
+	header map[string]string // at the start of the stream
+}
+
+func (s *bearerStream) RecvMsg(m any) error {
+	err := s.ClientStream.RecvMsg(m)
+	if status.Code(err) == codes.Unauthenticated && !maps.Equal(s.header, s.bearer.current(0)) {
+		return status.Error(codes.Unavailable, "the stream's token has been replaced; reconnect")
+	}
+	return err
 }
