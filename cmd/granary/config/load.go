@@ -147,6 +147,9 @@ func (s *Sources) flags() *layer {
 var isServiceLink = regexp.MustCompile(
 	`^\w+_(SERVICE_HOST=|SERVICE_PORT(_\w+)?=|PORT=(tcp|udp|sctp)://|PORT_\d+_(TCP|UDP|SCTP)(_\w+)?=)`).MatchString
 
+// isForClients matches the variables of client commands, which often share a node's environment.
+var isForClients = regexp.MustCompile(`^GRANARY_(TARGET|TLS|TOKEN|(TOKEN|CA|CERT|KEY)_FILE)=`).MatchString
+
 // environment is the layer of the variables.
 func (s *Sources) environment(problems *Problems) *layer {
 	l := newLayer()
@@ -168,7 +171,7 @@ func (s *Sources) environment(problems *Problems) *layer {
 			l.put(key, split(value), where)
 		case ok:
 			l.put(key, value, where)
-		case near != "" && !isServiceLink(pair): // anything else belongs to another program
+		case near != "" && !isServiceLink(pair) && !isForClients(pair): // anything else belongs to another program
 			problems.add(where, "", "unknown variable; did you mean %s?", variablePrefix+near)
 		}
 	}
