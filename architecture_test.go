@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -310,4 +311,20 @@ func checkNoGoroutine(t *testing.T, file string) {
 		}
 		return true
 	})
+}
+
+// Libraries change or remove their test hooks without notice.
+func TestProductionUsesNoTestHooks(t *testing.T) {
+	hook := regexp.MustCompile(`\.(\w+ForTest(s|ing)?|(TestOnly|Testing)[A-Z]\w*)\b`)
+	for _, p := range listPackages(t, "./...") {
+		for _, name := range p.GoFiles {
+			source, err := os.ReadFile(filepath.Join(p.Dir, name))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if use := hook.FindSubmatch(source); use != nil {
+				t.Errorf("%s/%s uses %s: use a supported API", p.path(), name, use[1])
+			}
+		}
+	}
 }

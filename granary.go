@@ -23,6 +23,7 @@ import (
 	"github.com/granary-dev/granary/gateway"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/importlog"
+	"github.com/granary-dev/granary/internal/resources"
 	"github.com/granary-dev/granary/persistence/verify"
 )
 
@@ -30,9 +31,8 @@ import (
 // while the collector marks, and so it should come seldom; a node has a limit, near which it comes more often.
 const gcPercent = 400
 
-// besideBudget is what a node may use beside twice its budget for activations: caches, tables in memory, what is in flight,
-// and some room for the collector. With the default budget that makes a node of less than 1 GiB; with cgo somewhat more.
-const besideBudget = 448 << 20
+// memoryOverhead is what a node may use beside its grains and the store's cache: decoded entries and calls in flight.
+const memoryOverhead = 128 << 20
 
 // Main runs the command line of the process with these kinds, and ends the process with its exit code. Two kinds of one
 // name, or one that is not well defined, are told in a line, with exit code 2.
@@ -40,7 +40,6 @@ func Main(kinds ...*grains.Definition) {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)
 	}
-	node.CalmSysmon()
 	catalog, err := grains.NewCatalog(append(slices.Clip(kinds), importlog.Kind.MustDefine())...)
 	if err != nil {
 		fmt.Fprintf(os.Stderr, "error: invalid kind definitions: %v\n", err)
@@ -93,8 +92,12 @@ func limits() (all []commands.Limit) {
 
 // startNode starts a node with its gateway in this process.
 func startNode(ctx context.Context, o commands.NodeOptions) (commands.Node, error) {
-	memory := 2*o.MemoryBudget + besideBudget - node.OutsideHeap
-	wantHugePages(memory)
+	machine := resources.Current()
+	storage := o.Storage.ForMachine(machine.Cores(), machine.Memory)
+	memory := 2*o.MemoryBudget + memoryOverhead
+	if node.OutsideHeap == 0 { // without cgo, the cache is on the Go heap
+		memory += storage.CacheSize
+	}
 	if os.Getenv("GOMEMLIMIT") == "" {
 		debug.SetMemoryLimit(memory)
 	}
@@ -114,6 +117,7 @@ func startNode(ctx context.Context, o commands.NodeOptions) (commands.Node, erro
 		Options: node.Options{
 			DataDir: o.DataDir, Catalog: o.Catalog, Shards: o.Shards, MemoryBudget: o.MemoryBudget,
 			MaxStateBytes: o.MaxStateSize, TurnLimit: o.TurnLimit, Logger: o.Logger, Version: o.Version,
+			CacheBytes: storage.CacheSize, MaxCompactions: storage.MaxCompactions,
 		},
 		Cluster:  cluster,
 		Listen:   o.Listen.API,

@@ -104,8 +104,6 @@ var commands = map[string]func(*script, *testing.T, *datadriven.TestData){
 		}
 		r.lose()
 	},
-	// scarce: processors are, from now on; [not]: no more.
-	"scarce": func(s *script, _ *testing.T, d *datadriven.TestData) { s.w.scarce = !d.HasArg("not") },
 	// publish NAME [producer= epoch= previous=] [busy]: a line for each event: key [id=] [seq=] [long=] words. busy: no Idle.
 	"publish": func(s *script, t *testing.T, d *datadriven.TestData) {
 		label := name(t, d)

@@ -74,7 +74,9 @@ type Config struct {
 	CutGrains int
 	// Flights are how many entries may be under way while they are small; 4 by default.
 	Flights int
-	// Scarce tells whether processors are. Then small entries wait for each other, too: one costs more than the few events in it. May be nil.
+	// Scarce is ignored.
+	//
+	// Deprecated: batching no longer depends on CPU contention.
 	Scarce func() bool
 	// OneLog tells that the entries of all shards that this one sends to stand in one log, in the order in which they are proposed,
 	// and are committed by being written there: on a node without others. Then sends leave with the proposal of their entry and not
@@ -483,7 +485,7 @@ func (s *Shard) mayFlush() bool {
 	if len(s.flights) == 0 {
 		return true
 	}
-	return len(s.flights) < s.cfg.Flights && s.pending-s.builder.Size() < smallBytes && (s.cfg.Scarce == nil || !s.cfg.Scarce())
+	return len(s.flights) < s.cfg.Flights && s.pending-s.builder.Size() < smallBytes
 }
 
 // room closes the open entry when it is full. It comes before anything that asks for the index of the next record.

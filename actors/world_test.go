@@ -40,7 +40,6 @@ type world struct {
 	checkpoint int             // records, see actors.Config
 	cutGrains  int             // the same
 	flights    int             // see there
-	scarce     bool            // processors are
 	oneLog     bool            // the same
 	log        []*raftpb.Entry // of all shards, in the order in which they were proposed
 	gaveUp     bool            // an asker gives up, and may go without a reply
@@ -162,7 +161,8 @@ func (r *replica) open() {
 		known, r.reroutes = divisions{}, w.divisions.all()
 	}
 	r.shard = actors.NewShard(actors.Config{Shard: r.id, Shards: uint64(w.first + len(known.all())), Catalog: w.catalog, Index: index, System: w.system,
-		Route: known.owner, Split: r.split, MemoryBudget: w.budget, CheckpointRecords: w.checkpoint, CutGrains: w.cutGrains, Flights: w.flights, Scarce: func() bool { return w.scarce }, OneLog: w.oneLog})
+		Route: known.owner, Split: r.split, MemoryBudget: w.budget, CheckpointRecords: w.checkpoint,
+		CutGrains: w.cutGrains, Flights: w.flights, OneLog: w.oneLog})
 	r.index = index
 	// what is committed and behind the last checkpoint is handed over again
 	applied, _ := index.Applied()

@@ -45,4 +45,4 @@ func (s *Store) Check(ctx context.Context, shard uint64) error {
 
 // Mended forgets the damage that the store met, because what was damaged is not in use any more: it rewrites its tables again, and
 // meets what is still there.
-func (s *Store) Mended() { s.brake.release() }
+func (s *Store) Mended() { s.compactions.resume() }

@@ -25,7 +25,7 @@ const (
 	// imageTable is the size from which on a table of an image is closed and the next one begun.
 	imageTable = 31 << 20
 	// imageRead is how long an image is read through one iterator. That keeps what was in memory when it was made, and Pebble would take and
-	// clear other memory for what comes next while all commits wait (docs/adr/0018).
+	// clear other memory for what comes next while all commits wait (docs/adr/0010).
 	imageRead = time.Second
 	// MaxImageTable is more than a table of an image takes: [imageTable], one more entry, and the table's index and filter.
 	// Only a table that holds a large grain snapshot exceeds it.

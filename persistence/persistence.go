@@ -49,8 +49,9 @@ type Options struct {
 	StoreID string
 	// CacheBytes for blocks and tables in memory; [DefaultCacheBytes] by default.
 	CacheBytes int64
-	// GatherBytes are written to memory before a table is made of them, 64 MiB by default. Each of the logs behind them reserves as
-	// much on disk.
+	// MaxCompactions is how many compactions may run at once when there is a backlog; 1 by default.
+	MaxCompactions int
+	// GatherBytes is the size of a memtable; 64 MiB by default.
 	GatherBytes uint64
 	// OpenedBytes of log entries that are kept ready to be searched, over all shards; 64 MiB by default.
 	OpenedBytes int
@@ -75,7 +76,6 @@ type Store struct {
 	lock    *pebble.Lock
 	tracker *datadir.Tracker
 	shards  int
-	gathers uint64                // bytes in memory before a table is made of them
 	tables  sstable.WriterOptions // by which tables are written that others take in
 	reads   sstable.ReaderOptions
 	dir     string
@@ -88,7 +88,6 @@ type Store struct {
 	free    atomic.Uint64 // bytes on the disk, and total
 	total   atomic.Uint64
 	found   *damageFound
-	brake   *brake
 
 	imageTable uint64        // size from which on a table of an image is closed
 	imageRead  time.Duration // for which an image is read through one iterator
@@ -96,8 +95,8 @@ type Store struct {
 
 	last atomic.Uint64 // id of the last shard
 
-	excising sync.Mutex // see excise
-	pace     *pace      // may be nil
+	excising    sync.Mutex // see excise
+	compactions *compactionScheduler
 
 	idMu sync.Mutex
 	id   Identity
@@ -123,15 +122,9 @@ func (l logger) Fatalf(format string, args ...any) {
 // process, read-only, of a later format, or of another processor architecture. If synced data may be lost, the error
 // wraps [entry.ErrCorrupt]; see [Recover].
 func Open(o Options) (*Store, error) {
-	var slow *pace // nil: a file system of a test, whose time may stand still
-	whole := &logs{FS: o.FS}
-	if o.FS == nil {
-		whole.FS = vfs.Default
-		slow = &pace{FS: whole, logs: whole, flush: &beat{}}
-		slow.waited.Store(1) // for the store to be open
-		o.FS = slow
-	} else {
-		o.FS = whole
+	onDisk := o.FS == nil
+	if onDisk {
+		o.FS = preallocatingFS{vfs.Default}
 	}
 	if o.Shards == 0 {
 		o.Shards = 64
@@ -147,9 +140,6 @@ func Open(o Options) (*Store, error) {
 	}
 	if o.GatherBytes == 0 {
 		o.GatherBytes = 64 << 20
-	}
-	if slow != nil {
-		slow.gather = int64(o.GatherBytes)
 	}
 	if o.OpenedBytes == 0 {
 		o.OpenedBytes = 64 << 20
@@ -199,7 +189,7 @@ func Open(o Options) (*Store, error) {
 		return nil, errors.Join(err, lock.Close())
 	}
 	var fatal func(error)
-	if slow != nil {
+	if onDisk {
 		fatal = func(err error) { logger{o.Logger, o.Fatal}.Fatalf("%v", err) }
 	}
 	tracker := datadir.NewTracker(o.directory(), checked, fatal)
@@ -207,9 +197,6 @@ func Open(o Options) (*Store, error) {
 	found := &damageFound{}
 	p := pebbleOptions(o, cache, lock, found)
 	p.FS = tracker
-	if slow != nil {
-		slow.events(p.EventListener)
-	}
 	p.EnsureDefaults()
 	db, err := pebble.Open(o.Dir, p)
 	if err != nil {
@@ -217,12 +204,11 @@ func Open(o Options) (*Store, error) {
 		_ = lock.Close()
 		return nil, notOpened(o.Dir, err)
 	}
-	s := &Store{db: db, pace: slow, cache: cache, lock: lock, dir: o.Dir, fs: o.FS, opened: &room{limit: o.OpenedBytes, of: map[uint64]int{}}, tail: o.TailBytes, inline: o.InlineBytes, reserve: o.ReserveBytes, found: found, imageTable: imageTable, imageRead: imageRead, gathers: o.GatherBytes}
-	s.tracker = tracker
-	s.brake = p.Experimental.CompactionScheduler.(*brake)
-	if slow != nil {
-		slow.depth = func() int { return int(db.Metrics().Levels[0].Sublevels) }
-		slow.waited.Store(0)
+	s := &Store{
+		db: db, cache: cache, lock: lock, tracker: tracker, dir: o.Dir, fs: o.FS, found: found,
+		tail: o.TailBytes, inline: o.InlineBytes, reserve: o.ReserveBytes, imageTable: imageTable, imageRead: imageRead,
+		opened:      &room{limit: o.OpenedBytes, of: map[uint64]int{}},
+		compactions: p.Experimental.CompactionScheduler.(*compactionScheduler),
 	}
 	s.tables, s.reads = p.MakeWriterOptions(len(p.Levels)-1, db.TableFormat()), p.MakeReaderOptions()
 	if err = tracker.Start(); err == nil {
@@ -334,7 +320,9 @@ func pebbleOptions(o Options, cache *pebble.Cache, lock *pebble.Lock, found *dam
 		p.Levels[i].BlockSize, p.Levels[i].IndexBlockSize = blockBytes, indexBlockBytes
 	}
 	p.ApplyCompressionSettings(compression)
-	p.Experimental.CompactionScheduler = newBrake(found)
+	p.Experimental.CompactionScheduler = &compactionScheduler{found: found}
+	p.CompactionConcurrencyRange = func() (int, int) { return 1, max(1, o.MaxCompactions) }
+	p.Experimental.L0CompactionConcurrency = 4 // sublevels for each additional compaction
 	// A read that meets corrupt bytes answers an error; it must not end the process, as Pebble would by default.
 	p.EventListener = &pebble.EventListener{
 		DataCorruption: func(i pebble.DataCorruptionInfo) {
@@ -407,7 +395,6 @@ func (s *Store) Damaged() error { return s.found.get() }
 
 // Close flushes nothing and closes the store; what was synced is durable.
 func (s *Store) Close() error {
-	defer s.hurry()()
 	err := s.db.Close()
 	s.cache.Unref()
 	return errors.Join(err, s.tracker.Close(), s.lock.Close())

@@ -1,12 +1,10 @@
 package persistence
 
 import (
-	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -98,67 +96,11 @@ func (s *Store) drop(shard, replica, little uint64) error {
 func (s *Store) excise(tables []string, lower, upper []byte) error {
 	s.excising.Lock()
 	defer s.excising.Unlock()
-	if err := s.written(lower, upper); err != nil {
+	if err := s.db.Flush(); err != nil {
 		return err
 	}
 	_, err := s.db.IngestAndExcise(context.Background(), tables, nil, nil, pebble.KeyRange{Start: lower, End: upper})
 	return err
-}
-
-// How long a write to a table is waited for that comes by itself, and how often it is looked for: a busy store may write nothing for a
-// tenth of a second or two.
-const (
-	writtenSoon = 20 * time.Second
-	writtenLook = 250 * time.Millisecond
-)
-
-// written returns when the tables have all of a span. A busy store writes its memory soon, and is waited for: for a flush that is asked for
-// Pebble takes and clears another 64 MiB while all commits wait, which took up to a second where processors are scarce
-// (docs/adr/0018).
-func (s *Store) written(lower, upper []byte) error {
-	if s.pace == nil { // a test's file system, whose time may stand still
-		return s.db.Flush()
-	}
-	begun, had := time.Now(), s.db.Metrics().WAL.BytesWritten
-	for s.inMemory(lower, upper) {
-		time.Sleep(writtenLook)
-		if !fillsSoon(s.db.Metrics().WAL.BytesWritten-had, time.Since(begun), s.gathers) {
-			return s.db.Flush()
-		}
-	}
-	return nil
-}
-
-// fillsSoon tells whether who waited for a time, in which so many bytes were written, should go on waiting for memory that gathers so many.
-func fillsSoon(wrote uint64, waited time.Duration, gathers uint64) bool {
-	return waited < writtenSoon && float64(wrote)*writtenSoon.Seconds() >= float64(gathers)*waited.Seconds()
-}
-
-// inMemory tells whether a span may have something that is in no table yet: so it is said of one that has many keys, or cannot be read.
-func (s *Store) inMemory(lower, upper []byte) bool {
-	all, err := s.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
-	if err != nil {
-		return true
-	}
-	defer all.Close()
-	tables, err := s.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper, OnlyReadGuaranteedDurable: true})
-	if err != nil {
-		return true
-	}
-	defer tables.Close()
-	there, written := all.First(), tables.First()
-	for range 64 {
-		if !there || !written {
-			return there != written || all.Error() != nil || tables.Error() != nil
-		}
-		v, err := all.ValueAndErr()
-		w, err2 := tables.ValueAndErr()
-		if err != nil || err2 != nil || !bytes.Equal(all.Key(), tables.Key()) || !bytes.Equal(v, w) {
-			return true
-		}
-		there, written = all.Next(), tables.Next()
-	}
-	return true
 }
 
 // Usable tells, as an [ErrReplicaOver], whether a replica was removed or is in quarantine. It is asked before a replica is

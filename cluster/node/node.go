@@ -10,6 +10,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -50,6 +51,9 @@ type Options struct {
 	CheckpointRecords int
 	// ReserveBytes of disk space; see persistence.Options.
 	ReserveBytes uint64
+	// CacheBytes and MaxCompactions of the store; see persistence.Options.
+	CacheBytes     int64
+	MaxCompactions int
 	// TurnLimit is how long the handler of an event may run before it is given up and the event dead-lettered; 10 s by
 	// default.
 	TurnLimit time.Duration
@@ -165,7 +169,10 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 	if err := checkDuplicateMarker(&o); err != nil {
 		return nil, err
 	}
-	store, err := openStore(ctx, &o, persistence.Options{Dir: o.DataDir, FS: o.FS, Shards: o.Shards, ReserveBytes: o.ReserveBytes, CacheBytes: o.cacheBytes, GatherBytes: o.gatherBytes, Logger: o.Logger, Fatal: o.Fatal,
+	store, err := openStore(ctx, &o, persistence.Options{Dir: o.DataDir, FS: o.FS, Shards: o.Shards,
+		ReserveBytes: o.ReserveBytes,
+		CacheBytes:   cmp.Or(o.cacheBytes, o.CacheBytes), MaxCompactions: o.MaxCompactions,
+		GatherBytes: o.gatherBytes, Logger: o.Logger, Fatal: o.Fatal,
 		StoreID: newStoreID(), Unregistered: o.Cluster != nil && o.Cluster.Several()})
 	if err != nil {
 		return nil, err

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/time/rate"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -32,11 +33,16 @@ type ImageHeader struct {
 
 // images are those under way.
 type images struct {
-	bucket              *bucket
+	limiter             *rate.Limiter
 	out, in             atomic.Int64
 	bytesOut, bytesIn   atomic.Uint64
 	doneOut, doneIn     atomic.Uint64
 	failedOut, failedIn atomic.Uint64
+}
+
+// newSnapshotLimiter caps the network bandwidth of all outgoing Raft snapshots, with bursts of 50 ms.
+func newSnapshotLimiter(bytesPerSecond int) *rate.Limiter {
+	return rate.NewLimiter(rate.Limit(bytesPerSecond), max(bytesPerSecond/20, maxChunk))
 }
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -131,7 +137,7 @@ func (w *imageWriter) Write(data []byte) (n int, err error) {
 	for len(data) > 0 && w.err == nil {
 		chunk := data[:min(len(data), maxChunk)]
 		data = data[len(chunk):]
-		if w.err = w.wait(w.t.images.bucket.take(time.Now(), len(chunk))); w.err != nil {
+		if w.err = w.wait(w.t.images.limiter.ReserveN(time.Now(), len(chunk)).Delay()); w.err != nil {
 			break
 		}
 		if w.send(&peerv1.ImageRequest{Part: &peerv1.ImageRequest_Chunk{Chunk: &peerv1.ImageChunk{

@@ -85,25 +85,6 @@ func TestImage(t *testing.T) {
 	}
 }
 
-// TestRateIsShared: two images at once are no faster than one.
-func TestRateIsShared(t *testing.T) {
-	b := newBucket(1 << 20)
-	now := time.Unix(0, 0)
-	var waited time.Duration
-	for range 8 {
-		waited = max(b.take(now, 256<<10), waited)
-	}
-	if want := 1750 * time.Millisecond; waited != want { // 2 MiB less a burst of 256 KiB
-		t.Errorf("2 MiB at 1 MiB/s wait %v, want %v", waited, want)
-	}
-	if d := b.take(now.Add(2*time.Second), 256<<10); d != 0 {
-		t.Errorf("after a rest of two seconds the next waits %v", d)
-	}
-	if d := b.take(now.Add(time.Hour), 512<<10); d != 250*time.Millisecond {
-		t.Errorf("a long rest saves more than a burst: %v", d)
-	}
-}
-
 // TestImagesThatFail: whoever is at fault, both sides hear the same, and the receiver never takes a part for the whole.
 func TestImagesThatFail(t *testing.T) {
 	write := func(n int) func(io.Writer) error {

@@ -32,7 +32,6 @@ type peer struct {
 	forget context.CancelCauseFunc
 	ended  chan struct{}
 	wake   chan struct{} // something waits
-	urges  chan struct{} // messages of Raft wait
 	counts counts
 	// ask is the timer behind which the node is asked whether it is there; nil while there is no link to it.
 	ask atomic.Pointer[time.Timer]
@@ -68,7 +67,7 @@ type link struct {
 
 func newPeer(t *Transport, node uint64) *peer {
 	l := t.limits
-	p := &peer{t: t, node: node, ended: make(chan struct{}), wake: make(chan struct{}, 1), urges: make(chan struct{}, 1),
+	p := &peer{t: t, node: node, ended: make(chan struct{}), wake: make(chan struct{}, 1),
 		queue: frame.NewQueue([...]int{frame.Raft: l.RaftQueue, frame.Inputs: l.InputQueue, frame.Requests: l.RequestQueue, frame.Answers: l.AnswerQueue}, l.MaxRaft)}
 	p.created = time.Now()
 	p.ctx, p.forget = context.WithCancelCause(t.ctx)
@@ -125,7 +124,7 @@ func (p *peer) raft(messages []RaftMessage) {
 		p.t.log.Error("cannot send Raft message", "to", p.node, "err", err)
 	}
 	if dropped < len(messages) {
-		rouse(p.urges)
+		rouse(p.wake)
 	}
 	if tell {
 		p.t.wakeTeller()
@@ -162,29 +161,6 @@ func rouse(c chan struct{}) {
 	case c <- struct{}{}:
 	default:
 	}
-}
-
-// due waits until a frame is to be sent: at once for messages of Raft, which take along what else waits. That is sent without them when
-// the frame before is [Transport.Patience] old.
-func (p *peer) due(ctx context.Context, before time.Time) error {
-	select {
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-p.urges:
-		return nil
-	case <-p.wake:
-	}
-	early := time.Duration(p.t.patience.Load()) - time.Since(before)
-	if early <= 0 {
-		return nil
-	}
-	select {
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-p.urges:
-	case <-time.After(early):
-	}
-	return nil
 }
 
 // run keeps a link to the node until it is forgotten.
@@ -344,10 +320,11 @@ func (p *peer) link(addr string) (linked bool, err error) {
 		cut(refusalOf(ctx, err))
 	})
 	helpers.Go(func() { p.ping(ctx, cut, client) })
-	var sent time.Time
 	for {
-		if err := p.due(ctx, sent); err != nil {
-			return true, err
+		select {
+		case <-ctx.Done():
+			return true, context.Cause(ctx)
+		case <-p.wake:
 		}
 		for {
 			p.mu.Lock()
@@ -356,7 +333,6 @@ func (p *peer) link(addr string) (linked bool, err error) {
 			if f == nil {
 				break
 			}
-			sent = time.Now()
 			if err := p.write(stream, f); err != nil {
 				<-ctx.Done() // by the first helper, with what the peer says
 				return true, context.Cause(ctx)

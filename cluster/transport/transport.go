@@ -123,8 +123,6 @@ type Transport struct {
 	wg     sync.WaitGroup
 	notify chan struct{} // some peer has news for the receiver
 
-	patience atomic.Int64 // see Patience
-
 	images images
 
 	mu     sync.Mutex
@@ -163,7 +161,7 @@ func New(o Options) (*Transport, error) {
 	t := &Transport{o: o, limits: o.Limits, log: o.Logger, now: o.Now, notify: make(chan struct{}, 1),
 		peers: map[uint64]*peer{}, seen: map[uint64]seen{}, conns: map[string]*pooled{}, complained: map[uint64]string{}}
 	t.self.Store(&o.Self)
-	t.images.bucket = newBucket(t.limits.ImageRate)
+	t.images.limiter = newSnapshotLimiter(t.limits.ImageRate)
 	t.ctx, t.cancel = context.WithCancelCause(context.Background())
 	l := t.limits
 	t.server = grpc.NewServer(grpc.Creds(o.ServerCredentials), grpc.ForceServerCodecV2(codec{}),
@@ -263,9 +261,10 @@ func (t *Transport) Raft(to uint64, messages []RaftMessage) {
 	}
 }
 
-// Patience sets for how long behind a frame all but messages of Raft wait for some to go with, from now on. At first it is 0. Each frame costs
-// both nodes the same, however little is in it.
-func (t *Transport) Patience(d time.Duration) { t.patience.Store(int64(d)) }
+// Patience does nothing.
+//
+// Deprecated: messages are sent as soon as the link is free.
+func (t *Transport) Patience(time.Duration) {}
 
 // Input sends something to a shard's leader on a node. ErrUnlinked, ErrOverloaded and ErrTooLarge say that it was not
 // sent. The data is not to be changed any more.

@@ -39,6 +39,7 @@ type Config struct {
 	Shards            int
 	MemoryBudget      int64
 	MaxStateSize      int64
+	Storage           Storage
 	Limits            map[string]string
 	TurnLimit         time.Duration
 	Supervise         bool

@@ -263,7 +263,7 @@ func (r *reader) value(name string, key, n *yaml.Node) {
 		r.wrong(n, name, "missing value; omit the key to use the default")
 	default:
 		value := n.Value
-		if _, numeric := v.(number); numeric || strings.HasPrefix(name, keyLimits+".") {
+		if v.Type() == "number" || strings.HasPrefix(name, keyLimits+".") {
 			value = decimal(n)
 		}
 		if err := v.Set(value); err != nil {

@@ -26,6 +26,9 @@ func (e *Effective) check(s Sources, problems *Problems) {
 	if e.MaxStateSize < 1<<20 || e.MaxStateSize > 256<<20 {
 		wrong(keyStateSize, "%v: want 1MiB to 256MiB", Size{&e.MaxStateSize})
 	}
+	if n := e.Storage.CacheSize; n != 0 && n < minCacheSize {
+		wrong(keyCacheSize, "%v: want at least %dMiB, or auto", Size{&n}, minCacheSize>>20)
+	}
 	e.checkLimits(s, problems)
 	e.checkTLS(wrong)
 	e.checkReach(wrong)

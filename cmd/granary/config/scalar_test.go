@@ -19,6 +19,9 @@ func TestYAMLSpellings(t *testing.T) {
 		"log.format=json":            {"log: {format: JSON}"},
 		"advertise.peer=localhost:9": {"listen: &a {peer: 'localhost:9'}\nadvertise: {<<: *a}"},
 		"log.level=info":             {"log: &a {level: info, <<: *a}"},
+		"storage.cache_size=1GiB":    {"storage: {cache_size: 1GiB}", "--cache-size 1GiB"},
+		"storage.cache_size=auto":    {"", "storage: {cache_size: Auto}"},
+		"storage.max_compactions=3":  {"storage: {max_compactions: 3}", "--max-compactions 3"},
 		"max_state_size=256MiB":      {"max_state_size: 256MiB", "--max-state-size 256MiB"},
 	} {
 		for _, file := range files {
@@ -30,6 +33,7 @@ func TestYAMLSpellings(t *testing.T) {
 	}
 	for _, file := range []string{
 		"metrics: maybe", "shards: 8.5", "shards: .inf", "shards: .nan", "shards: -8", "<<: 1", "<<: {shard: 1}",
+		"storage: {cache_size: 191MiB}", "storage: {cache_size: 512}", "storage: {max_compactions: -1}",
 		"max_state_size: 257MiB", "max_state_size: 1023KiB", "GRANARY_LISTEN_PORT=7080",
 		"advertise: {api: '0:1'}", "advertise: {peer: '[::%eth0]:1'}", "advertise: {gossip: '0.0.0.0:1'}",
 	} {

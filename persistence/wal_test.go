@@ -1,7 +1,7 @@
 package persistence
 
 import (
-	"bytes"
+	"slices"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -9,58 +9,43 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// TestPages: what is written to a log that is used again ends with a whole page, and leaves those behind it alone.
-func TestPages(t *testing.T) {
-	old := bytes.Repeat([]byte{0xff}, 4*pageBytes)
-	fs := vfs.NewMem()
-	f, err := fs.Create("old", "pebble-wal")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := f.Write(bytes.Clone(old)); err != nil { // which may change what it is given
-		t.Fatal(err)
-	}
-	if f, err = (&logs{FS: fs}).ReuseForWrite("old", "new", "pebble-wal"); err != nil {
-		t.Fatal(err)
-	}
-	read, err := fs.Open("new")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var all []byte
-	for i, n := range []int{1, 100, pageBytes - 101, 7, 2 * pageBytes, pageBytes - 8} {
-		data := bytes.Repeat([]byte{byte(i + 1)}, n)
-		if got, err := f.Write(data); err != nil || got != n {
-			t.Fatalf("%d of %d bytes were written: %v", got, n, err)
-		}
-		all = append(all, data...)
-		want := append(bytes.Clone(all), make([]byte, -len(all)&(pageBytes-1))...)
-		want = append(want, old[len(want):]...)
-		got := make([]byte, len(old))
-		if _, err := read.ReadAt(got, 0); err != nil {
-			t.Fatal(err)
-		}
-		if !bytes.Equal(got, want) {
-			t.Fatalf("behind %d bytes, the last %d of them, the file is not as it must be", len(all), n)
-		}
-	}
+// paddedFile writes a WAL as the first release did: zeros follow each write up to the end of its page.
+type paddedFile struct {
+	vfs.File
+	offset int
+}
+
+func (f *paddedFile) Write(p []byte) (int, error) {
+	_, err := f.WriteAt(slices.Concat(p, make([]byte, -(f.offset+len(p))&4095)), int64(f.offset))
+	f.offset += len(p)
+	return len(p), err
 }
 
 // reused counts log files that are used again.
 type reused struct {
 	vfs.FS
 	times int
+	pad   bool
 }
 
 func (r *reused) ReuseForWrite(oldname, newname string, what vfs.DiskWriteCategory) (vfs.File, error) {
 	r.times++
-	return r.FS.ReuseForWrite(oldname, newname, what)
+	f, err := r.FS.ReuseForWrite(oldname, newname, what)
+	if err == nil && r.pad {
+		f = &paddedFile{File: f}
+	}
+	return f, err
 }
 
 // TestPowerCutInAReusedLog: what was synced to a log that is used again is there when the power fails, and what its file had before is not.
 func TestPowerCutInAReusedLog(t *testing.T) {
+	t.Run("plain", func(t *testing.T) { testPowerCutInAReusedLog(t, false) })
+	t.Run("padded", func(t *testing.T) { testPowerCutInAReusedLog(t, true) })
+}
+
+func testPowerCutInAReusedLog(t *testing.T, pad bool) {
 	mem := vfs.NewCrashableMem()
-	fs := &reused{FS: mem}
+	fs := &reused{FS: mem, pad: pad}
 	s, err := Open(Options{Dir: "data", FS: fs, Shards: 2, CacheBytes: 1 << 20, GatherBytes: 64 << 10})
 	if err != nil {
 		t.Fatal(err)
