@@ -125,6 +125,8 @@ type EventType struct {
 	aliases  []string
 	external []string
 	handle   func(t *Turn, state, event proto.Message) error
+
+	adminOnly bool
 }
 
 // messageType makes, reads and writes messages of one protobuf type by the fastest way the type offers.

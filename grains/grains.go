@@ -99,6 +99,8 @@ type Handler[S proto.Message] struct {
 	handle func(t *Turn, state, event proto.Message) error // nil for a query
 	query  func(v *View, state, query proto.Message) (proto.Message, error)
 	reply  protoreflect.MessageType // of a query
+
+	adminOnly bool
 }
 
 // On makes a handler out of a function over the kind's state S and one event message E.
@@ -173,6 +175,7 @@ func (k Kind[S]) Define() (*Definition, error) {
 		d.earlier = append(d.earlier, &old)
 	}
 	sort.Slice(d.earlier, func(i, j int) bool { return d.earlier[i].Version < d.earlier[j].Version })
+	d.inheritAdminOnly()
 	if err := d.defineAliases(k.Aliases); err != nil {
 		return nil, err
 	}
@@ -190,6 +193,9 @@ func (hs Handlers[S]) define(d *Definition) error {
 	d.events, d.byName, d.queries = nil, map[string]*EventType{}, nil
 	for _, h := range hs {
 		if h.query != nil {
+			if h.adminOnly {
+				return fmt.Errorf("kind %q: AdminOnly applies to events, but %s is a query", d.Name, h.event.Descriptor().Name())
+			}
 			q := &QueryType{messageType: newMessageType(h.event), Reply: newMessageType(h.reply), ask: h.query}
 			for _, other := range d.queries {
 				if other.Name == q.Name || other.short() == q.short() {
@@ -199,7 +205,7 @@ func (hs Handlers[S]) define(d *Definition) error {
 			d.queries = append(d.queries, q)
 			continue
 		}
-		e := &EventType{messageType: newMessageType(h.event), handle: h.handle, kind: d}
+		e := &EventType{messageType: newMessageType(h.event), handle: h.handle, kind: d, adminOnly: h.adminOnly}
 		if _, twice := d.byName[e.Name]; twice {
 			return fmt.Errorf("kind %q: duplicate handler for %s", d.Name, e.Name)
 		}

@@ -34,7 +34,7 @@ var Kind = grains.Kind[*demandv1.Demand]{
 	Version: 1,
 	Doc:     "a product's sales in the last hour, with top sellers and surge alerts",
 	Handlers: grains.Handlers[*demandv1.Demand]{
-		grains.On(sold), grains.On(idle), grains.Query(lastHour), grains.Query(topSellers),
+		grains.On(sold), grains.On(idle).AdminOnly(), grains.Query(lastHour), grains.Query(topSellers),
 	},
 	Streams:  []string{minutesStream, surgesStream, lateStream},
 	Requires: []*grains.Definition{candidatesKind.MustDefine()},

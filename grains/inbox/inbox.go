@@ -30,7 +30,7 @@ var Kind = grains.Kind[*inboxv1.Inbox]{
 	Version: 1,
 	Doc:     "a recipient of chat messages: notifications, unread counts and muting",
 	Handlers: grains.Handlers[*inboxv1.Inbox]{
-		grains.On(message), grains.On(flush), grains.On(markRead), grains.On(mute), grains.On(unmute),
+		grains.On(message), grains.On(flush).AdminOnly(), grains.On(markRead), grains.On(mute), grains.On(unmute),
 		grains.Query(unread),
 	},
 	Streams: []string{notificationsStream},

@@ -38,7 +38,8 @@ var Kind = grains.Kind[*instrumentv1.Instrument]{
 	Doc:     "a traded instrument: price bars, technical indicators and signals",
 	Streams: []string{BarStream, SignalStream, LateStream},
 	Handlers: grains.Handlers[*instrumentv1.Instrument]{
-		grains.On(tick), grains.On(closeIdle), grains.On(configure), grains.On(subscribe), grains.Query(quote),
+		grains.On(tick), grains.On(closeIdle).AdminOnly(), grains.On(configure).AdminOnly(),
+		grains.On(subscribe).AdminOnly(), grains.Query(quote),
 	},
 }
 

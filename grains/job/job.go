@@ -30,7 +30,7 @@ var Kind = grains.Kind[*jobv1.Job]{
 	Version: 1,
 	Doc:     "a batch job: notifies its owner of completion, failure or a missed deadline",
 	Handlers: grains.Handlers[*jobv1.Job]{
-		grains.On(start), grains.On(report), grains.On(expire), grains.Query(getProgress),
+		grains.On(start), grains.On(report), grains.On(expire).AdminOnly(), grains.Query(getProgress),
 	},
 	Streams: []string{finishedStream},
 }

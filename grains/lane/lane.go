@@ -32,7 +32,9 @@ var Kind = grains.Kind[*lanev1.Lane]{
 	Version:       1,
 	Doc:           "transit times by route between an origin and a destination",
 	SnapshotEvery: 2048, // the state is large compared with an event
-	Handlers:      grains.Handlers[*lanev1.Lane]{grains.On(transit), grains.On(answer), grains.Query(routes)},
+	Handlers: grains.Handlers[*lanev1.Lane]{
+		grains.On(transit), grains.On(answer).AdminOnly(), grains.Query(routes),
+	},
 }
 
 func transit(t *grains.Turn, s *lanev1.Lane, e *lanev1.Transit) error {

@@ -29,7 +29,7 @@ var Kind = grains.Kind[*merchantv1.Merchant]{
 	Version: 2,
 	Doc:     "a merchant: card transaction volume and fraud rate",
 	Handlers: grains.Handlers[*merchantv1.Merchant]{
-		grains.On(seen), grains.On(flagged), grains.On(vet),
+		grains.On(seen).AdminOnly(), grains.On(flagged).AdminOnly(), grains.On(vet).AdminOnly(),
 		fraud.OnSent(verified), fraud.OnSent(refunded), fraud.OnSent(refused),
 	},
 	Earlier:  earlier,

@@ -28,11 +28,13 @@ const (
 
 // Kind declares the kind. A copy may be registered under another name.
 var Kind = grains.Kind[*monitorv1.Monitor]{
-	Name:     "monitor",
-	Version:  1,
-	Doc:      "drift detection on a series of numbers: ADWIN, Page-Hinkley and PSI",
-	Streams:  []string{DriftStream},
-	Handlers: grains.Handlers[*monitorv1.Monitor]{grains.On(observed), grains.On(configure), grains.Query(status)},
+	Name:    "monitor",
+	Version: 1,
+	Doc:     "drift detection on a series of numbers: ADWIN, Page-Hinkley and PSI",
+	Streams: []string{DriftStream},
+	Handlers: grains.Handlers[*monitorv1.Monitor]{
+		grains.On(observed), grains.On(configure).AdminOnly(), grains.Query(status),
+	},
 }
 
 // result is the outcome of a detector's test. The zero value means no drift.

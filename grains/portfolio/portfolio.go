@@ -32,7 +32,8 @@ var Kind = grains.Kind[*portfoliov1.Portfolio]{
 	Doc:     "paper positions that follow the signals of instruments",
 	Streams: []string{TradeStream},
 	Handlers: grains.Handlers[*portfoliov1.Portfolio]{
-		grains.On(deposited), grains.On(follow), grains.On(unfollow), grains.On(subscription), grains.On(signals),
+		grains.On(deposited), grains.On(follow), grains.On(unfollow),
+		grains.On(subscription).AdminOnly(), grains.On(signals).AdminOnly(),
 		grains.Query(value),
 	},
 }

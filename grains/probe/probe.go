@@ -27,9 +27,9 @@ var Kind = grains.Kind[*probev1.Probe]{
 	Version: 1,
 	Doc:     "a list for cluster tests: reveals lost, duplicated and reordered events",
 	Handlers: grains.Handlers[*probev1.Probe]{
-		grains.On(appended), grains.On(received),
+		grains.On(appended), grains.On(received).AdminOnly(),
 		grains.On(questioned), grains.On(passed), grains.On(announce),
-		grains.On(remind), grains.On(reminded), grains.On(forget),
+		grains.On(remind), grains.On(reminded).AdminOnly(), grains.On(forget),
 		grains.On(measured),
 	},
 	Streams: []string{valuesStream},

@@ -29,8 +29,9 @@ var Kind = grains.Kind[*productv1.Product]{
 	Version: 2,
 	Doc:     "a product: ratings, views and similar products",
 	Handlers: grains.Handlers[*productv1.Product]{
-		grains.On(rated), grains.On(viewed), grains.On(unrated),
-		grains.On(interested), grains.On(withdrawn), grains.On(together), grains.On(apart),
+		grains.On(rated).AdminOnly(), grains.On(viewed).AdminOnly(), grains.On(unrated).AdminOnly(),
+		grains.On(interested).AdminOnly(), grains.On(withdrawn).AdminOnly(),
+		grains.On(together).AdminOnly(), grains.On(apart).AdminOnly(),
 		grains.On(categorized), grains.On(hidden), grains.On(unhidden), grains.Query(visibleSimilar),
 	},
 	Earlier:  []grains.Logic[*productv1.Product]{version1},

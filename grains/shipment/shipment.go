@@ -36,7 +36,8 @@ var Kind = grains.Kind[*shipmentv1.Shipment]{
 	Streams: []string{DelayStream, SuggestionStream},
 	Handlers: grains.Handlers[*shipmentv1.Shipment]{
 		grains.On(booked), grains.On(rerouted), grains.On(scanned), grains.On(delivered), grains.On(canceled),
-		grains.On(estimated), grains.On(reestimate), grains.On(checkDeadline), grains.Query(track),
+		grains.On(estimated).AdminOnly(), grains.On(reestimate).AdminOnly(),
+		grains.On(checkDeadline).AdminOnly(), grains.Query(track),
 	},
 }
 

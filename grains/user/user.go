@@ -31,7 +31,7 @@ var Kind = grains.Kind[*userv1.User]{
 	Version: 2,
 	Doc:     "a user: rated and viewed products, interests and recommendations",
 	Handlers: grains.Handlers[*userv1.User]{
-		grains.On(rated), grains.On(viewed), grains.On(unrated), grains.On(suggested),
+		grains.On(rated), grains.On(viewed), grains.On(unrated), grains.On(suggested).AdminOnly(),
 		grains.On(hidden), grains.On(unhidden), grains.Query(recommendations),
 	},
 	Earlier:  []grains.Logic[*userv1.User]{version1},

@@ -71,5 +71,5 @@ func OnSent[S, E proto.Message](handle func(*grains.Turn, S, E) error) grains.Ha
 			return grains.Rejectf("%s is sent between grains; clients cannot publish it", proto.MessageName(e).Name())
 		}
 		return handle(t, s, e)
-	})
+	}).AdminOnly()
 }

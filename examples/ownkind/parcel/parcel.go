@@ -26,7 +26,7 @@ var Kind = grains.Kind[*parcelv1.Parcel]{
 	Version: 1,
 	Doc:     "a parcel: scan history and delivery status",
 	Handlers: grains.Handlers[*parcelv1.Parcel]{
-		grains.On(scanned), grains.On(delivered), grains.On(book), grains.On(forgotten),
+		grains.On(scanned), grains.On(delivered), grains.On(book), grains.On(forgotten).AdminOnly(),
 		grains.Query(where),
 	},
 	Streams: []string{lostStream},
