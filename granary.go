@@ -22,6 +22,7 @@ import (
 	"github.com/granary-dev/granary/cmd/granary/supervise"
 	"github.com/granary-dev/granary/gateway"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/auth"
 	"github.com/granary-dev/granary/internal/importlog"
 	"github.com/granary-dev/granary/internal/resources"
 	"github.com/granary-dev/granary/persistence/verify"
@@ -40,7 +41,7 @@ func Main(kinds ...*grains.Definition) {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)
 	}
-	catalog, err := grains.NewCatalog(append(slices.Clip(kinds), importlog.Kind.MustDefine())...)
+	catalog, err := grains.NewCatalog(append(slices.Clip(kinds), importlog.Kind.MustDefine(), auth.Kind.MustDefine())...)
 	if err != nil {
 		fmt.Fprintf(os.Stderr, "error: invalid kind definitions: %v\n", err)
 		os.Exit(commands.ExitUsage)
@@ -114,6 +115,7 @@ func startNode(ctx context.Context, o commands.NodeOptions) (commands.Node, erro
 	}
 	return serveTraced(ctx, &o, node.ProcessOptions{
 		Limits: l,
+		Auth:   o.Auth,
 		Options: node.Options{
 			DataDir: o.DataDir, Catalog: o.Catalog, Shards: o.Shards, MemoryBudget: o.MemoryBudget,
 			MaxStateBytes: o.MaxStateSize, TurnLimit: o.TurnLimit, Logger: o.Logger, Version: o.Version,

@@ -35,6 +35,11 @@ const methodConfig = `"methodConfig": [{
       {"service": "granary.v1.ClusterService", "method": "Plan"},
       {"service": "granary.v1.DeadLetterService", "method": "List"},
       {"service": "granary.v1.DeadLetterService", "method": "Get"},
+      {"service": "granary.v1.AuthService", "method": "WhoAmI"},
+      {"service": "granary.v1.AuthService", "method": "ListKeys"},
+      {"service": "granary.v1.AuthService", "method": "RevokeKey"},
+      {"service": "granary.v1.AuthService", "method": "RevokeCertificate"},
+      {"service": "granary.v1.AuthService", "method": "ListRevokedCertificates"},
       {"service": "granary.v1.RepairService", "method": "ListSuspended"},
       {"service": "granary.v1.StreamService", "method": "List"}
     ],

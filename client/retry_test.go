@@ -11,6 +11,7 @@ import (
 
 // notIdempotent are the unary methods whose repetition has a second effect, or fails although the call succeeded.
 var notIdempotent = []string{
+	"granary.v1.AuthService.CreateKey",
 	"granary.v1.ClusterService.SplitShard",
 	"granary.v1.ClusterService.MoveShard",
 	"granary.v1.DeadLetterService.Retry",

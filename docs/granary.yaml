@@ -60,6 +60,24 @@ certs_dir: ""
 # both, dial plaintext), then to prefer (accept both, dial TLS).
 tls_mode: require
 
+auth:
+  # Calls and events per second on this node for each credential without its own limit. Administrators
+  # and nodes are exempt. 0 means no limit.
+  rate_limit: 0
+
+  # How long cached API keys and revocations are trusted while their shard is unavailable, at least 5s.
+  max_staleness: 1m0s
+
+oidc:
+  # URL of the OpenID Connect provider whose tokens are accepted. Needs certs_dir and oidc.audience.
+  issuer: ""
+
+  # Value that the aud claim of an OIDC token must contain.
+  audience: ""
+
+  # Claim that lists a token's roles as granary:ROLE. Dots lead into nested objects.
+  roles_claim: roles
+
 # Allow non-loopback listen addresses without TLS, and gossip without a key. Without TLS, anyone who
 # can reach a port can read and write all data.
 insecure: false
@@ -114,7 +132,7 @@ supervise: true
 # Serve Prometheus metrics at /metrics on the API port.
 metrics: true
 
-# Serve CPU and memory profiles at /debug/pprof/ on the API port, without authentication.
+# Serve CPU and memory profiles at /debug/pprof/ on the API port. With TLS, they need the admin role.
 profiles: false
 
 tracing:

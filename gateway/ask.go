@@ -110,7 +110,7 @@ func (g *Gateway) askFor(ctx context.Context, in *askRequest) (*granaryv1.AskRes
 	defer g.budget.Release(cost)
 
 	group := intake.NewGroup()
-	if r := g.intake.Take(&in.Request, g.opts.Now(), group); r != nil {
+	if r := g.take(ctx, &in.Request, group); r != nil {
 		group.Release()
 		return nil, r
 	}

@@ -190,7 +190,9 @@ func (g *Gateway) listHotGrains(ctx context.Context, req *granaryv1.ListHotGrain
 	hot, silent := g.opts.Cluster.HotGrains(ctx, limit)
 	out := &granaryv1.ListHotGrainsResponse{SilentNodes: silent}
 	for _, h := range hot {
-		out.Grains = append(out.Grains, h.Message())
+		if m := h.Message(); g.visible(ctx, grainTarget(m)) {
+			out.Grains = append(out.Grains, m)
+		}
 	}
 	return out, nil
 }

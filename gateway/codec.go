@@ -96,6 +96,10 @@ func (r *request[Req]) decode(data []byte) {
 	}
 }
 
+// decoded is an input that holds its generated message.
+type decoded interface{ message() any }
+
+func (r *request[Req]) message() any             { return r.msg }
 func (r *request[Req]) refused() *answer.Refusal { return r.refusal }
 func (r *request[Req]) fromProto(req *Req)       { r.msg = req }
 func (r *request[Req]) toProto(req *Req)         { proto.Merge(asMessage(req), asMessage(r.msg)) }

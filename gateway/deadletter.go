@@ -12,6 +12,7 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/intake"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/auth"
 	"github.com/granary-dev/granary/persistence/entry"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -24,6 +25,10 @@ const maxReason = 512
 func (g *Gateway) letterNamed(grain string, seq uint64) (ref grains.Ref, shard uint64, err error) {
 	if ref, err = grains.ParseRef(grain); err != nil {
 		return ref, 0, answer.Invalid(answer.InvalidGrain, "grain", "%v", err)
+	}
+	if ref.Kind == auth.Kind.Name { // see publicCatalog
+		_, unknown := g.intake.Kind("grain", ref.Kind)
+		return ref, 0, unknown
 	}
 	if seq == 0 {
 		return ref, 0, answer.Invalid(answer.InvalidSeq, "seq", "is required; a grain's records start at seq 1")

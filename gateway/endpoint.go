@@ -16,6 +16,7 @@ import (
 // method is a row of the table of methods.
 type method struct {
 	path, name  string
+	access      access
 	streaming   bool
 	noRetries   bool
 	alternative string
@@ -45,7 +46,7 @@ type endpoint struct {
 }
 
 // register serves the table of methods over both protocols.
-func (g *Gateway) register(s *grpc.Server, mux *http.ServeMux) {
+func (g *Gateway) register(s *grpc.Server, mux *routes) {
 	services := map[string]*grpc.ServiceDesc{}
 	for _, m := range methods {
 		e, service := &endpoint{method: m, g: g}, path.Dir(m.path)[1:]
@@ -59,11 +60,11 @@ func (g *Gateway) register(s *grpc.Server, mux *http.ServeMux) {
 			services[service] = &grpc.ServiceDesc{ServiceName: service}
 		}
 		g.endpoints[m.path] = e
-		mux.Handle(m.path, m.bind(e, services[service]))
+		mux.handle(m.path, m.access, m.bind(e, services[service]))
 	}
 	for name, desc := range services {
 		s.RegisterService(desc, nil)
-		mux.Handle("/"+name+"/", g.front(http.NotFoundHandler()))
+		mux.handle("/"+name+"/", anyRole, g.front(http.NotFoundHandler()))
 	}
 }
 
@@ -90,9 +91,13 @@ func unary[Req, Res any](route, name string, h handler[*Req, Res]) method {
 // malformed request with a bare INTERNAL.
 func customUnary[In, Req, Res any, P input[In, Req]](route, name string, h handler[P, Res]) method {
 	return method{path: route, name: name, bind: func(e *endpoint, s *grpc.ServiceDesc) http.Handler {
-		overGRPC := func(_ any, ctx context.Context, dec func(any) error, i grpc.UnaryServerInterceptor) (any, error) {
+		overGRPC := func(_ any, ctx context.Context, dec func(any) error, _ grpc.UnaryServerInterceptor) (any, error) {
 			in := P(new(In))
-			return serveUnary(ctx, e, i, in, receiveRequest(ctx, in, dec), h)
+			ctx, err := e.g.admitGRPC(ctx, route, e.access)
+			if err == nil {
+				err = receiveRequest(ctx, in, dec)
+			}
+			return serveUnary(ctx, e, e.g.interceptor, in, err, h)
 		}
 		overHTTP := func(ctx context.Context, req *Req) (*Res, error) {
 			in := P(new(In))
@@ -115,11 +120,15 @@ func serverStream[Req any](route, name string, h func(*Gateway, *Req, grpc.Serve
 		if err := s.RecvMsg(&in); err != nil {
 			return err
 		}
+		if err := g.endpoints[route].authorize(s.Context(), &in); err != nil {
+			return err
+		}
 		return h(g, in.msg, s)
 	})
 }
 
 // bidiStream declares a bidirectional stream. Its handler passes an *In to RecvMsg, and checks it for a refusal.
+// The handler must also authorize the scope of each message.
 func bidiStream[In, Req any, P input[In, Req]](route, name string, h func(*Gateway, grpc.ServerStream) error) method {
 	return streaming[In, Req, P](route, name, true, h)
 }

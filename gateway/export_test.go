@@ -2,11 +2,14 @@ package gateway
 
 import (
 	"context"
+	"maps"
+	"net/http"
 	"slices"
 	"strconv"
 	"testing"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 
 	"github.com/granary-dev/granary/actors"
@@ -35,4 +38,20 @@ func DeclareApplied(t *testing.T) {
 	before := methods
 	methods = append(slices.Clone(methods), applied)
 	t.Cleanup(func() { methods = before })
+}
+
+// Registered lists the methods of the gRPC server and the patterns of the HTTP mux.
+func (g *Gateway) Registered() (rpcs, patterns []string) {
+	return slices.Sorted(maps.Keys(g.declaredAccess())), slices.Sorted(maps.Keys(g.routes.access))
+}
+
+// Servers lets a test add handlers that bypass the table of methods.
+func (g *Gateway) Servers() (*grpc.Server, *http.ServeMux) { return g.grpc, &g.routes.mux }
+
+// NewWithoutAuth serves TLS without access control, for tests of the transport.
+func NewWithoutAuth(opts Options) *Gateway {
+	g := newGateway(opts)
+	g.guard = nil
+	g.Attach(opts.Catalog, opts.Router, opts.Cluster)
+	return g
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/auth"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -24,6 +25,10 @@ func (g *Gateway) source(ctx context.Context, req *granaryv1.QueryRequest, own *
 		kind, refusal := g.intake.Kind("kind", ref.Kind)
 		if refusal != nil {
 			return failedRead(fmt.Errorf("it reads kind %q, which this binary lacks", answer.Text(ref.Kind, 64)))
+		}
+		if t := (target{kind: ref.Kind, prefix: ref.Key}); !g.visible(ctx, t) {
+			// Only the first failed read is awaited, so the query is audited once.
+			return func() (proto.Message, int, error) { return nil, 0, g.authorize(ctx, auth.Read, t) }
 		}
 		r := &actors.Read{Stale: req.GetStale(), Get: &actors.Get{Kind: kind, Key: ref.Key, AtTime: at}}
 		done, err := g.ask(g.router.Table().Shard("", ref.Kind, ref.Key), r)

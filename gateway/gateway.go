@@ -82,6 +82,8 @@ type Options struct {
 	// API calls only once the node has started, but gRPC health checks and reflection at any time.
 	UnaryInterceptors  []grpc.UnaryServerInterceptor
 	StreamInterceptors []grpc.StreamServerInterceptor
+	// Auth configures authentication, which runs before the interceptors.
+	Auth AuthOptions
 	// Limits; the zero value of each means its default.
 	Limits Limits
 }
@@ -201,6 +203,11 @@ type Gateway struct {
 	endpoints   map[string]*endpoint        // by path
 	interceptor grpc.UnaryServerInterceptor // nil if there is none
 
+	guard     *guard // nil without TLS
+	registry  *registry
+	rpcAccess map[string]access // by path
+	routes    *routes
+
 	port   *port
 	grpc   *grpc.Server
 	http   *http.Server
@@ -248,9 +255,9 @@ func newGateway(opts Options) *Gateway {
 	}
 	g.gate.drained = make(chan struct{})
 	g.port = newPort(opts.Limits, opts.Logger, g.metrics)
-	mux := http.NewServeMux()
-	g.grpc, g.http = g.newGRPC(), g.newHTTP(mux)
-	g.register(g.grpc, mux)
+	g.guard, g.routes = newGuard(opts), &routes{g: g, access: map[string]access{}}
+	g.grpc, g.http = g.newGRPC(), g.newHTTP(g.routes)
+	g.register(g.grpc, g.routes)
 	g.health = registerHealth(g.grpc, g.ready)
 	reflection.Register(g.grpc)
 	g.port.useTLS(opts.TLS, opts.AllowPlaintext, g.http)
@@ -273,8 +280,9 @@ func (g *Gateway) newGRPC() *grpc.Server {
 		grpc.WaitForHandlers(true),
 		grpc.UnknownServiceHandler(unknownMethod),
 		grpc.NumStreamWorkers(callWorkers),
-		grpc.UnaryInterceptor(g.interceptor),
-		grpc.StreamInterceptor(g.serveStream),
+		grpc.UnaryInterceptor(g.guardUnary),
+		grpc.ChainUnaryInterceptor(g.opts.UnaryInterceptors...),
+		grpc.ChainStreamInterceptor(g.guardStream, g.serveStream),
 		grpc.ChainStreamInterceptor(g.opts.StreamInterceptors...),
 	)
 }
@@ -284,6 +292,7 @@ func (g *Gateway) Serve(l net.Listener) error {
 	if g.serving.Swap(true) {
 		return errors.New("gateway: Serve was called twice")
 	}
+	g.rpcAccess = g.declaredAccess()
 	g.port.http1.addr, g.port.http2.addr = l.Addr(), l.Addr()
 	var servers sync.WaitGroup
 	servers.Go(func() {

@@ -56,7 +56,11 @@ func start(t testing.TB, change ...func(*gateway.Options)) *node {
 	for _, c := range change {
 		c(&opts)
 	}
-	n.gateway = gateway.New(opts)
+	if opts.TLS == nil {
+		n.gateway = gateway.New(opts)
+	} else { // startSecured tests access control
+		n.gateway = gateway.NewWithoutAuth(opts)
+	}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

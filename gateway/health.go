@@ -32,6 +32,8 @@ func (g *Gateway) ready() error {
 	return g.opts.Ready()
 }
 
+func healthz(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte("ok\n")) }
+
 func (g *Gateway) readyz(w http.ResponseWriter, _ *http.Request) {
 	if err := g.ready(); err != nil {
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)

@@ -33,18 +33,18 @@ var connectOptions = connect.WithHandlerOptions(
 	connect.WithCodec(jsonCodec{}), connect.WithCodec(protoCodec{}), connect.WithCompressMinBytes(1<<10))
 
 // newHTTP makes the server of everything that is not HTTP/2.
-func (g *Gateway) newHTTP(mux *http.ServeMux) *http.Server {
+func (g *Gateway) newHTTP(mux *routes) *http.Server {
 	l := g.opts.Limits
-	mux.HandleFunc(cloudEventsPath, g.cloudEvents)
+	mux.handle(cloudEventsPath, publishEvents, http.HandlerFunc(g.cloudEvents))
 	if g.opts.MetricsHandler != nil {
-		mux.Handle("GET /metrics", g.opts.MetricsHandler)
+		mux.handle("GET /metrics", monitoring, g.opts.MetricsHandler)
 	}
 	if g.opts.ProfileHandler != nil {
-		mux.Handle("GET /debug/pprof/", g.opts.ProfileHandler)
+		mux.handle("GET /debug/pprof/", adminCluster, g.opts.ProfileHandler)
 	}
-	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte("ok\n")) })
-	mux.HandleFunc("GET /readyz", g.readyz)
-	mux.HandleFunc("/", notFound)
+	mux.handle("GET /healthz", probes, http.HandlerFunc(healthz))
+	mux.handle("GET /readyz", probes, http.HandlerFunc(g.readyz))
+	mux.handle("/", anyRole, http.HandlerFunc(notFound))
 	return &http.Server{
 		Handler: mux, ReadHeaderTimeout: l.HeaderTimeout, ReadTimeout: l.BodyTimeout, WriteTimeout: l.BodyTimeout,
 		IdleTimeout: l.IdleTimeout, MaxHeaderBytes: l.HeaderBytes, ErrorLog: slog.NewLogLogger(g.log.Handler(), slog.LevelDebug),

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 )
@@ -35,7 +36,11 @@ func (g *Gateway) callContext(r *http.Request) context.Context {
 		md.Append(name, values...)
 	}
 	addr, _ := netip.ParseAddrPort(r.RemoteAddr) // stays zero unless the listener is TCP
-	return peer.NewContext(metadata.NewIncomingContext(r.Context(), md), &peer.Peer{Addr: net.TCPAddrFromAddrPort(addr)})
+	from := &peer.Peer{Addr: net.TCPAddrFromAddrPort(addr)}
+	if r.TLS != nil {
+		from.AuthInfo = credentials.TLSInfo{State: *r.TLS}
+	}
+	return peer.NewContext(metadata.NewIncomingContext(r.Context(), md), from)
 }
 
 // wireStream reads a stream with the gateway's limits and decoders. Interceptors may wrap it.

@@ -42,7 +42,7 @@ func describeKind(d *grains.Definition, earlier []uint32) *granaryv1.Kind {
 		Stateless: d.Stateless(), IgnoreUnknownJson: d.IgnoreUnknownJSON,
 	}
 	for _, e := range d.Events() {
-		k.Events = append(k.Events, describeEvent(e))
+		k.Events = append(k.Events, describeEvent(d, e))
 	}
 	for _, q := range d.Queries() {
 		k.Queries = append(k.Queries, &granaryv1.QueryType{
@@ -73,9 +73,10 @@ func (g *Gateway) describe(_ context.Context, req *granaryv1.DescribeRequest) (*
 	return g.kinds.byVersion[version], nil
 }
 
-func describeEvent(e *grains.EventType) *granaryv1.EventType {
+func describeEvent(kind *grains.Definition, e *grains.EventType) *granaryv1.EventType {
 	return &granaryv1.EventType{
 		Name: e.Name, Example: example(e.New()), Fields: fieldsOf(e.Descriptor()), ExternalTypes: e.ExternalTypes(),
+		AdminOnly: adminOnly(kind, e),
 	}
 }
 

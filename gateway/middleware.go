@@ -13,7 +13,7 @@ import (
 )
 
 // serve is the middleware chain of every call, on every protocol. next runs the interceptors and the handler, unless
-// the request was unreadable. Every error comes out as an [answer.Refusal].
+// the request was unreadable or not admitted. Every error comes out as an [answer.Refusal].
 func (e *endpoint) serve(ctx context.Context, unreadable error, next func() error) (err error) {
 	start := time.Now()
 	defer func() {
@@ -49,7 +49,7 @@ func serveUnary[In, Req, Res any, P input[In, Req]](
 ) (res *Res, err error) {
 	err = e.serve(ctx, unreadable, func() (err error) {
 		if intercept == nil {
-			res, err = handle(ctx, e.g, in, h)
+			res, err = handle(ctx, e, in, h)
 			return err
 		}
 		req, info := new(Req), &grpc.UnaryServerInfo{Server: e.g, FullMethod: e.path}
@@ -58,7 +58,7 @@ func serveUnary[In, Req, Res any, P input[In, Req]](
 			if in.fromProto(req.(*Req)); in.refused() != nil {
 				return nil, in.refused()
 			}
-			return handle(ctx, e.g, in, h)
+			return handle(ctx, e, in, h)
 		})
 		if err == nil {
 			res = out.(*Res)
@@ -69,15 +69,19 @@ func serveUnary[In, Req, Res any, P input[In, Req]](
 }
 
 // handle runs a handler, so that interceptors see the status that the client will get.
-func handle[In, Res any](ctx context.Context, g *Gateway, in In, h handler[In, Res]) (*Res, error) {
-	res, err := h(g, ctx, in)
+func handle[In, Res any](ctx context.Context, e *endpoint, in In, h handler[In, Res]) (*Res, error) {
+	if err := e.authorize(ctx, in); err != nil {
+		return nil, err
+	}
+	res, err := h(e.g, ctx, in)
+	e.audit(ctx, in, res, err)
 	if err != nil {
 		return nil, answer.Of(err)
 	}
 	return res, nil
 }
 
-// serveStream is the first stream interceptor. It passes the streams of the API through the chain.
+// serveStream passes the streams of the API through the chain.
 func (g *Gateway) serveStream(srv any, s grpc.ServerStream, info *grpc.StreamServerInfo, h grpc.StreamHandler) error {
 	if e := g.endpoints[info.FullMethod]; e != nil {
 		return e.serve(s.Context(), nil, func() error { return h(srv, e.wrap(s)) })

@@ -44,9 +44,10 @@ func (g *Gateway) publish(ctx context.Context, in *publishRequest) (*granaryv1.P
 		return nil, answer.Overloaded()
 	}
 	defer g.budget.Release(cost)
+	g.charge(ctx, len(in.Events)-1) // the call itself counted as one
 
 	group := intake.NewGroup()
-	if r := g.intake.Take(&in.Request, g.opts.Now(), group); r != nil {
+	if r := g.take(ctx, &in.Request, group); r != nil {
 		group.Release()
 		return nil, r
 	}

@@ -26,10 +26,14 @@ func NewStarting(opts Options, hold time.Duration) *Gateway {
 }
 
 // Attach opens the API of a gateway from [NewStarting], also on existing connections. It must be called at most once.
-func (g *Gateway) Attach(catalog *grains.Catalog, router routing.Router, cluster Cluster) {
+func (g *Gateway) Attach(all *grains.Catalog, router routing.Router, cluster Cluster) {
+	catalog := publicCatalog(all)
 	g.opts.Catalog, g.opts.Router, g.opts.Cluster = catalog, router, cluster
 	g.router, g.intake = router, intake.New(catalog, router.Table)
 	g.kinds, g.outputs = describeKinds(catalog), listStreams(catalog)
+	if g.guard != nil {
+		g.watchRegistry(all)
+	}
 	close(g.attached)
 }
 

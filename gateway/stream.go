@@ -61,7 +61,8 @@ func (g *Gateway) publishStream(srv grpc.ServerStream) error {
 	}
 	s.ctx, s.cancel = context.WithCancel(srv.Context())
 	defer s.cancel()
-	s.machine = session.New(session.Config{Window: l.Window, MaxCost: l.StreamInFlight, Done: s.partDone})
+	s.machine = session.New(session.Config{Window: l.Window, MaxCost: l.StreamInFlight, Done: s.partDone,
+		Namespace: g.producerNamespace(s.ctx)})
 	g.metrics.streamOpened()
 	defer g.metrics.streamClosed()
 	g.enlist(s)
@@ -215,7 +216,7 @@ func (s *stream) receive() {
 			return
 		}
 		cost := in.Bytes + costOfEvent*len(in.Events)
-		if s.g.budget.Acquire(s.ctx, int64(cost)) != nil {
+		if !s.g.throttle(s.ctx, len(in.Events)) || s.g.budget.Acquire(s.ctx, int64(cost)) != nil {
 			return // the handler is on its way out
 		}
 		s.held.Add(int64(cost))
@@ -235,7 +236,7 @@ func (s *stream) take(in *streamRequest, request *session.Request) {
 	s.g.metrics.batches.Inc()
 	s.g.metrics.events.Add(float64(len(in.Events)))
 	group := intake.NewGroup()
-	if r := s.g.intake.Take(&in.Request, s.g.opts.Now(), group); r != nil {
+	if r := s.g.take(s.ctx, &in.Request, group); r != nil {
 		group.Release()
 		request.Refusal = r
 		return

@@ -48,6 +48,8 @@ type ProcessOptions struct {
 	UnaryInterceptors []grpc.UnaryServerInterceptor
 	// WrapRouter decorates the router that the gateway uses; may be nil.
 	WrapRouter func(routing.Router) routing.Router
+	// Auth configures authentication, which is on with Cluster.TLS.
+	Auth gateway.AuthOptions
 }
 
 // Process is a node with its gateway on one port.
@@ -116,9 +118,10 @@ func Serve(ctx context.Context, o ProcessOptions) (*Process, error) {
 }
 
 func (p *Process) newGateway(o *ProcessOptions, registry *prometheus.Registry) *gateway.Gateway {
+	o.Auth.Identify = o.Cluster.TLS.Identify
 	g := gateway.Options{
 		Logger: cmp.Or(o.Logger, slog.New(slog.DiscardHandler)), Limits: o.Limits, Ready: p.ready,
-		TLS: o.Cluster.TLS.ServerConfig(), AllowPlaintext: o.Cluster.TLS.AllowsPlaintext(),
+		TLS: o.Cluster.TLS.ServerConfig(), AllowPlaintext: o.Cluster.TLS.AllowsPlaintext(), Auth: o.Auth,
 		Now: func() time.Time { return p.node.opts.Now() }, // the cluster's clock; only admitted calls read it
 	}
 	g.UnaryInterceptors = o.UnaryInterceptors

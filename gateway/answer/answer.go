@@ -97,6 +97,18 @@ const (
 	CannotSplit  = "CANNOT_SPLIT"   // the shard cannot be split now; the message says why
 	MetaNoAnswer = "META_NO_ANSWER" // retry; the group that knows of nodes has no leader at the moment
 
+	CredentialMissing  = "CREDENTIAL_MISSING"  // no bearer token and no client certificate
+	CredentialInvalid  = "CREDENTIAL_INVALID"  // malformed, unknown or not trusted
+	CredentialExpired  = "CREDENTIAL_EXPIRED"  // get a new one
+	CredentialRevoked  = "CREDENTIAL_REVOKED"  // by an administrator
+	PermissionDenied   = "PERMISSION_DENIED"   // the metadata names the missing role
+	RateLimited        = "RATE_LIMITED"        // retry; the credential exceeded its rate
+	AuthUnavailable    = "AUTH_UNAVAILABLE"    // retry; keys, revocations or the OIDC provider cannot be read
+	AuthDisabled       = "AUTH_DISABLED"       // AuthService needs TLS
+	InvalidKey         = "INVALID_KEY"         // bad name, roles or lifetime of a new API key
+	UnknownKey         = "UNKNOWN_KEY"         // no API key has the id
+	InvalidFingerprint = "INVALID_FINGERPRINT" // not a fingerprint, or that of the caller's own certificate
+
 	ProducerFenced = "PRODUCER_FENCED" // another stream of this producer has a newer epoch; stop
 	ProducerGap    = "PRODUCER_GAP"    // the shard lacks what came before; reconnect under a larger epoch and resend
 

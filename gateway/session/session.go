@@ -48,7 +48,7 @@ const maxResponse = 1 << 20
 // maxProducerBytes is the longest id of a producer.
 const maxProducerBytes = 128
 
-// Config of a session. Every field must be set.
+// Config of a session. Every field but Namespace must be set.
 type Config struct {
 	// Window is how many batches above the floor are taken in, 1 to [MaxWindow].
 	Window int
@@ -57,6 +57,8 @@ type Config struct {
 	// Done is called with every part that its shard is done with, on that shard's goroutine. It must see to it that the
 	// machine is stepped with [Done], and must not block.
 	Done func(*intake.Part)
+	// Namespace prefixes the producer's id, so that one caller cannot fence or resume another's session.
+	Namespace string
 }
 
 // Input is what can happen to a session: one of the types below.
@@ -299,7 +301,7 @@ func (s *Session) open(p *granaryv1.Producer, first bool) *answer.Refusal {
 		return answer.Invalid(answer.InvalidProducer, "producer.epoch",
 			"must be at least 1 and increase with every reconnect")
 	}
-	s.producer, s.epoch = strings.Clone(p.GetId()), p.GetEpoch()
+	s.producer, s.epoch = s.cfg.Namespace+strings.Clone(p.GetId()), p.GetEpoch()
 	return nil
 }
 

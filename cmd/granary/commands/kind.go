@@ -51,6 +51,7 @@ type eventTypeJSON struct {
 	Example json.RawMessage `json:"example,omitempty"`
 
 	ExternalTypes []string `json:"externalTypes,omitempty"`
+	AdminOnly     bool     `json:"adminOnly,omitempty"`
 }
 
 type fieldJSON struct {
@@ -66,7 +67,7 @@ func kindOf(k *granaryv1.Kind) kindJSON {
 	}
 	for _, e := range k.GetEvents() {
 		event := typeOf(e.GetName(), e.GetFields(), e.GetExample())
-		event.ExternalTypes = e.GetExternalTypes()
+		event.ExternalTypes, event.AdminOnly = e.GetExternalTypes(), e.GetAdminOnly()
 		out.Events = append(out.Events, event)
 	}
 	for _, q := range k.GetQueries() {
@@ -224,6 +225,9 @@ func (a *app) describeKind(k kindJSON, t *target) error {
 		fmt.Fprintf(a.Out, "\n%s\n", bold(plain(e.Name)))
 		if len(e.ExternalTypes) > 0 {
 			fmt.Fprintf(a.Out, "  also accepted as %s\n", plain(strings.Join(e.ExternalTypes, ", ")))
+		}
+		if e.AdminOnly {
+			fmt.Fprintln(a.Out, "  needs the admin role")
 		}
 		fields(e.Fields)
 		if e.Example != nil {

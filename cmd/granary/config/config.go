@@ -18,6 +18,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/granary-dev/granary/internal/auth"
 	"github.com/granary-dev/granary/internal/excerpt"
 )
 
@@ -34,6 +35,7 @@ type Config struct {
 	GossipKeyFile     string
 	CertsDir          string
 	TLSMode           string
+	Auth              auth.Options
 	Insecure          bool
 	ReplicationFactor int
 	Shards            int
@@ -82,6 +84,7 @@ func Default() Config {
 		ClusterName:       "granary",
 		Listen:            Addresses{API: "127.0.0.1:7080", Peer: "127.0.0.1:7081", Gossip: "127.0.0.1:7082"},
 		TLSMode:           tlsRequire,
+		Auth:              defaultAuth,
 		ReplicationFactor: 3,
 		MemoryBudget:      256 << 20,
 		MaxStateSize:      64 << 20,

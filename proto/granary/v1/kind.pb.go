@@ -427,6 +427,8 @@ type EventType struct {
 	Example string `protobuf:"bytes,3,opt,name=example,proto3" json:"example,omitempty"`
 	// Other type names under which the event can be published, in order.
 	ExternalTypes []string `protobuf:"bytes,4,rep,name=external_types,json=externalTypes,proto3" json:"external_types,omitempty"`
+	// Publishing the event needs the admin role for the kind.
+	AdminOnly     bool `protobuf:"varint,5,opt,name=admin_only,json=adminOnly,proto3" json:"admin_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -487,6 +489,13 @@ func (x *EventType) GetExternalTypes() []string {
 		return x.ExternalTypes
 	}
 	return nil
+}
+
+func (x *EventType) GetAdminOnly() bool {
+	if x != nil {
+		return x.AdminOnly
+	}
+	return false
 }
 
 // Field is one field of an event or query.
@@ -575,12 +584,14 @@ const file_granary_v1_kind_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12)\n" +
 	"\x06fields\x18\x02 \x03(\v2\x11.granary.v1.FieldR\x06fields\x12\x18\n" +
 	"\aexample\x18\x03 \x01(\tR\aexample\x12\x14\n" +
-	"\x05reply\x18\x04 \x01(\tR\x05reply\"\x8b\x01\n" +
+	"\x05reply\x18\x04 \x01(\tR\x05reply\"\xaa\x01\n" +
 	"\tEventType\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12)\n" +
 	"\x06fields\x18\x02 \x03(\v2\x11.granary.v1.FieldR\x06fields\x12\x18\n" +
 	"\aexample\x18\x03 \x01(\tR\aexample\x12%\n" +
-	"\x0eexternal_types\x18\x04 \x03(\tR\rexternalTypes\"/\n" +
+	"\x0eexternal_types\x18\x04 \x03(\tR\rexternalTypes\x12\x1d\n" +
+	"\n" +
+	"admin_only\x18\x05 \x01(\bR\tadminOnly\"/\n" +
 	"\x05Field\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type2\xa5\x01\n" +

@@ -1,0 +1,78 @@
+package commands
+
+import (
+	"context"
+	"log/slog"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/granary-dev/granary/cluster/node"
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/grains/catalog"
+	"github.com/granary-dev/granary/internal/auth"
+	"github.com/granary-dev/granary/internal/certs"
+	"github.com/granary-dev/granary/internal/importlog"
+	"github.com/granary-dev/granary/internal/nodetls"
+)
+
+func TestCommandsWithLeastPrivilege(t *testing.T) {
+	dir := t.TempDir()
+	if err := certs.Init(dir, []string{"127.0.0.1"}, time.Hour); err != nil {
+		t.Fatal(err)
+	}
+	store, err := nodetls.Open(dir, nodetls.Require, slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	kinds, _ := grains.NewCatalog(append(catalog.Definitions(), importlog.Kind.MustDefine(), auth.Kind.MustDefine())...)
+	p, err := node.Serve(t.Context(), node.ProcessOptions{
+		Options: node.Options{DataDir: t.TempDir(), Catalog: kinds, Shards: 2}, Listen: "127.0.0.1:0",
+		Cluster: node.ClusterOptions{TLS: store},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = p.Shutdown(context.WithoutCancel(t.Context())) }()
+	input := "id,time,account,merchant,amount\na,2023-05-17,7,m,8.40\n"
+	run := func(command string, exit int, want string) string {
+		t.Helper()
+		var out, errs strings.Builder
+		code := Run(t.Context(), Environment{
+			Args: append(strings.Fields(command), "--target", p.Addr(), "--certs-dir", dir), In: strings.NewReader(input),
+			Out: &out, Err: &errs, Getenv: func(string) string { return "" },
+		})
+		all := strings.Join(strings.Fields(out.String()+errs.String()), " ")
+		if code != exit || !strings.Contains(all, want) {
+			t.Errorf("%s: exit %d, want %d and %q in: %s", command, code, exit, want, all)
+		}
+		return out.String()
+	}
+	key := func(roles string) string {
+		return run("auth key create k --expires 2d --role "+roles, ExitDone, "gry_")
+	}
+	publisher, both := key("publish:account"), key("publish:account,read:account,read:merchant")
+	run("import transactions - --token "+publisher, ExitDone, "published 1")
+	run("import transactions - --token "+publisher, ExitDone, "already imported 1")
+	run("grain get account/7 --token "+publisher, ExitFailed, "lacks the role read:account")
+	run(`ask account/7 Authorize {"transactionId":"b","merchant":"m","amountCents":5} --token `+publisher,
+		ExitDone, "approved")
+	run("fraud explain account/7 b --token "+key("read:account,read:merchant"), ExitDone, "approve")
+	run("load run transactions --from - --token "+both, ExitDone, "verified")
+	input = run("fraud policy show --token "+both, ExitDone, "rules")
+	run("fraud policy apply - --token "+both, ExitFailed, "admin:granary.policy")
+	run("fraud policy apply - --token "+key("admin:granary.policy"), ExitDone, "policy")
+
+	run("auth whoami --token "+publisher, ExitDone, "key:k")
+	run("auth key revoke "+publisher, ExitDone, "revoked key")
+	run("auth whoami --token "+publisher, ExitFailed, "revoked")
+	run("auth key ls", ExitDone, "k revoked")
+	run("auth key create k --role read:acount", ExitFailed, "unknown kind")
+	run("auth key create k", ExitUsage, "--role")
+	run("auth cert revoke "+dir+"/node.crt", ExitUsage, "replace the CA")
+	run("auth cert revoke "+dir+"/client.crt", ExitFailed, "lockout")
+	run("auth cert revoke "+strings.Repeat("AB", 32), ExitDone, "certificate ab")
+	run("auth cert ls -o json", ExitDone, `"abab`)
+	run("auth cert revoke "+dir+"/client.crt --token "+key("admin"), ExitDone, "revoked")
+	run("status", ExitFailed, "revoked")
+}

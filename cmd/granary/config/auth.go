@@ -1,0 +1,40 @@
+package config
+
+import (
+	"time"
+
+	"github.com/granary-dev/granary/internal/auth"
+)
+
+const (
+	keyRateLimit = "auth.rate_limit"
+	keyStaleness = "auth.max_staleness"
+	keyIssuer    = "oidc.issuer"
+	keyAudience  = "oidc.audience"
+	// leastStaleness outlasts an ordinary election.
+	leastStaleness = 5 * time.Second
+)
+
+var defaultAuth = auth.Options{
+	MaxStaleness: auth.DefaultMaxStaleness, OIDC: auth.OIDC{RolesClaim: auth.DefaultRolesClaim},
+}
+
+func (e *Effective) checkAuth(wrong func(key, format string, args ...any)) {
+	if e.Auth.MaxStaleness < leastStaleness {
+		wrong(keyStaleness, "must be at least %v", leastStaleness)
+	}
+	if e.Auth.RateLimit > 0 && e.CertsDir == "" {
+		wrong(keyRateLimit, "needs certs_dir, which enables authentication")
+	}
+	switch oidc := e.Auth.OIDC; {
+	case oidc.Issuer == "" && oidc.Audience == "":
+	case oidc.Issuer == "":
+		wrong(keyAudience, "needs %s", keyIssuer)
+	case auth.CheckIssuer(oidc.Issuer) != nil:
+		wrong(keyIssuer, "%v", auth.CheckIssuer(oidc.Issuer))
+	case oidc.Audience == "":
+		wrong(keyIssuer, "needs %s, so that tokens for other applications are refused", keyAudience)
+	case e.CertsDir == "":
+		wrong(keyIssuer, "needs certs_dir, which enables authentication")
+	}
+}

@@ -1,0 +1,151 @@
+package auth
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/url"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/coreos/go-oidc/v3/oidc"
+	"golang.org/x/sync/singleflight"
+	"golang.org/x/time/rate"
+)
+
+const (
+	// DefaultRolesClaim is the default of [OIDC.RolesClaim].
+	DefaultRolesClaim = "roles"
+	// claimPrefix keeps another application's "admin" from being ours.
+	claimPrefix = "granary:"
+	// rediscoverEvery bounds how long a withdrawn signing key is trusted: go-oidc caches keys until one is missing.
+	rediscoverEvery = 15 * time.Minute
+	issuerTimeout   = 5 * time.Second
+)
+
+// OIDC names an OpenID Connect provider. The zero value disables it.
+type OIDC struct {
+	// Issuer is the provider's URL, and Audience what a token's "aud" must contain.
+	Issuer, Audience string
+	// RolesClaim names the claim that lists roles as "granary:ROLE". Dots lead into nested objects.
+	RolesClaim string
+}
+
+// CheckIssuer reports whether signing keys can be fetched safely from a URL.
+func CheckIssuer(text string) error {
+	if u, err := url.Parse(text); err == nil && u.Host != "" && u.User == nil {
+		loopback := u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback()
+		if u.Scheme == "https" || u.Scheme == "http" && loopback {
+			return nil
+		}
+	}
+	return errors.New("want an https URL without a user or password; http is allowed only on loopback")
+}
+
+// issuer verifies tokens. It contacts the provider on demand, so a node starts without it.
+type issuer struct {
+	OIDC
+	now       func() time.Time
+	log       *slog.Logger
+	warn      rate.Sometimes
+	requests  *rate.Limiter
+	discovery singleflight.Group
+	current   atomic.Pointer[verifier]
+}
+
+type verifier struct {
+	*oidc.IDTokenVerifier
+	discovered time.Time
+}
+
+func newIssuer(o OIDC, now func() time.Time, log *slog.Logger) *issuer {
+	return &issuer{OIDC: o, now: now, log: log, warn: rate.Sometimes{Interval: time.Minute},
+		requests: rate.NewLimiter(1, 10)}
+}
+
+// RoundTrip paces requests to the provider, because go-oidc fetches the keys again for every bad signature.
+func (i *issuer) RoundTrip(r *http.Request) (*http.Response, error) {
+	if err := cmp.Or(CheckIssuer(r.URL.String()), i.requests.Wait(r.Context())); err != nil {
+		return nil, err
+	}
+	return http.DefaultTransport.RoundTrip(r)
+}
+
+func (i *issuer) discover() (any, error) {
+	ctx := oidc.ClientContext(context.Background(), &http.Client{Transport: i, Timeout: issuerTimeout})
+	provider, err := oidc.NewProvider(ctx, i.Issuer)
+	if err != nil {
+		return nil, i.unreachable(err)
+	}
+	i.current.Store(&verifier{provider.Verifier(&oidc.Config{ClientID: i.Audience, Now: i.now}), i.now()})
+	return nil, nil
+}
+
+// verifier waits only for the first discovery. While the provider is down, the previous keys stay in use.
+func (i *issuer) verifier() (*verifier, error) {
+	v := i.current.Load()
+	if v == nil {
+		_, err, _ := i.discovery.Do("", i.discover)
+		return i.current.Load(), err
+	}
+	if i.now().Sub(v.discovered) > rediscoverEvery {
+		i.discovery.DoChan("", i.discover)
+	}
+	return v, nil
+}
+
+func (i *issuer) unreachable(cause error) error {
+	i.warn.Do(func() { i.log.Warn("cannot fetch the OIDC provider's keys", "issuer", i.Issuer, "err", cause) })
+	return fmt.Errorf("%w: the OIDC provider's keys cannot be fetched; see the node's log", ErrUnavailable)
+}
+
+func (i *issuer) verify(ctx context.Context, raw string) (*Principal, error) {
+	v, err := i.verifier()
+	if err != nil {
+		return nil, err
+	}
+	token, err := v.Verify(ctx, raw)
+	var claims map[string]any
+	switch _, expired := errors.AsType[*oidc.TokenExpiredError](err); {
+	case expired:
+		return nil, ErrExpired
+	case err != nil && strings.HasPrefix(err.Error(), "failed to verify signature: fetching keys"): // it has no type
+		return nil, i.unreachable(err)
+	case err != nil:
+		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
+	case token.Subject == "" || token.Claims(&claims) != nil:
+		return nil, fmt.Errorf("%w: the token has no subject", ErrInvalid)
+	}
+	roles := claimedRoles(claims, cmp.Or(i.RolesClaim, DefaultRolesClaim))
+	return &Principal{Type: Token, Name: token.Subject, Roles: knownRoles(roles), Expires: token.Expiry}, nil
+}
+
+// claimedRoles reads a list of strings, or a space-separated string such as "scope".
+func claimedRoles(claims map[string]any, name string) (roles []string) {
+	var values []string
+	switch claim := claims[name].(type) {
+	case string:
+		values = strings.Fields(claim)
+	case []any:
+		for _, element := range claim {
+			text, _ := element.(string)
+			values = append(values, text)
+		}
+	case nil:
+		first, rest, _ := strings.Cut(name, ".")
+		if nested, ok := claims[first].(map[string]any); ok {
+			return claimedRoles(nested, rest)
+		}
+	}
+	for _, value := range values {
+		if role, ok := strings.CutPrefix(value, claimPrefix); ok {
+			roles = append(roles, role)
+		}
+	}
+	return roles
+}

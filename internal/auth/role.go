@@ -1,0 +1,122 @@
+package auth
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/granary-dev/granary/internal/excerpt"
+)
+
+// Action is what a role permits. No role permits the zero value.
+type Action uint8
+
+// Actions.
+const (
+	Discover Action = iota + 1 // schemas and routing; part of every role
+	Monitor                    // cluster status and metrics
+	Publish
+	Read
+	Admin
+)
+
+var actionNames = []string{Monitor: "monitor", Publish: "publish", Read: "read", Admin: "admin"}
+
+const (
+	maxRoles    = 32
+	streamScope = "stream/"
+)
+
+var scopeName = regexp.MustCompile(`^[a-z][a-z0-9._-]{0,127}$`)
+
+// Role is an action on one kind, on one stream, or on everything. It describes both grants and requirements.
+type Role struct {
+	Action       Action
+	Kind, Stream string
+}
+
+// ParseRole reads ACTION, ACTION:KIND or read:stream/NAME.
+func ParseRole(text string) (Role, error) {
+	name, scope, scoped := strings.Cut(text, ":")
+	action := Action(max(slices.Index(actionNames, name), 0))
+	stream, isStream := strings.CutPrefix(scope, streamScope)
+	switch {
+	case action != 0 && !scoped:
+		return Role{Action: action}, nil
+	case action == Read && isStream && scopeName.MatchString(stream):
+		return Role{Action: action, Stream: stream}, nil
+	case action != 0 && action != Monitor && scopeName.MatchString(scope):
+		return Role{Action: action, Kind: scope}, nil
+	}
+	return Role{}, fmt.Errorf("invalid role %q: want publish[:KIND], read[:KIND], read:stream/NAME, admin[:KIND] "+
+		"or monitor", excerpt.Of(redact(text)))
+}
+
+func (r Role) String() string {
+	switch name := actionNames[r.Action]; {
+	case r.Stream != "":
+		return name + ":" + streamScope + r.Stream
+	case r.Kind != "":
+		return name + ":" + r.Kind
+	default:
+		return name
+	}
+}
+
+func (r Role) covers(need Role) bool {
+	everywhere := r.Kind == "" && r.Stream == ""
+	switch need.Action {
+	case Discover:
+		return true
+	case Monitor:
+		return everywhere && r.Action != Publish
+	case Publish, Read, Admin:
+		return (r.Action == need.Action || r.Action == Admin) &&
+			(everywhere || r.Kind == need.Kind && r.Stream == need.Stream)
+	}
+	return false
+}
+
+// Roles are the grants of one credential.
+type Roles []Role
+
+// ParseRoles reads the roles of a new credential.
+func ParseRoles(texts []string) (roles Roles, _ error) {
+	if len(texts) == 0 || len(texts) > maxRoles {
+		return nil, fmt.Errorf("a credential needs 1 to %d roles, got %d", maxRoles, len(texts))
+	}
+	for _, text := range texts {
+		role, err := ParseRole(text)
+		if err != nil {
+			return nil, err
+		}
+		roles = append(roles, role)
+	}
+	return roles, nil
+}
+
+// knownRoles skips what it cannot parse, so a role of a later release grants nothing here.
+func knownRoles(texts []string) (roles Roles) {
+	for _, text := range texts {
+		if role, err := ParseRole(text); err == nil {
+			roles = append(roles, role)
+		}
+	}
+	return roles
+}
+
+// Allow reports whether a role covers the requirement.
+func (rs Roles) Allow(need Role) bool {
+	for _, r := range rs {
+		if r.covers(need) {
+			return true
+		}
+	}
+	return false
+}
+
+// AllowSomewhere reports whether the action is allowed in at least one scope.
+func (rs Roles) AllowSomewhere(action Action) bool {
+	return slices.ContainsFunc(rs, func(r Role) bool { return r.covers(Role{action, r.Kind, r.Stream}) })
+}
