@@ -1,0 +1,52 @@
+# For promtool test rules. Every series is healthy for 20 minutes, and then shows its fault.
+rule_files: [alerts.yaml]
+tests:
+  - interval: 1m
+    input_series:
+      - {series: 'granary_groups_led{job="granary"}', values: 5+0x20 0+0x20}
+      - {series: 'granary_store_damaged{job="granary"}', values: 0+0x20 0+0x20}
+      - {series: 'granary_quarantined_shards{job="granary"}', values: 0+0x20 1+0x20}
+      - {series: 'granary_agreement_differences_total{job="granary"}', values: 0+0x20 1+0x20}
+      - {series: 'granary_disk_full{job="granary"}', values: 0+0x20 1+0x20}
+      - {series: 'granary_disk_headroom_ratio{job="granary"}', values: 0.3+0x20 0.1+0x20}
+      - {series: 'granary_memory_headroom_ratio{job="granary"}', values: 0.2+0x20 0.05+0x20}
+      - {series: 'granary_load_ratio{job="granary"}', values: 0.8+0x20 0.9+0x20}
+      - {series: 'granary_commit_lag_seconds{job="granary"}', values: 0.2+0x20 0.3+0x20}
+      - {series: 'granary_replication_lag_entries{job="granary"}', values: 9000+0x20 11000+0x20}
+      - {series: 'granary_clock_offset_seconds{job="granary"}', values: 0.4+0x20 -0.6+0x20}
+      - {series: 'granary_unfit_shards{job="granary"}', values: 0+0x20 1+0x20}
+      - {series: 'granary_suspended_grains{job="granary"}', values: 0+0x20 1+0x20}
+      - {series: 'granary_dead_letters_total{job="granary"}', values: 0+0x20 1+1x20}
+      - {series: 'granary_certificate_expiry_timestamp_seconds{job="granary"}', values: 1300000+0x20 1200000+0x20}
+      - {series: 'granary_auth_cache_age_seconds{job="granary"}', values: 1+0x20 40+0x20}
+      - {series: 'granary_gateway_calls_total{job="granary",code="NotFound"}', values: 0+100x41}
+      - {series: 'granary_gateway_calls_total{job="granary",code="Unavailable"}', values: 0+0x20 5+5x20}
+      - {series: 'granary_turns_total{job="granary",instance="a"}', values: 0+1x20 stale}
+      - {series: 'up{job="granary",instance="a"}', values: 1+0x41 0+0x10}
+    promql_expr_test:
+      - {eval_time: 20m, expr: ALERTS, exp_samples: []}
+      - eval_time: 40m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="GranaryNodeNotStarted"}', value: 1}
+          - {labels: '{alertname="GranaryNoLeaders"}', value: 1}
+          - {labels: '{alertname="GranaryRequestsFailing"}', value: 1}
+          - {labels: '{alertname="GranaryStoreCorrupt"}', value: 1}
+          - {labels: '{alertname="GranaryReplicasDiverged"}', value: 1}
+          - {labels: '{alertname="GranaryDiskFull"}', value: 1}
+          - {labels: '{alertname="GranaryDiskLow"}', value: 1}
+          - {labels: '{alertname="GranaryMemoryLow"}', value: 1}
+          - {labels: '{alertname="GranaryOverloaded"}', value: 1}
+          - {labels: '{alertname="GranarySlowCommits"}', value: 1}
+          - {labels: '{alertname="GranaryReplicationLag"}', value: 1}
+          - {labels: '{alertname="GranaryClockOffset"}', value: 1}
+          - {labels: '{alertname="GranaryKindVersionMissing"}', value: 1}
+          - {labels: '{alertname="GranaryGrainsSuspended"}', value: 1}
+          - {labels: '{alertname="GranaryDeadLetters"}', value: 1}
+          - {labels: '{alertname="GranaryCertificateExpiring"}', value: 1}
+          - {labels: '{alertname="GranaryCredentialsStale"}', value: 1}
+      - eval_time: 50m
+        expr: count by (alertname) (ALERTS{alertstate="firing",alertname=~".*Down"})
+        exp_samples:
+          - {labels: '{alertname="GranaryNodeDown"}', value: 1}
+          - {labels: '{alertname="GranaryClusterDown"}', value: 1}

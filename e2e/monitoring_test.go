@@ -1,0 +1,174 @@
+//go:build unix
+
+package e2e
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// TestMonitoringMatchesLiveMetrics checks the metrics, labels and label values in the dashboard and the alert rules.
+func TestMonitoringMatchesLiveMetrics(t *testing.T) {
+	t.Parallel()
+	s := newShell(t)
+	s.run(`"$TEST_BINARY" cert init certs --hosts localhost`)
+	certs := s.dir + "/certs"
+	p := prepareNode(t, "start", "--data-dir", t.TempDir(), "--certs-dir", certs,
+		"--listen", s.prefix+"080", "--listen-peer", s.prefix+"081", "--listen-gossip", s.prefix+"082")
+	p.start(t)
+	config := trustCA(t, certs)
+	pair, err := tls.LoadX509KeyPair(certs+"/client.crt", certs+"/client.key")
+	must(t, err)
+	config.Certificates = []tls.Certificate{pair}
+
+	var live string
+	waitUntil(t, "shard metrics", func() bool {
+		_, live = httpGet(config, "https://"+p.address+"/metrics")
+		return strings.Contains(live, "\ngranary_shard_turns_per_second{")
+	})
+	live += "up 1\n" // added by Prometheus
+	for _, q := range monitoringQueries(t) {
+		if err := q.check(live); err != nil {
+			t.Errorf("%s: %v", q.Expr, err)
+		}
+	}
+	for _, wrong := range []promQuery{
+		{Expr: `granary_turns`},
+		{Expr: `granary_turns_total + turns_total`},
+		{Expr: `granary_turns_total{code="OK"}`},
+		{Expr: `granary_gateway_calls_total{code=~"OK|UNAVAILABLE"}`},
+		{Expr: `sum by (shard) (granary_turns_total)`},
+		{Expr: `granary_turns_total`, Text: "{{ $labels.shard }}"},
+		{Expr: `sum by (method) (granary_gateway_calls_total)`, Text: "{{code}}"},
+	} {
+		if wrong.check(live) == nil {
+			t.Errorf("the check accepts %v", wrong)
+		}
+	}
+}
+
+// promQuery is a PromQL expression and the text that refers to its labels.
+type promQuery struct {
+	Expr string
+	Text string `yaml:"legendFormat"`
+}
+
+func monitoringQueries(t *testing.T) (all []promQuery) {
+	for _, name := range []string{"dashboard.json", "alerts.yaml"} {
+		var file struct {
+			Panels     []struct{ Targets []promQuery }
+			Templating struct{ List []struct{ Query string } }
+			Groups     []struct{ Rules []map[string]any }
+		}
+		text, err := os.ReadFile("../deploy/monitoring/" + name)
+		must(t, err)
+		must(t, yaml.Unmarshal(text, &file))
+		want := len(all) + len(regexp.MustCompile(`expr"?:|label_values`).FindAll(text, -1))
+		for _, panel := range file.Panels {
+			all = append(all, panel.Targets...)
+		}
+		for _, variable := range file.Templating.List {
+			if m := regexp.MustCompile(`label_values\((.*), (\w+)\)`).FindStringSubmatch(variable.Query); m != nil {
+				all = append(all, promQuery{m[1], "{{" + m[2] + "}}"})
+			}
+		}
+		for _, group := range file.Groups {
+			for _, rule := range group.Rules {
+				all = append(all, promQuery{fmt.Sprint(rule["expr"]), fmt.Sprint(rule["annotations"])})
+			}
+		}
+		if len(all) != want {
+			t.Fatalf("%s: missed %d queries", name, want-len(all))
+		}
+	}
+	return all
+}
+
+var (
+	promGrouping = regexp.MustCompile(`\b(?:by|on) \(([^)]*)\)`)
+	promSyntax   = regexp.MustCompile(promGrouping.String() + `|\w+\(|\[.*?\]|\b(sum|max|min|and|or|unless)\b`)
+	promSelector = regexp.MustCompile(`\b([a-z]\w*)(\{.*?\})?`)
+	promMatcher  = regexp.MustCompile(`(\w+)[=!~]+"(.*?)"`)
+	promTemplate = regexp.MustCompile(`\{\{ *(?:\$labels\.)?(\w+)`)
+)
+
+// check treats every word outside promSyntax as a metric, so unfamiliar syntax fails instead of going unchecked.
+func (q promQuery) check(live string) error {
+	var labels []string
+	for _, m := range promGrouping.FindAllStringSubmatch(q.Expr, -1) {
+		labels = append(labels, strings.Split(m[1], ", ")...)
+	}
+	grouped := len(labels) > 0
+	for _, m := range promTemplate.FindAllStringSubmatch(q.Text, -1) {
+		if grouped && !slices.Contains(labels, m[1]) {
+			return fmt.Errorf("the grouping drops label %s", m[1])
+		}
+		labels = append(labels, m[1])
+	}
+	for _, selector := range promSelector.FindAllStringSubmatch(promSyntax.ReplaceAllString(q.Expr, " "), -1) {
+		patterns := []string{`[ {]`}
+		need := func(label, value string) {
+			if label != "job" && label != "instance" { // added by Prometheus
+				patterns = append(patterns, `\{(.*,)?`+label+`="`+value+`"`)
+			}
+		}
+		for _, label := range labels {
+			need(label, ".+")
+		}
+		for _, m := range promMatcher.FindAllStringSubmatch(selector[2], -1) {
+			for value := range strings.SplitSeq(m[2], "|") {
+				need(m[1], value)
+			}
+		}
+		for _, pattern := range patterns {
+			if !regexp.MustCompile("\n" + selector[1] + pattern).MatchString(live) {
+				return fmt.Errorf("no series matches %s%s", selector[1], pattern)
+			}
+		}
+	}
+	return nil
+}
+
+func trustCA(t *testing.T, certs string) *tls.Config {
+	ca, err := os.ReadFile(certs + "/ca.crt")
+	must(t, err)
+	config := &tls.Config{RootCAs: x509.NewCertPool()}
+	config.RootCAs.AppendCertsFromPEM(ca)
+	return config
+}
+
+// httpGet returns status 0 if the request fails.
+func httpGet(config *tls.Config, url string) (status int, body string) {
+	c := http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{
+		TLSClientConfig: config.Clone(), DisableKeepAlives: true, ForceAttemptHTTP2: true, // as kubelet and Prometheus do
+	}}
+	res, err := c.Get(url)
+	if err != nil {
+		return 0, ""
+	}
+	defer res.Body.Close()
+	text, _ := io.ReadAll(res.Body)
+	return res.StatusCode, string(text)
+}
+
+func waitUntil(t *testing.T, what string, done func() bool) {
+	t.Helper()
+	start := time.Now()
+	for ; !done(); time.Sleep(100 * time.Millisecond) {
+		if time.Since(start) > time.Minute {
+			t.Fatal("timed out waiting for", what)
+		}
+	}
+	t.Logf("%s: %.1f s", what, time.Since(start).Seconds())
+}
