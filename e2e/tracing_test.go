@@ -296,3 +296,30 @@ func TestTracingSurvivesCollectorFailure(t *testing.T) {
 		t.Errorf("want one warning in:\n%s", p.said)
 	}
 }
+
+func TestTracingWithAuthentication(t *testing.T) {
+	t.Parallel()
+	c, s := newCollector(t), newShell(t)
+	s.run(`"$TEST_BINARY" cert init certs --hosts localhost`)
+	p := prepareNode(t, "start", "--data-dir", t.TempDir(), "--certs-dir", s.dir+"/certs", "--tracing-endpoint", c.URL,
+		"--listen", s.prefix+"080", "--listen-peer", s.prefix+"081", "--listen-gossip", s.prefix+"082")
+	p.start(t)
+	token := strings.TrimSpace(s.run("granary auth key create app --role publish --certs-dir certs"))
+	transport := &http.Transport{TLSClientConfig: trustCA(t, s.dir+"/certs"), DisableKeepAlives: true}
+	for i, token := range []string{"wrong", token} {
+		req, err := http.NewRequest(http.MethodPost, "https://"+p.address+"/granary.v1.EventService/Publish",
+			strings.NewReader(`{"events": [{"grain": "probe/a", "type": "granary.probe.v1.Append",
+			"json": {"value": 1, "to": "a-to"}}]}`))
+		must(t, err)
+		req.Header = http.Header{
+			"Content-Type": {"application/json"}, "Authorization": {"Bearer " + token}, "Traceparent": {traceparent(i + 1)},
+		}
+		res, err := transport.RoundTrip(req)
+		must(t, err)
+		res.Body.Close()
+	}
+	c.await(traceID(2), "Publish", transferTurns("a"))
+	if got := strings.Join(c.paths(), "\n"); strings.Contains(got, traceID(1)) {
+		t.Errorf("an unauthenticated call created spans:\n%s", got)
+	}
+}
