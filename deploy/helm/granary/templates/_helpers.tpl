@@ -1,0 +1,86 @@
+{{/* Kubernetes derives a label of at most 63 characters from a StatefulSet's name and an 11-character suffix. */}}
+{{- define "granary.name" -}}
+{{- if not (regexMatch "^[a-z][-a-z0-9]{0,51}$" .Release.Name) -}}
+{{- fail "the release name must start with a letter and have at most 52 lowercase letters, digits or hyphens" -}}
+{{- end -}}
+{{- .Release.Name -}}
+{{- end }}
+
+{{- define "granary.labels" -}}
+app.kubernetes.io/name: granary
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
+{{- define "granary.nodeLabels" -}}
+{{ include "granary.labels" . }}
+app.kubernetes.io/component: node
+{{- end }}
+
+{{- define "granary.domain" -}}
+{{ include "granary.name" . }}-nodes.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{- end }}
+
+{{/* The addresses of the pods that no scale-in removes, separated by commas. Takes the root context and a port. */}}
+{{- define "granary.seeds" -}}
+{{- $root := first . -}}
+{{- range until (int $root.Values.replicationFactor) -}}
+{{ if . }},{{ end }}{{ include "granary.name" $root }}-{{ . }}.{{ include "granary.domain" $root }}:{{ last $ }}
+{{- end -}}
+{{- end }}
+
+{{/* This must not depend on the replica count, or scaling would restart every pod. */}}
+{{- define "granary.config" -}}
+{{- range list "data_dir" "listen" "advertise" "join" "bootstrap_expect" "replication_factor" "certs_dir" "insecure" -}}
+{{- if hasKey $.Values.config . }}{{ fail (printf "config.%s is set by the chart; remove it" .) }}{{ end -}}
+{{- end -}}
+data_dir: /var/lib/granary/data
+listen:
+  api: 0.0.0.0:7080
+join: {{ include "granary.seeds" (list . 7082) | splitList "," | toJson }}
+replication_factor: {{ .Values.replicationFactor }}
+{{ ternary "certs_dir: /etc/granary/certs" "insecure: true" .Values.tls.enabled }}
+{{- /* Another release may inherit a pod's IP, so each needs its own cluster name. */}}
+{{- $cluster := printf "%s.%s" .Release.Name .Release.Namespace | trunc 64 }}
+{{ merge (deepCopy .Values.config) (dict "cluster" (dict "name" $cluster)) | toYaml }}
+{{- end }}
+
+{{- define "granary.pod" -}}
+automountServiceAccountToken: false
+enableServiceLinks: false
+securityContext:
+  runAsNonRoot: true
+  runAsUser: 10001
+  runAsGroup: 10001
+  fsGroup: 10001
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
+nodeSelector: {{ toJson .Values.nodeSelector }}
+tolerations: {{ toJson .Values.tolerations }}
+{{- end }}
+
+{{/* A container that runs one of the chart's scripts. Takes the root context and the script's name. */}}
+{{- define "granary.container" -}}
+{{- $root := first . -}}
+image: {{ $root.Values.image | quote }}
+imagePullPolicy: {{ $root.Values.imagePullPolicy }}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+terminationMessagePolicy: FallbackToLogsOnError
+command:
+  - sh
+  - -euc
+  - |
+    {{- $root.Files.Get (printf "scripts/%s.sh" (last .)) | trim | nindent 4 }}
+{{- end }}
+
+{{- define "granary.mounts" -}}
+- {name: data, mountPath: /var/lib/granary}
+- {name: config, mountPath: /etc/granary/config, readOnly: true}
+- {name: tmp, mountPath: /tmp}
+{{- if .Values.tls.enabled }}
+- {name: certs, mountPath: /etc/granary/certs, readOnly: true}
+{{- end }}
+{{- end }}

@@ -1,0 +1,44 @@
+{{- if .Values.drain.enabled }}
+{{- $name := include "granary.name" . }}
+# A preStop hook could neither tell a scale-in from a restart, nor keep the pod when the drain fails.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ $name }}-drain
+  labels: {{- include "granary.labels" . | nindent 4 }}
+  annotations:
+    helm.sh/hook: pre-upgrade,pre-rollback
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+spec:
+  backoffLimit: 2
+  activeDeadlineSeconds: {{ int .Values.drain.timeoutSeconds }}
+  template:
+    metadata:
+      labels:
+        {{- include "granary.labels" . | nindent 8 }}
+        app.kubernetes.io/component: drain
+    spec:
+      {{- include "granary.pod" . | nindent 6 }}
+      restartPolicy: Never
+      containers:
+        - name: drain
+          {{- include "granary.container" (list . "drain") | nindent 10 }}
+          resources:
+            requests: {cpu: 50m, memory: 128Mi}
+            limits: {memory: 128Mi}
+          env:
+            - {name: STATEFULSET, value: {{ quote $name }}}
+            - {name: REPLICAS, value: {{ quote .Values.replicas }}}
+            - {name: SEEDS, value: {{ include "granary.seeds" (list . 7080) | quote }}}
+      {{- if .Values.tls.enabled }}
+            - {name: GRANARY_CERTS_DIR, value: /etc/granary/certs}
+          volumeMounts:
+            - {name: certs, mountPath: /etc/granary/certs, readOnly: true}
+      volumes:
+        - name: certs
+          projected:
+            defaultMode: 288 # 0440
+            sources:
+              - secret: {name: {{ .Values.tls.adminSecret | default (print $name "-admin") | quote }}}
+      {{- end }}
+{{- end }}

@@ -1,0 +1,98 @@
+{{- if lt (int .Values.replicas) (int .Values.replicationFactor) }}
+{{- fail "replicas must be at least replicationFactor" }}
+{{- end }}
+{{- $name := include "granary.name" . }}
+{{- $scheme := ternary "HTTPS" "HTTP" .Values.tls.enabled }}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ quote $name }}
+  labels: {{- include "granary.labels" . | nindent 4 }}
+spec:
+  serviceName: {{ $name }}-nodes
+  replicas: {{ .Values.replicas }}
+  # No pod is ready without a quorum, so they must start together. Updates still replace one pod at a time.
+  podManagementPolicy: Parallel
+  minReadySeconds: {{ .Values.minReadySeconds }}
+  selector:
+    matchLabels: {{- include "granary.nodeLabels" . | nindent 6 }}
+  template:
+    metadata:
+      labels: {{- include "granary.nodeLabels" . | nindent 8 }}
+      annotations:
+        checksum/config: {{ include "granary.config" . | sha256sum | quote }}
+        {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
+    spec:
+      {{- include "granary.pod" . | nindent 6 }}
+      # A node takes up to 30 s to answer its clients and transfer its leaderships.
+      terminationGracePeriodSeconds: 45
+      topologySpreadConstraints: {{ toJson .Values.topologySpreadConstraints }}
+      affinity:
+        {{- with .Values.affinity }}{{ toYaml . | nindent 8 }}{{ else }}
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels: {{- include "granary.nodeLabels" . | nindent 20 }}
+        {{- end }}
+      initContainers:
+        - name: rejoin
+          {{- include "granary.container" (list . "rejoin") | nindent 10 }}
+          env:
+            - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {name: SEEDS, value: {{ include "granary.seeds" (list . 7080) | quote }}}
+          resources: {{ toJson .Values.resources }}
+          volumeMounts: {{- include "granary.mounts" . | nindent 12 }}
+      containers:
+        - name: granary
+          {{- include "granary.container" (list . "start") | nindent 10 }}
+          env:
+            - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
+            - {name: SEED_COUNT, value: {{ quote .Values.replicationFactor }}}
+            - {name: GRANARY_ADVERTISE_API, value: "$(POD_NAME).{{ include "granary.domain" . }}:7080"}
+            {{- with .Values.env }}{{ toYaml . | nindent 12 }}{{ end }}
+          ports:
+            - {name: api, containerPort: 7080}
+            - {name: peer, containerPort: 7081}
+            - {name: gossip, containerPort: 7082}
+            - {name: gossip-udp, containerPort: 7082, protocol: UDP}
+          # /healthz answers during replay, so a long start needs no startup probe.
+          livenessProbe:
+            httpGet: {path: /healthz, port: api, scheme: {{ $scheme }}}
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: {path: /readyz, port: api, scheme: {{ $scheme }}}
+            periodSeconds: 3
+            timeoutSeconds: 3
+          resources: {{ toJson .Values.resources }}
+          volumeMounts: {{- include "granary.mounts" . | nindent 12 }}
+      volumes:
+        - {name: config, configMap: {name: {{ quote $name }}}}
+        - {name: tmp, emptyDir: {}}
+        {{- if .Values.tls.enabled }}
+        - name: certs
+          projected:
+            defaultMode: 288 # 0440
+            sources:
+              - secret: {name: {{ .Values.tls.secret | default (print $name "-tls") | quote }}}
+              {{- with .Values.tls.gossipSecret }}
+              - secret: {name: {{ quote . }}}
+              {{- end }}
+        {{- end }}
+  # Claims are retained. With whenScaled: Delete, scaling to zero would destroy the data.
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.storage.className }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources:
+          requests:
+            storage: {{ .Values.storage.size }}

@@ -1,0 +1,60 @@
+# No image is published. Build deploy/Dockerfile and push it to your registry.
+image: granary:dev
+imagePullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# At least replicationFactor. Change it with helm upgrade: kubectl scale does not drain.
+replicas: 3
+# 3 or 5. Fixed at installation.
+replicationFactor: 3
+
+tls:
+  # With false, anyone who can reach a pod can read and write all data.
+  enabled: true
+  # Holds ca.crt, node.crt, node.key (or tls.crt, tls.key) and gossip.key. Default: NAME-tls.
+  secret: ""
+  # Holds gossip.key if the secret above does not, as with cert-manager.
+  gossipSecret: ""
+  # Holds ca.crt, client.crt and client.key with the admin role. Only the drain job mounts it. Default: NAME-admin.
+  adminSecret: ""
+
+drain:
+  # Drain surplus pods before each upgrade or rollback.
+  enabled: true
+  # Give helm a --timeout at least this long.
+  timeoutSeconds: 3600
+
+# Node configuration, as in docs/granary.yaml. The chart sets addresses, directories and bootstrap keys.
+config:
+  memory_budget: 256MiB
+  log:
+    level: info
+    format: json
+
+# Further environment variables of the node, such as OTEL_EXPORTER_OTLP_HEADERS from a secret.
+env: []
+
+storage:
+  size: 20Gi
+  # Empty selects the default class.
+  className: ""
+
+# A node uses about twice memory_budget plus 448 MiB.
+resources:
+  requests:
+    cpu: "1"
+    memory: 1536Mi
+  limits:
+    memory: 1536Mi
+
+# Time that a restarted pod gets to catch up before a rolling update stops the next.
+minReadySeconds: 30
+
+clusterDomain: cluster.local
+podAnnotations: {}
+# All pods need the same CPU architecture.
+nodeSelector: {}
+tolerations: []
+topologySpreadConstraints: []
+# Replaces the default, which prefers one pod per machine.
+affinity: {}

@@ -1,0 +1,191 @@
+//go:build deploy && linux
+
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"go.yaml.in/yaml/v3"
+)
+
+const chartDir = "../deploy/helm/granary"
+
+func runTool(t *testing.T, name string, args ...string) string {
+	t.Helper()
+	if _, err := exec.LookPath(name); err != nil {
+		t.Fatalf("%s is not on PATH; install it, or run scripts/deploy-tools.sh and then make test-deploy", name)
+	}
+	cmd, stderr := exec.CommandContext(t.Context(), name, args...), &output{}
+	cmd.Stderr = stderr
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("%v: %v\n%s%s", cmd, err, out, stderr)
+	}
+	return string(out)
+}
+
+func TestDeployLifecycle(t *testing.T) {
+	t.Parallel()
+	k := newLocalPods(t, "config.shards=2")
+	succeed := func(out string, err error) string {
+		t.Helper()
+		if err != nil {
+			t.Fatalf("%v\n%s", err, out)
+		}
+		return out
+	}
+	// A member that was drained or lost its directory has a new ID.
+	members := func(ids ...int) {
+		t.Helper()
+		waitUntil(t, fmt.Sprint("members ", ids), func() bool {
+			out, _ := k.admin("node ls -o json")
+			for _, id := range ids {
+				if !strings.Contains(out, fmt.Sprintf(`{"id":%d,`, id)) {
+					return false
+				}
+			}
+			return strings.Count(out, "\n") == len(ids) && strings.Count(out, `"status":"up"`) == len(ids)
+		})
+	}
+
+	t.Log("install")
+	if out, err := k.drainHook(); err == nil || !strings.Contains(out, "--no-hooks") {
+		t.Fatalf("the hook must stop an upgrade when no node answers: %v\n%s", err, out)
+	}
+	k.start(0)
+	k.await("livenessProbe", 0)
+	if k.probe("readinessProbe", 0) {
+		t.Fatal("a pod without a quorum is ready")
+	}
+	k.start(1, 2)
+	k.await("readinessProbe", 0, 1, 2)
+	k.run(`echo '{"specversion":"1.0","id":"1","source":"test","subject":"probe/a",` +
+		`"type":"granary.probe.v1.Append","data":{"value":424242}}' >event.json`)
+	succeed(k.admin("publish <" + k.dir + "/event.json"))
+
+	t.Log("rolling restart, in which each pod takes the IP of the one before")
+	succeed(k.drainHook())
+	for i, free := 2, "127.0.0.6"; i >= 0; i-- {
+		k.stop(i)
+		k.ips[i], free = free, k.ips[i]
+		k.start(i)
+		k.await("readinessProbe", i)
+		members(1, 2, 3)
+	}
+
+	t.Log("scale out")
+	three, four := k.objects, renderChart(t, "config.shards=2,replicas=4")
+	if three["StatefulSet/granary"].text("spec.template") != four["StatefulSet/granary"].text("spec.template") {
+		t.Error("scaling changes the pod template, which restarts every pod")
+	}
+	k.objects = four
+	k.start(3)
+	k.await("readinessProbe", 3)
+	succeed(k.drainHook())
+	members(1, 2, 3, 4)
+
+	t.Log("scale in")
+	k.objects = three
+	if out := succeed(k.drainHook()); !strings.Contains(out, "has left the cluster") {
+		t.Fatalf("the hook did not wait for the drain:\n%s", out)
+	}
+	k.stop(3)
+	members(1, 2, 3)
+
+	t.Log("scale out on the retained volume")
+	k.objects = four
+	k.start(3)
+	k.await("readinessProbe", 3)
+	members(1, 2, 3, 5)
+
+	t.Log("all pods fail, and return with each other's IPs")
+	for _, pod := range k.running {
+		must(t, pod.Process.Kill())
+		_ = pod.Wait()
+	}
+	k.ips = [4]string{k.ips[1], k.ips[2], k.ips[3], k.ips[0]}
+	k.start(0, 1, 2, 3)
+	k.await("readinessProbe", 0, 1, 2, 3)
+	members(1, 2, 3, 5)
+	waitUntil(t, "the first event", func() bool {
+		out, _ := k.admin("grain get probe/a -o json")
+		return strings.Contains(out, "424242")
+	})
+	if aside := glob(k.dir + "/*/var/lib/granary/removed-*"); len(aside) != 1 {
+		t.Errorf("want only the drained directory moved aside, got %v", aside)
+	}
+}
+
+func TestDeployWithoutTLS(t *testing.T) {
+	t.Parallel()
+	k := newLocalPods(t, "config.shards=1,tls.enabled=false")
+	k.start(0, 1, 2)
+	k.await("readinessProbe", 0, 1, 2)
+	if out, err := k.drainHook(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+}
+
+func TestDeployChart(t *testing.T) {
+	t.Parallel()
+	runTool(t, "helm", "lint", "--strict", chartDir)
+	objects := renderChart(t, "replicas=5,replicationFactor=5,tls.gossipSecret=g,storage.className=ssd,"+
+		"env[0].name=A,podAnnotations.a=b,affinity.nodeAffinity.a=b,nodeSelector.a=b")
+	nodes, job := objects["StatefulSet/granary"], objects["Job/granary-drain"]
+	labels := nodes.text("spec.template.metadata.labels")
+	for name, selector := range map[string]string{
+		"StatefulSet/granary": "spec.selector.matchLabels", "PodDisruptionBudget/granary": "spec.selector.matchLabels",
+		"Service/granary": "spec.selector", "Service/" + nodes.text("spec.serviceName"): "spec.selector",
+	} {
+		if got := objects[name].text(selector); got != labels || got == job.text("spec.template.metadata.labels") {
+			t.Errorf("%s selects %s, want only the nodes", name, got)
+		}
+	}
+	for values, want := range map[string]string{
+		"replicas=2": "replicas", "replica=4": "replica", "tls.enabled=no": "enabled", "storage.size=20GB": "size",
+		"replicationFactor=5": "at least replicationFactor", "config.insecure=true": "config.insecure is set by the chart",
+	} {
+		out, err := exec.Command("helm", "template", "granary", chartDir, "--set", values).CombinedOutput()
+		if err == nil || !strings.Contains(string(out), want) {
+			t.Errorf("--set %s: want an error about %q, got %v\n%s", values, want, err, out)
+		}
+	}
+}
+
+func TestDeployPromQL(t *testing.T) {
+	t.Parallel()
+	rules := "groups:\n- name: queries\n  rules:\n"
+	for i, q := range monitoringQueries(t) {
+		rules += fmt.Sprintf("  - {record: q%d, expr: %q}\n", i, strings.ReplaceAll(q.Expr, "$__rate_interval", "1m"))
+	}
+	queries := filepath.Join(t.TempDir(), "queries.yaml")
+	must(t, os.WriteFile(queries, []byte(rules), 0o600))
+	runTool(t, "promtool", "check", "rules", "../deploy/monitoring/alerts.yaml", queries)
+	runTool(t, "promtool", "test", "rules", "../deploy/monitoring/alerts_test.yaml")
+}
+
+// TestDeployCompose runs the certificate step and validates each node's settings without starting it.
+func TestDeployCompose(t *testing.T) {
+	t.Parallel()
+	s := newShell(t)
+	s.install("granary", `exec "$TEST_BINARY" "$@"`)
+	text, err := os.ReadFile("../deploy/compose.yaml")
+	must(t, err)
+	local := strings.NewReplacer("/etc/granary", s.dir, "/var/lib/granary", s.dir, ":708", ":108").Replace(string(text))
+	var compose manifest
+	must(t, yaml.Unmarshal([]byte(local), &compose.value))
+	certs := compose.list("services.certs.command")[0].value.(string)
+	s.run("mkdir certs\n" + certs + "\n" + certs)
+	for _, name := range []string{"n0", "n1", "n2"} {
+		service, env := compose.at("services."+name), ""
+		for key, value := range service.at("environment").value.(map[string]any) {
+			env += fmt.Sprintf("%s=%s ", key, value)
+		}
+		s.run(env + "granary " + service.text("command") + " --print-config >/dev/null")
+	}
+}
