@@ -61,6 +61,10 @@ test-long: ## Run the long simulation and fault tests
 test-examples: ## Run the Node.js and Python examples (needs protoc, npm, and grpcio-tools for PYTHON)
 	$(go_test) -tags examples -count=1 -run '^TestExample' ./e2e
 
+.PHONY: test-deploy
+test-deploy: ## Test the Helm chart and alert rules (needs Linux, helm and promtool: see scripts/deploy-tools.sh)
+	PATH="$$PATH:$(CURDIR)/build/deploy-tools/bin" $(go_test) -tags deploy -count=1 -parallel=4 -run '^TestDeploy' ./e2e
+
 .PHONY: dist
 dist: ## Build archives, Debian packages and checksums for PLATFORMS (Linux, macOS) in dist/
 	scripts/dist.sh dist $(PLATFORMS)
@@ -104,7 +108,7 @@ lint: build/proto ## Run buf lint, gofmt, the line length check and golangci-lin
 	  if [ -n "$$unformatted" ]; then echo "these files are not formatted; run gofmt -w on them:"; echo "$$unformatted"; exit 1; fi
 	scripts/line-length.sh
 	cd examples/ownkind && go vet ./...
-	$(golangci) run --allow-serial-runners --build-tags compat,dist,examples ./...
+	$(golangci) run --allow-serial-runners --build-tags compat,deploy,dist,examples ./...
 
 .PHONY: portable-math
 portable-math: ## Check that the built-in kinds compute the same on every CPU
