@@ -57,6 +57,7 @@ func TestRoleScopes(t *testing.T) {
 		{"publish:probe", "publish:account", streamPath, &v1.PublishStreamRequest{Batch: 1, Events: mixed}},
 		{"publish:probe", "publish:heartbeat", publishPath, one("heartbeat/1", "com.example.watch.reading")},
 		{"publish", "admin:merchant", publishPath, one("merchant/1", "Seen")},
+		{"publish", "admin:probe", publishPath, one("probe/2", "Passed")},
 		{"publish", "admin:job", publishPath, one("job/1", "granary.job.v1.Expire")},
 		{"publish", "admin:granary.policy", publishPath, one("granary.policy/fraud", "Policy")},
 		{"admin:merchant", "admin:granary.trainer", publishPath, one("granary.trainer/fraud", "Train")},

@@ -28,7 +28,7 @@ var Kind = grains.Kind[*probev1.Probe]{
 	Doc:     "a list for cluster tests: reveals lost, duplicated and reordered events",
 	Handlers: grains.Handlers[*probev1.Probe]{
 		grains.On(appended), grains.On(received).AdminOnly(),
-		grains.On(questioned), grains.On(passed), grains.On(announce),
+		grains.On(questioned), grains.On(passed).AdminOnly(), grains.On(announce),
 		grains.On(remind), grains.On(reminded).AdminOnly(), grains.On(forget),
 		grains.On(measured),
 	},
