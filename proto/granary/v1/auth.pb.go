@@ -808,10 +808,10 @@ const file_granary_v1_auth_proto_rawDesc = "" +
 	"\x05roles\x18\x02 \x03(\tR\x05roles\x12+\n" +
 	"\x03ttl\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x03ttl\x12\x1d\n" +
 	"\n" +
-	"rate_limit\x18\x04 \x01(\rR\trateLimit\"T\n" +
+	"rate_limit\x18\x04 \x01(\rR\trateLimit\"O\n" +
 	"\x11CreateKeyResponse\x12$\n" +
-	"\x03key\x18\x01 \x01(\v2\x12.granary.v1.ApiKeyR\x03key\x12\x19\n" +
-	"\x05token\x18\x02 \x01(\tB\x03\x80\x01\x01R\x05token\"\x11\n" +
+	"\x03key\x18\x01 \x01(\v2\x12.granary.v1.ApiKeyR\x03key\x12\x14\n" +
+	"\x05token\x18\x02 \x01(\tR\x05token\"\x11\n" +
 	"\x0fListKeysRequest\":\n" +
 	"\x10ListKeysResponse\x12&\n" +
 	"\x04keys\x18\x01 \x03(\v2\x12.granary.v1.ApiKeyR\x04keys\"\"\n" +

@@ -233,10 +233,10 @@ const file_granary_auth_v1_registry_proto_rawDesc = "" +
 	"\x1egranary/auth/v1/registry.proto\x12\x0fgranary.auth.v1\x1a\x15granary/v1/auth.proto\"\x8d\x01\n" +
 	"\bRegistry\x12.\n" +
 	"\x04keys\x18\x01 \x03(\v2\x1a.granary.auth.v1.StoredKeyR\x04keys\x12Q\n" +
-	"\x14revoked_certificates\x18\x02 \x03(\v2\x1e.granary.v1.RevokedCertificateR\x13revokedCertificates\"J\n" +
+	"\x14revoked_certificates\x18\x02 \x03(\v2\x1e.granary.v1.RevokedCertificateR\x13revokedCertificates\"E\n" +
 	"\tStoredKey\x12$\n" +
-	"\x03key\x18\x01 \x01(\v2\x12.granary.v1.ApiKeyR\x03key\x12\x17\n" +
-	"\x04hash\x18\x02 \x01(\fB\x03\x80\x01\x01R\x04hash\"\x1c\n" +
+	"\x03key\x18\x01 \x01(\v2\x12.granary.v1.ApiKeyR\x03key\x12\x12\n" +
+	"\x04hash\x18\x02 \x01(\fR\x04hash\"\x1c\n" +
 	"\n" +
 	"KeyRevoked\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"6\n" +
