@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/granary-dev/granary/internal/auth"
 	"github.com/granary-dev/granary/internal/certs"
 )
 
@@ -69,6 +70,9 @@ func (a *app) certClientCommand() *cobra.Command {
 	name := cmd.Flags().String("name", "", "`name` of the client")
 	roles := cmd.Flags().StringArray("role", nil, "`name` of a role to grant; may be repeated")
 	return a.issuingWithCA(cmd, func(ca *certs.CA, dir string, validity time.Duration) error {
+		if _, err := auth.ParseRoles(*roles); err != nil {
+			return err
+		}
 		return ca.IssueClient(dir, *name, *roles, validity)
 	}, "ca-dir", "name", "role")
 }

@@ -19,7 +19,7 @@ func TestCertCommands(t *testing.T) {
 		{"cert init DIR/ca", "choose a new directory"},
 		{"cert node DIR/n --ca-dir DIR/ca", "requires --hosts"},
 		{"cert node DIR/n --ca-dir DIR/ca --hosts c", "c localhost\nexit 0"},
-		{"cert client DIR/c --ca-dir DIR/ca --name node --role node", "exit 1"},
+		{"cert client DIR/c --ca-dir DIR/ca --name app --role reader", "exit 1"},
 		{"cert client DIR/c --ca-dir DIR/ca --name app --role read", "read\nexit 0"},
 		{"cert renew DIR/c", "ca.key: file does not exist"},
 		{"cert renew DIR/c --ca-dir DIR/ca", "read\nexit 0"},

@@ -5,6 +5,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/granary-dev/granary/client"
 )
@@ -48,4 +50,10 @@ func (a *app) applyEnv(cmd *cobra.Command) (err error) {
 		}
 	})
 	return err
+}
+
+// accessDenied reports whether a call failed for its credentials, which waiting does not fix.
+func accessDenied(err error) bool {
+	code := status.Code(err)
+	return code == codes.Unauthenticated || code == codes.PermissionDenied
 }

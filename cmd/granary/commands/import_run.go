@@ -121,7 +121,9 @@ func (r *importRun) send(ctx context.Context, in *inputFile, events importer.Inp
 	switch {
 	case err != nil:
 		f := conn.callFailure("import", err)
-		f.next = "run the command again; rows that were already imported are skipped"
+		if !accessDenied(err) {
+			f.next = "run the command again; rows that were already imported are skipped"
+		}
 		return f
 	case report.Refused > 0 && r.input.rejects == "":
 		return in.rowFailure("the other rows are not affected", "pass --rejects FILE for a complete list")

@@ -68,8 +68,10 @@ func (a *app) loadProbe(ctx context.Context, t *target, p probe) error {
 	if err := hasProbe(ctx, conns[0]); err != nil {
 		return err
 	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
 	for _, c := range conns {
-		p.Conns = append(p.Conns, c)
+		p.Conns = append(p.Conns, denialGuard{c, cancel})
 	}
 	if p.Seed == 0 {
 		p.Seed = rand.Uint64N(1e9) + 1
@@ -79,7 +81,11 @@ func (a *app) loadProbe(ctx context.Context, t *target, p probe) error {
 	if err != nil {
 		return failed("granary load run probe --help", loadProbe+": %w", err)
 	}
-	if err := a.letWork(ctx, clients, p.lasts); err != nil {
+	err = a.letWork(ctx, clients, p.lasts)
+	if cause := context.Cause(ctx); accessDenied(cause) {
+		err = cause
+	}
+	if err != nil {
 		return conns[0].callFailure(loadProbe, err)
 	}
 	// The judge is heard even if the load was interrupted: then it is most wanted.

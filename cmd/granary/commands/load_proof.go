@@ -73,8 +73,10 @@ func prove[T any](ctx context.Context, a *app, t *target, s loadShape, p proof[T
 	}
 	defer closeAll(conns)
 	s.driver.Rate, s.driver.Forget = float64(s.rate), s.ledger == ledgerOff
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
 	for _, c := range conns {
-		s.driver.Conns = append(s.driver.Conns, c)
+		s.driver.Conns = append(s.driver.Conns, denialGuard{c, cancel})
 	}
 	if p.ready != nil {
 		if err := p.ready(ctx, conns[0]); err != nil {
@@ -85,6 +87,9 @@ func prove[T any](ctx context.Context, a *app, t *target, s loadShape, p proof[T
 	stopAsking := p.ask(ctx, s.driver.Conns, &report)
 	report.Load, err = runLoad(ctx, a, s, p.workload)
 	stopAsking()
+	if cause := context.Cause(ctx); accessDenied(cause) {
+		return conns[0].callFailure(p.what, cause)
+	}
 	if report.Load == nil {
 		return conns[0].callFailure(p.what, err)
 	}

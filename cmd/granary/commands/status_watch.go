@@ -22,7 +22,7 @@ func (a *app) watchStatus(ctx context.Context, t *target) error {
 		switch {
 		case ctx.Err() != nil:
 			return nil
-		case err != nil && !begun:
+		case err != nil && !begun, accessDenied(err):
 			return err
 		case err != nil:
 			var problem *failure

@@ -66,6 +66,9 @@ func (a *app) top(ctx context.Context, t *target, once bool, every time.Duration
 	if errors.Is(err, tea.ErrProgramKilled) && ctx.Err() != nil {
 		return nil // a signal, which is how a view that has no end is ended
 	}
+	if accessDenied(m.failed) {
+		return m.failed
+	}
 	return err
 }
 

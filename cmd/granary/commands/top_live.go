@@ -48,7 +48,10 @@ func (m *topModel) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
 	case tea.KeyPressMsg:
 		return m, m.key(msg.String())
 	case topFrameMsg:
-		if m.failed = msg.err; msg.err == nil {
+		if m.failed = msg.err; accessDenied(msg.err) {
+			return m, tea.Quit
+		}
+		if msg.err == nil {
 			m.frame = msg.frame
 			m.screen.trouble = ""
 			if len(msg.moved) > 0 {

@@ -108,12 +108,15 @@ func TestScripts(t *testing.T) {
 // TestEveryFieldHasAKey sets each key to another value than its default and sees to it that all of the struct has changed.
 func TestEveryFieldHasAKey(t *testing.T) {
 	c := Default()
-	values := map[string]string{"number": "5", "size": "1GiB", "duration": "7s", "level": "error", "format": "json",
+	values := map[string]string{"number": "5", "size": "1GiB", "duration": "7s", "level": "error",
 		"HOST:PORT": "[::1]:9", "HOST:PORT,…": "a:1,b:2",
 		"NAME=VALUE": "connections=3", "name": "n", "string": "s", "URL": "https://h", "fraction": "0.5"}
 	for _, k := range Keys() {
 		v := k.value(&c)
 		text := values[v.Type()]
+		if c, ok := v.(choice); ok {
+			text = c.words[1]
+		}
 		if v.Type() == "bool" {
 			text = map[string]string{"true": "false", "false": "true"}[v.String()]
 		}
