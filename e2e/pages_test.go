@@ -14,10 +14,14 @@ func TestOperationsPage(t *testing.T) { followPage(t, "docs/operations.md") }
 
 func followPage(t *testing.T, page string) {
 	t.Parallel()
+	newPageShell(t).run(shellBlocks(t, page))
+}
+
+func newPageShell(t *testing.T) *shell {
 	s := newShell(t)
 	if _, err := exec.LookPath("curl"); err != nil { // CI installs it
 		t.Log("curl is not installed; skipping the curl commands")
 		s.install("curl", "true")
 	}
-	s.run(shellBlocks(t, page))
+	return s
 }

@@ -8,6 +8,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -29,13 +30,13 @@ import (
 const patience = 30 * time.Second
 
 func main() {
-	target := flag.String("target", "127.0.0.1:7080", "HOST:PORT of a node")
+	target := flag.String("target", cmp.Or(os.Getenv("GRANARY_TARGET"), "127.0.0.1:7080"), "HOST:PORT of a node")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	conn, err := client.Dial(*target)
+	conn, err := dial(*target)
 	if err == nil {
 		err = run(ctx, os.Stdout, conn)
 	}
@@ -43,6 +44,15 @@ func main() {
 		fmt.Fprintf(os.Stderr, "cards: %v\nnext: granary dev --listen %s\n", err, *target)
 		os.Exit(1)
 	}
+}
+
+// dial uses the credentials in GRANARY_CERTS_DIR, GRANARY_TOKEN and the CLI's other variables, if any.
+func dial(target string) (*grpc.ClientConn, error) {
+	options, err := client.CredentialsFromEnv().DialOptions()
+	if err != nil {
+		return nil, err
+	}
+	return client.Dial(target, options...)
 }
 
 // run does each thing once and says what came of it.

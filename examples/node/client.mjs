@@ -3,6 +3,7 @@ import { randomUUID } from "node:crypto";
 import { promisify } from "node:util";
 import grpc from "@grpc/grpc-js";
 import { loadSync } from "@grpc/proto-loader";
+import { credentialsFromEnv } from "./credentials.mjs";
 
 const files = ["granary/v1/event.proto", "granary/v1/stream.proto", "granary/account/v1/account.proto"];
 const { granary } = grpc.loadPackageDefinition(
@@ -10,9 +11,10 @@ const { granary } = grpc.loadPackageDefinition(
 );
 const account = granary.account.v1;
 
-const target = process.argv[2] ?? "127.0.0.1:7080";
-const events = new granary.v1.EventService(target, grpc.credentials.createInsecure());
-const streams = new granary.v1.StreamService(target, grpc.credentials.createInsecure());
+const target = process.argv[2] ?? process.env.GRANARY_TARGET?.split(",")[0] ?? "127.0.0.1:7080";
+const credentials = credentialsFromEnv();
+const events = new granary.v1.EventService(target, credentials);
+const streams = new granary.v1.StreamService(target, credentials);
 const publish = promisify(events.publish).bind(events);
 const ask = promisify(events.ask).bind(events);
 const deadline = Date.now() + 30_000;

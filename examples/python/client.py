@@ -1,10 +1,10 @@
 """Publish a payment, ask for an authorization and subscribe to the account's events."""
 
+import os
 import sys
 import uuid
 
-import grpc
-
+from connection import connect
 from granary.account.v1.account_pb2 import Authorize, Charged, Decision
 from granary.v1 import event_pb2, event_pb2_grpc, grain_pb2, stream_pb2, stream_pb2_grpc
 
@@ -29,7 +29,8 @@ def check(result):
         sys.exit(result.status.message)
 
 
-with grpc.insecure_channel(sys.argv[1] if len(sys.argv) > 1 else "127.0.0.1:7080") as channel:
+target = sys.argv[1] if len(sys.argv) > 1 else os.getenv("GRANARY_TARGET", "127.0.0.1:7080").split(",")[0]
+with connect(target) as channel:
     events = event_pb2_grpc.EventServiceStub(channel)
 
     charge = event("charge-1", Charged(transaction_id="t1", merchant="bakery", amount_cents=1250))
