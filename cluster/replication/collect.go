@@ -43,7 +43,8 @@ func (h *Host) Collect(b *pebble.Batch) (sync bool, err error) {
 			if err != nil {
 				return false, fmt.Errorf("shard %d: %w", g.shard, err)
 			}
-			if needs && !g.gone {
+			if needs && !g.gone && !g.collected {
+				g.collected = true
 				h.synced = append(h.synced, g)
 			}
 		}
@@ -71,6 +72,9 @@ func (h *Host) goOn() error {
 // ready handles one Ready of a group.
 func (h *Host) ready(g *group, b *pebble.Batch) (sync bool, err error) {
 	rd := g.node.Ready()
+	if rd.SoftState != nil || rd.HardState != nil && rd.HardState.GetTerm() != g.term {
+		h.leaderEpoch++
+	}
 	if rd.HardState != nil {
 		g.term = rd.HardState.GetTerm()
 	}
@@ -253,26 +257,43 @@ func (h *Host) release(g *group) error {
 }
 
 // Persisted tells that the batch of the last Collect is durable.
-func (h *Host) Persisted() error {
-	for _, g := range h.synced {
-		if g.gone {
-			continue
-		}
-		if err := h.try(g, h.persisted); err != nil {
-			return err
-		}
-		clear(g.responses)
-		g.responses = g.responses[:0]
-		h.touch(g)
+func (h *Host) Persisted() error { return h.finish(h.seal()) }
+
+// write is one group's share of a batch.
+type write struct {
+	group     *group
+	last      uint64
+	responses []*raftpb.Message // released when the batch is durable
+}
+
+// seal detaches the responses that depend on the writes collected so far.
+func (h *Host) seal() []write {
+	writes := make([]write, len(h.synced))
+	for i, g := range h.synced {
+		writes[i] = write{g, g.written, g.responses}
+		g.responses, g.collected, g.appending = nil, false, true
 	}
 	clear(h.synced)
 	h.synced = h.synced[:0]
+	return writes
+}
+
+func (h *Host) finish(writes []write) error {
+	for _, w := range writes {
+		if w.group.gone {
+			continue
+		}
+		if err := h.try(w.group, func(g *group) error { return h.persisted(g, w) }); err != nil {
+			return err
+		}
+		h.touch(w.group)
+	}
 	return nil
 }
 
-func (h *Host) persisted(g *group) error {
-	g.durable = g.written
-	for _, r := range g.responses {
+func (h *Host) persisted(g *group, w write) error {
+	g.durable, g.appending = w.last, false
+	for _, r := range w.responses {
 		if r.GetTo() != g.replica {
 			h.post(g, r)
 		} else if err := step(g, r); err != nil {

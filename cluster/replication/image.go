@@ -1,10 +1,8 @@
 package replication
 
 import (
-	"errors"
 	"fmt"
 
-	"github.com/cockroachdb/pebble/v2"
 	"go.etcd.io/raft/v3"
 
 	"github.com/granary-dev/granary/actors"
@@ -119,10 +117,5 @@ func (l *Loop) flush() error {
 	if l.batch.Empty() {
 		return nil
 	}
-	if err := l.batch.Commit(pebble.Sync); err != nil {
-		return fmt.Errorf("cannot write the journal: %w", err)
-	}
-	err := l.batch.Close()
-	l.batch = l.store.NewBatch()
-	return errors.Join(err, l.host.Persisted())
+	return l.commit()
 }

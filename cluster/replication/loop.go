@@ -26,7 +26,7 @@ func NewLoop(host *Host, store *persistence.Store) *Loop {
 // with the rest; it must not block. An error is final: nobody knows what of the batch is on disk, and going on could
 // acknowledge what is lost.
 func (l *Loop) Round(tell func(Event), send func([]Message)) error {
-	sync, err := l.host.Collect(l.batch)
+	sync, err := l.Collect()
 	if err != nil {
 		return err
 	}
@@ -35,19 +35,48 @@ func (l *Loop) Round(tell func(Event), send func([]Message)) error {
 	if !sync {
 		return nil
 	}
-	if err := l.batch.Commit(pebble.Sync); err != nil {
-		return fmt.Errorf("cannot write the journal: %w", err)
-	}
-	if err := l.batch.Close(); err != nil {
-		return err
-	}
-	l.batch = l.store.NewBatch()
-	if err := l.host.Persisted(); err != nil {
+	if err := l.commit(); err != nil {
 		return err
 	}
 	l.Send(send)
 	return nil
 }
+
+func (l *Loop) commit() error {
+	a := l.Seal()
+	if err := a.Commit(); err != nil {
+		return err
+	}
+	return l.Finish(a)
+}
+
+// Collect adds the groups' writes to the open batch and reports whether a group waits for that batch.
+func (l *Loop) Collect() (sync bool, err error) { return l.host.Collect(l.batch) }
+
+// Append is a sealed batch of log writes.
+type Append struct {
+	batch  *pebble.Batch
+	writes []write
+}
+
+// Seal returns the open batch and starts another. The previous Append must be finished. The groups may be stepped
+// and collected while it is written, but not paused or reopened.
+func (l *Loop) Seal() *Append {
+	a := &Append{l.batch, l.host.seal()}
+	l.batch = l.store.NewBatch()
+	return a
+}
+
+// Commit writes and syncs the batch. It may run on any goroutine. After an error the node must stop.
+func (a *Append) Commit() error {
+	if err := a.batch.Commit(pebble.Sync); err != nil {
+		return fmt.Errorf("cannot write the journal: %w", err)
+	}
+	return a.batch.Close()
+}
+
+// Finish releases the votes and acknowledgements that waited for a committed Append.
+func (l *Loop) Finish(a *Append) error { return l.host.finish(a.writes) }
 
 // Send calls send with the messages since the last call, if there are any.
 func (l *Loop) Send(send func([]Message)) {

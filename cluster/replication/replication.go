@@ -24,6 +24,8 @@
 //	Persisted what was said to depend on it is said: to the groups of this node, and with
 //	Messages  to others. Votes, requests for votes, and answers to appends never leave before.
 //
+// A driver that must not block on the disk uses [Loop.Collect], [Loop.Seal] and [Loop.Finish] instead of Round.
+//
 // # Images
 //
 // A follower that lacks what Raft no longer sends needs an image of the shard: the event [ImageWanted] says so, in order behind
@@ -115,6 +117,8 @@ type group struct {
 	kept      []*raftpb.Message // to be stepped when it has
 	keptTo    uint64            // index up to which these say that it was applied
 	responses []*raftpb.Message // to be stepped or sent when the batch is durable
+	collected bool              // it waits for the open batch
+	appending bool              // it waits for the sealed batch
 	paused    bool
 	gone      bool // it failed or was removed
 	dirty     bool
@@ -139,6 +143,8 @@ type Host struct {
 	reads  persistence.ReadAhead
 	ticks  int
 	logged map[string]*logWindow // by format string
+
+	leaderEpoch uint64
 
 	// Logger receives Raft's warnings and errors. By default they are discarded.
 	Logger *slog.Logger
@@ -200,14 +206,15 @@ func (h *Host) open(g *group, replica uint64, log *persistence.Log, applied uint
 	return nil
 }
 
-// Remove closes the group of a shard. Nothing is told to the shard. Before its keys are deleted [Loop.Pause] must have been
-// called, or what waits in the batch would bring some back.
+// Remove closes the group of a shard. Nothing is told to the shard. Its collected writes must be durable
+// before its keys are deleted, or they would bring some back.
 func (h *Host) Remove(shard uint64) {
 	g := h.groups[shard]
 	if g == nil {
 		return
 	}
 	g.gone = true
+	h.leaderEpoch++
 	delete(h.groups, shard)
 	h.order = slices.DeleteFunc(h.order, func(o *group) bool { return o == g })
 }
@@ -261,7 +268,8 @@ func (h *Host) Tick() error {
 	h.ticks++
 	h.reads.Debt = max(0, h.reads.Debt-maxRereads)
 	return h.each(func(g *group) error {
-		if g.paused {
+		// An election must not time out on the replica's own write, or a slow disk would never finish one.
+		if g.paused || g.leader == 0 && (g.collected || g.appending) {
 			return nil
 		}
 		g.node.Tick()
@@ -271,7 +279,9 @@ func (h *Host) Tick() error {
 			g.node.Tick()
 		}
 		g.beats = g.leading
-		if g.stands > 0 && g.leader == 0 {
+		if g.leader != 0 {
+			g.stands = 0
+		} else if g.stands > 0 {
 			g.stands--
 			if err := g.node.Campaign(); err != nil {
 				return fmt.Errorf("shard %d: %w", g.shard, err)

@@ -82,3 +82,6 @@ func (h *Host) Replica(shard uint64) uint64 {
 	}
 	return 0
 }
+
+// LeaderEpoch changes whenever the result of [Host.Leader] may have changed for some shard.
+func (h *Host) LeaderEpoch() uint64 { return h.leaderEpoch }
