@@ -7,11 +7,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"go.etcd.io/raft/v3/raftpb"
-	"google.golang.org/protobuf/proto"
-
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/placement"
+	"github.com/granary-dev/granary/internal/cluster/multiraft"
 	"github.com/granary-dev/granary/persistence"
 	metav1 "github.com/granary-dev/granary/proto/granary/meta/v1"
 )
@@ -22,13 +20,6 @@ const (
 	clusterName = "sim"
 )
 
-// stewardEvery is how often a node looks whether the groups that it leads are as they are wished, and stepPatience how long a
-// hand-over has before it is tried again; as in production.
-const (
-	stewardEvery = 200 * time.Millisecond
-	stepPatience = 3 * time.Second
-)
-
 // cluster is what a world of several nodes has besides them: who is on which machine, and what of the network is cut. Where
 // replicas should be is agreed on by the meta group, as in production; what the world itself knows of it is only for judging.
 type cluster struct {
@@ -37,21 +28,13 @@ type cluster struct {
 	stores  []placement.StoreID // of their disks
 	used    map[uint64]bool     // node ids that were given
 	plans   placement.Config
-	cut     [][]bool              // from a machine to another
-	stir    uint64                // counts the partitions
-	led     map[uint64]leadership // by shard: the newest that somebody told of
-	began   map[uint64]uint64     // by shard: the replica that began to lead last
+	cut     [][]bool          // from a machine to another
+	stir    uint64            // counts the partitions
+	began   map[uint64]uint64 // by shard: the replica that began to lead last
 	rivals  rivals
 	parted  bool     // a split was asked for
 	spoiled *spoiled // nil: no replica differs, as far as the world has to do with it
 	*witness
-}
-
-// leadership is who leads a shard, in which term, and, where that was told of, what the group's configuration was when.
-type leadership struct {
-	node, term uint64
-	conf       *raftpb.ConfState
-	at         time.Duration
 }
 
 // replicas of a shard.
@@ -74,7 +57,7 @@ func (f *Faults) several(rnd *rand.Rand) {
 // newCluster is one of empty disks. The first node forms the cluster by itself, the others join it.
 func (w *world) newCluster() *cluster {
 	n := len(w.nodes)
-	c := &cluster{world: w, ids: make([]uint64, n), used: map[uint64]bool{1: true}, cut: make([][]bool, n), led: map[uint64]leadership{},
+	c := &cluster{world: w, ids: make([]uint64, n), used: map[uint64]bool{1: true}, cut: make([][]bool, n),
 		began: map[uint64]uint64{}, witness: newWitness()}
 	c.ids[0] = 1
 	for i := range n {
@@ -105,8 +88,11 @@ func (c *cluster) on(node uint64) (machine int, ok bool) {
 // table is the newest that a node has; nil if none has one.
 func (c *cluster) table() (t *placement.Table) {
 	for _, n := range c.nodes {
-		if n != nil && n.alive && n.meta.table != nil && (t == nil || n.meta.table.Version > t.Version) {
-			t = n.meta.table
+		if n == nil || !n.alive {
+			continue
+		}
+		if own := n.dir.Placement(); own != nil && (t == nil || own.Version > t.Version) {
+			t = own
 		}
 	}
 	return t
@@ -114,120 +100,14 @@ func (c *cluster) table() (t *placement.Table) {
 
 // leads notes that a shard began to lead.
 func (c *cluster) leads(s *shard) {
-	st, _ := s.node.host.Status(s.id)
-	c.trace("n%d leads s%d in term %d", s.node.self, s.id, st.Term)
+	st, _ := s.node.host.Status(s.Shard)
+	c.trace("n%d leads s%d in term %d", s.node.self, s.Shard, st.Term)
 	c.rival(s)
-	if before := c.began[s.id]; before != st.Replica {
+	if before := c.began[s.Shard]; before != st.Replica {
 		if before != 0 {
 			c.report.LeaderChanges++
 		}
-		c.began[s.id] = st.Replica
-	}
-}
-
-// groups are the shards and the meta group.
-func (n *node) groups() []uint64 {
-	all := make([]uint64, 0, len(n.shards)+1)
-	for _, s := range n.shards {
-		all = append(all, s.id)
-	}
-	return append(all, persistence.MetaShard)
-}
-
-// toGroup hands an input to whoever drives a group.
-func (n *node) toGroup(shard uint64, in any) {
-	if shard == persistence.MetaShard {
-		n.meta.post(in)
-		return
-	}
-	if s := n.driver(shard); s != nil {
-		s.post(in)
-	}
-}
-
-// steward is the beat in which a node brings the groups that it leads to where they are wished, and tells who leads them.
-func (n *node) steward() {
-	c := n.world.cluster
-	n.after(n.world.between(stewardEvery/2, stewardEvery), n.steward)
-	for _, id := range n.groups() {
-		st, ok := n.host.Status(id)
-		if !ok || !st.Leading {
-			continue
-		}
-		if st.Term >= c.led[id].term {
-			c.led[id] = leadership{n.self, st.Term, st.Conf, c.now}
-		}
-		for _, o := range c.nodes { // as gossip tells it: to those that can hear it
-			if o != nil && o.alive && !c.cut[n.id][o.id] && st.Term >= o.told[id].term {
-				o.told[id] = leadership{node: n.self, term: st.Term}
-			}
-		}
-	}
-	if n.outcast() {
-		return
-	}
-	if n.meta.table == nil {
-		n.birth()
-		return
-	}
-	n.splits()
-	n.depart()
-	for _, id := range n.groups() {
-		n.reconcile(id)
-	}
-	if c.now < n.reported {
-		return
-	}
-	n.reported = c.now + reportEvery
-	n.repair()
-	n.report()
-	n.meta.plan()
-}
-
-// group is what is known of a group that this node leads; false: it does not.
-func (n *node) group(id uint64) (g placement.Group, leads bool) {
-	st, ok := n.host.Status(id)
-	if !ok || !st.Leading {
-		return g, false
-	}
-	if leads = n.meta.leading(); id != persistence.MetaShard {
-		s := n.shards[id-1]
-		leads = s.machine != nil && s.machine.Leading()
-	}
-	g = placement.Group{Self: st.Replica, Conf: st.Conf, Last: st.Last, Pending: st.Transferring != 0, Progress: map[uint64]placement.Progress{}}
-	for id, p := range st.Progress {
-		g.Progress[id] = placement.Progress{Match: p.Match, Active: p.Heard() || id == st.Replica}
-	}
-	return g, leads
-}
-
-// reconcile lets a group that this node leads take the next step towards its wish.
-func (n *node) reconcile(id uint64) {
-	c, wish := n.world.cluster, n.meta.table.Shard(id)
-	g, ok := n.group(id)
-	if !ok || wish == nil {
-		return
-	}
-	handed := &n.meta.handed
-	if id != persistence.MetaShard {
-		handed = &n.shards[id-1].handed
-	}
-	step := placement.Next(wish, g)
-	switch step.Kind {
-	case placement.Change:
-		data, err := proto.Marshal(step.Change)
-		if err != nil {
-			c.fail("a change cannot be encoded: %v", err)
-		}
-		c.trace("n%d %s: %s", n.self, wish.Name(), step.Why)
-		n.toGroup(id, actors.Reconfigure{Change: data, For: g.Conf})
-	case placement.Transfer:
-		if c.now >= *handed {
-			*handed = c.now + stepPatience
-			n.work = append(n.work, work{shard: id, transfer: step.To})
-			n.commit()
-		}
-	case placement.Settled, placement.Wait:
+		c.began[s.Shard] = st.Replica
 	}
 }
 
@@ -242,8 +122,8 @@ func (w *world) holder(id uint64) *shard {
 		if n == nil || !n.alive {
 			continue
 		}
-		if s := n.driver(id); s != nil && s.machine != nil && s.machine.Leading() && s.machine.Term() > term {
-			found, term = s, s.machine.Term()
+		if s := n.driver(id); s != nil && s.Machine() != nil && s.Machine().Leading() && s.Machine().Term() > term {
+			found, term = s, s.Machine().Term()
 		}
 	}
 	return found
@@ -260,12 +140,14 @@ func (c *cluster) unsettled() string {
 		switch {
 		case n == nil || !n.alive:
 			return fmt.Sprintf("machine %d is down", machine)
-		case n.table.Len() < t.Len():
+		case n.replicas.Table().Len() < t.Len():
 			return fmt.Sprintf("n%d has not heard of all splits", n.self)
-		case n.meta.leading(): // a node that came back in the place of a drained one is given something after a while only
-			v := n.meta.view()
+		case n.health.Degraded() != "":
+			return fmt.Sprintf("n%d is degraded", n.self)
+		case n.meta.Leading(): // a node that came back in the place of a drained one is given something after a while only
+			v := n.view()
 			for m := range t.Members() {
-				if v.For(m.ID) <= c.plans.Settle {
+				if v.For(m.ID) <= c.plans.Settle || !n.dir.Healthy(m.ID) {
 					return fmt.Sprintf("n%d has not been there for long", m.ID)
 				}
 			}
@@ -288,6 +170,11 @@ func (c *cluster) unsettled() string {
 		}
 		if leader.self != wish.Preferred && wish.Preferred != 0 {
 			return fmt.Sprintf("n%d leads %s and not n%d", leader.self, wish.Name(), wish.Preferred)
+		}
+		for _, n := range c.nodes {
+			if known, _ := n.dir.Leader(wish.ID); known != leader.self {
+				return fmt.Sprintf("n%d does not know the leader of %s", n.self, wish.Name())
+			}
 		}
 		for _, r := range wish.Replicas {
 			machine, ok := c.on(r.Node)
@@ -334,13 +221,13 @@ func (c *cluster) leader(shard uint64) (leader *node, last uint64) {
 // appliedOf is how far the machine of a group is on this node.
 func (n *node) appliedOf(shard uint64) (index uint64) {
 	if shard == persistence.MetaShard {
-		if n.meta.machine != nil {
-			index, _ = n.meta.machine.State().Applied()
+		if n.meta.Machine() != nil {
+			index, _ = n.meta.Machine().State().Applied()
 		}
 		return index
 	}
-	if s := n.driver(shard); s != nil && s.machine != nil {
-		index = s.machine.Applied()
+	if s := n.driver(shard); s != nil && s.Machine() != nil {
+		index = s.Machine().Applied()
 	}
 	return index
 }
@@ -349,11 +236,11 @@ func (n *node) appliedOf(shard uint64) (index uint64) {
 func (c *cluster) leftovers(t *placement.Table) string {
 	for _, n := range c.nodes {
 		for _, s := range n.shards {
-			if t.Shard(s.id) == nil {
-				return fmt.Sprintf("s%d is not in the table", s.id)
+			if t.Shard(s.Shard) == nil {
+				return fmt.Sprintf("s%d is not in the table", s.Shard)
 			}
-			if w, ok := t.Shard(s.id).Replica(n.self); s.replica != 0 && (!ok || w.ID() != s.replica) {
-				return fmt.Sprintf("n%d still has the replica %s of s%d", n.self, name(s.replica), s.id)
+			if w, ok := t.Shard(s.Shard).Replica(n.self); s.Status().ID != 0 && (!ok || w.ID() != s.Status().ID) {
+				return fmt.Sprintf("n%d still has the replica %s of s%d", n.self, name(s.Status().ID), s.Shard)
 			}
 		}
 	}
@@ -370,8 +257,8 @@ func (c *cluster) compare() {
 			n := c.nodes[machine]
 			var digest uint64
 			if wish.ID != persistence.MetaShard {
-				digest = n.shards[wish.ID-1].index.Digest()
-			} else if d, err := n.meta.machine.State().Digest(); err == nil {
+				digest = n.shards[wish.ID-1].Index().Digest()
+			} else if d, err := n.meta.Machine().State().Digest(); err == nil {
 				digest = d
 			}
 			digests[digest] = true
@@ -424,8 +311,7 @@ func (c *cluster) trouble(again func(mean time.Duration, do func())) {
 		if on, ok := c.on(placement.NodeOf(to)); ok && c.rnd.IntN(4) > 0 {
 			c.share(n, on, shard)
 		}
-		n.work = append(n.work, work{shard: shard, transfer: to})
-		n.commit()
+		n.toRaft(multiraft.Transfer{Shard: shard, To: to, Done: func(error) {}}) // abrupt, with entries in flight
 		if c.rnd.IntN(2) == 0 {
 			c.after(c.between(500*time.Microsecond, 5*time.Millisecond), func() { c.isolate(n.id) })
 		}
@@ -454,10 +340,10 @@ func (c *cluster) share(from *node, to int, shard uint64) {
 	var gather func()
 	gather = func() {
 		d := from.driver(shard)
-		if !from.alive || d == nil || d.machine == nil || d.failed != nil {
+		if !from.alive || d == nil || d.Machine() == nil {
 			return
 		}
-		if d.machine.Share(x) {
+		if d.Machine().Share(x) {
 			c.after(c.between(time.Microsecond, 5*time.Millisecond), gather)
 			return
 		}
@@ -470,9 +356,9 @@ func (c *cluster) share(from *node, to int, shard uint64) {
 			if n == nil || !n.alive || n.driver(shard) == nil || len(x.States) == 0 {
 				return
 			}
-			if d := n.driver(shard); d.machine != nil && d.failed == nil {
+			if d := n.driver(shard); d.Machine() != nil {
 				c.count("states of busy grains shared")
-				d.machine.TakeStates(n.clock(), x.States)
+				d.Machine().TakeStates(n.clock(), x.States)
 			}
 		})
 	}

@@ -18,10 +18,10 @@ func (c *cluster) rival(s *shard) {
 		if o == nil || o == s.node || !o.alive || c.healed {
 			continue
 		}
-		if d := o.driver(s.id); d == nil {
+		if d := o.driver(s.Shard); d == nil {
 			continue
-		} else if m := d.machine; m != nil && m.Leading() && m.Term() < s.machine.Term() {
-			c.trace("n%d still leads s%d, in term %d", o.self, s.id, m.Term())
+		} else if m := d.Machine(); m != nil && m.Leading() && m.Term() < s.Machine().Term() {
+			c.trace("n%d still leads s%d, in term %d", o.self, s.Shard, m.Term())
 			c.rivals = rivals{machine, s.node.id, c.now + rivalry}
 			c.report.Rivals++
 		}

@@ -53,10 +53,7 @@ func (n *node) outcast() bool {
 
 // depart takes this node out of the cluster when it holds nothing more.
 func (n *node) depart() {
-	c, own := n.world.cluster, n.meta.table.Node(n.self)
-	if own == nil || own.Drain != metav1.Drain_DRAIN_OVER {
-		return
-	}
+	c := n.world.cluster
 	n.propose(c.command(&metav1.Command{What: &metav1.Command_RemoveNode{RemoveNode: &metav1.RemoveNode{Node: n.self, Drained: true}}}), func(r *metav1.Result, err error) {
 		if err == nil && (r.GetOutcome() == metav1.Outcome_OUTCOME_DONE || r.GetOutcome() == metav1.Outcome_OUTCOME_NODE_REMOVED) {
 			n.left()

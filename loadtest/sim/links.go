@@ -9,14 +9,15 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"go.etcd.io/raft/v3/raftpb"
-
 	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/cluster/placement"
 	"github.com/granary-dev/granary/cluster/replication"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/cluster/routing/remote"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/subscription"
+	"github.com/granary-dev/granary/internal/cluster/multiraft"
+	"github.com/granary-dev/granary/internal/cluster/reconciler"
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
@@ -25,11 +26,11 @@ const routerEvery = 20 * time.Millisecond
 
 // links are what a life of a node has to others. For one node alone there is nothing of it.
 type links struct {
-	router *remote.Router
-	told   map[uint64]leadership // by shard: the newest that a leader told this node of
-	wires  map[uint64]*wire      // by node; looked up only, as the order of a map is not the seed's
-	ctx    context.Context       //nolint:containedctx // ends with the life
-	cancel context.CancelFunc
+	router   *remote.Router
+	requests routing.Router
+	wires    map[uint64]*wire // by node; looked up only, as the order of a map is not the seed's
+	ctx      context.Context  //nolint:containedctx // ends with the life
+	cancel   context.CancelFunc
 }
 
 // wire carries requests and answers from one life of a node to one of another: in order, and whole until it breaks. While the
@@ -44,21 +45,20 @@ type wire struct {
 
 var errNoLink = errors.New("there is no link to the node")
 
-// join makes an empty disk that of a node of the cluster.
-func (n *node) join() error {
+// join sets up the routing of requests and, in a cluster, the reconciler.
+func (n *node) join() {
+	n.requests = n.replicas
 	c := n.world.cluster
 	if c == nil {
-		return nil
+		return
 	}
-	if err := n.store.Join(clusterID, clusterName, c.ids[n.id], c.o.Shards); err != nil {
-		return err
-	}
-	n.links = links{told: map[uint64]leadership{}, wires: map[uint64]*wire{}}
+	n.wires, n.liveness = map[uint64]*wire{}, map[uint64]placement.NodeView{}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
-	id := n.store.Identity()
-	n.router = remote.New(remote.Options{Self: id.NodeID, Boot: id.BootEpoch, Catalog: c.catalog, Local: local{n}, Link: link{n}, Leader: n.knows,
+	n.router = remote.New(remote.Options{Self: n.self, Boot: n.store.Identity().BootEpoch, Catalog: c.catalog,
+		Local: n.replicas, Link: link{n}, Leader: n.replicas.Destination,
 		Now: func() time.Duration { return c.now }, Go: func(f func()) bool { f(); return true }})
-	return nil
+	n.requests, n.health.Recovery = n.router, time.Second
+	n.reconciler = reconciler.New(n.self, n.dir, &n.replicas.Splits, c.between(200*time.Millisecond, 2*time.Second))
 }
 
 // greet links a node that has started with the others.
@@ -68,7 +68,7 @@ func (n *node) greet() {
 	}
 	n.after(0, n.dial)
 	n.after(0, n.boot)
-	n.after(n.world.between(0, stewardEvery), n.steward)
+	n.after(n.world.between(0, reconciler.Interval), n.reconcile)
 	n.after(routerEvery, n.turn)
 }
 
@@ -128,8 +128,7 @@ func (x *wire) lose() {
 	x.from.after(w.between(time.Millisecond, 50*time.Millisecond), func() {
 		x.told = true
 		x.from.router.Lost(x.to.self)
-		x.from.work = append(x.from.work, work{unreachable: x.to.self})
-		x.from.commit()
+		x.from.toRaft(multiraft.Unreachable{Node: x.to.self})
 	})
 }
 
@@ -237,8 +236,7 @@ func (n *node) send(messages []replication.Message) {
 		}
 		carry := func() {
 			n.datagram(m.To, func(o *node) {
-				o.work = append(o.work, work{shard: m.Shard, raft: proto.Clone(m.M).(*raftpb.Message)}) //nolint:forcetypeassert // a clone
-				o.commit()
+				o.toRaft(multiraft.Message{Shard: m.Shard, M: proto.CloneOf(m.M)})
 			})
 		}
 		carry()
@@ -249,52 +247,17 @@ func (n *node) send(messages []replication.Message) {
 	}
 }
 
-// input hands something to a shard where it is led, as far as this node knows.
-func (n *node) input(shard uint64, what any) {
-	leader, ok := n.leadership(shard)
-	switch {
-	case !ok:
-	case leader.node == n.self:
-		n.after(n.world.between(50*time.Microsecond, n.world.slowest()), func() { n.shards[shard-1].post(what) })
-	default:
-		var decode func() (any, error)
-		switch in := what.(type) {
-		case *actors.Inbound:
-			data := remote.EncodeInbound(in)
-			decode = func() (any, error) { return remote.DecodeInbound(data) }
-		case *actors.Ack:
-			data := remote.EncodeAck(in)
-			decode = func() (any, error) { return remote.DecodeAck(data) }
+// sendInput carries a message between replicas.
+func (n *node) sendInput(to, shard uint64, kind uint32, data []byte) error {
+	if x := n.wires[to]; x == nil || x.told {
+		return errNoLink
+	}
+	n.datagram(to, func(o *node) {
+		if err := o.replicas.Receive(n.self, shard, kind, data); err != nil {
+			n.world.fail("n%d s%d: message of kind %d from n%d: %v", o.self, shard, kind, n.self, err)
 		}
-		n.datagram(leader.node, func(o *node) {
-			in, err := decode()
-			if err != nil {
-				n.world.fail("an input of another node cannot be read: %v", err)
-			}
-			o.toGroup(shard, in)
-		})
-	}
-}
-
-// leadership is who leads a shard as far as this node knows: by its replica, or by what leaders told.
-func (n *node) leadership(shard uint64) (l leadership, ok bool) {
-	if n.host == nil {
-		return l, false
-	}
-	l = n.told[shard]
-	if replica, term := n.host.Leader(shard); replica != 0 && term >= l.term {
-		return leadership{node: replication.NodeOf(replica), term: term}, true
-	}
-	return l, l.node != 0
-}
-
-// knows is the same for the router: this node only while the shard takes events here.
-func (n *node) knows(shard uint64) (node, term uint64) {
-	l, ok := n.leadership(shard)
-	if !ok || l.node == n.self && (n.shards[shard-1].machine == nil || !n.shards[shard-1].machine.Leading()) {
-		return 0, 0
-	}
-	return l.node, l.term
+	})
+	return nil
 }
 
 // leader is the shard where it is led; nil if nobody does.
@@ -307,76 +270,15 @@ func (n *node) leader(shard uint64) *shard {
 
 // publish hands a client's batch to its shard, wherever that is led.
 func (n *node) publish(shard uint64, b *actors.Batch) error {
-	if n.router != nil {
-		return n.router.Publish(n.ctx, shard, b, false)
-	}
-	return n.shards[shard-1].publish(b)
-}
-
-func (n *node) giveUp(shard uint64, b *actors.Batch) {
-	if n.router != nil {
-		n.router.GiveUp(shard, b)
-		return
-	}
-	n.shards[shard-1].post(actors.GiveUp{Batch: b})
+	return n.requests.Publish(n.ctx, shard, b, false)
 }
 
 // read hands a read to its shard. One that is refused is answered at once.
 func (n *node) read(shard uint64, r *actors.Read) {
-	if n.router == nil {
-		n.shards[shard-1].post(r)
-		return
-	}
-	if err := n.router.Read(shard, r); err != nil {
+	if err := n.requests.Read(shard, r); err != nil {
 		r.Failed, r.Why = actors.Overloaded, err.Error()
 		r.Done(r)
 	}
-}
-
-func (n *node) giveUpRead(shard uint64, r *actors.Read) {
-	if n.router != nil {
-		n.router.GiveUpRead(shard, r)
-		return
-	}
-	n.shards[shard-1].post(actors.GiveUpRead{Read: r})
-}
-
-// local takes the requests for the shards of a node.
-type local struct{ *node }
-
-var _ routing.Router = local{}
-
-// Table implements [routing.Router].
-func (l local) Table() routing.Table { return l.table }
-
-// Publish implements [routing.Router].
-func (l local) Publish(_ context.Context, shard uint64, b *actors.Batch, _ bool) error {
-	return l.shards[shard-1].publish(b)
-}
-
-// GiveUp implements [routing.Router].
-func (l local) GiveUp(shard uint64, b *actors.Batch) { l.shards[shard-1].post(actors.GiveUp{Batch: b}) }
-
-// Read implements [routing.Router].
-func (l local) Read(shard uint64, r *actors.Read) error {
-	l.shards[shard-1].post(r)
-	return nil
-}
-
-// GiveUpRead implements [routing.Router].
-func (l local) GiveUpRead(shard uint64, r *actors.Read) {
-	l.shards[shard-1].post(actors.GiveUpRead{Read: r})
-}
-
-// Entries implements [routing.Router].
-func (l local) Entries(_ context.Context, shard uint64, after routing.Place, upto uint64, maxBytes int) ([]*entry.Reader, routing.Place, error) {
-	return l.store.Committed(shard, after, upto, maxBytes)
-}
-
-// Settle implements [routing.Router].
-func (l local) Settle(shard uint64, in *actors.Settle) error {
-	l.shards[shard-1].post(in)
-	return nil
 }
 
 // fetch reads committed entries where their shard is led. The router's call waits for them on a goroutine of its own, which

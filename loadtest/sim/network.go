@@ -14,16 +14,10 @@ import (
 )
 
 // carry brings a message of one shard to another: late, twice, after its successor, or not at all.
-func (w *world) carry(from *node, to uint64, what any, label string) {
+func (w *world) carry(from *node, send func(), label string) {
 	f := w.o.Faults
 	w.trace("n%d %s", from.self, label)
-	deliver := func() {
-		if w.cluster != nil {
-			from.input(to, what)
-			return
-		}
-		from.after(w.between(50*time.Microsecond, w.slowest()), func() { from.shards[to-1].post(what) })
-	}
+	deliver := func() { from.after(w.between(50*time.Microsecond, w.slowest()), send) }
 	switch {
 	case w.healed:
 	case w.chance(f.Drop):
@@ -254,7 +248,7 @@ func (w *world) call(client int, e *granaryv1.Event, wait time.Duration, done fu
 				return
 			}
 			r := p.Results()[0]
-			if s := n.leader(p.Shard); w.ambush && r.Deferred && s != nil && !s.machine.Quiet() {
+			if s := n.leader(p.Shard); w.ambush && r.Deferred && s.busy() {
 				w.springs(s.node)
 			}
 			answered(&r, nil)
@@ -266,7 +260,7 @@ func (w *world) call(client int, e *granaryv1.Event, wait time.Duration, done fu
 		if wait > 0 {
 			n.after(wait, func() {
 				if waits {
-					n.giveUp(p.Shard, &p.Batch)
+					n.requests.GiveUp(p.Shard, &p.Batch)
 				}
 			})
 		}
@@ -290,8 +284,8 @@ func (w *world) ask(client int, get *actors.Get, stale bool, done func(*actors.R
 		if !n.serves() {
 			return
 		}
-		shard := n.table.Shard("", get.Kind.Name, get.Key)
-		if s := n.leader(shard); w.ambush && s != nil && !s.machine.Quiet() {
+		shard := n.replicas.Table().Shard("", get.Kind.Name, get.Key)
+		if s := n.leader(shard); w.ambush && s.busy() {
 			w.springs(s.node)
 		}
 		n.read(shard, &actors.Read{Stale: stale, Get: get, Done: func(r *actors.Read) {

@@ -329,15 +329,15 @@ func (w *world) due() string {
 			return "a node is down"
 		}
 		for _, s := range n.shards {
-			if w.cluster != nil && (s.machine == nil || !s.machine.Leading()) {
+			if s.Machine() == nil || w.cluster != nil && !s.Machine().Leading() {
 				continue
 			}
-			page, err := s.index.Due(math.MaxInt64, &persistence.Timer{}, 1) // behind none, so that nothing is noted of this search
+			page, err := s.Index().Due(math.MaxInt64, &persistence.Timer{}, 1) // behind none, so that nothing is noted of this search
 			if err != nil && !w.damaged(n, err.Error()) {
-				w.fail("n%d s%d: reminders: %v", n.self, s.id, err)
+				w.fail("n%d s%d: reminders: %v", n.self, s.Shard, err)
 			}
 			if len(page) > 0 {
-				return fmt.Sprintf("reminder %d of %q is pending in s%d and due at %d", page[0].ID, page[0].Grain, s.id, page[0].Due)
+				return fmt.Sprintf("reminder %d of %q is pending in s%d and due at %d", page[0].ID, page[0].Grain, s.Shard, page[0].Due)
 			}
 		}
 	}

@@ -52,7 +52,7 @@ func (s *subscriber) connect() {
 		return
 	}
 	cfg := s.source
-	cfg.Shards, cfg.Table, cfg.Beginning, cfg.Position, cfg.UntilLive = n.table.Len(), n.table, s.position == "", s.position, s.closing
+	cfg.Shards, cfg.Table, cfg.Beginning, cfg.Position, cfg.UntilLive = n.replicas.Table().Len(), n.replicas.Table(), s.position == "", s.position, s.closing
 	cfg.Bytes = 100 + w.rnd.IntN(3000)>>w.rnd.IntN(4) // so small that responses end within entries
 	cfg.Record = func(lineage, index uint64, r *entry.Record) *granaryv1.HistoryRecord {
 		return &granaryv1.HistoryRecord{Seq: r.Seq, Type: r.Event, PayloadProtobuf: bytes.Clone(r.Payload),
@@ -69,7 +69,7 @@ func (s *subscriber) connect() {
 		return
 	}
 	w.trace("%s begins", s.name)
-	s.call = &subscribeCall{subscriber: s, node: n, machine: machine, open: true, reads: make([]*actors.Read, n.table.Len())}
+	s.call = &subscribeCall{subscriber: s, node: n, machine: machine, open: true, reads: make([]*actors.Read, n.replicas.Table().Len())}
 	n.calls = append(n.calls, s.call)
 	if c := s.call; !w.healed && w.chance(2*w.o.Faults.Cut) {
 		w.after(w.between(0, 5*time.Second), func() {
@@ -160,7 +160,7 @@ func (c *subscribeCall) cut() {
 	if c.node.alive {
 		for i, r := range c.reads {
 			if r != nil {
-				c.node.giveUpRead(uint64(i+1), r)
+				c.node.requests.GiveUpRead(uint64(i+1), r)
 			}
 		}
 	}
@@ -175,7 +175,7 @@ func (c *subscribeCall) cut() {
 func (c *subscribeCall) pump() {
 	w := c.subscriber.world
 	for c.open && !c.busy {
-		if len(c.reads) != c.node.table.Len() {
+		if len(c.reads) != c.node.replicas.Table().Len() {
 			c.cut() // the next one reads the new shard, too
 			return
 		}
@@ -315,10 +315,10 @@ func (w *world) hear() (feeds []judge.Feed) {
 		shard := w.holder(uint64(i + 1))
 		of := make([]judge.Feed, len(w.subscribers))
 		for i, s := range w.subscribers {
-			of[i] = judge.Feed{Subscriber: s.name, Shard: shard.id, Seen: s.of(shard.id, w.nodes[0].table), Announced: s.source.Stream != ""}
+			of[i] = judge.Feed{Subscriber: s.name, Shard: shard.Shard, Seen: s.of(shard.Shard, w.nodes[0].replicas.Table()), Announced: s.source.Stream != ""}
 		}
 		if err := shard.journal(w.subscribers, of); err != nil {
-			w.fail("the journal of s%d: %v", shard.id, err)
+			w.fail("the journal of s%d: %v", shard.Shard, err)
 			return nil
 		}
 		feeds = append(feeds, of...)
@@ -329,10 +329,10 @@ func (w *world) hear() (feeds []judge.Feed) {
 // journal reads what subscribers should have seen from the log, entry by entry, with an eye of its own for those that have
 // no effect.
 func (s *shard) journal(subscribers []*subscriber, feeds []judge.Feed) error {
-	applied := s.index.Place()
+	applied := s.Index().Place()
 	at := persistence.Place{Lineage: applied.Lineage}
 	for index := uint64(1); index <= applied.Index; index++ {
-		e, err := s.log.Read(index)
+		e, err := s.Index().RaftEntry(index)
 		if err != nil {
 			return err
 		}
@@ -359,10 +359,10 @@ func (s *shard) journal(subscribers []*subscriber, feeds []judge.Feed) error {
 			if !rec.Type.Numbered() {
 				continue
 			}
-			if s.node.table.ShardOf("", rec.Kind, rec.Key) != s.id {
+			if s.node.replicas.Table().ShardOf("", rec.Kind, rec.Key) != s.Shard {
 				continue // of a grain that another half has
 			}
-			position := answer.Position(entry.Position{Lineage: s.index.LineageOf(index), Index: index, Ordinal: rec.Ordinal})
+			position := answer.Position(entry.Position{Lineage: s.Index().LineageOf(index), Index: index, Ordinal: rec.Ordinal})
 			grain := rec.Kind + "/" + string(rec.Key)
 			for n, sub := range subscribers {
 				items := &feeds[n].Journal

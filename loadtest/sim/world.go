@@ -15,7 +15,6 @@ import (
 
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/loadtest/workload"
-	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
@@ -236,11 +235,6 @@ func (w *world) start(id int) {
 	}
 	w.trace("n%d starts", id)
 	w.nodes[id] = n
-	for _, s := range n.shards {
-		if s.failed != nil && !s.mayFail() && !w.quarantined(s, s.failed) {
-			return
-		}
-	}
 	n.greet()
 }
 
@@ -275,9 +269,16 @@ func (w *world) crash(n *node, left *Disk) {
 // slowSyncs is the share of syncs that take much longer than usual, so that much else happens before their commit.
 const slowSyncs = 0.002
 
+// diskStalls is the share of slow syncs that may last long enough to cost a node its leaderships.
+const diskStalls = 0.02
+
 // slowestSync is how long a sync takes at most.
 func (w *world) slowestSync() time.Duration {
 	if !w.healed && w.chance(slowSyncs) {
+		if w.cluster != nil && w.chance(diskStalls) {
+			w.count("disk stall")
+			return 10 * time.Second
+		}
 		w.count("slow sync")
 		return time.Second
 	}
@@ -322,19 +323,6 @@ func (w *world) stops(n *node, err error) {
 	w.count("sync failed")
 	w.trace("n%d stops: %v", n.self, err)
 	w.crash(n, p.disk)
-}
-
-// quarantined is what becomes of a shard that cannot go on. Only one fault of a world allows that: damage in a table, if it
-// is named.
-func (w *world) quarantined(s *shard, err error) (goesOn bool) {
-	if errors.Is(err, persistence.ErrNoRoom) && w.cluster != nil { // for the half of a split
-		s.waitForRoom(err)
-		return true
-	}
-	if !w.damaged(s.node, err.Error()) {
-		w.fail("n%d s%d fails: %v", s.node.self, s.id, err)
-	}
-	return false
 }
 
 // damaged tells whether what somebody says is about the table in which a bit flipped. Then the operator stops the node,

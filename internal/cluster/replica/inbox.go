@@ -1,0 +1,169 @@
+package replica
+
+import (
+	"context"
+
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/actors/heat"
+	"github.com/granary-dev/granary/cluster/routing"
+)
+
+// Limits of a replica's queue: client events, their bytes, and unanswered requests.
+const (
+	MaxQueued      = 8192
+	MaxQueuedBytes = 8 << 20
+	maxRequests    = 16 << 10
+)
+
+type inbox struct {
+	inputs                  []any
+	events, bytes, requests int
+	overloaded, closed      bool
+	room                    chan struct{} // closed when blocked publishers should retry
+}
+
+// wakeUp only causes a Run.
+type wakeUp struct{}
+
+// call runs a function on the driver, between two inputs.
+type call struct {
+	run  func(now int64) bool
+	done chan bool
+}
+
+// Post queues an input without a limit: sends are bounded by their outbox, and entries by the backlog. An error as
+// input quarantines the replica.
+func (r *Replica) Post(in any) {
+	r.mu.Lock()
+	r.pushAndUnlock(in)
+}
+
+func (r *Replica) pushAndUnlock(in any) {
+	if !r.inbox.closed {
+		r.inbox.inputs = append(r.inbox.inputs, in)
+	}
+	first := len(r.inbox.inputs) == 1
+	r.mu.Unlock()
+	if first {
+		r.wake()
+	}
+}
+
+func (r *Replica) take() (inputs []any, paused bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	q := &r.inbox
+	inputs = q.inputs
+	q.inputs, q.events, q.bytes, r.spare = r.spare, 0, 0, nil
+	return inputs, r.status.Paused
+}
+
+// Request queues an *actors.Read or *actors.Settle.
+func (r *Replica) Request(in any) error {
+	r.mu.Lock()
+	switch {
+	case r.inbox.closed:
+		r.mu.Unlock()
+		return routing.ErrStopping
+	case r.inbox.requests >= maxRequests:
+		r.mu.Unlock()
+		return routing.ErrOverloaded
+	}
+	r.inbox.requests++
+	r.pushAndUnlock(in)
+	return nil
+}
+
+// Publish queues a batch. If the queue is full, it blocks or returns routing.ErrOverloaded.
+func (r *Replica) Publish(ctx context.Context, b *actors.Batch, block bool) error {
+	for {
+		room, err := r.offer(b)
+		if room == nil || !block {
+			return err
+		}
+		select {
+		case <-room:
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-r.cfg.Done:
+			return routing.ErrStopping
+		}
+		if r.set.Stopping.Load() {
+			return routing.ErrStopping
+		}
+	}
+}
+
+func (r *Replica) offer(b *actors.Batch) (room <-chan struct{}, err error) {
+	size := 0
+	for i := range b.Events {
+		size += len(b.Events[i].Payload)
+	}
+	r.mu.Lock()
+	q := &r.inbox
+	fits := q.events == 0 || q.events+len(b.Events) <= MaxQueued && q.bytes+size <= MaxQueuedBytes
+	if fits && !q.overloaded && !q.closed {
+		q.events += len(b.Events)
+		q.bytes += size
+		r.pushAndUnlock(b)
+		return nil, nil
+	}
+	defer r.mu.Unlock()
+	if q.closed {
+		return nil, routing.ErrStopping
+	}
+	if q.room == nil {
+		q.room = make(chan struct{})
+	}
+	return q.room, routing.ErrOverloaded
+}
+
+// Queued returns the number and size of the queued client events.
+func (r *Replica) Queued() (events, size int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.inbox.events, r.inbox.bytes
+}
+
+func (r *Replica) call(ctx context.Context, run func(now int64) bool) bool {
+	c := call{run, make(chan bool, 1)}
+	r.Post(c)
+	select {
+	case ok := <-c.done:
+		return ok
+	case <-ctx.Done():
+	case <-r.cfg.Done:
+	}
+	return false
+}
+
+func (r *Replica) serving() bool { return r.machine != nil && r.restart == nil }
+
+// Inspect runs fn on the driver and reports whether it has finished. After a cancellation fn may still run.
+func (r *Replica) Inspect(ctx context.Context, fn func(*actors.Shard)) bool {
+	return r.call(ctx, func(int64) bool {
+		if r.serving() {
+			fn(r.machine)
+		}
+		return r.serving()
+	})
+}
+
+// Quiet reports whether everything accepted so far is committed, answered and delivered.
+func (r *Replica) Quiet(ctx context.Context) bool {
+	quiet := func(int64) bool { return r.restart == nil && (r.machine == nil || r.machine.Quiet()) }
+	return r.call(ctx, quiet) || !r.cfg.running()
+}
+
+// Hottest asks for a leader's busiest grains. The channel receives one result unless the node stops.
+func (r *Replica) Hottest(limit int) <-chan []heat.Grain {
+	result := make(chan []heat.Grain, 1)
+	r.Post(call{done: make(chan bool, 1), run: func(now int64) bool {
+		if r.serving() && r.machine.Leading() {
+			result <- r.machine.Heat.Top(now+r.machine.Ahead(), limit)
+		}
+		close(result)
+		return true
+	}})
+	return result
+}
