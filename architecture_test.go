@@ -307,7 +307,7 @@ func checkNoGoroutine(t *testing.T, file string) {
 	}
 	ast.Inspect(parsed, func(n ast.Node) bool {
 		if n, ok := n.(*ast.GoStmt); ok {
-			t.Errorf("%s: a pure package starts a goroutine; let cluster/node own it", fset.Position(n.Pos()))
+			t.Errorf("%s: a pure package starts a goroutine; let its driver own it", fset.Position(n.Pos()))
 		}
 		return true
 	})

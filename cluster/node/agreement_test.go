@@ -15,6 +15,8 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/placement"
 	"github.com/granary-dev/granary/cluster/transport"
+	"github.com/granary-dev/granary/internal/cluster/multiraft"
+	"github.com/granary-dev/granary/internal/cluster/replica"
 	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/entry"
 )
@@ -31,7 +33,7 @@ func newAgreeing(t *testing.T, shards int) *three {
 
 // replica is the replica of a shard that a node holds.
 func (c *three) replica(node int, shard uint64) uint64 {
-	id, _ := c.procs[node].node.runner(shard).holds()
+	id, _ := c.procs[node].node.holds(shard)
 	return id
 }
 
@@ -39,13 +41,13 @@ func (c *three) replica(node int, shard uint64) uint64 {
 func (c *three) follower(shard uint64) (follower, leader int) {
 	c.t.Helper()
 	c.await("the shard is led where it is to be", func(n *Node) bool {
-		t := n.cluster.table.Load()
-		id, ok := n.cluster.leader(shard)
+		t := n.dir.Placement()
+		id, ok := n.dir.Leader(shard)
 		return ok && (t.Shard(shard).Preferred == 0 || t.Shard(shard).Preferred == id)
 	})
 	for _, p := range c.procs {
-		if id, ok := p.node.cluster.leader(shard); ok {
-			leader = slices.IndexFunc(c.procs, func(p *Process) bool { return p.node.id == id })
+		if id, ok := p.node.dir.Leader(shard); ok {
+			leader = slices.IndexFunc(c.procs, func(p *Process) bool { return p.node.engine.Node == id })
 			return (leader + 1) % 3, leader
 		}
 	}
@@ -55,7 +57,7 @@ func (c *three) follower(shard uint64) (follower, leader int) {
 
 func (c *three) differences() (n uint64) {
 	for _, p := range c.procs {
-		n += p.node.cluster.agreement.differences.Load()
+		n += p.node.engine.Differences.Load()
 	}
 	return n
 }
@@ -76,10 +78,10 @@ func (c *three) alter(node int, k, v []byte) {
 // rebuilt waits until a node has another replica of a shard than it had, and all is as wished.
 func (c *three) rebuilt(node int, shard, old uint64) {
 	c.t.Helper()
-	on := c.procs[node].node.id
-	c.await(fmt.Sprintf("node %d has another replica of shard %d than %s", node+1, shard, replicaName(old)), func(n *Node) bool {
-		id, failed := n.runner(shard).holds()
-		return n.id != on || id != 0 && id != old && !failed && placement.SerialOf(id) > placement.SerialOf(old)
+	on := c.procs[node].node.engine.Node
+	c.await(fmt.Sprintf("node %d has another replica of shard %d than %s", node+1, shard, multiraft.ReplicaName(old)), func(n *Node) bool {
+		id, failed := n.holds(shard)
+		return n.engine.Node != on || id != 0 && id != old && !failed && placement.SerialOf(id) > placement.SerialOf(old)
 	})
 	c.settled(3)
 }
@@ -93,9 +95,9 @@ func (c *three) same() {
 		for {
 			got = nil
 			for _, p := range c.procs {
-				p.node.runner(shard).aside(c.t.Context(), func(s *actors.Shard) {
+				p.node.engine.Get(shard).Inspect(c.t.Context(), func(s *actors.Shard) {
 					var none actors.Effects
-					if err := s.Step(p.node.now(), actors.Checkpoint{}, &none); err != nil {
+					if err := s.Step(p.node.dir.Now(), actors.Checkpoint{}, &none); err != nil {
 						c.t.Error(err)
 					}
 				})
@@ -118,9 +120,7 @@ func (n *Node) sighted(t *testing.T, shard uint64) string {
 		t.Fatal(err)
 	}
 	defer sight.Close()
-	n.runner(shard).mu.Lock()
-	applied := n.runner(shard).standing.applied
-	n.runner(shard).mu.Unlock()
+	applied := n.engine.Get(shard).Status().Applied
 	log, err := sight.Log(1, applied)
 	if err != nil {
 		return err.Error()
@@ -159,7 +159,7 @@ func TestAgreementFindsAWrongHead(t *testing.T) {
 		t.Error("nobody counted a difference")
 	}
 	if err := c.procs[bad].node.store.Usable(shard, old); err == nil {
-		t.Errorf("replica %s may be opened again", replicaName(old))
+		t.Errorf("replica %s may be opened again", multiraft.ReplicaName(old))
 	}
 	c.count(bad, 205, 95)
 	c.same()
@@ -226,7 +226,7 @@ func TestRemovedReplicaStaysRemoved(t *testing.T) {
 	c.start(bad)
 	node = c.procs[bad].node
 	c.await("the replica is out of service", func(n *Node) bool {
-		id, failed := n.runner(shard).holds()
+		id, failed := n.holds(shard)
 		return n != node || failed && id == old || id != old
 	})
 	if node.commitHas(shard, old) {
@@ -237,13 +237,13 @@ func TestRemovedReplicaStaysRemoved(t *testing.T) {
 	now := c.replica(bad, shard)
 	// a message for the old replica, as one that was long on its way, opens nothing
 	one, to := uint64(1), old
-	node.commit.take(c.procs[leader].node.id, []transport.RaftMessage{{Shard: shard,
+	node.engine.ReceiveRaft(c.procs[leader].node.engine.Node, []transport.RaftMessage{{Shard: shard,
 		M: &raftpb.Message{Type: raftpb.MsgHeartbeat.Enum(), To: &to, From: &one, Term: &one}}})
 	c.kill(bad)
 	c.start(bad)
 	c.settled(3)
 	if got := c.replica(bad, shard); got != now {
-		t.Errorf("behind a restart the replica is %s, it was %s", replicaName(got), replicaName(now))
+		t.Errorf("behind a restart the replica is %s, it was %s", multiraft.ReplicaName(got), multiraft.ReplicaName(now))
 	}
 	if err := c.procs[bad].node.store.Usable(shard, old); !errors.Is(err, persistence.ErrReplicaOver) || !strings.Contains(err.Error(), "removed") {
 		t.Errorf("the old replica: %v", err)
@@ -263,9 +263,9 @@ func TestDroppedReplicaNeverVotes(t *testing.T) {
 	bad, leader := c.follower(1)
 	old := c.replica(bad, 1)
 	node := c.procs[bad].node
-	node.commit.post(work{shard: 1, drop: &drop{replica: old}})
+	node.engine.Get(1).Post(replica.Remove{ID: old})
 	c.await("the replica is dropped", func(n *Node) bool {
-		return n != node || n.cluster.agreement.dropped.Load() == 1
+		return n != node || n.engine.Deleted.Load() == 1
 	})
 	c.kill(bad)
 	c.start(bad)
@@ -273,14 +273,14 @@ func TestDroppedReplicaNeverVotes(t *testing.T) {
 	c.kill(leader)
 	for end := time.Now().Add(3 * time.Second); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 		if held := c.replica(bad, 1); held != 0 {
-			t.Fatalf("replica %s is open again", replicaName(held))
+			t.Fatalf("replica %s is open again", multiraft.ReplicaName(held))
 		}
 		for i, p := range c.procs {
 			if p == nil {
 				continue
 			}
-			for _, l := range p.node.cluster.groups.Load().led {
-				if l.shard == 1 {
+			for _, l := range p.node.dir.Groups().Led {
+				if l.Shard == 1 {
 					t.Fatalf("node %d was elected by a replica that has forgotten its votes", i+1)
 				}
 			}
@@ -298,7 +298,7 @@ func TestDroppedReplicaNeverVotes(t *testing.T) {
 
 // commitHas tells whether a node's groups know a replica's leader, as they do while it is open.
 func (n *Node) commitHas(shard, replica uint64) bool {
-	_, open := n.cluster.groups.Load().leaders[shard]
-	held, _ := n.runner(shard).holds()
+	_, open := n.dir.Groups().Leaders[shard]
+	held, _ := n.holds(shard)
 	return open && held == replica
 }

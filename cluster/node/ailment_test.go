@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/granary-dev/granary/internal/cluster/reconciler"
 )
 
 // room is a file system of which a test says how much is free.
@@ -20,7 +22,7 @@ func (r *room) GetDiskUsage(string) (vfs.DiskUsage, error) {
 }
 
 // led is how many groups a node leads.
-func (n *Node) led() int { return len(n.cluster.groups.Load().led) }
+func (n *Node) led() int { return len(n.dir.Groups().Led) }
 
 // TestFullDiskLeadsNothing: a node whose disk is full hands over all that it leads, is given nothing back while it is full, and
 // says so. With room again it leads its share. With all disks full nobody hands over.
@@ -40,7 +42,7 @@ func TestFullDiskLeadsNothing(t *testing.T) {
 	c.count(0, 0, 200)
 	disks[full].free.Store(1 << 20)
 	n := c.procs[full].node
-	c.await("the full node leads nothing", func(*Node) bool { return n.ails.why() != "" && n.led() == 0 })
+	c.await("the full node leads nothing", func(*Node) bool { return n.degraded() != "" && n.led() == 0 })
 	c.count((full+1)%3, 200, 200)
 	c.count(full, 400, 200) // it takes what is for others
 	for end := time.Now().Add(1500 * time.Millisecond); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
@@ -50,28 +52,29 @@ func TestFullDiskLeadsNothing(t *testing.T) {
 		}
 	}
 	c.await("everybody says that it is full", func(n *Node) bool {
-		return strings.Contains((&clusterView{node: n}).View().Health().Sentence,
+		return strings.Contains(n.admin.View().Health().Sentence,
 			"is unfit to lead: free disk space is down")
 	})
 	// all are full: nobody is better
 	for _, d := range disks {
 		d.free.Store(1 << 20)
 	}
-	c.await("all say that they are full", func(n *Node) bool { return n.ails.why() != "" })
+	c.await("all say that they are full", func(n *Node) bool { return n.degraded() != "" })
 	handOvers := func() (sum uint64) {
 		for _, p := range c.procs {
-			sum += p.node.cluster.counts.handOvers.Load()
+			sum += p.node.cluster.control.Transfers.Load()
 		}
 		return sum
 	}
-	// A transfer agreed before the disks filled may wait calmPatience for idle shards before it starts.
-	time.Sleep(calmPatience + 2*reportEvery)
+	// A transfer agreed before the disks filled may still be preparing its target.
+	time.Sleep(5 * time.Second)
 	before := handOvers()
-	for end := time.Now().Add(stepPatience + time.Second); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
+	end := time.Now().Add(reconciler.RetryInterval + time.Second)
+	for ; time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
 		for _, p := range c.procs { // what one of them heard of the others is old
 			for _, other := range c.procs {
 				if other != p {
-					p.node.cluster.reports.takeAilment(p.node.now(), other.node.id, "")
+					p.node.dir.SetDegraded(other.node.engine.Node, "")
 				}
 			}
 		}
@@ -82,7 +85,7 @@ func TestFullDiskLeadsNothing(t *testing.T) {
 	for _, d := range disks {
 		d.free.Store(1 << 40)
 	}
-	c.await("all lead their share", func(n *Node) bool { return n.ails.why() == "" && n.led() >= 2 })
+	c.await("all lead their share", func(n *Node) bool { return n.degraded() == "" && n.led() >= 2 })
 	c.count(full, 600, 200)
 	if got := c.total(full); got != 800 {
 		t.Errorf("%d events, 800 were acknowledged", got)
@@ -93,24 +96,4 @@ func TestFullDiskLeadsNothing(t *testing.T) {
 func (c *three) leader(shard uint64) int {
 	_, leader := c.follower(shard)
 	return leader
-}
-
-// TestAils: what is wrong counts at once, and until nothing was wrong for a while.
-func TestAils(t *testing.T) {
-	var a ails
-	start := time.Now()
-	for i, step := range []struct {
-		after time.Duration
-		what  string
-		want  string
-		news  bool
-	}{
-		{0, "", "", false}, {1, "full", "full", true}, {2, "damaged", "damaged", false}, {3, "", "damaged", false},
-		{4, "full", "full", false}, {3 + wellAfter, "", "full", false}, {4 + wellAfter, "", "", true},
-		{time.Hour, "", "", false},
-	} {
-		if got, news := a.look(start.Add(step.after), step.what); got != step.want || news != step.news || a.why() != got {
-			t.Errorf("step %d: %q %v", i, got, news)
-		}
-	}
 }

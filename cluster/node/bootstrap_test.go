@@ -7,12 +7,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/granary-dev/granary/internal/cluster/multiraft"
 	"github.com/granary-dev/granary/persistence"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
 func (c *three) bootstrapNode() int {
-	return slices.IndexFunc(c.procs, func(p *Process) bool { return p.node.founder() })
+	return slices.IndexFunc(c.procs, func(p *Process) bool { return p.node.engine.Node == 1 })
 }
 
 func TestFirstEventsSurviveTheBootstrapNode(t *testing.T) {
@@ -20,9 +21,9 @@ func TestFirstEventsSurviveTheBootstrapNode(t *testing.T) {
 	c := newThree(t, 3, 8)
 	c.start(0, 1, 2)
 	first := c.bootstrapNode()
-	for _, g := range c.procs[first].node.cluster.groups.Load().led {
-		if len(g.group.Conf.Voters) != 3 {
-			t.Fatalf("serving while %s has voters %v", shardName(g.shard), g.group.Conf.Voters)
+	for _, g := range c.procs[first].node.dir.Groups().Led {
+		if len(g.Conf.Voters) != 3 {
+			t.Fatalf("serving while %s has voters %v", multiraft.ShardName(g.Shard), g.Conf.Voters)
 		}
 	}
 	c.count(first, 0, 50)
@@ -49,7 +50,7 @@ func TestWipedBootstrapNodeStops(t *testing.T) {
 	c.start(0, 1, 2)
 	c.settled(3)
 	c.count(0, 0, 50)
-	old := c.procs[0].node.cluster.o.AdvertisePeer
+	old := c.procs[0].node.cluster.net.Gossip.PeerAddress
 	host, _, _ := net.SplitHostPort(old)
 	c.kill(0)
 	for _, peer = range []string{old, net.JoinHostPort(host, "0")} { // found by a link, then by gossip alone
@@ -57,7 +58,7 @@ func TestWipedBootstrapNodeStops(t *testing.T) {
 		says(t, refused(t, c.options(0)), "bootstrapped a second cluster", "start with join")
 		restart := c.options(0)
 		restart.Cluster.ListenPeer, restart.Cluster.ListenGossip = host+":0", host+":0" // where nobody finds it
-		says(t, refused(t, restart), duplicateMarker)
+		says(t, refused(t, restart), "DUPLICATE-CLUSTER")
 	}
 	c.dirs[0], seeds = t.TempDir(), c.gossip[1:]
 	c.start(0)
@@ -108,7 +109,7 @@ func testWrongClockAtStart(t *testing.T, replicationFactor int) {
 	}
 	c.start(0, 1, 2)
 	check()
-	c.await("all nodes know each other", func(n *Node) bool { return n.cluster.table.Load().Member(3) != nil })
+	c.await("all nodes know each other", func(n *Node) bool { return n.dir.Placement().Member(3) != nil })
 	for i := range 3 {
 		c.kill(i)
 	}
@@ -126,14 +127,14 @@ func TestRestartBesideASlowClock(t *testing.T) {
 		}
 	}
 	c.start(0, 1, 2)
-	c.await("the slow clock is outvoted", func(*Node) bool { return c.procs[0].node.cluster.time.Outvoted() })
+	c.await("the slow clock is outvoted", func(*Node) bool { return c.procs[0].node.cluster.net.Clock.Outvoted() })
 	c.kill(1)
 	c.kill(2)
 	c.start(1)
 	c.count(1, 0, 10)
 	for _, p := range c.procs[:2] {
 		if off := time.Since(p.node.opts.Now()); off.Abs() > time.Minute {
-			t.Errorf("node %d is %v behind", p.node.id, off)
+			t.Errorf("node %d is %v behind", p.node.engine.Node, off)
 		}
 	}
 }

@@ -1,11 +1,8 @@
 package node
 
 import (
-	"cmp"
-	"runtime"
 	"time"
 
-	"github.com/granary-dev/granary/cluster/agreement"
 	"github.com/granary-dev/granary/cluster/membership"
 	"github.com/granary-dev/granary/internal/nodetls"
 )
@@ -49,20 +46,6 @@ type ClusterOptions struct {
 	namePatience time.Duration
 }
 
-// agreeEvery is that pause in microseconds.
-func (o *ClusterOptions) agreeEvery() int64 {
-	if o.AgreeEvery == 0 {
-		return agreement.Every.Microseconds()
-	}
-	return o.AgreeEvery.Microseconds()
-}
-
-// processor is the GOARCH that others are told.
-func (o *ClusterOptions) processor() string { return cmp.Or(o.goarch, runtime.GOARCH) }
-
-// waitsForName is how long the node waits for a name that another one has.
-func (o *ClusterOptions) waitsForName() time.Duration { return cmp.Or(o.namePatience, namePatience) }
-
 // Several tells whether the node is to have company from the start on.
 func (o *ClusterOptions) Several() bool { return len(o.Seeds) > 0 || o.Expect > 1 }
 
@@ -78,12 +61,4 @@ func (o *ClusterOptions) founders() int {
 // nodes stay closed.
 func (o *ClusterOptions) company() bool {
 	return o.ListenPeer != "" && (o.GossipKey != nil || o.Insecure || o.Several())
-}
-
-// factor is the replication factor of a cluster that is formed.
-func (o *ClusterOptions) factor() int {
-	if o.ReplicationFactor == 0 {
-		return 3
-	}
-	return o.ReplicationFactor
 }

@@ -20,13 +20,14 @@ import (
 	"github.com/granary-dev/granary/client"
 	"github.com/granary-dev/granary/cluster/placement"
 	"github.com/granary-dev/granary/grains/catalog"
+	"github.com/granary-dev/granary/internal/cluster/multiraft"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
 // TestMain lets more tests run beside each other than there are cores, as clusters mostly wait, and nodes be in a hurry.
 func TestMain(m *testing.M) {
-	wellAfter, passPause = 500*time.Millisecond, 200*time.Millisecond
+	recoveryTime, rebalancePause = 500*time.Millisecond, 200*time.Millisecond
 	flag.Parse()
 	if f := flag.Lookup("test.parallel"); f.Value.String() == f.DefValue {
 		beside := "12"
@@ -181,16 +182,15 @@ func (c *three) dump() {
 		if p == nil {
 			continue
 		}
-		g := p.node.cluster.groups.Load()
-		c.t.Logf("node %d: leaders %v", p.node.id, g.leaders)
-		for _, l := range g.led {
-			c.t.Logf("   leads %s: %+v", shardName(l.shard), l.group)
+		g := p.node.dir.Groups()
+		c.t.Logf("node %d: leaders %v", p.node.engine.Node, g.Leaders)
+		for _, l := range g.Led {
+			c.t.Logf("   leads %s: %+v", multiraft.ShardName(l.Shard), l.Group)
 		}
-		for _, r := range p.node.runners() {
-			s, why := r.stands()
-			c.t.Logf("   shard %d: %+v takes %v %s", r.id, s, r.takes.Load(), why)
+		for _, r := range p.node.engine.All() {
+			c.t.Logf("   shard %d: %+v", r.Shard, r.Status())
 		}
-		c.t.Logf("   router %+v", p.node.cluster.router.Stats())
+		c.t.Logf("   router %+v", p.node.cluster.endpoint.Router.Stats())
 	}
 }
 
@@ -198,13 +198,13 @@ func (c *three) dump() {
 func (c *three) settled(voters int) {
 	c.t.Helper()
 	c.await(fmt.Sprintf("every group has %d voters", voters), func(n *Node) bool {
-		t := n.cluster.table.Load()
-		g := n.cluster.groups.Load()
-		if t == nil || len(g.leaders) < c.shards+1 {
+		t := n.dir.Placement()
+		g := n.dir.Groups()
+		if t == nil || len(g.Leaders) < c.shards+1 {
 			return false
 		}
-		for _, l := range g.led {
-			if w := t.Shard(l.shard); w == nil || !placement.Agrees(w, l.group.Conf) || len(l.group.Conf.Voters) != voters {
+		for _, l := range g.Led {
+			if w := t.Shard(l.Shard); w == nil || !placement.Agrees(w, l.Conf) || len(l.Conf.Voters) != voters {
 				return false
 			}
 		}
@@ -400,13 +400,13 @@ func TestStopFailsNobody(t *testing.T) {
 	time.Sleep(500 * time.Millisecond)
 	ctx, cancel := context.WithTimeout(t.Context(), hang)
 	defer cancel()
-	counts := &c.procs[1].node.cluster.counts
-	before, begun := counts.handOvers.Load(), time.Now()
+	counts := c.procs[1].node.cluster.control
+	before, begun := counts.Transfers.Load(), time.Now()
 	if err := c.procs[1].Shutdown(ctx); err != nil {
 		t.Errorf("stop: %v", err)
 	}
 	took := time.Since(begun)
-	if counts.handOvers.Load() == before {
+	if counts.Transfers.Load() == before {
 		t.Error("the node handed nothing over")
 	}
 	c.procs[1] = nil

@@ -29,7 +29,7 @@ func TestViewOfOneNode(t *testing.T) {
 			t.Error(err)
 		}
 	}()
-	view := newClusterView(p.node, &ProcessOptions{Options: Options{Version: "v9"}, Cluster: ClusterOptions{Name: "town", NodeName: "east", Zone: "z"}}, p.Addr())
+	view := p.node.admin
 	var v *overview.View
 	for range 200 { // what a shard reports follows its first step as a leader
 		if v = view.View(); !v.Health().Degraded {
@@ -52,7 +52,8 @@ func TestViewOfOneNode(t *testing.T) {
 		t.Errorf("the table is %+v, but the view says %+v", view.Leaders(), v.Leaders())
 	}
 
-	p.node.runner(3).quarantine(fmt.Errorf("index 17 is not what it was"))
+	p.node.engine.Get(3).Post(fmt.Errorf("index 17 is not what it was"))
+	p.node.engine.Get(3).Quiet(t.Context())
 	v = view.View()
 	if h := v.Health(); !h.Degraded || h.Led != 7 || h.Unavailable != 1 ||
 		!strings.Contains(h.Sentence, "shard 3: its journal is corrupt: index 17") {

@@ -206,7 +206,7 @@ func (c *three) runsWith(node int, shard uint64, newest bool) (path string, at i
 func withTables(t *testing.T, agree time.Duration) *three {
 	c := newThree(t, 3, 2) // the keys of the second lie between those of the first and of the meta group, without which no node starts
 	c.agree = agree
-	c.change = func(_ int, o *ProcessOptions) { o.cacheBytes = 1 }
+	c.change = func(_ int, o *ProcessOptions) { o.CacheBytes = 1 }
 	c.start(0, 1, 2)
 	c.settled(3)
 	for i := range 10 { // an entry each, at least

@@ -26,14 +26,14 @@ func (c *three) cluster(by int) granaryv1.ClusterServiceClient {
 }
 
 // id of a node in the cluster.
-func (c *three) id(i int) uint64 { return c.procs[i].node.id }
+func (c *three) id(i int) uint64 { return c.procs[i].node.engine.Node }
 
 // hasLeft waits until the others hold a node for no member.
 func (c *three) hasLeft(id uint64) {
 	c.t.Helper()
 	// one that has left itself hears of nothing any more
 	c.await("a drained node is no member any more", func(n *Node) bool {
-		return n.id == id || n.cluster.left.Load() || n.cluster.table.Load().Member(id) == nil
+		return n.engine.Node == id || n.cluster.net.Left.Load() || n.dir.Placement().Member(id) == nil
 	})
 }
 
@@ -58,12 +58,12 @@ func TestDrain(t *testing.T) {
 	t.Logf("drained within %v", time.Since(begun))
 	c.count(1, 200, 200)
 	c.await("a node that has left looks for no other: they would refuse it, and log that as an error", func(n *Node) bool {
-		_, looks := n.cluster.peerAddress(c.id(0))
-		return n.id != id || !looks
+		_, looks := n.cluster.net.Address(c.id(0))
+		return n.engine.Node != id || !looks
 	})
 	c.await("no group has the node", func(n *Node) bool {
-		for _, l := range n.cluster.groups.Load().led {
-			for _, list := range [][]uint64{l.group.Conf.Voters, l.group.Conf.Learners, l.group.Conf.VotersOutgoing} {
+		for _, l := range n.dir.Groups().Led {
+			for _, list := range [][]uint64{l.Conf.Voters, l.Conf.Learners, l.Conf.VotersOutgoing} {
 				for _, replica := range list {
 					if placement.NodeOf(replica) == id {
 						return false
@@ -124,7 +124,7 @@ func TestDrainIsKnown(t *testing.T) {
 				t.Errorf("n%d, asked for a drain (cancel: %v), says next: %v", i/2%4+1, cancel, n.GetDrain())
 			}
 		}
-		c.await("all know", func(n *Node) bool { return n.cluster.table.Load().Named("n4").Draining() != cancel })
+		c.await("all know", func(n *Node) bool { return n.dir.Placement().Named("n4").Draining() != cancel })
 	}
 }
 
@@ -133,7 +133,7 @@ func TestDrainIsKnown(t *testing.T) {
 func (c *three) level(members int) {
 	c.t.Helper()
 	c.await(fmt.Sprint("all is level on ", members, " nodes"), func(n *Node) bool {
-		t := n.cluster.table.Load()
+		t := n.dir.Placement()
 		if t == nil {
 			return false
 		}
@@ -142,7 +142,7 @@ func (c *three) level(members int) {
 			held[m.ID] = 0
 		}
 		for s := range t.Groups() {
-			leader, ok := n.cluster.leader(s.ID)
+			leader, ok := n.dir.Leader(s.ID)
 			if !ok || s.Voters() != 3 {
 				return false
 			}
@@ -154,8 +154,8 @@ func (c *three) level(members int) {
 				held[r.Node]++
 			}
 		}
-		for _, l := range n.cluster.groups.Load().led {
-			if w := t.Shard(l.shard); w == nil || !placement.Agrees(w, l.group.Conf) {
+		for _, l := range n.dir.Groups().Led {
+			if w := t.Shard(l.Shard); w == nil || !placement.Agrees(w, l.Conf) {
 				return false
 			}
 		}
@@ -176,8 +176,8 @@ func TestRemovedNodeEnds(t *testing.T) {
 	c := newThree(t, 3, 2)
 	c.start(0, 1, 2)
 	c.settled(3)
-	cmd := &metav1.Command{Id: commandID(), What: &metav1.Command_RemoveNode{RemoveNode: &metav1.RemoveNode{Node: c.id(2)}}}
-	if r, err := c.procs[0].node.cluster.propose(t.Context(), cmd); err != nil || placement.Refusal(cmd, r) != nil {
+	cmd := &metav1.Command{What: &metav1.Command_RemoveNode{RemoveNode: &metav1.RemoveNode{Node: c.id(2)}}}
+	if r, err := c.procs[0].node.cluster.net.Propose(t.Context(), cmd); err != nil || placement.Refusal(cmd, r) != nil {
 		t.Fatal(r, err)
 	}
 	select {

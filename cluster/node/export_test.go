@@ -1,31 +1,46 @@
 package node
 
-import "time"
+import (
+	"context"
+	"time"
 
-// LateThreads are options by which all threads of a node seem to wake late.
-func LateThreads(o Options) Options {
-	o.nap = func(d time.Duration) time.Duration {
-		time.Sleep(d)
-		return latest
-	}
-	return o
-}
-
-// Scarce tells whether a node takes processors to be scarce.
-func (n *Node) Scarce() bool { return n.scarce.Load() }
+	"github.com/granary-dev/granary/internal/cluster/leadership"
+	"github.com/granary-dev/granary/internal/cluster/multiraft"
+)
 
 // Leads tells whether a node leads a shard, as far as it knows.
 func (n *Node) Leads(shard uint64) bool {
-	leader, ok := n.leader(shard)
-	return ok && leader == n.id
+	leader, ok := n.engine.Leader(shard)
+	return ok && leader == n.engine.Node
 }
 
 // HandsOver tells whether a node leads a shard that another one could take over.
 func (n *Node) HandsOver(shard uint64) bool {
-	for _, g := range n.cluster.groups.Load().led {
-		if g.shard == shard && successor(&g.group, nil, func(uint64) bool { return true }) != 0 {
+	for _, g := range n.dir.Groups().Led {
+		if g.Shard == shard && leadership.Successor(&g.Group, nil, func(uint64) bool { return true }) != 0 {
 			return true
 		}
 	}
 	return false
+}
+
+func (n *Node) holds(shard uint64) (id uint64, failed bool) {
+	st := n.engine.Get(shard).Status()
+	return st.ID, st.Err != nil
+}
+
+func (n *Node) degraded() string { return n.cluster.control.Health.Degraded() }
+
+func (n *Node) prepare(ctx context.Context, shard, to uint64) bool {
+	return n.cluster.control.Prepare(ctx, leadership.Move{Shard: shard, To: to}, 10*time.Second)
+}
+
+func (n *Node) transfer(ctx context.Context, shard, to uint64) bool {
+	return n.cluster.control.Transfer(ctx, leadership.Move{Shard: shard, To: to})
+}
+
+func (n *Node) blockRaft() (release func()) {
+	gate := make(chan struct{})
+	n.engine.Submit(multiraft.Transfer{Done: func(error) { <-gate }})
+	return func() { close(gate) }
 }

@@ -9,38 +9,6 @@ import (
 	"github.com/granary-dev/granary/persistence"
 )
 
-// TestElsewhere: only that each seed is there and says that it is of another cluster shows that a node was told to join a wrong
-// one. A seed that is down, slow or not in any cluster yet may be of the own.
-func TestElsewhere(t *testing.T) {
-	const own, other = 7, 9
-	self := membership.Member{Self: true, Address: "s", Cluster: own, Status: membership.Alive}
-	at := func(address string, cluster uint64, s membership.Status) membership.Member {
-		return membership.Member{Address: address, Cluster: cluster, Status: s}
-	}
-	seeds := []string{"a", "b", "s"}
-	for i, test := range []struct {
-		want    uint64
-		members []membership.Member
-	}{
-		{other, []membership.Member{self, at("a", other, membership.Alive), at("b", other, membership.Alive)}},
-		{0, []membership.Member{self}},
-		{0, []membership.Member{self, at("a", other, membership.Alive)}},
-		{0, []membership.Member{self, at("a", other, membership.Alive), at("b", other, membership.Suspect)}},
-		{0, []membership.Member{self, at("a", other, membership.Alive), at("b", other, membership.Dead)}},
-		{0, []membership.Member{self, at("a", other, membership.Alive), at("b", 0, membership.Alive)}},
-		{0, []membership.Member{self, at("a", other, membership.Alive), at("c", other, membership.Alive)}},
-		{0, []membership.Member{self, at("a", other, membership.Alive), at("b", own, membership.Alive)}},
-		{0, []membership.Member{self, at("a", other, membership.Alive), at("b", other, membership.Alive), at("c", own, membership.Dead)}},
-	} {
-		if got := elsewhere(own, seeds, test.members); got != test.want {
-			t.Errorf("%d: %d, want %d", i, got, test.want)
-		}
-	}
-	if got := elsewhere(own, []string{"s"}, []membership.Member{self}); got != 0 {
-		t.Errorf("its own address alone: %d", got)
-	}
-}
-
 // TestStrangerAmongThePeers: a node of another cluster of the same name, with the same number as one of this cluster, runs at the
 // address of a node that is gone, while a node is started whose own peers are all down. It waits for them, and goes on when they are
 // back.
@@ -52,7 +20,7 @@ func TestStrangerAmongThePeers(t *testing.T) {
 	c.count(0, 0, 20)
 	var first, second, gone int // the first has the number that the stranger has
 	for i, p := range c.procs {
-		if p.node.id == 1 {
+		if p.node.engine.Node == 1 {
 			first, second, gone = i, (i+1)%3, (i+2)%3
 		}
 	}
@@ -85,7 +53,7 @@ func TestStrangerAmongThePeers(t *testing.T) {
 		started <- err
 	}()
 	seen := func() bool {
-		for _, m := range p.node.cluster.members.Members() {
+		for _, m := range p.node.cluster.net.Members.Members() {
 			if !m.Self && m.Status == membership.Alive {
 				return true
 			}

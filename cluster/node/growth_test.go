@@ -9,6 +9,7 @@ import (
 
 	"github.com/granary-dev/granary/client"
 	"github.com/granary-dev/granary/cluster/placement"
+	"github.com/granary-dev/granary/internal/cluster/multiraft"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -86,8 +87,8 @@ func TestOneBecomesThree(t *testing.T) {
 	c.start(1)
 	c.settled(1)
 	c.await("the second node learns", func(n *Node) bool {
-		for _, l := range n.cluster.groups.Load().led {
-			if len(l.group.Conf.GetLearners()) != 1 {
+		for _, l := range n.dir.Groups().Led {
+			if len(l.Conf.GetLearners()) != 1 {
 				return false
 			}
 		}
@@ -126,21 +127,21 @@ func TestWipedFolder(t *testing.T) {
 	c.settled(3)
 	c.count(0, 0, 200)
 	const lost = 1
-	old := c.procs[lost].node.id
+	old := c.procs[lost].node.engine.Node
 	c.kill(lost)
 	c.dirs[lost] = t.TempDir()
 	c.start(lost)
-	now := c.procs[lost].node.id
+	now := c.procs[lost].node.engine.Node
 	if now != 4 {
 		t.Errorf("it is node %d, and the next that was free is 4", now)
 	}
 	c.settled(3)
 	c.await("the old node is replaced, and votes nowhere", func(n *Node) bool {
-		if m := n.cluster.table.Load().Node(old); m.Member() || m.ReplacedBy != now {
+		if m := n.dir.Placement().Node(old); m.Member() || m.ReplacedBy != now {
 			return false
 		}
-		for _, l := range n.cluster.groups.Load().led {
-			if ownReplica(l.group.Conf, old) != 0 {
+		for _, l := range n.dir.Groups().Led {
+			if multiraft.ReplicaOn(l.Conf, old) != 0 {
 				return false
 			}
 		}
@@ -148,7 +149,7 @@ func TestWipedFolder(t *testing.T) {
 	})
 	for shard := range uint64(2) {
 		if held := c.replica(lost, shard+1); placement.NodeOf(held) != now {
-			t.Errorf("shard %d: the node holds %s", shard+1, replicaName(held))
+			t.Errorf("shard %d: the node holds %s", shard+1, multiraft.ReplicaName(held))
 		}
 	}
 	c.kill(0) // so that the new replica is needed

@@ -4,20 +4,18 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"sync"
 	"testing"
 	"time"
 
-	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/client"
-	"github.com/granary-dev/granary/cluster/placement"
 	"github.com/granary-dev/granary/cluster/replication"
 	"github.com/granary-dev/granary/cluster/transport"
 	"github.com/granary-dev/granary/grains/catalog"
+	"github.com/granary-dev/granary/internal/cluster/leadership"
 	"github.com/granary-dev/granary/persistence"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 	peerv1 "github.com/granary-dev/granary/proto/granary/peer/v1"
@@ -69,7 +67,7 @@ func sendsThatCannotLeaveComeSoon(t *testing.T, c *three) {
 	defer conn.Close()
 	account, merchant := keyOn(n, "account", 1), keyOn(n, "merchant", shard)
 	for i := range 20 { // the link may be there again before the account has said what it sends
-		n.cluster.links.Forget(c.procs[b].node.id)
+		n.cluster.net.Links.Forget(c.procs[b].node.engine.Node)
 		begun := time.Now()
 		var d accountv1.Decision
 		if _, err := client.Ask(t.Context(), conn, "account/"+account, &accountv1.Authorize{TransactionId: fmt.Sprint(i), Merchant: merchant, AmountCents: 5}, &d); err != nil {
@@ -97,7 +95,7 @@ func sendsFollowTheLeader(t *testing.T, c *three) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n.runner(shard).takeSends(&actors.Inbound{From: 2, To: shard, Lineage: 1 << 40, Sends: []actors.Sent{{Mark: persistence.Mark{Index: 1}, Kind: "probe", Key: []byte(key),
+	n.engine.Get(shard).ReceiveSends(&actors.Inbound{From: 2, To: shard, Lineage: 1 << 40, Sends: []actors.Sent{{Mark: persistence.Mark{Index: 1}, Kind: "probe", Key: []byte(key),
 		Event: "granary.probe.v1.Append", Payload: payload, SenderKind: "probe", SenderKey: []byte("source")}}})
 	for begun := time.Now(); c.seq(t.Context(), conn, leader, key) == before; time.Sleep(10 * time.Millisecond) {
 		if time.Since(begun) > hang {
@@ -114,7 +112,7 @@ func silentIsNotReady(t *testing.T, c *three) {
 	}
 	n := c.procs[3-away[0]-away[1]].node
 	for id := uint64(1); id <= 3; id++ {
-		if id != n.id && n.getsReady(t.Context(), 1, replication.ReplicaID(id, 0), stopPatience) {
+		if id != n.engine.Node && n.prepare(t.Context(), 1, replication.ReplicaID(id, 0)) {
 			t.Errorf("node %d, which was killed, is said to be ready", id)
 		}
 	}
@@ -136,16 +134,16 @@ func whoIsReady(t *testing.T, c *three) {
 	const shard = 1
 	follower, leader := c.follower(shard)
 	other := c.procs[follower].node
-	if !c.procs[leader].node.getsReady(t.Context(), shard, replication.ReplicaID(9, 0), stopPatience) {
+	if !c.procs[leader].node.prepare(t.Context(), shard, replication.ReplicaID(9, 0)) {
 		t.Error("a node that nobody knows is said not to be ready")
 	}
 	// What the follower itself has: it learns a moment later than the leader that entries are committed.
-	applied, _ := other.runner(shard).stands()
+	applied := other.engine.Get(shard).Status()
 	for _, test := range []struct {
 		lacks uint64
 		want  bool
-	}{{0, true}, {nearly, true}, {10 * nearly, false}} {
-		a, err := control{other.cluster}.Ready(t.Context(), transport.Hello{}, &peerv1.ReadyRequest{Shard: shard, Applied: applied.applied + test.lacks})
+	}{{0, true}, {leadership.MaxLag, true}, {10 * leadership.MaxLag, false}} {
+		a, err := other.cluster.control.Ready(t.Context(), transport.Hello{}, &peerv1.ReadyRequest{Shard: shard, Applied: applied.Applied + test.lacks})
 		if err != nil || a.GetReady() != test.want {
 			t.Errorf("a replica that lacks %d entries is ready: %t, %v", test.lacks, a.GetReady(), err)
 		}
@@ -158,7 +156,7 @@ func getsStates(t *testing.T, c *three, key string) error {
 	shard := c.procs[0].node.Table().Shard("", "probe", key)
 	follower, leader := c.follower(shard)
 	inMemory := func(i int) (count int) {
-		if !c.procs[i].node.runner(shard).aside(t.Context(), func(s *actors.Shard) { count, _ = s.Activations() }) {
+		if !c.procs[i].node.engine.Get(shard).Inspect(t.Context(), func(s *actors.Shard) { count, _ = s.Activations() }) {
 			return -1 // it has no machine
 		}
 		return count
@@ -166,7 +164,7 @@ func getsStates(t *testing.T, c *three, key string) error {
 	if n := inMemory(follower); n != 0 {
 		return fmt.Errorf("the follower has %d grains of shard %d in memory already", n, shard)
 	}
-	if !c.procs[leader].node.getsReady(t.Context(), shard, replication.ReplicaID(c.procs[follower].node.id, 0), stopPatience) {
+	if !c.procs[leader].node.prepare(t.Context(), shard, replication.ReplicaID(c.procs[follower].node.engine.Node, 0)) {
 		return errors.New("a follower with nothing to do does not get ready")
 	}
 	if n, want := inMemory(follower), inMemory(leader); n != want || n == 0 {
@@ -190,30 +188,30 @@ func shardsGoTogether(t *testing.T, c *three) {
 
 // goTogether lets a node that leads several shards hand them over, and says what went otherwise than together.
 func goTogether(t *testing.T, c *three) (wrong error) {
-	leads := map[int][]pass{}
+	leads := map[int][]leadership.Move{}
 	for shard := uint64(1); shard <= uint64(c.shards); shard++ {
 		follower, leader := c.follower(shard)
-		leads[leader] = append(leads[leader], pass{shard, c.replica(follower, shard)})
+		leads[leader] = append(leads[leader], leadership.Move{Shard: shard, To: c.replica(follower, shard)})
 	}
 	for i, all := range leads {
 		if len(all) < 2 {
 			continue
 		}
 		n := c.procs[i].node
-		n.pass(t.Context(), all, stopPatience, func(p pass, ready bool) bool {
+		n.cluster.control.TransferAll(t.Context(), all, hang, func(p leadership.Move, ready bool) bool {
 			if !ready {
-				wrong = fmt.Errorf("nobody gets ready for shard %d", p.shard)
+				wrong = fmt.Errorf("nobody gets ready for shard %d", p.Shard)
 			}
 			for _, p := range all {
-				if leader, _ := n.cluster.leader(p.shard); leader != n.id || !n.runner(p.shard).takes.Load() {
-					wrong = fmt.Errorf("shard %d goes before the others", p.shard)
+				if leader, _ := n.dir.Leader(p.Shard); leader != n.engine.Node || !n.engine.Get(p.Shard).Accepting() {
+					wrong = fmt.Errorf("shard %d goes before the others", p.Shard)
 				}
 			}
 			return true
 		})
 		for _, p := range all {
-			if leader, _ := n.cluster.leader(p.shard); leader == n.id && wrong == nil {
-				wrong = fmt.Errorf("shard %d is not handed over", p.shard)
+			if leader, _ := n.dir.Leader(p.Shard); leader == n.engine.Node && wrong == nil {
+				wrong = fmt.Errorf("shard %d is not handed over", p.Shard)
 			}
 		}
 		return wrong
@@ -221,47 +219,19 @@ func goTogether(t *testing.T, c *three) (wrong error) {
 	return errors.New("four shards on three nodes, and nobody leads two of them")
 }
 
-// heldUpDoesNotLead: a shard is led on while it is held up, or its replica at the next leader, or that node's commit loop, although all was
-// ready a moment ago.
+// heldUpDoesNotLead checks that a target is not ready while its replica or its Raft loop is stuck.
 func heldUpDoesNotLead(t *testing.T, c *three) {
-	const shard = 1
-	var told sync.WaitGroup
-	hold := func(n *Node, release chan struct{}) {
-		n.runner(shard).post(&aside{do: func(*actors.Shard) { <-release }, done: make(chan bool, 1)})
-	}
-	for what, holdUp := range map[string]func(n, heir *Node, release chan struct{}){
-		"the shard":                   func(n, _ *Node, release chan struct{}) { hold(n, release) },
-		"the replica that is to lead": func(_, heir *Node, release chan struct{}) { hold(heir, release) },
-		"the next leader's commit loop": func(_, heir *Node, release chan struct{}) {
-			tried := make(chan error) // the loop waits until somebody reads this
-			heir.commit.post(work{shard: shard, transfer: 1, transferred: tried})
-			told.Go(func() {
-				<-release
-				if err := <-tried; err == nil {
-					t.Error("a node that does not lead a shard hands it over")
-				}
-			})
-		},
+	for part, block := range map[string]func(*Node) func(){
+		"replica": func(n *Node) func() { return n.stall(1) }, "Raft loop": (*Node).blockRaft,
 	} {
-		follower, leader := c.follower(shard)
-		n, heir := c.procs[leader].node, c.procs[follower].node
-		release := make(chan struct{})
-		n.pass(t.Context(), []pass{{shard, c.replica(follower, shard)}}, stopPatience, func(pass, bool) bool {
-			holdUp(n, heir, release)
-			go func() {
-				defer close(release)
-				for begun := time.Now(); time.Since(begun) < 6*atOnce; time.Sleep(time.Millisecond) {
-					if n.runner(shard).handing.Load() {
-						t.Errorf("a shard is handed over while %s is held up", what)
-						return
-					}
-				}
-			}()
-			return true
-		})
-		<-release
+		follower, leader := c.follower(1)
+		release := block(c.procs[follower].node)
+		move := leadership.Move{Shard: 1, To: c.replica(follower, 1)}
+		if c.procs[leader].node.cluster.control.Prepare(t.Context(), move, 300*time.Millisecond) {
+			t.Errorf("ready although its %s is stuck", part)
+		}
+		release()
 	}
-	told.Wait()
 }
 
 // handOverHoldsNothingUp: a hand-over that fails leaves a shard that takes events at once, and what other shards sent
@@ -270,24 +240,24 @@ func handOverHoldsNothingUp(t *testing.T, c *three) {
 	shard := c.procs[0].node.Table().Shard("", "probe", "target")
 	_, leader := c.follower(shard)
 	n := c.procs[leader].node
-	r := n.runner(shard)
+	r := n.engine.Get(shard)
 
 	takes := func() {
 		t.Helper()
-		for begun := time.Now(); !r.takes.Load(); time.Sleep(time.Millisecond) {
+		for begun := time.Now(); !r.Accepting(); time.Sleep(time.Millisecond) {
 			if time.Since(begun) > hang {
 				t.Fatal("the shard takes nothing behind a hand-over that failed")
 			}
 		}
 	}
-	if n.handOver(t.Context(), shard, replication.ReplicaID(9, 0)) {
+	if n.transfer(t.Context(), shard, replication.ReplicaID(9, 0)) {
 		t.Fatal("the shard was handed to a replica that is not there")
 	}
 	takes()
 
 	handed := make(chan bool)
-	go func() { handed <- n.handOver(t.Context(), shard, replication.ReplicaID(9, 0)) }()
-	for !r.handing.Load() {
+	go func() { handed <- n.transfer(t.Context(), shard, replication.ReplicaID(9, 0)) }()
+	for !r.Status().Paused {
 		time.Sleep(time.Millisecond)
 	}
 	conn, err := client.Dial(c.procs[0].Addr())
@@ -410,10 +380,10 @@ func waitingImageCostsNothing(t *testing.T, c *three) {
 	n := c.procs[leader].node
 	release := make(chan struct{})
 	var sent sync.WaitGroup
-	for n.cluster.links.ImageRoom() {
+	for n.cluster.net.Links.ImageRoom() {
 		begun := make(chan struct{})
 		sent.Go(func() {
-			_ = n.cluster.links.SendImage(t.Context(), c.procs[follower].node.id, transport.ImageHeader{Shard: 1}, func(io.Writer) error {
+			_ = n.cluster.net.Links.SendImage(t.Context(), c.procs[follower].node.engine.Node, transport.ImageHeader{Shard: 1}, func(io.Writer) error {
 				close(begun)
 				<-release
 				return errors.New("given up")
@@ -423,78 +393,15 @@ func waitingImageCostsNothing(t *testing.T, c *three) {
 	}
 	before := n.Stats().Checkpoints
 	for range 50 {
-		n.runner(1).post(&imageWanted{replica: c.replica(follower, 1)})
+		n.engine.Get(1).Post(replication.ImageWanted{Replica: c.replica(follower, 1)})
 	}
-	for !n.runner(1).quiet(t.Context()) {
+	for !n.engine.Get(1).Quiet(t.Context()) {
 		time.Sleep(time.Millisecond)
 	}
-	n.runner(1).quiet(t.Context()) // the round that took them has told its numbers
+	n.engine.Get(1).Quiet(t.Context()) // the round that took them has told its numbers
 	if now := n.Stats().Checkpoints; now > before+10 {
 		t.Errorf("%d checkpoints were written for images that were not sent", now-before)
 	}
 	close(release)
 	sent.Wait()
-}
-
-// TestWishesAreGathered: what a plan wishes within a moment is handed over together, and what comes later gathers anew.
-func TestWishesAreGathered(t *testing.T) {
-	var w wishes
-	begun := time.Now()
-	for _, step := range []struct {
-		after time.Duration
-		some  bool
-		want  bool
-	}{{0, false, false}, {passPause, true, false}, {passPause + passPause/10, true, false}, {2 * passPause, true, true}, {3 * passPause, false, false}, {4 * passPause, true, false}} {
-		if got := w.gathered(begun.Add(step.after), step.some); got != step.want {
-			t.Errorf("after %v, wishes %v: gathered %v", step.after, step.some, got)
-		}
-	}
-}
-
-// TestSuccessor: what a node led spreads evenly over those that have it, whichever of them is a little ahead.
-func TestSuccessor(t *testing.T) {
-	const self, second, third = 1, 2, 3 // the first replicas of these nodes
-	group := func(has2, has3 uint64, active3 bool) *placement.Group {
-		return &placement.Group{Self: self, Last: 10_000, Conf: &raftpb.ConfState{Voters: []uint64{self, second, third}},
-			Progress: map[uint64]placement.Progress{second: {Match: has2, Active: true}, third: {Match: has3, Active: active3}}}
-	}
-	all, none := func(uint64) bool { return true }, func(uint64) bool { return false }
-	for _, c := range []struct {
-		what  string
-		group *placement.Group
-		leads map[uint64]int
-		will  func(uint64) bool
-		want  uint64
-	}{
-		{"the other leads more", group(10_000, 9_990, true), map[uint64]int{2: 6, 3: 5}, all, third},
-		{"both lead as many", group(9_990, 10_000, true), map[uint64]int{2: 5, 3: 5}, all, third},
-		{"it lacks much", group(10_000, 9_000, true), map[uint64]int{2: 6, 3: 0}, all, second},
-		{"both lack much", group(5_000, 9_000, true), map[uint64]int{2: 0, 3: 6}, all, third},
-		{"it does not answer", group(10_000, 10_000, false), map[uint64]int{2: 6, 3: 0}, all, second},
-		{"it will not", group(10_000, 10_000, true), map[uint64]int{2: 6, 3: 0}, func(id uint64) bool { return id != third }, second},
-		{"none will", group(10_000, 10_000, true), nil, none, 0},
-	} {
-		if got := successor(c.group, c.leads, c.will); got != c.want {
-			t.Errorf("%s: replica %d of node %d", c.what, got, placement.NodeOf(got))
-		}
-	}
-	var six []led
-	for shard := range uint64(6) {
-		six = append(six, led{shard: shard + 1, group: *group(10_000, 9_990, true)})
-	}
-	for _, c := range []struct {
-		what  string
-		leads map[uint64]int
-		well  func(uint64) bool
-		want  map[uint64]int
-	}{
-		{"both lead nothing", map[uint64]int{}, all, map[uint64]int{2: 3, 3: 3}},
-		{"one leads more", map[uint64]int{2: 6, 3: 2}, all, map[uint64]int{2: 7, 3: 7}},
-		{"one ails", map[uint64]int{2: 6, 3: 2}, func(id uint64) bool { return id != third }, map[uint64]int{2: 12, 3: 2}},
-		{"both ail", map[uint64]int{}, none, map[uint64]int{2: 3, 3: 3}},
-	} {
-		if passes := heirs(six, c.leads, c.well, all); len(passes) != len(six) || !maps.Equal(c.leads, c.want) {
-			t.Errorf("%s: nodes lead %v behind %v, and not %v", c.what, c.leads, passes, c.want)
-		}
-	}
 }

@@ -14,13 +14,13 @@ func TestHealthyMeansOneMayBeLost(t *testing.T) {
 			c := newThree(t, 3, 8)
 			c.start(0, 1, 2)
 			c.await("it is healthy", func(n *Node) bool {
-				h := (&clusterView{node: n}).View().Health()
+				h := n.admin.View().Health()
 				return !h.Degraded && h.Up == 3
 			})
 			c.kill(lost)
 			c.count((lost+1)%3, 0, 200)
 			c.await("all shards are led", func(n *Node) bool {
-				return (&clusterView{node: n}).View().Health().Led == c.shards
+				return n.admin.View().Health().Led == c.shards
 			})
 		})
 	}

@@ -79,17 +79,17 @@ func TestLargeEntries(t *testing.T) {
 		})
 	}
 	awaitReplicas := func(how string) {
-		want, _ := c.procs[leader].node.runner(1).stands()
+		want := c.procs[leader].node.engine.Get(1).Status()
 		c.await("all replicas have the entries "+how, func(n *Node) bool {
-			s, _ := n.runner(1).stands()
-			return s.applied >= want.applied
+			s := n.engine.Get(1).Status()
+			return s.Applied >= want.Applied
 		})
-		t.Logf("replicated %s up to index %d", how, want.applied)
+		t.Logf("replicated %s up to index %d", how, want.Applied)
 	}
 
 	// Latency and elections depend on the machine's load, so they are only reported.
 	publish(2, 1, 0)
-	before := other.node.cluster.groups.Load().leaders
+	before := other.node.dir.Groups().Leaders
 	writing, stop := context.WithCancel(t.Context())
 	var small sync.WaitGroup
 	small.Go(func() {
@@ -106,7 +106,7 @@ func TestLargeEntries(t *testing.T) {
 	stop()
 	small.Wait()
 	awaitReplicas("live")
-	t.Log("leaders before and after:", before, other.node.cluster.groups.Load().leaders)
+	t.Log("leaders before and after:", before, other.node.dir.Groups().Leaders)
 
 	retry(func() error {
 		got, err := granaryv1.NewGrainServiceClient(conn).Get(t.Context(),

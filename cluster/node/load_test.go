@@ -73,7 +73,7 @@ func TestLoadIsTold(t *testing.T) {
 		})
 	}
 	stop()
-	dead := c.procs[2].node.id
+	dead := c.procs[2].node.engine.Node
 	c.kill(2)
 	conn, err := client.Dial(c.procs[0].Addr())
 	if err != nil {

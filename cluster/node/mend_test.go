@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/granary-dev/granary/internal/cluster/multiraft"
 )
 
 // TestMend: of a table that is damaged, the replicas that cannot be read are found and rebuilt from the others, the rest stays; a
@@ -28,15 +30,16 @@ func mends(t *testing.T) bool {
 	n := c.procs[bad].node
 	old, beside := c.replica(bad, 1), c.replica(bad, 2)
 	c.flip(path, at)
-	c.await("reports have come", func(n *Node) bool { return n.cluster.othersWell(1) })
-	if err := n.mend(n.context(), nil); err != nil {
+	c.await("reports have come", func(n *Node) bool { return n.dir.Redundant(1) })
+	if err := n.cluster.control.Repair(t.Context(), nil); err != nil {
 		t.Fatal(err)
 	}
 	if got := c.replica(bad, 1); got == old {
-		t.Errorf("the damaged replica is still there: %s", replicaName(got))
+		t.Errorf("the damaged replica is still there: %s", multiraft.ReplicaName(got))
 	}
 	if got := c.replica(bad, 2); got != beside {
-		t.Errorf("a replica that is whole was replaced: %s became %s", replicaName(beside), replicaName(got))
+		t.Errorf("a replica that is whole was replaced: %s became %s",
+			multiraft.ReplicaName(beside), multiraft.ReplicaName(got))
 	}
 	c.count(leader, 3000, 30)
 	if got := c.total(bad); got != 3030 {
@@ -45,7 +48,7 @@ func mends(t *testing.T) bool {
 	if err := n.store.Check(t.Context(), 1); err != nil {
 		t.Error(err)
 	}
-	err := n.mend(n.context(), n.store.Check(t.Context(), 99))
+	err := n.cluster.control.Repair(t.Context(), n.store.Check(t.Context(), 99))
 	if err == nil || !strings.Contains(err.Error(), "empty directory and the same node.name") ||
 		strings.Contains(err.Error(), "\n") {
 		t.Errorf("damage in no replica: %v", err)

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/granary-dev/granary/client"
+	"github.com/granary-dev/granary/internal/cluster/directory"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -17,9 +18,9 @@ import (
 func (c *three) leaves(shard uint64) (leader, without uint64) {
 	c.t.Helper()
 	n := c.procs[0].node
-	leader, _ = n.cluster.leader(shard)
-	for m := range n.cluster.table.Load().Members() {
-		if _, held := n.cluster.table.Load().Shard(shard).Replica(m.ID); !held {
+	leader, _ = n.dir.Leader(shard)
+	for m := range n.dir.Placement().Members() {
+		if _, held := n.dir.Placement().Shard(shard).Replica(m.ID); !held {
 			without = m.ID
 		}
 	}
@@ -43,11 +44,11 @@ func TestMoveShard(t *testing.T) {
 	s := c.flow(0, 1, 2, 3)
 	const shard = 3
 	from, to := c.leaves(shard)
-	label := func(node uint64) string { return c.procs[0].node.cluster.table.Load().Node(node).Label() }
+	label := func(node uint64) string { return c.procs[0].node.dir.Placement().Node(node).Label() }
 	var m *granaryv1.MoveShardResponse
 	var err error
 	for end := time.Now().Add(hang); ; time.Sleep(100 * time.Millisecond) {
-		m, err = c.cluster(1).MoveShard(t.Context(), &granaryv1.MoveShardRequest{Shard: shard, From: fmt.Sprint(from), To: c.procs[0].node.cluster.table.Load().Node(to).Name})
+		m, err = c.cluster(1).MoveShard(t.Context(), &granaryv1.MoveShardRequest{Shard: shard, From: fmt.Sprint(from), To: c.procs[0].node.dir.Placement().Node(to).Name})
 		if status.Code(err) != codes.Aborted || time.Now().After(end) { // else this node has not heard yet that the move before is over
 			break
 		}
@@ -57,16 +58,16 @@ func TestMoveShard(t *testing.T) {
 	}
 	begun := time.Now()
 	there := func(n *Node) bool {
-		w := n.cluster.table.Load().Shard(shard)
+		w := n.dir.Placement().Shard(shard)
 		_, old := w.Replica(from)
 		_, moved := w.Replica(to)
-		leader, ok := n.cluster.leader(shard)
+		leader, ok := n.dir.Leader(shard)
 		return moved && !old && ok && leader != from
 	}
 	c.await("the replica is at the other node, which leads", there)
 	s.phase("move", begun)
 	c.level(4)
-	time.Sleep(3 * reportEvery)
+	time.Sleep(3 * directory.ReportInterval)
 	c.level(4)
 	c.await("it is still there", there)
 	p, err := c.cluster(2).Plan(t.Context(), &granaryv1.PlanRequest{})
@@ -91,7 +92,7 @@ func (c *three) twoOperators() {
 	t.Helper()
 	const shard = 5
 	_, to := c.leaves(shard)
-	held := c.procs[0].node.cluster.table.Load().Shard(shard)
+	held := c.procs[0].node.dir.Placement().Shard(shard)
 	errs := make([]error, 2)
 	done := 0
 	for end := time.Now().Add(hang); done == 0 && time.Now().Before(end); time.Sleep(100 * time.Millisecond) { // both may be too early
@@ -128,26 +129,26 @@ func TestHotLeaderMoves(t *testing.T) {
 	c.start(0, 1, 2)
 	c.level(3)
 	n := c.procs[0].node
-	busy, _ := n.cluster.leader(1)
+	busy, _ := n.dir.Leader(1)
 	var hot []uint64
-	for s := range n.cluster.table.Load().Shards() {
-		if by, _ := n.cluster.leader(s.ID); by == busy && len(hot) < 2 {
+	for s := range n.dir.Placement().Shards() {
+		if by, _ := n.dir.Leader(s.ID); by == busy && len(hot) < 2 {
 			hot = append(hot, s.ID)
 		}
 	}
 	stop := c.heatShards(hot...)
 	defer stop()
 	apart := func(n *Node) bool {
-		a, _ := n.cluster.leader(hot[0])
-		b, ok := n.cluster.leader(hot[1])
+		a, _ := n.dir.Leader(hot[0])
+		b, ok := n.dir.Leader(hot[1])
 		return ok && a != b
 	}
 	begun := time.Now()
 	c.await("hot shards have different leaders", apart)
 	t.Logf("after %v", time.Since(begun))
-	version := n.cluster.table.Load().Version
+	version := n.dir.Placement().Version
 	time.Sleep(20 * time.Second)
-	if now := n.cluster.table.Load(); now.Version > version+4 || !apart(n) {
+	if now := n.dir.Placement(); now.Version > version+4 || !apart(n) {
 		t.Errorf("it does not come to rest: %v", now.Changes())
 	}
 }

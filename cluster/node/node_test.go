@@ -146,36 +146,3 @@ func TestEventsAreFoldedSentOnAndKept(t *testing.T) {
 		t.Fatal(err)
 	}
 }
-
-// TestLateThreadsMeanScarceProcessors: a node whose threads wake late takes processors to be scarce, and no longer when callers have come one at
-// a time for a while.
-func TestLateThreadsMeanScarceProcessors(t *testing.T) {
-	n, err := node.Start(t.Context(), node.LateThreads(node.Options{DataDir: "data", FS: vfs.NewMem(), Catalog: catalog.Builtin()}))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer n.Kill()
-	calls := 0
-	call := func(together int) {
-		events := make([]actors.Event, together)
-		for i := range events {
-			calls++
-			events[i] = charge(t, fmt.Sprint("a", i), fmt.Sprint(calls), "", 1)
-		}
-		publish(t, n, events...)
-	}
-	for range 1000 {
-		if call(100); n.Scarce() {
-			break
-		}
-	}
-	if !n.Scarce() {
-		t.Fatal("under a load, late threads are no sign of scarce processors")
-	}
-	for range 20_000 {
-		if call(1); !n.Scarce() {
-			return
-		}
-	}
-	t.Error("a lone caller behind a load is treated as if processors were scarce")
-}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/client"
+	"github.com/granary-dev/granary/internal/cluster/multiraft"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -19,7 +20,7 @@ import (
 func (n *Node) stall(shard uint64) (release func()) {
 	gate, begun := make(chan struct{}), make(chan struct{})
 	var once sync.Once
-	_ = n.runner(shard).ask(&actors.Read{List: &actors.List{}, Done: func(*actors.Read) {
+	_ = n.engine.Get(shard).Request(&actors.Read{List: &actors.List{}, Done: func(*actors.Read) {
 		close(begun)
 		<-gate
 	}})
@@ -74,25 +75,24 @@ func TestSlowFollowerIsBounded(t *testing.T) {
 	c.bulk(leader, shard, 0, events, size) // 24 MiB
 	l := c.procs[leader].node
 	applied := func(n *Node) uint64 {
-		n.runner(1).mu.Lock()
-		defer n.runner(1).mu.Unlock()
-		return n.runner(1).standing.applied
+		return n.engine.Get(1).Status().Applied
 	}
 	if behind := applied(l) - applied(n); behind < events/2 {
 		t.Fatalf("the follower is only %d entries behind", behind)
 	}
-	if got := n.runner(1).waiting.Load(); got < maxWaiting || got > maxWaiting+2<<20+2*size {
+	const maxWaiting = multiraft.MaxBacklog
+	if got, _ := n.engine.Scheduler.Backlog.Stats(); got < maxWaiting || got > maxWaiting+2<<20+2*size {
 		t.Errorf("%d bytes wait for the follower's shard, %d of %d MiB were expected", got, maxWaiting, events*size>>20)
 	}
-	if got := n.commit.pace.holds.Load(); got == 0 {
+	if _, got := n.engine.Scheduler.Backlog.Stats(); got == 0 {
 		t.Error("nobody counted that it was held")
 	}
 	// its log goes on: it is no burden for the leader, and may be elected
 	c.await("the follower's log is that of the leader", func(n *Node) bool {
-		for _, led := range n.cluster.groups.Load().led {
-			for id, p := range led.group.Progress {
-				if led.shard == shard && p.Match+2 < led.group.Last {
-					t.Logf("replica %s has %d of %d", replicaName(id), p.Match, led.group.Last)
+		for _, led := range n.dir.Groups().Led {
+			for id, p := range led.Progress {
+				if led.Shard == shard && p.Match+2 < led.Last {
+					t.Logf("replica %s has %d of %d", multiraft.ReplicaName(id), p.Match, led.Last)
 					return false
 				}
 			}
@@ -102,7 +102,8 @@ func TestSlowFollowerIsBounded(t *testing.T) {
 	release()
 	c.await("the follower has caught up", func(n *Node) bool { return applied(n) >= applied(l) })
 	c.await("nothing waits", func(n *Node) bool {
-		return n.commit.pace.waiting.Load() == 0 && n.runner(1).waiting.Load() == 0
+		waiting, _ := n.engine.Scheduler.Backlog.Stats()
+		return waiting == 0
 	})
 	c.bulk(leader, shard, events, 2, size)
 }
@@ -119,18 +120,19 @@ func TestOneImageAtATime(t *testing.T) {
 	n := c.procs[follower].node
 	release := n.stall(shard)
 	defer release()
-	var images []*arrival
+	var images []chan error
 	for range 2 {
 		in, err := n.store.NewIncoming(shard)
 		if err != nil {
 			t.Fatal(err)
 		}
-		a := &arrival{replica: c.replica(follower, shard), index: 1 << 40, term: 1 << 40, incoming: in, done: make(chan error, 1)}
-		n.commit.post(work{shard: shard, arrival: a})
-		images = append(images, a)
+		done := make(chan error, 1)
+		n.engine.Submit(multiraft.Snapshot{Shard: shard, Replica: c.replica(follower, shard), Index: 1 << 40,
+			Term: 1 << 40, Data: in, Done: func(err error) { done <- err }})
+		images = append(images, done)
 	}
 	select {
-	case err := <-images[1].done:
+	case err := <-images[1]:
 		if err == nil || !strings.Contains(err.Error(), "is already being installed") {
 			t.Errorf("the second image: %v", err)
 		}
@@ -138,27 +140,7 @@ func TestOneImageAtATime(t *testing.T) {
 		t.Error("the second image waits to be installed behind the first")
 	}
 	release()
-	if err := <-images[0].done; err == nil {
+	if err := <-images[0]; err == nil {
 		t.Error("an image of nothing was installed")
-	}
-}
-
-// TestMayTake: shards that stand still do not fill the node together either, and those that go on are given entries all
-// the same.
-func TestMayTake(t *testing.T) {
-	c := &committer{pace: pace{held: map[uint64]bool{}}}
-	for _, test := range []struct {
-		one, all int64
-		room     bool
-	}{
-		{0, 0, true}, {maxWaiting, maxWaiting, true}, {maxWaiting + 1, maxWaiting + 1, false},
-		{minWaiting, maxWaitingAll + 1<<30, true}, {minWaiting + 1, maxWaitingAll + 1, false}, {minWaiting + 1, maxWaitingAll, true},
-	} {
-		r := &runner{}
-		r.waiting.Store(test.one)
-		c.pace.waiting.Store(test.all)
-		if got := c.mayTake(r, maxWaiting, maxWaitingAll); got != test.room {
-			t.Errorf("%+v: %v", test, got)
-		}
 	}
 }

@@ -19,6 +19,7 @@ import (
 
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway"
+	"github.com/granary-dev/granary/internal/cluster/admin"
 	"github.com/granary-dev/granary/internal/fdlimit"
 )
 
@@ -28,6 +29,9 @@ const (
 	startupHold          = 5 * time.Second
 	startupHoldInCluster = time.Second
 )
+
+// gatewayStopTimeout is how long the calls in flight may take when a node stops or leaves.
+const gatewayStopTimeout = 10 * time.Second
 
 // ProcessOptions are those of a node and its gateway.
 type ProcessOptions struct {
@@ -103,6 +107,10 @@ func Serve(ctx context.Context, o ProcessOptions) (*Process, error) {
 		p.gate.Stop(context.WithoutCancel(ctx)) // quick, since no call was admitted
 		return nil, errors.Join(err, <-p.served)
 	}
+	if s, ok := n.admin.(*admin.Standalone); ok {
+		s.Name = o.Cluster.Name
+		s.Self.Name, s.Self.Zone, s.Self.API = o.Cluster.NodeName, o.Cluster.Zone, o.Cluster.AdvertiseAPI
+	}
 	p.node = n
 	p.started.Store(true)
 	if o.Metrics {
@@ -112,7 +120,7 @@ func Serve(ctx context.Context, o ProcessOptions) (*Process, error) {
 	if o.WrapRouter != nil {
 		router = o.WrapRouter(router)
 	}
-	p.gate.Attach(n.opts.Catalog, router, newClusterView(n, &o, listener.Addr().String()))
+	p.gate.Attach(n.opts.Catalog, router, n.admin)
 	go p.watch()
 	return p, nil
 }
@@ -181,7 +189,7 @@ func (p *Process) leave() {
 	defer cancel()
 	left := make(chan error, 1)
 	go func() {
-		door, end := context.WithTimeout(ctx, doorPatience)
+		door, end := context.WithTimeout(ctx, gatewayStopTimeout)
 		p.gate.Stop(door)
 		end()
 		left <- p.node.Leave(ctx)
@@ -208,14 +216,14 @@ func (p *Process) Addr() string { return p.listener.Addr().String() }
 // Done yields the reason when the process cannot go on. Call Shutdown then.
 func (p *Process) Done() <-chan error { return p.done }
 
-// Shutdown refuses new events with a retryable error, waits until those in flight are answered, for doorPatience at most, hands over what
+// Shutdown refuses new events with a retryable error, waits until those in flight are answered, for gatewayStopTimeout at most, hands over what
 // the node leads, waits until all is committed and sent on (or ctx is done), and closes everything.
 func (p *Process) Shutdown(ctx context.Context) error {
 	p.node.Leaving()
 	close(p.closed)
 	// Clients go first, while their shards still answer as fast as ever: with the shards on their way they would wait here for the slowest of
 	// them, and then send all that is unanswered again.
-	door, end := context.WithTimeout(ctx, doorPatience)
+	door, end := context.WithTimeout(ctx, gatewayStopTimeout)
 	p.gate.Stop(door)
 	end()
 	p.node.HandOver(ctx)

@@ -81,7 +81,7 @@ func TestWildcardsAreNotAdvertised(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	info := p.node.cluster.info()
+	info := p.node.cluster.net.Place()
 	got := info.GetClientAddress() + " " + info.GetPeerAddress() + " " + info.GetGossipAddress()
 	if want := "127.0.0.1:1 127.0.0.1:2 127.0.0.1:3"; got != want {
 		t.Errorf("advertised %s, want %s", got, want)

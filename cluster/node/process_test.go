@@ -92,8 +92,8 @@ func TestClientsGoFirst(t *testing.T) {
 	if _, err := stream.Recv(); status.Code(err) != codes.Unavailable {
 		t.Errorf("the stream to a node that stops ends with %v", err)
 	}
-	if at, ok := p.node.cluster.leader(shard); !ok || at != p.node.id {
-		t.Errorf("node %d leads the shard by the time when the clients of node %d may go", at, p.node.id)
+	if at, ok := p.node.dir.Leader(shard); !ok || at != p.node.engine.Node {
+		t.Errorf("node %d leads the shard by the time when the clients of node %d may go", at, p.node.engine.Node)
 	}
 	goOn()
 	stops.Wait()
@@ -107,15 +107,15 @@ func TestHandsOverWhatItWasJustGiven(t *testing.T) {
 	c.level(3)
 	const shard = 1
 	_, leader := c.follower(shard)
-	heir := slices.IndexFunc(c.procs, func(p *Process) bool { return p != c.procs[leader] && len(p.node.cluster.groups.Load().led) == 0 })
-	for end := time.Now().Add(hang); !c.procs[leader].node.handOver(t.Context(), shard, c.replica(heir, shard)); {
+	heir := slices.IndexFunc(c.procs, func(p *Process) bool { return p != c.procs[leader] && len(p.node.dir.Groups().Led) == 0 })
+	for end := time.Now().Add(hang); !c.procs[leader].node.transfer(t.Context(), shard, c.replica(heir, shard)); {
 		if time.Now().After(end) {
 			t.Fatal("the shard cannot be handed over")
 		}
 	}
 	n := c.procs[heir].node
 	n.HandOver(t.Context())
-	if at, _ := n.cluster.leader(shard); at == n.id {
+	if at, _ := n.dir.Leader(shard); at == n.engine.Node {
 		t.Error("it leads on")
 	}
 }

@@ -45,12 +45,22 @@ func TestIsolatedNodeIsNotReadyAndEndsSubscriptions(t *testing.T) {
 
 // hangingDisk blocks syncs of the WAL while hung is set.
 func hangingDisk(hung *atomic.Bool) vfs.FS {
-	return errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+	return noRecycling{errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
 		for hung.Load() && strings.HasSuffix(op.Path, ".log") && op.Kind == errorfs.OpFileSyncData {
 			time.Sleep(10 * time.Millisecond)
 		}
 		return nil
-	}))
+	}))}
+}
+
+// noRecycling creates WALs anew, because errorfs does not intercept operations on a reused file.
+type noRecycling struct{ vfs.FS }
+
+func (fs noRecycling) ReuseForWrite(old, name string, category vfs.DiskWriteCategory) (vfs.File, error) {
+	if err := fs.Remove(old); err != nil {
+		return nil, err
+	}
+	return fs.Create(name, category)
 }
 
 func TestStalledShardDegradesStatusOnEveryNode(t *testing.T) {

@@ -1,13 +1,12 @@
 package node
 
 import (
-	"errors"
 	"os"
 	"path/filepath"
 	"testing"
 	"time"
 
-	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+	"github.com/granary-dev/granary/internal/cluster/multiraft"
 )
 
 // loseWAL kills a node that knows its peers and takes its WALs away. It returns a function that puts them back.
@@ -49,12 +48,12 @@ func TestFirstNodeRebuildsAfterLosingItsWAL(t *testing.T) {
 	}
 	c.files(0, "damaged-1/MANIFEST-*")
 	c.await("the old node is replaced in every group", func(n *Node) bool {
-		for _, l := range n.cluster.groups.Load().led {
-			if ownReplica(l.group.Conf, old.NodeID) != 0 {
+		for _, l := range n.dir.Groups().Led {
+			if multiraft.ReplicaOn(l.Conf, old.NodeID) != 0 {
 				return false
 			}
 		}
-		return n.cluster.table.Load().Member(old.NodeID) == nil
+		return n.dir.Placement().Member(old.NodeID) == nil
 	})
 	c.settled(3)
 	c.kill(0)
@@ -66,19 +65,6 @@ func TestFirstNodeRebuildsAfterLosingItsWAL(t *testing.T) {
 	}
 	c.stop()
 	c.whole()
-}
-
-func TestStaleReportDoesNotEndTheRebuild(t *testing.T) {
-	nodes := []*granaryv1.Node{{Id: 1, Status: granaryv1.NodeStatus_NODE_STATUS_DOWN}}
-	shards := []*granaryv1.Shard{{Id: 1, AppliedIndex: 5,
-		Replicas: []*granaryv1.Replica{{Node: 1, Role: granaryv1.ReplicaRole_REPLICA_ROLE_VOTER}}}}
-	if err := replaceable(1, nodes, shards); !errors.Is(err, errNoRebuild) {
-		t.Errorf("the only voter: %v", err)
-	}
-	shards[0].Wish = []*granaryv1.WishedReplica{{Node: 1}, {Node: 2}, {Node: 3}}
-	if err := replaceable(1, nodes, shards); err == nil || errors.Is(err, errNoRebuild) {
-		t.Errorf("more voters are desired: %v", err)
-	}
 }
 
 // A node that may hold the only copy refuses and changes nothing, so that restoring its files loses nothing.

@@ -13,8 +13,6 @@ import (
 
 	"github.com/granary-dev/granary/cluster/membership"
 	"github.com/granary-dev/granary/cluster/placement"
-	"github.com/granary-dev/granary/cluster/transport"
-	metav1 "github.com/granary-dev/granary/proto/granary/meta/v1"
 )
 
 // refused starts a node that must not run, and returns the line that it ends with.
@@ -56,7 +54,7 @@ func TestRefusedFolders(t *testing.T) {
 	c.start(0, 1)
 	c.settled(1)
 	v := 0 // who is to be copied: the one that only learns
-	if c.procs[0].node.id == 1 {
+	if c.procs[0].node.engine.Node == 1 {
 		v = 1
 	}
 	other := newThree(t, 1, 2)
@@ -84,12 +82,12 @@ func TestRefusedFolders(t *testing.T) {
 	for range 3 { // from the second start on it was started more often than the one it was copied from
 		says(t, refused(t, o), "is a copy", "is running at", "start with an empty directory")
 	}
-	if m := c.procs[v].node; m.cluster.table.Load().Node(m.id).Nonce != m.cluster.nonce {
+	if m := c.procs[v].node; m.dir.Placement().Node(m.engine.Node).Nonce != m.cluster.net.Nonce {
 		t.Error("the copy has taken the place of the node")
 	}
-	id, store := c.procs[v].node.id, c.procs[v].node.cluster.store.String()
+	id, store := c.procs[v].node.engine.Node, c.procs[v].node.cluster.net.StoreID.String()
 	c.await("the copies hide the node from nobody", func(n *Node) bool {
-		return slices.ContainsFunc(n.cluster.members.Members(), func(m membership.Member) bool {
+		return slices.ContainsFunc(n.cluster.net.Members.Members(), func(m membership.Member) bool {
 			return m.Node == id && m.Store == store && m.Epoch == 1 && m.Status.Up()
 		})
 	})
@@ -103,8 +101,8 @@ func TestRefusedFolders(t *testing.T) {
 		c.start(v)
 		c.settled(1)
 		c.await("the start is registered", func(n *Node) bool {
-			m := n.cluster.table.Load().Node(c.procs[v].node.id)
-			return m.Nonce == c.procs[v].node.cluster.nonce
+			m := n.dir.Placement().Node(c.procs[v].node.engine.Node)
+			return m.Nonce == c.procs[v].node.cluster.net.Nonce
 		})
 		c.kill(v)
 	}
@@ -208,7 +206,7 @@ func TestRefusedBinaries(t *testing.T) {
 
 // members are those of the cluster as a node's table has them.
 func members(n *Node) (list []placement.Node) {
-	for m := range n.cluster.table.Load().Members() {
+	for m := range n.dir.Placement().Members() {
 		list = append(list, *m)
 	}
 	return list
@@ -261,17 +259,5 @@ func TestOtherNameHearsNothing(t *testing.T) {
 	}
 	if got := len(members(c.procs[0].node)); got != 1 {
 		t.Errorf("%d members", got)
-	}
-}
-
-// TestNotBornYetIsNoEnd: a start that is asked for before the birth of the cluster is journaled is asked for again, by whichever way
-// the answer comes; what is over for good is not.
-func TestNotBornYetIsNoEnd(t *testing.T) {
-	c := &cluster{}
-	for outcome, want := range map[metav1.Outcome]bool{metav1.Outcome_OUTCOME_NOT_BORN: false, metav1.Outcome_OUTCOME_NAME_TAKEN: false, metav1.Outcome_OUTCOME_NODE_REMOVED: true} {
-		far := &transport.Refusal{Reason: reasonRefused, Metadata: map[string]string{"outcome": outcome.String()}}
-		if here, there := c.ends(&placement.Refused{Outcome: outcome}, 0), c.ends(far, 0); here != want || there != want {
-			t.Errorf("%v ends the node: %t, and where another node says it: %t", outcome, here, there)
-		}
 	}
 }

@@ -28,11 +28,11 @@ func TestClosedRunnerTakesNothing(t *testing.T) {
 	}
 	answered := func(*actors.Batch) { t.Error("answered") }
 	for _, wait := range []bool{false, true} {
-		if err := n.runner(1).publish(context.Background(), &actors.Batch{Events: make([]actors.Event, 1), Done: answered}, wait); !errors.Is(err, routing.ErrStopping) {
+		if err := n.engine.Get(1).Publish(context.Background(), &actors.Batch{Events: make([]actors.Event, 1), Done: answered}, wait); !errors.Is(err, routing.ErrStopping) {
 			t.Errorf("publish, wait=%t: %v", wait, err)
 		}
 	}
-	if err := n.runner(1).ask(&actors.Read{List: &actors.List{}}); !errors.Is(err, routing.ErrStopping) {
+	if err := n.engine.Get(1).Request(&actors.Read{List: &actors.List{}}); !errors.Is(err, routing.ErrStopping) {
 		t.Errorf("read: %v", err)
 	}
 }

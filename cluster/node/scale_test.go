@@ -145,8 +145,8 @@ func (c *three) grow() int {
 func (c *three) allUp() {
 	c.t.Helper()
 	c.await("no node seems to be down", func(n *Node) bool {
-		t := n.cluster.table.Load()
-		view := n.cluster.view(t)
+		t := n.dir.Placement()
+		view := n.cluster.net.PlannerInput()
 		for m := range t.Members() {
 			if view.Nodes[m.ID].Liveness == placement.Dead {
 				return false

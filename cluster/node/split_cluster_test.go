@@ -10,8 +10,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/grains/catalog"
-	"github.com/granary-dev/granary/persistence/entry"
+	"github.com/granary-dev/granary/internal/cluster/engine"
 	"github.com/granary-dev/granary/persistence/verify"
 	metav1 "github.com/granary-dev/granary/proto/granary/meta/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
@@ -44,30 +45,30 @@ func TestSplitIsToldByOthers(t *testing.T) {
 	c.start(0, 1, 2)
 	c.settled(3)
 	c.await("shard 1 has its preferred leader", func(n *Node) bool {
-		id, _ := n.cluster.leader(1)
-		return id == n.cluster.table.Load().Shard(1).Preferred
+		id, _ := n.dir.Leader(1)
+		return id == n.dir.Placement().Shard(1).Preferred
 	})
-	id, _ := c.procs[0].node.cluster.leader(1)
+	id, _ := c.procs[0].node.dir.Leader(1)
 	var leader, other *Node
 	for _, p := range c.procs {
-		if p.node.id == id {
+		if p.node.engine.Node == id {
 			leader = p.node
 		} else {
 			other = p.node // a node that has left cannot forward commands
 		}
 	}
-	leader.cluster.left.Store(true) // its steward rests, and so the split is written here
-	cmd := &metav1.Command{Id: commandID(), What: &metav1.Command_SplitShard{SplitShard: &metav1.SplitShard{Shard: 1}}}
+	leader.cluster.net.Left.Store(true) // its steward rests, and so the split is written here
+	cmd := &metav1.Command{What: &metav1.Command_SplitShard{SplitShard: &metav1.SplitShard{Shard: 1}}}
 	ctx, cancel := context.WithTimeout(t.Context(), hang)
 	defer cancel()
-	if r, err := other.cluster.propose(ctx, cmd); err != nil || r.GetValue() != 3 {
+	if r, err := other.cluster.net.Propose(ctx, cmd); err != nil || r.GetValue() != 3 {
 		t.Fatal(r, err)
 	}
-	c.await("the split is wished", func(n *Node) bool { return n.cluster.table.Load().Parting() != nil })
-	table := leader.cluster.table.Load()
+	c.await("the split is wished", func(n *Node) bool { return n.dir.Placement().Parting() != nil })
+	table := leader.dir.Placement()
 	wish := table.Parting()
-	leader.runner(1).post(&propose{entry.Division{Shard: wish.Gives, First: wish.FirstHash, Middle: wish.GivesFrom, Last: table.LastHash(wish)}})
-	c.await("the split is told", func(n *Node) bool { return n.cluster.table.Load().Shard(3) != nil })
+	leader.engine.Get(1).Post(actors.Split{Shard: wish.Gives, First: wish.FirstHash, Middle: wish.GivesFrom, Last: table.LastHash(wish)})
+	c.await("the split is told", func(n *Node) bool { return n.dir.Placement().Shard(3) != nil })
 }
 
 // TestSplitShard: shards of a cluster are split, and the halves of them, under a steady stream of calls of which none fails: with all nodes
@@ -101,7 +102,7 @@ func TestSplitShard(t *testing.T) {
 
 	down := 0
 	for _, i := range []int{1, 2, 3} { // one that has to do with shard 2
-		if _, ok := c.procs[i].node.cluster.table.Load().Shard(2).Replica(c.id(i)); ok {
+		if _, ok := c.procs[i].node.dir.Placement().Shard(2).Replica(c.id(i)); ok {
 			down = i
 		}
 	}
@@ -115,7 +116,7 @@ func TestSplitShard(t *testing.T) {
 	s.end()
 	told := regexp.MustCompile(`has a leader after split" .*took=(\S+)`).FindAllStringSubmatch(log.String(), -1)
 	for _, line := range told {
-		if took, err := time.ParseDuration(line[1]); err != nil || took <= 0 || took > bornPatience {
+		if took, err := time.ParseDuration(line[1]); err != nil || took <= 0 || took > engine.SplitTimeout {
 			t.Errorf("a node tells that nobody led half of a shard's grains for %s: %v", line[1], err)
 		}
 	}

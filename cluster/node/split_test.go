@@ -3,8 +3,6 @@ package node
 import (
 	"strings"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/granary-dev/granary/grains/catalog"
 )
@@ -44,38 +42,4 @@ func TestSplitFolderJoinsNoCluster(t *testing.T) {
 	if err := alone(3).Close(); err != nil {
 		t.Fatal(err)
 	}
-}
-
-// TestCopiesRest: the copy for a split rests three times as long as it works, but not once the shard waits for it, nor where a node is on its
-// own.
-func TestCopiesRest(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := &Node{ctx: t.Context(), stop: make(chan struct{}), cluster: &cluster{}}
-		p := &parting{}
-		goOn := n.copyPace(p)
-		rests := func() time.Duration {
-			time.Sleep(time.Second) // it works
-			begun := time.Now()
-			if !goOn() {
-				t.Error("the copy is to end")
-			}
-			return time.Since(begun)
-		}
-		if got := rests(); got != 3*time.Second {
-			t.Errorf("behind a second of work it rests %s", got)
-		}
-		p.take()
-		if got := rests(); got != 0 {
-			t.Errorf("it rests %s while the shard stands still", got)
-		}
-		n.cluster, p = nil, &parting{}
-		goOn = n.copyPace(p)
-		if got := rests(); got != 0 {
-			t.Errorf("alone it rests %s", got)
-		}
-		close(n.stop)
-		if goOn() {
-			t.Error("it goes on though the node stops")
-		}
-	})
 }

@@ -132,7 +132,7 @@ func TestClientsSurviveANode(t *testing.T) {
 	}
 	astray := func() string { // leaders still move, and the client hears of it a moment later
 		for _, key := range keys {
-			leader, _ := c.procs[0].node.cluster.leader(c.procs[0].node.Table().ShardOf("", "probe", []byte(key)))
+			leader, _ := c.procs[0].node.dir.Leader(c.procs[0].node.Table().ShardOf("", "probe", []byte(key)))
 			if got, _ := aware.Leader("probe/" + key); !c.named(leader, got) {
 				return fmt.Sprintf("%s is led by node %d; the client calls %s", key, leader, got)
 			}
@@ -169,7 +169,7 @@ func TestClientsSurviveANode(t *testing.T) {
 // named tells whether a node is the one at an address: nodes are numbered as they joined.
 func (c *three) named(node uint64, address string) bool {
 	for _, p := range c.procs {
-		if p != nil && p.node.id == node && p.Addr() == address {
+		if p != nil && p.node.engine.Node == node && p.Addr() == address {
 			return true
 		}
 	}

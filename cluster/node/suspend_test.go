@@ -224,9 +224,9 @@ func TestRepairAcrossNodesAndSplit(t *testing.T) {
 		}
 	}
 	c.await("node 1 has applied all", func(n *Node) bool {
-		for _, r := range n.runners() {
-			theirs, _ := r.stands()
-			if own, _ := c.procs[0].node.runner(r.id).stands(); own.applied < theirs.applied {
+		for _, r := range n.engine.All() {
+			theirs := r.Status()
+			if own := c.procs[0].node.engine.Get(r.Shard).Status(); own.Applied < theirs.Applied {
 				return false
 			}
 		}
@@ -305,9 +305,9 @@ func TestKindQuarantineEndsAtStart(t *testing.T) {
 	c := newNotes(t, 3, 0, strings.Clone)
 	c.write("note/1", "a")
 	for i, p := range c.procs {
-		replica, _ := p.node.runner(1).holds()
+		id := c.replica(i, 1)
 		reason := "a send to note/2 cannot be taken in: seq 1: the logic is not the one that ran: the turn fails"
-		if err := p.node.store.Quarantine(1, replica, reason); err != nil {
+		if err := p.node.store.Quarantine(1, id, reason); err != nil {
 			t.Fatal(err)
 		}
 		c.kill(i)

@@ -12,13 +12,13 @@ func followersKnowWhatWasTakenIn(t *testing.T, c *three) {
 	stored := func() map[string]uint64 {
 		all := map[string]uint64{}
 		for _, p := range c.procs {
-			for _, r := range p.node.runners() {
-				index, err := p.node.store.OpenIndex(r.id, 0)
+			for _, r := range p.node.engine.All() {
+				index, err := p.node.store.OpenIndex(r.Shard, 0)
 				if err != nil {
 					t.Fatal(err)
 				}
-				if leader, ok := p.node.cluster.leader(r.id); ok && leader != p.node.id {
-					all[fmt.Sprintf("shard %d on node %d", r.id, p.node.id)] = index.Outbox()
+				if leader, ok := p.node.dir.Leader(r.Shard); ok && leader != p.node.engine.Node {
+					all[fmt.Sprintf("shard %d on node %d", r.Shard, p.node.engine.Node)] = index.Outbox()
 				}
 			}
 		}

@@ -27,7 +27,7 @@ func dialProcess(t *testing.T, p *Process) *grpc.ClientConn {
 	return conn
 }
 
-func healthOf(n *Node) overview.Health { return (&clusterView{node: n}).View().Health() }
+func healthOf(n *Node) overview.Health { return n.admin.View().Health() }
 
 // versionedCatalog has a probe kind whose version n adds n per event and signs its query replies with n. Version 2
 // comes with a new kind.
@@ -98,7 +98,7 @@ func TestKindVersionWaitsForEveryMember(t *testing.T) {
 	}
 
 	c.start(2)
-	c.await("version 2 is active", func(n *Node) bool { return n.cluster.pendingUpgrade() == "" })
+	c.await("version 2 is active", func(n *Node) bool { return n.cluster.versions.Pending() == "" })
 	check("v2 counts 4")
 	if err := publishAdded(); err != nil {
 		t.Error(err)
@@ -107,9 +107,9 @@ func TestKindVersionWaitsForEveryMember(t *testing.T) {
 	version = 1
 	c.kill(2)
 	c.start(2)
-	c.await("the rolled-back node is degraded", func(*Node) bool { return c.procs[2].node.ails.why() != "" })
-	says(t, c.procs[2].node.ails.why(), `version 2 of kind "probe"`, "Earlier")
+	c.await("the rolled-back node is degraded", func(*Node) bool { return c.procs[2].node.degraded() != "" })
+	says(t, c.procs[2].node.degraded(), `version 2 of kind "probe"`, "Earlier")
 
-	_, err := control{c.procs[0].node.cluster}.Join(t.Context(), transport.Hello{}, &peerv1.JoinRequest{})
+	_, err := c.procs[0].node.cluster.boot.Join(t.Context(), transport.Hello{}, &peerv1.JoinRequest{})
 	says(t, fmt.Sprint(err), "this binary supports up to 1")
 }

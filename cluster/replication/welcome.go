@@ -25,6 +25,8 @@ const (
 // That somebody sends to a newer replica tells that the one that is held is gone: a node has one replica of a shard at a time,
 // and messages go to those of the committed configuration only. One that was removed or is in quarantine is never opened again,
 // whoever sends to it: it has forgotten its votes, or is wrong. It must not overlap a round.
+//
+// Deprecated: nodes no longer call it. Check [persistence.Store.Usable] and call [Host.Add].
 func (l *Loop) Welcome(shard, replica, held uint64) (Welcome, error) {
 	if NodeOf(replica) != l.host.node {
 		return Unwelcome, nil

@@ -1,0 +1,96 @@
+package node
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/cluster/routing"
+	"github.com/granary-dev/granary/internal/cluster/replica"
+)
+
+// Ready returns why the node should receive no traffic, or nil. A node is ready while it reaches the leader of at
+// least one shard: requiring every shard would take all nodes out of a load balancer when one shard fails.
+func (n *Node) Ready() error {
+	if n.engine.Stopping.Load() {
+		return routing.ErrStopping
+	}
+	if !slices.ContainsFunc(n.engine.All(), n.reachesLeader) {
+		return errors.New("no shard has a leader that this node can reach: see granary status")
+	}
+	return nil
+}
+
+func (n *Node) reachesLeader(r *replica.Replica) bool {
+	leader, known := n.engine.Leader(r.Shard)
+	if known && leader == n.engine.Node {
+		return r.Status().Leading && n.engine.Unavailable(r.Shard) == ""
+	}
+	return known && n.cluster.net.Linked(leader)
+}
+
+// checkHealth runs every second.
+func (n *Node) checkHealth() {
+	n.meter.Sample()
+	n.engine.CheckStalls()
+	n.checkSpace()
+	n.checkCorruption()
+	if c := n.cluster; c != nil {
+		c.net.CompareClocks()
+		c.control.CheckHealth()
+	}
+}
+
+func (n *Node) checkSpace() {
+	was := n.store.Full()
+	free, err := n.store.CheckSpace()
+	switch full := n.store.Full(); {
+	case err != nil:
+		n.opts.Logger.Warn("cannot read free disk space", "dir", n.opts.DataDir, "error", err)
+	case full && !was:
+		n.opts.Logger.Error("free disk space is down to the reserve; refusing new events, still serving reads", "dir",
+			n.opts.DataDir, "free_bytes", free)
+	case was && !full:
+		n.opts.Logger.Info("free disk space is above the reserve again", "dir", n.opts.DataDir, "free_bytes", free)
+	}
+}
+
+func (n *Node) checkCorruption() {
+	switch err := n.store.Damaged(); {
+	case err == nil:
+	case n.dir.Size() > 1:
+		n.cluster.control.StartRepair(err)
+	default:
+		n.corruptionLogged.Do(func() {
+			n.opts.Logger.Error("corrupt table in the store; refusing new events, still serving reads of intact data",
+				"error", err, "next",
+				"stop the node, run granary verify --data-dir "+n.opts.DataDir+", and restore the file from a backup")
+		})
+	}
+}
+
+// logMissingLogic logs one line for each kind version that keeps shards from leading.
+func (n *Node) logMissingLogic() {
+	type missing struct {
+		actors.Lack
+		shards int
+	}
+	var all []missing
+	for _, st := range n.engine.Statuses() {
+		if st.Unfit == nil {
+			continue
+		}
+		for _, l := range st.Unfit.Lacks {
+			if i := slices.IndexFunc(all, func(m missing) bool { return m.Kind == l.Kind && m.Version == l.Version }); i >= 0 {
+				all[i].Grains += l.Grains
+				all[i].shards++
+			} else {
+				all = append(all, missing{l, 1})
+			}
+		}
+	}
+	for _, m := range all {
+		n.opts.Logger.Error("cannot lead shards: "+m.String(), "shards", m.shards, "of", len(n.engine.All()),
+			"next", "start a binary that has this version")
+	}
+}

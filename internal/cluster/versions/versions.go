@@ -1,0 +1,161 @@
+// Package versions tracks which cluster version and kind versions are active during a rolling upgrade.
+package versions
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc/codes"
+
+	"github.com/granary-dev/granary/cluster/placement"
+	"github.com/granary-dev/granary/cluster/transport"
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/cluster/directory"
+	"github.com/granary-dev/granary/internal/cluster/peer"
+	"github.com/granary-dev/granary/internal/clusterversion"
+	"github.com/granary-dev/granary/internal/legacykinds"
+	"github.com/granary-dev/granary/persistence"
+	metav1 "github.com/granary-dev/granary/proto/granary/meta/v1"
+)
+
+// Tracker is safe for concurrent use.
+type Tracker struct {
+	catalog  *grains.Catalog
+	dir      *directory.Directory
+	net      *peer.Network
+	inferred legacykinds.Versions
+
+	mu      sync.Mutex
+	reports map[uint64]report // by node, on the meta leader
+}
+
+type report struct {
+	supported placement.Versions
+	epoch     uint64
+	at        time.Time
+}
+
+// New returns the tracker for this binary's catalog.
+func New(catalog *grains.Catalog, dir *directory.Directory, network *peer.Network) *Tracker {
+	return &Tracker{catalog: catalog, dir: dir, net: network, reports: map[uint64]report{}}
+}
+
+// Supported returns the newest versions in this binary.
+func (v *Tracker) Supported() placement.Versions {
+	out := placement.Versions{Cluster: clusterversion.Latest, Kinds: map[string]uint32{}}
+	for _, kind := range v.catalog.Kinds() {
+		out.Kinds[kind.Name] = kind.Version
+	}
+	return out
+}
+
+// Cluster returns the version that every member supports.
+func (v *Tracker) Cluster() uint32 {
+	if t := v.dir.Placement(); t != nil {
+		return t.Active.ClusterVersion()
+	}
+	return clusterversion.Initial
+}
+
+// Kind returns the version of a kind that the cluster runs, or 0 if some member lacks the kind.
+func (v *Tracker) Kind(name string) uint32 {
+	kind, _ := v.catalog.Kind(name)
+	switch t := v.dir.Placement(); {
+	case v.net.SoleMember():
+		return kind.Version
+	case t != nil && t.Active.Cluster != 0:
+		return t.Active.Kinds[name]
+	}
+	return v.inferred.Version(kind)
+}
+
+// Missing describes an active kind version that this binary lacks, or returns "".
+func (v *Tracker) Missing() string {
+	for _, kind := range v.catalog.Kinds() {
+		version := v.Kind(kind.Name)
+		if _, ok := kind.At(version); version != 0 && !ok {
+			return fmt.Sprintf("the cluster runs version %d of kind %q, which is neither its Version nor in Earlier",
+				version, kind.Name)
+		}
+	}
+	return ""
+}
+
+// Pending lists what this binary supports and the cluster has not activated, or returns "".
+func (v *Tracker) Pending() string {
+	var pending []string
+	if v.Cluster() < clusterversion.Latest {
+		pending = append(pending, fmt.Sprintf("cluster version %d", clusterversion.Latest))
+	}
+	for _, kind := range v.catalog.Kinds() {
+		if v.Kind(kind.Name) < kind.Version {
+			pending = append(pending, fmt.Sprintf("%s version %d", kind.Name, kind.Version))
+		}
+	}
+	return strings.Join(pending, ", ")
+}
+
+// Observe records the kind versions that a shard's journal has used.
+func (v *Tracker) Observe(index *persistence.Index) {
+	for _, kind := range index.Kinds() {
+		for _, era := range index.Eras(kind) {
+			v.inferred.Observe(kind, era.Version)
+		}
+	}
+}
+
+// Infer asks the other members which kind versions they run, unless the meta group records them. It reports whether
+// they are known.
+func (v *Tracker) Infer(ctx context.Context) bool {
+	t := v.dir.Placement()
+	if t.Active.Cluster != 0 {
+		return true
+	}
+	var addresses []string
+	for m := range t.Members() {
+		if m.ID != v.net.Self().Node && m.Client != v.net.Gossip.APIAddress {
+			addresses = append(addresses, m.Client)
+		}
+	}
+	return v.inferred.Ask(ctx, addresses, v.net.Credentials)
+}
+
+// Check refuses a binary that cannot read what the cluster writes.
+func Check(t *placement.Table, supported uint32) error {
+	if supported >= t.Active.ClusterVersion() {
+		return nil
+	}
+	return &transport.Refusal{Code: codes.FailedPrecondition, Reason: transport.OtherVersion,
+		Message: fmt.Sprintf("the cluster version is %d and this binary supports up to %d: upgrade it",
+			t.Active.ClusterVersion(), supported)}
+}
+
+// Record notes what a member has reported to the meta leader.
+func (v *Tracker) Record(from transport.Hello, supported placement.Versions) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.reports[from.Node] = report{supported, from.Epoch, time.Now()}
+}
+
+// reported ignores old reports, because a stopped node may return with another binary.
+func (v *Tracker) reported(n *placement.Node) placement.Versions {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if last := v.reports[n.ID]; last.epoch == n.Epoch && time.Since(last.at) < 2*directory.ReportInterval {
+		return last.supported
+	}
+	return placement.Versions{}
+}
+
+// Activation returns the command that activates what every member supports, or nil.
+func (v *Tracker) Activation() *metav1.Command {
+	next := placement.NextVersions(v.dir.Placement(), v.reported)
+	if next == nil {
+		return nil
+	}
+	return &metav1.Command{What: &metav1.Command_SetVersions{SetVersions: next}, Why: fmt.Sprintf(
+		"activate cluster version %d and the kind versions that every node has", next.Versions.Cluster)}
+}
