@@ -161,17 +161,19 @@ func (r *Replica) create(id uint64) {
 		return
 	}
 	switch st := r.Status(); { // read after awaitsSplit, because a split assigns the id
-	case st.ID >= id, st.ID == 0 && st.Err != nil, !usable(r.cfg.Store, r.Shard, id, r.log, r.fx):
+	case st.ID >= id, st.ID == 0 && st.Err != nil:
 		return
 	case st.ID != 0:
-		r.remove(st.ID, id)
+		if usable(r.cfg.Store, r.Shard, id, r.log, r.fx) {
+			r.remove(st.ID, id)
+		}
 		return
 	}
 	if err := split.Reset(r.cfg.Store, r.Shard); err != nil {
 		r.fx.Fatal = err
 	} else if desired := r.cfg.Directory.Desired(r.Shard); desired != nil && desired.Made(id) {
-		r.retire(id, ErrMissedSplit)
-	} else if openEmpty(r.cfg.Store, r.Shard, id, r.log, r.fx) {
+		r.retire(id, ErrMissedSplit) // again after a restart, or the planner would never hear of it
+	} else if usable(r.cfg.Store, r.Shard, id, r.log, r.fx) && openEmpty(r.cfg.Store, r.Shard, id, r.log, r.fx) {
 		r.update(func(s *Status) { s.ID = id })
 	}
 }
