@@ -79,6 +79,9 @@ func (n *node) stepRaft(input any) {
 	if in, ok := input.(multiraft.Open); ok && w.cluster != nil {
 		w.trace("n%d s%d opens replica %s at %d", n.self, in.Shard, name(in.Replica), in.Applied)
 		n.remembers(in.Shard)
+		if _, half, ok := n.replicas.Table().Parent(in.Shard); ok && in.Applied != 0 && in.Applied < half.Index {
+			w.fail("n%d s%d opens at index %d, before its split at %d", n.self, in.Shard, in.Applied, half.Index)
+		}
 	}
 }
 
