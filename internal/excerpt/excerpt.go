@@ -1,4 +1,4 @@
-// Package excerpt shortens input that is quoted in an error message.
+// Package excerpt shortens and redacts input that is quoted in an error message.
 package excerpt
 
 import (

@@ -11,6 +11,9 @@ func TestExcerpts(t *testing.T) {
 		{Of("a\xffb"), "a?b"},
 		{Of(long), strings.Repeat("€", 21) + "…"},
 		{Of(strings.Repeat("\x80", 1000)), "?…"},
+		{Redact("key:ann@example.com at http://c:1/a?b"), "key:ann@example.com at http://c:1/a?b"},
+		{RedactValue("https://u:p/ @ss@c:1/a?key=1"), "https://[redacted]@c:1/a?[redacted]"},
+		{RedactValue("a@b?c"), "a@b?c"},
 		{Message("short", 20), "short"},
 		{Message("value "+long+" is bad", 22), "value €…€€ is bad"},
 	} {

@@ -6,9 +6,12 @@ package tracing
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/url"
+	"os"
+	"strings"
 	"time"
 
 	"go.opentelemetry.io/otel/attribute"
@@ -17,6 +20,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/resource"
 	sdk "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/trace"
+	"golang.org/x/net/http/httpguts"
 )
 
 // flushTimeout bounds how long an unreachable collector delays a shutdown.
@@ -47,7 +51,10 @@ type Tracer struct {
 func New(ctx context.Context, o Options) (*Tracer, error) {
 	endpoint, err := url.Parse(o.Endpoint)
 	if err != nil || endpoint.Hostname() == "" { // the exporter would fall back to localhost
-		return nil, fmt.Errorf("tracing endpoint %q is not a URL", o.Endpoint)
+		return nil, errors.New("the tracing endpoint is not a URL")
+	}
+	if err := checkHeaders(); err != nil {
+		return nil, err
 	}
 	if endpoint.Path == "" || endpoint.Path == "/" {
 		endpoint.Path = "/v1/traces"
@@ -75,6 +82,20 @@ func New(ctx context.Context, o Options) (*Tracer, error) {
 		sdk.WithBatcher(&loggingExporter{SpanExporter: exporter, log: o.Logger}),
 	)
 	return &Tracer{provider: provider, spans: provider.Tracer("github.com/granary-dev/granary"), log: o.Logger}, nil
+}
+
+// checkHeaders refuses malformed headers, which the exporter would skip and log with the credentials in them.
+func checkHeaders() error {
+	for _, variable := range []string{"OTEL_EXPORTER_OTLP_HEADERS", "OTEL_EXPORTER_OTLP_TRACES_HEADERS"} {
+		for i, header := range strings.Split(strings.TrimSpace(os.Getenv(variable)), ",") {
+			name, value, found := strings.Cut(header, "=")
+			_, err := url.PathUnescape(value)
+			if header != "" && (!found || err != nil || !httpguts.ValidHeaderFieldName(strings.TrimSpace(name))) {
+				return fmt.Errorf("%s, header %d: want NAME=VALUE with a percent-encoded value", variable, i+1)
+			}
+		}
+	}
+	return nil
 }
 
 // Close exports the remaining spans.

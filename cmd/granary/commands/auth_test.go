@@ -3,6 +3,8 @@ package commands
 import (
 	"context"
 	"log/slog"
+	"net/http/httptest"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -75,4 +77,33 @@ func TestCommandsWithLeastPrivilege(t *testing.T) {
 	run("auth cert ls -o json", ExitDone, `"abab`)
 	run("auth cert revoke "+dir+"/client.crt --token "+key("admin"), ExitDone, "revoked")
 	run("status", ExitFailed, "revoked")
+}
+
+func TestErrorsHideSecrets(t *testing.T) {
+	const secret = "5ec2e7"
+	refused := func(variable string, args ...string) {
+		t.Helper()
+		var out strings.Builder
+		code := Run(t.Context(), Environment{
+			Args: args, Environ: []string{variable}, Out: &out, Err: &out, Getenv: func(string) string { return "" },
+		})
+		if text := out.String(); code == ExitDone || strings.Contains(text, secret) || !strings.Contains(text, "redacted") {
+			t.Errorf("%s %v: exit %d: %s", variable, args, code, text)
+		}
+	}
+	file, long := t.TempDir()+"/granary.yaml", strings.Repeat(secret, 100)
+	for _, url := range []string{"https://u:" + long + "@c", "u:" + secret + "@c:4318", "https://c?key=" + secret} {
+		if err := os.WriteFile(file, []byte("tracing:\n  endpoint: "+url), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		refused("", "start", "--print-config", "--config", file)
+		refused("", "start", "--print-config", "--tracing-endpoint", url)
+		refused("GRANARY_TRACING_ENDPOINT="+url, "start", "--print-config")
+	}
+	unused := httptest.NewServer(nil)
+	defer unused.Close()
+	for _, token := range []string{"gry_0123456789ab_" + secret, "eyJhbGciOiJ9." + long} {
+		refused("", "status", "--target", unused.Listener.Addr().String(), "--token-file", token)
+		refused("", "version", token)
+	}
 }

@@ -17,7 +17,7 @@ const (
 	maxFailureFields = 20
 )
 
-// shorten bounds the input that a failure repeats. Cobra, pflag and the standard library quote arguments in full.
+// shorten bounds and redacts the input that a failure repeats. Libraries quote arguments in full.
 func (f *failure) shorten(args []string) {
 	var pairs []string
 	for _, arg := range args {
@@ -29,8 +29,8 @@ func (f *failure) shorten(args []string) {
 		}
 	}
 	r := strings.NewReplacer(pairs...)
-	f.problem = excerpt.Message(r.Replace(f.problem), maxFailureLine)
-	f.next = excerpt.Message(r.Replace(f.next), maxFailureLine)
+	f.problem = excerpt.Message(r.Replace(excerpt.Redact(f.problem)), maxFailureLine)
+	f.next = excerpt.Message(r.Replace(excerpt.Redact(f.next)), maxFailureLine)
 	if more := len(f.fields) - maxFailureFields; more > 1 {
 		f.fields = append(f.fields[:maxFailureFields], fieldProblem{"…", fmt.Sprintf("%d more problems", more)})
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/granary-dev/granary/cmd/granary/nearest"
+	"github.com/granary-dev/granary/internal/excerpt"
 )
 
 // unknownCommand reports a mistyped command. Cobra parses flags first, and would blame one of them or show the help.
@@ -69,7 +70,8 @@ func flagFailure(cmd *cobra.Command, err error) error {
 	}
 	var wrong *pflag.InvalidValueError
 	if errors.As(err, &wrong) {
-		f.problem = cmd.CommandPath() + ": --" + wrong.GetFlag().Name + " " + strconv.Quote(wrong.GetValue()) + ": " + wanted(wrong)
+		value := strconv.Quote(excerpt.RedactValue(wrong.GetValue()))
+		f.problem = cmd.CommandPath() + ": --" + wrong.GetFlag().Name + " " + value + ": " + wanted(wrong)
 	}
 	return f
 }

@@ -164,7 +164,8 @@ const maxProblem = 400
 
 // add notes that the value of a key is wrong.
 func (p *Problems) add(where Origin, key, format string, args ...any) {
-	*p = append(*p, Problem{where, excerpt.Of(key), excerpt.Message(fmt.Sprintf(format, args...), maxProblem)})
+	message := excerpt.Redact(fmt.Sprintf(format, args...))
+	*p = append(*p, Problem{where, rejectedValue(key), excerpt.Message(message, maxProblem)})
 }
 
 // about returns those whose key is one of these or below.

@@ -13,7 +13,6 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/granary-dev/granary/cmd/granary/nearest"
-	"github.com/granary-dev/granary/internal/excerpt"
 )
 
 // maxFile is the most bytes that a file has. What is larger is something else.
@@ -242,7 +241,7 @@ func (r *reader) value(name string, key, n *yaml.Node) {
 				continue
 			}
 			if err := checkAddress(one.Value, true); err != nil {
-				r.wrong(one, name, "%q: %v", excerpt.Of(one.Value), err)
+				r.wrong(one, name, "%q: %v", rejectedValue(one.Value), err)
 			}
 			list = append(list, one.Value)
 		}
@@ -267,7 +266,7 @@ func (r *reader) value(name string, key, n *yaml.Node) {
 			value = decimal(n)
 		}
 		if err := v.Set(value); err != nil {
-			r.wrong(n, name, "%q: %v", excerpt.Of(n.Value), err)
+			r.wrong(n, name, "%q: %v", rejectedValue(n.Value), err)
 		}
 		r.layer.put(name, value, r.at(key))
 	}

@@ -82,13 +82,13 @@ func (e *Effective) set(key Key, value any, problems *Problems) {
 	switch value := value.(type) {
 	case string:
 		if err := v.Set(value); err != nil {
-			problems.add(e.Origin(key.Name), key.Name, "%q: %v", excerpt.Of(value), err)
+			problems.add(e.Origin(key.Name), key.Name, "%q: %v", rejectedValue(value), err)
 		}
 	case []string:
 		e.Join = nil
 		for _, one := range value {
 			if err := v.Set(one); err != nil {
-				problems.add(e.Origin(key.Name), key.Name, "%q: %v", excerpt.Of(one), err)
+				problems.add(e.Origin(key.Name), key.Name, "%q: %v", rejectedValue(one), err)
 			}
 		}
 	case map[string]any:
@@ -98,6 +98,9 @@ func (e *Effective) set(key Key, value any, problems *Problems) {
 		}
 	}
 }
+
+// rejectedValue returns what an error may quote of a value.
+func rejectedValue(text string) string { return excerpt.Of(excerpt.RedactValue(text)) }
 
 // layer is one source: values by key (a text, or a list of them), and where each was written. It is a koanf.Provider.
 type layer struct {

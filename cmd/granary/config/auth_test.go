@@ -1,0 +1,22 @@
+package config
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestAuthRules(t *testing.T) {
+	w := &world{t: t, dir: t.TempDir()}
+	for file, want := range map[string]string{
+		"auth: {max_staleness: 4s}":                  "at least 5s",
+		"auth: {rate_limit: 1}":                      "needs certs_dir",
+		"oidc: {audience: a}":                        "needs oidc.issuer",
+		"oidc: {issuer: 'https://idp'}":              "needs oidc.audience",
+		"oidc: {issuer: 'http://idp', audience: a}":  "want an https URL",
+		"oidc: {issuer: 'https://idp', audience: a}": "needs certs_dir",
+	} {
+		if _, err := w.load("data_dir: d\n" + file); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %q", file, err, want)
+		}
+	}
+}
