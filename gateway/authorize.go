@@ -79,7 +79,15 @@ func (e *endpoint) authorize(ctx context.Context, in any) error {
 	switch {
 	case e.g.guard == nil && e.access.identified:
 		return authDisabled("this node has no certificates; start it with --certs-dir")
-	case e.g.guard == nil || e.access.target == nil:
+	case e.g.guard == nil || e.access.open:
+		return nil
+	}
+	// Admission saw only the headers, and the client decides how much later the request arrives.
+	c := callerOf(ctx)
+	if err := e.g.guard.Check(c.Principal, e.access.fallback); err != nil {
+		return e.g.guard.deny(c, badCredential(err))
+	}
+	if e.access.target == nil {
 		return nil
 	}
 	return e.g.authorize(ctx, e.access.action, e.access.target(in.(decoded).message()))

@@ -1,6 +1,7 @@
 package gateway_test
 
 import (
+	"context"
 	"strings"
 	"testing"
 	"time"
@@ -158,6 +159,23 @@ func TestRevocationAndExpiryEndStreamsOnOtherNodes(t *testing.T) {
 	}
 }
 
+func TestRevocationAppliesToARequestStillInTransit(t *testing.T) {
+	t.Parallel()
+	s := startSecured(t)
+	token := s.key("k", "admin")
+	// Interceptors run after admission, like the wait for a slow request.
+	revoke := func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, h grpc.UnaryHandler) (any, error) {
+		if _, ok := req.(*v1.CreateKeyRequest); ok {
+			s.revokeKey(token)
+		}
+		return h(ctx, req)
+	}
+	s.admin = s.serve(func(o *gateway.Options) { o.UnaryInterceptors = append(o.UnaryInterceptors, revoke) }).
+		withCertificate(s.dir)
+	successor := &v1.CreateKeyRequest{Name: "k", Roles: []string{"admin"}}
+	s.admin.withToken(token).expect("CREDENTIAL_REVOKED", "AuthService/CreateKey", successor)
+}
+
 func TestRegistryOutage(t *testing.T) {
 	t.Parallel()
 	const unavailable, drainMethod = "AUTH_UNAVAILABLE", "ClusterService/DrainNode"
@@ -179,7 +197,8 @@ func TestRegistryOutage(t *testing.T) {
 	key.expect("", statusMethod, noFields)
 	s.admin.expect(unavailable, publishPath, batch)
 	s.admin.withCertificate(revoked).expect("CREDENTIAL_REVOKED", statusMethod, noFields)
-	restarted.expect("", drainMethod, drain)
+	s.admin.expect("", drainMethod, drain)
+	restarted.withCertificate(revoked).expect(unavailable, drainMethod, drain)
 
 	s.outage.Store(false)
 	key.expect("", publishPath, batch)

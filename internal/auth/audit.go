@@ -3,6 +3,7 @@ package auth
 import (
 	"context"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -27,7 +28,8 @@ type Audit struct {
 	handler slog.Handler
 	now     func() time.Time
 
-	unidentified, denied, onGrains, onCluster quota
+	onGrains, onCluster quota
+	byReason            sync.Map // *quota of denials; reasons are constants
 
 	denials          *prometheus.CounterVec
 	actions, dropped prometheus.Counter
@@ -43,7 +45,6 @@ func NewAudit(log *slog.Logger, metrics prometheus.Registerer, now func() time.T
 	m := promauto.With(metrics)
 	return &Audit{
 		handler: log.Handler(), now: now,
-		unidentified: quota{Limiter: rate.NewLimiter(10, 100)}, denied: quota{Limiter: rate.NewLimiter(10, 100)},
 		onGrains: quota{Limiter: rate.NewLimiter(100, 1000)}, onCluster: quota{Limiter: rate.NewLimiter(100, 1000)},
 		denials: m.NewCounterVec(prometheus.CounterOpts{Name: "granary_auth_denials_total",
 			Help: "Calls refused and streams ended by access control, by error reason."}, []string{"reason"}),
@@ -60,11 +61,8 @@ func (a *Audit) Expect(reason string) { a.denials.WithLabelValues(reason) }
 // Denial records a refused call.
 func (a *Audit) Denial(c Call, reason, message string) {
 	a.denials.WithLabelValues(reason).Inc()
-	q := &a.denied
-	if c.Principal == nil {
-		q = &a.unidentified
-	}
-	a.write(q, c, "denied", reason, message)
+	q, _ := a.byReason.LoadOrStore(reason, &quota{Limiter: rate.NewLimiter(10, 100)})
+	a.write(q.(*quota), c, "denied", reason, message)
 }
 
 // Action records an admin action, on grains or else on the cluster and its credentials.
@@ -84,7 +82,7 @@ func (a *Audit) write(q *quota, c Call, event, outcome, detail string) {
 		a.dropped.Inc()
 		return
 	}
-	clean := func(text string) string { return excerpt.Message(redact(text), maxAuditField) }
+	clean := func(text string) string { return excerpt.Message(excerpt.Redact(text), maxAuditField) }
 	r := slog.NewRecord(now, slog.LevelInfo, "audit", 0)
 	r.Add("event", event, "method", clean(c.Method), "remote", c.Remote)
 	if p := c.Principal; p != nil {

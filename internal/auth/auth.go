@@ -95,8 +95,7 @@ type Fallback uint8
 const (
 	// FailClosed refuses the call.
 	FailClosed Fallback = iota
-	// ForRecovery accepts certificates once the outage has lasted for MaxStaleness, so a restart alone does not
-	// readmit a revoked one.
+	// ForRecovery accepts certificates, unless the node has not read the revocations since it started.
 	ForRecovery
 	// ForDiagnosis accepts certificates and cached keys.
 	ForDiagnosis
@@ -221,8 +220,8 @@ func (a *Authenticator) Check(p *Principal, f Fallback) error {
 	default:
 		return nil
 	}
-	stale := now.Sub(s.at) > a.opts.MaxStaleness
-	if s.registry != nil && !stale || f == ForDiagnosis || f == ForRecovery && stale && p.Type == Certificate {
+	fresh := now.Sub(s.at) <= a.opts.MaxStaleness
+	if f == ForDiagnosis || s.registry != nil && (fresh || f == ForRecovery && p.Type == Certificate) {
 		return nil
 	}
 	return errStale

@@ -25,6 +25,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/excerpt"
 	authv1 "github.com/granary-dev/granary/proto/granary/auth/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -41,9 +42,14 @@ func TestOIDC(t *testing.T) {
 	provider := &oidctest.Server{Algorithms: []string{oidc.ES256},
 		PublicKeys: []oidctest.PublicKey{{PublicKey: key.Public(), KeyID: "1", Algorithm: oidc.ES256}}}
 	var down atomic.Bool
+	var keys atomic.Pointer[string] // replaces the key set
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if down.Load() {
 			w.WriteHeader(http.StatusBadGateway)
+			return
+		}
+		if text := keys.Load(); text != nil && r.URL.Path == "/keys" {
+			fmt.Fprint(w, *text)
 			return
 		}
 		provider.ServeHTTP(w, r)
@@ -52,6 +58,7 @@ func TestOIDC(t *testing.T) {
 	provider.SetIssuer(server.URL)
 	now := time.Now()
 	a := New(Options{OIDC: OIDC{server.URL, "granary", "realm.roles"}, Now: func() time.Time { return now }}, discard)
+	a.oidc.requests.SetLimit(1000)
 	type claims = map[string]any
 	sign := func(key *ecdsa.PrivateKey, changes claims) string {
 		all := claims{"iss": server.URL, "aud": "granary", "sub": "ann", "exp": now.Unix() + 60,
@@ -91,11 +98,19 @@ func TestOIDC(t *testing.T) {
 	}
 
 	down.Store(false)
-	if _, err := a.oidc.discover(); err != nil { // forgets the keys
-		t.Fatal(err)
+	now = now.Add(rediscoverEvery)
+	good = sign(key, claims{"exp": now.Unix() + 3600})
+	refresh := func() {
+		_, _ = bearer(t, a, good)
+		_, _, _ = a.oidc.discovery.Do("true", func() (any, error) { return nil, nil }) // waits for the one in flight
 	}
-	down.Store(true)
-	expect(sign(key, nil), ErrUnavailable)
+	keys.Store(new("unavailable"))
+	refresh()
+	expect(good, nil)
+	expect(sign(stranger, nil), ErrUnavailable)
+	keys.Store(new(`{"keys":[]}`))
+	refresh()
+	expect(good, ErrInvalid)
 }
 
 func TestUnknownKeysShareReads(t *testing.T) {
@@ -128,12 +143,12 @@ func TestAuditIsBoundedUnderAFlood(t *testing.T) {
 	now := time.Now()
 	a := NewAudit(slog.New(slog.NewTextHandler(&log, nil)), nil, func() time.Time { return now })
 	for range 1000 {
-		a.Denial(Call{Method: strings.Repeat("x", 5000) + "\n"}, "MISSING", "")
+		a.Denial(Call{Principal: Anonymous, Method: strings.Repeat("x", 5000) + "\n"}, "RATE_LIMITED", "")
 	}
 	a.Denial(Call{Principal: Anonymous}, "DENIED", "")
 	a.Action(Call{Principal: Anonymous}, false, "OK", "")
 	now = now.Add(time.Second)
-	a.Denial(Call{}, "MISSING", "")
+	a.Denial(Call{}, "RATE_LIMITED", "")
 	text := log.String()
 	if lines := strings.Count(text, "\n"); lines != 103 || len(text) > 150_000 || !strings.Contains(text, "dropped=900") {
 		t.Errorf("%d lines, %d bytes, ending in %s", lines, len(text), text[len(text)-200:])
@@ -206,7 +221,7 @@ func FuzzAuthorization(f *testing.F) {
 		_, err := a.Authenticate(ctx, []string{header}, nil, ForDiagnosis)
 		words := strings.Fields(header)
 		valid := len(words) == 2 && words[1] == token && strings.HasPrefix(strings.ToLower(header), "bearer ")
-		if valid != (err == nil) || strings.Contains(fmt.Sprint(err, redact(header)), token) {
+		if valid != (err == nil) || strings.Contains(fmt.Sprint(err, excerpt.Redact(header)), token) {
 			t.Errorf("%q: %v", header, err)
 		}
 	})

@@ -6,7 +6,6 @@ import (
 	"crypto/x509"
 	"encoding/hex"
 	"errors"
-	"regexp"
 	"strings"
 )
 
@@ -38,11 +37,6 @@ func KeyID(token string) (id string, ok bool) {
 	id, secret, _ := strings.Cut(rest, "_")
 	return id, ok && len(id) == 2*idBytes && len(secret) == 2*secretBytes
 }
-
-var secrets = regexp.MustCompile(`gry_[0-9a-f]{12}_\w+|eyJ[\w-]{8,}\.[\w.-]+`)
-
-// redact removes API keys and JWTs that a client put into the wrong field.
-func redact(text string) string { return secrets.ReplaceAllLiteralString(text, "[redacted]") }
 
 // Fingerprint is the SHA-256 of a certificate's public key. It stays the same when the certificate is renewed.
 func Fingerprint(cert *x509.Certificate) string {

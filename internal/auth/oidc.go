@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -26,6 +27,12 @@ const (
 	// rediscoverEvery bounds how long a withdrawn signing key is trusted: go-oidc caches keys until one is missing.
 	rediscoverEvery = 15 * time.Minute
 	issuerTimeout   = 5 * time.Second
+)
+
+// Prefixes of go-oidc's errors, which have no types.
+const (
+	badSignature    = "failed to verify signature"
+	keysUnavailable = badSignature + ": fetching keys"
 )
 
 // OIDC names an OpenID Connect provider. The zero value disables it.
@@ -76,27 +83,45 @@ func (i *issuer) RoundTrip(r *http.Request) (*http.Response, error) {
 	return http.DefaultTransport.RoundTrip(r)
 }
 
-func (i *issuer) discover() (any, error) {
+// discover replaces the verifier, but only with one that has its keys. go-oidc fetches them only to verify a token.
+func (i *issuer) discover(token string) error {
 	ctx := oidc.ClientContext(context.Background(), &http.Client{Transport: i, Timeout: issuerTimeout})
 	provider, err := oidc.NewProvider(ctx, i.Issuer)
 	if err != nil {
-		return nil, i.unreachable(err)
+		return i.unreachable(err)
 	}
-	i.current.Store(&verifier{provider.Verifier(&oidc.Config{ClientID: i.Audience, Now: i.now}), i.now()})
-	return nil, nil
+	next := &verifier{provider.Verifier(&oidc.Config{ClientID: i.Audience, Now: i.now}), i.now()}
+	if i.current.Load() != nil {
+		switch _, err := next.Verify(ctx, token); {
+		case failedWith(err, keysUnavailable):
+			return i.unreachable(err)
+		case err != nil && !failedWith(err, badSignature): // the keys may not have been needed
+			return err
+		}
+	}
+	i.current.Store(next)
+	return nil
 }
 
-// verifier waits only for the first discovery. While the provider is down, the previous keys stay in use.
-func (i *issuer) verifier() (*verifier, error) {
+func failedWith(err error, prefix string) bool {
+	return err != nil && strings.HasPrefix(err.Error(), prefix)
+}
+
+// check waits only for the first discovery. While the provider is down, the previous keys stay in use.
+func (i *issuer) check(ctx context.Context, raw string) (*oidc.IDToken, error) {
+	discover := func() (any, error) { return nil, i.discover(raw) }
+	if i.current.Load() == nil {
+		if _, err, _ := i.discovery.Do("first", discover); i.current.Load() == nil {
+			return nil, err
+		}
+	}
 	v := i.current.Load()
-	if v == nil {
-		_, err, _ := i.discovery.Do("", i.discover)
-		return i.current.Load(), err
-	}
+	token, err := v.Verify(ctx, raw)
 	if i.now().Sub(v.discovered) > rediscoverEvery {
-		i.discovery.DoChan("", i.discover)
+		// Valid tokens have their own flight, so that malformed ones cannot hold up the refresh.
+		i.discovery.DoChan(strconv.FormatBool(err == nil), discover)
 	}
-	return v, nil
+	return token, err
 }
 
 func (i *issuer) unreachable(cause error) error {
@@ -105,16 +130,14 @@ func (i *issuer) unreachable(cause error) error {
 }
 
 func (i *issuer) verify(ctx context.Context, raw string) (*Principal, error) {
-	v, err := i.verifier()
-	if err != nil {
-		return nil, err
-	}
-	token, err := v.Verify(ctx, raw)
+	token, err := i.check(ctx, raw)
 	var claims map[string]any
 	switch _, expired := errors.AsType[*oidc.TokenExpiredError](err); {
+	case errors.Is(err, ErrUnavailable):
+		return nil, err
 	case expired:
 		return nil, ErrExpired
-	case err != nil && strings.HasPrefix(err.Error(), "failed to verify signature: fetching keys"): // it has no type
+	case failedWith(err, keysUnavailable):
 		return nil, i.unreachable(err)
 	case err != nil:
 		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)

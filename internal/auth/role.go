@@ -50,7 +50,7 @@ func ParseRole(text string) (Role, error) {
 		return Role{Action: action, Kind: scope}, nil
 	}
 	return Role{}, fmt.Errorf("invalid role %q: want publish[:KIND], read[:KIND], read:stream/NAME, admin[:KIND] "+
-		"or monitor", excerpt.Of(redact(text)))
+		"or monitor", excerpt.Of(excerpt.Redact(text)))
 }
 
 func (r Role) String() string {
