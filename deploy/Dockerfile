@@ -8,7 +8,7 @@ COPY . .
 ARG TARGETARCH
 RUN CGO_ENABLED=0 GOARCH=$TARGETARCH go build -trimpath -buildvcs=true -ldflags=-w -o /granary ./cmd/granary
 
-# The Helm chart's scripts need a POSIX shell, sed and grep.
+# The Helm chart's scripts need a POSIX shell and sed.
 FROM alpine:3
 RUN adduser -D -H -u 10001 granary && install -d -o granary -g granary /var/lib/granary /etc/granary/certs
 COPY --from=build /granary /usr/local/bin/granary

@@ -121,6 +121,21 @@ func TestDeployLifecycle(t *testing.T) {
 	}
 }
 
+func TestDeployRejoinDoesNotTrustOneSeed(t *testing.T) {
+	t.Parallel()
+	script, err := os.ReadFile(chartDir + "/scripts/rejoin.sh")
+	must(t, err)
+	for seeds, moved := range map[string]int{"omits,down,down": 0, "omits,omits,lists": 0, "down,omits,omits": 1} {
+		s := newShell(t)
+		s.install("granary", `case $4 in omits*) echo '{"name":"g-30"}' ;; lists*) echo '{"name":"g-3"}' ;; *) false ;; esac`)
+		s.install("rejoin", "set -eu\n"+strings.ReplaceAll(string(script), "/var/lib/granary", s.dir))
+		s.run("mkdir data; POD_NAME=g-3 SEEDS=" + seeds + " rejoin")
+		if aside := glob(s.dir + "/removed-*"); len(aside) != moved {
+			t.Errorf("seeds %s: moved %v, want %d directories", seeds, aside, moved)
+		}
+	}
+}
+
 func TestDeployWithoutTLS(t *testing.T) {
 	t.Parallel()
 	k := newLocalPods(t, "config.shards=1,tls.enabled=false")

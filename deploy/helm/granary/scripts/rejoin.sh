@@ -6,9 +6,19 @@ certs=/etc/granary/certs
 for pair in tls node; do
   [ ! -f $certs/$pair.crt ] || set -- --ca-file $certs/ca.crt --cert-file $certs/$pair.crt --key-file $certs/$pair.key
 done
-if ! members=$(granary node ls --target "$SEEDS" --timeout 5s -o json "$@") || [ -z "$members" ]; then
-  echo "no seed listed the members; keeping $data"
-elif ! echo "$members" | grep -qF "\"name\":\"$POD_NAME\""; then
+# A lagging seed may not know a recent member, so a majority must answer, and none may list this pod.
+seeds=0 answers=0
+for seed in $(echo "$SEEDS" | sed 's/,/ /g'); do
+  seeds=$((seeds + 1))
+  members=$(granary node ls --target "$seed" --timeout 5s -o json "$@") || continue
+  case $members in
+    *"\"name\":\"$POD_NAME\""*) exit 0 ;;
+    ?*) answers=$((answers + 1)) ;;
+  esac
+done
+if [ $((2 * answers)) -le $seeds ]; then
+  echo "$answers of $seeds seeds listed the members; keeping $data"
+else
   aside=$(mktemp -d /var/lib/granary/removed-XXXXXX)
   mv $data "$aside"
   echo "$POD_NAME is not a member; moved $data to $aside"
