@@ -17,6 +17,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/status"
+
+	"github.com/granary-dev/granary/internal/certs"
 )
 
 // maxToken leaves room for other headers within a node's default limit.
@@ -64,7 +66,7 @@ func (b *bearer) read() error {
 		return err
 	}
 	defer f.Close()
-	token, err := io.ReadAll(io.LimitReader(f, 2*maxToken))
+	token, err := io.ReadAll(io.LimitReader(certs.Text(f), 2*maxToken))
 	if err != nil {
 		return err
 	}

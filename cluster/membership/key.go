@@ -9,6 +9,8 @@ import (
 	"os"
 	"slices"
 	"strings"
+
+	"github.com/granary-dev/granary/internal/certs"
 )
 
 const (
@@ -30,7 +32,7 @@ func ReadKeys(path string) ([][]byte, error) {
 	}
 	defer func() { _ = f.Close() }()
 	var keys [][]byte
-	lines := bufio.NewScanner(io.LimitReader(f, maxKeyFile))
+	lines := bufio.NewScanner(certs.Text(io.LimitReader(f, maxKeyFile)))
 	for n := 1; lines.Scan(); n++ {
 		line := strings.TrimSpace(lines.Text())
 		if line == "" || line[0] == '#' {

@@ -10,10 +10,15 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"time"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/runes"
+	"golang.org/x/text/transform"
 )
 
 // Files of a certificate directory.
@@ -45,7 +50,19 @@ func readFile(path string) ([]byte, error) {
 	case !info.Mode().IsRegular() || info.Size() > maxFileSize:
 		return nil, fmt.Errorf("%s: want a regular file of at most %d MiB", path, maxFileSize>>20)
 	}
-	return os.ReadFile(path)
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return io.ReadAll(Text(f))
+}
+
+// Text decodes a certificate, key or token file as Windows tools save it: in UTF-16, or with byte order marks, which
+// concatenation leaves in the middle.
+func Text(r io.Reader) io.Reader {
+	marks := runes.Predicate(func(c rune) bool { return c == '\ufeff' })
+	return transform.NewReader(r, transform.Chain(unicode.BOMOverride(transform.Nop), runes.Remove(marks)))
 }
 
 // Read returns the certificates of a PEM file, at least one.
