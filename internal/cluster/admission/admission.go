@@ -5,6 +5,7 @@
 package admission
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -46,6 +47,7 @@ const (
 var ErrStopped = errors.New("the node is stopping")
 
 type request struct {
+	class   Class
 	bytes   int
 	start   uint64 // virtual time
 	granted chan struct{}
@@ -95,7 +97,7 @@ func (c *Controller) Wait(ctx context.Context, class Class, bytes int) error {
 func (c *Controller) enqueue(class Class, bytes int) *request {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	r := &request{bytes: bytes, start: max(c.virtual, c.finish[class]), granted: make(chan struct{})}
+	r := &request{class: class, bytes: bytes, start: max(c.virtual, c.finish[class]), granted: make(chan struct{})}
 	c.finish[class] = r.start + class.cost(bytes)
 	i := len(c.queue)
 	for i > 0 && c.queue[i-1].start > r.start {
@@ -116,11 +118,29 @@ func (c *Controller) await(ctx context.Context, r *request) error {
 	case <-c.stopped:
 		return ErrStopped
 	case <-ctx.Done():
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.queue = slices.DeleteFunc(c.queue, func(other *request) bool { return other == r })
+		c.cancel(r)
 		return ctx.Err()
 	}
+}
+
+// cancel removes a request and refunds its cost. Otherwise a class whose requests time out would fall ever further
+// behind.
+func (c *Controller) cancel(r *request) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	i := slices.Index(c.queue, r)
+	if i < 0 {
+		return // already granted
+	}
+	cost := r.class.cost(r.bytes)
+	c.queue = slices.Delete(c.queue, i, i+1)
+	c.finish[r.class] -= cost
+	for _, later := range c.queue[i:] {
+		if later.class == r.class {
+			later.start -= cost
+		}
+	}
+	slices.SortStableFunc(c.queue, func(a, b *request) int { return cmp.Compare(a.start, b.start) })
 }
 
 // grant admits the first request and returns its size, or 0 if none waits.

@@ -185,3 +185,30 @@ func TestP99Between(t *testing.T) {
 		}
 	}
 }
+
+// Consistency checks give up after a timeout, and a node with many shards starts more than its share admits.
+func TestCancelledRequestsDoNotStarveTheirClass(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := start(t, overload)
+		var wg sync.WaitGroup
+		var admitted atomic.Int64
+		for range 32 {
+			wg.Go(func() {
+				for start := time.Now(); time.Since(start) < 30*time.Second; {
+					ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+					if c.Wait(ctx, Maintenance, Quantum) == nil {
+						admitted.Add(Quantum)
+					}
+					cancel()
+				}
+			})
+		}
+		work(t, c, Rebalance)
+		admitted.Store(0)
+		work(t, c, Rebalance)
+		if got := float64(admitted.Load()) / 10 / (1 << 20); !near(got, 1.6) {
+			t.Errorf("got %.2f MiB/s, want 1.6", got)
+		}
+		wg.Wait()
+	})
+}
