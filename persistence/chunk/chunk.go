@@ -196,7 +196,9 @@ func Read(r io.ReaderAt, size int64, number uint32, fn func(Damage)) error {
 			if left := len(block) - p; len(block) == Block && left < syncedHeader && len(bytes.Trim(b, "\x00")) == 0 {
 				break // too little room for a header: the next block
 			}
-			if bit, chunk := flipped(b, number); chunk != nil && !maybeTorn(block, p+bit/8, p+len(chunk)) {
+			bit, chunk := flipped(b, number)
+			bad, end := p+bit/8, p+len(chunk)
+			if chunk != nil && !maybeTorn(block, bad, end) && !maybeStale(block, p, bad, end, number) {
 				c.chunk(chunk, &Damage{Offset: at + int64(p) + int64(bit/8), What: fmt.Sprintf("bit %d is flipped", bit%8), Within: bit / 8})
 				p += len(chunk)
 				continue
@@ -251,6 +253,20 @@ const sector = 512
 // was not written: from that byte on to the end of its sector, all that the chunk has there is zero.
 func maybeTorn(block []byte, bad, end int) bool {
 	return len(bytes.Trim(block[bad:min(end, (bad/sector+1)*sector)], "\x00")) == 0
+}
+
+// maxChanceMatch is the most bytes of old data that may, by chance, differ from new data in a single bit.
+const maxChanceMatch = 4
+
+// maybeStale is maybeTorn for a recycled WAL, whose unwritten sectors hold old data instead of zeros. It reports
+// whether the chunk block[start:end] has too few bytes in the sector of bad to show that this sector was written.
+func maybeStale(block []byte, start, bad, end int, number uint32) bool {
+	first := bad / sector * sector
+	if number == 0 || min(end, first+sector)-max(start, first) > maxChanceMatch {
+		return false
+	}
+	followedInSector := end < first+sector && (At(block[end:], number) > 0 || ended(block[end:], number))
+	return !followedInSector
 }
 
 func readBlock(r io.ReaderAt, size, at int64, buf []byte) ([]byte, error) {
