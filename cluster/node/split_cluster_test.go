@@ -57,7 +57,7 @@ func TestSplitIsToldByOthers(t *testing.T) {
 			other = p.node // a node that has left cannot forward commands
 		}
 	}
-	leader.cluster.net.Left.Store(true) // its steward rests, and so the split is written here
+	leader.cluster.net.Left.Store(true) // stops its reconciler, so the split is written here
 	cmd := &metav1.Command{What: &metav1.Command_SplitShard{SplitShard: &metav1.SplitShard{Shard: 1}}}
 	ctx, cancel := context.WithTimeout(t.Context(), hang)
 	defer cancel()
