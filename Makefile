@@ -86,13 +86,25 @@ walkthrough: ## Follow docs/kinds.md in an empty directory (downloads Go modules
 # goroutines, and the chaos and documentation tests, which drive other processes.
 pure = $(shell awk '/^```pure/ { p = 1; next } /^```/ { p = 0 } p { sub("/[.][.][.]$$", ""); print }' ARCHITECTURE.md | paste -sd '|' -)
 
-# These test data volume, which the race detector makes very slow. `make test-long` runs them without it.
-bulk_tests := TestLargeEntries|TestLargeStateThroughEveryNode|TestPendingRemindersAreOnDisk|TestRatings
+# These test data volume or follow the manual, which the race detector makes very slow. Other targets run them.
+no_race := TestLargeEntries|TestLargeStateThroughEveryNode|TestPendingRemindersAreOnDisk|TestRatings|TestApplications
+no_race := $(no_race)|TestQuickStart|Test.*Page
+
+race_test = CGO_ENABLED=1 $(go_test) -race -timeout=30m \
+  $(if $(all_packages),./cluster/node $$(go list ./... | grep -vE '/loadtest/(chaos|sim)$$|/granary/($(pure))(/|$$)'),$(PKG))
+
+# To fit in CI, `make race` runs one long test for each way that replicas start, move and stop.
+race_long := TestDrain TestHangingTurnOfADeposedLeader TestMend TestMoveShard TestPowerCuts TestPublishWhileClosing \
+  TestReadWhileClosing TestRollingRestart TestSplitShard TestWipedFolder
+other_long = $(shell grep '^Test' scripts/long-tests.txt | grep -vx $(addprefix -e ,$(race_long)) | paste -sd '|' -)
 
 .PHONY: race
 race: ## Test the concurrent packages with the race detector (needs a C compiler)
-	CGO_ENABLED=1 $(go_test) -race -timeout=20m -skip '^(TestQuickStart|TestOperationsPage|$(bulk_tests))$$' \
-	  $(if $(all_packages),./cluster/node $$(go list ./... | grep -vE '/loadtest/(chaos|sim)$$|/granary/($(pure))(/|$$)'),$(PKG))
+	$(race_test) -skip '^($(no_race)|$(other_long))$$'
+
+.PHONY: race-long
+race-long: ## Run the long tests that `make race` omits with the race detector
+	$(race_test) -skip '^($(no_race))$$' -run '^($(other_long))$$'
 
 .PHONY: check
 check: check-generated lint tidy vuln ## Run check-generated, lint, tidy and vuln
