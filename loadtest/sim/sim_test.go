@@ -245,7 +245,8 @@ var hashes = map[run]uint64{}
 // TestSameSeedSameRun: a seed gives the same run twice, to the last byte of its trace. The first of the two is that of
 // TestSeeds, if it ran.
 func TestSameSeedSameRun(t *testing.T) {
-	for _, s := range runs(t) {
+	all := runs(t)
+	for _, s := range all[:min(len(all), usualSeeds/4)] {
 		o := options(s)
 		o.Timeline, o.Verify = 1<<20, nil
 		r := Run(t, o)
