@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -134,6 +135,7 @@ func (n *Network) Open(ctx context.Context, receiver transport.Receiver, control
 	n.Links, err = transport.New(transport.Options{Self: n.Self(), Receiver: receiver, Control: control,
 		Listener: netutil.LimitListener(listener, fdlimit.Current().Peer), Resolve: n.Address, Check: n.checkPeer,
 		Linked: n.CompareClocks, Outvoted: n.Clock.Outvoted, Foreign: func() { n.ForeignLink.Store(true) },
+		Limits: transport.Limits{ImageRate: math.MaxInt}, // admission control paces Raft snapshots
 		Logger: n.log, Now: n.LocalTime, ClientCredentials: n.Credentials, ServerCredentials: n.Credentials})
 	if err != nil {
 		return errors.Join(err, listener.Close())
