@@ -30,9 +30,9 @@ func TestMain(m *testing.M) {
 	recoveryTime, rebalancePause = 500*time.Millisecond, 200*time.Millisecond
 	flag.Parse()
 	if f := flag.Lookup("test.parallel"); f.Value.String() == f.DefValue {
-		beside := "12"
+		beside := "6"
 		if underRace {
-			beside = "6"
+			beside = "4"
 		}
 		if err := f.Value.Set(beside); err != nil {
 			panic(err)
