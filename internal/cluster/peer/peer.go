@@ -36,8 +36,9 @@ import (
 const (
 	// RetryInterval is the pause between two attempts of a control call.
 	RetryInterval = 250 * time.Millisecond
-	// CallTimeout limits one control call, and PingTimeout one that needs no commit.
+	// CallTimeout limits one control call.
 	CallTimeout = 5 * time.Second
+	// PingTimeout limits a control call that needs no commit.
 	PingTimeout = time.Second
 	// unseenTimeout is how long after startup a member that gossip has never seen counts as dead.
 	unseenTimeout = 10 * time.Second
