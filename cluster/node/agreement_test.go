@@ -243,7 +243,7 @@ func TestRemovedReplicaStaysRemoved(t *testing.T) {
 	c.start(bad)
 	c.settled(3)
 	if got := c.replica(bad, shard); got != now {
-		t.Errorf("behind a restart the replica is %s, it was %s", multiraft.ReplicaName(got), multiraft.ReplicaName(now))
+		t.Errorf("after a restart the replica is %s, it was %s", multiraft.ReplicaName(got), multiraft.ReplicaName(now))
 	}
 	if err := c.procs[bad].node.store.Usable(shard, old); !errors.Is(err, persistence.ErrReplicaOver) || !strings.Contains(err.Error(), "removed") {
 		t.Errorf("the old replica: %v", err)

@@ -33,7 +33,7 @@ type Options struct {
 	// MemoryBudget for the activations of all shards; 256 MiB by default.
 	MemoryBudget int64
 	// CheckpointRecords of a shard; see actors.Config. By default 131,072 for all shards together, of which each has 4,096
-	// to 16,384: a node has about as much to replay behind a crash however many shards it has.
+	// to 16,384: a node has about as much to replay after a crash however many shards it has.
 	CheckpointRecords int
 	// ReserveBytes of disk space; see persistence.Options.
 	ReserveBytes uint64
