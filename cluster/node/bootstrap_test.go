@@ -4,10 +4,12 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/granary-dev/granary/internal/cluster/multiraft"
+	"github.com/granary-dev/granary/internal/cluster/peer"
 	"github.com/granary-dev/granary/persistence"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -77,12 +79,14 @@ func TestWrongClockAtStartStaysOutOfTheJournal(t *testing.T) {
 func testWrongClockAtStart(t *testing.T, replicationFactor int) {
 	t.Parallel()
 	c := newThree(t, 3, 8)
+	var stalledUntil atomic.Int64
 	c.change = func(i int, o *ProcessOptions) {
 		o.Cluster.ReplicationFactor = replicationFactor
 		o.Now = func() time.Time {
 			if i == 0 {
 				return time.Now().Add(48 * time.Hour)
 			}
+			time.Sleep(time.Until(time.Unix(0, stalledUntil.Load())))
 			return time.Now()
 		}
 	}
@@ -114,6 +118,7 @@ func testWrongClockAtStart(t *testing.T, replicationFactor int) {
 		c.kill(i)
 	}
 	c.start(1, 2)
+	stalledUntil.Store(time.Now().Add(peer.PingTimeout * 3 / 2).UnixNano()) // the first pings time out
 	c.start(0)
 	check()
 }

@@ -8,11 +8,30 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/cluster/transport"
+	"github.com/granary-dev/granary/internal/cluster/tasks"
 	"github.com/granary-dev/granary/internal/clusterclock"
 )
 
-// PingClocks compares the clock with those of all reachable nodes. It runs before any shard does.
+const clockRetry = 50 * time.Millisecond
+
+// PingClocks compares the clock with those of all reachable nodes. It runs before any shard does. Peers may be busy,
+// or at addresses that gossip has yet to find, so it tries for CallTimeout to reach at least one.
 func (n *Network) PingClocks(ctx context.Context) {
+	if n.SoleMember() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
+	defer cancel()
+	tasks.Poll(ctx, clockRetry, func() bool {
+		peers := n.pingAll(ctx)
+		done := len(peers) == 0 || len(clockOffsets(peers)) > 0
+		n.compareWith(peers)
+		return done
+	})
+}
+
+// pingAll returns one status per known address, which is zero if the node did not answer.
+func (n *Network) pingAll(ctx context.Context) []transport.Status {
 	var addresses []string
 	for _, m := range n.Members.Members() {
 		if !m.Self && m.Status.Up() {
@@ -34,9 +53,7 @@ func (n *Network) PingClocks(ctx context.Context) {
 		wg.Go(func() { peers[i], _ = n.Links.Ping(ctx, address) }) // an unreachable node is compared when it links
 	}
 	wg.Wait()
-	if !n.SoleMember() {
-		n.compareWith(peers)
-	}
+	return peers
 }
 
 // CompareClocks runs every second, and before a new link carries a vote.
