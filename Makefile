@@ -71,7 +71,7 @@ dist: ## Build archives, Debian packages and checksums for PLATFORMS (Linux, mac
 
 .PHONY: test-dist
 test-dist: ## Build and test the archive and Debian package for this machine (needs Linux and dpkg-deb)
-	scripts/dist.sh build/dist linux/$$(go env GOARCH)
+	GOFLAGS="$$(go env GOFLAGS) -pgo=off" scripts/dist.sh build/dist linux/$$(go env GOARCH)
 	$(go_test) -tags dist -count=1 -run '^TestDist' ./e2e
 
 .PHONY: compat
@@ -90,21 +90,23 @@ pure = $(shell awk '/^```pure/ { p = 1; next } /^```/ { p = 0 } p { sub("/[.][.]
 no_race := TestLargeEntries|TestLargeStateThroughEveryNode|TestPendingRemindersAreOnDisk|TestRatings|TestApplications
 no_race := $(no_race)|TestQuickStart|Test.*Page
 
-race_test = CGO_ENABLED=1 $(go_test) -race -timeout=30m \
-  $(if $(all_packages),./cluster/node $$(go list ./... | grep -vE '/loadtest/(chaos|sim)$$|/granary/($(pure))(/|$$)'),$(PKG))
+# The argument names more packages to omit.
+race_test = CGO_ENABLED=1 $(go_test) -race -timeout=60m \
+  $(if $(all_packages),./cluster/node $$(go list ./... | grep -vE '/loadtest/(chaos|sim)$$|/granary/($(pure)$(1))(/|$$)'),$(PKG))
 
-# To fit in CI, `make race` runs one long test for each way that replicas start, move and stop.
+# To fit in CI, `make race` runs one long test for each way that replicas start, move and stop, and leaves the
+# command-line and offline tools to `make race-long`.
 race_long := TestDrain TestHangingTurnOfADeposedLeader TestMend TestMoveShard TestPowerCuts TestPublishWhileClosing \
   TestReadWhileClosing TestRollingRestart TestSplitShard TestWipedFolder
 other_long = $(shell grep '^Test' scripts/long-tests.txt | grep -vx $(addprefix -e ,$(race_long)) | paste -sd '|' -)
 
 .PHONY: race
 race: ## Test the concurrent packages with the race detector (needs a C compiler)
-	$(race_test) -skip '^($(no_race)|$(other_long))$$'
+	$(call race_test,|cmd|e2e|persistence/verify) -skip '^($(no_race)|$(other_long))$$'
 
 .PHONY: race-long
-race-long: ## Run the long tests that `make race` omits with the race detector
-	$(race_test) -skip '^($(no_race))$$' -run '^($(other_long))$$'
+race-long: ## Like race, with all long tests and the command-line and offline tools
+	$(race_test) -skip '^($(no_race))$$'
 
 .PHONY: check
 check: check-generated lint tidy vuln ## Run check-generated, lint, tidy and vuln
