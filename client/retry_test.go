@@ -17,6 +17,8 @@ var notIdempotent = []string{
 	"granary.v1.DeadLetterService.Retry",
 	"granary.v1.DeadLetterService.Drop",
 	"granary.v1.RepairService.Repair",
+	"granary.v1.RetentionService.SetPolicy",
+	"granary.v1.RetentionService.DeleteGrain",
 }
 
 func TestEveryRPCIsClassifiedForRetries(t *testing.T) {

@@ -1354,8 +1354,10 @@ type NodeLoad struct {
 	SuspendedGrains uint64 `protobuf:"varint,15,opt,name=suspended_grains,json=suspendedGrains,proto3" json:"suspended_grains,omitempty"`
 	// Largest lead of journal time over the clock in the shards that the node leads.
 	JournalAheadSeconds float64 `protobuf:"fixed64,16,opt,name=journal_ahead_seconds,json=journalAheadSeconds,proto3" json:"journal_ahead_seconds,omitempty"`
-	unknownFields       protoimpl.UnknownFields
-	sizeCache           protoimpl.SizeCache
+	// Why sealing, segment repair or collection fails on the node. Empty if they work.
+	StorageProblem string `protobuf:"bytes,17,opt,name=storage_problem,json=storageProblem,proto3" json:"storage_problem,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *NodeLoad) Reset() {
@@ -1498,6 +1500,13 @@ func (x *NodeLoad) GetJournalAheadSeconds() float64 {
 		return x.JournalAheadSeconds
 	}
 	return 0
+}
+
+func (x *NodeLoad) GetStorageProblem() string {
+	if x != nil {
+		return x.StorageProblem
+	}
+	return ""
 }
 
 // ShardLoad is the load of one or more shard leaders over the last few seconds.
@@ -2596,7 +2605,7 @@ const file_granary_v1_cluster_proto_rawDesc = "" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\"G\n" +
 	"\x12SplitShardResponse\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x1b\n" +
-	"\tnew_shard\x18\x02 \x01(\x04R\bnewShard\"\xcd\x04\n" +
+	"\tnew_shard\x18\x02 \x01(\x04R\bnewShard\"\xf6\x04\n" +
 	"\bNodeLoad\x12\x14\n" +
 	"\x05turns\x18\x01 \x01(\x04R\x05turns\x12'\n" +
 	"\x0fresident_grains\x18\x02 \x01(\x04R\x0eresidentGrains\x12%\n" +
@@ -2615,7 +2624,8 @@ const file_granary_v1_cluster_proto_rawDesc = "" +
 	"\x10disk_total_bytes\x18\r \x01(\x04R\x0ediskTotalBytes\x12,\n" +
 	"\x12disk_reserve_bytes\x18\x0e \x01(\x04R\x10diskReserveBytes\x12)\n" +
 	"\x10suspended_grains\x18\x0f \x01(\x04R\x0fsuspendedGrains\x122\n" +
-	"\x15journal_ahead_seconds\x18\x10 \x01(\x01R\x13journalAheadSeconds\"\xa8\x02\n" +
+	"\x15journal_ahead_seconds\x18\x10 \x01(\x01R\x13journalAheadSeconds\x12'\n" +
+	"\x0fstorage_problem\x18\x11 \x01(\tR\x0estorageProblem\"\xa8\x02\n" +
 	"\tShardLoad\x12*\n" +
 	"\x11events_per_second\x18\x01 \x01(\x01R\x0feventsPerSecond\x12(\n" +
 	"\x10turns_per_second\x18\x02 \x01(\x01R\x0eturnsPerSecond\x12(\n" +

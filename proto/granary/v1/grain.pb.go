@@ -92,6 +92,8 @@ const (
 	RecordOutcome_RECORD_OUTCOME_DEAD_LETTERED RecordOutcome = 3
 	// The record is not an event: a repair replaced the state. It has a reason, and no type or payload.
 	RecordOutcome_RECORD_OUTCOME_STATE_REPLACED RecordOutcome = 4
+	// The record is not an event: the grain was deleted. It has a reason, and appears only in subscriptions.
+	RecordOutcome_RECORD_OUTCOME_DELETED RecordOutcome = 5
 )
 
 // Enum value maps for RecordOutcome.
@@ -102,6 +104,7 @@ var (
 		2: "RECORD_OUTCOME_REJECTED",
 		3: "RECORD_OUTCOME_DEAD_LETTERED",
 		4: "RECORD_OUTCOME_STATE_REPLACED",
+		5: "RECORD_OUTCOME_DELETED",
 	}
 	RecordOutcome_value = map[string]int32{
 		"RECORD_OUTCOME_UNSPECIFIED":    0,
@@ -109,6 +112,7 @@ var (
 		"RECORD_OUTCOME_REJECTED":       2,
 		"RECORD_OUTCOME_DEAD_LETTERED":  3,
 		"RECORD_OUTCOME_STATE_REPLACED": 4,
+		"RECORD_OUTCOME_DELETED":        5,
 	}
 )
 
@@ -2230,13 +2234,14 @@ const file_granary_v1_grain_proto_rawDesc = "" +
 	"\vStateFormat\x12\x1c\n" +
 	"\x18STATE_FORMAT_UNSPECIFIED\x10\x00\x12\x19\n" +
 	"\x15STATE_FORMAT_PROTOBUF\x10\x01\x12\x15\n" +
-	"\x11STATE_FORMAT_JSON\x10\x02*\xac\x01\n" +
+	"\x11STATE_FORMAT_JSON\x10\x02*\xc8\x01\n" +
 	"\rRecordOutcome\x12\x1e\n" +
 	"\x1aRECORD_OUTCOME_UNSPECIFIED\x10\x00\x12\x19\n" +
 	"\x15RECORD_OUTCOME_FOLDED\x10\x01\x12\x1b\n" +
 	"\x17RECORD_OUTCOME_REJECTED\x10\x02\x12 \n" +
 	"\x1cRECORD_OUTCOME_DEAD_LETTERED\x10\x03\x12!\n" +
-	"\x1dRECORD_OUTCOME_STATE_REPLACED\x10\x042\xd9\x02\n" +
+	"\x1dRECORD_OUTCOME_STATE_REPLACED\x10\x04\x12\x1a\n" +
+	"\x16RECORD_OUTCOME_DELETED\x10\x052\xd9\x02\n" +
 	"\fGrainService\x126\n" +
 	"\x03Get\x12\x16.granary.v1.GetRequest\x1a\x17.granary.v1.GetResponse\x12B\n" +
 	"\aHistory\x12\x1a.granary.v1.HistoryRequest\x1a\x1b.granary.v1.HistoryResponse\x129\n" +

@@ -430,8 +430,12 @@ type StreamMessage struct {
 	Payload *structpb.Struct `protobuf:"bytes,7,opt,name=payload,proto3" json:"payload,omitempty"`
 	// The message in protobuf wire format.
 	PayloadProtobuf []byte `protobuf:"bytes,8,opt,name=payload_protobuf,json=payloadProtobuf,proto3" json:"payload_protobuf,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Key of the message within its publishing grain, if it has one.
+	Key []byte `protobuf:"bytes,9,opt,name=key,proto3" json:"key,omitempty"`
+	// True if the message says that its key no longer exists.
+	Tombstone     bool `protobuf:"varint,10,opt,name=tombstone,proto3" json:"tombstone,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StreamMessage) Reset() {
@@ -518,6 +522,20 @@ func (x *StreamMessage) GetPayloadProtobuf() []byte {
 		return x.PayloadProtobuf
 	}
 	return nil
+}
+
+func (x *StreamMessage) GetKey() []byte {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+func (x *StreamMessage) GetTombstone() bool {
+	if x != nil {
+		return x.Tombstone
+	}
+	return false
 }
 
 // StreamServiceListRequest has no parameters.
@@ -685,7 +703,7 @@ const file_granary_v1_stream_proto_rawDesc = "" +
 	"\x05grain\x18\x01 \x01(\tR\x05grain\x123\n" +
 	"\x06record\x18\x02 \x01(\v2\x19.granary.v1.HistoryRecordH\x00R\x06record\x125\n" +
 	"\amessage\x18\x03 \x01(\v2\x19.granary.v1.StreamMessageH\x00R\amessageB\x06\n" +
-	"\x04item\"\x8f\x02\n" +
+	"\x04item\"\xbf\x02\n" +
 	"\rStreamMessage\x12\x16\n" +
 	"\x06stream\x18\x01 \x01(\tR\x06stream\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x1a\n" +
@@ -694,7 +712,10 @@ const file_granary_v1_stream_proto_rawDesc = "" +
 	"\x04time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x12\n" +
 	"\x04type\x18\x06 \x01(\tR\x04type\x121\n" +
 	"\apayload\x18\a \x01(\v2\x17.google.protobuf.StructR\apayload\x12)\n" +
-	"\x10payload_protobuf\x18\b \x01(\fR\x0fpayloadProtobuf\"\x1a\n" +
+	"\x10payload_protobuf\x18\b \x01(\fR\x0fpayloadProtobuf\x12\x10\n" +
+	"\x03key\x18\t \x01(\fR\x03key\x12\x1c\n" +
+	"\ttombstone\x18\n" +
+	" \x01(\bR\ttombstone\"\x1a\n" +
 	"\x18StreamServiceListRequest\"M\n" +
 	"\x19StreamServiceListResponse\x120\n" +
 	"\astreams\x18\x01 \x03(\v2\x16.granary.v1.StreamInfoR\astreams\"6\n" +

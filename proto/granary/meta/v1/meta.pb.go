@@ -521,8 +521,10 @@ type Birth struct {
 	Versions *Versions `protobuf:"bytes,6,opt,name=versions,proto3" json:"versions,omitempty"`
 	// bootstrap_voters is how many voters each group needs before the nodes serve clients; 0: they serve at once.
 	BootstrapVoters uint32 `protobuf:"varint,7,opt,name=bootstrap_voters,json=bootstrapVoters,proto3" json:"bootstrap_voters,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// splits that the first node's shards have been through, oldest first. Needs cluster version 4.
+	Splits        []*PastSplit `protobuf:"bytes,8,rep,name=splits,proto3" json:"splits,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Birth) Reset() {
@@ -604,6 +606,77 @@ func (x *Birth) GetBootstrapVoters() uint32 {
 	return 0
 }
 
+func (x *Birth) GetSplits() []*PastSplit {
+	if x != nil {
+		return x.Splits
+	}
+	return nil
+}
+
+// PastSplit is a split that happened before the cluster was formed. It created the next shard.
+type PastSplit struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// parent is the shard that was split.
+	Parent uint64 `protobuf:"varint,1,opt,name=parent,proto3" json:"parent,omitempty"`
+	// first_hash of the new shard.
+	FirstHash uint64 `protobuf:"fixed64,2,opt,name=first_hash,json=firstHash,proto3" json:"first_hash,omitempty"`
+	// index of the split in both journals.
+	Index         uint64 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PastSplit) Reset() {
+	*x = PastSplit{}
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PastSplit) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PastSplit) ProtoMessage() {}
+
+func (x *PastSplit) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PastSplit.ProtoReflect.Descriptor instead.
+func (*PastSplit) Descriptor() ([]byte, []int) {
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *PastSplit) GetParent() uint64 {
+	if x != nil {
+		return x.Parent
+	}
+	return 0
+}
+
+func (x *PastSplit) GetFirstHash() uint64 {
+	if x != nil {
+		return x.FirstHash
+	}
+	return 0
+}
+
+func (x *PastSplit) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
 // EndBootstrap records that every group has the voters that Birth requires.
 type EndBootstrap struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -613,7 +686,7 @@ type EndBootstrap struct {
 
 func (x *EndBootstrap) Reset() {
 	*x = EndBootstrap{}
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[2]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -625,7 +698,7 @@ func (x *EndBootstrap) String() string {
 func (*EndBootstrap) ProtoMessage() {}
 
 func (x *EndBootstrap) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[2]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -638,7 +711,7 @@ func (x *EndBootstrap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndBootstrap.ProtoReflect.Descriptor instead.
 func (*EndBootstrap) Descriptor() ([]byte, []int) {
-	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{2}
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{3}
 }
 
 // Versions are those that a binary supports, or that a cluster has activated.
@@ -654,7 +727,7 @@ type Versions struct {
 
 func (x *Versions) Reset() {
 	*x = Versions{}
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[3]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -666,7 +739,7 @@ func (x *Versions) String() string {
 func (*Versions) ProtoMessage() {}
 
 func (x *Versions) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[3]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -679,7 +752,7 @@ func (x *Versions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Versions.ProtoReflect.Descriptor instead.
 func (*Versions) Descriptor() ([]byte, []int) {
-	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{3}
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Versions) GetCluster() uint32 {
@@ -709,7 +782,7 @@ type KindVersion struct {
 
 func (x *KindVersion) Reset() {
 	*x = KindVersion{}
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[4]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -721,7 +794,7 @@ func (x *KindVersion) String() string {
 func (*KindVersion) ProtoMessage() {}
 
 func (x *KindVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[4]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -734,7 +807,7 @@ func (x *KindVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KindVersion.ProtoReflect.Descriptor instead.
 func (*KindVersion) Descriptor() ([]byte, []int) {
-	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{4}
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *KindVersion) GetKind() string {
@@ -764,7 +837,7 @@ type SetVersions struct {
 
 func (x *SetVersions) Reset() {
 	*x = SetVersions{}
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[5]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -776,7 +849,7 @@ func (x *SetVersions) String() string {
 func (*SetVersions) ProtoMessage() {}
 
 func (x *SetVersions) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[5]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -789,7 +862,7 @@ func (x *SetVersions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetVersions.ProtoReflect.Descriptor instead.
 func (*SetVersions) Descriptor() ([]byte, []int) {
-	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{5}
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *SetVersions) GetVersions() *Versions {
@@ -832,7 +905,7 @@ type NodeInfo struct {
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[6]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -844,7 +917,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[6]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -857,7 +930,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{6}
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *NodeInfo) GetStoreId() []byte {
@@ -930,7 +1003,7 @@ type RegisterNode struct {
 
 func (x *RegisterNode) Reset() {
 	*x = RegisterNode{}
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[7]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -942,7 +1015,7 @@ func (x *RegisterNode) String() string {
 func (*RegisterNode) ProtoMessage() {}
 
 func (x *RegisterNode) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[7]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -955,7 +1028,7 @@ func (x *RegisterNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterNode.ProtoReflect.Descriptor instead.
 func (*RegisterNode) Descriptor() ([]byte, []int) {
-	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{7}
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *RegisterNode) GetNode() *NodeInfo {
@@ -989,7 +1062,7 @@ type Boot struct {
 
 func (x *Boot) Reset() {
 	*x = Boot{}
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[8]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1001,7 +1074,7 @@ func (x *Boot) String() string {
 func (*Boot) ProtoMessage() {}
 
 func (x *Boot) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[8]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1014,7 +1087,7 @@ func (x *Boot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Boot.ProtoReflect.Descriptor instead.
 func (*Boot) Descriptor() ([]byte, []int) {
-	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{8}
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Boot) GetNode() uint64 {
@@ -1060,7 +1133,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[9]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1072,7 +1145,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[9]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1085,7 +1158,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{9}
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Replica) GetNode() uint64 {
@@ -1129,7 +1202,7 @@ type SetReplicas struct {
 
 func (x *SetReplicas) Reset() {
 	*x = SetReplicas{}
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[10]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1141,7 +1214,7 @@ func (x *SetReplicas) String() string {
 func (*SetReplicas) ProtoMessage() {}
 
 func (x *SetReplicas) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[10]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1154,7 +1227,7 @@ func (x *SetReplicas) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReplicas.ProtoReflect.Descriptor instead.
 func (*SetReplicas) Descriptor() ([]byte, []int) {
-	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{10}
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *SetReplicas) GetShard() uint64 {
@@ -1205,7 +1278,7 @@ type RemoveNode struct {
 
 func (x *RemoveNode) Reset() {
 	*x = RemoveNode{}
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[11]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1217,7 +1290,7 @@ func (x *RemoveNode) String() string {
 func (*RemoveNode) ProtoMessage() {}
 
 func (x *RemoveNode) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[11]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1230,7 +1303,7 @@ func (x *RemoveNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNode.ProtoReflect.Descriptor instead.
 func (*RemoveNode) Descriptor() ([]byte, []int) {
-	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{11}
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RemoveNode) GetNode() uint64 {
@@ -1263,7 +1336,7 @@ type DrainNode struct {
 
 func (x *DrainNode) Reset() {
 	*x = DrainNode{}
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[12]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1275,7 +1348,7 @@ func (x *DrainNode) String() string {
 func (*DrainNode) ProtoMessage() {}
 
 func (x *DrainNode) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[12]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1288,7 +1361,7 @@ func (x *DrainNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNode.ProtoReflect.Descriptor instead.
 func (*DrainNode) Descriptor() ([]byte, []int) {
-	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{12}
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *DrainNode) GetNode() uint64 {
@@ -1324,7 +1397,7 @@ type SplitShard struct {
 
 func (x *SplitShard) Reset() {
 	*x = SplitShard{}
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[13]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1336,7 +1409,7 @@ func (x *SplitShard) String() string {
 func (*SplitShard) ProtoMessage() {}
 
 func (x *SplitShard) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[13]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1349,7 +1422,7 @@ func (x *SplitShard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitShard.ProtoReflect.Descriptor instead.
 func (*SplitShard) Descriptor() ([]byte, []int) {
-	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{13}
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *SplitShard) GetShard() uint64 {
@@ -1372,7 +1445,7 @@ type EndSplit struct {
 
 func (x *EndSplit) Reset() {
 	*x = EndSplit{}
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[14]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1384,7 +1457,7 @@ func (x *EndSplit) String() string {
 func (*EndSplit) ProtoMessage() {}
 
 func (x *EndSplit) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[14]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1397,7 +1470,7 @@ func (x *EndSplit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndSplit.ProtoReflect.Descriptor instead.
 func (*EndSplit) Descriptor() ([]byte, []int) {
-	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{14}
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *EndSplit) GetShard() uint64 {
@@ -1433,7 +1506,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[15]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1445,7 +1518,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[15]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1458,7 +1531,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{15}
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Result) GetCommand() []byte {
@@ -1523,7 +1596,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[16]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1535,7 +1608,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[16]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1548,7 +1621,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{16}
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Node) GetId() uint64 {
@@ -1650,7 +1723,7 @@ type Shard struct {
 
 func (x *Shard) Reset() {
 	*x = Shard{}
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[17]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1662,7 +1735,7 @@ func (x *Shard) String() string {
 func (*Shard) ProtoMessage() {}
 
 func (x *Shard) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[17]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1675,7 +1748,7 @@ func (x *Shard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shard.ProtoReflect.Descriptor instead.
 func (*Shard) Descriptor() ([]byte, []int) {
-	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{17}
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Shard) GetId() uint64 {
@@ -1784,7 +1857,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[18]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1796,7 +1869,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[18]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1809,7 +1882,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{18}
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Change) GetTime() int64 {
@@ -1872,7 +1945,7 @@ type State struct {
 
 func (x *State) Reset() {
 	*x = State{}
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[19]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1884,7 +1957,7 @@ func (x *State) String() string {
 func (*State) ProtoMessage() {}
 
 func (x *State) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[19]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1897,7 +1970,7 @@ func (x *State) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use State.ProtoReflect.Descriptor instead.
 func (*State) Descriptor() ([]byte, []int) {
-	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{19}
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *State) GetIndex() uint64 {
@@ -2028,7 +2101,7 @@ type GroupReport struct {
 
 func (x *GroupReport) Reset() {
 	*x = GroupReport{}
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[20]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2040,7 +2113,7 @@ func (x *GroupReport) String() string {
 func (*GroupReport) ProtoMessage() {}
 
 func (x *GroupReport) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[20]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2053,7 +2126,7 @@ func (x *GroupReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupReport.ProtoReflect.Descriptor instead.
 func (*GroupReport) Descriptor() ([]byte, []int) {
-	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{20}
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *GroupReport) GetShard() uint64 {
@@ -2120,7 +2193,7 @@ type ReplicaProgress struct {
 
 func (x *ReplicaProgress) Reset() {
 	*x = ReplicaProgress{}
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[21]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2132,7 +2205,7 @@ func (x *ReplicaProgress) String() string {
 func (*ReplicaProgress) ProtoMessage() {}
 
 func (x *ReplicaProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[21]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2145,7 +2218,7 @@ func (x *ReplicaProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaProgress.ProtoReflect.Descriptor instead.
 func (*ReplicaProgress) Descriptor() ([]byte, []int) {
-	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{21}
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ReplicaProgress) GetReplica() uint64 {
@@ -2182,7 +2255,7 @@ type NodeReport struct {
 
 func (x *NodeReport) Reset() {
 	*x = NodeReport{}
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[22]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2194,7 +2267,7 @@ func (x *NodeReport) String() string {
 func (*NodeReport) ProtoMessage() {}
 
 func (x *NodeReport) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[22]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2207,7 +2280,7 @@ func (x *NodeReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeReport.ProtoReflect.Descriptor instead.
 func (*NodeReport) Descriptor() ([]byte, []int) {
-	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{22}
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *NodeReport) GetNode() uint64 {
@@ -2246,7 +2319,7 @@ const file_granary_meta_v1_meta_proto_rawDesc = "" +
 	"\fset_versions\x18\v \x01(\v2\x1c.granary.meta.v1.SetVersionsH\x00R\vsetVersions\x12D\n" +
 	"\rend_bootstrap\x18\f \x01(\v2\x1d.granary.meta.v1.EndBootstrapH\x00R\fendBootstrap\x12\x10\n" +
 	"\x03why\x18\b \x01(\tR\x03whyB\x06\n" +
-	"\x04what\"\xa3\x02\n" +
+	"\x04what\"\xd7\x02\n" +
 	"\x05Birth\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\x06R\tclusterId\x12!\n" +
@@ -2255,7 +2328,13 @@ const file_granary_meta_v1_meta_proto_rawDesc = "" +
 	"\x12replication_factor\x18\x04 \x01(\rR\x11replicationFactor\x12/\n" +
 	"\x05first\x18\x05 \x01(\v2\x19.granary.meta.v1.NodeInfoR\x05first\x125\n" +
 	"\bversions\x18\x06 \x01(\v2\x19.granary.meta.v1.VersionsR\bversions\x12)\n" +
-	"\x10bootstrap_voters\x18\a \x01(\rR\x0fbootstrapVoters\"\x0e\n" +
+	"\x10bootstrap_voters\x18\a \x01(\rR\x0fbootstrapVoters\x122\n" +
+	"\x06splits\x18\b \x03(\v2\x1a.granary.meta.v1.PastSplitR\x06splits\"X\n" +
+	"\tPastSplit\x12\x16\n" +
+	"\x06parent\x18\x01 \x01(\x04R\x06parent\x12\x1d\n" +
+	"\n" +
+	"first_hash\x18\x02 \x01(\x06R\tfirstHash\x12\x14\n" +
+	"\x05index\x18\x03 \x01(\x04R\x05index\"\x0e\n" +
 	"\fEndBootstrap\"X\n" +
 	"\bVersions\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\rR\acluster\x122\n" +
@@ -2431,71 +2510,73 @@ func file_granary_meta_v1_meta_proto_rawDescGZIP() []byte {
 }
 
 var file_granary_meta_v1_meta_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_granary_meta_v1_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
+var file_granary_meta_v1_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
 var file_granary_meta_v1_meta_proto_goTypes = []any{
 	(Drain)(0),              // 0: granary.meta.v1.Drain
 	(Outcome)(0),            // 1: granary.meta.v1.Outcome
 	(Status)(0),             // 2: granary.meta.v1.Status
 	(*Command)(nil),         // 3: granary.meta.v1.Command
 	(*Birth)(nil),           // 4: granary.meta.v1.Birth
-	(*EndBootstrap)(nil),    // 5: granary.meta.v1.EndBootstrap
-	(*Versions)(nil),        // 6: granary.meta.v1.Versions
-	(*KindVersion)(nil),     // 7: granary.meta.v1.KindVersion
-	(*SetVersions)(nil),     // 8: granary.meta.v1.SetVersions
-	(*NodeInfo)(nil),        // 9: granary.meta.v1.NodeInfo
-	(*RegisterNode)(nil),    // 10: granary.meta.v1.RegisterNode
-	(*Boot)(nil),            // 11: granary.meta.v1.Boot
-	(*Replica)(nil),         // 12: granary.meta.v1.Replica
-	(*SetReplicas)(nil),     // 13: granary.meta.v1.SetReplicas
-	(*RemoveNode)(nil),      // 14: granary.meta.v1.RemoveNode
-	(*DrainNode)(nil),       // 15: granary.meta.v1.DrainNode
-	(*SplitShard)(nil),      // 16: granary.meta.v1.SplitShard
-	(*EndSplit)(nil),        // 17: granary.meta.v1.EndSplit
-	(*Result)(nil),          // 18: granary.meta.v1.Result
-	(*Node)(nil),            // 19: granary.meta.v1.Node
-	(*Shard)(nil),           // 20: granary.meta.v1.Shard
-	(*Change)(nil),          // 21: granary.meta.v1.Change
-	(*State)(nil),           // 22: granary.meta.v1.State
-	(*GroupReport)(nil),     // 23: granary.meta.v1.GroupReport
-	(*ReplicaProgress)(nil), // 24: granary.meta.v1.ReplicaProgress
-	(*NodeReport)(nil),      // 25: granary.meta.v1.NodeReport
+	(*PastSplit)(nil),       // 5: granary.meta.v1.PastSplit
+	(*EndBootstrap)(nil),    // 6: granary.meta.v1.EndBootstrap
+	(*Versions)(nil),        // 7: granary.meta.v1.Versions
+	(*KindVersion)(nil),     // 8: granary.meta.v1.KindVersion
+	(*SetVersions)(nil),     // 9: granary.meta.v1.SetVersions
+	(*NodeInfo)(nil),        // 10: granary.meta.v1.NodeInfo
+	(*RegisterNode)(nil),    // 11: granary.meta.v1.RegisterNode
+	(*Boot)(nil),            // 12: granary.meta.v1.Boot
+	(*Replica)(nil),         // 13: granary.meta.v1.Replica
+	(*SetReplicas)(nil),     // 14: granary.meta.v1.SetReplicas
+	(*RemoveNode)(nil),      // 15: granary.meta.v1.RemoveNode
+	(*DrainNode)(nil),       // 16: granary.meta.v1.DrainNode
+	(*SplitShard)(nil),      // 17: granary.meta.v1.SplitShard
+	(*EndSplit)(nil),        // 18: granary.meta.v1.EndSplit
+	(*Result)(nil),          // 19: granary.meta.v1.Result
+	(*Node)(nil),            // 20: granary.meta.v1.Node
+	(*Shard)(nil),           // 21: granary.meta.v1.Shard
+	(*Change)(nil),          // 22: granary.meta.v1.Change
+	(*State)(nil),           // 23: granary.meta.v1.State
+	(*GroupReport)(nil),     // 24: granary.meta.v1.GroupReport
+	(*ReplicaProgress)(nil), // 25: granary.meta.v1.ReplicaProgress
+	(*NodeReport)(nil),      // 26: granary.meta.v1.NodeReport
 }
 var file_granary_meta_v1_meta_proto_depIdxs = []int32{
 	4,  // 0: granary.meta.v1.Command.birth:type_name -> granary.meta.v1.Birth
-	10, // 1: granary.meta.v1.Command.register_node:type_name -> granary.meta.v1.RegisterNode
-	11, // 2: granary.meta.v1.Command.boot:type_name -> granary.meta.v1.Boot
-	13, // 3: granary.meta.v1.Command.set_replicas:type_name -> granary.meta.v1.SetReplicas
-	14, // 4: granary.meta.v1.Command.remove_node:type_name -> granary.meta.v1.RemoveNode
-	15, // 5: granary.meta.v1.Command.drain_node:type_name -> granary.meta.v1.DrainNode
-	16, // 6: granary.meta.v1.Command.split_shard:type_name -> granary.meta.v1.SplitShard
-	17, // 7: granary.meta.v1.Command.end_split:type_name -> granary.meta.v1.EndSplit
-	8,  // 8: granary.meta.v1.Command.set_versions:type_name -> granary.meta.v1.SetVersions
-	5,  // 9: granary.meta.v1.Command.end_bootstrap:type_name -> granary.meta.v1.EndBootstrap
-	9,  // 10: granary.meta.v1.Birth.first:type_name -> granary.meta.v1.NodeInfo
-	6,  // 11: granary.meta.v1.Birth.versions:type_name -> granary.meta.v1.Versions
-	7,  // 12: granary.meta.v1.Versions.kinds:type_name -> granary.meta.v1.KindVersion
-	6,  // 13: granary.meta.v1.SetVersions.versions:type_name -> granary.meta.v1.Versions
-	9,  // 14: granary.meta.v1.RegisterNode.node:type_name -> granary.meta.v1.NodeInfo
-	9,  // 15: granary.meta.v1.Boot.info:type_name -> granary.meta.v1.NodeInfo
-	12, // 16: granary.meta.v1.SetReplicas.replicas:type_name -> granary.meta.v1.Replica
-	0,  // 17: granary.meta.v1.DrainNode.to:type_name -> granary.meta.v1.Drain
-	1,  // 18: granary.meta.v1.Result.outcome:type_name -> granary.meta.v1.Outcome
-	9,  // 19: granary.meta.v1.Node.info:type_name -> granary.meta.v1.NodeInfo
-	2,  // 20: granary.meta.v1.Node.status:type_name -> granary.meta.v1.Status
-	0,  // 21: granary.meta.v1.Node.drain:type_name -> granary.meta.v1.Drain
-	12, // 22: granary.meta.v1.Shard.replicas:type_name -> granary.meta.v1.Replica
-	19, // 23: granary.meta.v1.State.nodes:type_name -> granary.meta.v1.Node
-	20, // 24: granary.meta.v1.State.shards:type_name -> granary.meta.v1.Shard
-	18, // 25: granary.meta.v1.State.results:type_name -> granary.meta.v1.Result
-	21, // 26: granary.meta.v1.State.changes:type_name -> granary.meta.v1.Change
-	6,  // 27: granary.meta.v1.State.active:type_name -> granary.meta.v1.Versions
-	24, // 28: granary.meta.v1.GroupReport.progress:type_name -> granary.meta.v1.ReplicaProgress
-	23, // 29: granary.meta.v1.NodeReport.groups:type_name -> granary.meta.v1.GroupReport
-	30, // [30:30] is the sub-list for method output_type
-	30, // [30:30] is the sub-list for method input_type
-	30, // [30:30] is the sub-list for extension type_name
-	30, // [30:30] is the sub-list for extension extendee
-	0,  // [0:30] is the sub-list for field type_name
+	11, // 1: granary.meta.v1.Command.register_node:type_name -> granary.meta.v1.RegisterNode
+	12, // 2: granary.meta.v1.Command.boot:type_name -> granary.meta.v1.Boot
+	14, // 3: granary.meta.v1.Command.set_replicas:type_name -> granary.meta.v1.SetReplicas
+	15, // 4: granary.meta.v1.Command.remove_node:type_name -> granary.meta.v1.RemoveNode
+	16, // 5: granary.meta.v1.Command.drain_node:type_name -> granary.meta.v1.DrainNode
+	17, // 6: granary.meta.v1.Command.split_shard:type_name -> granary.meta.v1.SplitShard
+	18, // 7: granary.meta.v1.Command.end_split:type_name -> granary.meta.v1.EndSplit
+	9,  // 8: granary.meta.v1.Command.set_versions:type_name -> granary.meta.v1.SetVersions
+	6,  // 9: granary.meta.v1.Command.end_bootstrap:type_name -> granary.meta.v1.EndBootstrap
+	10, // 10: granary.meta.v1.Birth.first:type_name -> granary.meta.v1.NodeInfo
+	7,  // 11: granary.meta.v1.Birth.versions:type_name -> granary.meta.v1.Versions
+	5,  // 12: granary.meta.v1.Birth.splits:type_name -> granary.meta.v1.PastSplit
+	8,  // 13: granary.meta.v1.Versions.kinds:type_name -> granary.meta.v1.KindVersion
+	7,  // 14: granary.meta.v1.SetVersions.versions:type_name -> granary.meta.v1.Versions
+	10, // 15: granary.meta.v1.RegisterNode.node:type_name -> granary.meta.v1.NodeInfo
+	10, // 16: granary.meta.v1.Boot.info:type_name -> granary.meta.v1.NodeInfo
+	13, // 17: granary.meta.v1.SetReplicas.replicas:type_name -> granary.meta.v1.Replica
+	0,  // 18: granary.meta.v1.DrainNode.to:type_name -> granary.meta.v1.Drain
+	1,  // 19: granary.meta.v1.Result.outcome:type_name -> granary.meta.v1.Outcome
+	10, // 20: granary.meta.v1.Node.info:type_name -> granary.meta.v1.NodeInfo
+	2,  // 21: granary.meta.v1.Node.status:type_name -> granary.meta.v1.Status
+	0,  // 22: granary.meta.v1.Node.drain:type_name -> granary.meta.v1.Drain
+	13, // 23: granary.meta.v1.Shard.replicas:type_name -> granary.meta.v1.Replica
+	20, // 24: granary.meta.v1.State.nodes:type_name -> granary.meta.v1.Node
+	21, // 25: granary.meta.v1.State.shards:type_name -> granary.meta.v1.Shard
+	19, // 26: granary.meta.v1.State.results:type_name -> granary.meta.v1.Result
+	22, // 27: granary.meta.v1.State.changes:type_name -> granary.meta.v1.Change
+	7,  // 28: granary.meta.v1.State.active:type_name -> granary.meta.v1.Versions
+	25, // 29: granary.meta.v1.GroupReport.progress:type_name -> granary.meta.v1.ReplicaProgress
+	24, // 30: granary.meta.v1.NodeReport.groups:type_name -> granary.meta.v1.GroupReport
+	31, // [31:31] is the sub-list for method output_type
+	31, // [31:31] is the sub-list for method input_type
+	31, // [31:31] is the sub-list for extension type_name
+	31, // [31:31] is the sub-list for extension extendee
+	0,  // [0:31] is the sub-list for field type_name
 }
 
 func init() { file_granary_meta_v1_meta_proto_init() }
@@ -2521,7 +2602,7 @@ func file_granary_meta_v1_meta_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_meta_v1_meta_proto_rawDesc), len(file_granary_meta_v1_meta_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   23,
+			NumMessages:   24,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
