@@ -107,8 +107,14 @@ func (t *Turn) settle(caller string) {
 // [Turn.Answer].
 func (t *Turn) Defer() (token string) {
 	t.settle("Defer")
-	t.effect("Defer", nil).Kind = Defer
-	return t.in.Grain.String() + "#" + strconv.FormatUint(t.in.Seq, 10)
+	e := t.effect("Defer", nil)
+	e.Kind = Defer
+	token = t.in.Grain.String() + "#" + strconv.FormatUint(t.in.Seq, 10)
+	if t.in.StampToken {
+		e.Due = t.in.Now
+		token += "@" + strconv.FormatInt(e.Due, 36)
+	}
+	return token
 }
 
 // Answer is the reply to the event whose turn deferred with this token. The first answer counts; later ones have no
@@ -132,11 +138,25 @@ func ParseToken(token string) (Ref, uint64, error) {
 	if err != nil {
 		return Ref{}, 0, fmt.Errorf("%q is not a reply token: %w", clip(token), err)
 	}
-	seq, err := strconv.ParseUint(token[i+1:], 10, 64)
-	if err != nil || seq == 0 || token[i+1] == '0' {
+	number, _, stamped := strings.Cut(token[i+1:], "@")
+	seq, err := strconv.ParseUint(number, 10, 64)
+	if err != nil || seq == 0 || token[i+1] == '0' || stamped && TokenStamp(token) == 0 {
 		return Ref{}, 0, fmt.Errorf("%q is not a reply token: invalid seq %q", clip(token), clip(token[i+1:]))
 	}
 	return ref, seq, nil
+}
+
+// TokenStamp returns the time in a token made with [Input.StampToken], and 0 for any other.
+func TokenStamp(token string) int64 {
+	_, text, stamped := strings.Cut(token[strings.LastIndexByte(token, '#')+1:], "@")
+	if !stamped {
+		return 0
+	}
+	stamp, err := strconv.ParseUint(text, 36, 63)
+	if err != nil || text[0] == '0' {
+		return 0
+	}
+	return int64(stamp)
 }
 
 // validStream tells whether s has the form of a stream's name: ^[a-z][a-z0-9._-]{0,127}$.

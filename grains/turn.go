@@ -1,6 +1,7 @@
 package grains
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"reflect"
@@ -20,6 +21,7 @@ type Turn struct {
 	arena   []byte
 	reply   []byte
 	settled bool // it replied, or left that for later
+	deleted bool
 	random  *rand.Rand
 	sent    map[reflect.Type]*messageType // of messages sent before
 }
@@ -38,6 +40,9 @@ type Input struct {
 	Sender Ref
 	// Seed for [Turn.Rand].
 	Seed uint64
+	// StampToken adds Now to the token of [Turn.Defer] and to its effect, as Due. This tells the token from one of a
+	// deleted grain that had the same key and seq.
+	StampToken bool
 }
 
 // EffectType says what an effect does.
@@ -71,7 +76,7 @@ type Effect struct {
 	Due, Every int64
 	// Stream that is published to.
 	Stream string
-	// Token of the event that is answered.
+	// Token of the event that is answered, or the key of a stream message.
 	Token string
 }
 
@@ -164,6 +169,8 @@ type Outcome struct {
 	// Err is nil (folded), a [Reject] (refused, state untouched), or any other error or panic (the state may be half
 	// changed and must be thrown away).
 	Err error
+	// Deleted reports that the turn succeeded and called [Turn.Delete].
+	Deleted bool
 }
 
 // Runner runs turns one after the other and reuses what it can between them. Not safe for concurrent use.
@@ -181,7 +188,7 @@ func (p *Panicked) Error() string { return fmt.Sprintf("the handler panicked: %v
 func (r *Runner) Run(e *EventType, in Input, state, event proto.Message) (out Outcome) {
 	t := &r.turn
 	t.in, t.kind, t.random = in, e.kind, nil
-	t.reply, t.settled = nil, false
+	t.reply, t.settled, t.deleted = nil, false, false
 	clear(t.effects)
 	t.effects, t.arena = t.effects[:0], t.arena[:0]
 	defer func() {
@@ -192,5 +199,8 @@ func (r *Runner) Run(e *EventType, in Input, state, event proto.Message) (out Ou
 	if err := e.handle(t, state, event); err != nil {
 		return Outcome{Err: err}
 	}
-	return Outcome{Effects: t.effects, Reply: t.reply}
+	if t.deleted && t.settled && t.reply == nil {
+		return Outcome{Err: errors.New("a turn cannot both delete its grain and defer its reply")}
+	}
+	return Outcome{Effects: t.effects, Reply: t.reply, Deleted: t.deleted}
 }

@@ -111,6 +111,9 @@ func (s Suite) compare(a, b []outcome, nameA, nameB string) error {
 		if x, y := verdict(a.err), verdict(b.err); x != y {
 			return fmt.Errorf("%s: the outcomes differ:\n  %s: %s\n  %s: %s", where, nameA, x, nameB, y)
 		}
+		if a.deleted != b.deleted {
+			return fmt.Errorf("%s: the deletions differ: %v (%s), %v (%s)", where, a.deleted, nameA, b.deleted, nameB)
+		}
 		if !bytes.Equal(a.reply, b.reply) {
 			return fmt.Errorf("%s: the replies differ:\n  %s: %s\n  %s: %s", where, nameA, replyText(a.reply), nameB, replyText(b.reply))
 		}

@@ -159,6 +159,10 @@ func (c *Cluster) turn(d delivery) grains.Outcome {
 	for _, e := range out.Effects {
 		c.apply(d, e)
 	}
+	if out.Deleted {
+		delete(c.residents, d.To)
+		c.reminders = slices.DeleteFunc(c.reminders, func(r grains.Effect) bool { return r.To == d.To })
+	}
 	return out
 }
 

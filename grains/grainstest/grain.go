@@ -44,6 +44,7 @@ type outcome struct {
 	after   []byte
 	// meddled says that the handler changed the event it was given.
 	meddled bool
+	deleted bool
 }
 
 // turn gives the grain one event. Like the runtime it hands the handler a message decoded from wire form, and it
@@ -88,6 +89,9 @@ func (g *grain) turn(e Event) (outcome, error) {
 	if _, rejected := grains.Rejection(o.err); o.err != nil && !rejected {
 		o.after = o.before
 		return o, g.reload()
+	}
+	if o.deleted = ran.Deleted; o.deleted {
+		g.state, g.seq = g.kind.NewState(), 0
 	}
 	if o.after, err = g.kind.AppendState(nil, g.state); err != nil {
 		return outcome{}, fmt.Errorf("the state after event %d cannot be encoded: %w", g.seq, err)

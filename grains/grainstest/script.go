@@ -136,6 +136,9 @@ func (sc *script) event(d *datadriven.TestData) (string, error) {
 	for _, f := range o.effects {
 		lines = append(lines, effectText(f))
 	}
+	if o.deleted {
+		lines = append(lines, "delete")
+	}
 	for _, change := range changes(before, sc.grain.state) {
 		lines = append(lines, "  "+change)
 	}

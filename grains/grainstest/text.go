@@ -38,6 +38,10 @@ func effectText(e grains.Effect) string {
 		line = fmt.Sprintf("remind %d at %s %s ", e.Timer, time.UnixMicro(e.Due).UTC().Format(time.RFC3339Nano), e.Type)
 	case e.Kind == grains.Cancel:
 		return fmt.Sprintf("cancel %d", e.Timer)
+	case e.Kind == grains.Publish && e.Timer == grains.TombstoneMark:
+		line = fmt.Sprintf("publish %s key %q tombstone %s ", e.Stream, e.Token, e.Type)
+	case e.Kind == grains.Publish && e.Token != "":
+		line = fmt.Sprintf("publish %s key %q %s ", e.Stream, e.Token, e.Type)
 	case e.Kind == grains.Publish:
 		line = fmt.Sprintf("publish %s %s ", e.Stream, e.Type)
 	case e.Kind == grains.Defer:
