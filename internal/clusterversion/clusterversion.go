@@ -12,7 +12,9 @@ const (
 	GrainRepair uint32 = 2
 	// StatelessKinds marks the records of stateless kinds, and indexes some of them in place of snapshots.
 	StatelessKinds uint32 = 3
+	// Storage adds the manifest, the floor, truncated logs, grain deletion and barriers.
+	Storage uint32 = 4
 
 	// Latest is the highest version that this binary supports.
-	Latest = StatelessKinds
+	Latest = Storage
 )

@@ -3,6 +3,7 @@ package entry
 import (
 	"bytes"
 	"fmt"
+	"slices"
 
 	"github.com/cespare/xxhash/v2"
 )
@@ -49,6 +50,13 @@ func (d *Directory) Size() int { return d.size }
 
 // Reader returns a reader at a record.
 func (d *Directory) Reader(ordinal int) (*Reader, error) {
+	if d.reader.ordinals != nil {
+		i, found := slices.BinarySearch(d.reader.ordinals, uint32(ordinal))
+		if !found {
+			return nil, fmt.Errorf("excerpt: %w: no record %d", ErrCorrupt, ordinal)
+		}
+		ordinal = i
+	}
 	if ordinal < 0 || ordinal > len(d.offsets) {
 		return nil, fmt.Errorf("entry: %w: no record %d", ErrCorrupt, ordinal)
 	}
@@ -83,7 +91,7 @@ func (d *Directory) Records(dst []Record, tenant, kind string, key []byte) ([]Re
 		if err := r.record(rec, body); err != nil {
 			return dst, fmt.Errorf("record %d: %w", i, err)
 		}
-		rec.Ordinal = uint32(i)
+		rec.Ordinal = r.ordinal(i)
 	}
 	return dst, nil
 }

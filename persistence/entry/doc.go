@@ -25,7 +25,7 @@
 //	uv      codec of the records (0 as they are)
 //	uv      compression dictionary id (0 none)
 //	uv      encryption key id (0 none)
-//	uv      feature level: a reader below it must stop (2 with a state replacement, otherwise 1)
+//	uv      feature level: a reader below it must stop (3 with record types from 15, 2 with type 14, otherwise 1)
 //	uv      shard lineage
 //	uv      execution term: the term in which the turns ran
 //	uv      index that the leader gave this entry
@@ -108,6 +108,29 @@
 // The digest is XXH64 over, for each effect: uv type, kind, key, event and payload as bytes each, uv due, uv timer, stream
 // and reply token as bytes each, with zeros and empty bytes for what is absent, and uv every if it is there; and then the reply as bytes. Where that
 // gives 0, it is 1. A record without effects and reply has none.
+//
+// # Storage records
+//
+// These need cluster version 4. Types 15, 16 and 19 are alone in their entries.
+//
+//	 6  tombstone        takes the grain's next seq and deletes the grain, which starts again at seq 1 in a later entry
+//	10  compaction mark  keeps the ordinal of a record that was removed from a segment; it has no effect
+//	15  manifest change  the payload is below
+//	16  floor            seq is the new floor; no effect unless it is above the old one and sealed
+//	17  erasure          a grain of a related shard was deleted; seq is the last index with records to erase
+//	18  barrier          only advances journal time
+//	19  prune            of the shard's next 256 heads, drops the grains that a split gave away
+//
+// A manifest change is uv expected version, uv index up to which erasures are complete, and three lists, each with a uv
+// count: the names of removed segments as bytes, the added segments, and marks as bytes and uv. A segment is its name as
+// bytes, then uv size, checksum, first index, last index, first and last journal time.
+//
+// Extension 8 has no data and marks a snapshot that was taken for the floor. It may be in a later entry than its seq.
+//
+// # Excerpt: records that outlive their entry
+//
+//	uv      number of records, then the original ordinal of each as uv
+//	…       an entry with only these records and the original index; lineage, term and previous data entry are 0
 //
 // # Effect
 //

@@ -18,9 +18,10 @@ const (
 	// FeatureLevel is the level of an entry that every release can read. An entry names the lowest level it needs.
 	FeatureLevel = 1
 	// MaxFeatureLevel rises when a record gets a meaning that an older reader must not skip.
-	MaxFeatureLevel = replacementLevel
+	MaxFeatureLevel = storageLevel
 
 	replacementLevel = 2
+	storageLevel     = 3
 )
 
 // ErrCorrupt is at the root of every error about bytes that are not what was written.
@@ -198,6 +199,8 @@ type Reader struct {
 	rest  []byte
 	next  int
 	data  []byte
+
+	ordinals []uint32 // of an excerpt's records
 }
 
 // Size of the entry in bytes.
@@ -255,7 +258,7 @@ func (r *Reader) Reset(data []byte) error {
 	if d.bad {
 		return fmt.Errorf("entry: %w: bad name table or record count", ErrCorrupt)
 	}
-	r.rest, r.next, r.data = d.buf, 0, data
+	r.rest, r.next, r.data, r.ordinals = d.buf, 0, data, nil
 	return nil
 }
 
@@ -276,7 +279,7 @@ func (r *Reader) Next(rec *Record) (bool, error) {
 	if err := r.record(rec, body); err != nil {
 		return false, fmt.Errorf("record %d: %w", ordinal, err)
 	}
-	rec.Ordinal = uint32(ordinal)
+	rec.Ordinal = r.ordinal(ordinal)
 	return true, nil
 }
 

@@ -357,11 +357,11 @@ func TestRefusals(t *testing.T) {
 		want string
 	}{
 		{"entry format", head(2, 0, 0, 0, 1).uv(0, 0).sum(), "format 2"},
-		{"feature level", head(1, 0, 0, 0, 3).uv(0, 0).sum(), "feature level 3"},
+		{"feature level", head(1, 0, 0, 0, 4).uv(0, 0).sum(), "feature level 4"},
 		{"codec", head(1, 9, 0, 0, 1).uv(0, 0).sum(), "codec 9"},
 		{"dictionary", head(1, 0, 9, 0, 1).uv(0, 0).sum(), "dictionary 9"},
 		{"key id", head(1, 0, 0, 9, 1).uv(0, 0).sum(), "key 9"},
-		{"record type", entryOf(raw{15, 0}), "record type 15"},
+		{"record type", entryOf(raw{20, 0}), "record type 20"},
 		{"record type 255", entryOf(raw{255, 0}), "record type 255"},
 		{"record field", entryOf(raw{input}.uv(bit(28)).b(1)), "fields 0x10000000"},
 		{"record field beyond 32", entryOf(raw{input}.uv(bit(2) | bit(63)).uv(1)), "fields 0x8000000000000000"},

@@ -10,8 +10,7 @@ import (
 // Type says what a record is.
 type Type byte
 
-// Types of records. Those behind Void, DeadLetter and Snapshot that nothing writes yet are read and written by this
-// package, but a shard that meets one it cannot honour stops.
+// Types of records.
 const (
 	Input          Type = 1  // an event and the outcome of its turn
 	Void           Type = 2  // an event that the grain rejected
@@ -22,18 +21,35 @@ const (
 	Timer          Type = 7  // a reminder fired
 	Session        Type = 8  // a producer began an epoch
 	Expiry         Type = 9  // a producer was forgotten
-	CompactionMark Type = 10 // history below was rewritten
+	CompactionMark Type = 10 // stands in for a record that was removed from a segment
 	Answer         Type = 11 // the reply to an event whose turn deferred it
 	Settlement     Type = 12 // a dead letter was retried or dropped
 	Split          Type = 13 // the shard gave its upper half away
 	Replacement    Type = 14 // a repair replaced a grain's state with the snapshot that follows
-	lastType            = Replacement
+	Manifest       Type = 15 // the list of sealed segments changed
+	Floor          Type = 16 // the floor rose
+	Erase          Type = 17 // a grain that shares history with this shard was deleted
+	Barrier        Type = 18 // journal time advanced
+	Prune          Type = 19 // keys of grains that a split gave away were dropped
+	lastType            = Prune
 )
 
 var typeNames = [...]string{Input: "input", Void: "void", DeadLetter: "dead letter", Snapshot: "snapshot",
 	LogicChange: "logic change", Tombstone: "tombstone", Timer: "timer", Session: "session", Expiry: "expiry",
 	CompactionMark: "compaction mark", Answer: "answer", Settlement: "settlement", Split: "split",
-	Replacement: "state replacement"}
+	Replacement: "state replacement", Manifest: "manifest change", Floor: "floor", Erase: "erasure", Barrier: "barrier",
+	Prune: "prune"}
+
+// level is the feature level that a reader needs for the type.
+func (t Type) level() uint64 {
+	switch {
+	case t == Replacement:
+		return replacementLevel
+	case t >= Manifest:
+		return storageLevel
+	}
+	return FeatureLevel
+}
 
 // String is the type in words.
 func (t Type) String() string {
@@ -241,9 +257,7 @@ func (rec *Record) presence(base int64) (p uint64) {
 
 // Append adds a record to the open entry and returns its ordinal. rec.Time must not be before the time base.
 func (b *Builder) Append(rec *Record) uint32 {
-	if rec.Type == Replacement {
-		b.level = replacementLevel
-	}
+	b.level = max(b.level, rec.Type.level())
 	p := rec.presence(b.base)
 	d := append(b.scratch[:0], byte(rec.Type))
 	d = binary.AppendUvarint(d, p)
