@@ -50,8 +50,10 @@ linters:
           list-mode: lax
           files: ["**/persistence/**", "!**/persistence/verify/**", "!$test"]
           allow:
+            - github.com/granary-dev/granary/internal/archive$
             - github.com/granary-dev/granary/internal/datadir
             - github.com/granary-dev/granary/internal/fdlimit
+            - github.com/granary-dev/granary/internal/segment
             - github.com/granary-dev/granary/persistence
             - github.com/granary-dev/granary/proto
           deny:

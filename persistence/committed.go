@@ -3,16 +3,21 @@ package persistence
 import (
 	"encoding/binary"
 	"fmt"
+	"math"
 
 	"github.com/cockroachdb/pebble/v2"
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/granary-dev/granary/internal/segment"
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
 // Place is a moment of a shard's journal: behind entry Index. Data is the last data entry up to there that has effect, 0
 // where there is none; the next one names it.
 type Place struct{ Lineage, Index, Data uint64 }
+
+// AnyData is the Data of a place that a reader does not know. The next data entry is taken to follow it.
+const AnyData = math.MaxUint64
 
 // fits tells whether the entry behind a place was made for it. One that was not is fenced off: it has no effect and is
 // shown to nobody.
@@ -39,45 +44,74 @@ func (e *EntryError) Unwrap() error { return e.Err }
 // the last one it looked at. An entry that is not there or cannot be read is an [EntryError]; those before it are returned
 // with it. It may be called from any goroutine: entries do not change once they are committed.
 func (s *Store) Committed(shard uint64, after Place, upto uint64, maxBytes int) (entries []*entry.Reader, behind Place, err error) {
+	behind, err = s.scanLog(s.db, shard, after, upto, maxBytes, func(_ uint64, _ []byte, r *entry.Reader) error {
+		if r != nil {
+			entries = append(entries, r)
+		}
+		return nil
+	})
+	return entries, behind, err
+}
+
+// WriteSegment adds the entries of the local log after a place to a segment, up to the committed index upto. It stops
+// after maxBytes and returns the place that it reached. It may be called from any goroutine.
+func (s *Store) WriteSegment(w *segment.Writer, shard uint64, after Place, upto uint64, maxBytes int) (Place, error) {
+	return s.scanLog(s.db, shard, after, upto, maxBytes, func(index uint64, frame []byte, r *entry.Reader) error {
+		term, typ, data, err := entry.Frame(shard, index, frame)
+		if err != nil {
+			return err
+		}
+		e := segment.Entry{Index: index, Term: term, Type: typ, Data: data}
+		if e.HasRecords() && r == nil {
+			e.Data = nil // fenced
+		}
+		return w.Add(e)
+	})
+}
+
+// scanLog visits committed entries of the local log. The reader is nil for an entry without effect.
+func (s *Store) scanLog(db pebble.Reader, shard uint64, after Place, upto uint64, maxBytes int,
+	visit func(index uint64, frame []byte, r *entry.Reader) error,
+) (Place, error) {
 	if after.Index >= upto {
-		return nil, after, nil
+		return after, nil
 	}
-	fail := func(err error) ([]*entry.Reader, Place, error) {
-		return entries, after, &EntryError{Shard: shard, Index: after.Index + 1, Err: err}
+	fail := func(err error) (Place, error) {
+		return after, &EntryError{Shard: shard, Index: after.Index + 1, Err: err}
 	}
-	it, err := s.db.NewIter(&pebble.IterOptions{LowerBound: logKey(nil, shard, after.Index+1), UpperBound: logKey(nil, shard, upto+1)})
+	it, err := db.NewIter(&pebble.IterOptions{
+		LowerBound: logKey(nil, shard, after.Index+1), UpperBound: logKey(nil, shard, upto+1),
+	})
 	if err != nil {
 		return fail(damage(err))
 	}
 	defer it.Close()
-	from, err := s.loadDescent(shard)
+	lineageOf, err := s.lineages(shard, after)
 	if err != nil {
 		return fail(err)
 	}
-	newest := after.Lineage
-	if len(from.before) > 0 {
-		newest = shard
-	}
 	for ok := it.First(); ok && maxBytes > 0; ok = it.Next() {
 		index := after.Index + 1
-		if got := binary.BigEndian.Uint64(it.Key()[9:]); got != index {
-			return fail(fmt.Errorf("%w: not in the log", entry.ErrCorrupt))
+		if binary.BigEndian.Uint64(it.Key()[9:]) != index {
+			break
 		}
 		v, err := it.ValueAndErr()
 		if err != nil {
 			return fail(damage(err))
 		}
 		maxBytes -= len(v)
-		after.Lineage = from.lineageOf(index, newest)
+		after.Lineage = lineageOf(index)
 		r, err := committed(after, shard, index, v)
 		if err != nil {
 			return fail(err)
 		}
+		if err := visit(index, v, r); err != nil {
+			return after, err
+		}
 		if r != nil {
-			entries = append(entries, r)
 			after.Data = index
 		}
-		after.Index, after.Lineage = index, from.lineageOf(index+1, newest)
+		after.Index, after.Lineage = index, lineageOf(index+1)
 	}
 	if err := it.Error(); err != nil {
 		return fail(damage(err))
@@ -85,7 +119,17 @@ func (s *Store) Committed(shard uint64, after Place, upto uint64, maxBytes int) 
 	if after.Index < upto && maxBytes > 0 {
 		return fail(fmt.Errorf("%w: not in the log", entry.ErrCorrupt))
 	}
-	return entries, after, nil
+	return after, nil
+}
+
+// lineages returns the lineage of each index of a shard.
+func (s *Store) lineages(shard uint64, known Place) (func(index uint64) uint64, error) {
+	from, err := s.loadDescent(shard)
+	newest := known.Lineage
+	if len(from.before) > 0 {
+		newest = shard
+	}
+	return func(index uint64) uint64 { return from.lineageOf(index, newest) }, err
 }
 
 // committed opens the entry behind a place; nil where it has no effect.
@@ -107,6 +151,9 @@ func committed(after Place, shard, index uint64, value []byte) (*entry.Reader, e
 	r, err := entry.Open(append([]byte(nil), data...))
 	if err != nil {
 		return nil, err
+	}
+	if after.Data == AnyData {
+		after.Data = r.Header.Previous
 	}
 	if !after.fits(&r.Header, index, term) {
 		return nil, nil

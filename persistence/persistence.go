@@ -71,6 +71,8 @@ type Options struct {
 
 // Store is the one Pebble of a node.
 type Store struct {
+	archive atomic.Pointer[archiveTier]
+
 	db      *pebble.DB
 	cache   *pebble.Cache
 	lock    *pebble.Lock

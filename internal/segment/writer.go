@@ -1,0 +1,162 @@
+package segment
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/granary-dev/granary/persistence/entry"
+)
+
+const defaultBlockBytes = 256 << 10
+
+// Writer builds a segment. It keeps one block and the grain index in memory. After an error, every call fails.
+type Writer struct {
+	// BlockBytes is the uncompressed size after which a block ends.
+	BlockBytes int
+
+	out    io.Writer
+	hash   *xxhash.Digest
+	size   int64
+	err    error
+	last   uint64
+	footer footer
+	grains map[string]*Grain
+
+	open      block
+	openInfo  Block
+	openBytes int
+
+	reader entry.Reader
+	record entry.Record
+	name   []byte
+}
+
+// NewWriter returns a writer of one segment.
+func NewWriter(w io.Writer) *Writer {
+	return &Writer{BlockBytes: defaultBlockBytes, out: w, hash: xxhash.New(), grains: map[string]*Grain{}}
+}
+
+// Size returns the number of bytes written so far.
+func (w *Writer) Size() int64 { return w.size }
+
+// Add copies the next entry into the segment.
+func (w *Writer) Add(e Entry) error {
+	switch {
+	case w.err != nil:
+	case e.Index == 0 || w.last != 0 && e.Index != w.last+1:
+		w.err = fmt.Errorf("entry %d cannot follow entry %d in a segment", e.Index, w.last)
+	case len(e.Data) > maxSection-2*w.BlockBytes:
+		w.err = fmt.Errorf("entry %d is too large for a segment: %d bytes", e.Index, len(e.Data))
+	case e.HasRecords():
+		if err := w.index(&e); err != nil {
+			w.err = fmt.Errorf("index %d: %w", e.Index, err)
+		}
+	}
+	if w.err != nil {
+		return w.err
+	}
+	e.Data, w.last = bytes.Clone(e.Data), e.Index
+	w.open.entries = append(w.open.entries, e)
+	if w.openBytes += len(e.Data) + entryOverhead; w.openBytes >= w.BlockBytes {
+		w.closeBlock()
+	}
+	return w.err
+}
+
+func (w *Writer) index(e *Entry) error {
+	if err := w.reader.Reset(e.Data); err != nil {
+		return err
+	}
+	b, r := &w.openInfo, &w.record
+	b.LastData = e.Index
+	for {
+		if more, err := w.reader.Next(r); !more {
+			return err
+		}
+		b.MinTime, b.MaxTime = earliest(b.MinTime, r.Time), max(b.MaxTime, r.Time)
+		for i := range r.Effects {
+			b.Streams = insert(b.Streams, r.Effects[i].Stream)
+		}
+		if len(r.Key) == 0 {
+			continue
+		}
+		b.Kinds = insert(b.Kinds, r.Kind)
+		w.name = append(append(w.name[:0], r.Tenant...), 0)
+		w.name = append(append(append(w.name, r.Kind...), 0), r.Key...)
+		g := w.grains[string(w.name)]
+		if g == nil {
+			g = &Grain{Name: string(w.name)}
+			w.grains[g.Name] = g
+		}
+		g.add(len(w.footer.blocks), e.Index, r)
+	}
+}
+
+// insert adds a name to a sorted set, unless it is empty.
+func insert(set []string, name string) []string {
+	if i, found := slices.BinarySearch(set, name); !found && name != "" {
+		return slices.Insert(set, i, name)
+	}
+	return set
+}
+
+func (w *Writer) closeBlock() {
+	if len(w.open.entries) == 0 {
+		return
+	}
+	b := w.openInfo
+	b.First, b.Last, b.section = w.open.entries[0].Index, w.last, w.writeSection(encode(&w.open))
+	w.footer.blocks = append(w.footer.blocks, b)
+	w.open, w.openInfo, w.openBytes = block{}, Block{}, 0
+}
+
+func encode(v contents) []byte {
+	var c codec
+	v.code(&c)
+	return c.compress()
+}
+
+func (w *Writer) writeSection(data []byte) section {
+	s := section{offset: w.size, size: uint32(len(data)), checksum: xxhash.Sum64(data)}
+	w.write(data)
+	return s
+}
+
+func (w *Writer) write(data []byte) {
+	if w.err == nil {
+		_, _ = w.hash.Write(data)
+		w.size += int64(len(data))
+		_, w.err = w.out.Write(data)
+	}
+}
+
+// Finish writes the indexes and describes the segment, which the caller stores under name.
+func (w *Writer) Finish(name string) (Info, error) {
+	if w.closeBlock(); w.err != nil {
+		return Info{}, w.err
+	}
+	if w.last == 0 {
+		return Info{}, errors.New("a segment needs at least one entry")
+	}
+	for names := slices.Sorted(maps.Keys(w.grains)); len(names) > 0; {
+		var p page
+		for runs := 0; runs < pageRuns && len(names) > 0; names = names[1:] {
+			g := w.grains[names[0]]
+			p.grains, runs = append(p.grains, *g), runs+len(g.Runs)
+		}
+		w.footer.pages = append(w.footer.pages, pageRef{p.grains[0].Name, w.writeSection(encode(&p))})
+	}
+	footer := w.writeSection(encode(&w.footer))
+	le := binary.LittleEndian
+	w.write(le.AppendUint64(le.AppendUint32(le.AppendUint32([]byte(magic), format), footer.size), footer.checksum))
+	checksum := w.hash.Sum64()
+	w.write(le.AppendUint64(nil, checksum))
+	return w.footer.describe(name, w.size, checksum), w.err
+}
