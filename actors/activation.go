@@ -163,15 +163,15 @@ func (s *Shard) restore(a *activation, grain []byte, base persistence.State) (er
 	} else {
 		err = s.fold(a)
 	}
-	if !kindFault(err) {
-		return err
+	if err == nil {
+		return nil
 	}
-	// A repair leaves a snapshot that the count of records does not predict.
+	// Repairs and the floor leave snapshots that the count of records does not predict.
 	newest, _, lookup := s.index.Snapshots(grain, a.seq)
 	switch {
 	case lookup != nil:
 		return failf(Corrupt, "shard %d: %v: %w", s.cfg.Shard, a.name, lookup)
-	case newest.Seq <= a.snapshot.Seq || newest.Seq <= base.Seq:
+	case newest == a.snapshot || newest.Index < a.snapshot.Index || newest.Seq <= base.Seq:
 		return err
 	}
 	a.snapshot = newest
@@ -208,7 +208,7 @@ func (s *Shard) rebuild(a *activation, fx *Effects) error {
 
 // fold sets the state of an activation from its snapshot and the records behind it, up to a.last.
 func (s *Shard) fold(a *activation) error {
-	f := folder{shard: s, kind: a.kind, key: a.keyBytes, fetch: s.fetch}
+	f := s.folderOf(a)
 	base, err := f.snapshot(a.snapshot)
 	if err != nil {
 		return err
@@ -219,7 +219,7 @@ func (s *Shard) fold(a *activation) error {
 // foldFrom sets the state of an activation from a state and the records behind it, up to a.last.
 func (s *Shard) foldFrom(a *activation, base persistence.State) error {
 	a.state, a.since = nil, 0
-	f := folder{shard: s, kind: a.kind, key: a.keyBytes, fetch: s.fetch}
+	f := s.folderOf(a)
 	state, last, n, err := f.fold(base, a.last, a.seq)
 	if err != nil {
 		return err

@@ -126,6 +126,13 @@ func (s *Shard) storedReply(kind, key string, seq uint64, at int64) ([]byte, err
 	if err != nil || !ok {
 		return nil, err
 	}
+	if s.belowFloor(index) {
+		rec, err := s.index.Answer(persistence.AppendGrain(nil, "", kind, key), seq)
+		if err != nil {
+			return nil, err
+		}
+		return replyOf(rec)
+	}
 	d, err := s.index.Directory(index)
 	if err != nil {
 		return nil, err
@@ -224,6 +231,11 @@ func (s *Shard) unanswerable(at asked, fx *Effects) (why string, err error) {
 		}
 		return event == nil
 	})
+	if archived(err) {
+		if event, _, err = s.index.Outcome(grain, at.seq); err == nil && event == nil {
+			return "the event's turn did not defer its reply, or is older than the deduplication window", nil
+		}
+	}
 	switch {
 	case err != nil:
 		return "", err

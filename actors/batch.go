@@ -251,6 +251,7 @@ func (s *Shard) known(now int64, hash uint64, window int64) (persistence.Known, 
 func (s *Shard) finish(b *Batch, fx *Effects) {
 	var directory *entry.Directory
 	var at uint64
+	var cache receipts
 	for _, d := range b.duplicates {
 		var err error
 		if d.index == 0 {
@@ -262,12 +263,14 @@ func (s *Shard) finish(b *Batch, fx *Effects) {
 				continue // else too old to be known in detail: it was journaled, that is all
 			}
 		}
-		if err == nil && at != d.index {
+		if err == nil && at != d.index && !s.belowFloor(d.index) {
 			directory, err = s.index.Directory(d.index)
 			at = d.index
 		}
 		r := &b.Results[d.event]
-		if err == nil {
+		if err == nil && s.belowFloor(d.index) {
+			err = s.firstFromReceipt(b, d, &cache)
+		} else if err == nil {
 			err = first(r, b, d, directory)
 		}
 		if err != nil {
@@ -301,6 +304,9 @@ func (s *Shard) search(e *Event, producer string) (found uint64, all bool, err e
 		n += len(records)
 		return found == 0 && n < searched
 	})
+	if archived(err) {
+		return 0, false, nil
+	}
 	return found, n < searched, err
 }
 
@@ -337,15 +343,20 @@ func first(r *Result, b *Batch, d duplicate, directory *entry.Directory) error {
 					rec.Key)}
 			return nil
 		}
-		r.Seq, r.Position = rec.Seq, entry.Position{Index: d.index, Ordinal: rec.Ordinal}
-		r.settled(b, &rec)
-		switch rec.Type {
-		case entry.Void:
-			r.Outcome = Rejected
-		case entry.DeadLetter:
-			r.Outcome = DeadLettered
-		}
-		r.Reason = string(rec.Reason)
+		r.repeat(b, d.index, &rec)
 		return nil
 	}
+}
+
+// repeat fills in the result of a duplicate from the original record.
+func (r *Result) repeat(b *Batch, index uint64, rec *entry.Record) {
+	r.Seq, r.Position = rec.Seq, entry.Position{Index: index, Ordinal: rec.Ordinal}
+	r.settled(b, rec)
+	switch rec.Type {
+	case entry.Void:
+		r.Outcome = Rejected
+	case entry.DeadLetter:
+		r.Outcome = DeadLettered
+	}
+	r.Reason = string(rec.Reason)
 }

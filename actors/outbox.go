@@ -336,7 +336,7 @@ func (o *outbox) catchUp(s *Shard, now int64, fx *Effects) error {
 	index := applied + 1
 	for _, t := range o.targets {
 		if t.fed = t.lags && t.due(now) && t.hungry(); t.fed {
-			index = min(index, max(t.sent.Index, 1))
+			index = min(index, max(t.sent.Index, s.index.Floor().Index+1))
 		}
 	}
 	for n := 0; n < catchUpEntries && index <= applied; n++ {

@@ -77,7 +77,7 @@ func (s *Shard) repairable(kindName, key string) (*activation, error) {
 
 // replacement computes the encoded new state and fills in the answer.
 func (s *Shard) replacement(a *activation, r *Repair) ([]byte, error) {
-	f := folder{shard: s, kind: a.kind, key: a.keyBytes, fetch: s.fetch}
+	f := s.folderOf(a)
 	base, err := f.lastGood(a, !r.Reset)
 	if err != nil {
 		return nil, err
@@ -87,7 +87,14 @@ func (s *Shard) replacement(a *activation, r *Repair) ([]byte, error) {
 		return base.Data, nil
 	}
 	tail, err := f.turns(a.last, base.Seq, a.seq)
-	if err != nil {
+	switch {
+	case archived(err) && r.Reset:
+		r.Skipped = a.seq - base.Seq // at most
+		return base.Data, nil
+	case archived(err):
+		return nil, failf(Unrunnable, "cannot replay %v: its snapshot cannot be decoded and its earlier events are "+
+			"archived; restore the kind's state type, or reset the grain", a.name)
+	case err != nil:
 		return nil, f.fail(err)
 	}
 	data := base.Data

@@ -243,7 +243,7 @@ func (s *Shard) letterAt(at persistence.DeadLetter) (rec entry.Record, err error
 	fail := func(err error) (entry.Record, error) {
 		return rec, failf(Corrupt, "shard %d: %s/%s #%d: %w", s.cfg.Shard, at.Kind, at.Key, at.Seq, err)
 	}
-	d, err := s.index.Directory(at.Index)
+	d, err := s.index.DeadLetterEntry(at)
 	if err != nil {
 		return fail(err)
 	}
@@ -315,6 +315,10 @@ func (s *Shard) readLetter(l *DeadLetter) error {
 		start = head.Last
 	}
 	tail, err := f.tail(start, l.Seq-1, l.Seq)
+	if archived(err) {
+		return failf(OutOfRange, "%s/%s #%d is not an open dead letter, and its record is archived: "+
+			"see granary grain history", l.Kind, l.Key, l.Seq)
+	}
 	if err != nil {
 		return f.fail(err)
 	}

@@ -72,6 +72,8 @@ type Config struct {
 	CheckpointRecords int
 	// CutGrains that a step snapshots at most when the version of their logic was raised; 16 by default.
 	CutGrains int
+	// FloorStepBytes of the log are passed by one floor record; by default 1 MiB, and more under load.
+	FloorStepBytes int
 	// Flights are how many entries may be under way while they are small; 4 by default.
 	Flights int
 	// Scarce is ignored.
@@ -125,6 +127,7 @@ type Shard struct {
 	premature bool            // unfit until the cluster activates a version that this binary has
 
 	reminders reminders
+	floor     floorWork
 
 	suspended  map[grains.Ref]error // with the cause
 	unreported []Suspension
@@ -252,7 +255,7 @@ func (s *Shard) forget() {
 	s.settling = map[letterName]bool{}
 	s.open, s.flights, s.pending, s.changing = flight{}, nil, 0, 0
 	s.builder.Reset(0)
-	s.outbox, s.reminders = outbox{}, reminders{}
+	s.outbox, s.reminders, s.floor = outbox{}, reminders{}, floorWork{turns: s.Stats.Turns}
 	s.asks = newAsks()
 	s.suspended = map[grains.Ref]error{}
 	clear(s.sampler.first)
@@ -297,7 +300,8 @@ func (s *Shard) Awake(now int64) bool {
 func (s *Shard) Activations() (n int, bytes int64) { return s.residents.count, s.residents.bytes }
 
 // Step lets the machine take one input at a time (Unix microseconds) and appends what it wants done to fx. Inputs are
-// *Batch, GiveUp, *Read, GiveUpRead, *Settle, *Inbound, *Ack, TakenIn, *Committed, Lead, Lost, Confirmed, Reconfigure, Split, Reroute, Deliver, Checkpoint, Idle and Tick.
+// *Batch, GiveUp, *Read, GiveUpRead, *Settle, *Inbound, *Ack, TakenIn, *Committed, Lead, Lost, Confirmed,
+// Reconfigure, Split, Reroute, Deliver, ChangeManifest, Truncate, Checkpoint, Idle and Tick.
 // An error ends the shard: it can neither lead nor follow any more.
 func (s *Shard) Step(now int64, input any, fx *Effects) error {
 	s.journal = journalClock{wall: now, time: s.clock(now)}
@@ -337,6 +341,10 @@ func (s *Shard) Step(now int64, input any, fx *Effects) error {
 		s.reconfigure(in, fx)
 	case Split:
 		s.split(now, in, fx)
+	case ChangeManifest:
+		s.changeManifest(now, in, fx)
+	case Truncate:
+		return s.index.Truncate(in.Index)
 	case Reroute:
 		s.reroute(now, in)
 	case Deliver:
@@ -355,6 +363,9 @@ func (s *Shard) Step(now int64, input any, fx *Effects) error {
 		}
 		if !in.Hold && s.gives == nil {
 			if err := s.cutSome(fx); err != nil {
+				return err
+			}
+			if err := s.raiseFloor(now, fx); err != nil {
 				return err
 			}
 			if err := s.fireSome(now, fx); err != nil {

@@ -38,10 +38,7 @@ func (s *Shard) split(now int64, in Split, fx *Effects) {
 	if first, last := s.index.Range(); s.index.Divided() && (first != d.First || last != d.Last) {
 		return
 	}
-	s.flush(fx)
-	s.rec = entry.Record{Type: entry.Split, Time: s.advance(now, 0), Payload: d.Append(nil)}
-	s.append(&s.rec)
-	s.flush(fx)
+	s.proposeAlone(now, entry.Record{Type: entry.Split, Payload: d.Append(nil)}, fx)
 	s.gives = &d
 }
 

@@ -172,13 +172,13 @@ func (s *Shard) snapshot(a *activation) error {
 	return nil
 }
 
-func (s *Shard) appendSnapshot(a *activation, state []byte) {
+func (s *Shard) appendSnapshot(a *activation, state []byte, extensions ...entry.Extension) {
 	saved := s.rec
 	defer func() { s.rec = saved }()
 	rec := &s.rec
 	chunks := max(1, (len(state)+snapshotChunk-1)/snapshotChunk)
 	*rec = entry.Record{Type: entry.Snapshot, Kind: a.kind.Name, Key: a.keyBytes, Seq: a.seq, Logic: a.logic, Time: s.time,
-		Snapshot: entry.SnapshotMeta{Chunks: uint32(chunks), Digest: xxhash.Sum64(state)}}
+		Snapshot: entry.SnapshotMeta{Chunks: uint32(chunks), Digest: xxhash.Sum64(state)}, Extensions: extensions}
 	if rec.Back = a.back; a.last != s.next {
 		rec.Back = s.next - a.last
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
-// Clone is a shard that is being made of another one, for the split that will give it half of its grains. It has the whole
-// journal of the other up to that split, so that a grain is found, read as of any moment and deduplicated as before.
+// Clone is a shard that is being made of another one, for the split that will give it half of its grains. It has the keys,
+// manifest and log of the other up to that split, so that a grain is found, read and deduplicated as before.
 //
 // It belongs to one goroutine. Nobody else uses the new shard before it is [Clone.Born].
 type Clone struct {
@@ -92,11 +92,30 @@ func (c *Clone) Applied() uint64 { return c.index.at.index }
 // durable, and the shard may be opened.
 func (c *Clone) Follow(upto uint64) error {
 	for c.index.at.index < upto && !c.Born() {
-		if err := c.some(upto); err != nil {
+		err := c.some(upto)
+		if errors.Is(err, errOvertaken) {
+			err = c.restart()
+		}
+		if err != nil {
 			return fmt.Errorf("shard %d, split from shard %d: %w", c.to, c.from, err)
 		}
 	}
 	return nil
+}
+
+// errOvertaken means that the parent has truncated entries that its clone lacks.
+var errOvertaken = errors.New("overtaken by truncation")
+
+// restart copies the parent again.
+func (c *Clone) restart() error {
+	if err := c.store.Unmake(c.to); err != nil {
+		return err
+	}
+	fresh, err := c.store.Clone(c.from, c.to, nil)
+	if err == nil {
+		*c = *fresh
+	}
+	return err
 }
 
 // some takes on as many entries as lie between two checkpoints.
@@ -107,8 +126,11 @@ func (c *Clone) some(upto uint64) error {
 		return damage(err)
 	}
 	defer it.Close()
-	b := s.NewBatch()
-	defer b.Close()
+	if start, err := s.Truncated(c.from); err != nil { // after the iterator has fixed its view
+		return err
+	} else if start.Index > x.at.index {
+		return errOvertaken
+	}
 	size := 0
 	for ok := it.First(); ok && size < cloneBytes && !c.Born(); ok = it.Next() {
 		v, err := it.ValueAndErr()
@@ -120,7 +142,7 @@ func (c *Clone) some(upto uint64) error {
 		if err != nil {
 			return err
 		}
-		if err := b.Set(k, v, nil); err != nil {
+		if err := s.db.Set(k, v, pebble.NoSync); err != nil { // before Apply, which may checkpoint
 			return err
 		}
 		e, err := decodeEntry(c.to, binary.BigEndian.Uint64(k[9:]), v)
@@ -137,23 +159,18 @@ func (c *Clone) some(upto uint64) error {
 	if size == 0 {
 		return fmt.Errorf("index %d: %w: not in the log", x.at.index+1, entry.ErrCorrupt)
 	}
-	if err := b.Set(key(c.to, keyHard), appendUvs(nil, x.at.term, 0, x.at.index), nil); err != nil {
-		return err
-	}
-	if err := b.Commit(pebble.NoSync); err != nil {
-		return err
-	}
+	x.set(key(c.to, keyHard), appendUvs(nil, x.at.term, 0, x.at.index))
 	if err := x.Checkpoint(x.outbox, 0); err != nil { // behind the entries: a crash never leaves it without them
 		return err
 	}
 	if c.Born() {
-		return s.sync()
+		return s.Sync()
 	}
 	return nil
 }
 
-// sync makes durable what was written without a sync.
-func (s *Store) sync() error { return s.db.LogData(nil, pebble.Sync) }
+// Sync makes durable what was written without a sync.
+func (s *Store) Sync() error { return s.db.LogData(nil, pebble.Sync) }
 
 // SplitOff is a shard that a split made of another one.
 type SplitOff struct {

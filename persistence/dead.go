@@ -55,11 +55,19 @@ func (x *Index) settled(r *entry.Record) error {
 	if err != nil || !open {
 		return err // one whose entry could not be read when the log was; nothing is lost with it
 	}
+	x.closeLetter(name)
+	return nil
+}
+
+// closeLetter removes an open dead letter.
+func (x *Index) closeLetter(name []byte) {
 	x.dead[string(name)] = deadLetter{settled: true}
 	if x.ownsLetter(name) {
 		x.deadOpen--
 	}
-	return nil
+	if grain, seq, _ := cutDeadName(string(name)); x.floor.Index > 0 {
+		x.remove(pinKey(x.shard, grain, pinDeadLetter, seq))
+	}
 }
 
 // ownsLetter tells whether the grain of a dead letter is of the shard.

@@ -70,7 +70,7 @@ func (s *Store) loadDescent(shard uint64) (descent, error) {
 }
 
 // Owns tells whether a grain (in the form of [AppendGrain]) is of the shard as of the entries applied. What is stored of a
-// grain that went to another shard stays, and is not shown.
+// grain that went to another shard is not shown, and stays until it is pruned.
 func (x *Index) Owns(grain []byte) bool {
 	return !x.descent.divided || x.descent.owns(xxhash.Sum64(grain))
 }
@@ -113,7 +113,7 @@ func (x *Index) divide(index uint64, r *entry.Record) error {
 		next.first, next.last = d.Middle, d.Last
 		x.at.lineage, x.outbox = d.Shard, index
 	}
-	x.descent = next
+	x.descent, x.floor = next, floorState{Boundary: x.floor.Boundary} // pruning starts over
 	return x.countDead()
 }
 

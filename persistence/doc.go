@@ -4,8 +4,8 @@
 // store itself ([Store]). Here never live turns, routing or consensus: this package does not know what an event means.
 // The bytes of entries and records are in the package entry.
 //
-// Invariant: the log is the only truth. Every other key of a shard can be rebuilt from it, and at every checkpoint they
-// are equal to what the entries up to the applied index give.
+// Invariant: at every checkpoint, a shard's keys are equal to what the entries up to the applied index give, and none
+// of them needs an entry at or below the floor.
 //
 // # Keys
 //
@@ -19,7 +19,7 @@
 //	                                          of a part of it; see below
 //	0x01  log       index (8)                 a frame, see package entry
 //	0x02  hard      -                         uv term, uv vote, uv commit
-//	0x03  applied   -                         uv index, uv term, uv floor, uv lineage, uv last data entry, uv last journal
+//	0x03  applied   -                         uv index, uv term, uv start, uv lineage, uv last data entry, uv last journal
 //	                                          time (µs), 8 bytes digest, then a raftpb.ConfState
 //	0x04  head      grain                     uv seq, uv index of the entry with the last record, uv its journal time (µs);
 //	                                          then nothing, or the inline state: what a state key of this seq would hold
@@ -57,7 +57,7 @@
 //
 // Shard 1<<63 is the meta group ([MetaShard]): it has log and hard keys as any shard, the data of its entries is not an entry
 // as in package entry, and all that is derived from them is one meta key, which is written together with applied. Of that,
-// lineage is the shard id, floor, last data entry and last journal time are 0, and the digest is that of the state.
+// lineage is the shard id, start, last data entry and last journal time are 0, and the digest is that of the state.
 //
 // # Configurations
 //
@@ -94,7 +94,7 @@
 // id is its firing, whatever came of the turn. That is the end of one that fires once. One that repeats, with e between
 // firings, is due next at the first due + n × e that is behind the journal time of the firing. In one record the firing
 // comes before the effects, and those come in their order. Both keys of a timer are written and deleted together; the event
-// is in the log only.
+// is in the log, or pinned.
 //
 // A grain's records are found from its head backwards: each names the entry before it that has records of the grain
 // (docs/adr/0001). Snapshots have keys of their own, so that a moment in the past is found without walking from the
@@ -105,16 +105,54 @@
 // A split is an entry by which a shard gives the grains of its upper half to another one, which is made of it on each node that
 // has a replica ([Clone]): it has the same log up to that entry, under its own keys, and goes on from there under a lineage of
 // its own. So nothing that names an index has to be changed. Both have a descent key from then on, and what is stored of a
-// grain that is the other's stays without being shown. A store with such a shard has format 2, and split_off says how many
+// grain that is the other's is hidden until it is pruned. A store with such a shard has format 2, and split_off says how many
 // shards came so: a version that knows no splits does not open it. Until the entry is applied, the new shard has the lineage of
 // the old one, and is not open.
+//
+// # The floor
+//
+// Three indexes divide a shard's history: start <= floor <= sealed (docs/adr/0027). Up to sealed, entries are in the
+// segments of the [Manifest]. Up to the floor, whatever is still needed of them is pinned, that is, copied to keys. Up
+// to start, this replica has deleted its log keys. Heads, timers and other keys keep their original indexes.
+//
+// A shard's first storage record raises the store to format 3 and adds these keys. An entry with such a record is
+// checkpointed at once. A boundary is uv index, uv term, uv last data entry and 8 bytes chained digest. Package entry
+// defines excerpts, segments and manifest changes.
+//
+//	type  name      rest                           value
+//	0x15  pin       grain, 0x00, 0x00, 0 (8)       uv seq, uv ordinal; valid if the head is at or below the floor
+//	                grain, 0x00, 0x01, index (8)   excerpt: the newest snapshot and the numbered records after it
+//	                grain, 0x00, 0x02, id (8)      excerpt: a timer record with a pending reminder's event and payload
+//	                grain, 0x00, 0x03, seq (8)     excerpt: an open dead letter
+//	0x16  outcome   bucket (8), grain, 0x00,       excerpt: type, seq, time, reason, reply and defer effect of a turn
+//	                seq (8), 0x00 or 0x01          (0x00); type, seq, time, event and payload of its answer (0x01)
+//	0x17  receipt   bucket (8), index (8)          receipts of the entry's events with ids
+//	0x18  receipt   uv length, producer, index (8) receipts of the producer's events in one of its newest entries
+//	0x19  erasure   0x00, grain                    uv last index to erase, uv index of the newest erasure
+//	                0x01, index (8), grain         uv last index to erase, uv journal time (µs)
+//	0x1a  segment   first index (8)                a segment
+//	0x1b  manifest  -                              uv sealed, then a manifest change without segments
+//	0x1c  floor     -                              boundary; then 0x01 if pruning is done, or 0x00 and its next grain
+//	0x1d  local     -                              boundary of start, uv last entry with an event, uv estimate of the
+//	                                               unsealed bytes, then the newest replica id of each node as uv
+//
+// A receipt is uv ordinal, uv seq, uv 2 × record type (plus 1 if the turn had a reason, reply or defer effect), uv
+// sequence and, unless that is 0, uv [EventCheck]. Keys with a bucket expire together with ids.
+//
+// When the floor passes a record of a grain, the grain's pins and snap keys up to the floor are dropped if they are
+// older than its newest snapshot. If its last record up to the floor is stateless and no snapshot follows, an empty
+// snapshot is pinned at that record's position, with a snap key. The snapshot named in a stored state may be gone.
+//
+// A tombstone, an erasure of another shard's grain and a prune record remove every key that names the grain. Ids and
+// receipts hold only hashes and numbers and stay, so a retried event does not bring the grain back.
 //
 // # Images
 //
 // An image is all keys of a shard as of a checkpoint, but hard, quarantine, and log keys behind the applied index ([Image],
 // [Incoming]). It is sent as chunks, each of at most 256 KiB and a byte for its kind:
 //
-//	1 begin  uv format (1), uv shard, uv estimated bytes, then the value of applied
+//	1 begin  uv format (2 if the log is truncated, otherwise 1), uv shard, uv estimated bytes, in format 2 the
+//	         boundary after which the log starts, then the value of applied
 //	2 data   the next bytes of a table
 //	3 table  uv size, 8 bytes XXH64 of the bytes of the table that ends here
 //	4 end    uv tables, uv bytes of all tables, uv keys

@@ -134,9 +134,6 @@ func (s *State) Append(dst []byte) []byte {
 // records only, and h the head as of them. With inHead a small state of the last record goes into the head, unless a newer
 // record is applied before the checkpoint; any other gets a key of its own.
 func (x *Index) PutState(grain []byte, h Head, s State, inHead bool) (inline bool) {
-	if x.states == nil {
-		x.states = x.store.db.NewBatchWithSize(x.stated)
-	}
 	slot, changed := x.heads[string(grain)]
 	if changed {
 		h = slot.Head
@@ -153,9 +150,7 @@ func (x *Index) PutState(grain []byte, h Head, s State, inHead bool) (inline boo
 	}
 	k := append(appendPrefix(x.keyBuf[:0], x.shard, typ), grain...)
 	x.keyBuf, x.valueBuf = k, s.Append(v)
-	if err := x.states.Set(k, x.valueBuf, nil); err != nil {
-		panic(err) // a batch in memory cannot fail
-	}
+	x.set(k, x.valueBuf)
 	x.bytes += len(x.valueBuf)
 	return inline
 }

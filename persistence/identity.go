@@ -132,7 +132,7 @@ func (s *Store) SplitOff(upto uint64) error {
 	}
 	return s.change(func(id *Identity) (bool, error) {
 		if n := int(upto) - id.Shards; n > id.SplitOff {
-			id.Format, id.SplitOff = StoreFormat, n
+			id.Format, id.SplitOff = max(id.Format, splitFormat), n
 			return true, nil
 		}
 		return false, nil

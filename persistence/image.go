@@ -21,7 +21,9 @@ import (
 // Sizes of an image's parts.
 const (
 	// imageFormat is the version of the chunks. An image of a higher one is refused.
-	imageFormat = 1
+	imageFormat = 2
+	// wholeLogFormat is written for a log that starts at index 1, so that earlier releases can receive it.
+	wholeLogFormat = 1
 	// imageTable is the size from which on a table of an image is closed and the next one begun.
 	imageTable = 31 << 20
 	// imageRead is how long an image is read through one iterator. That keeps what was in memory when it was made, and Pebble would take and
@@ -56,6 +58,8 @@ type ImageMeta struct {
 	Lineage, LastData uint64
 	LastTime          int64
 	Digest            uint64
+	// Truncated is the index after which its log starts.
+	Truncated uint64
 	// Conf is the configuration of the group at Index.
 	Conf *raftpb.ConfState
 	// Bytes it will take on disk: an estimate, without what is still in memory only.
@@ -64,7 +68,7 @@ type ImageMeta struct {
 
 func imageMeta(shard uint64, a applied, bytes uint64) ImageMeta {
 	return ImageMeta{Shard: shard, Index: a.index, Term: a.term, Lineage: a.lineage, LastData: a.lastData, LastTime: a.lastTime, Digest: a.digest,
-		Conf: a.conf, Bytes: bytes}
+		Conf: a.conf, Bytes: bytes, Truncated: a.floor}
 }
 
 // Image is a shard as of its last checkpoint, for a replica that has nothing, or less than it could be sent from the log.
@@ -223,11 +227,18 @@ type imageWriter struct {
 func (w *imageWriter) write() error {
 	m := w.image
 	w.out = &chunker{image: m, next: w.next}
-	begin := appendUvs([]byte{chunkBegin}, imageFormat, m.to, m.meta.Bytes)
+	begin := appendUvs([]byte{chunkBegin}, wholeLogFormat, m.to, m.meta.Bytes)
+	if m.at.floor > 0 {
+		start, err := loadTruncated(m.snap, m.shard)
+		if err != nil {
+			return err
+		}
+		begin = start.append(appendUvs([]byte{chunkBegin}, imageFormat, m.to, m.meta.Bytes))
+	}
 	if err := w.out.send(append(begin, m.applied...)); err != nil {
 		return err
 	}
-	index := uint64(0)
+	index := m.at.floor
 	err := w.scan(key(m.shard, keyDescent), logKey(nil, m.shard, m.at.index+1), func(k []byte) error {
 		if k[8] != keyLog {
 			return nil

@@ -158,6 +158,10 @@ func (in *Incoming) begin(body []byte) error {
 	if !f.bad && format > imageFormat {
 		return fmt.Errorf("unknown Raft snapshot format %d: %w", format, entry.ErrTooNew)
 	}
+	var start Boundary
+	if format > wholeLogFormat {
+		start = f.boundary()
+	}
 	value := append([]byte(nil), f.buf...)
 	at, err := decodeApplied(value)
 	if f.bad || format == 0 || err != nil || at.index == 0 {
@@ -166,11 +170,12 @@ func (in *Incoming) begin(body []byte) error {
 	if shard != in.shard {
 		return fmt.Errorf("it belongs to shard %d", shard)
 	}
-	if at.floor != 0 {
-		return fmt.Errorf("its log begins after index %d: %w", at.floor, entry.ErrTooNew)
+	if at.floor != start.Index {
+		return fmt.Errorf("its log begins after index %d, expected %d: %w", at.floor, start.Index, entry.ErrCorrupt)
 	}
 	in.begun, in.meta = true, imageMeta(shard, at, bytes)
-	in.check = inspector{shard: shard, want: at, applied: value}
+	in.check = inspector{shard: shard, want: at, applied: value, start: start,
+		index: start.Index, term: start.Term, lastData: start.Data, digest: start.Digest}
 	return in.room(bytes)
 }
 
@@ -368,6 +373,11 @@ func (in *Incoming) install(term, vote uint64) error {
 	if err := in.hard(term, vote); err != nil {
 		return fmt.Errorf("cannot write the hard state: %w", err)
 	}
+	if in.check.upgraded {
+		if err := s.raiseFormat(); err != nil {
+			return err
+		}
+	}
 	lower, upper := span(in.shard)
 	if err := s.excise(in.paths, lower, upper); err != nil {
 		return fmt.Errorf("installation failed: %w", damage(err))
@@ -440,6 +450,10 @@ type inspector struct {
 	want    applied
 	applied []byte // the value that the key must have
 
+	start    Boundary // of the log, according to the header
+	local    localState
+	upgraded bool // it has keys of format 3
+
 	from  descent
 	last  []byte // key
 	keys  uint64
@@ -486,6 +500,12 @@ func (c *inspector) key(k, v []byte) error {
 		return err
 	case meta || typ == keyMeta:
 		return fmt.Errorf("key of type 0x%02x: %w", typ, entry.ErrTooNew)
+	case typ >= keyPin && typ <= keyLocal:
+		var err error
+		if c.upgraded = true; typ == keyLocal {
+			c.local, err = decodeLocal(v)
+		}
+		return err
 	case typ >= keyHead && typ <= keyState || typ >= keyLogic && typ <= keyDead:
 		if typ == keyState {
 			_, err := DecodeState(v)
@@ -539,6 +559,8 @@ func (c *inspector) end() error {
 	switch {
 	case c.index != c.want.index:
 		return fmt.Errorf("%w: index %d was applied, but the log ends at %d", entry.ErrCorrupt, c.want.index, c.index)
+	case c.local.truncated != c.start:
+		return fmt.Errorf("%w: the start of its log does not match the header", entry.ErrCorrupt)
 	case !c.found:
 		return fmt.Errorf("%w: its applied state is missing", entry.ErrCorrupt)
 	case c.term != c.want.term:

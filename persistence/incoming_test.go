@@ -44,7 +44,7 @@ func keysOf(t failer, s *Store, shard uint64) (all []kv) {
 // forge makes the chunks of an image by hand, one table for the log and one for the rest, whatever the keys are.
 func forge(t failer, s *Store, shard uint64, applied []byte, keys []kv) (all [][]byte) {
 	t.Helper()
-	all = append(all, append(appendUvs([]byte{chunkBegin}, imageFormat, shard, 0), applied...))
+	all = append(all, append(appendUvs([]byte{chunkBegin}, wholeLogFormat, shard, 0), applied...))
 	m := &Image{stop: make(chan struct{})}
 	var total uint64
 	var tables int
@@ -182,14 +182,14 @@ func TestImageIsChecked(t *testing.T) {
 		{"another lineage", announced(func(a *applied) { a.lineage = 2 }), "its last data entry is 0, expected 5",
 			entry.ErrCorrupt},
 		{"a floor", announced(func(a *applied) { a.floor = 2 }),
-			"its log begins after index 2: written by a later version", entry.ErrTooNew},
+			"its log begins after index 2, expected 0", entry.ErrCorrupt},
 		{"nothing applied", announced(func(a *applied) { a.index = 0 }), "cannot decode the first chunk",
 			entry.ErrCorrupt},
 		{"another shard", func() [][]byte { return forge(t, s, 2, value, nil) }, "it belongs to shard 2", nil},
 		{"a later format", chunked(func(all [][]byte) [][]byte {
 			all[0] = append(appendUvs([]byte{chunkBegin}, imageFormat+1, 1, 0), value...)
 			return all
-		}), "Raft snapshot format 2: written by a later version", entry.ErrTooNew},
+		}), "Raft snapshot format 3: written by a later version", entry.ErrTooNew},
 		{"a later chunk", chunked(func(all [][]byte) [][]byte { return slices.Insert(all, 1, []byte{5, 0}) }), "chunk type 5: written by a later version", entry.ErrTooNew},
 		{"no beginning", chunked(func(all [][]byte) [][]byte { return all[1:] }), "out-of-order chunk of type 2",
 			entry.ErrCorrupt},

@@ -67,6 +67,7 @@ type Index struct {
 	shard   uint64
 	at      applied
 	descent descent
+	lifecycle
 
 	heads     map[string]*headSlot
 	snapshots map[string][]SnapshotPointer
@@ -93,7 +94,7 @@ type Index struct {
 	keyBuf   []byte
 	valueBuf []byte
 	order    []string      // grains whose heads a checkpoint writes
-	states   *pebble.Batch // states for the next checkpoint, inline or not
+	states   *pebble.Batch // states and other writes for the next checkpoint
 	stated   int           // bytes of them at the last checkpoint; there will be about as many for the next
 }
 
@@ -134,7 +135,7 @@ func (s *Store) OpenIndex(shard, voter uint64) (*Index, error) {
 	}); err != nil {
 		return nil, fmt.Errorf("shard %d: inbox: %w", shard, err)
 	}
-	if err := x.openFilters(); err != nil {
+	if err := errors.Join(x.openLifecycle(), x.openFilters()); err != nil {
 		return nil, fmt.Errorf("shard %d: %w", shard, err)
 	}
 	if err := x.openLogic(); err != nil {
@@ -156,21 +157,7 @@ func (s *Store) OpenIndex(shard, voter uint64) (*Index, error) {
 
 // scan calls fn for each key that begins with prefix, with what follows the prefix. Both slices are valid in fn only.
 func (x *Index) scan(prefix []byte, fn func(rest, value []byte) error) error {
-	it, err := x.store.db.NewIter(&pebble.IterOptions{LowerBound: prefix, UpperBound: successor(prefix)})
-	if err != nil {
-		return err
-	}
-	defer it.Close()
-	for it.First(); it.Valid(); it.Next() {
-		v, err := it.ValueAndErr()
-		if err != nil {
-			return damage(err)
-		}
-		if err := fn(it.Key()[len(prefix):], v); err != nil {
-			return err
-		}
-	}
-	return damage(it.Error())
+	return scan(x.store.db, prefix, fn)
 }
 
 // Applied is the index of the last entry applied, and its term.
@@ -202,6 +189,8 @@ var ErrFenced = errors.New("fenced: the entry was built for a different log posi
 // Apply takes the next committed entry in and calls visit for each of its records. Records alias the entry and are
 // valid during the call. An entry that is fenced off is applied as a whole without effect, and ErrFenced is returned;
 // any other error leaves the index unusable. An entry that changes the group's configuration has no records.
+//
+// The entry must already be in the store's log, because a storage record causes a checkpoint.
 func (x *Index) Apply(e *raftpb.Entry, visit func(*entry.Record)) error {
 	if e.GetIndex() != x.at.index+1 {
 		return fmt.Errorf("shard %d: entry %d cannot be applied after %d", x.shard, e.GetIndex(), x.at.index)
@@ -213,6 +202,7 @@ func (x *Index) Apply(e *raftpb.Entry, visit func(*entry.Record)) error {
 			return fmt.Errorf("shard %d index %d: %w", x.shard, e.GetIndex(), err)
 		}
 		x.at.conf = conf
+		x.local.noteReplicas(conf)
 	}
 	x.recent = append(x.recent, recentEntry{term: e.GetTerm(), typ: e.GetType(), data: data})
 	if e.GetType() != raftpb.EntryNormal {
@@ -249,7 +239,8 @@ func (x *Index) Apply(e *raftpb.Entry, visit func(*entry.Record)) error {
 	x.at.index, x.at.term, x.at.lastData = h.Index, h.Term, h.Index
 	x.at.digest = ChainDigest(x.at.digest, data)
 	x.bytes += len(data)
-	return nil
+	x.local.unsealed += uint64(len(data))
+	return x.finishEntry()
 }
 
 // ChainDigest returns the digest behind a data entry, given the digest before it.
@@ -268,6 +259,13 @@ func (x *Index) noteSnapshot(r *entry.Record, index uint64) {
 
 func (x *Index) apply(h *entry.Header, r *entry.Record) error {
 	x.records++
+	switch r.Type {
+	case entry.Manifest, entry.Floor, entry.Prune:
+		return x.applyMaintenance(r)
+	case entry.Snapshot, entry.CompactionMark:
+	default:
+		x.local.lastEvent = h.Index
+	}
 	x.at.lastTime = max(x.at.lastTime, r.Time)
 	switch r.Type {
 	case entry.Input, entry.Void, entry.DeadLetter, entry.Timer, entry.Replacement:
@@ -279,6 +277,15 @@ func (x *Index) apply(h *entry.Header, r *entry.Record) error {
 			x.noteSnapshot(r, h.Index)
 		}
 		return nil
+	case entry.Tombstone:
+		x.noteErasure(r, h.Index, h.Index)
+	case entry.Erase:
+		if !x.Owns(x.grain(r)) { // the owner has the tombstone, and may have a new grain of that name
+			x.noteErasure(r, r.Seq, h.Index)
+		}
+		return nil
+	case entry.CompactionMark:
+		return nil
 	case entry.Session:
 		p, err := x.producer(r.Producer)
 		if err != nil {
@@ -288,7 +295,7 @@ func (x *Index) apply(h *entry.Header, r *entry.Record) error {
 		return nil
 	case entry.Expiry:
 		x.producers[r.Producer] = &producerSlot{changed: true}
-		return nil
+		return x.removePrefix(producerReceipts(nil, x.shard, r.Producer), nil)
 	case entry.LogicChange:
 		return x.raised(r, h.Index)
 	case entry.Answer:
@@ -407,6 +414,7 @@ func (x *Index) Changed(fn func(grain string, seq uint64)) {
 // Checkpoint writes all that changed since the last one, without a sync, and forgets it from memory. outbox is the new
 // value of the outbox cursor. Ids and replies in buckets that end before idsBefore (journal time) are dropped.
 func (x *Index) Checkpoint(outbox uint64, idsBefore int64) error {
+	x.checkpointLifecycle(idsBefore)
 	b := x.states
 	x.states, x.stated = nil, 0
 	if b != nil {
@@ -481,8 +489,8 @@ func (x *Index) Checkpoint(outbox uint64, idsBefore int64) error {
 		put(b.DeleteRange(replyKey(nil, x.shard, 0), replyKey(nil, x.shard, uint64(oldest)), nil))
 		maps.DeleteFunc(x.filters, func(bucket uint64, _ *filter) bool { return bucket < uint64(oldest) })
 	}
-	x.outbox = outbox
-	put(b.Set(key(x.shard, keyOutbox), appendUvs(v[:0], outbox), nil))
+	x.outbox = max(outbox, x.floor.Index) // the floor passes only delivered sends
+	put(b.Set(key(x.shard, keyOutbox), appendUvs(v[:0], x.outbox), nil))
 	v, err := x.at.append(v[:0])
 	if err != nil {
 		return err

@@ -437,7 +437,7 @@ func TestApplyRefuses(t *testing.T) {
 			"index 1: invalid Raft configuration change: removed all voters"},
 		{"leaving what was not entered", changes(""), nil, "index 1: invalid Raft configuration change"},
 		{"a logic change of nothing", build(1, entry.Record{Type: entry.LogicChange, Logic: 1}), entry.ErrCorrupt, "without a kind"},
-		{"a record to come", build(1, entry.Record{Type: entry.Tombstone, Kind: "k", Key: []byte("a"), Seq: 1}), entry.ErrTooNew, "tombstone"},
+		{"a record to come", build(1, entry.Record{Type: 200}), entry.ErrTooNew, "record type 200"},
 	} {
 		x, err := s.OpenIndex(1, 1)
 		if err != nil {

@@ -29,6 +29,20 @@ const (
 	keyNode     = 0x7f
 )
 
+// Types of keys of store format 3. keyLocal is last, so that a shard's tables do not end with a grain's name, which
+// Pebble would copy to its MANIFEST.
+const (
+	keyPin             = 0x15
+	keyOutcome         = 0x16
+	keyIDReceipt       = 0x17
+	keyProducerReceipt = 0x18
+	keyErasure         = 0x19
+	keySegment         = 0x1a
+	keyManifest        = 0x1b
+	keyFloor           = 0x1c
+	keyLocal           = 0x1d
+)
+
 // MetaShard is the shard id of the meta group.
 const MetaShard = 1 << 63
 

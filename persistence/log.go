@@ -27,6 +27,7 @@ import (
 type Log struct {
 	store *Store
 	shard uint64
+	start *logStart
 
 	hard    *raftpb.HardState
 	conf    *raftpb.ConfState
@@ -89,8 +90,8 @@ func (s *Store) OpenLog(shard, voter uint64) (*Log, error) {
 	if l.conf == nil {
 		l.conf = firstConf(voter)
 	}
-	if l.history == a.index {
-		l.historyTerm = a.term
+	if err := l.openStart(); err != nil {
+		return nil, err
 	}
 	l.floor = l.history
 	if a.index > 0 {
@@ -183,7 +184,10 @@ func (l *Log) InitialState() (*raftpb.HardState, *raftpb.ConfState, error) {
 }
 
 // FirstIndex implements [raft.Storage].
-func (l *Log) FirstIndex() (uint64, error) { return l.floor + 1, nil }
+func (l *Log) FirstIndex() (uint64, error) {
+	l.refresh()
+	return l.floor + 1, nil
+}
 
 // LastIndex implements [raft.Storage].
 func (l *Log) LastIndex() (uint64, error) { return l.last, nil }
@@ -205,6 +209,7 @@ func (l *Log) Snapshot() (*raftpb.Snapshot, error) {
 
 // Term implements [raft.Storage].
 func (l *Log) Term(i uint64) (uint64, error) {
+	l.refresh()
 	switch {
 	case i < l.floor:
 		return 0, raft.ErrCompacted
@@ -222,6 +227,9 @@ func (l *Log) Term(i uint64) (uint64, error) {
 		return term, nil
 	}
 	e, err := l.Read(i)
+	if err != nil && l.refresh() {
+		return l.Term(i)
+	}
 	if err != nil {
 		return 0, err
 	}
@@ -247,7 +255,7 @@ func (l *Log) Has(index, term uint64) bool {
 
 // Entries implements [raft.Storage].
 func (l *Log) Entries(lo, hi, maxSize uint64) (out []*raftpb.Entry, err error) {
-	if lo <= l.floor {
+	if l.refresh(); lo <= l.floor {
 		return nil, raft.ErrCompacted
 	}
 	if hi > l.last+1 {
@@ -260,7 +268,11 @@ func (l *Log) Entries(lo, hi, maxSize uint64) (out []*raftpb.Entry, err error) {
 			l.starved = true
 			return nil, raft.ErrCompacted
 		}
-		if out, size, err = l.fromDisk(lo, min(hi, kept), maxSize); err != nil || lo+uint64(len(out)) < min(hi, kept) {
+		out, size, err = l.fromDisk(lo, min(hi, kept), maxSize)
+		if err != nil && l.refresh() {
+			return l.Entries(lo, hi, maxSize)
+		}
+		if err != nil || lo+uint64(len(out)) < min(hi, kept) {
 			return out, err
 		}
 		lo = kept
@@ -420,6 +432,7 @@ func (l *Log) Applied(index uint64) {
 	}
 	l.tail.entries += int(index - l.applied)
 	l.applied = index
+	l.start.applied.Store(index)
 	if first := l.last + 1 - uint64(len(l.recent)); index > first {
 		// the applied entry itself stays: Raft asks for its term
 		l.tail.bytes += l.forget(int(min(index-first, uint64(len(l.recent)))))

@@ -125,9 +125,9 @@ func (x *Index) learnLogic() error {
 // reread calls fn for each record of the log up to the applied index that is not fenced off. An entry that cannot be read
 // is passed over: it is told of when its records are asked for, and must not keep the rest of the shard from them.
 func (x *Index) reread(fn func(index uint64, rec *entry.Record) error) error {
-	var lastData uint64
+	lastData := x.floor.Data
 	known := true // lastData is
-	for index := x.at.floor + 1; index <= x.at.index; index++ {
+	for index := x.floor.Index + 1; index <= x.at.index; index++ {
 		term, typ, data, err := x.frame(index)
 		if err == nil && (len(data) == 0 || typ != raftpb.EntryNormal) {
 			continue

@@ -25,9 +25,12 @@ import (
 
 // StoreFormat is the version of the keys. A store of a higher one is refused. A store is made with the first one, and gets
 // the second with the first shard that is made by a split: a version that knows none would show what is not there any more.
+// The third comes with the first manifest change or deleted grain.
 const (
 	firstFormat = 1
-	StoreFormat = 2
+	splitFormat = 2
+	floorFormat = 3
+	StoreFormat = floorFormat
 )
 
 // DefaultCacheBytes is what a store uses for blocks and tables in memory.
@@ -99,6 +102,9 @@ type Store struct {
 
 	excising    sync.Mutex // see excise
 	compactions *compactionScheduler
+
+	logs  sync.Map // *logStart by shard
+	walFS *purgingFS
 
 	idMu sync.Mutex
 	id   Identity
@@ -198,7 +204,8 @@ func Open(o Options) (*Store, error) {
 	cache := pebble.NewCache(o.CacheBytes)
 	found := &damageFound{}
 	p := pebbleOptions(o, cache, lock, found)
-	p.FS = tracker
+	walFS := &purgingFS{FS: tracker}
+	p.FS = walFS
 	p.EnsureDefaults()
 	db, err := pebble.Open(o.Dir, p)
 	if err != nil {
@@ -207,7 +214,7 @@ func Open(o Options) (*Store, error) {
 		return nil, notOpened(o.Dir, err)
 	}
 	s := &Store{
-		db: db, cache: cache, lock: lock, tracker: tracker, dir: o.Dir, fs: o.FS, found: found,
+		db: db, cache: cache, lock: lock, tracker: tracker, dir: o.Dir, fs: o.FS, found: found, walFS: walFS,
 		tail: o.TailBytes, inline: o.InlineBytes, reserve: o.ReserveBytes, imageTable: imageTable, imageRead: imageRead,
 		opened:      &room{limit: o.OpenedBytes, of: map[uint64]int{}},
 		compactions: p.Experimental.CompactionScheduler.(*compactionScheduler),
@@ -321,6 +328,7 @@ func pebbleOptions(o Options, cache *pebble.Cache, lock *pebble.Lock, found *dam
 		p.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
 		p.Levels[i].BlockSize, p.Levels[i].IndexBlockSize = blockBytes, indexBlockBytes
 	}
+	p.MaxManifestFileSize = 1 << 20 // it grows with history, is read at every start, and quotes keys
 	p.ApplyCompressionSettings(compression)
 	p.Experimental.CompactionScheduler = &compactionScheduler{found: found}
 	p.CompactionConcurrencyRange = func() (int, int) { return 1, max(1, o.MaxCompactions) }

@@ -34,6 +34,9 @@ func (x *Index) RaftEntry(index uint64) (*raftpb.Entry, error) {
 }
 
 func (x *Index) frame(index uint64) (term uint64, typ raftpb.EntryType, data []byte, err error) {
+	if x.belowFloor(index) {
+		return 0, 0, nil, fmt.Errorf("shard %d index %d: %w", x.shard, index, ErrBelowFloor)
+	}
 	if r := x.recently(index); r != nil {
 		return r.term, r.typ, r.data, nil
 	}
@@ -62,7 +65,7 @@ func (x *Index) Directory(index uint64) (*entry.Directory, error) {
 	if r := x.recently(index); r != nil && r.directory != nil {
 		return r.directory, nil
 	}
-	if d := x.opened.entries[index]; d != nil {
+	if d := x.opened.entries[index]; d != nil && !x.belowFloor(index) {
 		x.opened.used = true
 		return d, nil
 	}

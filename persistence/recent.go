@@ -13,7 +13,7 @@ func (x *Index) Recent(records, bytes int) iter.Seq[*entry.Record] {
 	return func(yield func(*entry.Record) bool) {
 		var r entry.Reader
 		var rec entry.Record
-		for index := x.at.lastData; index > x.at.floor && records > 0 && bytes > 0; index = r.Header.Previous {
+		for index := x.at.lastData; index > x.floor.Index && records > 0 && bytes > 0; index = r.Header.Previous {
 			_, data, err := x.Entry(index)
 			if err != nil || r.Reset(data) != nil || r.Header.Previous >= index {
 				return

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2"
@@ -22,7 +23,8 @@ const (
 // sliced are the types of keys that all replicas of a shard have alike as of one index, in the order of keys. The others may
 // differ: states are stored by who has them in memory, ids and answers go when a checkpoint drops them, the outbox cursor is a
 // hint.
-var sliced = []byte{keyDescent, keyHead, keySnap, keyInbox, keyProducer, keyTimer, keyLogic, keyDead}
+var sliced = []byte{keyDescent, keyHead, keySnap, keyInbox, keyProducer, keyTimer, keyLogic, keyDead,
+	keyPin, keyProducerReceipt, keyErasure, keySegment, keyManifest, keyFloor}
 
 // Slice is a part of what a shard has stored.
 type Slice struct {
@@ -38,17 +40,22 @@ type Slice struct {
 // one at a time, and is closed by its owner before the store is.
 type Sight struct {
 	shard uint64
+	floor uint64
 	it    *pebble.Iterator // not a snapshot: an image that is installed meanwhile would take its keys away
 }
 
 // Sight returns the shard as it is now. Whoever wants to compare it calls this right behind a checkpoint.
 func (s *Store) Sight(shard uint64) (*Sight, error) {
+	floor, err := s.Floor(shard)
+	if err != nil {
+		return nil, fmt.Errorf("shard %d: %w", shard, err)
+	}
 	lower, upper := span(shard)
 	it, err := s.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
 	if err != nil {
 		return nil, fmt.Errorf("shard %d: %w", shard, damage(err))
 	}
-	return &Sight{shard, it}, nil
+	return &Sight{shard, floor.Index, it}, nil
 }
 
 // Close gives the sight up.
@@ -66,6 +73,7 @@ func (s *Sight) Log(from, upto uint64) (Slice, error) {
 	var digest xxhash.Digest
 	digest.Reset()
 	it := s.it
+	from = max(from, s.floor+1) // replicas truncate at different times
 	it.SetBounds(logKey(nil, s.shard, from), logKey(nil, s.shard, upto+1))
 	size, next := 0, from
 	for it.First(); it.Valid() && size < sliceLogBytes; it.Next() {
@@ -208,5 +216,12 @@ func (s *Store) LastReplica(shard uint64, among func(replica uint64) bool) (uint
 			}
 		}
 	}
-	return 0, damage(it.Error())
+	if err := it.Error(); err != nil {
+		return 0, damage(err)
+	}
+	local, err := loadLocal(s.db, shard) // the change may have been truncated
+	if i := slices.IndexFunc(local.replicas, among); i >= 0 {
+		return local.replicas[i], nil
+	}
+	return 0, err
 }

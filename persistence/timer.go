@@ -163,6 +163,9 @@ func (x *Index) dropTimer(slot *timerSlot) {
 	case slot == nil:
 	case slot.there:
 		slot.gone = true
+		if x.belowFloor(slot.Index) {
+			x.remove(pinKey(x.shard, slot.Grain, pinReminder, slot.ID))
+		}
 	default:
 		delete(x.timers.changed, slot.Name())
 	}
@@ -371,6 +374,9 @@ func (x *Index) Timers(r TimerRange, limit int) ([]Timer, error) {
 func (x *Index) TimerEvent(t *Timer) (event string, payload []byte, err error) {
 	fail := func(err error) (string, []byte, error) {
 		return "", nil, fmt.Errorf("shard %d index %d record %d: %w", x.shard, t.Index, t.Ordinal, err)
+	}
+	if x.belowFloor(t.Index) {
+		return x.pinnedTimerEvent(t)
 	}
 	d, err := x.Directory(t.Index)
 	if err != nil {

@@ -12,7 +12,7 @@ const (
 	GrainRepair uint32 = 2
 	// StatelessKinds marks the records of stateless kinds, and indexes some of them in place of snapshots.
 	StatelessKinds uint32 = 3
-	// Storage adds the manifest, the floor, truncated logs, grain deletion and barriers.
+	// Storage adds the manifest, the floor, truncated logs and grain deletion.
 	Storage uint32 = 4
 
 	// Latest is the highest version that this binary supports.

@@ -111,18 +111,17 @@
 //
 // # Storage records
 //
-// These need cluster version 4. Types 15, 16 and 19 are alone in their entries.
+// These need cluster version 4. Types 15, 16 and 18 are alone in their entries.
 //
 //	 6  tombstone        takes the grain's next seq and deletes the grain, which starts again at seq 1 in a later entry
 //	10  compaction mark  keeps the ordinal of a record that was removed from a segment; it has no effect
 //	15  manifest change  the payload is below
 //	16  floor            seq is the new floor; no effect unless it is above the old one and sealed
 //	17  erasure          a grain of a related shard was deleted; seq is the last index with records to erase
-//	18  barrier          only advances journal time
-//	19  prune            of the shard's next 256 heads, drops the grains that a split gave away
+//	18  prune            of the shard's next 256 heads, drops the grains that a split gave away
 //
 // A manifest change is uv expected version, uv index up to which erasures are complete, and three lists, each with a uv
-// count: the names of removed segments as bytes, the added segments, and marks as bytes and uv. A segment is its name as
+// count: removed names as bytes, the added segments, and marks as bytes and uv. A segment is its name as
 // bytes, then uv size, checksum, first index, last index, first and last journal time.
 //
 // Extension 8 has no data and marks a snapshot that was taken for the floor. It may be in a later entry than its seq.

@@ -361,7 +361,7 @@ func TestRefusals(t *testing.T) {
 		{"codec", head(1, 9, 0, 0, 1).uv(0, 0).sum(), "codec 9"},
 		{"dictionary", head(1, 0, 9, 0, 1).uv(0, 0).sum(), "dictionary 9"},
 		{"key id", head(1, 0, 0, 9, 1).uv(0, 0).sum(), "key 9"},
-		{"record type", entryOf(raw{20, 0}), "record type 20"},
+		{"record type", entryOf(raw{19, 0}), "record type 19"},
 		{"record type 255", entryOf(raw{255, 0}), "record type 255"},
 		{"record field", entryOf(raw{input}.uv(bit(28)).b(1)), "fields 0x10000000"},
 		{"record field beyond 32", entryOf(raw{input}.uv(bit(2) | bit(63)).uv(1)), "fields 0x8000000000000000"},

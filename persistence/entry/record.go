@@ -29,16 +29,14 @@ const (
 	Manifest       Type = 15 // the list of sealed segments changed
 	Floor          Type = 16 // the floor rose
 	Erase          Type = 17 // a grain that shares history with this shard was deleted
-	Barrier        Type = 18 // journal time advanced
-	Prune          Type = 19 // keys of grains that a split gave away were dropped
+	Prune          Type = 18 // keys of grains that a split gave away were dropped
 	lastType            = Prune
 )
 
 var typeNames = [...]string{Input: "input", Void: "void", DeadLetter: "dead letter", Snapshot: "snapshot",
 	LogicChange: "logic change", Tombstone: "tombstone", Timer: "timer", Session: "session", Expiry: "expiry",
 	CompactionMark: "compaction mark", Answer: "answer", Settlement: "settlement", Split: "split",
-	Replacement: "state replacement", Manifest: "manifest change", Floor: "floor", Erase: "erasure", Barrier: "barrier",
-	Prune: "prune"}
+	Replacement: "state replacement", Manifest: "manifest change", Floor: "floor", Erase: "erasure", Prune: "prune"}
 
 // level is the feature level that a reader needs for the type.
 func (t Type) level() uint64 {

@@ -1,0 +1,115 @@
+package actors
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/granary-dev/granary/internal/clusterversion"
+	"github.com/granary-dev/granary/persistence"
+	"github.com/granary-dev/granary/persistence/entry"
+)
+
+const (
+	// floorStepBytes is how much of the log one floor record passes, which bounds the pause on each replica.
+	floorStepBytes = 1 << 20
+	// floorGrains is how many grains an Idle snapshots for the floor, plus one for each turn since the last Idle.
+	floorGrains = 32
+)
+
+var floorMark = []entry.Extension{{ID: entry.ExtensionFloor}}
+
+// ChangeManifest asks a leader to journal a change of its manifest. There is no answer: a change that does not fit is
+// dropped, and one that does shows in the manifest. Term, unless 0, must be the leader's.
+type ChangeManifest struct {
+	Term   uint64
+	Change entry.ManifestChange
+}
+
+// Truncate lets a replica delete its log up to an index. See [persistence.Index.Truncate].
+type Truncate struct{ Index uint64 }
+
+// floorWork is a leader's progress in raising the floor to the end of the manifest (docs/adr/0027).
+type floorWork struct {
+	to     uint64                 // of the step being prepared, or 0
+	grains []persistence.GrainSeq // that may need a snapshot before it
+	turns  uint64                 // Stats.Turns at the last Idle
+	// Indexes of the last proposed floor or prune record, and of the last manifest change.
+	step, change uint64
+}
+
+func (s *Shard) changeManifest(now int64, in ChangeManifest, fx *Effects) {
+	busy := s.gives != nil || s.floor.change > s.Applied()
+	if !s.leading || busy || in.Term != 0 && in.Term != s.term || !s.supports(clusterversion.Storage) {
+		return
+	}
+	if _, err := s.index.NextManifest(in.Change); err == nil {
+		s.floor.change = s.proposeAlone(now, entry.Record{Type: entry.Manifest, Payload: in.Change.Append(nil)}, fx)
+	}
+}
+
+// proposeAlone proposes a record in an entry of its own, and returns the index.
+func (s *Shard) proposeAlone(now int64, rec entry.Record, fx *Effects) uint64 {
+	s.flush(fx)
+	rec.Time = s.advance(now, 0)
+	s.append(&rec)
+	s.flush(fx)
+	return s.prev
+}
+
+// raiseFloor does a bounded part of the next floor step or, if none is due, of pruning. Its budgets grow with the
+// load, so that the floor keeps up with a saturated shard.
+func (s *Shard) raiseFloor(now int64, fx *Effects) (err error) {
+	w, floor, sealed := &s.floor, s.index.Floor().Index, s.index.Manifest().Sealed
+	budget := floorGrains + s.Stats.Turns - w.turns
+	w.turns = s.Stats.Turns
+	prune := floor > 0 && s.index.NeedsPruning()
+	if !s.leading || floor == sealed && !prune || w.step > s.Applied() {
+		return nil
+	}
+	if slices.ContainsFunc(s.reads, s.gaveRead) { // accepted before a split, it still needs the other half's keys
+		return nil
+	}
+	if limit := min(sealed, s.TakenIn()); w.to == 0 && limit > floor {
+		w.to, w.grains, err = s.index.NextFloor(limit, cmp.Or(s.cfg.FloorStepBytes, floorStepBytes+2*s.pending))
+		if err != nil {
+			return fmt.Errorf("shard %d: cannot raise the floor: %w", s.cfg.Shard, err)
+		}
+	}
+	for ; len(w.grains) > 0 && budget > 0 && s.pending <= maxUncommitted; w.grains = w.grains[1:] {
+		if s.cover(w.grains[0], fx) {
+			budget--
+		}
+	}
+	switch {
+	case len(w.grains) > 0:
+		fx.Again = fx.Again || s.pending <= cutPending // otherwise a commit brings the next Idle
+	case w.to != 0:
+		w.step, w.to, w.grains = s.proposeAlone(now, entry.Record{Type: entry.Floor, Seq: w.to}, fx), 0, nil
+	case prune:
+		w.step = s.proposeAlone(now, entry.Record{Type: entry.Prune}, fx)
+	}
+	return nil
+}
+
+// cover snapshots a grain unless a snapshot covers its record, and reports whether that took more than a look at
+// memory. A failure is harmless, because the floor pins the records of a grain without a snapshot.
+func (s *Shard) cover(g persistence.GrainSeq, fx *Effects) (worked bool) {
+	kind, known := s.cfg.Catalog.Kind(g.Kind)
+	if a := s.grains[g.Kind][g.Key]; !known || a != nil && a.snapshot.Seq >= g.Seq || s.gave(g.Kind, []byte(g.Key)) {
+		return false
+	}
+	_, covering, err := s.index.Snapshots(persistence.AppendGrain(nil, "", g.Kind, g.Key), g.Seq-1)
+	if err != nil || covering.Index != 0 {
+		return true
+	}
+	a, err := s.activate(kind, g.Key)
+	if err != nil || a.seq < g.Seq { // suspended, or deleted since
+		return true
+	}
+	if state, err := s.encode(kind, a.state); err == nil && s.replicable(len(state)) {
+		s.room(fx)
+		s.appendSnapshot(a, state, floorMark...)
+	}
+	return true
+}

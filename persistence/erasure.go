@@ -1,0 +1,124 @@
+package persistence
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/granary-dev/granary/persistence/entry"
+)
+
+// Erasure is the deletion of a grain whose records may still be in the log or in segments.
+type Erasure struct {
+	Kind, Key string
+	// Through is the last index with records to hide and erase. Later ones belong to a new grain of the same name.
+	Through uint64
+	// At and Time are the index and journal time of the record that ordered the erasure.
+	At   uint64
+	Time int64
+}
+
+// The families of erasure keys.
+const (
+	erasureByGrain = 0x00
+	erasureByIndex = 0x01
+)
+
+func erasureGrainKey(shard uint64, grain []byte) []byte {
+	return append(append(key(shard, keyErasure), erasureByGrain), grain...)
+}
+
+func erasureIndexKey(shard, at uint64, grain []byte) []byte {
+	return append(binary.BigEndian.AppendUint64(append(key(shard, keyErasure), erasureByIndex), at), grain...)
+}
+
+// noteErasure deletes the grain of a record at the end of the entry.
+func (x *Index) noteErasure(r *entry.Record, through, at uint64) {
+	grain := string(x.grain(r))
+	x.dirty, x.deleted[grain] = true, true
+	x.erasures[grain] = Erasure{Through: max(through, x.erasures[grain].Through), At: at, Time: r.Time}
+}
+
+func (x *Index) storeErasures() error {
+	defer clear(x.erasures)
+	for name, e := range x.erasures {
+		grain := []byte(name)
+		earlier, err := x.ErasedThrough(grain)
+		if err != nil {
+			return err
+		}
+		x.set(erasureGrainKey(x.shard, grain), appendUvs(nil, max(earlier, e.Through), e.At))
+		x.set(erasureIndexKey(x.shard, e.At, grain), appendUvs(nil, e.Through, uint64(e.Time)))
+	}
+	return nil
+}
+
+func (x *Index) completeErasures(upto uint64) error {
+	return scanErasures(x.store.db, x.shard, func(grain []byte, e Erasure) error {
+		if e.At > upto {
+			return errStop
+		}
+		x.remove(erasureIndexKey(x.shard, e.At, grain))
+		_, newest, err := newestErasure(x.store.db, x.shard, grain)
+		if newest == e.At {
+			x.remove(erasureGrainKey(x.shard, grain))
+		}
+		return err
+	})
+}
+
+func scanErasures(r pebble.Reader, shard uint64, fn func(grain []byte, e Erasure) error) error {
+	return scan(r, append(key(shard, keyErasure), erasureByIndex), func(rest, v []byte) error {
+		f := values{buf: v}
+		e := Erasure{Through: f.uv(), Time: int64(f.uv())}
+		if f.bad || len(rest) < 8 {
+			return fmt.Errorf("erasure: %w", entry.ErrCorrupt)
+		}
+		e.At = binary.BigEndian.Uint64(rest)
+		e.Kind, e.Key = CutGrain(string(rest[8:]))
+		return fn(rest[8:], e)
+	})
+}
+
+func newestErasure(r pebble.Reader, shard uint64, grain []byte) (through, at uint64, err error) {
+	v, err := read(r, erasureGrainKey(shard, grain))
+	if err != nil || v == nil {
+		return 0, 0, err
+	}
+	f := values{buf: v}
+	if through, at = f.uv(), f.uv(); f.bad {
+		return 0, 0, fmt.Errorf("erasure: %w", entry.ErrCorrupt)
+	}
+	return through, at, nil
+}
+
+func erasedThrough(r pebble.Reader, shard uint64, grain []byte) (uint64, error) {
+	through, _, err := newestErasure(r, shard, grain)
+	return through, err
+}
+
+// Erasures returns up to limit pending erasures of a shard, oldest first. It is safe for concurrent use.
+func (s *Store) Erasures(shard uint64, limit int) (found []Erasure, err error) {
+	err = scanErasures(s.db, shard, func(_ []byte, e Erasure) error {
+		if len(found) >= limit {
+			return errStop
+		}
+		found = append(found, e)
+		return nil
+	})
+	return found, err
+}
+
+// ErasedThrough returns the index up to which a grain's records must be hidden, or 0. It is safe for concurrent use.
+func (s *Store) ErasedThrough(shard uint64, grain []byte) (uint64, error) {
+	return erasedThrough(s.db, shard, grain)
+}
+
+// Erasures is [Store.Erasures] for this shard.
+func (x *Index) Erasures(limit int) ([]Erasure, error) { return x.store.Erasures(x.shard, limit) }
+
+// ErasedThrough is [Store.ErasedThrough] for this shard.
+func (x *Index) ErasedThrough(grain []byte) (uint64, error) {
+	return x.store.ErasedThrough(x.shard, grain)
+}

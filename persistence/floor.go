@@ -1,0 +1,165 @@
+package persistence
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+
+	"github.com/cockroachdb/pebble/v2"
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/granary-dev/granary/persistence/entry"
+)
+
+// ErrBelowFloor is returned for a record that only the archive has.
+var ErrBelowFloor = errors.New("archived: below the floor of the log")
+
+// Boundary is what is needed to continue a log after an entry, without that entry.
+type Boundary struct {
+	Index, Term uint64
+	// Data is the last data entry with effect up to Index, and Digest the chained digest there.
+	Data, Digest uint64
+}
+
+func (b Boundary) append(v []byte) []byte {
+	return binary.LittleEndian.AppendUint64(appendUvs(v, b.Index, b.Term, b.Data), b.Digest)
+}
+
+func (v *values) boundary() Boundary { return Boundary{v.uv(), v.uv(), v.uv(), v.fixed64()} }
+
+// floorState is the value of the floor key.
+type floorState struct {
+	Boundary
+	pruned    bool   // no keys are left of grains that a split gave away
+	pruneFrom []byte // the grain at which pruning continues
+}
+
+func (f *floorState) append(v []byte) []byte {
+	if v = f.Boundary.append(v); f.pruned {
+		return append(v, 1)
+	}
+	return append(append(v, 0), f.pruneFrom...)
+}
+
+func loadFloorState(r pebble.Reader, shard uint64) (s floorState, found bool, err error) {
+	v, err := read(r, key(shard, keyFloor))
+	if err != nil || v == nil {
+		return s, false, err
+	}
+	f := values{buf: v}
+	if s.Boundary, s.pruned = f.boundary(), f.uv() != 0; f.bad {
+		return s, false, fmt.Errorf("floor: %w", entry.ErrCorrupt)
+	}
+	s.pruneFrom = f.buf
+	return s, true, nil
+}
+
+func loadFloor(r pebble.Reader, shard uint64) (Boundary, error) {
+	s, _, err := loadFloorState(r, shard)
+	return s.Boundary, err
+}
+
+// Floor returns the floor of a shard's local replica. It is safe for concurrent use.
+func (s *Store) Floor(shard uint64) (Boundary, error) { return loadFloor(s.db, shard) }
+
+// Floor returns the boundary up to which no key depends on the log.
+func (x *Index) Floor() Boundary { return x.floor.Boundary }
+
+func (x *Index) belowFloor(index uint64) bool { return index != 0 && index <= x.floor.Index }
+
+// logScan reads committed entries from the local log.
+type logScan struct {
+	from    pebble.Reader
+	shard   uint64
+	lineage func(index uint64) uint64
+}
+
+func (x *Index) logScan() logScan { return logScan{x.store.db, x.shard, x.LineageOf} }
+
+// advance moves a boundary up to an index. visit, if set, gets each entry with effect and may keep its records. With
+// errStop it ends the scan after that entry.
+func (l logScan) advance(at Boundary, to uint64, visit func(*entry.Reader) error) (Boundary, error) {
+	var r entry.Reader
+	err := scanFrom(l.from, key(l.shard, keyLog), bigEndian(at.Index+1), func(_, v []byte) error {
+		if at.Index >= to {
+			return errStop
+		}
+		term, typ, data, err := entry.Frame(l.shard, at.Index+1, v) // the CRC covers the index, so it reveals a gap
+		if err != nil {
+			return err
+		}
+		at.Index, at.Term = at.Index+1, term
+		if len(data) == 0 || raftpb.EntryType(typ) != raftpb.EntryNormal {
+			return nil
+		}
+		if err := r.Reset(bytes.Clone(data)); err != nil {
+			return err
+		}
+		if !(Place{Lineage: l.lineage(at.Index), Data: at.Data}).fits(&r.Header, at.Index, term) {
+			return nil
+		}
+		if at.Data, at.Digest = at.Index, ChainDigest(at.Digest, data); visit != nil {
+			err = visit(&r)
+		}
+		if errors.Is(err, errStop) {
+			to = at.Index
+		}
+		return err
+	})
+	if err == nil && at.Index < to {
+		err = fmt.Errorf("shard %d index %d: %w: not in the log", l.shard, at.Index+1, entry.ErrCorrupt)
+	}
+	return at, err
+}
+
+// GrainSeq names a record of a grain.
+type GrainSeq struct {
+	Kind, Key string
+	Seq       uint64
+}
+
+// NextFloor plans a step of the floor that ends at limit, or after about maxBytes. It also returns the last record in
+// the step of each grain that has a state. Unless a snapshot covers that record, the step will pin records.
+func (x *Index) NextFloor(limit uint64, maxBytes int) (to uint64, last []GrainSeq, err error) {
+	slots := map[string]int{}
+	var rec entry.Record
+	end, err := x.logScan().advance(x.floor.Boundary, limit, func(r *entry.Reader) error {
+		for range r.Count {
+			if _, err := r.Next(&rec); err != nil {
+				return err
+			}
+			if !rec.Type.Numbered() || rec.Stateless() {
+				continue
+			}
+			if i, seen := slots[string(x.grain(&rec))]; seen {
+				last[i].Seq = rec.Seq
+				continue
+			}
+			slots[string(x.grain(&rec))] = len(last)
+			last = append(last, GrainSeq{rec.Kind, string(rec.Key), rec.Seq})
+		}
+		if maxBytes -= r.Size(); maxBytes <= 0 {
+			return errStop
+		}
+		return nil
+	})
+	return end.Index, last, err
+}
+
+// raiseFloor copies whatever keys still need from the entries up to an index.
+func (x *Index) raiseFloor(to uint64) error {
+	if to <= x.floor.Index || to > x.manifest.Sealed {
+		return nil
+	}
+	step, err := newFloorStep(x, to)
+	if err != nil {
+		return err
+	}
+	end, err := x.logScan().advance(x.floor.Boundary, to, step.visit)
+	if err != nil {
+		return err
+	}
+	x.floor.Boundary = end
+	return step.finish()
+}

@@ -1,0 +1,82 @@
+package persistence
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/granary-dev/granary/persistence/entry"
+)
+
+// The families of a grain's pin keys.
+const (
+	pinLast       = 0x00
+	pinState      = 0x01
+	pinReminder   = 0x02
+	pinDeadLetter = 0x03
+)
+
+var emptyDigest = xxhash.Sum64(nil)
+
+func pinKey[G string | []byte](shard uint64, grain G, family byte, n uint64) []byte {
+	return binary.BigEndian.AppendUint64(append(append(key(shard, keyPin), grain...), 0, family), n)
+}
+
+// grainPrefix is the prefix of a grain's keys of a type that has several per grain.
+func (x *Index) grainPrefix(typ byte, grain []byte) []byte {
+	return append(append(key(x.shard, typ), grain...), 0)
+}
+
+// GrainFetch returns [Index.Directory] extended by the entries below the floor that are needed to activate a grain.
+// Those hold only its newest snapshot and its records after that.
+func (x *Index) GrainFetch(grain []byte) Fetch {
+	return func(index uint64) (*entry.Directory, error) {
+		if !x.belowFloor(index) {
+			return x.Directory(index)
+		}
+		return x.pinned(pinKey(x.shard, grain, pinState, index), index)
+	}
+}
+
+func (x *Index) pinned(k []byte, index uint64) (*entry.Directory, error) {
+	v, err := x.store.get(k)
+	if err == nil && v == nil {
+		err = ErrBelowFloor
+	}
+	if err != nil {
+		return nil, fmt.Errorf("shard %d index %d: %w", x.shard, index, err)
+	}
+	return entry.OpenExcerpt(v)
+}
+
+// DeadLetterEntry returns an entry that has the record of an open dead letter, also below the floor.
+func (x *Index) DeadLetterEntry(d DeadLetter) (*entry.Directory, error) {
+	if !x.belowFloor(d.Index) {
+		return x.Directory(d.Index)
+	}
+	return x.pinned(pinKey(x.shard, AppendGrain(nil, "", d.Kind, d.Key), pinDeadLetter, d.Seq), d.Index)
+}
+
+func (x *Index) pinnedTimerEvent(t *Timer) (event string, payload []byte, err error) {
+	d, err := x.pinned(pinKey(x.shard, t.Grain, pinReminder, t.ID), t.Index)
+	if err != nil {
+		return "", nil, err
+	}
+	var rec entry.Record
+	_, err = d.All().Next(&rec)
+	return rec.Event, rec.Payload, err
+}
+
+// LastOrdinal returns the ordinal of a grain's last record, which has the given seq and is below the floor.
+func (x *Index) LastOrdinal(grain []byte, seq uint64) (uint32, error) {
+	v, err := x.store.get(pinKey(x.shard, grain, pinLast, 0))
+	if err != nil {
+		return 0, err
+	}
+	f := values{buf: v}
+	if stored, ordinal := f.uv(), f.uv(); !f.bad && stored == seq {
+		return uint32(ordinal), nil
+	}
+	return 0, fmt.Errorf("%w: the position of record %d is not stored", entry.ErrCorrupt, seq)
+}

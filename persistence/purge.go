@@ -1,0 +1,148 @@
+package persistence
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+const (
+	// purgePasses bounds the compactions of a span. One is not enough if it only moves a table or meets a reader.
+	purgePasses = 4
+	// purgePolls and purgePoll bound the wait for Pebble to delete replaced files.
+	purgePolls = 500
+	purgePoll  = 10 * time.Millisecond
+	// maxWALs is more than Pebble keeps, in use and for recycling.
+	maxWALs = 16
+)
+
+// ErrPurgeBlocked means that a reader, such as a Raft snapshot or a backup, still holds deleted data. Try again later.
+var ErrPurgeBlocked = errors.New("deleted data is still in use by a Raft snapshot or a backup")
+
+// purgingFS can replace a WAL file instead of recycling it, which would keep its old content.
+type purgingFS struct {
+	vfs.FS
+	purges atomic.Int32
+}
+
+func (fs *purgingFS) Unwrap() vfs.FS { return fs.FS }
+
+func (fs *purgingFS) ReuseForWrite(old, name string, category vfs.DiskWriteCategory) (vfs.File, error) {
+	if fs.purges.Load() == 0 {
+		return fs.FS.ReuseForWrite(old, name, category)
+	}
+	if err := fs.Remove(old); err != nil {
+		return nil, err
+	}
+	return fs.Create(name, category)
+}
+
+// Purge removes the deleted and overwritten data of some shards, or of all if none is named, from the store's tables
+// and WAL files. It rewrites all of their tables, and may run while the store is in use.
+func (s *Store) Purge(ctx context.Context, shards ...uint64) error {
+	if err := s.Damaged(); err != nil {
+		return err // compactions are paused
+	}
+	wals, err := s.replaceWALs(ctx)
+	if err != nil {
+		return err
+	}
+	spans := [][2]uint64{{1, s.last.Load()}}
+	if len(shards) > 0 && 2*uint64(len(shards)) < s.last.Load() { // otherwise one pass over everything is cheaper
+		spans = nil
+		for _, shard := range shards {
+			spans = append(spans, [2]uint64{shard, shard})
+		}
+	}
+	for _, span := range spans {
+		if err := s.compactShards(ctx, span[0], span[1]); err != nil {
+			return damage(err)
+		}
+	}
+	tables, err := s.files(".sst")
+	if err != nil {
+		return err
+	}
+	return s.awaitDeletion(ctx, append(tables, wals...))
+}
+
+func (s *Store) files(suffix string) ([]string, error) {
+	names, err := s.fs.List(s.dir)
+	return slices.DeleteFunc(names, func(name string) bool { return !strings.HasSuffix(name, suffix) }), err
+}
+
+// replaceWALs rotates the WAL until Pebble has given up all current files. It returns those that still exist.
+func (s *Store) replaceWALs(ctx context.Context) ([]string, error) {
+	s.walFS.purges.Add(1)
+	defer s.walFS.purges.Add(-1)
+	if err := s.db.Flush(); err != nil { // also waits for a rotation that is already recycling a file
+		return nil, err
+	}
+	old, err := s.files(".log")
+	for i := 0; i < maxWALs && len(old) > 0 && err == nil; i++ {
+		if err = errors.Join(ctx.Err(), s.db.Flush()); err == nil {
+			old, err = s.existing(old)
+		}
+	}
+	return old, err
+}
+
+func (s *Store) existing(names []string) ([]string, error) {
+	all, err := s.fs.List(s.dir)
+	slices.Sort(all)
+	return slices.DeleteFunc(names, func(name string) bool {
+		_, found := slices.BinarySearch(all, name)
+		return !found
+	}), err
+}
+
+// compactShards compacts a range of shards until the last level hides no deleted data.
+func (s *Store) compactShards(ctx context.Context, first, last uint64) error {
+	lower, upper := bigEndian(first), key(last, 0xff) // neither is ever a key
+	for range purgePasses {
+		// Pebble rewrites a table of the last level only if one above overlaps it.
+		if err := errors.Join(s.db.Delete(lower, pebble.NoSync), s.db.Delete(upper, pebble.NoSync)); err != nil {
+			return err
+		}
+		if err := s.db.Compact(ctx, lower, successor(upper), false); err != nil {
+			return err
+		}
+		levels, err := s.db.SSTables(pebble.WithProperties(), pebble.WithKeyRangeFilter(lower, upper))
+		if err != nil {
+			return err
+		}
+		if !slices.ContainsFunc(levels[len(levels)-1], func(t pebble.SSTableInfo) bool {
+			return t.Properties.NumDeletions > 0 || t.Virtual
+		}) {
+			return nil
+		}
+	}
+	return ErrPurgeBlocked
+}
+
+// awaitDeletion waits until each of the files is deleted or is a live table.
+func (s *Store) awaitDeletion(ctx context.Context, names []string) error {
+	for range purgePolls {
+		levels, err := s.db.SSTables()
+		if err != nil {
+			return err
+		}
+		live := map[string]bool{}
+		for _, t := range slices.Concat(levels...) {
+			live[t.BackingSSTNum.String()+".sst"] = true
+		}
+		names, err = s.existing(slices.DeleteFunc(names, func(name string) bool { return live[name] }))
+		if err = errors.Join(err, ctx.Err()); err != nil || len(names) == 0 {
+			return err
+		}
+		time.Sleep(purgePoll)
+	}
+	return fmt.Errorf("file %s: %w", names[0], ErrPurgeBlocked)
+}

@@ -1,0 +1,117 @@
+package persistence
+
+import (
+	"fmt"
+	"slices"
+	"sync/atomic"
+
+	"github.com/cockroachdb/pebble/v2"
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/granary-dev/granary/persistence/entry"
+)
+
+// localState is the value of the local key, in which replicas may differ.
+type localState struct {
+	truncated           Boundary
+	lastEvent, unsealed uint64
+	// replicas has the newest replica id of each node that was a member, for [Store.LastReplica].
+	replicas []uint64
+}
+
+func (l *localState) append(v []byte) []byte {
+	return appendUvs(appendUvs(l.truncated.append(v), l.lastEvent, l.unsealed), l.replicas...)
+}
+
+func decodeLocal(v []byte) (localState, error) {
+	f := values{buf: v}
+	l := localState{truncated: f.boundary(), lastEvent: f.uv(), unsealed: f.uv()}
+	for len(f.buf) > 0 {
+		l.replicas = append(l.replicas, f.uv())
+	}
+	if f.bad {
+		return localState{}, fmt.Errorf("start of the log: %w", entry.ErrCorrupt)
+	}
+	return l, nil
+}
+
+func loadLocal(r pebble.Reader, shard uint64) (localState, error) {
+	v, err := read(r, key(shard, keyLocal))
+	if err != nil || v == nil {
+		return localState{}, err
+	}
+	return decodeLocal(v)
+}
+
+func loadTruncated(r pebble.Reader, shard uint64) (Boundary, error) {
+	l, err := loadLocal(r, shard)
+	return l.truncated, err
+}
+
+func (l *localState) noteReplicas(c *raftpb.ConfState) {
+	for _, id := range slices.Concat(c.GetVotersOutgoing(), c.GetVoters(), c.GetLearners()) {
+		sameNode := func(other uint64) bool { return other&MaxNodeID == id&MaxNodeID }
+		l.replicas = append(slices.DeleteFunc(l.replicas, sameNode), id)
+	}
+}
+
+// logStart connects a shard's [Index], which truncates, with its [Log] on Raft's goroutine.
+type logStart struct {
+	applied   atomic.Uint64 // Raft may still need the entries after this one
+	truncated atomic.Pointer[Boundary]
+}
+
+// openStart registers a log that was just opened.
+func (l *Log) openStart() error {
+	at, err := loadTruncated(l.store.db, l.shard)
+	if err == nil && at.Index != l.history {
+		err = fmt.Errorf("%w: the log starts after index %d, expected %d", entry.ErrCorrupt, l.history, at.Index)
+	}
+	if err != nil {
+		return fmt.Errorf("shard %d: %w", l.shard, err)
+	}
+	shared, _ := l.store.logs.LoadOrStore(l.shard, &logStart{})
+	l.start, l.historyTerm = shared.(*logStart), at.Term
+	l.start.applied.Store(l.applied)
+	l.start.truncated.Store(&at)
+	return nil
+}
+
+// refresh reports whether the log was truncated since the last call. That can happen during any read.
+func (l *Log) refresh() bool {
+	at := l.start.truncated.Load()
+	if at.Index <= l.history {
+		return false
+	}
+	l.history, l.historyTerm, l.floor = at.Index, at.Term, max(l.floor, at.Index)
+	return true
+}
+
+// Truncated returns the boundary after which a shard's local log starts. It is safe for concurrent use.
+func (s *Store) Truncated(shard uint64) (Boundary, error) { return loadTruncated(s.db, shard) }
+
+// Truncated returns the index up to which the local log is deleted.
+func (x *Index) Truncated() uint64 { return x.at.floor }
+
+// Truncate deletes the log up to an index, but not beyond the floor or what the shard's [Log] knows to be applied.
+// The caller must know that those entries are safe in the archive.
+func (x *Index) Truncate(upto uint64) (err error) {
+	start := &logStart{}
+	if shared, open := x.store.logs.Load(x.shard); open {
+		start = shared.(*logStart)
+		upto = min(upto, start.applied.Load())
+	}
+	end := x.floor.Boundary
+	if min(upto, end.Index) <= x.at.floor {
+		return nil
+	}
+	if upto < end.Index {
+		if end, err = x.logScan().advance(x.local.truncated, upto, nil); err != nil {
+			return err
+		}
+	}
+	start.truncated.Store(&end) // first, so that Raft never takes a deleted entry for a lost one
+	x.removeRange(logKey(nil, x.shard, x.at.floor+1), logKey(nil, x.shard, end.Index+1))
+	x.at.floor, x.local.truncated = end.Index, end
+	return x.writeThrough()
+}
