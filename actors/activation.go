@@ -26,6 +26,7 @@ type activation struct {
 
 	seq, last uint64 // of the last record, and the index of its entry
 	back      uint64 // its back pointer
+	deleted   uint64 // index of the entry that deleted the previous grain of this name, if this leader did
 	ordinal   uint32
 	placed    bool // ordinal is known
 	time      int64
@@ -157,6 +158,9 @@ func (s *Shard) load(kind *grains.Definition, key string, shared *persistence.St
 
 // restore sets the state of an activation from a stored state, which may be zero, or else from the newest snapshot.
 func (s *Shard) restore(a *activation, grain []byte, base persistence.State) (err error) {
+	if a.deleted > s.Applied() {
+		return s.fold(a)
+	}
 	stored := base.Seq != 0 && base.Seq >= a.snapshot.Seq // the logic for records before the snapshot may be gone
 	if stored {
 		err = s.foldFrom(a, base)
@@ -381,7 +385,7 @@ func (a *activation) worthState() bool {
 func (s *Shard) passivate() {
 	applied, _ := s.index.Applied()
 	s.residents.trim(func(a *activation) {
-		if a.last > applied {
+		if a.last > applied || a.deleted > applied {
 			return
 		}
 		if a.worthState() {

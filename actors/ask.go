@@ -44,7 +44,7 @@ type asks struct {
 	waiting map[asked][]*Batch
 	count   int
 	// uncommitted answers: a second one that comes before the first is committed must find it here.
-	uncommitted map[asked]bool
+	uncommitted map[asked]uint64 // index of the entry
 	// deferred are events of this leader that nobody has answered: to take an answer to one of them, the journal need not be
 	// asked about it. Some may be missing.
 	deferred map[asked]deferral
@@ -54,10 +54,11 @@ type asks struct {
 type deferral struct {
 	index uint64
 	time  int64
+	stamp int64 // of its token
 }
 
 func newAsks() asks {
-	return asks{waiting: map[asked][]*Batch{}, uncommitted: map[asked]bool{}, deferred: map[asked]deferral{}}
+	return asks{waiting: map[asked][]*Batch{}, uncommitted: map[asked]uint64{}, deferred: map[asked]deferral{}}
 }
 
 // leaves notes a record that defers its reply.
@@ -65,7 +66,7 @@ func (a *asks) leaves(rec *entry.Record, index uint64) {
 	if len(a.deferred) >= maxDeferred {
 		clear(a.deferred)
 	}
-	a.deferred[asked{rec.Kind, string(rec.Key), rec.Seq}] = deferral{index, rec.Time}
+	a.deferred[asked{rec.Kind, string(rec.Key), rec.Seq}] = deferral{index, rec.Time, tokenStamp(rec)}
 }
 
 // Asking is how many askers wait for deferred replies.
@@ -93,6 +94,17 @@ func (s *Shard) awaits(b *Batch) bool {
 	r, e := &b.Results[0], &b.Events[0]
 	if r.Outcome != Folded || !r.Deferred {
 		return false
+	}
+	if s.hasDeleted {
+		through, err := s.index.ErasedThrough(persistence.AppendGrain(nil, "", e.Kind.Name, e.Key))
+		if err != nil {
+			r.Outcome, r.Reason = Corrupt, fmt.Sprintf("cannot read the event's reply: %v", err)
+			return false
+		}
+		if r.Position.Index <= through {
+			r.Deferred = false
+			return false
+		}
 	}
 	if r.Duplicate { // the answer to a new event comes behind it
 		reply, err := s.storedReply(e.Kind.Name, e.Key, r.Seq, b.askedAt)
@@ -170,7 +182,7 @@ func (s *Shard) answerTo(m *Sent, fx *Effects) error {
 		why = "the reply token matches no event of this grain"
 	} else {
 		rec.Seq, at.seq = seq, seq
-		if why, err = s.unanswerable(at, fx); err != nil {
+		if why, err = s.unanswerable(at, grains.TokenStamp(string(m.Token)), fx); err != nil {
 			return fmt.Errorf("shard %d: cannot deliver the reply to %s/%s seq %d: %w", s.cfg.Shard, at.kind, at.key,
 				seq, err)
 		}
@@ -179,7 +191,7 @@ func (s *Shard) answerTo(m *Sent, fx *Effects) error {
 	rec.Reason = []byte(why)
 	s.append(rec)
 	if why == "" {
-		s.asks.uncommitted[at] = true
+		s.asks.uncommitted[at] = s.next
 		delete(s.asks.deferred, at)
 		s.open.answers = append(s.open.answers, at)
 		s.Stats.Answers++
@@ -189,18 +201,24 @@ func (s *Shard) answerTo(m *Sent, fx *Effects) error {
 
 // unanswerable tells why a reply to an event has no effect; "" when it has one. The event of a true token is committed,
 // for the token left its turn by a send; where there is one log, it is at least proposed.
-func (s *Shard) unanswerable(at asked, fx *Effects) (why string, err error) {
+func (s *Shard) unanswerable(at asked, stamp int64, fx *Effects) (why string, err error) {
 	const before = "the event was already answered"
-	if s.asks.uncommitted[at] {
+	if s.asks.uncommitted[at] != 0 {
 		return before, nil
 	}
-	if d, ok := s.asks.deferred[at]; ok && d.time >= s.time-s.idWindow && (d.index <= s.Applied() || s.cfg.OneLog && d.index < s.next) {
+	d, ok := s.asks.deferred[at]
+	if ok && d.stamp == stamp &&
+		d.time >= s.time-s.idWindow && (d.index <= s.Applied() || s.cfg.OneLog && d.index < s.next) {
 		return "", nil
 	}
 	grain := persistence.AppendGrain(nil, "", at.kind, at.key)
 	head, err := s.index.Head(grain)
 	if err != nil {
 		return "", err
+	}
+	deleting := s.deleting(at.kind, at.key)
+	if deleting {
+		head = persistence.Head{}
 	}
 	if a := s.grains[at.kind][at.key]; a != nil && at.seq > head.Seq && s.cfg.OneLog { // on its way, and so in memory
 		if a.last == s.next {
@@ -212,7 +230,7 @@ func (s *Shard) unanswerable(at asked, fx *Effects) (why string, err error) {
 		return fmt.Sprintf("the grain has %d records", head.Seq), nil
 	}
 	start := head.Last
-	if head.Seq-at.seq > farBehind {
+	if head.Seq-at.seq > farBehind && !deleting {
 		_, above, err := s.index.Snapshots(grain, at.seq)
 		if err != nil {
 			return "", err
@@ -243,6 +261,10 @@ func (s *Shard) unanswerable(at asked, fx *Effects) (why string, err error) {
 		return "", fmt.Errorf("%w: record %d not found", entry.ErrCorrupt, at.seq)
 	case !defers(event):
 		return "the event's turn did not defer its reply", nil
+	case tokenStamp(event) != stamp:
+		return "the grain that deferred the reply was deleted", nil
+	case deleting: // the index has only replies of the deleted grain
+		return "", nil
 	case event.Time < s.time-s.idWindow:
 		return "the event is older than the deduplication window, so its reply can no longer be requested", nil
 	}

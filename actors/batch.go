@@ -257,7 +257,7 @@ func (s *Shard) finish(b *Batch, fx *Effects) {
 		if d.index == 0 {
 			var all bool
 			if d.index, all, err = s.search(&b.Events[d.event], b.Link.Producer); err == nil && d.index == 0 {
-				if all {
+				if all && !s.hasDeleted {
 					b.Results[d.event] = neverHere(b.Events[d.event].Sequence)
 				}
 				continue // else too old to be known in detail: it was journaled, that is all

@@ -96,6 +96,9 @@ func (s *Shard) fullOfReminders() bool {
 // reminder too. A grain that cannot be loaded keeps its reminder: that is not the event's fault.
 func (s *Shard) fire(now int64, t *persistence.Timer, fx *Effects) error {
 	kindName, key := persistence.CutGrain(t.Grain)
+	if s.deleting(kindName, key) {
+		return nil
+	}
 	kind, known := s.cfg.Catalog.Kind(kindName)
 	var a *activation
 	if known {

@@ -64,6 +64,9 @@ func (s *Shard) repairable(kindName, key string) (*activation, error) {
 	if !ok {
 		return nil, failf(LogicMissing, "the leader of the shard has no kind %q", kindName)
 	}
+	if s.deleting(kind.Name, key) {
+		return nil, failf(Unavailable, "%s/%s is being deleted", kind.Name, key)
+	}
 	a, err := s.bare(kind, kind.Name, key)
 	if err != nil || a.state == nil {
 		return a, err

@@ -79,7 +79,7 @@ func (f *folder) rerun(kind *grains.Definition, state proto.Message, r *HistoryR
 	out = f.shard.runWatched(e, grains.Input{
 		Grain: grains.Ref{Kind: kind.Name, Key: string(f.key)}, Seq: r.Seq, Now: r.Time, EventTime: r.EventTime,
 		Sender: grains.Ref{Kind: r.Sender.Kind, Key: string(r.Sender.Key)},
-		Seed:   seed(f.shard.index.LineageOf(r.Index), f.key),
+		Seed:   seed(f.shard.index.LineageOf(r.Index), f.key), StampToken: tokenStamp(&r.Record) != 0,
 	}, state, msg)
 	if out.Err != nil {
 		return out, failf(LogicMissing, "%s now fails (%.200s): %s", r.Event, out.Err.Error(), versionAdvice)

@@ -37,6 +37,14 @@ func cart(factor uint64) grains.Kind[*probev1.Reply] {
 			for range n {
 				t.After(time.Hour, command("add 100"))
 			}
+		case "delete":
+			t.Delete()
+			t.Send("cart/witness", command("add 1"))
+			t.Reply(command("bye"))
+		case "defer":
+			s.By = t.Defer()
+		case "answer":
+			t.Answer(arg, command(arg))
 		case "size":
 			s.By = strings.Repeat("x", n)
 		case "garble":

@@ -123,7 +123,7 @@ func (s *Shard) settle(now int64, in *Settle, fx *Effects) {
 	}
 	open := false
 	var at persistence.DeadLetter
-	if !s.settling[in.name()] {
+	if !s.settling[in.name()] && !s.deleting(in.Kind, in.Key) {
 		var err error
 		if at, open, err = s.index.DeadLetter(in.Kind, in.Key, in.Seq); err != nil {
 			s.failSettle(in, failf(Corrupt, "shard %d: %w", s.cfg.Shard, err), fx)
@@ -146,7 +146,9 @@ func (s *Shard) settle(now int64, in *Settle, fx *Effects) {
 	}
 	// behind the run, in the same entry: nothing closes that in between
 	s.rec = entry.Record{Type: entry.Settlement, Kind: in.Kind, Key: []byte(in.Key), Seq: in.Seq, Time: s.advance(now, 0), Reason: []byte(reason)}
-	s.append(&s.rec)
+	if !s.deleting(in.Kind, in.Key) { // otherwise the tombstone closes the dead letter
+		s.append(&s.rec)
+	}
 	s.settling[in.name()] = true
 	s.open.settles = append(s.open.settles, in)
 }

@@ -128,6 +128,8 @@ type Shard struct {
 
 	reminders reminders
 	floor     floorWork
+	// hasDeleted is false if no name was ever reused in this shard.
+	hasDeleted bool
 
 	suspended  map[grains.Ref]error // with the cause
 	unreported []Suspension
@@ -430,6 +432,9 @@ func (s *Shard) lead(fx *Effects) error {
 
 // begin takes events from here on.
 func (s *Shard) begin(fx *Effects) error {
+	if err := s.recallDeletions(); err != nil {
+		return err
+	}
 	s.leading = true
 	applied, _ := s.index.Applied()
 	s.next, s.prev, s.time = applied+1, s.index.LastData(), s.index.LastTime()
@@ -565,6 +570,7 @@ func (s *Shard) apply(now int64, e *raftpb.Entry, fx *Effects) error {
 		visit = func(r *entry.Record) {
 			s.outbox.take(s, e.GetIndex(), r)
 			s.answered(r, fx)
+			s.releaseAskers(r, fx)
 		}
 	case s.residents.count > 0:
 		visit = func(r *entry.Record) { s.follow(e.GetIndex(), r) }
@@ -633,7 +639,9 @@ func (s *Shard) land(f *flight, fx *Effects) {
 		}
 	}
 	for _, at := range f.answers {
-		delete(s.asks.uncommitted, at) // the index knows it
+		if s.asks.uncommitted[at] == f.index {
+			delete(s.asks.uncommitted, at) // the index knows it
+		}
 	}
 	s.release(f)
 	for _, b := range f.batches {
@@ -693,7 +701,7 @@ func (s *Shard) storeStates() {
 // storeState adds the state of a grain, which holds nothing uncommitted, to the next checkpoint: inHead if it may stand in
 // the head, beside if it may have a key of its own.
 func (s *Shard) storeState(a *activation, inHead, beside bool) {
-	if a.kind.Stateless() {
+	if a.kind.Stateless() || a.deleted > s.Applied() {
 		return
 	}
 	state, err := s.encode(a.kind, a.state)

@@ -101,6 +101,9 @@ func (s *Shard) TakeStates(now int64, states []SharedState) {
 		if !ok || err != nil || s.grains[name][key] != nil || !s.index.Owns(shared.Grain) {
 			continue
 		}
+		if through, err := s.index.ErasedThrough(shared.Grain); err != nil || through != 0 {
+			continue // the state may be that of the deleted grain
+		}
 		if a, err := s.load(kind, key, &state); err == nil {
 			s.admit(a)
 		}
@@ -112,6 +115,8 @@ func (s *Shard) follow(index uint64, r *entry.Record) {
 	a := s.grains[r.Kind][string(r.Key)]
 	switch {
 	case a == nil:
+	case r.Type == entry.Tombstone:
+		s.drop(a)
 	case r.Type == entry.Snapshot:
 		if r.Snapshot.Chunk == 1 {
 			a.snapshot = persistence.SnapshotPointer{Seq: r.Seq, Index: index, Ordinal: r.Ordinal, Time: r.Time}

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/clusterversion"
 	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/entry"
 )
@@ -62,7 +63,7 @@ func (s *Shard) turn(a *activation, e *grains.EventType, msg proto.Message, send
 	s.Stats.Turns++
 	s.Stats.EventBytes += uint64(len(rec.Payload))
 	s.Heat.Count(rec.Time, a.kind.Name, a.keyBytes)
-	s.room(fx)
+	s.roomFor(a, fx)
 	if len(s.cuts) > 0 {
 		if err := s.cutGrain(a); err != nil {
 			return s.appendDeadLetter(a, err.Error(), fx), nil
@@ -75,8 +76,11 @@ func (s *Shard) turn(a *activation, e *grains.EventType, msg proto.Message, send
 		endSpan = s.startSpan()
 	}
 	out := s.run(a, e, grains.Input{Grain: a.name, Seq: rec.Seq, Now: rec.Time, EventTime: rec.EventTime, Sender: sender,
-		Seed: seed(s.index.Lineage(), a.keyBytes)}, msg)
-	if out.Err == nil && !s.stateless(a.kind) {
+		Seed: seed(s.index.Lineage(), a.keyBytes), StampToken: s.hasDeleted}, msg)
+	if out.Deleted && !s.supports(clusterversion.Storage) {
+		out = grains.Outcome{Err: errDeleteTooEarly}
+	}
+	if out.Err == nil && !out.Deleted && !s.stateless(a.kind) {
 		out.Err = s.checkState(a, e, fx)
 	}
 	if reason, ok := grains.Rejection(out.Err); ok {
@@ -102,6 +106,9 @@ func (s *Shard) turn(a *activation, e *grains.EventType, msg proto.Message, send
 	}
 	ordinal = s.number(a)
 	s.claimCanceled(rec)
+	if out.Deleted {
+		s.tombstone(a, deletedByTurn)
+	}
 	return ordinal, nil
 }
 
@@ -294,7 +301,7 @@ func (s *Shard) deadLetter(m *Sent, kind *grains.Definition, why string, fx *Eff
 // appendDeadLetter journals the event in s.rec without running it. The record of a grain without a state names no
 // version.
 func (s *Shard) appendDeadLetter(a *activation, why string, fx *Effects) (ordinal uint32) {
-	s.room(fx)
+	s.roomFor(a, fx)
 	if a.state != nil && s.cutGrain(a) == nil {
 		a.logic = s.running(a.kind).Version
 		s.rec.Logic = a.logic // the one that does not take it

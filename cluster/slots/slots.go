@@ -242,7 +242,13 @@ func (s *Slot) Begin(identity uint64, kind, key, event string) (number uint64) {
 }
 
 // End notes that a turn has ended; false tells that somebody else has ended it before, with End too.
-func (s *Slot) End(number uint64) bool { return s.turn.CompareAndSwap(number, number+1) }
+func (s *Slot) End(number uint64) bool {
+	if !s.turn.CompareAndSwap(number, number+1) {
+		return false
+	}
+	clear(s.grain[:]) // the key must not stay in the file after its grain is deleted
+	return true
+}
 
 // Turn is the number of the turn that runs, or 0.
 func (s *Slot) Turn() uint64 {

@@ -1,0 +1,214 @@
+package actors
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/clusterversion"
+	"github.com/granary-dev/granary/persistence"
+	"github.com/granary-dev/granary/persistence/entry"
+)
+
+// Reasons of tombstones.
+const (
+	deletedByRequest = "deleted by request"
+	deletedByTurn    = "deleted by its handler"
+	deletedAsIdle    = "deleted after its idle time to live"
+)
+
+// idlePage is how many grains one call of [Writer.DeleteIdle] examines.
+const idlePage = 256
+
+var errDeleteTooEarly = failf(Unrunnable, "deleting a grain needs cluster version %d: upgrade every node first",
+	clusterversion.Storage)
+
+// Delete deletes a grain without loading its state, so it works for suspended grains and unknown kinds. The outcome is
+// NotFound if the grain has no records, and Unrunnable if the cluster version does not allow deletions yet.
+func (w Writer) Delete(kind, key string) Result {
+	result, err := w.delete(kind, key, deletedByRequest)
+	if err != nil {
+		return Result{Outcome: outcomeOf(err), Reason: err.Error()}
+	}
+	return result
+}
+
+func (w Writer) delete(kind, key, reason string) (Result, error) {
+	s := w.shard
+	if !s.supports(clusterversion.Storage) {
+		return Result{}, errDeleteTooEarly
+	}
+	a, err := s.bare(nil, kind, key)
+	if err != nil {
+		return Result{}, err
+	}
+	if a.seq == 0 {
+		if a.deleted <= s.Applied() {
+			s.drop(a)
+		}
+		return Result{}, failf(NotFound, "%v does not exist", a.name)
+	}
+	s.room(w.fx)
+	s.advance(w.now, 0)
+	return s.tombstone(a, reason), nil
+}
+
+// tombstone journals a deletion and resets the activation. The index still has the old grain until the entry is
+// applied, so the activation stays in memory until then.
+func (s *Shard) tombstone(a *activation, reason string) Result {
+	rec := entry.Record{Type: entry.Tombstone, Kind: a.name.Kind, Key: a.keyBytes, Seq: a.seq + 1, Back: a.back,
+		Time: s.time, Reason: []byte(reason)}
+	if a.last != s.next {
+		rec.Back = s.next - a.last
+	}
+	at := entry.Position{Lineage: s.index.Lineage(), Index: s.next, Ordinal: s.append(&rec)}
+	s.drop(a)
+	next := &activation{name: a.name, keyBytes: a.keyBytes, deleted: s.next, fault: errNoKind}
+	if kind, ok := s.cfg.Catalog.Kind(a.name.Kind); ok {
+		next.kind, next.state, next.logic, next.fault = kind, kind.NewState(), s.running(kind).Version, nil
+	}
+	s.admit(next)
+	next.size(s, 0)
+	s.hasDeleted = true
+	s.time++ // the successor's reply tokens must differ
+	maps.DeleteFunc(s.asks.deferred, func(at asked, _ deferral) bool { return at.grain() == a.name })
+	maps.DeleteFunc(s.asks.uncommitted, func(at asked, _ uint64) bool { return at.grain() == a.name })
+	if s.suspended[a.name] != nil {
+		delete(s.suspended, a.name)
+		s.retryCut(a.name.Kind)
+	}
+	return Result{Seq: rec.Seq, Position: at}
+}
+
+func (a asked) grain() grains.Ref { return grains.Ref{Kind: a.kind, Key: a.key} }
+
+func (s *Shard) recallDeletions() error {
+	pending, err := s.index.Erasures(1)
+	s.hasDeleted = len(pending) > 0 || s.index.Manifest().ErasedThrough > 0
+	return err
+}
+
+// tokenStamp returns the [grains.TokenStamp] of the reply that a record defers.
+func tokenStamp(r *entry.Record) int64 {
+	for i := range r.Effects {
+		if r.Effects[i].Type == entry.Defer {
+			return r.Effects[i].Due
+		}
+	}
+	return 0
+}
+
+// releaseAskers answers, without a reply, the callers that wait for a grain whose tombstone is committed.
+func (s *Shard) releaseAskers(r *entry.Record, fx *Effects) {
+	if r.Type != entry.Tombstone {
+		return
+	}
+	var waiting []*Batch
+	for at, batches := range s.asks.waiting {
+		if at.kind == r.Kind && at.key == string(r.Key) {
+			waiting = append(waiting, batches...)
+		}
+	}
+	slices.SortStableFunc(waiting, func(a, b *Batch) int { return cmp.Compare(a.Results[0].Seq, b.Results[0].Seq) })
+	for _, b := range waiting {
+		b.Results[0].Deferred = false
+		s.giveUp(b, fx)
+	}
+}
+
+// deleting reports whether a grain has an uncommitted deletion, which outdates all that the index says about it.
+func (s *Shard) deleting(kind, key string) bool {
+	a := s.grains[kind][key]
+	return a != nil && a.deleted > s.Applied()
+}
+
+// roomFor is room for a record of a grain. An entry never mixes a deleted grain with its successor, so an index is
+// enough to tell their records apart.
+func (s *Shard) roomFor(a *activation, fx *Effects) {
+	if a.deleted == s.next {
+		s.flush(fx)
+	}
+	s.room(fx)
+}
+
+// DeleteIdle examines a page of a kind's grains after a key. It deletes those that have had no record for ttl and wait
+// for no reminder, dead letter or repair. next is the key to continue after, or empty at the end.
+func (w Writer) DeleteIdle(kind, after string, ttl time.Duration) (deleted int, next string, err error) {
+	s := w.shard
+	page, err := s.index.List("", kind, "", after, idlePage)
+	if err != nil {
+		return 0, "", err
+	}
+	for _, g := range page {
+		idle, err := s.idle(kind, g, w.now-ttl.Microseconds())
+		if err == nil && idle {
+			_, err = w.delete(kind, g.Key, deletedAsIdle)
+			deleted++
+		}
+		if err != nil {
+			return 0, "", err
+		}
+	}
+	if len(page) == idlePage {
+		next = page[idlePage-1].Key
+	}
+	return deleted, next, nil
+}
+
+func (s *Shard) idle(kind string, g persistence.Listed, since int64) (bool, error) {
+	if g.Time >= since || s.gave(kind, []byte(g.Key)) || s.suspended[grains.Ref{Kind: kind, Key: g.Key}] != nil {
+		return false, nil
+	}
+	if a := s.grains[kind][g.Key]; a != nil && a.last != g.Last { // it has uncommitted records
+		return false, nil
+	}
+	timers, err := s.index.Timers(persistence.TimerRange{Kind: kind, Key: g.Key}, 1)
+	if err != nil || len(timers) > 0 {
+		return false, err
+	}
+	letters, err := s.index.DeadLetters(kind, g.Key, persistence.DeadLetter{}, 1)
+	return len(letters) == 0 || letters[0].Key != g.Key, err
+}
+
+// Ancestry says which shards may hold history of a shard's grains: those with the same Root.
+type Ancestry struct {
+	// Root is the original shard that this one descends from, and Gave the newest shard that was split off this one.
+	Root, Gave uint64
+	// FirstHash and LastHash bound the grains that the shard owns.
+	FirstHash, LastHash uint64
+}
+
+// Ancestry returns the shard's split ancestry as of the applied entries.
+func (w Writer) Ancestry() Ancestry {
+	s := w.shard
+	first, last := s.index.Range()
+	return Ancestry{Root: s.index.LineageOf(1), Gave: s.index.Gave(), FirstHash: first, LastHash: last}
+}
+
+// Erase takes over the erasures of another shard if both descend from root. It returns the newest shard that was split
+// off this one; shards that are split off later inherit the erasures.
+func (w Writer) Erase(root uint64, erasures []persistence.Erasure) (gave uint64, err error) {
+	s := w.shard
+	switch {
+	case w.Ancestry().Root != root:
+		return 0, nil
+	case !s.supports(clusterversion.Storage):
+		return 0, errDeleteTooEarly
+	case s.gives != nil:
+		return 0, fmt.Errorf("shard %d is being split", s.cfg.Shard)
+	}
+	for _, e := range erasures {
+		known, err := s.index.ErasedThrough(persistence.AppendGrain(nil, "", e.Kind, e.Key))
+		if err != nil {
+			return 0, err
+		}
+		if key := []byte(e.Key); known < e.Through && s.gave(e.Kind, key) {
+			s.room(w.fx)
+			s.append(&entry.Record{Type: entry.Erase, Kind: e.Kind, Key: key, Seq: e.Through, Time: s.advance(w.now, 0)})
+		}
+	}
+	return s.index.Gave(), nil
+}
