@@ -1,0 +1,139 @@
+package retention
+
+import (
+	"context"
+	"slices"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/granary-dev/granary/internal/segment"
+	"github.com/granary-dev/granary/persistence"
+	"github.com/granary-dev/granary/persistence/entry"
+)
+
+// history says how much of a grain expires, in seqs. The zero value keeps everything.
+type history struct {
+	base    uint64 // snapshots below it go
+	through uint64 // records up to it go
+	last    uint64 // the newest record that the survey saw
+}
+
+func (h history) expiresAny(runs []segment.Run) bool {
+	return slices.ContainsFunc(runs, func(r segment.Run) bool {
+		return r.Count > 0 && r.First <= h.through || r.Snapshot != 0 && r.Snapshot < h.base
+	})
+}
+
+func (h history) expires(r *entry.Record) bool {
+	if r.Type == entry.Snapshot {
+		return r.Seq < h.base
+	}
+	return r.Type.Numbered() && r.Seq <= h.through
+}
+
+// limits reports whether records of a kind in a segment may expire.
+func (p *plan) limits(kind string, s segment.Info) bool {
+	_, filtered := p.Filters[kind]
+	return filtered || p.kinds[kind].GetLatestPerKey() || p.aged(p.kinds[kind], s)
+}
+
+func (p *plan) limitsAny(r *segment.Reader) bool {
+	return slices.ContainsFunc(r.Kinds(), func(kind string) bool { return p.limits(kind, r.Info()) })
+}
+
+// surveyGrains advances each grain's expiry to its newest snapshot in a segment. A grain that gets no snapshot, such
+// as a suspended one, keeps the records that a repair needs.
+func (p *plan) surveyGrains(ctx context.Context, r *segment.Reader) error {
+	if !p.limitsAny(r) {
+		return nil
+	}
+	for g, err := range r.Grains(ctx) {
+		if err != nil {
+			return err
+		}
+		kind, _ := persistence.CutGrain(g.Name)
+		// Until a deleted grain is erased, its seqs are also those of its successor.
+		if _, deleted := p.erasures[g.Name]; deleted || !p.limits(kind, r.Info()) {
+			continue
+		}
+		h, policy := p.histories[g.Name], p.kinds[kind]
+		aged, needsBase := p.aged(policy, r.Info()), p.needsBase(kind, g.Name)
+		for _, run := range g.Runs {
+			if run.Count > 0 {
+				h.last = run.First + run.Count - 1
+			}
+			base := run.Snapshot
+			if !needsBase {
+				base = max(base, h.last)
+			}
+			switch {
+			case base == 0:
+			case aged && !needsBase:
+				h.base, h.through = base+1, base
+			case aged:
+				h.base, h.through = base, base
+			case policy.GetLatestPerKey():
+				h.base, h.through = max(h.base, base), max(h.through, base-1)
+			}
+		}
+		p.histories[g.Name] = h
+	}
+	return nil
+}
+
+// needsBase is false if this shard never computes the grain's state from its records.
+func (p *plan) needsBase(kind, grain string) bool {
+	if hash := xxhash.Sum64String(grain); p.LastHash != 0 && (hash < p.FirstHash || hash > p.LastHash) {
+		return false
+	}
+	k, known := p.Catalog.Kind(kind)
+	return !known || !k.Stateless()
+}
+
+// Filter expires the records of a stateless kind by rules of its own.
+type Filter struct {
+	// Applies reports whether Drop may hold for a record of the grain in a segment. It saves reading the segment.
+	Applies func(key string, s segment.Info) bool
+	// Drop must select a prefix of each grain's records. latest is true for the newest sealed one.
+	Drop func(index uint64, r *entry.Record, latest bool) bool
+}
+
+func (p *plan) filters(index uint64, r *entry.Record) bool {
+	f, ok := p.Filters[r.Kind]
+	if !ok || !r.Type.Numbered() {
+		return false
+	}
+	h, surveyed := p.histories[string(persistence.AppendGrain(nil, r.Tenant, r.Kind, r.Key))]
+	return surveyed && f.Drop(index, r, r.Seq >= h.last)
+}
+
+func (p *plan) filtersAny(ctx context.Context, r *segment.Reader) (found bool, err error) {
+	err = eachRecord(ctx, r, func(index uint64, rec *entry.Record) bool {
+		found = p.filters(index, rec)
+		return !found
+	})
+	return found, err
+}
+
+// eachRecord visits the records of a segment until visit returns false.
+func eachRecord(ctx context.Context, r *segment.Reader, visit func(uint64, *entry.Record) bool) error {
+	var reader entry.Reader
+	var rec entry.Record
+	for e, err := range r.Entries(ctx, r.Info().First) {
+		if err != nil {
+			return err
+		}
+		if !e.HasRecords() {
+			continue
+		}
+		if err := reader.Reset(e.Data); err != nil {
+			return err
+		}
+		for range reader.Count {
+			if _, err := reader.Next(&rec); err != nil || !visit(e.Index, &rec) {
+				return err
+			}
+		}
+	}
+	return nil
+}

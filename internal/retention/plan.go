@@ -1,0 +1,160 @@
+package retention
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/segment"
+	"github.com/granary-dev/granary/persistence"
+)
+
+// Erasure is a deleted grain whose records may still be stored.
+type Erasure = persistence.Erasure
+
+// Due returns the prefix of the pending erasures to carry out now. Nothing is due until the oldest has waited for
+// delay, so that one rewrite serves many. Each waits for at least half of it, so that subscribers see the deletion.
+func Due(pending []Erasure, now int64, delay time.Duration) []Erasure {
+	if delay == 0 { // journal time may be ahead of now
+		return pending
+	}
+	if len(pending) == 0 || pending[0].Time > now-delay.Microseconds() {
+		return nil
+	}
+	n := 1
+	for n < len(pending) && (pending[n].Time <= now-delay.Microseconds()/2 || pending[n].At == pending[n-1].At) {
+		n++
+	}
+	return pending[:n]
+}
+
+// Input describes one shard.
+type Input struct {
+	Now      int64 // Unix microseconds
+	Policies Policies
+	Filters  map[string]Filter // by kind
+	Catalog  *grains.Catalog
+	Manifest persistence.Manifest
+	// Floor bounds the segments that may be rewritten.
+	Floor uint64
+	Open  func(context.Context, segment.Info) (*segment.Reader, error)
+	// Pending holds all erasures, read after Manifest. Those journaled up to EraseThrough are carried out.
+	Pending      []Erasure
+	EraseThrough uint64
+	// FirstHash and LastHash bound the grains that the shard owns; a LastHash of 0 means all. SplitIndex is the entry
+	// at which it was split off its parent, or 0.
+	FirstHash, LastHash, SplitIndex uint64
+}
+
+// plan is what a pass has learned from the segments. Grains are named as by [persistence.AppendGrain].
+type plan struct {
+	Input
+	kinds, streams map[string]*Policy
+	erasures       map[string]Erasure // the newest that is due; zero if a deleted grain has none due
+	histories      map[string]history
+	messages       map[messageKey]message
+	superseded     map[string]bool // names of segments with a message that latest-per-key drops
+}
+
+// Plan returns the segments that need a rewrite, oldest first. The rewrites must be committed in this order, so that
+// what remains of a grain is always a suffix of its records, and no value outlives its tombstone.
+func Plan(ctx context.Context, in Input) ([]*Rewrite, error) {
+	p := newPlan(in)
+	if len(p.kinds)+len(p.streams)+len(p.Filters) == 0 && in.EraseThrough == 0 {
+		return nil, nil
+	}
+	if err := p.eachSegment(ctx, p.surveyGrains, p.surveyStreams); err != nil {
+		return nil, err
+	}
+	p.expireTombstones()
+	var rewrites []*Rewrite
+	err := p.eachSegment(ctx, func(ctx context.Context, r *segment.Reader) error {
+		needed, err := p.needsRewrite(ctx, r)
+		if needed {
+			rewrites = append(rewrites, &Rewrite{Segment: r.Info(), plan: p, marks: map[string]uint64{}})
+		}
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return rewrites, nil
+}
+
+func newPlan(in Input) *plan {
+	p := &plan{Input: in, kinds: map[string]*Policy{}, streams: map[string]*Policy{}, erasures: map[string]Erasure{},
+		histories: map[string]history{}, messages: map[messageKey]message{}, superseded: map[string]bool{}}
+	for _, policy := range in.Policies {
+		switch {
+		case !expires(policy):
+		case policy.GetStream() != "":
+			p.streams[policy.GetStream()] = policy
+		default:
+			p.kinds[policy.GetKind()] = policy
+		}
+	}
+	for _, e := range in.Pending {
+		name := string(persistence.AppendGrain(nil, "", e.Kind, e.Key))
+		due := p.erasures[name]
+		if e.At <= in.EraseThrough {
+			due.Through, due.At = max(due.Through, e.Through), max(due.At, e.At)
+		}
+		p.erasures[name] = due
+	}
+	return p
+}
+
+// eachSegment visits the segments below the floor.
+func (p *plan) eachSegment(ctx context.Context, visitors ...func(context.Context, *segment.Reader) error) error {
+	for _, s := range p.Manifest.Segments {
+		if s.Last > p.Floor && s.First <= p.EraseThrough {
+			return fmt.Errorf("cannot erase from segment %s until the floor reaches index %d", s.Name, s.Last)
+		}
+		if s.Last > p.Floor {
+			break
+		}
+		r, err := p.Open(ctx, segment.Info(s))
+		for i := 0; i < len(visitors) && err == nil; i++ {
+			err = visitors[i](ctx, r)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// aged reports whether a whole segment is too old for a policy, which may be nil.
+func (p *plan) aged(policy *Policy, s segment.Info) bool {
+	return policy != nil && s.MaxTime < cutoff(policy, p.Now)
+}
+
+// needsRewrite decides from the segment's index; only a filter reads records.
+func (p *plan) needsRewrite(ctx context.Context, r *segment.Reader) (bool, error) {
+	s := r.Info()
+	if p.superseded[s.Name] || slices.ContainsFunc(r.Streams(), func(n string) bool { return p.aged(p.streams[n], s) }) {
+		return true, nil
+	}
+	if s.First > p.EraseThrough && !p.limitsAny(r) {
+		return false, nil
+	}
+	filtered := false
+	for g, err := range r.Grains(ctx) {
+		if err != nil {
+			return false, err
+		}
+		if p.erasures[g.Name].At >= s.First || p.histories[g.Name].expiresAny(g.Runs) {
+			return true, nil
+		}
+		kind, key := persistence.CutGrain(g.Name)
+		if f, ok := p.Filters[kind]; ok && !filtered {
+			filtered = f.Applies(key, s)
+		}
+	}
+	if filtered {
+		return p.filtersAny(ctx, r)
+	}
+	return false, nil
+}

@@ -1,0 +1,281 @@
+package retention
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/archive"
+	"github.com/granary-dev/granary/internal/segment"
+	"github.com/granary-dev/granary/persistence/entry"
+)
+
+// A journal is written as words, one entry each, with | between segments. Entry n has the journal time n seconds.
+//
+//	a1     record 1 of grain a; z is of a stateless kind, and all others are carts
+//	a1S    its snapshot; T a tombstone, E a forwarded erasure, A an answer, P a placeholder with messages
+//	a1:xY  it publishes a value for key x and a tombstone for key y; _ is a dropped effect
+//	-      a dropped record
+var word = regexp.MustCompile(`^([a-z])(\d+)([STEAP]?):?(.*)$`)
+
+var types = map[string]entry.Type{"": entry.Input, "S": entry.Snapshot, "T": entry.Tombstone, "E": entry.Erase,
+	"A": entry.Answer, "P": entry.CompactionMark}
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+func parseRecord(text string) *entry.Record {
+	m := word.FindStringSubmatch(text)
+	r := &entry.Record{Type: types[m[3]], Kind: "cart", Key: []byte(m[1]), Seq: uint64(must(strconv.Atoi(m[2])))}
+	if m[1] == "z" {
+		r.Kind = "log"
+	}
+	if r.Type == entry.Snapshot {
+		r.Snapshot = entry.SnapshotMeta{Chunk: 1, Chunks: 1}
+	}
+	for _, key := range []byte(m[4]) {
+		e := entry.Effect{Type: entry.Publish, Stream: "s", Event: "m", Token: bytes.ToLower([]byte{key})}
+		if key < 'a' {
+			e.Timer = grains.TombstoneMark
+		}
+		r.Effects = append(r.Effects, e)
+	}
+	return r
+}
+
+func recordText(r *entry.Record) string {
+	if r.Kind == "" {
+		return "-"
+	}
+	text := fmt.Sprintf("%s%d", r.Key, r.Seq)
+	for letter, typ := range types {
+		if typ == r.Type {
+			text += letter + ":"
+		}
+	}
+	for _, e := range r.Effects {
+		switch {
+		case e.Stream == "":
+			text += "_"
+		case e.Timer != 0:
+			text += strings.ToUpper(string(e.Token))
+		default:
+			text += string(e.Token)
+		}
+	}
+	return strings.TrimSuffix(text, ":")
+}
+
+type shard struct {
+	Input
+	t       *testing.T
+	store   archive.Store
+	objects int
+}
+
+func newShard(t *testing.T, journal string, in Input) *shard {
+	s := &shard{Input: in, t: t, store: archive.NewDir(vfs.NewMem(), "archive")}
+	ignore := grains.On(func(*grains.Turn, grains.NoState, *Policy) error { return nil })
+	s.Catalog = must(grains.NewCatalog(grains.Kind[grains.NoState]{Name: "log", Version: 1,
+		Handlers: grains.Handlers[grains.NoState]{ignore}}.MustDefine()))
+	s.Now, s.Manifest.Marks = 100e6, map[string]uint64{}
+	s.Open = func(ctx context.Context, info segment.Info) (*segment.Reader, error) {
+		return segment.Open(ctx, s.store, info, nil)
+	}
+	var index uint64
+	for part := range strings.SplitSeq(journal, "|") {
+		s.Manifest.Segments = append(s.Manifest.Segments, s.write(func(w *segment.Writer) {
+			for text := range strings.FieldsSeq(part) {
+				index++
+				r, b := parseRecord(text), entry.Builder{}
+				r.Time = int64(index) * 1e6
+				b.Reset(r.Time)
+				b.Append(r)
+				data := b.Close(entry.Header{Lineage: 1, Term: 1, Index: index, Previous: index - 1})
+				must(0, w.Add(segment.Entry{Index: index, Term: 1, Data: data}))
+			}
+		}))
+	}
+	if s.Floor == 0 {
+		s.Floor = index
+	}
+	return s
+}
+
+func (s *shard) write(fill func(*segment.Writer)) entry.Segment {
+	var data bytes.Buffer
+	w := segment.NewWriter(&data)
+	fill(w)
+	s.objects++
+	info := must(w.Finish(strconv.Itoa(s.objects)))
+	return must(entry.Segment(info), archive.PutBytes(s.t.Context(), s.store, info.Name, data.Bytes()))
+}
+
+// pass commits up to limit rewrites and returns how many were planned.
+func (s *shard) pass(limit int) int {
+	ctx := s.t.Context()
+	rewrites := must(Plan(ctx, s.Input))
+	for _, rw := range rewrites[:min(limit, len(rewrites))] {
+		for i, old := range s.Manifest.Segments {
+			if old.Name == rw.Segment.Name {
+				s.Manifest.Segments[i] = s.write(func(w *segment.Writer) {
+					must(segment.Rewrite(ctx, w, must(s.Open(ctx, rw.Segment)), rw.Edit))
+				})
+			}
+		}
+		maps.Copy(s.Manifest.Marks, rw.Marks())
+	}
+	return len(rewrites)
+}
+
+func (s *shard) String() string {
+	var words []string
+	for _, info := range s.Manifest.Segments {
+		r := must(s.Open(s.t.Context(), segment.Info(info)))
+		words = append(words, "|")
+		must(0, eachRecord(s.t.Context(), r, func(_ uint64, r *entry.Record) bool {
+			words = append(words, recordText(r))
+			return true
+		}))
+	}
+	return strings.Join(words[1:], " ")
+}
+
+// before returns the age that expires the entries before an index.
+func before(index int) *durationpb.Duration { return &durationpb.Duration{Seconds: int64(100 - index)} }
+
+func TestPlan(t *testing.T) {
+	with := func(p ...*Policy) Input { return Input{Policies: p} }
+	old := &Policy{Kind: "cart", MaxAge: before(99)}
+	latest := &Policy{Stream: "s", LatestPerKey: true, TombstoneAge: before(4)}
+	erasure := func(through, at uint64) Erasure { return Erasure{Kind: "cart", Key: "a", Through: through, At: at} }
+	for name, c := range map[string]struct {
+		in                   Input
+		journal, want, marks string
+	}{
+		"forever": {with(&Policy{Kind: "cart", IdleTtl: before(99)}), "a1:x a1S", "a1:x a1S", ""},
+		"age leaves a base": {with(old),
+			"a1 a1S a2 a1A b1 z1 | a2S a3", "- - - - b1 z1 | a2S a3", "kind/cart:3"},
+		"age is never early": {with(&Policy{Kind: "cart", MaxAge: before(5)}),
+			"a1 a1S a2 | a3 a3S", "- a1S a2 | a3 a3S", "kind/cart:1"},
+		"above the floor": {Input{Policies: Policies{old}, Floor: 2},
+			"a1 a1S | a2 a2S", "- a1S | a2 a2S", "kind/cart:1"},
+		"base above the floor": {Input{Policies: Policies{old}, Floor: 1}, "a1 | a1S", "a1 | a1S", ""},
+		"stateless":            {with(&Policy{Kind: "log", MaxAge: before(3)}), "z1 z2 | z3", "- - | z3", "kind/log:2"},
+		"other half":           {Input{Policies: Policies{old}, LastHash: 1}, "a1 a1S a2", "- - -", "kind/cart:3"},
+		"latest record": {with(&Policy{Kind: "cart", LatestPerKey: true}, &Policy{Kind: "log", LatestPerKey: true}),
+			"a1 a1S z1 | a2 z2 | a2S", "- - - | a2 z2 | a2S", ""},
+		"message outlives record": {with(old), "a1:x a1S", "a1P:x a1S", "kind/cart:1"},
+		"record outlives message": {with(&Policy{Stream: "s", ExpireBefore: &timestamppb.Timestamp{Seconds: 4}}),
+			"a1P:x a2:xy a3 | a4:x", "- a2:__ a3 | a4:x", "stream/s:2"},
+		"latest message": {with(latest), "a1:xy b1:x | a2:xx", "a1:_y b1:x | a2:_x", ""},
+		"tombstones":     {with(latest), "a1:xy a2 | a3:X a4:Y", "a1:__ a2 | a3:_ a4:Y", ""},
+		"tombstone after a split": {Input{Policies: Policies{latest}, SplitIndex: 1},
+			"a1:x | a2:xy a3:XY", "a1:x | a2:__ a3:X_", ""},
+		"erasure spares the successor": {Input{Pending: []Erasure{erasure(5, 5), erasure(7, 7)}, EraseThrough: 5},
+			"a1:x a1S b1 | a1A a2T a1 | a2T", "- - b1 | - - a1 | a2T", ""},
+		"forwarded erasure": {Input{Pending: []Erasure{erasure(2, 4)}, EraseThrough: 4},
+			"a1 b1 b2 | a2E", "- b1 b2 | -", ""},
+		"deleted grain is no base": {Input{Policies: Policies{old}, Pending: []Erasure{erasure(3, 3)}},
+			"a1 a1S a2T a1", "a1 a1S a2T a1", ""},
+		"filter": {Input{Filters: map[string]Filter{"log": {
+			Applies: func(string, segment.Info) bool { return true },
+			Drop:    func(_ uint64, _ *entry.Record, latest bool) bool { return !latest },
+		}}}, "z1 a1 | z2", "- a1 | z2", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newShard(t, c.journal, c.in)
+			s.pass(100)
+			if got, marks := s.String(), fmt.Sprint(s.Manifest.Marks); got != c.want || marks != "map["+c.marks+"]" {
+				t.Errorf("got %s with %s, want %s with %s", got, marks, c.want, c.marks)
+			}
+			if s.EraseThrough = 0; s.pass(0) > 0 {
+				t.Error("a second pass has more to do")
+			}
+		})
+	}
+}
+
+func TestErasureWaitsForTheFloor(t *testing.T) {
+	s := newShard(t, "a1 a2T b1", Input{Floor: 2, EraseThrough: 2,
+		Pending: []Erasure{{Kind: "cart", Key: "a", Through: 2, At: 2}}})
+	if _, err := Plan(t.Context(), s.Input); err == nil {
+		t.Error("the erasure would be forgotten while its segment remains")
+	}
+}
+
+// replayText returns the seq that each grain can be restored to, and the entry with each live key's latest value.
+func replayText(journal string) map[string]uint64 {
+	found := map[string]uint64{}
+	for i, text := range strings.Fields(journal) {
+		if len(text) == 1 {
+			continue
+		}
+		r := parseRecord(text)
+		if grain := string(r.Key); r.Type == entry.Snapshot || r.Type == entry.Input && r.Seq == found[grain]+1 {
+			found[grain] = r.Seq
+		}
+		for _, e := range r.Effects {
+			if key := string(r.Key) + string(e.Token); e.Timer == 0 {
+				found[key] = uint64(i)
+			} else {
+				delete(found, key)
+			}
+		}
+	}
+	return found
+}
+
+func TestInterruptedPassesKeepStatesAndLatestValues(t *testing.T) {
+	for seed := range uint64(30) {
+		random, seqs, journal := rand.New(rand.NewPCG(seed, 0)), [3]int{}, "d1"
+		for range 30 {
+			if random.IntN(6) == 0 {
+				journal += " |"
+			}
+			if g := random.IntN(3); seqs[g] > 0 && random.IntN(4) == 0 {
+				journal += fmt.Sprintf(" %c%dS", 'a'+g, seqs[g])
+			} else {
+				seqs[g]++
+				journal += fmt.Sprintf(" %c%d:%c", 'a'+g, seqs[g], "xyXY"[random.IntN(4)])
+			}
+		}
+		s := newShard(t, journal, Input{Floor: 20 + seed, Policies: Policies{
+			{Kind: "cart", MaxAge: before(random.IntN(40)), LatestPerKey: seed%2 == 0},
+			{Stream: "s", LatestPerKey: true, TombstoneAge: before(random.IntN(40))},
+		}})
+		for n := 1; s.pass(1) > 0; n++ {
+			if n > len(s.Manifest.Segments) || !maps.Equal(replayText(journal), replayText(s.String())) {
+				t.Fatalf("seed %d, after %d rewrites:\n%s\n%v", seed, n, journal, s)
+			}
+		}
+	}
+}
+
+func TestDue(t *testing.T) {
+	pending := []Erasure{{At: 1, Time: 0}, {At: 2, Time: 5}, {At: 2, Time: 6}, {At: 3, Time: 7}}
+	for now, want := range map[int64]int{9: 0, 10: 3, 12: 4} {
+		if got := len(Due(pending, now, 10*time.Microsecond)); got != want {
+			t.Errorf("at %d: %d due, want %d", now, got, want)
+		}
+	}
+	if len(Due(pending, -1, 0)) != len(pending) {
+		t.Error("without a delay, not all are due")
+	}
+}

@@ -1,0 +1,75 @@
+// Package retention stores retention policies and decides what a segment rewrite drops.
+//
+// Invariant: a record is dropped only if its grain was deleted, or if a policy expired it and no state depends on it.
+package retention
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"regexp"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+)
+
+// DefaultTombstoneAge is how long a stream keeps a tombstone unless its policy says otherwise.
+const DefaultTombstoneAge = 24 * time.Hour
+
+const maxDuration = 100 * 366 * 24 * time.Hour
+
+var streamName = regexp.MustCompile(`^[a-z][a-z0-9._-]{0,127}$`)
+
+// Policy limits the history of a kind or the messages of a stream.
+type Policy = granaryv1.RetentionPolicy
+
+// Policies holds at most one policy for each kind and stream.
+type Policies []*Policy
+
+// Validate checks the form of a policy, but not whether its kind or stream exists.
+func Validate(p *Policy) error {
+	stream := p.GetStream() != ""
+	switch {
+	case stream == (p.GetKind() != ""):
+		return errors.New("exactly one of kind and stream is required")
+	case stream && !streamName.MatchString(p.GetStream()):
+		return fmt.Errorf("a stream's name must match %v", streamName)
+	case stream && p.GetIdleTtl() != nil:
+		return errors.New("an idle time to live applies only to a kind")
+	case p.GetTombstoneAge() != nil && !(stream && p.GetLatestPerKey()):
+		return errors.New("a tombstone age applies only to a stream that keeps the latest message per key")
+	case p.GetExpireBefore() != nil && !p.GetExpireBefore().IsValid():
+		return errors.New("the expiry time is not a valid timestamp")
+	}
+	return cmp.Or(checkDuration("maximum age", p.GetMaxAge()), checkDuration("tombstone age", p.GetTombstoneAge()),
+		checkDuration("idle time to live", p.GetIdleTtl()))
+}
+
+func checkDuration(name string, d *durationpb.Duration) error {
+	if d != nil && (!d.IsValid() || d.AsDuration() < time.Second || d.AsDuration() > maxDuration) {
+		return fmt.Errorf("the %s must be between 1 second and 100 years", name)
+	}
+	return nil
+}
+
+// Forever reports whether a policy keeps everything.
+func Forever(p *Policy) bool { return !expires(p) && p.GetIdleTtl() == nil }
+
+func expires(p *Policy) bool {
+	return p.GetMaxAge() != nil || p.GetExpireBefore() != nil || p.GetLatestPerKey()
+}
+
+// TombstoneAge returns how long a policy keeps tombstones.
+func TombstoneAge(p *Policy) time.Duration {
+	return cmp.Or(p.GetTombstoneAge().AsDuration(), DefaultTombstoneAge)
+}
+
+// cutoff returns the journal time before which data has expired by age, or 0.
+func cutoff(p *Policy, now int64) (t int64) {
+	if age := p.GetMaxAge(); age != nil {
+		t = now - age.AsDuration().Microseconds()
+	}
+	return max(t, p.GetExpireBefore().AsTime().UnixMicro(), 0)
+}

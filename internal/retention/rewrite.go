@@ -1,0 +1,97 @@
+package retention
+
+import (
+	"github.com/granary-dev/granary/internal/segment"
+	"github.com/granary-dev/granary/persistence"
+	"github.com/granary-dev/granary/persistence/entry"
+)
+
+// Rewrite is the work on one segment.
+type Rewrite struct {
+	Segment segment.Info
+
+	plan  *plan
+	marks map[string]uint64
+	name  []byte
+}
+
+// Marks returns the last index at which [Rewrite.Edit] expired something by age, for each kind and stream. They belong
+// in the manifest change, so that a subscriber that missed the data is told.
+func (w *Rewrite) Marks() map[string]uint64 { return w.marks }
+
+func (w *Rewrite) mark(name string, index uint64) {
+	if index > w.plan.Manifest.Marks[name] {
+		w.marks[name] = index
+	}
+}
+
+// Edit decides about one record, for [segment.Rewrite].
+func (w *Rewrite) Edit(index uint64, r *entry.Record) segment.Action {
+	if len(r.Key) == 0 {
+		return segment.Keep
+	}
+	p := w.plan
+	w.name = persistence.AppendGrain(w.name[:0], r.Tenant, r.Kind, r.Key)
+	if e := p.erasures[string(w.name)]; index <= e.Through || r.Type == entry.Erase && index <= e.At {
+		return segment.Drop
+	}
+	expired := w.expires(index, r)
+	kept, dropped := w.editMessages(index, r)
+	switch {
+	case kept == 0 && (expired || r.Type == entry.CompactionMark):
+		return segment.Drop
+	case expired:
+		keepOnlyMessages(r)
+		return segment.Replace
+	case dropped > 0:
+		return segment.Replace
+	}
+	return segment.Keep
+}
+
+func (w *Rewrite) expires(index uint64, r *entry.Record) bool {
+	p := w.plan
+	h, aged := p.histories[string(w.name)], p.aged(p.kinds[r.Kind], w.Segment)
+	if r.Type == entry.Answer || r.Type == entry.Settlement { // they go with the record that they refer to
+		return h.through > 0 && r.Seq <= h.through && p.limits(r.Kind, w.Segment)
+	}
+	if !h.expires(r) {
+		return p.filters(index, r)
+	}
+	if aged && r.Type.Numbered() {
+		w.mark("kind/"+r.Kind, index)
+	}
+	return true
+}
+
+// droppedEffect keeps the numbering of the effects after it.
+var droppedEffect = entry.Effect{Type: entry.Publish}
+
+func (w *Rewrite) editMessages(index uint64, r *entry.Record) (kept, dropped int) {
+	for i := range r.Effects {
+		switch stream := r.Effects[i].Stream; {
+		case stream == "":
+			continue
+		case w.plan.obsolete(index, r, i):
+		case w.plan.aged(w.plan.streams[stream], w.Segment):
+			w.mark("stream/"+stream, index)
+		default:
+			kept++
+			continue
+		}
+		r.Effects[i] = droppedEffect
+		dropped++
+	}
+	return kept, dropped
+}
+
+// keepOnlyMessages turns an expired record into a placeholder for the stream messages that outlive it.
+func keepOnlyMessages(r *entry.Record) {
+	for i := range r.Effects {
+		if r.Effects[i].Stream == "" {
+			r.Effects[i] = droppedEffect
+		}
+	}
+	*r = entry.Record{Type: entry.CompactionMark, Ordinal: r.Ordinal, Tenant: r.Tenant, Kind: r.Kind, Key: r.Key,
+		Seq: r.Seq, Time: r.Time, Effects: r.Effects}
+}
