@@ -23,6 +23,7 @@ import (
 	"github.com/granary-dev/granary/gateway/overview"
 	"github.com/granary-dev/granary/gateway/subscription"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/clusterversion"
 	"github.com/granary-dev/granary/persistence/entry"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -85,6 +86,7 @@ func (g *Gateway) subscribe(req *granaryv1.SubscribeRequest, srv grpc.ServerStre
 func (g *Gateway) subscriptionConfig(req *granaryv1.SubscribeRequest) (*subscription.Config, *answer.Refusal) {
 	table := g.router.Table()
 	cfg := &subscription.Config{Shards: table.Len(), Table: table, Prefix: req.GetKeyPrefix(), UntilLive: req.GetUntilLive()}
+	cfg.Timelines = g.opts.Cluster != nil && g.opts.Cluster.View().ClusterVersion >= clusterversion.Storage
 	var kind *grains.Definition
 	var refusal *answer.Refusal
 	switch from := req.GetSource().(type) {

@@ -75,5 +75,8 @@ type Router interface {
 // Place is a moment of a shard's journal.
 type Place = persistence.Place
 
+// AnyData in a [Place] accepts the next data entry, whichever one came before it.
+const AnyData = persistence.AnyData
+
 // EntryError tells which entry of a shard's journal could not be read.
 type EntryError = persistence.EntryError

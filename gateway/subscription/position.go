@@ -20,6 +20,9 @@ import (
 // one only deceives himself.
 const positionFormat = 1
 
+// stampedFormat adds the stamp, in 4 bytes, after the numbers of each shard.
+const stampedFormat = 2
+
 // maxPositionBytes is the most that a position of n shards takes before base64.
 func maxPositionBytes(n int) int { return 256 + n*5*binary.MaxVarintLen64 }
 
@@ -28,7 +31,9 @@ var positionText = base64.RawURLEncoding.Strict()
 // position is where the subscription is.
 func (s *Subscription) position() string {
 	points := make([]byte, 0, 160+8*len(s.cursors))
-	points = append(points, positionFormat)
+	if points = append(points, positionFormat); s.cfg.Timelines {
+		points[0] = stampedFormat
+	}
 	points = appendSource(points, &s.cfg)
 	points = binary.AppendUvarint(points, uint64(len(s.cursors)))
 	var lineage uint64
@@ -41,6 +46,9 @@ func (s *Subscription) position() string {
 		if p.midway() {
 			points = binary.AppendUvarint(points, uint64(p.ordinal))
 			points = binary.AppendUvarint(points, uint64(p.effect))
+		}
+		if s.cfg.Timelines {
+			points = binary.LittleEndian.AppendUint32(points, p.stamp)
 		}
 	}
 	return positionText.EncodeToString(binary.LittleEndian.AppendUint32(points, uint32(xxhash.Sum64(points))))
@@ -66,7 +74,7 @@ func badPosition(why string) *answer.Refusal {
 	return answer.Invalid(answer.InvalidPosition, "position", "%s; use a position from a Subscribe response", why)
 }
 
-// parsePosition reads what position wrote for this source.
+// parsePosition reads what position wrote for this source. A position with stamps sets c.Timelines.
 func parsePosition(text string, c *Config) ([]point, *answer.Refusal) {
 	if len(text) > positionText.EncodedLen(maxPositionBytes(2*c.Shards)) {
 		return nil, badPosition("is too long")
@@ -75,7 +83,7 @@ func parsePosition(text string, c *Config) ([]point, *answer.Refusal) {
 	if err != nil || len(b) < 5 || positionText.EncodeToString(b) != text {
 		return nil, badPosition("is not a subscription position")
 	}
-	if b[0] != positionFormat {
+	if b[0] != positionFormat && b[0] != stampedFormat {
 		return nil, badPosition("is not a subscription position, or comes from a newer version")
 	}
 	body, sum := b[:len(b)-4], binary.LittleEndian.Uint32(b[len(b)-4:])
@@ -112,6 +120,9 @@ func parsePosition(text string, c *Config) ([]point, *answer.Refusal) {
 		points[i].Place = routing.Place{Lineage: lineage, Index: index, Data: index - gap>>1}
 		if gap&1 == 1 {
 			points[i].ordinal, points[i].effect = d.u32(), d.u32()
+		}
+		if b[0] == stampedFormat {
+			points[i].stamp, c.Timelines = d.fixed32(), true
 		}
 		d.bad = d.bad || gap>>1 > index
 	}
@@ -165,6 +176,13 @@ func (d *digits) u32() uint32 {
 	v := d.uv()
 	d.bad = d.bad || v > math.MaxUint32
 	return uint32(v)
+}
+
+func (d *digits) fixed32() uint32 {
+	if b := d.bytes(4); !d.bad {
+		return binary.LittleEndian.Uint32(b)
+	}
+	return 0
 }
 
 func (d *digits) bytes(n uint64) []byte {

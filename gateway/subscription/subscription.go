@@ -50,6 +50,8 @@ type Config struct {
 	// Beginning starts at the oldest entry, Position where that says; otherwise with what is committed from now on.
 	Beginning bool
 	Position  string
+	// Timelines makes positions detect a rollback. Nodes below cluster version 4 cannot read such positions.
+	Timelines bool
 	// Bytes of a response at most; 256 KiB by default.
 	Bytes int
 	// UntilLive ends when all that was committed at the beginning was sent.
@@ -81,6 +83,8 @@ type Subscription struct {
 	live    bool
 	told    bool // that it is live
 	failed  *answer.Refusal
+
+	timeline timeline
 }
 
 // cursor is where a subscription is in one shard.
@@ -96,6 +100,7 @@ type cursor struct {
 type point struct {
 	routing.Place
 	ordinal, effect uint32
+	stamp           uint32 // of the last entry that was read, wholly or in part
 }
 
 func (p point) midway() bool { return p.ordinal > 0 || p.effect > 0 }
@@ -107,6 +112,7 @@ type page struct {
 	behind  routing.Place
 	err     *answer.Refusal // why it ends early
 	reader  *entry.Reader   // of the entry that is being passed
+	stamp   uint32          // of that entry
 	effects bool            // the record is read, and its effects are being passed
 }
 
@@ -124,7 +130,7 @@ func New(cfg Config) (*Subscription, *answer.Refusal) {
 	}
 	s := &Subscription{cfg: cfg, cursors: make([]cursor, cfg.Shards), unknown: cfg.Shards, left: cfg.Shards}
 	if cfg.Position != "" {
-		points, refusal := parsePosition(cfg.Position, &cfg)
+		points, refusal := parsePosition(cfg.Position, &s.cfg)
 		if refusal != nil {
 			return nil, refusal
 		}
@@ -188,6 +194,7 @@ func (s *Subscription) begin(shard uint64, c *cursor, place routing.Place) *answ
 	}
 	c.known, c.goal = true, place.Index
 	s.unknown--
+	s.queueCheck(shard, c)
 	s.arrived(c, false)
 	return nil
 }
@@ -240,12 +247,16 @@ func (s *Subscription) Next() Action {
 		return s.respond()
 	case s.unknown > 0:
 		return Action{}
+	case len(s.timeline.shards) > 0:
+		return s.nextCheck()
 	case !s.opened:
 		s.opened = true
 		return s.respond()
 	}
 	full := s.fill()
 	switch {
+	case len(s.timeline.shards) > 0:
+		return s.Next()
 	case full, s.failed != nil && len(s.items) > 0, s.scanned >= quietBytes, s.reads >= lateReads && len(s.items) > 0:
 		return s.respond()
 	case s.failed != nil:
@@ -283,6 +294,10 @@ func (s *Subscription) respond() Action {
 
 // Took takes the entries that Next asked for, and the place behind them. A refusal says why there are no more.
 func (s *Subscription) Took(shard uint64, entries []*entry.Reader, behind routing.Place, refusal *answer.Refusal) {
+	if s.timeline.reading {
+		s.checked(shard, entries, behind, refusal)
+		return
+	}
 	s.pages = page{shard: shard, entries: entries, behind: behind, err: refusal}
 }
 
@@ -336,7 +351,7 @@ func (s *Subscription) find() *found {
 				return f
 			}
 			p.effects = false
-			c.ordinal, c.effect = s.record.Ordinal+1, 0
+			c.ordinal, c.effect, c.stamp = s.record.Ordinal+1, 0, p.stamp
 		}
 		s.pass(c, routing.Place{Lineage: c.Lineage, Index: r.Header.Index, Data: r.Header.Index})
 		s.scanned += r.Size()
@@ -364,7 +379,7 @@ func (s *Subscription) fail(refusal *answer.Refusal) {
 
 // enter begins to pass an entry, where the cursor stands in it.
 func (s *Subscription) enter(c *cursor, r *entry.Reader) *answer.Refusal {
-	s.pages.reader = r
+	s.pages.reader, s.pages.stamp = r, stampOf(r)
 	if r.Header.Index != c.Index+1 { // what lay between has no effect
 		s.pass(c, routing.Place{Lineage: c.Lineage, Index: r.Header.Index - 1, Data: r.Header.Previous})
 	}
@@ -380,7 +395,7 @@ func (s *Subscription) enter(c *cursor, r *entry.Reader) *answer.Refusal {
 // pass moves a cursor behind an entry.
 func (s *Subscription) pass(c *cursor, to routing.Place) {
 	before := c.Index >= c.goal
-	c.point = point{Place: to}
+	s.moveStamped(c, to)
 	s.arrived(c, before)
 }
 
@@ -418,6 +433,7 @@ func (s *Subscription) pick(c *cursor, r *entry.Reader) *found {
 
 // found is an item with the point behind it. The cursor stays before it until it is in a response.
 func (s *Subscription) found(item *granaryv1.SubscribeItem, behind point) *found {
+	behind.stamp = s.pages.stamp
 	s.next = found{item: item, size: item.SizeVT() + 4, behind: behind}
 	return &s.next
 }

@@ -1,0 +1,83 @@
+package subscription_test
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/persistence/entry"
+)
+
+// timelineOf has one entry of two records at each time in its first shard. Time 0 is an empty entry.
+func timelineOf(t *testing.T, times ...int64) *world {
+	w := newWorld(t, 1)
+	for _, time := range times {
+		var data []byte
+		if p := w.index[0].Place(); time != 0 {
+			var b entry.Builder
+			b.Reset(time)
+			for _, name := range []byte("xy") {
+				b.Append(&entry.Record{Type: entry.Input, Kind: "a", Key: []byte{'k', '0', '-', name, byte(time)}, Seq: 1,
+					Time: time})
+			}
+			data = b.Close(entry.Header{Lineage: 1, Term: 5, Index: p.Index + 1, Previous: p.Data})
+		}
+		w.commit(0, w.write(0, data))
+	}
+	return w
+}
+
+func TestPositionFromALostTimelineIsRefused(t *testing.T) {
+	for name, c := range map[string]struct {
+		before, after []int64
+		read          int // records; 0 subscribes from now
+		oldFormat     bool
+		refused       bool
+	}{
+		"unchanged":               {before: []int64{1, 2, 0}, after: []int64{1, 2, 0, 3}},
+		"other entry":             {before: []int64{1, 2}, after: []int64{1, 7, 8}, refused: true},
+		"other entry, all read":   {before: []int64{1, 2}, after: []int64{1, 7, 8}, read: 4, refused: true},
+		"other entry, half read":  {before: []int64{1, 2}, after: []int64{1, 7, 8}, read: 3, refused: true},
+		"lost entry was not read": {before: []int64{1, 2}, after: []int64{1, 7, 8}, read: 2},
+		"entry became empty":      {before: []int64{1, 2}, after: []int64{1, 0, 8}, refused: true},
+		"empty entry got records": {before: []int64{1, 0}, after: []int64{1, 7, 8}, refused: true},
+		"empty shard got records": {before: []int64{0, 0}, after: []int64{0, 7, 8}, refused: true},
+		"old format":              {before: []int64{1, 2}, after: []int64{1, 2, 3}, read: 3, oldFormat: true},
+		"old format, lost":        {before: []int64{1, 2}, after: []int64{1, 0, 8}, oldFormat: true, refused: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := timelineOf(t, c.before...)
+			cfg := w.config()
+			cfg.Kind, cfg.Bytes, cfg.Beginning, cfg.Timelines = "a", 1, c.read > 0, !c.oldFormat
+			r := w.subscribe(cfg)
+			for (!r.opened || len(r.got[0]) < c.read) && r.step() {
+			}
+			cfg.Position, cfg.Beginning, cfg.Timelines = r.position, false, true
+			for r = timelineOf(t, c.after...).subscribe(cfg); !r.live && r.step(); {
+			}
+			if c.refused != (r.refusal != nil && r.refusal.Reason == answer.PositionOutOfRange) || c.refused == r.opened {
+				t.Fatalf("refusal %v after records %q; want refused: %v", r.refusal, r.got[0], c.refused)
+			}
+		})
+	}
+}
+
+func TestStampedPositionsResumeAnywhere(t *testing.T) {
+	for seed := range uint64(10) {
+		w := newWorld(t, seed)
+		for i := range uint64(90) {
+			w.happen(i%shards, 20)
+		}
+		cfg := w.config()
+		cfg.Stream, cfg.Bytes, cfg.Beginning, cfg.Timelines = "s", 100, true, true
+		r := w.subscribe(cfg)
+		for !r.live && r.step() {
+			if r.opened && w.rng.IntN(4) == 0 {
+				r.resume()
+			}
+		}
+		if r.refusal != nil || !slices.EqualFunc(r.got, w.messages, slices.Equal) {
+			t.Fatalf("seed %d: refusal %v, got %q, want %q", seed, r.refusal, r.got, w.messages)
+		}
+	}
+}
