@@ -25,6 +25,7 @@ import (
 	"github.com/granary-dev/granary/internal/auth"
 	"github.com/granary-dev/granary/internal/importlog"
 	"github.com/granary-dev/granary/internal/resources"
+	"github.com/granary-dev/granary/internal/retention"
 	"github.com/granary-dev/granary/persistence/verify"
 )
 
@@ -41,7 +42,8 @@ func Main(kinds ...*grains.Definition) {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)
 	}
-	catalog, err := grains.NewCatalog(append(slices.Clip(kinds), importlog.Kind.MustDefine(), auth.Kind.MustDefine())...)
+	catalog, err := grains.NewCatalog(append(slices.Clip(kinds), importlog.Kind.MustDefine(), auth.Kind.MustDefine(),
+		retention.Kind.MustDefine())...)
 	if err != nil {
 		fmt.Fprintf(os.Stderr, "error: invalid kind definitions: %v\n", err)
 		os.Exit(commands.ExitUsage)

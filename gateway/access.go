@@ -42,6 +42,7 @@ var (
 	readSource    = access{action: auth.Read, target: subscriptionTarget}
 
 	adminGrain       = access{action: auth.Admin, target: grainTarget}
+	adminPolicy      = access{action: auth.Admin, target: policyTarget}
 	adminCluster     = access{action: auth.Admin, fallback: auth.ForRecovery}
 	adminCredentials = access{action: auth.Admin, identified: true}
 )

@@ -31,7 +31,7 @@ const (
 var permitted = map[string]string{
 	everyone: "/healthz /readyz Health/Check Health/List Health/Watch",
 	everyRole: `/ KindService/List KindService/Describe StreamService/List ClusterService/Table
-		ClusterService/ListNodes AuthService/WhoAmI ServerReflection/ServerReflectionInfo`,
+		ClusterService/ListNodes AuthService/WhoAmI ServerReflection/ServerReflectionInfo RetentionService/ListPolicies`,
 	"admin read monitor node": `/metrics ClusterService/Status ClusterService/ListShards ClusterService/Plan
 		ClusterService/ListHotGrains`,
 	"admin admin:account publish publish:account": `/v1/events EventService/Publish EventService/Ask
@@ -39,7 +39,8 @@ var permitted = map[string]string{
 	"admin admin:account read read:account": `GrainService/Get GrainService/History GrainService/List GrainService/Query
 		GrainService/ListReminders StreamService/Subscribe DeadLetterService/List DeadLetterService/Get
 		RepairService/ListSuspended`,
-	"admin admin:account": "DeadLetterService/Retry DeadLetterService/Drop RepairService/Repair",
+	"admin admin:account": `DeadLetterService/Retry DeadLetterService/Drop RepairService/Repair
+		RetentionService/SetPolicy RetentionService/DeleteGrain`,
 	"admin": `/debug/pprof/ ClusterService/DrainNode ClusterService/SplitShard ClusterService/MoveShard
 		AuthService/CreateKey AuthService/ListKeys AuthService/RevokeKey AuthService/RevokeCertificate
 		AuthService/ListRevokedCertificates`,
@@ -67,7 +68,8 @@ func requestAbout(path, grain string) proto.Message {
 	}
 	kind, _, _ := strings.Cut(grain, "/")
 	req, e := dynamicpb.NewMessage(m.Input()), `{"grain":"`+grain+`","type":"Charged","json":{}}`
-	text := `{"grain":"` + grain + `","kind":"` + kind + `","seq":1,"batch":1,"event":` + e + `,"events":[` + e + `]}`
+	text := `{"grain":"` + grain + `","kind":"` + kind + `","seq":1,"batch":1,"event":` + e + `,"events":[` + e +
+		`],"policy":{"kind":"` + kind + `"}}`
 	return orPanic(req, protojson.UnmarshalOptions{DiscardUnknown: true}.Unmarshal([]byte(text), req))
 }
 

@@ -56,7 +56,7 @@ func (g *Gateway) mayRead(roles auth.Roles, t target) bool {
 
 // visible reports whether the caller may read the target, without auditing a denial.
 func (g *Gateway) visible(ctx context.Context, t target) bool {
-	return t.kind != auth.Kind.Name && (g.guard == nil || g.mayRead(callerOf(ctx).Principal.Roles, t))
+	return !hiddenKind(t.kind) && (g.guard == nil || g.mayRead(callerOf(ctx).Principal.Roles, t))
 }
 
 // authorize checks that the caller may act on a target.

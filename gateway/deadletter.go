@@ -12,7 +12,6 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/intake"
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/auth"
 	"github.com/granary-dev/granary/persistence/entry"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -23,15 +22,20 @@ const maxReason = 512
 // letterNamed checks the name of a dead letter and finds its shard. The kind need not be one that this cluster runs:
 // events for kinds that are not there are dead letters too.
 func (g *Gateway) letterNamed(grain string, seq uint64) (ref grains.Ref, shard uint64, err error) {
+	if ref, shard, err = g.anyGrain(grain); err == nil && seq == 0 {
+		return ref, 0, answer.Invalid(answer.InvalidSeq, "seq", "is required; a grain's records start at seq 1")
+	}
+	return ref, shard, err
+}
+
+// anyGrain finds the shard of a grain whose kind may be unknown, but not hidden.
+func (g *Gateway) anyGrain(grain string) (ref grains.Ref, shard uint64, err error) {
 	if ref, err = grains.ParseRef(grain); err != nil {
 		return ref, 0, answer.Invalid(answer.InvalidGrain, "grain", "%v", err)
 	}
-	if ref.Kind == auth.Kind.Name { // see publicCatalog
+	if hiddenKind(ref.Kind) {
 		_, unknown := g.intake.Kind("grain", ref.Kind)
 		return ref, 0, unknown
-	}
-	if seq == 0 {
-		return ref, 0, answer.Invalid(answer.InvalidSeq, "seq", "is required; a grain's records start at seq 1")
 	}
 	return ref, g.router.Table().Shard("", ref.Kind, ref.Key), nil
 }

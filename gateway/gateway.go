@@ -205,6 +205,7 @@ type Gateway struct {
 
 	guard     *guard // nil without TLS
 	registry  *registry
+	policies  hiddenGrain
 	rpcAccess map[string]access // by path
 	routes    *routes
 

@@ -33,6 +33,11 @@ var methods = []method{
 		needs(readKind),
 	shardWrite(v1.RepairService_Repair_FullMethodName, "RepairGrain", (*Gateway).repair, repairIn).needs(adminGrain),
 
+	unary(v1.RetentionService_SetPolicy_FullMethodName, "SetRetention", (*Gateway).setPolicy).needs(adminPolicy),
+	unary(v1.RetentionService_ListPolicies_FullMethodName, "ListRetention", (*Gateway).listPolicies).needs(anyRole),
+	shardWrite(v1.RetentionService_DeleteGrain_FullMethodName, "DeleteGrain", (*Gateway).deleteGrain, deleteIn).
+		needs(adminGrain),
+
 	unary(v1.ClusterService_Status_FullMethodName, "ClusterStatus", (*Gateway).clusterStatus).needs(monitoring),
 	unary(v1.ClusterService_ListNodes_FullMethodName, "ListNodes", (*Gateway).listNodes).needs(topology),
 	unary(v1.ClusterService_ListShards_FullMethodName, "ListShards", (*Gateway).listShards).needs(monitoring),

@@ -32,6 +32,7 @@ import (
 	"github.com/granary-dev/granary/internal/certs"
 	"github.com/granary-dev/granary/internal/importlog"
 	"github.com/granary-dev/granary/internal/nodetls"
+	"github.com/granary-dev/granary/internal/retention"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -82,7 +83,8 @@ func startSecured(t *testing.T) *secured {
 	s := &secured{t: t, dir: t.TempDir(), prepare: func(*gateway.Gateway) {}}
 	s.clock.Store(time.Now().UnixNano())
 	s.catalog = orPanic(grains.NewCatalog(
-		append(catalog.Definitions(), importlog.Kind.MustDefine(), auth.Kind.MustDefine())...))
+		append(catalog.Definitions(), importlog.Kind.MustDefine(), auth.Kind.MustDefine(),
+			retention.Kind.MustDefine())...))
 	shards := orPanic(clusternode.Start(t.Context(), clusternode.Options{
 		DataDir: "data", FS: vfs.NewMem(), Catalog: s.catalog, Shards: 2, Logger: slog.New(slog.DiscardHandler),
 	}))

@@ -55,7 +55,12 @@ func (c shardCall[Res]) onGrain(ctx context.Context, grain string) (*Res, error)
 	if err != nil {
 		return nil, err
 	}
-	if c.call.Kind, c.call.Key = kind.Name, key; c.writes {
+	return c.onShard(ctx, shard, kind.Name, key)
+}
+
+// onShard is onGrain for a name that the handler has resolved.
+func (c shardCall[Res]) onShard(ctx context.Context, shard uint64, kind, key string) (_ *Res, err error) {
+	if c.call.Kind, c.call.Key = kind, key; c.writes {
 		err = c.g.awaitSettle(ctx, shard, &actors.Settle{Call: &c.call})
 	} else {
 		err = c.g.read(ctx, shard, &actors.Read{Call: &c.call})

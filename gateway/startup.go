@@ -10,6 +10,7 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/intake"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/retention"
 )
 
 // retryStarting is the retry delay that a starting node suggests.
@@ -31,6 +32,7 @@ func (g *Gateway) Attach(all *grains.Catalog, router routing.Router, cluster Clu
 	g.opts.Catalog, g.opts.Router, g.opts.Cluster = catalog, router, cluster
 	g.router, g.intake = router, intake.New(catalog, router.Table)
 	g.kinds, g.outputs = describeKinds(catalog), listStreams(catalog)
+	g.policies = g.hiddenGrain(all, retention.Kind.Name, retention.RegistryKey)
 	if g.guard != nil {
 		g.watchRegistry(all)
 	}

@@ -86,6 +86,9 @@ const (
 	NotSuspended   = "NOT_SUSPENDED"   // only a suspended grain can be repaired
 	UpgradePending = "UPGRADE_PENDING" // the cluster version is too low; upgrade every node first
 
+	InvalidPolicy = "INVALID_POLICY" // a retention policy is malformed
+	ReservedKind  = "RESERVED_KIND"  // grains of Granary's own kinds cannot be deleted
+
 	UnknownNode  = "UNKNOWN_NODE"   // the cluster has no such node
 	NodeNeeded   = "NODE_NEEDED"    // fewer nodes would be left than the replication factor; add one first, or force it
 	LastNode     = "LAST_NODE"      // there would be no node left

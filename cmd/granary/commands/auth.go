@@ -27,6 +27,12 @@ func (a *app) authCommand() *cobra.Command {
 // callAuth calls one method of AuthService.
 func callAuth[Req, Res any](cmd *cobra.Command, t *target,
 	method func(authClient, context.Context, *Req, ...grpc.CallOption) (*Res, error), req *Req) (*Res, error) {
+	return callService(cmd, t, granaryv1.NewAuthServiceClient, method, req)
+}
+
+// callService makes one call on a connection of its own.
+func callService[Client, Req, Res any](cmd *cobra.Command, t *target, newClient func(grpc.ClientConnInterface) Client,
+	method func(Client, context.Context, *Req, ...grpc.CallOption) (*Res, error), req *Req) (*Res, error) {
 	conn, err := t.dial()
 	if err != nil {
 		return nil, err
@@ -34,7 +40,7 @@ func callAuth[Req, Res any](cmd *cobra.Command, t *target,
 	defer conn.Close()
 	ctx, cancel := conn.call(cmd.Context())
 	defer cancel()
-	res, err := method(granaryv1.NewAuthServiceClient(conn), ctx, req)
+	res, err := method(newClient(conn), ctx, req)
 	if err != nil {
 		return nil, conn.callFailure(strings.TrimPrefix(cmd.CommandPath(), cmd.Root().Name()+" "), err)
 	}

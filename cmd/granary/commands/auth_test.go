@@ -16,6 +16,7 @@ import (
 	"github.com/granary-dev/granary/internal/certs"
 	"github.com/granary-dev/granary/internal/importlog"
 	"github.com/granary-dev/granary/internal/nodetls"
+	"github.com/granary-dev/granary/internal/retention"
 )
 
 func TestCommandsWithLeastPrivilege(t *testing.T) {
@@ -27,7 +28,8 @@ func TestCommandsWithLeastPrivilege(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	kinds, _ := grains.NewCatalog(append(catalog.Definitions(), importlog.Kind.MustDefine(), auth.Kind.MustDefine())...)
+	kinds, _ := grains.NewCatalog(append(catalog.Definitions(), importlog.Kind.MustDefine(), auth.Kind.MustDefine(),
+		retention.Kind.MustDefine())...)
 	p, err := node.Serve(t.Context(), node.ProcessOptions{
 		Options: node.Options{DataDir: t.TempDir(), Catalog: kinds, Shards: 2}, Listen: "127.0.0.1:0",
 		Cluster: node.ClusterOptions{TLS: store},
@@ -56,6 +58,27 @@ func TestCommandsWithLeastPrivilege(t *testing.T) {
 	publisher, both := key("publish:account"), key("publish:account,read:account,read:merchant")
 	run("import transactions - --token "+publisher, ExitDone, "published 1")
 	run("import transactions - --token "+publisher, ExitDone, "already imported 1")
+	run("retention ls --token "+publisher, ExitDone, "everything is kept forever")
+	run("retention set --kind account --max-age 90d --idle-ttl 36h", ExitDone, "after 90d, delete grains idle for 36h")
+	run("retention set --stream fraud.alerts --latest", ExitDone, "previous policy: keep forever")
+	run("retention ls", ExitDone, "stream fraud.alerts keep the latest per key, keep tombstones for 1d")
+	run("retention ls -o json", ExitDone, `{"kind":"account","maxAgeSeconds":7776000,"idleTtlSeconds":129600}`)
+	run("retention set --kind account --forever", ExitDone, "previous policy: expire after 90d")
+	run("retention set --kind account", ExitUsage, "either --forever")
+	run("retention set --kind account --max-age 0s", ExitUsage, "between 1 second")
+	run("retention set --kind acount --forever", ExitFailed, "unknown kind")
+	run("retention set --kind granary.auth --latest", ExitFailed, "unknown kind")
+	run("retention set --kind granary.import --idle-ttl 1d", ExitFailed, "manages this kind")
+	run("retention set --stream fraud.alerts --forever --token "+key("admin:account"), ExitFailed, "lacks the role admin")
+	run("grain get granary.retention/policies", ExitFailed, "unknown kind")
+	run("grain delete granary.auth/credentials --yes", ExitFailed, "unknown kind")
+	run("grain delete granary.import/1 --yes", ExitFailed, "manages this kind")
+	run("grain delete acount/7 --yes", ExitFailed, "unknown kind")
+	run("grain delete account/7", ExitUsage, "add --yes")
+	run("grain delete account/7 --yes --token "+both, ExitFailed, "lacks the role admin:account")
+	run(`ask account/8 Authorize {"transactionId":"c","merchant":"n","amountCents":5}`, ExitDone, "")
+	run("grain delete account/8 --yes", ExitDone, "deleted account/8 and its")
+	run("grain delete account/9 --yes", ExitFailed, "does not exist")
 	run("grain get account/7 --token "+publisher, ExitFailed, "lacks the role read:account")
 	run(`ask account/7 Authorize {"transactionId":"b","merchant":"m","amountCents":5} --token `+publisher,
 		ExitDone, "approved")

@@ -13,14 +13,14 @@ func (a *app) grainCommand() *cobra.Command {
 	t := &target{}
 	cmd := &cobra.Command{
 		Use:   "grain",
-		Short: "Inspect, query and repair grains",
+		Short: "Inspect, query, repair and delete grains",
 		Example: `  granary grain ls account
   granary grain get account/42
   granary grain history account/42`,
 	}
 	t.addTo(cmd)
 	return a.group(cmd, a.grainGetCommand(t), a.grainQueryCommand(t), a.grainHistoryCommand(t), a.grainListCommand(t),
-		a.grainSuspendedCommand(t), a.grainRepairCommand(t))
+		a.grainSuspendedCommand(t), a.grainRepairCommand(t), a.grainDeleteCommand(t))
 }
 
 // oneGrain is the argument KIND/KEY.

@@ -1,0 +1,179 @@
+package commands
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/granary-dev/granary/internal/retention"
+	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+)
+
+type retentionClient = granaryv1.RetentionServiceClient
+
+func callRetention[Req, Res any](cmd *cobra.Command, t *target,
+	method func(retentionClient, context.Context, *Req, ...grpc.CallOption) (*Res, error), req *Req) (*Res, error) {
+	return callService(cmd, t, granaryv1.NewRetentionServiceClient, method, req)
+}
+
+func (a *app) retentionCommand() *cobra.Command {
+	t := &target{}
+	cmd := a.group(&cobra.Command{
+		Use:     "retention",
+		Short:   "Limit how long history, messages and idle grains are kept",
+		Example: "  granary retention set --kind account --max-age 90d\n  granary retention ls",
+	}, a.retentionSetCommand(t), a.retentionListCommand(t))
+	t.addTo(cmd)
+	return cmd
+}
+
+const retentionFields = "kind or stream, and those that are set of maxAgeSeconds, expireBefore,\n" +
+	"latestPerKey, tombstoneAgeSeconds, idleTtlSeconds."
+
+func (a *app) retentionSetCommand(t *target) *cobra.Command {
+	p := &retention.Policy{}
+	var forever bool
+	cmd := &cobra.Command{
+		Use:   "set",
+		Short: "Set the retention policy of a kind or stream",
+		Long: `Replaces the whole policy of a kind or stream. Data expires in the background once any limit applies to it,
+and cannot be brought back. Expiring history never changes a grain's state; --idle-ttl deletes whole grains.
+
+JSON output: ` + retentionFields,
+		Example: `  granary retention set --kind account --max-age 90d --idle-ttl 365d
+  granary retention set --stream fraud.alerts --latest
+  granary retention set --kind account --forever`,
+		Args: authArgs(0, "no arguments; use --kind or --stream"),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := retention.Validate(p); err != nil {
+				return usageFailure(cmd, "retention set: %v", err)
+			}
+			if forever != retention.Forever(p) {
+				return usageFailure(cmd, "retention set takes either --forever, or any of --max-age, --before, "+
+					"--latest and --idle-ttl")
+			}
+			r, err := callRetention(cmd, t, retentionClient.SetPolicy, &granaryv1.SetPolicyRequest{Policy: p})
+			if err != nil {
+				return err
+			}
+			if a.format == formatJSON {
+				return a.printJSON(viewOfRetention(p))
+			}
+			typ, name := retentionTarget(p)
+			_, err = fmt.Fprintf(a.Out, "%s %s: %s\nprevious policy: %s\n", typ, plain(name), retentionText(p),
+				retentionText(r.GetPrevious()))
+			return err
+		},
+	}
+	f := cmd.Flags()
+	age := func(name, usage string, field **durationpb.Duration) {
+		f.Func(name, usage, func(text string) error {
+			d, err := parseAge(text)
+			if err != nil {
+				return errors.New("want a duration such as 12h or 90d")
+			}
+			*field = durationpb.New(d)
+			return nil
+		})
+	}
+	f.StringVar(&p.Kind, "kind", "", "limit the history of this `kind`")
+	f.StringVar(&p.Stream, "stream", "", "limit the messages of the stream with this `name`")
+	age("max-age", "expire what is older than this `duration`, such as 12h or 90d", &p.MaxAge)
+	f.Func("before", "expire what was journaled before this `time`", func(text string) error {
+		at, err := parseMoment(text, time.Now())
+		p.ExpireBefore = timestamppb.New(at)
+		return err
+	})
+	f.BoolVar(&p.LatestPerKey, "latest", false, "keep only the latest record of each grain, or message of each key")
+	age("tombstone-age", "with --stream and --latest, keep tombstones for this `duration` (default 1d)", &p.TombstoneAge)
+	age("idle-ttl", "delete the kind's grains after this `duration` without a record", &p.IdleTtl)
+	f.BoolVar(&forever, "forever", false, "remove the policy and keep everything")
+	return cmd
+}
+
+func (a *app) retentionListCommand(t *target) *cobra.Command {
+	return &cobra.Command{
+		Use:     "ls",
+		Aliases: []string{"list"},
+		Short:   "List retention policies",
+		Long: `Lists all policies. Kinds and streams without one are kept forever.
+
+JSON output, one object per line: ` + retentionFields,
+		Example: "  granary retention ls",
+		Args:    authArgs(0, "no arguments"),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			r, err := callRetention(cmd, t, retentionClient.ListPolicies, &granaryv1.ListPoliciesRequest{})
+			if err != nil {
+				return err
+			}
+			if len(r.GetPolicies()) == 0 && a.format != formatJSON {
+				_, err = fmt.Fprintln(a.Out, "no retention policies: everything is kept forever")
+				return err
+			}
+			table := a.newTable("TYPE", "NAME", "POLICY")
+			for _, p := range r.GetPolicies() {
+				if typ, name := retentionTarget(p); a.format == formatJSON {
+					err = cmp.Or(err, a.printJSONLine(viewOfRetention(p)))
+				} else {
+					err = cmp.Or(err, table.row(typ, name, retentionText(p)))
+				}
+			}
+			return cmp.Or(err, table.flush())
+		},
+	}
+}
+
+type retentionView struct {
+	Kind         string  `json:"kind,omitempty"`
+	Stream       string  `json:"stream,omitempty"`
+	MaxAge       float64 `json:"maxAgeSeconds,omitempty"`
+	ExpireBefore string  `json:"expireBefore,omitempty"`
+	LatestPerKey bool    `json:"latestPerKey,omitempty"`
+	TombstoneAge float64 `json:"tombstoneAgeSeconds,omitempty"`
+	IdleTTL      float64 `json:"idleTtlSeconds,omitempty"`
+}
+
+func viewOfRetention(p *retention.Policy) retentionView {
+	return retentionView{Kind: p.GetKind(), Stream: p.GetStream(), MaxAge: p.GetMaxAge().AsDuration().Seconds(),
+		ExpireBefore: jsonTime(p.GetExpireBefore()), LatestPerKey: p.GetLatestPerKey(),
+		TombstoneAge: p.GetTombstoneAge().AsDuration().Seconds(), IdleTTL: p.GetIdleTtl().AsDuration().Seconds()}
+}
+
+func retentionTarget(p *retention.Policy) (typ, name string) {
+	if p.GetStream() != "" {
+		return "stream", p.GetStream()
+	}
+	return "kind", p.GetKind()
+}
+
+func retentionText(p *retention.Policy) string {
+	var parts []string
+	add := func(applies bool, text string) {
+		if applies {
+			parts = append(parts, text)
+		}
+	}
+	add(retention.Forever(p), "keep forever")
+	add(p.GetMaxAge() != nil, "expire after "+exactAge(p.GetMaxAge().AsDuration()))
+	add(p.GetExpireBefore() != nil, "expire before "+expiryText(p.GetExpireBefore()))
+	add(p.GetLatestPerKey(), "keep the latest per key")
+	add(p.GetLatestPerKey() && p.GetStream() != "", "keep tombstones for "+exactAge(retention.TombstoneAge(p)))
+	add(p.GetIdleTtl() != nil, "delete grains idle for "+exactAge(p.GetIdleTtl().AsDuration()))
+	return strings.Join(parts, ", ")
+}
+
+// exactAge is the inverse of parseAge.
+func exactAge(d time.Duration) string {
+	if day := 24 * time.Hour; d%day == 0 {
+		return fmt.Sprintf("%dd", d/day)
+	}
+	return strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace(d.String())
+}
