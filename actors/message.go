@@ -40,11 +40,12 @@ const (
 )
 
 var outcomeNames = [...]string{"folded", "rejected", "dead-lettered", "conflict", "out of range", "corrupt", "logic missing", "not found", "not open", "unrunnable",
-	"fenced", "gap", "unavailable", "overloaded", "not leader", "no leader", "stopping", "disk full", "damaged", "moved"}
+	"fenced", "gap", "unavailable", "overloaded", "not leader", "no leader",
+	"stopping", "disk full", "damaged", "moved", Expired: "expired", ArchiveUnavailable: "archive unavailable"}
 
 // String is the outcome in words.
 func (o Outcome) String() string {
-	if int(o) < len(outcomeNames) {
+	if int(o) < len(outcomeNames) && outcomeNames[o] != "" {
 		return outcomeNames[o]
 	}
 	return fmt.Sprintf("outcome %d", uint8(o))
@@ -150,8 +151,12 @@ type Read struct {
 	Failed Outcome
 	Why    string
 	Lack   *Lack
+	// Oldest is the seq at which the history starts, for Expired.
+	Oldest uint64
 	// Done is called once. It must not block.
 	Done func(*Read)
+
+	archive *archiveRead
 
 	wait   uint64  // index that must be committed first
 	token  uint64  // confirmation that must have come
@@ -178,7 +183,8 @@ type Get struct {
 type History struct {
 	Kind *grains.Definition
 	Key  string
-	// From is the lowest seq wanted, To the highest (0: the last). Limit is the number of records, at least 1.
+	// From is the lowest seq wanted (0: the oldest that has not expired), To the highest (0: the last).
+	// Limit is the number of records, at least 1.
 	From, To uint64
 	Limit    int
 	// NewestFirst takes them from To downwards.

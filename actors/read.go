@@ -1,17 +1,7 @@
 package actors
 
 import (
-	"fmt"
-
-	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/entry"
-)
-
-// historyWindow is how many records are read at once for a page of history, and historyBytes how large a page becomes
-// before it is cut.
-const (
-	historyWindow = 64
-	historyBytes  = 2 << 20
 )
 
 // read lets a read take its place: behind all turns that ran before it.
@@ -75,6 +65,7 @@ func (s *Shard) answer(fx *Effects) {
 		case r.Call != nil:
 			err = runCall(s, r.Call, readMethods, s)
 		case r.Tail != nil:
+			r.Tail.Expired = s.index.Expired(r.Tail.Filter)
 			if applied <= r.Tail.After {
 				if s.keepTail(r) {
 					continue
@@ -84,7 +75,7 @@ func (s *Shard) answer(fx *Effects) {
 			}
 			r.Tail.Place = s.index.Place()
 		case r.History != nil:
-			err = s.history(r.History)
+			err = s.readHistory(r)
 		case r.List != nil:
 			err = s.list(r.List)
 		case r.DeadLetters != nil:
@@ -94,7 +85,7 @@ func (s *Shard) answer(fx *Effects) {
 		case r.Reminders != nil:
 			err = s.listReminders(r.Reminders)
 		case r.Get.AtSeq != 0 || r.Get.AtTime != 0:
-			err = s.getPast(r.Get)
+			err = s.readHistory(r)
 		}
 		if err != nil {
 			s.failRead(r, err, fx)
@@ -126,13 +117,8 @@ func (s *Shard) getNow(g *Get) error {
 		return err
 	}
 	s.residents.touch(a)
-	if !a.placed && a.seq != 0 {
-		f := folder{shard: s, kind: a.kind, key: a.keyBytes, fetch: s.fetch}
-		tail, err := f.tail(a.last, a.seq-1, a.seq)
-		if err != nil {
-			return failf(Corrupt, "shard %d: %v: %w", s.cfg.Shard, a.name, err)
-		}
-		a.ordinal, a.placed = tail[0].Ordinal, true
+	if err := s.place(a); err != nil {
+		return err
 	}
 	state, err := s.encodeForRead(a)
 	if err != nil {
@@ -141,149 +127,6 @@ func (s *Shard) getNow(g *Get) error {
 	g.State, g.Seq, g.Time = append([]byte(nil), state...), a.seq, a.time
 	if a.seq != 0 {
 		g.Position = entry.Position{Lineage: s.index.LineageOf(a.last), Index: a.last, Ordinal: a.ordinal}
-	}
-	return nil
-}
-
-// recordCount is a number of records in words.
-func recordCount(n uint64) string {
-	if n == 1 {
-		return "1 record"
-	}
-	return fmt.Sprintf("%d records", n)
-}
-
-// getPast folds the journal up to a moment.
-func (s *Shard) getPast(g *Get) error {
-	grain := persistence.AppendGrain(nil, "", g.Kind.Name, g.Key)
-	fail := func(err error) error { return failf(Corrupt, "%s/%s: %w", g.Kind.Name, g.Key, err) }
-	head, err := s.index.Head(grain)
-	if err != nil {
-		return fail(err)
-	}
-	seq := g.AtSeq
-	if seq > head.Seq {
-		return failf(OutOfRange, "%s/%s has %s; seq %d does not exist", g.Kind.Name, g.Key, recordCount(head.Seq), seq)
-	}
-	f := folder{shard: s, kind: g.Kind, key: []byte(g.Key), fetch: s.index.Directory}
-	if seq == 0 {
-		if seq, err = s.seqAt(&f, grain, head, g.AtTime); err != nil {
-			return fail(err)
-		}
-		if seq == 0 { // before the first record
-			g.State, err = g.Kind.AppendState(nil, g.Kind.NewState())
-			return err
-		}
-	}
-	below, above, err := s.index.Snapshots(grain, seq)
-	if err != nil {
-		return fail(err)
-	}
-	start := above.Index
-	if start == 0 {
-		start = head.Last
-	}
-	base, err := f.snapshot(below)
-	if err != nil {
-		return err
-	}
-	state, _, _, err := f.fold(base, start, seq)
-	if err != nil {
-		return err
-	}
-	data, err := s.encode(g.Kind, state)
-	if err != nil {
-		return f.fail(err)
-	}
-	g.State = append([]byte(nil), data...)
-	last, err := f.tail(start, seq-1, seq)
-	if err != nil {
-		return fail(err)
-	}
-	g.Seq, g.Time = seq, last[0].Time
-	g.Position = entry.Position{Lineage: s.index.LineageOf(last[0].Index), Index: last[0].Index, Ordinal: last[0].Ordinal}
-	return nil
-}
-
-// seqAt returns the seq of the last record whose journal time is not after t; 0 when there is none.
-func (s *Shard) seqAt(f *folder, grain []byte, head persistence.Head, t int64) (uint64, error) {
-	if head.Seq == 0 || head.Time <= t {
-		return head.Seq, nil
-	}
-	below, above, err := s.index.SnapshotsByTime(grain, t)
-	if err != nil {
-		return 0, err
-	}
-	start, to := above.Index, above.Seq
-	if start == 0 {
-		start, to = head.Last, head.Seq
-	}
-	tail, err := f.tail(start, below.Seq, to)
-	if err != nil {
-		return 0, err
-	}
-	seq := below.Seq
-	for i := range tail {
-		if tail[i].Time <= t {
-			seq = tail[i].Seq
-		}
-	}
-	return seq, nil
-}
-
-// history reads a page of a grain's records.
-func (s *Shard) history(h *History) error {
-	grain := persistence.AppendGrain(nil, "", h.Kind.Name, h.Key)
-	fail := func(err error) error { return failf(Corrupt, "%s/%s: %w", h.Kind.Name, h.Key, err) }
-	head, err := s.index.Head(grain)
-	if err != nil {
-		return fail(err)
-	}
-	h.Lineage = s.index.Lineage()
-	from, to := max(h.From, 1), head.Seq
-	if h.To != 0 {
-		to = min(to, h.To)
-	}
-	f := folder{shard: s, kind: h.Kind, key: []byte(h.Key), fetch: s.index.Directory}
-	size := 0
-	for from <= to {
-		lo, hi := from, min(to, from+historyWindow-1)
-		if h.NewestFirst {
-			lo, hi = max(from, to-min(to, historyWindow)+1), to
-		}
-		_, above, err := s.index.Snapshots(grain, hi)
-		if err != nil {
-			return fail(err)
-		}
-		start := above.Index
-		if start == 0 {
-			start = head.Last
-		}
-		window, err := f.tail(start, lo-1, hi)
-		if err != nil {
-			return fail(err)
-		}
-		for i := range window {
-			r := window[i]
-			if h.NewestFirst {
-				r = window[len(window)-1-i]
-			}
-			lineage := s.index.LineageOf(r.Index)
-			if len(h.Records) == 0 {
-				h.Lineage = lineage
-			}
-			if len(h.Records) == h.Limit || size > historyBytes || lineage != h.Lineage { // an answer has one lineage
-				h.More = true
-				return nil
-			}
-			h.Records = append(h.Records, r)
-			size += len(r.Payload)
-		}
-		if h.NewestFirst {
-			to = lo - 1
-		} else {
-			from = hi + 1
-		}
 	}
 	return nil
 }

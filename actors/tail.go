@@ -14,9 +14,13 @@ const maxTails = 4096
 type Tail struct {
 	// After is an index. 0: the answer comes at once, for a shard that leads has applied an entry.
 	After uint64
+	// Filter is what the caller will read.
+	Filter persistence.Filter
 
 	// The answer: the place behind the last entry applied.
 	Place persistence.Place
+	// Expired is the last index at which retention removed something that Filter wants.
+	Expired uint64
 }
 
 // GiveUpRead tells a shard that nobody waits for a read any more. The read is answered as Unavailable, if it was not before.

@@ -181,13 +181,13 @@ func (g *Gateway) history(ctx context.Context, req *granaryv1.HistoryRequest) (*
 	if err != nil {
 		return nil, err
 	}
-	h := &actors.History{Kind: kind, Key: key, From: max(req.GetFromSeq(), 1), NewestFirst: req.GetNewestFirst()}
+	h := &actors.History{Kind: kind, Key: key, From: req.GetFromSeq(), NewestFirst: req.GetNewestFirst()}
 	next := &h.From
 	if h.NewestFirst {
 		next = &h.To
 	}
 	scope := req.GetGrain() + "\x00" + numberScope(req.GetFromSeq(), h.NewestFirst)
-	page, err := openPage(req, historyToken, scope, numberCursor(next, h.From))
+	page, err := openPage(req, historyToken, scope, numberCursor(next, max(h.From, 1)))
 	if err != nil {
 		return nil, err
 	}
@@ -219,7 +219,7 @@ func (g *Gateway) historyResponse(h *actors.History, page page, format granaryv1
 		last := out.Records[n-1].Seq
 		if !h.NewestFirst {
 			out.NextPageToken = page.token(binary.AppendUvarint(nil, last+1))
-		} else if last > h.From {
+		} else if last > max(h.From, 1) {
 			out.NextPageToken = page.token(binary.AppendUvarint(nil, last-1))
 		}
 	}
@@ -281,6 +281,8 @@ func recordOutcome(t entry.Type) granaryv1.RecordOutcome {
 		return granaryv1.RecordOutcome_RECORD_OUTCOME_FOLDED
 	case entry.Replacement:
 		return granaryv1.RecordOutcome_RECORD_OUTCOME_STATE_REPLACED
+	case entry.Tombstone:
+		return granaryv1.RecordOutcome_RECORD_OUTCOME_DELETED
 	case entry.Void:
 		return granaryv1.RecordOutcome_RECORD_OUTCOME_REJECTED
 	case entry.DeadLetter:

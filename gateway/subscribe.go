@@ -287,6 +287,7 @@ func (s *subscriber) listen() error {
 		switch r.Failed {
 		case actors.Folded:
 			s.failed[shard-1] = 0
+			s.machine.Expired(shard, r.Tail.Expired)
 			s.machine.Committed(shard, r.Tail.Place)
 		case actors.Unavailable, actors.NotLeader, actors.NoLeader, actors.Stopping: // it has no leader at the moment, and goes on where it was when it has one again
 			n := s.failed[shard-1]
@@ -338,6 +339,7 @@ func (s *subscriber) askAll() error {
 // leader knew is enough.
 func (s *subscriber) ask(shard uint64) error {
 	r := &actors.Read{Stale: s.machine.Known(shard), Tail: &actors.Tail{After: s.machine.After(shard)}}
+	r.Tail.Filter = s.machine.Filter()
 	r.Done = func(*actors.Read) {
 		s.mu.Lock()
 		s.told = append(s.told, shard)
@@ -354,13 +356,24 @@ func (s *subscriber) ask(shard uint64) error {
 
 // read reads entries for the machine.
 func (s *subscriber) read(ctx context.Context, a subscription.Action) error {
+	ctx = routing.WithFilter(ctx, s.machine.Filter())
 	entries, behind, err := s.g.router.Entries(ctx, a.Read, a.After, a.Upto, subscription.PageBytes)
+	if errors.Is(err, routing.ErrSegmentMissing) {
+		// A deposed leader may list a segment that has been replaced. Only a confirmed leader can report data loss.
+		if err := s.g.read(ctx, a.Read, &actors.Read{Tail: &actors.Tail{}}); err != nil {
+			return err
+		}
+		entries, behind, err = s.g.router.Entries(ctx, a.Read, a.After, a.Upto, subscription.PageBytes)
+	}
 	var damaged *routing.EntryError
 	switch {
 	case errors.As(err, &damaged):
-		s.g.log.Error("subscription failed to read a journal entry", "shard", damaged.Shard, "index", damaged.Index,
-			"error", damaged.Err)
-		s.machine.Took(a.Read, entries, behind, subscription.Damaged(damaged))
+		refusal := s.machine.Unreadable(damaged)
+		if refusal.Code == codes.DataLoss {
+			s.g.log.Error("subscription failed to read a journal entry", "shard", damaged.Shard, "index", damaged.Index,
+				"error", damaged.Err)
+		}
+		s.machine.Took(a.Read, entries, behind, refusal)
 	case err != nil:
 		return answer.Routing(err)
 	default:

@@ -1,8 +1,23 @@
 package persistence
 
 import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sort"
+
 	"github.com/granary-dev/granary/internal/archive"
 	"github.com/granary-dev/granary/internal/segment"
+	"github.com/granary-dev/granary/persistence/entry"
+)
+
+var (
+	// ErrArchiveUnavailable is the cause of a read that may succeed when the archive is reachable again.
+	ErrArchiveUnavailable = archive.ErrUnavailable
+	// ErrSegmentMissing is the cause of a read of a segment that is not in the archive.
+	ErrSegmentMissing = archive.ErrNotFound
 )
 
 // archiveTier is where a store reads the segments that its manifests name.
@@ -14,4 +29,72 @@ type archiveTier struct {
 // SetArchive sets the source of sealed history. cache may be nil.
 func (s *Store) SetArchive(objects archive.Store, cache *segment.Cache) {
 	s.archive.Store(&archiveTier{objects, cache})
+}
+
+func (s *Store) openSegment(ctx context.Context, info entry.Segment) (*segment.Reader, error) {
+	tier := s.archive.Load()
+	if tier == nil {
+		return nil, fmt.Errorf("%w: none is configured for segment %s", ErrArchiveUnavailable, info.Name)
+	}
+	return segment.Open(ctx, tier.objects, segment.Info(info), tier.cache)
+}
+
+// segmentAt returns the position of the first segment that ends at or after an index.
+func segmentAt(segments []entry.Segment, index uint64) int {
+	return sort.Search(len(segments), func(i int) bool { return segments[i].Last >= index })
+}
+
+// superseded reports whether an error is about a segment that is no longer listed. Readers do not pin segments: they
+// start over when one is rewritten and collected under them.
+func superseded(err error, current []entry.Segment) bool {
+	var damaged *segment.DamageError
+	return errors.As(err, &damaged) &&
+		!slices.ContainsFunc(current, func(s entry.Segment) bool { return s.Name == damaged.Object })
+}
+
+// scanSegment reads the wanted entries of the segment after a place, up to an index.
+func (s *Store) scanSegment(ctx context.Context, m Manifest, after Place, upto uint64, maxBytes int, filter Filter,
+) (entries []*entry.Reader, _ Place, _ error) {
+	if through := filter.expiredIn(m); after.Index < through {
+		return nil, after, &ExpiredError{Through: through}
+	}
+	gapEnd := upto
+	i := segmentAt(m.Segments, after.Index+1)
+	if i < len(m.Segments) {
+		gapEnd = min(upto, m.Segments[i].First-1)
+	}
+	if after.Index < gapEnd {
+		if filter.isZero() || after.Data == AnyData {
+			return nil, after, &ExpiredError{Through: gapEnd}
+		}
+		after.Index = gapEnd
+		return nil, after, nil
+	}
+	upto = min(upto, m.Segments[i].Last)
+	r, err := s.openSegment(ctx, m.Segments[i])
+	if err != nil {
+		return nil, after, err
+	}
+	for n := r.BlockOf(after.Index + 1); after.Index < upto && maxBytes > 0; n++ {
+		b := &r.Blocks()[n]
+		if !filter.wants(b) && b.Last <= upto && after.Data != AnyData {
+			after.Index, after.Data = b.Last, cmp.Or(b.LastData, after.Data)
+			continue
+		}
+		block, err := r.ReadBlock(ctx, n)
+		if err != nil {
+			return entries, after, err
+		}
+		for ; after.Index < min(b.Last, upto) && maxBytes > 0; after.Index++ {
+			if e := &block[after.Index+1-b.First]; e.HasRecords() {
+				reader, err := entry.Open(e.Data)
+				if err != nil {
+					return entries, after, err
+				}
+				entries, after.Data = append(entries, reader), e.Index
+				maxBytes -= len(e.Data)
+			}
+		}
+	}
+	return entries, after, nil
 }

@@ -1,6 +1,7 @@
 package persistence
 
 import (
+	"context"
 	"encoding/binary"
 	"fmt"
 	"math"
@@ -44,19 +45,82 @@ func (e *EntryError) Unwrap() error { return e.Err }
 // the last one it looked at. An entry that is not there or cannot be read is an [EntryError]; those before it are returned
 // with it. It may be called from any goroutine: entries do not change once they are committed.
 func (s *Store) Committed(shard uint64, after Place, upto uint64, maxBytes int) (entries []*entry.Reader, behind Place, err error) {
-	behind, err = s.scanLog(s.db, shard, after, upto, maxBytes, func(_ uint64, _ []byte, r *entry.Reader) error {
-		if r != nil {
-			entries = append(entries, r)
+	return s.ReadCommitted(context.Background(), shard, after, upto, maxBytes, Filter{})
+}
+
+// ReadCommitted is [Store.Committed] with a filter. Below the floor it reads at most one segment, and may advance
+// without returning an entry.
+func (s *Store) ReadCommitted(ctx context.Context, shard uint64, after Place, upto uint64, maxBytes int, filter Filter,
+) ([]*entry.Reader, Place, error) {
+	for after.Index < upto {
+		entries, behind, err := s.readCommitted(ctx, shard, after, upto, maxBytes, filter)
+		if err == nil {
+			return entries, behind, nil
 		}
-		return nil
-	})
+		if m, lookup := s.Manifest(shard); lookup != nil || !superseded(err, m.Segments) {
+			return entries, behind, &EntryError{Shard: shard, Index: behind.Index + 1, Err: err}
+		}
+	}
+	return nil, after, nil
+}
+
+func (s *Store) readCommitted(ctx context.Context, shard uint64, after Place, upto uint64, maxBytes int, filter Filter,
+) (entries []*entry.Reader, behind Place, err error) {
+	db := s.db.NewSnapshot() // the log, the manifest and the pending erasures must be of one moment
+	defer db.Close()
+	// The log below the floor may still have records that are erased or expired.
+	loadStart := loadFloor
+	if filter.isZero() {
+		loadStart = loadTruncated
+	}
+	start, err := loadStart(db, shard)
+	switch {
+	case err != nil:
+		return nil, after, err
+	case after.Index < start.Index:
+		entries, behind, err = s.scanArchive(ctx, db, shard, after, min(upto, start.Index), maxBytes, filter)
+		if behind.Index == start.Index {
+			behind.Data = start.Data
+		}
+	default:
+		if after.Index == start.Index && start.Index > 0 {
+			after.Data = start.Data
+		}
+		behind, err = s.scanLog(db, shard, after, upto, maxBytes, func(_ uint64, _ []byte, r *entry.Reader) error {
+			if r != nil {
+				entries = append(entries, r)
+			}
+			return nil
+		})
+	}
+	if filter.Kind != "" {
+		if err := hideDeleted(db, shard, filter.Kind, entries); err != nil {
+			return nil, after, err
+		}
+	}
+	return entries, behind, err
+}
+
+func (s *Store) scanArchive(ctx context.Context, db pebble.Reader, shard uint64, after Place, upto uint64,
+	maxBytes int, filter Filter,
+) ([]*entry.Reader, Place, error) {
+	m, err := loadManifest(db, shard)
+	if err != nil {
+		return nil, after, err
+	}
+	lineageOf, err := s.lineages(shard, after)
+	if err != nil {
+		return nil, after, err
+	}
+	entries, behind, err := s.scanSegment(ctx, m, after, upto, maxBytes, filter)
+	behind.Lineage = lineageOf(behind.Index + 1)
 	return entries, behind, err
 }
 
 // WriteSegment adds the entries of the local log after a place to a segment, up to the committed index upto. It stops
 // after maxBytes and returns the place that it reached. It may be called from any goroutine.
 func (s *Store) WriteSegment(w *segment.Writer, shard uint64, after Place, upto uint64, maxBytes int) (Place, error) {
-	return s.scanLog(s.db, shard, after, upto, maxBytes, func(index uint64, frame []byte, r *entry.Reader) error {
+	behind, err := s.scanLog(s.db, shard, after, upto, maxBytes, func(index uint64, frame []byte, r *entry.Reader) error {
 		term, typ, data, err := entry.Frame(shard, index, frame)
 		if err != nil {
 			return err
@@ -67,6 +131,10 @@ func (s *Store) WriteSegment(w *segment.Writer, shard uint64, after Place, upto 
 		}
 		return w.Add(e)
 	})
+	if err != nil {
+		err = &EntryError{Shard: shard, Index: behind.Index + 1, Err: err}
+	}
+	return behind, err
 }
 
 // scanLog visits committed entries of the local log. The reader is nil for an entry without effect.
@@ -76,19 +144,16 @@ func (s *Store) scanLog(db pebble.Reader, shard uint64, after Place, upto uint64
 	if after.Index >= upto {
 		return after, nil
 	}
-	fail := func(err error) (Place, error) {
-		return after, &EntryError{Shard: shard, Index: after.Index + 1, Err: err}
-	}
 	it, err := db.NewIter(&pebble.IterOptions{
 		LowerBound: logKey(nil, shard, after.Index+1), UpperBound: logKey(nil, shard, upto+1),
 	})
 	if err != nil {
-		return fail(damage(err))
+		return after, damage(err)
 	}
 	defer it.Close()
 	lineageOf, err := s.lineages(shard, after)
 	if err != nil {
-		return fail(err)
+		return after, err
 	}
 	for ok := it.First(); ok && maxBytes > 0; ok = it.Next() {
 		index := after.Index + 1
@@ -97,13 +162,13 @@ func (s *Store) scanLog(db pebble.Reader, shard uint64, after Place, upto uint64
 		}
 		v, err := it.ValueAndErr()
 		if err != nil {
-			return fail(damage(err))
+			return after, damage(err)
 		}
 		maxBytes -= len(v)
 		after.Lineage = lineageOf(index)
 		r, err := committed(after, shard, index, v)
 		if err != nil {
-			return fail(err)
+			return after, err
 		}
 		if err := visit(index, v, r); err != nil {
 			return after, err
@@ -114,10 +179,10 @@ func (s *Store) scanLog(db pebble.Reader, shard uint64, after Place, upto uint64
 		after.Index, after.Lineage = index, lineageOf(index+1)
 	}
 	if err := it.Error(); err != nil {
-		return fail(damage(err))
+		return after, damage(err)
 	}
 	if after.Index < upto && maxBytes > 0 {
-		return fail(fmt.Errorf("%w: not in the log", entry.ErrCorrupt))
+		return after, fmt.Errorf("%w: not in the log", entry.ErrCorrupt)
 	}
 	return after, nil
 }

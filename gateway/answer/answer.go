@@ -62,6 +62,8 @@ const (
 	UnknownQuery         = "UNKNOWN_QUERY"          // the kind answers no such question
 	InvalidWait          = "INVALID_WAIT"           // not more than 0, or more than 5 minutes
 	InvalidSeq           = "INVALID_SEQ"            // 0, which no record has
+	HistoryExpired       = "HISTORY_EXPIRED"        // retention removed the records
+	ArchiveUnavailable   = "ARCHIVE_UNAVAILABLE"    // retry
 	SeqOutOfRange        = "SEQ_OUT_OF_RANGE"       // the grain has no such record (yet)
 	InvalidSubscription  = "INVALID_SUBSCRIPTION"   // neither a stream nor a kind, or an unknown place to begin
 	UnknownStream        = "UNKNOWN_STREAM"         // no kind of this cluster publishes to it
@@ -140,6 +142,7 @@ const (
 	retryStopping    = 50 * time.Millisecond // other nodes are there, or the client waits longer each time
 	retryDiskFull    = 10 * time.Second
 	retryDamaged     = 10 * time.Second
+	retryArchive     = time.Second
 )
 
 // Longest parts of a status, in bytes: several gRPC clients take no more than 8 KiB of trailers.

@@ -40,6 +40,10 @@ func Outcome(o actors.Outcome, why string) *Refusal {
 		return &Refusal{Code: codes.AlreadyExists, Reason: IDConflict, Message: why}
 	case actors.OutOfRange:
 		return &Refusal{Code: codes.OutOfRange, Reason: SeqOutOfRange, Message: why}
+	case actors.Expired:
+		return &Refusal{Code: codes.OutOfRange, Reason: HistoryExpired, Message: why}
+	case actors.ArchiveUnavailable:
+		return &Refusal{Code: codes.Unavailable, Reason: ArchiveUnavailable, Message: why, RetryAfter: retryArchive}
 	case actors.Corrupt:
 		return &Refusal{Code: codes.DataLoss, Reason: JournalCorrupt, Message: why}
 	case actors.LogicMissing:
@@ -91,7 +95,13 @@ func Batch(b *actors.Batch) *Refusal {
 }
 
 // Read is the refusal of a read that failed; nil if it did not.
-func Read(r *actors.Read) *Refusal { return lacking(Outcome(r.Failed, r.Why), r.Lack) }
+func Read(r *actors.Read) *Refusal {
+	refusal := lacking(Outcome(r.Failed, r.Why), r.Lack)
+	if r.Failed == actors.Expired {
+		return refusal.With("oldest_seq", strconv.FormatUint(r.Oldest, 10))
+	}
+	return refusal
+}
 
 // Settle is the refusal of a settlement that did not come to be; nil if it did.
 func Settle(in *actors.Settle) *Refusal {

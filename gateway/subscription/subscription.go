@@ -20,6 +20,7 @@ import (
 
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/persistence/entry"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -92,6 +93,7 @@ type cursor struct {
 	point
 	goal      uint64 // what was committed when the subscription began
 	committed uint64
+	expired   uint64 // index up to which history is gone
 	known     bool
 }
 
@@ -189,6 +191,7 @@ func (s *Subscription) begin(shard uint64, c *cursor, place routing.Place) *answ
 		}
 	case s.cfg.Beginning:
 		c.Lineage = place.Lineage
+		c.skipExpired()
 	default:
 		c.Place = place
 	}
@@ -405,7 +408,9 @@ func (s *Subscription) pick(c *cursor, r *entry.Reader) *found {
 	if s.cfg.Table.Divided() && rec.Kind != "" && s.cfg.Table.ShardOf(rec.Tenant, rec.Kind, rec.Key) != s.pages.shard {
 		return nil // another shard has the grain, and all that it ever did
 	}
-	if !rec.Type.Numbered() || rec.Tenant != "" || s.cfg.Kind != "" && rec.Kind != s.cfg.Kind || !hasPrefix(rec.Key, s.cfg.Prefix) {
+	// The placeholder of an expired turn keeps the messages that outlive it.
+	if rec.Tenant != "" || s.cfg.Kind != "" && (rec.Kind != s.cfg.Kind || !rec.Type.Numbered()) ||
+		!hasPrefix(rec.Key, s.cfg.Prefix) {
 		return nil
 	}
 	if s.cfg.Kind != "" {
@@ -424,6 +429,7 @@ func (s *Subscription) pick(c *cursor, r *entry.Reader) *found {
 		m := &granaryv1.StreamMessage{Stream: e.Stream, Seq: rec.Seq, Effect: uint32(i), Type: e.Event,
 			Position: answer.Position(entry.Position{Lineage: r.Header.Lineage, Index: r.Header.Index, Ordinal: rec.Ordinal}),
 			Time:     &timestamppb.Timestamp{Seconds: rec.Time / 1e6, Nanos: int32(rec.Time % 1e6 * 1e3)}}
+		m.Key, m.Tombstone = e.Token, e.Timer == grains.TombstoneMark
 		m.Payload, m.PayloadProtobuf = s.cfg.Payload(e.Event, e.Payload)
 		return s.found(&granaryv1.SubscribeItem{Grain: grainName(rec), Item: &granaryv1.SubscribeItem_Message{Message: m}},
 			point{Place: c.Place, ordinal: rec.Ordinal, effect: uint32(i) + 1})

@@ -31,6 +31,8 @@ type Run struct {
 	First, Count uint64
 	// Snapshot is the seq of the snapshot or seek point that ends the run, or 0.
 	Snapshot uint64
+	// Deleted means that the run ends with a tombstone.
+	Deleted bool
 }
 
 func (g *Grain) add(block int, index uint64, r *entry.Record) {
@@ -44,7 +46,8 @@ func (g *Grain) add(block int, index uint64, r *entry.Record) {
 		last = g.Runs[len(g.Runs)-1]
 	}
 	next := last.First + last.Count
-	if last.Block != block || last.Snapshot != 0 && (numbered || snapshot) || numbered && r.Seq != next {
+	if last.Block != block || last.Deleted || last.Snapshot != 0 && (numbered || snapshot) ||
+		numbered && r.Seq != next {
 		if numbered {
 			next = r.Seq
 		}
@@ -53,6 +56,7 @@ func (g *Grain) add(block int, index uint64, r *entry.Record) {
 	run := &g.Runs[len(g.Runs)-1]
 	if numbered {
 		run.Count++
+		run.Deleted = r.Type == entry.Tombstone
 	}
 	if snapshot {
 		run.Snapshot = r.Seq
@@ -64,7 +68,7 @@ type page struct{ grains []Grain }
 
 func (p *page) code(c *codec) {
 	lengths, prefixes, names, previous := c.column(), c.column(), c.column(), c.column()
-	blocks, seqs, counts, snapshots := c.column(), c.column(), c.column(), c.column()
+	blocks, seqs, counts, snapshots, deleted := c.column(), c.column(), c.column(), c.column(), c.column()
 	var before string
 	each(lengths, &p.grains, func(g *Grain) {
 		var shared uint8
@@ -84,6 +88,7 @@ func (p *page) code(c *codec) {
 			relative(seqs, &r.First, last.First+last.Count)
 			number(counts, &r.Count)
 			number(snapshots, &r.Snapshot)
+			deleted.flag(&r.Deleted)
 			last = *r
 		})
 	})

@@ -129,6 +129,9 @@ func load[T contents](ctx context.Context, r *Reader, s section, v T) (T, error)
 	if cached, ok := r.cache.get(r.key(s.offset, true)).(T); ok {
 		return cached, nil
 	}
+	if err := ctx.Err(); err != nil {
+		return v, archive.Failure(r.store, r.info.Name, err)
+	}
 	data, err := r.read(ctx, s)
 	if err != nil {
 		return v, err

@@ -27,7 +27,7 @@ func Rewrite(ctx context.Context, dst *Writer, src *Reader, edit func(index uint
 			return 0, err
 		}
 		if e.HasRecords() {
-			n, err := e.rewrite(&builder, edit)
+			n, err := e.Rewrite(&builder, edit)
 			if err != nil {
 				return 0, fmt.Errorf("segment %s, index %d: %w", src.info.Name, e.Index, err)
 			}
@@ -40,7 +40,8 @@ func Rewrite(ctx context.Context, dst *Writer, src *Reader, edit func(index uint
 	return changed, nil
 }
 
-func (e *Entry) rewrite(b *entry.Builder, edit func(uint64, *entry.Record) Action) (changed int, err error) {
+// Rewrite edits the records of one entry, using b as scratch space. The original data is not modified.
+func (e *Entry) Rewrite(b *entry.Builder, edit func(uint64, *entry.Record) Action) (changed int, err error) {
 	r, err := entry.Open(e.Data)
 	if err != nil {
 		return 0, err

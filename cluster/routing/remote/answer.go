@@ -234,7 +234,7 @@ func letterOf(l *actors.DeadLetter, m *remotev1.DeadLetterAnswer) error {
 
 // appendReadAnswer writes the answer to a read that is done.
 func appendReadAnswer(dst []byte, r *actors.Read) []byte {
-	m := &remotev1.ReadAnswer{Failed: uint32(r.Failed), Why: r.Why, Lack: wireLack(r.Lack)}
+	m := &remotev1.ReadAnswer{Failed: uint32(r.Failed), Why: r.Why, Lack: wireLack(r.Lack), OldestSeq: r.Oldest}
 	switch {
 	case r.Failed != actors.Folded:
 	case r.Get != nil:
@@ -252,6 +252,7 @@ func appendReadAnswer(dst []byte, r *actors.Read) []byte {
 		m.Body = &remotev1.ReadAnswer_Response{Response: r.Call.Response}
 	case r.Tail != nil:
 		m.Body = &remotev1.ReadAnswer_Tail{Tail: wirePlace(r.Tail.Place)}
+		m.ExpiredThrough = r.Tail.Expired
 	case r.DeadLetter != nil:
 		m.Body = &remotev1.ReadAnswer_DeadLetter{DeadLetter: wireLetter(r.DeadLetter)}
 	case r.DeadLetters != nil:
@@ -283,7 +284,7 @@ func decodeReadAnswer(r *actors.Read, data []byte) error {
 	if r.Failed, err = outcomeOf(m.GetFailed()); err != nil {
 		return err
 	}
-	r.Why, r.Lack = owned(m.GetWhy()), lackOf(m.GetLack())
+	r.Why, r.Lack, r.Oldest = owned(m.GetWhy()), lackOf(m.GetLack()), m.GetOldestSeq()
 	if r.Failed != actors.Folded {
 		return nil
 	}
@@ -303,7 +304,7 @@ func decodeReadAnswer(r *actors.Read, data []byte) error {
 	case r.Call != nil && m.GetResponse() != nil:
 		r.Call.Response = m.GetResponse()
 	case r.Tail != nil && m.GetTail() != nil:
-		r.Tail.Place = placeOf(m.GetTail())
+		r.Tail.Place, r.Tail.Expired = placeOf(m.GetTail()), m.GetExpiredThrough()
 	case r.DeadLetter != nil && m.GetDeadLetter() != nil:
 		err = letterOf(r.DeadLetter, m.GetDeadLetter())
 	case r.DeadLetters != nil && m.GetDeadLetters() != nil:
@@ -401,21 +402,27 @@ func appendEntries(dst []byte, res *entriesResult) []byte {
 	var bad *routing.EntryError
 	if errors.As(res.err, &bad) {
 		m.Failed = &remotev1.EntryFailure{Index: bad.Index, Why: bad.Err.Error(), Corrupt: errors.Is(bad.Err, entry.ErrCorrupt), TooNew: errors.Is(bad.Err, entry.ErrTooNew)}
+		m.Failed.Unavailable = errors.Is(bad, routing.ErrArchiveUnavailable)
+		m.Failed.Missing = errors.Is(bad, routing.ErrSegmentMissing)
+		if expired := new(routing.ExpiredError); errors.As(bad, &expired) {
+			m.Failed.ExpiredThrough = expired.Through
+		}
 	}
 	return appendMessage(dst, answerEntries, m)
 }
 
 // entryFailure is an error about an entry that another node has told of.
 type entryFailure struct {
-	why             string
-	corrupt, tooNew bool
+	why                                   string
+	corrupt, tooNew, unavailable, missing bool
 }
 
 func (e *entryFailure) Error() string { return e.why }
 
 // Is lets it be taken for the error that the other node met.
 func (e *entryFailure) Is(target error) bool {
-	return e.corrupt && target == entry.ErrCorrupt || e.tooNew && target == entry.ErrTooNew
+	return e.corrupt && target == entry.ErrCorrupt || e.tooNew && target == entry.ErrTooNew ||
+		e.unavailable && target == routing.ErrArchiveUnavailable || e.missing && target == routing.ErrSegmentMissing
 }
 
 // decodeEntries reads what was read of the journal of a shard.
@@ -433,7 +440,11 @@ func decodeEntries(shard uint64, data []byte) (res entriesResult, err error) {
 		res.entries = append(res.entries, r)
 	}
 	if f := m.GetFailed(); f != nil {
-		res.err = &routing.EntryError{Shard: shard, Index: f.GetIndex(), Err: &entryFailure{owned(f.GetWhy()), f.GetCorrupt(), f.GetTooNew()}}
+		var cause error = &entryFailure{owned(f.GetWhy()), f.GetCorrupt(), f.GetTooNew(), f.GetUnavailable(), f.GetMissing()}
+		if through := f.GetExpiredThrough(); through != 0 {
+			cause = &routing.ExpiredError{Through: through}
+		}
+		res.err = &routing.EntryError{Shard: shard, Index: f.GetIndex(), Err: cause}
 	}
 	return res, nil
 }

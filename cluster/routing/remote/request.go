@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"context"
 	"encoding/binary"
 	"math"
 	"strconv"
@@ -52,6 +53,25 @@ type entriesRequest struct {
 	after    routing.Place
 	upto     uint64
 	maxBytes int
+	filter   routing.Filter
+}
+
+// run reads the entries from a local shard.
+func (e *entriesRequest) run(local routing.Router, shard uint64) (res entriesResult) {
+	ctx := routing.WithFilter(context.Background(), e.filter)
+	res.entries, res.behind, res.err = local.Entries(ctx, shard, e.after, e.upto, min(e.maxBytes, MaxRequest))
+	return res
+}
+
+func wireFilter(f routing.Filter) *remotev1.Filter {
+	if f == (routing.Filter{}) {
+		return nil
+	}
+	return &remotev1.Filter{Stream: f.Stream, Kind: f.Kind, NotBefore: f.NotBefore}
+}
+
+func filterOf(m *remotev1.Filter) routing.Filter {
+	return routing.Filter{Stream: m.GetStream(), Kind: m.GetKind(), NotBefore: m.GetNotBefore()}
 }
 
 // request is what one node asks of a shard of another. One of its pointers is set, or giveUp.
@@ -83,7 +103,8 @@ func appendRequest(dst []byte, r *request) []byte {
 		return appendMessage(dst, requestSettle, &remotev1.Settle{Kind: in.Kind, Key: in.Key, Seq: in.Seq, Retry: in.Retry})
 	case r.entries != nil:
 		e := r.entries
-		return appendMessage(dst, requestEntries, &remotev1.Entries{After: wirePlace(e.after), Upto: e.upto, MaxBytes: uint32(min(max(e.maxBytes, 0), math.MaxUint32))})
+		return appendMessage(dst, requestEntries, &remotev1.Entries{After: wirePlace(e.after), Upto: e.upto,
+			Filter: wireFilter(e.filter), MaxBytes: uint32(min(max(e.maxBytes, 0), math.MaxUint32))})
 	}
 	return appendMessage(dst, requestGiveUp, &remotev1.GiveUp{Id: r.giveUp})
 }
@@ -152,7 +173,8 @@ func decodeRequest(catalog *grains.Catalog, data []byte) (r request, err error) 
 	case requestEntries:
 		var m remotev1.Entries
 		err = unmarshal(&m, body.bytes)
-		r.entries = &entriesRequest{after: placeOf(m.GetAfter()), upto: m.GetUpto(), maxBytes: int(min(m.GetMaxBytes(), math.MaxInt32))}
+		r.entries = &entriesRequest{after: placeOf(m.GetAfter()), upto: m.GetUpto(), filter: filterOf(m.GetFilter()),
+			maxBytes: int(min(m.GetMaxBytes(), math.MaxInt32))}
 	case requestGiveUp:
 		var m remotev1.GiveUp
 		err = unmarshal(&m, body.bytes)
@@ -208,7 +230,7 @@ func wireRead(r *actors.Read) *remotev1.Read {
 	case r.Call != nil:
 		out.Body = &remotev1.Read_Call{Call: wireCall(r.Call)}
 	case r.Tail != nil:
-		out.Body = &remotev1.Read_Tail{Tail: &remotev1.Tail{After: r.Tail.After}}
+		out.Body = &remotev1.Read_Tail{Tail: &remotev1.Tail{After: r.Tail.After, Filter: wireFilter(r.Tail.Filter)}}
 	case r.DeadLetter != nil:
 		l := r.DeadLetter
 		out.Body = &remotev1.Read_DeadLetter{DeadLetter: &remotev1.DeadLetter{Kind: l.Kind, Key: l.Key, Seq: l.Seq}}
@@ -253,7 +275,7 @@ func readOf(catalog *grains.Catalog, m *remotev1.Read) (*actors.Read, error) {
 	case *remotev1.Read_Call:
 		r.Call = callOf(m.Call)
 	case *remotev1.Read_Tail:
-		r.Tail = &actors.Tail{After: m.Tail.GetAfter()}
+		r.Tail = &actors.Tail{After: m.Tail.GetAfter(), Filter: filterOf(m.Tail.GetFilter())}
 	case *remotev1.Read_DeadLetter:
 		l := m.DeadLetter
 		r.DeadLetter = &actors.DeadLetter{Kind: l.GetKind(), Key: l.GetKey(), Seq: l.GetSeq()}

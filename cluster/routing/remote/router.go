@@ -201,9 +201,7 @@ func (r *Router) here(s *Send) {
 	case q.entries != nil:
 		e := q.entries
 		if !r.opts.Go(func() {
-			var res entriesResult
-			res.entries, res.behind, res.err = local.Entries(context.Background(), c.shard, e.after, e.upto, e.maxBytes)
-			c.entries <- res
+			c.entries <- e.run(local, c.shard)
 			verdict(false)
 		}) {
 			err = routing.ErrOverloaded
@@ -326,7 +324,8 @@ func (r *Router) Entries(ctx context.Context, shard uint64, after routing.Place,
 		return r.opts.Local.Entries(ctx, shard, after, upto, maxBytes)
 	}
 	c := &Call{shard: shard, repeatable: true, ctx: ctx, entries: make(chan entriesResult, 1),
-		request: request{shard: shard, entries: &entriesRequest{after: after, upto: upto, maxBytes: maxBytes}}}
+		request: request{shard: shard, entries: &entriesRequest{after: after, upto: upto, maxBytes: maxBytes,
+			filter: routing.FilterOf(ctx)}}}
 	if err := r.submit(c); err != nil {
 		return nil, after, err
 	}

@@ -198,8 +198,7 @@ func (s *server) settle(from, id uint64, req *request) {
 func (s *server) entries(from, id uint64, req *request) {
 	r, e := *req, req.entries
 	read := func() {
-		var res entriesResult
-		res.entries, res.behind, res.err = s.opts.Local.Entries(context.Background(), r.shard, e.after, e.upto, min(e.maxBytes, MaxRequest))
+		res := e.run(s.opts.Local, r.shard)
 		if res.err != nil && !errors.As(res.err, new(*routing.EntryError)) {
 			s.refuse(from, id, &r, res.err)
 			return

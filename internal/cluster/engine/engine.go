@@ -97,7 +97,7 @@ func (e *Engine) Open(peers Peers) (err error) {
 	e.Scheduler = multiraft.New(e.Node, host, e.Store)
 	cfg := replica.Config{Node: e.Node, Standalone: peers == nil, Store: e.Store, DataDir: e.DataDir, Logger: e.Logger,
 		Directory: e.Directory, Backlog: &e.Scheduler.Backlog, CheckInterval: e.CheckInterval.Microseconds(),
-		Done: e.Tasks.Done(), Machine: e.Machine, Attach: e.attach}
+		Done: e.Tasks.Done(), Machine: e.Machine, Attach: e.attach, Go: e.archiveReads()}
 	var meta *replica.Meta
 	if peers != nil {
 		cfg.Send, cfg.CanSendSnapshot, meta = peers.SendInput, peers.CanSendSnapshot, e.Meta
@@ -150,6 +150,8 @@ func (e *Engine) Entries(ctx context.Context, shard uint64, after routing.Place,
 		return nil, after, routing.ErrStopping
 	}
 	defer e.Tasks.Leave()
+	ctx, cancel := context.WithTimeout(ctx, archiveTimeout)
+	defer cancel()
 	return e.Set.Entries(ctx, shard, after, upto, maxBytes)
 }
 

@@ -255,7 +255,7 @@ func (r *Replica) Reply() {
 		b.Done(b)
 	}
 	for _, read := range fx.Reads {
-		read.Done(read)
+		r.finishRead(read)
 	}
 	for _, s := range fx.Settles {
 		s.Done(s)

@@ -35,6 +35,8 @@ type Config struct {
 	Machine func(index *persistence.Index, shards int) actors.Config
 	// Attach registers a new replica with its driver, which must call Run after each call of wake.
 	Attach func(*Replica) (wake func())
+	// Go runs a read of the archive in the background, or returns false. If nil, [Replica.Reply] runs the read.
+	Go func(func(context.Context)) bool
 	// CanSendSnapshot reports whether the transport has room for another Raft snapshot.
 	CanSendSnapshot func() bool
 	// Send passes a message to [Set.Receive] on another node. It must not block.
@@ -223,5 +225,5 @@ func (s *Set) Entries(ctx context.Context, shard uint64, after routing.Place, up
 	if !s.cfg.Standalone && s.Get(shard).Status().Applied < upto { // the local log may hold other, uncommitted entries
 		return nil, after, &routing.OutcomeError{Outcome: actors.Unavailable, Why: notLeader}
 	}
-	return s.cfg.Store.Committed(shard, after, upto, maxBytes)
+	return s.cfg.Store.ReadCommitted(ctx, shard, after, upto, maxBytes, routing.FilterOf(ctx))
 }

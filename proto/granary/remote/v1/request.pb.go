@@ -1106,7 +1106,9 @@ func (x *List) GetLimit() uint32 {
 type Tail struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// after is the index behind which an answer is wanted.
-	After         uint64 `protobuf:"varint,1,opt,name=after,proto3" json:"after,omitempty"`
+	After uint64 `protobuf:"varint,1,opt,name=after,proto3" json:"after,omitempty"`
+	// filter is what the caller will read.
+	Filter        *Filter `protobuf:"bytes,2,opt,name=filter,proto3" json:"filter,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1148,6 +1150,77 @@ func (x *Tail) GetAfter() uint64 {
 	return 0
 }
 
+func (x *Tail) GetFilter() *Filter {
+	if x != nil {
+		return x.Filter
+	}
+	return nil
+}
+
+// Filter names what a reader of the journal wants.
+type Filter struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// stream by name.
+	Stream string `protobuf:"bytes,1,opt,name=stream,proto3" json:"stream,omitempty"`
+	// kind by name.
+	Kind string `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
+	// not_before is a journal time, in Unix microseconds.
+	NotBefore     int64 `protobuf:"varint,3,opt,name=not_before,json=notBefore,proto3" json:"not_before,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Filter) Reset() {
+	*x = Filter{}
+	mi := &file_granary_remote_v1_request_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Filter) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Filter) ProtoMessage() {}
+
+func (x *Filter) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_remote_v1_request_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Filter.ProtoReflect.Descriptor instead.
+func (*Filter) Descriptor() ([]byte, []int) {
+	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *Filter) GetStream() string {
+	if x != nil {
+		return x.Stream
+	}
+	return ""
+}
+
+func (x *Filter) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *Filter) GetNotBefore() int64 {
+	if x != nil {
+		return x.NotBefore
+	}
+	return 0
+}
+
 // DeadLetter asks for one dead letter.
 type DeadLetter struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1163,7 +1236,7 @@ type DeadLetter struct {
 
 func (x *DeadLetter) Reset() {
 	*x = DeadLetter{}
-	mi := &file_granary_remote_v1_request_proto_msgTypes[12]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1175,7 +1248,7 @@ func (x *DeadLetter) String() string {
 func (*DeadLetter) ProtoMessage() {}
 
 func (x *DeadLetter) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_remote_v1_request_proto_msgTypes[12]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1188,7 +1261,7 @@ func (x *DeadLetter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetter.ProtoReflect.Descriptor instead.
 func (*DeadLetter) Descriptor() ([]byte, []int) {
-	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{12}
+	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *DeadLetter) GetKind() string {
@@ -1233,7 +1306,7 @@ type DeadLetters struct {
 
 func (x *DeadLetters) Reset() {
 	*x = DeadLetters{}
-	mi := &file_granary_remote_v1_request_proto_msgTypes[13]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1245,7 +1318,7 @@ func (x *DeadLetters) String() string {
 func (*DeadLetters) ProtoMessage() {}
 
 func (x *DeadLetters) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_remote_v1_request_proto_msgTypes[13]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1258,7 +1331,7 @@ func (x *DeadLetters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetters.ProtoReflect.Descriptor instead.
 func (*DeadLetters) Descriptor() ([]byte, []int) {
-	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{13}
+	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *DeadLetters) GetKind() string {
@@ -1324,7 +1397,7 @@ type DeadLetterAt struct {
 
 func (x *DeadLetterAt) Reset() {
 	*x = DeadLetterAt{}
-	mi := &file_granary_remote_v1_request_proto_msgTypes[14]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1336,7 +1409,7 @@ func (x *DeadLetterAt) String() string {
 func (*DeadLetterAt) ProtoMessage() {}
 
 func (x *DeadLetterAt) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_remote_v1_request_proto_msgTypes[14]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1349,7 +1422,7 @@ func (x *DeadLetterAt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetterAt.ProtoReflect.Descriptor instead.
 func (*DeadLetterAt) Descriptor() ([]byte, []int) {
-	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{14}
+	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *DeadLetterAt) GetKind() string {
@@ -1417,7 +1490,7 @@ type Reminders struct {
 
 func (x *Reminders) Reset() {
 	*x = Reminders{}
-	mi := &file_granary_remote_v1_request_proto_msgTypes[15]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1429,7 +1502,7 @@ func (x *Reminders) String() string {
 func (*Reminders) ProtoMessage() {}
 
 func (x *Reminders) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_remote_v1_request_proto_msgTypes[15]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1442,7 +1515,7 @@ func (x *Reminders) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reminders.ProtoReflect.Descriptor instead.
 func (*Reminders) Descriptor() ([]byte, []int) {
-	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{15}
+	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Reminders) GetKind() string {
@@ -1511,7 +1584,7 @@ type Settle struct {
 
 func (x *Settle) Reset() {
 	*x = Settle{}
-	mi := &file_granary_remote_v1_request_proto_msgTypes[16]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1523,7 +1596,7 @@ func (x *Settle) String() string {
 func (*Settle) ProtoMessage() {}
 
 func (x *Settle) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_remote_v1_request_proto_msgTypes[16]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1536,7 +1609,7 @@ func (x *Settle) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settle.ProtoReflect.Descriptor instead.
 func (*Settle) Descriptor() ([]byte, []int) {
-	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{16}
+	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Settle) GetKind() string {
@@ -1575,14 +1648,16 @@ type Entries struct {
 	// upto is the last index wanted.
 	Upto uint64 `protobuf:"varint,2,opt,name=upto,proto3" json:"upto,omitempty"`
 	// max_bytes that are read, or one entry more.
-	MaxBytes      uint32 `protobuf:"varint,3,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"`
+	MaxBytes uint32 `protobuf:"varint,3,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"`
+	// filter lets the leader skip entries.
+	Filter        *Filter `protobuf:"bytes,4,opt,name=filter,proto3" json:"filter,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Entries) Reset() {
 	*x = Entries{}
-	mi := &file_granary_remote_v1_request_proto_msgTypes[17]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1594,7 +1669,7 @@ func (x *Entries) String() string {
 func (*Entries) ProtoMessage() {}
 
 func (x *Entries) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_remote_v1_request_proto_msgTypes[17]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1607,7 +1682,7 @@ func (x *Entries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entries.ProtoReflect.Descriptor instead.
 func (*Entries) Descriptor() ([]byte, []int) {
-	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{17}
+	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Entries) GetAfter() *Place {
@@ -1631,6 +1706,13 @@ func (x *Entries) GetMaxBytes() uint32 {
 	return 0
 }
 
+func (x *Entries) GetFilter() *Filter {
+	if x != nil {
+		return x.Filter
+	}
+	return nil
+}
+
 // Place is a moment of a shard's journal.
 type Place struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1646,7 +1728,7 @@ type Place struct {
 
 func (x *Place) Reset() {
 	*x = Place{}
-	mi := &file_granary_remote_v1_request_proto_msgTypes[18]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1658,7 +1740,7 @@ func (x *Place) String() string {
 func (*Place) ProtoMessage() {}
 
 func (x *Place) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_remote_v1_request_proto_msgTypes[18]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1671,7 +1753,7 @@ func (x *Place) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Place.ProtoReflect.Descriptor instead.
 func (*Place) Descriptor() ([]byte, []int) {
-	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{18}
+	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Place) GetLineage() uint64 {
@@ -1717,7 +1799,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_granary_remote_v1_request_proto_msgTypes[19]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1729,7 +1811,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_remote_v1_request_proto_msgTypes[19]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1742,7 +1824,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{19}
+	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Answer) GetBody() isAnswer_Body {
@@ -1897,7 +1979,7 @@ type NotLeader struct {
 
 func (x *NotLeader) Reset() {
 	*x = NotLeader{}
-	mi := &file_granary_remote_v1_request_proto_msgTypes[20]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1909,7 +1991,7 @@ func (x *NotLeader) String() string {
 func (*NotLeader) ProtoMessage() {}
 
 func (x *NotLeader) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_remote_v1_request_proto_msgTypes[20]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1922,7 +2004,7 @@ func (x *NotLeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotLeader.ProtoReflect.Descriptor instead.
 func (*NotLeader) Descriptor() ([]byte, []int) {
-	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{20}
+	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *NotLeader) GetLeader() uint64 {
@@ -1952,7 +2034,7 @@ type Refused struct {
 
 func (x *Refused) Reset() {
 	*x = Refused{}
-	mi := &file_granary_remote_v1_request_proto_msgTypes[21]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1964,7 +2046,7 @@ func (x *Refused) String() string {
 func (*Refused) ProtoMessage() {}
 
 func (x *Refused) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_remote_v1_request_proto_msgTypes[21]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1977,7 +2059,7 @@ func (x *Refused) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refused.ProtoReflect.Descriptor instead.
 func (*Refused) Descriptor() ([]byte, []int) {
-	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{21}
+	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Refused) GetCause() RefusedCause {
@@ -2005,7 +2087,7 @@ type Behind struct {
 
 func (x *Behind) Reset() {
 	*x = Behind{}
-	mi := &file_granary_remote_v1_request_proto_msgTypes[22]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2017,7 +2099,7 @@ func (x *Behind) String() string {
 func (*Behind) ProtoMessage() {}
 
 func (x *Behind) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_remote_v1_request_proto_msgTypes[22]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2030,7 +2112,7 @@ func (x *Behind) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Behind.ProtoReflect.Descriptor instead.
 func (*Behind) Descriptor() ([]byte, []int) {
-	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{22}
+	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Behind) GetOrder() uint64 {
@@ -2055,7 +2137,7 @@ type Skew struct {
 
 func (x *Skew) Reset() {
 	*x = Skew{}
-	mi := &file_granary_remote_v1_request_proto_msgTypes[23]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2067,7 +2149,7 @@ func (x *Skew) String() string {
 func (*Skew) ProtoMessage() {}
 
 func (x *Skew) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_remote_v1_request_proto_msgTypes[23]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2080,7 +2162,7 @@ func (x *Skew) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Skew.ProtoReflect.Descriptor instead.
 func (*Skew) Descriptor() ([]byte, []int) {
-	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{23}
+	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Skew) GetWhy() string {
@@ -2121,7 +2203,7 @@ type Lack struct {
 
 func (x *Lack) Reset() {
 	*x = Lack{}
-	mi := &file_granary_remote_v1_request_proto_msgTypes[24]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2133,7 +2215,7 @@ func (x *Lack) String() string {
 func (*Lack) ProtoMessage() {}
 
 func (x *Lack) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_remote_v1_request_proto_msgTypes[24]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2146,7 +2228,7 @@ func (x *Lack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lack.ProtoReflect.Descriptor instead.
 func (*Lack) Descriptor() ([]byte, []int) {
-	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{24}
+	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Lack) GetKind() string {
@@ -2200,7 +2282,7 @@ type Published struct {
 
 func (x *Published) Reset() {
 	*x = Published{}
-	mi := &file_granary_remote_v1_request_proto_msgTypes[25]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2212,7 +2294,7 @@ func (x *Published) String() string {
 func (*Published) ProtoMessage() {}
 
 func (x *Published) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_remote_v1_request_proto_msgTypes[25]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2225,7 +2307,7 @@ func (x *Published) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Published.ProtoReflect.Descriptor instead.
 func (*Published) Descriptor() ([]byte, []int) {
-	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{25}
+	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Published) GetRefused() uint32 {
@@ -2306,7 +2388,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_granary_remote_v1_request_proto_msgTypes[26]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2318,7 +2400,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_remote_v1_request_proto_msgTypes[26]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2331,7 +2413,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{26}
+	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Result) GetOutcome() uint32 {
@@ -2425,14 +2507,18 @@ type ReadAnswer struct {
 	//	*ReadAnswer_DeadLetters
 	//	*ReadAnswer_Reminders
 	//	*ReadAnswer_Response
-	Body          isReadAnswer_Body `protobuf_oneof:"body"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Body isReadAnswer_Body `protobuf_oneof:"body"`
+	// oldest_seq is where a grain's history starts, if the read failed because it has expired.
+	OldestSeq uint64 `protobuf:"varint,13,opt,name=oldest_seq,json=oldestSeq,proto3" json:"oldest_seq,omitempty"`
+	// expired_through is the last index at which retention removed something that a tail's filter wants.
+	ExpiredThrough uint64 `protobuf:"varint,14,opt,name=expired_through,json=expiredThrough,proto3" json:"expired_through,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ReadAnswer) Reset() {
 	*x = ReadAnswer{}
-	mi := &file_granary_remote_v1_request_proto_msgTypes[27]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2444,7 +2530,7 @@ func (x *ReadAnswer) String() string {
 func (*ReadAnswer) ProtoMessage() {}
 
 func (x *ReadAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_remote_v1_request_proto_msgTypes[27]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2457,7 +2543,7 @@ func (x *ReadAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAnswer.ProtoReflect.Descriptor instead.
 func (*ReadAnswer) Descriptor() ([]byte, []int) {
-	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{27}
+	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ReadAnswer) GetFailed() uint32 {
@@ -2560,6 +2646,20 @@ func (x *ReadAnswer) GetResponse() []byte {
 	return nil
 }
 
+func (x *ReadAnswer) GetOldestSeq() uint64 {
+	if x != nil {
+		return x.OldestSeq
+	}
+	return 0
+}
+
+func (x *ReadAnswer) GetExpiredThrough() uint64 {
+	if x != nil {
+		return x.ExpiredThrough
+	}
+	return 0
+}
+
 type isReadAnswer_Body interface {
 	isReadAnswer_Body()
 }
@@ -2641,7 +2741,7 @@ type GetAnswer struct {
 
 func (x *GetAnswer) Reset() {
 	*x = GetAnswer{}
-	mi := &file_granary_remote_v1_request_proto_msgTypes[28]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2653,7 +2753,7 @@ func (x *GetAnswer) String() string {
 func (*GetAnswer) ProtoMessage() {}
 
 func (x *GetAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_remote_v1_request_proto_msgTypes[28]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2666,7 +2766,7 @@ func (x *GetAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetAnswer.ProtoReflect.Descriptor instead.
 func (*GetAnswer) Descriptor() ([]byte, []int) {
-	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{28}
+	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *GetAnswer) GetState() []byte {
@@ -2726,7 +2826,7 @@ type HistoryAnswer struct {
 
 func (x *HistoryAnswer) Reset() {
 	*x = HistoryAnswer{}
-	mi := &file_granary_remote_v1_request_proto_msgTypes[29]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2738,7 +2838,7 @@ func (x *HistoryAnswer) String() string {
 func (*HistoryAnswer) ProtoMessage() {}
 
 func (x *HistoryAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_remote_v1_request_proto_msgTypes[29]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2751,7 +2851,7 @@ func (x *HistoryAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryAnswer.ProtoReflect.Descriptor instead.
 func (*HistoryAnswer) Descriptor() ([]byte, []int) {
-	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{29}
+	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *HistoryAnswer) GetRecords() *Records {
@@ -2790,7 +2890,7 @@ type Records struct {
 
 func (x *Records) Reset() {
 	*x = Records{}
-	mi := &file_granary_remote_v1_request_proto_msgTypes[30]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2802,7 +2902,7 @@ func (x *Records) String() string {
 func (*Records) ProtoMessage() {}
 
 func (x *Records) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_remote_v1_request_proto_msgTypes[30]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2815,7 +2915,7 @@ func (x *Records) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Records.ProtoReflect.Descriptor instead.
 func (*Records) Descriptor() ([]byte, []int) {
-	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{30}
+	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Records) GetData() []byte {
@@ -2850,7 +2950,7 @@ type ListAnswer struct {
 
 func (x *ListAnswer) Reset() {
 	*x = ListAnswer{}
-	mi := &file_granary_remote_v1_request_proto_msgTypes[31]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2862,7 +2962,7 @@ func (x *ListAnswer) String() string {
 func (*ListAnswer) ProtoMessage() {}
 
 func (x *ListAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_remote_v1_request_proto_msgTypes[31]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2875,7 +2975,7 @@ func (x *ListAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAnswer.ProtoReflect.Descriptor instead.
 func (*ListAnswer) Descriptor() ([]byte, []int) {
-	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{31}
+	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ListAnswer) GetGrains() []*ListedGrain {
@@ -2900,7 +3000,7 @@ type ListedGrain struct {
 
 func (x *ListedGrain) Reset() {
 	*x = ListedGrain{}
-	mi := &file_granary_remote_v1_request_proto_msgTypes[32]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2912,7 +3012,7 @@ func (x *ListedGrain) String() string {
 func (*ListedGrain) ProtoMessage() {}
 
 func (x *ListedGrain) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_remote_v1_request_proto_msgTypes[32]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2925,7 +3025,7 @@ func (x *ListedGrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListedGrain.ProtoReflect.Descriptor instead.
 func (*ListedGrain) Descriptor() ([]byte, []int) {
-	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{32}
+	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ListedGrain) GetKey() string {
@@ -2970,7 +3070,7 @@ type DeadLetterAnswer struct {
 
 func (x *DeadLetterAnswer) Reset() {
 	*x = DeadLetterAnswer{}
-	mi := &file_granary_remote_v1_request_proto_msgTypes[33]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2982,7 +3082,7 @@ func (x *DeadLetterAnswer) String() string {
 func (*DeadLetterAnswer) ProtoMessage() {}
 
 func (x *DeadLetterAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_remote_v1_request_proto_msgTypes[33]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2995,7 +3095,7 @@ func (x *DeadLetterAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetterAnswer.ProtoReflect.Descriptor instead.
 func (*DeadLetterAnswer) Descriptor() ([]byte, []int) {
-	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{33}
+	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *DeadLetterAnswer) GetRecord() *Records {
@@ -3055,7 +3155,7 @@ type DeadLettersAnswer struct {
 
 func (x *DeadLettersAnswer) Reset() {
 	*x = DeadLettersAnswer{}
-	mi := &file_granary_remote_v1_request_proto_msgTypes[34]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3067,7 +3167,7 @@ func (x *DeadLettersAnswer) String() string {
 func (*DeadLettersAnswer) ProtoMessage() {}
 
 func (x *DeadLettersAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_remote_v1_request_proto_msgTypes[34]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3080,7 +3180,7 @@ func (x *DeadLettersAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLettersAnswer.ProtoReflect.Descriptor instead.
 func (*DeadLettersAnswer) Descriptor() ([]byte, []int) {
-	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{34}
+	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *DeadLettersAnswer) GetFound() []*DeadLetterAt {
@@ -3119,7 +3219,7 @@ type DeadLetterSummary struct {
 
 func (x *DeadLetterSummary) Reset() {
 	*x = DeadLetterSummary{}
-	mi := &file_granary_remote_v1_request_proto_msgTypes[35]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3131,7 +3231,7 @@ func (x *DeadLetterSummary) String() string {
 func (*DeadLetterSummary) ProtoMessage() {}
 
 func (x *DeadLetterSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_remote_v1_request_proto_msgTypes[35]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3144,7 +3244,7 @@ func (x *DeadLetterSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetterSummary.ProtoReflect.Descriptor instead.
 func (*DeadLetterSummary) Descriptor() ([]byte, []int) {
-	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{35}
+	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *DeadLetterSummary) GetEvent() string {
@@ -3181,7 +3281,7 @@ type RemindersAnswer struct {
 
 func (x *RemindersAnswer) Reset() {
 	*x = RemindersAnswer{}
-	mi := &file_granary_remote_v1_request_proto_msgTypes[36]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3193,7 +3293,7 @@ func (x *RemindersAnswer) String() string {
 func (*RemindersAnswer) ProtoMessage() {}
 
 func (x *RemindersAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_remote_v1_request_proto_msgTypes[36]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3206,7 +3306,7 @@ func (x *RemindersAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemindersAnswer.ProtoReflect.Descriptor instead.
 func (*RemindersAnswer) Descriptor() ([]byte, []int) {
-	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{36}
+	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *RemindersAnswer) GetPending() []*PendingReminder {
@@ -3244,7 +3344,7 @@ type PendingReminder struct {
 
 func (x *PendingReminder) Reset() {
 	*x = PendingReminder{}
-	mi := &file_granary_remote_v1_request_proto_msgTypes[37]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3256,7 +3356,7 @@ func (x *PendingReminder) String() string {
 func (*PendingReminder) ProtoMessage() {}
 
 func (x *PendingReminder) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_remote_v1_request_proto_msgTypes[37]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3269,7 +3369,7 @@ func (x *PendingReminder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PendingReminder.ProtoReflect.Descriptor instead.
 func (*PendingReminder) Descriptor() ([]byte, []int) {
-	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{37}
+	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *PendingReminder) GetKey() string {
@@ -3337,7 +3437,7 @@ type Settled struct {
 
 func (x *Settled) Reset() {
 	*x = Settled{}
-	mi := &file_granary_remote_v1_request_proto_msgTypes[38]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3349,7 +3449,7 @@ func (x *Settled) String() string {
 func (*Settled) ProtoMessage() {}
 
 func (x *Settled) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_remote_v1_request_proto_msgTypes[38]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3362,7 +3462,7 @@ func (x *Settled) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settled.ProtoReflect.Descriptor instead.
 func (*Settled) Descriptor() ([]byte, []int) {
-	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{38}
+	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Settled) GetFailed() uint32 {
@@ -3431,7 +3531,7 @@ type SettledLetter struct {
 
 func (x *SettledLetter) Reset() {
 	*x = SettledLetter{}
-	mi := &file_granary_remote_v1_request_proto_msgTypes[39]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3443,7 +3543,7 @@ func (x *SettledLetter) String() string {
 func (*SettledLetter) ProtoMessage() {}
 
 func (x *SettledLetter) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_remote_v1_request_proto_msgTypes[39]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3456,7 +3556,7 @@ func (x *SettledLetter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettledLetter.ProtoReflect.Descriptor instead.
 func (*SettledLetter) Descriptor() ([]byte, []int) {
-	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{39}
+	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *SettledLetter) GetKind() string {
@@ -3502,7 +3602,7 @@ type EntriesAnswer struct {
 
 func (x *EntriesAnswer) Reset() {
 	*x = EntriesAnswer{}
-	mi := &file_granary_remote_v1_request_proto_msgTypes[40]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3514,7 +3614,7 @@ func (x *EntriesAnswer) String() string {
 func (*EntriesAnswer) ProtoMessage() {}
 
 func (x *EntriesAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_remote_v1_request_proto_msgTypes[40]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3527,7 +3627,7 @@ func (x *EntriesAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EntriesAnswer.ProtoReflect.Descriptor instead.
 func (*EntriesAnswer) Descriptor() ([]byte, []int) {
-	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{40}
+	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *EntriesAnswer) GetEntries() [][]byte {
@@ -3561,14 +3661,20 @@ type EntryFailure struct {
 	// corrupt tells that its bytes are not what was written.
 	Corrupt bool `protobuf:"varint,3,opt,name=corrupt,proto3" json:"corrupt,omitempty"`
 	// too_new tells that it was written by a later version.
-	TooNew        bool `protobuf:"varint,4,opt,name=too_new,json=tooNew,proto3" json:"too_new,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	TooNew bool `protobuf:"varint,4,opt,name=too_new,json=tooNew,proto3" json:"too_new,omitempty"`
+	// unavailable means that the archive cannot be reached.
+	Unavailable bool `protobuf:"varint,5,opt,name=unavailable,proto3" json:"unavailable,omitempty"`
+	// missing means that the entry's segment is not in the archive.
+	Missing bool `protobuf:"varint,6,opt,name=missing,proto3" json:"missing,omitempty"`
+	// expired_through is the index after which reading can continue, if the entry has expired.
+	ExpiredThrough uint64 `protobuf:"varint,7,opt,name=expired_through,json=expiredThrough,proto3" json:"expired_through,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *EntryFailure) Reset() {
 	*x = EntryFailure{}
-	mi := &file_granary_remote_v1_request_proto_msgTypes[41]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3580,7 +3686,7 @@ func (x *EntryFailure) String() string {
 func (*EntryFailure) ProtoMessage() {}
 
 func (x *EntryFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_remote_v1_request_proto_msgTypes[41]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3593,7 +3699,7 @@ func (x *EntryFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EntryFailure.ProtoReflect.Descriptor instead.
 func (*EntryFailure) Descriptor() ([]byte, []int) {
-	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{41}
+	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *EntryFailure) GetIndex() uint64 {
@@ -3624,6 +3730,27 @@ func (x *EntryFailure) GetTooNew() bool {
 	return false
 }
 
+func (x *EntryFailure) GetUnavailable() bool {
+	if x != nil {
+		return x.Unavailable
+	}
+	return false
+}
+
+func (x *EntryFailure) GetMissing() bool {
+	if x != nil {
+		return x.Missing
+	}
+	return false
+}
+
+func (x *EntryFailure) GetExpiredThrough() uint64 {
+	if x != nil {
+		return x.ExpiredThrough
+	}
+	return 0
+}
+
 // Inbound is a number of sends from one shard to another.
 type Inbound struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3643,7 +3770,7 @@ type Inbound struct {
 
 func (x *Inbound) Reset() {
 	*x = Inbound{}
-	mi := &file_granary_remote_v1_request_proto_msgTypes[42]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3655,7 +3782,7 @@ func (x *Inbound) String() string {
 func (*Inbound) ProtoMessage() {}
 
 func (x *Inbound) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_remote_v1_request_proto_msgTypes[42]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3668,7 +3795,7 @@ func (x *Inbound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inbound.ProtoReflect.Descriptor instead.
 func (*Inbound) Descriptor() ([]byte, []int) {
-	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{42}
+	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Inbound) GetFrom() uint64 {
@@ -3721,7 +3848,7 @@ type Mark struct {
 
 func (x *Mark) Reset() {
 	*x = Mark{}
-	mi := &file_granary_remote_v1_request_proto_msgTypes[43]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3733,7 +3860,7 @@ func (x *Mark) String() string {
 func (*Mark) ProtoMessage() {}
 
 func (x *Mark) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_remote_v1_request_proto_msgTypes[43]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3746,7 +3873,7 @@ func (x *Mark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mark.ProtoReflect.Descriptor instead.
 func (*Mark) Descriptor() ([]byte, []int) {
-	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{43}
+	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Mark) GetIndex() uint64 {
@@ -3807,7 +3934,7 @@ type Sent struct {
 
 func (x *Sent) Reset() {
 	*x = Sent{}
-	mi := &file_granary_remote_v1_request_proto_msgTypes[44]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3819,7 +3946,7 @@ func (x *Sent) String() string {
 func (*Sent) ProtoMessage() {}
 
 func (x *Sent) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_remote_v1_request_proto_msgTypes[44]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3832,7 +3959,7 @@ func (x *Sent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sent.ProtoReflect.Descriptor instead.
 func (*Sent) Descriptor() ([]byte, []int) {
-	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{44}
+	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Sent) GetIndex() uint64 {
@@ -3954,7 +4081,7 @@ type Ack struct {
 
 func (x *Ack) Reset() {
 	*x = Ack{}
-	mi := &file_granary_remote_v1_request_proto_msgTypes[45]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3966,7 +4093,7 @@ func (x *Ack) String() string {
 func (*Ack) ProtoMessage() {}
 
 func (x *Ack) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_remote_v1_request_proto_msgTypes[45]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3979,7 +4106,7 @@ func (x *Ack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ack.ProtoReflect.Descriptor instead.
 func (*Ack) Descriptor() ([]byte, []int) {
-	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{45}
+	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Ack) GetFrom() uint64 {
@@ -4042,7 +4169,7 @@ type Call struct {
 
 func (x *Call) Reset() {
 	*x = Call{}
-	mi := &file_granary_remote_v1_request_proto_msgTypes[46]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4054,7 +4181,7 @@ func (x *Call) String() string {
 func (*Call) ProtoMessage() {}
 
 func (x *Call) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_remote_v1_request_proto_msgTypes[46]
+	mi := &file_granary_remote_v1_request_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4067,7 +4194,7 @@ func (x *Call) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Call.ProtoReflect.Descriptor instead.
 func (*Call) Descriptor() ([]byte, []int) {
-	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{46}
+	return file_granary_remote_v1_request_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Call) GetMethod() string {
@@ -4170,9 +4297,15 @@ const file_granary_remote_v1_request_proto_rawDesc = "" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x16\n" +
 	"\x06prefix\x18\x02 \x01(\tR\x06prefix\x12\x14\n" +
 	"\x05after\x18\x03 \x01(\tR\x05after\x12\x14\n" +
-	"\x05limit\x18\x04 \x01(\rR\x05limit\"\x1c\n" +
+	"\x05limit\x18\x04 \x01(\rR\x05limit\"O\n" +
 	"\x04Tail\x12\x14\n" +
-	"\x05after\x18\x01 \x01(\x04R\x05after\"D\n" +
+	"\x05after\x18\x01 \x01(\x04R\x05after\x121\n" +
+	"\x06filter\x18\x02 \x01(\v2\x19.granary.remote.v1.FilterR\x06filter\"S\n" +
+	"\x06Filter\x12\x16\n" +
+	"\x06stream\x18\x01 \x01(\tR\x06stream\x12\x12\n" +
+	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x1d\n" +
+	"\n" +
+	"not_before\x18\x03 \x01(\x03R\tnotBefore\"D\n" +
 	"\n" +
 	"DeadLetter\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x10\n" +
@@ -4204,11 +4337,12 @@ const file_granary_remote_v1_request_proto_rawDesc = "" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x10\n" +
 	"\x03seq\x18\x03 \x01(\x04R\x03seq\x12\x14\n" +
-	"\x05retry\x18\x04 \x01(\bR\x05retry\"j\n" +
+	"\x05retry\x18\x04 \x01(\bR\x05retry\"\x9d\x01\n" +
 	"\aEntries\x12.\n" +
 	"\x05after\x18\x01 \x01(\v2\x18.granary.remote.v1.PlaceR\x05after\x12\x12\n" +
 	"\x04upto\x18\x02 \x01(\x04R\x04upto\x12\x1b\n" +
-	"\tmax_bytes\x18\x03 \x01(\rR\bmaxBytes\"K\n" +
+	"\tmax_bytes\x18\x03 \x01(\rR\bmaxBytes\x121\n" +
+	"\x06filter\x18\x04 \x01(\v2\x19.granary.remote.v1.FilterR\x06filter\"K\n" +
 	"\x05Place\x12\x18\n" +
 	"\alineage\x18\x01 \x01(\x04R\alineage\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x12\n" +
@@ -4263,7 +4397,7 @@ const file_granary_remote_v1_request_proto_rawDesc = "" +
 	" \x01(\bR\bdeferredB\n" +
 	"\n" +
 	"\b_lineageB\b\n" +
-	"\x06_reply\"\xbb\x04\n" +
+	"\x06_reply\"\x83\x05\n" +
 	"\n" +
 	"ReadAnswer\x12\x16\n" +
 	"\x06failed\x18\x01 \x01(\rR\x06failed\x12\x10\n" +
@@ -4278,7 +4412,10 @@ const file_granary_remote_v1_request_proto_rawDesc = "" +
 	"\fdead_letters\x18\t \x01(\v2$.granary.remote.v1.DeadLettersAnswerH\x00R\vdeadLetters\x12B\n" +
 	"\treminders\x18\n" +
 	" \x01(\v2\".granary.remote.v1.RemindersAnswerH\x00R\treminders\x12\x1c\n" +
-	"\bresponse\x18\f \x01(\fH\x00R\bresponseB\x06\n" +
+	"\bresponse\x18\f \x01(\fH\x00R\bresponse\x12\x1d\n" +
+	"\n" +
+	"oldest_seq\x18\r \x01(\x04R\toldestSeq\x12'\n" +
+	"\x0fexpired_through\x18\x0e \x01(\x04R\x0eexpiredThroughB\x06\n" +
 	"\x04bodyJ\x04\b\v\x10\f\"\x91\x01\n" +
 	"\tGetAnswer\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\fR\x05state\x12\x10\n" +
@@ -4346,12 +4483,15 @@ const file_granary_remote_v1_request_proto_rawDesc = "" +
 	"\rEntriesAnswer\x12\x18\n" +
 	"\aentries\x18\x01 \x03(\fR\aentries\x120\n" +
 	"\x06behind\x18\x02 \x01(\v2\x18.granary.remote.v1.PlaceR\x06behind\x127\n" +
-	"\x06failed\x18\x03 \x01(\v2\x1f.granary.remote.v1.EntryFailureR\x06failed\"i\n" +
+	"\x06failed\x18\x03 \x01(\v2\x1f.granary.remote.v1.EntryFailureR\x06failed\"\xce\x01\n" +
 	"\fEntryFailure\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x10\n" +
 	"\x03why\x18\x02 \x01(\tR\x03why\x12\x18\n" +
 	"\acorrupt\x18\x03 \x01(\bR\acorrupt\x12\x17\n" +
-	"\atoo_new\x18\x04 \x01(\bR\x06tooNew\"\xab\x01\n" +
+	"\atoo_new\x18\x04 \x01(\bR\x06tooNew\x12 \n" +
+	"\vunavailable\x18\x05 \x01(\bR\vunavailable\x12\x18\n" +
+	"\amissing\x18\x06 \x01(\bR\amissing\x12'\n" +
+	"\x0fexpired_through\x18\a \x01(\x04R\x0eexpiredThrough\"\xab\x01\n" +
 	"\aInbound\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\x04R\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\x04R\x02to\x12\x18\n" +
@@ -4413,7 +4553,7 @@ func file_granary_remote_v1_request_proto_rawDescGZIP() []byte {
 }
 
 var file_granary_remote_v1_request_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_granary_remote_v1_request_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
+var file_granary_remote_v1_request_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
 var file_granary_remote_v1_request_proto_goTypes = []any{
 	(RefusedCause)(0),         // 0: granary.remote.v1.RefusedCause
 	(*Request)(nil),           // 1: granary.remote.v1.Request
@@ -4428,49 +4568,50 @@ var file_granary_remote_v1_request_proto_goTypes = []any{
 	(*History)(nil),           // 10: granary.remote.v1.History
 	(*List)(nil),              // 11: granary.remote.v1.List
 	(*Tail)(nil),              // 12: granary.remote.v1.Tail
-	(*DeadLetter)(nil),        // 13: granary.remote.v1.DeadLetter
-	(*DeadLetters)(nil),       // 14: granary.remote.v1.DeadLetters
-	(*DeadLetterAt)(nil),      // 15: granary.remote.v1.DeadLetterAt
-	(*Reminders)(nil),         // 16: granary.remote.v1.Reminders
-	(*Settle)(nil),            // 17: granary.remote.v1.Settle
-	(*Entries)(nil),           // 18: granary.remote.v1.Entries
-	(*Place)(nil),             // 19: granary.remote.v1.Place
-	(*Answer)(nil),            // 20: granary.remote.v1.Answer
-	(*NotLeader)(nil),         // 21: granary.remote.v1.NotLeader
-	(*Refused)(nil),           // 22: granary.remote.v1.Refused
-	(*Behind)(nil),            // 23: granary.remote.v1.Behind
-	(*Skew)(nil),              // 24: granary.remote.v1.Skew
-	(*Lack)(nil),              // 25: granary.remote.v1.Lack
-	(*Published)(nil),         // 26: granary.remote.v1.Published
-	(*Result)(nil),            // 27: granary.remote.v1.Result
-	(*ReadAnswer)(nil),        // 28: granary.remote.v1.ReadAnswer
-	(*GetAnswer)(nil),         // 29: granary.remote.v1.GetAnswer
-	(*HistoryAnswer)(nil),     // 30: granary.remote.v1.HistoryAnswer
-	(*Records)(nil),           // 31: granary.remote.v1.Records
-	(*ListAnswer)(nil),        // 32: granary.remote.v1.ListAnswer
-	(*ListedGrain)(nil),       // 33: granary.remote.v1.ListedGrain
-	(*DeadLetterAnswer)(nil),  // 34: granary.remote.v1.DeadLetterAnswer
-	(*DeadLettersAnswer)(nil), // 35: granary.remote.v1.DeadLettersAnswer
-	(*DeadLetterSummary)(nil), // 36: granary.remote.v1.DeadLetterSummary
-	(*RemindersAnswer)(nil),   // 37: granary.remote.v1.RemindersAnswer
-	(*PendingReminder)(nil),   // 38: granary.remote.v1.PendingReminder
-	(*Settled)(nil),           // 39: granary.remote.v1.Settled
-	(*SettledLetter)(nil),     // 40: granary.remote.v1.SettledLetter
-	(*EntriesAnswer)(nil),     // 41: granary.remote.v1.EntriesAnswer
-	(*EntryFailure)(nil),      // 42: granary.remote.v1.EntryFailure
-	(*Inbound)(nil),           // 43: granary.remote.v1.Inbound
-	(*Mark)(nil),              // 44: granary.remote.v1.Mark
-	(*Sent)(nil),              // 45: granary.remote.v1.Sent
-	(*Ack)(nil),               // 46: granary.remote.v1.Ack
-	(*Call)(nil),              // 47: granary.remote.v1.Call
+	(*Filter)(nil),            // 13: granary.remote.v1.Filter
+	(*DeadLetter)(nil),        // 14: granary.remote.v1.DeadLetter
+	(*DeadLetters)(nil),       // 15: granary.remote.v1.DeadLetters
+	(*DeadLetterAt)(nil),      // 16: granary.remote.v1.DeadLetterAt
+	(*Reminders)(nil),         // 17: granary.remote.v1.Reminders
+	(*Settle)(nil),            // 18: granary.remote.v1.Settle
+	(*Entries)(nil),           // 19: granary.remote.v1.Entries
+	(*Place)(nil),             // 20: granary.remote.v1.Place
+	(*Answer)(nil),            // 21: granary.remote.v1.Answer
+	(*NotLeader)(nil),         // 22: granary.remote.v1.NotLeader
+	(*Refused)(nil),           // 23: granary.remote.v1.Refused
+	(*Behind)(nil),            // 24: granary.remote.v1.Behind
+	(*Skew)(nil),              // 25: granary.remote.v1.Skew
+	(*Lack)(nil),              // 26: granary.remote.v1.Lack
+	(*Published)(nil),         // 27: granary.remote.v1.Published
+	(*Result)(nil),            // 28: granary.remote.v1.Result
+	(*ReadAnswer)(nil),        // 29: granary.remote.v1.ReadAnswer
+	(*GetAnswer)(nil),         // 30: granary.remote.v1.GetAnswer
+	(*HistoryAnswer)(nil),     // 31: granary.remote.v1.HistoryAnswer
+	(*Records)(nil),           // 32: granary.remote.v1.Records
+	(*ListAnswer)(nil),        // 33: granary.remote.v1.ListAnswer
+	(*ListedGrain)(nil),       // 34: granary.remote.v1.ListedGrain
+	(*DeadLetterAnswer)(nil),  // 35: granary.remote.v1.DeadLetterAnswer
+	(*DeadLettersAnswer)(nil), // 36: granary.remote.v1.DeadLettersAnswer
+	(*DeadLetterSummary)(nil), // 37: granary.remote.v1.DeadLetterSummary
+	(*RemindersAnswer)(nil),   // 38: granary.remote.v1.RemindersAnswer
+	(*PendingReminder)(nil),   // 39: granary.remote.v1.PendingReminder
+	(*Settled)(nil),           // 40: granary.remote.v1.Settled
+	(*SettledLetter)(nil),     // 41: granary.remote.v1.SettledLetter
+	(*EntriesAnswer)(nil),     // 42: granary.remote.v1.EntriesAnswer
+	(*EntryFailure)(nil),      // 43: granary.remote.v1.EntryFailure
+	(*Inbound)(nil),           // 44: granary.remote.v1.Inbound
+	(*Mark)(nil),              // 45: granary.remote.v1.Mark
+	(*Sent)(nil),              // 46: granary.remote.v1.Sent
+	(*Ack)(nil),               // 47: granary.remote.v1.Ack
+	(*Call)(nil),              // 48: granary.remote.v1.Call
 }
 var file_granary_remote_v1_request_proto_depIdxs = []int32{
 	3,  // 0: granary.remote.v1.Request.publish:type_name -> granary.remote.v1.Publish
 	8,  // 1: granary.remote.v1.Request.read:type_name -> granary.remote.v1.Read
-	17, // 2: granary.remote.v1.Request.settle:type_name -> granary.remote.v1.Settle
-	18, // 3: granary.remote.v1.Request.entries:type_name -> granary.remote.v1.Entries
+	18, // 2: granary.remote.v1.Request.settle:type_name -> granary.remote.v1.Settle
+	19, // 3: granary.remote.v1.Request.entries:type_name -> granary.remote.v1.Entries
 	2,  // 4: granary.remote.v1.Request.give_up:type_name -> granary.remote.v1.GiveUp
-	47, // 5: granary.remote.v1.Request.write:type_name -> granary.remote.v1.Call
+	48, // 5: granary.remote.v1.Request.write:type_name -> granary.remote.v1.Call
 	4,  // 6: granary.remote.v1.Publish.link:type_name -> granary.remote.v1.Link
 	5,  // 7: granary.remote.v1.Publish.types:type_name -> granary.remote.v1.EventType
 	6,  // 8: granary.remote.v1.Publish.events:type_name -> granary.remote.v1.Event
@@ -4479,52 +4620,54 @@ var file_granary_remote_v1_request_proto_depIdxs = []int32{
 	10, // 11: granary.remote.v1.Read.history:type_name -> granary.remote.v1.History
 	11, // 12: granary.remote.v1.Read.list:type_name -> granary.remote.v1.List
 	12, // 13: granary.remote.v1.Read.tail:type_name -> granary.remote.v1.Tail
-	13, // 14: granary.remote.v1.Read.dead_letter:type_name -> granary.remote.v1.DeadLetter
-	14, // 15: granary.remote.v1.Read.dead_letters:type_name -> granary.remote.v1.DeadLetters
-	16, // 16: granary.remote.v1.Read.reminders:type_name -> granary.remote.v1.Reminders
-	47, // 17: granary.remote.v1.Read.call:type_name -> granary.remote.v1.Call
-	15, // 18: granary.remote.v1.DeadLetters.after:type_name -> granary.remote.v1.DeadLetterAt
-	15, // 19: granary.remote.v1.DeadLetters.read:type_name -> granary.remote.v1.DeadLetterAt
-	19, // 20: granary.remote.v1.Entries.after:type_name -> granary.remote.v1.Place
-	26, // 21: granary.remote.v1.Answer.published:type_name -> granary.remote.v1.Published
-	28, // 22: granary.remote.v1.Answer.read:type_name -> granary.remote.v1.ReadAnswer
-	39, // 23: granary.remote.v1.Answer.settled:type_name -> granary.remote.v1.Settled
-	41, // 24: granary.remote.v1.Answer.entries:type_name -> granary.remote.v1.EntriesAnswer
-	21, // 25: granary.remote.v1.Answer.not_leader:type_name -> granary.remote.v1.NotLeader
-	22, // 26: granary.remote.v1.Answer.refused:type_name -> granary.remote.v1.Refused
-	23, // 27: granary.remote.v1.Answer.behind:type_name -> granary.remote.v1.Behind
-	24, // 28: granary.remote.v1.Answer.skew:type_name -> granary.remote.v1.Skew
-	0,  // 29: granary.remote.v1.Refused.cause:type_name -> granary.remote.v1.RefusedCause
-	25, // 30: granary.remote.v1.Published.lack:type_name -> granary.remote.v1.Lack
-	27, // 31: granary.remote.v1.Published.results:type_name -> granary.remote.v1.Result
-	25, // 32: granary.remote.v1.ReadAnswer.lack:type_name -> granary.remote.v1.Lack
-	29, // 33: granary.remote.v1.ReadAnswer.get:type_name -> granary.remote.v1.GetAnswer
-	30, // 34: granary.remote.v1.ReadAnswer.history:type_name -> granary.remote.v1.HistoryAnswer
-	32, // 35: granary.remote.v1.ReadAnswer.list:type_name -> granary.remote.v1.ListAnswer
-	19, // 36: granary.remote.v1.ReadAnswer.tail:type_name -> granary.remote.v1.Place
-	34, // 37: granary.remote.v1.ReadAnswer.dead_letter:type_name -> granary.remote.v1.DeadLetterAnswer
-	35, // 38: granary.remote.v1.ReadAnswer.dead_letters:type_name -> granary.remote.v1.DeadLettersAnswer
-	37, // 39: granary.remote.v1.ReadAnswer.reminders:type_name -> granary.remote.v1.RemindersAnswer
-	31, // 40: granary.remote.v1.HistoryAnswer.records:type_name -> granary.remote.v1.Records
-	33, // 41: granary.remote.v1.ListAnswer.grains:type_name -> granary.remote.v1.ListedGrain
-	31, // 42: granary.remote.v1.DeadLetterAnswer.record:type_name -> granary.remote.v1.Records
-	15, // 43: granary.remote.v1.DeadLettersAnswer.found:type_name -> granary.remote.v1.DeadLetterAt
-	36, // 44: granary.remote.v1.DeadLettersAnswer.summaries:type_name -> granary.remote.v1.DeadLetterSummary
-	38, // 45: granary.remote.v1.RemindersAnswer.pending:type_name -> granary.remote.v1.PendingReminder
-	25, // 46: granary.remote.v1.Settled.lack:type_name -> granary.remote.v1.Lack
-	40, // 47: granary.remote.v1.Settled.letter:type_name -> granary.remote.v1.SettledLetter
-	27, // 48: granary.remote.v1.Settled.result:type_name -> granary.remote.v1.Result
-	34, // 49: granary.remote.v1.SettledLetter.letter:type_name -> granary.remote.v1.DeadLetterAnswer
-	19, // 50: granary.remote.v1.EntriesAnswer.behind:type_name -> granary.remote.v1.Place
-	42, // 51: granary.remote.v1.EntriesAnswer.failed:type_name -> granary.remote.v1.EntryFailure
-	44, // 52: granary.remote.v1.Inbound.previous:type_name -> granary.remote.v1.Mark
-	45, // 53: granary.remote.v1.Inbound.sends:type_name -> granary.remote.v1.Sent
-	44, // 54: granary.remote.v1.Ack.mark:type_name -> granary.remote.v1.Mark
-	55, // [55:55] is the sub-list for method output_type
-	55, // [55:55] is the sub-list for method input_type
-	55, // [55:55] is the sub-list for extension type_name
-	55, // [55:55] is the sub-list for extension extendee
-	0,  // [0:55] is the sub-list for field type_name
+	14, // 14: granary.remote.v1.Read.dead_letter:type_name -> granary.remote.v1.DeadLetter
+	15, // 15: granary.remote.v1.Read.dead_letters:type_name -> granary.remote.v1.DeadLetters
+	17, // 16: granary.remote.v1.Read.reminders:type_name -> granary.remote.v1.Reminders
+	48, // 17: granary.remote.v1.Read.call:type_name -> granary.remote.v1.Call
+	13, // 18: granary.remote.v1.Tail.filter:type_name -> granary.remote.v1.Filter
+	16, // 19: granary.remote.v1.DeadLetters.after:type_name -> granary.remote.v1.DeadLetterAt
+	16, // 20: granary.remote.v1.DeadLetters.read:type_name -> granary.remote.v1.DeadLetterAt
+	20, // 21: granary.remote.v1.Entries.after:type_name -> granary.remote.v1.Place
+	13, // 22: granary.remote.v1.Entries.filter:type_name -> granary.remote.v1.Filter
+	27, // 23: granary.remote.v1.Answer.published:type_name -> granary.remote.v1.Published
+	29, // 24: granary.remote.v1.Answer.read:type_name -> granary.remote.v1.ReadAnswer
+	40, // 25: granary.remote.v1.Answer.settled:type_name -> granary.remote.v1.Settled
+	42, // 26: granary.remote.v1.Answer.entries:type_name -> granary.remote.v1.EntriesAnswer
+	22, // 27: granary.remote.v1.Answer.not_leader:type_name -> granary.remote.v1.NotLeader
+	23, // 28: granary.remote.v1.Answer.refused:type_name -> granary.remote.v1.Refused
+	24, // 29: granary.remote.v1.Answer.behind:type_name -> granary.remote.v1.Behind
+	25, // 30: granary.remote.v1.Answer.skew:type_name -> granary.remote.v1.Skew
+	0,  // 31: granary.remote.v1.Refused.cause:type_name -> granary.remote.v1.RefusedCause
+	26, // 32: granary.remote.v1.Published.lack:type_name -> granary.remote.v1.Lack
+	28, // 33: granary.remote.v1.Published.results:type_name -> granary.remote.v1.Result
+	26, // 34: granary.remote.v1.ReadAnswer.lack:type_name -> granary.remote.v1.Lack
+	30, // 35: granary.remote.v1.ReadAnswer.get:type_name -> granary.remote.v1.GetAnswer
+	31, // 36: granary.remote.v1.ReadAnswer.history:type_name -> granary.remote.v1.HistoryAnswer
+	33, // 37: granary.remote.v1.ReadAnswer.list:type_name -> granary.remote.v1.ListAnswer
+	20, // 38: granary.remote.v1.ReadAnswer.tail:type_name -> granary.remote.v1.Place
+	35, // 39: granary.remote.v1.ReadAnswer.dead_letter:type_name -> granary.remote.v1.DeadLetterAnswer
+	36, // 40: granary.remote.v1.ReadAnswer.dead_letters:type_name -> granary.remote.v1.DeadLettersAnswer
+	38, // 41: granary.remote.v1.ReadAnswer.reminders:type_name -> granary.remote.v1.RemindersAnswer
+	32, // 42: granary.remote.v1.HistoryAnswer.records:type_name -> granary.remote.v1.Records
+	34, // 43: granary.remote.v1.ListAnswer.grains:type_name -> granary.remote.v1.ListedGrain
+	32, // 44: granary.remote.v1.DeadLetterAnswer.record:type_name -> granary.remote.v1.Records
+	16, // 45: granary.remote.v1.DeadLettersAnswer.found:type_name -> granary.remote.v1.DeadLetterAt
+	37, // 46: granary.remote.v1.DeadLettersAnswer.summaries:type_name -> granary.remote.v1.DeadLetterSummary
+	39, // 47: granary.remote.v1.RemindersAnswer.pending:type_name -> granary.remote.v1.PendingReminder
+	26, // 48: granary.remote.v1.Settled.lack:type_name -> granary.remote.v1.Lack
+	41, // 49: granary.remote.v1.Settled.letter:type_name -> granary.remote.v1.SettledLetter
+	28, // 50: granary.remote.v1.Settled.result:type_name -> granary.remote.v1.Result
+	35, // 51: granary.remote.v1.SettledLetter.letter:type_name -> granary.remote.v1.DeadLetterAnswer
+	20, // 52: granary.remote.v1.EntriesAnswer.behind:type_name -> granary.remote.v1.Place
+	43, // 53: granary.remote.v1.EntriesAnswer.failed:type_name -> granary.remote.v1.EntryFailure
+	45, // 54: granary.remote.v1.Inbound.previous:type_name -> granary.remote.v1.Mark
+	46, // 55: granary.remote.v1.Inbound.sends:type_name -> granary.remote.v1.Sent
+	45, // 56: granary.remote.v1.Ack.mark:type_name -> granary.remote.v1.Mark
+	57, // [57:57] is the sub-list for method output_type
+	57, // [57:57] is the sub-list for method input_type
+	57, // [57:57] is the sub-list for extension type_name
+	57, // [57:57] is the sub-list for extension extendee
+	0,  // [0:57] is the sub-list for field type_name
 }
 
 func init() { file_granary_remote_v1_request_proto_init() }
@@ -4550,7 +4693,7 @@ func file_granary_remote_v1_request_proto_init() {
 		(*Read_Reminders)(nil),
 		(*Read_Call)(nil),
 	}
-	file_granary_remote_v1_request_proto_msgTypes[19].OneofWrappers = []any{
+	file_granary_remote_v1_request_proto_msgTypes[20].OneofWrappers = []any{
 		(*Answer_Published)(nil),
 		(*Answer_Read)(nil),
 		(*Answer_Settled)(nil),
@@ -4560,8 +4703,8 @@ func file_granary_remote_v1_request_proto_init() {
 		(*Answer_Behind)(nil),
 		(*Answer_Skew)(nil),
 	}
-	file_granary_remote_v1_request_proto_msgTypes[26].OneofWrappers = []any{}
-	file_granary_remote_v1_request_proto_msgTypes[27].OneofWrappers = []any{
+	file_granary_remote_v1_request_proto_msgTypes[27].OneofWrappers = []any{}
+	file_granary_remote_v1_request_proto_msgTypes[28].OneofWrappers = []any{
 		(*ReadAnswer_Get)(nil),
 		(*ReadAnswer_History)(nil),
 		(*ReadAnswer_List)(nil),
@@ -4577,7 +4720,7 @@ func file_granary_remote_v1_request_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_remote_v1_request_proto_rawDesc), len(file_granary_remote_v1_request_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   47,
+			NumMessages:   48,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

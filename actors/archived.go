@@ -1,0 +1,88 @@
+package actors
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/granary-dev/granary/persistence"
+	"github.com/granary-dev/granary/persistence/entry"
+)
+
+// Outcomes that only reads of history have. [Outcomes] does not count them.
+const (
+	Expired            Outcome = 64 // retention removed the records; see [Read].Oldest
+	ArchiveUnavailable Outcome = 65 // the records are in an archive that cannot be reached; the caller may retry
+)
+
+// archiveRead is the part of a read that must not run on the shard's goroutine.
+type archiveRead struct {
+	grain *persistence.ArchivedGrain
+	fetch func(context.Context, *persistence.ArchivedGrain) error // nil once it has run
+	err   error
+	// resume continues the read on the shard.
+	resume func(*Shard) (*archiveRead, error)
+}
+
+// NeedsArchive reports whether a read in [Effects] is unfinished. Instead of calling Done, the driver then calls
+// FetchArchive and passes the read to the shard again.
+func (r *Read) NeedsArchive() bool { return r.archive != nil && r.archive.fetch != nil }
+
+// FetchArchive reads from the archive. It blocks, and may run on any goroutine.
+func (r *Read) FetchArchive(ctx context.Context) {
+	a := r.archive
+	a.err, a.fetch = a.fetch(ctx, a.grain), nil
+}
+
+// readHistory starts or continues a read of a grain's records or past state.
+func (s *Shard) readHistory(r *Read) (err error) {
+	a := r.archive
+	current := a != nil && !r.NeedsArchive() && !s.index.Outdated(a.grain, a.err)
+	switch r.archive = nil; {
+	case current && errors.Is(a.err, persistence.ErrArchiveUnavailable):
+		err = failf(ArchiveUnavailable, "shard %d: %w", s.cfg.Shard, a.err)
+	case current && a.err != nil:
+		err = failf(Corrupt, "shard %d: %w", s.cfg.Shard, a.err)
+	case current:
+		r.archive, err = a.resume(s)
+	case r.History != nil:
+		r.archive, err = s.history(r.History)
+	default:
+		r.archive, err = s.pastState(r.Get)
+	}
+	if expired := new(expiredError); errors.As(err, &expired) {
+		r.Oldest = expired.oldest
+	}
+	return err
+}
+
+type expiredError struct{ oldest uint64 }
+
+func (e *expiredError) Error() string {
+	return fmt.Sprintf("history before seq %d has expired", e.oldest)
+}
+
+func expiredBefore(kind, key string, oldest uint64) error {
+	return failf(Expired, "%s/%s: %w", kind, key, &expiredError{oldest})
+}
+
+// walkLog is [persistence.Walk] above the floor. If the walk reaches the floor, it returns the rest of the history.
+func (f *folder) walkLog(start uint64, fn func(uint64, []entry.Record) bool) (*persistence.ArchivedGrain, error) {
+	x, reached := f.shard.index, start
+	err := persistence.Walk(func(index uint64) (*entry.Directory, error) {
+		reached = index
+		return x.Directory(index)
+	}, start, "", f.kind.Name, f.key, fn)
+	if errors.Is(err, persistence.ErrBelowFloor) {
+		return x.Archived(f.kind.Name, f.key, reached)
+	}
+	return nil, err
+}
+
+// walkStart returns the entry from which to walk back to the records before a snapshot, which may be absent.
+func (s *Shard) walkStart(above persistence.SnapshotPointer, head persistence.Head) uint64 {
+	if above.Index > s.index.Floor().Index {
+		return above.Index
+	}
+	return head.Last
+}

@@ -1,0 +1,213 @@
+package actors
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/granary-dev/granary/persistence"
+	"github.com/granary-dev/granary/persistence/entry"
+)
+
+// past collects, during a backward walk, the snapshot and the turns that lead to a grain's state at a moment.
+type past struct {
+	get    *Get
+	moment persistence.Moment
+
+	last     HistoryRecord   // the last record up to the moment; its Seq is 0 until it is found
+	turns    []HistoryRecord // newest first
+	next     uint64          // seq of the record that the walk needs next
+	snapshot HistoryRecord   // the newest one up to next, with the whole state as its payload
+	complete bool
+	oldest   uint64 // seq of the oldest record that remains, if the walk ends early
+}
+
+// recordCount is a number of records in words.
+func recordCount(n uint64) string {
+	if n == 1 {
+		return "1 record"
+	}
+	return fmt.Sprintf("%d records", n)
+}
+
+// getPast computes a past state without the archive.
+func (s *Shard) getPast(g *Get) error {
+	p, archived, err := s.collectPast(g)
+	switch {
+	case err != nil:
+		return err
+	case archived != nil:
+		return persistence.ErrBelowFloor
+	}
+	return s.replayPast(p)
+}
+
+// pastState computes a past state, or returns what it needs from the archive.
+func (s *Shard) pastState(g *Get) (*archiveRead, error) {
+	p, archived, err := s.collectPast(g)
+	switch {
+	case err != nil:
+		return nil, err
+	case archived == nil:
+		return nil, s.replayPast(p)
+	case s.unchangedSince(p.moment, g):
+		return nil, nil
+	}
+	resume := func(s *Shard) (*archiveRead, error) { return nil, s.replayPast(p) }
+	return &archiveRead{grain: archived, fetch: p.fetch, resume: resume}, nil
+}
+
+// unchangedSince answers with the present state if the grain has no record after the moment.
+func (s *Shard) unchangedSince(m persistence.Moment, g *Get) bool {
+	head, err := s.index.Head(persistence.AppendGrain(nil, "", g.Kind.Name, g.Key))
+	now := *g
+	if err != nil || !m.Includes(head.Seq, head.Time) || s.getNow(&now) != nil || now.Position.Index != head.Last {
+		return false
+	}
+	*g = now
+	return true
+}
+
+// collectPast walks the log. It also returns the archived history if the walk must continue there.
+func (s *Shard) collectPast(g *Get) (*past, *persistence.ArchivedGrain, error) {
+	grain := persistence.AppendGrain(nil, "", g.Kind.Name, g.Key)
+	f := folder{shard: s, kind: g.Kind, key: []byte(g.Key)}
+	head, err := s.index.Head(grain)
+	if err != nil {
+		return nil, nil, f.fail(err)
+	}
+	if g.AtSeq > head.Seq {
+		return nil, nil, failf(OutOfRange, "%s/%s has %s; seq %d does not exist", g.Kind.Name, g.Key,
+			recordCount(head.Seq), g.AtSeq)
+	}
+	p := &past{get: g, next: cmp.Or(g.AtSeq, head.Seq), complete: head.Seq == 0, oldest: head.Seq + 1}
+	p.moment = persistence.Moment{Seq: p.next, Time: math.MaxInt64}
+	var below, above persistence.SnapshotPointer
+	if g.AtSeq != 0 || head.Time <= g.AtTime {
+		below, above, err = s.index.Snapshots(grain, p.next)
+	} else {
+		p.moment.Time = g.AtTime
+		below, above, err = s.index.SnapshotsByTime(grain, g.AtTime)
+	}
+	if err == nil && below.Index != 0 {
+		var state []byte
+		p.snapshot.Record, state, err = persistence.ReadSnapshot(s.index.GrainFetch(grain), below)
+		p.snapshot.Index, p.snapshot.Payload = below.Index, state
+	}
+	if err != nil && !errors.Is(err, persistence.ErrBelowFloor) {
+		return nil, nil, f.fail(err)
+	}
+	archived, err := f.walkLog(s.walkStart(above, head), p.visit)
+	if err == nil && archived == nil && !p.complete {
+		err = fmt.Errorf("%w: record %d is missing", entry.ErrCorrupt, p.next)
+	}
+	if err != nil {
+		return nil, nil, f.fail(err)
+	}
+	return p, archived, nil
+}
+
+// visit takes the grain's records of one entry and reports whether the walk must go on. An entry may come twice.
+func (p *past) visit(index uint64, records []entry.Record) bool {
+	for i := len(records) - 1; i >= 0 && !p.complete; i-- {
+		r := &records[i]
+		switch {
+		case r.Type == entry.Snapshot:
+			p.oldest = min(p.oldest, r.Seq+1)
+			if r.Snapshot.Chunk == 1 && r.Seq <= p.next && r.Seq > p.snapshot.Seq && r.Time <= p.moment.Time {
+				p.setSnapshot(index, records[i:])
+			}
+		case r.Type.Numbered():
+			p.oldest = min(p.oldest, r.Seq)
+			p.take(HistoryRecord{index, *r})
+		}
+		p.complete = p.next == 0 || p.last.Seq != 0 && p.next <= p.snapshot.Seq
+	}
+	return !p.complete
+}
+
+func (p *past) take(r HistoryRecord) {
+	if r.Seq > p.next || r.Seq < p.next && (p.last.Seq != 0 || p.moment.Time == math.MaxInt64) {
+		return // already seen, or after a gap
+	}
+	if p.next = r.Seq - 1; p.last.Seq == 0 && r.Time > p.moment.Time {
+		return
+	}
+	if p.last.Seq == 0 {
+		p.last = r
+	}
+	switch {
+	case r.Seq <= p.snapshot.Seq:
+	case r.Stateless():
+		p.snapshot = HistoryRecord{Record: entry.Record{Seq: r.Seq}}
+	case r.Type != entry.DeadLetter: // a suspended grain has any number of them
+		p.turns = append(p.turns, r)
+	}
+}
+
+// setSnapshot joins the chunks at the start of records. replayPast checks the result.
+func (p *past) setSnapshot(index uint64, records []entry.Record) {
+	p.snapshot = HistoryRecord{index, records[0]}
+	p.snapshot.Payload = nil
+	for i := range min(len(records), int(records[0].Snapshot.Chunks)) {
+		p.snapshot.Payload = append(p.snapshot.Payload, records[i].Payload...)
+	}
+}
+
+func (p *past) fetch(ctx context.Context, g *persistence.ArchivedGrain) error {
+	for run, err := range g.Runs(ctx, p.moment, true) {
+		if err == nil {
+			err = g.Visit(ctx, run, p.visit)
+		}
+		if err != nil || p.complete {
+			return err
+		}
+	}
+	oldest, err := g.Oldest(ctx)
+	p.oldest = cmp.Or(oldest, p.oldest)
+	switch {
+	case p.last.Seq != 0:
+		p.oldest = max(p.oldest, p.last.Seq+1)
+	case p.oldest == 1: // the moment is before the first record
+		p.complete = p.get.AtSeq == 0
+	case p.snapshot.Seq == p.oldest-1 && p.get.AtSeq <= p.snapshot.Seq:
+		// only the base snapshot remains of the moment's record
+		p.last, p.complete = p.snapshot, true
+	}
+	return err
+}
+
+func (s *Shard) replayPast(p *past) error {
+	g, base := p.get, &p.snapshot
+	f := folder{shard: s, kind: g.Kind, key: []byte(g.Key)}
+	switch {
+	case !p.complete:
+		return expiredBefore(g.Kind.Name, g.Key, p.oldest)
+	case base.Logic > g.Kind.Version:
+		return f.fail(f.lacks("the snapshot needs", base.Logic))
+	case base.Type == entry.Snapshot && xxhash.Sum64(base.Payload) != base.Snapshot.Digest:
+		return f.fail(fmt.Errorf("index %d: %w: snapshot digest mismatch", base.Index, entry.ErrCorrupt))
+	}
+	state, _, _, err := f.fold(persistence.State{Seq: base.Seq, Data: base.Payload}, 0, base.Seq)
+	if err != nil {
+		return err
+	}
+	slices.Reverse(p.turns)
+	if err := f.replay(state, p.turns...); err != nil {
+		return f.fail(err)
+	}
+	data, err := s.encode(g.Kind, state)
+	if err != nil {
+		return f.fail(err)
+	}
+	g.State, g.Seq, g.Time = append([]byte(nil), data...), p.last.Seq, p.last.Time
+	if g.Seq != 0 {
+		g.Position = entry.Position{Lineage: s.index.LineageOf(p.last.Index), Index: p.last.Index, Ordinal: p.last.Ordinal}
+	}
+	return nil
+}
