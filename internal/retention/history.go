@@ -16,6 +16,29 @@ type history struct {
 	base    uint64 // snapshots below it go
 	through uint64 // records up to it go
 	last    uint64 // the newest record that the survey saw
+	aged    uint64 // the newest record that is too old
+}
+
+func (h *history) add(run segment.Run, aged, latest, needsBase bool) {
+	if h.last = max(h.last, run.Snapshot); run.Count > 0 {
+		h.last = run.First + run.Count - 1
+	}
+	if aged {
+		h.aged = h.last
+	}
+	base := run.Snapshot
+	if !needsBase {
+		base = h.last
+	}
+	switch {
+	case base == 0:
+	case base <= h.aged && !needsBase:
+		h.base, h.through = base+1, base
+	case base <= h.aged:
+		h.base, h.through = base, base
+	case latest:
+		h.base, h.through = base, base-1
+	}
 }
 
 func (h history) expiresAny(runs []segment.Run) bool {
@@ -41,10 +64,10 @@ func (p *plan) limitsAny(r *segment.Reader) bool {
 	return slices.ContainsFunc(r.Kinds(), func(kind string) bool { return p.limits(kind, r.Info()) })
 }
 
-// surveyGrains advances each grain's expiry to its newest snapshot in a segment. A grain that gets no snapshot, such
-// as a suspended one, keeps the records that a repair needs.
+// surveyGrains advances each grain's expiry to the newest snapshot that covers only expired records. A grain that gets
+// no snapshot, such as a suspended one, keeps the records that a repair needs.
 func (p *plan) surveyGrains(ctx context.Context, r *segment.Reader) error {
-	if !p.limitsAny(r) {
+	if !p.limitsAny(r) && len(p.awaitsBase) == 0 {
 		return nil
 	}
 	for g, err := range r.Grains(ctx) {
@@ -53,30 +76,18 @@ func (p *plan) surveyGrains(ctx context.Context, r *segment.Reader) error {
 		}
 		kind, _ := persistence.CutGrain(g.Name)
 		// Until a deleted grain is erased, its seqs are also those of its successor.
-		if _, deleted := p.erasures[g.Name]; deleted || !p.limits(kind, r.Info()) {
+		if _, deleted := p.erasures[g.Name]; deleted || !p.limits(kind, r.Info()) && !p.awaitsBase[g.Name] {
 			continue
 		}
-		h, policy := p.histories[g.Name], p.kinds[kind]
-		aged, needsBase := p.aged(policy, r.Info()), p.needsBase(kind, g.Name)
+		h, policy, needsBase := p.histories[g.Name], p.kinds[kind], p.needsBase(kind, g.Name)
 		for _, run := range g.Runs {
-			if run.Count > 0 {
-				h.last = run.First + run.Count - 1
-			}
-			base := run.Snapshot
-			if !needsBase {
-				base = max(base, h.last)
-			}
-			switch {
-			case base == 0:
-			case aged && !needsBase:
-				h.base, h.through = base+1, base
-			case aged:
-				h.base, h.through = base, base
-			case policy.GetLatestPerKey():
-				h.base, h.through = max(h.base, base), max(h.through, base-1)
-			}
+			h.add(run, p.aged(policy, r.Info()), policy.GetLatestPerKey(), needsBase)
 		}
-		p.histories[g.Name] = h
+		if p.histories[g.Name] = h; h.through < h.aged && h.aged == h.last {
+			p.awaitsBase[g.Name] = true
+		} else {
+			delete(p.awaitsBase, g.Name)
+		}
 	}
 	return nil
 }

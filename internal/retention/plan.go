@@ -54,6 +54,7 @@ type plan struct {
 	kinds, streams map[string]*Policy
 	erasures       map[string]Erasure // the newest that is due; zero if a deleted grain has none due
 	histories      map[string]history
+	awaitsBase     map[string]bool // grains whose last record is too old, but precedes no snapshot so far
 	messages       map[messageKey]message
 	superseded     map[string]bool // names of segments with a message that latest-per-key drops
 }
@@ -85,7 +86,8 @@ func Plan(ctx context.Context, in Input) ([]*Rewrite, error) {
 
 func newPlan(in Input) *plan {
 	p := &plan{Input: in, kinds: map[string]*Policy{}, streams: map[string]*Policy{}, erasures: map[string]Erasure{},
-		histories: map[string]history{}, messages: map[messageKey]message{}, superseded: map[string]bool{}}
+		histories: map[string]history{}, messages: map[messageKey]message{}, superseded: map[string]bool{},
+		awaitsBase: map[string]bool{}}
 	for _, policy := range in.Policies {
 		switch {
 		case !expires(policy):
