@@ -1,6 +1,7 @@
 package verify
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"slices"
@@ -104,7 +105,11 @@ func (c *conf) String() string {
 
 // changed takes an entry that changes the configuration.
 func (s *shard) changed(index uint64, kind byte, data []byte) {
+	if cc := (&raftpb.ConfChangeV2{}); proto.Unmarshal(data, cc) == nil && bytes.HasPrefix(cc.Context, []byte("lost")) {
+		s.v.sends.partial[s.id] = true // a recovery from quorum loss replaced lost entries with empty ones
+	}
 	if s.cut || s.conf.unknown {
+		s.conf.changes++
 		return
 	}
 	if err := s.conf.change(kind, data); err != nil {

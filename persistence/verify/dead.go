@@ -70,9 +70,11 @@ func (s *shard) settle(r *record, grain string) {
 	d := s.dead[name]
 	delete(s.dead, name)
 	if d == nil {
-		if !s.cut {
-			s.at(r, "seq %d is resolved but is not an open dead letter", r.seq)
+		if s.incomplete(grain) {
+			s.last.again = false
+			return
 		}
+		s.at(r, "seq %d is resolved but is not an open dead letter", r.seq)
 	}
 	switch {
 	case string(r.reason) == "dropped":
@@ -112,9 +114,12 @@ func (s *shard) compareDead(k, rest []byte, c *cursor) {
 		s.wrongKey(k, "exists without the watermark key of the dead letter index")
 		return
 	}
+	if s.belowFloor(index) {
+		s.require(s.pinKey(grainOf(k), pinDeadLetter, binary.BigEndian.Uint64(k[len(k)-8:])))
+	}
 	d := s.dead[string(rest)]
 	if d == nil {
-		if !s.cut || index >= s.first {
+		if index > s.removed || !s.incomplete(grainOf(k)) {
 			s.wrongKey(k, "the log up to the applied index %d has no such open dead letter", s.applied.index)
 		}
 		return

@@ -145,16 +145,18 @@ func TestDefects(t *testing.T) {
 		{"frame format", func(w *world) { w.shards[3].entries[2].frameFormat = 1 }, "shard 3, index 3: frame format 2: written by a later version"},
 		{"Raft type", func(w *world) { w.shards[3].entries[2].raftType = 3 }, "shard 3, index 3: Raft entry type 3: written by a later version"},
 		{"entry format", func(w *world) { w.shards[3].entries[2].format = 2 }, "shard 3, index 3: entry format 2: written by a later version"},
-		{"feature level", func(w *world) { w.shards[3].entries[2].feature = 3 }, "shard 3, index 3: feature level 3: written by a later version"},
-		{"record type", func(w *world) { w.shards[3].entries[2].recordTypeToCome = true }, "shard 3, index 3: record 0: record type 15: written by a later version"},
+		{"feature level", func(w *world) { w.shards[3].entries[2].feature = 4 },
+			"shard 3, index 3: feature level 4: written by a later version"},
+		{"record type", func(w *world) { w.shards[3].entries[2].recordTypeToCome = true },
+			"shard 3, index 3: record 0: record type 19: written by a later version"},
 		{"record field", func(w *world) { w.shards[3].entries[2].unknownRecordBits = true }, "fields 0x40000000: written by a later version"},
 		{"odd extension", func(w *world) { w.shards[3].entries[2].oddExtension = true }, "extension 7: written by a later version"},
 		{"bytes behind the records", func(w *world) { w.shards[3].entries[2].extra = []byte{0} },
 			"shard 3, index 3: 1 bytes after the last record"},
-		{"record of no use yet", func(w *world) {
+		{"seq continues after a tombstone", func(w *world) {
 			_, _, r := w.counterAt(3)
 			r.kindOf = tombstone
-		}, "counter/c1: cannot check a tombstone record"},
+		}, "counter/c1: seq 4 follows 0"},
 		{"time runs back", func(w *world) {
 			_, e, r := w.find(func(_ *testShard, e *testEntry, r *record) bool { return r.ordinal == 1 && e.index > 3 })
 			e.base -= 1000
@@ -453,8 +455,8 @@ func TestDefects(t *testing.T) {
 			w.after = append(w.after, func(keys map[string][]byte) { keys[bkey(2, 0x44)] = []byte{1} })
 		}, "shard 2, key of type 0x44: unknown key type"},
 		{"key type to come", func(w *world) {
-			w.after = append(w.after, func(keys map[string][]byte) { keys[bkey(2, 0x15)] = []byte{1} })
-		}, "shard 2, key of type 0x15: unknown key type"},
+			w.after = append(w.after, func(keys map[string][]byte) { keys[bkey(2, 0x1e)] = []byte{1} })
+		}, "shard 2, key of type 0x1e: unknown key type"},
 		{"descent without a split", func(w *world) {
 			w.after = append(w.after, func(keys map[string][]byte) { keys[bkey(2, 0)] = make([]byte, 18) })
 		}, "shard 2, descent: the log up to the applied index"},
@@ -473,7 +475,8 @@ func TestDefects(t *testing.T) {
 
 		// --- the node ---
 		{"node missing", func(w *world) { w.change(0, 0x7f, set(nil)) }, "shard 0 node: is missing"},
-		{"node format", func(w *world) { w.change(0, 0x7f, set([]byte(`{"format":3,"shards":4}`))) }, "format 3: written by a later version"},
+		{"node format", func(w *world) { w.change(0, 0x7f, set([]byte(`{"format":4,"shards":4}`))) },
+			"format 4: written by a later version"},
 		{"node shards", func(w *world) { w.change(0, 0x7f, set([]byte(`{"format":1,"shards":3}`))) }, "3 shards: must be a power of two"},
 		{"node not readable", func(w *world) { w.change(0, 0x7f, set([]byte(`{`))) },
 			"shard 0 node: cannot be decoded"},

@@ -16,8 +16,13 @@ func (s *shard) derived() error {
 	if s.applied.unreadable {
 		return nil // said already; there is nothing to compare with
 	}
+	if s.cut && s.descent.there { // the split may be among the entries that are gone
+		s.divided, s.first0, s.last0, s.gave0 = true, s.descent.first, s.descent.last, s.descent.gave
+	}
+	s.forgetDeleted()
 	if s.mine() {
 		s.comparePlace()
+		s.compareManifest()
 	}
 	heads, snaps := 0, 0
 	last, err := s.v.store.scan(s.v.ctx, prefix(s.id, 0), prefix(s.id+1, 0), func(k, v []byte) bool {
@@ -28,14 +33,14 @@ func (s *shard) derived() error {
 			return true
 		}
 		kind, rest, c := k[8], k[9:], &cursor{rest: v}
-		if kind == keyLog || !s.mine() && kind != keyHead && kind != keySnap && kind != keyTimer {
+		if kind == keyLog || !s.checkOwner(k) || !s.mine() && kind != keyHead && kind != keySnap && kind != keyTimer {
 			return true
 		}
 		if s.mine() {
 			s.v.report.Keys++
 		}
 		switch kind {
-		case keyHard, keyApplied:
+		case keyHard, keyApplied, keyManifest, keyFloor, keyLocal:
 			if len(rest) != 0 {
 				s.wrongKey(k, "malformed key for its type")
 			}
@@ -61,6 +66,9 @@ func (s *shard) derived() error {
 		case keyTimer:
 			s.compareTimer(k, rest, c)
 		case keyState: // see compareState
+		case keyPin, keyOutcome, keyIDReceipt, keyProducerReceipt, keySegment: // see loadPins and readTiers
+		case keyErasure:
+			s.compareErasure(k, rest, c)
 		case keyReply:
 			s.compareReply(k, rest, c)
 		case keyLogic:
@@ -84,6 +92,7 @@ func (s *shard) derived() error {
 	}
 	s.missing(heads, snaps)
 	s.compareStates()
+	s.strayPins()
 	return nil
 }
 
@@ -154,14 +163,14 @@ func (s *shard) compareHead(k, rest []byte, c *cursor) (met int) {
 	} else if !s.valueOf(k, c) {
 		return 0
 	}
-	if g == nil {
-		if !s.cut {
+	if s.checkPinnedState(k, seq, index, g); g == nil {
+		if s.removed == 0 || index > s.removed || s.deletedSince(string(rest), index) {
 			s.wrongKey(k, "the log up to the applied index %d has no record of this grain", s.applied.index)
 		}
 		return 0
 	}
 	g.met = true
-	if seq != g.seq || index != g.entry || time != g.time && g.time != 0 {
+	if seq != g.seq || !g.unplaced() && (index != g.entry || time != g.time) {
 		s.wrongKey(k, "seq %d, index %d, time %d; the log up to the applied index %d implies seq %d, index %d, time %d",
 			seq, index, time, s.applied.index, g.seq, g.entry, g.time)
 	}
@@ -196,7 +205,7 @@ func (s *shard) compareSnap(k, rest []byte, c *cursor) (met int) {
 	}
 	switch {
 	case at == nil:
-		if !s.cut {
+		if pinned := s.belowFloor(index) && s.chains[name].base == seq; !pinned && index > s.removed {
 			s.wrongKey(k, "the log up to the applied index %d has no such snapshot", s.applied.index)
 		}
 		return 0
@@ -220,10 +229,10 @@ func (s *shard) compareInbox(k, rest []byte, c *cursor) {
 	want := s.inbox[binary.BigEndian.Uint64(rest)]
 	switch {
 	case want == nil:
-		if !s.cut {
+		if s.removed == 0 {
 			s.wrongKey(k, "no send was received from that source up to the applied index %d", s.applied.index)
 		}
-	case *want != m:
+	case m.less(*want) || *want != m && s.removed == 0:
 		s.wrongKey(k, "holds %v; the log up to the applied index %d implies %v", m, s.applied.index, *want)
 	}
 }
@@ -237,18 +246,25 @@ func (s *shard) compareProducer(k, rest []byte, c *cursor) {
 	}
 	want := s.producers[string(rest)]
 	if want == nil {
-		if !s.cut {
+		if s.removed == 0 {
 			s.wrongKey(k, "the log up to the applied index %d has no such producer", s.applied.index)
 		}
 		return
 	}
 	want.met = true
+	if s.removed > 0 {
+		uncertain := func(r run) bool { return r.index <= s.removed }
+		got.runs, want.runs = slices.DeleteFunc(got.runs, uncertain), slices.DeleteFunc(want.runs, uncertain)
+		if len(want.runs) == 0 && got.watermark >= want.watermark && got.epoch >= want.epoch {
+			return // its last event may have been removed
+		}
+	}
 	if got.epoch != want.epoch || got.watermark != want.watermark || got.time != want.time {
 		s.wrongKey(k, "epoch %d, watermark %d, time %d; the log up to the applied index %d implies epoch %d, "+
 			"watermark %d, time %d",
 			got.epoch, got.watermark, got.time, s.applied.index, want.epoch, want.watermark, want.time)
 	}
-	if !s.cut && !slices.Equal(got.runs, want.runs) {
+	if !slices.Equal(got.runs, want.runs) {
 		s.wrongKey(k, "the newest entries are %v; the log up to the applied index %d implies %v (last sequence, "+
 			"index)", got.runs, s.applied.index, want.runs)
 	}
@@ -264,11 +280,14 @@ func (s *shard) compareID(k, rest []byte, c *cursor) {
 		return
 	}
 	bucket, hash := binary.BigEndian.Uint64(rest), binary.BigEndian.Uint64(rest[8:])
-	if s.cut && index < s.first {
-		return
+	if s.belowFloor(index) {
+		s.require(slices.Concat(prefix(s.id, keyIDReceipt), rest[:8], bigEndian(index)))
 	}
 	want, ok := s.ids[hash]
 	if !ok || want.time != time {
+		if s.uncheckable(index, bucket) {
+			return
+		}
 		// forgotten here, or given again since: then it is true if the record says so
 		var found bool
 		if want, found = s.idAt(index, ordinal, hash); !found {
@@ -287,6 +306,12 @@ func (s *shard) compareID(k, rest []byte, c *cursor) {
 	if bucket != uint64(time)/bucketMicros {
 		s.wrongKey(k, "is in bucket %d, but its time %d belongs to bucket %d", bucket, time, uint64(time)/bucketMicros)
 	}
+}
+
+// uncheckable reports whether the record of an id or reply may have been removed, or is archived and so old that the
+// model may have forgotten it.
+func (s *shard) uncheckable(index, bucket uint64) bool {
+	return index != 0 && (index <= s.removed || index <= s.applied.floor && bucket < uint64(s.lastTime)/bucketMicros)
 }
 
 // idAt looks a remembered id up in the log.
@@ -331,7 +356,7 @@ func (s *shard) missing(heads, snaps int) {
 				gone("head", g.name)
 			}
 			for _, at := range g.snapshots {
-				if !at.met {
+				if !at.met && !s.belowFloor(at.index) {
 					gone("snap", fmt.Sprintf("%s seq %d", g.name, at.seq))
 				}
 			}

@@ -90,6 +90,8 @@ type frame struct {
 	kind byte // Raft's type of the entry
 	term uint64
 	data []byte
+	// originalCRC is set if the entry was rewritten in a segment.
+	originalCRC []byte
 }
 
 // Raft's types of entries that a frame may have.
@@ -151,7 +153,7 @@ func readEntry(data []byte, begin func(header) bool, fn func(*record) bool) erro
 	switch {
 	case c.err != nil:
 		return c.err
-	case h.feature > 2:
+	case h.feature > 3:
 		return fmt.Errorf("feature level %d: written by a later version", h.feature)
 	case h.codec|h.dictionary|h.key != 0:
 		return fmt.Errorf("codec %d, dictionary %d, key %d: written by a later version", h.codec, h.dictionary, h.key)
@@ -190,26 +192,31 @@ var errStop = fmt.Errorf("stopped")
 
 // Types of records.
 const (
-	input        = 1
-	void         = 2
-	deadLetter   = 3
-	snapshot     = 4
-	logicChange  = 5
-	tombstone    = 6
-	timer        = 7
-	session      = 8
-	expiry       = 9
-	compaction   = 10
-	answer       = 11
-	settlement   = 12
-	split        = 13
-	replacement  = 14
-	lastOfRecord = replacement
+	input          = 1
+	void           = 2
+	deadLetter     = 3
+	snapshot       = 4
+	logicChange    = 5
+	tombstone      = 6
+	timer          = 7
+	session        = 8
+	expiry         = 9
+	compaction     = 10
+	answer         = 11
+	settlement     = 12
+	split          = 13
+	replacement    = 14
+	manifestChange = 15
+	floorRaise     = 16
+	erasure        = 17
+	prune          = 18
+	lastOfRecord   = prune
 )
 
 var recordNames = [...]string{input: "input", void: "void", deadLetter: "dead letter", snapshot: "snapshot", logicChange: "logic change",
 	tombstone: "tombstone", timer: "timer", session: "session", expiry: "expiry", compaction: "compaction mark",
-	answer: "answer", settlement: "settlement", split: "split", replacement: "state replacement"}
+	answer: "answer", settlement: "settlement", split: "split", replacement: "state replacement",
+	manifestChange: "manifest change", floorRaise: "floor", erasure: "erasure", prune: "prune"}
 
 // Types of effects.
 const (

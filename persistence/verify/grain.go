@@ -31,6 +31,10 @@ type grain struct {
 	ranBy   uint64 // version of the records behind the last snapshot; 0: there are none that changed the state
 	unran   bool   // some of its turns could not be run again
 
+	resumed         bool   // its first records were removed
+	firstAboveFloor uint64 // seq; 0 if there is none
+	deleting        bool   // the last turn called Delete
+
 	held     replayFindings
 	replaced bool // the last record is a state replacement, whose snapshot is still to come
 
@@ -51,21 +55,13 @@ type snapshotAt struct {
 
 func (s *shard) newGrain(r *record) *grain {
 	g := &grain{name: grainName(r.tenant, r.kind, r.key), ref: grains.Ref{Kind: r.kind, Key: string(r.key)}}
-	kind, ok := s.v.o.Catalog.Kind(r.kind)
-	switch {
-	case !ok:
-		g.unknown = fmt.Sprintf("kind %s is not in the catalog", printable([]byte(r.kind)))
-	case s.cut && r.seq > 1:
-		g.kind, g.unknown = kind, "earlier records were removed and no snapshot has followed yet"
-		g.seq = r.seq - 1
-		if r.kindOf == snapshot {
-			g.seq = r.seq
-		}
-		if r.back != 0 && r.back < s.index {
-			g.entry = s.index - r.back // not known; believed once
-		}
-	default:
+	if kind, ok := s.v.o.Catalog.Kind(r.kind); ok {
 		g.kind, g.state = kind, kind.NewState()
+	} else {
+		g.unknown = fmt.Sprintf("kind %s is not in the catalog", printable([]byte(r.kind)))
+	}
+	if s.removed > 0 && (r.seq > 1 || !r.numbered()) {
+		g.resume(r)
 	}
 	return g
 }
@@ -73,6 +69,16 @@ func (s *shard) newGrain(r *record) *grain {
 // numbered takes a record that has a seq.
 func (g *grain) numbered(s *shard, r *record) {
 	g.checkReplaced(s)
+	if g.unplaced() && r.back != 0 && r.back < s.index {
+		g.entry = s.index - r.back // not known; believed once
+	}
+	if g.firstAboveFloor == 0 && !s.belowFloor(s.index) {
+		g.firstAboveFloor = r.seq
+	}
+	if g.deleting && r.kindOf != tombstone {
+		g.differs(s, r, "replay of seq %d deletes the grain, but no tombstone follows", g.seq)
+	}
+	g.deleting = false
 	if r.seq != g.seq+1 {
 		s.at(r, "seq %d follows %d", r.seq, g.seq)
 	}
@@ -159,7 +165,9 @@ func (g *grain) turn(s *shard, r *record) {
 	if r.sender.kind != "" {
 		in.Sender = grains.Ref{Kind: r.sender.kind, Key: string(r.sender.key)}
 	}
+	in.StampToken = r.deferral() != nil && r.deferral().due != 0
 	out := s.runner.Run(event, in, g.state, msg)
+	g.deleting = out.Deleted
 	s.v.report.Turns++
 	if out.Err != nil {
 		lost("journaled as applied, but the turn fails on replay: %v", out.Err)
@@ -177,7 +185,7 @@ func (g *grain) turn(s *shard, r *record) {
 		if former := r.effects[i].event; s.v.o.Catalog.Renamed(former, want.Type) {
 			want.Type = former
 		}
-		if got := r.effects[i]; !got.is(effectOf(&want)) {
+		if got := r.effects[i]; !got.is(effectOf(&want)) && !(got.expired() && want.Kind == grains.Publish) {
 			again := effectOf(&want).name()
 			if again == got.name() {
 				again = "one with different contents"
@@ -233,7 +241,7 @@ func turnSeed(lineage uint64, key []byte) uint64 {
 // snapshot takes a chunk of a snapshot; the last one is compared with the fold.
 func (g *grain) snapshot(s *shard, r *record) {
 	part := r.snap
-	if r.back != 0 && r.back != g.back(s.index) {
+	if r.back != 0 && r.back != g.back(s.index) && !g.unplaced() {
 		s.at(r, "back pointer is %d, but the grain's previous entry is %d entries earlier", r.back, g.back(s.index))
 	}
 	switch {

@@ -68,13 +68,13 @@ func (s *shard) compareLogic(k, rest []byte, c *cursor) {
 	}
 	want := s.versions[string(rest)]
 	if want == nil {
-		if !s.cut {
+		if s.removed == 0 {
 			s.wrongKey(k, "the log up to the applied index %d has no turn of this kind", s.applied.index)
 		}
 		return
 	}
 	want.met = true
-	if !s.cut && (got.cut != want.cut || !slices.Equal(got.eras, want.eras)) {
+	if s.removed == 0 && (got.cut != want.cut || !slices.Equal(got.eras, want.eras)) {
 		s.wrongKey(k, "holds %v; the log up to the applied index %d implies %v", got, s.applied.index, *want)
 	}
 }

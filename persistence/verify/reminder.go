@@ -46,7 +46,7 @@ func (s *shard) reminders(r *record, grain string) {
 		name := timerName(grain, e.timer)
 		switch e.kindOf {
 		case remind:
-			if s.pending[name] != nil {
+			if p := s.pending[name]; p != nil && !s.deletedSince(grain, p.at.index) {
 				s.at(r, "effect %d sets reminder %d, which is already pending", i, e.timer)
 			}
 			if e.timer == 0 || e.due < uint64(r.time) {
@@ -72,8 +72,8 @@ func (s *shard) fired(r *record, grain string) {
 	name := timerName(grain, r.timer)
 	p := s.pending[name]
 	switch {
-	case p == nil:
-		if !s.cut {
+	case p == nil || s.deletedSince(grain, p.at.index):
+		if !s.incomplete(grain) {
 			s.at(r, "reminder %d fires but is not pending", r.timer)
 		}
 		return
@@ -130,10 +130,13 @@ func (s *shard) compareTimer(k, rest []byte, c *cursor) {
 	if !s.valueOf(k, c) {
 		return
 	}
+	if s.belowFloor(at.index) {
+		s.require(s.pinKey(grainOf(k), pinReminder, binary.BigEndian.Uint64(rest[n+1:])))
+	}
 	p := s.pending[string(rest)]
 	switch {
 	case p == nil:
-		if !s.cut {
+		if at.index > s.removed || !s.incomplete(grainOf(k)) {
 			s.wrongKey(k, "the log up to the applied index %d has no such pending reminder", s.applied.index)
 		}
 		return

@@ -1,6 +1,7 @@
 package verify
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 	"strconv"
@@ -95,15 +96,17 @@ func (s *shard) answer(r *record) {
 	x, k := &s.replies, askedKey(grain, r.seq)
 	asked, deferred := x.deferred[k]
 	first, before := x.answers[k]
+	before = before && !s.deletedSince(grain, first.index)
 	switch {
 	case len(r.reason) > 0:
-		if deferred && !before && r.time-asked < s.window(r.kind) && !tooEarly(r) {
+		forPredecessor := s.removed > 0 || s.deletedAt[grain] > 0 // possibly
+		if deferred && !before && !forPredecessor && r.time-asked < s.window(r.kind) && !tooEarly(r) {
 			s.at(r, "reply was ignored (%s), but seq %d deferred its reply and was still unanswered",
 				printable(r.reason), r.seq)
 		}
 	case before:
 		s.at(r, "duplicate reply to seq %d; the first is at index %d record %d", r.seq, first.index, first.ordinal)
-	case !deferred && !s.cut:
+	case !deferred && !s.incomplete(grain):
 		s.at(r, "reply to seq %d, which did not defer its reply or is older than the deduplication window", r.seq)
 	default:
 		if !deferred {
@@ -119,6 +122,14 @@ func tooEarly(r *record) bool {
 	var have uint64
 	n, err := fmt.Sscanf(string(r.reason), "the grain has %d records", &have)
 	return n == 1 && err == nil && have < r.seq
+}
+
+// unstamped returns a reply token without its time, which an answer does not record.
+func unstamped(token []byte) []byte {
+	if at := bytes.LastIndexByte(token, '@'); at > bytes.LastIndexByte(token, '#') {
+		return token[:at]
+	}
+	return token
 }
 
 // tokenOf is the reply token that an answer was sent with.
@@ -138,11 +149,14 @@ func (s *shard) compareReply(k, rest []byte, c *cursor) {
 		s.wrongKey(k, "malformed reply key")
 		return
 	}
-	if s.cut && index < s.first {
-		return
+	if s.belowFloor(index) {
+		s.require(append(append(prefix(s.id, keyOutcome), rest...), answerOutcome))
 	}
 	bucket, asked := binary.BigEndian.Uint64(rest), string(rest[8:])
 	want, known := s.replies.answers[asked]
+	if !known && s.uncheckable(index, bucket) {
+		return
+	}
 	if !known || want.index != index || want.ordinal != ordinal {
 		var found bool
 		if want, found = s.answerAt(index, ordinal, asked); !found || known {

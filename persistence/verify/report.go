@@ -58,6 +58,8 @@ type Report struct {
 	Shards uint64
 	// Files that were checked block by block or chunk by chunk, and their Bytes.
 	Files, Bytes uint64
+	// Segments that were checked, their bytes, and how many of them are missing or corrupt.
+	Segments, SegmentBytes, BadSegments uint64
 	// Entries of all logs. Of these, Empty are a leader's first entry, Changes are configuration changes, and Void have
 	// no effect because their fence does not match.
 	Entries, Empty, Changes, Void uint64
@@ -73,7 +75,7 @@ type Report struct {
 	// Snapshots that were compared with the fold before them.
 	Snapshots uint64
 	// SendsMatched were taken in by their target, SendsPending were not yet. SendsUnchecked were sent or taken in by a shard whose
-	// other side is not in the folder, or not as far.
+	// other side is not in the folder, or not as far, or whose records were partly removed.
 	SendsMatched, SendsPending, SendsUnchecked uint64
 	// Absent are shards that other nodes of the cluster hold, and this one does not.
 	Absent uint64

@@ -16,7 +16,8 @@ import (
 type sends struct {
 	pairs   map[pair]*traffic
 	cursors map[uint64]uint64 // outbox cursor of each source shard
-	lost    map[uint64]bool   // shards whose log could not be read to its end, or does not begin at 1
+	lost    map[uint64]bool   // shards whose log could not be read to its end
+	partial map[uint64]bool   // shards that may lack the records of some sends
 	ends    map[uint64]uint64 // where the logs of shards with several replicas end
 	absent  map[uint64]bool   // shards that other nodes hold
 }
@@ -52,6 +53,7 @@ const maxCloseReadings = 64
 
 func (x *sends) begin() {
 	*x = sends{pairs: map[pair]*traffic{}, cursors: map[uint64]uint64{}, lost: map[uint64]bool{}, ends: map[uint64]uint64{}, absent: map[uint64]bool{}}
+	x.partial = map[uint64]bool{}
 }
 
 // incomplete says that not all that a shard sent and took in was read: then it cannot be compared.
@@ -82,7 +84,7 @@ func eachSend(s *shard, r *record, fn func(to uint64, d dispatched)) {
 		}
 		m := mark{s.index, r.ordinal, uint32(i)}
 		print := fingerprint(s.lineageOf(s.index), m, r.hops+1, eventTimeOf(r), [...]string{r.tenant, r.kind, e.kind, e.event},
-			[...][]byte{r.key, e.key, e.payload, r.trace, e.token})
+			[...][]byte{r.key, e.key, e.payload, r.trace, unstamped(e.token)})
 		fn(s.v.owner(grainKey(r.tenant, e.kind, e.key)), dispatched{m, print})
 	}
 }
@@ -177,6 +179,11 @@ func (v *verifier) reconcile() error {
 			continue
 		}
 		pending, first, known := t.outstanding()
+		partial := v.partial(p.from) || v.partial(p.to)
+		if partial && (!known || pending > 0 || t.sent != t.taken) {
+			v.report.SendsUnchecked += max(t.sent.count+pending, t.taken.count)
+			continue
+		}
 		if known && t.sent == t.taken {
 			v.report.SendsMatched += t.taken.count
 			v.pending(p, pending, first)
@@ -193,6 +200,13 @@ func (v *verifier) reconcile() error {
 		}
 	}
 	return v.ctx.Err()
+}
+
+// partial reports whether records are gone from a shard, or from one that it was split off.
+func (v *verifier) partial(shard uint64) bool {
+	return v.sends.partial[shard] || slices.ContainsFunc(v.halves, func(h half) bool {
+		return h.shard == shard && h.from < shard && v.partial(h.from)
+	})
 }
 
 // outstanding takes off what is beyond the last send taken in, and returns how many that are and the first of them. It
@@ -310,13 +324,8 @@ func (v *verifier) records(id uint64, fn func(*shard, *record)) error {
 	s.part = 1 // findings were made the first time
 	s.readApplied()
 	s.readDescent()
-	_, err := v.store.scan(v.ctx, logKey(id, 0), prefix(id, keyLog+1), func(k, value []byte) bool {
-		index := binary.BigEndian.Uint64(k[9:])
+	err := s.reread(func(index uint64, f frame) bool {
 		s.index = index
-		f, err := readFrame(id, index, value)
-		if err != nil || f.kind != raftNormal || len(f.data) == 0 {
-			return err == nil
-		}
 		return readEntry(f.data, func(h header) bool {
 			if s.lastData == 0 {
 				s.firstData(h)

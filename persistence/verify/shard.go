@@ -32,16 +32,19 @@ type shard struct {
 	hard    hardState
 	conf    conf
 	applied appliedState
+	tiers
+	pins
 
 	// Where the log is.
-	first    uint64 // index of the first entry
 	index    uint64 // of the last entry read
 	term     uint64 // Raft's, of the last entry
 	lastData uint64
 	lastTime int64
 	digest   uint64
-	// cut says that the log does not begin at 1: what came before is not known.
-	cut bool
+	// cut says that whole entries are gone, and removed is the last index so far that lacks any record.
+	cut       bool
+	removed   uint64
+	deletedAt map[string]uint64 // index of the last tombstone, by grain
 	// broken says that the log could not be read to its end.
 	broken bool
 
@@ -142,9 +145,8 @@ func (v *verifier) shard(id, of uint64) error {
 	}
 	parts := 1 + heads/uint64(v.o.MaxGrains)
 	for part := range parts {
-		s := &shard{v: v, id: id, of: of, part: part, parts: parts, grains: map[string]*grain{}, ids: map[uint64]knownID{},
-			producers: map[string]*producer{}, inbox: map[uint64]*mark{}, replies: newReplies(), versions: map[string]*versions{}, dead: map[string]*openLetter{},
-			pending: map[string]*pending{}}
+		s := &shard{v: v, id: id, of: of, part: part, parts: parts, deletedAt: map[string]uint64{}}
+		s.resetModel()
 		s.applied.lineage, s.conf.voters = id, []uint64{1}
 		if err := s.read(); err != nil {
 			return err
@@ -153,6 +155,13 @@ func (v *verifier) shard(id, of uint64) error {
 		v.report.Grains += uint64(len(s.grains))
 	}
 	return nil
+}
+
+// resetModel forgets what the records so far have given.
+func (s *shard) resetModel() {
+	s.grains, s.pending, s.dead = map[string]*grain{}, map[string]*pending{}, map[string]*openLetter{}
+	s.ids, s.producers, s.inbox = map[uint64]knownID{}, map[string]*producer{}, map[uint64]*mark{}
+	s.replies, s.versions = newReplies(), map[string]*versions{}
 }
 
 // mine tells whether this reading checks what is not about single grains.
@@ -176,6 +185,10 @@ func (s *shard) read() error {
 	s.readHard()
 	s.readApplied()
 	s.readDescent()
+	if s.readTiers(); s.mine() {
+		s.checkSegments()
+	}
+	s.loadPins()
 	if err := s.loadStates(); err != nil {
 		return err
 	}
@@ -225,7 +238,14 @@ func (s *shard) ends() {
 
 // log reads the log to its end, or to where it can no longer be read.
 func (s *shard) log() error {
-	var broke error
+	for index, f := range s.archived {
+		if s.skipTo(index - 1); !s.checked(index, s.entry(index, f)) {
+			return s.v.ctx.Err()
+		}
+	}
+	if s.applied.floor <= s.applied.index {
+		s.skipTo(s.applied.floor)
+	}
 	_, err := s.v.store.scan(s.v.ctx, logKey(s.id, 0), prefix(s.id, keyLog+1), func(k, value []byte) bool {
 		if len(k) != 17 {
 			if s.mine() {
@@ -234,20 +254,7 @@ func (s *shard) log() error {
 			return true
 		}
 		index := binary.BigEndian.Uint64(k[9:])
-		if broke = s.entry(index, value); broke != nil {
-			s.broken = true
-			if s.mine() {
-				s.find(index, None, "", "%v; the rest of this shard was not checked", broke)
-			}
-			return false
-		}
-		if index == s.applied.index {
-			broke = s.derived()
-		}
-		if s.mine() && s.v.report.Entries%1024 == 0 {
-			s.v.progress(Progress{Stage: "shard", Done: s.id - 1, Of: s.of})
-		}
-		return broke == nil
+		return s.checked(index, s.logEntry(index, value))
 	})
 	if s.v.ctx.Err() != nil {
 		return s.v.ctx.Err()
@@ -260,6 +267,21 @@ func (s *shard) log() error {
 		s.unreadable(err)
 	}
 	return nil
+}
+
+// checked finishes an entry and reports whether to read on.
+func (s *shard) checked(index uint64, err error) bool {
+	if err != nil {
+		if s.broken = true; s.mine() {
+			s.find(index, None, "", "%v; the rest of this shard was not checked", err)
+		}
+		return false
+	}
+	s.compareBoundaries()
+	if s.mine() && s.v.report.Entries%1024 == 0 {
+		s.v.progress(Progress{Stage: "shard", Done: s.id - 1, Of: s.of})
+	}
+	return index != s.applied.index || s.derived() == nil
 }
 
 // unreadable says which indexes cannot be read, as far as can be found out.
@@ -280,17 +302,10 @@ func (s *shard) unreadable(err error) {
 	s.find(from, None, "", "%s cannot be read: %v; the rest of this shard was not checked", where, err)
 }
 
-// entry checks the next entry. An error is about bytes that cannot be read: nothing behind it can be judged.
-func (s *shard) entry(index uint64, value []byte) error {
-	if s.first == 0 {
-		s.first, s.index = index, index-1
-		s.cut = index > 1 && index <= s.applied.floor+1
-		if index > 1 && !s.cut {
-			return fmt.Errorf("the log begins here, but its floor is %d", s.applied.floor)
-		}
-		if s.cut {
-			s.v.sends.incomplete(s.id)
-		}
+// logEntry checks the next value of the local log.
+func (s *shard) logEntry(index uint64, value []byte) error {
+	if index != s.index+1 && s.index == s.applied.floor {
+		return fmt.Errorf("the log begins here, but its floor is %d", s.applied.floor)
 	}
 	if index != s.index+1 {
 		return fmt.Errorf("the log has no entry %d", s.index+1)
@@ -299,6 +314,11 @@ func (s *shard) entry(index uint64, value []byte) error {
 	if err != nil {
 		return err
 	}
+	return s.entry(index, f)
+}
+
+// entry checks the next entry. An error is about bytes that cannot be read: nothing behind it can be judged.
+func (s *shard) entry(index uint64, f frame) error {
 	r := s.v.report
 	if s.mine() {
 		r.Entries++
@@ -321,7 +341,7 @@ func (s *shard) entry(index uint64, value []byte) error {
 		return nil
 	}
 	isVoid := false
-	err = readEntry(f.data, func(h header) bool {
+	err := readEntry(f.data, func(h header) bool {
 		if s.lastData == 0 {
 			s.firstData(h)
 		}
@@ -342,6 +362,7 @@ func (s *shard) entry(index uint64, value []byte) error {
 	}
 	s.lastData = index
 	chained := append(binary.LittleEndian.AppendUint64(nil, s.digest), f.data[len(f.data)-4:]...)
+	copy(chained[8:], f.originalCRC)
 	s.digest = xxhash.Sum64(chained)
 	return nil
 }
@@ -364,10 +385,16 @@ func (s *shard) firstData(h header) {
 func (s *shard) record(r *record) {
 	if s.mine() {
 		s.v.report.Records[recordNames[r.kindOf]]++
+	}
+	if s.comparePins(r); r.kindOf == compaction {
+		s.placeholder()
+		return
+	}
+	if s.mine() {
 		if r.time < s.lastTime {
 			s.at(r, "journal time decreases from %d to %d µs", s.lastTime, r.time)
 		}
-		if got := r.outcome(); got != r.digest {
+		if got := r.outcome(); got != r.digest && !slices.ContainsFunc(r.effects, effect.expired) {
 			s.at(r, "outcome digest is %016x, but the effects and reply hash to %016x", r.digest, got)
 		}
 	}
@@ -389,13 +416,14 @@ func (s *shard) record(r *record) {
 	case split:
 		s.split(r)
 		return
-	case tombstone, compaction:
-		if s.mine() {
-			s.at(r, "cannot check a %s record: this version never writes that type", recordNames[r.kindOf])
-		}
-		if r.kind == "" || len(r.key) == 0 {
-			return
-		}
+	case manifestChange, floorRaise, prune:
+		s.maintenance(r)
+		return
+	case erasure: // of a grain that another shard owns
+		return
+	case tombstone:
+		s.last.again = false // it also resolves a retried dead letter
+		defer s.deleteGrain(r, grainKey(r.tenant, r.kind, r.key))
 	}
 	if r.kind == "" || len(r.key) == 0 {
 		if s.mine() {
@@ -423,6 +451,9 @@ func (s *shard) record(r *record) {
 		s.ran(r)
 	}
 	if s.parts > 1 && xxhash.Sum64String(name)%s.parts != s.part {
+		return
+	}
+	if r.kindOf == settlement {
 		return
 	}
 	g := s.grains[name]
@@ -506,7 +537,7 @@ func (s *shard) session(r *record) {
 }
 
 func (s *shard) expiry(r *record) {
-	if s.mine() && s.producers[r.producer] == nil && !s.cut {
+	if s.mine() && s.producers[r.producer] == nil && s.removed == 0 {
 		s.at(r, "expiry of unknown producer %s", printable([]byte(r.producer)))
 	}
 	delete(s.producers, r.producer)
@@ -585,13 +616,8 @@ func (s *shard) readApplied() {
 
 // value reads a key of the shard that has no rest.
 func (s *shard) value(kind byte) (*cursor, bool) {
-	k := prefix(s.id, kind)
-	v, closer, err := s.v.store.db.Get(k)
-	if err != nil {
-		return nil, false // a key that cannot be read is reported where all keys are
-	}
-	defer closer.Close()
-	return &cursor{rest: slices.Clone(v)}, true
+	v, ok := s.v.store.get(prefix(s.id, kind)) // a key that cannot be read is reported where all keys are
+	return &cursor{rest: v}, ok
 }
 
 // whole reports a value that is not of its form.

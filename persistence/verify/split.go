@@ -1,7 +1,6 @@
 package verify
 
 import (
-	"encoding/binary"
 	"math"
 	"slices"
 
@@ -83,6 +82,11 @@ func (v *verifier) findHalves(beginning, all uint64) {
 		if s.readDescent(); s.descent.there {
 			s.findSplits()
 		}
+		known := slices.ContainsFunc(v.halves, func(h half) bool { return h.shard == id })
+		if n := len(s.descent.lineages); n > 0 && !known { // the segment with the split is gone
+			parent := s.descent.lineages[n-1]
+			v.halves = append(v.halves, half{shard: id, from: parent.shard, index: parent.index, first: s.descent.first})
+		}
 	}
 	slices.SortFunc(v.halves, func(a, b half) int { // a later split of a shard is below the ones before it
 		if a.first > b.first {
@@ -97,14 +101,9 @@ const longestSplit = 300
 
 // findSplits learns of the splits that the shard has applied. What cannot be read is told where all entries are.
 func (s *shard) findSplits() {
-	_, _ = s.v.store.scan(s.v.ctx, logKey(s.id, 0), logKey(s.id, s.applied.index+1), func(k, value []byte) bool {
-		if len(k) != 17 || len(value) > longestSplit {
-			return true
-		}
-		index := binary.BigEndian.Uint64(k[9:])
-		f, err := readFrame(s.id, index, value)
-		if err != nil || f.kind != raftNormal || len(f.data) == 0 {
-			return true
+	_ = s.reread(func(index uint64, f frame) bool {
+		if index > s.applied.index || len(f.data) > longestSplit {
+			return index < s.applied.index
 		}
 		_ = readEntry(f.data, func(h header) bool { return h.term == f.term && h.index == index }, func(r *record) bool {
 			c := cursor{rest: r.payload}

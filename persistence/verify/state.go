@@ -73,7 +73,7 @@ func (s *shard) compareInline(k []byte, seq uint64, st *stored, g *grain) {
 		return
 	case g == nil || st.seq != g.seq:
 		return // the head is wrong, and said to be
-	case !s.cut && !st.names(g.snapshots):
+	case !g.resumed && !s.belowFloor(st.snap.index) && !st.names(g.snapshots):
 		s.wrongKey(k, "the inline state refers to the snapshot at seq %d, index %d, record %d, "+
 			"which is missing or not before its own seq %d",
 			st.snap.seq, st.snap.index, st.snap.ordinal, st.seq)
@@ -93,7 +93,7 @@ func (s *shard) compareInline(k []byte, seq uint64, st *stored, g *grain) {
 // compareState compares a stored state with the fold, when the log has come to its record.
 func (s *shard) compareState(name string, g *grain, r *record) {
 	st := s.states[name]
-	if st == nil || st.seq != g.seq {
+	if st == nil || st.seq != g.seq || s.index > s.applied.index {
 		return
 	}
 	st.met = true
@@ -116,11 +116,11 @@ func (s *shard) compareStates() {
 			s.find(0, None, "state "+describeGrain([]byte(name)), format, args...)
 		}
 		switch {
-		case s.cut:
+		case s.incomplete(name):
 			// the record may be one that was removed
 		case g == nil || !st.met:
 			wrong("its record, seq %d, is not in the log up to the applied index %d", st.seq, s.applied.index)
-		case !st.names(g.snapshots):
+		case !s.belowFloor(st.snap.index) && !st.names(g.snapshots):
 			wrong("refers to the snapshot at seq %d, index %d, record %d, "+
 				"which is missing or not before its own seq %d", st.snap.seq, st.snap.index, st.snap.ordinal, st.seq)
 		}

@@ -9,6 +9,7 @@ import (
 	"math"
 	"regexp"
 	"runtime"
+	"slices"
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -37,12 +38,27 @@ const (
 	keyDead     = 0x13
 	keyMeta     = 0x14
 	keyNode     = 0x7f
+
+	keyPin             = 0x15
+	keyOutcome         = 0x16
+	keyIDReceipt       = 0x17
+	keyProducerReceipt = 0x18
+	keyErasure         = 0x19
+	keySegment         = 0x1a
+	keyManifest        = 0x1b
+	keyFloor           = 0x1c
+	keyLocal           = 0x1d
 )
+
+// floorFormat is the first store format with the keys from keyPin on.
+const floorFormat = 3
 
 var keyNames = map[byte]string{keyLog: "log", keyHard: "hard", keyApplied: "applied", keyHead: "head", keySnap: "snap", keyInbox: "inbox",
 	keyOutbox: "outbox", keyProducer: "producer", keyID: "id", keyNode: "node", keyState: "state", keyLogic: "logic", keyReply: "reply", keyDead: "dead", keyMeta: "meta",
 	keyTimer: "timer", keyDescent: "descent", 0x0c: "group", 0x0d: "tier", 0x0e: "key",
-	0x0f: "lineage", keyOver: "quarantine"}
+	0x0f: "lineage", keyOver: "quarantine", keyPin: "pin", keyOutcome: "outcome", keyIDReceipt: "id receipt",
+	keyProducerReceipt: "producer receipt", keyErasure: "erasure", keySegment: "segment", keyManifest: "manifest",
+	keyFloor: "floor", keyLocal: "local"}
 
 // prefix begins all keys of a type of a shard.
 func prefix(shard uint64, kind byte) []byte {
@@ -68,7 +84,7 @@ func describeInShard(k []byte) string {
 	switch {
 	case !ok:
 		return fmt.Sprintf("key of type 0x%02x", kind)
-	case (kind == keyLog || kind == keyInbox) && len(rest) == 8:
+	case (kind == keyLog || kind == keyInbox || kind == keySegment) && len(rest) == 8:
 		return fmt.Sprintf("%s %d", name, binary.BigEndian.Uint64(rest))
 	case kind == keyID && len(rest) == 16:
 		return fmt.Sprintf("%s %d/%016x", name, binary.BigEndian.Uint64(rest), binary.BigEndian.Uint64(rest[8:]))
@@ -80,6 +96,9 @@ func describeInShard(k []byte) string {
 		return name + " " + describeDead(rest)
 	case kind == keyOver && len(rest) == 16:
 		return fmt.Sprintf("%s of shard %d replica %d", name, binary.BigEndian.Uint64(rest), binary.BigEndian.Uint64(rest[8:]))
+	case kind == keyPin && len(rest) > 10:
+		n := len(rest) - 10
+		return fmt.Sprintf("%s %s %d/%d", name, describeGrain(rest[:n]), rest[n+1], binary.BigEndian.Uint64(rest[n+2:]))
 	case kind == keyHead || kind == keyState:
 		return name + " " + describeGrain(rest)
 	case len(rest) > 0:
@@ -178,14 +197,19 @@ func (s *store) scan(ctx context.Context, lower, upper []byte, fn func(k, v []by
 	return last, it.Error()
 }
 
-// has tells whether a key can be read; an error is not reported here.
-func (s *store) has(k []byte) bool {
-	_, closer, err := s.db.Get(k)
+// get returns a copy of a value. An error is not reported here.
+func (s *store) get(k []byte) ([]byte, bool) {
+	v, closer, err := s.db.Get(k)
 	if err != nil {
-		return false
+		return nil, false
 	}
-	_ = closer.Close()
-	return true
+	defer closer.Close()
+	return slices.Clone(v), true
+}
+
+func (s *store) has(k []byte) bool {
+	_, ok := s.get(k)
+	return ok
 }
 
 // identity is what the key of the node has.
@@ -258,7 +282,7 @@ func (v *verifier) identity() (uint64, error) {
 	case !found:
 		wrong("is missing: this store was not created by Granary, or its creation was interrupted")
 	case !known:
-	case id.Format != 1 && id.Format != 2:
+	case id.Format < 1 || id.Format > floorFormat:
 		wrong("format %d: written by a later version", id.Format)
 	case id.Shards == 0 || id.Shards&(id.Shards-1) != 0:
 		wrong("%d shards: must be a power of two", id.Shards)
@@ -269,12 +293,12 @@ func (v *verifier) identity() (uint64, error) {
 		if id.GoArch != runtime.GOARCH {
 			wrong("written on %s; replay on %s may round floats differently", id.GoArch, runtime.GOARCH)
 		}
-		if (id.SplitOff > 0) != (id.Format == 2) {
+		if id.Format < floorFormat && (id.SplitOff > 0) != (id.Format == 2) {
 			wrong("format %d is inconsistent with %d shards created by splits", id.Format, id.SplitOff)
 		}
 		v.findHalves(id.Shards, id.Shards+id.SplitOff)
 		v.report.NodeID, v.report.Shards = id.NodeID, id.Shards+uint64(len(v.halves))
-		v.several = id.ClusterID != 0
+		v.several, v.peers, v.format = id.ClusterID != 0, len(id.Peers) > 0 || id.NodeID > 1, id.Format
 		return id.Shards + id.SplitOff, nil
 	}
 	return 0, nil

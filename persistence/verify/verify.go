@@ -3,6 +3,7 @@
 // Here live a second reader of every byte in the folder, made from the documentation of the packages persistence and
 // entry and from nothing else, and the checks that go over what it reads. Here never live imports of those packages, or
 // of actors: a mistake in the code that writes would be shared by the code that reads, and go unnoticed.
+// The exception is package segment, which unpacks sealed entries; their CRCs and chained digest are checked here.
 //
 // Invariant: nothing is believed that can be computed. The log is decoded from its bytes; everything else in the
 // folder, and everything in a record that follows from earlier records, is computed again and compared.
@@ -10,6 +11,7 @@
 // # What is looked at
 //
 //	files     every block of every live table, every chunk of the write-ahead logs and of the manifest, by their checksums
+//	segments  size and checksum as in the manifest, and equal to the log where both exist; replay starts in them
 //	log       indexes dense, terms not falling, CRCs, the fence of each entry, journal time not running back
 //	grains    in the shard that owns them, seq 1, 2, 3 …, distances back, ids unique within their window
 //	turns     run again by the version of the logic that ran: same effects, same digest, and every snapshot equal to the
@@ -20,7 +22,11 @@
 //	reminders fired only when they were set, not canceled, due, and not at their end, with the event they were set with
 //	meta      the meta group's log as above, and its state by its digest; what that means is not known here
 //	splits    a shard that was made of another one has the same log up to there, and each grain is where the splits put it
+//	pins      equal to the records that they copy, and enough to run without the log below the floor
 //	derived   every other key equal to what the log up to the applied index gives, and no key besides
+//
+// Where retention or erasure removed records, a grain is replayed from its base snapshot, and the keys that rest on
+// those records are checked only for their form.
 //
 // A torn end of the newest write-ahead log is what a crash leaves and is not a finding. Anything missing or damaged
 // below the synced length in the WATERMARK file is. That check is shared with the node, so that both agree.
@@ -38,6 +44,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/archive"
+	"github.com/granary-dev/granary/internal/archive/layout"
 	"github.com/granary-dev/granary/internal/datadir"
 )
 
@@ -47,6 +55,8 @@ type Options struct {
 	Dir string
 	// FS is the file system; the operating system's by default.
 	FS vfs.FS
+	// Archive is the shared archive, if the node uses one.
+	Archive archive.Store
 	// Catalog has the kinds whose turns are run again; those of other kinds are counted, not run.
 	Catalog *grains.Catalog
 	// Progress is called now and then from the goroutine of [Run]; may be nil.
@@ -90,8 +100,14 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	}
 	defer lock.Close()
 
+	ctx, abort := context.WithCancelCause(ctx)
+	defer abort(nil)
 	v := &verifier{ctx: ctx, o: o, report: &Report{Dir: o.Dir, Records: map[string]uint64{}, Unrun: map[string]uint64{}}}
-	err = v.run(lock)
+	v.abort, v.intact = abort, map[string]bool{}
+	v.segments = layout.Tiers{Local: layout.LocalDir(o.FS, o.Dir), Shared: o.Archive}
+	if err = v.run(lock); errors.Is(context.Cause(ctx), ErrArchive) {
+		err = context.Cause(ctx)
+	}
 	v.report.Seconds = time.Since(began).Seconds()
 	return v.report, err
 }
@@ -126,6 +142,12 @@ type verifier struct {
 	sends  sends
 	// several tells that the folder is of a node of a cluster: others may hold what is not here
 	several bool
+	peers   bool // the cluster has other members
+	format  int
+
+	abort    context.CancelCauseFunc
+	segments archive.Store
+	intact   map[string]bool // the segments that were checked, by name
 
 	beginning uint64 // how many shards the store was made with
 	all       uint64 // the last one that the store may have

@@ -2,16 +2,18 @@ package commands
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/granary-dev/granary/internal/archive/location"
 	"github.com/granary-dev/granary/persistence/verify"
 )
 
 func (a *app) verifyCommand() *cobra.Command {
-	var dir string
+	var dir, archiveURL string
 	cmd := &cobra.Command{
 		Use:   "verify --data-dir DIR",
 		Short: "Check a data directory for corruption",
@@ -19,33 +21,49 @@ func (a *app) verifyCommand() *cobra.Command {
 log continuity, terms and fencing, replays every turn against the journal and snapshots, and checks that sends
 arrived once and that derived keys match the log. Exits 1 if it finds a problem.
 
+Sealed history is checked too. If the node uses a shared archive, pass the same --archive. Where history has
+expired, replay starts at each grain's base snapshot.
+
 JSON output: dir, nodeId, shards, files, bytes, entries, emptyEntries, changes, voidEntries, records (by type),
 grains, turns, unrun (by reason), unrunGrains, snapshots, sendsMatched, sendsPending, sendsUnchecked, shardsAbsent
-(held by other nodes), keys, seconds, findings (shard, index, ordinal, key, file, what), findingsTotal.`,
+(held by other nodes), keys, segments, segmentBytes, seconds, findings (shard, index, ordinal, key, file, what),
+findingsTotal.`,
 		Example: "  granary verify --data-dir ./data",
 		Args:    noArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if dir == "" {
 				return usageFailure(cmd, "%s requires --data-dir DIR", cmd.CommandPath())
 			}
-			return a.verify(cmd.Context(), dir)
+			o := verify.Options{Dir: dir, Catalog: a.Catalog}
+			if archiveURL != "" {
+				var err error
+				if o.Archive, err = location.Open(archiveURL); err != nil {
+					return usageFailure(cmd, "--archive: %v", err)
+				}
+			}
+			return a.verify(cmd.Context(), o)
 		},
 	}
 	cmd.Flags().StringVar(&dir, "data-dir", "", "data `directory` to check")
+	cmd.Flags().StringVar(&archiveURL, "archive", "", "`URL` of the node's shared archive")
 	_ = cmd.MarkFlagDirname("data-dir")
 	return cmd
 }
 
-func (a *app) verify(ctx context.Context, dir string) error {
-	live := a.newLiveLine()
-	report, err := a.Verify(ctx, verify.Options{Dir: dir, Catalog: a.Catalog, Progress: func(p verify.Progress) {
+func (a *app) verify(ctx context.Context, o verify.Options) error {
+	dir, live := o.Dir, a.newLiveLine()
+	o.Progress = func(p verify.Progress) {
 		text := fmt.Sprintf("%s %d of %d, %s entries", p.Stage, p.Done, p.Of, count(p.Entries))
 		if p.Findings > 0 {
 			text += ", " + several(p.Findings, "finding")
 		}
 		live.show(text)
-	}})
+	}
+	report, err := a.Verify(ctx, o)
 	live.clear()
+	if errors.Is(err, verify.ErrArchive) {
+		return failed("pass the node's archive to --archive, with the same credentials", "verify: %w", err)
+	}
 	if err != nil {
 		return failed("pass the data directory of a stopped node to --data-dir", "verify: %w", err)
 	}
@@ -58,6 +76,11 @@ func (a *app) verify(ctx context.Context, dir string) error {
 			"if no handler changed, back up the directory first",
 			"verify: %s: replay differs from the journal in %s: a handler changed or is not deterministic",
 			several(report.Total, "finding"), dir)
+	}
+	if report.BadSegments > 0 && report.BadSegments == report.Total {
+		return failed("grain states are intact; a cluster member copies local segments from its peers when it starts; "+
+			"otherwise restore the named files from a backup",
+			"verify: %s: %s missing or corrupt", dir, several(report.Total, "segment"))
 	}
 	if !report.OK() {
 		return failed("back up the directory and do not start a node on it; see docs/recovery.md",
@@ -88,6 +111,8 @@ type verifiedJSON struct {
 	Unchecked     uint64            `json:"sendsUnchecked"`
 	Absent        uint64            `json:"shardsAbsent"`
 	Keys          uint64            `json:"keys"`
+	Segments      uint64            `json:"segments"`
+	SegmentBytes  uint64            `json:"segmentBytes"`
 	Seconds       float64           `json:"seconds"`
 	Findings      []findingJSON     `json:"findings"`
 	FindingsTotal uint64            `json:"findingsTotal"`
@@ -108,6 +133,7 @@ func verifiedOf(r *verify.Report) verifiedJSON {
 		EmptyEntries: r.Empty, Changes: r.Changes, VoidEntries: r.Void, Records: r.Records, Grains: r.Grains, Turns: r.Turns,
 		Unrun: r.Unrun, UnrunGrains: r.UnrunGrains, Snapshots: r.Snapshots, SendsMatched: r.SendsMatched, SendsPending: r.SendsPending, Unchecked: r.SendsUnchecked, Absent: r.Absent, Keys: r.Keys,
 		Seconds: r.Seconds, Findings: []findingJSON{}, FindingsTotal: r.Total,
+		Segments: r.Segments, SegmentBytes: r.SegmentBytes,
 	}
 	for _, f := range r.Findings {
 		finding := findingJSON{Shard: f.Shard, Index: f.Index, Key: f.Key, File: f.File, What: f.What}
@@ -148,13 +174,17 @@ func (a *app) showVerified(r *verify.Report) error {
 		{"turns", fmt.Sprintf("%s replayed in %s, with %s", count(r.Turns), several(r.Grains, "grain"),
 			several(r.Snapshots, "snapshot"))},
 	}
+	if r.Segments > 0 {
+		figures = append(figures,
+			figure{"sealed", fmt.Sprintf("%s, %s MiB", several(r.Segments, "segment"), count(r.SegmentBytes>>20))})
+	}
 	if len(r.Unrun) > 0 {
 		figures = append(figures, figure{"not replayed",
 			breakdown(r.Unrun) + "; cannot check " + several(r.UnrunGrains, "grain") + " from the beginning"})
 	}
 	sends := fmt.Sprintf("%s delivered, %s pending", count(r.SendsMatched), count(r.SendsPending))
 	if r.SendsUnchecked > 0 {
-		sends += fmt.Sprintf("; %s not checked because the sender or receiver is on another node",
+		sends += fmt.Sprintf("; %s not checked because the other side is on another node or was removed",
 			count(r.SendsUnchecked))
 	}
 	figures = append(figures,
