@@ -22,6 +22,7 @@ import (
 	"github.com/granary-dev/granary/cmd/granary/supervise"
 	"github.com/granary-dev/granary/gateway"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/archive/location"
 	"github.com/granary-dev/granary/internal/auth"
 	"github.com/granary-dev/granary/internal/importlog"
 	"github.com/granary-dev/granary/internal/resources"
@@ -112,6 +113,10 @@ func startNode(ctx context.Context, o commands.NodeOptions) (commands.Node, erro
 	if err != nil {
 		return nil, err
 	}
+	archive, err := archiveOptions(o.Archive)
+	if err != nil {
+		return nil, err
+	}
 	if err := enableTLS(ctx, &o, &cluster); err != nil {
 		return nil, err
 	}
@@ -121,7 +126,7 @@ func startNode(ctx context.Context, o commands.NodeOptions) (commands.Node, erro
 		Options: node.Options{
 			DataDir: o.DataDir, Catalog: o.Catalog, Shards: o.Shards, MemoryBudget: o.MemoryBudget,
 			MaxStateBytes: o.MaxStateSize, TurnLimit: o.TurnLimit, Logger: o.Logger, Version: o.Version,
-			CacheBytes: storage.CacheSize, MaxCompactions: storage.MaxCompactions,
+			CacheBytes: storage.CacheSize, MaxCompactions: storage.MaxCompactions, Archive: archive,
 		},
 		Cluster:  cluster,
 		Listen:   o.Listen.API,
@@ -129,6 +134,14 @@ func startNode(ctx context.Context, o commands.NodeOptions) (commands.Node, erro
 		Metrics:  o.Metrics,
 		Profiles: o.Profiles,
 	})
+}
+
+func archiveOptions(c config.Archive) (o node.ArchiveOptions, err error) {
+	o.SealBytes, o.SealAge, o.RewriteInterval, o.EraseDelay = c.SealSize, c.SealAge, c.RetentionInterval, c.EraseDelay
+	if c.URL != "" {
+		o.Shared, err = location.Open(c.URL)
+	}
+	return o, err
 }
 
 // clusterOptions are what a configuration says of a node among others.

@@ -33,7 +33,7 @@ var permitted = map[string]string{
 	everyRole: `/ KindService/List KindService/Describe StreamService/List ClusterService/Table
 		ClusterService/ListNodes AuthService/WhoAmI ServerReflection/ServerReflectionInfo RetentionService/ListPolicies`,
 	"admin read monitor node": `/metrics ClusterService/Status ClusterService/ListShards ClusterService/Plan
-		ClusterService/ListHotGrains`,
+		ClusterService/ListHotGrains StorageService/GetStorage`,
 	"admin admin:account publish publish:account": `/v1/events EventService/Publish EventService/Ask
 		EventService/PublishStream`,
 	"admin admin:account read read:account": `GrainService/Get GrainService/History GrainService/List GrainService/Query
@@ -43,7 +43,7 @@ var permitted = map[string]string{
 		RetentionService/SetPolicy RetentionService/DeleteGrain`,
 	"admin": `/debug/pprof/ ClusterService/DrainNode ClusterService/SplitShard ClusterService/MoveShard
 		AuthService/CreateKey AuthService/ListKeys AuthService/RevokeKey AuthService/RevokeCertificate
-		AuthService/ListRevokedCertificates`,
+		AuthService/ListRevokedCertificates StorageService/CompactStorage`,
 }
 
 func permittedFor(t *testing.T, route string) []string {

@@ -49,6 +49,10 @@ var methods = []method{
 	unary(v1.ClusterService_MoveShard_FullMethodName, "MoveShard", (*Gateway).moveShard).needs(adminCluster),
 	unary(v1.ClusterService_Plan_FullMethodName, "Plan", (*Gateway).plan).needs(monitoring),
 
+	unary(v1.StorageService_GetStorage_FullMethodName, "GetStorage", (*Gateway).getStorage).needs(monitoring),
+	unary(v1.StorageService_CompactStorage_FullMethodName, "CompactStorage", (*Gateway).compactStorage).
+		needs(adminCluster),
+
 	unary(v1.AuthService_WhoAmI_FullMethodName, "WhoAmI", (*Gateway).whoAmI).needs(self),
 	unary(v1.AuthService_CreateKey_FullMethodName, "CreateKey", (*Gateway).createKey).
 		needs(adminCredentials).withoutRetries(),

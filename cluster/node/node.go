@@ -122,6 +122,7 @@ func (n *Node) startStandalone(ctx context.Context) error {
 }
 
 func (n *Node) run() {
+	n.openArchiver()
 	n.checkSpace()
 	n.engine.Start()
 	n.tasks.Go(n.engine.Admission.Run)

@@ -40,6 +40,8 @@ type Options struct {
 	// CacheBytes and MaxCompactions of the store; see persistence.Options.
 	CacheBytes     int64
 	MaxCompactions int
+	// Archive configures sealed history.
+	Archive ArchiveOptions
 	// TurnLimit is how long the handler of an event may run before it is given up and the event dead-lettered; 10 s by
 	// default.
 	TurnLimit time.Duration

@@ -171,6 +171,9 @@ func New(o Options) (*Transport, error) {
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: max(l.PingEvery, time.Second), Timeout: l.PingTimeout - min(l.PingEvery, l.PingTimeout/2)}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true}))
 	peerv1.RegisterPeerServiceServer(t.server, service{t: t})
+	if control, ok := o.Control.(ArchiveControl); ok {
+		peerv1.RegisterArchiveServiceServer(t.server, archiveService{peers: service{t: t}, control: control})
+	}
 	t.wg.Add(1)
 	go func() {
 		defer t.wg.Done()

@@ -64,6 +64,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has under 20% of its disk left."
           description: Add disk space or nodes.
+      - alert: GranaryArchiveFailing
+        expr: granary_archive_failing > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot seal, rewrite, repair or collect segments."
+          description: Run granary storage status.
       - alert: GranaryMemoryLow
         expr: granary_memory_headroom_ratio < 0.1
         for: 10m

@@ -9,6 +9,7 @@ tests:
       - {series: 'granary_agreement_differences_total{job="granary"}', values: 0+0x20 1+0x20}
       - {series: 'granary_disk_full{job="granary"}', values: 0+0x20 1+0x20}
       - {series: 'granary_disk_headroom_ratio{job="granary"}', values: 0.3+0x20 0.1+0x20}
+      - {series: 'granary_archive_failing{job="granary"}', values: 0+0x20 1+0x20}
       - {series: 'granary_memory_headroom_ratio{job="granary"}', values: 0.2+0x20 0.05+0x20}
       - {series: 'granary_load_ratio{job="granary"}', values: 0.8+0x20 0.9+0x20}
       - {series: 'granary_commit_lag_seconds{job="granary"}', values: 0.2+0x20 0.3+0x20}
@@ -35,6 +36,7 @@ tests:
           - {labels: '{alertname="GranaryReplicasDiverged"}', value: 1}
           - {labels: '{alertname="GranaryDiskFull"}', value: 1}
           - {labels: '{alertname="GranaryDiskLow"}', value: 1}
+          - {labels: '{alertname="GranaryArchiveFailing"}', value: 1}
           - {labels: '{alertname="GranaryMemoryLow"}', value: 1}
           - {labels: '{alertname="GranaryOverloaded"}', value: 1}
           - {labels: '{alertname="GranarySlowCommits"}', value: 1}

@@ -171,6 +171,12 @@ func (h *Health) sentence(v *View) {
 		bad = append(bad, fmt.Sprintf("%s under-replicated (fewer than %s)%s", of(n, all, "are", "is"),
 			counted(wanted(v.staying(), v.ReplicationFactor), "healthy replica"), h.underWay()))
 	}
+	for _, n := range v.Nodes {
+		if n.Status == Up && n.Load != nil && n.Load.StorageProblem != "" { // an archive outage affects all alike
+			bad = append(bad, n.called()+" "+n.Load.StorageProblem+" (see granary storage status)")
+			break
+		}
+	}
 	if n := v.SuspendedGrains(); n > 0 {
 		bad = append(bad, counted(int(n), "grain")+" suspended (see granary grain suspended)")
 	}

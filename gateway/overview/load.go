@@ -28,6 +28,8 @@ type Load struct {
 	SuspendedGrains uint64
 	// JournalAhead is the largest lead of journal time over the clock in those shards.
 	JournalAhead time.Duration
+	// StorageProblem is why sealing, segment repair or collection keeps failing; empty if they work.
+	StorageProblem string
 }
 
 // Fraction of what the node can do: by whatever is used most.
@@ -80,7 +82,7 @@ func (l *Load) Message() *granaryv1.NodeLoad {
 	return &granaryv1.NodeLoad{Turns: l.Turns, ResidentGrains: l.ResidentGrains, ResidentBytes: l.ResidentBytes, DiskBytes: l.DiskBytes, RefusesEvents: l.Refuses != "",
 		Load: l.Fraction(), Cpu: l.CPU, Queue: l.Queue, Work: l.Work.Message(), MemoryBytes: l.MemoryBytes, MemoryLimitBytes: l.MemoryLimit,
 		DiskFreeBytes: l.DiskFree, DiskTotalBytes: l.DiskTotal, DiskReserveBytes: l.DiskReserve,
-		SuspendedGrains: l.SuspendedGrains, JournalAheadSeconds: l.JournalAhead.Seconds()}
+		SuspendedGrains: l.SuspendedGrains, JournalAheadSeconds: l.JournalAhead.Seconds(), StorageProblem: l.StorageProblem}
 }
 
 // LoadOf is the load of another node that came over the wire.
@@ -88,7 +90,7 @@ func LoadOf(m *granaryv1.NodeLoad) *Load {
 	l := &Load{Turns: m.GetTurns(), ResidentGrains: m.GetResidentGrains(), ResidentBytes: m.GetResidentBytes(), DiskBytes: m.GetDiskBytes(),
 		CPU: m.GetCpu(), Queue: m.GetQueue(), MemoryBytes: m.GetMemoryBytes(), MemoryLimit: m.GetMemoryLimitBytes(),
 		DiskFree: m.GetDiskFreeBytes(), DiskTotal: m.GetDiskTotalBytes(), DiskReserve: m.GetDiskReserveBytes()}
-	l.SuspendedGrains = m.GetSuspendedGrains()
+	l.SuspendedGrains, l.StorageProblem = m.GetSuspendedGrains(), m.GetStorageProblem()
 	l.JournalAhead = time.Duration(m.GetJournalAheadSeconds() * float64(time.Second))
 	if w := m.GetWork(); w != nil {
 		l.Work = *ShardLoadOf(w)

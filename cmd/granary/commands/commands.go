@@ -182,7 +182,7 @@ added.`,
 		a.kindCommand(), a.tailCommand(), a.reminderCommand(), a.deadLetterCommand(), a.retentionCommand())
 	addSection(root, "FRAUD AND RECOMMENDATIONS", a.fraudCommand(), a.evalCommand())
 	addSection(root, "OPERATE A CLUSTER", a.statusCommand(), a.topCommand(), a.nodeCommand(), a.shardCommand(),
-		a.planCommand(), a.authCommand(), a.verifyCommand(), a.salvageCommand())
+		a.planCommand(), a.storageCommand(), a.authCommand(), a.verifyCommand(), a.salvageCommand())
 	root.AddCommand(a.loadCommand(), a.protoCommand(), a.versionCommand())
 	a.addCompletion(root)
 	return root

@@ -19,8 +19,8 @@ func (a *app) shardSplitCommand(t *target) *cobra.Command {
 accepts events. A shard uses one CPU at a time, so splitting a busy one adds throughput. Clusters also split hot
 shards automatically; see "granary plan".
 
-Grains keep their state, history, reminders and deduplication data. Every replica copies the shard's history,
-which is then stored twice. A split cannot be undone.
+Grains keep their state, history, reminders and deduplication data. Every replica copies the shard's state and
+log; the halves share sealed history. A split cannot be undone.
 
 JSON output: shard, newShard.`,
 		Example: `  granary shard split 3`,

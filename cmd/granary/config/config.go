@@ -42,6 +42,7 @@ type Config struct {
 	MemoryBudget      int64
 	MaxStateSize      int64
 	Storage           Storage
+	Archive           Archive
 	Limits            map[string]string
 	TurnLimit         time.Duration
 	Supervise         bool
@@ -85,6 +86,7 @@ func Default() Config {
 		Listen:            Addresses{API: "127.0.0.1:7080", Peer: "127.0.0.1:7081", Gossip: "127.0.0.1:7082"},
 		TLSMode:           tlsRequire,
 		Auth:              defaultAuth,
+		Archive:           defaultArchive,
 		ReplicationFactor: 3,
 		MemoryBudget:      256 << 20,
 		MaxStateSize:      64 << 20,

@@ -157,6 +157,22 @@ func Keys() []Key {
 			Alone: true, value: func(c *Config) Value {
 				return automatic[int]{number{&c.Storage.MaxCompactions}, &c.Storage.MaxCompactions}
 			}},
+		{Name: keyArchive, Flag: "archive", Usage: "`URL` of a shared archive: file:///PATH or s3://BUCKET/PREFIX",
+			Doc: "Shared archive for sealed history, the same on all nodes: file:///PATH or s3://BUCKET/PREFIX. " +
+				"Without it, every replica keeps the segments in its data directory.",
+			Alone: true, value: func(c *Config) Value { return text{&c.Archive.URL} }},
+		{Name: keySealSize, Flag: "seal-size", Usage: "`size` of the log that is sealed into one segment",
+			Doc:   "Amount of a shard's log that is sealed into one segment, 64KiB to 1GiB.",
+			Alone: true, value: func(c *Config) Value { return Size{&c.Archive.SealSize} }},
+		{Name: keySealAge, Flag: "seal-age", Usage: "time after which a smaller log is sealed",
+			Doc:   "Time after which a shard's new events are sealed, however few they are.",
+			Alone: true, value: func(c *Config) Value { return period{&c.Archive.SealAge} }},
+		{Name: keyRetentionInterval, Flag: "retention-interval", Usage: "how often to apply retention and free space",
+			Doc:   "How often nodes apply retention policies and delete unused segments.",
+			Alone: true, value: func(c *Config) Value { return period{&c.Archive.RetentionInterval} }},
+		{Name: "archive.erase_delay", Flag: "erase-delay", Usage: "time before a deleted grain's records are erased",
+			Doc:   "Time before a deleted grain's records are erased. A longer one lets a rewrite serve more deletions.",
+			Alone: true, value: func(c *Config) Value { return period{&c.Archive.EraseDelay} }},
 		{Name: keyLimits, Flag: "limit", Usage: "set a gateway limit; may be repeated", Alone: true,
 			Doc:   "Gateway limits on connections, timeouts and requests in flight. granary start --help lists them.",
 			value: func(c *Config) Value { return limits{&c.Limits} }},

@@ -30,6 +30,7 @@ func (e *Effective) check(s Sources, problems *Problems) {
 		wrong(keyCacheSize, "%v: want at least %dMiB, or auto", Size{&n}, minCacheSize>>20)
 	}
 	e.checkLimits(s, problems)
+	e.checkArchive(wrong)
 	e.checkTLS(wrong)
 	e.checkAuth(wrong)
 	e.checkReach(wrong)

@@ -27,11 +27,14 @@ drain:
 # Node configuration, as in docs/granary.yaml. The chart sets addresses, directories and bootstrap keys.
 config:
   memory_budget: 256MiB
+  # Keeps sealed history off the volumes. Pass the credentials in env.
+  # archive:
+  #   url: s3://bucket/granary?region=eu-west-1
   log:
     level: info
     format: json
 
-# Further environment variables of the node, such as OTEL_EXPORTER_OTLP_HEADERS from a secret.
+# Further environment variables of the node, such as AWS_SECRET_ACCESS_KEY or OTEL_EXPORTER_OTLP_HEADERS from a secret.
 env: []
 
 storage:

@@ -27,6 +27,7 @@ const pollInterval = 5 * time.Millisecond
 
 // Cluster serves a cluster member.
 type Cluster struct {
+	storage
 	engine   *engine.Engine
 	dir      *directory.Directory
 	meter    *metrics.Meter
@@ -38,7 +39,7 @@ type Cluster struct {
 // NewCluster returns the service of a member. Except for Heat, its methods need a placement table.
 func NewCluster(e *engine.Engine, m *metrics.Meter, n *peer.Network, v *versions.Tracker, h *leadership.Health,
 ) *Cluster {
-	return &Cluster{engine: e, dir: e.Directory, meter: m, net: n, versions: v, health: h}
+	return &Cluster{storage: storage{e}, engine: e, dir: e.Directory, meter: m, net: n, versions: v, health: h}
 }
 
 // record commits a command to the meta group. The result may be a refusal.

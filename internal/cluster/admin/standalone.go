@@ -28,6 +28,7 @@ type Standalone struct {
 	Name string
 	Self overview.Node
 
+	storage
 	engine    *engine.Engine
 	meter     *metrics.Meter
 	splitting sync.Mutex
@@ -37,7 +38,7 @@ type Standalone struct {
 // NewStandalone returns the service of an open engine.
 func NewStandalone(e *engine.Engine, m *metrics.Meter, version string) *Standalone {
 	return &Standalone{engine: e, meter: m, Self: overview.Node{ID: e.Node, Version: version, GoArch: runtime.GOARCH,
-		Status: overview.Up, Since: time.UnixMicro(e.Directory.Now())}}
+		Status: overview.Up, Since: time.UnixMicro(e.Directory.Now())}, storage: storage{e}}
 }
 
 // View describes the node and its shards.

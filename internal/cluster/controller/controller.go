@@ -77,7 +77,7 @@ func (c *Controller) Run(ctx context.Context) {
 		stopping[e.Node] = c.stopping.Load()
 		c.execute(ctx, r.Step(reconciler.Input{Now: time.Now(), Replicas: e.Statuses(), Routes: e.Table(),
 			Degraded: c.Health.Degraded(), LeadsMeta: e.Meta.Leading(), Rebalancing: c.rebalancing.Load(),
-			Stopping: stopping}))
+			Stopping: stopping, Segments: e.Archiver}))
 	}
 }
 

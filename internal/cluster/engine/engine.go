@@ -15,6 +15,7 @@ import (
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/cluster/slots"
 	"github.com/granary-dev/granary/internal/cluster/admission"
+	"github.com/granary-dev/granary/internal/cluster/archiver"
 	"github.com/granary-dev/granary/internal/cluster/directory"
 	"github.com/granary-dev/granary/internal/cluster/multiraft"
 	"github.com/granary-dev/granary/internal/cluster/replica"
@@ -62,6 +63,8 @@ type Engine struct {
 	Node      uint64
 	Scheduler *multiraft.Scheduler
 	Meta      *replica.Meta
+	// Archiver is valid after OpenArchiver.
+	Archiver *archiver.Archiver
 	// Changed wakes the reconciler early.
 	Changed tasks.Signal
 	// Dropped counts Raft messages that exceeded their sender's share of the queue.
@@ -119,6 +122,7 @@ func (e *Engine) Start() {
 	}
 	e.watchdog.Every(max(e.TurnLimit/turnSamples, time.Millisecond), e.checkTurns)
 	e.Tasks.Go(func(ctx context.Context) { e.fatal("Raft loop", e.runRaft(ctx)) })
+	e.startArchiver()
 	if e.peers != nil {
 		e.Tasks.Go(e.runMeta)
 	}

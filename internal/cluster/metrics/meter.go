@@ -131,9 +131,11 @@ func (m *Meter) Shard(id uint64) *overview.ShardLoad {
 // Load returns the load of the node.
 func (m *Meter) Load() *overview.Load {
 	store, stats, s := m.engine.Store, m.engine.Stats(), m.latest.Load()
+	disk := m.engine.Archiver.NodeStorage()
 	l := &overview.Load{Turns: stats.Turns, ResidentGrains: uint64(stats.Resident), ResidentBytes: uint64(stats.Bytes),
-		SuspendedGrains: uint64(stats.Suspended), DiskBytes: store.Metrics().DiskSpaceUsage(),
-		CPU: s.cpu, Queue: s.queue, Work: s.total, MemoryBytes: s.memory, MemoryLimit: m.memoryLimit}
+		SuspendedGrains: uint64(stats.Suspended), DiskBytes: disk.StoreBytes + disk.SegmentBytes,
+		CPU: s.cpu, Queue: s.queue, Work: s.total, MemoryBytes: s.memory, MemoryLimit: m.memoryLimit,
+		StorageProblem: disk.Problem}
 	for _, st := range m.engine.Statuses() {
 		if st.Leading {
 			l.JournalAhead = max(l.JournalAhead, time.Duration(st.Ahead)*time.Microsecond)

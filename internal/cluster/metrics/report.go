@@ -31,7 +31,7 @@ func (m *Meter) Annotate(r *peerv1.ReportRequest) {
 		if budget > 0 && time.Since(m.sizes[s.Shard].at) >= sizeTTL {
 			budget--
 			if size, err := m.engine.Store.ShardSize(s.Shard); err == nil { // readers report corruption
-				m.sizes[s.Shard] = diskSize{size, time.Now()}
+				m.sizes[s.Shard] = diskSize{size + m.engine.Archiver.LocalBytes(s.Shard), time.Now()}
 			}
 		}
 		s.Load, s.DiskBytes = m.Shard(s.Shard).Message(), m.sizes[s.Shard].bytes

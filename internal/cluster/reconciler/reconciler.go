@@ -44,6 +44,8 @@ type Input struct {
 	Rebalancing bool
 	// Stopping has the nodes that are shutting down, possibly including this one.
 	Stopping map[uint64]bool
+	// Segments, if set, delays changes of voters and the end of a drain.
+	Segments Segments
 }
 
 // Effects are the result of a step.
@@ -95,7 +97,7 @@ func New(node uint64, dir *directory.Directory, splits *split.Coordinator, pause
 func (r *Reconciler) Step(in Input) (fx Effects) {
 	t := r.dir.Placement()
 	self := t.Node(r.node)
-	fx.Drained = self != nil && self.Drain == metav1.Drain_DRAIN_OVER
+	fx.Drained = self != nil && self.Drain == metav1.Drain_DRAIN_OVER && (in.Segments == nil || in.Segments.Released())
 	next := r.splits.Next(r.dir.Now(), t, in.Routes, r.dir.Groups())
 	fx.EndSplit = next.End
 	if next.Prepare {
@@ -134,6 +136,7 @@ func (r *Reconciler) reconcileGroups(in *Input, fx *Effects) {
 			continue
 		}
 		switch step := placement.Next(desired, g.Group); {
+		case step.Kind == placement.Change && !keepsSegments(in.Segments, &g, step.Change):
 		case step.Kind == placement.Change && in.Now.Sub(t.lastStep) >= Interval:
 			if change, err := proto.Marshal(step.Change); err == nil {
 				t.lastStep = in.Now

@@ -88,11 +88,12 @@ type Replica struct {
 	started          chan struct{}
 	startOnce        sync.Once
 
-	mu     sync.Mutex
-	inbox  inbox
-	status Status // only the driver writes Err, Permanent and Evacuating, so it reads them without mu
-	stats  Stats
-	held   []*actors.Inbound // sends that wait for a leadership transfer
+	mu      sync.Mutex
+	inbox   inbox
+	status  Status // only the driver writes Err, Permanent and Evacuating, so it reads them without mu
+	stats   Stats
+	history History
+	held    []*actors.Inbound // sends that wait for a leadership transfer
 }
 
 // Run handles the queued inputs. now is in Unix microseconds.

@@ -132,6 +132,7 @@ func (r *Replica) publish(now int64, paused bool) {
 	default:
 		r.stats, st.Progress = Stats{Abandoned: r.stats.Abandoned}, Progress{}
 	}
+	r.publishHistoryLocked()
 	st.Drained = paused && !restarting && (m == nil || m.Settled())
 	r.accepting.Store(m != nil && m.Leading() && !st.Paused && !st.Evacuating)
 	r.awake.Store(restarting || m != nil && m.Awake(now))

@@ -1,0 +1,29 @@
+package node
+
+import (
+	"time"
+
+	"github.com/granary-dev/granary/internal/archive"
+	"github.com/granary-dev/granary/internal/archive/layout"
+	"github.com/granary-dev/granary/internal/cluster/archiver"
+	"github.com/granary-dev/granary/internal/clusterversion"
+)
+
+// ArchiveOptions say where and when history is sealed. By default, segments stay in the data directory.
+type ArchiveOptions struct {
+	// Shared is the archive that all members use; may be nil.
+	Shared archive.Store
+	archiver.Policy
+}
+
+func (n *Node) openArchiver() {
+	local := layout.LocalDir(n.opts.FS, n.opts.DataDir)
+	_ = local.RemovePartial(time.Now()) // collection tries again and reports the error
+	cfg := archiver.Config{Policy: n.opts.Archive.Policy, Catalog: n.opts.Catalog, Local: local,
+		Shared: n.opts.Archive.Shared, Enabled: func() bool { return true }}
+	if c := n.cluster; c != nil {
+		cfg.Call = c.net.CallArchiver
+		cfg.Enabled = func() bool { return c.versions.Cluster() >= clusterversion.Storage && !c.net.Left.Load() }
+	}
+	n.engine.OpenArchiver(cfg, n.Router())
+}

@@ -1,0 +1,31 @@
+package admin
+
+import (
+	"context"
+	"errors"
+
+	"google.golang.org/grpc/codes"
+
+	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/cluster/archiver"
+	"github.com/granary-dev/granary/internal/cluster/engine"
+	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+)
+
+// storage implements gateway.Storage for members and standalone nodes.
+type storage struct{ engine *engine.Engine }
+
+func (s storage) Storage(ctx context.Context) *granaryv1.GetStorageResponse {
+	return s.engine.Archiver.Storage(ctx)
+}
+
+func (s storage) Compact(ctx context.Context, id uint64) (*granaryv1.CompactStorageResponse, error) {
+	response, err := s.engine.Archiver.Compact(ctx, id)
+	switch {
+	case errors.Is(err, archiver.ErrDisabled):
+		return nil, refuse(codes.FailedPrecondition, answer.UpgradePending, "%v", err)
+	case errors.Is(err, archiver.ErrUnknownCompaction):
+		return nil, answer.Invalid(answer.MalformedRequest, "id", "%v", err)
+	}
+	return response, err
+}

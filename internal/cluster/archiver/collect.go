@@ -1,0 +1,180 @@
+package archiver
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"maps"
+	"path"
+	"slices"
+	"time"
+
+	"github.com/granary-dev/granary/internal/archive"
+	"github.com/granary-dev/granary/internal/archive/layout"
+)
+
+const (
+	// partialAge is the age at which an unfinished file counts as left by a crash.
+	partialAge = time.Hour
+	// purgedFile records, by shard, up to which erasure the store was purged.
+	purgedFile = "purged"
+)
+
+// collector frees what is no longer needed: segments, and deleted bytes in the store.
+type collector struct {
+	*Archiver
+	localAt, sharedAt, purgedAt, polledAt int64
+	// goal is the census in which all shards had finished the compaction goalID.
+	goal   *census
+	goalID uint64
+}
+
+func (c *collector) step(ctx context.Context) (busy bool) {
+	c.periodically(ctx, &c.localAt, "collect local segments", c.collectLocal)
+	c.periodically(ctx, &c.sharedAt, "access the archive", c.collectShared)
+	c.periodically(ctx, &c.purgedAt, "purge deleted data", c.purge)
+	id := c.compacting()
+	return id != 0 && c.attempt(ctx, "compact", func() error { return c.compact(ctx, id) })
+}
+
+func (c *collector) periodically(ctx context.Context, last *int64, job string, run func(context.Context, bool) error) {
+	if c.elapsed(*last, c.cfg.CollectInterval) && c.attempt(ctx, job, func() error { return run(ctx, false) }) {
+		*last = c.now()
+	}
+}
+
+func (a *Archiver) unlisted(ctx context.Context, prefix string, listed map[string]bool) (names []string, err error) {
+	objects, err := a.tiers.List(ctx, prefix)
+	for _, o := range objects {
+		if _, ok := layout.Parse(o.Name); ok && !listed[o.Name] {
+			names = append(names, o.Name)
+		}
+	}
+	return names, err
+}
+
+// collectLocal deletes orphans, and the segments of replicas that have moved away.
+func (c *collector) collectLocal(ctx context.Context, _ bool) error {
+	if err := c.removePartial(c.cfg.Local); err != nil {
+		return err
+	}
+	names, err := c.unlisted(ctx, layout.Local+"/", c.listed())
+	if len(names) == 0 {
+		return err
+	}
+	all := c.census(ctx, names)
+	if !all.complete() {
+		return errWaiting
+	}
+	names = slices.DeleteFunc(names, func(name string) bool {
+		return !all.decided(name) || !all.heldElsewhere(name, c.cfg.Node, every)
+	})
+	listed := c.listed() // a replica may have arrived meanwhile
+	return c.delete(ctx, slices.DeleteFunc(names, func(name string) bool { return listed[name] }))
+}
+
+// collectShared deletes the orphans that were written by the shards led here. When forced it covers all local
+// replicas, so that a change of leaders leaves no shard out.
+func (c *collector) collectShared(ctx context.Context, forced bool) error {
+	if c.cfg.Shared == nil {
+		return nil
+	}
+	// Even a node that leads nothing reports a wrong URL or credential.
+	if _, err := c.cfg.Shared.List(ctx, c.namespace()+"/claims/"); err != nil {
+		return err
+	}
+	if err := c.removePartial(c.cfg.Shared); err != nil {
+		return err
+	}
+	var names []string
+	listed := c.listed()
+	for _, h := range c.histories() {
+		if h.Leading || forced {
+			some, err := c.unlisted(ctx, layout.Prefix(c.namespace(), h.Shard), listed)
+			if err != nil {
+				return err
+			}
+			names = append(names, some...)
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	all := c.census(ctx, names)
+	if !all.complete() {
+		return errWaiting
+	}
+	if names = slices.DeleteFunc(names, func(name string) bool { return !all.orphaned(name) }); len(names) == 0 {
+		return nil
+	}
+	if err := c.renewClaim(ctx); err != nil {
+		return err
+	}
+	return c.delete(ctx, names)
+}
+
+func (c *collector) removePartial(s archive.Store) error {
+	if dir, ok := s.(*archive.Dir); ok {
+		return dir.RemovePartial(time.UnixMicro(c.now()).Add(-partialAge))
+	}
+	return nil
+}
+
+// delete spares the orphans next to a missing segment. If the store was rolled back, one of them is its replacement.
+func (c *collector) delete(ctx context.Context, names []string) (spared error) {
+	incomplete := map[string]bool{}
+	for name := range c.listed() {
+		if c.copyOf(name) == missing {
+			incomplete[path.Dir(name)] = true
+		}
+	}
+	for _, name := range names {
+		if incomplete[path.Dir(name)] {
+			spared = errWaiting
+			continue
+		}
+		if err := c.tiers.Delete(ctx, name); err != nil {
+			return err
+		}
+		c.setCopy(name, unknown)
+		c.Collected.Add(1)
+	}
+	return spared
+}
+
+// purge removes the bytes of erased grains and of deleted replicas from the store's files.
+func (c *collector) purge(ctx context.Context, forced bool) error {
+	data, err := archive.ReadAll(ctx, c.cfg.Local, purgedFile)
+	if err != nil && !errors.Is(err, archive.ErrNotFound) {
+		return err
+	}
+	before, after := map[uint64]uint64{}, map[uint64]uint64{}
+	_ = json.Unmarshal(data, &before) // without the record, the work is repeated
+	maps.Copy(after, before)
+	var shards []uint64
+	for _, r := range c.cfg.Replicas.All() {
+		through, known := before[r.Shard]
+		switch h, ok := r.History(); {
+		case ok && h.Truncated >= h.ErasedThrough:
+			if after[r.Shard] = h.ErasedThrough; h.ErasedThrough > through {
+				shards = append(shards, r.Shard)
+			}
+		case known && r.Status().ID == 0:
+			delete(after, r.Shard)
+			shards = append(shards, r.Shard)
+		}
+	}
+	if forced {
+		shards = nil // all
+	}
+	if forced || len(shards) > 0 {
+		if err := c.cfg.Store.Purge(ctx, shards...); err != nil {
+			return err
+		}
+	}
+	if maps.Equal(before, after) {
+		return nil
+	}
+	data, _ = json.Marshal(after) // integers cannot fail
+	return archive.PutBytes(ctx, c.cfg.Local, purgedFile, data)
+}

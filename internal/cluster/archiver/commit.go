@@ -1,0 +1,173 @@
+package archiver
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/cluster/placement"
+	"github.com/granary-dev/granary/cluster/routing"
+	"github.com/granary-dev/granary/internal/archive/layout"
+	"github.com/granary-dev/granary/internal/cluster/multiraft"
+	"github.com/granary-dev/granary/internal/segment"
+	"github.com/granary-dev/granary/persistence/entry"
+	peerv1 "github.com/granary-dev/granary/proto/granary/peer/v1"
+)
+
+// maxAttempts is how often a change is tried before it is made anew.
+const maxAttempts = 30
+
+// proposal is a manifest change whose segments are stored on this node.
+type proposal struct {
+	change    entry.ManifestChange
+	committed func()
+	attempts  int
+	postedAt  int64
+}
+
+// write stores and verifies the segment that fill produces.
+func (l *leader) write(ctx context.Context, fill func(*segment.Writer) error) (entry.Segment, error) {
+	name, err := l.newName(ctx)
+	if err != nil {
+		return entry.Segment{}, err
+	}
+	out := &pacedBuffer{admit: func(n int) error { return l.cfg.Admit(ctx, false, n) }}
+	w := segment.NewWriter(out)
+	if err := fill(w); err != nil {
+		return entry.Segment{}, err
+	}
+	info, err := w.Finish(name)
+	if err != nil {
+		return entry.Segment{}, err
+	}
+	return entry.Segment(info), l.put(ctx, info, bytes.NewReader(out.data.Bytes()))
+}
+
+type pacedBuffer struct {
+	data  bytes.Buffer
+	admit func(bytes int) error
+}
+
+func (b *pacedBuffer) Write(p []byte) (int, error) {
+	b.data.Write(p)
+	return len(p), b.admit(len(p))
+}
+
+// newName names the next segment, unless it could not be stored. That keeps retries cheap during an outage.
+func (l *leader) newName(ctx context.Context) (name string, err error) {
+	switch {
+	case l.cfg.Shared != nil:
+		err = l.renewClaim(ctx)
+	case slices.ContainsFunc(l.Segments, func(s entry.Segment) bool { return !layout.IsLocal(s.Name) }):
+		err = errors.New("the cluster uses a shared archive, but this node has no --archive")
+	case l.cfg.Store.Full():
+		err = routing.ErrDiskFull
+	}
+	n := layout.Name{Namespace: l.namespace(), Shard: l.Shard, Version: l.Version + 1, Nonce: l.cfg.Random()}
+	return n.String(), err
+}
+
+func (l *leader) put(ctx context.Context, info segment.Info, data io.Reader) error {
+	err := l.tiers.Put(ctx, info.Name, data, info.Size)
+	if err == nil {
+		err = segment.Verify(ctx, l.tiers, info)
+	}
+	if err != nil {
+		_ = l.tiers.Delete(ctx, info.Name) // otherwise it is collected
+		return err
+	}
+	l.setCopy(info.Name, held)
+	l.Written.Add(1)
+	return nil
+}
+
+func (l *leader) propose(change entry.ManifestChange, committed func()) {
+	change.Version = l.Version
+	l.proposal = &proposal{change: change, committed: committed}
+}
+
+// commit replicates and posts the proposal until the manifest changes.
+func (l *leader) commit(ctx context.Context) error {
+	p := l.proposal
+	if l.Version != p.change.Version {
+		l.proposal = nil
+		lost := slices.ContainsFunc(p.change.Add, func(s entry.Segment) bool { return !slices.Contains(l.Segments, s) })
+		if lost || l.ErasedThrough < p.change.ErasedThrough {
+			l.pass = nil // its plan is stale
+		} else {
+			p.committed()
+		}
+		return nil
+	}
+	if p.postedAt != 0 && !l.elapsed(p.postedAt, l.cfg.RetryInterval) {
+		return nil
+	}
+	if p.attempts++; p.attempts >= maxAttempts {
+		l.proposal = nil
+	}
+	for _, s := range p.change.Add {
+		if err := l.replicate(ctx, s); err != nil {
+			if l.proposal == nil && p.postedAt == 0 {
+				_ = l.tiers.Delete(ctx, s.Name) // otherwise it is collected
+			}
+			return err
+		}
+	}
+	p.postedAt = l.now()
+	l.cfg.Post(l.Shard, actors.ChangeManifest{Term: l.Term, Change: p.change})
+	return nil
+}
+
+// replicate offers a segment to every replica and succeeds if a quorum holds it. A single replica that looks for it
+// in another archive is enough to fail.
+func (l *leader) replicate(ctx context.Context, s entry.Segment) error {
+	q := &peerv1.ArchiveRequest{Hold: &peerv1.SegmentObject{Name: s.Name, Size: s.Size, Checksum: s.Checksum}}
+	holds := map[uint64]bool{l.cfg.Node: true}
+	var cause error
+	for _, node := range nodesOf(multiraft.Members(l.Conf)) {
+		if holds[node] {
+			continue
+		}
+		response, err := l.cfg.Call(ctx, node, q)
+		if response.GetNotFound() {
+			return fmt.Errorf("node %d does not see what this node writes to %v: set the same --archive on all nodes",
+				node, l.cfg.Shared)
+		}
+		if holds[node] = err == nil; err != nil {
+			cause = fmt.Errorf("too few replicas stored it: node %d: %w", node, err)
+		}
+	}
+	now, _ := l.cfg.Replicas.Get(l.Shard).History() // the voters may have changed during the transfers
+	for _, voters := range [][]uint64{now.Conf.GetVoters(), now.Conf.GetVotersOutgoing()} {
+		if len(voters) > 0 && !quorum(nodesOf(voters), func(node uint64) bool { return holds[node] }) {
+			return cmp.Or(cause, errWaiting)
+		}
+	}
+	return nil
+}
+
+func nodesOf(replicas []uint64) (nodes []uint64) {
+	for _, id := range replicas {
+		nodes = append(nodes, placement.NodeOf(id))
+	}
+	slices.Sort(nodes)
+	return slices.Compact(nodes)
+}
+
+func quorum(nodes []uint64, ok func(uint64) bool) bool { return count(nodes, ok) > len(nodes)/2 }
+
+func every(nodes []uint64, ok func(uint64) bool) bool { return count(nodes, ok) == len(nodes) }
+
+func count(nodes []uint64, ok func(uint64) bool) (n int) {
+	for _, node := range nodes {
+		if ok(node) {
+			n++
+		}
+	}
+	return n
+}

@@ -1,0 +1,139 @@
+package archiver
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+
+	"github.com/granary-dev/granary/internal/retention"
+	"github.com/granary-dev/granary/internal/segment"
+	"github.com/granary-dev/granary/persistence/entry"
+)
+
+// pass is one round of retention, erasure and reorganization on a shard.
+type pass struct {
+	compaction uint64 // that forced it, or 0
+	child      uint64 // a split invalidates the plan
+	policies   retention.Policies
+	// floor must be reached before planning. The erasures up to eraseThrough are carried out.
+	floor, eraseThrough uint64
+	due                 []retention.Erasure
+	planned             bool
+	rewrites            []*retention.Rewrite
+}
+
+// maintain starts a pass when one is due, and takes its next step.
+func (l *leader) maintain(ctx context.Context) error {
+	p, forced := l.pass, l.forced(l.Shard)
+	switch {
+	case p == nil && forced == 0 && !l.elapsed(l.maintainedAt, l.cfg.RewriteInterval):
+		return nil
+	case p == nil || forced > p.compaction || p.child != l.Child:
+		return l.beginPass(ctx, forced)
+	case l.rewritable() < p.floor:
+		return nil
+	case !p.planned:
+		return l.plan(ctx, p)
+	case len(p.rewrites) > 0:
+		return l.rewrite(ctx, p)
+	case l.ErasedThrough < p.eraseThrough:
+		l.propose(entry.ManifestChange{ErasedThrough: p.eraseThrough}, func() {})
+		return nil
+	}
+	if found, err := l.reorganize(ctx); found {
+		if err != nil && p.compaction == 0 && l.elapsed(l.maintainedAt, 2*l.cfg.RewriteInterval) {
+			l.pass, l.maintainedAt = nil, l.now()-l.cfg.RewriteInterval.Microseconds() // retention must go on
+		}
+		return err
+	}
+	l.pass, l.maintainedAt = nil, l.now()
+	l.shardCompacted(l.Shard, p.compaction)
+	return nil
+}
+
+// rewritable returns the index up to which whole segments are below the floor.
+func (l *leader) rewritable() uint64 {
+	for _, s := range l.Segments {
+		if s.Last > l.Floor {
+			return min(s.First-1, l.Floor)
+		}
+	}
+	return l.Floor
+}
+
+func (l *leader) beginPass(ctx context.Context, forced uint64) (err error) {
+	p := &pass{compaction: forced, child: l.Child}
+	if l.cfg.Policies != nil {
+		p.policies, err = l.cfg.Policies(ctx)
+	}
+	if err == nil && l.cfg.DeleteIdle != nil {
+		err = l.cfg.DeleteIdle(ctx, l.Shard, p.policies)
+	}
+	if err != nil && forced != 0 {
+		return err
+	} else if err != nil && ctx.Err() == nil {
+		l.cfg.Logger.Warn("cannot apply retention policies in this pass", "shard", l.Shard, "error", err)
+	}
+	due, err := l.cfg.Store.Erasures(l.Shard, math.MaxInt)
+	if err != nil {
+		return err
+	}
+	if forced != 0 {
+		// This always takes a commit, so a deposed leader cannot finish the pass.
+		p.floor = l.cfg.Replicas.Get(l.Shard).Status().Applied
+	} else {
+		due = retention.Due(due, l.now(), l.cfg.EraseDelay)
+	}
+	if len(due) > 0 {
+		p.due, p.eraseThrough = due, due[len(due)-1].At
+	}
+	p.floor, l.pass = max(p.floor, p.eraseThrough), p
+	return nil
+}
+
+func (l *leader) plan(ctx context.Context, p *pass) (err error) {
+	if p.eraseThrough != 0 && l.cfg.Forward != nil {
+		if err := l.cfg.Forward(ctx, l.Shard, p.due); err != nil {
+			return fmt.Errorf("passing deletions to the other halves of splits: %w", err)
+		}
+	}
+	in := retention.Input{Now: l.now(), Policies: p.policies, Catalog: l.cfg.Catalog, Open: l.open,
+		Manifest: l.Manifest, Floor: l.Floor,
+		EraseThrough: p.eraseThrough, FirstHash: l.FirstHash, LastHash: l.LastHash, SplitIndex: l.SplitIndex}
+	if in.Pending, err = l.cfg.Store.Erasures(l.Shard, math.MaxInt); err != nil {
+		return err
+	}
+	p.rewrites, err = retention.Plan(ctx, in)
+	p.planned = err == nil
+	return err
+}
+
+func (a *Archiver) open(ctx context.Context, info segment.Info) (*segment.Reader, error) {
+	return segment.Open(ctx, a.Store(), info, nil)
+}
+
+var errUnchanged = errors.New("the rewrite changes nothing")
+
+// rewrite proposes the first rewrite of a pass. Later ones depend on it.
+func (l *leader) rewrite(ctx context.Context, p *pass) error {
+	r, next := p.rewrites[0], func() { p.rewrites = p.rewrites[1:] }
+	info, err := l.write(ctx, func(w *segment.Writer) error {
+		src, err := l.open(ctx, r.Segment)
+		if err != nil {
+			return err
+		}
+		if changed, err := segment.Rewrite(ctx, w, src, r.Edit); err != nil || changed > 0 {
+			return err
+		}
+		return errUnchanged
+	})
+	if errors.Is(err, errUnchanged) {
+		next()
+		return nil
+	} else if err != nil {
+		return err
+	}
+	l.propose(entry.ManifestChange{Remove: []string{r.Segment.Name}, Add: []entry.Segment{info}, Marks: r.Marks()}, next)
+	return nil
+}

@@ -1,0 +1,107 @@
+package archiver
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/granary-dev/granary/internal/cluster/replica"
+	"github.com/granary-dev/granary/internal/segment"
+	"github.com/granary-dev/granary/persistence/entry"
+)
+
+// readBytes of log are read through one iterator, so that a throttled seal does not keep old tables alive.
+const readBytes = 1 << 20
+
+// sealer changes the manifests of its share of the shards that this node leads.
+type sealer struct {
+	*Archiver
+	share uint64
+	led   map[uint64]*leader
+}
+
+// leader is the state of one shard during one term.
+type leader struct {
+	*Archiver
+	replica.History
+	sealedAt, maintainedAt int64
+	justSealed             bool
+	proposal               *proposal
+	pass                   *pass
+}
+
+func (s *sealer) step(ctx context.Context) (busy bool) {
+	for _, r := range s.cfg.Replicas.All() {
+		if r.Shard%uint64(s.cfg.Sealers) != s.share {
+			continue
+		}
+		h, _ := r.History()
+		l := s.led[r.Shard]
+		if l != nil && (!h.Leading || h.Term != l.Term) {
+			for _, verb := range []string{"seal", "commit a segment of", "apply retention to"} {
+				s.resolve(l.job(verb))
+			}
+			l = nil
+		}
+		if l == nil && h.Leading {
+			l = s.newLeader(h)
+		}
+		if s.led[r.Shard] = l; l != nil {
+			l.History = h
+			busy = l.step(ctx) || busy
+		}
+	}
+	return busy
+}
+
+func (s *sealer) newLeader(h replica.History) *leader {
+	l := &leader{Archiver: s.Archiver, sealedAt: s.now()}
+	// The first pass comes early, or frequent leader changes would put retention off forever.
+	l.maintainedAt = s.now() - s.cfg.RewriteInterval.Microseconds()*9/10
+	for _, g := range h.Segments {
+		l.sealedAt = cmp.Or(g.MaxTime, l.sealedAt)
+	}
+	return l
+}
+
+func (l *leader) job(verb string) string { return fmt.Sprintf("%s shard %d", verb, l.Shard) }
+
+// step keeps one manifest change in flight. Sealing and retention take turns, so that neither starves the other.
+func (l *leader) step(ctx context.Context) (busy bool) {
+	if l.proposal == nil && !l.justSealed && l.sealDue() {
+		l.attempt(ctx, l.job("seal"), func() error { return l.seal(ctx) })
+	}
+	if l.proposal == nil {
+		busy = l.attempt(ctx, l.job("apply retention to"), func() error { return l.maintain(ctx) }) && l.pass != nil
+		busy, l.justSealed = busy || l.justSealed, false
+	}
+	if l.proposal != nil {
+		return l.attempt(ctx, l.job("commit a segment of"), func() error { return l.commit(ctx) })
+	}
+	return busy
+}
+
+func (l *leader) sealDue() bool {
+	// The quarter that stays in the log serves lagging followers and subscribers.
+	full := l.UnsealedBytes >= uint64(l.cfg.SealBytes+l.cfg.SealBytes/4)
+	old := l.LastEvent > l.Sealed && l.elapsed(l.sealedAt, l.cfg.SealAge)
+	return l.Applied > l.Sealed && (full || old || l.pass != nil && l.pass.floor > l.Sealed)
+}
+
+// seal stores the next part of the log as a segment.
+func (l *leader) seal(ctx context.Context) error {
+	at, err := l.cfg.Store.SealedPlace(l.Shard)
+	if err != nil {
+		return err
+	}
+	info, err := l.write(ctx, func(w *segment.Writer) (err error) {
+		for left := l.cfg.SealBytes; left > 0 && at.Index < l.Applied && err == nil; left -= readBytes {
+			at, err = l.cfg.Store.WriteSegment(w, l.Shard, at, l.Applied, int(min(left, readBytes)))
+		}
+		return err
+	})
+	if err == nil {
+		l.propose(entry.ManifestChange{Add: []entry.Segment{info}}, func() { l.sealedAt, l.justSealed = l.now(), true })
+	}
+	return err
+}

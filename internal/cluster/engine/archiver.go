@@ -1,0 +1,70 @@
+package engine
+
+import (
+	"context"
+	"math/rand/v2"
+	"runtime"
+	"time"
+
+	"github.com/granary-dev/granary/cluster/routing"
+	"github.com/granary-dev/granary/internal/cluster/admission"
+	"github.com/granary-dev/granary/internal/cluster/archiver"
+	"github.com/granary-dev/granary/internal/cluster/tasks"
+	"github.com/granary-dev/granary/internal/retention"
+	"github.com/granary-dev/granary/internal/retention/enforce"
+	"github.com/granary-dev/granary/internal/segment"
+)
+
+const (
+	// segmentCacheBytes holds the decoded blocks and indexes of recently read segments.
+	segmentCacheBytes = 32 << 20
+	// cpusPerSealer is about how many CPUs fill the log as fast as one compresses it.
+	cpusPerSealer = 4
+	// policyTimeout keeps the shard that stores the retention policies from holding up the others.
+	policyTimeout = 5 * time.Second
+	// enforceTimeout limits the deletions that one pass makes or forwards. The next attempt continues them.
+	enforceTimeout = 5 * time.Minute
+)
+
+// OpenArchiver completes cfg and creates the archiver. It must be called after Open and before Start.
+func (e *Engine) OpenArchiver(cfg archiver.Config, router routing.Router) {
+	cfg.Node, cfg.Store, cfg.Replicas, cfg.Directory, cfg.Logger = e.Node, e.Store, e.Set, e.Directory, e.Logger
+	cfg.Random, cfg.Sealers = rand.Uint64, runtime.GOMAXPROCS(0)/cpusPerSealer
+	cfg.Post = func(shard uint64, input any) { e.Get(shard).Post(input) }
+	cfg.Admit = func(ctx context.Context, urgent bool, bytes int) error {
+		if urgent {
+			return e.Admission.Wait(ctx, admission.Recovery, bytes)
+		}
+		return e.Admission.Wait(ctx, admission.Maintenance, bytes)
+	}
+	cfg.Policies = func(ctx context.Context) (retention.Policies, error) {
+		ctx, cancel := context.WithTimeout(ctx, policyTimeout)
+		defer cancel()
+		return enforce.Load(ctx, router, cfg.Catalog)
+	}
+	cfg.DeleteIdle = func(ctx context.Context, shard uint64, p retention.Policies) error {
+		ctx, cancel := context.WithTimeout(ctx, enforceTimeout)
+		defer cancel()
+		_, err := enforce.DeleteIdle(ctx, router, shard, p)
+		return err
+	}
+	cfg.Forward = func(ctx context.Context, shard uint64, due []retention.Erasure) error {
+		ctx, cancel := context.WithTimeout(ctx, enforceTimeout)
+		defer cancel()
+		return enforce.Forward(ctx, router, shard, due)
+	}
+	e.Archiver = archiver.New(cfg)
+	e.Store.SetArchive(e.Archiver.Store(), segment.NewCache(segmentCacheBytes))
+}
+
+func (e *Engine) startArchiver() {
+	for _, task := range e.Archiver.Tasks() {
+		e.Tasks.Go(func(ctx context.Context) {
+			for pause := archiver.BusyInterval; tasks.Sleep(ctx, pause); {
+				if pause = archiver.Interval; task(ctx) {
+					pause = archiver.BusyInterval
+				}
+			}
+		})
+	}
+}

@@ -1,0 +1,75 @@
+#!/usr/bin/env bash
+# Measures tiered storage with a shared archive in a directory: local disk, restart time and the time to add a node,
+# after UNIT seconds (7) of 20,000 transactions per second, and after ten times as long on the same grains. SEAL_SIZE
+# (4MiB) is below the default, so that the short history already spans several segments per shard.
+# Then compares the highest ingest rate with the default seal size and without sealing.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+unit=${UNIT:-7}
+port=${PORT:-27100}
+. scripts/nodes.sh
+
+api() { echo "127.0.0.1:$((port + $1))"; }
+start() { # NUMBER [FLAG...]
+	local n=$1
+	shift
+	"$granary" start --data-dir "$folder/data$n" --node-name "n$n" --shards 4 --insecure --supervise=false \
+		--listen "$(api "$n")" --listen-peer "$(api $((n + 10)))" --listen-gossip "$(api $((n + 20)))" \
+		"${storage[@]}" "$@" >>"$folder/node$n.log" 2>&1 </dev/null &
+	pid[$n]=$!
+	await curl -fs "http://$(api "$n")/readyz"
+}
+await() {
+	local deadline=$((SECONDS + 120))
+	until "$@" >/dev/null 2>&1; do
+		((SECONDS < deadline)) || { echo "timed out: $*" >&2 && exit 1; }
+		sleep 0.05
+	done
+}
+cli() { "$granary" "$@" --target "$(api 1)"; }
+ingest() { # SECONDS RATE; prints the rate reached
+	cli load run transactions --customers 10000 --start "$(begins)" --for "$1s" --rate "$2" --warm-up 0s \
+		--ledger off -o json >"$folder/report" 2>>"$folder/load.log"
+	ended "$folder/report"
+	value events_per_second "$folder/report"
+}
+since() { awk -v a="$1" -v b="$(now)" 'BEGIN { printf "%.2f", b - a }'; }
+mib() { du -sm "$folder/$1" | cut -f1; }
+replicated() { cli status | grep '^healthy: 2 nodes'; }
+row() { printf '%-8s %10s %14s %12s %10s %11s %12s\n' "$@"; }
+
+measure() { # LABEL NEW-NODE
+	local disk began restart join copied
+	sleep 5 # sealing and truncation catch up
+	disk=$(mib data1)
+	end 1
+	began=$(now)
+	start 1
+	restart=$(since "$began")
+	began=$(now)
+	start "$2" --join "$(api 21)"
+	await replicated
+	join=$(since "$began")
+	copied=$(($(images "$2") >> 20))
+	cli node drain "n$2" --force --wait >/dev/null
+	end "$2"
+	cli storage compact --wait >/dev/null
+	row "$1" "$disk" "$(mib data1)" "$(mib archive)" "$restart" "$join" "$copied"
+}
+
+storage=(--archive "file://$folder/archive" --seal-size "${SEAL_SIZE:-4MiB}")
+row history 'disk, MiB' 'compacted, MiB' 'archive, MiB' 'restart, s' 'add node, s' 'copied, MiB'
+start 1
+ingest "$unit" 20000 >/dev/null
+measure 1x 2
+ingest $((9 * unit)) 20000 >/dev/null
+measure 10x 3
+
+for size in 64MiB 1GiB; do
+	gone
+	rm -rf "$folder/archive" && mkdir "$folder/archive"
+	storage=(--archive "file://$folder/archive" --seal-size "$size")
+	start 1
+	rate=$(ingest $((5 * unit)) max)
+	echo "seal size $size: ${rate%.*} events/s, $(mib data1) MiB of disk, $(mib archive) MiB archived"
+done
