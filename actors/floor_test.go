@@ -1,0 +1,129 @@
+package actors_test
+
+import (
+	"fmt"
+	"math"
+	"testing"
+
+	"google.golang.org/protobuf/types/known/typepb"
+
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/clusterversion"
+	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
+)
+
+// dropLog seals and deletes the log, including the snapshots that this causes, and returns where it now starts.
+func (r *rig) dropLog() uint64 {
+	for range 2 {
+		m, err := r.w.store.Manifest(1)
+		r.must(err)
+		r.step(sealing(m, r.shard.Applied()))
+	}
+	r.w.shards[0].log.Applied(r.shard.Applied())
+	r.step(actors.Truncate{Index: math.MaxUint64})
+	start, err := r.w.store.Truncated(1)
+	r.must(err)
+	return start.Index
+}
+
+func (r *rig) mustDropLog() {
+	r.t.Helper()
+	if want, got := r.shard.Applied(), r.dropLog(); got < want {
+		r.t.Fatalf("the log is truncated to %d, want at least %d", got, want)
+	}
+}
+
+func TestFloorWaitsForClusterVersion(t *testing.T) {
+	version := clusterversion.Storage - 1
+	r := newRig(t, cart(1), actors.Config{ClusterVersion: func() uint32 { return version }})
+	r.tell(actors.Folded, "a", "add 1")
+	if r.dropLog() != 0 || r.w.store.Identity().Format != 1 {
+		t.Fatal("the store changed before every node could read it")
+	}
+	version++
+	if r.mustDropLog(); r.w.store.Identity().Format != 3 {
+		t.Fatal("an earlier release would open the truncated store")
+	}
+}
+
+func TestFloorWaitsForUndeliveredSends(t *testing.T) {
+	r := newRig(t, cart(1), actors.Config{})
+	var lost actors.Effects
+	r.must(r.shard.Step(r.w.now, &actors.Batch{Events: []actors.Event{r.event("a", command("send b"))}}, &lost))
+	r.must(r.shard.Step(r.w.now, actors.Idle{}, &lost))
+	r.must(r.shard.Step(r.w.now, r.commit(lost.Proposals[0].Data), &lost))
+	if sent, start := r.shard.Applied(), r.dropLog(); start != sent-1 {
+		t.Fatalf("the log is truncated to %d, with an undelivered send at %d", start, sent)
+	}
+	r.restart(cart(1))
+	r.mustDropLog()
+	r.wantCount("b", 0, 1)
+}
+
+func TestFloorKeepsGrainsThatCannotBeLoaded(t *testing.T) {
+	other := cart(1)
+	other.Name = "other"
+	for _, binary := range []grains.Kind[*probev1.Reply]{other, cart(2)} {
+		r := newRig(t, cart(1), actors.Config{FloorStepBytes: 1})
+		for range 4 {
+			r.tell(actors.Folded, "a", times(3, "add 1")...)
+		}
+		r.restart(binary)
+		r.mustDropLog()
+		r.restart(cart(1))
+		r.wantCount("a", 0, 12)
+	}
+}
+
+func TestRepairBelowFloor(t *testing.T) {
+	kind := cart(1)
+	r := newRig(t, kind, actors.Config{})
+	r.tell(actors.Folded, "a", append(times(8, "add 1"), "random", "add 5")...)
+	r.restart(kind)
+	r.mustDropLog()
+	r.repair(actors.Folded, "a", actors.Repair{Base: 8, Replayed: 2})
+	r.mustDropLog()
+	r.restart(kind)
+	r.wantCount("a", 0, 13)
+}
+
+func TestRepairDoesNotReplayFromNothing(t *testing.T) {
+	r := newRig(t, cart(1), actors.Config{})
+	r.tell(actors.Folded, "a", "size 1", "add 1")
+	r.mustDropLog()
+	type incompatible = *typepb.Option
+	handle := grains.On(func(*grains.Turn, incompatible, *probev1.Passed) error { return nil })
+	r.restart(grains.Kind[incompatible]{Name: "cart", Version: 1, Handlers: grains.Handlers[incompatible]{handle}})
+	r.repair(actors.Unrunnable, "a", actors.Repair{})
+	r.repair(actors.Folded, "a", actors.Repair{Reset: true, Skipped: 2})
+}
+
+func TestChunkedSnapshotBelowFloor(t *testing.T) {
+	r := newRig(t, cart(1), actors.Config{})
+	r.tell(actors.Folded, "a", "add 3", "size 600000")
+	r.mustDropLog()
+	r.restart(cart(2)) // it would fail any replay
+	r.wantCount("a", 0, 3)
+}
+
+func TestStatelessGrainGetsStateBelowFloor(t *testing.T) {
+	r := newRig(t, cart(1), actors.Config{})
+	handle := grains.On(func(*grains.Turn, grains.NoState, *probev1.Passed) error { return nil })
+	r.restart(grains.Kind[grains.NoState]{Name: "cart", Version: 1, Handlers: grains.Handlers[grains.NoState]{handle}})
+	counts := []int{3, 256, 300}
+	for _, n := range counts {
+		r.tell(actors.Folded, fmt.Sprint(n), times(n, "add 1")...)
+	}
+	if r.mustDropLog(); r.shard.Stats.Snapshots != 0 {
+		t.Fatal("stateless grains were snapshotted")
+	}
+	stateful := cart(1)
+	stateful.Version = 2
+	r.restart(stateful)
+	for _, n := range counts {
+		r.tell(actors.Folded, fmt.Sprint(n), "add 7")
+		r.restart(stateful)
+		r.wantCount(fmt.Sprint(n), 0, 7)
+	}
+}
