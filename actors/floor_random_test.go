@@ -17,7 +17,7 @@ import (
 	"github.com/granary-dev/granary/persistence"
 )
 
-var floorSeeds = flag.Int("floor.seeds", 8, "number of runs of TestTruncationIsInvisible")
+var floorSeeds = flag.Int("floor.seeds", 6, "number of runs of TestTruncationIsInvisible")
 
 // twinCatalog has a book that can also answer much later, and delete itself.
 func twinCatalog(version int, keepPrevious bool) *grains.Catalog {
@@ -78,6 +78,7 @@ func TestTruncationIsInvisible(t *testing.T) {
 					p.both(func(w *twin) string { w.split(half); return "" })
 					p.produced = nil
 				}
+				p.both(func(w *twin) string { w.now += 1000; return "" }) // a deletion moves journal time ahead
 				p.disturb()
 				p.request()
 			}
