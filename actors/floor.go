@@ -71,15 +71,14 @@ func (s *Shard) raiseFloor(now int64, fx *Effects) (err error) {
 		return nil
 	}
 	if limit := min(sealed, s.TakenIn()); w.to == 0 && limit > floor {
-		w.to, w.grains, err = s.index.NextFloor(limit, cmp.Or(s.cfg.FloorStepBytes, floorStepBytes+2*s.pending))
+		w.to, w.grains, err = s.index.NextFloor(limit, cmp.Or(s.cfg.FloorStepBytes, floorStepBytes+4*s.pending))
 		if err != nil {
 			return fmt.Errorf("shard %d: cannot raise the floor: %w", s.cfg.Shard, err)
 		}
 	}
-	for ; len(w.grains) > 0 && budget > 0 && s.pending <= maxUncommitted; w.grains = w.grains[1:] {
-		if s.cover(w.grains[0], fx) {
-			budget--
-		}
+	for ; len(w.grains) > 0 && budget > 0 && s.pending <= maxUncommitted; budget-- {
+		s.cover(w.grains[0], fx)
+		w.grains = w.grains[1:]
 	}
 	switch {
 	case len(w.grains) > 0:
@@ -92,24 +91,19 @@ func (s *Shard) raiseFloor(now int64, fx *Effects) (err error) {
 	return nil
 }
 
-// cover snapshots a grain unless a snapshot covers its record, and reports whether that took more than a look at
-// memory. A failure is harmless, because the floor pins the records of a grain without a snapshot.
-func (s *Shard) cover(g persistence.GrainSeq, fx *Effects) (worked bool) {
+// cover snapshots a grain unless a snapshot covers its record by now. A failure is harmless, because the floor pins
+// the records of a grain without a snapshot.
+func (s *Shard) cover(g persistence.GrainSeq, fx *Effects) {
 	kind, known := s.cfg.Catalog.Kind(g.Kind)
-	if a := s.grains[g.Kind][g.Key]; !known || a != nil && a.snapshot.Seq >= g.Seq || s.gave(g.Kind, []byte(g.Key)) {
-		return false
-	}
-	_, covering, err := s.index.Snapshots(persistence.AppendGrain(nil, "", g.Kind, g.Key), g.Seq-1)
-	if err != nil || covering.Index != 0 {
-		return true
+	if !known || s.gave(g.Kind, []byte(g.Key)) {
+		return
 	}
 	a, err := s.activate(kind, g.Key)
-	if err != nil || a.seq < g.Seq { // suspended, or deleted since
-		return true
+	if err != nil || a.snapshot.Seq >= g.Seq || a.seq < g.Seq { // a lower seq follows a deletion
+		return
 	}
 	if state, err := s.encode(kind, a.state); err == nil && s.replicable(len(state)) {
 		s.room(fx)
 		s.appendSnapshot(a, state, floorMark...)
 	}
-	return true
 }

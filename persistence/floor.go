@@ -5,6 +5,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 	"go.etcd.io/raft/v3/raftpb"
@@ -119,32 +121,54 @@ type GrainSeq struct {
 	Seq       uint64
 }
 
-// NextFloor plans a step of the floor that ends at limit, or after about maxBytes. It also returns the last record in
-// the step of each grain that has a state. Unless a snapshot covers that record, the step will pin records.
-func (x *Index) NextFloor(limit uint64, maxBytes int) (to uint64, last []GrainSeq, err error) {
-	slots := map[string]int{}
+// grainCost is what each grain adds to the cost of a floor step, in bytes of log.
+const grainCost = 256
+
+// NextFloor plans a step of the floor that ends at limit, or after about maxBytes. It also returns each grain's last
+// record in the step if no snapshot covers it. The step would pin the records of these grains.
+func (x *Index) NextFloor(limit uint64, maxBytes int) (to uint64, uncovered []GrainSeq, err error) {
+	last := map[string]*GrainSeq{}
 	var rec entry.Record
 	end, err := x.logScan().advance(x.floor.Boundary, limit, func(r *entry.Reader) error {
 		for range r.Count {
 			if _, err := r.Next(&rec); err != nil {
 				return err
 			}
-			if !rec.Type.Numbered() || rec.Stateless() {
-				continue
+			g := last[string(x.grain(&rec))]
+			if g == nil {
+				g = &GrainSeq{}
+				last[string(x.grain(&rec))] = g
 			}
-			if i, seen := slots[string(x.grain(&rec))]; seen {
-				last[i].Seq = rec.Seq
-				continue
+			if rec.Type.Numbered() && !rec.Stateless() {
+				g.Seq = rec.Seq
 			}
-			slots[string(x.grain(&rec))] = len(last)
-			last = append(last, GrainSeq{rec.Kind, string(rec.Key), rec.Seq})
 		}
-		if maxBytes -= r.Size(); maxBytes <= 0 {
+		if maxBytes -= r.Size(); maxBytes <= grainCost*len(last) {
 			return errStop
 		}
 		return nil
 	})
-	return end.Index, last, err
+	if err == nil {
+		uncovered, err = x.uncovered(last)
+	}
+	return end.Index, uncovered, err
+}
+
+func (x *Index) uncovered(last map[string]*GrainSeq) (found []GrainSeq, err error) {
+	snaps, err := x.store.db.NewIter(nil)
+	if err != nil {
+		return nil, err
+	}
+	defer snaps.Close()
+	for _, name := range slices.Sorted(maps.Keys(last)) {
+		g, recent := last[name], x.snapshots[name]
+		covered := g.Seq == 0 || len(recent) > 0 && recent[len(recent)-1].Seq >= g.Seq
+		if !covered && !x.seekSnapshot(snaps, []byte(name), g.Seq) { // an error only costs a snapshot
+			g.Kind, g.Key = CutGrain(name)
+			found = append(found, *g)
+		}
+	}
+	return found, nil
 }
 
 // raiseFloor copies whatever keys still need from the entries up to an index.
@@ -161,5 +185,5 @@ func (x *Index) raiseFloor(to uint64) error {
 		return err
 	}
 	x.floor.Boundary = end
-	return step.finish()
+	return step.pinStates()
 }

@@ -27,7 +27,9 @@ type scribe struct {
 }
 
 func newScribe(t testing.TB) *scribe {
-	s, err := Open(smallStore(vfs.NewMem()))
+	o := smallStore(vfs.NewMem())
+	o.CacheBytes = 64 << 20
+	s, err := Open(o)
 	noError(t, err)
 	t.Cleanup(func() { noError(t, s.Close()) })
 	return &scribe{Index: ask(s), t: t, log: openLog(t, s), time: 1e15}

@@ -262,7 +262,7 @@ func (x *Index) apply(h *entry.Header, r *entry.Record) error {
 	switch r.Type {
 	case entry.Manifest, entry.Floor, entry.Prune:
 		return x.applyMaintenance(r)
-	case entry.Snapshot, entry.CompactionMark:
+	case entry.CompactionMark:
 	default:
 		x.local.lastEvent = h.Index
 	}

@@ -139,7 +139,7 @@ func (x *Index) changeManifest(r *entry.Record) error {
 	return x.completeErasures(m.ErasedThrough)
 }
 
-// LastEvent is at least the index of the last entry that is more than a by-product of sealing.
+// LastEvent is at least the index of the last entry with more than a manifest, floor or prune record.
 func (x *Index) LastEvent() uint64 { return x.local.lastEvent }
 
 // UnsealedBytes estimates the size of the log after the manifest's end.

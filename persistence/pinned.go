@@ -4,8 +4,6 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"github.com/cespare/xxhash/v2"
-
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
@@ -17,15 +15,8 @@ const (
 	pinDeadLetter = 0x03
 )
 
-var emptyDigest = xxhash.Sum64(nil)
-
 func pinKey[G string | []byte](shard uint64, grain G, family byte, n uint64) []byte {
 	return binary.BigEndian.AppendUint64(append(append(key(shard, keyPin), grain...), 0, family), n)
-}
-
-// grainPrefix is the prefix of a grain's keys of a type that has several per grain.
-func (x *Index) grainPrefix(typ byte, grain []byte) []byte {
-	return append(append(key(x.shard, typ), grain...), 0)
 }
 
 // GrainFetch returns [Index.Directory] extended by the entries below the floor that are needed to activate a grain.
