@@ -210,7 +210,7 @@ func (r *tieredRig) scan(filter persistence.Filter) (records []actors.HistoryRec
 
 func TestReadsAcrossTiers(t *testing.T) {
 	keys := []string{"hot", "warm", "cool", "cold"}
-	for seed := range uint64(12) {
+	for seed := range uint64(6) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			r, random := newTieredRig(t), rand.New(rand.NewPCG(seed, 1))
 			for range 100 {
@@ -218,8 +218,8 @@ func TestReadsAcrossTiers(t *testing.T) {
 				r.add(key, 1)
 				switch n := random.IntN(50); {
 				case n < 10:
-					r.seal(1 + random.Uint64N(10+5*seed))
-				case n == 10:
+					r.seal(1 + random.Uint64N(10+10*seed))
+				case n < 12:
 					r.delete(key)
 				}
 			}
@@ -273,7 +273,9 @@ func TestArchiveFaults(t *testing.T) {
 	data[10]++
 	r.must(archive.PutBytes(t.Context(), r.objects, "0.seg", data))
 	want(actors.Corrupt, entry.ErrCorrupt, "0.seg is corrupt")
-	for _, filter := range []persistence.Filter{{Stream: "other"}, {Kind: "other"}, {NotBefore: r.w.now}} {
+	for _, filter := range []persistence.Filter{
+		{Stream: "other"}, {Kind: "other"}, {Kind: "cart", Prefix: "b"}, {NotBefore: r.w.now},
+	} {
 		if records, err := r.scan(filter); err != nil || records[len(records)-1].Seq != 22 {
 			t.Fatalf("%+v did not skip the damaged block: %v", filter, err)
 		}

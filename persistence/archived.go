@@ -72,12 +72,16 @@ func (s *Store) scanSegment(ctx context.Context, m Manifest, after Place, upto u
 	}
 	upto = min(upto, m.Segments[i].Last)
 	r, err := s.openSegment(ctx, m.Segments[i])
+	hasKeys := true
+	if err == nil && filter.Kind != "" && filter.Prefix != "" {
+		hasKeys, err = r.HasPrefix(ctx, string(AppendGrain(nil, "", filter.Kind, filter.Prefix)))
+	}
 	if err != nil {
 		return nil, after, err
 	}
 	for n := r.BlockOf(after.Index + 1); after.Index < upto && maxBytes > 0; n++ {
 		b := &r.Blocks()[n]
-		if !filter.wants(b) && b.Last <= upto && after.Data != AnyData {
+		if !(hasKeys && filter.wants(b)) && b.Last <= upto && after.Data != AnyData {
 			after.Index, after.Data = b.Last, cmp.Or(b.LastData, after.Data)
 			continue
 		}

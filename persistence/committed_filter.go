@@ -14,6 +14,8 @@ import (
 // Kind, the records of its deleted grains are hidden. The zero filter reads the journal as it is stored.
 type Filter struct {
 	Stream, Kind string
+	// Prefix of the keys of Kind.
+	Prefix string
 	// NotBefore is a journal time in Unix microseconds.
 	NotBefore int64
 }

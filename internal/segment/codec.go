@@ -1,109 +1,51 @@
 package segment
 
-import (
-	"encoding/binary"
-	"errors"
-
-	"github.com/klauspost/compress/zstd"
-)
-
-const (
-	// maxSection exceeds a block that ends with the largest Raft entry.
-	maxSection = 512 << 20
-	// ownFrame is the size from which a column gains from entropy tables of its own.
-	ownFrame = 256
-)
+import "errors"
 
 var errMalformed = errors.New("malformed section")
 
-// EncodeAll and DecodeAll run on the caller's goroutine. The options are constant and valid.
-var (
-	compressor, _ = zstd.NewWriter(nil, zstd.WithEncoderCRC(false), zstd.WithEncoderConcurrency(2),
-		zstd.WithWindowSize(1<<20), zstd.WithAllLitEntropyCompression(true))
-	decompressor, _ = zstd.NewReader(nil, zstd.WithDecoderMaxMemory(maxSection))
-)
-
-// The first use creates a channel, which must not belong to one simulation's synctest bubble.
-func init() { compressor.EncodeAll([]byte{0}, nil) }
-
-// codec reads or writes one section. Its functions take pointers and work in both directions, so the two cannot
-// disagree.
-//
-// A section is a series of Zstandard frames. Together they hold the number of columns and their lengths as varints,
-// then the columns shorter than ownFrame, then the others. Columns are ordered by their first use.
+// codec reads or writes the columns of one section. Its functions take pointers and work in both directions, so the
+// two cannot disagree. Columns have no names: they are stored in the order of their first use.
 type codec struct {
 	reading bool
 	bad     bool
 	columns []*column
-	used    int // columns handed out while reading
-	items   int // list items that the section can still hold
+	used    int
 }
 
-// column is a series of similar values.
+// column is a series of similar values. It is also a node in a tree of columns, which grows as values need it.
 type column struct {
 	*codec
+	numbers  []uint64
 	data     []byte
-	previous uint64
+	children []*column
+
+	names    []string
+	nameIDs  map[string]int // only while writing
+	lastName int
 }
 
 // column returns the next column.
 func (c *codec) column() *column {
 	if c.used == len(c.columns) {
 		c.columns = append(c.columns, &column{codec: c})
-		c.bad = c.bad || c.reading
+		c.require(!c.reading)
 	}
 	c.used++
 	return c.columns[c.used-1]
 }
 
-func (c *codec) compress() []byte {
-	shared := binary.AppendUvarint(nil, uint64(len(c.columns)))
-	for _, col := range c.columns {
-		shared = binary.AppendUvarint(shared, uint64(len(col.data)))
-	}
-	for _, col := range c.columns {
-		if len(col.data) < ownFrame {
-			shared = append(shared, col.data...)
-		}
-	}
-	out := compressor.EncodeAll(shared, nil)
-	for _, col := range c.columns {
-		if len(col.data) >= ownFrame {
-			out = compressor.EncodeAll(col.data, out)
-		}
-	}
-	return out
-}
-
-// readColumns returns a codec over a decompressed section.
-func readColumns(data []byte) *codec {
-	c := &codec{reading: true, items: len(data)}
-	all := &column{codec: c, data: data}
-	var lengths []uint64
-	each(all, &lengths, func(n *uint64) {
-		number(all, n)
-		c.columns = append(c.columns, &column{codec: c})
-	})
-	for _, small := range []bool{true, false} {
-		for i, n := range lengths {
-			if n < ownFrame == small {
-				c.columns[i].data = all.take(n)
-			}
-		}
-	}
-	c.require(len(all.data) == 0)
-	return c
-}
-
 func (c *codec) require(ok bool) bool {
-	c.bad = c.bad || !ok
+	if !ok {
+		c.bad = true
+	}
 	return ok
 }
 
 // finish checks that reading succeeded and consumed every column.
 func (c *codec) finish() error {
 	for _, col := range c.columns {
-		c.require(len(col.data) == 0)
+		c.require(len(col.data) == 0 && len(col.numbers) == 0)
 	}
 	if c.bad {
 		return errMalformed
@@ -111,50 +53,54 @@ func (c *codec) finish() error {
 	return nil
 }
 
-func (c *column) take(n uint64) (data []byte) {
-	if c.require(n <= uint64(len(c.data))) {
-		data, c.data = c.data[:n:n], c.data[n:]
+// at returns a child column.
+func (c *column) at(i int) *column {
+	if i < len(c.children) && c.children[i] != nil {
+		return c.children[i]
 	}
-	return data
+	return c.addChild(i)
+}
+
+func (c *column) addChild(i int) *column {
+	if i >= len(c.children) {
+		c.children = append(c.children, make([]*column, i+1-len(c.children))...)
+	}
+	c.children[i] = c.column()
+	return c.children[i]
 }
 
 type integer interface {
 	~uint8 | ~uint32 | ~uint64 | ~int | ~int64
 }
 
-// number codes a varint.
 func number[T integer](c *column, v *T) {
 	if !c.reading {
-		c.data = binary.AppendUvarint(c.data, uint64(*v))
-	} else if u, n := binary.Uvarint(c.data); c.require(n > 0) {
-		*v, c.data = T(u), c.data[n:]
+		c.numbers = append(c.numbers, uint64(*v))
+	} else if c.require(len(c.numbers) > 0) {
+		*v, c.numbers = T(c.numbers[0]), c.numbers[1:]
 	}
 }
 
-// relative codes a number as its zigzag distance from an expected value.
+// relative codes a number as its distance from an expected value.
 func relative[T integer](c *column, v *T, expected T) {
 	d := int64(*v) - int64(expected)
-	u := uint64(d<<1 ^ d>>63)
-	number(c, &u)
-	*v = expected + T(u>>1^-(u&1))
+	number(c, &d)
+	*v = expected + T(d)
 }
 
-// delta codes a number relative to the previous one in its column.
-func delta[T integer](c *column, v *T) {
-	relative(c, v, T(c.previous))
-	c.previous = uint64(*v)
+// branch codes a small number and returns the child column for it.
+func branch[T ~uint8](c *column, v *T) *column {
+	number(c, v)
+	return c.at(int(*v))
 }
 
-// each codes the length of a list and calls code for its items. Every item must take at least one byte.
+// each codes the length of a list and calls code for its items, which must code at least one number.
 func each[T any](c *column, items *[]T, code func(*T)) {
-	n := uint64(len(*items))
+	n := len(*items)
 	if number(c, &n); c.reading {
-		if *items = (*items)[:0]; !c.require(n <= uint64(c.items)) {
-			return
-		}
-		c.items -= int(n)
+		*items = (*items)[:0]
 	}
-	for i := uint64(0); i < n && !c.bad; i++ {
+	for i := 0; i < n && !c.bad; i++ {
 		if c.reading {
 			*items = append(*items, *new(T))
 		}
@@ -163,27 +109,26 @@ func each[T any](c *column, items *[]T, code func(*T)) {
 }
 
 func (c *column) flag(v *bool) {
-	var n byte
-	if *v {
-		n = 1
-	}
+	n := bit(*v, 1)
 	number(c, &n)
 	*v = n != 0
 }
 
-// raw codes n bytes. When reading, the result aliases the section.
-func (c *column) raw(v *[]byte, n uint64) {
-	if c.reading {
-		*v = c.take(n)
-	} else {
-		c.data = append(c.data, *v...)
+func bit(set bool, mask uint8) uint8 {
+	if set {
+		return mask
 	}
+	return 0
 }
 
+// bytes codes a value as it is, in a column that holds nothing else. When reading, the result aliases the section.
 func (c *column) bytes(v *[]byte) {
 	n := uint64(len(*v))
-	number(c, &n)
-	c.raw(v, n)
+	if number(c, &n); !c.reading {
+		c.data = append(c.data, *v...)
+	} else if c.require(n <= uint64(len(c.data))) {
+		*v, c.data = c.data[:n:n], c.data[n:]
+	}
 }
 
 func (c *column) text(v *string) {
@@ -192,3 +137,29 @@ func (c *column) text(v *string) {
 		*v = string(data)
 	}
 }
+
+// name codes a string that repeats, and returns its number within the column, from 1.
+func (c *column) name(v *string) int {
+	id := c.lastName
+	if !c.reading && (len(c.names) == 0 || c.names[id] != *v) {
+		if c.nameIDs == nil {
+			c.nameIDs = map[string]int{}
+		}
+		var known bool
+		if id, known = c.nameIDs[*v]; !known {
+			id, c.nameIDs[*v] = len(c.names), len(c.names)
+		}
+	}
+	if number(c, &id); id == len(c.names) {
+		c.at(0).text(v)
+		c.names = append(c.names, *v)
+	}
+	if !c.require(id >= 0 && id < len(c.names)) {
+		return 1
+	}
+	*v, c.lastName = c.names[id], id
+	return id + 1
+}
+
+// branchName codes a name and returns the child column for it.
+func (c *column) branchName(v *string) *column { return c.at(c.name(v)) }

@@ -53,17 +53,17 @@ func (f *footer) code(c *codec) {
 	var offset int64
 	locate := func(s *section) {
 		number(sections, &s.size)
-		number(sections, &s.checksum)
+		number(sections.at(0), &s.checksum)
 		s.offset, offset = offset, offset+int64(s.size)
 	}
 	var last uint64
 	each(counts, &f.blocks, func(b *Block) {
 		locate(&b.section)
-		delta(indexes, &b.First)
-		delta(indexes, &b.Last)
-		relative(indexes, &b.LastData, b.Last)
-		delta(times, &b.MinTime)
-		delta(times, &b.MaxTime)
+		number(indexes, &b.First)
+		number(indexes, &b.Last)
+		number(indexes, &b.LastData)
+		number(times, &b.MinTime)
+		number(times, &b.MaxTime)
 		each(counts, &b.Kinds, names.text)
 		each(counts, &b.Streams, names.text)
 		c.require(b.First > 0 && b.First <= b.Last && (last == 0 || b.First == last+1))

@@ -83,7 +83,7 @@ func (p *page) code(c *codec) {
 		before = g.Name
 		number(previous, &g.Previous)
 		var last Run
-		each(lengths, &g.Runs, func(r *Run) {
+		each(lengths.at(0), &g.Runs, func(r *Run) {
 			relative(blocks, &r.Block, last.Block)
 			relative(seqs, &r.First, last.First+last.Count)
 			number(counts, &r.Count)
@@ -122,6 +122,16 @@ func (r *Reader) Grain(ctx context.Context, name []byte) (Grain, bool, error) {
 		}
 	}
 	return p.grains[i], true, nil
+}
+
+// HasPrefix reports whether the name of any grain starts with prefix.
+func (r *Reader) HasPrefix(ctx context.Context, prefix string) (bool, error) {
+	n := sort.Search(len(r.pages), func(i int) bool { return r.pages[i].first >= prefix })
+	if found := n < len(r.pages) && strings.HasPrefix(r.pages[n].first, prefix); found || n == 0 {
+		return found, nil
+	}
+	p, err := load(ctx, r, r.pages[n-1].section, new(page))
+	return slices.ContainsFunc(p.grains, func(g Grain) bool { return strings.HasPrefix(g.Name, prefix) }), err
 }
 
 // Grains yields the grain index in name order.

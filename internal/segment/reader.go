@@ -146,16 +146,6 @@ func load[T contents](ctx context.Context, r *Reader, s section, v T) (T, error)
 	return v, nil
 }
 
-func decode(data []byte, v contents) error {
-	data, err := decompressor.DecodeAll(data, nil)
-	if err != nil {
-		return err
-	}
-	c := readColumns(data)
-	v.code(c)
-	return c.finish()
-}
-
 // Info describes the segment.
 func (r *Reader) Info() Info { return r.info }
 

@@ -124,8 +124,3 @@ func (c *checked) Read(p []byte) (int, error) {
 	c.end = bytes.NewReader(end)
 	return c.end.Read(p)
 }
-
-func sameEntry(a, b Entry) bool {
-	return a.Index == b.Index && a.Term == b.Term && a.Type == b.Type && bytes.Equal(a.Data, b.Data) &&
-		a.Rewritten == b.Rewritten && a.OriginalCRC == b.OriginalCRC
-}

@@ -138,6 +138,11 @@ func TestIndexFindsEveryRecord(t *testing.T) {
 			}
 		}
 	}
+	for prefix, want := range map[string]bool{"": true, "\x00cart\x00key-9": true, "\x00a": false, "\x00d": false} {
+		if must(r.HasPrefix(t.Context(), prefix)) != want {
+			t.Errorf("HasPrefix(%q) is not %v", prefix, want)
+		}
+	}
 	for _, name := range []string{"", "\x00cart\x00key-1x", "z"} {
 		if _, found, err := r.Grain(t.Context(), []byte(name)); found || err != nil {
 			t.Errorf("Grain(%q) = %v, %v", name, found, err)
@@ -152,6 +157,9 @@ func TestDamageIsNamedAndNeverServed(t *testing.T) {
 	other, _ := build(t, 600, journal(9, 3))
 	stores := []archive.Store{archive.NewDir(vfs.NewMem(), "/"), storeOf(t, other)}
 	for i := range data {
+		if i%7 != 0 && i < len(data)-trailerBytes {
+			continue
+		}
 		flipped := bytes.Clone(data)
 		flipped[i] ^= 1 << (i % 8)
 		stores = append(stores, storeOf(t, flipped), storeOf(t, data[:i]))

@@ -14,7 +14,7 @@ import (
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
-const defaultBlockBytes = 256 << 10
+const defaultBlockBytes = 512 << 10
 
 // Writer builds a segment. It keeps one block and the grain index in memory. After an error, every call fails.
 type Writer struct {
@@ -112,15 +112,9 @@ func (w *Writer) closeBlock() {
 		return
 	}
 	b := w.openInfo
-	b.First, b.Last, b.section = w.open.entries[0].Index, w.last, w.writeSection(encode(&w.open))
+	b.First, b.Last, b.section = w.open.entries[0].Index, w.last, w.writeSection(w.open.encode())
 	w.footer.blocks = append(w.footer.blocks, b)
 	w.open, w.openInfo, w.openBytes = block{}, Block{}, 0
-}
-
-func encode(v contents) []byte {
-	var c codec
-	v.code(&c)
-	return c.compress()
 }
 
 func (w *Writer) writeSection(data []byte) section {

@@ -67,11 +67,11 @@ func wireFilter(f routing.Filter) *remotev1.Filter {
 	if f == (routing.Filter{}) {
 		return nil
 	}
-	return &remotev1.Filter{Stream: f.Stream, Kind: f.Kind, NotBefore: f.NotBefore}
+	return &remotev1.Filter{Stream: f.Stream, Kind: f.Kind, Prefix: f.Prefix, NotBefore: f.NotBefore}
 }
 
 func filterOf(m *remotev1.Filter) routing.Filter {
-	return routing.Filter{Stream: m.GetStream(), Kind: m.GetKind(), NotBefore: m.GetNotBefore()}
+	return routing.Filter{Stream: m.GetStream(), Kind: m.GetKind(), Prefix: m.GetPrefix(), NotBefore: m.GetNotBefore()}
 }
 
 // request is what one node asks of a shard of another. One of its pointers is set, or giveUp.

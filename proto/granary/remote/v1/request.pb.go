@@ -1165,7 +1165,9 @@ type Filter struct {
 	// kind by name.
 	Kind string `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
 	// not_before is a journal time, in Unix microseconds.
-	NotBefore     int64 `protobuf:"varint,3,opt,name=not_before,json=notBefore,proto3" json:"not_before,omitempty"`
+	NotBefore int64 `protobuf:"varint,3,opt,name=not_before,json=notBefore,proto3" json:"not_before,omitempty"`
+	// prefix of the keys of the kind.
+	Prefix        string `protobuf:"bytes,4,opt,name=prefix,proto3" json:"prefix,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1219,6 +1221,13 @@ func (x *Filter) GetNotBefore() int64 {
 		return x.NotBefore
 	}
 	return 0
+}
+
+func (x *Filter) GetPrefix() string {
+	if x != nil {
+		return x.Prefix
+	}
+	return ""
 }
 
 // DeadLetter asks for one dead letter.
@@ -4300,12 +4309,13 @@ const file_granary_remote_v1_request_proto_rawDesc = "" +
 	"\x05limit\x18\x04 \x01(\rR\x05limit\"O\n" +
 	"\x04Tail\x12\x14\n" +
 	"\x05after\x18\x01 \x01(\x04R\x05after\x121\n" +
-	"\x06filter\x18\x02 \x01(\v2\x19.granary.remote.v1.FilterR\x06filter\"S\n" +
+	"\x06filter\x18\x02 \x01(\v2\x19.granary.remote.v1.FilterR\x06filter\"k\n" +
 	"\x06Filter\x12\x16\n" +
 	"\x06stream\x18\x01 \x01(\tR\x06stream\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x1d\n" +
 	"\n" +
-	"not_before\x18\x03 \x01(\x03R\tnotBefore\"D\n" +
+	"not_before\x18\x03 \x01(\x03R\tnotBefore\x12\x16\n" +
+	"\x06prefix\x18\x04 \x01(\tR\x06prefix\"D\n" +
 	"\n" +
 	"DeadLetter\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x10\n" +
