@@ -118,14 +118,6 @@ func (p *plan) filters(index uint64, r *entry.Record) bool {
 	return surveyed && f.Drop(index, r, r.Seq >= h.last)
 }
 
-func (p *plan) filtersAny(ctx context.Context, r *segment.Reader) (found bool, err error) {
-	err = eachRecord(ctx, r, func(index uint64, rec *entry.Record) bool {
-		found = p.filters(index, rec)
-		return !found
-	})
-	return found, err
-}
-
 // eachRecord visits the records of a segment until visit returns false.
 func eachRecord(ctx context.Context, r *segment.Reader, visit func(uint64, *entry.Record) bool) error {
 	var reader entry.Reader

@@ -9,6 +9,7 @@ import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/segment"
 	"github.com/granary-dev/granary/persistence"
+	"github.com/granary-dev/granary/persistence/entry"
 )
 
 // Erasure is a deleted grain whose records may still be stored.
@@ -74,7 +75,7 @@ func Plan(ctx context.Context, in Input) ([]*Rewrite, error) {
 	err := p.eachSegment(ctx, func(ctx context.Context, r *segment.Reader) error {
 		needed, err := p.needsRewrite(ctx, r)
 		if needed {
-			rewrites = append(rewrites, &Rewrite{Segment: r.Info(), plan: p, marks: map[string]uint64{}})
+			rewrites = append(rewrites, p.newRewrite(r.Info()))
 		}
 		return err
 	})
@@ -133,7 +134,7 @@ func (p *plan) aged(policy *Policy, s segment.Info) bool {
 	return policy != nil && s.MaxTime < cutoff(policy, p.Now)
 }
 
-// needsRewrite decides from the segment's index; only a filter reads records.
+// needsRewrite decides from the segment's index where it can.
 func (p *plan) needsRewrite(ctx context.Context, r *segment.Reader) (bool, error) {
 	s := r.Info()
 	if p.superseded[s.Name] || slices.ContainsFunc(r.Streams(), func(n string) bool { return p.aged(p.streams[n], s) }) {
@@ -142,7 +143,10 @@ func (p *plan) needsRewrite(ctx context.Context, r *segment.Reader) (bool, error
 	if s.First > p.EraseThrough && !p.limitsAny(r) {
 		return false, nil
 	}
-	filtered := false
+	// The index does not show answers and settlements, so a segment is read when it first becomes too old.
+	read := slices.ContainsFunc(r.Kinds(), func(kind string) bool {
+		return p.aged(p.kinds[kind], s) && s.First > p.Manifest.Marks["kind/"+kind]
+	})
 	for g, err := range r.Grains(ctx) {
 		if err != nil {
 			return false, err
@@ -151,12 +155,17 @@ func (p *plan) needsRewrite(ctx context.Context, r *segment.Reader) (bool, error
 			return true, nil
 		}
 		kind, key := persistence.CutGrain(g.Name)
-		if f, ok := p.Filters[kind]; ok && !filtered {
-			filtered = f.Applies(key, s)
+		if f, ok := p.Filters[kind]; ok && !read {
+			read = f.Applies(key, s)
 		}
 	}
-	if filtered {
-		return p.filtersAny(ctx, r)
+	if !read {
+		return false, nil
 	}
-	return false, nil
+	trial, changes := p.newRewrite(s), false
+	err := eachRecord(ctx, r, func(index uint64, rec *entry.Record) bool {
+		changes = trial.Edit(index, rec) != segment.Keep
+		return !changes
+	})
+	return changes, err
 }

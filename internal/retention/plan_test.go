@@ -176,6 +176,7 @@ func TestPlan(t *testing.T) {
 			"a1 a1S a2 | a3 a3S", "- a1S a2 | a3 a3S", "kind/cart:1"},
 		"recent base of old records": {with(&Policy{Kind: "cart", MaxAge: before(3)}),
 			"a1 b1 | b2 | a1S b2S", "- b1 | b2 | a1S b2S", "kind/cart:1"},
+		"late answer": {with(old), "a1 a1S | a1A", "- a1S | -", "kind/cart:1"},
 		"above the floor": {Input{Policies: Policies{old}, Floor: 2},
 			"a1 a1S | a2 a2S", "- a1S | a2 a2S", "kind/cart:1"},
 		"base above the floor": {Input{Policies: Policies{old}, Floor: 1}, "a1 | a1S", "a1 | a1S", ""},

@@ -15,6 +15,10 @@ type Rewrite struct {
 	name  []byte
 }
 
+func (p *plan) newRewrite(s segment.Info) *Rewrite {
+	return &Rewrite{Segment: s, plan: p, marks: map[string]uint64{}}
+}
+
 // Marks returns the last index at which [Rewrite.Edit] expired something by age, for each kind and stream. They belong
 // in the manifest change, so that a subscriber that missed the data is told.
 func (w *Rewrite) Marks() map[string]uint64 { return w.marks }
@@ -52,6 +56,9 @@ func (w *Rewrite) Edit(index uint64, r *entry.Record) segment.Action {
 func (w *Rewrite) expires(index uint64, r *entry.Record) bool {
 	p := w.plan
 	h, aged := p.histories[string(w.name)], p.aged(p.kinds[r.Kind], w.Segment)
+	if r.Type == entry.Answer && len(r.Reason) > 0 && aged { // it had no effect, and its grain may not exist
+		return true
+	}
 	if r.Type == entry.Answer || r.Type == entry.Settlement { // they go with the record that they refer to
 		return h.through > 0 && r.Seq <= h.through && p.limits(r.Kind, w.Segment)
 	}
