@@ -168,3 +168,24 @@ func TestDeleteIdle(t *testing.T) {
 		t.Errorf("%d deleted", total)
 	}
 }
+
+func TestUncommittedDeletionSurvivesMemoryPressure(t *testing.T) {
+	r := newRig(t, cart(1), actors.Config{MemoryBudget: 1})
+	r.tell(actors.Folded, "a", "add 100")
+	r.step(r.deletion("a", actors.Folded), r.commands("b", "add 1"), actors.Idle{}, r.commands("a", "add 1"))
+	r.wantCount("a", 0, 1)
+}
+
+func TestSharedStateOfADeletedGrainIsIgnored(t *testing.T) {
+	r := newRig(t, cart(1), actors.Config{})
+	r.tell(actors.Folded, "a", "add 100")
+	var shared actors.Sharing
+	if r.shard.Share(&shared); len(shared.States) != 1 {
+		t.Fatalf("%d shared states", len(shared.States))
+	}
+	r.step(r.deletion("a", actors.Folded), r.commands("a", "add 1"))
+	r.step(actors.Lost{})
+	r.shard.TakeStates(r.w.now, shared.States)
+	r.step(actors.Lead{Term: 1, Round: 2}, r.commit(nil))
+	r.wantCount("a", 0, 1)
+}

@@ -1,6 +1,7 @@
 package actors_test
 
 import (
+	"cmp"
 	"errors"
 	"strconv"
 	"strings"
@@ -88,7 +89,8 @@ func (r *rig) must(err error) {
 // restart is a crash, followed by the start of a binary with this kind.
 func (r *rig) restart(kind interface{ MustDefine() *grains.Definition }) {
 	cfg := r.cfg
-	cfg.Shard, cfg.Shards, cfg.System, cfg.Route, cfg.MemoryBudget = 1, 1, r.w.system, shardOf, 1<<30
+	cfg.Shard, cfg.Shards, cfg.System, cfg.Route = 1, 1, r.w.system, shardOf
+	cfg.MemoryBudget = cmp.Or(cfg.MemoryBudget, 1<<30)
 	var err error
 	r.kind = kind.MustDefine()
 	cfg.Catalog, err = grains.NewCatalog(r.kind)

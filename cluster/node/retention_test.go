@@ -49,7 +49,7 @@ type retaining struct {
 	conn *grpc.ClientConn
 }
 
-// newRetaining starts a cluster. With automatic, it seals, expires and erases quickly; otherwise only when it is compacted.
+// newRetaining starts a cluster. Unless automatic, it seals, expires and erases only when it is compacted.
 func newRetaining(t *testing.T, nodes int, sharedArchive, automatic bool) *retaining {
 	c := &retaining{archiving: newArchiving(t, nodes)}
 	kinds, err := grains.NewCatalog(retainedKind.MustDefine(), retention.Kind.MustDefine())
