@@ -106,6 +106,23 @@ storage:
   # Compactions that may run at once when the store has a backlog. auto is half of the CPUs, 1 to 8.
   max_compactions: auto
 
+archive:
+  # Shared archive for sealed history, the same on all nodes: file:///PATH or s3://BUCKET/PREFIX.
+  # Without it, every replica keeps the segments in its data directory.
+  url: ""
+
+  # Amount of a shard's log that is sealed into one segment, 64KiB to 1GiB.
+  seal_size: 64MiB
+
+  # Time after which a shard's new events are sealed, however few they are.
+  seal_age: 1h0m0s
+
+  # How often nodes apply retention policies and delete unused segments.
+  retention_interval: 10m0s
+
+  # Time before a deleted grain's records are erased. A longer one lets a rewrite serve more deletions.
+  erase_delay: 1h0m0s
+
 # Gateway limits on connections, timeouts and requests in flight. granary start --help lists them.
 limits:
   connections: 10000 # maximum open connections; further ones are closed

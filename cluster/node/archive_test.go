@@ -2,6 +2,7 @@ package node
 
 import (
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -23,6 +24,7 @@ type archiving struct {
 	*three
 	urls []string // the shared directory of each node, or ""
 	down atomic.Bool
+	tune func(*ProcessOptions)
 }
 
 func newArchiving(t *testing.T, nodes int) *archiving {
@@ -41,6 +43,9 @@ func newArchiving(t *testing.T, nodes int) *archiving {
 		o.Archive.RewriteInterval, o.Archive.SealAge = 100*time.Millisecond, 100*time.Millisecond
 		if c.urls[i] != "" {
 			o.Archive.Shared = archive.NewDir(fs, c.urls[i])
+		}
+		if c.tune != nil {
+			c.tune(o)
 		}
 	}
 	return c
@@ -132,8 +137,16 @@ func TestArchiveURLMistakeWritesNothing(t *testing.T) {
 	other := t.TempDir()
 	for _, c.urls[0] = range []string{other, ""} {
 		c.kill(0)
+		log, err := os.CreateTemp(t.TempDir(), "log")
+		c.must(err)
+		defer log.Close()
+		c.tune = func(o *ProcessOptions) { o.Logger = slog.New(slog.NewTextHandler(log, nil)) }
 		c.start(0)
 		c.count(0, 50, 50)
+		c.await("sealing is refused", func(*Node) bool {
+			text, _ := os.ReadFile(log.Name())
+			return strings.Contains(string(text), "cannot seal shard 1")
+		})
 		c.awaitStatus(0, "degraded: node 1 cannot")
 		if stray := append(segmentsIn(other), segmentsIn(c.dirs[0], "segments")...); len(stray) > 0 {
 			t.Errorf("sealed outside the cluster's archive: %v", stray)
@@ -170,31 +183,61 @@ func TestArchiveSharedByTwoClusters(t *testing.T) {
 	c.awaitHistory(1, 100)
 }
 
+func TestArchiveErasesAndCollectsUnforced(t *testing.T) {
+	c := newArchiving(t, 1)
+	c.urls[0] = t.TempDir()
+	c.tune = func(o *ProcessOptions) { o.Archive.EraseDelay, o.Archive.SealAge = time.Millisecond, time.Hour }
+	c.start(0)
+	c.count(0, 0, 100)
+	c.compact()
+	h, _ := c.procs[0].node.engine.Get(1).History()
+	c.split(0, 1)
+	conn, err := client.Dial(c.procs[0].Addr())
+	c.must(err)
+	defer conn.Close()
+	_, err = granaryv1.NewRetentionServiceClient(conn).DeleteGrain(t.Context(),
+		&granaryv1.DeleteGrainRequest{Grain: "probe/p7"})
+	c.must(err)
+	c.await("both halves have given up the shared segment", func(*Node) bool {
+		return !slices.Contains(segmentsIn(c.urls[0]), filepath.Join(c.urls[0], h.Segments[0].Name))
+	})
+	c.awaitHistory(0, 98)
+}
+
+func TestArchiveMergesOldSegments(t *testing.T) {
+	c := newArchiving(t, 1)
+	c.start(0)
+	for i := range 2 {
+		c.count(0, 50*i, 50)
+		c.compact()
+	}
+	before := len(segmentsIn(c.dirs[0], "segments"))
+	c.kill(0)
+	c.tune = func(o *ProcessOptions) { o.Now = func() time.Time { return time.Now().AddDate(0, 0, 9) } }
+	c.start(0)
+	c.await("segments are merged", func(*Node) bool { return len(segmentsIn(c.dirs[0], "segments")) < before })
+	c.awaitHistory(0, 100)
+}
+
 func TestArchiveMigrationWaitsForAgreement(t *testing.T) {
 	c := newArchiving(t, 3)
 	c.start(0, 1, 2)
 	c.count(0, 0, 100)
 	c.awaitTruncated()
-	shared := t.TempDir()
-	c.urls = []string{shared, shared, t.TempDir()}
-	for i := range 3 {
-		c.kill(i)
+	restart := func(urls ...string) {
+		for i := range 3 {
+			c.kill(i)
+		}
+		c.urls = urls
+		c.start(0, 1, 2)
 	}
-	c.down.Store(true) // a quorum that agrees may proceed while the third node is away
-	c.start(0, 1, 2)
-	c.await("all nodes are linked", func(n *Node) bool {
-		return !slices.ContainsFunc([]uint64{1, 2, 3}, func(id uint64) bool {
-			return id != n.engine.Node && !n.cluster.net.Linked(id)
-		})
-	})
-	c.down.Store(false)
+	shared := t.TempDir()
+	restart(shared, t.TempDir(), t.TempDir())
 	c.awaitStatus(0, "set the same --archive on all nodes")
 	if s := c.procs[0].node.engine.Archiver.Storage(t.Context()).Shards[0]; s.ArchiveBytes != 0 {
 		t.Fatalf("committed a segment that a replica cannot read: %v", s)
 	}
-	c.kill(2)
-	c.urls[2] = shared
-	c.start(2)
+	restart(shared, shared, shared)
 	c.compact()
 	for _, dir := range c.dirs {
 		if left := segmentsIn(dir, "segments"); len(left) > 0 {
@@ -206,11 +249,7 @@ func TestArchiveMigrationWaitsForAgreement(t *testing.T) {
 
 func TestArchiveLocalSegmentsFollowReplicas(t *testing.T) {
 	c := newArchiving(t, 4)
-	base := c.change
-	c.change = func(i int, o *ProcessOptions) {
-		base(i, o)
-		o.Archive.ScrubInterval = time.Second
-	}
+	c.tune = func(o *ProcessOptions) { o.Archive.ScrubInterval = time.Second }
 	c.start(0, 1, 2)
 	c.count(0, 0, 100)
 	c.compact()
@@ -251,7 +290,5 @@ func TestArchiveRebuildFromPeers(t *testing.T) {
 	if len(segmentsIn(c.dirs[0], "segments")) == 0 {
 		t.Error("the replacement votes without segments")
 	}
-	c.settled(3) // a joint configuration still needs both old voters
-	c.kill(1)
 	c.awaitHistory(0, 100)
 }

@@ -22,6 +22,7 @@ func TestYAMLSpellings(t *testing.T) {
 		"storage.cache_size=1GiB":    {"storage: {cache_size: 1GiB}", "--cache-size 1GiB"},
 		"storage.cache_size=auto":    {"", "storage: {cache_size: Auto}"},
 		"storage.max_compactions=3":  {"storage: {max_compactions: 3}", "--max-compactions 3"},
+		"archive.url=file:///a":      {"archive: {url: 'file:///a'}", "--archive file:///a"},
 		"max_state_size=256MiB":      {"max_state_size: 256MiB", "--max-state-size 256MiB"},
 	} {
 		for _, file := range files {
@@ -34,6 +35,7 @@ func TestYAMLSpellings(t *testing.T) {
 	for _, file := range []string{
 		"metrics: maybe", "shards: 8.5", "shards: .inf", "shards: .nan", "shards: -8", "<<: 1", "<<: {shard: 1}",
 		"storage: {cache_size: 191MiB}", "storage: {cache_size: 512}", "storage: {max_compactions: -1}",
+		"archive: {url: /a}", "archive: {seal_size: 1KiB}", "archive: {retention_interval: 1ms}",
 		"max_state_size: 257MiB", "max_state_size: 1023KiB", "GRANARY_LISTEN_PORT=7080",
 		"advertise: {api: '0:1'}", "advertise: {peer: '[::%eth0]:1'}", "advertise: {gossip: '0.0.0.0:1'}",
 	} {

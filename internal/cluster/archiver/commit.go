@@ -16,7 +16,6 @@ import (
 	"github.com/granary-dev/granary/internal/cluster/multiraft"
 	"github.com/granary-dev/granary/internal/segment"
 	"github.com/granary-dev/granary/persistence/entry"
-	peerv1 "github.com/granary-dev/granary/proto/granary/peer/v1"
 )
 
 // maxAttempts is how often a change is tried before it is made anew.
@@ -126,14 +125,13 @@ func (l *leader) commit(ctx context.Context) error {
 // replicate offers a segment to every replica and succeeds if a quorum holds it. A single replica that looks for it
 // in another archive is enough to fail.
 func (l *leader) replicate(ctx context.Context, s entry.Segment) error {
-	q := &peerv1.ArchiveRequest{Hold: &peerv1.SegmentObject{Name: s.Name, Size: s.Size, Checksum: s.Checksum}}
 	holds := map[uint64]bool{l.cfg.Node: true}
 	var cause error
 	for _, node := range nodesOf(multiraft.Members(l.Conf)) {
 		if holds[node] {
 			continue
 		}
-		response, err := l.cfg.Call(ctx, node, q)
+		response, err := l.cfg.Call(ctx, node, holdRequest(segment.Info(s)))
 		if response.GetNotFound() {
 			return fmt.Errorf("node %d does not see what this node writes to %v: set the same --archive on all nodes",
 				node, l.cfg.Shared)

@@ -14,6 +14,9 @@ import (
 // reportAfter is how many consecutive failures make a problem. Single ones are normal while leaders change.
 const reportAfter = 3
 
+// maxBackoff is the longest pause between two attempts, in units of [Policy.RetryInterval].
+const maxBackoff = 10
+
 // slowFailure is the duration from which one failure of the archive makes a problem.
 const slowFailure = 10 * time.Second
 
@@ -31,7 +34,8 @@ func (a *Archiver) attempt(ctx context.Context, job string, run func() error) bo
 	a.mu.Lock()
 	last := a.failures[job]
 	a.mu.Unlock()
-	if last.err != nil && !a.elapsed(last.at, a.cfg.RetryInterval) {
+	backoff := time.Duration(min(max(last.count-reportAfter, 1), maxBackoff))
+	if last.err != nil && !a.elapsed(last.at, backoff*a.cfg.RetryInterval) {
 		return false
 	}
 	start := a.now()

@@ -162,9 +162,14 @@ func (r *repairer) repair(ctx context.Context, info segment.Info, state copyStat
 	}
 	cause := errors.New("no other node has a copy")
 	for _, node := range r.peers() {
-		if err := r.fetch(ctx, node, info); err == nil {
+		err := r.fetch(ctx, node, info)
+		if err == nil {
 			return nil
-		} else if !errors.Is(err, errNotOnPeer) {
+		}
+		if errors.Is(err, entry.ErrCorrupt) {
+			_, _ = r.cfg.Call(ctx, node, holdRequest(info)) // makes the peer verify its copy
+		}
+		if !errors.Is(err, errNotOnPeer) {
 			cause = fmt.Errorf("copying it from node %d: %w", node, err)
 		}
 	}

@@ -5,6 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/internal/retention"
 	"github.com/granary-dev/granary/internal/segment"
@@ -16,6 +19,7 @@ type pass struct {
 	compaction uint64 // that forced it, or 0
 	child      uint64 // a split invalidates the plan
 	policies   retention.Policies
+	loadedAt   int64
 	// floor must be reached before planning. The erasures up to eraseThrough are carried out.
 	floor, eraseThrough uint64
 	due                 []retention.Erasure
@@ -29,7 +33,7 @@ func (l *leader) maintain(ctx context.Context) error {
 	switch {
 	case p == nil && forced == 0 && !l.elapsed(l.maintainedAt, l.cfg.RewriteInterval):
 		return nil
-	case p == nil || forced > p.compaction || p.child != l.Child:
+	case p == nil || forced > p.compaction || p.child != l.Child || l.policiesChanged(ctx, p):
 		return l.beginPass(ctx, forced)
 	case l.rewritable() < p.floor:
 		return nil
@@ -52,6 +56,20 @@ func (l *leader) maintain(ctx context.Context) error {
 	return nil
 }
 
+// policiesChanged keeps a pass that an outage has delayed from applying a policy that was withdrawn since.
+func (l *leader) policiesChanged(ctx context.Context, p *pass) bool {
+	if len(p.policies) == 0 || !l.elapsed(p.loadedAt, l.cfg.RewriteInterval) {
+		return false
+	}
+	current, err := l.cfg.Policies(ctx)
+	same := func(a, b *retention.Policy) bool { return proto.Equal(a, b) }
+	if err != nil || !slices.EqualFunc(current, p.policies, same) {
+		return true
+	}
+	p.loadedAt = l.now()
+	return false
+}
+
 // rewritable returns the index up to which whole segments are below the floor.
 func (l *leader) rewritable() uint64 {
 	for _, s := range l.Segments {
@@ -63,7 +81,7 @@ func (l *leader) rewritable() uint64 {
 }
 
 func (l *leader) beginPass(ctx context.Context, forced uint64) (err error) {
-	p := &pass{compaction: forced, child: l.Child}
+	p := &pass{compaction: forced, child: l.Child, loadedAt: l.now()}
 	if l.cfg.Policies != nil {
 		p.policies, err = l.cfg.Policies(ctx)
 	}

@@ -68,7 +68,9 @@ func (l *leader) job(verb string) string { return fmt.Sprintf("%s shard %d", ver
 
 // step keeps one manifest change in flight. Sealing and retention take turns, so that neither starves the other.
 func (l *leader) step(ctx context.Context) (busy bool) {
-	if l.proposal == nil && !l.justSealed && l.sealDue() {
+	if !l.sealDue() {
+		l.resolve(l.job("seal"))
+	} else if l.proposal == nil && !l.justSealed {
 		l.attempt(ctx, l.job("seal"), func() error { return l.seal(ctx) })
 	}
 	if l.proposal == nil {

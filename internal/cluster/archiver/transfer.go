@@ -33,16 +33,21 @@ func (a *Archiver) Serve(ctx context.Context, from uint64, q *peerv1.ArchiveRequ
 	return nil, errors.New("unknown archive operation")
 }
 
+func holdRequest(s segment.Info) *peerv1.ArchiveRequest {
+	return &peerv1.ArchiveRequest{Hold: &peerv1.SegmentObject{Name: s.Name, Size: s.Size, Checksum: s.Checksum}}
+}
+
 func (a *Archiver) hold(ctx context.Context, from uint64, info segment.Info) (*peerv1.ArchiveResponse, error) {
 	if _, ok := layout.Parse(info.Name); !ok {
 		return nil, fmt.Errorf("invalid segment name %q", info.Name)
 	}
 	o, err := a.tiers.Stat(ctx, info.Name)
 	switch {
+	case layout.IsLocal(info.Name) && (err != nil || segment.Verify(ctx, a.cfg.Local, info) != nil):
+		a.suspect(info.Name)
+		err = a.fetch(ctx, from, info)
 	case err == nil && o.Size == info.Size:
 		a.setCopy(info.Name, held)
-	case layout.IsLocal(info.Name):
-		err = a.fetch(ctx, from, info)
 	case err == nil || a.cfg.Shared == nil || errors.Is(err, archive.ErrNotFound):
 		return &peerv1.ArchiveResponse{NotFound: true}, nil
 	}
