@@ -292,3 +292,25 @@ func TestArchiveRebuildFromPeers(t *testing.T) {
 	}
 	c.awaitHistory(0, 100)
 }
+
+func TestArchiveKeepsSplitEntryForAbsentVoter(t *testing.T) {
+	c := newArchiving(t, 3)
+	c.tune = func(o *ProcessOptions) { o.Archive.SealAge = time.Hour }
+	c.start(0, 1, 2)
+	c.count(0, 0, 50)
+	c.settled(3)
+	id := c.procs[2].node.engine.Get(1).Status().ID
+	c.kill(2)
+	c.count(0, 50, 50)
+	child := c.split(0, 1)
+	_, err := c.procs[0].node.engine.Archiver.Compact(t.Context(), 0)
+	c.must(err)
+	c.await("both halves are sealed", func(n *Node) bool {
+		return strings.Contains(n.engine.Archiver.NodeStorage().Compaction, "truncate")
+	})
+	c.start(2)
+	c.compact()
+	if st := c.procs[2].node.engine.Get(child).Status(); st.ID != id || st.Err != nil {
+		t.Errorf("replica %x missed the split: %+v", id, st)
+	}
+}

@@ -10,10 +10,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/internal/archive"
 	"github.com/granary-dev/granary/internal/archive/layout"
-	"github.com/granary-dev/granary/internal/cluster/replica"
 	"github.com/granary-dev/granary/internal/segment"
 	"github.com/granary-dev/granary/persistence/entry"
 )
@@ -28,9 +26,6 @@ const (
 	missing               // or corrupt
 	unavailable           // the shared archive does not respond
 )
-
-// followerGrace is how long a leader keeps sealed entries for a responsive follower, to spare it a Raft snapshot.
-const followerGrace = 30 * time.Minute
 
 func (a *Archiver) copyOf(name string) copyState {
 	a.mu.Lock()
@@ -174,43 +169,4 @@ func (r *repairer) repair(ctx context.Context, info segment.Info, state copyStat
 		}
 	}
 	return fmt.Errorf("%w; %w", damage, cause)
-}
-
-func (r *repairer) truncate() {
-	waiting := map[uint64]int64{}
-	for _, h := range r.histories() {
-		upto := r.heldThrough(h)
-		if needed := r.neededByFollowers(h); needed < upto {
-			waiting[h.Shard] = cmp.Or(r.waitingSince[h.Shard], r.now())
-			if !r.elapsed(waiting[h.Shard], followerGrace) {
-				upto = needed
-			}
-		}
-		if upto > h.Truncated && !h.Copying {
-			r.cfg.Post(h.Shard, actors.Truncate{Index: upto})
-		}
-	}
-	r.waitingSince = waiting
-}
-
-// heldThrough returns how far the log is redundant on this node.
-func (r *repairer) heldThrough(h replica.History) uint64 {
-	for _, s := range h.Segments {
-		if s.Last > h.Truncated && r.copyOf(s.Name) != held {
-			return min(h.Floor, s.First-1)
-		}
-	}
-	return h.Floor
-}
-
-func (r *repairer) neededByFollowers(h replica.History) uint64 {
-	index := h.Floor
-	if g := r.cfg.Directory.Groups().Group(h.Shard); g != nil {
-		for id, p := range g.Progress {
-			if p.Active && id != g.Self {
-				index = min(index, p.Match)
-			}
-		}
-	}
-	return index
 }
