@@ -65,6 +65,7 @@ measure 1x 2
 ingest $((9 * unit)) 20000 >/dev/null
 measure 10x 3
 
+# 1GiB is not reached, so nothing is sealed.
 for size in 64MiB 1GiB; do
 	gone
 	rm -rf "$folder/archive" && mkdir "$folder/archive"

@@ -21,6 +21,14 @@ import (
 // maxAttempts is how often a change is tried before it is made anew.
 const maxAttempts = 30
 
+// Compression costs more CPU than I/O, so admission is charged a multiple of the output. A shard with backlogSegments
+// of unsealed log pays less: under lasting overload, sealing must still keep the disk from filling.
+const (
+	compressionCost = 16
+	backlogCost     = 2
+	backlogSegments = 8
+)
+
 // proposal is a manifest change whose segments are stored on this node.
 type proposal struct {
 	change    entry.ManifestChange
@@ -35,7 +43,11 @@ func (l *leader) write(ctx context.Context, fill func(*segment.Writer) error) (e
 	if err != nil {
 		return entry.Segment{}, err
 	}
-	out := &pacedBuffer{admit: func(n int) error { return l.cfg.Admit(ctx, false, n) }}
+	cost := compressionCost
+	if l.UnsealedBytes > backlogSegments*uint64(l.cfg.SealBytes) {
+		cost = backlogCost
+	}
+	out := &pacedBuffer{admit: func(n int) error { return l.cfg.Admit(ctx, false, cost*n) }}
 	w := segment.NewWriter(out)
 	if err := fill(w); err != nil {
 		return entry.Segment{}, err

@@ -18,8 +18,8 @@ import (
 const (
 	// segmentCacheBytes holds the decoded blocks and indexes of recently read segments.
 	segmentCacheBytes = 32 << 20
-	// cpusPerSealer is about how many CPUs fill the log as fast as one compresses it.
-	cpusPerSealer = 4
+	// cpusPerSealer lets sealing keep up: compressing the log costs about as much CPU as writing it.
+	cpusPerSealer = 2
 	// policyTimeout keeps the shard that stores the retention policies from holding up the others.
 	policyTimeout = 5 * time.Second
 	// enforceTimeout limits the deletions that one pass makes or forwards. The next attempt continues them.
