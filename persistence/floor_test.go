@@ -150,18 +150,35 @@ func TestKeysDoNotGrowWithHistory(t *testing.T) {
 	}
 }
 
+const secret = "Zq8vN3xKw7"
+
+// leaks returns the files that contain the secret.
+func (w *scribe) leaks() []string {
+	names, err := w.store.files("")
+	noError(w.t, err)
+	return slices.DeleteFunc(names, func(name string) bool {
+		data, _ := datadir.Dir{FS: w.store.fs, Path: w.store.dir}.ReadFile(name)
+		return !bytes.Contains(data, []byte(secret))
+	})
+}
+
+func TestPurgeRewritesTablesSharedWithADroppedShard(t *testing.T) {
+	w := newScribe(t)
+	w.live(secret)
+	w.raise()
+	noError(t, errors.Join(w.store.Purge(t.Context()), w.store.drop(1, 1, 0)))
+	if len(w.leaks()) == 0 {
+		t.Fatal("no table is shared")
+	}
+	if noError(t, w.store.Purge(t.Context(), 1)); len(w.leaks()) > 0 {
+		t.Fatalf("the dropped shard is still in %v", w.leaks())
+	}
+	noError(t, w.store.Purge(t.Context()))
+}
+
 func TestDeletedGrainLeavesEveryFile(t *testing.T) {
-	const secret = "Zq8vN3xKw7"
 	for _, compacted := range []bool{false, true} {
 		w := newScribe(t)
-		onDisk := func() (found []string) {
-			names, err := w.store.files("")
-			noError(t, err)
-			return slices.DeleteFunc(names, func(name string) bool {
-				data, _ := datadir.Dir{FS: w.store.fs, Path: w.store.dir}.ReadFile(name)
-				return !bytes.Contains(data, []byte(secret))
-			})
-		}
 		w.live("neighbor")
 		w.live(secret)
 		if w.raise(); compacted {
@@ -174,11 +191,11 @@ func TestDeletedGrainLeavesEveryFile(t *testing.T) {
 		w.raise()
 		w.change(entry.ManifestChange{Version: 2, ErasedThrough: w.Floor().Index})
 		noError(t, w.Truncate(math.MaxUint64))
-		if w.mentions(secret) || !w.mentions("neighbor") || w.OpenDeadLetters() != 1 || len(onDisk()) == 0 {
-			t.Fatalf("%d dead letters, files %v, keys %q", w.OpenDeadLetters(), onDisk(), keysOf(t, w.store, 1))
+		if w.mentions(secret) || !w.mentions("neighbor") || w.OpenDeadLetters() != 1 || len(w.leaks()) == 0 {
+			t.Fatalf("%d dead letters, files %v, keys %q", w.OpenDeadLetters(), w.leaks(), keysOf(t, w.store, 1))
 		}
 		noError(t, w.store.Purge(t.Context(), 1))
-		if found := onDisk(); len(found) > 0 {
+		if found := w.leaks(); len(found) > 0 {
 			t.Fatalf("the deleted grain is still in %v", found)
 		}
 	}

@@ -2,6 +2,7 @@ package persistence
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -21,6 +22,8 @@ const (
 	purgePoll  = 10 * time.Millisecond
 	// maxWALs is more than Pebble keeps, in use and for recycling.
 	maxWALs = 16
+
+	unusedKeyBytes = 4 << 10
 )
 
 // ErrPurgeBlocked means that a reader, such as a Raft snapshot or a backup, still holds deleted data. Try again later.
@@ -66,6 +69,9 @@ func (s *Store) Purge(ctx context.Context, shards ...uint64) error {
 			return damage(err)
 		}
 	}
+	if err := s.rewriteVirtual(ctx); err != nil {
+		return damage(err)
+	}
 	tables, err := s.files(".sst")
 	if err != nil {
 		return err
@@ -103,28 +109,84 @@ func (s *Store) existing(names []string) ([]string, error) {
 	}), err
 }
 
+// compact compacts a range of shards once. Pebble rewrites a table of the last level only if one above overlaps it, so
+// this first deletes two keys that never exist.
+func (s *Store) compact(ctx context.Context, first, last uint64) error {
+	lower, upper := bigEndian(first), key(last, 0xff)
+	if err := errors.Join(s.db.Delete(lower, pebble.NoSync), s.db.Delete(upper, pebble.NoSync)); err != nil {
+		return err
+	}
+	return s.db.Compact(ctx, lower, successor(upper), false)
+}
+
 // compactShards compacts a range of shards until the last level hides no deleted data.
 func (s *Store) compactShards(ctx context.Context, first, last uint64) error {
-	lower, upper := bigEndian(first), key(last, 0xff) // neither is ever a key
 	for range purgePasses {
-		// Pebble rewrites a table of the last level only if one above overlaps it.
-		if err := errors.Join(s.db.Delete(lower, pebble.NoSync), s.db.Delete(upper, pebble.NoSync)); err != nil {
+		if err := s.compact(ctx, first, last); err != nil {
 			return err
 		}
-		if err := s.db.Compact(ctx, lower, successor(upper), false); err != nil {
-			return err
-		}
-		levels, err := s.db.SSTables(pebble.WithProperties(), pebble.WithKeyRangeFilter(lower, upper))
+		levels, err := s.db.SSTables(pebble.WithProperties(), pebble.WithKeyRangeFilter(bigEndian(first), key(last, 0xff)))
 		if err != nil {
 			return err
 		}
-		if !slices.ContainsFunc(levels[len(levels)-1], func(t pebble.SSTableInfo) bool {
-			return t.Properties.NumDeletions > 0 || t.Virtual
-		}) {
-			return nil
+		clean := true
+		for _, t := range levels[len(levels)-1] {
+			if !t.Virtual && t.Properties.NumDeletions > 0 {
+				clean, err = false, errors.Join(err, s.db.Delete(unusedKeyIn(t), pebble.NoSync))
+			}
+		}
+		if clean || err != nil {
+			return err
 		}
 	}
 	return ErrPurgeBlocked
+}
+
+// rewriteVirtual rewrites the tables that are parts of a larger file. Such a file keeps what was excised from it, which
+// may belong to any shard.
+func (s *Store) rewriteVirtual(ctx context.Context) error {
+	old, err := s.files(".sst")
+	if err != nil {
+		return err
+	}
+	for range 1 + purgePasses*len(old) {
+		levels, err := s.db.SSTables()
+		tables := slices.Concat(levels...)
+		i := slices.IndexFunc(tables, func(t pebble.SSTableInfo) bool {
+			return t.Virtual && slices.Contains(old, fileOf(t))
+		})
+		if err != nil || i < 0 {
+			return err
+		}
+		hold := s.db.NewSnapshot() // or a level in between would drop the deletions of compact
+		err = s.compact(ctx, shardOfKey(tables[i].Smallest), shardOfKey(tables[i].Largest))
+		if err = errors.Join(err, hold.Close()); err != nil {
+			return err
+		}
+	}
+	return ErrPurgeBlocked
+}
+
+// unusedKeyIn returns a key between a table's bounds that is longer than any real one. Only within the bounds is a
+// deletion sure to reach the table.
+func unusedKeyIn(t pebble.SSTableInfo) []byte {
+	first, last, n := t.Smallest.UserKey, t.Largest.UserKey, 0
+	for n < len(first) && n < len(last) && first[n] == last[n] {
+		n++
+	}
+	if n == len(first) {
+		return slices.Concat(first, make([]byte, unusedKeyBytes))
+	}
+	return slices.Concat(first[:n+1], slices.Repeat([]byte{0xff}, unusedKeyBytes))
+}
+
+func fileOf(t pebble.SSTableInfo) string { return t.BackingSSTNum.String() + ".sst" }
+
+// shardOfKey also takes a table boundary that is shorter than a shard id.
+func shardOfKey(k pebble.InternalKey) uint64 {
+	var id [8]byte
+	copy(id[:], k.UserKey)
+	return binary.BigEndian.Uint64(id[:])
 }
 
 // awaitDeletion waits until each of the files is deleted or is a live table.
@@ -136,7 +198,7 @@ func (s *Store) awaitDeletion(ctx context.Context, names []string) error {
 		}
 		live := map[string]bool{}
 		for _, t := range slices.Concat(levels...) {
-			live[t.BackingSSTNum.String()+".sst"] = true
+			live[fileOf(t)] = true
 		}
 		names, err = s.existing(slices.DeleteFunc(names, func(name string) bool { return live[name] }))
 		if err = errors.Join(err, ctx.Err()); err != nil || len(names) == 0 {
