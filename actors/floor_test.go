@@ -10,6 +10,7 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/clusterversion"
+	"github.com/granary-dev/granary/persistence"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 )
 
@@ -99,12 +100,20 @@ func TestRepairDoesNotReplayFromNothing(t *testing.T) {
 	r.repair(actors.Folded, "a", actors.Repair{Reset: true, Skipped: 2})
 }
 
-func TestChunkedSnapshotBelowFloor(t *testing.T) {
+func TestLargeStatesBelowFloor(t *testing.T) {
 	r := newRig(t, cart(1), actors.Config{})
 	r.tell(actors.Folded, "a", "add 3", "size 600000")
+	r.tell(actors.Folded, "b", "add 4", "size 2000")
+	r.must(r.shard.Close())
 	r.mustDropLog()
+	index, err := r.w.store.OpenIndex(1, 1)
+	r.must(err)
+	if _, state, err := index.Load(persistence.AppendGrain(nil, "", "cart", "b")); err != nil || state.Seq != 0 {
+		t.Fatalf("the state is stored beside its pinned snapshot: %v", err)
+	}
 	r.restart(cart(2)) // it would fail any replay
 	r.wantCount("a", 0, 3)
+	r.wantCount("b", 0, 4)
 }
 
 func TestStatelessGrainGetsStateBelowFloor(t *testing.T) {

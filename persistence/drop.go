@@ -47,6 +47,7 @@ func (x *Index) dropDeleted() error {
 			return err
 		}
 		delete(x.heads, grain)
+		delete(x.covered, grain)
 		delete(x.snapshots, grain)
 	}
 	deleted := func(name string) bool { return x.deleted[name[:len(name)-9]] } // grain, 0x00, number

@@ -160,9 +160,10 @@ func (x *Index) uncovered(last map[string]*GrainSeq) (found []GrainSeq, err erro
 		return nil, err
 	}
 	defer snaps.Close()
+	maps.DeleteFunc(last, func(name string, g *GrainSeq) bool { return g.Seq <= x.covered[name].Seq })
 	for _, name := range slices.Sorted(maps.Keys(last)) {
 		g, recent := last[name], x.snapshots[name]
-		covered := g.Seq == 0 || len(recent) > 0 && recent[len(recent)-1].Seq >= g.Seq
+		covered := len(recent) > 0 && recent[len(recent)-1].Seq >= g.Seq
 		if !covered && !x.seekSnapshot(snaps, []byte(name), g.Seq) { // an error only costs a snapshot
 			g.Kind, g.Key = CutGrain(name)
 			found = append(found, *g)
@@ -170,6 +171,9 @@ func (x *Index) uncovered(last map[string]*GrainSeq) (found []GrainSeq, err erro
 	}
 	return found, nil
 }
+
+// maxCovered bounds lifecycle.covered.
+const maxCovered = 32 << 10
 
 // raiseFloor copies whatever keys still need from the entries up to an index.
 func (x *Index) raiseFloor(to uint64) error {
@@ -185,5 +189,12 @@ func (x *Index) raiseFloor(to uint64) error {
 		return err
 	}
 	x.floor.Boundary = end
-	return step.pinStates()
+	if x.covered == nil {
+		x.covered = map[string]SnapshotPointer{}
+	}
+	err = step.pinStates()
+	if to == x.manifest.Sealed || len(x.covered) > maxCovered {
+		x.covered = nil
+	}
+	return err
 }

@@ -14,6 +14,9 @@ type lifecycle struct {
 	floor    floorState
 	local    localState
 	expired  int64 // ids and results in buckets below this one are gone
+	// covered caches the next snapshot of grains that have nothing left below the floor. Consecutive steps mostly meet
+	// the same grains.
+	covered map[string]SnapshotPointer
 
 	// What the current entry has left to do.
 	deleted         map[string]bool

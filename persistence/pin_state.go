@@ -49,14 +49,18 @@ func (s *floorStep) pinStates() error {
 		return err
 	}
 	defer pins.Close()
+	maps.DeleteFunc(s.grains, func(name string, g *passedGrain) bool {
+		next := s.x.covered[name]
+		return len(g.entries) == 0 || next.Index > s.to && next.Seq > g.last.Seq
+	})
 	for _, name := range slices.Sorted(maps.Keys(s.grains)) {
 		g := s.grains[name]
-		if len(g.entries) == 0 {
-			continue
-		}
 		base, err := s.chooseBase(snaps, g)
 		if err != nil {
 			return err
+		}
+		if base.Index > s.to {
+			s.x.covered[name] = base
 		}
 		pins.SetBounds(pinKey(s.x.shard, name, pinState, 0), pinKey(s.x.shard, name, pinState, max(base.Index, 1)))
 		for pins.First(); pins.Valid(); pins.Next() {
@@ -120,8 +124,20 @@ func (s *floorStep) pinFrom(base SnapshotPointer, g *passedGrain) error {
 				Time: r.Time, Snapshot: entry.SnapshotMeta{Chunk: 1, Chunks: 1, Digest: xxhash.Sum64(nil)}}
 		}
 		s.pin(pinKey(s.x.shard, g.name, pinState, index), index, records...)
+		if index == base.Index && len(records[0].Payload) > inlineBytes {
+			s.dropStoredState(g, base.Seq)
+		}
 	}
 	return nil
+}
+
+// dropStoredState removes a state key that a pinned snapshot makes redundant, so that a large state is stored once.
+func (s *floorStep) dropStoredState(g *passedGrain, upto uint64) {
+	k := append(key(s.x.shard, keyState), g.name...)
+	v, _ := s.x.store.getFront(k, binary.MaxVarintLen64) // it is only a cache
+	if seq, n := binary.Uvarint(v); n > 0 && seq <= upto {
+		s.x.remove(k)
+	}
 }
 
 // recordsOf returns a grain's records in an entry of the step. They are valid until the next call.
