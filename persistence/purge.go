@@ -121,6 +121,14 @@ func (s *Store) compact(ctx context.Context, first, last uint64) error {
 
 // compactShards compacts a range of shards until the last level hides no deleted data.
 func (s *Store) compactShards(ctx context.Context, first, last uint64) error {
+	before, err := s.db.SSTables()
+	if err != nil {
+		return err
+	}
+	var newest pebble.SeqNum // later writes, such as those of compact, need no purge
+	for _, t := range slices.Concat(before...) {
+		newest = max(newest, t.LargestSeqNum)
+	}
 	for range purgePasses {
 		if err := s.compact(ctx, first, last); err != nil {
 			return err
@@ -131,7 +139,7 @@ func (s *Store) compactShards(ctx context.Context, first, last uint64) error {
 		}
 		clean := true
 		for _, t := range levels[len(levels)-1] {
-			if !t.Virtual && t.Properties.NumDeletions > 0 {
+			if !t.Virtual && t.Properties.NumDeletions > 0 && t.SmallestSeqNum <= newest {
 				clean, err = false, errors.Join(err, s.db.Delete(unusedKeyIn(t), pebble.NoSync))
 			}
 		}
