@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
 # Measures tiered storage with a shared archive in a directory: local disk, restart time and the time to add a node,
-# after UNIT seconds (7) of 20,000 transactions per second, and after ten times as long on the same grains. SEAL_SIZE
-# (4MiB) is below the default, so that the short history already spans several segments per shard.
+# after UNIT seconds (7) of 20,000 transactions per second, and after ten times as long on the same grains. SEAL_MIB
+# (4) is below the default, so that the short history already spans several segments per shard.
 # Then compares the highest ingest rate with the default seal size and without sealing.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 unit=${UNIT:-7}
+seal=${SEAL_MIB:-4}
 port=${PORT:-27100}
 . scripts/nodes.sh
 
@@ -36,11 +37,16 @@ ingest() { # SECONDS RATE; prints the rate reached
 since() { awk -v a="$1" -v b="$(now)" 'BEGIN { printf "%.2f", b - a }'; }
 mib() { du -sm "$folder/$1" | cut -f1; }
 replicated() { cli status | grep '^healthy: 2 nodes'; }
+sealed() {
+	sleep 1
+	cli storage status -o json | awk -v limit=$((seal * 5 << 18)) '/logBytes/ && $2 + 0 >= limit { exit 1 }'
+}
 row() { printf '%-8s %10s %14s %12s %10s %11s %12s\n' "$@"; }
 
 measure() { # LABEL NEW-NODE
 	local disk began restart join copied
-	sleep 5 # sealing and truncation catch up
+	await sealed
+	sleep 3 # the floor and truncation follow
 	disk=$(mib data1)
 	end 1
 	began=$(now)
@@ -51,13 +57,13 @@ measure() { # LABEL NEW-NODE
 	await replicated
 	join=$(since "$began")
 	copied=$(($(images "$2") >> 20))
-	cli node drain "n$2" --force --wait >/dev/null
+	cli node drain "n$2" --force --wait -o json >/dev/null
 	end "$2"
-	cli storage compact --wait >/dev/null
+	cli storage compact --wait -o json >/dev/null
 	row "$1" "$disk" "$(mib data1)" "$(mib archive)" "$restart" "$join" "$copied"
 }
 
-storage=(--archive "file://$folder/archive" --seal-size "${SEAL_SIZE:-4MiB}")
+storage=(--archive "file://$folder/archive" --seal-size "${seal}MiB")
 row history 'disk, MiB' 'compacted, MiB' 'archive, MiB' 'restart, s' 'add node, s' 'copied, MiB'
 start 1
 ingest "$unit" 20000 >/dev/null

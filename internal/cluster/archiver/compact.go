@@ -3,6 +3,7 @@ package archiver
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -75,7 +76,7 @@ func (a *Archiver) join(id uint64) compaction {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if id > a.compaction.joined {
-		a.compaction.joined, a.compaction.phase = id, "sealing and rewriting"
+		a.compaction.joined, a.compaction.phase = id, fmt.Sprintf("sealing and rewriting (pass %d of 2)", id%2+1)
 	}
 	c := a.compaction
 	c.shards = maps.Clone(c.shards)
