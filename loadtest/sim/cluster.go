@@ -324,13 +324,7 @@ func (c *cluster) trouble(again func(mean time.Duration, do func())) {
 	again(f.Spoils, func() { c.patiently(c.spoil) })
 	again(f.Blackouts, func() {
 		c.count("power cut of all nodes")
-		synctest.Wait()
-		seed, chance := c.rnd.Uint64(), c.rnd.Float64()
-		for i, n := range c.nodes {
-			if n != nil && n.alive {
-				c.crash(n, n.disk.Crash(seed+uint64(i), chance))
-			}
-		}
+		c.blackout()
 	})
 }
 
@@ -419,7 +413,11 @@ func (c *cluster) redundant() bool {
 			return false
 		}
 		for _, r := range wish.Replicas {
-			if _, ok := c.on(r.Node); !ok { // it was wiped, and nobody has taken its place yet
+			machine, ok := c.on(r.Node)
+			if !ok { // it was wiped, and nobody has taken its place yet
+				return false
+			}
+			if c.nodes[machine].appliedOf(wish.ID) == 0 { // quarantined, or yet to be created by a split
 				return false
 			}
 		}

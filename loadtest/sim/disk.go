@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"path"
@@ -266,6 +267,7 @@ func (d *Disk) RemoveAll(name string) error {
 			d.set(n, nil)
 		}
 	}
+	maps.DeleteFunc(d.dirs, func(dir string, _ bool) bool { return strings.HasPrefix(dir+"/", clean(name)+"/") })
 	return nil
 }
 
@@ -294,7 +296,9 @@ func (d *Disk) ReuseForWrite(from, to string, c vfs.DiskWriteCategory) (vfs.File
 func (d *Disk) MkdirAll(dir string, _ os.FileMode) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.dirs[clean(dir)] = true
+	for dir = clean(dir); !d.dirs[dir]; dir = path.Dir(dir) {
+		d.dirs[dir] = true
+	}
 	return nil
 }
 
@@ -335,11 +339,13 @@ func (d *Disk) List(dir string) ([]string, error) {
 		return nil, notThere("list", dir)
 	}
 	var names []string
-	for _, n := range sorted(d.files) {
-		if path.Dir(n) == clean(dir) {
-			names = append(names, path.Base(n))
+	inside := clean(dir) + "/"
+	for _, n := range slices.AppendSeq(slices.Collect(maps.Keys(d.files)), maps.Keys(d.dirs)) {
+		if name, ok := strings.CutPrefix(n, inside); ok && !strings.Contains(name, "/") {
+			names = append(names, name)
 		}
 	}
+	slices.Sort(names)
 	return names, nil
 }
 

@@ -3,7 +3,6 @@ package sim
 import (
 	"context"
 	"errors"
-	"fmt"
 	"testing/synctest"
 	"time"
 
@@ -14,7 +13,6 @@ import (
 	"github.com/granary-dev/granary/cluster/replication"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/cluster/routing/remote"
-	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/subscription"
 	"github.com/granary-dev/granary/internal/cluster/multiraft"
 	"github.com/granary-dev/granary/internal/cluster/reconciler"
@@ -78,8 +76,11 @@ func (n *node) turn() {
 	n.after(routerEvery, n.turn)
 }
 
-// leave breaks all links of a life that ends.
+// leave stops the coroutines and breaks all links of a life that ends.
 func (n *node) leave() {
+	for _, stop := range n.coroutines {
+		stop()
+	}
 	if n.world.cluster == nil {
 		return
 	}
@@ -294,7 +295,8 @@ func (c *subscribeCall) fetch(shard uint64, after routing.Place, upto uint64) {
 	pages := make(chan page, 1)
 	go func() {
 		var p page
-		p.entries, p.behind, p.err = n.router.Entries(n.ctx, shard, after, upto, subscription.PageBytes)
+		ctx := routing.WithFilter(n.ctx, c.machine.Filter())
+		p.entries, p.behind, p.err = n.router.Entries(ctx, shard, after, upto, subscription.PageBytes)
 		pages <- p
 	}()
 	synctest.Wait()
@@ -307,16 +309,7 @@ func (c *subscribeCall) fetch(shard uint64, after routing.Place, upto uint64) {
 					return
 				}
 				c.busy = false
-				var bad *routing.EntryError
-				if p.err != nil && !errors.As(p.err, &bad) {
-					c.cut() // as the gateway's stream ends: the subscriber comes again
-					return
-				}
-				var refusal *answer.Refusal
-				if p.err != nil {
-					refusal = &answer.Refusal{Message: fmt.Sprint(p.err)}
-				}
-				c.machine.Took(shard, p.entries, p.behind, refusal)
+				c.took(shard, p.entries, p.behind, p.err)
 				c.pump()
 			default:
 				look()

@@ -10,6 +10,7 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/replication"
 	"github.com/granary-dev/granary/gateway/intake"
+	"github.com/granary-dev/granary/internal/cluster/archiver"
 	"github.com/granary-dev/granary/internal/cluster/directory"
 	"github.com/granary-dev/granary/internal/cluster/multiraft"
 	"github.com/granary-dev/granary/internal/cluster/replica"
@@ -41,6 +42,7 @@ type node struct {
 	meta     *replica.Meta // nil on a standalone node
 	dir      *directory.Directory
 	intake   *intake.Intake
+	archiver *archiver.Archiver
 	shards   []*shard
 	alive    bool
 	self     uint64 // id in the cluster
@@ -56,6 +58,8 @@ type node struct {
 	calls    []*subscribeCall
 	fatal    string // what the store said when it could not go on
 	broken   bool   // the store panicked, and may hold its locks for ever
+
+	coroutines []func() // each stops one
 }
 
 // startNode opens what is on the disk and begins to lead.
@@ -88,6 +92,7 @@ func (w *world) startNode(id int, disk *Disk) (*node, error) {
 	}
 	n.intake = intake.New(w.catalog, n.replicas.Table)
 	n.join()
+	n.startArchiver()
 	n.checkSpace()
 	n.after(tickEvery, n.tick)
 	return n, nil
@@ -133,7 +138,7 @@ func (n *node) checkSpace() {
 
 // served looks at an answer before it is given: one that tells of damage must name it.
 func (n *node) served(o actors.Outcome, why string) {
-	if o == actors.Corrupt && !n.world.damaged(n, why) {
+	if o == actors.Corrupt && !n.world.storage.explains(why) && !n.world.damaged(n, why) {
 		n.world.fail("n%d tells of damage that is not there, or does not name it: %s", n.self, why)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/replication"
 	"github.com/granary-dev/granary/internal/cluster/multiraft"
+	"github.com/granary-dev/granary/persistence"
 )
 
 // fatallyRefused scales the chance of a refused proposal where the refusal stops the node.
@@ -149,6 +150,11 @@ func (n *node) observe(e replication.Event) {
 			n.world.takes(n, e.Shard, committed)
 		}
 		n.reconfigured(e.Shard, in.Entries)
+	}
+	if e.Shard != persistence.MetaShard {
+		for _, committed := range in.Entries {
+			n.world.commit(e.Shard, committed)
+		}
 	}
 	last := in.Entries[len(in.Entries)-1]
 	n.world.trace("n%d s%d committed %d of term %d, %d bytes", n.self, e.Shard, last.GetIndex(), last.GetTerm(),

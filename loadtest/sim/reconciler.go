@@ -41,7 +41,8 @@ func (n *node) reconcile() {
 	n.health.Observe(c.clock(), problem)
 	fx := n.reconciler.Step(reconciler.Input{Now: c.clock(), Replicas: n.replicas.Statuses(),
 		Routes: n.replicas.Table(), Degraded: n.health.Degraded(), LeadsMeta: n.meta.Leading(),
-		Rebalancing: n.rebalancing})
+		Rebalancing: n.rebalancing, Segments: n.archiver})
+	c.storage.checkPromotions(n, fx.Inputs)
 	c.checkRemovals(fx.Inputs)
 	n.replicas.Deliver(fx.Inputs)
 	if fx.EndSplit != nil {

@@ -47,7 +47,8 @@ func (n *node) openReplicas() (err error) {
 		CanSendSnapshot: func() bool { return true }, Send: n.sendInput,
 		Machine: func(_ *persistence.Index, shards int) actors.Config {
 			return actors.Config{Catalog: w.catalog, System: w.system, MemoryBudget: w.budget / int64(shards),
-				CheckpointRecords: w.checkpoint, CutGrains: w.cutGrains, Flights: w.flights}
+				CheckpointRecords: w.checkpoint, CutGrains: w.cutGrains, Flights: w.flights,
+				FloorStepBytes: w.storage.floorStep}
 		},
 		Attach: func(r *replica.Replica) func() {
 			s := &shard{Replica: r}
@@ -70,6 +71,7 @@ func (n *node) driver(shard uint64) *shard {
 func (s *shard) step() {
 	n, w := s.node, s.node.world
 	fx := s.Run(n.clock())
+	w.storage.observe(s.Replica)
 	for _, c := range fx.Checks {
 		s.Verify(c)
 	}

@@ -14,6 +14,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -48,7 +49,7 @@ type Options struct {
 	// Operations that must be acknowledged before the faults end; by default 2,200 for each minute of them, of several nodes 2,100
 	// for each 20 s. Faults may go on for four times Virtual until there are so many.
 	Operations int
-	// Catalog of kinds; must hold probe.
+	// Catalog of kinds; must hold probe, and may hold [NoteKinds].
 	Catalog *grains.Catalog
 	// Raised are the catalogs of newer binaries, each with the logic of those before it. A restart may bring the next one.
 	Raised []*grains.Catalog
@@ -107,6 +108,10 @@ type Faults struct {
 	// A node that is wiped comes back as another one. A blackout is a power cut of all nodes. A spoil lets a replica differ. Splits are
 	// those of shards. A drain takes a node out, whose machine comes back as another one.
 	Partitions, Wipes, Transfers, Moves, Blackouts, Spoils, Splits, Drains time.Duration
+	// ArchiveFaults is the mean time between outages of a shared archive, or between damaged local segments; 0: none.
+	ArchiveFaults time.Duration
+	// ArchiveErrors scales the chances that the shared archive fails a request or corrupts an upload.
+	ArchiveErrors float64
 }
 
 // drawFaults draws which faults a run has: at least three kinds, and crashes always.
@@ -124,6 +129,9 @@ func drawFaults(rnd *rand.Rand) *Faults {
 	}
 	if rnd.IntN(3) == 0 {
 		f.DiskFulls = time.Duration(10+rnd.IntN(30)) * time.Second
+	}
+	if f.ArchiveErrors = some(0.1); rnd.IntN(3) > 0 {
+		f.ArchiveFaults = time.Duration(3+rnd.IntN(10)) * time.Second
 	}
 	kinds := 0
 	for _, chance := range []float64{f.Drop, f.Duplicate, f.Delay, f.Cut, f.Lost, f.Refused} {
@@ -154,7 +162,9 @@ type Report struct {
 	LeaderChanges, Images int
 	// Rivals are how often a replica began to lead while another one did not know yet that it leads no more.
 	Rivals int
-	Faults map[string]int
+	// Segments that were committed, Deletions of grains, and ExpiredReads of histories with an expired prefix.
+	Segments, Deletions, ExpiredReads int
+	Faults                            map[string]int
 	// Violations found; none in a good run.
 	Violations []string
 	// Story is what clients did with the grain of the first violation, for people.
@@ -186,6 +196,9 @@ func Run(t *testing.T, o Options) *Report {
 		w.cluster = w.newCluster()
 	}
 	w.install(o.Catalog)
+	w.storage = w.newStorage()
+	w.notes = w.newNotes()
+	w.journal = journal{ends: map[uint64]journalEnd{}, grains: map[string]*incarnation{}}
 	w.workload = workload.New(workload.Options{Seed: o.Seed, Clients: o.Clients, More: true})
 	w.hash.Reset()
 	cryptotest.SetGlobalRandom(t, o.Seed)
@@ -221,13 +234,15 @@ func (w *world) run() {
 		w.works(i)
 	}
 	w.subscribers = append(w.subscribers, w.newSubscriber(subscription.Config{Kind: workload.Kind}), w.newSubscriber(subscription.Config{Stream: announcements}))
+	w.notes.work()
+	w.browse()
 	w.trouble()
 	w.until(w.o.Virtual, never)
 	w.until(4*w.o.Virtual, func() bool {
 		return w.acked >= w.o.Operations && w.report.Crashes > 0 && len(w.report.Faults) >= 3 && (w.cluster == nil || w.report.LeaderChanges > 0)
 	})
 	w.heal()
-	if w.settle() && w.askAgain() && w.forget() {
+	if w.settle() && w.askAgain() && w.forget() && w.storage.compact() {
 		w.finish()
 	}
 }
@@ -423,6 +438,7 @@ func (w *world) trouble() {
 		w.disks[w.machine()].free = reserve / 2
 		w.after(w.between(time.Second, 5*time.Second), w.room)
 	})
+	w.storage.trouble(again)
 	if w.cluster != nil {
 		w.cluster.trouble(again)
 	}
@@ -491,13 +507,16 @@ func (w *world) unsettled() string {
 		}
 	}
 	if w.cluster != nil {
-		return w.cluster.unsettled()
+		if why := w.cluster.unsettled(); why != "" {
+			return why
+		}
 	}
-	return ""
+	return w.storage.unreplicated()
 }
 
 // finish reads everything back, stops the nodes and lets the judges speak.
 func (w *world) finish() {
+	w.readAllPasts()
 	final := w.readBack()
 	if w.over {
 		return
@@ -518,6 +537,7 @@ func (w *world) finish() {
 		if w.o.Verify == nil {
 			continue
 		}
+		maps.Copy(n.disk.files, w.storage.disk.files)
 		if err := w.o.Verify(n.disk, dataDir); err != nil {
 			w.fail("verify: %v", err)
 		}

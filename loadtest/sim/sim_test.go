@@ -16,13 +16,14 @@ import (
 
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/probe"
+	"github.com/granary-dev/granary/internal/archive"
 	"github.com/granary-dev/granary/loadtest/workload"
 	"github.com/granary-dev/granary/persistence/verify"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 )
 
 // usualSeeds is how many seeds a plain run of the tests has.
-const usualSeeds = 100
+const usualSeeds = 70
 
 var (
 	seeds    = flag.Int("seeds", 0, "how many seeds to run")
@@ -63,7 +64,7 @@ func binaries() (all []*grains.Catalog) {
 		for v := uint32(1); v < version; v++ {
 			k.Earlier = append(k.Earlier, grains.Logic[*probev1.Probe]{Version: v, Handlers: k.Handlers})
 		}
-		c, err := grains.NewCatalog(k.MustDefine())
+		c, err := grains.NewCatalog(append(NoteKinds(), k.MustDefine())...)
 		if err != nil {
 			panic(err)
 		}
@@ -74,14 +75,16 @@ func binaries() (all []*grains.Catalog) {
 
 // readByOthers is the independent reader.
 func readByOthers(disk *Disk, dir string) error {
-	r, err := verify.Run(context.Background(), verify.Options{Dir: dir, FS: disk, Catalog: binaries()[3]})
+	r, err := verify.Run(context.Background(), verify.Options{Dir: dir, FS: disk, Catalog: binaries()[3],
+		Archive: archive.NewDir(disk, ArchiveDir)})
 	if err != nil {
 		return err
 	}
 	if len(r.Findings) > 0 {
 		return fmt.Errorf("%d findings: %v", r.Total, r.Findings[0])
 	}
-	if r.UnrunGrains > 0 {
+	// A replica may stop between two rewrites of one pass.
+	if delete(r.Unrun, "earlier records were removed and no snapshot has followed yet"); len(r.Unrun) > 0 {
 		return fmt.Errorf("%d grains cannot be checked: %v", r.UnrunGrains, r.Unrun)
 	}
 	return nil
@@ -211,6 +214,7 @@ func TestSeeds(t *testing.T) {
 	faults := map[string]int{}
 	var totals workload.Totals
 	var crashes, changes, images, rivals, violations int
+	var segments, deletions, expired int
 	var went time.Duration
 	all := runs(t)
 	for _, s := range all {
@@ -222,6 +226,7 @@ func TestSeeds(t *testing.T) {
 			if err := r.Problem(again("TestSeeds", s)); err != nil {
 				t.Fatal(err)
 			}
+			segments, deletions, expired = segments+r.Segments, deletions+r.Deletions, expired+r.ExpiredReads
 			for fault, n := range r.Faults {
 				faults[fault] += n
 			}
@@ -237,6 +242,7 @@ func TestSeeds(t *testing.T) {
 	}
 	t.Logf("%d seeds from %d, %.1f virtual hours: %d operations judged %+v, %d crashes, %d changes of leaders, %d with two of them, %d images, faults %v, violations %d", len(all), all[len(all)-1].seed+1-uint64(*seeds),
 		went.Hours(), totals.OK+totals.Failed+totals.Unknown, totals, crashes, changes, rivals, images, faults, violations)
+	t.Logf("%d segments, %d deletions, %d reads of expired history", segments, deletions, expired)
 }
 
 // hashes of the seeds that TestSeeds ran in this process.

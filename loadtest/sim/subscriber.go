@@ -2,12 +2,12 @@ package sim
 
 import (
 	"bytes"
-	"fmt"
+	"context"
+	"errors"
 	"strconv"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
-	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/types/known/structpb"
 
 	"github.com/granary-dev/granary/actors"
@@ -15,7 +15,6 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/subscription"
 	"github.com/granary-dev/granary/loadtest/judge"
-	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/entry"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
@@ -53,6 +52,7 @@ func (s *subscriber) connect() {
 	}
 	cfg := s.source
 	cfg.Shards, cfg.Table, cfg.Beginning, cfg.Position, cfg.UntilLive = n.replicas.Table().Len(), n.replicas.Table(), s.position == "", s.position, s.closing
+	cfg.Timelines = w.storage.enabled
 	cfg.Bytes = 100 + w.rnd.IntN(3000)>>w.rnd.IntN(4) // so small that responses end within entries
 	cfg.Record = func(lineage, index uint64, r *entry.Record) *granaryv1.HistoryRecord {
 		return &granaryv1.HistoryRecord{Seq: r.Seq, Type: r.Event, PayloadProtobuf: bytes.Clone(r.Payload),
@@ -198,16 +198,27 @@ func (c *subscribeCall) pump() {
 				c.fetch(a.Read, a.After, a.Upto)
 				return
 			}
-			entries, behind, err := c.node.store.Committed(a.Read, a.After, a.Upto, subscription.PageBytes)
-			var refusal *answer.Refusal
-			if err != nil {
-				refusal = &answer.Refusal{Message: err.Error()}
-			}
-			c.machine.Took(a.Read, entries, behind, refusal)
+			ctx := routing.WithFilter(context.Background(), c.machine.Filter())
+			entries, behind, err := c.node.replicas.Entries(ctx, a.Read, a.After, a.Upto, subscription.PageBytes)
+			c.took(a.Read, entries, behind, err)
 		default:
 			c.askAll() // it may have come to the end of what is committed just now
 			return
 		}
+	}
+}
+
+// took passes entries to the machine. After a transient error the call ends, and the subscriber reconnects.
+func (c *subscribeCall) took(shard uint64, entries []*entry.Reader, behind routing.Place, err error) {
+	var unreadable *routing.EntryError
+	switch {
+	case err == nil:
+		c.machine.Took(shard, entries, behind, nil)
+	case !errors.As(err, &unreadable), errors.Is(err, routing.ErrArchiveUnavailable),
+		errors.Is(err, routing.ErrSegmentMissing), c.node.world.storage.explains(err.Error()):
+		c.cut()
+	default:
+		c.machine.Took(shard, entries, behind, &answer.Refusal{Message: err.Error()})
 	}
 }
 
@@ -317,65 +328,29 @@ func (w *world) hear() (feeds []judge.Feed) {
 		for i, s := range w.subscribers {
 			of[i] = judge.Feed{Subscriber: s.name, Shard: shard.Shard, Seen: s.of(shard.Shard, w.nodes[0].replicas.Table()), Announced: s.source.Stream != ""}
 		}
-		if err := shard.journal(w.subscribers, of); err != nil {
-			w.fail("the journal of s%d: %v", shard.Shard, err)
-			return nil
-		}
+		shard.journal(w.subscribers, of)
 		feeds = append(feeds, of...)
 	}
 	return feeds
 }
 
-// journal reads what subscribers should have seen from the log, entry by entry, with an eye of its own for those that have
-// no effect.
-func (s *shard) journal(subscribers []*subscriber, feeds []judge.Feed) error {
-	applied := s.Index().Place()
-	at := persistence.Place{Lineage: applied.Lineage}
-	for index := uint64(1); index <= applied.Index; index++ {
-		e, err := s.Index().RaftEntry(index)
-		if err != nil {
-			return err
-		}
-		if len(e.GetData()) == 0 || e.GetType() != raftpb.EntryNormal {
+// journal adds what subscribers should have seen of the shard's grains.
+func (s *shard) journal(subscribers []*subscriber, feeds []judge.Feed) {
+	for _, rec := range s.node.world.journal.records {
+		if s.node.replicas.Table().ShardOf("", rec.Kind, rec.Key) != s.Shard {
 			continue
 		}
-		r, err := entry.Open(e.GetData())
-		if err != nil {
-			return fmt.Errorf("index %d: %w", index, err)
-		}
-		if h := r.Header; h.Term != e.GetTerm() || h.Index != index || h.Previous != at.Data {
-			continue // fenced off
-		}
-		at.Data = index
-		for {
-			var rec entry.Record
-			more, err := r.Next(&rec)
-			if err != nil {
-				return fmt.Errorf("index %d: %w", index, err)
+		position := answer.Position(entry.Position{Lineage: rec.shard, Index: rec.index, Ordinal: rec.Ordinal})
+		for n, sub := range subscribers {
+			items := &feeds[n].Journal
+			if sub.source.Kind == rec.Kind {
+				*items = append(*items, record(position, rec.grain(), rec.Seq, rec.Event, rec.Payload))
 			}
-			if !more {
-				break
-			}
-			if !rec.Type.Numbered() {
-				continue
-			}
-			if s.node.replicas.Table().ShardOf("", rec.Kind, rec.Key) != s.Shard {
-				continue // of a grain that another half has
-			}
-			position := answer.Position(entry.Position{Lineage: s.Index().LineageOf(index), Index: index, Ordinal: rec.Ordinal})
-			grain := rec.Kind + "/" + string(rec.Key)
-			for n, sub := range subscribers {
-				items := &feeds[n].Journal
-				if sub.source.Kind == rec.Kind {
-					*items = append(*items, record(position, grain, rec.Seq, rec.Event, rec.Payload))
-				}
-				for i := range rec.Effects {
-					if x := &rec.Effects[i]; x.Type == entry.Publish && x.Stream == sub.source.Stream {
-						*items = append(*items, message(position, grain, rec.Seq, uint32(i), x.Event, x.Payload))
-					}
+			for i := range rec.Effects {
+				if x := &rec.Effects[i]; x.Type == entry.Publish && x.Stream == sub.source.Stream {
+					*items = append(*items, message(position, rec.grain(), rec.Seq, uint32(i), x.Event, x.Payload))
 				}
 			}
 		}
 	}
-	return nil
 }

@@ -57,6 +57,11 @@ type world struct {
 	clients     []client
 	subscribers []*subscriber
 
+	storage *storage
+	notes   *notes
+	journal journal
+	yield   func(time.Duration) bool // of the running coroutine, if any
+
 	catalog  *grains.Catalog // of the binary that nodes start with
 	system   *actor.ActorSystem
 	starts   uint64 // of nodes
@@ -176,7 +181,10 @@ func (w *world) sync(disk *Disk, name string) error {
 	if p == nil || p.of != disk || p.disk != nil || !strings.HasSuffix(name, ".log") {
 		return nil
 	}
-	if p.fail && w.cluster != nil && !w.rounds {
+	if w.yield != nil {
+		return nil // how often a purge syncs depends on the store's goroutines
+	}
+	if p.fail && !w.rounds {
 		return nil // the store ends its process in the middle of an image, and this one with it
 	}
 	if p.in--; p.in > 0 {
@@ -253,7 +261,8 @@ func (w *world) crash(n *node, left *Disk) {
 		left.Repair(w.flipped) // in a table that nobody has read meanwhile
 		w.flipped = nil
 	}
-	if !w.healed && w.chance(w.o.Faults.Flip) {
+	// After a purge, the size of a recycled WAL file is not reproducible.
+	if !w.healed && !w.notes.active && w.chance(w.o.Faults.Flip) {
 		kind := ".log"
 		if w.o.Tables {
 			kind = ".sst"
@@ -264,6 +273,17 @@ func (w *world) crash(n *node, left *Disk) {
 		}
 	}
 	w.after(w.between(10*time.Millisecond, time.Second), func() { w.start(n.id) })
+}
+
+// blackout cuts the power of all nodes.
+func (w *world) blackout() {
+	synctest.Wait()
+	seed, chance := w.rnd.Uint64(), w.rnd.Float64()
+	for i, n := range w.nodes {
+		if n != nil && n.alive {
+			w.crash(n, n.disk.Crash(seed+uint64(i), chance))
+		}
+	}
 }
 
 // slowSyncs is the share of syncs that take much longer than usual, so that much else happens before their commit.

@@ -1,0 +1,151 @@
+package sim
+
+import (
+	"context"
+	"iter"
+	"log/slog"
+	"testing/synctest"
+	"time"
+
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/cluster/routing"
+	"github.com/granary-dev/granary/internal/archive/layout"
+	"github.com/granary-dev/granary/internal/cluster/archiver"
+	"github.com/granary-dev/granary/internal/retention"
+	"github.com/granary-dev/granary/internal/retention/enforce"
+	"github.com/granary-dev/granary/internal/segment"
+	peerv1 "github.com/granary-dev/granary/proto/granary/peer/v1"
+)
+
+// startArchiver runs the production archiver. Its tasks are coroutines, so the world moves on during their I/O.
+func (n *node) startArchiver() {
+	w, s := n.world, n.world.storage
+	cfg := archiver.Config{Policy: s.policy, Node: n.self, Store: n.store, Replicas: n.replicas, Directory: n.dir,
+		Catalog: w.catalog, Logger: slog.New(slog.DiscardHandler), Random: w.rnd.Uint64, Post: n.postLate,
+		Local:    faultyStore{Store: layout.LocalDir(n.disk, dataDir), node: n},
+		Enabled:  func() bool { return s.enabled },
+		Policies: func(context.Context) (retention.Policies, error) { return w.notes.policies(), nil },
+		DeleteIdle: func(ctx context.Context, shard uint64, p retention.Policies) error {
+			_, err := enforce.DeleteIdle(ctx, waitingRouter{n.requests, w}, shard, p)
+			return err
+		},
+		Forward: func(ctx context.Context, shard uint64, due []retention.Erasure) error {
+			return enforce.Forward(ctx, waitingRouter{n.requests, w}, shard, due)
+		}}
+	if s.useShared {
+		cfg.Shared = faultyStore{Store: s.shared, node: n, shared: true}
+	}
+	if w.cluster != nil {
+		cfg.Call = n.callArchiver
+	}
+	n.archiver = archiver.New(cfg)
+	n.store.SetArchive(n.archiver.Store(), segment.NewCache(cacheBytes))
+	for _, task := range n.archiver.Tasks() {
+		n.spawn(func() {
+			for {
+				if task(context.Background()) {
+					w.sleep(archiver.BusyInterval)
+				} else {
+					w.sleep(w.between(archiver.BusyInterval, archiver.Interval/2))
+				}
+			}
+		})
+	}
+}
+
+// killed is the panic that unwinds the coroutines of a dead node.
+type killed struct{}
+
+// spawn runs fn as a coroutine until the node dies. It gives up control only in [world.sleep].
+func (n *node) spawn(fn func()) {
+	w := n.world
+	next, stop := iter.Pull(func(yield func(time.Duration) bool) {
+		defer func() {
+			if p := recover(); p != nil && p != (killed{}) {
+				panic(p)
+			}
+		}()
+		w.yield = yield
+		fn()
+	})
+	n.coroutines = append(n.coroutines, stop)
+	var resume func()
+	resume = func() {
+		d, more := next()
+		synctest.Wait() // for the background work of a purge
+		if w.yield = nil; more {
+			n.after(d, resume)
+		}
+	}
+	n.after(0, resume)
+}
+
+// sleep suspends the running coroutine. Outside of one, it takes no time.
+func (w *world) sleep(d time.Duration) {
+	if yield := w.yield; yield != nil {
+		if !yield(d) {
+			panic(killed{})
+		}
+		w.yield = yield
+	}
+}
+
+// archiveDelay is sometimes long enough for a leader change, a move or a collection to come in between.
+func (w *world) archiveDelay() time.Duration {
+	if !w.healed && w.chance(0.01) {
+		return w.between(0, 3*time.Second)
+	}
+	return w.between(100*time.Microsecond, 3*time.Millisecond)
+}
+
+func (n *node) callArchiver(ctx context.Context, to uint64, q *peerv1.ArchiveRequest) (*peerv1.ArchiveResponse, error) {
+	w, c := n.world, n.world.cluster
+	w.sleep(w.archiveDelay())
+	i, ok := c.on(to)
+	if !ok || c.nodes[i] == nil || !c.nodes[i].alive || c.cut[n.id][i] || c.cut[i][n.id] {
+		return nil, errNoLink
+	}
+	yield := w.yield
+	w.yield = nil // the peer must not sleep on this node's coroutine, which could outlive it
+	response, err := c.nodes[i].archiver.Serve(ctx, n.self, q)
+	if w.yield = yield; !w.healed && w.chance(w.o.Faults.Drop) {
+		return nil, errNoLink
+	}
+	return response, err
+}
+
+// postLate checks an archiver's input to a replica, and then delays or loses it.
+func (n *node) postLate(shard uint64, input any) {
+	w := n.world
+	w.trace("n%d s%d archiver posts %+v", n.self, shard, input)
+	switch h, _ := n.replicas.Get(shard).History(); in := input.(type) {
+	case actors.ChangeManifest:
+		w.storage.checkStored(n, h, in.Change)
+	case actors.Truncate:
+		w.storage.checkTruncation(n, h, in.Index)
+	}
+	if w.healed || !w.chance(w.o.Faults.Drop) {
+		n.after(w.archiveDelay(), func() { n.replicas.Get(shard).Post(input) })
+	}
+}
+
+// waitingRouter completes a write before it returns, because a coroutine must not block on a channel.
+type waitingRouter struct {
+	routing.Router
+	world *world
+}
+
+// Settle implements [routing.Router].
+func (r waitingRouter) Settle(shard uint64, in *actors.Settle) error {
+	done, finished := in.Done, false
+	in.Done = func(in *actors.Settle) { finished = true; done(in) }
+	if err := r.Router.Settle(shard, in); err != nil {
+		return err
+	}
+	for deadline := r.world.now + patience; !finished; r.world.sleep(10 * time.Millisecond) {
+		if r.world.now > deadline {
+			return context.DeadlineExceeded
+		}
+	}
+	return nil
+}
