@@ -387,6 +387,7 @@ func (s *shard) record(r *record) {
 		s.v.report.Records[recordNames[r.kindOf]]++
 	}
 	if s.comparePins(r); r.kindOf == compaction {
+		s.lastTime = max(s.lastTime, r.time)
 		s.placeholder()
 		return
 	}
