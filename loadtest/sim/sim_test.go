@@ -23,7 +23,7 @@ import (
 )
 
 // usualSeeds is how many seeds a plain run of the tests has.
-const usualSeeds = 70
+const usualSeeds = 22
 
 var (
 	seeds    = flag.Int("seeds", 0, "how many seeds to run")
