@@ -227,6 +227,21 @@ func TestRetentionExpiresHistoryAndMessages(t *testing.T) {
 	c.stopAndVerify()
 }
 
+func TestRetentionCutsWithinASegment(t *testing.T) {
+	c := newRetaining(t, 1, false, false)
+	c.write("1", "a", "b")
+	cutoff := timestamppb.Now()
+	c.write("2", "x")
+	c.setPolicy(&retention.Policy{Kind: "note", ExpireBefore: cutoff})
+	c.setPolicy(&retention.Policy{Stream: "notes", ExpireBefore: cutoff})
+	c.compact()
+	texts, _ := c.messages("", codes.OK)
+	c.expect(texts, "x")
+	c.expect(c.history("1")+c.history("2"), "x")
+	c.expect(c.state("1", 0, codes.OK), "ab")
+	c.stopAndVerify()
+}
+
 func TestRetentionRunsByItself(t *testing.T) {
 	c := newRetaining(t, 1, false, true)
 	c.setPolicy(&retention.Policy{Kind: "note", MaxAge: durationpb.New(time.Second), IdleTtl: durationpb.New(time.Second)})

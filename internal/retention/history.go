@@ -24,11 +24,13 @@ func (h *history) add(run segment.Run, aged, latest, needsBase bool) {
 		h.last = run.First + run.Count - 1
 	}
 	if aged {
-		h.aged = h.last
+		h.aged = max(h.aged, h.last)
 	}
 	base := run.Snapshot
 	if !needsBase {
-		base = h.last
+		if base = h.last; !latest {
+			base = min(base, h.aged)
+		}
 	}
 	switch {
 	case base == 0:
@@ -57,7 +59,7 @@ func (h history) expires(r *entry.Record) bool {
 // limits reports whether records of a kind in a segment may expire.
 func (p *plan) limits(kind string, s segment.Info) bool {
 	_, filtered := p.Filters[kind]
-	return filtered || p.kinds[kind].GetLatestPerKey() || p.aged(p.kinds[kind], s)
+	return filtered || p.kinds[kind].GetLatestPerKey() || p.agedAt(p.kinds[kind], s, s.First)
 }
 
 func (p *plan) limitsAny(r *segment.Reader) bool {
@@ -80,8 +82,9 @@ func (p *plan) surveyGrains(ctx context.Context, r *segment.Reader) error {
 			continue
 		}
 		h, policy, needsBase := p.histories[g.Name], p.kinds[kind], p.needsBase(kind, g.Name)
+		h.aged = max(h.aged, p.agedSeqs[g.Name])
 		for _, run := range g.Runs {
-			h.add(run, p.aged(policy, r.Info()), policy.GetLatestPerKey(), needsBase)
+			h.add(run, p.agedAt(policy, r.Info(), r.Blocks()[run.Block].Last), policy.GetLatestPerKey(), needsBase)
 		}
 		if p.histories[g.Name] = h; h.through < h.aged && h.aged == h.last {
 			p.awaitsBase[g.Name] = true
@@ -118,11 +121,11 @@ func (p *plan) filters(index uint64, r *entry.Record) bool {
 	return surveyed && f.Drop(index, r, r.Seq >= h.last)
 }
 
-// eachRecord visits the records of a segment until visit returns false.
-func eachRecord(ctx context.Context, r *segment.Reader, visit func(uint64, *entry.Record) bool) error {
+// eachRecord visits the records of a segment from an index on, until visit returns false.
+func eachRecord(ctx context.Context, r *segment.Reader, from uint64, visit func(uint64, *entry.Record) bool) error {
 	var reader entry.Reader
 	var rec entry.Record
-	for e, err := range r.Entries(ctx, r.Info().First) {
+	for e, err := range r.Entries(ctx, from) {
 		if err != nil {
 			return err
 		}

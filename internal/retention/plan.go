@@ -3,6 +3,7 @@ package retention
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -57,7 +58,13 @@ type plan struct {
 	histories      map[string]history
 	awaitsBase     map[string]bool // grains whose last record is too old, but precedes no snapshot so far
 	messages       map[messageKey]message
-	superseded     map[string]bool // names of segments with a message that latest-per-key drops
+	superseded     map[string]bool // names of segments with a message that a survey found to drop
+
+	// horizon is the journal time from which no policy drops anything.
+	horizon int64
+	// For cutoffs within a segment: the last entry that is too old, and each grain's last such seq in that block.
+	agedThrough map[*Policy]uint64
+	agedSeqs    map[string]uint64
 }
 
 // Plan returns the segments that need a rewrite, oldest first. The rewrites must be committed in this order, so that
@@ -67,10 +74,11 @@ func Plan(ctx context.Context, in Input) ([]*Rewrite, error) {
 	if len(p.kinds)+len(p.streams)+len(p.Filters) == 0 && in.EraseThrough == 0 {
 		return nil, nil
 	}
-	if err := p.eachSegment(ctx, p.surveyGrains, p.surveyStreams); err != nil {
+	if err := p.eachSegment(ctx, p.surveyCutoffs, p.surveyGrains, p.surveyStreams); err != nil {
 		return nil, err
 	}
 	p.expireTombstones()
+	clear(p.awaitsBase)
 	var rewrites []*Rewrite
 	err := p.eachSegment(ctx, func(ctx context.Context, r *segment.Reader) error {
 		needed, err := p.needsRewrite(ctx, r)
@@ -88,8 +96,14 @@ func Plan(ctx context.Context, in Input) ([]*Rewrite, error) {
 func newPlan(in Input) *plan {
 	p := &plan{Input: in, kinds: map[string]*Policy{}, streams: map[string]*Policy{}, erasures: map[string]Erasure{},
 		histories: map[string]history{}, messages: map[messageKey]message{}, superseded: map[string]bool{},
-		awaitsBase: map[string]bool{}}
+		awaitsBase: map[string]bool{}, agedThrough: map[*Policy]uint64{}, agedSeqs: map[string]uint64{}}
+	if len(in.Filters) > 0 {
+		p.horizon = math.MaxInt64
+	}
 	for _, policy := range in.Policies {
+		if p.horizon = max(p.horizon, cutoff(policy, in.Now)); policy.GetLatestPerKey() {
+			p.horizon = math.MaxInt64
+		}
 		switch {
 		case !expires(policy):
 		case policy.GetStream() != "":
@@ -109,13 +123,13 @@ func newPlan(in Input) *plan {
 	return p
 }
 
-// eachSegment visits the segments below the floor.
+// eachSegment visits the segments below the floor that the pass may change or needs a base from.
 func (p *plan) eachSegment(ctx context.Context, visitors ...func(context.Context, *segment.Reader) error) error {
 	for _, s := range p.Manifest.Segments {
 		if s.Last > p.Floor && s.First <= p.EraseThrough {
 			return fmt.Errorf("cannot erase from segment %s until the floor reaches index %d", s.Name, s.Last)
 		}
-		if s.Last > p.Floor {
+		if s.Last > p.Floor || s.MinTime >= p.horizon && s.First > p.EraseThrough && len(p.awaitsBase) == 0 {
 			break
 		}
 		r, err := p.Open(ctx, segment.Info(s))
@@ -129,15 +143,10 @@ func (p *plan) eachSegment(ctx context.Context, visitors ...func(context.Context
 	return nil
 }
 
-// aged reports whether a whole segment is too old for a policy, which may be nil.
-func (p *plan) aged(policy *Policy, s segment.Info) bool {
-	return policy != nil && s.MaxTime < cutoff(policy, p.Now)
-}
-
 // needsRewrite decides from the segment's index where it can.
 func (p *plan) needsRewrite(ctx context.Context, r *segment.Reader) (bool, error) {
 	s := r.Info()
-	if p.superseded[s.Name] || slices.ContainsFunc(r.Streams(), func(n string) bool { return p.aged(p.streams[n], s) }) {
+	if p.superseded[s.Name] || p.hasAgedMessages(r) {
 		return true, nil
 	}
 	if s.First > p.EraseThrough && !p.limitsAny(r) {
@@ -163,7 +172,7 @@ func (p *plan) needsRewrite(ctx context.Context, r *segment.Reader) (bool, error
 		return false, nil
 	}
 	trial, changes := p.newRewrite(s), false
-	err := eachRecord(ctx, r, func(index uint64, rec *entry.Record) bool {
+	err := eachRecord(ctx, r, 0, func(index uint64, rec *entry.Record) bool {
 		changes = trial.Edit(index, rec) != segment.Keep
 		return !changes
 	})

@@ -121,6 +121,7 @@ func newShard(t *testing.T, journal string, in Input) *shard {
 func (s *shard) write(fill func(*segment.Writer)) entry.Segment {
 	var data bytes.Buffer
 	w := segment.NewWriter(&data)
+	w.BlockBytes = 250 // about three entries
 	fill(w)
 	s.objects++
 	info := must(w.Finish(strconv.Itoa(s.objects)))
@@ -149,7 +150,7 @@ func (s *shard) String() string {
 	for _, info := range s.Manifest.Segments {
 		r := must(s.Open(s.t.Context(), segment.Info(info)))
 		words = append(words, "|")
-		must(0, eachRecord(s.t.Context(), r, func(_ uint64, r *entry.Record) bool {
+		must(0, eachRecord(s.t.Context(), r, 0, func(_ uint64, r *entry.Record) bool {
 			words = append(words, recordText(r))
 			return true
 		}))
@@ -159,6 +160,8 @@ func (s *shard) String() string {
 
 // before returns the age that expires the entries before an index.
 func before(index int) *durationpb.Duration { return &durationpb.Duration{Seconds: int64(100 - index)} }
+
+func at(index int) *timestamppb.Timestamp { return &timestamppb.Timestamp{Seconds: int64(index)} }
 
 func TestPlan(t *testing.T) {
 	with := func(p ...*Policy) Input { return Input{Policies: p} }
@@ -176,6 +179,8 @@ func TestPlan(t *testing.T) {
 			"a1 a1S a2 | a3 a3S", "- a1S a2 | a3 a3S", "kind/cart:1"},
 		"recent base of old records": {with(&Policy{Kind: "cart", MaxAge: before(3)}),
 			"a1 b1 | b2 | a1S b2S", "- b1 | b2 | a1S b2S", "kind/cart:1"},
+		"cutoff within a segment": {with(&Policy{Kind: "cart", ExpireBefore: at(6)}),
+			"a1 b1 a2 a3 c1 b2 d1 | a3S b2S c1S d1S", "- b1 - - - b2 d1 | a3S b2S c1S d1S", "kind/cart:5"},
 		"late answer": {with(old), "a1 a1S | a1A", "- a1S | -", "kind/cart:1"},
 		"above the floor": {Input{Policies: Policies{old}, Floor: 2},
 			"a1 a1S | a2 a2S", "- a1S | a2 a2S", "kind/cart:1"},
@@ -185,7 +190,7 @@ func TestPlan(t *testing.T) {
 		"latest record": {with(&Policy{Kind: "cart", LatestPerKey: true}, &Policy{Kind: "log", LatestPerKey: true}),
 			"a1 a1S z1 | a2 z2 | a2S", "- - - | a2 z2 | a2S", ""},
 		"message outlives record": {with(old), "a1:x a1S", "a1P:x a1S", "kind/cart:1"},
-		"record outlives message": {with(&Policy{Stream: "s", ExpireBefore: &timestamppb.Timestamp{Seconds: 4}}),
+		"record outlives message": {with(&Policy{Stream: "s", ExpireBefore: at(4)}),
 			"a1P:x a2:xy a3 | a4:x", "- a2:__ a3 | a4:x", "stream/s:2"},
 		"latest message": {with(latest), "a1:xy b1:x | a2:xx", "a1:_y b1:x | a2:_x", ""},
 		"tombstones":     {with(latest), "a1:xy a2 | a3:X a4:Y", "a1:__ a2 | a3:_ a4:Y", ""},
@@ -212,6 +217,41 @@ func TestPlan(t *testing.T) {
 				t.Error("a second pass has more to do")
 			}
 		})
+	}
+}
+
+func TestFixedCutoffIsExact(t *testing.T) {
+	const journal = "z1:x z2:x z3:x z4:x z5:x z6:x z7:x z8:x"
+	for n := range 9 {
+		for _, p := range []*Policy{{Kind: "log"}, {Stream: "s"}} {
+			want := strings.Replace(journal, ":x", "P:x", n)
+			if p.ExpireBefore = at(n + 1); p.GetStream() != "" {
+				want = strings.Replace(journal, ":x", ":_", n)
+			}
+			s := newShard(t, journal, Input{Policies: Policies{p}})
+			if s.pass(1); s.String() != want || s.pass(0) > 0 {
+				t.Errorf("%v: got %v with %d rewrites left, want %s", p, s, s.pass(0), want)
+			}
+		}
+	}
+}
+
+func TestAgeAdvancesWithinASegmentOncePerStep(t *testing.T) {
+	p := &Policy{Kind: "log", MaxAge: durationpb.New(partialStep - 2*time.Second)}
+	s := newShard(t, "z1 z2 z3 z4", Input{Policies: Policies{p}})
+	s.Now = (partialStep + time.Second).Microseconds()
+	if s.pass(1); s.String() != "- z2 z3 z4" {
+		t.Errorf("got %v", s)
+	}
+}
+
+func TestPlanDoesNotOpenRecentSegments(t *testing.T) {
+	s := newShard(t, "a1 | a1S | a2 | a3", Input{Policies: Policies{{Kind: "cart", MaxAge: before(2)}}})
+	for _, recent := range s.Manifest.Segments[2:] {
+		must(0, s.store.Delete(t.Context(), recent.Name))
+	}
+	if rewrites, err := Plan(t.Context(), s.Input); err != nil || len(rewrites) != 1 {
+		t.Errorf("%d rewrites, %v", len(rewrites), err)
 	}
 }
 
@@ -260,7 +300,7 @@ func TestInterruptedPassesKeepStatesAndLatestValues(t *testing.T) {
 			}
 		}
 		s := newShard(t, journal, Input{Floor: 20 + seed, Policies: Policies{
-			{Kind: "cart", MaxAge: before(random.IntN(40)), LatestPerKey: seed%2 == 0},
+			{Kind: "cart", MaxAge: before(random.IntN(40)), ExpireBefore: at(int(seed)), LatestPerKey: seed%2 == 0},
 			{Stream: "s", LatestPerKey: true, TombstoneAge: before(random.IntN(40))},
 		}})
 		for n := 1; s.pass(1) > 0; n++ {

@@ -55,7 +55,7 @@ func (w *Rewrite) Edit(index uint64, r *entry.Record) segment.Action {
 
 func (w *Rewrite) expires(index uint64, r *entry.Record) bool {
 	p := w.plan
-	h, aged := p.histories[string(w.name)], p.aged(p.kinds[r.Kind], w.Segment)
+	h, aged := p.histories[string(w.name)], p.agedAt(p.kinds[r.Kind], w.Segment, index)
 	if r.Type == entry.Answer && len(r.Reason) > 0 && aged { // it had no effect, and its grain may not exist
 		return true
 	}
@@ -80,7 +80,7 @@ func (w *Rewrite) editMessages(index uint64, r *entry.Record) (kept, dropped int
 		case stream == "":
 			continue
 		case w.plan.obsolete(index, r, i):
-		case w.plan.aged(w.plan.streams[stream], w.Segment):
+		case w.plan.agedAt(w.plan.streams[stream], w.Segment, index):
 			w.mark("stream/"+stream, index)
 		default:
 			kept++

@@ -44,7 +44,7 @@ func (p *plan) surveyStreams(ctx context.Context, r *segment.Reader) error {
 	if !slices.ContainsFunc(r.Streams(), p.keepsLatest) {
 		return nil
 	}
-	return eachRecord(ctx, r, func(index uint64, rec *entry.Record) bool {
+	return eachRecord(ctx, r, 0, func(index uint64, rec *entry.Record) bool {
 		for i := range rec.Effects {
 			e := &rec.Effects[i]
 			if !p.keepsLatest(e.Stream) {
