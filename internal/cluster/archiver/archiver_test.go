@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/internal/archive/layout"
+	"github.com/granary-dev/granary/internal/retention"
 	"github.com/granary-dev/granary/persistence/entry"
 	peerv1 "github.com/granary-dev/granary/proto/granary/peer/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
@@ -67,5 +68,16 @@ func TestMergeable(t *testing.T) {
 	}
 	if got := mergeable(all, 89, p); got != nil {
 		t.Errorf("merged recent segments: %v", got)
+	}
+}
+
+func TestErasuresCompleteInBatches(t *testing.T) {
+	due := make([]retention.Erasure, erasureBatch+10)
+	for i := range due {
+		due[i].At = uint64(i + 1)
+	}
+	first := nextErased(due, 0)
+	if second := nextErased(due, first); first != erasureBatch || second != erasureBatch+10 {
+		t.Errorf("batches end at %d and %d", first, second)
 	}
 }

@@ -6,12 +6,20 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"sort"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/internal/retention"
 	"github.com/granary-dev/granary/internal/segment"
 	"github.com/granary-dev/granary/persistence/entry"
+)
+
+const (
+	// erasureBatch bounds the pause in which a replica forgets completed erasures.
+	erasureBatch = 4096
+	// openCost is what admission is charged for reading a segment's index.
+	openCost = 256 << 10
 )
 
 // pass is one round of retention, erasure and reorganization on a shard.
@@ -42,7 +50,7 @@ func (l *leader) maintain(ctx context.Context) error {
 	case len(p.rewrites) > 0:
 		return l.rewrite(ctx, p)
 	case l.ErasedThrough < p.eraseThrough:
-		l.propose(entry.ManifestChange{ErasedThrough: p.eraseThrough}, func() {})
+		l.propose(entry.ManifestChange{ErasedThrough: nextErased(p.due, l.ErasedThrough)}, func() {})
 		return nil
 	}
 	if found, err := l.reorganize(ctx); found {
@@ -54,6 +62,12 @@ func (l *leader) maintain(ctx context.Context) error {
 	l.pass, l.maintainedAt = nil, l.now()
 	l.shardCompacted(l.Shard, p.compaction)
 	return nil
+}
+
+// nextErased returns the index that completes the next batch of erasures.
+func nextErased(due []retention.Erasure, done uint64) uint64 {
+	first := sort.Search(len(due), func(i int) bool { return due[i].At > done })
+	return due[min(first+erasureBatch, len(due))-1].At
 }
 
 // policiesChanged keeps a pass that an outage has delayed from applying a policy that was withdrawn since.
@@ -128,6 +142,9 @@ func (l *leader) plan(ctx context.Context, p *pass) (err error) {
 }
 
 func (a *Archiver) open(ctx context.Context, info segment.Info) (*segment.Reader, error) {
+	if err := a.cfg.Admit(ctx, false, openCost); err != nil {
+		return nil, err
+	}
 	return segment.Open(ctx, a.Store(), info, nil)
 }
 

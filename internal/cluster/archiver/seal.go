@@ -7,6 +7,7 @@ import (
 
 	"github.com/granary-dev/granary/internal/cluster/replica"
 	"github.com/granary-dev/granary/internal/segment"
+	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
@@ -25,6 +26,7 @@ type leader struct {
 	*Archiver
 	replica.History
 	sealedAt, maintainedAt int64
+	place                  persistence.Place // after Sealed; finding it takes a scan from the floor
 	justSealed             bool
 	proposal               *proposal
 	pass                   *pass
@@ -92,9 +94,13 @@ func (l *leader) sealDue() bool {
 
 // seal stores the next part of the log as a segment.
 func (l *leader) seal(ctx context.Context) error {
-	at, err := l.cfg.Store.SealedPlace(l.Shard)
-	if err != nil {
-		return err
+	at := l.place
+	if at.Index != l.Sealed || at.Index == 0 {
+		var err error
+		if at, err = l.cfg.Store.SealedPlace(l.Shard); err != nil {
+			return err
+		}
+		l.place = at
 	}
 	info, err := l.write(ctx, func(w *segment.Writer) (err error) {
 		for left := l.cfg.SealBytes; left > 0 && at.Index < l.Applied && err == nil; left -= readBytes {
@@ -103,7 +109,9 @@ func (l *leader) seal(ctx context.Context) error {
 		return err
 	})
 	if err == nil {
-		l.propose(entry.ManifestChange{Add: []entry.Segment{info}}, func() { l.sealedAt, l.justSealed = l.now(), true })
+		l.propose(entry.ManifestChange{Add: []entry.Segment{info}}, func() {
+			l.place, l.sealedAt, l.justSealed = at, l.now(), true
+		})
 	}
 	return err
 }
