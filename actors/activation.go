@@ -248,6 +248,7 @@ type folder struct {
 	kind  *grains.Definition
 	key   []byte
 	fetch persistence.Fetch
+	live  bool // the state will take new turns
 }
 
 // fail says which grain an error is about.

@@ -48,6 +48,8 @@ type Idle struct {
 	// Hold tells that nothing should be written now that no client and no send waits for: the disk is down to its reserve,
 	// or the node is stopping. A cut waits.
 	Hold bool
+	// Reclaim lets the floor rise despite Hold, because a full disk recovers only by truncation.
+	Reclaim bool
 }
 
 // Tick is given every 100 ms or so while [Shard.Awake], and every five seconds or so otherwise.

@@ -84,6 +84,9 @@ type audit struct {
 	contradicted map[handlerID][]witness
 	suspects     []grains.Ref
 	findings     []error // not yet in Effects
+	// pinnedAt is the floor at which each kind's pinned turns were audited, and reproduced has the handlers that passed.
+	pinnedAt   map[string]uint64
+	reproduced map[handlerID]bool
 }
 
 func (u *audit) suspect(name grains.Ref) {

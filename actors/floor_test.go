@@ -136,3 +136,46 @@ func TestStatelessGrainGetsStateBelowFloor(t *testing.T) {
 		r.wantCount(fmt.Sprint(n), 0, 7)
 	}
 }
+
+func TestChangedHandlerStaysDetectedBelowFloor(t *testing.T) {
+	r := newRig(t, cart(1), actors.Config{})
+	r.exhaustChecks()
+	r.tell(actors.Folded, "undigested", "add 5")
+	r.restart(cart(2))
+	r.mustDropLog()
+	r.restart(cart(2))
+	r.wantSuspended("undigested")
+	r.restart(cart(1))
+	r.wantCount("undigested", 0, 5)
+}
+
+func TestFloorRisesOnFullDisk(t *testing.T) {
+	r := newRig(t, cart(1), actors.Config{})
+	var fx actors.Effects
+	r.must(r.shard.Step(r.w.now, sealing(persistence.Manifest{}, 1), &fx))
+	r.must(r.shard.Step(r.w.now, r.commit(fx.Proposals[0].Data), &fx))
+	for want, idle := range []actors.Idle{{Hold: true}, {Hold: true, Reclaim: true}} {
+		fx.Reset()
+		if r.must(r.shard.Step(r.w.now, idle, &fx)); len(fx.Proposals) != want {
+			t.Fatalf("%+v: %d proposals, want %d", idle, len(fx.Proposals), want)
+		}
+	}
+}
+
+func TestResolvedDeadLetterBelowFloor(t *testing.T) {
+	r := newTieredRig(t)
+	r.tell(actors.DeadLettered, "a", "fail", "fail")
+	r.seal(100)
+	retry := &actors.Settle{Kind: "cart", Key: "a", Seq: 1, Retry: true}
+	r.step(retry, &actors.Settle{Kind: "cart", Key: "a", Seq: 2})
+	if r.step(retry); retry.Failed != actors.NotOpen {
+		t.Fatalf("second retry: %v", retry.Failed)
+	}
+	for seq, want := range map[uint64]string{1: "retried 3", 2: "dropped 0"} {
+		l := &actors.DeadLetter{Kind: "cart", Key: "a", Seq: seq}
+		read := r.finish(&actors.Read{DeadLetter: l})
+		if fmt.Sprint(l.Settled, " ", l.RetriedAs) != want || l.Record.Seq != seq {
+			t.Errorf("#%d: %+v, want %s: %s", seq, l, want, read.Why)
+		}
+	}
+}

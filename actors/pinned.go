@@ -15,12 +15,13 @@ func archived(err error) bool { return errors.Is(err, persistence.ErrBelowFloor)
 
 // folderOf returns a folder for the current state of a grain. It reads uncommitted, applied and pinned records.
 func (s *Shard) folderOf(a *activation) folder {
-	return folder{shard: s, kind: a.kind, key: a.keyBytes, fetch: func(index uint64) (*entry.Directory, error) {
+	fetch := func(index uint64) (*entry.Directory, error) {
 		if s.belowFloor(index) {
 			return s.index.GrainFetch(persistence.AppendGrain(nil, "", a.name.Kind, a.keyBytes))(index)
 		}
 		return s.fetch(index)
-	}}
+	}
+	return folder{shard: s, kind: a.kind, key: a.keyBytes, fetch: fetch, live: true}
 }
 
 // place finds the ordinal of a grain's last record, unless it is known.

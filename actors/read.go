@@ -81,7 +81,7 @@ func (s *Shard) answer(fx *Effects) {
 		case r.DeadLetters != nil:
 			err = s.readLetters(r.DeadLetters)
 		case r.DeadLetter != nil:
-			err = s.readLetter(r.DeadLetter)
+			err = s.readLetter(r)
 		case r.Reminders != nil:
 			err = s.listReminders(r.Reminders)
 		case r.Get.AtSeq != 0 || r.Get.AtTime != 0:

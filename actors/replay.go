@@ -47,6 +47,9 @@ func (f *folder) replay(state proto.Message, records ...HistoryRecord) error {
 		return failf(LogicMissing, "replay of seq %d: in other grains the state after %s differs from the journal: %s",
 			unverified.Seq, unverified.Event, versionAdvice)
 	}
+	if f.live {
+		return f.shard.checkPinned(f.kind, records[confirmed:])
+	}
 	return nil
 }
 

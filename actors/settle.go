@@ -62,6 +62,8 @@ type DeadLetter struct {
 	// RetriedAs is the seq of the record that its last run became, Became the type of that.
 	RetriedAs uint64
 	Became    entry.Type
+
+	history *History // while it is read from the archive
 }
 
 // DeadLetters asks for open dead letters of one shard: for where they are, or for what some of them say.
@@ -287,8 +289,8 @@ func (s *Shard) readLetters(l *DeadLetters) (err error) {
 	return nil
 }
 
-// readLetter reads one dead letter, and how it was settled.
-func (s *Shard) readLetter(l *DeadLetter) error {
+// letterInLog reads one dead letter, and how it was settled, without the archive.
+func (s *Shard) letterInLog(l *DeadLetter) error {
 	l.Lineage = s.index.Lineage()
 	at, open, err := s.index.DeadLetter(l.Kind, l.Key, l.Seq)
 	if err != nil {
@@ -317,10 +319,6 @@ func (s *Shard) readLetter(l *DeadLetter) error {
 		start = head.Last
 	}
 	tail, err := f.tail(start, l.Seq-1, l.Seq)
-	if archived(err) {
-		return failf(OutOfRange, "%s/%s #%d is not an open dead letter, and its record is archived: "+
-			"see granary grain history", l.Kind, l.Key, l.Seq)
-	}
 	if err != nil {
 		return f.fail(err)
 	}

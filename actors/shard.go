@@ -363,11 +363,13 @@ func (s *Shard) Step(now int64, input any, fx *Effects) error {
 				return err
 			}
 		}
-		if !in.Hold && s.gives == nil {
-			if err := s.cutSome(fx); err != nil {
+		if (!in.Hold || in.Reclaim) && s.gives == nil {
+			if err := s.raiseFloor(now, fx); err != nil {
 				return err
 			}
-			if err := s.raiseFloor(now, fx); err != nil {
+		}
+		if !in.Hold && s.gives == nil {
+			if err := s.cutSome(fx); err != nil {
 				return err
 			}
 			if err := s.fireSome(now, fx); err != nil {

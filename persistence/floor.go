@@ -188,7 +188,7 @@ func (x *Index) raiseFloor(to uint64) error {
 	if err != nil {
 		return err
 	}
-	x.floor.Boundary = end
+	x.floor.Boundary, x.steps = end, append(x.steps, x.floor.Boundary)
 	if x.covered == nil {
 		x.covered = map[string]SnapshotPointer{}
 	}

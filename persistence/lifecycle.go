@@ -13,7 +13,8 @@ type lifecycle struct {
 	manifest Manifest
 	floor    floorState
 	local    localState
-	expired  int64 // ids and results in buckets below this one are gone
+	expired  int64      // ids and results in buckets below this one are gone
+	steps    []Boundary // earlier floors above the start of the log
 	// covered caches the next snapshot of grains that have nothing left below the floor. Consecutive steps mostly meet
 	// the same grains.
 	covered map[string]SnapshotPointer

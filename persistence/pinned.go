@@ -3,6 +3,7 @@ package persistence
 import (
 	"encoding/binary"
 	"fmt"
+	"iter"
 
 	"github.com/granary-dev/granary/persistence/entry"
 )
@@ -70,4 +71,31 @@ func (x *Index) LastOrdinal(grain []byte, seq uint64) (uint32, error) {
 		return uint32(ordinal), nil
 	}
 	return 0, fmt.Errorf("%w: the position of record %d is not stored", entry.ErrCorrupt, seq)
+}
+
+// PinnedRecords yields the records in up to limit pin keys of a kind with their indexes, grain by grain. A record is
+// valid until the next one. Like [Index.Recent], the scan ends silently at an unreadable key.
+func (x *Index) PinnedRecords(kind string, limit int) iter.Seq2[uint64, *entry.Record] {
+	return func(yield func(uint64, *entry.Record) bool) {
+		var rec entry.Record
+		_ = x.scan(AppendGrain(key(x.shard, keyPin), "", kind, ""), func(rest, v []byte) error {
+			if limit--; limit < 0 || len(rest) < 9 {
+				return errStop
+			}
+			if rest[len(rest)-9] != pinState {
+				return nil
+			}
+			d, err := entry.OpenExcerpt(v)
+			if err != nil {
+				return err
+			}
+			r := d.All()
+			for range r.Count {
+				if _, err := r.Next(&rec); err != nil || !yield(r.Header.Index, &rec) {
+					return errStop
+				}
+			}
+			return nil
+		})
+	}
 }

@@ -94,7 +94,7 @@ func (s *Store) Truncated(shard uint64) (Boundary, error) { return loadTruncated
 func (x *Index) Truncated() uint64 { return x.at.floor }
 
 // Truncate deletes the log up to an index, but not beyond the floor or what the shard's [Log] knows to be applied.
-// The caller must know that those entries are safe in the archive.
+// The caller must know that those entries are safe in the archive. An index below the floor may take several calls.
 func (x *Index) Truncate(upto uint64) (err error) {
 	start := &logStart{}
 	if shared, open := x.store.logs.Load(x.shard); open {
@@ -106,12 +106,35 @@ func (x *Index) Truncate(upto uint64) (err error) {
 		return nil
 	}
 	if upto < end.Index {
-		if end, err = x.logScan().advance(x.local.truncated, upto, nil); err != nil {
+		if end, err = x.boundaryToward(upto); err != nil {
 			return err
 		}
 	}
 	start.truncated.Store(&end) // first, so that Raft never takes a deleted entry for a lost one
 	x.removeRange(logKey(nil, x.shard, x.at.floor+1), logKey(nil, x.shard, end.Index+1))
 	x.at.floor, x.local.truncated = end.Index, end
-	return x.writeThrough()
+	x.steps = slices.DeleteFunc(x.steps, func(b Boundary) bool { return b.Index <= end.Index })
+	if err = x.writeThrough(); err == nil && x.store.Full() {
+		_, err = x.store.db.AsyncFlush() // no events arrive to fill the memtable, and only a flush frees the space
+	}
+	return err
+}
+
+// truncateScanBytes bounds what one truncation reads to find its boundary.
+const truncateScanBytes = 8 << 20
+
+// boundaryToward returns the boundary after an index below the floor, or an earlier one if that is too far to read.
+func (x *Index) boundaryToward(index uint64) (Boundary, error) {
+	from, budget := x.local.truncated, truncateScanBytes
+	for _, b := range x.steps {
+		if b.Index > from.Index && b.Index <= index {
+			from = b
+		}
+	}
+	return x.logScan().advance(from, index, func(r *entry.Reader) error {
+		if budget -= r.Size(); budget <= 0 {
+			return errStop
+		}
+		return nil
+	})
 }

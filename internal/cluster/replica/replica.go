@@ -6,6 +6,7 @@
 package replica
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -143,7 +144,9 @@ func (r *Replica) process(now int64, inputs []any) {
 	}
 	r.current = nil
 	st := r.Status()
-	r.step(now, actors.Idle{Hold: st.Paused || st.Evacuating || r.set.writable() != nil})
+	leaving, refusal := st.Paused || st.Evacuating, r.set.writable()
+	full := errors.Is(refusal, routing.ErrDiskFull)
+	r.step(now, actors.Idle{Hold: leaving || refusal != nil, Reclaim: full && !leaving})
 }
 
 // release returns the budget of committed entries.
