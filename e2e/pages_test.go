@@ -9,6 +9,7 @@ import (
 )
 
 func TestQuickStart(t *testing.T)     { followPage(t, "README.md") }
+func TestBackupPage(t *testing.T)     { followPage(t, "docs/backup.md") }
 func TestFraudPage(t *testing.T)      { followPage(t, "docs/fraud.md") }
 func TestOperationsPage(t *testing.T) { followPage(t, "docs/operations.md") }
 

@@ -44,6 +44,7 @@ var (
 	adminGrain       = access{action: auth.Admin, target: grainTarget}
 	adminPolicy      = access{action: auth.Admin, target: policyTarget}
 	adminCluster     = access{action: auth.Admin, fallback: auth.ForRecovery}
+	adminBackup      = access{action: auth.Admin}
 	adminCredentials = access{action: auth.Admin, identified: true}
 )
 

@@ -42,6 +42,7 @@ var permitted = map[string]string{
 	"admin admin:account": `DeadLetterService/Retry DeadLetterService/Drop RepairService/Repair
 		RetentionService/SetPolicy RetentionService/DeleteGrain`,
 	"admin": `/debug/pprof/ ClusterService/DrainNode ClusterService/SplitShard ClusterService/MoveShard
+		BackupService/ListJournals BackupService/ExportCheckpoint BackupService/ExportJournal BackupService/ExportSegment
 		AuthService/CreateKey AuthService/ListKeys AuthService/RevokeKey AuthService/RevokeCertificate
 		AuthService/ListRevokedCertificates StorageService/CompactStorage`,
 }

@@ -199,6 +199,7 @@ type Gateway struct {
 	holdUntil time.Time
 
 	subscriptions atomic.Int64
+	exporter      Exporter // may be nil
 
 	endpoints   map[string]*endpoint        // by path
 	interceptor grpc.UnaryServerInterceptor // nil if there is none

@@ -62,4 +62,10 @@ var methods = []method{
 		needs(adminCredentials),
 	unary(v1.AuthService_ListRevokedCertificates_FullMethodName, "ListRevokedCertificates", (*Gateway).listRevoked).
 		needs(adminCredentials),
+
+	shardRead(v1.BackupService_ListJournals_FullMethodName, "ListJournals", (*Gateway).listJournals, journalOf).
+		needs(adminBackup),
+	export(v1.BackupService_ExportCheckpoint_FullMethodName, "ExportCheckpoint", Exporter.Checkpoint).needs(adminBackup),
+	export(v1.BackupService_ExportJournal_FullMethodName, "ExportJournal", Exporter.Journal).needs(adminBackup),
+	export(v1.BackupService_ExportSegment_FullMethodName, "ExportSegment", Exporter.Segment).needs(adminBackup),
 }

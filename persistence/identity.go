@@ -51,6 +51,9 @@ type Identity struct {
 	BirthVote string `json:"birth_vote,omitempty"`
 	// Peers are the last known addresses of other nodes, in a form that their user chooses.
 	Peers []string `json:"peers,omitempty"`
+	// Restored is set by [Store.Detach], and Replaces is the cluster that the store belonged to until then, if any.
+	Restored bool   `json:"restored,omitempty"`
+	Replaces uint64 `json:"replaces,omitempty"`
 }
 
 // checkIdentity sets what is not said of the identity of a store that is made.

@@ -51,14 +51,14 @@ func newArchiving(t *testing.T, nodes int) *archiving {
 	return c
 }
 
-func (c *archiving) must(err error) {
+func (c *three) must(err error) {
 	c.t.Helper()
 	if err != nil {
 		c.t.Fatal(err)
 	}
 }
 
-func (c *archiving) compact() {
+func (c *three) compact() {
 	c.t.Helper()
 	var id uint64
 	c.await("the compaction is done", func(n *Node) bool {

@@ -91,6 +91,11 @@ func (c *cluster) run(e *engine.Engine) <-chan struct{} {
 			}
 		})
 	}
+	e.Tasks.Every(time.Second, func() {
+		if c.boot.Superseded() && !e.Stopping.Swap(true) {
+			e.Tasks.Fail(c.boot.Fence())
+		}
+	})
 	ready := make(chan struct{})
 	e.Tasks.Go(func(ctx context.Context) {
 		if !c.boot.AwaitReady(ctx, e.Meta.Leading, c.versions.Supported()) {

@@ -20,6 +20,7 @@ import (
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway"
 	"github.com/granary-dev/granary/internal/cluster/admin"
+	"github.com/granary-dev/granary/internal/cluster/exporter"
 	"github.com/granary-dev/granary/internal/fdlimit"
 )
 
@@ -113,6 +114,7 @@ func Serve(ctx context.Context, o ProcessOptions) (*Process, error) {
 	}
 	p.node = n
 	p.started.Store(true)
+	p.gate.SetExporter(exporter.Exporter{Engine: n.engine, Segments: n.engine.Archiver.Store()})
 	if o.Metrics {
 		registry.MustRegister(n.Collector())
 	}

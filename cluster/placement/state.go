@@ -329,6 +329,14 @@ func (s *State) birth(now int64, b *metav1.Birth, r *metav1.Result) {
 		}
 		c.shards = append(c.shards, newShard(i+1, hash))
 	}
+	for _, split := range b.Splits {
+		half := newShard(uint64(len(c.shards))+1, split.FirstHash)
+		if half.Parent, half.SplitIndex = split.Parent, split.Index; half.Parent == 0 || half.Parent >= half.ID {
+			r.Outcome = metav1.Outcome_OUTCOME_INVALID
+			return
+		}
+		c.shards = append(c.shards, half)
+	}
 	meta := newShard(MetaShard, 0)
 	meta.Preferred = 0
 	c.shards = append(c.shards, meta)

@@ -39,6 +39,8 @@ type Config struct {
 	// Waiting is called with the reason while the node waits for others.
 	Waiting func(reason string)
 	Logger  *slog.Logger
+
+	splits []*metav1.PastSplit // found by OpenStore
 }
 
 // Bootstrapper handles this node's membership, and serves the same calls for other nodes.
@@ -56,7 +58,9 @@ type Bootstrapper struct {
 // New returns a bootstrapper. The network need not be open yet.
 func New(cfg Config, store *persistence.Store, dir *directory.Directory, network *peer.Network) *Bootstrapper {
 	b := &Bootstrapper{cfg: cfg, store: store, dir: dir, net: network}
-	if !b.member() && network.ExpectsPeers {
+	if store.Identity().Restored { // it has the data, so it forms the cluster whatever its seeds are
+		b.cfg.Founders = 1
+	} else if !b.member() && network.ExpectsPeers {
 		vote, _ := peer.ParseStoreID(store.Identity().BirthVote) // zero if there is none
 		b.election = placement.NewBirth(
 			placement.BirthConfig{Self: network.StoreID, Cluster: network.Gossip.Cluster, Expect: cfg.Founders}, vote)
@@ -92,6 +96,8 @@ func (b *Bootstrapper) notReady() string {
 	switch t := b.dir.Placement(); {
 	case t == nil:
 		return "waiting for the shard table"
+	case b.Superseded():
+		return "the cluster was replaced by granary recover"
 	case t.BootstrapVoters > 0:
 		return fmt.Sprintf("waiting until every shard has %d voters", t.BootstrapVoters)
 	case time.Since(b.formedAlone) < redialWindow || b.Duplicated():
@@ -106,6 +112,7 @@ func (b *Bootstrapper) initialize(ctx context.Context, supported placement.Versi
 		ReplicationFactor: uint32(b.cfg.ReplicationFactor), Versions: supported.Message(),
 		First:           nodeInfo(b.net.Self(), b.net.StoreID[:], b.net.Place()),
 		BootstrapVoters: uint32(placement.BootstrapVoters(b.cfg.Founders, b.cfg.ReplicationFactor))}
+	birth.Splits = b.cfg.splits
 	if err := b.net.Try(ctx, &metav1.Command{What: &metav1.Command_Birth{Birth: birth}}); err != nil {
 		b.cfg.Logger.Warn("cluster bootstrap is not committed yet", "error", err)
 		tasks.Sleep(ctx, peer.RetryInterval)

@@ -26,7 +26,7 @@ const (
 // Duplicated reports whether this bootstrap node has taken the address of another cluster's member.
 func (b *Bootstrapper) Duplicated() bool {
 	t := b.dir.Placement()
-	if t == nil || b.net.ExpectsPeers || b.net.Self().Node != 1 {
+	if t == nil || b.net.ExpectsPeers || b.net.Self().Node != 1 || b.store.Identity().Restored {
 		return false
 	}
 	young := b.dir.Now()-t.Node(1).Joined < youngCluster.Microseconds()

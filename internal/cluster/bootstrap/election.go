@@ -3,7 +3,6 @@ package bootstrap
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
 	"errors"
 	"sync"
 	"time"
@@ -81,7 +80,7 @@ func (b *Bootstrapper) step(in any, fx *placement.BirthEffects) error {
 
 func (b *Bootstrapper) form() error {
 	shards := b.store.Identity().Shards
-	if err := b.net.BecomeMember(max(binary.LittleEndian.Uint64(peer.RandomID()), 1), 1, shards); err != nil {
+	if err := b.net.BecomeMember(newClusterID(b.store.Identity().Replaces), 1, shards); err != nil {
 		return err
 	}
 	b.cfg.Logger.Info("bootstrapped a cluster", "cluster", b.net.Gossip.Cluster, "node", 1, "shards", shards)

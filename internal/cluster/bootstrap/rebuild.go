@@ -17,6 +17,7 @@ import (
 	"github.com/granary-dev/granary/internal/cluster/tasks"
 	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/entry"
+	metav1 "github.com/granary-dev/granary/proto/granary/meta/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -26,7 +27,7 @@ var errNoRebuild = errors.New("the node cannot be rebuilt from its peers")
 // OpenStore opens the node's store. c is nil for a standalone node. A member whose store is corrupt has forgotten votes
 // and entries, so it sets the store aside and joins as its own replacement. That changes o and c.
 func OpenStore(ctx context.Context, o *Config, c *peer.Config, p persistence.Options) (*persistence.Store, error) {
-	if err := checkDuplicateMarker(o); err != nil {
+	if err := errors.Join(checkDuplicateMarker(o), o.directory().CheckMarkers()); err != nil {
 		return nil, err
 	}
 	p.StoreID, p.Unregistered = newStoreID(), c != nil && c.ExpectsPeers
@@ -39,7 +40,10 @@ func OpenStore(ctx context.Context, o *Config, c *peer.Config, p persistence.Opt
 	if err != nil {
 		return nil, err
 	}
-	if err := checkMode(store, p.Dir, c == nil); err != nil {
+	if err = checkMode(store, p.Dir, c == nil); err == nil {
+		o.splits, err = pastSplits(store)
+	}
+	if err != nil {
 		return nil, errors.Join(err, store.Close())
 	}
 	return store, nil
@@ -54,12 +58,16 @@ func checkMode(store *persistence.Store, dir string, standalone bool) error {
 		return fmt.Errorf("data directory %s belongs to cluster %q and cannot run standalone: "+
 			"use granary start with gossip_key_file or insecure, as before", dir, id.ClusterName)
 	}
-	splits, err := store.SplitsOff()
-	if !standalone && id.ClusterID == 0 && len(splits) > 0 { // a new placement table would omit them
-		return fmt.Errorf("data directory %s has shards that were split in standalone mode and cannot bootstrap a "+
-			"cluster: start it standalone, without gossip_key_file, insecure and join", dir)
+	return nil
+}
+
+// pastSplits returns the splits that the first placement table must contain if this store forms a cluster.
+func pastSplits(store *persistence.Store) (splits []*metav1.PastSplit, err error) {
+	children, err := store.SplitsOff()
+	for _, c := range children {
+		splits = append(splits, &metav1.PastSplit{Parent: c.From, FirstHash: c.First, Index: c.Index})
 	}
-	return err
+	return splits, err
 }
 
 // openOrRejoin opens a store. One that replaces a corrupt store may only join, whatever the configuration says.

@@ -99,8 +99,11 @@ func (b *Bootstrapper) checkSeeds(ctx context.Context) error {
 	if !slices.ContainsFunc(members, func(m membership.Member) bool { return m.Cluster != own && m.Cluster != 0 }) {
 		return nil
 	}
+	if b.Superseded() {
+		return b.Fence()
+	}
 	other := clusterOfSeeds(own, resolve(ctx, b.net.Gossip.Seeds), members)
-	if other == 0 {
+	if other == 0 || other == b.store.Identity().Replaces {
 		return nil
 	}
 	return fmt.Errorf("data directory %s belongs to cluster %q (%016x), but the nodes at %s belong to a different "+

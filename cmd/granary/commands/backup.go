@@ -1,0 +1,262 @@
+package commands
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/granary-dev/granary/internal/archive/location"
+	"github.com/granary-dev/granary/internal/backup"
+)
+
+func (a *app) backupCommand() *cobra.Command {
+	return a.group(&cobra.Command{
+		Use:   "backup",
+		Short: "Create, list, verify and prune backups",
+		Long: `A backup location is file:///PATH or s3://BUCKET/PREFIX. These commands open it themselves, with the AWS_
+variables of their own environment; nodes need no access to it. "granary restore" reads it back.`,
+		Example: "  granary backup create file:///backups/prod\n  granary backup ls file:///backups/prod",
+	}, a.backupCreateCommand(), a.backupListCommand(), a.backupVerifyCommand(), a.backupPruneCommand())
+}
+
+// inRepository runs an operation on a backup location and shows its progress.
+func inRepository[T any](a *app, cmd *cobra.Command, url string, run func(*backup.Repository) (T, error)) (T, error) {
+	store, err := location.Open(url)
+	if err != nil {
+		return *new(T), usageFailure(cmd, "%s: %w", cmd.CommandPath(), err)
+	}
+	line := a.newLiveLine()
+	defer line.clear()
+	return run(&backup.Repository{Store: store, Progress: func(p backup.Progress) {
+		text := p.Stage
+		if p.Total > 0 {
+			text += fmt.Sprintf(": %s of %s", count(p.Done), count(p.Total))
+		}
+		if p.Bytes > 0 {
+			text += ", " + bytesText(uint64(p.Bytes))
+		}
+		line.show(text)
+	}})
+}
+
+type backupJSON struct {
+	ID        string    `json:"id"`
+	Time      time.Time `json:"time"`
+	ClusterID string    `json:"clusterId"`
+	Shards    int       `json:"shards"`
+	Bytes     uint64    `json:"bytes"`
+	Uploaded  uint64    `json:"uploadedBytes"`
+}
+
+func backupOf(m *backup.Manifest) backupJSON {
+	return backupJSON{m.ID, m.Time, m.ClusterID, len(m.Shards), uint64(m.Size()), uint64(m.Uploaded)}
+}
+
+func (a *app) backupCreateCommand() *cobra.Command {
+	var t target
+	var full bool
+	cmd := &cobra.Command{
+		Use:   "create URL",
+		Short: "Back up a running cluster",
+		Long: `Copies every shard's state and history while the cluster serves. The backup has all events acknowledged
+before the command started, and is consistent across shards. Only objects that the location lacks are uploaded, so
+repeating the command also resumes an interrupted backup. With TLS it needs the admin role.
+
+JSON output: id, time, clusterId, shards, bytes, uploadedBytes.`,
+		Example: "  granary backup create s3://backups/prod",
+		Args:    namedArguments("URL"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			m, err := inRepository(a, cmd, args[0], func(r *backup.Repository) (*backup.Manifest, error) {
+				return createBackup(cmd.Context(), &t, r, full)
+			})
+			if err != nil {
+				return err
+			}
+			b := backupOf(m)
+			if a.format == formatJSON {
+				return a.printJSON(b)
+			}
+			_, err = fmt.Fprintf(a.Out, "created backup %s: %s, %s, %s uploaded\n", b.ID, several(b.Shards, "shard"),
+				bytesText(b.Bytes), bytesText(b.Uploaded))
+			return err
+		},
+	}
+	t.addTo(cmd)
+	cmd.Flags().BoolVar(&full, "full", false, "upload every object again, which replaces damaged ones")
+	return cmd
+}
+
+func createBackup(ctx context.Context, t *target, r *backup.Repository, full bool) (*backup.Manifest, error) {
+	conn, err := t.dial()
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	if _, err := conn.clusterStatus(ctx, "backup create"); err != nil { // a wrong target fails without retries
+		return nil, err
+	}
+	dial := func(address string) (backup.Conn, error) {
+		return (&target{address: hostPorts{hostPort(address)}, credentials: t.credentials}).dial()
+	}
+	m, err := r.Create(ctx, backup.Cluster{Conn: conn, Dial: dial, Timeout: t.timeout, RetryFor: 3 * t.timeout}, full)
+	if err != nil {
+		return nil, conn.callFailure("backup create", err)
+	}
+	return m, nil
+}
+
+func (a *app) backupListCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:     "ls URL",
+		Aliases: []string{"list"},
+		Short:   "List backups",
+		Long: `Lists complete backups, oldest first. SIZE includes the objects shared with other backups.
+
+JSON output, one backup per line: id, time, clusterId, shards, bytes, uploadedBytes.`,
+		Example: "  granary backup ls s3://backups/prod",
+		Args:    namedArguments("URL"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var damaged []*backup.Damage
+			backups, err := inRepository(a, cmd, args[0], func(r *backup.Repository) (all []*backup.Manifest, err error) {
+				all, damaged, err = r.List(cmd.Context())
+				return all, err
+			})
+			if err == nil {
+				err = a.showBackups(backups)
+			}
+			if err == nil && len(damaged) > 0 {
+				return failed("granary backup verify names all damaged objects", "backup ls: %w", damaged[0])
+			}
+			return err
+		},
+	}
+}
+
+func (a *app) showBackups(backups []*backup.Manifest) (err error) {
+	if len(backups) == 0 && a.format != formatJSON {
+		fmt.Fprintln(a.Err, "no backups")
+	}
+	t := a.newTable("ID", "TIME", "?CLUSTER", ">?SHARDS", ">SIZE", ">UPLOADED")
+	for _, m := range backups {
+		if b := backupOf(m); a.format == formatJSON {
+			err = a.printJSONLine(b)
+		} else {
+			err = t.row(b.ID, b.Time.Format(tableTime), b.ClusterID, count(b.Shards), bytesText(b.Bytes), bytesText(b.Uploaded))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return t.flush()
+}
+
+func (a *app) backupVerifyCommand() *cobra.Command {
+	var id string
+	cmd := &cobra.Command{
+		Use:   "verify URL",
+		Short: "Check that backups are complete and intact",
+		Long: `Reads every object and compares it with its checksum. Names each missing or damaged object and the backups
+that need it, and exits with 1 if there is any.
+
+JSON output: backups, objects, bytes, damaged (object, problem, backups).`,
+		Example: "  granary backup verify s3://backups/prod",
+		Args:    namedArguments("URL"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			v, err := inRepository(a, cmd, args[0], func(r *backup.Repository) (*backup.Verified, error) {
+				return r.Verify(cmd.Context(), id)
+			})
+			if err == nil {
+				err = a.showBackupDamage(v)
+			}
+			if err == nil && len(v.Damaged) > 0 {
+				return failed("take a new backup with granary backup create --full", "backup verify: found %s",
+					several(len(v.Damaged), "missing or damaged object"))
+			}
+			return err
+		},
+	}
+	cmd.Flags().StringVar(&id, "backup", "", "check only the backup with this `id`")
+	return cmd
+}
+
+func (a *app) showBackupDamage(v *backup.Verified) error {
+	if a.format == formatJSON {
+		return a.printJSON(v)
+	}
+	for _, d := range v.Damaged {
+		fmt.Fprintf(a.Out, "%s: %s\n  needed by %s\n", d.Object, plain(d.Problem), strings.Join(d.Backups, ", "))
+	}
+	_, err := fmt.Fprintf(a.Out, "checked %s: %s, %s, %s damaged\n", several(v.Backups, "backup"),
+		several(v.Objects, "object"), bytesText(uint64(v.Bytes)), count(len(v.Damaged)))
+	return err
+}
+
+func (a *app) backupPruneCommand() *cobra.Command {
+	var o backup.PruneOptions
+	var before string
+	cmd := &cobra.Command{
+		Use:   "prune URL",
+		Short: "Delete old backups and unused objects",
+		Long: `Deletes the selected backups, then every object that no backup needs. With both --keep and --older-than, a
+backup is deleted only if both allow it. Only --backup deletes a cluster's newest backup. Without these flags, only
+what interrupted backups have left is deleted. It refuses to run while a backup is being created.
+
+JSON output: deleted, kept, objects, bytes, dryRun.`,
+		Example: "  granary backup prune s3://backups/prod --keep 7 --older-than 30d",
+		Args:    namedArguments("URL"),
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			if cmd.Flags().Changed("keep") && o.Keep < 1 {
+				return usageFailure(cmd, "--keep must be at least 1")
+			}
+			if o.Before, err = timeFlag(cmd, "older-than", before); err != nil {
+				return err
+			}
+			p, err := inRepository(a, cmd, args[0], func(r *backup.Repository) (*backup.Pruned, error) {
+				return r.Prune(cmd.Context(), o)
+			})
+			if err != nil {
+				return err
+			}
+			return a.showPruned(p)
+		},
+	}
+	cmd.Flags().IntVar(&o.Keep, "keep", 0, "`number` of each cluster's newest backups to keep")
+	cmd.Flags().StringVar(&before, "older-than", "", "delete backups from before this `time`, or an age such as 30d")
+	cmd.Flags().StringSliceVar(&o.Backups, "backup", nil, "delete the backup with this `id`; repeatable")
+	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "only show what would be deleted")
+	return cmd
+}
+
+func (a *app) showPruned(p *backup.Pruned) error {
+	if a.format == formatJSON {
+		return a.printJSON(p)
+	}
+	verb := "deleted"
+	if p.DryRun {
+		verb = "would delete"
+	}
+	for _, id := range p.Deleted {
+		fmt.Fprintln(a.Out, verb, "backup", id)
+	}
+	_, err := fmt.Fprintf(a.Out, "%s %s (%s), leaving %s\n", verb, several(p.Objects, "object"),
+		bytesText(uint64(p.Bytes)), several(p.Kept, "backup"))
+	return err
+}
+
+// timeFlag returns the zero time only if the flag was not given.
+func timeFlag(cmd *cobra.Command, name, text string) (time.Time, error) {
+	if !cmd.Flags().Changed(name) {
+		return time.Time{}, nil
+	}
+	t, err := parseMoment(text, time.Now())
+	if err != nil {
+		return t, usageFailure(cmd, "--%s: %w", name, err)
+	}
+	if t.Unix() <= 0 {
+		return t, usageFailure(cmd, "--%s must be after 1970", name)
+	}
+	return t, nil
+}

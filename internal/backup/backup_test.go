@@ -1,0 +1,134 @@
+package backup
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/granary-dev/granary/internal/archive"
+	"github.com/granary-dev/granary/persistence"
+)
+
+func must(t testing.TB, err error) {
+	if t.Helper(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func day(n int) time.Time { return time.Date(2026, 3, n, 0, 0, 0, 0, time.UTC) }
+
+// example has one chunk of its own, and a segment that all examples share.
+func example(n int, cluster string) *Manifest {
+	return &Manifest{ID: day(n).Format("20060102") + "-000000.000-test", Time: day(n), ClusterID: cluster,
+		Shards: []*Shard{{ID: 1, State: []Chunk{{SHA256: checksum([]byte{byte(n)}), Size: 1}},
+			Segments: []Segment{{Name: "local/1/1-0000000000000001.seg", Size: 1}}}}}
+}
+
+func TestPruneSelection(t *testing.T) {
+	for _, c := range []struct {
+		options PruneOptions
+		kept    []int
+	}{
+		{PruneOptions{}, []int{1, 2, 3, 4}},
+		{PruneOptions{Keep: 2}, []int{1, 3, 4}},
+		{PruneOptions{Keep: 1, DryRun: true}, []int{1, 2, 3, 4}},
+		{PruneOptions{Before: day(9)}, []int{1, 4}},
+		{PruneOptions{Keep: 1, Before: day(3)}, []int{1, 3, 4}},
+		{PruneOptions{Backups: []string{example(1, "").ID}}, []int{2, 3, 4}},
+	} {
+		ctx, r := t.Context(), &Repository{Store: archive.NewDir(vfs.NewMem(), "b")}
+		want := []string{"chunks/notes.txt"}
+		must(t, archive.PutBytes(ctx, r.Store, want[0], nil))
+		for i, cluster := range []string{"old", "new", "new", "new"} {
+			m := example(i+1, cluster)
+			data, _ := m.encode()
+			s := m.Shards[0]
+			for _, name := range []string{manifestObject(m.ID), s.State[0].object(), s.Segments[0].stored().Name} {
+				if must(t, archive.PutBytes(ctx, r.Store, name, data)); slices.Contains(c.kept, i+1) {
+					want = append(want, name)
+				}
+			}
+		}
+		_, err := r.Prune(ctx, c.options)
+		must(t, err)
+		slices.Sort(want)
+		got, _ := r.Store.List(ctx, "")
+		if !slices.EqualFunc(got, slices.Compact(want), func(o archive.Object, name string) bool { return o.Name == name }) {
+			t.Errorf("%+v left %v, want the backups %v", c.options, got, c.kept)
+		}
+		must(t, archive.PutBytes(ctx, r.Store, manifestObject(example(4, "").ID), []byte("{")))
+		if _, err := r.Prune(ctx, PruneOptions{}); err == nil {
+			t.Error("pruned although a manifest is unreadable")
+		}
+	}
+}
+
+func TestLockExpires(t *testing.T) {
+	dir := t.TempDir()
+	r := &Repository{Store: archive.NewDir(vfs.Default, dir)}
+	must(t, archive.PutBytes(t.Context(), r.Store, "locks/prune-killed", nil))
+	if _, err := r.lock(t.Context(), "create", "prune"); err == nil {
+		t.Fatal("got a lock during a prune")
+	}
+	must(t, os.Chtimes(filepath.Join(dir, "locks/prune-killed"), time.Time{}, time.Now().Add(-2*lockExpiry)))
+	l, err := r.lock(t.Context(), "create", "prune")
+	must(t, err)
+	l.release(t.Context())
+}
+
+func TestInsertedKeyChangesOneChunk(t *testing.T) {
+	stored, value := map[string]bool{}, make([]byte, 16<<10)
+	store := func(first int) int {
+		c := chunker{put: func(c Chunk, _ []byte) error { stored[c.SHA256] = true; return nil }}
+		for i := first; i < 400; i++ {
+			must(t, c.add(persistence.Pair{Key: fmt.Appendf(nil, "%03d", i), Value: value}))
+		}
+		must(t, c.flush())
+		return len(stored)
+	}
+	if before, after := store(1), store(0); before < 3 || after != before+1 {
+		t.Errorf("%d chunks, then %d", before, after)
+	}
+}
+
+func FuzzManifest(f *testing.F) {
+	body, _ := json.Marshal(example(1, "c"))
+	f.Add(body)
+	f.Add([]byte(`{"shards":[null]}`))
+	f.Add([]byte(`{"shards":[{"id":1},{"id":2,"parent":1}]}`))
+	f.Fuzz(func(t *testing.T, body []byte) {
+		_, _ = decodeManifest(body)
+		m, err := decodeManifest(fmt.Appendf(nil, `{"format":1,"sha256":%q,"backup":%s}`, checksum(body), body))
+		if err != nil {
+			return
+		}
+		data, err := m.encode()
+		if err != nil { // a time that JSON cannot express
+			return
+		}
+		again, err := decodeManifest(bytes.ReplaceAll(data, []byte("\n"), []byte("\r\n")))
+		if must(t, err); again.Size() != m.Size() {
+			t.Errorf("size %d became %d", m.Size(), again.Size())
+		}
+	})
+}
+
+func FuzzChunk(f *testing.F) {
+	f.Add([]byte("\x01k\x02vv"))
+	f.Fuzz(func(t *testing.T, data []byte) {
+		z, _ := encoder()
+		pairs, _ := decodeChunk(z.EncodeAll(data, nil))
+		for _, p := range pairs {
+			if !bytes.Contains(data, p.Key) || !bytes.Contains(data, p.Value) {
+				t.Errorf("pair %q is not in %q", p, data)
+			}
+		}
+	})
+}

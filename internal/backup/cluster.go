@@ -1,0 +1,157 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/granary-dev/granary/internal/retry"
+	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+)
+
+// Cluster is the source of a backup.
+type Cluster struct {
+	// Conn reaches any node. Dial connects to the others, for shards that this node cannot export.
+	Conn grpc.ClientConnInterface
+	Dial func(address string) (Conn, error)
+	// Timeout limits a unary call, and RetryFor how long a shard may be unavailable.
+	Timeout, RetryFor time.Duration
+}
+
+// Conn is a connection to one node.
+type Conn interface {
+	grpc.ClientConnInterface
+	io.Closer
+}
+
+func (c Cluster) retry(ctx context.Context, call func() error) error {
+	for backoff := (retry.Backoff{Within: c.RetryFor}); ; {
+		if err := call(); !retry.Allowed(status.Code(err)) || !backoff.Wait(ctx, 0) {
+			return err
+		}
+	}
+}
+
+func (c Cluster) journals(ctx context.Context) (res *granaryv1.ListJournalsResponse, err error) {
+	err = c.retry(ctx, func() error {
+		ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+		defer cancel()
+		res, err = granaryv1.NewBackupServiceClient(c.Conn).ListJournals(ctx, &granaryv1.ListJournalsRequest{})
+		return err
+	})
+	return res, err
+}
+
+type export func(context.Context, granaryv1.BackupServiceClient) error
+
+func (f export) on(ctx context.Context, conn grpc.ClientConnInterface) error {
+	ctx, cancel := context.WithCancel(ctx) // ends streams that were not read to the end
+	defer cancel()
+	return f(ctx, granaryv1.NewBackupServiceClient(conn))
+}
+
+// onReplica runs an export on the first node that can serve it. With fresh, it tries the shard's leader first.
+func (c Cluster) onReplica(ctx context.Context, shard uint64, fresh bool, f export) error {
+	return c.retry(ctx, func() (err error) {
+		if !fresh {
+			if err = f.on(ctx, c.Conn); !tryElsewhere(err) {
+				return err
+			}
+		}
+		for _, address := range c.replicas(ctx, shard) {
+			conn, failure := c.Dial(address)
+			if failure == nil {
+				failure = f.on(ctx, conn)
+				_ = conn.Close()
+			}
+			if !tryElsewhere(failure) {
+				return failure
+			}
+			if status.Code(err) != codes.DataLoss { // which says more than an unreachable node
+				err = fmt.Errorf("node %s: %w", address, failure)
+			}
+		}
+		if fresh {
+			return f.on(ctx, c.Conn)
+		}
+		return err
+	})
+}
+
+func tryElsewhere(err error) bool {
+	code := status.Code(err)
+	return retry.Allowed(code) || code == codes.DataLoss || code == codes.Unimplemented
+}
+
+// replicas returns the API addresses of a shard's nodes, the leader first, or none if they cannot be listed.
+func (c Cluster) replicas(ctx context.Context, shard uint64) (addresses []string) {
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	api := granaryv1.NewClusterServiceClient(c.Conn)
+	var found *granaryv1.Shard
+	for req := (&granaryv1.ListShardsRequest{}); found == nil; {
+		page, _ := api.ListShards(ctx, req)
+		if i := slices.IndexFunc(page.GetShards(), func(s *granaryv1.Shard) bool { return s.GetId() == shard }); i >= 0 {
+			found = page.GetShards()[i]
+		} else if req.PageToken = page.GetNextPageToken(); req.PageToken == "" {
+			return nil
+		}
+	}
+	nodes, _ := api.ListNodes(ctx, &granaryv1.ListNodesRequest{})
+	for _, n := range nodes.GetNodes() {
+		switch {
+		case n.GetStatus() == granaryv1.NodeStatus_NODE_STATUS_DOWN || len(nodes.GetNodes()) == 1:
+		case n.GetId() == found.GetLeader():
+			addresses = slices.Insert(addresses, 0, n.GetApiAddress())
+		case slices.ContainsFunc(found.GetReplicas(), func(r *granaryv1.Replica) bool { return r.GetNode() == n.GetId() }):
+			addresses = append(addresses, n.GetApiAddress())
+		}
+	}
+	return addresses
+}
+
+// receive calls fn with each remaining message of a stream.
+func receive[T any](stream grpc.ServerStreamingClient[T], fn func(*T) error) error {
+	for {
+		m, err := stream.Recv()
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err == nil {
+			err = fn(m)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// segmentStream is an io.Reader that remembers why the node ended the stream.
+type segmentStream struct {
+	stream grpc.ServerStreamingClient[granaryv1.ExportSegmentResponse]
+	rest   []byte
+	err    error
+}
+
+func (s *segmentStream) Read(p []byte) (int, error) {
+	for len(s.rest) == 0 {
+		m, err := s.stream.Recv()
+		if err != nil {
+			if !errors.Is(err, io.EOF) {
+				s.err = err
+			}
+			return 0, err
+		}
+		s.rest = m.GetData()
+	}
+	n := copy(p, s.rest)
+	s.rest = s.rest[n:]
+	return n, nil
+}

@@ -1,0 +1,66 @@
+package backup
+
+import (
+	"errors"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"github.com/granary-dev/granary/persistence/entry"
+)
+
+// The clocks are unrelated, so a delivery may be older than its send.
+func TestCutIsTheLatestConsistentOne(t *testing.T) {
+	const n, perEntry = 4, 3
+	position := func(shard, i int) entry.Position {
+		return entry.Position{Lineage: uint64(shard + 1), Index: uint64(i/perEntry + 1), Ordinal: uint32(i % perEntry)}
+	}
+	for seed := range uint64(300) {
+		rng := rand.New(rand.NewPCG(seed, 0))
+		until := []int64{math.MaxInt64, rng.Int64N(200)}[seed%2]
+		var shards []*Shard
+		for i := range uint64(n) {
+			shards = append(shards, &Shard{ID: i + 1, End: Place{Index: 5 + rng.Uint64N(8)}})
+		}
+		var journals [n][]entry.Record
+		var restorable [n]int // in causal order, a record is restorable if all that it depends on is
+		for now := range int64(400) {
+			to, from := rng.IntN(n), rng.IntN(n)
+			rec := entry.Record{Type: entry.Input, Time: now + int64(to)*15}
+			ok := restorable[to] == len(journals[to]) && rec.Time <= until &&
+				position(to, restorable[to]).Index <= shards[to].End.Index
+			if sent := len(journals[from]); sent > 0 && rng.IntN(2) == 0 {
+				rec.Cause, ok = position(from, sent-1), ok && restorable[from] == sent
+			}
+			if journals[to] = append(journals[to], rec); ok {
+				restorable[to]++
+			}
+		}
+		got, err := findCut(shards, until, func(shard uint64, fn func(*entry.Reader) error) error {
+			for i := range shards[shard-1].End.Index {
+				var b entry.Builder
+				for _, rec := range journals[shard-1][i*perEntry:][:perEntry] {
+					b.Append(&rec)
+				}
+				if r, _ := entry.Open(b.Close(entry.Header{Index: i + 1})); errors.Is(fn(r), errStop) {
+					break
+				}
+			}
+			return nil
+		})
+		for i := range n {
+			if want := position(i, restorable[i]); err != nil || got[i] != want {
+				t.Fatalf("seed %d: cut %v, %v; want %v", seed, got, err, want)
+			}
+		}
+	}
+}
+
+func TestCutLeavesNoGapInShardIDs(t *testing.T) {
+	c := cut{{Lineage: 1, Index: 5}, {Lineage: 2, Index: 9}, {Lineage: 3, Index: 9}, {Lineage: 4, Index: 9}}
+	c.dropUnsplit([]*Shard{{ID: 1}, {ID: 2}, {ID: 3, Parent: 1, SplitIndex: 5}, {ID: 4, Parent: 2, SplitIndex: 7}})
+	if want := (cut{{Lineage: 1, Index: 5}, {Lineage: 2, Index: 7}, {Lineage: 3}, {Lineage: 4}}); !slices.Equal(c, want) {
+		t.Errorf("got %v, want %v", c, want)
+	}
+}

@@ -1,0 +1,163 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/granary-dev/granary/internal/rebuild"
+	"github.com/granary-dev/granary/internal/segment"
+	"github.com/granary-dev/granary/persistence/entry"
+)
+
+var (
+	// errHistoryGone means that entries which a replay needs had expired or were erased before the backup.
+	errHistoryGone = errors.New("retention or a deletion has removed history")
+	// errStop ends a scan early.
+	errStop = errors.New("stop")
+)
+
+// scan calls fn with a shard's stored entries after an index. Entries without effect may be left out.
+func (r *Repository) scan(ctx context.Context, s *Shard, after uint64, fn func(segment.Entry) error) error {
+	truncated := s.Checkpoint.Index
+	if len(s.Log) > 0 {
+		truncated = s.Log[0].First - 1
+	}
+	for _, seg := range s.Segments {
+		if after >= min(seg.Last, truncated) || seg.First > after+1 {
+			continue
+		}
+		reader, err := segment.Open(ctx, r.Store, seg.stored(), nil)
+		if err != nil {
+			return err
+		}
+		for e, err := range reader.Entries(ctx, after+1) {
+			if err == nil {
+				err = fn(e)
+			}
+			if err != nil {
+				return err
+			}
+			if after = e.Index; after == truncated {
+				break
+			}
+		}
+		r.advance(0, seg.Size)
+	}
+	if after < truncated {
+		return fmt.Errorf("%w at index %d", errHistoryGone, after+1)
+	}
+	for _, c := range slices.Concat(s.Log, s.Tail) {
+		if c.Last <= after {
+			continue
+		}
+		pairs, err := r.readChunk(ctx, c)
+		if err != nil {
+			return err
+		}
+		for _, p := range pairs {
+			e := segment.Entry{Index: p.LogIndex()}
+			if e.Term, e.Type, e.Data, err = entry.Frame(s.ID, e.Index, p.Value); err == nil && e.Index > after {
+				err = fn(e)
+			}
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// replay is the part of the journals between the checkpoints of base, which may be nil, and the end of target.
+type replay struct {
+	*Repository
+	base, target *Manifest
+	until        int64 // journal time of the last record to restore
+}
+
+// entries calls fn with the data entries of a shard, until it returns errStop.
+func (p *replay) entries(ctx context.Context, shard uint64, fn func(*entry.Reader) error) error {
+	target := p.target.shard(shard)
+	from, sources := Place{target.SplitIndex, target.SplitIndex}, []*Shard{target}
+	if base := p.base.shard(shard); base != nil {
+		from, sources = base.Checkpoint, []*Shard{base, target}
+	}
+	for _, s := range sources {
+		chain := rebuild.Chain(from.Data)
+		err := p.scan(ctx, s, from.Index, func(e segment.Entry) error {
+			typ := raftpb.EntryType(e.Type)
+			r, err := chain.Next(&raftpb.Entry{Index: &e.Index, Term: &e.Term, Type: &typ, Data: e.Data})
+			switch {
+			case r == nil:
+				return err
+			case e.Rewritten && r.Header.TimeBase <= p.until:
+				return fmt.Errorf("%w at index %d", errHistoryGone, e.Index)
+			}
+			return fn(r)
+		})
+		if errors.Is(err, errStop) {
+			return nil
+		}
+		if from = s.End; err == nil && uint64(chain) != from.Data {
+			err = fmt.Errorf("%w: the journal ends at entry %d instead of %d", entry.ErrCorrupt, chain, from.Data)
+		}
+		if err != nil {
+			return fmt.Errorf("shard %d: %w", shard, err)
+		}
+	}
+	return nil
+}
+
+// continues reports whether the journals of a backup extend those of an earlier one. They do not if the cluster was
+// rolled back in between.
+func (r *Repository) continues(ctx context.Context, later, earlier *Manifest) (bool, error) {
+	if earlier.initialShards() != later.initialShards() || len(earlier.Shards) > len(later.Shards) {
+		return false, nil
+	}
+	for i, s := range earlier.Shards {
+		want, err := r.lastEntry(ctx, s, s.End)
+		if err != nil {
+			return false, err
+		}
+		got, err := r.lastEntry(ctx, later.Shards[i], s.End)
+		if errors.Is(err, errHistoryGone) && later.ClusterID == earlier.ClusterID {
+			continue
+		}
+		if err != nil && !errors.Is(err, errHistoryGone) {
+			return false, err
+		}
+		if got != want || later.Shards[i].End.Index < s.End.Index {
+			return false, nil
+		}
+	}
+	return true, nil
+}
+
+// entryID is what distinguishes entries of different timelines and survives a rewrite.
+type entryID struct {
+	index, term uint64
+	time        int64
+	records     int
+}
+
+// lastEntry identifies the last data entry between end.Data and end.Index.
+func (r *Repository) lastEntry(ctx context.Context, s *Shard, end Place) (id entryID, err error) {
+	err = r.scan(ctx, s, max(end.Data, 1)-1, func(e segment.Entry) error {
+		if e.Index > end.Index {
+			return errStop
+		}
+		if reader, err := entry.Open(e.Data); err == nil {
+			if h := reader.Header; h.Index == e.Index && h.Term == e.Term && (h.Index == end.Data || h.Previous == id.index) {
+				id = entryID{h.Index, h.Term, h.TimeBase, reader.Count}
+			}
+		}
+		return nil
+	})
+	if errors.Is(err, errStop) {
+		err = nil
+	}
+	return id, err
+}

@@ -1,0 +1,296 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math"
+	"runtime"
+	"slices"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/granary-dev/granary/internal/archive"
+	"github.com/granary-dev/granary/internal/archive/layout"
+	"github.com/granary-dev/granary/internal/clusterversion"
+	"github.com/granary-dev/granary/internal/datadir"
+	"github.com/granary-dev/granary/internal/rebuild"
+	"github.com/granary-dev/granary/internal/segment"
+	"github.com/granary-dev/granary/persistence"
+	"github.com/granary-dev/granary/persistence/entry"
+)
+
+// RestoreOptions say what to restore, and where.
+type RestoreOptions struct {
+	// Dir must be empty, or left by an interrupted restore.
+	Dir string
+	// Backup is an id. The default is the newest backup, or the first that reaches At.
+	Backup string
+	// At, unless zero, leaves out records with a later journal time.
+	At time.Time
+	// Archive, if set, is the new cluster's shared archive. It receives the segments in place of Dir.
+	Archive archive.Store
+}
+
+// Restored describes a restored data directory.
+type Restored struct {
+	Dir        string    `json:"dir"`
+	Backup     string    `json:"backup"`
+	Shards     int       `json:"shards"`
+	LastRecord time.Time `json:"lastRecord,omitzero"`
+}
+
+// Restore creates the data directory of a new cluster's first node. No node starts on it before it is complete.
+func (r *Repository) Restore(ctx context.Context, o RestoreOptions) (*Restored, error) {
+	dir := datadir.Dir{FS: vfs.Default, Path: o.Dir}
+	if _, err := leftovers(dir); err != nil {
+		return nil, err
+	}
+	p, err := r.planReplay(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	ends, err := p.findCut(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := prepare(dir); err != nil {
+		return nil, err
+	}
+	store, err := persistence.Open(persistence.Options{Dir: o.Dir, Shards: p.target.initialShards(),
+		StoreID: rebuild.NewStoreID()})
+	if err != nil {
+		return nil, err
+	}
+	w := &restoration{replay: p, store: store, segments: layout.LocalDir(dir.FS, o.Dir), namespace: layout.Local}
+	if o.Archive != nil {
+		w.segments, w.namespace = o.Archive, store.Identity().StoreID
+	}
+	last, err := w.run(ctx, ends)
+	if err := errors.Join(err, store.Close()); err != nil {
+		return nil, err
+	}
+	result := &Restored{Dir: o.Dir, Backup: p.target.ID, Shards: len(ends)}
+	if last != 0 {
+		result.LastRecord = time.UnixMicro(last).UTC()
+	} else if p.base == nil {
+		return nil, fmt.Errorf("backup %s has no record as early as %s", p.target.ID, timeText(o.At))
+	}
+	return result, dir.Unmark(datadir.Restoring)
+}
+
+func timeText(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) }
+
+// leftovers lists the files of an interrupted restore, and refuses a directory with any other content.
+func leftovers(dir datadir.Dir) ([]string, error) {
+	names, err := dir.FS.List(dir.Path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	names = slices.DeleteFunc(names, func(name string) bool {
+		return name == "lost+found" || name == "LOCK" || name == string(datadir.Restoring)
+	})
+	if len(names) > 0 && !dir.Marked(datadir.Restoring) {
+		return nil, fmt.Errorf("data directory %s is not empty: restore into a new one", dir.Path)
+	}
+	return names, err
+}
+
+func prepare(dir datadir.Dir) error {
+	if err := dir.FS.MkdirAll(dir.Path, 0o755); err != nil {
+		return err
+	}
+	lock, err := dir.FS.Lock(dir.Join("LOCK"))
+	if err != nil {
+		return fmt.Errorf("data directory %s is in use by another process or not writable: %w", dir.Path, err)
+	}
+	defer lock.Close()
+	names, err := leftovers(dir)
+	for _, name := range names {
+		err = cmp.Or(err, dir.FS.RemoveAll(dir.Join(name)))
+	}
+	if err != nil {
+		return err
+	}
+	return dir.Mark(datadir.Restoring)
+}
+
+// planReplay chooses the backup to restore, and the newest checkpoints that do not go beyond the requested time.
+func (r *Repository) planReplay(ctx context.Context, o RestoreOptions) (*replay, error) {
+	backups, err := r.upTo(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	m := backups[len(backups)-1]
+	switch {
+	case m.Version > clusterversion.Latest:
+		return nil, fmt.Errorf("backup %s was written by a later version of Granary", m.ID)
+	case m.GoArch != runtime.GOARCH:
+		return nil, fmt.Errorf("backup %s was taken on %s, but this binary is built for %s, where floating-point "+
+			"results may differ", m.ID, m.GoArch, runtime.GOARCH)
+	case o.At.After(m.Time):
+		return nil, fmt.Errorf("backup %s ends at %s, before %s", m.ID, timeText(m.Time), timeText(o.At))
+	case o.At.IsZero() || o.At.Equal(m.Time) || !m.LastRecord.After(o.At):
+		return &replay{r, m, m, math.MaxInt64}, nil
+	}
+	// A checkpoint forgets sends that were delivered, so all of its backup must lie before the cut.
+	for _, base := range slices.Backward(backups) {
+		if base.LastRecord.After(o.At) {
+			continue
+		}
+		if ok, err := r.continues(ctx, m, base); ok || err != nil {
+			return &replay{r, base, m, o.At.UnixMicro()}, err
+		}
+	}
+	return &replay{r, nil, m, o.At.UnixMicro()}, nil
+}
+
+// upTo lists the backups up to the one to restore.
+func (r *Repository) upTo(ctx context.Context, o RestoreOptions) ([]*Manifest, error) {
+	backups, damaged, err := r.List(ctx)
+	if err != nil {
+		return nil, err
+	}
+	i := slices.IndexFunc(backups, func(m *Manifest) bool {
+		if o.Backup != "" {
+			return m.ID == o.Backup
+		}
+		return m == backups[len(backups)-1] || !o.At.IsZero() && !o.At.After(m.Time)
+	})
+	for _, d := range damaged { // never fall back to an older backup silently
+		if id := d.Backups[0]; id == o.Backup || o.Backup == "" && (i < 0 || i == len(backups)-1 && id > backups[i].ID) {
+			return nil, d
+		}
+	}
+	if i < 0 {
+		return nil, r.noBackup(o.Backup)
+	}
+	return backups[:i+1], nil
+}
+
+// findCut returns the ends of the shards that exist at the cut.
+func (p *replay) findCut(ctx context.Context) (cut, error) {
+	p.begin("finding a consistent cut", 0)
+	ends, err := findCut(p.target.Shards, p.until, func(shard uint64, fn func(*entry.Reader) error) error {
+		return p.entries(ctx, shard, fn)
+	})
+	if errors.Is(err, errHistoryGone) {
+		nearest := timeText(p.target.Time)
+		if p.base != nil {
+			nearest = timeText(p.base.Time) + " or " + nearest
+		}
+		return nil, fmt.Errorf("cannot replay up to %s: %w; restore at %s instead",
+			timeText(time.UnixMicro(p.until)), err, nearest)
+	}
+	return slices.DeleteFunc(ends, entry.Position.IsZero), err
+}
+
+// restoration writes a replay to a new store.
+type restoration struct {
+	*replay
+	store     *persistence.Store
+	segments  archive.Store
+	namespace string
+}
+
+func (w *restoration) run(ctx context.Context, ends cut) (lastRecord int64, err error) {
+	if err := w.store.SplitOff(uint64(len(ends))); err != nil {
+		return 0, err
+	}
+	if w.base != nil {
+		w.begin("loading checkpoints", len(w.base.Shards))
+		for _, s := range w.base.Shards {
+			if err := w.load(ctx, s); err != nil {
+				return 0, fmt.Errorf("shard %d: %w", s.ID, err)
+			}
+			w.advance(1, 0)
+		}
+	}
+	w.begin("replaying journals", len(ends))
+	shards := make([]persistence.Rebuild, len(ends))
+	for i, end := range ends {
+		if shards[i], err = w.store.Rebuild(end.Lineage); err != nil {
+			return 0, err
+		}
+		if err := w.apply(ctx, shards[i], end); err != nil {
+			return 0, err
+		}
+		lastRecord = max(lastRecord, shards[i].LastTime())
+		w.advance(1, 0)
+	}
+	w.begin("finding undelivered sends", 0)
+	return lastRecord, rebuild.Finish(ctx, w.store, shards, w.store.Identity().StoreID)
+}
+
+func (w *restoration) load(ctx context.Context, s *Shard) error {
+	for _, c := range slices.Concat(s.Log, s.State) {
+		pairs, err := w.readChunk(ctx, c)
+		if err == nil {
+			err = w.store.Import(s.ID, pairs)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	for _, seg := range s.Segments {
+		if err := w.copySegment(ctx, seg); err != nil {
+			return err
+		}
+	}
+	return w.store.RenameSegments(s.ID, w.rename)
+}
+
+// rename moves a segment out of the old cluster's namespace, where that cluster may still delete it.
+func (w *restoration) rename(old string) string {
+	name, _ := layout.Parse(old) // validated with the manifest
+	name.Namespace = w.namespace
+	return name.String()
+}
+
+func (w *restoration) copySegment(ctx context.Context, seg Segment) error {
+	name := w.rename(seg.Name)
+	if _, err := w.segments.Stat(ctx, name); err == nil { // shared with the other half of a split
+		return nil
+	}
+	body, err := w.Store.Get(ctx, seg.stored().Name, 0, -1)
+	if err != nil {
+		return err
+	}
+	defer body.Close()
+	defer w.advance(0, seg.Size)
+	return w.segments.Put(ctx, name, segment.Checked(body, seg.stored()), seg.Size)
+}
+
+// apply replays a shard up to end. It leaves out sealing, whose segments the backup may not have, and which may
+// assume deliveries beyond the cut. The new cluster seals that history again.
+func (w *restoration) apply(ctx context.Context, x persistence.Rebuild, end entry.Position) error {
+	err := w.entries(ctx, end.Lineage, func(r *entry.Reader) error {
+		keep := r.Count
+		if r.Header.Index == end.Index {
+			keep = int(end.Ordinal)
+		}
+		if keep > 0 {
+			e, err := rebuild.Trim(r, keep, entry.Manifest, entry.Floor, entry.Prune)
+			if err == nil {
+				err = x.Append(e)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		if r.Header.Index >= end.Index {
+			return errStop
+		}
+		return nil
+	})
+	if err == nil {
+		err = x.PadTo(end.Index - 1)
+	}
+	if err != nil {
+		return err
+	}
+	return x.Checkpoint(x.Outbox(), 0)
+}
