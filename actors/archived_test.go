@@ -284,6 +284,9 @@ func TestArchiveFaults(t *testing.T) {
 	r.must(archive.PutBytes(t.Context(), r.objects, "0.seg", data))
 	r.dropCache()
 	r.check("a", 0)
+
+	r.step(actors.ChangeManifest{Change: entry.ManifestChange{Version: r.manifest().Version, Remove: []string{"0.seg"}}})
+	want(actors.Corrupt, entry.ErrCorrupt, "no segment")
 }
 
 func TestChangesDuringArchiveRead(t *testing.T) {

@@ -1,12 +1,15 @@
 package persistence
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"sort"
+
+	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/granary-dev/granary/internal/archive"
 	"github.com/granary-dev/granary/internal/segment"
@@ -18,6 +21,8 @@ var (
 	ErrArchiveUnavailable = archive.ErrUnavailable
 	// ErrSegmentMissing is the cause of a read of a segment that is not in the archive.
 	ErrSegmentMissing = archive.ErrNotFound
+
+	errNoSegment = fmt.Errorf("%w: the manifest has no segment for it", entry.ErrCorrupt)
 )
 
 // archiveTier is where a store reads the segments that its manifests name.
@@ -36,7 +41,11 @@ func (s *Store) openSegment(ctx context.Context, info entry.Segment) (*segment.R
 	if tier == nil {
 		return nil, fmt.Errorf("%w: none is configured for segment %s", ErrArchiveUnavailable, info.Name)
 	}
-	return segment.Open(ctx, tier.objects, segment.Info(info), tier.cache)
+	r, err := segment.Open(ctx, tier.objects, segment.Info(info), tier.cache)
+	if err == nil && (r.Info().First != info.First || r.Info().Last != info.Last) {
+		err = &segment.DamageError{Object: info.Name, Err: errors.New("its indexes differ from the manifest")}
+	}
+	return r, err
 }
 
 // segmentAt returns the position of the first segment that ends at or after an index.
@@ -52,26 +61,28 @@ func superseded(err error, current []entry.Segment) bool {
 		!slices.ContainsFunc(current, func(s entry.Segment) bool { return s.Name == damaged.Object })
 }
 
-// scanSegment reads the wanted entries of the segment after a place, up to an index.
-func (s *Store) scanSegment(ctx context.Context, m Manifest, after Place, upto uint64, maxBytes int, filter Filter,
+// findSegment returns the listed segment that holds an index. Retention leaves placeholders, so a gap is a fault.
+func findSegment(db pebble.Reader, shard, index uint64) (s entry.Segment, err error) {
+	it, err := db.NewIter(&pebble.IterOptions{LowerBound: segmentKey(shard, 0), UpperBound: segmentKey(shard, index+1)})
+	if err != nil {
+		return s, damage(err)
+	}
+	defer it.Close()
+	if it.Last() {
+		s, err = entry.ReadSegment(bytes.Clone(it.Value()))
+	}
+	if err = cmp.Or(damage(it.Error()), err); err == nil && s.Last < index {
+		err = errNoSegment
+	}
+	return s, err
+}
+
+// scanSegment reads the wanted entries of a segment after a place, up to an index.
+func (s *Store) scanSegment(ctx context.Context, info entry.Segment, after Place, upto uint64, maxBytes int,
+	filter Filter,
 ) (entries []*entry.Reader, _ Place, _ error) {
-	if through := filter.expiredIn(m); after.Index < through {
-		return nil, after, &ExpiredError{Through: through}
-	}
-	gapEnd := upto
-	i := segmentAt(m.Segments, after.Index+1)
-	if i < len(m.Segments) {
-		gapEnd = min(upto, m.Segments[i].First-1)
-	}
-	if after.Index < gapEnd {
-		if filter.isZero() || after.Data == AnyData {
-			return nil, after, &ExpiredError{Through: gapEnd}
-		}
-		after.Index = gapEnd
-		return nil, after, nil
-	}
-	upto = min(upto, m.Segments[i].Last)
-	r, err := s.openSegment(ctx, m.Segments[i])
+	upto = min(upto, info.Last)
+	r, err := s.openSegment(ctx, info)
 	hasKeys := true
 	if err == nil && filter.Kind != "" && filter.Prefix != "" {
 		hasKeys, err = r.HasPrefix(ctx, string(AppendGrain(nil, "", filter.Kind, filter.Prefix)))

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"fmt"
 	"iter"
 	"slices"
 
@@ -86,6 +87,9 @@ func (g *ArchivedGrain) seek(ctx context.Context, m Moment) (above int, seq, pre
 	low := segmentAt(segments, g.deleted) // bisection stays above it, clear of a deleted grain's seqs
 	for step, missed := 0, 0; previous != 0; step++ {
 		high := segmentAt(segments, previous)
+		if high == len(segments) || previous < segments[high].First {
+			return 0, 0, 0, fmt.Errorf("index %d: %w", previous, errNoSegment)
+		}
 		if high >= above {
 			break
 		}

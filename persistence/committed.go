@@ -98,13 +98,24 @@ func (s *Store) readCommitted(ctx context.Context, shard uint64, after Place, up
 			return nil, after, err
 		}
 	}
+	// Replacing or deleting the replica removes its keys from open snapshots too.
+	if again, _ := loadStart(db, shard); again != start {
+		return nil, after, fmt.Errorf("%w: the replica was replaced during the read", ErrArchiveUnavailable)
+	}
 	return entries, behind, err
 }
 
 func (s *Store) scanArchive(ctx context.Context, db pebble.Reader, shard uint64, after Place, upto uint64,
 	maxBytes int, filter Filter,
 ) ([]*entry.Reader, Place, error) {
-	m, err := loadManifest(db, shard)
+	m, err := loadManifestHeader(db, shard)
+	if err != nil {
+		return nil, after, err
+	}
+	if through := filter.expiredIn(m); after.Index < through {
+		return nil, after, &ExpiredError{Through: through}
+	}
+	info, err := findSegment(db, shard, after.Index+1)
 	if err != nil {
 		return nil, after, err
 	}
@@ -112,7 +123,7 @@ func (s *Store) scanArchive(ctx context.Context, db pebble.Reader, shard uint64,
 	if err != nil {
 		return nil, after, err
 	}
-	entries, behind, err := s.scanSegment(ctx, m, after, upto, maxBytes, filter)
+	entries, behind, err := s.scanSegment(ctx, info, after, upto, maxBytes, filter)
 	behind.Lineage = lineageOf(behind.Index + 1)
 	return entries, behind, err
 }

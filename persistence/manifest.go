@@ -31,7 +31,8 @@ func segmentKey(shard, first uint64) []byte {
 	return binary.BigEndian.AppendUint64(key(shard, keySegment), first)
 }
 
-func loadManifest(r pebble.Reader, shard uint64) (Manifest, error) {
+// loadManifestHeader returns the manifest without its segments.
+func loadManifestHeader(r pebble.Reader, shard uint64) (Manifest, error) {
 	v, err := read(r, key(shard, keyManifest))
 	if err != nil || v == nil {
 		return Manifest{}, err
@@ -42,7 +43,14 @@ func loadManifest(r pebble.Reader, shard uint64) (Manifest, error) {
 	if err != nil {
 		return Manifest{}, err
 	}
-	m := Manifest{Version: c.Version, Sealed: sealed, ErasedThrough: c.ErasedThrough, Marks: c.Marks}
+	return Manifest{Version: c.Version, Sealed: sealed, ErasedThrough: c.ErasedThrough, Marks: c.Marks}, nil
+}
+
+func loadManifest(r pebble.Reader, shard uint64) (Manifest, error) {
+	m, err := loadManifestHeader(r, shard)
+	if err != nil {
+		return m, err
+	}
 	err = scan(r, key(shard, keySegment), func(_, v []byte) error {
 		s, err := entry.ReadSegment(v)
 		m.Segments = append(m.Segments, s)
