@@ -94,6 +94,18 @@ func TestUnusualEntriesStayIdentical(t *testing.T) {
 	wantEntries(t, must(readAll(t, storeOf(t, data), info, nil)), entries)
 }
 
+func TestIrregularPayloadsMakeFewColumns(t *testing.T) {
+	var all []entry.Record
+	for i := range 15 * 15 * 15 {
+		tag := func(n int) byte { return byte(n%15+1)<<3 | 2 }
+		all = append(all, entry.Record{Type: entry.Input, Payload: []byte{tag(i), 6, tag(i / 15), 4, tag(i / 225), 2, 8, 1}})
+	}
+	var c codec
+	if (&block{entries: []Entry{entryOf(1, all...)}}).code(&c); c.used > maxColumns+100 {
+		t.Fatalf("%d columns", c.used)
+	}
+}
+
 // The compressor's output may change, so the test reads the file instead of comparing it.
 func TestGolden(t *testing.T) {
 	const name = "testdata/format1.seg"

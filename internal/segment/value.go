@@ -23,10 +23,15 @@ const (
 	maxDigits   = 18
 	maxNumbered = 64
 	maxWords    = 64
+	// maxColumns bounds the memory for payloads that have no common structure.
+	maxColumns = 4096
 )
 
 func (c *column) writeValue(v []byte, depth int) {
 	form, digits := guessForm(v, depth)
+	if c.used > maxColumns {
+		form = formBytes
+	}
 	c = branch(c, &form)
 	switch form {
 	case formBytes:
