@@ -161,6 +161,9 @@ type Violation struct {
 	Description string
 }
 
+// OldestPosition is the metadata key of a subscription position, which is useless if shortened.
+const OldestPosition = "oldest_position"
+
 // Refusal is a status with its details. It is an error, of which gRPC takes the status.
 type Refusal struct {
 	// Code of the status; never OK.
@@ -218,7 +221,11 @@ func (r *Refusal) Proto() *spb.Status {
 		if info.Metadata == nil {
 			info.Metadata = map[string]string{}
 		}
-		info.Metadata[r.Metadata[i]] = Text(r.Metadata[i+1], maxMetadata)
+		key, value := r.Metadata[i], r.Metadata[i+1]
+		if key != OldestPosition {
+			value = Text(value, maxMetadata)
+		}
+		info.Metadata[key] = value
 	}
 	s := &spb.Status{Code: int32(r.Code), Message: Text(r.Message, maxMessage), Details: []*anypb.Any{pack(info)}}
 	if len(r.Violations) > 0 {

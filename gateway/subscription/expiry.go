@@ -46,5 +46,5 @@ func (s *Subscription) Unreadable(e *routing.EntryError) *answer.Refusal {
 		oldest.cursors[i].skipExpired()
 	}
 	why := "the position is in history that has expired; resume from oldest_position to skip the lost items"
-	return answer.Outcome(actors.Expired, why).With("shard", shard).With("oldest_position", oldest.position())
+	return answer.Outcome(actors.Expired, why).With("shard", shard).With(answer.OldestPosition, oldest.position())
 }

@@ -2,18 +2,21 @@ package subscription_test
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"google.golang.org/grpc/codes"
 
 	"github.com/granary-dev/granary/cluster/routing"
+	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/subscription"
 )
 
 func TestExpiryNamesTheOldestPosition(t *testing.T) {
 	// start returns a subscription, its first position, and the index after which it reads each shard.
 	start := func(from string, expired ...uint64) (s *subscription.Subscription, position string, after [3]uint64) {
-		s, refusal := subscription.New(subscription.Config{Shards: 3, Stream: "s", Beginning: from == "", Position: from})
+		s, refusal := subscription.New(subscription.Config{Shards: 3, Stream: strings.Repeat("s", 200),
+			Beginning: from == "", Position: from})
 		if refusal != nil {
 			t.Fatal(refusal)
 		}
@@ -36,6 +39,7 @@ func TestExpiryNamesTheOldestPosition(t *testing.T) {
 		t.Fatalf("a position silently moved to %v", after)
 	}
 	refusal := s.Unreadable(&routing.EntryError{Shard: 1, Err: &routing.ExpiredError{Through: 25}})
+	refusal = answer.FromStatus(refusal.GRPCStatus().Err()) // must not shorten a long position
 	_, _, after = start(refusal.Metadata[slices.Index(refusal.Metadata, "oldest_position")+1], 0, 0, 0)
 	if refusal.Code != codes.OutOfRange || after != [3]uint64{25, 30, 50} {
 		t.Fatalf("%v leads to %v", refusal, after)

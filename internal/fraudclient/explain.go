@@ -53,7 +53,7 @@ type Journal struct {
 
 // Explain returns the decisions on a transaction of an account ("account/KEY"), oldest first.
 func (j Journal) Explain(ctx context.Context, account, transaction string) (found []PastDecision, _ error) {
-	for r, err := range j.records(ctx, account, 1) {
+	for r, err := range j.records(ctx, account, 0) {
 		if err != nil {
 			return nil, err
 		}

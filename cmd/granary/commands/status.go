@@ -45,6 +45,9 @@ const nodeStarting = "NODE_STARTING"
 
 // reasonHints go before hints: what to type next for a reason of the API.
 var reasonHints = map[string]string{
+	"HISTORY_EXPIRED":     "granary retention ls",
+	"ARCHIVE_UNAVAILABLE": "granary storage status",
+
 	deadLettered: "find the cause with granary deadletter ls, fix the handler, " +
 		"then run granary deadletter retry",
 	nodeStarting:   "retry when the node is ready; its log and /readyz show what it is waiting for",
@@ -79,6 +82,9 @@ func hintFor(f *failure, c codes.Code) string {
 			return "granary kind show " + shellQuote(plain(kind))
 		}
 		return kindHint
+	}
+	if position := f.values["oldest_position"]; position != "" {
+		return "to skip what has expired, use --from " + shellQuote(plain(position))
 	}
 	if hint, ok := reasonHints[f.reason]; ok {
 		return hint
