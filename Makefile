@@ -65,6 +65,10 @@ test-examples: ## Run the Node.js and Python examples (needs protoc, npm, and gr
 test-deploy: ## Test the Helm chart and alert rules (needs Linux, helm and promtool: see scripts/deploy-tools.sh)
 	PATH="$$PATH:$(CURDIR)/build/deploy-tools/bin" $(go_test) -tags deploy -count=1 -parallel=4 -run '^TestDeploy' ./e2e
 
+.PHONY: test-s3
+test-s3: ## Test the archive against a local S3 server (needs curl and SeaweedFS: see scripts/s3-tools.sh)
+	PATH="$$PATH:$(CURDIR)/build/s3-tools/bin" $(go_test) -tags s3 -count=1 -run '^TestS3' ./e2e
+
 .PHONY: dist
 dist: ## Build archives, Debian packages and checksums for PLATFORMS (Linux, macOS) in dist/
 	scripts/dist.sh dist $(PLATFORMS)
@@ -122,7 +126,7 @@ lint: build/proto ## Run buf lint, gofmt, the line length check and golangci-lin
 	  if [ -n "$$unformatted" ]; then echo "these files are not formatted; run gofmt -w on them:"; echo "$$unformatted"; exit 1; fi
 	scripts/line-length.sh
 	cd examples/ownkind && go vet ./...
-	$(golangci) run --allow-serial-runners --build-tags compat,deploy,dist,examples ./...
+	$(golangci) run --allow-serial-runners --build-tags compat,deploy,dist,examples,s3 ./...
 
 .PHONY: portable-math
 portable-math: ## Check that the built-in kinds compute the same on every CPU
