@@ -130,6 +130,13 @@ func TestBackupCopiesShardsFromOtherNodes(t *testing.T) {
 	c.await("no node has every shard", func(n *Node) bool {
 		return slices.ContainsFunc([]uint64{1, 2, 3, 4}, func(s uint64) bool { id, _ := n.holds(s); return id == 0 })
 	})
+	stranger, misled := standaloneBank(t, t.TempDir(), ArchiveOptions{}), b.source()
+	misled.RetryFor = 0
+	misled.Dial = func(string) (backup.Conn, error) { return client.Dial(stranger.procs[0].Addr()) }
+	c.await("a node of another cluster is refused", func(*Node) bool {
+		_, err := r.Create(t.Context(), misled, false)
+		return err != nil && strings.Contains(err.Error(), "not a member of cluster")
+	})
 	b.backUp(r)
 	if got := standaloneBank(t, b.restore(r, backup.RestoreOptions{}), ArchiveOptions{}).audit(0); len(got) != bankRound {
 		t.Errorf("restored %d transfers, want %d", len(got), bankRound)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/grains/catalog"
+	"github.com/granary-dev/granary/internal/backup"
 	"github.com/granary-dev/granary/internal/rebuild"
 	"github.com/granary-dev/granary/persistence"
 )
@@ -28,11 +29,19 @@ func (c *three) recoverDirectory(dir string, others ...string) *rebuild.Plan {
 	c.must(first.Close())
 	_, err = Start(c.t.Context(), Options{DataDir: dir, Catalog: catalog.Builtin()})
 	wantErrorWith(c.t, err, "recover has not finished")
+	for _, other := range others {
+		_, err = rebuild.Inspect(c.t.Context(), other, dir)
+		wantErrorWith(c.t, err, "partly recovered")
+	}
 
 	plan, err := rebuild.Inspect(c.t.Context(), dir, others...)
 	c.must(err)
 	c.must(plan.Apply(c.t.Context(), func(uint64) {}))
 	c.must(plan.Close())
+	for _, other := range others {
+		_, err = rebuild.Inspect(c.t.Context(), other)
+		wantErrorWith(c.t, err, "already recovered")
+	}
 	return first
 }
 
@@ -151,7 +160,13 @@ func TestRecoverUnevenShards(t *testing.T) {
 				_, err := b.procs[0].node.Split(t.Context(), 1)
 				s.must(err)
 			}
+			at, r := time.Now(), newRepository(t)
 			b.stillTransfers()
+			if b.backUp(r); behind {
+				_, err = r.Restore(t.Context(), backup.RestoreOptions{Dir: t.TempDir(), At: at})
+				wantErrorWith(t, err, "quorum loss")
+			}
+			b.restore(r, backup.RestoreOptions{})
 			b.stopAndVerify()
 		})
 	}

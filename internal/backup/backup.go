@@ -19,7 +19,9 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"math"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 
@@ -83,15 +85,18 @@ func (d *Damage) Error() string { return fmt.Sprintf("object %s: %s", d.Object, 
 
 // List returns the readable backups, oldest first, and the manifests of the others.
 func (r *Repository) List(ctx context.Context) (backups []*Manifest, damaged []*Damage, err error) {
+	return r.newest(ctx, math.MaxInt)
+}
+
+// newest is List for the last n backups.
+func (r *Repository) newest(ctx context.Context, n int) (backups []*Manifest, damaged []*Damage, err error) {
 	objects, err := r.Store.List(ctx, "backups/")
 	if err != nil {
 		return nil, nil, err
 	}
-	for _, o := range objects {
+	objects = slices.DeleteFunc(objects, func(o archive.Object) bool { return !manifestName.MatchString(o.Name) })
+	for _, o := range objects[max(len(objects)-n, 0):] {
 		match := manifestName.FindStringSubmatch(o.Name)
-		if match == nil {
-			continue
-		}
 		data, err := r.read(ctx, o.Name, maxManifestBytes)
 		if errors.Is(err, archive.ErrNotFound) { // pruned meanwhile
 			continue

@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/granary-dev/granary/internal/archive"
+	"github.com/granary-dev/granary/internal/datadir"
 	"github.com/granary-dev/granary/persistence"
 )
 
@@ -67,6 +68,45 @@ func TestPruneSelection(t *testing.T) {
 		if _, err := r.Prune(ctx, PruneOptions{}); err == nil {
 			t.Error("pruned although a manifest is unreadable")
 		}
+	}
+}
+
+func TestPruneKeepsTheLastCompleteBackup(t *testing.T) {
+	ctx, r := t.Context(), &Repository{Store: archive.NewDir(vfs.NewMem(), "b")}
+	if _, err := r.Prune(ctx, PruneOptions{Keep: 1}); err == nil {
+		t.Error("pruned a location that does not exist")
+	}
+	for n := 1; n <= 3; n++ {
+		m := example(n, "c")
+		data, _ := m.encode()
+		must(t, archive.PutBytes(ctx, r.Store, manifestObject(m.ID), data))
+		for name := range m.objects() {
+			must(t, archive.PutBytes(ctx, r.Store, name, []byte{0}))
+		}
+	}
+	must(t, r.Store.Delete(ctx, example(3, "c").Shards[0].State[0].object()))
+	p, err := r.Prune(ctx, PruneOptions{Keep: 1})
+	if must(t, err); !slices.Equal(p.Deleted, []string{example(1, "c").ID}) {
+		t.Errorf("deleted %v, want only the first backup", p.Deleted)
+	}
+}
+
+func TestRepeatedRestoreDeletesOnlyItsOwnFiles(t *testing.T) {
+	ctx, dir := t.Context(), datadir.Dir{FS: vfs.NewMem(), Path: "data"}
+	files := archive.NewDir(dir.FS, dir.Path)
+	must(t, archive.PutBytes(ctx, files, "tmp-RESTORING.new", nil))
+	must(t, prepare(dir))
+	store, err := persistence.Open(persistence.Options{Dir: dir.Path, FS: dir.FS})
+	must(t, err)
+	must(t, store.Close())
+	for _, name := range []string{"copy/chunks/1", "restore.log", "segments/local/1/1.seg"} {
+		must(t, archive.PutBytes(ctx, files, name, nil))
+	}
+	must(t, prepare(dir))
+	want := []string{"LOCK", "RESTORING", "copy/chunks/1", "restore.log"}
+	got, _ := files.List(ctx, "")
+	if !slices.EqualFunc(got, want, func(o archive.Object, name string) bool { return o.Name == name }) {
+		t.Errorf("left %v, want %v", got, want)
 	}
 }
 

@@ -23,6 +23,8 @@ type Cluster struct {
 	Dial func(address string) (Conn, error)
 	// Timeout limits a unary call, and RetryFor how long a shard may be unavailable.
 	Timeout, RetryFor time.Duration
+
+	id string // as first reported through Conn
 }
 
 // Conn is a connection to one node.
@@ -66,11 +68,7 @@ func (c Cluster) onReplica(ctx context.Context, shard uint64, fresh bool, f expo
 			}
 		}
 		for _, address := range c.replicas(ctx, shard) {
-			conn, failure := c.Dial(address)
-			if failure == nil {
-				failure = f.on(ctx, conn)
-				_ = conn.Close()
-			}
+			failure := c.onNode(ctx, address, f)
 			if !tryElsewhere(failure) {
 				return failure
 			}
@@ -83,6 +81,25 @@ func (c Cluster) onReplica(ctx context.Context, shard uint64, fresh bool, f expo
 		}
 		return err
 	})
+}
+
+// onNode runs an export on another member. From the client's network, its address may lead to a different cluster.
+func (c Cluster) onNode(ctx context.Context, address string, f export) error {
+	conn, err := c.Dial(address)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	call, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	node, err := granaryv1.NewClusterServiceClient(conn).Status(call, &granaryv1.StatusRequest{})
+	if err != nil {
+		return err
+	}
+	if node.GetClusterId() != c.id {
+		return status.Errorf(codes.Unavailable, "it is not a member of cluster %s: check advertise.api", c.id)
+	}
+	return f.on(ctx, conn)
 }
 
 func tryElsewhere(err error) bool {

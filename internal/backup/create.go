@@ -58,9 +58,9 @@ func (r *Repository) Create(ctx context.Context, cluster Cluster, full bool) (*M
 }
 
 func (c *creation) loadExisting(ctx context.Context, full bool) error {
-	backups, _, err := c.List(ctx)
+	backups, _, err := c.newest(ctx, 1)
 	if len(backups) > 0 {
-		c.previous = backups[len(backups)-1]
+		c.previous = backups[0]
 	}
 	if err != nil || full {
 		return err
@@ -73,13 +73,12 @@ func (c *creation) loadExisting(ctx context.Context, full bool) error {
 }
 
 func (c *creation) copyShards(ctx context.Context) (*Manifest, error) {
-	var cluster string
 	for round := range maxRounds {
 		ends, err := c.cluster.journals(ctx)
 		if err != nil {
 			return nil, err
 		}
-		if cluster = cmp.Or(cluster, ends.GetClusterId()); cluster != ends.GetClusterId() ||
+		if c.cluster.id = cmp.Or(c.cluster.id, ends.GetClusterId()); c.cluster.id != ends.GetClusterId() ||
 			len(ends.GetJournals()) < len(c.shards) {
 			return nil, errors.New("another cluster answered during the backup")
 		}

@@ -14,8 +14,8 @@ import (
 )
 
 var (
-	// errHistoryGone means that entries which a replay needs had expired or were erased before the backup.
-	errHistoryGone = errors.New("retention or a deletion has removed history")
+	// errHistoryGone means that entries which a replay needs were expired, erased or lost before the backup.
+	errHistoryGone = errors.New("retention, a deletion or a quorum loss has removed history")
 	// errStop ends a scan early.
 	errStop = errors.New("stop")
 )
@@ -91,6 +91,8 @@ func (p *replay) entries(ctx context.Context, shard uint64, fn func(*entry.Reade
 			typ := raftpb.EntryType(e.Type)
 			r, err := chain.Next(&raftpb.Entry{Index: &e.Index, Term: &e.Term, Type: &typ, Data: e.Data})
 			switch {
+			case rebuild.MarksLoss(typ, e.Data): // other shards may depend on the lost entries
+				return fmt.Errorf("%w before index %d", errHistoryGone, e.Index)
 			case r == nil:
 				return err
 			case e.Rewritten && r.Header.TimeBase <= p.until:

@@ -13,7 +13,7 @@ import (
 // PruneOptions select the backups to delete. With none set, only objects that no backup needs are deleted.
 type PruneOptions struct {
 	// Keep spares that many of each cluster's newest backups, and Before those taken since. A backup is deleted only
-	// if neither spares it, and never if it is its cluster's newest.
+	// if neither spares it, and never if it is its cluster's newest. One that lacks an object does not count as newer.
 	Keep   int
 	Before time.Time
 	// Backups are ids to delete in any case.
@@ -63,13 +63,16 @@ func (r *Repository) Prune(ctx context.Context, o PruneOptions) (*Pruned, error)
 
 // planPrune returns the objects to delete, manifests first so that an interruption leaves no incomplete backup.
 func (r *Repository) planPrune(ctx context.Context, o PruneOptions) (p *Pruned, names []string, err error) {
-	unused, err := r.sizes(ctx)
+	stored, err := r.sizes(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
 	backups, damaged, err := r.List(ctx)
 	if err != nil {
 		return nil, nil, err
+	}
+	if len(stored)+len(backups)+len(damaged) == 0 { // probably a mistyped or unmounted location
+		return nil, nil, r.noBackup("")
 	}
 	p = &Pruned{Deleted: []string{}, DryRun: o.DryRun}
 	for _, d := range damaged {
@@ -78,16 +81,21 @@ func (r *Repository) planPrune(ctx context.Context, o PruneOptions) (p *Pruned, 
 		}
 		p.Deleted = append(p.Deleted, d.Backups[0])
 	}
-	newer := map[string]int{} // kept backups by cluster
+	unused := maps.Clone(stored)
+	newer := map[string]int{} // kept, complete backups by cluster
 	for _, m := range slices.Backward(backups) {
 		if o.selects(m, newer[m.ClusterID]) {
 			p.Deleted = append(p.Deleted, m.ID)
 			continue
 		}
 		p.Kept++
-		newer[m.ClusterID]++
+		complete := true
 		for name := range m.objects() {
 			delete(unused, name)
+			complete = complete && stored[name] > 0
+		}
+		if complete {
+			newer[m.ClusterID]++
 		}
 	}
 	for _, id := range o.Backups {

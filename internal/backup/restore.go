@@ -1,12 +1,12 @@
 package backup
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"math"
+	"regexp"
 	"runtime"
 	"slices"
 	"time"
@@ -84,19 +84,25 @@ func (r *Repository) Restore(ctx context.Context, o RestoreOptions) (*Restored, 
 
 func timeText(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) }
 
-// leftovers lists the files of an interrupted restore, and refuses a directory with any other content.
+var (
+	// ignoredFile may be in a directory that counts as empty.
+	ignoredFile = regexp.MustCompile(`^(lost\+found|LOCK|tmp-RESTORING\.new)$`)
+	storeFile   = regexp.MustCompile(`^(\d{6,}\.(log|sst|blob)|(MANIFEST|OPTIONS)-\d+|marker\..+|IDENTITY|WATERMARK)$`)
+)
+
+// leftovers lists what an interrupted restore has written, but not what the user has added since. It refuses any
+// other directory that is not empty.
 func leftovers(dir datadir.Dir) ([]string, error) {
 	names, err := dir.FS.List(dir.Path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
-	names = slices.DeleteFunc(names, func(name string) bool {
-		return name == "lost+found" || name == "LOCK" || name == string(datadir.Restoring)
-	})
+	names = slices.DeleteFunc(names, ignoredFile.MatchString)
 	if len(names) > 0 && !dir.Marked(datadir.Restoring) {
 		return nil, fmt.Errorf("data directory %s is not empty: restore into a new one", dir.Path)
 	}
-	return names, err
+	names = slices.DeleteFunc(names, func(name string) bool { return !storeFile.MatchString(name) })
+	return append(names, dir.FS.PathJoin("segments", layout.Local)), err
 }
 
 func prepare(dir datadir.Dir) error {
@@ -109,11 +115,13 @@ func prepare(dir datadir.Dir) error {
 	}
 	defer lock.Close()
 	names, err := leftovers(dir)
-	for _, name := range names {
-		err = cmp.Or(err, dir.FS.RemoveAll(dir.Join(name)))
-	}
 	if err != nil {
 		return err
+	}
+	for _, name := range names {
+		if err := dir.FS.RemoveAll(dir.Join(name)); err != nil {
+			return err
+		}
 	}
 	return dir.Mark(datadir.Restoring)
 }

@@ -1,10 +1,12 @@
 package rebuild
 
 import (
+	"bytes"
 	"iter"
 	"slices"
 
 	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/persistence/entry"
 )
@@ -50,6 +52,15 @@ func Records(r *entry.Reader) iter.Seq2[*entry.Record, error] {
 			}
 		}
 	}
+}
+
+// MarksLoss reports whether an entry was written by persistence.Rebuild.MarkLost.
+func MarksLoss(typ raftpb.EntryType, data []byte) bool {
+	if typ != raftpb.EntryConfChangeV2 {
+		return false
+	}
+	change := &raftpb.ConfChangeV2{}
+	return proto.Unmarshal(data, change) == nil && bytes.HasPrefix(change.GetContext(), []byte("lost"))
 }
 
 // Trim returns an entry with only its first n records, and with placeholders for records of the given types, which

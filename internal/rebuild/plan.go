@@ -10,6 +10,7 @@ import (
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/internal/archive"
 	"github.com/granary-dev/granary/internal/archive/layout"
+	"github.com/granary-dev/granary/internal/datadir"
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
@@ -36,7 +37,7 @@ type ShardPlan struct {
 	Source     string    `json:"source"`
 	LastIndex  uint64    `json:"lastIndex"`
 	LastRecord time.Time `json:"lastRecord,omitzero"`
-	// LostEntries is a lower bound: other shards have received sends from that far beyond LastIndex.
+	// LostEntries is a lower bound: other shards know of a send or a split that far beyond LastIndex.
 	LostEntries uint64 `json:"lostEntries"`
 	Quarantined bool   `json:"quarantined"`
 }
@@ -82,6 +83,11 @@ func (p *Plan) add(ctx context.Context, path string) error {
 		return fmt.Errorf("%s is not a member of a cluster, so it starts without a quorum", path)
 	case s.cluster() != first.cluster():
 		return fmt.Errorf("%s and %s belong to different clusters", first.dir.Path, path)
+	case s == first && s.dir.Marked(datadir.Fenced):
+		return fmt.Errorf("the cluster of %s was already recovered: if the new cluster is lost too, delete %s",
+			path, s.dir.Join(string(datadir.Fenced)))
+	case s != first && s.dir.Marked(datadir.Recovering): // its padded logs would pass for the most recent
+		return fmt.Errorf("%s is partly recovered: finish that recovery, or use a copy from before it", path)
 	}
 	id := s.store.Identity()
 	for shard := uint64(1); shard <= uint64(id.Shards+id.SplitOff); shard++ {
@@ -169,13 +175,23 @@ func (p *Plan) received(from func(shard uint64) bool) (index uint64) {
 	return index
 }
 
+// reached returns an index that a shard's journal is known to have had. A split itself can be written again.
+func (p *Plan) reached(shard uint64) uint64 {
+	index := p.received(func(from uint64) bool { return from == shard })
+	for _, s := range p.splits {
+		if s.parent == shard || s.Shard == shard {
+			index = max(index, s.index-1)
+		}
+	}
+	return index
+}
+
 func (p *Plan) describe(ctx context.Context) {
 	id := p.survivors[0].store.Identity()
 	p.Cluster = id.ClusterName
 	for shard := uint64(1); shard <= uint64(id.Shards+len(p.splits)); shard++ {
 		r, last := p.source(shard)
-		sent := p.received(func(from uint64) bool { return from == shard })
-		s := ShardPlan{Shard: shard, LastIndex: last, LostEntries: max(sent, last) - last}
+		s := ShardPlan{Shard: shard, LastIndex: last, LostEntries: max(p.reached(shard), last) - last}
 		if r != nil {
 			if s.Source, s.Quarantined = r.dir.Path, r.quarantined; r.time != 0 {
 				s.LastRecord = time.UnixMicro(r.time).UTC()
