@@ -66,7 +66,7 @@ test-deploy: ## Test the Helm chart and alert rules (needs Linux, helm and promt
 	PATH="$$PATH:$(CURDIR)/build/deploy-tools/bin" $(go_test) -tags deploy -count=1 -parallel=4 -run '^TestDeploy' ./e2e
 
 .PHONY: test-s3
-test-s3: ## Test the archive against a local S3 server (needs curl and SeaweedFS: see scripts/s3-tools.sh)
+test-s3: ## Test the archive and backups against a local S3 server (needs curl and SeaweedFS: see scripts/s3-tools.sh)
 	PATH="$$PATH:$(CURDIR)/build/s3-tools/bin" $(go_test) -tags s3 -count=1 -run '^TestS3' ./e2e
 
 .PHONY: dist

@@ -109,7 +109,7 @@ func s3Faults(address, dir string) http.HandlerFunc {
 // s3Script reads through every node, so that some reads are forwarded. The faults come before the first successful
 // read of a segment, which would put it in the cache.
 const s3Script = `
-archive="s3://test/archive?endpoint=$endpoint"
+archive="s3://test/archive?endpoint=$endpoint" backups="s3://test/backups?endpoint=$endpoint"
 append() {
   for i in $(seq $2); do
     echo '{"specversion":"1.0","id":"'$i'","source":"/t","type":"Append","subject":"probe/'$1'","data":{"value":'$i'}}'
@@ -144,6 +144,9 @@ done
 rm lost
 for n in 0 1 2; do eventually save after --target 127.0.0.1:7${n}80; cmp before after; done
 
+granary backup create "$backups"
+granary backup verify "$backups"
+
 eventually granary retention set --kind probe --max-age 1s
 expired() { granary storage compact --wait && shows 'before seq 151' post History '{"grain":"probe/a","fromSeq":1}'; }
 eventually expired
@@ -153,4 +156,10 @@ eventually granary grain get probe/a --at-seq 150
 kill ${pid[@]} && wait ${pid[@]}
 granary verify --data-dir n1 --archive "$archive"
 if grep $AWS_SECRET_ACCESS_KEY n?.log; then false; fi
-`
+
+granary restore "$backups" --data-dir restored
+granary start --data-dir restored &
+await 0
+eventually save after
+cmp before after
+` + stopNodes
