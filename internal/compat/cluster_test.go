@@ -39,6 +39,7 @@ type cluster struct {
 	t       *testing.T
 	fleet   *fleet.Fleet
 	link    string // the fleet runs this symbolic link
+	archive string // URL of the shared archive, if any
 	nodes   []*fleet.Node
 	spare   *fleet.Node // configured to join, but not started
 	running map[*fleet.Node]*release
@@ -130,7 +131,7 @@ func (c *cluster) awaitHealthy() {
 
 func (c *cluster) verify(n *fleet.Node) {
 	c.t.Helper()
-	run(c.t, "", current.binary, "verify", "--data-dir", n.Data)
+	run(c.t, "", current.binary, "verify", "--data-dir", n.Data, "--archive", c.archive)
 }
 
 func (c *cluster) log(n *fleet.Node) string {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/cmd/granary/fleet"
+	"github.com/granary-dev/granary/internal/clusterversion"
 )
 
 func TestDataDirectory(t *testing.T) {
@@ -48,15 +49,23 @@ func testDataDirectory(c *cluster, old *release, split bool, signal syscall.Sign
 	c.stop(n, signal)
 	c.verify(n)
 
-	c.start(n, current)
-	c.awaitHealthy()
-	must(t, compare(c.dump(n), want))
+	if signal == syscall.SIGKILL {
+		c.seal(n, split)
+	} else {
+		c.start(n, current)
+		c.awaitHealthy()
+		must(t, compare(c.dump(n), want))
+		c.compact(n)
+	}
 	c.populate(n, 1) // duplicates: the ids must still be known
 	must(t, compare(c.dump(n), want))
 	t.Logf("compared %d responses", len(want))
 
 	c.populate(n, 3)
 	c.stop(n, syscall.SIGTERM)
+	if signal == syscall.SIGTERM && old.clusterVersion < clusterversion.Storage { // it can still read the configuration
+		c.expectRefused(n, old)
+	}
 	c.verify(n)
 }
 

@@ -38,6 +38,7 @@ func TestRollingUpgrade(t *testing.T) {
 		c.replace(last, current)
 		c.eventually(func() error { return c.hasVersion(current.clusterVersion) })
 		c.eventually(func() error { return counters.query(2) })
+		c.compact(last)
 		counters.check(2)
 		c.awaitConsistencyChecks()
 
