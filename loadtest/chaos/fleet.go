@@ -36,12 +36,14 @@ type member struct {
 	down   atomic.Bool      // it is meant to be
 }
 
-// fleetOptions of a cluster. All but the memory must be given.
+// fleetOptions of a cluster. All but memory and flags must be given.
 type fleetOptions struct {
 	binary, dir, subnet string
 	nodes, shards       int
 	// memory of a node; its default without.
 	memory string
+	// flags are added to each node's command line.
+	flags []string
 	// tmpfs is how many nodes, the last ones, have a disk that can be filled; it is quicker than a real one.
 	tmpfs int
 }
@@ -72,7 +74,7 @@ func newFleet(ctx context.Context, o fleetOptions) (f *fleet, err error) {
 		}
 		file := filepath.Join(o.dir, m.name+".yaml")
 		m.process = &process{binary: o.binary, dir: filepath.Join(m.disk.dir, "data"), listen: api, syncs: filepath.Join(o.dir, m.name+".syncs"),
-			args: []string{"start", "--config", file}, by: f.net.by(i)}
+			args: append([]string{"start", "--config", file}, o.flags...), by: f.net.by(i)}
 		f.nodes = append(f.nodes, m)
 		if m.conn, err = crowd.Dial("passthrough:" + api); err != nil {
 			return f, err

@@ -51,6 +51,7 @@ func newProcess(binary, dir, syncs string) (*process, error) {
 	p := &process{binary: binary, dir: dir, listen: l.Addr().String(), syncs: syncs}
 	p.args = []string{"dev", "--listen", p.listen, "--data-dir", dir,
 		"--supervise=false", "--memory", "1MiB", "--log-level", "error"} // so little memory that grains come and go all the time
+	p.args = append(p.args, sealOften...)
 	return p, l.Close()
 }
 

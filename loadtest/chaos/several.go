@@ -38,7 +38,7 @@ func (r *severalRound) run(ctx context.Context) (err error) {
 		mounted = r.o.Nodes
 	}
 	r.fleet, err = newFleet(ctx, fleetOptions{binary: r.o.Binary, dir: folder, subnet: r.tools.subnet, nodes: r.o.Nodes, shards: severalShards,
-		memory: "1MiB", tmpfs: mounted})
+		memory: "1MiB", flags: sealOften, tmpfs: mounted})
 	defer func() {
 		for _, m := range r.fleet.nodes {
 			r.report.Lives += m.lives
@@ -142,7 +142,7 @@ func (r *severalRound) finish(ctx context.Context, clients *crowd.Crowd) error {
 		if ended[i] != nil {
 			r.violated("%s does not stop cleanly: %v", m.name, ended[i])
 		}
-		if err := m.verify(ctx); err != nil {
+		if err := r.fleet.verify(ctx, m.process); err != nil {
 			r.violated("verify of %s: %v", m.name, err)
 		}
 	}
