@@ -341,6 +341,7 @@ func (c *cluster) share(from *node, to int, shard uint64) {
 			c.after(c.between(time.Microsecond, 5*time.Millisecond), gather)
 			return
 		}
+		c.checkShared(x.States)
 		late := 20 * time.Millisecond
 		if c.rnd.IntN(2) == 0 {
 			late = 8 * time.Second // another one may lead by then
@@ -357,6 +358,18 @@ func (c *cluster) share(from *node, to int, shard uint64) {
 		})
 	}
 	gather()
+}
+
+// checkShared fails the run if a shared state rests on an uncommitted record. Only probes are never deleted.
+func (c *cluster) checkShared(states []actors.SharedState) {
+	for _, shared := range states {
+		kind, key := persistence.CutGrain(string(shared.Grain))
+		state, err := persistence.DecodeState(shared.State)
+		g := c.journal.grains[kind+"/"+key]
+		if err != nil || kind == c.kind.Name && (g == nil || state.Seq > uint64(len(g.records))) {
+			c.fail("%s/%s is shared at seq %d, which is not committed or not readable (%v)", kind, key, state.Seq, err)
+		}
+	}
 }
 
 // patiently does something as soon as it can be done.

@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
@@ -55,6 +56,7 @@ type notes struct {
 	*world
 	active          bool
 	maxAge, idleTTL time.Duration
+	cutoff          time.Time // the latest in any policy
 	sent            []*granaryv1.Event
 	journaled       map[string]bool // event ids
 	erased          []uint64        // values of deleted grains
@@ -64,24 +66,24 @@ type notes struct {
 func (w *world) newNotes() *notes {
 	_, known := w.catalog.Kind(lastingKind)
 	return &notes{world: w, active: w.chance(0.6) && known && w.storage.enabled, journaled: map[string]bool{},
-		maxAge: w.between(time.Second, w.o.Virtual/2), idleTTL: w.between(w.o.Virtual/10, w.o.Virtual/2)}
+		maxAge: w.between(time.Second, w.o.Virtual/4), idleTTL: w.between(w.o.Virtual/10, w.o.Virtual/2)}
 }
 
 func (x *notes) policies() retention.Policies {
 	if !x.active {
 		return nil
 	}
-	age := durationpb.New(x.maxAge)
-	p := retention.Policies{{Kind: expiringKind, MaxAge: age}, {Stream: lastingKind + ".values", MaxAge: age}}
-	if !x.healed {
-		p[0].IdleTtl = durationpb.New(x.idleTTL)
+	kind := &retention.Policy{Kind: expiringKind}
+	if !x.healed { // afterwards the cutoff stands still, so that the final reads find history on both sides of it
+		x.cutoff, kind.IdleTtl = x.clock().Add(-x.maxAge), durationpb.New(x.idleTTL)
 	}
-	return p
+	kind.ExpireBefore = timestamppb.New(x.cutoff)
+	return retention.Policies{kind, {Stream: lastingKind + ".values", MaxAge: durationpb.New(x.maxAge)}}
 }
 
 // mayExpire reports whether retention may have removed a record by now.
 func (x *notes) mayExpire(r *journaled) bool {
-	return r.Kind == expiringKind && r.Time < x.clock().Add(-x.maxAge).UnixMicro()
+	return r.Kind == expiringKind && r.Time < x.cutoff.UnixMicro()
 }
 
 // work publishes events until the faults end. Some are old ones again, which must not bring a grain back.

@@ -61,7 +61,11 @@ func (w *world) readPast(name string, done func()) {
 	}
 	read(&actors.Read{History: &actors.History{Kind: kind, Key: key, Limit: 1000}},
 		func(r *actors.Read) { w.checkHistory(name, g, committed, r.History) })
-	read(&actors.Read{Get: &actors.Get{Kind: kind, Key: key, AtSeq: w.rnd.Uint64N(committed + 1)}},
+	seq := w.rnd.Uint64N(committed + 1)
+	if i := slices.IndexFunc(g.records, func(r *journaled) bool { return !w.notes.mayExpire(r) }); i > 0 && w.chance(0.7) {
+		seq = uint64(i) + 1 // this state needs the base snapshot
+	}
+	read(&actors.Read{Get: &actors.Get{Kind: kind, Key: key, AtSeq: seq}},
 		func(r *actors.Read) { w.checkState(name, g, committed, r) })
 }
 

@@ -110,7 +110,7 @@ type Faults struct {
 	Partitions, Wipes, Transfers, Moves, Blackouts, Spoils, Splits, Drains time.Duration
 	// ArchiveFaults is the mean time between outages of a shared archive, or between damaged local segments; 0: none.
 	ArchiveFaults time.Duration
-	// ArchiveErrors scales the chances that the shared archive fails a request or corrupts an upload.
+	// ArchiveErrors scales the chances that an archive fails a request or corrupts an upload.
 	ArchiveErrors float64
 }
 
@@ -130,7 +130,7 @@ func drawFaults(rnd *rand.Rand) *Faults {
 	if rnd.IntN(3) == 0 {
 		f.DiskFulls = time.Duration(10+rnd.IntN(30)) * time.Second
 	}
-	if f.ArchiveErrors = some(0.1); rnd.IntN(3) > 0 {
+	if f.ArchiveErrors = 0.1 * rnd.Float64(); rnd.IntN(3) > 0 {
 		f.ArchiveFaults = time.Duration(3+rnd.IntN(10)) * time.Second
 	}
 	kinds := 0

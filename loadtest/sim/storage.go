@@ -129,7 +129,7 @@ func (f faultyStore) failure(name string) error {
 // isSegment tells segments from claims, which the archiver writes under a mutex and so cannot sleep on.
 func isSegment(name string) bool { return path.Ext(name) == ".seg" }
 
-// Put may be slow, store other bytes than it was given, or fail after storing them.
+// Put may be slow, fail, store other bytes than it was given, or fail after storing them.
 func (f faultyStore) Put(ctx context.Context, name string, r io.Reader, size int64) error {
 	w := f.node.world
 	data, err := io.ReadAll(r)
@@ -138,6 +138,10 @@ func (f faultyStore) Put(ctx context.Context, name string, r io.Reader, size int
 	}
 	if isSegment(name) {
 		w.sleep(w.archiveDelay())
+		if !w.healed && w.chance(2*w.o.Faults.ArchiveErrors) {
+			w.count("segment write failed")
+			return archive.Failure(f.Store, name, errArchive)
+		}
 		w.trace("n%d stores %s", f.node.self, name)
 		if f.shared && !w.healed && w.chance(w.o.Faults.ArchiveErrors) {
 			w.count("upload corrupted")
