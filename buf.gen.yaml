@@ -21,4 +21,5 @@ plugins:
     out: proto
     opt: paths=source_relative
     strategy: all
-    exclude_types: [granary.peer.v1.PeerService, granary.peer.v1.ArchiveService, granary.baseline.v1.BaselineService]
+    exclude_types: [granary.peer.v1.PeerService, granary.peer.v1.ArchiveService, granary.baseline.v1.BaselineService,
+      granary.messaging.v1.TopicService, granary.messaging.v1.SubscriptionService]
