@@ -24,6 +24,7 @@ import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/archive/location"
 	"github.com/granary-dev/granary/internal/auth"
+	"github.com/granary-dev/granary/internal/broker/queue"
 	"github.com/granary-dev/granary/internal/importlog"
 	"github.com/granary-dev/granary/internal/resources"
 	"github.com/granary-dev/granary/internal/retention"
@@ -43,6 +44,7 @@ func Main(kinds ...*grains.Definition) {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)
 	}
+	kinds = slices.Concat(kinds, queue.Kinds())
 	catalog, err := grains.NewCatalog(append(slices.Clip(kinds), importlog.Kind.MustDefine(), auth.Kind.MustDefine(),
 		retention.Kind.MustDefine())...)
 	if err != nil {

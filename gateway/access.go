@@ -15,7 +15,7 @@ type access struct {
 	action auth.Action
 	// target finds what a request is about. Without it or perEvent, the role must be unscoped.
 	target func(req any) target
-	// perEvent leaves the scope to [Gateway.take].
+	// perEvent leaves the scope to [Gateway.take] or the handler.
 	perEvent bool
 	// identified refuses callers without a credential even where they are otherwise accepted.
 	identified bool

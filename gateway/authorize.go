@@ -104,7 +104,7 @@ func (e *endpoint) audit(ctx context.Context, in, res any, err error) {
 	} else if created, ok := res.(*v1.CreateKeyResponse); ok {
 		detail = fmt.Sprintf("id:%q %s", created.GetKey().GetId(), detail)
 	}
-	e.g.guard.audit.Action(callerOf(ctx), e.access.target != nil, outcome, detail)
+	e.g.guard.audit.Action(callerOf(ctx), e.access.target != nil || e.access.perEvent, outcome, detail)
 }
 
 func adminOnly(kind *grains.Definition, e *grains.EventType) bool {

@@ -47,6 +47,7 @@ import (
 	"github.com/granary-dev/granary/gateway/intake"
 	"github.com/granary-dev/granary/gateway/session"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/broker"
 )
 
 // Options of a gateway.
@@ -186,6 +187,7 @@ type Gateway struct {
 	intake  *intake.Intake
 	kinds   *kindTable
 	outputs *streamTable
+	broker  *broker.Broker
 	metrics *metrics
 	budget  *semaphore.Weighted
 	gate    gate

@@ -16,7 +16,7 @@ import (
 
 const (
 	// apiPrefix starts the name of every service of the public API.
-	apiPrefix = "granary.v1."
+	apiPrefix = "granary."
 	// healthInterval is how often readiness is polled for Watch.
 	healthInterval = 250 * time.Millisecond
 )

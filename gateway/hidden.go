@@ -11,12 +11,15 @@ import (
 	"github.com/granary-dev/granary/gateway/intake"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/auth"
+	"github.com/granary-dev/granary/internal/broker/queue"
 	"github.com/granary-dev/granary/internal/retention"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
 // hiddenKind reports whether clients reach a kind only through its own service.
-func hiddenKind(name string) bool { return name == auth.Kind.Name || name == retention.Kind.Name }
+func hiddenKind(name string) bool {
+	return name == auth.Kind.Name || name == retention.Kind.Name || queue.IsKind(name)
+}
 
 // publicCatalog omits the hidden kinds, so that no handler can expose them, with or without TLS.
 func publicCatalog(all *grains.Catalog) *grains.Catalog {

@@ -21,7 +21,9 @@ import (
 
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/intake"
+	"github.com/granary-dev/granary/internal/broker"
 	"github.com/granary-dev/granary/internal/excerpt"
+	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -247,6 +249,9 @@ func (protoCodec) Unmarshal(data []byte, v any) error {
 		}
 		p.Events = in.Events
 		return nil
+	}
+	if _, ok := v.(*pb.PublishRequest); ok && countMessages(data) > broker.MaxBatch {
+		return errManyEvents
 	}
 	return proto.Unmarshal(data, asMessage(v))
 }

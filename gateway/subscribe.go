@@ -60,9 +60,17 @@ type subscriber struct {
 
 // subscribe is StreamService.Subscribe.
 func (g *Gateway) subscribe(req *granaryv1.SubscribeRequest, srv grpc.ServerStream) error {
-	cfg, refusal := g.subscriptionConfig(req)
+	topic, err := g.openTopic(req, srv)
+	if err != nil {
+		return err
+	}
+	cfg, refusal := g.subscriptionConfig(req, topic != nil)
 	if refusal != nil {
 		return refusal
+	}
+	if topic != nil {
+		topic.configure(cfg)
+		srv = topic
 	}
 	machine, refusal := g.subscription(srv.Context(), cfg)
 	if refusal != nil {
@@ -83,7 +91,9 @@ func (g *Gateway) subscribe(req *granaryv1.SubscribeRequest, srv grpc.ServerStre
 }
 
 // subscriptionConfig checks a request.
-func (g *Gateway) subscriptionConfig(req *granaryv1.SubscribeRequest) (*subscription.Config, *answer.Refusal) {
+func (g *Gateway) subscriptionConfig(
+	req *granaryv1.SubscribeRequest, topic bool,
+) (*subscription.Config, *answer.Refusal) {
 	table := g.router.Table()
 	cfg := &subscription.Config{Shards: table.Len(), Table: table, Prefix: req.GetKeyPrefix(), UntilLive: req.GetUntilLive()}
 	cfg.Timelines = g.opts.Cluster != nil && g.opts.Cluster.View().ClusterVersion >= clusterversion.Storage
@@ -91,7 +101,9 @@ func (g *Gateway) subscriptionConfig(req *granaryv1.SubscribeRequest) (*subscrip
 	var refusal *answer.Refusal
 	switch from := req.GetSource().(type) {
 	case *granaryv1.SubscribeRequest_Stream:
-		cfg.Stream, refusal = from.Stream, g.outputs.check(from.Stream)
+		if !topic {
+			cfg.Stream, refusal = from.Stream, g.outputs.check(from.Stream)
+		}
 	case *granaryv1.SubscribeRequest_Kind:
 		if kind, refusal = g.intake.Kind("kind", from.Kind); refusal == nil {
 			cfg.Kind = kind.Name

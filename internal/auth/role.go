@@ -36,7 +36,7 @@ type Role struct {
 	Kind, Stream string
 }
 
-// ParseRole reads ACTION, ACTION:KIND or read:stream/NAME.
+// ParseRole reads ACTION, ACTION:KIND or ACTION:stream/NAME.
 func ParseRole(text string) (Role, error) {
 	name, scope, scoped := strings.Cut(text, ":")
 	action := Action(max(slices.Index(actionNames, name), 0))
@@ -44,13 +44,13 @@ func ParseRole(text string) (Role, error) {
 	switch {
 	case action != 0 && !scoped:
 		return Role{Action: action}, nil
-	case action == Read && isStream && scopeName.MatchString(stream):
+	case action != 0 && action != Monitor && isStream && scopeName.MatchString(stream):
 		return Role{Action: action, Stream: stream}, nil
 	case action != 0 && action != Monitor && scopeName.MatchString(scope):
 		return Role{Action: action, Kind: scope}, nil
 	}
-	return Role{}, fmt.Errorf("invalid role %q: want publish[:KIND], read[:KIND], read:stream/NAME, admin[:KIND] "+
-		"or monitor", excerpt.Of(excerpt.Redact(text)))
+	return Role{}, fmt.Errorf("invalid role %q: want publish[:KIND], read[:KIND], admin[:KIND] or monitor; "+
+		"KIND may be stream/NAME", excerpt.Of(excerpt.Redact(text)))
 }
 
 func (r Role) String() string {

@@ -1542,7 +1542,9 @@ type Release struct {
 	// Consumer name.
 	Consumer string `protobuf:"bytes,1,opt,name=consumer,proto3" json:"consumer,omitempty"`
 	// Counts as a failed attempt.
-	Disconnected  bool `protobuf:"varint,2,opt,name=disconnected,proto3" json:"disconnected,omitempty"`
+	Disconnected bool `protobuf:"varint,2,opt,name=disconnected,proto3" json:"disconnected,omitempty"`
+	// If set, only this lease ends.
+	Lease         uint64 `protobuf:"varint,3,opt,name=lease,proto3" json:"lease,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1589,6 +1591,13 @@ func (x *Release) GetDisconnected() bool {
 		return x.Disconnected
 	}
 	return false
+}
+
+func (x *Release) GetLease() uint64 {
+	if x != nil {
+		return x.Lease
+	}
+	return 0
 }
 
 // Envelope is an encoded event with its destination.
@@ -1961,10 +1970,11 @@ const file_granary_broker_v1_broker_proto_rawDesc = "" +
 	"\x06_delay\":\n" +
 	"\x06Extend\x12\x14\n" +
 	"\x05lease\x18\x01 \x01(\x04R\x05lease\x12\x1a\n" +
-	"\bduration\x18\x02 \x01(\x03R\bduration\"I\n" +
+	"\bduration\x18\x02 \x01(\x03R\bduration\"_\n" +
 	"\aRelease\x12\x1a\n" +
 	"\bconsumer\x18\x01 \x01(\tR\bconsumer\x12\"\n" +
-	"\fdisconnected\x18\x02 \x01(\bR\fdisconnected\"N\n" +
+	"\fdisconnected\x18\x02 \x01(\bR\fdisconnected\x12\x14\n" +
+	"\x05lease\x18\x03 \x01(\x04R\x05lease\"N\n" +
 	"\bEnvelope\x12\x14\n" +
 	"\x05grain\x18\x01 \x01(\tR\x05grain\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x18\n" +

@@ -1,0 +1,126 @@
+// Package broker implements topics and durable subscriptions for a gateway. It reads the journal and moves payloads;
+// the grains of package queue decide what is delivered to whom.
+//
+// Invariant: a Broker holds only caches, so any node can serve any call. It starts no goroutines and waits only
+// through its [Clock] and router, so the simulator runs it unchanged. Callers authorize requests.
+package broker
+
+import (
+	"context"
+	"regexp"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/granary-dev/granary/cluster/routing"
+	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/gateway/intake"
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/broker/queue"
+	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
+)
+
+// Error reasons, in addition to those of packages queue and answer. They are part of the public API.
+const (
+	InvalidTopic     = "INVALID_TOPIC"
+	InvalidMessage   = "INVALID_MESSAGE"
+	InvalidFilter    = "INVALID_FILTER"
+	MessageTooLarge  = "MESSAGE_TOO_LARGE"
+	PushSubscription = "PUSH_SUBSCRIPTION"
+)
+
+const (
+	// MaxBatch limits the messages of one request or response.
+	MaxBatch = 10_000
+
+	shardTimeout  = 30 * time.Second
+	registryGrain = queue.RegistryKind + "/" + queue.RegistryKey
+)
+
+// Clock is real or simulated time.
+type Clock interface {
+	Now() time.Time
+	// Wait receives from c, which may be nil. It returns false if ctx ends or the timeout passes first.
+	Wait(ctx context.Context, c <-chan struct{}, timeout time.Duration) bool
+}
+
+// SystemClock is real time.
+type SystemClock struct{}
+
+// Now implements [Clock].
+func (SystemClock) Now() time.Time { return time.Now() }
+
+// Wait implements [Clock].
+func (SystemClock) Wait(ctx context.Context, c <-chan struct{}, timeout time.Duration) bool {
+	select {
+	case <-c:
+		return true
+	case <-ctx.Done():
+	case <-time.After(timeout):
+	}
+	return false
+}
+
+// Broker is safe for concurrent use.
+type Broker struct {
+	catalog *grains.Catalog
+	router  routing.Router
+	clock   Clock
+	intake  func() *intake.Intake
+
+	registry atomic.Pointer[cachedRegistry]
+
+	mu        sync.Mutex
+	committed map[uint64]uint64  // the highest commit index seen, by shard
+	readers   map[uint64]*reader // by subscription id
+}
+
+// New returns a broker. Its calls fail unless the catalog has [queue.Kinds].
+func New(catalog *grains.Catalog, router routing.Router, clock Clock) *Broker {
+	return &Broker{
+		catalog: catalog, router: router, clock: clock, committed: map[uint64]uint64{}, readers: map[uint64]*reader{},
+		intake: sync.OnceValue(func() *intake.Intake { return intake.New(catalog, router.Table) }),
+	}
+}
+
+// errorOf returns the error in a grain's reply, or nil.
+func errorOf(r *brokerv1.Result) error {
+	code := codes.FailedPrecondition
+	switch r.Reason {
+	case "":
+		return nil
+	case queue.UnknownTopic, queue.UnknownSubscription:
+		code = codes.NotFound
+	case queue.NameTaken:
+		code = codes.AlreadyExists
+	}
+	return &answer.Refusal{Code: code, Reason: r.Reason, Message: r.Message}
+}
+
+var validName = regexp.MustCompile(`^[a-z][a-z0-9._-]{0,127}$`)
+
+func checkName(reason, field, name string) error {
+	if validName.MatchString(name) {
+		return nil
+	}
+	return answer.Invalid(reason, field, "%q must be 1 to 128 of a-z, 0-9, '.', '-' and '_', starting with a letter",
+		answer.Text(name, 64))
+}
+
+func checkText(reason, field, text string, limit int) error {
+	if intake.Plain(text, limit) {
+		return nil
+	}
+	return answer.Invalid(reason, field, "must be at most %d bytes of UTF-8 without control characters", limit)
+}
+
+// checkDuration accepts nil.
+func checkDuration(reason, field string, d *durationpb.Duration, low, high time.Duration) error {
+	if d == nil || d.IsValid() && d.AsDuration() >= low && d.AsDuration() <= high {
+		return nil
+	}
+	return answer.Invalid(reason, field, "must be from %v to %v", low, high)
+}

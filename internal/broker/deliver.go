@@ -1,0 +1,155 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"slices"
+
+	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/broker/queue"
+	"github.com/granary-dev/granary/persistence/entry"
+	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
+	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
+)
+
+// nearbyEntries is the largest gap between wanted entries that one read spans.
+const nearbyEntries = 16
+
+// batch is a lease with its payloads.
+type batch struct {
+	*reader
+	lease      uint64
+	deliveries []delivery
+}
+
+type delivery struct {
+	*pb.Message // nil if retention has removed it
+	origin
+}
+
+// deliver loads a lease's payloads and settles the messages that no consumer should get. It returns nil if none remain.
+func (p *pull) deliver(ctx context.Context, lease *brokerv1.Result, scanned map[address]*record) (_ *batch, err error) {
+	defer func() {
+		if err != nil { // if this fails too, the lease expires
+			release := &brokerv1.Release{Consumer: p.req.Consumer, Lease: lease.Id}
+			_ = p.update(context.WithoutCancel(ctx), p.req.Subscription, release)
+		}
+	}()
+	all, err := p.fetch(ctx, lease.Spans, scanned)
+	if err != nil {
+		return nil, err
+	}
+	leased := &batch{reader: p.reader, lease: lease.Id, deliveries: all[:0]}
+	var removed []uint64
+	var dead []forward
+	for _, span := range lease.Spans {
+		for i, d := range all[:len(span.Sizes)] {
+			if d.Message == nil {
+				removed = append(removed, span.First+uint64(i))
+				continue
+			}
+			if d.AckId, d.Attempt = span.First+uint64(i), span.Failures+1; span.Dead != "" {
+				dead = append(dead, leased.deadLetter(d, span.Failures, span.Dead))
+			} else {
+				leased.deliveries = append(leased.deliveries, d)
+			}
+		}
+		all = all[len(span.Sizes):]
+	}
+	if err = p.forward(ctx, leased, dead); err == nil && len(removed) > 0 {
+		err = p.update(ctx, p.req.Subscription, &brokerv1.Ack{Lease: lease.Id, Ranges: queue.NewRanges(removed)})
+	}
+	if ctx.Err() != nil {
+		err = answer.Routing(context.Cause(ctx))
+	}
+	if err != nil || len(leased.deliveries) == 0 {
+		return nil, err
+	}
+	return leased, nil
+}
+
+// slot is where the messages of a span go.
+type slot struct {
+	point *brokerv1.Point
+	into  []delivery
+}
+
+func (s slot) fill(r *record, detach bool) {
+	first := int(s.point.Item)
+	for i, m := range r.messages(first, first+len(s.into)) {
+		if detach {
+			m = detached(m)
+		}
+		s.into[i-first] = delivery{m, r.origin}
+	}
+}
+
+// detached copies a message, so that it does not keep its whole entry in memory.
+func detached(m *pb.Message) *pb.Message {
+	data, _ := m.MarshalVT()
+	m = &pb.Message{}
+	_ = m.UnmarshalVTUnsafe(data)
+	return m
+}
+
+// fetch returns one delivery for each message of the spans.
+func (p *pull) fetch(ctx context.Context, spans []*brokerv1.Span, scanned map[address]*record) ([]delivery, error) {
+	count, table := 0, p.router.Table()
+	for _, span := range spans {
+		count += len(span.Sizes)
+	}
+	all, missing := make([]delivery, count), make([][]slot, table.Len()+1)
+	rest := all
+	for _, span := range spans {
+		s := slot{span.Point, rest[:len(span.Sizes)]}
+		rest = rest[len(span.Sizes):]
+		switch r := scanned[addressOf(span.Shard, span.Point)]; {
+		case r != nil:
+			s.fill(r, false)
+		case span.Shard > uint64(table.Len()):
+			return nil, errSplit()
+		default:
+			missing[span.Shard] = append(missing[span.Shard], s)
+		}
+	}
+	budget := math.MaxInt
+	for shard := uint64(1); shard < uint64(len(missing)); shard++ {
+		// After a split, retention may remove a record from the half that does not own its grain.
+		if parent, half, ok := table.Parent(shard); ok {
+			for _, s := range missing[parent] {
+				if s.point.Index < half.Index && slices.ContainsFunc(s.into, func(d delivery) bool { return d.Message == nil }) {
+					missing[shard] = append(missing[shard], s)
+				}
+			}
+		}
+		if err := p.fetchFrom(ctx, shard, missing[shard], &budget); err != nil {
+			return nil, err
+		}
+	}
+	return all, nil
+}
+
+func (p *pull) fetchFrom(ctx context.Context, shard uint64, slots []slot, budget *int) error {
+	slices.SortFunc(slots, func(a, b slot) int { return cmp.Compare(a.point.Index, b.point.Index) })
+	for len(slots) > 0 {
+		first, wanted := slots[0].point, map[address][]slot{}
+		w := &walk{source: p.source, shard: shard, budget: budget,
+			at: &brokerv1.Point{Index: first.Index, Data: first.Data}, upto: first.Index}
+		for ; len(slots) > 0 && slots[0].point.Index <= w.upto+nearbyEntries; slots = slots[1:] {
+			a := addressOf(shard, slots[0].point)
+			wanted[a], w.upto = append(wanted[a], slots[0]), a.index+1
+		}
+		w.selects = func(index uint64, r *entry.Record) bool { return wanted[address{shard, index - 1, r.Ordinal}] != nil }
+		w.visit = func(point *brokerv1.Point, r *record) bool {
+			for _, s := range wanted[addressOf(shard, point)] {
+				s.fill(r, math.MaxInt-*budget > queue.MaxBatchBytes)
+			}
+			return true
+		}
+		if err := p.walk(ctx, w); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,168 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/gateway/intake"
+	"github.com/granary-dev/granary/grains"
+	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
+	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
+	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+)
+
+const (
+	// feedBatch is small because each message is a turn over the whole window.
+	feedBatch = 256
+	// deadLetterHops leaves room for the send to the topic within the limit of 64 hops.
+	deadLetterHops = 63
+	// eventTimeHeader sets the event time of a topic message that is delivered to a kind.
+	eventTimeHeader = "event-time"
+)
+
+// forward is a message on its way to a grain.
+type forward struct {
+	*brokerv1.Forward
+	eventTime int64
+}
+
+// forward journals one event per message, because a send inherits its hops and event time from its turn.
+func (b *Broker) forward(ctx context.Context, leased *batch, forwards []forward) (err error) {
+	events := make([]actors.Event, len(forwards))
+	for i, f := range forwards {
+		f.Lease = leased.lease
+		if events[i], err = b.event(subscriptionGrain(leased.config.Settings.Name), f.Forward); err != nil {
+			return err
+		}
+		events[i].Time = f.eventTime
+	}
+	_, err = b.commit(ctx, events, false)
+	return err
+}
+
+func (r *reader) deadLetter(d delivery, attempts uint32, reason string) forward {
+	headers := map[string]string{}
+	maps.Copy(headers, d.Headers)
+	headers["dead-letter-id"], headers["dead-letter-subscription"] = d.Id, r.config.Settings.Name
+	headers["dead-letter-attempts"], headers["dead-letter-reason"] = fmt.Sprint(attempts), reason
+	letter := newRecord{grain: topicGrain(r.config.DeadLetters, partitionOf(r.config.DeadLetters, d.Key))}
+	letter.add(&pb.Message{
+		Key: d.Key, Data: d.Data, Headers: headers, Type: d.Type, Grain: d.Grain, Tombstone: d.Tombstone,
+	})
+	return forward{&brokerv1.Forward{
+		AckId: d.AckId, Envelope: letter.envelope(), DeadLetter: true, RelayedHops: min(d.hops, deadLetterHops),
+	}, d.eventTime}
+}
+
+func (b *Broker) checkSink(s *pb.Subscription) error {
+	sink := s.GetKind()
+	if sink == nil {
+		return nil
+	}
+	kind, ok := b.catalog.Kind(sink.Kind)
+	if !ok || kind.Reserved() {
+		return answer.InvalidCode(codes.NotFound, answer.UnknownKind, "kind.kind", "%q is not a kind that accepts messages",
+			answer.Text(sink.Kind, 64))
+	}
+	if _, ok := kind.Event(sink.Type); ok || sink.Type == "" && b.isKindStream(s.Stream) {
+		return nil
+	}
+	var types []string
+	for _, e := range kind.Events() {
+		types = append(types, string(e.Descriptor().Name()))
+	}
+	return answer.Invalid(answer.UnknownEventType, "kind.type", "must be an event of kind %q: %s",
+		kind.Name, strings.Join(types, ", "))
+}
+
+// Feed delivers the next batch of a subscription to its kind. Any number of nodes may call it at once.
+func (b *Broker) Feed(ctx context.Context, name, consumer string, wait time.Duration) error {
+	var kind *grains.Definition
+	req := &pb.PullRequest{Subscription: name, Consumer: consumer, MaxMessages: feedBatch, Wait: durationpb.New(wait)}
+	leased, err := b.lease(ctx, req, func(s *pb.Subscription) (err error) {
+		if kind, err = b.kind(s.GetKind().GetKind()); err != nil {
+			return err
+		}
+		return b.checkSink(s)
+	})
+	if leased == nil {
+		return err
+	}
+	forwards := make([]forward, len(leased.deliveries))
+	for i, d := range leased.deliveries {
+		forwards[i], err = b.convert(leased.reader, kind, d)
+		if err != nil && answer.Of(err).Reason == answer.LogicMissing { // valid once the upgrade has finished
+			return err
+		} else if err != nil {
+			forwards[i] = leased.deadLetter(d, d.Attempt, answer.Text(err.Error(), maxReasonBytes))
+		}
+	}
+	return b.forward(ctx, leased, forwards)
+}
+
+// convert makes an event of a message, and validates it like a client's.
+func (b *Broker) convert(r *reader, kind *grains.Definition, d delivery) (f forward, err error) {
+	name, key := cmp.Or(r.config.Settings.GetKind().Type, d.Type), d.Key
+	typ, ok := kind.Event(name)
+	if !ok {
+		return f, fmt.Errorf("kind %q has no event type %q", kind.Name, name)
+	}
+	if r.key != nil {
+		if key, err = evaluate[string](r.key, d.Message); err != nil {
+			return f, fmt.Errorf("key expression: %w", err)
+		}
+	}
+	payload, err := payloadAs(typ, d.Message, kind.IgnoreUnknownJSON)
+	if err != nil {
+		return f, fmt.Errorf("the payload is not a %s: %w", typ.Name, err)
+	}
+	event := &granaryv1.Event{
+		Grain: kind.Name + "/" + key, Type: typ.Name, Payload: &granaryv1.Event_Protobuf{Protobuf: payload},
+	}
+	if text, ok := d.Headers[eventTimeHeader]; ok {
+		t, err := time.Parse(time.RFC3339, text)
+		if err != nil {
+			return f, fmt.Errorf("header %s: %w", eventTimeHeader, err)
+		}
+		event.Time, d.eventTime = timestamppb.New(t), max(1, t.UnixNano())
+	}
+	group, req := intake.NewGroup(), &intake.Request{Events: []*granaryv1.Event{event}}
+	defer group.Release()
+	if refusal := b.intake().Take(req, b.clock.Now(), group); refusal != nil {
+		return f, refusal
+	}
+	if len(group.Refused) > 0 {
+		return f, group.Refused[0].Refusal
+	}
+	envelope := &brokerv1.Envelope{Grain: event.Grain, Type: typ.Name, Payload: payload}
+	return forward{&brokerv1.Forward{AckId: d.AckId, Envelope: envelope, RelayedHops: d.hops}, d.eventTime}, nil
+}
+
+// payloadAs converts JSON, or a message of another type by its field names.
+func payloadAs(typ *grains.EventType, m *pb.Message, ignoreUnknown bool) ([]byte, error) {
+	if slices.Contains(typ.Names(), m.Type) {
+		return m.Data, nil
+	}
+	text, err := jsonPayload(m)
+	if err != nil {
+		return nil, err
+	}
+	event := typ.New()
+	options := protojson.UnmarshalOptions{DiscardUnknown: ignoreUnknown || m.Type != "", RecursionLimit: intake.MaxNesting}
+	if err := options.Unmarshal(text, event); err != nil {
+		return nil, err
+	}
+	return typ.Append(nil, event)
+}

@@ -1,0 +1,160 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync/atomic"
+
+	"cel.dev/cel-go/cel"
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/granary-dev/granary/cluster/routing"
+	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/gateway/subscription"
+	"github.com/granary-dev/granary/persistence/entry"
+	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
+	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
+)
+
+const (
+	pageBytes  = 128 << 10
+	maxReaders = 4096
+)
+
+// reader is what a node caches for a subscription.
+type reader struct {
+	config      *brokerv1.Config
+	source      Source
+	filter, key cel.Program // may be nil
+	// turn holds a token while no pull scans. Concurrent scans would be correct, but find the same messages.
+	turn chan struct{}
+	// rotation spreads scans over the shards.
+	rotation atomic.Uint64
+}
+
+func newReader(c *brokerv1.Config) (*reader, error) {
+	filter, badFilter := compile("filter", c.Settings.Filter, cel.BoolType)
+	key, badKey := compile("kind.key", c.Settings.GetKind().GetKey(), cel.StringType)
+	r := &reader{
+		config: c, source: newSource(c.Settings.Stream, c.Topic), filter: filter, key: key, turn: make(chan struct{}, 1),
+	}
+	r.turn <- struct{}{}
+	return r, cmp.Or(badFilter, badKey)
+}
+
+func (b *Broker) readerOf(c *brokerv1.Config) (*reader, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.readers[c.Id] == nil {
+		r, err := newReader(c)
+		if err != nil {
+			return nil, err
+		}
+		if len(b.readers) >= maxReaders { // most belong to deleted subscriptions
+			clear(b.readers)
+		}
+		b.readers[c.Id] = r
+	}
+	return b.readers[c.Id], nil
+}
+
+func (r *reader) ordered() bool { return r.config.Settings.Mode != pb.Mode_MODE_SHARED }
+
+// keyHash returns 0 for a message without ordering. Keys that collide are ordered together.
+func (r *reader) keyHash(m *pb.Message) uint32 {
+	if m.Key == "" || !r.ordered() {
+		return 0
+	}
+	hash := xxhash.Sum64String(m.Key)
+	if m.Grain != "" {
+		hash += 31 * xxhash.Sum64String(m.Grain)
+	}
+	return max(1, uint32(hash>>32))
+}
+
+// matches treats a failed filter, such as one on a missing field, as false.
+func (r *reader) matches(m *pb.Message) bool {
+	if r.filter == nil {
+		return true
+	}
+	matches, _ := evaluate[bool](r.filter, m)
+	return matches
+}
+
+// walk reads part of a shard's journal.
+type walk struct {
+	source Source
+	shard  uint64
+	// at is the start, and afterwards the point reached.
+	at *brokerv1.Point
+	// upto is the last entry, which must be committed.
+	upto uint64
+	// budget is reduced by the bytes read. The walk ends when none is left.
+	budget *int
+	// selects chooses the records to decode.
+	selects func(index uint64, r *entry.Record) bool
+	// visit receives a record with messages and a point that it may change. It returns whether to continue.
+	visit func(*brokerv1.Point, *record) bool
+}
+
+func (b *Broker) walk(ctx context.Context, w *walk) error {
+	for w.at.Index < w.upto && *w.budget > 0 {
+		if ctx.Err() != nil {
+			return answer.Routing(context.Cause(ctx))
+		}
+		after := routing.Place{Lineage: w.shard, Index: w.at.Index, Data: w.at.Data}
+		entries, end, err := b.router.Entries(ctx, w.shard, after, w.upto, pageBytes)
+		if damaged, ok := errors.AsType[*routing.EntryError](err); ok {
+			return subscription.Damaged(damaged)
+		} else if err != nil {
+			return answer.Routing(err)
+		}
+		for _, e := range entries {
+			*w.budget -= e.Size()
+			if more, err := w.readEntry(e); err != nil {
+				return subscription.Damaged(&routing.EntryError{Shard: w.shard, Index: e.Header.Index, Err: err})
+			} else if !more {
+				return nil
+			}
+		}
+		w.at = &brokerv1.Point{Index: end.Index, Data: end.Data}
+	}
+	return nil
+}
+
+func (w *walk) readEntry(e *entry.Reader) (more bool, _ error) {
+	h := &e.Header
+	if h.Index == w.at.Index+1 {
+		if err := e.Skip(int(w.at.Ordinal)); err != nil {
+			return false, err
+		}
+	}
+	var r entry.Record
+	for {
+		if ok, err := e.Next(&r); !ok || err != nil {
+			return true, err
+		}
+		if !w.selects(h.Index, &r) {
+			continue
+		}
+		decoded, err := w.source.decode(h.Lineage, h.Index, &r)
+		if err != nil {
+			return false, err
+		}
+		if decoded == nil || w.visit(&brokerv1.Point{Index: h.Index - 1, Data: h.Previous, Ordinal: r.Ordinal}, decoded) {
+			continue
+		}
+		if w.at = (&brokerv1.Point{Index: h.Index, Data: h.Index}); int(r.Ordinal)+1 < e.Count {
+			w.at = &brokerv1.Point{Index: h.Index - 1, Data: h.Previous, Ordinal: r.Ordinal + 1}
+		}
+		return false, nil
+	}
+}
+
+// owned selects the records that a shard's cursor covers. After a split, both halves have the earlier records.
+func (s *snapshot) owned(shard uint64) func(uint64, *entry.Record) bool {
+	return func(_ uint64, r *entry.Record) bool {
+		return r.Time >= s.NotBefore && (!s.table.Divided() || s.table.ShardOf(r.Tenant, r.Kind, r.Key) == shard)
+	}
+}

@@ -1,0 +1,115 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/broker/queue"
+	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
+	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
+)
+
+// lagBytes is the most journal that one call reads to count lag.
+const lagBytes = 256 << 20
+
+// GetSubscription implements SubscriptionService.GetSubscription.
+func (b *Broker) GetSubscription(
+	ctx context.Context, req *pb.GetSubscriptionRequest,
+) (*pb.GetSubscriptionResponse, error) {
+	status, err := b.status(ctx, req.Subscription, lagBytes)
+	return &pb.GetSubscriptionResponse{Status: status}, err
+}
+
+// ListSubscriptions returns the selected subscriptions.
+func (b *Broker) ListSubscriptions(
+	ctx context.Context, selects func(stream string, push bool) bool,
+) (*pb.ListSubscriptionsResponse, error) {
+	registry, err := b.Registry(ctx)
+	if err != nil {
+		return nil, err
+	}
+	res := &pb.ListSubscriptionsResponse{}
+	listed := slices.DeleteFunc(slices.Clone(registry.Subscriptions), func(r *brokerv1.Registration) bool {
+		return !selects(r.Stream, r.Push)
+	})
+	for _, r := range listed {
+		switch status, err := b.status(ctx, r.Name, lagBytes/len(listed)); {
+		case err == nil && selects(status.Subscription.Stream, status.Subscription.Push != nil):
+			res.Subscriptions = append(res.Subscriptions, status)
+		case err != nil && answer.Of(err).Reason != queue.UnknownSubscription:
+			return nil, err
+		}
+	}
+	return res, nil
+}
+
+func (b *Broker) status(ctx context.Context, name string, budget int) (*pb.SubscriptionStatus, error) {
+	s, err := b.snapshot(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	status := &pb.SubscriptionStatus{
+		Subscription: proto.CloneOf(s.Config.Settings), Acked: s.Acked, DeadLettered: s.DeadLettered, LastError: s.LastError,
+	}
+	for _, l := range s.Leases {
+		if l.Expires <= s.now {
+			continue
+		}
+		if status.Leased += uint64(l.Messages); l.Consumer != "" {
+			status.Consumers = append(status.Consumers, l.Consumer)
+		}
+	}
+	slices.Sort(status.Consumers)
+	status.Consumers = slices.Compact(status.Consumers)
+	oldest := int64(math.MaxInt64)
+	count := func(n int, at int64) { status.Lag, oldest = status.Lag+uint64(n), min(oldest, at) }
+	for _, span := range s.Window {
+		count(len(span.Sizes), span.Time)
+	}
+	if status.LagTruncated, err = b.countBacklog(ctx, s, budget, count); status.Lag > 0 {
+		status.OldestTime = timestamppb.New(time.UnixMicro(oldest))
+	}
+	return status, err
+}
+
+// countBacklog counts the messages after the cursors. Every shard gets part of the budget, to find its oldest one.
+func (b *Broker) countBacklog(
+	ctx context.Context, s *snapshot, budget int, count func(n int, at int64),
+) (truncated bool, _ error) {
+	r, err := b.readerOf(s.Config)
+	if err != nil {
+		return false, err
+	}
+	shards := r.source.shards(s.table)
+	ends, err := b.ends(ctx, shards)
+	if err != nil {
+		return false, err
+	}
+	for i, shard := range shards {
+		c := s.Cursors[shard-1]
+		budget = max(budget, 1)
+		w := &walk{source: r.source, shard: shard, at: queue.Oldest(c), upto: ends[i].Index, budget: &budget,
+			selects: s.owned(shard)}
+		w.visit = func(p *brokerv1.Point, found *record) bool {
+			for _, m := range found.items {
+				if m != nil && !queue.Before(p, cmp.Or(c.Parked[r.keyHash(m)], c.Point)) && r.matches(m) {
+					count(1, found.time)
+				}
+				p.Item++
+			}
+			return true
+		}
+		if err := b.walk(ctx, w); err != nil {
+			return false, err
+		}
+		truncated = truncated || w.at.Index < w.upto
+	}
+	return truncated, nil
+}

@@ -1,0 +1,175 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/broker/queue"
+	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
+	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
+)
+
+const (
+	defaultLease      = 30 * time.Second
+	minLease          = 100 * time.Millisecond
+	maxHold           = 12 * time.Hour // of a lease or backoff
+	defaultMinBackoff = time.Second
+	defaultMaxBackoff = 5 * time.Minute
+	maxSettingsBytes  = 16 << 10
+)
+
+// WithDefaults returns a copy of the settings with the defaults filled in.
+func WithDefaults(settings *pb.Subscription) *pb.Subscription {
+	s := proto.CloneOf(cmp.Or(settings, &pb.Subscription{}))
+	s.Mode = cmp.Or(s.Mode, pb.Mode_MODE_KEY_SHARED)
+	s.LeaseDuration = cmp.Or(s.LeaseDuration, durationpb.New(defaultLease))
+	s.MaxBackoff = cmp.Or(s.MaxBackoff, durationpb.New(max(defaultMaxBackoff, s.MinBackoff.AsDuration())))
+	s.MinBackoff = cmp.Or(s.MinBackoff, durationpb.New(min(defaultMinBackoff, s.MaxBackoff.AsDuration())))
+	if s.MaxAttempts > 0 || s.GetKind() != nil {
+		s.DeadLetterTopic = cmp.Or(s.DeadLetterTopic, s.Name+".dead")
+	}
+	return s
+}
+
+func (b *Broker) checkSettings(s *pb.Subscription) error {
+	const invalid = answer.InvalidSubscription
+	_, badExpression := newReader(&brokerv1.Config{Settings: s})
+	switch err := cmp.Or(
+		checkName(invalid, "name", s.Name), checkName(invalid, "stream", s.Stream), badExpression,
+		checkDuration(invalid, "lease_duration", s.LeaseDuration, minLease, maxHold),
+		checkDuration(invalid, "min_backoff", s.MinBackoff, 0, maxHold),
+		checkDuration(invalid, "max_backoff", s.MaxBackoff, s.MinBackoff.AsDuration(), maxHold),
+		b.checkSink(s),
+	); {
+	case err != nil:
+		return err
+	case pb.Mode_name[int32(s.Mode)] == "":
+		return answer.Invalid(invalid, "mode", "unknown value %d", s.Mode)
+	case s.SizeVT() > maxSettingsBytes:
+		return answer.Invalid(invalid, "subscription", "the settings exceed %d bytes", maxSettingsBytes)
+	case s.DeadLetterTopic == s.Stream:
+		return answer.Invalid(invalid, "dead_letter_topic", "must differ from the subscription's stream")
+	case s.DeadLetterTopic != "":
+		return b.checkTopicName("dead_letter_topic", s.DeadLetterTopic)
+	}
+	return nil
+}
+
+// CreateSubscription implements SubscriptionService.CreateSubscription.
+func (b *Broker) CreateSubscription(
+	ctx context.Context, req *pb.CreateSubscriptionRequest,
+) (*pb.CreateSubscriptionResponse, error) {
+	s := WithDefaults(req.Subscription)
+	if err := b.checkSettings(s); err != nil {
+		return nil, err
+	}
+	source, err := b.Source(ctx, s.Stream)
+	if err != nil {
+		return nil, err
+	}
+	start, err := b.resolveStart(ctx, req.Start)
+	if err != nil {
+		return nil, err
+	}
+	event := &brokerv1.Register{Settings: proto.CloneOf(s), FromTopic: source.topic != nil, Start: start}
+	result, err := b.call(ctx, registryGrain, event)
+	return &pb.CreateSubscriptionResponse{Subscription: s, Existed: result.GetExisted()}, err
+}
+
+func (b *Broker) resolveStart(ctx context.Context, start *pb.Start) (*brokerv1.Seek, error) {
+	seek, table := &brokerv1.Seek{}, b.router.Table()
+	switch t := start.GetTime(); {
+	case t != nil && (start.Beginning || !t.IsValid()):
+		return nil, answer.Invalid(answer.InvalidSubscription, "start", "set either beginning or a valid time")
+	case t != nil || start.GetBeginning():
+		seek.NotBefore = t.AsTime().UnixMicro()
+		for range table.Len() {
+			seek.Points = append(seek.Points, &brokerv1.Point{})
+		}
+		return seek, nil
+	}
+	var err error
+	seek.Points, err = b.ends(ctx, Source{}.shards(table))
+	return seek, err
+}
+
+// DeleteSubscription implements SubscriptionService.DeleteSubscription.
+func (b *Broker) DeleteSubscription(
+	ctx context.Context, req *pb.DeleteSubscriptionRequest,
+) (*pb.DeleteSubscriptionResponse, error) {
+	if err := checkName(answer.InvalidSubscription, "subscription", req.Subscription); err != nil {
+		return nil, err
+	}
+	_, err := b.call(ctx, registryGrain, &pb.DeleteSubscriptionRequest{Subscription: req.Subscription})
+	return &pb.DeleteSubscriptionResponse{}, err
+}
+
+// Seek implements SubscriptionService.Seek.
+func (b *Broker) Seek(ctx context.Context, req *pb.SeekRequest) (*pb.SeekResponse, error) {
+	if req.Start == nil {
+		return nil, answer.Invalid(answer.InvalidSubscription, "start", "is required; an empty value means now")
+	}
+	seek, err := b.resolveStart(ctx, req.Start)
+	return &pb.SeekResponse{}, b.update(ctx, req.Subscription, seek, err)
+}
+
+// Settings returns a subscription's settings.
+func (b *Broker) Settings(ctx context.Context, name string) (*pb.Subscription, error) {
+	s, err := b.snapshot(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	return s.Config.Settings, nil
+}
+
+// update journals an event for a subscription, unless a check of the request failed.
+func (b *Broker) update(ctx context.Context, name string, event proto.Message, checks ...error) error {
+	if err := cmp.Or(checkName(answer.InvalidSubscription, "subscription", name), cmp.Or(checks...)); err != nil {
+		return err
+	}
+	_, err := b.call(ctx, subscriptionGrain(name), event)
+	return err
+}
+
+// Registration returns the registry's summary of a subscription.
+func (b *Broker) Registration(ctx context.Context, name string) (*brokerv1.Registration, error) {
+	registry, err := b.Registry(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if r := queue.Find(registry.Subscriptions, name); r != nil {
+		return r, nil
+	}
+	return nil, errorOf(queue.NoSubscription(name))
+}
+
+// Pushed returns the subscriptions that the cluster delivers. It omits new ones that cannot be read yet. The caller
+// must not change them.
+func (b *Broker) Pushed(ctx context.Context) (pushed []*pb.Subscription, _ error) {
+	if !b.Available() {
+		return nil, nil
+	}
+	registry, err := b.Registry(ctx)
+	for _, registered := range registry.GetSubscriptions() {
+		if !registered.Push {
+			continue
+		}
+		b.mu.Lock()
+		r := b.readers[registered.Id]
+		b.mu.Unlock()
+		if r == nil {
+			if s, err := b.snapshot(ctx, registered.Name); err == nil && s.Config.Id == registered.Id {
+				r, _ = b.readerOf(s.Config)
+			}
+		}
+		if r != nil {
+			pushed = append(pushed, r.config.Settings)
+		}
+	}
+	return pushed, err
+}
