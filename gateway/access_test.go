@@ -30,8 +30,16 @@ const (
 // permitted restates the policy independently of methods.go: who may use which routes, for the kind account.
 var permitted = map[string]string{
 	everyone: "/healthz /readyz Health/Check Health/List Health/Watch",
-	everyRole: `/ KindService/List KindService/Describe StreamService/List ClusterService/Table
+	everyRole: `/ KindService/List KindService/Describe StreamService/List TopicService/ListTopics ClusterService/Table
 		ClusterService/ListNodes AuthService/WhoAmI ServerReflection/ServerReflectionInfo RetentionService/ListPolicies`,
+	// These requests name no stream or subscription. TestQueueRoles checks their scopes.
+	"admin publish": "TopicService/Publish",
+	"admin ": `TopicService/CreateTopic TopicService/DeleteTopic
+		SubscriptionService/CreateSubscription`,
+	"admin admin:account admin:user": "SubscriptionService/Seek SubscriptionService/DeleteSubscription",
+	"admin admin:account admin:user read read:account read:user read:stream/fraud.alerts": `SubscriptionService/Pull
+		SubscriptionService/Ack SubscriptionService/Nack SubscriptionService/Extend SubscriptionService/Release
+		SubscriptionService/Attach SubscriptionService/GetSubscription SubscriptionService/ListSubscriptions`,
 	"admin read monitor node": `/metrics ClusterService/Status ClusterService/ListShards ClusterService/Plan
 		ClusterService/ListHotGrains StorageService/GetStorage`,
 	"admin admin:account publish publish:account": `/v1/events EventService/Publish EventService/Ask

@@ -34,7 +34,7 @@ func (g *Gateway) createKey(ctx context.Context, req *v1.CreateKeyRequest) (*v1.
 	if !keyName.MatchString(req.GetName()) {
 		return nil, answer.Invalid(answer.InvalidKey, "name", "must be 1 to 64 letters, digits, '.', '_', '@' and '-'")
 	}
-	if r := g.checkRoles(req.GetRoles()); r != nil {
+	if r := g.checkRoles(ctx, req.GetRoles()); r != nil {
 		return nil, r
 	}
 	now := g.guard.Now()
@@ -52,7 +52,7 @@ func (g *Gateway) createKey(ctx context.Context, req *v1.CreateKeyRequest) (*v1.
 }
 
 // checkRoles also refuses unknown kinds and streams, which are most likely typing errors.
-func (g *Gateway) checkRoles(texts []string) *answer.Refusal {
+func (g *Gateway) checkRoles(ctx context.Context, texts []string) *answer.Refusal {
 	roles, err := auth.ParseRoles(texts)
 	if err != nil {
 		return answer.Invalid(answer.InvalidKey, "roles", "%v", err)
@@ -61,8 +61,8 @@ func (g *Gateway) checkRoles(texts []string) *answer.Refusal {
 		var r *answer.Refusal
 		if role.Kind != "" {
 			_, r = g.intake.Kind("roles", role.Kind)
-		} else if role.Stream != "" {
-			r = g.outputs.check(role.Stream)
+		} else if role.Stream != "" && role.Action != auth.Admin { // an admin may create the topic later
+			r = g.checkStream(ctx, role.Stream)
 		}
 		if r != nil {
 			return r

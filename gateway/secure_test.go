@@ -29,6 +29,7 @@ import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/catalog"
 	"github.com/granary-dev/granary/internal/auth"
+	"github.com/granary-dev/granary/internal/broker/queue"
 	"github.com/granary-dev/granary/internal/certs"
 	"github.com/granary-dev/granary/internal/importlog"
 	"github.com/granary-dev/granary/internal/nodetls"
@@ -85,6 +86,7 @@ func startSecured(t *testing.T) *secured {
 	s.catalog = orPanic(grains.NewCatalog(
 		append(catalog.Definitions(), importlog.Kind.MustDefine(), auth.Kind.MustDefine(),
 			retention.Kind.MustDefine())...))
+	s.catalog = orPanic(grains.NewCatalog(append(queue.Kinds(), s.catalog.Kinds()...)...))
 	shards := orPanic(clusternode.Start(t.Context(), clusternode.Options{
 		DataDir: "data", FS: vfs.NewMem(), Catalog: s.catalog, Shards: 2, Logger: slog.New(slog.DiscardHandler),
 	}))

@@ -59,6 +59,17 @@ func (g *Gateway) publishMessages(ctx context.Context, in *messagesRequest) (*pb
 	return brokered((*broker.Broker).Publish)(g, ctx, in.msg)
 }
 
+// checkStream refuses a name that is neither a topic nor a stream of kinds.
+func (g *Gateway) checkStream(ctx context.Context, name string) *answer.Refusal {
+	if !g.broker.Available() {
+		return g.outputs.check(name)
+	}
+	if _, err := g.broker.Source(ctx, name); err != nil {
+		return answer.Of(err)
+	}
+	return nil
+}
+
 // topicStream serves StreamService.Subscribe for a topic. The subscription reads the records of the topic's grains,
 // and this expands each into its messages.
 type topicStream struct {

@@ -210,6 +210,8 @@ func checkMessage(topic *pb.Topic, m *pb.TopicMessage, size int, now time.Time) 
 		return answer.Invalid(InvalidMessage, "key", "is required for tombstones and latest-per-key topics")
 	case len(m.Data) > 0 && m.Text != "", m.Tombstone && len(m.Data)+len(m.Text) > 0:
 		return answer.Invalid(InvalidMessage, "data", "set only one of data, text and tombstone")
+	case due != nil && compacted(topic):
+		return answer.Invalid(InvalidMessage, "deliver_time", "is not supported by latest-per-key topics")
 	case due != nil && (!due.IsValid() || due.AsTime().Sub(now) > maxDelay):
 		return answer.Invalid(answer.InvalidTime, "deliver_time", "must be a valid time at most 10 years ahead")
 	case len(m.Headers) > intake.MaxHeaders:

@@ -236,13 +236,15 @@ func (w *world) run() {
 	w.subscribers = append(w.subscribers, w.newSubscriber(subscription.Config{Kind: workload.Kind}), w.newSubscriber(subscription.Config{Stream: announcements}))
 	w.notes.work()
 	w.browse()
+	messaging := w.startMessaging()
+	defer messaging.stop()
 	w.trouble()
 	w.until(w.o.Virtual, never)
 	w.until(4*w.o.Virtual, func() bool {
 		return w.acked >= w.o.Operations && w.report.Crashes > 0 && len(w.report.Faults) >= 3 && (w.cluster == nil || w.report.LeaderChanges > 0)
 	})
 	w.heal()
-	if w.settle() && w.askAgain() && w.forget() && w.storage.compact() {
+	if messaging.drain() && w.settle() && w.askAgain() && w.forget() && w.storage.compact() {
 		w.finish()
 	}
 }

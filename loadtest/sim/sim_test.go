@@ -75,7 +75,7 @@ func binaries() (all []*grains.Catalog) {
 
 // readByOthers is the independent reader.
 func readByOthers(disk *Disk, dir string) error {
-	r, err := verify.Run(context.Background(), verify.Options{Dir: dir, FS: disk, Catalog: binaries()[3],
+	r, err := verify.Run(context.Background(), verify.Options{Dir: dir, FS: disk, Catalog: withMessaging(binaries()[3]),
 		Archive: archive.NewDir(disk, ArchiveDir)})
 	if err != nil {
 		return err
