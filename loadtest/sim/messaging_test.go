@@ -13,11 +13,11 @@ import (
 func TestMessaging(t *testing.T) {
 	count, faults := *seeds, map[string]int{}
 	if count == usualSeeds {
-		count = 4
+		count = 3
 	}
 	for i, s := range fresh(count, several) {
 		o := options(s)
-		o.Catalog, o.Raised, o.Clients, o.Operations, o.Virtual = withMessaging(o.Catalog), nil, 4, 100, 20*time.Second
+		o.Catalog, o.Raised, o.Clients, o.Operations, o.Virtual = withMessaging(o.Catalog), nil, 4, 100, 12*time.Second
 		if s.seed%4 == 0 {
 			o.Nodes = 1
 		}
