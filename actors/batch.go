@@ -204,7 +204,7 @@ func (s *Shard) event(now int64, p *producer, b *Batch, i int, fx *Effects) erro
 	*rec = entry.Record{} // cleared in place: a record is half a kilobyte, and copying one costs as much as encoding it
 	rec.Event, rec.EventTime, rec.Source, rec.Trace, rec.Headers, rec.Payload = e.Type.Name, e.Time, e.Source, e.Trace, e.Headers, e.Payload
 	s.keyBuf = append(s.keyBuf[:0], e.ID...)
-	rec.ID = s.keyBuf
+	rec.ID, rec.Hops = s.keyBuf, relayedHops(e)
 	rec.Time = s.advance(now, 0)
 	if p != nil {
 		rec.Producer, rec.Epoch, rec.Sequence = b.Link.Producer, b.Link.Epoch, e.Sequence

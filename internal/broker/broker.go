@@ -73,15 +73,14 @@ type Broker struct {
 
 	registry atomic.Pointer[cachedRegistry]
 
-	mu        sync.Mutex
-	committed map[uint64]uint64  // the highest commit index seen, by shard
-	readers   map[uint64]*reader // by subscription id
+	mu      sync.Mutex
+	readers map[uint64]*reader // by subscription id
 }
 
 // New returns a broker. Its calls fail unless the catalog has [queue.Kinds].
 func New(catalog *grains.Catalog, router routing.Router, clock Clock) *Broker {
 	return &Broker{
-		catalog: catalog, router: router, clock: clock, committed: map[uint64]uint64{}, readers: map[uint64]*reader{},
+		catalog: catalog, router: router, clock: clock, readers: map[uint64]*reader{},
 		intake: sync.OnceValue(func() *intake.Intake { return intake.New(catalog, router.Table) }),
 	}
 }

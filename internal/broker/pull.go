@@ -62,10 +62,11 @@ type pull struct {
 	watcher         *watcher
 	hasTurn, asked  bool
 
-	state  *snapshot
-	shards []uint64
-	next   int64 // as in queue.Plan
-	failed error // why the last round may have missed messages
+	initial []*brokerv1.Cursor // read before any commit index
+	state   *snapshot
+	shards  []uint64
+	next    int64 // as in queue.Plan
+	failed  error // why the last round may have missed messages
 
 	// The scans that are not journaled yet.
 	emptyUntil map[uint64]*brokerv1.Point
@@ -157,6 +158,9 @@ func (p *pull) plan(ctx context.Context, last bool) (plan queue.Plan, _ error) {
 	}
 	if err := cmp.Or(p.permit(s.Config.Settings), err); err != nil {
 		return plan, err
+	}
+	if p.state == nil {
+		p.initial = s.Cursors
 	}
 	if p.state == nil || s.Epoch != p.state.Epoch || s.table.Len() != p.state.table.Len() {
 		p.endTurn()

@@ -9,6 +9,7 @@ import (
 	"cel.dev/cel-go/cel"
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/subscription"
@@ -90,6 +91,8 @@ type walk struct {
 	at *brokerv1.Point
 	// upto is the last entry, which must be committed.
 	upto uint64
+	// notBefore lets the archive skip older history.
+	notBefore int64
 	// budget is reduced by the bytes read. The walk ends when none is left.
 	budget *int
 	// selects chooses the records to decode.
@@ -98,17 +101,21 @@ type walk struct {
 	visit func(*brokerv1.Point, *record) bool
 }
 
+// walk passes over history that has expired.
 func (b *Broker) walk(ctx context.Context, w *walk) error {
+	ctx = routing.WithFilter(ctx, routing.Filter{
+		Stream: w.source.Stream, Kind: w.source.Kind, Prefix: w.source.Prefix, NotBefore: w.notBefore,
+	})
 	for w.at.Index < w.upto && *w.budget > 0 {
 		if ctx.Err() != nil {
 			return answer.Routing(context.Cause(ctx))
 		}
 		after := routing.Place{Lineage: w.shard, Index: w.at.Index, Data: w.at.Data}
 		entries, end, err := b.router.Entries(ctx, w.shard, after, w.upto, pageBytes)
-		if damaged, ok := errors.AsType[*routing.EntryError](err); ok {
-			return subscription.Damaged(damaged)
+		if expired, ok := errors.AsType[*routing.ExpiredError](err); ok {
+			end = routing.Place{Index: expired.Through, Data: routing.AnyData}
 		} else if err != nil {
-			return answer.Routing(err)
+			return unreadable(err)
 		}
 		for _, e := range entries {
 			*w.budget -= e.Size()
@@ -121,6 +128,16 @@ func (b *Broker) walk(ctx context.Context, w *walk) error {
 		w.at = &brokerv1.Point{Index: end.Index, Data: end.Data}
 	}
 	return nil
+}
+
+func unreadable(err error) error {
+	if errors.Is(err, routing.ErrArchiveUnavailable) {
+		return answer.Outcome(actors.ArchiveUnavailable, err.Error())
+	}
+	if damaged, ok := errors.AsType[*routing.EntryError](err); ok {
+		return subscription.Damaged(damaged)
+	}
+	return answer.Routing(err)
 }
 
 func (w *walk) readEntry(e *entry.Reader) (more bool, _ error) {

@@ -5,6 +5,10 @@ import (
 	"maps"
 	"slices"
 
+	"google.golang.org/grpc/codes"
+
+	"github.com/granary-dev/granary/cluster/routing"
+	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/broker/queue"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
 )
@@ -49,7 +53,6 @@ func (p *pull) scan(ctx context.Context, plan queue.Plan) *scanner {
 		scan := plan.Scans[(first+i)%uint64(len(plan.Scans))]
 		if err := s.fill(ctx, scan); err != nil {
 			p.failed = err
-			p.forgetCommitted(scan.Shard)
 		} else if queue.Before(scan.From, scan.To) {
 			s.scans = append(s.scans, scan)
 			s.urgent = s.urgent || len(scan.Spans) > 0 || len(scan.Only) > 0 || s.budget <= 0
@@ -67,7 +70,8 @@ func (s *scanner) hungry() bool {
 // fill reads the range of a scan and sets its Spans, Skipped and To.
 func (s *scanner) fill(ctx context.Context, scan *brokerv1.Scan) error {
 	parked, limit, skipped := s.state.Cursors[scan.Shard-1].Parked, scan.To, map[uint32]bool{}
-	w := &walk{source: s.source, shard: scan.Shard, at: scan.From, upto: s.knownCommitted(scan.Shard),
+	tail := s.watcher.end(scan.Shard)
+	w := &walk{source: s.source, shard: scan.Shard, at: scan.From, upto: tail.Index, notBefore: s.state.NotBefore,
 		budget: &s.budget, selects: s.state.owned(scan.Shard)}
 	wants := func(p *brokerv1.Point, key uint32) bool {
 		if parked[key] != nil {
@@ -93,6 +97,10 @@ func (s *scanner) fill(ctx context.Context, scan *brokerv1.Scan) error {
 	if err := s.walk(ctx, w); err != nil {
 		return err
 	}
+	if s.rolledBack(scan.Shard, w.at, tail) {
+		return answer.InvalidCode(codes.OutOfRange, answer.PositionOutOfRange, "subscription",
+			"its position is not in the journal of shard %d, which was rolled back; seek to a time before that", scan.Shard)
+	}
 	if limit == nil || queue.Before(w.at, limit) {
 		scan.To = w.at
 	}
@@ -102,6 +110,14 @@ func (s *scanner) fill(ctx context.Context, scan *brokerv1.Scan) error {
 		s.emptyUntil[scan.Shard] = scan.To
 	}
 	return nil
+}
+
+// rolledBack detects a cursor from a lost timeline, after which all entries would be skipped as fenced off.
+func (p *pull) rolledBack(shard uint64, reached *brokerv1.Point, tail routing.Place) bool {
+	if tail.Index != 0 && shard <= uint64(len(p.initial)) && p.initial[shard-1].Point.Index > tail.Index {
+		return true
+	}
+	return reached.Index == tail.Index && reached.Data != tail.Data && reached.Data != routing.AnyData
 }
 
 // collect adds the wanted messages of a record to a scan.

@@ -8,6 +8,7 @@ import (
 	"iter"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -23,6 +24,7 @@ import (
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/intake"
+	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/broker/queue"
 	"github.com/granary-dev/granary/persistence/entry"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
@@ -95,6 +97,9 @@ func (s Source) decode(lineage, index uint64, r *entry.Record) (_ *record, err e
 			if e := &r.Effects[i]; e.Type == entry.Publish && e.Stream == s.Stream {
 				grain := r.Kind + "/" + string(r.Key)
 				m := &pb.Message{Grain: grain, Key: grain[len(r.Kind)+1:], Type: e.Event, Data: e.Payload}
+				if m.Tombstone = e.Timer == grains.TombstoneMark; len(e.Token) > 0 {
+					m.Key = strings.ToValidUTF8(string(e.Token), "\uFFFD")
+				}
 				items = append(append(items, make([]*pb.Message, i-len(items))...), m)
 			}
 		}

@@ -96,7 +96,7 @@ func (b *Broker) countBacklog(
 		c := s.Cursors[shard-1]
 		budget = max(budget, 1)
 		w := &walk{source: r.source, shard: shard, at: queue.Oldest(c), upto: ends[i].Index, budget: &budget,
-			selects: s.owned(shard)}
+			selects: s.owned(shard), notBefore: s.NotBefore}
 		w.visit = func(p *brokerv1.Point, found *record) bool {
 			for _, m := range found.items {
 				if m != nil && !queue.Before(p, cmp.Or(c.Parked[r.keyHash(m)], c.Point)) && r.matches(m) {

@@ -5,24 +5,13 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"sync"
 
 	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway/answer"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
 )
-
-func (b *Broker) knownCommitted(shard uint64) uint64 {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.committed[shard]
-}
-
-// forgetCommitted keeps scans away from a shard until it responds again.
-func (b *Broker) forgetCommitted(shard uint64) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	delete(b.committed, shard)
-}
 
 // ends returns the current ends of the shards' journals.
 func (b *Broker) ends(ctx context.Context, shards []uint64) ([]*brokerv1.Point, error) {
@@ -40,65 +29,75 @@ func (b *Broker) ends(ctx context.Context, shards []uint64) ([]*brokerv1.Point, 
 	return points, nil
 }
 
-// watcher follows the commit indexes of shards for one pull. Its maps are guarded by the broker's mutex.
+// watcher follows the commit indexes of shards for one pull.
 type watcher struct {
-	b       *Broker
+	router  routing.Router
 	changed chan struct{}
-	reads   map[uint64]*actors.Read // outstanding
-	seen    map[uint64]uint64
-	failed  error
+
+	mu     sync.Mutex
+	reads  map[uint64]*actors.Read // outstanding
+	seen   map[uint64]routing.Place
+	failed error
 }
 
 func (b *Broker) newWatcher() *watcher {
-	return &watcher{b: b, changed: make(chan struct{}, 1), reads: map[uint64]*actors.Read{}, seen: map[uint64]uint64{}}
+	return &watcher{router: b.router, changed: make(chan struct{}, 1),
+		reads: map[uint64]*actors.Read{}, seen: map[uint64]routing.Place{}}
 }
 
 // watch signals changed at a shard's next commit. The first read of a shard is linearizable and returns at once.
 func (w *watcher) watch(shard uint64) {
-	w.b.mu.Lock()
+	w.mu.Lock()
 	if w.reads[shard] != nil {
-		w.b.mu.Unlock()
+		w.mu.Unlock()
 		return
 	}
-	after := min(w.seen[shard], w.b.committed[shard])
+	after := w.seen[shard].Index
 	r := &actors.Read{Stale: after != 0, Tail: &actors.Tail{After: after}}
-	r.Done = func(*actors.Read) { w.done(shard, r.Tail.Place.Index, answer.Read(r)) }
+	r.Done = func(*actors.Read) { w.done(shard, r.Tail.Place, answer.Read(r)) }
 	w.reads[shard] = r
-	w.b.mu.Unlock()
-	if err := w.b.router.Read(shard, r); err != nil {
-		w.done(shard, 0, answer.Routing(err))
+	w.mu.Unlock()
+	if err := w.router.Read(shard, r); err != nil {
+		w.done(shard, routing.Place{}, answer.Routing(err))
 	}
 }
 
-func (w *watcher) done(shard, index uint64, refusal *answer.Refusal) {
-	w.b.mu.Lock()
+func (w *watcher) done(shard uint64, end routing.Place, refusal *answer.Refusal) {
+	w.mu.Lock()
 	if delete(w.reads, shard); refusal != nil {
 		w.failed = refusal
 	} else {
-		w.seen[shard], w.b.committed[shard] = index, max(index, w.b.committed[shard])
+		w.seen[shard] = end
 	}
-	w.b.mu.Unlock()
+	w.mu.Unlock()
 	select {
 	case w.changed <- struct{}{}:
 	default:
 	}
 }
 
+// end returns how far a shard is committed, or zero if it has not responded.
+func (w *watcher) end(shard uint64) routing.Place {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.seen[shard]
+}
+
 // check returns an error until each of the shards has responded.
 func (w *watcher) check(shards []uint64) error {
-	w.b.mu.Lock()
-	defer w.b.mu.Unlock()
-	if slices.ContainsFunc(shards, func(shard uint64) bool { return w.seen[shard] == 0 }) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if slices.ContainsFunc(shards, func(shard uint64) bool { return w.seen[shard].Index == 0 }) {
 		return cmp.Or(w.failed, error(answer.Outcome(actors.Unavailable, "a shard of the stream did not respond in time")))
 	}
 	return nil
 }
 
 func (w *watcher) close() {
-	w.b.mu.Lock()
+	w.mu.Lock()
 	reads := maps.Clone(w.reads)
-	w.b.mu.Unlock()
+	w.mu.Unlock()
 	for _, shard := range slices.Sorted(maps.Keys(reads)) {
-		w.b.router.GiveUpRead(shard, reads[shard])
+		w.router.GiveUpRead(shard, reads[shard])
 	}
 }

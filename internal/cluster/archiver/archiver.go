@@ -80,6 +80,8 @@ type Config struct {
 	Policies   func(context.Context) (retention.Policies, error)
 	DeleteIdle func(ctx context.Context, shard uint64, p retention.Policies) error
 	Forward    func(ctx context.Context, shard uint64, due []retention.Erasure) error
+	// Messaging returns the rules for topics and subscriptions. It may be nil.
+	Messaging func(ctx context.Context, shard uint64) (retention.Policies, map[string]retention.Filter, error)
 }
 
 // Archiver is safe for concurrent use.

@@ -28,6 +28,7 @@ type pass struct {
 	child      uint64 // a split invalidates the plan
 	policies   retention.Policies
 	loadedAt   int64
+	filters    map[string]retention.Filter
 	// floor must be reached before planning. The erasures up to eraseThrough are carried out.
 	floor, eraseThrough uint64
 	due                 []retention.Erasure
@@ -102,6 +103,11 @@ func (l *leader) beginPass(ctx context.Context, forced uint64) (err error) {
 	if err == nil && l.cfg.DeleteIdle != nil {
 		err = l.cfg.DeleteIdle(ctx, l.Shard, p.policies)
 	}
+	if err == nil && l.cfg.Messaging != nil {
+		var builtin retention.Policies
+		builtin, p.filters, err = l.cfg.Messaging(ctx, l.Shard)
+		p.policies = append(builtin, p.policies...)
+	}
 	if err != nil && forced != 0 {
 		return err
 	} else if err != nil && ctx.Err() == nil {
@@ -131,7 +137,7 @@ func (l *leader) plan(ctx context.Context, p *pass) (err error) {
 		}
 	}
 	in := retention.Input{Now: l.now(), Policies: p.policies, Catalog: l.cfg.Catalog, Open: l.open,
-		Manifest: l.Manifest, Floor: l.Floor,
+		Manifest: l.Manifest, Floor: l.Floor, Filters: p.filters,
 		EraseThrough: p.eraseThrough, FirstHash: l.FirstHash, LastHash: l.LastHash, SplitIndex: l.SplitIndex}
 	if in.Pending, err = l.cfg.Store.Erasures(l.Shard, math.MaxInt); err != nil {
 		return err

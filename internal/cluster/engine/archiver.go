@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/cluster/routing"
+	"github.com/granary-dev/granary/internal/broker"
 	"github.com/granary-dev/granary/internal/cluster/admission"
 	"github.com/granary-dev/granary/internal/cluster/archiver"
 	"github.com/granary-dev/granary/internal/cluster/tasks"
@@ -52,6 +53,11 @@ func (e *Engine) OpenArchiver(cfg archiver.Config, router routing.Router) {
 		ctx, cancel := context.WithTimeout(ctx, enforceTimeout)
 		defer cancel()
 		return enforce.Forward(ctx, router, shard, due)
+	}
+	cfg.Messaging = func(ctx context.Context, shard uint64) (retention.Policies, map[string]retention.Filter, error) {
+		ctx, cancel := context.WithTimeout(ctx, policyTimeout)
+		defer cancel()
+		return broker.New(cfg.Catalog, router, broker.SystemClock{}).Retention(ctx, shard)
 	}
 	e.Archiver = archiver.New(cfg)
 	e.Store.SetArchive(e.Archiver.Store(), segment.NewCache(segmentCacheBytes))

@@ -1,0 +1,47 @@
+package queue
+
+import (
+	"math"
+
+	"github.com/granary-dev/granary/persistence/entry"
+	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
+)
+
+// Observed returns the ends of the entries that a record's cursors refer to. A consistent cut of the journals that
+// contains the record must contain these too.
+func Observed(r *entry.Record) (ends []entry.Position, err error) {
+	add := func(shard uint64, p *brokerv1.Point) {
+		end := entry.Position{Lineage: shard, Index: p.GetIndex(), Ordinal: math.MaxUint32}
+		if p.GetOrdinal() > 0 || p.GetItem() > 0 {
+			end.Index++
+		}
+		ends = append(ends, end)
+	}
+	switch {
+	case r.Kind != SubscriptionKind:
+	case r.Event == "granary.broker.v1.Claim":
+		var claim brokerv1.Claim
+		err = claim.UnmarshalVT(r.Payload)
+		for _, split := range claim.Splits {
+			add(split.Shard, nil)
+		}
+		for _, scan := range claim.Scans {
+			add(scan.Shard, scan.To)
+		}
+	case r.Event == "granary.broker.v1.Seek":
+		var seek brokerv1.Seek
+		err = seek.UnmarshalVT(r.Payload)
+		for i, p := range seek.Points {
+			add(uint64(i+1), p)
+		}
+	}
+	// The send to the subscription is repeated after a restore, so the dependency belongs to its cause.
+	if r.Kind == RegistryKind && r.Event == "granary.broker.v1.Register" {
+		var register brokerv1.Register
+		err = register.UnmarshalVT(r.Payload)
+		for i, p := range register.Start.GetPoints() {
+			add(uint64(i+1), p)
+		}
+	}
+	return ends, err
+}

@@ -1,0 +1,129 @@
+package broker
+
+import (
+	"context"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/broker/queue"
+	"github.com/granary-dev/granary/internal/retention"
+	"github.com/granary-dev/granary/internal/segment"
+	"github.com/granary-dev/granary/persistence/entry"
+	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
+	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
+)
+
+const (
+	tombstoneAge = 24 * time.Hour
+	// bookkeepingAge is how long the records of subscriptions and producers are kept. Some hold copies of messages.
+	bookkeepingAge = time.Hour
+)
+
+// Retention returns the rules that remove messages and bookkeeping from a shard. They stay valid as time passes.
+func (b *Broker) Retention(ctx context.Context, shard uint64) (retention.Policies, map[string]retention.Filter, error) {
+	if !b.Available() {
+		return nil, nil, nil
+	}
+	registry, err := b.Registry(ctx)
+	if err != nil || registry.LastId == 0 {
+		return nil, nil, err
+	}
+	e := expiry{now: b.clock.Now().UnixMicro(), lastID: registry.LastId, rules: map[uint64]rule{}}
+	for _, topic := range registry.Topics {
+		r := rule{compacted: compacted(topic)}
+		if topic.MaxAge != nil {
+			r.before = e.now - topic.MaxAge.AsDuration().Microseconds()
+		}
+		if topic.Retention == pb.Retention_RETENTION_UNTIL_ACKED {
+			if r.through, err = b.acknowledged(ctx, registry, topic, shard); err != nil {
+				return nil, nil, err
+			}
+		}
+		e.rules[topic.Id] = r
+	}
+	age := durationpb.New(bookkeepingAge)
+	return retention.Policies{{Kind: queue.SubscriptionKind, MaxAge: age}, {Kind: queue.ProducerKind, MaxAge: age}},
+		map[string]retention.Filter{queue.TopicKind: {Applies: e.applies, Drop: e.drops}}, nil
+}
+
+// acknowledged returns the index up to which no subscription needs a topic's messages in a shard.
+func (b *Broker) acknowledged(ctx context.Context, r *brokerv1.Registry, t *pb.Topic, shard uint64) (uint64, error) {
+	var needed []uint64
+	for _, registered := range r.Subscriptions {
+		if registered.Stream != t.Name {
+			continue
+		}
+		s, err := b.snapshot(ctx, registered.Name)
+		if err != nil && answer.Of(err).Reason != queue.UnknownSubscription {
+			return 0, err
+		}
+		if err != nil || s.Config.Id != registered.Id || shard > uint64(len(s.Cursors)) {
+			return 0, nil // it is being created, or the shard is
+		}
+		needed = append(needed, s.oldestNeeded(shard))
+	}
+	if len(needed) == 0 {
+		return 0, nil
+	}
+	return slices.Min(needed), nil
+}
+
+// oldestNeeded includes the messages that were read from the shard's ancestors before it was split off.
+func (s *snapshot) oldestNeeded(shard uint64) uint64 {
+	oldest := queue.Oldest(s.Cursors[shard-1]).Index
+	for shared := uint64(math.MaxUint64); shard != 0; {
+		for _, span := range s.Window {
+			if span.Shard == shard && span.Point.Index < shared {
+				oldest = min(oldest, span.Point.Index)
+			}
+		}
+		parent, half, _ := s.table.Parent(shard)
+		shard, shared = parent, half.Index
+	}
+	return oldest
+}
+
+// rule says which records of a topic expire. The zero value keeps all.
+type rule struct {
+	before    int64  // journal time
+	through   uint64 // index
+	compacted bool
+}
+
+type expiry struct {
+	now    int64
+	lastID uint64
+	rules  map[uint64]rule // by topic id
+}
+
+func (e expiry) ruleOf(grainKey string) rule {
+	prefix, _, _ := strings.Cut(grainKey, "/")
+	id, err := strconv.ParseUint(prefix, 10, 64)
+	r, exists := e.rules[id]
+	if deleted := err == nil && !exists && id <= e.lastID; deleted {
+		r.through = math.MaxUint64
+	}
+	return r
+}
+
+// applies waits until a whole segment is old, so that it is not rewritten in every pass.
+func (e expiry) applies(grainKey string, s segment.Info) bool {
+	r := e.ruleOf(grainKey)
+	return r.compacted || s.First <= r.through || s.MaxTime < r.before
+}
+
+func (e expiry) drops(index uint64, record *entry.Record, latest bool) bool {
+	r := e.ruleOf(string(record.Key))
+	if index <= r.through || record.Time < r.before || r.compacted && !latest {
+		return true
+	}
+	var body brokerv1.Append
+	return r.compacted && record.Time < e.now-tombstoneAge.Microseconds() &&
+		body.UnmarshalVTUnsafe(record.Payload) == nil && body.Tombstone
+}
