@@ -23,6 +23,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
 
+	messagingv1 "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -103,6 +104,8 @@ func repeatable(req any) bool {
 		}
 	case *granaryv1.AskRequest:
 		return r.GetEvent().GetId() != ""
+	case *messagingv1.PublishRequest:
+		return deduplicated(r)
 	}
 	return true
 }

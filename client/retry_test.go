@@ -11,6 +11,11 @@ import (
 
 // notIdempotent are the unary methods whose repetition has a second effect, or fails although the call succeeded.
 var notIdempotent = []string{
+	"granary.messaging.v1.TopicService.DeleteTopic",
+	"granary.messaging.v1.SubscriptionService.DeleteSubscription",
+	"granary.messaging.v1.SubscriptionService.Seek",
+	"granary.messaging.v1.SubscriptionService.Pull",
+	"granary.messaging.v1.SubscriptionService.Nack",
 	"granary.v1.AuthService.CreateKey",
 	"granary.v1.ClusterService.SplitShard",
 	"granary.v1.ClusterService.MoveShard",
@@ -36,7 +41,7 @@ func TestEveryRPCIsClassifiedForRetries(t *testing.T) {
 			retried[n.Service+"."+n.Method] = true
 		}
 	}
-	protoregistry.GlobalFiles.RangeFilesByPackage("granary.v1", func(f protoreflect.FileDescriptor) bool {
+	check := func(f protoreflect.FileDescriptor) bool {
 		for i := range f.Services().Len() {
 			methods := f.Services().Get(i).Methods()
 			for j := range methods.Len() {
@@ -50,7 +55,9 @@ func TestEveryRPCIsClassifiedForRetries(t *testing.T) {
 			}
 		}
 		return true
-	})
+	}
+	protoregistry.GlobalFiles.RangeFilesByPackage("granary.v1", check)
+	protoregistry.GlobalFiles.RangeFilesByPackage("granary.messaging.v1", check)
 	if len(retried) > 0 {
 		t.Errorf("methodConfig names whole services or unknown methods: %v", retried)
 	}

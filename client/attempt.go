@@ -1,0 +1,47 @@
+package client
+
+import (
+	"context"
+	"math/rand/v2"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+)
+
+const attemptTimeout = 30 * time.Second
+
+// retryFor repeats attempt after temporary errors, until giveUp has passed since the first. It returns the last error.
+func retryFor(ctx context.Context, giveUp time.Duration, attempt func() error) error {
+	var since time.Time
+	for pause := minPause; ; pause = min(2*pause, time.Second) {
+		err := attempt()
+		if err == nil {
+			return nil
+		}
+		setDefault(&since, time.Now())
+		asked, again := pauseAsked(err)
+		if !again && status.Code(err) != codes.DeadlineExceeded || time.Since(since) >= giveUp {
+			return err
+		}
+		select {
+		case <-time.After(max(pause/2+rand.N(pause/2), asked)):
+		case <-ctx.Done():
+			return err
+		}
+	}
+}
+
+// retryCall retries an idempotent method.
+func retryCall[Req, Res any](
+	ctx context.Context, giveUp time.Duration, call func(context.Context, Req, ...grpc.CallOption) (Res, error), req Req,
+) (res Res, err error) {
+	err = retryFor(ctx, giveUp, func() (err error) {
+		ctx, cancel := context.WithTimeout(ctx, min(giveUp, attemptTimeout))
+		defer cancel()
+		res, err = call(ctx, req)
+		return err
+	})
+	return res, err
+}
