@@ -1,0 +1,175 @@
+// Package push delivers a subscription's messages to an external system, at least once.
+package push
+
+import (
+	"context"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
+)
+
+const (
+	// All nodes use one consumer name, so that a node that takes over can release its predecessor's leases.
+	consumer = "granary-connector"
+	workers  = 4
+	pullWait = time.Minute
+	maxDelay = 12 * time.Hour
+	maxPause = time.Minute
+)
+
+// Queue is the part of the broker that a sink consumes from.
+type Queue interface {
+	Pull(context.Context, *pb.PullRequest) (*pb.PullResponse, error)
+	Ack(context.Context, *pb.AckRequest) (*pb.AckResponse, error)
+	Nack(context.Context, *pb.NackRequest) (*pb.NackResponse, error)
+	Extend(context.Context, *pb.ExtendRequest) (*pb.ExtendResponse, error)
+	Release(context.Context, *pb.ReleaseRequest) (*pb.ReleaseResponse, error)
+}
+
+// Sink is a destination.
+type Sink struct {
+	BatchSize uint32
+	// PerKey calls Deliver concurrently for each key of a batch, so that a slow key does not delay the others.
+	PerKey bool
+	// Deliver returns the failures by index. In an ordered batch, a failure covers the later messages of its key.
+	Deliver func(context.Context, []*pb.Message) map[int]Failure
+}
+
+// Failure is a failed attempt.
+type Failure struct {
+	// Reason is shown to users and must contain no secret.
+	Reason string
+	// RetryAfter replaces the subscription's backoff, and also pauses the subscription for up to a minute.
+	RetryAfter time.Duration
+}
+
+type pusher struct {
+	Sink
+	queue        Queue
+	subscription string
+	pausedUntil  atomic.Pointer[time.Time]
+}
+
+// Run delivers messages until ctx ends or a call to the queue fails.
+func Run(ctx context.Context, q Queue, subscription string, sink Sink) error {
+	if _, err := q.Release(ctx, &pb.ReleaseRequest{Subscription: subscription, Consumer: consumer}); err != nil {
+		return err
+	}
+	p := &pusher{Sink: sink, queue: q, subscription: subscription}
+	all, ctx := errgroup.WithContext(ctx)
+	pulling := make(chan struct{}, 1) // an idle subscription costs one waiting pull
+	for range workers {
+		all.Go(func() error {
+			for ctx.Err() == nil {
+				pulling <- struct{}{}
+				batch, err := q.Pull(ctx, &pb.PullRequest{Subscription: subscription, Consumer: consumer,
+					MaxMessages: sink.BatchSize, Wait: durationpb.New(pullWait), Json: true})
+				<-pulling
+				if err == nil && len(batch.GetMessages()) > 0 {
+					err = p.process(ctx, batch)
+				}
+				if err != nil {
+					return err
+				}
+			}
+			return ctx.Err()
+		})
+	}
+	return all.Wait()
+}
+
+func (p *pusher) process(ctx context.Context, batch *pb.PullResponse) error {
+	var parts errgroup.Group
+	var keeper sync.WaitGroup
+	held, release := context.WithCancelCause(ctx)
+	keeper.Go(func() { release(p.keepAlive(held, batch)) })
+	if until := p.pausedUntil.Load(); until != nil {
+		select {
+		case <-time.After(time.Until(*until)):
+		case <-held.Done():
+		}
+	}
+	for _, part := range p.split(batch) {
+		parts.Go(func() error {
+			failures := p.Deliver(held, part)
+			if held.Err() != nil {
+				return context.Cause(held)
+			}
+			return p.settle(ctx, batch, part, failures)
+		})
+	}
+	err := parts.Wait()
+	release(nil)
+	keeper.Wait()
+	return err
+}
+
+func (p *pusher) keepAlive(ctx context.Context, batch *pb.PullResponse) (err error) {
+	for tick := time.Tick(batch.GetLeaseDuration().AsDuration() / 3); err == nil; {
+		select {
+		case <-ctx.Done():
+			err = ctx.Err()
+		case <-tick:
+			_, err = p.queue.Extend(ctx, &pb.ExtendRequest{Subscription: p.subscription, Lease: batch.GetLease()})
+		}
+	}
+	return err
+}
+
+// lane is equal for messages that must stay in order.
+type lane struct{ grain, key, id string }
+
+func laneOf(batch *pb.PullResponse, m *pb.Message) lane {
+	if batch.GetOrdered() && m.GetKey() != "" {
+		return lane{grain: m.GetGrain(), key: m.GetKey()}
+	}
+	return lane{id: m.GetId()}
+}
+
+func (p *pusher) split(batch *pb.PullResponse) map[lane][]*pb.Message {
+	if !p.PerKey {
+		return map[lane][]*pb.Message{{}: batch.GetMessages()}
+	}
+	parts := map[lane][]*pb.Message{}
+	for _, m := range batch.GetMessages() {
+		parts[laneOf(batch, m)] = append(parts[laneOf(batch, m)], m)
+	}
+	return parts
+}
+
+func (p *pusher) settle(ctx context.Context, batch *pb.PullResponse, part []*pb.Message, failed map[int]Failure) error {
+	ack := &pb.AckRequest{Subscription: p.subscription, Lease: batch.GetLease()}
+	nacks, blocked := map[Failure][]uint64{}, map[lane]bool{}
+	for i, m := range part {
+		switch f, isFailed := failed[i]; {
+		case blocked[laneOf(batch, m)]:
+		case isFailed:
+			nacks[f], blocked[laneOf(batch, m)] = append(nacks[f], m.GetAckId()), true
+		default:
+			ack.AckIds = append(ack.AckIds, m.GetAckId())
+		}
+	}
+	if len(ack.AckIds) > 0 {
+		if _, err := p.queue.Ack(ctx, ack); err != nil {
+			return err
+		}
+	}
+	for f, ids := range nacks {
+		nack := &pb.NackRequest{Subscription: p.subscription, Lease: batch.GetLease(), AckIds: ids,
+			Reason: strings.ToValidUTF8(f.Reason, "?")}
+		if f.RetryAfter > 0 {
+			nack.Delay = durationpb.New(min(f.RetryAfter, maxDelay))
+			p.pausedUntil.Store(new(time.Now().Add(min(f.RetryAfter, maxPause))))
+		}
+		if _, err := p.queue.Nack(ctx, nack); err != nil {
+			return err
+		}
+	}
+	return nil
+}
