@@ -49,6 +49,7 @@ var permitted = map[string]string{
 		RepairService/ListSuspended`,
 	"admin admin:account": `DeadLetterService/Retry DeadLetterService/Drop RepairService/Repair
 		RetentionService/SetPolicy RetentionService/DeleteGrain`,
+	"admin read": "/v1/streams/{stream}",
 	"admin": `/debug/pprof/ ClusterService/DrainNode ClusterService/SplitShard ClusterService/MoveShard
 		BackupService/ListJournals BackupService/ExportCheckpoint BackupService/ExportJournal BackupService/ExportSegment
 		AuthService/CreateKey AuthService/ListKeys AuthService/RevokeKey AuthService/RevokeCertificate

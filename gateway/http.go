@@ -38,6 +38,7 @@ var connectOptions = connect.WithHandlerOptions(
 func (g *Gateway) newHTTP(mux *routes) *http.Server {
 	l := g.opts.Limits
 	mux.handle(cloudEventsPath, publishEvents, http.HandlerFunc(g.cloudEvents))
+	mux.handle(tailPattern, readSource, http.HandlerFunc(g.tail))
 	if g.opts.MetricsHandler != nil {
 		mux.handle("GET /metrics", monitoring, g.opts.MetricsHandler)
 	}

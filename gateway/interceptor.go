@@ -31,6 +31,10 @@ func (g *Gateway) callContext(r *http.Request) context.Context {
 	if g.interceptor == nil {
 		return r.Context()
 	}
+	return withCallInfo(r)
+}
+
+func withCallInfo(r *http.Request) context.Context {
 	md := metadata.Pairs(":authority", r.Host)
 	for name, values := range r.Header {
 		md.Append(name, values...)

@@ -1,0 +1,181 @@
+package gateway
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/broker"
+	v1 "github.com/granary-dev/granary/proto/granary/v1"
+)
+
+const (
+	tailPattern = "GET /v1/streams/{stream}"
+	// tailKeepAlive is shorter than the idle timeout of common proxies.
+	tailKeepAlive = 15 * time.Second
+)
+
+// tail serves StreamService.Subscribe as server-sent events, through the same middleware and interceptors.
+func (g *Gateway) tail(w http.ResponseWriter, r *http.Request) {
+	ctx, cancel := context.WithCancelCause(withCallInfo(r))
+	defer cancel(nil)
+	e := g.endpoints[v1.StreamService_Subscribe_FullMethodName]
+	req, unreadable := tailRequest(r)
+	s := &eventStream{ctx: ctx, req: req, w: w, timeout: g.opts.Limits.SendTimeout}
+	var watcher sync.WaitGroup
+	watcher.Go(func() { cancel(g.watchTail(s)) })
+	err := e.serve(ctx, unreadable, func() error { return e.interceptTail(s, g.opts.StreamInterceptors) })
+	cancel(err)
+	watcher.Wait()
+	switch refusal := answer.Of(context.Cause(ctx)); {
+	case err == nil:
+		_ = s.write([]byte("event: end\ndata: {}\n\n"))
+	case !s.opened.Load() && (refusal.RetryAfter == 0 || r.Header.Get("Last-Event-ID") == ""):
+		refuse(w, refusal)
+	default: // an EventSource reconnects after the end of a stream, but never after an error status
+		status, _ := protojson.Marshal(refusal.Proto())
+		_ = s.write(fmt.Appendf(nil, "event: error\ndata: %s\n\n", status))
+	}
+}
+
+func tailRequest(r *http.Request) (*v1.SubscribeRequest, error) {
+	query := r.URL.Query()
+	for name := range query {
+		if !slices.Contains([]string{"from", "key_prefix", "type", "until_live"}, name) {
+			return nil, answer.Invalid(answer.MalformedRequest, "query",
+				"unknown parameter %q; want from, key_prefix, type or until_live", answer.Text(name, 64))
+		}
+	}
+	untilLive, err := strconv.ParseBool(cmp.Or(query.Get("until_live"), strconv.FormatBool(query.Has("until_live"))))
+	if err != nil {
+		return nil, answer.Invalid(answer.MalformedRequest, "until_live", "must be true or false")
+	}
+	req := &v1.SubscribeRequest{Source: &v1.SubscribeRequest_Stream{Stream: r.PathValue("stream")},
+		KeyPrefix: query.Get("key_prefix"), Types: query["type"], Format: v1.StateFormat_STATE_FORMAT_PROTOBUF,
+		UntilLive: untilLive || r.Method == http.MethodHead}
+	switch from := cmp.Or(r.Header.Get("Last-Event-ID"), query.Get("from")); from {
+	case "", "now":
+	case "beginning":
+		req.From = &v1.SubscribeRequest_Start{Start: v1.SubscribeStart_SUBSCRIBE_START_BEGINNING}
+	default:
+		req.From = &v1.SubscribeRequest_Position{Position: from}
+	}
+	return req, nil
+}
+
+func (e *endpoint) interceptTail(s grpc.ServerStream, interceptors []grpc.StreamServerInterceptor) error {
+	if len(interceptors) > 0 {
+		next := func(_ any, s grpc.ServerStream) error { return e.interceptTail(s, interceptors[1:]) }
+		return interceptors[0](e.g, s, &grpc.StreamServerInfo{FullMethod: e.path, IsServerStream: true}, next)
+	}
+	in := &request[v1.SubscribeRequest]{msg: &v1.SubscribeRequest{}}
+	if err := s.RecvMsg(in.msg); err != nil {
+		return err
+	}
+	if err := e.authorize(s.Context(), in); err != nil {
+		return err
+	}
+	return e.g.subscribe(in.msg, s)
+}
+
+// watchTail sends keep-alives until the stream ends or its credential is no longer valid.
+func (g *Gateway) watchTail(s *eventStream) (err error) {
+	var recheck <-chan time.Time
+	if g.guard != nil {
+		recheck = time.Tick(recheckEvery)
+	}
+	for keepAlive := time.Tick(tailKeepAlive); err == nil; {
+		select {
+		case <-s.ctx.Done():
+			err = s.ctx.Err()
+		case <-keepAlive:
+			if s.opened.Load() {
+				err = s.write([]byte(":\n\n"))
+			}
+		case <-recheck:
+			if cause := g.guard.Check(callerOf(s.ctx).Principal, readSource.fallback); cause != nil {
+				err = g.guard.deny(callerOf(s.ctx), badCredential(cause))
+			}
+		}
+	}
+	return err
+}
+
+// eventStream presents an HTTP response as the stream of a Subscribe call.
+type eventStream struct {
+	ctx     context.Context
+	req     *v1.SubscribeRequest
+	timeout time.Duration
+	opened  atomic.Bool
+
+	mu sync.Mutex
+	w  http.ResponseWriter
+}
+
+func (s *eventStream) Context() context.Context   { return s.ctx }
+func (*eventStream) SetHeader(metadata.MD) error  { return nil }
+func (*eventStream) SendHeader(metadata.MD) error { return nil }
+func (*eventStream) SetTrailer(metadata.MD)       {}
+
+func (s *eventStream) RecvMsg(m any) error {
+	proto.Merge(asMessage(m), s.req)
+	return nil
+}
+
+// SendMsg puts the id on the last event, because a position covers a whole response.
+func (s *eventStream) SendMsg(m any) error {
+	if err := s.ctx.Err(); err != nil {
+		return err
+	}
+	res := m.(*v1.SubscribeResponse)
+	var out []byte
+	for i, item := range res.GetItems() {
+		message, err := broker.MessageOf(item)
+		if err != nil {
+			return err
+		}
+		broker.AsJSON(message)
+		data, err := protojson.Marshal(message)
+		if err != nil {
+			return err
+		}
+		if i > 0 {
+			out = append(out, '\n')
+		}
+		out = fmt.Appendf(out, "data: %s\n", data)
+	}
+	if len(out) == 0 {
+		out = fmt.Appendf(out, "event: position\ndata: {\"live\":%t}\n", res.GetLive())
+	}
+	return s.write(fmt.Appendf(out, "id: %s\n\n", res.GetPosition()))
+}
+
+// write replaces the server's time limit for a request by one for each write.
+func (s *eventStream) write(events []byte) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	control := http.NewResponseController(s.w)
+	if !s.opened.Swap(true) {
+		s.w.Header().Set("Content-Type", "text/event-stream")
+		s.w.Header().Set("Cache-Control", "no-store")
+		s.w.Header().Set("X-Accel-Buffering", "no")
+	}
+	_ = control.SetWriteDeadline(time.Now().Add(s.timeout))
+	_, err := s.w.Write(events)
+	if err = cmp.Or(err, control.Flush()); err != nil {
+		return err
+	}
+	return control.SetWriteDeadline(time.Time{})
+}
