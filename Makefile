@@ -58,7 +58,7 @@ test-long: ## Run the long simulation and fault tests
 	$(go_test) -timeout=20m -run '^($(long_tests))$$' ./loadtest/sim $(addprefix ./,$(long_packages))
 
 .PHONY: test-examples
-test-examples: ## Run the Node.js and Python examples (needs protoc, npm, and grpcio-tools for PYTHON)
+test-examples: ## Run the Node.js, Python and Kafka examples (needs protoc, npm, kcat, and grpcio-tools for PYTHON)
 	$(go_test) -tags examples -count=1 -run '^TestExample' ./e2e
 
 .PHONY: test-deploy

@@ -25,6 +25,7 @@ import (
 	"github.com/granary-dev/granary/internal/archive/location"
 	"github.com/granary-dev/granary/internal/auth"
 	"github.com/granary-dev/granary/internal/broker/queue"
+	"github.com/granary-dev/granary/internal/connector"
 	"github.com/granary-dev/granary/internal/importlog"
 	"github.com/granary-dev/granary/internal/resources"
 	"github.com/granary-dev/granary/internal/retention"
@@ -122,9 +123,14 @@ func startNode(ctx context.Context, o commands.NodeOptions) (commands.Node, erro
 	if err := enableTLS(ctx, &o, &cluster); err != nil {
 		return nil, err
 	}
+	connectors, err := connector.Load(o.ConnectorsFile, o.Logger)
+	if err != nil {
+		return nil, err
+	}
 	return serveTraced(ctx, &o, node.ProcessOptions{
-		Limits: l,
-		Auth:   o.Auth,
+		Limits:     l,
+		Auth:       o.Auth,
+		Connectors: connectors,
 		Options: node.Options{
 			DataDir: o.DataDir, Catalog: o.Catalog, Shards: o.Shards, MemoryBudget: o.MemoryBudget,
 			MaxStateBytes: o.MaxStateSize, TurnLimit: o.TurnLimit, Logger: o.Logger, Version: o.Version,

@@ -159,6 +159,9 @@ tracing:
   # Fraction of requests without a traceparent that start a trace, 0 to 1.
   ratio: 0
 
+# YAML file with the allowed webhook URLs and the Kafka brokers and sources, the same on all nodes.
+connectors_file: ""
+
 log:
   # Minimum log level: debug, info, warn or error. Logs go to standard error.
   level: warn

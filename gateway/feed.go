@@ -3,6 +3,7 @@ package gateway
 import (
 	"cmp"
 	"context"
+	"errors"
 	"time"
 
 	"github.com/granary-dev/granary/gateway/answer"
@@ -13,15 +14,19 @@ import (
 )
 
 const (
-	feedInterval = time.Second
-	feedWait     = time.Minute
+	feedInterval   = time.Second
+	maxFeedBackoff = 15 * time.Second
+	feedWait       = time.Minute
 	// feedConsumer is the same on every node, so that a new leader can release its predecessor's leases.
 	feedConsumer = "granary"
 )
 
-// startBroker serves messaging, and delivers subscriptions to kinds until the gateway stops.
+// startBroker serves messaging, and runs push subscriptions and sources until the gateway stops.
 func (g *Gateway) startBroker(all *grains.Catalog) {
 	g.broker = broker.New(all, g.router, broker.SystemClock{})
+	if g.opts.Connectors != nil && g.opts.Metrics != nil {
+		g.opts.Metrics.MustRegister(g.opts.Connectors)
+	}
 	if _, ok := all.Kind(queue.RegistryKind); ok {
 		g.running.Go(g.superviseFeeds)
 	}
@@ -36,28 +41,46 @@ func (g *Gateway) leadsSubscription(name string) bool {
 	return shard <= uint64(len(leaders)) && leaders[shard-1].Node == g.opts.Cluster.View().Self
 }
 
+// feeder runs until its context ends or an error occurs.
+type feeder func(ctx context.Context, b *broker.Broker, name string) error
+
+// feeds returns the cluster's push subscriptions and sources by name.
+func (g *Gateway) feeds(ctx context.Context) (map[string]feeder, error) {
+	all := map[string]feeder{}
+	pushed, err := g.broker.Pushed(ctx)
+	for _, s := range pushed {
+		all[s.Name] = g.push
+	}
+	if c := g.opts.Connectors; c != nil {
+		for _, name := range c.Sources() {
+			all[name] = c.RunSource
+		}
+	}
+	return all, err
+}
+
 func (g *Gateway) superviseFeeds() {
 	ctx, cancel := g.untilStopping(context.Background())
 	defer cancel()
 	running := map[string]context.CancelFunc{}
 	for ctx.Err() == nil {
 		broker.SystemClock{}.Wait(ctx, nil, feedInterval)
-		pushed, err := g.broker.Pushed(ctx)
+		feeds, err := g.feeds(ctx)
 		if err != nil {
 			continue
 		}
 		stale := running
 		running = map[string]context.CancelFunc{}
-		for _, s := range pushed {
-			if s.GetKind() == nil || !g.leadsSubscription(s.Name) {
+		for name, run := range feeds {
+			if !g.leadsSubscription(name) {
 				continue
 			}
-			if running[s.Name] = stale[s.Name]; running[s.Name] == nil {
+			if running[name] = stale[name]; running[name] == nil {
 				feedCtx, stop := context.WithCancel(ctx)
-				running[s.Name] = stop
-				g.running.Go(func() { g.feed(feedCtx, s.Name) })
+				running[name] = stop
+				g.running.Go(func() { g.keepFeeding(feedCtx, name, run) })
 			}
-			delete(stale, s.Name)
+			delete(stale, name)
 		}
 		for _, stop := range stale {
 			stop()
@@ -65,20 +88,40 @@ func (g *Gateway) superviseFeeds() {
 	}
 }
 
-func (g *Gateway) feed(ctx context.Context, name string) {
-	for ctx.Err() == nil {
-		_, err := g.broker.Release(ctx, &pb.ReleaseRequest{Subscription: name, Consumer: feedConsumer})
-		for err == nil && ctx.Err() == nil {
-			err = g.broker.Feed(ctx, name, feedConsumer, feedWait)
-		}
+// keepFeeding restarts a feeder after errors, more slowly while they persist.
+func (g *Gateway) keepFeeding(ctx context.Context, name string, run feeder) {
+	for backoff := feedInterval; ctx.Err() == nil; {
+		start := time.Now()
+		err := run(ctx, g.broker, name)
 		if ctx.Err() != nil {
 			return
 		}
+		if time.Since(start) > maxFeedBackoff {
+			backoff = feedInterval
+		}
 		pause := cmp.Or(answer.Of(err).RetryAfter, feedInterval)
 		if r := answer.Of(err); r.RetryAfter == 0 && r.Reason != queue.UnknownSubscription {
-			g.log.Warn("cannot deliver a subscription to its kind", "subscription", name, "error", err)
-			pause = 10 * feedInterval
+			pause, backoff = backoff, min(2*backoff, maxFeedBackoff)
+			g.log.Warn("a push subscription or source failed", "name", name, "error", err, "retry_in", pause)
 		}
 		broker.SystemClock{}.Wait(ctx, nil, pause)
 	}
+}
+
+func (g *Gateway) push(ctx context.Context, b *broker.Broker, name string) error {
+	switch s, err := b.Settings(ctx, name); {
+	case err != nil:
+		return err
+	case s.GetPush() == nil:
+		return errors.New("the subscription was recreated without a destination")
+	case s.GetKind() == nil && g.opts.Connectors == nil:
+		return noConnectors()
+	case s.GetKind() == nil:
+		return g.opts.Connectors.RunSink(ctx, b, s)
+	}
+	_, err := b.Release(ctx, &pb.ReleaseRequest{Subscription: name, Consumer: feedConsumer})
+	for err == nil && ctx.Err() == nil {
+		err = b.Feed(ctx, name, feedConsumer, feedWait)
+	}
+	return err
 }

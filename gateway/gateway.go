@@ -85,6 +85,8 @@ type Options struct {
 	StreamInterceptors []grpc.StreamServerInterceptor
 	// Auth configures authentication, which runs before the interceptors.
 	Auth AuthOptions
+	// Connectors run webhooks and Kafka. Default: subscriptions that need them are refused.
+	Connectors Connectors
 	// Limits; the zero value of each means its default.
 	Limits Limits
 }

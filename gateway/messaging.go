@@ -99,9 +99,13 @@ func (g *Gateway) authorizeSubscription(ctx context.Context, action auth.Action,
 func (g *Gateway) createSubscription(
 	ctx context.Context, req *pb.CreateSubscriptionRequest,
 ) (*pb.CreateSubscriptionResponse, error) {
+	defer redactWebhook(req.Subscription) // for the audit log
 	s := broker.WithDefaults(req.Subscription)
 	// The row has checked the stream. The subscription also creates and fills its dead-letter topic.
 	if err := g.authorizeSubscription(ctx, auth.Admin, cmp.Or(s.DeadLetterTopic, s.Stream), s.Push != nil); err != nil {
+		return nil, err
+	}
+	if err := g.checkConnector(s); err != nil {
 		return nil, err
 	}
 	return brokered((*broker.Broker).CreateSubscription)(g, ctx, req)

@@ -55,6 +55,8 @@ type ProcessOptions struct {
 	WrapRouter func(routing.Router) routing.Router
 	// Auth configures authentication, which is on with Cluster.TLS.
 	Auth gateway.AuthOptions
+	// Connectors of the gateway; may be nil.
+	Connectors gateway.Connectors
 }
 
 // Process is a node with its gateway on one port.
@@ -134,7 +136,7 @@ func (p *Process) newGateway(o *ProcessOptions, registry *prometheus.Registry) *
 		TLS: o.Cluster.TLS.ServerConfig(), AllowPlaintext: o.Cluster.TLS.AllowsPlaintext(), Auth: o.Auth,
 		Now: func() time.Time { return p.node.opts.Now() }, // the cluster's clock; only admitted calls read it
 	}
-	g.UnaryInterceptors = o.UnaryInterceptors
+	g.UnaryInterceptors, g.Connectors = o.UnaryInterceptors, o.Connectors
 	if o.Metrics {
 		registry.MustRegister(o.Cluster.TLS, collectors.NewGoCollector(),
 			collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))

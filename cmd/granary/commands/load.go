@@ -20,7 +20,8 @@ func (a *app) loadCommand() *cobra.Command {
 		Use:     "run",
 		Short:   "Run a workload against a cluster",
 		Example: "  granary load run transactions --for 10s",
-	}, a.loadTransactionsCommand(), a.loadRatingsCommand(), a.loadMeasurementsCommand(), a.loadProbeCommand())
+	}, a.loadTransactionsCommand(), a.loadRatingsCommand(), a.loadMeasurementsCommand(), a.loadProbeCommand(),
+		a.loadQueueCommand())
 	return a.group(cmd, run, a.loadBaselineCommand(), a.loadBaselineServerCommand())
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/granary-dev/granary/client"
+	messagingv1 "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -77,6 +78,12 @@ func streamNames(ctx context.Context, conn *nodeConn) ([]string, error) {
 	var names []string
 	for _, s := range got.GetStreams() {
 		names = append(names, s.GetName())
+	}
+	if err == nil { // a node of the first release has no topics
+		topics, _ := newTopicClient(conn).ListTopics(ctx, &messagingv1.ListTopicsRequest{})
+		for _, t := range topics.GetTopics() {
+			names = append(names, t.GetName())
+		}
 	}
 	return names, err
 }

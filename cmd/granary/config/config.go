@@ -50,6 +50,7 @@ type Config struct {
 	Profiles          bool
 	TracingEndpoint   string
 	TracingRatio      float64
+	ConnectorsFile    string
 	LogLevel          slog.Level
 	LogFormat         string
 }

@@ -1,0 +1,150 @@
+package commands
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/granary-dev/granary/client"
+	messagingv1 "github.com/granary-dev/granary/proto/granary/messaging/v1"
+)
+
+const consumePoll = 20 * time.Second
+
+type consumeOptions struct {
+	max, batch int
+	wait       time.Duration
+}
+
+func (a *app) consumeCommand() *cobra.Command {
+	t, o := &target{}, consumeOptions{}
+	cmd := &cobra.Command{
+		Use:   "consume NAME",
+		Short: "Print and acknowledge a subscription's messages",
+		Long: `Prints one payload per line, and acknowledges each batch after writing it. Messages from kinds are
+printed as JSON, and tombstones as empty lines. It runs until Ctrl-C, --max or --wait. To take a few messages,
+use --max: a pipe to head discards the rest of an acknowledged batch.
+
+JSON output, one object per line: id, key, headers, time, attempt, grain, type, and one of text, json,
+data (base64) or tombstone.`,
+		Example: `  granary consume billing --max 10
+  granary consume billing --wait 2s -o json`,
+		Args: oneSubscription,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if o.max < 0 || o.wait < 0 {
+				return usageFailure(cmd, "--max and --wait must not be negative")
+			}
+			if o.batch < 1 || o.batch > client.MaxBatchMessages {
+				return usageFailure(cmd, "--batch: want 1 to %d", client.MaxBatchMessages)
+			}
+			if !cmd.Flags().Changed("wait") {
+				o.wait = math.MaxInt64
+			}
+			conns, err := t.dialSeveral(cmd.Context(), "consume", 1, (*target).dialCluster)
+			if err != nil {
+				return err
+			}
+			defer closeAll(conns)
+			if err := a.consume(cmd.Context(), conns[0], args[0], o); err != nil {
+				return conns[0].callFailure("consume", err)
+			}
+			return nil
+		},
+	}
+	t.addTo(cmd)
+	f := cmd.Flags()
+	f.IntVar(&o.max, "max", 0, "exit after this `number` of messages")
+	f.DurationVar(&o.wait, "wait", 0, "exit when no message arrives for this long")
+	f.IntVar(&o.batch, "batch", 1000, "maximum `number` of messages to hold at a time")
+	return cmd
+}
+
+func (a *app) consume(ctx context.Context, conn *nodeConn, subscription string, o consumeOptions) error {
+	consumer := client.NewConsumer(conn, subscription, client.ConsumerOptions{JSON: true, GiveUp: conn.timeout})
+	defer consumer.Close()
+	for left, last := cmp.Or(o.max, math.MaxInt), time.Now(); left > 0; {
+		wait := min(max(o.wait-time.Since(last), 0), consumePoll)
+		batch, err := consumer.Pull(ctx, client.PullOptions{Max: min(left, o.batch), Wait: wait})
+		switch {
+		case ctx.Err() != nil:
+			return nil
+		case err != nil:
+			return err
+		case len(batch.Messages) > 0:
+			if err := a.printAndAck(context.WithoutCancel(ctx), batch); err != nil {
+				return err
+			}
+			left, last = left-len(batch.Messages), time.Now()
+		case time.Since(last) >= o.wait:
+			return nil
+		}
+	}
+	return nil
+}
+
+func (a *app) printAndAck(ctx context.Context, batch *client.Batch) error {
+	_, stop := batch.KeepAlive(ctx) // standard output may block
+	defer stop()
+	out := bufio.NewWriter(a.Out)
+	for _, m := range batch.Messages {
+		line, err := a.messageLine(viewOfMessage(m))
+		if err != nil {
+			return err
+		}
+		fmt.Fprintln(out, line)
+	}
+	if err := out.Flush(); err != nil {
+		return err
+	}
+	if err := batch.Ack(ctx, batch.Messages...); !client.IsLeaseLost(err) {
+		return err
+	}
+	fmt.Fprintf(a.Err, "the lease expired; %s will be delivered again\n", several(len(batch.Messages), "message"))
+	return nil
+}
+
+func (a *app) messageLine(v messageView) (string, error) {
+	if a.format == formatJSON {
+		return jsonText(v, "")
+	}
+	line := string(v.Data) + string(v.JSON)
+	if v.Text != nil {
+		line = *v.Text
+	}
+	if a.screen.width > 0 {
+		line = plain(line)
+	}
+	return line, nil
+}
+
+// messageView is the JSON output of consume and the JSON input of topic publish.
+type messageView struct {
+	ID        string            `json:"id"`
+	Key       string            `json:"key"`
+	Headers   map[string]string `json:"headers,omitempty"`
+	Time      string            `json:"time"`
+	Attempt   uint32            `json:"attempt"`
+	Grain     string            `json:"grain,omitempty"`
+	Type      string            `json:"type,omitempty"`
+	Text      *string           `json:"text,omitempty"`
+	JSON      json.RawMessage   `json:"json,omitempty"`
+	Data      []byte            `json:"data,omitempty"`
+	Tombstone bool              `json:"tombstone,omitempty"`
+}
+
+func viewOfMessage(m *messagingv1.Message) messageView {
+	v := messageView{ID: m.GetId(), Key: m.GetKey(), Headers: m.GetHeaders(), Time: jsonTime(m.GetTime()),
+		Attempt: m.GetAttempt(), Grain: m.GetGrain(), Type: m.GetType(), Data: m.GetData(), Tombstone: m.GetTombstone()}
+	if typed := m.GetJson().GetStructValue(); typed != nil {
+		v.JSON = object(typed)
+	} else if len(v.Data) == 0 && !v.Tombstone {
+		v.Text = new(m.GetJson().GetStringValue())
+	}
+	return v
+}

@@ -1,0 +1,93 @@
+package commands
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	messagingv1 "github.com/granary-dev/granary/proto/granary/messaging/v1"
+)
+
+const subscriptionFields = "name, stream, mode, filter, lease, maxAttempts, deadLetterTopic, push"
+
+type subscriptionView struct {
+	Name            string `json:"name"`
+	Stream          string `json:"stream"`
+	Mode            string `json:"mode"`
+	Filter          string `json:"filter,omitempty"`
+	Lease           string `json:"lease"`
+	MaxAttempts     uint32 `json:"maxAttempts"`
+	DeadLetterTopic string `json:"deadLetterTopic,omitempty"`
+	Push            string `json:"push,omitempty"`
+}
+
+func viewOfSubscription(s *messagingv1.Subscription) subscriptionView {
+	push := s.GetWebhook().GetUrl()
+	if s.GetKind() != nil {
+		push = "kind:" + s.GetKind().GetKind()
+	} else if s.GetKafka() != nil {
+		push = "kafka:" + s.GetKafka().GetTopic()
+	}
+	return subscriptionView{Name: s.GetName(), Stream: s.GetStream(), Mode: enumText(s.GetMode(), subscriptionModes),
+		Filter: s.GetFilter(), Lease: optionalDuration(s.GetLeaseDuration()), MaxAttempts: s.GetMaxAttempts(),
+		DeadLetterTopic: s.GetDeadLetterTopic(), Push: push}
+}
+
+type subscriptionStatusView struct {
+	subscriptionView
+	Lag          uint64   `json:"lag"`
+	LagTruncated bool     `json:"lagTruncated"`
+	Oldest       string   `json:"oldest,omitempty"`
+	Leased       uint64   `json:"leased"`
+	Acked        uint64   `json:"acked"`
+	DeadLettered uint64   `json:"deadLettered"`
+	Consumers    []string `json:"consumers,omitempty"`
+	LastError    string   `json:"lastError,omitempty"`
+}
+
+func (a *app) subscriptionListCommand(t *target) *cobra.Command {
+	var req messagingv1.ListSubscriptionsRequest
+	cmd := &cobra.Command{
+		Use:     "ls",
+		Aliases: []string{"list"},
+		Short:   "List subscriptions and their lag",
+		Long: `Lists subscriptions by name. LAG counts unacknowledged messages; a trailing + marks a lower bound.
+
+JSON output, one object per line: ` + subscriptionFields + `,
+lag, lagTruncated, oldest, leased, acked, deadLettered, consumers, lastError.`,
+		Example: "  granary subscription ls --stream orders",
+		Args:    noArguments,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			table := a.newTable("NAME", "STREAM", "MODE", ">LAG", ">OLDEST", ">LEASED", ">ACKED", ">DEAD",
+				"?LAST ERROR", "?PUSH")
+			return a.pages(table, 0, "subscription", func(uint32, string) (int, string, error) {
+				r, err := callService(cmd, t, newSubscriptionClient, subscriptionClient.ListSubscriptions, &req)
+				for i := 0; i < len(r.GetSubscriptions()) && err == nil; i++ {
+					err = a.printSubscription(table, r.GetSubscriptions()[i])
+				}
+				return len(r.GetSubscriptions()), "", err
+			})
+		},
+	}
+	cmd.Flags().StringVar(&req.Stream, "stream", "", "list only the subscriptions to the stream of this `name`")
+	return cmd
+}
+
+func (a *app) printSubscription(t *table, s *messagingv1.SubscriptionStatus) error {
+	v := subscriptionStatusView{subscriptionView: viewOfSubscription(s.GetSubscription()),
+		Lag: s.GetLag(), LagTruncated: s.GetLagTruncated(), Oldest: jsonTime(s.GetOldestTime()), Leased: s.GetLeased(),
+		Acked: s.GetAcked(), DeadLettered: s.GetDeadLettered(), Consumers: s.GetConsumers(), LastError: s.GetLastError()}
+	if a.format == formatJSON {
+		return a.printJSONLine(v)
+	}
+	lag, oldest := count(v.Lag), "-"
+	if v.LagTruncated {
+		lag += "+"
+	}
+	if s.GetOldestTime() != nil {
+		oldest = max(time.Since(s.GetOldestTime().AsTime()), 0).Round(time.Second).String()
+	}
+	return t.row(v.Name, v.Stream, v.Mode, lag, oldest, count(v.Leased), count(v.Acked), count(v.DeadLettered),
+		clip(cmp.Or(v.LastError, "-"), 40), cmp.Or(v.Push, "-"))
+}

@@ -1,0 +1,69 @@
+package commands
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"testing"
+	"testing/iotest"
+
+	messagingv1 "github.com/granary-dev/granary/proto/granary/messaging/v1"
+)
+
+func describeInput(in messageInput, r io.Reader) (got string) {
+	err := in.read(r, func(batch []*messagingv1.TopicMessage) error {
+		for _, m := range batch {
+			got += fmt.Sprintf("[%s|%s|%s]", m.GetId(), m.GetKey(), m.GetData())
+		}
+		return nil
+	})
+	if err != nil {
+		got += err.Error()
+	}
+	return got
+}
+
+func TestMessageInput(t *testing.T) {
+	lines, keyed, json := messageInput{}, messageInput{separator: ":", idPrefix: "p"}, messageInput{format: "json"}
+	for _, c := range []struct {
+		in         messageInput
+		text, want string
+	}{
+		{lines, "", ""},
+		{lines, "\ufeff007\r\n\r\n b \xff", "[||007][|| b \xff]"},
+		{lines, "\xff\xfe\xe9\x00\n\x00", "[||é]"},
+		{lines, "a\rb\r", `line 1: the lines end in CR alone; pipe them through tr '\r' '\n'`},
+		{lines, "a\n" + strings.Repeat("x", maxMessageBytes+1), "[||a]line 2: " + errMessageSize.Error()},
+		{lines, strings.Repeat("x", maxMessageLine+1), "line 1: " + errMessageSize.Error()},
+		{keyed, "a:1:2\n\nb:\nc\n", `[p:1|a|1:2][p:3|b|]line 4: the key separator ":" is missing`},
+		{json, `{"id":"i","key":"k","json":[9007199254740993]}`, "[i|k|[9007199254740993]]"},
+		{json, `{"data":"/w=="}` + "\n \n" + `{"text":""}`, "[||\xff][||]"},
+		{json, `{"key":7}`, "line 1: key cannot be a JSON number"},
+		{json, `{"text":"a"}{}`, "line 1: unexpected text after the JSON object"},
+		{json, `{"text":"a","tombstone":true}`, "line 1: want exactly one of text, json, data and tombstone"},
+	} {
+		if got := describeInput(c.in, strings.NewReader(c.text)); got != c.want {
+			t.Errorf("%.50q: got %.200q, want %q", c.text, got, c.want)
+		}
+	}
+}
+
+func TestMessageInputDoesNotWaitForMore(t *testing.T) {
+	r := strings.NewReader("a\nb\n")
+	_ = new(messageInput).read(iotest.OneByteReader(r), func([]*messagingv1.TopicMessage) error { return io.EOF })
+	if r.Len() != 2 {
+		t.Errorf("%d bytes were left at the first publish, want 2", r.Len())
+	}
+}
+
+func FuzzMessageInput(f *testing.F) {
+	f.Add("lines", "\ufeffa:b\r\n\nc")
+	f.Add("json", `{"key":"k","headers":{"a":"b"},"text":"t"}`)
+	f.Fuzz(func(t *testing.T, format, text string) {
+		in := messageInput{format: format, separator: ":"}
+		whole := describeInput(in, strings.NewReader(text))
+		if slow := describeInput(in, iotest.OneByteReader(strings.NewReader(text))); slow != whole {
+			t.Errorf("the result depends on read sizes: %q and %q", whole, slow)
+		}
+	})
+}
