@@ -96,10 +96,8 @@ func (s Source) decode(lineage, index uint64, r *entry.Record) (_ *record, err e
 		for i := range r.Effects {
 			if e := &r.Effects[i]; e.Type == entry.Publish && e.Stream == s.Stream {
 				grain := r.Kind + "/" + string(r.Key)
-				m := &pb.Message{Grain: grain, Key: grain[len(r.Kind)+1:], Type: e.Event, Data: e.Payload}
-				if m.Tombstone = e.Timer == grains.TombstoneMark; len(e.Token) > 0 {
-					m.Key = strings.ToValidUTF8(string(e.Token), "\uFFFD")
-				}
+				m := &pb.Message{Grain: grain, Key: streamKey(e.Token, grain[len(r.Kind)+1:]), Type: e.Event,
+					Data: e.Payload, Tombstone: e.Timer == grains.TombstoneMark}
 				items = append(append(items, make([]*pb.Message, i-len(items))...), m)
 			}
 		}
@@ -112,6 +110,11 @@ func (s Source) decode(lineage, index uint64, r *entry.Record) (_ *record, err e
 	}
 	position := entry.Position{Lineage: lineage, Index: index, Ordinal: r.Ordinal}
 	return &record{items, position, origin{r.Time, cmp.Or(r.EventTime, r.Time*1000), r.Hops}}, nil
+}
+
+// streamKey returns the key of a message that a grain published.
+func streamKey(key []byte, grainKey string) string {
+	return cmp.Or(strings.ToValidUTF8(string(key), "\uFFFD"), grainKey)
 }
 
 func unpack(payload []byte) ([]*pb.Message, error) {

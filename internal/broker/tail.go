@@ -17,7 +17,8 @@ func MessageOf(item *granaryv1.SubscribeItem) (*pb.Message, error) {
 		return m, m.UnmarshalVT(in.GetPayloadProtobuf())
 	}
 	position, err := answer.ParsePosition(in.GetPosition())
-	m.Grain, m.Key, m.Type, m.Data = item.GetGrain(), key, in.GetType(), in.GetPayloadProtobuf()
+	m.Grain, m.Type, m.Data = item.GetGrain(), in.GetType(), in.GetPayloadProtobuf()
+	m.Key, m.Tombstone = streamKey(in.GetKey(), key), in.GetTombstone()
 	r := &record{items: append(make([]*pb.Message, in.GetEffect()), m), position: position}
 	r.time = in.GetTime().AsTime().UnixMicro()
 	for _, identified := range r.messages(0, len(r.items)) {
