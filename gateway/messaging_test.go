@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"math/rand/v2"
 	"runtime"
 	"slices"
 	"strconv"
@@ -274,7 +275,8 @@ func TestQueueDelayAndSeek(t *testing.T) {
 	q.want("", q.send(&pb.TopicMessage{Key: "a", Text: "a3", DeliverTime: timestamppb.New(due.Add(time.Hour))},
 		&pb.TopicMessage{Key: "a", Text: "a2", DeliverTime: timestamppb.New(due)}))
 	held := q.expect("x", "a1 a2")
-	for words, start := range map[string]*pb.Start{"": {}, "a1 a2": {Beginning: true}, "a2": {Time: timestamppb.New(due)}} {
+	starts := map[string]*pb.Start{"": {}, "a1 a2": {Beginning: true}, "a2": {Time: timestamppb.New(due)}}
+	for words, start := range starts {
 		orPanic(q.Seek(t.Context(), &pb.SeekRequest{Subscription: "s", Start: start}))
 		q.want("LEASE_EXPIRED", q.ack(held))
 		q.expect("x", words)
@@ -392,11 +394,14 @@ func TestQueueRoles(t *testing.T) {
 func BenchmarkQueue(b *testing.B) {
 	q, messages := startQueues(b, &pb.Subscription{}), make([]*pb.TopicMessage, 1000)
 	for i := range messages {
-		messages[i] = &pb.TopicMessage{Key: strconv.Itoa(i), Data: make([]byte, 100)}
+		messages[i] = &pb.TopicMessage{Data: make([]byte, 100)}
 	}
 	b.ResetTimer()
 	var left atomic.Int64
 	for ; left.Load() < int64(b.N); left.Add(int64(len(messages))) {
+		for _, m := range messages {
+			m.Key = strconv.Itoa(rand.IntN(10_000))
+		}
 		q.want("", q.send(messages...))
 	}
 	consume := func() {

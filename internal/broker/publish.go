@@ -103,6 +103,7 @@ type newRecord struct {
 // pack puts messages into as few records as deduplication, delays and compaction allow.
 func pack(topic *pb.Topic, req *pb.PublishRequest) (records []*newRecord) {
 	open, stored := map[string]*newRecord{}, &pb.Message{}
+	expected := min(req.SizeVT()/int(topic.Partitions)*5/4, recordBytes)
 	for i, m := range req.Messages {
 		var due int64
 		if m.DeliverTime != nil {
@@ -116,6 +117,9 @@ func pack(topic *pb.Topic, req *pb.PublishRequest) (records []*newRecord) {
 				r.id = m.Id + "@" + strconv.FormatUint(xxhash.Sum64String(m.Key), 36)
 			} else if req.BatchId != "" {
 				r.id = req.BatchId + "#" + strconv.Itoa(i)
+			}
+			if !alone && len(records) < int(topic.Partitions) {
+				r.body.Messages = make([]byte, 0, expected)
 			}
 			records, open[partition] = append(records, r), r
 		}

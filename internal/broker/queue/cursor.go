@@ -54,7 +54,7 @@ type occupancy struct {
 }
 
 func (s state) occupancy() *occupancy {
-	o := &occupancy{blocked: map[uint32]int{}}
+	o := &occupancy{blocked: make(map[uint32]int, s.blocking())}
 	for _, span := range s.Window {
 		o.messages += len(span.Sizes)
 		for _, key := range span.Keys {

@@ -104,9 +104,19 @@ func (s state) remove(ids Ranges) (removed uint64) {
 // blocks reports whether a span's messages hold back the later ones of their keys.
 func (s state) blocks(span *brokerv1.Span) bool { return span.Lease != 0 || span.Due > s.now }
 
+// blocking returns an upper bound of the number of blocked keys.
+func (s state) blocking() (n int) {
+	for _, span := range s.Window {
+		if s.blocks(span) {
+			n += len(span.Keys)
+		}
+	}
+	return n
+}
+
 // ready returns the ack ids of the next batch, and whether a limit keeps it from growing.
 func (s state) ready(limit int) (ids []uint64, full bool) {
-	blocked, bytes, messages := keySet{}, 0, 0
+	blocked, bytes, messages := make(keySet, s.blocking()), 0, 0
 	for _, span := range s.Window {
 		if messages += len(span.Sizes); s.blocks(span) {
 			for _, key := range span.Keys {
