@@ -32,6 +32,7 @@ func (n *node) startArchiver() {
 		Forward: func(ctx context.Context, shard uint64, due []retention.Erasure) error {
 			return enforce.Forward(ctx, waitingRouter{n.requests, w}, shard, due)
 		}}
+	cfg.Messaging = n.topicRetention
 	if s.useShared {
 		cfg.Shared = faultyStore{Store: s.shared, node: n, shared: true}
 	}

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"runtime/debug"
@@ -10,6 +11,8 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing"
+	"github.com/granary-dev/granary/internal/broker"
+	"github.com/granary-dev/granary/internal/retention"
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
@@ -143,5 +146,34 @@ func (h brokerHost) Entries(
 	if synctest.Wait(); !h.Wait(ctx, done, time.Minute) {
 		return nil, after, routing.ErrStopping
 	}
+	if err != nil && (errors.Is(err, routing.ErrSegmentMissing) || h.node.world.storage.explains(err.Error())) {
+		return nil, after, routing.ErrOverloaded // injected damage, which the archiver repairs
+	}
 	return entries, end, err
+}
+
+// archiverClock waits on one of the archiver's coroutines.
+type archiverClock struct{ brokerHost }
+
+// Wait implements [broker.Clock].
+func (a archiverClock) Wait(_ context.Context, c <-chan struct{}, _ time.Duration) bool {
+	w := a.node.world
+	for end := w.now + patience; w.now < end; w.sleep(10 * time.Millisecond) {
+		select {
+		case <-c:
+			return true
+		default:
+		}
+	}
+	return false
+}
+
+// topicRetention starts once all subscriptions exist, because they are expected to get every message.
+func (n *node) topicRetention(
+	ctx context.Context, shard uint64,
+) (retention.Policies, map[string]retention.Filter, error) {
+	if !n.world.subscribed {
+		return nil, nil, nil
+	}
+	return broker.New(n.world.catalog, n.requests, archiverClock{brokerHost{node: n}}).Retention(ctx, shard)
 }

@@ -101,7 +101,8 @@ func retryBroker[Req, Res any](m *messaging, f func(*broker.Broker, context.Cont
 }
 
 func (m *messaging) run() {
-	retryBroker(m, (*broker.Broker).CreateTopic, &pb.CreateTopicRequest{Topic: &pb.Topic{Name: queueTopic}})
+	topic := &pb.Topic{Name: queueTopic, Retention: pb.Retention_RETENTION_UNTIL_ACKED}
+	retryBroker(m, (*broker.Broker).CreateTopic, &pb.CreateTopicRequest{Topic: topic})
 	for id := range 3 {
 		m.producers++
 		m.spawn(func() { m.produce(id) })
@@ -115,9 +116,11 @@ func (m *messaging) run() {
 			m.spawn(func() { m.consume(s) })
 		}
 	}
+	w := m.world
+	w.subscribed = true
 	m.await(func() bool { return m.producers == 0 })
 	for _, s := range m.subscriptions {
-		m.await(m.world.settled) // sends to this subscription's stream have arrived
+		m.await(w.settled) // sends to this subscription's stream have arrived
 		req := &pb.GetSubscriptionRequest{Subscription: s.Name}
 		for retryBroker(m, (*broker.Broker).GetSubscription, req).Status.Lag > 0 {
 			m.sleep(2 * time.Second)

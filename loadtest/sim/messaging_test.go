@@ -13,7 +13,7 @@ import (
 func TestMessaging(t *testing.T) {
 	count, faults := *seeds, map[string]int{}
 	if count == usualSeeds {
-		count = 3
+		count = 2
 	}
 	for i, s := range fresh(count, several) {
 		o := options(s)

@@ -45,6 +45,10 @@ func (w *world) readPast(name string, done func()) {
 	}
 	kindName, key, _ := strings.Cut(name, "/")
 	kind, _ := w.catalog.Kind(kindName)
+	if kind.Reserved() || kindName == echoKind.Name { // these are not probes; consumers check their messages
+		done()
+		return
+	}
 	committed, left := uint64(len(g.records)), 2
 	read := func(r *actors.Read, check func(*actors.Read)) {
 		r.Done = func(r *actors.Read) {

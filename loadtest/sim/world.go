@@ -56,6 +56,7 @@ type world struct {
 	flipped     *Flip // on the disk, and not found yet
 	clients     []client
 	subscribers []*subscriber
+	subscribed  bool // the messaging workload has created its subscriptions
 
 	storage *storage
 	notes   *notes
