@@ -6,6 +6,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -35,10 +37,11 @@ granary subscription ls -o json
 granary consume billing --max 1 -o json
 granary subscription seek billing --to beginning
 granary consume billing --wait 0s
+granary tail orders --from beginning --until-live
 granary subscription rm billing
 granary consume billing 2>&1 || granary topic rm orders`),
 		"(3 already stored)\n007\n{", `"lag":1,`, `"data":"/w=="`, "beginning\n007\n\xff\n", "UNKNOWN_SUBSCRIPTION",
-		"deleted topic orders")
+		"Z  a  007\n", "deleted topic orders")
 }
 
 func TestReceiveKeepsOrderAndLeases(t *testing.T) {
@@ -76,13 +79,21 @@ func TestReceiveKeepsOrderAndLeases(t *testing.T) {
 	wantOutput(t, s.run("granary subscription ls -o json"), `"lag":0,`, `"acked":3,`)
 }
 
-// TestQueueThroughFaults splits every shard and kills every node once, while consumers nack and disconnect.
+// TestQueueThroughFaults splits every shard and kills every node once, while consumers nack and disconnect. A webhook
+// must keep delivering while each node is down.
 func TestQueueThroughFaults(t *testing.T) {
 	t.Parallel()
-	got := newShell(t).run(nodeFunctions + `
+	s := newShell(t)
+	url := receiveWebhooks(s, func(_ http.ResponseWriter, e webhookEvent) {
+		_ = os.WriteFile(s.dir+"/posted-"+e.Subject, nil, 0o600)
+	})
+	got := s.run(nodeFunctions + `
+mkdir secrets && head -c 32 /dev/urandom | base64 >secrets/default
+echo 'webhooks: {allow: ["` + url + `"], secrets_dir: secrets}' >connectors.yaml
+export GRANARY_CONNECTORS_FILE=connectors.yaml
 all=127.0.0.1:7080,127.0.0.1:7180,127.0.0.1:7280
 acked() {
-  until granary subscription ls --target $all -o json | grep -o '"acked":[0-9]*'; do
+  until granary subscription ls --target $all -o json | grep load- | grep -o '"acked":[0-9]*'; do
     kill -0 $load && sleep 0.3 || exit
   done
 }
@@ -92,7 +103,7 @@ progress() {
 }
 for n in 0 1 2; do launch $n --insecure; done
 await 0
-until granary topic create ready; do sleep 0.3; done
+until granary topic create t && granary subscription create hook --stream t --webhook ` + url + `; do sleep 0.3; done
 granary load run queue --target $all --for 4m --rate 400 --batch 20 --keys 50 --churn 0.3 -o json &
 load=$!
 progress
@@ -103,6 +114,8 @@ for n in 0 1 2; do
   kill -9 ${pid[n]}
   wait ${pid[n]} || true
   progress
+  until echo down | granary topic publish t --key $n --target $all; do sleep 0.3; done
+  until [ -e posted-$n ]; do sleep 0.1; done
   launch $n --insecure
   await $n
 done` + checkLoad + "kill -9 ${pid[@]} && wait")

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"cmp"
 	"context"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -259,6 +260,12 @@ func itemOf(i *granaryv1.SubscribeItem) itemJSON {
 // itemLine is an item as a line for people: time, grain, seq, type, what came of it, and the payload.
 func itemLine(i *granaryv1.SubscribeItem) string {
 	const most = 120
+	if m := i.GetMessage(); m.GetType() == "granary.messaging.v1.Message" { // of a topic
+		fields := m.GetPayload().GetFields()
+		data, _ := base64.StdEncoding.DecodeString(fields["data"].GetStringValue())
+		key := cmp.Or(fields["key"].GetStringValue(), "-")
+		return plain(fmt.Sprintf("%s  %s  %s", timeText(m.GetTime()), key, clip(string(data), most)))
+	}
 	if m := i.GetMessage(); m != nil {
 		payload := ""
 		if m.GetPayload() != nil {

@@ -85,10 +85,10 @@ func (in *messageInput) schedule(batch []*messagingv1.TopicMessage) {
 func (in *messageInput) next(lines *bufio.Reader, number int) (*messagingv1.TopicMessage, error) {
 	line, end := lines.ReadSlice('\n')
 	line = bytes.TrimRight(line, "\r\n")
-	switch {
+	switch structured := in.format == "json" || in.separator != ""; {
 	case errors.Is(end, bufio.ErrBufferFull):
 		return nil, errMessageSize
-	case end != nil && !errors.Is(end, io.EOF), len(line) == 0, in.format == "json" && len(bytes.TrimSpace(line)) == 0:
+	case end != nil && !errors.Is(end, io.EOF), len(line) == 0, structured && len(bytes.TrimSpace(line)) == 0:
 		return nil, end
 	case number == 1 && bytes.HasPrefix(line, []byte("\x1f\x8b\x08")):
 		return nil, errors.New("the input is compressed; pipe it through gunzip")

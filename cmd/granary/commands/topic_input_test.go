@@ -35,7 +35,7 @@ func TestMessageInput(t *testing.T) {
 		{lines, "a\rb\r", `line 1: the lines end in CR alone; pipe them through tr '\r' '\n'`},
 		{lines, "a\n" + strings.Repeat("x", maxMessageBytes+1), "[||a]line 2: " + errMessageSize.Error()},
 		{lines, strings.Repeat("x", maxMessageLine+1), "line 1: " + errMessageSize.Error()},
-		{keyed, "a:1:2\n\nb:\nc\n", `[p:1|a|1:2][p:3|b|]line 4: the key separator ":" is missing`},
+		{keyed, "a:1:2\n \nb:\nc\n", `[p:1|a|1:2][p:3|b|]line 4: the key separator ":" is missing`},
 		{json, `{"id":"i","key":"k","json":[9007199254740993]}`, "[i|k|[9007199254740993]]"},
 		{json, `{"data":"/w=="}` + "\n \n" + `{"text":""}`, "[||\xff][||]"},
 		{json, `{"key":7}`, "line 1: key cannot be a JSON number"},

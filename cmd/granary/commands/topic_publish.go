@@ -20,7 +20,8 @@ func (a *app) topicPublishCommand(t *target) *cobra.Command {
 		Short: "Publish lines from standard input",
 		Long: `Publishes each non-empty line as one message of at most 1 MiB. Lines end in LF or CRLF, and UTF-16
 with a byte order mark becomes UTF-8. Messages with the same key stay in order. Retries never duplicate a message;
---id-prefix also makes it safe to run the command again on the same input within 24 hours.
+--id-prefix also makes it safe to run the command again on the same input within 24 hours. With --delay, such a
+run stops at ID_CONFLICT, because the delivery time differs.
 
 With --format json, a line is an object with the optional fields key, headers and id, and one of text, json,
 data (base64) or tombstone. The output of "granary consume -o json" is accepted.
@@ -93,9 +94,10 @@ func (a *app) publishLines(ctx context.Context, t *target, topic string, in *mes
 	stats := producer.Stats()
 	text := "published " + several(stats.Published, "message") + " to " + topic
 	if err != nil {
-		f := conn.callFailure("topic publish", err)
-		f.problem += " (" + text + " before this)"
-		return f
+		if stats.Published == 0 {
+			return conn.callFailure("topic publish", err)
+		}
+		return conn.callFailure("topic publish (after "+several(stats.Published, "message")+")", err)
 	}
 	if stats.Duplicates > 0 {
 		text += " (" + count(stats.Duplicates) + " already stored)"
