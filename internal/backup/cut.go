@@ -1,6 +1,9 @@
 package backup
 
 import (
+	"slices"
+
+	"github.com/granary-dev/granary/internal/broker/queue"
 	"github.com/granary-dev/granary/internal/rebuild"
 	"github.com/granary-dev/granary/persistence/entry"
 )
@@ -57,19 +60,28 @@ func (c cut) hasAll(sends map[uint64]entry.Position) bool {
 	return true
 }
 
-// admit notes the sends that an entry depends on, or ends the shard at the first record that must stay out.
+// admit notes the records that an entry depends on, or ends the shard at the first record that must stay out.
 func (c cut) admit(shard uint64, r *entry.Reader, until int64, needs map[uint64]entry.Position) error {
 	for rec, err := range rebuild.Records(r) {
 		if err != nil {
 			return err
 		}
 		at := entry.Position{Lineage: shard, Index: r.Header.Index, Ordinal: rec.Ordinal}
-		if !c.has(at) || rec.Time > until || !rec.Cause.IsZero() && !c.has(rec.Cause) {
+		causes, err := queue.Observed(rec)
+		if err != nil {
+			return err
+		}
+		if !rec.Cause.IsZero() {
+			causes = append(causes, rec.Cause)
+		}
+		if !c.has(at) || rec.Time > until || slices.ContainsFunc(causes, func(p entry.Position) bool { return !c.has(p) }) {
 			c.lower(at)
 			return errStop
 		}
-		if !rec.Cause.IsZero() {
-			needs[rec.Cause.Lineage] = rec.Cause
+		for _, cause := range causes {
+			if needs[cause.Lineage].Less(cause) {
+				needs[cause.Lineage] = cause
+			}
 		}
 	}
 	return nil

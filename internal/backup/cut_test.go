@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/granary-dev/granary/persistence/entry"
+	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
 )
 
 // The clocks are unrelated, so a delivery may be older than its send.
@@ -62,5 +63,25 @@ func TestCutLeavesNoGapInShardIDs(t *testing.T) {
 	c.dropUnsplit([]*Shard{{ID: 1}, {ID: 2}, {ID: 3, Parent: 1, SplitIndex: 5}, {ID: 4, Parent: 2, SplitIndex: 7}})
 	if want := (cut{{Lineage: 1, Index: 5}, {Lineage: 2, Index: 7}, {Lineage: 3}, {Lineage: 4}}); !slices.Equal(c, want) {
 		t.Errorf("got %v, want %v", c, want)
+	}
+}
+
+func TestCutHasWhatSubscriptionsHaveRead(t *testing.T) {
+	shards := []*Shard{{ID: 1, End: Place{Index: 1}}, {ID: 2, End: Place{Index: 5}}}
+	var b entry.Builder
+	b.Reset(0)
+	for _, to := range []*brokerv1.Point{{Index: 5}, {Index: 5, Item: 1}} {
+		payload, _ := (&brokerv1.Claim{Scans: []*brokerv1.Scan{{Shard: 2, To: to}}}).MarshalVT()
+		b.Append(&entry.Record{Type: entry.Input, Kind: "granary.subscription", Key: []byte("s"),
+			Event: "granary.broker.v1.Claim", Payload: payload})
+	}
+	got, err := findCut(shards, math.MaxInt64, func(shard uint64, fn func(*entry.Reader) error) error {
+		if r, _ := entry.Open(b.Close(entry.Header{Index: 1})); shard == 1 {
+			_ = fn(r)
+		}
+		return nil
+	})
+	if want := (entry.Position{Lineage: 1, Index: 1, Ordinal: 1}); err != nil || got[0] != want {
+		t.Errorf("cut %v, %v; want %v", got, err, want)
 	}
 }
