@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -21,14 +22,14 @@ import (
 const releaseTimeout = 3 * time.Second
 
 // admitConsumer counts a waiting call against the limit of subscriptions. Its context ends when the gateway stops.
-func (g *Gateway) admitConsumer(ctx context.Context) (_ context.Context, done func(), _ error) {
-	if g.subscriptions.Add(1) > int64(g.opts.Limits.Subscriptions) {
-		g.subscriptions.Add(-1)
+func (g *Gateway) admitConsumer(ctx context.Context, count *atomic.Int64) (_ context.Context, done func(), _ error) {
+	if count.Add(1) > int64(g.opts.Limits.Subscriptions) {
+		count.Add(-1)
 		return nil, nil, &answer.Refusal{Code: codes.ResourceExhausted, Reason: answer.TooManySubscriptions,
 			RetryAfter: time.Second, Message: "the node is at its limit of waiting consumers; retry on another node"}
 	}
 	ctx, cancel := g.untilStopping(ctx)
-	return ctx, func() { cancel(); g.subscriptions.Add(-1) }, nil
+	return ctx, func() { cancel(); count.Add(-1) }, nil
 }
 
 func (g *Gateway) untilStopping(ctx context.Context) (context.Context, context.CancelFunc) {
@@ -63,7 +64,7 @@ func (g *Gateway) pull(ctx context.Context, req *pb.PullRequest) (*pb.PullRespon
 		return nil, answer.Stopping()
 	}
 	defer g.gate.leave()
-	ctx, done, err := g.admitConsumer(ctx)
+	ctx, done, err := g.admitConsumer(ctx, &g.subscriptions)
 	if err != nil {
 		return nil, err
 	}
@@ -79,7 +80,7 @@ func (g *Gateway) pull(ctx context.Context, req *pb.PullRequest) (*pb.PullRespon
 
 // attachConsumer is SubscriptionService.Attach.
 func (g *Gateway) attachConsumer(req *pb.AttachRequest, srv grpc.ServerStream) error {
-	ctx, done, err := g.admitConsumer(srv.Context())
+	ctx, done, err := g.admitConsumer(srv.Context(), &g.consumers)
 	if err != nil {
 		return err
 	}

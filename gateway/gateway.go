@@ -203,7 +203,8 @@ type Gateway struct {
 	holdUntil time.Time
 
 	subscriptions atomic.Int64
-	exporter      Exporter // may be nil
+	consumers     atomic.Int64 // Attach streams, which must not take the places of their own pulls
+	exporter      Exporter     // may be nil
 
 	endpoints   map[string]*endpoint        // by path
 	interceptor grpc.UnaryServerInterceptor // nil if there is none

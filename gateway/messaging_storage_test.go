@@ -33,6 +33,7 @@ func (q *queues) recreate(retention pb.Retention) {
 func TestQueueKeepsLatestPerKey(t *testing.T) {
 	q := startQueues(t, &pb.Subscription{})
 	q.recreate(pb.Retention_RETENTION_LATEST_PER_KEY)
+	q.want("NAME_TAKEN", q.subscribe(&pb.Subscription{Name: "d", Stream: "loop.out", DeadLetterTopic: "t"}))
 	q.publish("a1 b1 a2")
 	q.expect("x", "a1 a2 b1")
 	q.compact()

@@ -76,7 +76,10 @@ func (b *Broker) status(ctx context.Context, name string, budget int) (*pb.Subsc
 	if status.LagTruncated, err = b.countBacklog(ctx, s, budget, count); status.Lag > 0 {
 		status.OldestTime = timestamppb.New(time.UnixMicro(oldest))
 	}
-	return status, err
+	if err != nil { // the window is still worth showing during an outage
+		status.LagTruncated, status.LastError = true, "cannot count the backlog: "+answer.Text(err.Error(), maxReasonBytes)
+	}
+	return status, nil
 }
 
 // countBacklog counts the messages after the cursors. Every shard gets part of the budget, to find its oldest one.

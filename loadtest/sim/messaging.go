@@ -122,7 +122,10 @@ func (m *messaging) run() {
 	for _, s := range m.subscriptions {
 		m.await(w.settled) // sends to this subscription's stream have arrived
 		req := &pb.GetSubscriptionRequest{Subscription: s.Name}
-		for retryBroker(m, (*broker.Broker).GetSubscription, req).Status.Lag > 0 {
+		for {
+			if status := retryBroker(m, (*broker.Broker).GetSubscription, req).Status; status.Lag == 0 && !status.LagTruncated {
+				break
+			}
 			m.sleep(2 * time.Second)
 		}
 	}

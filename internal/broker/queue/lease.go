@@ -49,26 +49,36 @@ func (s state) checkHeld(lease uint64, ids Ranges) *brokerv1.Result {
 }
 
 // endLeases returns the messages of the selected leases. A reason makes it a failed attempt for the first message of
-// each key; the others were waiting for that one.
+// each key; the others were waiting for that one. Only a message that was leased alone can be blamed and dead-lettered.
 func (s state) endLeases(reason string, selects func(*brokerv1.Lease) bool) {
 	if !slices.ContainsFunc(s.Leases, selects) {
 		return
 	}
-	failed := keySet{}
-	ends := func(span *brokerv1.Span) bool { return span.Lease != 0 && selects(s.lease(span.Lease)) }
+	failed, sizes := keySet{}, map[uint64]uint32{}
+	for _, l := range s.Leases {
+		if selects(l) {
+			sizes[l.Id] = l.Messages
+		}
+	}
+	ends := func(span *brokerv1.Span) bool { return sizes[span.Lease] > 0 }
 	s.update(ends, func(_ uint64, key uint32, m *status) {
+		alone := sizes[m.lease] == 1
 		if m.lease = 0; reason != "" && m.dead == "" && !failed[key] {
 			failed.add(key)
-			s.fail(m, reason, false)
+			s.fail(m, reason, alone && s.exhausted(m.failures+1))
 		}
 	})
+}
+
+func (s state) exhausted(failures uint32) bool {
+	limit := s.Config.Settings.MaxAttempts
+	return limit > 0 && failures >= limit
 }
 
 func (s state) fail(m *status, reason string, final bool) {
 	m.failures++
 	s.LastError = reason
-	limit := s.Config.Settings.MaxAttempts
-	if s.Config.DeadLetters != nil && (final || limit > 0 && m.failures >= limit) {
+	if s.Config.DeadLetters != nil && final {
 		m.dead = reason
 	}
 }

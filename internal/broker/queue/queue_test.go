@@ -153,3 +153,15 @@ func TestBackoffDoubles(t *testing.T) {
 		m.now++
 	}
 }
+
+func TestPoisonMessageDoesNotDeadLetterItsBatch(t *testing.T) {
+	m := newModel(t)
+	m.journal, m.state.Config.Settings.MaxAttempts, m.state.Config.DeadLetters = [][]uint32{{0, 0, 0}}, 1, &pb.Topic{}
+	for range 2 { // the batch, then its first message alone
+		m.run(m.prepare(3, 1))
+		m.run(&brokerv1.Release{Disconnected: true})
+	}
+	if w := m.state.Window; len(w) != 2 || len(w[0].Sizes) != 1 || w[0].Dead == "" || w[1].Dead != "" {
+		t.Errorf("window: %v", w)
+	}
+}

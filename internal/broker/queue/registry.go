@@ -80,6 +80,9 @@ func register(t *grains.Turn, r *brokerv1.Registry, e *brokerv1.Register) *broke
 			return NoTopic(s.Stream)
 		}
 	}
+	if Find(r.Topics, s.DeadLetterTopic).GetRetention() == pb.Retention_RETENTION_LATEST_PER_KEY {
+		return failure(NameTaken, "topic %q keeps one message per key; choose another dead-letter topic", s.DeadLetterTopic)
+	}
 	i, exists := search(r.Subscriptions, s.Name)
 	if !exists {
 		if len(r.Subscriptions) >= maxNames {

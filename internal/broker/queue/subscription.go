@@ -148,7 +148,7 @@ func (s state) nack(_ *grains.Turn, e *brokerv1.Nack) *brokerv1.Result {
 		case Ranges(e.Ranges).contain(id):
 			failed.add(key)
 			m.lease = 0
-			if s.fail(m, cmp.Or(e.Reason, "nacked"), e.DeadLetter); m.dead == "" {
+			if s.fail(m, cmp.Or(e.Reason, "nacked"), e.DeadLetter || s.exhausted(m.failures+1)); m.dead == "" {
 				m.due = s.now + s.backoff(m.failures, e.Delay)
 			}
 		}

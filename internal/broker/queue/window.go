@@ -128,10 +128,11 @@ func (s state) ready(limit int) (ids []uint64, full bool) {
 			if blocked[keyAt(span, i)] {
 				continue
 			}
-			if bytes += int(size) + deliveryBytes; bytes > MaxBatchBytes && len(ids) > 0 {
+			suspect := span.Dead == "" && s.exhausted(span.Failures) // it gets a last attempt alone
+			if bytes += int(size) + deliveryBytes; (bytes > MaxBatchBytes || suspect) && len(ids) > 0 {
 				return ids, true
 			}
-			if ids = append(ids, span.First+uint64(i)); len(ids) == limit {
+			if ids = append(ids, span.First+uint64(i)); len(ids) == limit || suspect {
 				return ids, true
 			}
 		}
