@@ -9,6 +9,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -17,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/structpb"
 
 	"github.com/granary-dev/granary/internal/broker"
 	"github.com/granary-dev/granary/internal/connector/kafka"
@@ -69,15 +71,17 @@ type crashingTopics struct {
 	stored []string
 }
 
-func (*crashingTopics) Topic(context.Context, string) (*pb.Topic, error) {
-	return &pb.Topic{Retention: pb.Retention_RETENTION_LATEST_PER_KEY}, nil
+func (*crashingTopics) Topic(_ context.Context, name string) (*pb.Topic, error) {
+	return &pb.Topic{Name: name, Retention: pb.Retention_RETENTION_LATEST_PER_KEY}, nil
 }
 
-func (c *crashingTopics) Publish(_ context.Context, req *pb.PublishRequest) (_ *pb.PublishResponse, err error) {
-	producer := req.Topic + req.Producer
+func (c *crashingTopics) PublishTo(
+	_ context.Context, topic *pb.Topic, req *pb.PublishRequest,
+) (_ *pb.PublishResponse, err error) {
+	producer := topic.Name + req.Producer
 	for _, m := range req.Messages {
 		if m.Sequence > c.last[producer] {
-			c.stored = append(c.stored, fmt.Sprintf("%s:%.4s", req.Topic, m.Data))
+			c.stored = append(c.stored, fmt.Sprintf("%s:%.4s", topic.Name, m.Data))
 			c.last[producer], err = m.Sequence, cmp.Or(broker.CheckMessage(m), errCrash)
 		}
 	}
@@ -120,7 +124,28 @@ func TestSourceResumesAfterEveryWrite(t *testing.T) {
 	}
 }
 
-// scriptedQueue returns one batch and reports the other calls.
+// recreatedTopics has a new topic at every lookup.
+type recreatedTopics struct {
+	kafka.Topics
+	id uint64
+}
+
+func (r *recreatedTopics) Topic(context.Context, string) (*pb.Topic, error) {
+	r.id++
+	return &pb.Topic{Id: r.id}, nil
+}
+
+func TestSourceRestartsWhenItsTargetIsRecreated(t *testing.T) {
+	cluster := must(kfake.NewCluster(kfake.NumBrokers(1)))
+	defer cluster.Close()
+	s := must(load(t, fmt.Sprintf("kafka: {brokers: %q, plaintext: true}", cluster.ListenAddrs())))
+	err := s.kafka.RunSource(t.Context(), kafka.Source{From: "in", To: "t"}, &recreatedTopics{}, s.log, s.lag)
+	if !strings.Contains(fmt.Sprint(err), "recreated") {
+		t.Errorf("got %v, want a restart", err)
+	}
+}
+
+// scriptedQueue returns its batches and reports the other calls.
 type scriptedQueue struct {
 	push.Queue
 	batch chan *pb.PullResponse
@@ -160,11 +185,38 @@ func TestSlowKeyKeepsItsLeaseAndBlocksNoOther(t *testing.T) {
 			time.Sleep(must(time.ParseDuration(messages[0].Key)))
 			return nil
 		}
-		go func() { _ = push.Run(t.Context(), q, "s", push.Sink{PerKey: true, Deliver: deliver}) }()
+		go func() { _ = push.Run(t.Context(), q, "s", push.Sink{BatchSize: 3, PerKey: true, Deliver: deliver}) }()
 		for _, want := range []string{"release", "ack[2]", "extend", "ack[1 3]"} {
 			if got := <-q.calls; got != want {
 				t.Errorf("got %s, want %s", got, want)
 			}
 		}
 	})
+}
+
+func TestSlowKeysInSeparateBatchesEachHoldOneSlot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := scriptedQueue{batch: make(chan *pb.PullResponse, 100), calls: make(chan string, 1)}
+		for range cap(q.batch) {
+			q.batch <- &pb.PullResponse{LeaseDuration: durationpb.New(time.Hour), Messages: []*pb.Message{{}}}
+		}
+		var started atomic.Int32
+		hang := func(ctx context.Context, _ []*pb.Message) map[int]push.Failure {
+			started.Add(1)
+			<-ctx.Done()
+			return nil
+		}
+		go func() { _ = push.Run(t.Context(), q, "s", push.Sink{BatchSize: 16, PerKey: true, Deliver: hang}) }()
+		synctest.Wait()
+		if n := started.Load(); n != 49 { // a pull needs 16 of the 64 slots
+			t.Errorf("%d deliveries are in flight, want 49", n)
+		}
+	})
+}
+
+func TestPayloadOfAWellKnownType(t *testing.T) {
+	m := &pb.Message{Type: "google.protobuf.DoubleValue", Json: structpb.NewNumberValue(1.5)}
+	if got := string(push.Payload(m)); got != "1.5" {
+		t.Errorf("got %q, want 1.5", got)
+	}
 }

@@ -31,7 +31,7 @@ const (
 	parallelWrites  = 8
 )
 
-var errRecreated = errors.New("the Kafka topic was recreated; reading it from its start")
+var errRecreated = errors.New("one of the topics was recreated; copying from the start")
 
 // Source copies a Kafka topic into a topic. Each partition is a producer whose sequences are its offsets, so a record
 // and its offset commit together, and a second reader stores nothing twice.
@@ -61,12 +61,13 @@ func (s Source) check(earlier []Source) error {
 type Topics interface {
 	Topic(ctx context.Context, name string) (*pb.Topic, error)
 	CreateTopic(context.Context, *pb.CreateTopicRequest) (*pb.CreateTopicResponse, error)
-	Publish(context.Context, *pb.PublishRequest) (*pb.PublishResponse, error)
+	PublishTo(context.Context, *pb.Topic, *pb.PublishRequest) (*pb.PublishResponse, error)
 }
 
 type reader struct {
 	Source
 	topics     Topics
+	target     *pb.Topic // whose offsets are in next
 	log        *slog.Logger
 	lag        *prometheus.GaugeVec
 	client     *kgo.Client
@@ -95,7 +96,7 @@ func (c *Cluster) RunSource(ctx context.Context, s Source, t Topics, log *slog.L
 	}
 	defer client.Close()
 	defer lag.DeletePartialMatch(prometheus.Labels{"from": s.From, "to": s.To})
-	r := &reader{Source: s, topics: t, log: log, lag: lag, client: client}
+	r := &reader{Source: s, topics: t, target: topic, log: log, lag: lag, client: client}
 	for err == nil {
 		if time.Since(r.discovered) >= discoverEvery {
 			err = r.discover(ctx)
@@ -113,6 +114,9 @@ func (r *reader) producer(partition int32) string {
 
 // discover starts reading new partitions at their stored offsets. It also reveals an outage, which polling hides.
 func (r *reader) discover(ctx context.Context) error {
+	if current, err := r.topics.Topic(ctx, r.To); err != nil || current.GetId() != r.target.GetId() {
+		return cmp.Or(err, errRecreated)
+	}
 	brief, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	req := &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &r.From}}}
@@ -130,7 +134,7 @@ func (r *reader) discover(ctx context.Context) error {
 	r.topicID = res.Topics[0].TopicID
 	added := map[int32]kgo.Offset{}
 	for p := int32(len(r.next)); int(p) < len(res.Topics[0].Partitions); p++ {
-		stored, err := r.topics.Publish(ctx, &pb.PublishRequest{Topic: r.To, Producer: r.producer(p)})
+		stored, err := r.topics.PublishTo(ctx, r.target, &pb.PublishRequest{Producer: r.producer(p)})
 		if err != nil {
 			return err
 		}
@@ -197,7 +201,7 @@ func (r *reader) store(ctx context.Context, p kgo.FetchPartition) error {
 	if err := r.publishDead(ctx, p.Partition, dead); err != nil {
 		return err
 	}
-	return r.publish(ctx, r.To, p.Partition, messages)
+	return r.publish(ctx, r.target, p.Partition, messages)
 }
 
 func (r *reader) setLag(partition int32, lag int64) {
@@ -205,25 +209,31 @@ func (r *reader) setLag(partition int32, lag int64) {
 }
 
 func (r *reader) publishDead(ctx context.Context, partition int32, dead []*pb.TopicMessage) error {
-	topic := r.To + ".dead"
-	if err := r.publish(ctx, topic, partition, dead); status.Code(err) != codes.NotFound {
+	if len(dead) == 0 {
+		return nil
+	}
+	name := r.To + ".dead"
+	topic, err := r.topics.Topic(ctx, name)
+	if status.Code(err) == codes.NotFound {
+		r.log.Warn("creating a topic for undecodable Kafka records", "topic", name)
+		var created *pb.CreateTopicResponse
+		created, err = r.topics.CreateTopic(ctx, &pb.CreateTopicRequest{Topic: &pb.Topic{Name: name}})
+		topic = created.GetTopic()
+	}
+	if err != nil {
 		return err
 	}
-	if _, err := r.topics.CreateTopic(ctx, &pb.CreateTopicRequest{Topic: &pb.Topic{Name: topic}}); err != nil {
-		return err
-	}
-	r.log.Warn("created a topic for undecodable Kafka records", "topic", topic)
 	return r.publish(ctx, topic, partition, dead)
 }
 
-func (r *reader) publish(ctx context.Context, topic string, partition int32, messages []*pb.TopicMessage) error {
+func (r *reader) publish(ctx context.Context, topic *pb.Topic, partition int32, messages []*pb.TopicMessage) error {
 	for len(messages) > 0 {
 		n := 0
 		for size := 0; n < min(len(messages), publishMessages) && size < publishBytes; n++ {
 			size += messages[n].SizeVT()
 		}
-		req := &pb.PublishRequest{Topic: topic, Producer: r.producer(partition), Messages: messages[:n]}
-		if _, err := r.topics.Publish(ctx, req); err != nil {
+		req := &pb.PublishRequest{Producer: r.producer(partition), Messages: messages[:n]}
+		if _, err := r.topics.PublishTo(ctx, topic, req); err != nil {
 			return err
 		}
 		messages = messages[n:]

@@ -8,11 +8,11 @@ import (
 
 // Payload returns the bytes of a topic message, the JSON of a kind's message, or nil for a tombstone.
 func Payload(m *pb.Message) []byte {
-	switch typed := m.GetJson().GetStructValue(); {
+	switch {
 	case m.GetTombstone():
 		return nil
-	case typed != nil:
-		data, _ := json.Marshal(typed.AsMap()) // AsMap returns only values that JSON can hold
+	case m.GetType() != "" && m.GetJson() != nil: // not an object for some well-known types
+		data, _ := json.Marshal(m.GetJson().AsInterface()) // AsInterface returns only values that JSON can hold
 		return data
 	case len(m.GetData()) > 0:
 		return m.GetData()

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
@@ -17,7 +18,7 @@ import (
 const (
 	// All nodes use one consumer name, so that a node that takes over can release its predecessor's leases.
 	consumer = "granary-connector"
-	workers  = 4
+	batches  = 4 // in flight, if all are full
 	pullWait = time.Minute
 	maxDelay = 12 * time.Hour
 	maxPause = time.Minute
@@ -41,6 +42,14 @@ type Sink struct {
 	Deliver func(context.Context, []*pb.Message) map[int]Failure
 }
 
+// maxParts returns the most calls of Deliver that a batch needs.
+func (s Sink) maxParts() int64 {
+	if s.PerKey {
+		return int64(s.BatchSize)
+	}
+	return 1
+}
+
 // Failure is a failed attempt.
 type Failure struct {
 	// Reason is shown to users and must contain no secret.
@@ -53,6 +62,7 @@ type pusher struct {
 	Sink
 	queue        Queue
 	subscription string
+	slots        *semaphore.Weighted // one per call of Deliver
 	pausedUntil  atomic.Pointer[time.Time]
 }
 
@@ -61,31 +71,28 @@ func Run(ctx context.Context, q Queue, subscription string, sink Sink) error {
 	if _, err := q.Release(ctx, &pb.ReleaseRequest{Subscription: subscription, Consumer: consumer}); err != nil {
 		return err
 	}
-	p := &pusher{Sink: sink, queue: q, subscription: subscription}
+	p := &pusher{Sink: sink, queue: q, subscription: subscription, slots: semaphore.NewWeighted(batches * sink.maxParts())}
 	all, ctx := errgroup.WithContext(ctx)
-	pulling := make(chan struct{}, 1) // an idle subscription costs one waiting pull
-	for range workers {
-		all.Go(func() error {
-			for ctx.Err() == nil {
-				pulling <- struct{}{}
-				batch, err := q.Pull(ctx, &pb.PullRequest{Subscription: subscription, Consumer: consumer,
-					MaxMessages: sink.BatchSize, Wait: durationpb.New(pullWait), Json: true})
-				<-pulling
-				if err == nil && len(batch.GetMessages()) > 0 {
-					err = p.process(ctx, batch)
-				}
-				if err != nil {
-					return err
-				}
+	all.Go(func() error {
+		for p.slots.Acquire(ctx, sink.maxParts()) == nil {
+			batch, err := q.Pull(ctx, &pb.PullRequest{Subscription: subscription, Consumer: consumer,
+				MaxMessages: sink.BatchSize, Wait: durationpb.New(pullWait), Json: true})
+			if err != nil {
+				return err
 			}
-			return ctx.Err()
-		})
-	}
+			parts := p.split(batch)
+			if p.slots.Release(sink.maxParts() - int64(len(parts))); len(parts) > 0 {
+				all.Go(func() error { return p.process(ctx, batch, parts) })
+			}
+		}
+		return ctx.Err()
+	})
 	return all.Wait()
 }
 
-func (p *pusher) process(ctx context.Context, batch *pb.PullResponse) error {
-	var parts errgroup.Group
+// process frees one slot for each part that ends, so that a slow key occupies only its own.
+func (p *pusher) process(ctx context.Context, batch *pb.PullResponse, parts map[lane][]*pb.Message) error {
+	var deliveries errgroup.Group
 	var keeper sync.WaitGroup
 	held, release := context.WithCancelCause(ctx)
 	keeper.Go(func() { release(p.keepAlive(held, batch)) })
@@ -95,8 +102,9 @@ func (p *pusher) process(ctx context.Context, batch *pb.PullResponse) error {
 		case <-held.Done():
 		}
 	}
-	for _, part := range p.split(batch) {
-		parts.Go(func() error {
+	for _, part := range parts {
+		deliveries.Go(func() error {
+			defer p.slots.Release(1)
 			failures := p.Deliver(held, part)
 			if held.Err() != nil {
 				return context.Cause(held)
@@ -104,7 +112,7 @@ func (p *pusher) process(ctx context.Context, batch *pb.PullResponse) error {
 			return p.settle(ctx, batch, part, failures)
 		})
 	}
-	err := parts.Wait()
+	err := deliveries.Wait()
 	release(nil)
 	keeper.Wait()
 	return err
@@ -133,12 +141,13 @@ func laneOf(batch *pb.PullResponse, m *pb.Message) lane {
 }
 
 func (p *pusher) split(batch *pb.PullResponse) map[lane][]*pb.Message {
-	if !p.PerKey {
-		return map[lane][]*pb.Message{{}: batch.GetMessages()}
-	}
 	parts := map[lane][]*pb.Message{}
 	for _, m := range batch.GetMessages() {
-		parts[laneOf(batch, m)] = append(parts[laneOf(batch, m)], m)
+		var l lane
+		if p.PerKey {
+			l = laneOf(batch, m)
+		}
+		parts[l] = append(parts[l], m)
 	}
 	return parts
 }

@@ -38,7 +38,7 @@ func encodeEvent(stream string, m *pb.Message) ([]byte, error) {
 		e.Type = "granary.tombstone"
 	case !utf8.Valid(data) || m.GetType() != "" && m.GetJson() == nil:
 		e.ContentType, e.Binary = "application/octet-stream", data
-	case json.Valid(data) && bytes.IndexAny(bytes.TrimSpace(data), "{[") == 0:
+	case m.GetType() != "", json.Valid(data) && bytes.IndexAny(bytes.TrimSpace(data), "{[") == 0:
 		e.ContentType, e.Data = "application/json", json.RawMessage(data)
 	default:
 		e.ContentType, e.Data = "text/plain; charset=utf-8", string(data)

@@ -1,0 +1,13 @@
+package broker
+
+import (
+	"context"
+
+	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
+)
+
+// PublishTo is like [Broker.Publish], but never writes to a later topic of the same name. If the topic has been
+// deleted, the call succeeds and nobody reads the messages.
+func (b *Broker) PublishTo(ctx context.Context, topic *pb.Topic, req *pb.PublishRequest) (*pb.PublishResponse, error) {
+	return b.publish(ctx, topic, req)
+}
