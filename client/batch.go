@@ -10,6 +10,9 @@ import (
 	messagingv1 "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
 
+// ackInterval limits the finished work that is repeated if a consumer crashes within a batch.
+const ackInterval = 100 * time.Millisecond
+
 // Batch is a set of messages under one lease. Its methods are safe for concurrent use.
 type Batch struct {
 	Messages []*messagingv1.Message
@@ -82,8 +85,14 @@ func (b *Batch) process(ctx context.Context, handle func(context.Context, *messa
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(closeTimeout, cancel) })()
 
 	var handled []*messagingv1.Message
-	returned := map[[2]string]bool{}
+	returned, acked := map[[2]string]bool{}, time.Now()
 	for _, m := range b.Messages {
+		if time.Since(acked) >= ackInterval {
+			if err := b.Ack(finishing, handled...); err != nil {
+				return err
+			}
+			handled, acked = nil, time.Now()
+		}
 		key := [2]string{m.GetGrain(), m.GetKey()}
 		if returned[key] || held.Err() != nil {
 			continue

@@ -26,6 +26,9 @@ type ConsumerOptions struct {
 	Name string
 	// JSON returns payloads in Message.Json instead of Message.Data, where possible.
 	JSON bool
+	// ReceiveMax is the most messages that [Consumer.Receive] holds at a time. Use 1 to spread slow jobs evenly over
+	// the consumers. Default: 100.
+	ReceiveMax int
 	// GiveUp is how long a call is retried. Default: until its context ends.
 	GiveUp time.Duration
 }
@@ -57,11 +60,11 @@ func NewConsumer(conn grpc.ClientConnInterface, subscription string, o ConsumerO
 	return &Consumer{api: messagingv1.NewSubscriptionServiceClient(conn), subscription: subscription, options: o}
 }
 
-// Receive calls handle for each message until ctx ends, and then returns nil. It extends leases, acknowledges the
-// handled messages after each batch, and nacks those for which handle returned an error.
+// Receive calls handle for each message until ctx ends, and then returns nil. It extends leases and nacks the messages
+// for which handle returns an error. It acknowledges the others after each batch, or sooner after 100 ms of work.
 func (c *Consumer) Receive(ctx context.Context, handle func(context.Context, *messagingv1.Message) error) error {
 	for {
-		batch, err := c.Pull(ctx, PullOptions{Wait: receiveWait})
+		batch, err := c.Pull(ctx, PullOptions{Max: c.options.ReceiveMax, Wait: receiveWait})
 		if err == nil {
 			err = batch.process(ctx, handle)
 		}

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"path"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -34,7 +35,8 @@ func (b *lossyBroker) Invoke(ctx context.Context, method string, req, res any, _
 	case *pb.PublishResponse:
 		b.batchIDs = append(b.batchIDs, req.(*pb.PublishRequest).BatchId)
 	case *pb.PullResponse:
-		res.Messages, res.LeaseDuration = []*pb.Message{{}}, durationpb.New(30*time.Second)
+		res.Messages = slices.Repeat([]*pb.Message{{}}, int(req.(*pb.PullRequest).MaxMessages))
+		res.LeaseDuration = durationpb.New(30 * time.Second)
 	}
 	if b.calls = append(b.calls, path.Base(method)); len(b.calls) == 1 {
 		return status.Error(codes.Unavailable, "lost")
@@ -50,19 +52,18 @@ func TestTopicProducerRetriesWithTheSameBatchID(t *testing.T) {
 	}
 }
 
-func TestReceiveReleasesALostLeaseAndExtendsASlowOne(t *testing.T) {
+func TestReceiveReleasesALostLeaseAndAcksSlowWorkEarly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &lossyBroker{}
-		c := NewConsumer(b, "s", ConsumerOptions{})
+		c := NewConsumer(b, "s", ConsumerOptions{ReceiveMax: 2})
 		c.attached = t.Context()
-		ctx, cancel := context.WithCancel(t.Context())
+		ctx, cancel := context.WithTimeout(t.Context(), 25*time.Second)
 		defer cancel()
 		err := c.Receive(ctx, func(context.Context, *pb.Message) error {
-			time.Sleep(25 * time.Second)
-			cancel()
+			time.Sleep(14 * time.Second)
 			return nil
 		})
-		if want := "Pull Release Pull Extend Extend Ack"; err != nil || strings.Join(b.calls, " ") != want {
+		if want := "Pull Release Pull Extend Ack Extend Ack"; err != nil || strings.Join(b.calls, " ") != want {
 			t.Errorf("got %v (%v), want %s", b.calls, err, want)
 		}
 	})
