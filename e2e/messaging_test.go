@@ -38,10 +38,11 @@ granary consume billing --max 1 -o json
 granary subscription seek billing --to beginning
 granary consume billing --wait 0s
 granary tail orders --from beginning --until-live
+granary subscription create billing --stream orders --mode failover --filter 'text != "skip"' --from beginning 2>&1
 granary subscription rm billing
 granary consume billing 2>&1 || granary topic rm orders`),
 		"(3 already stored)\n007\n{", `"lag":1,`, `"data":"/w=="`, "beginning\n007\n\xff\n", "UNKNOWN_SUBSCRIPTION",
-		"Z  a  007\n", "deleted topic orders")
+		"Z  a  007\n", "--from does not move", "deleted topic orders")
 }
 
 func TestReceiveKeepsOrderAndLeases(t *testing.T) {

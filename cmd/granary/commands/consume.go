@@ -141,9 +141,13 @@ type messageView struct {
 func viewOfMessage(m *messagingv1.Message) messageView {
 	v := messageView{ID: m.GetId(), Key: m.GetKey(), Headers: m.GetHeaders(), Time: jsonTime(m.GetTime()),
 		Attempt: m.GetAttempt(), Grain: m.GetGrain(), Type: m.GetType(), Data: m.GetData(), Tombstone: m.GetTombstone()}
-	if typed := m.GetJson().GetStructValue(); typed != nil {
-		v.JSON = object(typed)
-	} else if len(v.Data) == 0 && !v.Tombstone {
+	switch {
+	case v.Tombstone:
+		v.Data = nil
+	case v.Type != "" && m.GetJson() != nil: // not an object for some well-known types
+		text, _ := jsonText(m.GetJson().AsInterface(), "") // AsInterface returns only values that JSON can hold
+		v.JSON = json.RawMessage(text)
+	case len(v.Data) == 0:
 		v.Text = new(m.GetJson().GetStringValue())
 	}
 	return v

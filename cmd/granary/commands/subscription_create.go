@@ -1,6 +1,8 @@
 package commands
 
 import (
+	"fmt"
+
 	"github.com/spf13/cobra"
 
 	messagingv1 "github.com/granary-dev/granary/proto/granary/messaging/v1"
@@ -37,6 +39,10 @@ JSON output: ` + subscriptionFields + ".",
 			r, err := callService(cmd, t, newSubscriptionClient, subscriptionClient.CreateSubscription, req)
 			if err != nil {
 				return err
+			}
+			if r.GetExisted() && cmd.Flags().Changed("from") {
+				fmt.Fprintf(a.Err, "--from does not move an existing subscription; use: granary subscription seek %s --to %q\n",
+					args[0], from)
 			}
 			return a.printResult(viewOfSubscription(r.GetSubscription()), createdText("subscription "+args[0], r.GetExisted()))
 		},

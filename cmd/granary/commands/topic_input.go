@@ -19,6 +19,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/granary-dev/granary/client"
+	"github.com/granary-dev/granary/grains"
 	messagingv1 "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
 
@@ -28,7 +29,7 @@ const (
 	maxMessageLine = 8 * maxMessageBytes
 )
 
-var errMessageSize = errors.New("the message exceeds the limit of 1 MiB")
+var errMessageSize = errors.New("the encoded message exceeds the limit of 1 MiB")
 
 // messageInput turns lines into topic messages.
 type messageInput struct {
@@ -108,7 +109,9 @@ func (in *messageInput) next(lines *bufio.Reader, number int) (*messagingv1.Topi
 		return nil, err
 	case !utf8.ValidString(m.GetKey()):
 		return nil, errors.New("the key is not UTF-8")
-	case len(m.GetData()) > maxMessageBytes:
+	case len(m.GetKey()) > grains.MaxKeyBytes:
+		return nil, fmt.Errorf("the key exceeds the limit of %d bytes", grains.MaxKeyBytes)
+	case m.SizeVT() > maxMessageBytes:
 		return nil, errMessageSize
 	}
 	return m, end

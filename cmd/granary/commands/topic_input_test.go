@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/iotest"
 
+	"google.golang.org/protobuf/types/known/structpb"
+
 	messagingv1 "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
 
@@ -33,9 +35,10 @@ func TestMessageInput(t *testing.T) {
 		{lines, "\ufeff007\r\n\r\n b \xff", "[||007][|| b \xff]"},
 		{lines, "\xff\xfe\xe9\x00\n\x00", "[||é]"},
 		{lines, "a\rb\r", `line 1: the lines end in CR alone; pipe them through tr '\r' '\n'`},
-		{lines, "a\n" + strings.Repeat("x", maxMessageBytes+1), "[||a]line 2: " + errMessageSize.Error()},
+		{lines, "a\n" + strings.Repeat("x", maxMessageBytes), "[||a]line 2: " + errMessageSize.Error()},
 		{lines, strings.Repeat("x", maxMessageLine+1), "line 1: " + errMessageSize.Error()},
 		{keyed, "a:1:2\n \nb:\nc\n", `[p:1|a|1:2][p:3|b|]line 4: the key separator ":" is missing`},
+		{keyed, "a:\n" + strings.Repeat("k", 513) + ":", "[p:1|a|]line 2: the key exceeds the limit of 512 bytes"},
 		{json, `{"id":"i","key":"k","json":[9007199254740993]}`, "[i|k|[9007199254740993]]"},
 		{json, `{"data":"/w=="}` + "\n \n" + `{"text":""}`, "[||\xff][||]"},
 		{json, `{"key":7}`, "line 1: key cannot be a JSON number"},
@@ -53,6 +56,18 @@ func TestMessageInputDoesNotWaitForMore(t *testing.T) {
 	_ = new(messageInput).read(iotest.OneByteReader(r), func([]*messagingv1.TopicMessage) error { return io.EOF })
 	if r.Len() != 2 {
 		t.Errorf("%d bytes were left at the first publish, want 2", r.Len())
+	}
+}
+
+func TestMessageInputAcceptsConsumedMessages(t *testing.T) {
+	for want, m := range map[string]*messagingv1.Message{
+		"[||1.5]": {Type: "google.protobuf.DoubleValue", Json: structpb.NewNumberValue(1.5)},
+		"[|k|]":   {Type: "shop.Gone", Key: "k", Tombstone: true, Json: structpb.NewStructValue(&structpb.Struct{})},
+	} {
+		line, err := jsonText(viewOfMessage(m), "")
+		if got := describeInput(messageInput{format: "json"}, strings.NewReader(line)); err != nil || got != want {
+			t.Errorf("%s: got %s (%v), want %s", line, got, err, want)
+		}
 	}
 }
 
