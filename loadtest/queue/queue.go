@@ -84,15 +84,13 @@ type run struct {
 // Run publishes until a limit is reached or stop ends, and then consumes what is left. It deletes its topic and
 // subscription unless it fails or finds a violation.
 func Run(stop context.Context, o Options) (*Report, error) {
-	r := &run{Options: o, name: fmt.Sprintf("load-%08x", rand.Uint32()), limiter: rate.NewLimiter(rate.Inf, 0)}
-	if o.Rate > 0 {
-		r.Batch = min(o.Batch, o.Rate)
-		r.limiter = rate.NewLimiter(rate.Limit(o.Rate), r.Batch)
-	}
+	r := &run{Options: o, name: fmt.Sprintf("load-%08x", rand.Uint32())}
 	if err := r.create(stop); err != nil {
 		return nil, err
 	}
 	r.ledger = newLedger(o.Keys, o.Mode != pb.Mode_MODE_SHARED)
+	r.limiter = newLimiter(o, r.ledger.start)
+	r.Batch = r.limiter.Burst()
 	ctx, finish := context.WithCancel(context.WithoutCancel(stop))
 	defer finish()
 	all, ctx := errgroup.WithContext(ctx)
@@ -126,6 +124,16 @@ func Run(stop context.Context, o Options) (*Report, error) {
 		r.remove(context.WithoutCancel(stop))
 	}
 	return report, nil
+}
+
+// newLimiter returns a limiter whose burst is the batch size. It starts empty, so that no run exceeds the rate.
+func newLimiter(o Options, start time.Time) *rate.Limiter {
+	if o.Rate == 0 {
+		return rate.NewLimiter(rate.Inf, o.Batch)
+	}
+	l := rate.NewLimiter(rate.Limit(o.Rate), min(o.Batch, max(1, o.Rate/10)))
+	l.AllowN(start, l.Burst())
+	return l
 }
 
 // awaitAcks returns after publishing, when everything is acknowledged or the consumers have stalled.
