@@ -71,6 +71,7 @@ var reasonHints = map[string]string{
 	"TOPIC_IN_USE":          "delete its subscriptions first with: granary subscription rm NAME",
 	"PUSH_SUBSCRIPTION":     "create another subscription to the same stream",
 	"REGISTRY_FULL":         "delete unused topics or subscriptions",
+	"UPGRADE_PENDING":       "check the versions of the nodes with: granary node ls",
 	"INVALID_PAYLOAD":       kindHint,
 	"INVALID_POSITION":      positionHint,
 	"POSITION_OUT_OF_RANGE": positionHint,
