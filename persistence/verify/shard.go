@@ -348,6 +348,10 @@ func (s *shard) entry(index uint64, f frame) error {
 		isVoid = h.term != f.term || h.index != index || h.previous != s.lastData || h.lineage != s.lineageOf(index)
 		return !isVoid
 	}, func(rec *record) bool {
+		// Outside a rewritten entry, a placeholder stands for a record that a restore left out and that never applied.
+		if rec.kindOf == compaction && f.originalCRC != nil {
+			s.placeholder()
+		}
 		s.record(rec)
 		return true
 	})
@@ -388,7 +392,6 @@ func (s *shard) record(r *record) {
 	}
 	if s.comparePins(r); r.kindOf == compaction {
 		s.lastTime = max(s.lastTime, r.time)
-		s.placeholder()
 		return
 	}
 	if s.mine() {
