@@ -124,6 +124,9 @@ func (n *node) postLate(shard uint64, input any) {
 		w.storage.checkStored(n, h, in.Change)
 	case actors.Truncate:
 		w.storage.checkTruncation(n, h, in.Index)
+		if c := w.cluster; c != nil && c.spoiled != nil && c.spoiled.shard == shard {
+			return // a diverged leader sends no Raft snapshots here, so the voter that outvotes it needs the log
+		}
 	}
 	if w.healed || !w.chance(w.o.Faults.Drop) {
 		n.after(w.archiveDelay(), func() { n.replicas.Get(shard).Post(input) })

@@ -61,6 +61,11 @@ func (c *cluster) spoil() bool {
 	if c.parted || draining(c.table()) != nil { // a split would copy the corruption
 		return false
 	}
+	for _, r := range c.table().Shard(s.Shard).Replicas {
+		if machine, _ := c.on(r.Node); c.nodes[machine].appliedOf(s.Shard) < s.Index().Floor().Index {
+			return false // this voter might need a Raft snapshot from the diverged replica
+		}
+	}
 	b := n.store.NewBatch()
 	const headKey = 0x04
 	prefix := append(binary.BigEndian.AppendUint64(nil, s.Shard), headKey)
