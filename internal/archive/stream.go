@@ -29,7 +29,7 @@ type Download struct {
 // Read implements [io.Reader].
 func (d Download) Read(p []byte) (int, error) {
 	n, err := d.Body.Read(p)
-	if err == io.EOF {
+	if errors.Is(err, io.EOF) {
 		return n, err
 	}
 	return n, Failure(d.Store, d.Name, err)
@@ -49,7 +49,7 @@ func NewUpload(r io.Reader, size int64) *Upload {
 // Read implements [io.Reader].
 func (u *Upload) Read(p []byte) (int, error) {
 	n, err := u.source.Read(p)
-	if err == nil || err == io.EOF && u.source.N == 0 {
+	if err == nil || errors.Is(err, io.EOF) && u.source.N == 0 {
 		return n, err
 	}
 	if err == io.EOF {

@@ -121,7 +121,8 @@ func TestGolden(t *testing.T) {
 	// everyForm's last entry changes when records gain a field. The hash in its block covers the stored one.
 	wantEntries(t, must(readAll(t, store, info, nil))[:20], journal(20, 4))
 	r, want := must(Open(t.Context(), store, info, nil)), must(Open(t.Context(), storeOf(t, current), currentInfo, nil))
-	for g := range want.Grains(t.Context()) {
+	for g, err := range want.Grains(t.Context()) {
+		must(0, err)
 		got, _, err := r.Grain(t.Context(), []byte(g.Name))
 		if strings.Contains(g.Name, "cart") && !reflect.DeepEqual(got, g) {
 			t.Errorf("index has %+v, want %+v: %v", got, g, err)

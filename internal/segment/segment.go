@@ -106,7 +106,7 @@ func (c *checked) Read(p []byte) (int, error) {
 	}
 	n, err := c.body.Read(p)
 	_, _ = c.hash.Write(p[:n])
-	if err != io.EOF {
+	if !errors.Is(err, io.EOF) {
 		return n, err
 	}
 	if n > 0 {

@@ -112,7 +112,8 @@ func isText(v []byte) bool {
 }
 
 func isMessage(v []byte) bool {
-	for ok := true; len(v) > 0; {
+	for len(v) > 0 {
+		var ok bool
 		if _, _, _, v, ok = nextField(v); !ok {
 			return false
 		}
