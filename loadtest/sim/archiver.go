@@ -122,6 +122,9 @@ func (n *node) postLate(shard uint64, input any) {
 	switch h, _ := n.replicas.Get(shard).History(); in := input.(type) {
 	case actors.ChangeManifest:
 		w.storage.checkStored(n, h, in.Change)
+		if w.storage.stallChildren && h.SplitIndex != 0 && !w.healed {
+			return
+		}
 	case actors.Truncate:
 		w.storage.checkTruncation(n, h, in.Index)
 		if c := w.cluster; c != nil && c.spoiled != nil && c.spoiled.shard == shard {

@@ -24,6 +24,8 @@ type storage struct {
 	enabled, useShared bool
 	policy             archiver.Policy
 	floorStep          int
+	// stallChildren keeps shards made by a split on the inherited segments, which their parents go on to replace.
+	stallChildren bool
 
 	disk   *Disk // of the shared archive
 	shared archive.Store
@@ -36,7 +38,7 @@ type storage struct {
 func (w *world) newStorage() *storage {
 	s := &storage{world: w, disk: NewDisk(), outage: make([]time.Duration, len(w.nodes)), corrupted: map[string]bool{},
 		enabled:   !w.o.Tables && w.chance(0.9), // a purge would replace the damaged table
-		useShared: w.chance(0.35), floorStep: 4 << 10 << w.rnd.IntN(5)}
+		useShared: w.chance(0.35), floorStep: 4 << 10 << w.rnd.IntN(5), stallChildren: w.chance(0.4)}
 	s.shared = archive.NewDir(s.disk, ArchiveDir)
 	share := func(low, high time.Duration) time.Duration { return w.between(w.o.Virtual/low, w.o.Virtual/high) }
 	s.policy = archiver.Policy{SealBytes: 16 << 10 << w.rnd.IntN(4), SealAge: share(10, 3), EraseDelay: share(10, 2),
