@@ -1,6 +1,9 @@
 package segment
 
-import "errors"
+import (
+	"errors"
+	"sync"
+)
 
 var errMalformed = errors.New("malformed section")
 
@@ -25,10 +28,27 @@ type column struct {
 	lastName int
 }
 
+// spareColumns saves growing every column anew for each block.
+var spareColumns = sync.Pool{New: func() any { return new(column) }}
+
+// maxSpare is the most numbers that a spare column keeps room for.
+const maxSpare = 4096
+
+// release recycles the columns of a written section.
+func (c *codec) release() {
+	for _, col := range c.columns {
+		if cap(col.numbers) <= maxSpare {
+			*col = column{numbers: col.numbers[:0]}
+			spareColumns.Put(col)
+		}
+	}
+}
+
 // column returns the next column.
 func (c *codec) column() *column {
 	if c.used == len(c.columns) {
-		c.columns = append(c.columns, &column{codec: c})
+		col := spareColumns.Get().(*column)
+		col.codec, c.columns = c, append(c.columns, col)
 		c.require(!c.reading)
 	}
 	c.used++

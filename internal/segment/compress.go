@@ -39,6 +39,7 @@ const (
 // encode returns the stored form of a section.
 func encode(v contents) []byte {
 	var c codec
+	defer c.release()
 	v.code(&c)
 	p := packer{earlier: map[uint64]int{}}
 	for i := range c.columns {
