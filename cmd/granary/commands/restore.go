@@ -28,6 +28,11 @@ JSON output: dir, backup, shards, lastRecord.`,
 			if o.Dir == "" {
 				return usageFailure(cmd, "%s requires --data-dir DIR", cmd.CommandPath())
 			}
+			for _, name := range []string{"backup", "at"} { // an unset shell variable must not select the newest state
+				if f := cmd.Flag(name); f.Changed && f.Value.String() == "" {
+					return usageFailure(cmd, "--%s is empty; omit it to restore the newest backup", name)
+				}
+			}
 			if o.At, err = timeFlag(cmd, "at", at); err != nil {
 				return err
 			}
