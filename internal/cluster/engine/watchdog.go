@@ -38,6 +38,7 @@ type turnWatch struct {
 
 func (t *turnWatch) Begin(id actors.Identity, kind, key, event string) {
 	t.turn = t.worker.slot.Begin(uint64(id), kind, key, event)
+	t.worker.begun.Store(t.turn)
 }
 
 func (t *turnWatch) End() {
@@ -54,7 +55,7 @@ func (e *Engine) checkTurns() {
 	for _, w := range workers {
 		if turn := w.slot.Turn(); turn == 0 || turn != w.lastTurn {
 			w.lastTurn, w.samples = turn, 0
-		} else if w.samples++; w.samples >= turnSamples && w.slot.End(turn) {
+		} else if w.samples++; w.samples >= turnSamples && w.begun.Load() == turn && w.slot.End(turn) {
 			w.replica.Watch = &turnWatch{worker: w}
 			w.execute(w.replica.Abandon(e.TurnLimit))
 			w.wake.Notify()

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/granary-dev/granary/cluster/slots"
@@ -23,6 +24,9 @@ type worker struct {
 	replica *replica.Replica
 	wake    tasks.Signal
 	slot    *slots.Slot
+	// begun is the latest turn. It hands the replica to the watchdog, because the race detector does not see the
+	// atomic operations on a memory-mapped slot.
+	begun atomic.Uint64
 
 	// Owned by the watchdog.
 	lastTurn uint64
