@@ -40,7 +40,7 @@ func filesWith(ctx context.Context, dir, marker string) (found []string, err err
 		switch {
 		case err != nil:
 		case strings.HasSuffix(path, ".sst"):
-			decoded, err = decodeTable(raw)
+			decoded, err = decodeTable(ctx, raw)
 		case strings.HasSuffix(path, ".seg"):
 			decoded, err = decodeSegment(ctx, path, raw)
 		}
@@ -55,18 +55,38 @@ func filesWith(ctx context.Context, dir, marker string) (found []string, err err
 }
 
 // decodeTable includes overwritten values, and the keys of deletions.
-func decodeTable(raw []byte) (out []byte, err error) {
+func decodeTable(ctx context.Context, raw []byte) (out []byte, err error) {
 	options := &pebble.Options{}
 	options.EnsureDefaults()
 	readable, err := sstable.NewSimpleReadable(vfs.NewMemFile(raw))
 	if err != nil {
 		return nil, err
 	}
-	points, deletions, _, err := sstable.ReadAll(readable, options.MakeReaderOptions(), nil)
-	for _, kv := range points {
-		out = append(append(out, kv.K.UserKey...), kv.InPlaceValue()...)
+	// sstable.ReadAll returns values that point into released blocks.
+	r, err := sstable.NewReader(ctx, readable, options.MakeReaderOptions())
+	if err != nil {
+		return nil, err
 	}
-	for _, span := range deletions {
+	defer r.Close()
+	points, err := r.NewIter(sstable.NoTransforms, nil, nil, sstable.AssertNoBlobHandles)
+	if err != nil {
+		return nil, err
+	}
+	for kv := points.First(); kv != nil && err == nil; kv = points.Next() {
+		var value []byte
+		value, _, err = kv.Value(nil)
+		out = append(append(out, kv.K.UserKey...), value...)
+	}
+	if err := cmp.Or(err, points.Close()); err != nil {
+		return nil, err
+	}
+	deletions, err := r.NewRawRangeDelIter(ctx, sstable.NoFragmentTransforms, sstable.NoReadEnv)
+	if err != nil || deletions == nil {
+		return out, err
+	}
+	defer deletions.Close()
+	span, err := deletions.First()
+	for ; span != nil; span, err = deletions.Next() {
 		out = append(append(out, span.Start...), span.End...)
 	}
 	return out, err
