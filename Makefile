@@ -92,7 +92,7 @@ pure = $(shell awk '/^```pure/ { p = 1; next } /^```/ { p = 0 } p { sub("/[.][.]
 
 # These test data volume or follow the manual, which the race detector makes very slow. Other targets run them.
 no_race := TestLargeEntries|TestLargeStateThroughEveryNode|TestPendingRemindersAreOnDisk|TestRatings|TestApplications
-no_race := $(no_race)|TestQuickStart|Test.*Page
+no_race := $(no_race)|TestQuarantine|TestQuickStart|Test.*Page
 
 # The argument names more packages to omit.
 race_test = CGO_ENABLED=1 $(go_test) -race -timeout=60m \
