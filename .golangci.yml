@@ -71,7 +71,8 @@ linters:
             - {pkg: github.com/granary-dev/granary, desc: "actors run any kind: take it from a grains.Catalog"}
         cluster:
           list-mode: lax
-          files: ["**/cluster/**", "!**/cluster/node/**", "!**/cluster/admin/**", "!**/cluster/metrics/**", "!$test"]
+          files: ["**/cluster/**", "!**/cluster/node/**", "!**/cluster/admin/**", "!**/cluster/exporter/**",
+                  "!**/cluster/metrics/**", "!$test"]
           deny:
             - {pkg: github.com/granary-dev/granary/cmd, desc: imports point down}
             - {pkg: github.com/granary-dev/granary/gateway, desc: imports point down}

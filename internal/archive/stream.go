@@ -52,7 +52,7 @@ func (u *Upload) Read(p []byte) (int, error) {
 	if err == nil || errors.Is(err, io.EOF) && u.source.N == 0 {
 		return n, err
 	}
-	if err == io.EOF {
+	if errors.Is(err, io.EOF) {
 		err = fmt.Errorf("the source of the upload ended %d bytes early", u.source.N)
 	}
 	u.err.Store(&err)
