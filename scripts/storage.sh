@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
 # Measures tiered storage with a shared archive in a directory: local disk, restart time and the time to add a node,
-# after UNIT seconds (7) of 20,000 transactions per second, and after ten times as long on the same grains. SEAL_MIB
-# (4) is below the default, so that the short history already spans several segments per shard.
-# Then compares the highest ingest rate with the default seal size and without sealing.
+# after UNIT seconds (4) of 50,000 events per second, and after ten times as long. The grains are counters, so that
+# only the history grows. SEAL_MIB (2) is below the default, so that the short history spans several segments per shard.
+# Then compares the highest rate of transactions with and without sealing, also counting the time to catch up.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-unit=${UNIT:-7}
-seal=${SEAL_MIB:-4}
+unit=${UNIT:-4}
+seal=${SEAL_MIB:-2}
 port=${PORT:-27100}
 . scripts/nodes.sh
 
@@ -28,17 +28,15 @@ await() {
 	done
 }
 cli() { "$granary" "$@" --target "$(api 1)"; }
-ingest() { # SECONDS RATE; prints the rate reached
-	cli load run transactions --customers 10000 --start "$(begins)" --for "$1s" --rate "$2" --warm-up 0s \
-		--ledger off -o json >"$folder/report" 2>>"$folder/load.log"
-	ended "$folder/report"
+ingest() { # SECONDS RATE WORKLOAD...; prints the rate reached
+	cli load run "${@:3}" --for "$1s" --rate "$2" -o json >"$folder/report" 2>>"$folder/load.log"
 	value events_per_second "$folder/report"
 }
 since() { awk -v a="$1" -v b="$(now)" 'BEGIN { printf "%.2f", b - a }'; }
 mib() { du -sm "$folder/$1" | cut -f1; }
 replicated() { cli status | grep '^healthy: 2 nodes'; }
 sealed() {
-	sleep 1
+	sleep 0.2
 	cli storage status -o json | awk -v limit=$((seal * 5 << 18)) '/logBytes/ && $2 + 0 >= limit { exit 1 }'
 }
 row() { printf '%-8s %10s %14s %12s %10s %11s %12s\n' "$@"; }
@@ -66,17 +64,19 @@ measure() { # LABEL NEW-NODE
 storage=(--archive "file://$folder/archive" --seal-size "${seal}MiB")
 row history 'disk, MiB' 'compacted, MiB' 'archive, MiB' 'restart, s' 'add node, s' 'copied, MiB'
 start 1
-ingest "$unit" 20000 >/dev/null
+ingest "$unit" 50000 measurements >/dev/null
 measure 1x 2
-ingest $((9 * unit)) 20000 >/dev/null
+ingest $((9 * unit)) 50000 measurements >/dev/null
 measure 10x 3
 
-# 1GiB is not reached, so nothing is sealed.
-for size in 64MiB 1GiB; do
+# 1024 MiB is not reached, so nothing is sealed.
+for seal in 16 1024; do
 	gone
 	rm -rf "$folder/archive" && mkdir "$folder/archive"
-	storage=(--archive "file://$folder/archive" --seal-size "$size")
+	storage=(--archive "file://$folder/archive" --seal-size "${seal}MiB")
 	start 1
-	rate=$(ingest $((5 * unit)) max)
-	echo "seal size $size: ${rate%.*} events/s, $(mib data1) MiB of disk, $(mib archive) MiB archived"
+	rate=$(ingest $((3 * unit)) max transactions --customers 10000 --ledger off --warm-up 0s)
+	began=$(now)
+	await sealed
+	echo "seal size $seal MiB: ${rate%.*} events/s for $((3 * unit)) s, then $(since "$began") s to catch up"
 done
