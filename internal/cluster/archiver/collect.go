@@ -11,6 +11,7 @@ import (
 
 	"github.com/granary-dev/granary/internal/archive"
 	"github.com/granary-dev/granary/internal/archive/layout"
+	peerv1 "github.com/granary-dev/granary/proto/granary/peer/v1"
 )
 
 const (
@@ -67,10 +68,18 @@ func (c *collector) collectLocal(ctx context.Context, _ bool) error {
 		return errWaiting
 	}
 	names = slices.DeleteFunc(names, func(name string) bool {
-		return !all.decided(name) || !all.heldElsewhere(name, c.cfg.Node, every)
+		return !all.decided(name) || !all.heldElsewhere(name, c.cfg.Node, every) ||
+			slices.ContainsFunc(all.users[name], c.replicates)
 	})
 	listed := c.listed() // a replica may have arrived meanwhile
 	return c.delete(ctx, slices.DeleteFunc(names, func(name string) bool { return listed[name] }))
+}
+
+// replicates reports whether this node has a replica of a shard. A learner may not list a new segment yet, although its
+// promotion already relies on the copy.
+func (c *collector) replicates(shard *peerv1.ReplicaInventory) bool {
+	r := c.cfg.Replicas.Get(shard.GetStorage().GetShard())
+	return r != nil && r.Status().ID != 0
 }
 
 // collectShared deletes the orphans that were written by the shards led here. When forced it covers all local
