@@ -264,12 +264,15 @@ func TestSameSeedSameRun(t *testing.T) {
 		if !ran && other.Hash == r.Hash {
 			continue
 		}
-		t.Errorf("seed %v: two runs of it differ", s)
-		for i, line := range r.Timeline {
-			if i >= len(other.Timeline) || line != other.Timeline[i] {
-				t.Errorf("line %d is\n%s\nand then\n%s", i, line, append(other.Timeline, "nothing")[min(i, len(other.Timeline))])
-				break
-			}
-		}
+		t.Errorf("seed %v: two runs of it differ: %s", s, firstDifference(r.Timeline, other.Timeline))
 	}
+}
+
+func firstDifference(a, b []string) string {
+	i := 0
+	for i < min(len(a), len(b)) && a[i] == b[i] {
+		i++
+	}
+	around := func(lines []string) string { return strings.Join(lines[max(i-3, 0):min(i+2, len(lines))], "\n") }
+	return fmt.Sprintf("around line %d:\n%s\nand then:\n%s", i, around(a), around(b))
 }

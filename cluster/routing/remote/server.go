@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 
 	"github.com/granary-dev/granary/actors"
@@ -251,16 +253,16 @@ func (s *server) pass(a asked) {
 // lost gives up whatever a node asked that nobody waits for any more.
 func (s *server) lost(node uint64) {
 	s.mu.Lock()
-	var gone []asked
+	gone := map[uint64]asked{}
 	for at, a := range s.open {
 		if at.node == node {
-			gone = append(gone, a)
+			gone[at.id] = a
 			delete(s.open, at)
 		}
 	}
 	s.mu.Unlock()
-	for _, a := range gone {
-		s.pass(a)
+	for _, id := range slices.Sorted(maps.Keys(gone)) { // in a fixed order, for the simulator
+		s.pass(gone[id])
 	}
 }
 
