@@ -1,0 +1,101 @@
+package scan
+
+import "github.com/granary-dev/granary/persistence/entry"
+
+// Source is what a scan reads.
+type Source uint8
+
+// The sources.
+const (
+	// States has a row for each grain of a kind. Seq and Time are those of the grain's last record.
+	States Source = iota + 1
+	// Events has a row for each journaled event of a kind, whatever its outcome. Duplicates are not journaled.
+	Events
+	// Replies has a row for each reply to an event of a kind, deferred or not. Key and Seq name the event.
+	Replies
+	// Messages has a row for each message of a stream or topic.
+	Messages
+)
+
+// Request selects rows. All its conditions are applied exactly, on the nodes that hold the data.
+type Request struct {
+	Source Source
+	// Name is the kind or, for Messages, the stream or topic.
+	Name string
+	// Types are full message names, former ones included. Empty means all. States ignores it.
+	Types []string
+	// At hides everything after a journal time, in Unix microseconds. 0 means the present.
+	At int64
+
+	Keys KeyRange
+	// Time and EventTime select by the row's fields, in their units.
+	Time, EventTime Interval
+
+	// Project cuts Data down to the top-level Fields. An untyped payload stays whole unless Fields is empty.
+	Project bool
+	Fields  []int32
+	// Details fills the row's ID, Source, Grain, Reason, Reply and Headers.
+	Details bool
+}
+
+// KeyRange holds the keys from From up to but excluding To, in byte order. An empty To means no upper bound.
+type KeyRange struct{ From, To string }
+
+// Key returns the range of one key.
+func Key(key string) KeyRange { return KeyRange{key, key + "\x00"} }
+
+// Prefix returns the range of the keys that start with a prefix. Keys are UTF-8, so none contains 0xff.
+func Prefix(prefix string) KeyRange { return KeyRange{prefix, prefix + "\xff"} }
+
+// Intersect returns the keys that are in both ranges.
+func (r KeyRange) Intersect(o KeyRange) KeyRange {
+	if r.To == "" || o.To != "" && o.To < r.To {
+		r.To = o.To
+	}
+	return KeyRange{max(r.From, o.From), r.To}
+}
+
+// Interval holds the times from From up to but excluding To. A bound of 0 is absent.
+type Interval struct{ From, To int64 }
+
+// Outcome is what became of an event.
+type Outcome uint8
+
+// The outcomes. The retry of a dead letter is another event, with its own seq.
+const (
+	Applied Outcome = iota + 1
+	Rejected
+	DeadLettered
+)
+
+// Row is a state, event, reply or message. Its slices share the memory of its batch.
+type Row struct {
+	// Key is the grain's key, or the message's.
+	Key []byte
+	Seq uint64
+	// Time is the journal time in Unix microseconds.
+	Time int64
+	// EventTime is in Unix nanoseconds. It is the journal time if the publisher gave none.
+	EventTime int64
+	// Type is the full name of the message in Data. It is empty for states and untyped messages.
+	Type string
+	Data []byte
+	// Position of the journal record. States have none.
+	Position entry.Position
+
+	Outcome Outcome
+	// Deferred marks an event that left its reply to a later turn, and that reply.
+	Deferred bool
+	// Tombstone marks a message that deletes its key.
+	Tombstone bool
+
+	// ID and Source identify an event. A message has the ID that subscribers see.
+	ID, Source []byte
+	// Grain is the "kind/key" that sent the event or published the message, if any.
+	Grain []byte
+	// Reason explains a rejection or dead letter.
+	Reason []byte
+	// Reply is the turn's own reply, as an encoded google.protobuf.Any.
+	Reply   []byte
+	Headers []entry.Attribute
+}

@@ -1,0 +1,2 @@
+// Package scan reads states, events, replies and messages across shards.
+package scan
