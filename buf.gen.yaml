@@ -22,4 +22,5 @@ plugins:
     opt: paths=source_relative
     strategy: all
     exclude_types: [granary.peer.v1.PeerService, granary.peer.v1.ArchiveService, granary.baseline.v1.BaselineService,
-      granary.messaging.v1.TopicService, granary.messaging.v1.SubscriptionService]
+      granary.messaging.v1.TopicService, granary.messaging.v1.SubscriptionService,
+      granary.sql.v1.SQLService]
