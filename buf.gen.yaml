@@ -23,4 +23,4 @@ plugins:
     strategy: all
     exclude_types: [granary.peer.v1.PeerService, granary.peer.v1.ArchiveService, granary.baseline.v1.BaselineService,
       granary.messaging.v1.TopicService, granary.messaging.v1.SubscriptionService,
-      granary.sql.v1.SQLService]
+      granary.sql.v1.SQLService, granary.sql.v1.ViewService]
