@@ -15,6 +15,7 @@ import (
 	"io"
 	"os"
 	"sync"
+	"sync/atomic"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -73,6 +74,10 @@ type app struct {
 	format  format
 	screen  screen
 	running bool // the arguments were understood
+	rawText bool // SQL rows are printed without shortening or spreadsheet guards
+
+	// interrupt, if set, handles SIGINT instead of ending the command.
+	interrupt atomic.Pointer[context.CancelFunc]
 
 	mu sync.Mutex
 	// last is run before the process ends at once.
@@ -111,16 +116,21 @@ func (a *app) watchSignals(ctx context.Context) (context.Context, func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
 	go func() {
-		for count := 0; ; count++ {
+		for stopping := false; ; {
 			select {
 			case <-done:
 				return
 			case s := <-a.Signals:
-				if count > 0 && s == syscall.SIGHUP { // a closed terminal may send several
+				if interrupt := a.interrupt.Load(); interrupt != nil && s == syscall.SIGINT {
+					(*interrupt)()
+					continue
+				}
+				if stopping && s == syscall.SIGHUP { // a closed terminal may send several
 					continue
 				}
 			}
-			if count == 0 {
+			if !stopping {
+				stopping = true
 				cancel()
 				continue
 			}
@@ -180,6 +190,7 @@ added.`,
 	addSection(root, "RUN NODES", a.devCommand(), a.startCommand(), a.demoCommand(), a.certCommand(), a.keyCommand())
 	addSection(root, "WORK WITH GRAINS", a.publishCommand(), a.importCommand(), a.askCommand(), a.grainCommand(),
 		a.kindCommand(), a.tailCommand(), a.reminderCommand(), a.deadLetterCommand(), a.retentionCommand())
+	addSection(root, "ANALYZE", a.sqlCommand(), a.exportCommand())
 	addSection(root, "MESSAGING", a.topicCommand(), a.subscriptionCommand(), a.consumeCommand())
 	addSection(root, "FRAUD AND RECOMMENDATIONS", a.fraudCommand(), a.evalCommand())
 	addSection(root, "OPERATE A CLUSTER", a.statusCommand(), a.topCommand(), a.nodeCommand(), a.shardCommand(),

@@ -22,6 +22,7 @@ import (
 	"google.golang.org/protobuf/types/known/structpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -64,6 +65,7 @@ func (f *fakeNode) start() {
 	granaryv1.RegisterStreamServiceServer(f.server, fakeStreams{f: f})
 	granaryv1.RegisterDeadLetterServiceServer(f.server, &fakeLetters{node: f, settled: map[string]*granaryv1.DeadLetterServiceGetResponse{}})
 	granaryv1.RegisterClusterServiceServer(f.server, fakeCluster{f: f})
+	sqlv1.RegisterSQLServiceServer(f.server, fakeSQL{})
 	go func(s *grpc.Server) { _ = s.Serve(listener) }(f.server)
 }
 

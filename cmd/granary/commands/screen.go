@@ -10,7 +10,7 @@ import (
 // screen is what is known of the terminals behind the standard streams.
 type screen struct {
 	// in, outTerminal and errTerminal tell whether a person is at the other end.
-	inTerminal, errTerminal bool
+	inTerminal, outTerminal, errTerminal bool
 	// width and errWidth of the terminals behind standard output and standard error in columns; 0 if there is none.
 	width, errWidth int
 	// out and err paint text for standard output and standard error.
@@ -22,6 +22,7 @@ func newScreen(env Environment) screen {
 	errTerminal := isTerminal(env.Err)
 	return screen{
 		inTerminal:  isTerminal(env.In),
+		outTerminal: isTerminal(env.Out),
 		errTerminal: errTerminal,
 		width:       widthOf(env.Out),
 		errWidth:    widthOf(env.Err),

@@ -72,6 +72,8 @@ var reasonHints = map[string]string{
 	"PUSH_SUBSCRIPTION":     "create another subscription to the same stream",
 	"REGISTRY_FULL":         "delete unused topics or subscriptions",
 	"UPGRADE_PENDING":       "check the versions of the nodes with: granary node ls",
+	"INVALID_SQL":           tablesHint,
+	"SQL_LIMIT":             "narrow the query, or raise the limit with the node's --limit flag",
 	"INVALID_PAYLOAD":       kindHint,
 	"INVALID_POSITION":      positionHint,
 	"POSITION_OUT_OF_RANGE": positionHint,
@@ -80,6 +82,7 @@ var reasonHints = map[string]string{
 // Hints for more than one reason.
 const (
 	kindHint     = "list a kind's events and example payloads with: granary kind show KIND"
+	tablesHint   = "granary sql .tables lists the tables, and granary sql '.schema TABLE' their columns"
 	positionHint = "use a position that granary tail printed for the same stream or kind, or --from beginning"
 )
 

@@ -1,0 +1,238 @@
+package commands
+
+import (
+	"bufio"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/granary-dev/granary/internal/export"
+	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
+)
+
+const formatCSV format = "csv"
+
+var rowFormats = []string{string(formatTable), string(formatJSON), string(formatCSV)}
+
+// rowFormat is the --output flag of a command that prints SQL rows.
+type rowFormat struct{ *format }
+
+// Set is part of pflag.Value.
+func (f rowFormat) Set(text string) error {
+	if !slices.Contains(rowFormats, text) {
+		return errors.New("want table, json or csv")
+	}
+	*f.format = format(text)
+	return nil
+}
+
+// rowWriter prints a SQL result.
+type rowWriter interface {
+	row(values []*sqlv1.Value) error
+	// flush prints the buffered rows. More may follow.
+	flush() error
+}
+
+func (a *app) newRowWriter(columns []*sqlv1.Column) rowWriter {
+	out := rowOutput{a, columns, bufio.NewWriter(a.Out)}
+	switch a.format {
+	case formatJSON:
+		return newJSONRows(out)
+	case formatCSV:
+		return newCSVRows(out)
+	}
+	return newTableRows(out)
+}
+
+type rowOutput struct {
+	app     *app
+	columns []*sqlv1.Column
+	buffer  *bufio.Writer
+}
+
+func (o rowOutput) flush() error { return o.buffer.Flush() }
+
+// cellOf returns a value as its column's type, or as it is if it does not fit that type.
+func cellOf(c *sqlv1.Column, v *sqlv1.Value) any {
+	switch k := v.GetKind().(type) {
+	case *sqlv1.Value_Integer:
+		if c.Type == sqlv1.ColumnType_COLUMN_TYPE_BOOLEAN && (k.Integer == 0 || k.Integer == 1) {
+			return k.Integer == 1
+		}
+		return json.Number(strconv.FormatInt(k.Integer, 10))
+	case *sqlv1.Value_Real:
+		return realCell(k.Real)
+	case *sqlv1.Value_Blob:
+		return append([]byte{}, k.Blob...) // nil would be null in JSON
+	case *sqlv1.Value_Text:
+		if c.Type == sqlv1.ColumnType_COLUMN_TYPE_UNSIGNED {
+			if n, ok := export.Unsigned(v); ok {
+				return json.Number(strconv.FormatUint(n, 10))
+			}
+		}
+		return k.Text
+	}
+	return nil
+}
+
+// realCell keeps a real number distinct from an integer. JSON has no infinity, so that becomes text.
+func realCell(f float64) any {
+	if math.IsInf(f, 1) {
+		return "Infinity"
+	}
+	if math.IsInf(f, -1) {
+		return "-Infinity"
+	}
+	text, err := json.Marshal(f)
+	if err != nil {
+		return "NaN"
+	}
+	if !strings.ContainsAny(string(text), ".e") {
+		text = append(text, ".0"...)
+	}
+	return json.Number(text)
+}
+
+func cellText(cell any) string {
+	switch cell := cell.(type) {
+	case nil:
+		return "NULL"
+	case []byte:
+		return fmt.Sprintf("x'%x'", cell)
+	}
+	return fmt.Sprint(cell)
+}
+
+// maxCellWidth keeps one long value, such as a nested state, from pushing the other columns off a terminal.
+const maxCellWidth = 80
+
+type tableRows struct {
+	rowOutput
+	table *table
+}
+
+func newTableRows(o rowOutput) *tableRows {
+	t := o.app.newTable(make([]string, len(o.columns))...) // a title would be searched for layout marks
+	for i, c := range o.columns {
+		t.header[i] = plain(c.Name)
+	}
+	t.measure(t.header)
+	t.out = o.buffer
+	return &tableRows{o, t}
+}
+
+func (w *tableRows) row(values []*sqlv1.Value) error {
+	cells := make([]string, len(values))
+	for i, v := range values {
+		cell := cellOf(w.columns[i], v)
+		if _, number := cell.(json.Number); number && !w.table.begun {
+			w.table.right[i] = true
+		}
+		cells[i] = strings.ReplaceAll(cellText(cell), "\t", `\u0009`)
+		if w.app.screen.outTerminal && !w.app.rawText && len(values) > 1 {
+			cells[i] = clip(cells[i], maxCellWidth)
+		}
+	}
+	return w.table.row(cells...)
+}
+
+func (w *tableRows) flush() error {
+	if err := w.table.flush(); err != nil {
+		return err
+	}
+	return w.buffer.Flush()
+}
+
+type jsonRows struct {
+	rowOutput
+	keys []string
+}
+
+func newJSONRows(o rowOutput) *jsonRows {
+	keys := export.UniqueNames(o.columns)
+	for i, name := range keys {
+		keys[i], _ = jsonText(name, "") // a string always encodes
+	}
+	return &jsonRows{o, keys}
+}
+
+func (w *jsonRows) row(values []*sqlv1.Value) error {
+	members := make([]string, len(values))
+	for i, v := range values {
+		text, err := jsonText(jsonCell(w.columns[i], v), "")
+		if err != nil {
+			return err
+		}
+		members[i] = w.keys[i] + ":" + text
+	}
+	_, err := fmt.Fprintf(w.buffer, "{%s}\n", strings.Join(members, ","))
+	return err
+}
+
+func jsonCell(c *sqlv1.Column, v *sqlv1.Value) any {
+	switch c.Type {
+	case sqlv1.ColumnType_COLUMN_TYPE_JSON:
+		if text := json.RawMessage(v.GetText()); json.Valid(text) {
+			return text
+		}
+	case sqlv1.ColumnType_COLUMN_TYPE_TIMESTAMP:
+		if t, ok := export.Timestamp(v); ok {
+			return t.Format(time.RFC3339Nano)
+		}
+	}
+	return cellOf(c, v)
+}
+
+// spreadsheetHazard matches text that a spreadsheet runs as a formula, or reads as a number with other digits.
+var spreadsheetHazard = regexp.MustCompile(`^(?:[\t\r\n]|[\s\pZ]*[-=+@＝＋－＠]|(?:0\d+|\d{16,}|\d+[eE]\d+)$)`)
+
+// csvRows quotes all text, which encoding/csv cannot, so that it differs from numbers and from NULL.
+type csvRows struct {
+	rowOutput
+	warned bool
+}
+
+func newCSVRows(o rowOutput) *csvRows {
+	w := &csvRows{rowOutput: o}
+	names := export.UniqueNames(o.columns)
+	for i, name := range names {
+		names[i] = w.quote(name)
+	}
+	fmt.Fprintln(w.buffer, strings.Join(names, ",")) // the buffer keeps an error for the next call
+	return w
+}
+
+func (w *csvRows) row(values []*sqlv1.Value) error {
+	fields := make([]string, len(values))
+	for i, v := range values {
+		switch cell := cellOf(w.columns[i], v).(type) {
+		case nil:
+		case string:
+			fields[i] = w.quote(cell)
+		default:
+			fields[i] = cellText(cell)
+		}
+	}
+	_, err := fmt.Fprintln(w.buffer, strings.Join(fields, ","))
+	return err
+}
+
+func (w *csvRows) quote(text string) string {
+	if !w.app.rawText && spreadsheetHazard.MatchString(text) {
+		if !w.warned {
+			w.warned = true
+			fmt.Fprintf(w.app.Err, "note: text such as %.20q gets a leading ' for spreadsheets; --raw omits it\n", text)
+		}
+		text = "'" + text
+	}
+	if w.app.screen.outTerminal {
+		text = plain(text)
+	}
+	return `"` + strings.ReplaceAll(text, `"`, `""`) + `"`
+}
