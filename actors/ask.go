@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/anypb"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/rerun"
 	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/entry"
 )
@@ -66,7 +67,7 @@ func (a *asks) leaves(rec *entry.Record, index uint64) {
 	if len(a.deferred) >= maxDeferred {
 		clear(a.deferred)
 	}
-	a.deferred[asked{rec.Kind, string(rec.Key), rec.Seq}] = deferral{index, rec.Time, tokenStamp(rec)}
+	a.deferred[asked{rec.Kind, string(rec.Key), rec.Seq}] = deferral{index, rec.Time, rerun.TokenStamp(rec)}
 }
 
 // Asking is how many askers wait for deferred replies.
@@ -261,7 +262,7 @@ func (s *Shard) unanswerable(at asked, stamp int64, fx *Effects) (why string, er
 		return "", fmt.Errorf("%w: record %d not found", entry.ErrCorrupt, at.seq)
 	case !defers(event):
 		return "the event's turn did not defer its reply", nil
-	case tokenStamp(event) != stamp:
+	case rerun.TokenStamp(event) != stamp:
 		return "the grain that deferred the reply was deleted", nil
 	case deleting: // the index has only replies of the deleted grain
 		return "", nil

@@ -91,16 +91,6 @@ func (s *Shard) recallDeletions() error {
 	return err
 }
 
-// tokenStamp returns the [grains.TokenStamp] of the reply that a record defers.
-func tokenStamp(r *entry.Record) int64 {
-	for i := range r.Effects {
-		if r.Effects[i].Type == entry.Defer {
-			return r.Effects[i].Due
-		}
-	}
-	return 0
-}
-
 // releaseAskers answers, without a reply, the callers that wait for a grain whose tombstone is committed.
 func (s *Shard) releaseAskers(r *entry.Record, fx *Effects) {
 	if r.Type != entry.Tombstone {

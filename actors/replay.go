@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/rerun"
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
@@ -79,11 +80,7 @@ func (f *folder) rerun(kind *grains.Definition, state proto.Message, r *HistoryR
 	if err != nil { // the checksum of the entry matched, so the message definition changed
 		return out, failf(LogicMissing, "the event can no longer be decoded: %w", err)
 	}
-	out = f.shard.runWatched(e, grains.Input{
-		Grain: grains.Ref{Kind: kind.Name, Key: string(f.key)}, Seq: r.Seq, Now: r.Time, EventTime: r.EventTime,
-		Sender: grains.Ref{Kind: r.Sender.Kind, Key: string(r.Sender.Key)},
-		Seed:   seed(f.shard.index.LineageOf(r.Index), f.key), StampToken: tokenStamp(&r.Record) != 0,
-	}, state, msg)
+	out = f.shard.runWatched(e, rerun.Input(f.shard.index.LineageOf(r.Index), &r.Record), state, msg)
 	if out.Err != nil {
 		return out, failf(LogicMissing, "%s now fails (%.200s): %s", r.Event, out.Err.Error(), versionAdvice)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/clusterversion"
+	"github.com/granary-dev/granary/internal/rerun"
 	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/entry"
 )
@@ -76,7 +77,7 @@ func (s *Shard) turn(a *activation, e *grains.EventType, msg proto.Message, send
 		endSpan = s.startSpan()
 	}
 	out := s.run(a, e, grains.Input{Grain: a.name, Seq: rec.Seq, Now: rec.Time, EventTime: rec.EventTime, Sender: sender,
-		Seed: seed(s.index.Lineage(), a.keyBytes), StampToken: s.hasDeleted}, msg)
+		Seed: rerun.Seed(s.index.Lineage(), a.keyBytes), StampToken: s.hasDeleted}, msg)
 	if out.Deleted && !s.supports(clusterversion.Storage) {
 		out = grains.Outcome{Err: errDeleteTooEarly}
 	}
@@ -204,9 +205,6 @@ func (s *Shard) appendSnapshot(a *activation, state []byte, extensions ...entry.
 	a.encoded, a.added = int64(len(state)), 0
 	a.size(s, a.encoded)
 }
-
-// seed of the random numbers of a grain.
-func seed(lineage uint64, key []byte) uint64 { return xxhash.Sum64(key) ^ lineage*0x9e3779b97f4a7c15 }
 
 // inbound takes the sends of another shard in.
 func (s *Shard) inbound(now int64, in *Inbound, fx *Effects) error {

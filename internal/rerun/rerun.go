@@ -1,0 +1,69 @@
+// Package rerun runs journaled events through a handler again, with effects muted.
+//
+// Invariant: `granary replay` and `granary kind rebuild` both use [Apply], so a preview shows what a rebuild stores.
+package rerun
+
+import (
+	"fmt"
+
+	"github.com/cespare/xxhash/v2"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/persistence/entry"
+)
+
+// Seed returns the seed of a grain's random numbers.
+func Seed(lineage uint64, key []byte) uint64 { return xxhash.Sum64(key) ^ lineage*0x9e3779b97f4a7c15 }
+
+// Input returns what the turn of a record was given. The lineage is that of the record's entry.
+func Input(lineage uint64, r *entry.Record) grains.Input {
+	return grains.Input{
+		Grain: grains.Ref{Kind: r.Kind, Key: string(r.Key)}, Seq: r.Seq, Now: r.Time, EventTime: r.EventTime,
+		Sender: grains.Ref{Kind: r.Sender.Kind, Key: string(r.Sender.Key)},
+		Seed:   Seed(lineage, r.Key), StampToken: TokenStamp(r) != 0,
+	}
+}
+
+// TokenStamp returns the [grains.TokenStamp] of the reply that a record defers, or 0.
+func TokenStamp(r *entry.Record) int64 {
+	for i := range r.Effects {
+		if r.Effects[i].Type == entry.Defer {
+			return r.Effects[i].Due
+		}
+	}
+	return 0
+}
+
+// IsEvent reports whether new logic gets the record's event. That includes rejected events. It excludes dead letters,
+// whose retries are records of their own.
+func IsEvent(r *entry.Record) bool {
+	return r.Type == entry.Input || r.Type == entry.Timer || r.Type == entry.Void
+}
+
+// Run runs one turn, like [grains.Runner.Run].
+type Run func(e *grains.EventType, in grains.Input, state, event proto.Message) grains.Outcome
+
+// Apply runs the event of a record under any version of its kind. The outcome's Err is nil or a rejection. After an
+// error the state is undefined. A turn that deletes its grain empties the state.
+func Apply(
+	run Run, kind *grains.Definition, state proto.Message, lineage uint64, r *entry.Record,
+) (grains.Outcome, error) {
+	e, ok := kind.Event(r.Event)
+	if !ok {
+		return grains.Outcome{}, fmt.Errorf("seq %d: version %d has no handler for %s; add one, which may do nothing",
+			r.Seq, kind.Version, r.Event)
+	}
+	event, err := e.Decode(r.Payload)
+	if err != nil {
+		return grains.Outcome{}, fmt.Errorf("seq %d: %w", r.Seq, err)
+	}
+	out := run(e, Input(lineage, r), state, event)
+	if _, rejected := grains.Rejection(out.Err); out.Err != nil && !rejected {
+		return grains.Outcome{}, fmt.Errorf("seq %d: %s fails: %w", r.Seq, r.Event, out.Err)
+	}
+	if out.Deleted {
+		proto.Reset(state)
+	}
+	return out, nil
+}
