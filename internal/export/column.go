@@ -4,11 +4,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/parquet-go/parquet-go"
 
+	"github.com/granary-dev/granary/internal/sqlvalue"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 )
 
@@ -125,36 +125,17 @@ func toBoolean(v *sqlv1.Value) (parquet.Value, bool) {
 }
 
 func toUnsigned(v *sqlv1.Value) (parquet.Value, bool) {
-	n, ok := Unsigned(v)
+	n, ok := sqlvalue.Unsigned(v)
 	return parquet.Int64Value(int64(n)), ok
 }
 
-// Unsigned returns the number in a value of an unsigned column, where text stands for 2^63 and above.
-func Unsigned(v *sqlv1.Value) (uint64, bool) {
-	if is[*sqlv1.Value_Integer](v) {
-		return uint64(v.GetInteger()), v.GetInteger() >= 0
-	}
-	n, err := strconv.ParseUint(v.GetText(), 10, 64)
-	return n, err == nil && n >= 1<<63
-}
-
-// Timestamp returns the time in a value of a timestamp column.
-func Timestamp(v *sqlv1.Value) (time.Time, bool) {
-	for _, layout := range []string{time.DateTime, time.RFC3339, time.DateOnly} {
-		if t, err := time.Parse(layout, v.GetText()); err == nil {
-			return t.UTC(), true
-		}
-	}
-	return time.Time{}, false
-}
-
 func toMicros(v *sqlv1.Value) (parquet.Value, bool) {
-	t, ok := Timestamp(v)
+	t, ok := sqlvalue.Timestamp(v)
 	return parquet.Int64Value(t.UnixMicro()), ok && t.Nanosecond()%1000 == 0
 }
 
 func toNanos(v *sqlv1.Value) (parquet.Value, bool) {
-	t, ok := Timestamp(v)
+	t, ok := sqlvalue.Timestamp(v)
 	return parquet.Int64Value(t.UnixNano()), ok && time.Unix(0, t.UnixNano()).Equal(t)
 }
 

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/protobuf/encoding/protodelim"
 
 	"github.com/granary-dev/granary/internal/extsort"
+	"github.com/granary-dev/granary/internal/sqlvalue"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 )
 
@@ -36,7 +37,7 @@ type Spool struct {
 
 // NewSpool returns an empty spool. The columns named in types must have that type.
 func NewSpool(columns []*sqlv1.Column, types map[string]sqlv1.ColumnType) (*Spool, error) {
-	names := UniqueNames(columns)
+	names := sqlvalue.UniqueNames(columns)
 	for name := range types {
 		if !slices.Contains(names, name) {
 			return nil, fmt.Errorf("the result has no column %q; it has %s", name, strings.Join(names, ", "))

@@ -5,14 +5,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"math"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
-	"time"
 
-	"github.com/granary-dev/granary/internal/export"
+	"github.com/granary-dev/granary/internal/sqlvalue"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 )
 
@@ -58,47 +55,6 @@ type rowOutput struct {
 
 func (o rowOutput) flush() error { return o.buffer.Flush() }
 
-// cellOf returns a value as its column's type, or as it is if it does not fit that type.
-func cellOf(c *sqlv1.Column, v *sqlv1.Value) any {
-	switch k := v.GetKind().(type) {
-	case *sqlv1.Value_Integer:
-		if c.Type == sqlv1.ColumnType_COLUMN_TYPE_BOOLEAN && (k.Integer == 0 || k.Integer == 1) {
-			return k.Integer == 1
-		}
-		return json.Number(strconv.FormatInt(k.Integer, 10))
-	case *sqlv1.Value_Real:
-		return realCell(k.Real)
-	case *sqlv1.Value_Blob:
-		return append([]byte{}, k.Blob...) // nil would be null in JSON
-	case *sqlv1.Value_Text:
-		if c.Type == sqlv1.ColumnType_COLUMN_TYPE_UNSIGNED {
-			if n, ok := export.Unsigned(v); ok {
-				return json.Number(strconv.FormatUint(n, 10))
-			}
-		}
-		return k.Text
-	}
-	return nil
-}
-
-// realCell keeps a real number distinct from an integer. JSON has no infinity, so that becomes text.
-func realCell(f float64) any {
-	if math.IsInf(f, 1) {
-		return "Infinity"
-	}
-	if math.IsInf(f, -1) {
-		return "-Infinity"
-	}
-	text, err := json.Marshal(f)
-	if err != nil {
-		return "NaN"
-	}
-	if !strings.ContainsAny(string(text), ".e") {
-		text = append(text, ".0"...)
-	}
-	return json.Number(text)
-}
-
 func cellText(cell any) string {
 	switch cell := cell.(type) {
 	case nil:
@@ -130,7 +86,7 @@ func newTableRows(o rowOutput) *tableRows {
 func (w *tableRows) row(values []*sqlv1.Value) error {
 	cells := make([]string, len(values))
 	for i, v := range values {
-		cell := cellOf(w.columns[i], v)
+		cell := sqlvalue.Typed(w.columns[i], v)
 		if _, number := cell.(json.Number); number && !w.table.begun {
 			w.table.right[i] = true
 		}
@@ -155,7 +111,7 @@ type jsonRows struct {
 }
 
 func newJSONRows(o rowOutput) *jsonRows {
-	keys := export.UniqueNames(o.columns)
+	keys := sqlvalue.UniqueNames(o.columns)
 	for i, name := range keys {
 		keys[i], _ = jsonText(name, "") // a string always encodes
 	}
@@ -165,7 +121,7 @@ func newJSONRows(o rowOutput) *jsonRows {
 func (w *jsonRows) row(values []*sqlv1.Value) error {
 	members := make([]string, len(values))
 	for i, v := range values {
-		text, err := jsonText(jsonCell(w.columns[i], v), "")
+		text, err := jsonText(sqlvalue.JSON(w.columns[i], v), "")
 		if err != nil {
 			return err
 		}
@@ -173,20 +129,6 @@ func (w *jsonRows) row(values []*sqlv1.Value) error {
 	}
 	_, err := fmt.Fprintf(w.buffer, "{%s}\n", strings.Join(members, ","))
 	return err
-}
-
-func jsonCell(c *sqlv1.Column, v *sqlv1.Value) any {
-	switch c.Type {
-	case sqlv1.ColumnType_COLUMN_TYPE_JSON:
-		if text := json.RawMessage(v.GetText()); json.Valid(text) {
-			return text
-		}
-	case sqlv1.ColumnType_COLUMN_TYPE_TIMESTAMP:
-		if t, ok := export.Timestamp(v); ok {
-			return t.Format(time.RFC3339Nano)
-		}
-	}
-	return cellOf(c, v)
 }
 
 // spreadsheetHazard matches text that a spreadsheet runs as a formula, or reads as a number with other digits.
@@ -200,7 +142,7 @@ type csvRows struct {
 
 func newCSVRows(o rowOutput) *csvRows {
 	w := &csvRows{rowOutput: o}
-	names := export.UniqueNames(o.columns)
+	names := sqlvalue.UniqueNames(o.columns)
 	for i, name := range names {
 		names[i] = w.quote(name)
 	}
@@ -211,7 +153,7 @@ func newCSVRows(o rowOutput) *csvRows {
 func (w *csvRows) row(values []*sqlv1.Value) error {
 	fields := make([]string, len(values))
 	for i, v := range values {
-		switch cell := cellOf(w.columns[i], v).(type) {
+		switch cell := sqlvalue.Typed(w.columns[i], v).(type) {
 		case nil:
 		case string:
 			fields[i] = w.quote(cell)
