@@ -7,8 +7,11 @@ import (
 	"slices"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/granary-dev/granary/persistence/entry"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
+	viewv1 "github.com/granary-dev/granary/proto/granary/view/v1"
 )
 
 // The clocks are unrelated, so a delivery may be older than its send.
@@ -66,22 +69,35 @@ func TestCutLeavesNoGapInShardIDs(t *testing.T) {
 	}
 }
 
-func TestCutHasWhatSubscriptionsHaveRead(t *testing.T) {
-	shards := []*Shard{{ID: 1, End: Place{Index: 1}}, {ID: 2, End: Place{Index: 5}}}
-	var b entry.Builder
-	b.Reset(0)
-	for _, to := range []*brokerv1.Point{{Index: 5}, {Index: 5, Item: 1}} {
-		payload, _ := (&brokerv1.Claim{Scans: []*brokerv1.Scan{{Shard: 2, To: to}}}).MarshalVT()
-		b.Append(&entry.Record{Type: entry.Input, Kind: "granary.subscription", Key: []byte("s"),
-			Event: "granary.broker.v1.Claim", Payload: payload})
-	}
-	got, err := findCut(shards, math.MaxInt64, func(shard uint64, fn func(*entry.Reader) error) error {
-		if r, _ := entry.Open(b.Close(entry.Header{Index: 1})); shard == 1 {
-			_ = fn(r)
+func TestCutHasWhatCursorsHaveRead(t *testing.T) {
+	type points = []*brokerv1.Point
+	for kind, event := range map[string]func(to *brokerv1.Point) proto.Message{
+		"granary.subscription": func(to *brokerv1.Point) proto.Message {
+			return &brokerv1.Claim{Scans: []*brokerv1.Scan{{Shard: 2, To: to}}}
+		},
+		"granary.views": func(to *brokerv1.Point) proto.Message {
+			return &viewv1.Definition{Start: &brokerv1.Seek{Points: points{{}, to}}}
+		},
+		"granary.view": func(to *brokerv1.Point) proto.Message {
+			return &viewv1.Commit{Checkpoint: &viewv1.Checkpoint{Cursors: points{{}, to}}}
+		},
+	} {
+		shards := []*Shard{{ID: 1, End: Place{Index: 1}}, {ID: 2, End: Place{Index: 5}}}
+		var b entry.Builder
+		b.Reset(0)
+		for _, to := range (points{{Index: 5}, {Index: 5, Item: 1}}) {
+			payload, _ := proto.Marshal(event(to))
+			b.Append(&entry.Record{Type: entry.Input, Kind: kind, Key: []byte("s"),
+				Event: string(proto.MessageName(event(to))), Payload: payload})
 		}
-		return nil
-	})
-	if want := (entry.Position{Lineage: 1, Index: 1, Ordinal: 1}); err != nil || got[0] != want {
-		t.Errorf("cut %v, %v; want %v", got, err, want)
+		got, err := findCut(shards, math.MaxInt64, func(shard uint64, fn func(*entry.Reader) error) error {
+			if r, _ := entry.Open(b.Close(entry.Header{Index: 1})); shard == 1 {
+				_ = fn(r)
+			}
+			return nil
+		})
+		if want := (entry.Position{Lineage: 1, Index: 1, Ordinal: 1}); err != nil || got[0] != want {
+			t.Errorf("%s: cut %v, %v; want %v", kind, got, err, want)
+		}
 	}
 }

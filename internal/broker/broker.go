@@ -1,4 +1,4 @@
-// Package broker implements topics and durable subscriptions for a gateway. It reads the journal and moves payloads;
+// Package broker implements topics, subscriptions and view storage for a gateway. It reads the journal and moves payloads;
 // the grains of package queue decide what is delivered to whom.
 //
 // Invariant: a Broker holds only caches, so any node can serve any call. It starts no goroutines and waits only
@@ -91,7 +91,7 @@ func errorOf(r *brokerv1.Result) error {
 	switch r.Reason {
 	case "":
 		return nil
-	case queue.UnknownTopic, queue.UnknownSubscription:
+	case queue.UnknownTopic, queue.UnknownSubscription, queue.UnknownView:
 		code = codes.NotFound
 	case queue.NameTaken:
 		code = codes.AlreadyExists

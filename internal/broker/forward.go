@@ -28,8 +28,8 @@ const (
 	feedBatch = 256
 	// deadLetterHops leaves room for the send to the topic within the limit of 64 hops.
 	deadLetterHops = 63
-	// eventTimeHeader sets the event time of a topic message that is delivered to a kind.
-	eventTimeHeader = "event-time"
+	// EventTimeHeader sets the event time of a topic message that is delivered to a kind.
+	EventTimeHeader = "event-time"
 )
 
 // forward is a message on its way to a grain.
@@ -131,10 +131,10 @@ func (b *Broker) convert(r *reader, kind *grains.Definition, d delivery) (f forw
 	event := &granaryv1.Event{
 		Grain: kind.Name + "/" + key, Type: typ.Name, Payload: &granaryv1.Event_Protobuf{Protobuf: payload},
 	}
-	if text, ok := d.Headers[eventTimeHeader]; ok {
+	if text, ok := d.Headers[EventTimeHeader]; ok {
 		t, err := time.Parse(time.RFC3339, text)
 		if err != nil {
-			return f, fmt.Errorf("header %s: %w", eventTimeHeader, err)
+			return f, fmt.Errorf("header %s: %w", EventTimeHeader, err)
 		}
 		event.Time, d.eventTime = timestamppb.New(t), max(1, t.UnixNano())
 	}

@@ -26,7 +26,7 @@ func (b *Broker) kind(name string) (*grains.Definition, error) {
 		return nil, answer.Outcome(actors.LogicMissing, "this binary lacks the kind "+name+"; build it with granary.Main")
 	case b.catalog.ActiveVersion(kind) == 0:
 		return nil, &answer.Refusal{Code: codes.FailedPrecondition, Reason: answer.UpgradePending,
-			Message: "messaging becomes available when every node supports it; finish the upgrade first"}
+			Message: "this feature becomes available when every node supports it; finish the upgrade first"}
 	}
 	return kind, nil
 }

@@ -38,7 +38,7 @@ func newReader(c *brokerv1.Config) (*reader, error) {
 	filter, badFilter := compile("filter", c.Settings.Filter, cel.BoolType)
 	key, badKey := compile("kind.key", c.Settings.GetKind().GetKey(), cel.StringType)
 	r := &reader{
-		config: c, source: newSource(c.Settings.Stream, c.Topic), filter: filter, key: key, turn: make(chan struct{}, 1),
+		config: c, source: NewSource(c.Settings.Stream, c.Topic), filter: filter, key: key, turn: make(chan struct{}, 1),
 	}
 	r.turn <- struct{}{}
 	return r, cmp.Or(badFilter, badKey)
@@ -103,21 +103,13 @@ type walk struct {
 
 // walk passes over history that has expired.
 func (b *Broker) walk(ctx context.Context, w *walk) error {
-	ctx = routing.WithFilter(ctx, routing.Filter{
-		Stream: w.source.Stream, Kind: w.source.Kind, Prefix: w.source.Prefix, NotBefore: w.notBefore,
-	})
+	ctx = routing.WithFilter(ctx, w.source.filter(w.notBefore))
 	for w.at.Index < w.upto && *w.budget > 0 {
-		if ctx.Err() != nil {
-			return answer.Routing(context.Cause(ctx))
+		p, err := b.page(ctx, w.shard, w.at, w.upto)
+		if err != nil {
+			return err
 		}
-		after := routing.Place{Lineage: w.shard, Index: w.at.Index, Data: w.at.Data}
-		entries, end, err := b.router.Entries(ctx, w.shard, after, w.upto, pageBytes)
-		if expired, ok := errors.AsType[*routing.ExpiredError](err); ok {
-			end = routing.Place{Index: expired.Through, Data: routing.AnyData}
-		} else if err != nil {
-			return unreadable(err)
-		}
-		for _, e := range entries {
+		for _, e := range p.entries {
 			*w.budget -= e.Size()
 			if more, err := w.readEntry(e); err != nil {
 				return subscription.Damaged(&routing.EntryError{Shard: w.shard, Index: e.Header.Index, Err: err})
@@ -125,9 +117,31 @@ func (b *Broker) walk(ctx context.Context, w *walk) error {
 				return nil
 			}
 		}
-		w.at = &brokerv1.Point{Index: end.Index, Data: end.Data}
+		w.at = p.end
 	}
 	return nil
+}
+
+// page is a run of entries. Its end is after any expired history that follows them.
+type page struct {
+	entries []*entry.Reader
+	end     *brokerv1.Point
+	expired bool
+}
+
+func (b *Broker) page(ctx context.Context, shard uint64, at *brokerv1.Point, upto uint64) (page, error) {
+	if ctx.Err() != nil {
+		return page{}, answer.Routing(context.Cause(ctx))
+	}
+	after := routing.Place{Lineage: shard, Index: at.Index, Data: at.Data}
+	entries, end, err := b.router.Entries(ctx, shard, after, upto, pageBytes)
+	gap, expired := errors.AsType[*routing.ExpiredError](err)
+	if expired {
+		end = routing.Place{Index: gap.Through, Data: routing.AnyData}
+	} else if err != nil {
+		return page{}, unreadable(err)
+	}
+	return page{entries, &brokerv1.Point{Index: end.Index, Data: end.Data}, expired}, nil
 }
 
 func unreadable(err error) error {
@@ -169,9 +183,12 @@ func (w *walk) readEntry(e *entry.Reader) (more bool, _ error) {
 	}
 }
 
-// owned selects the records that a shard's cursor covers. After a split, both halves have the earlier records.
+// owned selects the records that a shard's cursor covers.
 func (s *snapshot) owned(shard uint64) func(uint64, *entry.Record) bool {
-	return func(_ uint64, r *entry.Record) bool {
-		return r.Time >= s.NotBefore && (!s.table.Divided() || s.table.ShardOf(r.Tenant, r.Kind, r.Key) == shard)
-	}
+	return func(_ uint64, r *entry.Record) bool { return r.Time >= s.NotBefore && owns(s.table, shard, r) }
+}
+
+// owns assigns each record to one shard. After a split, both halves have the earlier records.
+func owns(table routing.Table, shard uint64, r *entry.Record) bool {
+	return !table.Divided() || table.ShardOf(r.Tenant, r.Kind, r.Key) == shard
 }

@@ -21,7 +21,7 @@ import (
 
 const (
 	tombstoneAge = 24 * time.Hour
-	// bookkeepingAge is how long the records of subscriptions and producers are kept. Some hold copies of messages.
+	// bookkeepingAge is how long the records of subscriptions, producers and views are kept. Some copy messages.
 	bookkeepingAge = time.Hour
 )
 
@@ -48,8 +48,11 @@ func (b *Broker) Retention(ctx context.Context, shard uint64) (retention.Policie
 		e.rules[topic.Id] = r
 	}
 	age := durationpb.New(bookkeepingAge)
-	return retention.Policies{{Kind: queue.SubscriptionKind, MaxAge: age}, {Kind: queue.ProducerKind, MaxAge: age}},
-		map[string]retention.Filter{queue.TopicKind: {Applies: e.applies, Drop: e.drops}}, nil
+	policies := retention.Policies{
+		{Kind: queue.SubscriptionKind, MaxAge: age}, {Kind: queue.ProducerKind, MaxAge: age},
+		{Kind: queue.ViewKind, MaxAge: age},
+	}
+	return policies, map[string]retention.Filter{queue.TopicKind: {Applies: e.applies, Drop: e.drops}}, nil
 }
 
 // acknowledged returns the index up to which no subscription needs a topic's messages in a shard.

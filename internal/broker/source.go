@@ -40,7 +40,8 @@ type Source struct {
 	topic                *pb.Topic
 }
 
-func newSource(stream string, topic *pb.Topic) Source {
+// NewSource returns the source of a topic, or else of a stream of kinds.
+func NewSource(stream string, topic *pb.Topic) Source {
 	if topic == nil {
 		return Source{Stream: stream}
 	}
@@ -50,14 +51,18 @@ func newSource(stream string, topic *pb.Topic) Source {
 // Source resolves the name of a topic or of a stream of kinds.
 func (b *Broker) Source(ctx context.Context, stream string) (Source, error) {
 	if b.isKindStream(stream) {
-		return newSource(stream, nil), nil
+		return NewSource(stream, nil), nil
 	}
 	topic, err := b.Topic(ctx, stream)
 	if err != nil && answer.Of(err).Reason == queue.UnknownTopic {
 		err = answer.InvalidCode(codes.NotFound, answer.UnknownStream, "stream",
 			"unknown stream %q: it is not a topic, and no kind publishes to it", answer.Text(stream, 128))
 	}
-	return newSource(stream, topic), err
+	return NewSource(stream, topic), err
+}
+
+func (s Source) filter(notBefore int64) routing.Filter {
+	return routing.Filter{Stream: s.Stream, Kind: s.Kind, Prefix: s.Prefix, NotBefore: notBefore}
 }
 
 // shards returns the shards that can hold messages, in order.

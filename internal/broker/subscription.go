@@ -72,7 +72,7 @@ func (b *Broker) CreateSubscription(
 	if err != nil {
 		return nil, err
 	}
-	start, err := b.resolveStart(ctx, req.Start)
+	start, err := b.ResolveStart(ctx, req.Start)
 	if err != nil {
 		return nil, err
 	}
@@ -81,7 +81,8 @@ func (b *Broker) CreateSubscription(
 	return &pb.CreateSubscriptionResponse{Subscription: s, Existed: result.GetExisted()}, err
 }
 
-func (b *Broker) resolveStart(ctx context.Context, start *pb.Start) (*brokerv1.Seek, error) {
+// ResolveStart returns the cursors of a starting point.
+func (b *Broker) ResolveStart(ctx context.Context, start *pb.Start) (*brokerv1.Seek, error) {
 	seek, table := &brokerv1.Seek{}, b.router.Table()
 	switch t := start.GetTime(); {
 	case t != nil && (start.Beginning || !t.IsValid()):
@@ -114,7 +115,7 @@ func (b *Broker) Seek(ctx context.Context, req *pb.SeekRequest) (*pb.SeekRespons
 	if req.Start == nil {
 		return nil, answer.Invalid(answer.InvalidSubscription, "start", "is required; an empty value means now")
 	}
-	seek, err := b.resolveStart(ctx, req.Start)
+	seek, err := b.ResolveStart(ctx, req.Start)
 	return &pb.SeekResponse{}, b.update(ctx, req.Subscription, seek, err)
 }
 

@@ -70,6 +70,9 @@ func (b *Broker) DeleteTopic(ctx context.Context, req *pb.DeleteTopicRequest) (*
 	if err := checkName(InvalidTopic, "topic", req.Topic); err != nil {
 		return nil, err
 	}
+	if err := b.checkUnusedByViews(ctx, req.Topic); err != nil {
+		return nil, err
+	}
 	_, err := b.call(ctx, registryGrain, &pb.DeleteTopicRequest{Topic: req.Topic})
 	return &pb.DeleteTopicResponse{}, err
 }

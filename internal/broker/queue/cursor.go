@@ -27,17 +27,23 @@ func Before(a, b *brokerv1.Point) bool {
 	return a.Item < b.Item
 }
 
-// ApplySplits adds the cursors of new shards. Both halves have the journal up to the split, so the new one continues
-// where its parent is, or at the split.
+// AfterSplit returns where a new shard is read from. Both halves have the journal up to the split, so the new one
+// continues where its parent is, or at the split.
+func AfterSplit(parent *brokerv1.Point, split uint64) *brokerv1.Point {
+	if parent.Index >= split {
+		return &brokerv1.Point{Index: split, Data: split}
+	}
+	return parent
+}
+
+// ApplySplits adds the cursors of new shards.
 func ApplySplits(s *brokerv1.Subscription, splits []*brokerv1.Split) {
 	for _, split := range splits {
 		if split.Shard != uint64(len(s.Cursors))+1 {
 			continue
 		}
 		c := proto.CloneOf(s.Cursors[split.Parent-1])
-		if c.Point.Index >= split.Index {
-			c.Point = &brokerv1.Point{Index: split.Index, Data: split.Index}
-		}
+		c.Point = AfterSplit(c.Point, split.Index)
 		unparkCaughtUp(c)
 		s.Cursors = append(s.Cursors, c)
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/granary-dev/granary/persistence/entry"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
+	viewv1 "github.com/granary-dev/granary/proto/granary/view/v1"
 )
 
 // Observed returns the ends of the entries that a record's cursors refer to. A consistent cut of the journals that
@@ -17,9 +18,13 @@ func Observed(r *entry.Record) (ends []entry.Position, err error) {
 		}
 		ends = append(ends, end)
 	}
+	addAll := func(points []*brokerv1.Point) {
+		for i, p := range points {
+			add(uint64(i+1), p)
+		}
+	}
 	switch {
-	case r.Kind != SubscriptionKind:
-	case r.Event == "granary.broker.v1.Claim":
+	case r.Kind == SubscriptionKind && r.Event == "granary.broker.v1.Claim":
 		var claim brokerv1.Claim
 		err = claim.UnmarshalVT(r.Payload)
 		for _, split := range claim.Splits {
@@ -28,20 +33,23 @@ func Observed(r *entry.Record) (ends []entry.Position, err error) {
 		for _, scan := range claim.Scans {
 			add(scan.Shard, scan.To)
 		}
-	case r.Event == "granary.broker.v1.Seek":
+	case r.Kind == SubscriptionKind && r.Event == "granary.broker.v1.Seek":
 		var seek brokerv1.Seek
 		err = seek.UnmarshalVT(r.Payload)
-		for i, p := range seek.Points {
-			add(uint64(i+1), p)
-		}
-	}
-	// The send to the subscription is repeated after a restore, so the dependency belongs to its cause.
-	if r.Kind == RegistryKind && r.Event == "granary.broker.v1.Register" {
+		addAll(seek.Points)
+	case r.Kind == RegistryKind && r.Event == "granary.broker.v1.Register":
+		// The send to the subscription is repeated after a restore, so the dependency belongs to its cause.
 		var register brokerv1.Register
 		err = register.UnmarshalVT(r.Payload)
-		for i, p := range register.Start.GetPoints() {
-			add(uint64(i+1), p)
-		}
+		addAll(register.Start.GetPoints())
+	case r.Kind == ViewRegistryKind && r.Event == "granary.view.v1.Definition":
+		var definition viewv1.Definition
+		err = definition.UnmarshalVT(r.Payload)
+		addAll(definition.Start.GetPoints())
+	case r.Kind == ViewKind && r.Event == "granary.view.v1.Commit":
+		var commit viewv1.Commit
+		err = commit.UnmarshalVTUnsafe(r.Payload)
+		addAll(commit.Checkpoint.GetCursors())
 	}
 	return ends, err
 }

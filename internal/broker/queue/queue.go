@@ -1,4 +1,4 @@
-// Package queue holds the kinds behind topics and durable subscriptions. They make every delivery decision.
+// Package queue holds the kinds behind topics, durable subscriptions and views. They make every delivery decision.
 //
 // Invariant: a message of a subscription is either after its key's cursor, or in the window, or acknowledged. The
 // window holds journal positions, never payloads, and its size does not depend on the backlog.
@@ -15,12 +15,14 @@ import (
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
 )
 
-// Names of the kinds, and the key of the only registry grain.
+// Names of the kinds, and the key of the only grain of each registry.
 const (
 	RegistryKind     = "granary.broker"
 	TopicKind        = "granary.topic"
 	ProducerKind     = "granary.producer"
 	SubscriptionKind = "granary.subscription"
+	ViewRegistryKind = "granary.views"
+	ViewKind         = "granary.view"
 
 	RegistryKey = "registry"
 )
@@ -29,6 +31,8 @@ const (
 const (
 	UnknownTopic        = "UNKNOWN_TOPIC"
 	UnknownSubscription = "UNKNOWN_SUBSCRIPTION"
+	UnknownView         = "UNKNOWN_VIEW"
+	StaleCheckpoint     = "STALE_CHECKPOINT"
 	NameTaken           = "NAME_TAKEN"
 	TopicInUse          = "TOPIC_IN_USE"
 	RegistryFull        = "REGISTRY_FULL"
@@ -40,12 +44,14 @@ const (
 func Kinds() []*grains.Definition {
 	return []*grains.Definition{
 		registryKind.MustDefine(), topicKind.MustDefine(), producerKind.MustDefine(), subscriptionKind.MustDefine(),
+		viewRegistryKind.MustDefine(), viewKind.MustDefine(),
 	}
 }
 
 // IsKind reports whether name is one of [Kinds].
 func IsKind(name string) bool {
-	return name == RegistryKind || name == TopicKind || name == ProducerKind || name == SubscriptionKind
+	return name == RegistryKind || name == TopicKind || name == ProducerKind || name == SubscriptionKind ||
+		name == ViewRegistryKind || name == ViewKind
 }
 
 // replying makes a handler that replies with the result of f, unless that is nil. Errors are replies, not rejections,

@@ -37,7 +37,7 @@ type ContinuousQuery struct {
 	Window *durationpb.Duration `protobuf:"bytes,4,opt,name=window,proto3" json:"window,omitempty"`
 	// How far event time must pass a window's end before the window can close. Defaults to 0.
 	Lateness *durationpb.Duration `protobuf:"bytes,5,opt,name=lateness,proto3" json:"lateness,omitempty"`
-	// How long the window must then receive no message. Defaults to 5 s.
+	// How long the window must then stay open without a message. Defaults to 5 s.
 	Settle *durationpb.Duration `protobuf:"bytes,6,opt,name=settle,proto3" json:"settle,omitempty"`
 	// How long a past window waits for a silent source. Defaults to 1 minute.
 	Idle          *durationpb.Duration `protobuf:"bytes,7,opt,name=idle,proto3" json:"idle,omitempty"`
@@ -139,18 +139,14 @@ type Progress struct {
 	OutOfRange uint64 `protobuf:"varint,5,opt,name=out_of_range,json=outOfRange,proto3" json:"out_of_range,omitempty"`
 	// Messages skipped to end a feedback loop.
 	Looped uint64 `protobuf:"varint,6,opt,name=looped,proto3" json:"looped,omitempty"`
-	// Messages of open windows that retention or deletion removed.
-	Expired uint64 `protobuf:"varint,7,opt,name=expired,proto3" json:"expired,omitempty"`
 	// Ranges of a shard's history that expired before they were read.
-	Gaps uint64 `protobuf:"varint,8,opt,name=gaps,proto3" json:"gaps,omitempty"`
+	Gaps uint64 `protobuf:"varint,7,opt,name=gaps,proto3" json:"gaps,omitempty"`
 	// End of the last closed window.
-	Watermark *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=watermark,proto3" json:"watermark,omitempty"`
+	Watermark *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=watermark,proto3" json:"watermark,omitempty"`
 	// Journal time of the last message read.
-	LastMessageTime *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=last_message_time,json=lastMessageTime,proto3" json:"last_message_time,omitempty"`
-	// Journal time of the last late message.
-	LastLateTime  *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=last_late_time,json=lastLateTime,proto3" json:"last_late_time,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	LastMessageTime *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=last_message_time,json=lastMessageTime,proto3" json:"last_message_time,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Progress) Reset() {
@@ -225,13 +221,6 @@ func (x *Progress) GetLooped() uint64 {
 	return 0
 }
 
-func (x *Progress) GetExpired() uint64 {
-	if x != nil {
-		return x.Expired
-	}
-	return 0
-}
-
 func (x *Progress) GetGaps() uint64 {
 	if x != nil {
 		return x.Gaps
@@ -249,13 +238,6 @@ func (x *Progress) GetWatermark() *timestamppb.Timestamp {
 func (x *Progress) GetLastMessageTime() *timestamppb.Timestamp {
 	if x != nil {
 		return x.LastMessageTime
-	}
-	return nil
-}
-
-func (x *Progress) GetLastLateTime() *timestamppb.Timestamp {
-	if x != nil {
-		return x.LastLateTime
 	}
 	return nil
 }
@@ -843,7 +825,7 @@ const file_granary_sql_v1_view_proto_rawDesc = "" +
 	"\x06window\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\x06window\x125\n" +
 	"\blateness\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\blateness\x121\n" +
 	"\x06settle\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\x06settle\x12-\n" +
-	"\x04idle\x18\a \x01(\v2\x19.google.protobuf.DurationR\x04idle\"\x94\x03\n" +
+	"\x04idle\x18\a \x01(\v2\x19.google.protobuf.DurationR\x04idle\"\xb8\x02\n" +
 	"\bProgress\x12\x1a\n" +
 	"\bmessages\x18\x01 \x01(\x04R\bmessages\x12\x12\n" +
 	"\x04rows\x18\x02 \x01(\x04R\x04rows\x12\x18\n" +
@@ -851,13 +833,10 @@ const file_granary_sql_v1_view_proto_rawDesc = "" +
 	"\x04late\x18\x04 \x01(\x04R\x04late\x12 \n" +
 	"\fout_of_range\x18\x05 \x01(\x04R\n" +
 	"outOfRange\x12\x16\n" +
-	"\x06looped\x18\x06 \x01(\x04R\x06looped\x12\x18\n" +
-	"\aexpired\x18\a \x01(\x04R\aexpired\x12\x12\n" +
-	"\x04gaps\x18\b \x01(\x04R\x04gaps\x128\n" +
-	"\twatermark\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\twatermark\x12F\n" +
-	"\x11last_message_time\x18\n" +
-	" \x01(\v2\x1a.google.protobuf.TimestampR\x0flastMessageTime\x12@\n" +
-	"\x0elast_late_time\x18\v \x01(\v2\x1a.google.protobuf.TimestampR\flastLateTime\"\x9d\x01\n" +
+	"\x06looped\x18\x06 \x01(\x04R\x06looped\x12\x12\n" +
+	"\x04gaps\x18\a \x01(\x04R\x04gaps\x128\n" +
+	"\twatermark\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\twatermark\x12F\n" +
+	"\x11last_message_time\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\x0flastMessageTime\"\x9d\x01\n" +
 	"\x04View\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x125\n" +
 	"\x05query\x18\x02 \x01(\v2\x1f.granary.sql.v1.ContinuousQueryR\x05query\x124\n" +
@@ -938,33 +917,32 @@ var file_granary_sql_v1_view_proto_depIdxs = []int32{
 	14, // 4: granary.sql.v1.ContinuousQuery.idle:type_name -> google.protobuf.Duration
 	15, // 5: granary.sql.v1.Progress.watermark:type_name -> google.protobuf.Timestamp
 	15, // 6: granary.sql.v1.Progress.last_message_time:type_name -> google.protobuf.Timestamp
-	15, // 7: granary.sql.v1.Progress.last_late_time:type_name -> google.protobuf.Timestamp
-	0,  // 8: granary.sql.v1.View.query:type_name -> granary.sql.v1.ContinuousQuery
-	1,  // 9: granary.sql.v1.View.progress:type_name -> granary.sql.v1.Progress
-	0,  // 10: granary.sql.v1.FollowRequest.query:type_name -> granary.sql.v1.ContinuousQuery
-	16, // 11: granary.sql.v1.FollowRequest.start:type_name -> granary.messaging.v1.Start
-	17, // 12: granary.sql.v1.FollowResponse.columns:type_name -> granary.sql.v1.Column
-	18, // 13: granary.sql.v1.FollowResponse.rows:type_name -> granary.sql.v1.Row
-	1,  // 14: granary.sql.v1.FollowResponse.progress:type_name -> granary.sql.v1.Progress
-	0,  // 15: granary.sql.v1.CreateViewRequest.query:type_name -> granary.sql.v1.ContinuousQuery
-	16, // 16: granary.sql.v1.CreateViewRequest.start:type_name -> granary.messaging.v1.Start
-	2,  // 17: granary.sql.v1.ListViewsResponse.views:type_name -> granary.sql.v1.View
-	2,  // 18: granary.sql.v1.GetViewResponse.view:type_name -> granary.sql.v1.View
-	3,  // 19: granary.sql.v1.ViewService.Follow:input_type -> granary.sql.v1.FollowRequest
-	5,  // 20: granary.sql.v1.ViewService.CreateView:input_type -> granary.sql.v1.CreateViewRequest
-	7,  // 21: granary.sql.v1.ViewService.ListViews:input_type -> granary.sql.v1.ListViewsRequest
-	9,  // 22: granary.sql.v1.ViewService.GetView:input_type -> granary.sql.v1.GetViewRequest
-	11, // 23: granary.sql.v1.ViewService.DeleteView:input_type -> granary.sql.v1.DeleteViewRequest
-	4,  // 24: granary.sql.v1.ViewService.Follow:output_type -> granary.sql.v1.FollowResponse
-	6,  // 25: granary.sql.v1.ViewService.CreateView:output_type -> granary.sql.v1.CreateViewResponse
-	8,  // 26: granary.sql.v1.ViewService.ListViews:output_type -> granary.sql.v1.ListViewsResponse
-	10, // 27: granary.sql.v1.ViewService.GetView:output_type -> granary.sql.v1.GetViewResponse
-	12, // 28: granary.sql.v1.ViewService.DeleteView:output_type -> granary.sql.v1.DeleteViewResponse
-	24, // [24:29] is the sub-list for method output_type
-	19, // [19:24] is the sub-list for method input_type
-	19, // [19:19] is the sub-list for extension type_name
-	19, // [19:19] is the sub-list for extension extendee
-	0,  // [0:19] is the sub-list for field type_name
+	0,  // 7: granary.sql.v1.View.query:type_name -> granary.sql.v1.ContinuousQuery
+	1,  // 8: granary.sql.v1.View.progress:type_name -> granary.sql.v1.Progress
+	0,  // 9: granary.sql.v1.FollowRequest.query:type_name -> granary.sql.v1.ContinuousQuery
+	16, // 10: granary.sql.v1.FollowRequest.start:type_name -> granary.messaging.v1.Start
+	17, // 11: granary.sql.v1.FollowResponse.columns:type_name -> granary.sql.v1.Column
+	18, // 12: granary.sql.v1.FollowResponse.rows:type_name -> granary.sql.v1.Row
+	1,  // 13: granary.sql.v1.FollowResponse.progress:type_name -> granary.sql.v1.Progress
+	0,  // 14: granary.sql.v1.CreateViewRequest.query:type_name -> granary.sql.v1.ContinuousQuery
+	16, // 15: granary.sql.v1.CreateViewRequest.start:type_name -> granary.messaging.v1.Start
+	2,  // 16: granary.sql.v1.ListViewsResponse.views:type_name -> granary.sql.v1.View
+	2,  // 17: granary.sql.v1.GetViewResponse.view:type_name -> granary.sql.v1.View
+	3,  // 18: granary.sql.v1.ViewService.Follow:input_type -> granary.sql.v1.FollowRequest
+	5,  // 19: granary.sql.v1.ViewService.CreateView:input_type -> granary.sql.v1.CreateViewRequest
+	7,  // 20: granary.sql.v1.ViewService.ListViews:input_type -> granary.sql.v1.ListViewsRequest
+	9,  // 21: granary.sql.v1.ViewService.GetView:input_type -> granary.sql.v1.GetViewRequest
+	11, // 22: granary.sql.v1.ViewService.DeleteView:input_type -> granary.sql.v1.DeleteViewRequest
+	4,  // 23: granary.sql.v1.ViewService.Follow:output_type -> granary.sql.v1.FollowResponse
+	6,  // 24: granary.sql.v1.ViewService.CreateView:output_type -> granary.sql.v1.CreateViewResponse
+	8,  // 25: granary.sql.v1.ViewService.ListViews:output_type -> granary.sql.v1.ListViewsResponse
+	10, // 26: granary.sql.v1.ViewService.GetView:output_type -> granary.sql.v1.GetViewResponse
+	12, // 27: granary.sql.v1.ViewService.DeleteView:output_type -> granary.sql.v1.DeleteViewResponse
+	23, // [23:28] is the sub-list for method output_type
+	18, // [18:23] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_granary_sql_v1_view_proto_init() }

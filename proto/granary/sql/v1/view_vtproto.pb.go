@@ -153,16 +153,6 @@ func (m *Progress) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
-	if m.LastLateTime != nil {
-		size, err := (*timestamppb.Timestamp)(m.LastLateTime).MarshalToSizedBufferVT(dAtA[:i])
-		if err != nil {
-			return 0, err
-		}
-		i -= size
-		i = protohelpers.EncodeVarint(dAtA, i, uint64(size))
-		i--
-		dAtA[i] = 0x5a
-	}
 	if m.LastMessageTime != nil {
 		size, err := (*timestamppb.Timestamp)(m.LastMessageTime).MarshalToSizedBufferVT(dAtA[:i])
 		if err != nil {
@@ -171,7 +161,7 @@ func (m *Progress) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= size
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(size))
 		i--
-		dAtA[i] = 0x52
+		dAtA[i] = 0x4a
 	}
 	if m.Watermark != nil {
 		size, err := (*timestamppb.Timestamp)(m.Watermark).MarshalToSizedBufferVT(dAtA[:i])
@@ -181,15 +171,10 @@ func (m *Progress) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= size
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(size))
 		i--
-		dAtA[i] = 0x4a
+		dAtA[i] = 0x42
 	}
 	if m.Gaps != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Gaps))
-		i--
-		dAtA[i] = 0x40
-	}
-	if m.Expired != 0 {
-		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Expired))
 		i--
 		dAtA[i] = 0x38
 	}
@@ -824,9 +809,6 @@ func (m *Progress) SizeVT() (n int) {
 	if m.Looped != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.Looped))
 	}
-	if m.Expired != 0 {
-		n += 1 + protohelpers.SizeOfVarint(uint64(m.Expired))
-	}
 	if m.Gaps != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.Gaps))
 	}
@@ -836,10 +818,6 @@ func (m *Progress) SizeVT() (n int) {
 	}
 	if m.LastMessageTime != nil {
 		l = (*timestamppb.Timestamp)(m.LastMessageTime).SizeVT()
-		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
-	}
-	if m.LastLateTime != nil {
-		l = (*timestamppb.Timestamp)(m.LastLateTime).SizeVT()
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
 	n += len(m.unknownFields)
@@ -1470,25 +1448,6 @@ func (m *Progress) UnmarshalVT(dAtA []byte) error {
 			}
 		case 7:
 			if wireType != 0 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Expired", wireType)
-			}
-			m.Expired = 0
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return protohelpers.ErrIntOverflow
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				m.Expired |= uint64(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-		case 8:
-			if wireType != 0 {
 				return fmt.Errorf("proto: wrong wireType = %d for field Gaps", wireType)
 			}
 			m.Gaps = 0
@@ -1506,7 +1465,7 @@ func (m *Progress) UnmarshalVT(dAtA []byte) error {
 					break
 				}
 			}
-		case 9:
+		case 8:
 			if wireType != 2 {
 				return fmt.Errorf("proto: wrong wireType = %d for field Watermark", wireType)
 			}
@@ -1542,7 +1501,7 @@ func (m *Progress) UnmarshalVT(dAtA []byte) error {
 				return err
 			}
 			iNdEx = postIndex
-		case 10:
+		case 9:
 			if wireType != 2 {
 				return fmt.Errorf("proto: wrong wireType = %d for field LastMessageTime", wireType)
 			}
@@ -1575,42 +1534,6 @@ func (m *Progress) UnmarshalVT(dAtA []byte) error {
 				m.LastMessageTime = &timestamppb1.Timestamp{}
 			}
 			if err := (*timestamppb.Timestamp)(m.LastMessageTime).UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
-				return err
-			}
-			iNdEx = postIndex
-		case 11:
-			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field LastLateTime", wireType)
-			}
-			var msglen int
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return protohelpers.ErrIntOverflow
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				msglen |= int(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			if msglen < 0 {
-				return protohelpers.ErrInvalidLength
-			}
-			postIndex := iNdEx + msglen
-			if postIndex < 0 {
-				return protohelpers.ErrInvalidLength
-			}
-			if postIndex > l {
-				return io.ErrUnexpectedEOF
-			}
-			if m.LastLateTime == nil {
-				m.LastLateTime = &timestamppb1.Timestamp{}
-			}
-			if err := (*timestamppb.Timestamp)(m.LastLateTime).UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -3233,25 +3156,6 @@ func (m *Progress) UnmarshalVTUnsafe(dAtA []byte) error {
 			}
 		case 7:
 			if wireType != 0 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Expired", wireType)
-			}
-			m.Expired = 0
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return protohelpers.ErrIntOverflow
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				m.Expired |= uint64(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-		case 8:
-			if wireType != 0 {
 				return fmt.Errorf("proto: wrong wireType = %d for field Gaps", wireType)
 			}
 			m.Gaps = 0
@@ -3269,7 +3173,7 @@ func (m *Progress) UnmarshalVTUnsafe(dAtA []byte) error {
 					break
 				}
 			}
-		case 9:
+		case 8:
 			if wireType != 2 {
 				return fmt.Errorf("proto: wrong wireType = %d for field Watermark", wireType)
 			}
@@ -3305,7 +3209,7 @@ func (m *Progress) UnmarshalVTUnsafe(dAtA []byte) error {
 				return err
 			}
 			iNdEx = postIndex
-		case 10:
+		case 9:
 			if wireType != 2 {
 				return fmt.Errorf("proto: wrong wireType = %d for field LastMessageTime", wireType)
 			}
@@ -3338,42 +3242,6 @@ func (m *Progress) UnmarshalVTUnsafe(dAtA []byte) error {
 				m.LastMessageTime = &timestamppb1.Timestamp{}
 			}
 			if err := (*timestamppb.Timestamp)(m.LastMessageTime).UnmarshalVTUnsafe(dAtA[iNdEx:postIndex]); err != nil {
-				return err
-			}
-			iNdEx = postIndex
-		case 11:
-			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field LastLateTime", wireType)
-			}
-			var msglen int
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return protohelpers.ErrIntOverflow
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				msglen |= int(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			if msglen < 0 {
-				return protohelpers.ErrInvalidLength
-			}
-			postIndex := iNdEx + msglen
-			if postIndex < 0 {
-				return protohelpers.ErrInvalidLength
-			}
-			if postIndex > l {
-				return io.ErrUnexpectedEOF
-			}
-			if m.LastLateTime == nil {
-				m.LastLateTime = &timestamppb1.Timestamp{}
-			}
-			if err := (*timestamppb.Timestamp)(m.LastLateTime).UnmarshalVTUnsafe(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
 			iNdEx = postIndex

@@ -88,7 +88,7 @@ type Definition struct {
 	Id uint64 `protobuf:"varint,2,opt,name=id,proto3" json:"id,omitempty"`
 	// Validated, with defaults.
 	Query *v1.ContinuousQuery `protobuf:"bytes,3,opt,name=query,proto3" json:"query,omitempty"`
-	// The tables that the creator was authorized to read, without columns. The first is the source.
+	// The tables that the creator was authorized to read, without columns.
 	Tables []*v1.Table `protobuf:"bytes,4,rep,name=tables,proto3" json:"tables,omitempty"`
 	// Set if the source is a topic.
 	Input *v11.Topic `protobuf:"bytes,5,opt,name=input,proto3" json:"input,omitempty"`
@@ -179,28 +179,122 @@ func (x *Definition) GetStart() *v12.Seek {
 	return nil
 }
 
-// Checkpoint is the state of a view's grain.
+// State is the state of a view's grain.
+type State struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Counts the Stage and Commit events that were accepted.
+	Version uint64 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
+	// Unset before the first commit.
+	Checkpoint *Checkpoint `protobuf:"bytes,2,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
+	// Rows that wait for their commit.
+	Staged []*v12.Envelope `protobuf:"bytes,3,rep,name=staged,proto3" json:"staged,omitempty"`
+	// Committed rows that have not been sent yet.
+	Outbox []*v12.Envelope `protobuf:"bytes,4,rep,name=outbox,proto3" json:"outbox,omitempty"`
+	// Hops of the last commit.
+	Hops uint64 `protobuf:"varint,5,opt,name=hops,proto3" json:"hops,omitempty"`
+	// Why the view cannot advance.
+	Error string `protobuf:"bytes,6,opt,name=error,proto3" json:"error,omitempty"`
+	// The view was deleted.
+	Stopped       bool `protobuf:"varint,7,opt,name=stopped,proto3" json:"stopped,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *State) Reset() {
+	*x = State{}
+	mi := &file_granary_view_v1_view_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *State) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*State) ProtoMessage() {}
+
+func (x *State) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_view_v1_view_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use State.ProtoReflect.Descriptor instead.
+func (*State) Descriptor() ([]byte, []int) {
+	return file_granary_view_v1_view_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *State) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *State) GetCheckpoint() *Checkpoint {
+	if x != nil {
+		return x.Checkpoint
+	}
+	return nil
+}
+
+func (x *State) GetStaged() []*v12.Envelope {
+	if x != nil {
+		return x.Staged
+	}
+	return nil
+}
+
+func (x *State) GetOutbox() []*v12.Envelope {
+	if x != nil {
+		return x.Outbox
+	}
+	return nil
+}
+
+func (x *State) GetHops() uint64 {
+	if x != nil {
+		return x.Hops
+	}
+	return 0
+}
+
+func (x *State) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+func (x *State) GetStopped() bool {
+	if x != nil {
+		return x.Stopped
+	}
+	return false
+}
+
+// Checkpoint is where a view resumes.
 type Checkpoint struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Number of commits.
-	Version uint64 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
-	// For each shard, the position of the first unread record. Empty before the first commit.
-	Cursors []*v12.Point `protobuf:"bytes,2,rep,name=cursors,proto3" json:"cursors,omitempty"`
+	// For each shard, the position of the first unread record.
+	Cursors []*v12.Point `protobuf:"bytes,1,rep,name=cursors,proto3" json:"cursors,omitempty"`
 	// For each shard, a position before all messages of open windows.
-	Oldest []*v12.Point `protobuf:"bytes,3,rep,name=oldest,proto3" json:"oldest,omitempty"`
+	Oldest []*v12.Point `protobuf:"bytes,2,rep,name=oldest,proto3" json:"oldest,omitempty"`
 	// Counters and the watermark.
-	Progress *v1.Progress `protobuf:"bytes,4,opt,name=progress,proto3" json:"progress,omitempty"`
-	// Why the view cannot advance from this version.
-	Error string `protobuf:"bytes,5,opt,name=error,proto3" json:"error,omitempty"`
-	// The view was deleted.
-	Stopped       bool `protobuf:"varint,6,opt,name=stopped,proto3" json:"stopped,omitempty"`
+	Progress      *v1.Progress `protobuf:"bytes,3,opt,name=progress,proto3" json:"progress,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Checkpoint) Reset() {
 	*x = Checkpoint{}
-	mi := &file_granary_view_v1_view_proto_msgTypes[2]
+	mi := &file_granary_view_v1_view_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -212,7 +306,7 @@ func (x *Checkpoint) String() string {
 func (*Checkpoint) ProtoMessage() {}
 
 func (x *Checkpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_view_v1_view_proto_msgTypes[2]
+	mi := &file_granary_view_v1_view_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -225,14 +319,7 @@ func (x *Checkpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Checkpoint.ProtoReflect.Descriptor instead.
 func (*Checkpoint) Descriptor() ([]byte, []int) {
-	return file_granary_view_v1_view_proto_rawDescGZIP(), []int{2}
-}
-
-func (x *Checkpoint) GetVersion() uint64 {
-	if x != nil {
-		return x.Version
-	}
-	return 0
+	return file_granary_view_v1_view_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Checkpoint) GetCursors() []*v12.Point {
@@ -256,27 +343,77 @@ func (x *Checkpoint) GetProgress() *v1.Progress {
 	return nil
 }
 
-func (x *Checkpoint) GetError() string {
-	if x != nil {
-		return x.Error
-	}
-	return ""
+// Stage uploads rows that do not fit their commit.
+type Stage struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Refused unless this is the current version.
+	Version uint64 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
+	// Append events for the output topic.
+	Envelopes []*v12.Envelope `protobuf:"bytes,2,rep,name=envelopes,proto3" json:"envelopes,omitempty"`
+	// Keeps the rows staged so far. Otherwise they belong to an abandoned attempt.
+	Continues     bool `protobuf:"varint,3,opt,name=continues,proto3" json:"continues,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
-func (x *Checkpoint) GetStopped() bool {
+func (x *Stage) Reset() {
+	*x = Stage{}
+	mi := &file_granary_view_v1_view_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Stage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Stage) ProtoMessage() {}
+
+func (x *Stage) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_view_v1_view_proto_msgTypes[4]
 	if x != nil {
-		return x.Stopped
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Stage.ProtoReflect.Descriptor instead.
+func (*Stage) Descriptor() ([]byte, []int) {
+	return file_granary_view_v1_view_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *Stage) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *Stage) GetEnvelopes() []*v12.Envelope {
+	if x != nil {
+		return x.Envelopes
+	}
+	return nil
+}
+
+func (x *Stage) GetContinues() bool {
+	if x != nil {
+		return x.Continues
 	}
 	return false
 }
 
-// Commit replaces the checkpoint and publishes rows in the same turn.
+// Commit replaces the checkpoint and moves the staged rows to the outbox, in one turn. It then acts as a Drain.
 type Commit struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Refused unless its version is the next one.
-	Checkpoint *Checkpoint `protobuf:"bytes,1,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
-	// Append events for the output topic.
-	Envelopes []*v12.Envelope `protobuf:"bytes,2,rep,name=envelopes,proto3" json:"envelopes,omitempty"`
+	// The last part of the rows.
+	Stage *Stage `protobuf:"bytes,1,opt,name=stage,proto3" json:"stage,omitempty"`
+	// The new checkpoint.
+	Checkpoint *Checkpoint `protobuf:"bytes,2,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
 	// The most hops of any input record.
 	RelayedHops   uint64 `protobuf:"varint,3,opt,name=relayed_hops,json=relayedHops,proto3" json:"relayed_hops,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -285,7 +422,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_granary_view_v1_view_proto_msgTypes[3]
+	mi := &file_granary_view_v1_view_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -297,7 +434,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_view_v1_view_proto_msgTypes[3]
+	mi := &file_granary_view_v1_view_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -310,7 +447,14 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_granary_view_v1_view_proto_rawDescGZIP(), []int{3}
+	return file_granary_view_v1_view_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *Commit) GetStage() *Stage {
+	if x != nil {
+		return x.Stage
+	}
+	return nil
 }
 
 func (x *Commit) GetCheckpoint() *Checkpoint {
@@ -320,14 +464,53 @@ func (x *Commit) GetCheckpoint() *Checkpoint {
 	return nil
 }
 
-func (x *Commit) GetEnvelopes() []*v12.Envelope {
+func (x *Commit) GetRelayedHops() uint64 {
 	if x != nil {
-		return x.Envelopes
+		return x.RelayedHops
 	}
-	return nil
+	return 0
 }
 
-func (x *Commit) GetRelayedHops() uint64 {
+// Drain sends the next part of the outbox. The reply's id is the number of envelopes that remain.
+type Drain struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in Commit.
+	RelayedHops   uint64 `protobuf:"varint,1,opt,name=relayed_hops,json=relayedHops,proto3" json:"relayed_hops,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Drain) Reset() {
+	*x = Drain{}
+	mi := &file_granary_view_v1_view_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Drain) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Drain) ProtoMessage() {}
+
+func (x *Drain) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_view_v1_view_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Drain.ProtoReflect.Descriptor instead.
+func (*Drain) Descriptor() ([]byte, []int) {
+	return file_granary_view_v1_view_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *Drain) GetRelayedHops() uint64 {
 	if x != nil {
 		return x.RelayedHops
 	}
@@ -347,7 +530,7 @@ type Fail struct {
 
 func (x *Fail) Reset() {
 	*x = Fail{}
-	mi := &file_granary_view_v1_view_proto_msgTypes[4]
+	mi := &file_granary_view_v1_view_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -359,7 +542,7 @@ func (x *Fail) String() string {
 func (*Fail) ProtoMessage() {}
 
 func (x *Fail) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_view_v1_view_proto_msgTypes[4]
+	mi := &file_granary_view_v1_view_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -372,7 +555,7 @@ func (x *Fail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fail.ProtoReflect.Descriptor instead.
 func (*Fail) Descriptor() ([]byte, []int) {
-	return file_granary_view_v1_view_proto_rawDescGZIP(), []int{4}
+	return file_granary_view_v1_view_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Fail) GetVersion() uint64 {
@@ -400,7 +583,7 @@ type Stop struct {
 
 func (x *Stop) Reset() {
 	*x = Stop{}
-	mi := &file_granary_view_v1_view_proto_msgTypes[5]
+	mi := &file_granary_view_v1_view_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -412,7 +595,7 @@ func (x *Stop) String() string {
 func (*Stop) ProtoMessage() {}
 
 func (x *Stop) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_view_v1_view_proto_msgTypes[5]
+	mi := &file_granary_view_v1_view_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -425,12 +608,58 @@ func (x *Stop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stop.ProtoReflect.Descriptor instead.
 func (*Stop) Descriptor() ([]byte, []int) {
-	return file_granary_view_v1_view_proto_rawDescGZIP(), []int{5}
+	return file_granary_view_v1_view_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Stop) GetToken() string {
 	if x != nil {
 		return x.Token
+	}
+	return ""
+}
+
+// Delete asks the registry to delete a view.
+type Delete struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// View name.
+	Name          string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Delete) Reset() {
+	*x = Delete{}
+	mi := &file_granary_view_v1_view_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Delete) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Delete) ProtoMessage() {}
+
+func (x *Delete) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_view_v1_view_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Delete.ProtoReflect.Descriptor instead.
+func (*Delete) Descriptor() ([]byte, []int) {
+	return file_granary_view_v1_view_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *Delete) GetName() string {
+	if x != nil {
+		return x.Name
 	}
 	return ""
 }
@@ -451,26 +680,41 @@ const file_granary_view_v1_view_proto_rawDesc = "" +
 	"\x06tables\x18\x04 \x03(\v2\x15.granary.sql.v1.TableR\x06tables\x121\n" +
 	"\x05input\x18\x05 \x01(\v2\x1b.granary.messaging.v1.TopicR\x05input\x123\n" +
 	"\x06output\x18\x06 \x01(\v2\x1b.granary.messaging.v1.TopicR\x06output\x12-\n" +
-	"\x05start\x18\a \x01(\v2\x17.granary.broker.v1.SeekR\x05start\"\xf2\x01\n" +
+	"\x05start\x18\a \x01(\v2\x17.granary.broker.v1.SeekR\x05start\"\x8c\x02\n" +
+	"\x05State\x12\x18\n" +
+	"\aversion\x18\x01 \x01(\x04R\aversion\x12;\n" +
 	"\n" +
-	"Checkpoint\x12\x18\n" +
-	"\aversion\x18\x01 \x01(\x04R\aversion\x122\n" +
-	"\acursors\x18\x02 \x03(\v2\x18.granary.broker.v1.PointR\acursors\x120\n" +
-	"\x06oldest\x18\x03 \x03(\v2\x18.granary.broker.v1.PointR\x06oldest\x124\n" +
-	"\bprogress\x18\x04 \x01(\v2\x18.granary.sql.v1.ProgressR\bprogress\x12\x14\n" +
-	"\x05error\x18\x05 \x01(\tR\x05error\x12\x18\n" +
-	"\astopped\x18\x06 \x01(\bR\astopped\"\xa3\x01\n" +
-	"\x06Commit\x12;\n" +
+	"checkpoint\x18\x02 \x01(\v2\x1b.granary.view.v1.CheckpointR\n" +
+	"checkpoint\x123\n" +
+	"\x06staged\x18\x03 \x03(\v2\x1b.granary.broker.v1.EnvelopeR\x06staged\x123\n" +
+	"\x06outbox\x18\x04 \x03(\v2\x1b.granary.broker.v1.EnvelopeR\x06outbox\x12\x12\n" +
+	"\x04hops\x18\x05 \x01(\x04R\x04hops\x12\x14\n" +
+	"\x05error\x18\x06 \x01(\tR\x05error\x12\x18\n" +
+	"\astopped\x18\a \x01(\bR\astopped\"\xa8\x01\n" +
 	"\n" +
-	"checkpoint\x18\x01 \x01(\v2\x1b.granary.view.v1.CheckpointR\n" +
-	"checkpoint\x129\n" +
-	"\tenvelopes\x18\x02 \x03(\v2\x1b.granary.broker.v1.EnvelopeR\tenvelopes\x12!\n" +
-	"\frelayed_hops\x18\x03 \x01(\x04R\vrelayedHops\"6\n" +
+	"Checkpoint\x122\n" +
+	"\acursors\x18\x01 \x03(\v2\x18.granary.broker.v1.PointR\acursors\x120\n" +
+	"\x06oldest\x18\x02 \x03(\v2\x18.granary.broker.v1.PointR\x06oldest\x124\n" +
+	"\bprogress\x18\x03 \x01(\v2\x18.granary.sql.v1.ProgressR\bprogress\"z\n" +
+	"\x05Stage\x12\x18\n" +
+	"\aversion\x18\x01 \x01(\x04R\aversion\x129\n" +
+	"\tenvelopes\x18\x02 \x03(\v2\x1b.granary.broker.v1.EnvelopeR\tenvelopes\x12\x1c\n" +
+	"\tcontinues\x18\x03 \x01(\bR\tcontinues\"\x96\x01\n" +
+	"\x06Commit\x12,\n" +
+	"\x05stage\x18\x01 \x01(\v2\x16.granary.view.v1.StageR\x05stage\x12;\n" +
+	"\n" +
+	"checkpoint\x18\x02 \x01(\v2\x1b.granary.view.v1.CheckpointR\n" +
+	"checkpoint\x12!\n" +
+	"\frelayed_hops\x18\x03 \x01(\x04R\vrelayedHops\"*\n" +
+	"\x05Drain\x12!\n" +
+	"\frelayed_hops\x18\x01 \x01(\x04R\vrelayedHops\"6\n" +
 	"\x04Fail\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\"\x1c\n" +
 	"\x04Stop\x12\x14\n" +
-	"\x05token\x18\x01 \x01(\tR\x05tokenB=Z;github.com/granary-dev/granary/proto/granary/view/v1;viewv1b\x06proto3"
+	"\x05token\x18\x01 \x01(\tR\x05token\"\x1c\n" +
+	"\x06Delete\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04nameB=Z;github.com/granary-dev/granary/proto/granary/view/v1;viewv1b\x06proto3"
 
 var (
 	file_granary_view_v1_view_proto_rawDescOnce sync.Once
@@ -484,39 +728,47 @@ func file_granary_view_v1_view_proto_rawDescGZIP() []byte {
 	return file_granary_view_v1_view_proto_rawDescData
 }
 
-var file_granary_view_v1_view_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_granary_view_v1_view_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_granary_view_v1_view_proto_goTypes = []any{
 	(*Registry)(nil),           // 0: granary.view.v1.Registry
 	(*Definition)(nil),         // 1: granary.view.v1.Definition
-	(*Checkpoint)(nil),         // 2: granary.view.v1.Checkpoint
-	(*Commit)(nil),             // 3: granary.view.v1.Commit
-	(*Fail)(nil),               // 4: granary.view.v1.Fail
-	(*Stop)(nil),               // 5: granary.view.v1.Stop
-	(*v1.ContinuousQuery)(nil), // 6: granary.sql.v1.ContinuousQuery
-	(*v1.Table)(nil),           // 7: granary.sql.v1.Table
-	(*v11.Topic)(nil),          // 8: granary.messaging.v1.Topic
-	(*v12.Seek)(nil),           // 9: granary.broker.v1.Seek
-	(*v12.Point)(nil),          // 10: granary.broker.v1.Point
-	(*v1.Progress)(nil),        // 11: granary.sql.v1.Progress
-	(*v12.Envelope)(nil),       // 12: granary.broker.v1.Envelope
+	(*State)(nil),              // 2: granary.view.v1.State
+	(*Checkpoint)(nil),         // 3: granary.view.v1.Checkpoint
+	(*Stage)(nil),              // 4: granary.view.v1.Stage
+	(*Commit)(nil),             // 5: granary.view.v1.Commit
+	(*Drain)(nil),              // 6: granary.view.v1.Drain
+	(*Fail)(nil),               // 7: granary.view.v1.Fail
+	(*Stop)(nil),               // 8: granary.view.v1.Stop
+	(*Delete)(nil),             // 9: granary.view.v1.Delete
+	(*v1.ContinuousQuery)(nil), // 10: granary.sql.v1.ContinuousQuery
+	(*v1.Table)(nil),           // 11: granary.sql.v1.Table
+	(*v11.Topic)(nil),          // 12: granary.messaging.v1.Topic
+	(*v12.Seek)(nil),           // 13: granary.broker.v1.Seek
+	(*v12.Envelope)(nil),       // 14: granary.broker.v1.Envelope
+	(*v12.Point)(nil),          // 15: granary.broker.v1.Point
+	(*v1.Progress)(nil),        // 16: granary.sql.v1.Progress
 }
 var file_granary_view_v1_view_proto_depIdxs = []int32{
 	1,  // 0: granary.view.v1.Registry.views:type_name -> granary.view.v1.Definition
-	6,  // 1: granary.view.v1.Definition.query:type_name -> granary.sql.v1.ContinuousQuery
-	7,  // 2: granary.view.v1.Definition.tables:type_name -> granary.sql.v1.Table
-	8,  // 3: granary.view.v1.Definition.input:type_name -> granary.messaging.v1.Topic
-	8,  // 4: granary.view.v1.Definition.output:type_name -> granary.messaging.v1.Topic
-	9,  // 5: granary.view.v1.Definition.start:type_name -> granary.broker.v1.Seek
-	10, // 6: granary.view.v1.Checkpoint.cursors:type_name -> granary.broker.v1.Point
-	10, // 7: granary.view.v1.Checkpoint.oldest:type_name -> granary.broker.v1.Point
-	11, // 8: granary.view.v1.Checkpoint.progress:type_name -> granary.sql.v1.Progress
-	2,  // 9: granary.view.v1.Commit.checkpoint:type_name -> granary.view.v1.Checkpoint
-	12, // 10: granary.view.v1.Commit.envelopes:type_name -> granary.broker.v1.Envelope
-	11, // [11:11] is the sub-list for method output_type
-	11, // [11:11] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	10, // 1: granary.view.v1.Definition.query:type_name -> granary.sql.v1.ContinuousQuery
+	11, // 2: granary.view.v1.Definition.tables:type_name -> granary.sql.v1.Table
+	12, // 3: granary.view.v1.Definition.input:type_name -> granary.messaging.v1.Topic
+	12, // 4: granary.view.v1.Definition.output:type_name -> granary.messaging.v1.Topic
+	13, // 5: granary.view.v1.Definition.start:type_name -> granary.broker.v1.Seek
+	3,  // 6: granary.view.v1.State.checkpoint:type_name -> granary.view.v1.Checkpoint
+	14, // 7: granary.view.v1.State.staged:type_name -> granary.broker.v1.Envelope
+	14, // 8: granary.view.v1.State.outbox:type_name -> granary.broker.v1.Envelope
+	15, // 9: granary.view.v1.Checkpoint.cursors:type_name -> granary.broker.v1.Point
+	15, // 10: granary.view.v1.Checkpoint.oldest:type_name -> granary.broker.v1.Point
+	16, // 11: granary.view.v1.Checkpoint.progress:type_name -> granary.sql.v1.Progress
+	14, // 12: granary.view.v1.Stage.envelopes:type_name -> granary.broker.v1.Envelope
+	4,  // 13: granary.view.v1.Commit.stage:type_name -> granary.view.v1.Stage
+	3,  // 14: granary.view.v1.Commit.checkpoint:type_name -> granary.view.v1.Checkpoint
+	15, // [15:15] is the sub-list for method output_type
+	15, // [15:15] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_granary_view_v1_view_proto_init() }
@@ -530,7 +782,7 @@ func file_granary_view_v1_view_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_view_v1_view_proto_rawDesc), len(file_granary_view_v1_view_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   6,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1,0 +1,175 @@
+package broker
+
+import (
+	"context"
+	"slices"
+
+	"google.golang.org/grpc/codes"
+
+	"github.com/granary-dev/granary/cluster/routing"
+	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/gateway/subscription"
+	"github.com/granary-dev/granary/internal/broker/queue"
+	"github.com/granary-dev/granary/persistence/entry"
+	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
+)
+
+// Merge reads the journals of a source's shards in order of journal time, so that a shard with a long backlog does not
+// seem late. It follows splits. It is not safe for concurrent use.
+type Merge struct {
+	broker    *Broker
+	source    Source
+	notBefore int64
+	table     routing.Table
+
+	// cursors and resumed have a point for each shard. Points are replaced, never changed.
+	cursors, resumed []*brokerv1.Point
+	heads            []*head // the shards with unread entries in this round
+	roundStart       int64
+
+	// Time is the journal time up to which all shards have been read.
+	Time int64
+	// Gaps counts the ranges of history that had expired.
+	Gaps uint64
+}
+
+// head is the unread part of a shard, up to its end at the start of the round.
+type head struct {
+	shard        uint64
+	end, pageEnd *brokerv1.Point
+	page         []*entry.Reader
+}
+
+// Visitor receives a record, which is valid until it returns, and reports whether to continue. Repeated marks a record
+// before the point of resumption.
+type Visitor func(h *entry.Header, r *entry.Record, repeated bool) (more bool, _ error)
+
+// Merge starts reading at from. An earlier reader may have got as far as resumed.
+func (b *Broker) Merge(source Source, notBefore int64, from, resumed []*brokerv1.Point) *Merge {
+	return &Merge{broker: b, source: source, notBefore: notBefore, cursors: slices.Clone(from), resumed: resumed}
+}
+
+// Cursors returns the position of each shard's first unread record.
+func (m *Merge) Cursors() []*brokerv1.Point { return slices.Clone(m.cursors) }
+
+// Repeating reports whether the last successful Read ended before the point of resumption.
+func (m *Merge) Repeating() bool {
+	return slices.ContainsFunc(m.heads, func(h *head) bool {
+		return queue.Before(m.cursors[h.shard-1], m.resumed[h.shard-1])
+	})
+}
+
+// Read visits a bounded amount of records, and reports whether it has reached the end of every shard. It may be called
+// again after an error, unless that came from a corrupt entry or from visit.
+func (m *Merge) Read(ctx context.Context, visit Visitor) (caughtUp bool, _ error) {
+	if len(m.heads) == 0 {
+		if err := m.startRound(ctx); err != nil {
+			return false, err
+		}
+	}
+	ctx = routing.WithFilter(ctx, m.source.filter(m.notBefore))
+	for budget := scanBytes; budget > 0; {
+		var next *head
+		for _, h := range m.heads {
+			if err := m.load(ctx, h); err != nil {
+				return false, err
+			}
+			if len(h.page) > 0 && (next == nil || h.page[0].Header.TimeBase < next.page[0].Header.TimeBase) {
+				next = h
+			}
+		}
+		if next == nil {
+			m.heads, m.Time = nil, max(m.Time, m.roundStart)
+			return true, nil
+		}
+		budget -= next.page[0].Size()
+		if more, err := m.readEntry(next, visit); !more || err != nil {
+			return false, err
+		}
+	}
+	return false, nil
+}
+
+// startRound fixes how far each shard is read. Shards change only here, when no page is loaded.
+func (m *Merge) startRound(ctx context.Context) error {
+	m.roundStart, m.table = m.broker.clock.Now().UnixMicro(), m.broker.router.Table()
+	if max(len(m.cursors), len(m.resumed)) > m.table.Len() {
+		return errSplit()
+	}
+	m.cursors, m.resumed = withSplits(m.cursors, m.table), withSplits(m.resumed, m.table)
+	shards := m.source.shards(m.table)
+	ends, err := m.broker.ends(ctx, shards)
+	if err != nil {
+		return err
+	}
+	heads := make([]*head, len(shards))
+	for i, shard := range shards {
+		if m.resumed[shard-1].Index > ends[i].Index {
+			return errRolledBack(shard)
+		}
+		heads[i] = &head{shard: shard, end: ends[i]}
+	}
+	m.heads = heads
+	return nil
+}
+
+func withSplits(points []*brokerv1.Point, table routing.Table) []*brokerv1.Point {
+	for shard := uint64(len(points)) + 1; shard <= uint64(table.Len()); shard++ {
+		parent, half, _ := table.Parent(shard)
+		points = append(slices.Clip(points), queue.AfterSplit(points[parent-1], half.Index))
+	}
+	return points
+}
+
+func errRolledBack(shard uint64) error {
+	return answer.InvalidCode(codes.OutOfRange, answer.PositionOutOfRange, "start",
+		"the position is not in the journal of shard %d, which was rolled back; start from a time before that", shard)
+}
+
+// load fetches pages until the head has an entry or the shard is read to its end.
+func (m *Merge) load(ctx context.Context, h *head) error {
+	for len(h.page) == 0 {
+		if h.pageEnd != nil {
+			m.cursors[h.shard-1], h.pageEnd = h.pageEnd, nil
+		}
+		at := m.cursors[h.shard-1]
+		if at.Index == h.end.Index && at.Data != h.end.Data && at.Data != routing.AnyData {
+			return errRolledBack(h.shard)
+		} else if at.Index >= h.end.Index {
+			return nil
+		}
+		p, err := m.broker.page(ctx, h.shard, at, h.end.Index)
+		if err != nil {
+			return err
+		}
+		if h.page, h.pageEnd = p.entries, p.end; p.expired {
+			m.Gaps++
+		}
+	}
+	return nil
+}
+
+func (m *Merge) readEntry(h *head, visit Visitor) (more bool, _ error) {
+	e, from := h.page[0], m.cursors[h.shard-1]
+	at := &brokerv1.Point{Index: e.Header.Index - 1, Data: e.Header.Previous}
+	var r entry.Record
+	for {
+		ok, err := e.Next(&r)
+		if err != nil {
+			return false, subscription.Damaged(&routing.EntryError{Shard: h.shard, Index: e.Header.Index, Err: err})
+		} else if !ok {
+			break
+		}
+		if at.Ordinal = r.Ordinal; queue.Before(at, from) || r.Time < m.notBefore || !owns(m.table, h.shard, &r) {
+			continue
+		}
+		m.Time = max(m.Time, r.Time)
+		if more, err := visit(&e.Header, &r, queue.Before(at, m.resumed[h.shard-1])); !more || err != nil {
+			at.Ordinal++
+			m.cursors[h.shard-1] = at
+			return false, err
+		}
+	}
+	m.cursors[h.shard-1], h.page = &brokerv1.Point{Index: e.Header.Index, Data: e.Header.Index}, h.page[1:]
+	return true, nil
+}
