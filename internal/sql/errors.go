@@ -1,0 +1,129 @@
+package sql
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime"
+	"runtime/debug"
+	"strings"
+
+	"github.com/ncruces/go-sqlite3"
+	"google.golang.org/grpc/codes"
+
+	"github.com/granary-dev/granary/gateway/answer"
+)
+
+// Reasons of refusals.
+const (
+	InvalidSQL = "INVALID_SQL"
+	// LimitExceeded has the metadata "limit".
+	LimitExceeded = "SQL_LIMIT_EXCEEDED"
+)
+
+func invalid(format string, args ...any) *answer.Refusal {
+	return answer.Invalid(InvalidSQL, "sql", format, args...)
+}
+
+func readOnly() error { return invalid("only SELECT statements are allowed") }
+
+// Exceeded is the error of a query that reached a limit.
+func Exceeded(limit, format string, args ...any) *answer.Refusal {
+	r := &answer.Refusal{Code: codes.ResourceExhausted, Reason: LimitExceeded, Message: fmt.Sprintf(format, args...)}
+	return r.With("limit", limit)
+}
+
+func exceededSetting(key, what string, value any) error {
+	return Exceeded(key, "the query exceeded the %s limit of %v; narrow the query or raise %s", what, value, key)
+}
+
+func mebibytes(n int64) string { return fmt.Sprintf("%g MiB", float64(n)/(1<<20)) }
+
+// fail remembers the cause of the error that SQLite is about to report, and returns it.
+func (s *Statement) fail(err error) error {
+	if s.failure == nil {
+		s.failure = err
+	}
+	return err
+}
+
+// guard runs f under the time limit and translates its error. The driver panics when SQLite runs out of heap or stack.
+func (s *Statement) guard(ctx context.Context, f func(context.Context) error) (err error) {
+	timeout := s.opts.Limits.Timeout
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, exceededSetting("sql.timeout", "time", timeout))
+	defer cancel()
+	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
+	defer func() {
+		if p := recover(); p != nil {
+			overflow := panickedInSQLite()
+			s.disconnect()
+			switch {
+			case fmt.Sprint(p) == "sqlite3: out of memory":
+				err = exceededSetting("sql.memory", "memory", mebibytes(s.opts.Limits.Memory))
+			case overflow:
+				err = Exceeded("depth", "the statement or one of its values is nested too deeply")
+			default:
+				panic(p)
+			}
+		}
+	}()
+	s.failure = nil
+	switch err = f(ctx); {
+	case err == nil:
+		return s.failure
+	case ctx.Err() != nil:
+		return context.Cause(ctx)
+	case s.failure != nil:
+		return s.failure
+	}
+	return translate(err)
+}
+
+// panickedInSQLite reports whether the current panic began in SQLite's own code, which is how its stack overflows.
+func panickedInSQLite() bool {
+	callers := make([]uintptr, 16)
+	frames := runtime.CallersFrames(callers[:runtime.Callers(3, callers)])
+	for {
+		frame, _ := frames.Next()
+		if !strings.HasPrefix(frame.Function, "runtime.") && !strings.HasPrefix(frame.Function, "encoding/binary.") {
+			return strings.HasPrefix(frame.Function, "github.com/ncruces/go-sqlite3-wasm/")
+		}
+	}
+}
+
+func translate(err error) error {
+	code, fromSQLite := errors.AsType[sqlite3.ErrorCode](err)
+	switch {
+	case !fromSQLite:
+		return err
+	case code == sqlite3.TOOBIG:
+		return Exceeded("value", "a value or sorted row is larger than %s", mebibytes(maxValueBytes))
+	}
+	message := strings.TrimPrefix(strings.TrimPrefix(err.Error(), "sqlite3: "), "SQL logic error: ")
+	switch {
+	case strings.HasSuffix(message, "may not be modified"):
+		return readOnly()
+	case strings.HasPrefix(message, "no such table"):
+		message += ` (granary sql .tables lists the tables)`
+	}
+	return invalid("%s", message)
+}
+
+// closeConn frees a connection in any state. Close fails while statements are open, and they repeat their last panic.
+func closeConn(conn *sqlite3.Conn) {
+	try := func(f func() error) (ok bool) {
+		defer func() { _ = recover() }()
+		return f() == nil
+	}
+	if try(conn.Close) {
+		return
+	}
+	var open []*sqlite3.Stmt
+	for stmt := range conn.Stmts() {
+		open = append(open, stmt)
+	}
+	for _, stmt := range open {
+		try(stmt.Close)
+	}
+	try(conn.Close)
+}

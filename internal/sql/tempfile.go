@@ -1,0 +1,110 @@
+package sql
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"sync/atomic"
+
+	"github.com/ncruces/go-sqlite3"
+	"github.com/ncruces/go-sqlite3/vfs"
+)
+
+// tempFiles is the only file system that a statement sees. It opens no file by name.
+type tempFiles struct {
+	name   string
+	limits Limits
+	fail   func(error) error
+	size   int64
+}
+
+var fileSystems atomic.Uint64
+
+func newTempFiles(limits Limits, fail func(error) error) *tempFiles {
+	t := &tempFiles{name: fmt.Sprint("granary", fileSystems.Add(1)), limits: limits, fail: fail}
+	vfs.Register(t.name, t)
+	return t
+}
+
+func (t *tempFiles) unregister() { vfs.Unregister(t.name) }
+
+// open connects to an empty database, which gets a file only when it outgrows its cache.
+func (t *tempFiles) open(ctx context.Context, memory, cache int64) (*sqlite3.Conn, error) {
+	uri := fmt.Sprintf("file:?vfs=%s&_pragma=cache_size(%d)&_pragma=journal_mode(off)", t.name, -cache>>10)
+	conn, err := sqlite3.OpenContext(sqlite3.WithMaxMemory(ctx, memory), uri)
+	if err == nil {
+		conn.SetInterrupt(ctx)
+	}
+	return conn, err
+}
+
+func (t *tempFiles) Open(name string, flags vfs.OpenFlag) (vfs.File, vfs.OpenFlag, error) {
+	if name != "" {
+		return nil, 0, sqlite3.CANTOPEN
+	}
+	f, err := os.CreateTemp(t.limits.TempDir, "granary-sql-")
+	if err != nil {
+		return nil, 0, t.unusable(err)
+	}
+	// An unlinked file is private and does not outlive a crash. Windows refuses, so Close tries again.
+	return &tempFile{File: f, all: t, linked: os.Remove(f.Name()) != nil}, flags, nil
+}
+
+func (t *tempFiles) unusable(err error) error {
+	return t.fail(Exceeded("sql.temp_dir", "cannot write a temporary file: %v; check sql.temp_dir", err))
+}
+
+func (*tempFiles) Delete(string, bool) error                   { return sqlite3.IOERR_DELETE }
+func (*tempFiles) Access(string, vfs.AccessFlag) (bool, error) { return false, nil }
+func (*tempFiles) FullPathname(name string) (string, error)    { return name, nil }
+
+type tempFile struct {
+	*os.File
+	all    *tempFiles
+	size   int64
+	linked bool
+}
+
+func (f *tempFile) resize(size int64) error {
+	limit := f.all.limits.TempBytes
+	if f.all.size+size-f.size > limit {
+		return f.all.fail(exceededSetting("sql.temp_space", "temporary file", mebibytes(limit)))
+	}
+	f.all.size, f.size = f.all.size+size-f.size, size
+	return nil
+}
+
+func (f *tempFile) WriteAt(b []byte, offset int64) (int, error) {
+	if err := f.resize(max(f.size, offset+int64(len(b)))); err != nil {
+		return 0, err
+	}
+	n, err := f.File.WriteAt(b, offset)
+	if err != nil {
+		err = f.all.unusable(err)
+	}
+	return n, err
+}
+
+func (f *tempFile) Truncate(size int64) error {
+	if err := f.resize(size); err != nil {
+		return err
+	}
+	return f.File.Truncate(size)
+}
+
+func (f *tempFile) Close() error {
+	f.all.size, f.size = f.all.size-f.size, 0
+	err := f.File.Close()
+	if f.linked {
+		_ = os.Remove(f.Name())
+	}
+	return err
+}
+
+func (f *tempFile) Size() (int64, error)                          { return f.size, nil }
+func (*tempFile) Sync(vfs.SyncFlag) error                         { return nil }
+func (*tempFile) Lock(vfs.LockLevel) error                        { return nil }
+func (*tempFile) Unlock(vfs.LockLevel) error                      { return nil }
+func (*tempFile) CheckReservedLock() (bool, error)                { return false, nil }
+func (*tempFile) SectorSize() int                                 { return 4096 }
+func (*tempFile) DeviceCharacteristics() vfs.DeviceCharacteristic { return 0 }
