@@ -152,7 +152,11 @@ func (a *archivedPage) fetch(ctx context.Context, g *persistence.ArchivedGrain) 
 	}
 	for bytes := p.bytes; len(runs) > 0 && bytes <= historyBytes; runs = runs[1:] {
 		w := window{lo: max(want.lo, runs[0].First), hi: min(want.hi, runs[0].First+runs[0].Count-1)}
-		if err := g.Visit(ctx, runs[0], w.visit); err != nil {
+		block, err := runs[0].Read(ctx)
+		if err == nil {
+			err = g.Visit(block, w.visit)
+		}
+		if err != nil {
 			if a.late = ctx.Err() != nil && len(a.records) > 0; a.late {
 				break
 			}

@@ -157,6 +157,7 @@ type Read struct {
 	Done func(*Read)
 
 	archive *archiveRead
+	job     *runningJob
 
 	wait   uint64  // index that must be committed first
 	token  uint64  // confirmation that must have come

@@ -25,6 +25,7 @@ type past struct {
 	snapshot HistoryRecord   // the newest one up to next, with the whole state as its payload
 	complete bool
 	oldest   uint64 // seq of the oldest record that remains, if the walk ends early
+	visited  int    // entries
 }
 
 // recordCount is a number of records in words.
@@ -59,7 +60,11 @@ func (s *Shard) pastState(g *Get) (*archiveRead, error) {
 		return nil, nil
 	}
 	resume := func(s *Shard) (*archiveRead, error) { return nil, s.replayPast(p) }
-	return &archiveRead{grain: archived, fetch: p.fetch, resume: resume}, nil
+	fetch := func(ctx context.Context, g *persistence.ArchivedGrain) error {
+		_, err := fetchPasts(ctx, []archivedPast{{p, g}})
+		return err
+	}
+	return &archiveRead{grain: archived, fetch: fetch, resume: resume}, nil
 }
 
 // unchangedSince answers with the present state if the grain has no record after the moment.
@@ -114,6 +119,7 @@ func (s *Shard) collectPast(g *Get) (*past, *persistence.ArchivedGrain, error) {
 
 // visit takes the grain's records of one entry and reports whether the walk must go on. An entry may come twice.
 func (p *past) visit(index uint64, records []entry.Record) bool {
+	p.visited++
 	for i := len(records) - 1; i >= 0 && !p.complete; i-- {
 		r := &records[i]
 		switch {
@@ -159,15 +165,8 @@ func (p *past) setSnapshot(index uint64, records []entry.Record) {
 	}
 }
 
-func (p *past) fetch(ctx context.Context, g *persistence.ArchivedGrain) error {
-	for run, err := range g.Runs(ctx, p.moment, true) {
-		if err == nil {
-			err = g.Visit(ctx, run, p.visit)
-		}
-		if err != nil || p.complete {
-			return err
-		}
-	}
+// conclude ends a walk that has run out of history.
+func (p *past) conclude(ctx context.Context, g *persistence.ArchivedGrain) error {
 	oldest, err := g.Oldest(ctx)
 	p.oldest = cmp.Or(oldest, p.oldest)
 	switch {

@@ -62,6 +62,8 @@ func (s *Shard) answer(fx *Effects) {
 		case r.settle != nil && r.settle.Call != nil:
 			fx.Settles = append(fx.Settles, r.settle)
 			continue
+		case r.Call != nil && jobs[r.Call.Method] != nil:
+			err = s.runJob(r)
 		case r.Call != nil:
 			err = runCall(s, r.Call, readMethods, s)
 		case r.Tail != nil:

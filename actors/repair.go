@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"fmt"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/granary-dev/granary/internal/clusterversion"
 	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/entry"
@@ -35,17 +37,32 @@ func (w Writer) Repair(kind, key string, r *Repair) Result {
 	if err != nil {
 		return fail(err)
 	}
-	state, err := a.kind.DecodeState(data)
-	if err != nil || !s.replicable(len(data)) {
-		return fail(failf(LogicMissing, "the replacement state of %v (%d bytes) cannot be stored", a.name, len(data)))
+	state, err := s.decodeReplacement(a, data)
+	if err != nil {
+		return fail(err)
 	}
 	if r.DryRun {
 		return Result{}
 	}
+	return w.replace(a, state, data, fmt.Sprintf("from seq %d: %d replayed, %d skipped", r.Base, r.Replayed, r.Skipped))
+}
+
+func (s *Shard) decodeReplacement(a *activation, data []byte) (proto.Message, error) {
+	state, err := a.kind.DecodeState(data)
+	if err != nil || !s.replicable(len(data)) {
+		return nil, failf(LogicMissing, "the replacement state of %v (%d bytes) cannot be stored", a.name, len(data))
+	}
+	return state, nil
+}
+
+// replace journals a state replacement and its snapshot.
+func (w Writer) replace(a *activation, state proto.Message, data []byte, reason string) Result {
+	s := w.shard
+	s.roomFor(a, w.fx)
 	a.logic = s.running(a.kind).Version
 	s.rec = entry.Record{Type: entry.Replacement, Kind: a.kind.Name, Key: a.keyBytes, Seq: a.seq + 1, Logic: a.logic,
-		Time:   s.advance(w.now, 0),
-		Reason: fmt.Appendf(nil, "from seq %d: %d replayed, %d skipped", r.Base, r.Replayed, r.Skipped)}
+		Time: s.advance(w.now, 0), Reason: []byte(reason)}
+	a.state = nil // or number might snapshot the old state
 	ordinal := s.number(a)
 	a.state, a.fault = state, nil
 	s.appendSnapshot(a, data)

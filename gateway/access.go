@@ -42,6 +42,7 @@ var (
 	readSource    = access{action: auth.Read, target: subscriptionTarget}
 
 	adminGrain       = access{action: auth.Admin, target: grainTarget}
+	adminKind        = access{action: auth.Admin, target: kindTarget}
 	adminPolicy      = access{action: auth.Admin, target: policyTarget}
 	adminCluster     = access{action: auth.Admin, fallback: auth.ForRecovery}
 	adminBackup      = access{action: auth.Admin}

@@ -47,7 +47,7 @@ var permitted = map[string]string{
 	"admin admin:account read read:account": `GrainService/Get GrainService/History GrainService/List GrainService/Query
 		GrainService/ListReminders StreamService/Subscribe DeadLetterService/List DeadLetterService/Get
 		RepairService/ListSuspended`,
-	"admin admin:account": `DeadLetterService/Retry DeadLetterService/Drop RepairService/Repair
+	"admin admin:account": `DeadLetterService/Retry DeadLetterService/Drop RepairService/Repair RepairService/RebuildKind
 		RetentionService/SetPolicy RetentionService/DeleteGrain`,
 	"admin read": "/v1/streams/{stream}",
 	"admin": `/debug/pprof/ ClusterService/DrainNode ClusterService/SplitShard ClusterService/MoveShard

@@ -48,6 +48,7 @@ import (
 	"github.com/granary-dev/granary/gateway/session"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/broker"
+	"github.com/granary-dev/granary/internal/scan"
 )
 
 // Options of a gateway.
@@ -190,6 +191,7 @@ type Gateway struct {
 	kinds   *kindTable
 	outputs *streamTable
 	broker  *broker.Broker
+	scanner *scan.Cluster
 	metrics *metrics
 	budget  *semaphore.Weighted
 	gate    gate
@@ -197,6 +199,7 @@ type Gateway struct {
 	// outstanding.
 	stopping chan struct{}
 	queries  chan struct{} // has a value for each query that runs
+	rebuilds *semaphore.Weighted
 
 	// attached is closed by Attach. Until holdUntil, calls wait for that instead of failing.
 	attached  chan struct{}
@@ -257,7 +260,7 @@ func newGateway(opts Options) *Gateway {
 		opts: opts, log: opts.Logger, attached: make(chan struct{}),
 		metrics: newMetrics(opts.Metrics), budget: semaphore.NewWeighted(opts.Limits.InFlight),
 		stopping: make(chan struct{}), queries: make(chan struct{}, maxQueries),
-		streams: map[*stream]struct{}{}, stopped: make(chan struct{}),
+		streams: map[*stream]struct{}{}, stopped: make(chan struct{}), rebuilds: semaphore.NewWeighted(maxRebuilds),
 		endpoints: map[string]*endpoint{}, interceptor: chain(opts.UnaryInterceptors),
 	}
 	g.gate.drained = make(chan struct{})

@@ -32,6 +32,7 @@ var methods = []method{
 	shardRead(v1.RepairService_ListSuspended_FullMethodName, "ListSuspended", (*Gateway).listSuspended, suspendedIn).
 		needs(readKind),
 	shardWrite(v1.RepairService_Repair_FullMethodName, "RepairGrain", (*Gateway).repair, repairIn).needs(adminGrain),
+	serverStream(v1.RepairService_RebuildKind_FullMethodName, "RebuildKind", (*Gateway).rebuildKind).needs(adminKind),
 
 	unary(v1.RetentionService_SetPolicy_FullMethodName, "SetRetention", (*Gateway).setPolicy).needs(adminPolicy),
 	unary(v1.RetentionService_ListPolicies_FullMethodName, "ListRetention", (*Gateway).listPolicies).needs(anyRole),

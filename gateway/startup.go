@@ -11,6 +11,7 @@ import (
 	"github.com/granary-dev/granary/gateway/intake"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/retention"
+	"github.com/granary-dev/granary/internal/scan"
 )
 
 // retryStarting is the retry delay that a starting node suggests.
@@ -32,6 +33,7 @@ func (g *Gateway) Attach(all *grains.Catalog, router routing.Router, cluster Clu
 	g.opts.Catalog, g.opts.Router, g.opts.Cluster = catalog, router, cluster
 	g.router, g.intake = router, intake.New(catalog, router.Table)
 	g.kinds, g.outputs = describeKinds(catalog), listStreams(catalog)
+	g.scanner = &scan.Cluster{Catalog: all, Router: router, Now: g.opts.Now}
 	g.policies = g.hiddenGrain(all, retention.Kind.Name, retention.RegistryKey)
 	if g.guard != nil {
 		g.watchRegistry(all)

@@ -190,23 +190,47 @@ func (g *ArchivedGrain) Oldest(ctx context.Context) (uint64, error) {
 	return seq, err
 }
 
-// Visit calls fn with the grain's records in each entry of a run's block, newest entry first, until it returns false.
-// The block may hold other runs too. The records do not keep the block in memory.
-func (g *ArchivedGrain) Visit(ctx context.Context, run ArchivedRun, fn func(index uint64, records []entry.Record) bool,
-) error {
+// ArchivedBlock is a decoded block, in which several grains may be visited.
+type ArchivedBlock struct {
+	object      string
+	number      int
+	entries     []segment.Entry
+	directories []*entry.Directory // built on demand
+}
+
+// Index returns the first index of the run's block.
+func (run ArchivedRun) Index() uint64 { return run.reader.Blocks()[run.block].First }
+
+// Read decodes the run's block.
+func (run ArchivedRun) Read(ctx context.Context) (*ArchivedBlock, error) {
 	entries, err := run.reader.ReadBlock(ctx, run.block)
-	if err != nil {
-		return err
-	}
-	for _, e := range slices.Backward(entries) {
-		if !e.HasRecords() || e.Index <= g.deleted || !bytes.Contains(e.Data, g.key) {
+	return &ArchivedBlock{run.reader.Info().Name, run.block, entries, make([]*entry.Directory, len(entries))}, err
+}
+
+// Has reports whether a run lies in the block.
+func (b *ArchivedBlock) Has(run ArchivedRun) bool {
+	return run.block == b.number && run.reader.Info().Name == b.object
+}
+
+// Visit calls fn with the grain's records in each entry of a block, newest entry first, until it returns false. The
+// records do not keep the block in memory.
+func (g *ArchivedGrain) Visit(b *ArchivedBlock, fn func(index uint64, records []entry.Record) bool) (err error) {
+	for i, e := range slices.Backward(b.entries) {
+		if !e.HasRecords() || e.Index <= g.deleted {
 			continue
 		}
-		d, err := entry.NewDirectory(e.Data)
-		if err != nil {
-			return err
+		if b.directories[i] == nil {
+			if !bytes.Contains(e.Data, g.key) {
+				continue
+			}
+			if b.directories[i], err = entry.NewDirectory(e.Data); err != nil {
+				return err
+			}
 		}
-		records, err := d.Records(nil, "", g.kind, g.key)
+		records, err := b.directories[i].Records(nil, "", g.kind, g.key)
+		if len(records) == 0 && err == nil {
+			continue
+		}
 		if err := cmp.Or(err, detach(records)); err != nil || !fn(e.Index, records) {
 			return err
 		}

@@ -64,6 +64,9 @@ func (s *Store) ReadCommitted(ctx context.Context, shard uint64, after Place, up
 	return nil, after, nil
 }
 
+// Store returns the store of the index, whose committed entries other goroutines may read.
+func (x *Index) Store() *Store { return x.store }
+
 func (s *Store) readCommitted(ctx context.Context, shard uint64, after Place, upto uint64, maxBytes int, filter Filter,
 ) (entries []*entry.Reader, behind Place, err error) {
 	db := s.db.NewSnapshot() // the log, the manifest and the pending erasures must be of one moment

@@ -18,6 +18,8 @@ type Filter struct {
 	Prefix string
 	// NotBefore is a journal time in Unix microseconds.
 	NotBefore int64
+	// Retained reads what retention has left, instead of failing with an [ExpiredError]. It is not sent to other nodes.
+	Retained bool
 }
 
 // ExpiredError reports that retention has removed records that a reader wants.
@@ -35,7 +37,10 @@ func (e *ExpiredError) Error() string {
 func (x *Index) Expired(f Filter) uint64 { return f.expiredIn(x.Manifest()) }
 
 func (f Filter) expiredIn(m Manifest) uint64 {
-	if f.Stream != "" {
+	switch {
+	case f.Retained:
+		return 0
+	case f.Stream != "":
 		return m.Marks["stream/"+f.Stream]
 	}
 	return m.Marks["kind/"+f.Kind]

@@ -97,7 +97,7 @@ type origin struct {
 func (s Source) decode(lineage, index uint64, r *entry.Record) (_ *record, err error) {
 	var items []*pb.Message
 	switch {
-	case s.topic == nil:
+	case s.Kind == "":
 		for i := range r.Effects {
 			if e := &r.Effects[i]; e.Type == entry.Publish && e.Stream == s.Stream {
 				grain := r.Kind + "/" + string(r.Key)

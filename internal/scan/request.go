@@ -15,6 +15,8 @@ const (
 	Replies
 	// Messages has a row for each message of a stream or topic.
 	Messages
+	// records is the source of [Cluster.Records].
+	records
 )
 
 // Request selects rows. All its conditions are applied exactly, on the nodes that hold the data.
@@ -22,6 +24,8 @@ type Request struct {
 	Source Source
 	// Name is the kind or, for Messages, the stream or topic.
 	Name string
+	// Topic is the key prefix of a topic's grains, as in broker.Source. It is empty for a stream of kinds.
+	Topic string
 	// Types are full message names, former ones included. Empty means all. States ignores it.
 	Types []string
 	// At hides everything after a journal time, in Unix microseconds. 0 means the present.
@@ -55,8 +59,16 @@ func (r KeyRange) Intersect(o KeyRange) KeyRange {
 	return KeyRange{max(r.From, o.From), r.To}
 }
 
+func (r KeyRange) has(key []byte) bool {
+	return string(key) >= r.From && (r.To == "" || string(key) < r.To)
+}
+
+func (r KeyRange) single() bool { return r.To == r.From+"\x00" }
+
 // Interval holds the times from From up to but excluding To. A bound of 0 is absent.
 type Interval struct{ From, To int64 }
+
+func (i Interval) has(t int64) bool { return (i.From == 0 || t >= i.From) && (i.To == 0 || t < i.To) }
 
 // Outcome is what became of an event.
 type Outcome uint8

@@ -1,4 +1,7 @@
-// Package scan reads states, events, replies and messages across shards.
+// Package scan reads states, events, replies and messages across shards. The leaders filter and project, as
+// background work, and return pages.
+//
+// Invariant: a scan yields each selected row exactly once, also across splits and leader changes, or it fails.
 package scan
 
 import (

@@ -17,11 +17,11 @@ func (a *app) kindCommand() *cobra.Command {
 	t := &target{}
 	cmd := &cobra.Command{
 		Use:     "kind",
-		Short:   "Inspect grain kinds and their messages",
+		Short:   "Inspect grain kinds and rebuild their states",
 		Example: "  granary kind ls\n  granary kind show account",
 	}
 	t.addTo(cmd)
-	return a.group(cmd, a.kindListCommand(t), a.kindShowCommand(t))
+	return a.group(cmd, a.kindListCommand(t), a.kindShowCommand(t), a.kindRebuildCommand(t))
 }
 
 // kindJSON is the form of a kind under -o json.

@@ -2,9 +2,13 @@ package engine
 
 import (
 	"context"
+	"runtime"
 	"time"
 
 	"golang.org/x/sync/semaphore"
+
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/internal/cluster/admission"
 )
 
 const (
@@ -13,12 +17,21 @@ const (
 	// A node runs archiveWorkers reads of archived grains at once, out of at most archiveQueue.
 	archiveWorkers = 16
 	archiveQueue   = 1024
+	// minScanWorkers hides some latency of the archive on a small node.
+	minScanWorkers = 4
 )
 
 // archiveReads returns the function that runs the replicas' archive reads in the background.
-func (e *Engine) archiveReads() func(fetch func(context.Context)) bool {
-	queue, workers := semaphore.NewWeighted(archiveQueue), semaphore.NewWeighted(archiveWorkers)
-	return func(fetch func(context.Context)) bool {
+// Scans have their own workers, so that they do not delay clients' reads of history.
+func (e *Engine) archiveReads() func(*actors.Read, func(context.Context)) bool {
+	queue, readers := semaphore.NewWeighted(archiveQueue), semaphore.NewWeighted(archiveWorkers)
+	scanners := semaphore.NewWeighted(int64(max(minScanWorkers, runtime.GOMAXPROCS(0)/2)))
+	return func(read *actors.Read, fetch func(context.Context)) bool {
+		workers := readers
+		cost, scan := read.JobCost()
+		if scan {
+			workers = scanners
+		}
 		if !e.Tasks.Enter() {
 			return false
 		}
@@ -30,7 +43,8 @@ func (e *Engine) archiveReads() func(fetch func(context.Context)) bool {
 			defer queue.Release(1)
 			ctx, cancel := context.WithTimeout(ctx, archiveTimeout)
 			defer cancel()
-			if workers.Acquire(ctx, 1) == nil { // otherwise fetch reports the timeout
+			// If either wait fails, fetch reports the timeout.
+			if e.Admission.Wait(ctx, admission.Maintenance, cost) == nil && workers.Acquire(ctx, 1) == nil {
 				defer workers.Release(1)
 			}
 			fetch(ctx)

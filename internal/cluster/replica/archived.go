@@ -29,7 +29,7 @@ func (r *Replica) finishRead(read *actors.Read) {
 	}
 	if r.cfg.Go == nil {
 		fetch(context.Background())
-	} else if !r.cfg.Go(fetch) {
+	} else if !r.cfg.Go(read, fetch) {
 		fail(errors.New("too many reads are waiting for the archive"))
 	}
 }

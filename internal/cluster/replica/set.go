@@ -35,8 +35,8 @@ type Config struct {
 	Machine func(index *persistence.Index, shards int) actors.Config
 	// Attach registers a new replica with its driver, which must call Run after each call of wake.
 	Attach func(*Replica) (wake func())
-	// Go runs a read of the archive in the background, or returns false. If nil, [Replica.Reply] runs the read.
-	Go func(func(context.Context)) bool
+	// Go runs the background part of a read, or returns false. If nil, [Replica.Reply] runs it.
+	Go func(*actors.Read, func(context.Context)) bool
 	// CanSendSnapshot reports whether the transport has room for another Raft snapshot.
 	CanSendSnapshot func() bool
 	// Send passes a message to [Set.Receive] on another node. It must not block.

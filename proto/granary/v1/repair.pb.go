@@ -412,6 +412,226 @@ func (x *RepairResponse) GetSkipped() uint64 {
 	return 0
 }
 
+// RebuildKindRequest names a kind.
+type RebuildKindRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Kind name.
+	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
+	// resume_token of an earlier call, to skip what that call completed.
+	ResumeToken   string `protobuf:"bytes,2,opt,name=resume_token,json=resumeToken,proto3" json:"resume_token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RebuildKindRequest) Reset() {
+	*x = RebuildKindRequest{}
+	mi := &file_granary_v1_repair_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RebuildKindRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RebuildKindRequest) ProtoMessage() {}
+
+func (x *RebuildKindRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_v1_repair_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RebuildKindRequest.ProtoReflect.Descriptor instead.
+func (*RebuildKindRequest) Descriptor() ([]byte, []int) {
+	return file_granary_v1_repair_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *RebuildKindRequest) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *RebuildKindRequest) GetResumeToken() string {
+	if x != nil {
+		return x.ResumeToken
+	}
+	return ""
+}
+
+// RebuildKindResponse reports the progress of a call. The rebuild is complete if the stream ends with OK and no grain
+// failed.
+type RebuildKindResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Version of the kind that computes the states.
+	Version uint32 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
+	// Completed share of the key space, from 0 to 1.
+	Progress float64 `protobuf:"fixed64,2,opt,name=progress,proto3" json:"progress,omitempty"`
+	// Continues after the completed share, or before the first grain that failed.
+	ResumeToken string `protobuf:"bytes,3,opt,name=resume_token,json=resumeToken,proto3" json:"resume_token,omitempty"`
+	// Events run so far.
+	Events uint64 `protobuf:"varint,4,opt,name=events,proto3" json:"events,omitempty"`
+	// Grains whose state was replaced.
+	Replaced uint64 `protobuf:"varint,5,opt,name=replaced,proto3" json:"replaced,omitempty"`
+	// Grains whose state was already right.
+	Unchanged uint64 `protobuf:"varint,6,opt,name=unchanged,proto3" json:"unchanged,omitempty"`
+	// Grains that keep their old state because it could not be recomputed.
+	Failed uint64 `protobuf:"varint,7,opt,name=failed,proto3" json:"failed,omitempty"`
+	// The first ten of them.
+	Failures      []*RebuildFailure `protobuf:"bytes,8,rep,name=failures,proto3" json:"failures,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RebuildKindResponse) Reset() {
+	*x = RebuildKindResponse{}
+	mi := &file_granary_v1_repair_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RebuildKindResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RebuildKindResponse) ProtoMessage() {}
+
+func (x *RebuildKindResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_v1_repair_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RebuildKindResponse.ProtoReflect.Descriptor instead.
+func (*RebuildKindResponse) Descriptor() ([]byte, []int) {
+	return file_granary_v1_repair_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *RebuildKindResponse) GetVersion() uint32 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *RebuildKindResponse) GetProgress() float64 {
+	if x != nil {
+		return x.Progress
+	}
+	return 0
+}
+
+func (x *RebuildKindResponse) GetResumeToken() string {
+	if x != nil {
+		return x.ResumeToken
+	}
+	return ""
+}
+
+func (x *RebuildKindResponse) GetEvents() uint64 {
+	if x != nil {
+		return x.Events
+	}
+	return 0
+}
+
+func (x *RebuildKindResponse) GetReplaced() uint64 {
+	if x != nil {
+		return x.Replaced
+	}
+	return 0
+}
+
+func (x *RebuildKindResponse) GetUnchanged() uint64 {
+	if x != nil {
+		return x.Unchanged
+	}
+	return 0
+}
+
+func (x *RebuildKindResponse) GetFailed() uint64 {
+	if x != nil {
+		return x.Failed
+	}
+	return 0
+}
+
+func (x *RebuildKindResponse) GetFailures() []*RebuildFailure {
+	if x != nil {
+		return x.Failures
+	}
+	return nil
+}
+
+// RebuildFailure is a grain that could not be rebuilt.
+type RebuildFailure struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Grain name, as "kind/key".
+	Grain string `protobuf:"bytes,1,opt,name=grain,proto3" json:"grain,omitempty"`
+	// Cause.
+	Reason        string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RebuildFailure) Reset() {
+	*x = RebuildFailure{}
+	mi := &file_granary_v1_repair_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RebuildFailure) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RebuildFailure) ProtoMessage() {}
+
+func (x *RebuildFailure) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_v1_repair_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RebuildFailure.ProtoReflect.Descriptor instead.
+func (*RebuildFailure) Descriptor() ([]byte, []int) {
+	return file_granary_v1_repair_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *RebuildFailure) GetGrain() string {
+	if x != nil {
+		return x.Grain
+	}
+	return ""
+}
+
+func (x *RebuildFailure) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
 var File_granary_v1_repair_proto protoreflect.FileDescriptor
 
 const file_granary_v1_repair_proto_rawDesc = "" +
@@ -440,15 +660,31 @@ const file_granary_v1_repair_proto_rawDesc = "" +
 	"\bposition\x18\x02 \x01(\tR\bposition\x12\x19\n" +
 	"\bbase_seq\x18\x03 \x01(\x04R\abaseSeq\x12\x1a\n" +
 	"\breplayed\x18\x04 \x01(\x04R\breplayed\x12\x18\n" +
-	"\askipped\x18\x05 \x01(\x04R\askipped*X\n" +
+	"\askipped\x18\x05 \x01(\x04R\askipped\"K\n" +
+	"\x12RebuildKindRequest\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12!\n" +
+	"\fresume_token\x18\x02 \x01(\tR\vresumeToken\"\x90\x02\n" +
+	"\x13RebuildKindResponse\x12\x18\n" +
+	"\aversion\x18\x01 \x01(\rR\aversion\x12\x1a\n" +
+	"\bprogress\x18\x02 \x01(\x01R\bprogress\x12!\n" +
+	"\fresume_token\x18\x03 \x01(\tR\vresumeToken\x12\x16\n" +
+	"\x06events\x18\x04 \x01(\x04R\x06events\x12\x1a\n" +
+	"\breplaced\x18\x05 \x01(\x04R\breplaced\x12\x1c\n" +
+	"\tunchanged\x18\x06 \x01(\x04R\tunchanged\x12\x16\n" +
+	"\x06failed\x18\a \x01(\x04R\x06failed\x126\n" +
+	"\bfailures\x18\b \x03(\v2\x1a.granary.v1.RebuildFailureR\bfailures\">\n" +
+	"\x0eRebuildFailure\x12\x14\n" +
+	"\x05grain\x18\x01 \x01(\tR\x05grain\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason*X\n" +
 	"\n" +
 	"RepairMode\x12\x1b\n" +
 	"\x17REPAIR_MODE_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12REPAIR_MODE_REPLAY\x10\x01\x12\x15\n" +
-	"\x11REPAIR_MODE_RESET\x10\x022\xa6\x01\n" +
+	"\x11REPAIR_MODE_RESET\x10\x022\xf8\x01\n" +
 	"\rRepairService\x12T\n" +
 	"\rListSuspended\x12 .granary.v1.ListSuspendedRequest\x1a!.granary.v1.ListSuspendedResponse\x12?\n" +
-	"\x06Repair\x12\x19.granary.v1.RepairRequest\x1a\x1a.granary.v1.RepairResponseB;Z9github.com/granary-dev/granary/proto/granary/v1;granaryv1b\x06proto3"
+	"\x06Repair\x12\x19.granary.v1.RepairRequest\x1a\x1a.granary.v1.RepairResponse\x12P\n" +
+	"\vRebuildKind\x12\x1e.granary.v1.RebuildKindRequest\x1a\x1f.granary.v1.RebuildKindResponse0\x01B;Z9github.com/granary-dev/granary/proto/granary/v1;granaryv1b\x06proto3"
 
 var (
 	file_granary_v1_repair_proto_rawDescOnce sync.Once
@@ -463,7 +699,7 @@ func file_granary_v1_repair_proto_rawDescGZIP() []byte {
 }
 
 var file_granary_v1_repair_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_granary_v1_repair_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_granary_v1_repair_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 var file_granary_v1_repair_proto_goTypes = []any{
 	(RepairMode)(0),               // 0: granary.v1.RepairMode
 	(*ListSuspendedRequest)(nil),  // 1: granary.v1.ListSuspendedRequest
@@ -471,19 +707,25 @@ var file_granary_v1_repair_proto_goTypes = []any{
 	(*SuspendedGrain)(nil),        // 3: granary.v1.SuspendedGrain
 	(*RepairRequest)(nil),         // 4: granary.v1.RepairRequest
 	(*RepairResponse)(nil),        // 5: granary.v1.RepairResponse
+	(*RebuildKindRequest)(nil),    // 6: granary.v1.RebuildKindRequest
+	(*RebuildKindResponse)(nil),   // 7: granary.v1.RebuildKindResponse
+	(*RebuildFailure)(nil),        // 8: granary.v1.RebuildFailure
 }
 var file_granary_v1_repair_proto_depIdxs = []int32{
 	3, // 0: granary.v1.ListSuspendedResponse.grains:type_name -> granary.v1.SuspendedGrain
 	0, // 1: granary.v1.RepairRequest.mode:type_name -> granary.v1.RepairMode
-	1, // 2: granary.v1.RepairService.ListSuspended:input_type -> granary.v1.ListSuspendedRequest
-	4, // 3: granary.v1.RepairService.Repair:input_type -> granary.v1.RepairRequest
-	2, // 4: granary.v1.RepairService.ListSuspended:output_type -> granary.v1.ListSuspendedResponse
-	5, // 5: granary.v1.RepairService.Repair:output_type -> granary.v1.RepairResponse
-	4, // [4:6] is the sub-list for method output_type
-	2, // [2:4] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	8, // 2: granary.v1.RebuildKindResponse.failures:type_name -> granary.v1.RebuildFailure
+	1, // 3: granary.v1.RepairService.ListSuspended:input_type -> granary.v1.ListSuspendedRequest
+	4, // 4: granary.v1.RepairService.Repair:input_type -> granary.v1.RepairRequest
+	6, // 5: granary.v1.RepairService.RebuildKind:input_type -> granary.v1.RebuildKindRequest
+	2, // 6: granary.v1.RepairService.ListSuspended:output_type -> granary.v1.ListSuspendedResponse
+	5, // 7: granary.v1.RepairService.Repair:output_type -> granary.v1.RepairResponse
+	7, // 8: granary.v1.RepairService.RebuildKind:output_type -> granary.v1.RebuildKindResponse
+	6, // [6:9] is the sub-list for method output_type
+	3, // [3:6] is the sub-list for method input_type
+	3, // [3:3] is the sub-list for extension type_name
+	3, // [3:3] is the sub-list for extension extendee
+	0, // [0:3] is the sub-list for field type_name
 }
 
 func init() { file_granary_v1_repair_proto_init() }
@@ -497,7 +739,7 @@ func file_granary_v1_repair_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_v1_repair_proto_rawDesc), len(file_granary_v1_repair_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   5,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -21,6 +21,7 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	RepairService_ListSuspended_FullMethodName = "/granary.v1.RepairService/ListSuspended"
 	RepairService_Repair_FullMethodName        = "/granary.v1.RepairService/Repair"
+	RepairService_RebuildKind_FullMethodName   = "/granary.v1.RepairService/RebuildKind"
 )
 
 // RepairServiceClient is the client API for RepairService service.
@@ -28,13 +29,17 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // RepairService finds and repairs suspended grains: grains whose state the running binary cannot restore from an intact
-// journal.
+// journal. It also rebuilds the states of a kind.
 type RepairServiceClient interface {
 	// ListSuspended returns the suspended grains that shard leaders have found, ordered by name, a page at a time.
 	ListSuspended(ctx context.Context, in *ListSuspendedRequest, opts ...grpc.CallOption) (*ListSuspendedResponse, error)
 	// Repair journals a replacement state for a suspended grain. History, dead letters and pending reminders stay. A
 	// grain that is not suspended is refused with NOT_SUSPENDED, so repeating a call is safe.
 	Repair(ctx context.Context, in *RepairRequest, opts ...grpc.CallOption) (*RepairResponse, error)
+	// RebuildKind recomputes every grain of a kind from its full history under the active version, and journals a state
+	// replacement wherever the result differs. It repeats no effect, runs until the call ends and is safe to repeat. A
+	// kind with expired history is refused with HISTORY_EXPIRED.
+	RebuildKind(ctx context.Context, in *RebuildKindRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[RebuildKindResponse], error)
 }
 
 type repairServiceClient struct {
@@ -65,18 +70,41 @@ func (c *repairServiceClient) Repair(ctx context.Context, in *RepairRequest, opt
 	return out, nil
 }
 
+func (c *repairServiceClient) RebuildKind(ctx context.Context, in *RebuildKindRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[RebuildKindResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &RepairService_ServiceDesc.Streams[0], RepairService_RebuildKind_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[RebuildKindRequest, RebuildKindResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type RepairService_RebuildKindClient = grpc.ServerStreamingClient[RebuildKindResponse]
+
 // RepairServiceServer is the server API for RepairService service.
 // All implementations must embed UnimplementedRepairServiceServer
 // for forward compatibility.
 //
 // RepairService finds and repairs suspended grains: grains whose state the running binary cannot restore from an intact
-// journal.
+// journal. It also rebuilds the states of a kind.
 type RepairServiceServer interface {
 	// ListSuspended returns the suspended grains that shard leaders have found, ordered by name, a page at a time.
 	ListSuspended(context.Context, *ListSuspendedRequest) (*ListSuspendedResponse, error)
 	// Repair journals a replacement state for a suspended grain. History, dead letters and pending reminders stay. A
 	// grain that is not suspended is refused with NOT_SUSPENDED, so repeating a call is safe.
 	Repair(context.Context, *RepairRequest) (*RepairResponse, error)
+	// RebuildKind recomputes every grain of a kind from its full history under the active version, and journals a state
+	// replacement wherever the result differs. It repeats no effect, runs until the call ends and is safe to repeat. A
+	// kind with expired history is refused with HISTORY_EXPIRED.
+	RebuildKind(*RebuildKindRequest, grpc.ServerStreamingServer[RebuildKindResponse]) error
 	mustEmbedUnimplementedRepairServiceServer()
 }
 
@@ -92,6 +120,9 @@ func (UnimplementedRepairServiceServer) ListSuspended(context.Context, *ListSusp
 }
 func (UnimplementedRepairServiceServer) Repair(context.Context, *RepairRequest) (*RepairResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Repair not implemented")
+}
+func (UnimplementedRepairServiceServer) RebuildKind(*RebuildKindRequest, grpc.ServerStreamingServer[RebuildKindResponse]) error {
+	return status.Error(codes.Unimplemented, "method RebuildKind not implemented")
 }
 func (UnimplementedRepairServiceServer) mustEmbedUnimplementedRepairServiceServer() {}
 func (UnimplementedRepairServiceServer) testEmbeddedByValue()                       {}
@@ -150,6 +181,17 @@ func _RepairService_Repair_Handler(srv interface{}, ctx context.Context, dec fun
 	return interceptor(ctx, in, info, handler)
 }
 
+func _RepairService_RebuildKind_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(RebuildKindRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(RepairServiceServer).RebuildKind(m, &grpc.GenericServerStream[RebuildKindRequest, RebuildKindResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type RepairService_RebuildKindServer = grpc.ServerStreamingServer[RebuildKindResponse]
+
 // RepairService_ServiceDesc is the grpc.ServiceDesc for RepairService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -166,6 +208,12 @@ var RepairService_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _RepairService_Repair_Handler,
 		},
 	},
-	Streams:  []grpc.StreamDesc{},
+	Streams: []grpc.StreamDesc{
+		{
+			StreamName:    "RebuildKind",
+			Handler:       _RepairService_RebuildKind_Handler,
+			ServerStreams: true,
+		},
+	},
 	Metadata: "granary/v1/repair.proto",
 }

@@ -38,6 +38,9 @@ const (
 	RepairServiceListSuspendedProcedure = "/granary.v1.RepairService/ListSuspended"
 	// RepairServiceRepairProcedure is the fully-qualified name of the RepairService's Repair RPC.
 	RepairServiceRepairProcedure = "/granary.v1.RepairService/Repair"
+	// RepairServiceRebuildKindProcedure is the fully-qualified name of the RepairService's RebuildKind
+	// RPC.
+	RepairServiceRebuildKindProcedure = "/granary.v1.RepairService/RebuildKind"
 )
 
 // RepairServiceClient is a client for the granary.v1.RepairService service.
@@ -47,6 +50,10 @@ type RepairServiceClient interface {
 	// Repair journals a replacement state for a suspended grain. History, dead letters and pending reminders stay. A
 	// grain that is not suspended is refused with NOT_SUSPENDED, so repeating a call is safe.
 	Repair(context.Context, *connect.Request[v1.RepairRequest]) (*connect.Response[v1.RepairResponse], error)
+	// RebuildKind recomputes every grain of a kind from its full history under the active version, and journals a state
+	// replacement wherever the result differs. It repeats no effect, runs until the call ends and is safe to repeat. A
+	// kind with expired history is refused with HISTORY_EXPIRED.
+	RebuildKind(context.Context, *connect.Request[v1.RebuildKindRequest]) (*connect.ServerStreamForClient[v1.RebuildKindResponse], error)
 }
 
 // NewRepairServiceClient constructs a client for the granary.v1.RepairService service. By default,
@@ -72,6 +79,12 @@ func NewRepairServiceClient(httpClient connect.HTTPClient, baseURL string, opts 
 			connect.WithSchema(repairServiceMethods.ByName("Repair")),
 			connect.WithClientOptions(opts...),
 		),
+		rebuildKind: connect.NewClient[v1.RebuildKindRequest, v1.RebuildKindResponse](
+			httpClient,
+			baseURL+RepairServiceRebuildKindProcedure,
+			connect.WithSchema(repairServiceMethods.ByName("RebuildKind")),
+			connect.WithClientOptions(opts...),
+		),
 	}
 }
 
@@ -79,6 +92,7 @@ func NewRepairServiceClient(httpClient connect.HTTPClient, baseURL string, opts 
 type repairServiceClient struct {
 	listSuspended *connect.Client[v1.ListSuspendedRequest, v1.ListSuspendedResponse]
 	repair        *connect.Client[v1.RepairRequest, v1.RepairResponse]
+	rebuildKind   *connect.Client[v1.RebuildKindRequest, v1.RebuildKindResponse]
 }
 
 // ListSuspended calls granary.v1.RepairService.ListSuspended.
@@ -91,6 +105,11 @@ func (c *repairServiceClient) Repair(ctx context.Context, req *connect.Request[v
 	return c.repair.CallUnary(ctx, req)
 }
 
+// RebuildKind calls granary.v1.RepairService.RebuildKind.
+func (c *repairServiceClient) RebuildKind(ctx context.Context, req *connect.Request[v1.RebuildKindRequest]) (*connect.ServerStreamForClient[v1.RebuildKindResponse], error) {
+	return c.rebuildKind.CallServerStream(ctx, req)
+}
+
 // RepairServiceHandler is an implementation of the granary.v1.RepairService service.
 type RepairServiceHandler interface {
 	// ListSuspended returns the suspended grains that shard leaders have found, ordered by name, a page at a time.
@@ -98,6 +117,10 @@ type RepairServiceHandler interface {
 	// Repair journals a replacement state for a suspended grain. History, dead letters and pending reminders stay. A
 	// grain that is not suspended is refused with NOT_SUSPENDED, so repeating a call is safe.
 	Repair(context.Context, *connect.Request[v1.RepairRequest]) (*connect.Response[v1.RepairResponse], error)
+	// RebuildKind recomputes every grain of a kind from its full history under the active version, and journals a state
+	// replacement wherever the result differs. It repeats no effect, runs until the call ends and is safe to repeat. A
+	// kind with expired history is refused with HISTORY_EXPIRED.
+	RebuildKind(context.Context, *connect.Request[v1.RebuildKindRequest], *connect.ServerStream[v1.RebuildKindResponse]) error
 }
 
 // NewRepairServiceHandler builds an HTTP handler from the service implementation. It returns the
@@ -119,12 +142,20 @@ func NewRepairServiceHandler(svc RepairServiceHandler, opts ...connect.HandlerOp
 		connect.WithSchema(repairServiceMethods.ByName("Repair")),
 		connect.WithHandlerOptions(opts...),
 	)
+	repairServiceRebuildKindHandler := connect.NewServerStreamHandler(
+		RepairServiceRebuildKindProcedure,
+		svc.RebuildKind,
+		connect.WithSchema(repairServiceMethods.ByName("RebuildKind")),
+		connect.WithHandlerOptions(opts...),
+	)
 	return "/granary.v1.RepairService/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case RepairServiceListSuspendedProcedure:
 			repairServiceListSuspendedHandler.ServeHTTP(w, r)
 		case RepairServiceRepairProcedure:
 			repairServiceRepairHandler.ServeHTTP(w, r)
+		case RepairServiceRebuildKindProcedure:
+			repairServiceRebuildKindHandler.ServeHTTP(w, r)
 		default:
 			http.NotFound(w, r)
 		}
@@ -140,4 +171,8 @@ func (UnimplementedRepairServiceHandler) ListSuspended(context.Context, *connect
 
 func (UnimplementedRepairServiceHandler) Repair(context.Context, *connect.Request[v1.RepairRequest]) (*connect.Response[v1.RepairResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("granary.v1.RepairService.Repair is not implemented"))
+}
+
+func (UnimplementedRepairServiceHandler) RebuildKind(context.Context, *connect.Request[v1.RebuildKindRequest], *connect.ServerStream[v1.RebuildKindResponse]) error {
+	return connect.NewError(connect.CodeUnimplemented, errors.New("granary.v1.RepairService.RebuildKind is not implemented"))
 }

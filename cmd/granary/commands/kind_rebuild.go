@@ -1,0 +1,124 @@
+package commands
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+)
+
+// rebuildRetry is how long a started rebuild waits for a node or shard to return.
+const rebuildRetry = time.Minute
+
+func (a *app) kindRebuildCommand(t *target) *cobra.Command {
+	var yes bool
+	req := &granaryv1.RebuildKindRequest{}
+	cmd := &cobra.Command{
+		Use:   "rebuild KIND",
+		Short: "Recompute a kind's states from their full history",
+		Long: `Runs every journaled event of a kind through the active version's handlers, and replaces each state that
+differs. The cluster keeps serving, and no send, message or reminder is repeated. Preview the result with
+"granary replay KIND". A kind whose history has expired is refused.
+
+The rebuild runs until this command ends. It is safe to repeat, and --resume skips what an interrupted run completed.
+A grain with an event that now fails keeps its state, and makes the command fail after the others are rebuilt.
+
+JSON output: kind, version, events, replaced, unchanged, failed, failures (grain, reason; the first ten).`,
+		Example: "  granary kind rebuild account --yes",
+		Args: func(cmd *cobra.Command, args []string) error {
+			switch {
+			case len(args) != 1:
+				return usageFailure(cmd, "%s takes one kind, for example account", cmd.CommandPath())
+			case !yes:
+				return usageFailure(cmd, "a rebuild replaces live states; preview it with granary replay, then add --yes")
+			}
+			return nil
+		},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			req.Kind = args[0]
+			return a.rebuildKind(cmd.Context(), t, req)
+		},
+	}
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "confirm the rebuild; required")
+	cmd.Flags().StringVar(&req.ResumeToken, "resume", "", "continue from the `token` that an interrupted run printed")
+	return cmd
+}
+
+func (a *app) rebuildKind(ctx context.Context, t *target, req *granaryv1.RebuildKindRequest) error {
+	conn, err := t.dial()
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	total, err := a.followRebuild(ctx, conn, req)
+	if err != nil {
+		f := conn.callFailure("kind rebuild "+req.Kind, err)
+		if total.Version != 0 && f.reason != "HISTORY_EXPIRED" {
+			f.next = fmt.Sprintf("granary kind rebuild %s --yes --resume %s", req.Kind, plain(req.ResumeToken))
+		}
+		return f
+	}
+	if err := a.reportRebuild(req.Kind, total); err != nil || total.Failed == 0 {
+		return err
+	}
+	return failed("correct the handlers in a new version, and rebuild again", "kind rebuild %s: %s kept the old state",
+		req.Kind, several(total.Failed, "grain"))
+}
+
+// followRebuild reconnects after a node or shard was unavailable. It keeps the request's token current.
+func (a *app) followRebuild(ctx context.Context, conn *nodeConn, req *granaryv1.RebuildKindRequest,
+) (*granaryv1.RebuildKindResponse, error) {
+	live, total := a.newLiveLine(), &granaryv1.RebuildKindResponse{}
+	defer live.clear()
+	for advanced := time.Now(); ; {
+		events, replaced, unchanged := total.Events, total.Replaced, total.Unchanged
+		stream, err := granaryv1.NewRepairServiceClient(conn).RebuildKind(ctx, req)
+		for err == nil {
+			var p *granaryv1.RebuildKindResponse
+			if p, err = stream.Recv(); err != nil {
+				break
+			}
+			if p.Events > 0 || p.ResumeToken != req.ResumeToken {
+				advanced = time.Now()
+			}
+			total, req.ResumeToken = p, p.ResumeToken
+			p.Events, p.Replaced, p.Unchanged = p.Events+events, p.Replaced+replaced, p.Unchanged+unchanged
+			live.show(fmt.Sprintf("%.0f%%: %s", 100*p.Progress, rebuildText(p)))
+		}
+		if errors.Is(err, io.EOF) {
+			return total, nil
+		}
+		if status.Code(err) != codes.Unavailable || total.Version == 0 || time.Since(advanced) > rebuildRetry ||
+			!pause(ctx, time.Second) {
+			return total, err
+		}
+	}
+}
+
+func rebuildText(p *granaryv1.RebuildKindResponse) string {
+	return fmt.Sprintf("%s replayed, %s replaced, %s unchanged, %s failed", several(p.Events, "event"),
+		several(p.Replaced, "state"), count(p.Unchanged), count(p.Failed))
+}
+
+func (a *app) reportRebuild(kind string, p *granaryv1.RebuildKindResponse) error {
+	if a.format == formatJSON {
+		failures := []map[string]string{}
+		for _, f := range p.Failures {
+			failures = append(failures, map[string]string{"grain": f.Grain, "reason": f.Reason})
+		}
+		return a.printJSON(map[string]any{"kind": kind, "version": p.Version, "events": p.Events, "replaced": p.Replaced,
+			"unchanged": p.Unchanged, "failed": p.Failed, "failures": failures})
+	}
+	_, err := fmt.Fprintf(a.Out, "rebuilt %s with version %d: %s\n", plain(kind), p.Version, rebuildText(p))
+	for _, f := range p.Failures {
+		fmt.Fprintf(a.Out, "  %s: %s\n", plain(f.Grain), plain(f.Reason))
+	}
+	return err
+}

@@ -1,0 +1,113 @@
+package recompute
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/gateway/answer"
+	scanv1 "github.com/granary-dev/granary/proto/granary/scan/v1"
+)
+
+const (
+	replaceMethod = "granary.scan.v1/Replace"
+	// A batch is small, because the shard runs no turn while it loads and compares the live states.
+	batchStates = 32
+	batchBytes  = 512 << 10
+)
+
+func init() { actors.RegisterWrite(replaceMethod, replace) }
+
+func replace(w actors.Writer, data []byte) []byte {
+	var request scanv1.ReplaceRequest
+	var response scanv1.ReplaceResponse
+	if request.UnmarshalVT(data) == nil {
+		for _, s := range request.States {
+			result := w.Rebuild(actors.Rebuilt{Kind: request.Kind, Key: s.Key, Version: request.Version, Seq: s.Seq,
+				Index: s.Index, State: s.State})
+			response.Results = append(response.Results,
+				&scanv1.ReplaceResult{Outcome: uint32(result.Outcome), Reason: result.Reason, Changed: result.Seq != 0})
+		}
+	}
+	data, _ = response.MarshalVT() // it cannot fail
+	return data
+}
+
+// store gives the states to the shard. The grains that need more history stay in r.grains.
+func (r *Rebuild) store(ctx context.Context) error {
+	var batch []*scanv1.RebuiltState
+	bytes := 0
+	for _, key := range slices.Sorted(maps.Keys(r.grains)) {
+		g, state := r.grains[key], []byte(nil)
+		if g.err == nil {
+			state, g.err = r.Kind.AppendState(nil, g.state)
+		}
+		if g.err != nil {
+			r.fail(key, g.err.Error())
+			continue
+		}
+		batch = append(batch, &scanv1.RebuiltState{Key: key, Seq: g.seq, Index: g.index, State: state})
+		if bytes += len(state); len(batch) == batchStates || bytes >= batchBytes {
+			if err := r.storeBatch(ctx, batch); err != nil {
+				return err
+			}
+			batch, bytes = nil, 0
+		}
+	}
+	return r.storeBatch(ctx, batch)
+}
+
+func (r *Rebuild) storeBatch(ctx context.Context, states []*scanv1.RebuiltState) error {
+	if len(states) == 0 {
+		return nil
+	}
+	results, err := r.send(ctx, states)
+	for i, result := range results {
+		switch outcome := actors.Outcome(result.Outcome); {
+		case outcome == actors.OutOfRange || outcome == actors.Moved:
+			continue
+		case outcome == actors.LogicMissing:
+			r.fail(states[i].Key, result.Reason)
+		case outcome == actors.NotFound:
+		case outcome != actors.Folded:
+			return answer.Outcome(outcome, result.Reason)
+		case result.Changed:
+			r.progress.Replaced++
+		default:
+			r.progress.Unchanged++
+		}
+		delete(r.grains, states[i].Key)
+	}
+	r.Report(&r.progress)
+	return err
+}
+
+// send may repeat a request whose outcome is unknown: the second one finds the states already right.
+func (r *Rebuild) send(ctx context.Context, states []*scanv1.RebuiltState) ([]*scanv1.ReplaceResult, error) {
+	request, _ := (&scanv1.ReplaceRequest{Kind: r.Kind.Name, Version: r.Kind.Version, States: states}).MarshalVT()
+	var call *actors.Call
+	err := r.Cluster.Retry(ctx, r.first, func(shard uint64) *answer.Refusal {
+		call = &actors.Call{Method: replaceMethod, Request: request}
+		done := make(chan struct{})
+		write := &actors.Settle{Call: call, Done: func(*actors.Settle) { close(done) }}
+		if err := r.Cluster.Router.Settle(shard, write); err != nil {
+			return answer.Routing(err)
+		}
+		select {
+		case <-done:
+			return answer.Settle(write)
+		case <-ctx.Done():
+			return answer.Routing(ctx.Err())
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	var response scanv1.ReplaceResponse
+	if err := response.UnmarshalVT(call.Response); err != nil || len(response.Results) != len(states) {
+		return nil, fmt.Errorf("cannot decode the response of the shard leader (%d bytes)", len(call.Response))
+	}
+	return response.Results, nil
+}

@@ -1,0 +1,212 @@
+package scan
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"iter"
+	"strings"
+	"sync"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/cluster/routing"
+	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/persistence"
+	scanv1 "github.com/granary-dev/granary/proto/granary/scan/v1"
+)
+
+const (
+	// parallelism is how many shards one scan reads at once. Each holds one page.
+	parallelism = 16
+	pageStates  = 2048
+	// clockSkew is how far ahead of this node a shard's journal time may be.
+	clockSkew = time.Second
+	// defaultRetry outlasts an election.
+	defaultRetry = 10 * time.Second
+)
+
+// Cluster is the [Scanner] of a node.
+type Cluster struct {
+	Catalog *grains.Catalog
+	Router  routing.Router
+	Now     func() time.Time
+	// RetryFor is how long a shard may be unavailable before a scan fails. The default is 10 s.
+	RetryFor time.Duration
+}
+
+type batch struct {
+	rows []Row
+	err  error
+}
+
+// Scan implements [Scanner].
+func (c *Cluster) Scan(ctx context.Context, r Request) iter.Seq2[[]Row, error] {
+	return func(yield func([]Row, error) bool) {
+		switch {
+		case r.At > c.Now().Add(clockSkew).UnixMicro():
+			yield(nil, answer.Invalid(answer.InvalidTime, "at", "must not be in the future"))
+		case r.Keys.To != "" && r.Keys.From >= r.Keys.To:
+		case r.Source == Messages || !r.Keys.single():
+			c.scanShards(ctx, &r, yield)
+		case r.Source == Events:
+			c.scanHistory(ctx, &r, yield)
+		default:
+			hash := persistence.GrainHash("", r.Name, r.Keys.From)
+			c.scanRange(ctx, &r, &scanv1.Cursor{FirstHash: hash, LastHash: hash}, yield, nil)
+		}
+	}
+}
+
+func (c *Cluster) scanShards(ctx context.Context, r *Request, yield func([]Row, error) bool) {
+	var workers sync.WaitGroup
+	batches, slots := make(chan batch), make(chan struct{}, parallelism)
+	working, cancel := context.WithCancel(ctx)
+	defer func() {
+		cancel()
+		for range batches { // waits for the workers
+		}
+	}()
+	var start func(*scanv1.Cursor)
+	start = func(cursor *scanv1.Cursor) {
+		workers.Go(func() {
+			slots <- struct{}{}
+			defer func() { <-slots }()
+			c.scanRange(working, r, cursor, func(rows []Row, err error) bool {
+				batches <- batch{rows, err}
+				return true
+			}, start)
+		})
+	}
+	table := c.Router.Table()
+	for shard := range uint64(table.Len()) {
+		first, last := table.Range(shard + 1)
+		start(&scanv1.Cursor{FirstHash: first, LastHash: last})
+	}
+	go func() {
+		workers.Wait()
+		close(batches)
+	}()
+	for b := range batches {
+		if !yield(b.rows, b.err) || b.err != nil {
+			return
+		}
+	}
+}
+
+// scanRange reads a range of hashes. If a split has given its upper part to another shard, it passes that to fork.
+func (c *Cluster) scanRange(
+	ctx context.Context, r *Request, cursor *scanv1.Cursor, yield func([]Row, error) bool, fork func(*scanv1.Cursor),
+) {
+	request := r.toProto()
+	for request.Cursor, request.Limit = cursor, pageStates; ; {
+		var rows []Row
+		page, err := c.page(ctx, request)
+		if err == nil {
+			rows, err = decodeRows(page.Rows)
+		}
+		if err != nil {
+			yield(nil, err)
+			return
+		}
+		if page.Next.LastHash < request.Cursor.LastHash {
+			rest := proto.CloneOf(request.Cursor)
+			rest.FirstHash = page.Next.LastHash + 1
+			fork(rest)
+		}
+		if request.Cursor = page.Next; !yield(rows, nil) || page.Done {
+			return
+		}
+	}
+}
+
+func (c *Cluster) page(ctx context.Context, request *scanv1.PageRequest) (*scanv1.Page, error) {
+	var call *actors.Call
+	err := c.Read(ctx, request.Cursor.FirstHash, func(previous *answer.Refusal) *actors.Read {
+		if previous != nil && request.At != 0 { // past states may have taken too long
+			request.Limit = max(1, request.Limit/8)
+		}
+		data, _ := request.MarshalVT() // it cannot fail
+		call = &actors.Call{Method: pageMethod, Request: data}
+		return &actors.Read{Call: call}
+	})
+	if err != nil {
+		return nil, err
+	}
+	page := &scanv1.Page{Next: &scanv1.Cursor{}}
+	return page, page.UnmarshalVTUnsafe(call.Response)
+}
+
+// scanHistory reads one grain's events by their back pointers.
+func (c *Cluster) scanHistory(ctx context.Context, r *Request, yield func([]Row, error) bool) {
+	hash := persistence.GrainHash("", r.Name, r.Keys.From)
+	kind, ok := c.Catalog.Kind(r.Name)
+	if !ok {
+		yield(nil, answer.Invalid(answer.UnknownKind, "kind", "unknown kind %q", answer.Text(r.Name, 64)))
+		return
+	}
+	for from := uint64(0); ; {
+		var h *actors.History
+		err := c.Read(ctx, hash, func(*answer.Refusal) *actors.Read {
+			h = &actors.History{Kind: kind, Key: r.Keys.From, From: from, Limit: 1000}
+			return &actors.Read{History: h}
+		})
+		var rows []Row
+		for i := 0; err == nil && i < len(h.Records); i++ {
+			record := &h.Records[i]
+			rows, err = Extract(r, h.Lineage, record.Index, &record.Record, rows)
+			from = record.Seq + 1
+		}
+		if !yield(rows, err) || err != nil || !h.More {
+			return
+		}
+	}
+}
+
+// Read runs a read on the shard that has a hash. next makes each attempt, and receives the error of the previous one.
+func (c *Cluster) Read(ctx context.Context, hash uint64, next func(previous *answer.Refusal) *actors.Read) error {
+	var previous *answer.Refusal
+	return c.Retry(ctx, hash, func(shard uint64) *answer.Refusal {
+		read, done := next(previous), make(chan struct{})
+		read.Done = func(*actors.Read) { close(done) }
+		if err := c.Router.Read(shard, read); err != nil {
+			return answer.Routing(err)
+		}
+		select {
+		case <-done:
+			previous = answer.Read(read)
+			return previous
+		case <-ctx.Done():
+			return answer.Routing(ctx.Err())
+		}
+	})
+}
+
+// Retry calls attempt with the shard that has a hash, until it succeeds or the shard stays unavailable.
+func (c *Cluster) Retry(ctx context.Context, hash uint64, attempt func(shard uint64) *answer.Refusal) error {
+	for deadline := (time.Time{}); ctx.Err() == nil; {
+		shard := c.Router.Table().Of(hash)
+		refusal := attempt(shard)
+		if refusal == nil {
+			return nil
+		}
+		if deadline.IsZero() {
+			deadline = time.Now().Add(cmp.Or(c.RetryFor, defaultRetry))
+		}
+		if refusal.RetryAfter == 0 || time.Now().After(deadline) {
+			named := *refusal
+			if !strings.Contains(named.Message, fmt.Sprint("shard ", shard)) {
+				named.Message = fmt.Sprintf("shard %d: %s", shard, named.Message)
+			}
+			return &named
+		}
+		select {
+		case <-time.After(min(refusal.RetryAfter, time.Second)):
+		case <-ctx.Done():
+		}
+	}
+	return answer.Routing(ctx.Err())
+}

@@ -1,0 +1,198 @@
+package scan
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/persistence"
+	"github.com/granary-dev/granary/persistence/entry"
+	scanv1 "github.com/granary-dev/granary/proto/granary/scan/v1"
+)
+
+const (
+	pageMethod = "granary.scan.v1/Page"
+
+	// A page of the journal ends at the first of these.
+	pageRows      = 8192
+	pageBytes     = 1 << 20
+	pageReadBytes = 8 << 20
+	pageReads     = 64
+	readBytes     = 512 << 10
+
+	// readDiscount relates reading a byte to moving one, which is the unit of the background budget.
+	readDiscount = 8
+)
+
+func init() {
+	actors.RegisterJob(pageMethod, func(request []byte) actors.Job {
+		var m scanv1.PageRequest
+		if err := m.UnmarshalVT(request); err != nil || m.Cursor == nil {
+			return func(*actors.Shard) ([]byte, *actors.Background, error) {
+				return nil, nil, actors.Fail(actors.LogicMissing, "the leader cannot decode the scan request")
+			}
+		}
+		p := &page{Request: requestOf(&m), cursor: m.Cursor, limit: max(1, int(m.Limit)), version: m.Version}
+		p.rows.Reset(0)
+		return p.step
+	})
+}
+
+// page builds one response on a shard's leader.
+type page struct {
+	Request
+	cursor  *scanv1.Cursor
+	limit   int
+	version uint32
+
+	begun  bool
+	states *actors.StateScan
+	read   int // bytes of journal that the budget has not been charged for
+	rows   entry.Builder
+	done   bool
+
+	extracted []Row
+	projected []byte
+}
+
+func (p *page) step(s *actors.Shard) ([]byte, *actors.Background, error) {
+	extent, err := s.Extent()
+	if err == nil && p.version != 0 {
+		err = s.RequireVersion(p.Name, p.version)
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	c, first := p.cursor, !p.begun
+	if c.FirstHash < extent.FirstHash || c.FirstHash > extent.LastHash || !first && c.LastHash > extent.LastHash {
+		return nil, nil, actors.Fail(actors.Moved, "the shard was split")
+	}
+	p.begun, c.LastHash = true, min(c.LastHash, extent.LastHash)
+	switch {
+	case p.Source == States:
+		if next, err := p.scanStates(s); next != nil || err != nil {
+			return nil, next, err
+		}
+	case first:
+		if c.End = cmp.Or(c.End, extent.Applied.Index); c.End > extent.Applied.Index {
+			return nil, nil, actors.Fail(actors.OutOfRange, "the journal was rolled back during the scan")
+		}
+		shard := s.JournalEnd().Shard
+		read := func(ctx context.Context) error { return p.readJournal(ctx, extent.Store, shard) }
+		return nil, &actors.Background{Run: read}, nil
+	case p.read > readBytes:
+		defer func() { p.read = 0 }()
+		return nil, &actors.Background{Cost: p.read / readDiscount}, nil
+	}
+	response, err := (&scanv1.Page{Rows: p.rows.Close(entry.Header{}), Next: c, Done: p.done}).MarshalVT()
+	return response, nil, err
+}
+
+func (p *page) scanStates(s *actors.Shard) (*actors.Background, error) {
+	if p.states == nil {
+		p.states = &actors.StateScan{Kind: p.Name, From: max(p.Keys.From, string(p.cursor.Key)), To: p.Keys.To, At: p.At,
+			Limit: p.limit, Project: func(state []byte) []byte { return p.project(nil, state) }}
+	}
+	if next, err := s.ScanStates(p.states); next != nil || err != nil {
+		return next, err
+	}
+	for _, state := range p.states.States {
+		row := Row{Key: []byte(state.Key), Seq: state.Seq, Time: state.Time, EventTime: state.Time * 1000, Data: state.State}
+		if p.selects(&row) {
+			appendRow(&p.rows, &row)
+		}
+	}
+	p.cursor.Key, p.done = []byte(p.states.Next), p.states.Next == ""
+	return nil, nil
+}
+
+func (p *page) filter() persistence.Filter {
+	f := persistence.Filter{Kind: p.Name, NotBefore: p.Time.From, Retained: p.Source != records}
+	if p.Source == Messages {
+		source := p.messageSource()
+		f.Stream, f.Kind, f.Prefix = source.Stream, source.Kind, source.Prefix
+	} else if p.Source == Events && p.Keys.To != "" { // a segment's index omits deferred replies
+		n := 0
+		for n < min(len(p.Keys.From), len(p.Keys.To)) && p.Keys.From[n] == p.Keys.To[n] {
+			n++
+		}
+		f.Prefix = p.Keys.From[:n]
+	}
+	return f
+}
+
+func (p *page) full() bool { return p.done || p.rows.Len() >= pageRows || p.rows.Size() >= pageBytes }
+
+func (p *page) readJournal(ctx context.Context, store *persistence.Store, shard uint64) error {
+	c, filter := p.cursor, p.filter()
+	for n := 0; n < pageReads && c.Index < c.End && p.read < pageReadBytes && !p.full(); n++ {
+		after := persistence.Place{Lineage: shard, Index: c.Index, Data: c.Data}
+		entries, end, err := store.ReadCommitted(ctx, shard, after, c.End, readBytes, filter)
+		if _, expired := errors.AsType[*persistence.ExpiredError](err); expired {
+			return actors.Fail(actors.Expired, "some history of %s has expired", p.Name)
+		} else if err != nil {
+			return err
+		}
+		for _, e := range entries {
+			if err := p.addEntry(e); err != nil {
+				return &persistence.EntryError{Shard: shard, Index: e.Header.Index, Err: err}
+			}
+			p.read += e.Size()
+		}
+		c.Index, c.Data = end.Index, end.Data
+	}
+	p.done = p.done || c.Index >= c.End
+	return nil
+}
+
+func (p *page) addEntry(e *entry.Reader) (err error) {
+	var r entry.Record
+	for range e.Count {
+		if _, err := e.Next(&r); err != nil {
+			return err
+		}
+		// Journal time never decreases within a shard.
+		if r.Type.Numbered() && (p.At != 0 && r.Time > p.At || p.Time.To != 0 && r.Time >= p.Time.To) {
+			p.done = true
+		}
+		if r.Kind != p.Name && p.Source != Messages {
+			continue
+		}
+		// The halves of a split both have the earlier records.
+		if hash := persistence.GrainHash(r.Tenant, r.Kind, r.Key); hash < p.cursor.FirstHash || hash > p.cursor.LastHash {
+			continue
+		}
+		if p.Source == records {
+			p.addRecord(&e.Header, r)
+			continue
+		}
+		if p.extracted, err = Extract(&p.Request, e.Header.Lineage, e.Header.Index, &r, p.extracted[:0]); err != nil {
+			return err
+		}
+		for i := range p.extracted {
+			row := &p.extracted[i]
+			if row.Type != "" || len(p.Fields) == 0 {
+				p.projected = p.project(p.projected[:0], row.Data)
+				row.Data = p.projected
+			}
+			appendRow(&p.rows, row)
+		}
+	}
+	return nil
+}
+
+// addRecord keeps what running a record again needs.
+func (p *page) addRecord(h *entry.Header, r entry.Record) {
+	if !r.Type.Numbered() {
+		return
+	}
+	kept := entry.Record{Type: r.Type, Kind: r.Kind, Key: r.Key, Seq: r.Seq, Time: r.Time, Event: r.Event,
+		EventTime: r.EventTime, Sender: r.Sender, Payload: r.Payload,
+		Cause: entry.Position{Lineage: h.Lineage, Index: h.Index, Ordinal: r.Ordinal}}
+	if i := slices.IndexFunc(r.Effects, isDefer); i >= 0 {
+		kept.Effects = r.Effects[i : i+1]
+	}
+	p.rows.Append(&kept)
+}
