@@ -54,6 +54,9 @@ const methodConfig = `"methodConfig": [{
       {"service": "granary.v1.StorageService", "method": "GetStorage"},
       {"service": "granary.v1.StorageService", "method": "CompactStorage"},
       {"service": "granary.v1.BackupService", "method": "ListJournals"},
+      {"service": "granary.v1.ReplayService", "method": "ListRanges"},
+      {"service": "granary.v1.ReplayService", "method": "ReadRecords"},
+      {"service": "granary.v1.ReplayService", "method": "ReadStates"},
       {"service": "granary.v1.StreamService", "method": "List"}
     ],
     ` + retryPolicy + `

@@ -46,7 +46,7 @@ var permitted = map[string]string{
 		EventService/PublishStream`,
 	"admin admin:account read read:account": `GrainService/Get GrainService/History GrainService/List GrainService/Query
 		GrainService/ListReminders StreamService/Subscribe DeadLetterService/List DeadLetterService/Get
-		RepairService/ListSuspended`,
+		RepairService/ListSuspended ReplayService/ListRanges ReplayService/ReadRecords ReplayService/ReadStates`,
 	"admin admin:account": `DeadLetterService/Retry DeadLetterService/Drop RepairService/Repair RepairService/RebuildKind
 		RetentionService/SetPolicy RetentionService/DeleteGrain`,
 	"admin read": "/v1/streams/{stream}",

@@ -64,6 +64,10 @@ var methods = []method{
 	unary(v1.AuthService_ListRevokedCertificates_FullMethodName, "ListRevokedCertificates", (*Gateway).listRevoked).
 		needs(adminCredentials),
 
+	unary(v1.ReplayService_ListRanges_FullMethodName, "ListRanges", (*Gateway).listRanges).needs(readKind),
+	unary(v1.ReplayService_ReadRecords_FullMethodName, "ReadRecords", (*Gateway).readRecords).needs(readKind),
+	unary(v1.ReplayService_ReadStates_FullMethodName, "ReadStates", (*Gateway).readStates).needs(readKind),
+
 	shardRead(v1.BackupService_ListJournals_FullMethodName, "ListJournals", (*Gateway).listJournals, journalOf).
 		needs(adminBackup),
 	export(v1.BackupService_ExportCheckpoint_FullMethodName, "ExportCheckpoint", Exporter.Checkpoint).needs(adminBackup),

@@ -137,3 +137,6 @@ func (t Table) end(shard uint64) uint64 {
 	}
 	return t.end(from)
 }
+
+// Hash is the place of a grain on the hash ring.
+func Hash(kind string, key []byte) uint64 { return persistence.GrainHash("", kind, key) }

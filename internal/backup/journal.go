@@ -86,31 +86,40 @@ func (p *replay) entries(ctx context.Context, shard uint64, fn func(*entry.Reade
 		from, sources = base.Checkpoint, []*Shard{base, target}
 	}
 	for _, s := range sources {
-		chain := rebuild.Chain(from.Data)
-		err := p.scan(ctx, s, from.Index, func(e segment.Entry) error {
-			typ := raftpb.EntryType(e.Type)
-			r, err := chain.Next(&raftpb.Entry{Index: &e.Index, Term: &e.Term, Type: &typ, Data: e.Data})
-			switch {
-			case rebuild.MarksLoss(typ, e.Data): // other shards may depend on the lost entries
-				return fmt.Errorf("%w before index %d", errHistoryGone, e.Index)
-			case r == nil:
-				return err
-			case e.Rewritten && r.Header.TimeBase <= p.until:
-				return fmt.Errorf("%w at index %d", errHistoryGone, e.Index)
-			}
-			return fn(r)
-		})
+		err := p.entriesAfter(ctx, s, from, p.until, fn)
 		if errors.Is(err, errStop) {
 			return nil
-		}
-		if from = s.End; err == nil && uint64(chain) != from.Data {
-			err = fmt.Errorf("%w: the journal ends at entry %d instead of %d", entry.ErrCorrupt, chain, from.Data)
 		}
 		if err != nil {
 			return fmt.Errorf("shard %d: %w", shard, err)
 		}
+		from = s.End
 	}
 	return nil
+}
+
+// entriesAfter calls fn with a shard's data entries after a place. Those up to a journal time must not be rewritten.
+func (r *Repository) entriesAfter(ctx context.Context, s *Shard, from Place, intactUntil int64,
+	fn func(*entry.Reader) error,
+) error {
+	chain := rebuild.Chain(from.Data)
+	err := r.scan(ctx, s, from.Index, func(e segment.Entry) error {
+		typ := raftpb.EntryType(e.Type)
+		r, err := chain.Next(&raftpb.Entry{Index: &e.Index, Term: &e.Term, Type: &typ, Data: e.Data})
+		switch {
+		case rebuild.MarksLoss(typ, e.Data): // other shards may depend on the lost entries
+			return fmt.Errorf("%w before index %d", errHistoryGone, e.Index)
+		case r == nil:
+			return err
+		case e.Rewritten && r.Header.TimeBase <= intactUntil:
+			return fmt.Errorf("%w at index %d", errHistoryGone, e.Index)
+		}
+		return fn(r)
+	})
+	if err == nil && uint64(chain) != s.End.Data {
+		err = fmt.Errorf("%w: the journal ends at entry %d instead of %d", entry.ErrCorrupt, chain, s.End.Data)
+	}
+	return err
 }
 
 // continues reports whether the journals of a backup extend those of an earlier one. They do not if the cluster was

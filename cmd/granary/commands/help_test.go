@@ -44,7 +44,7 @@ func TestHelp(t *testing.T) {
 // pflag takes any backquoted word of a usage string as the placeholder.
 func TestFlagPlaceholders(t *testing.T) {
 	known := strings.Fields(`HOST:PORT NAME=VALUE date directory distribution duration file format id level mode name
-		CEL policy prefix column=type
+		CEL I/N policy prefix column=type
 		node number position rate seed size source time type action column delay field=column field=factor field=value
 		key kind mark names order rating separator set sign unit words zone URL audience claim fraction role`)
 	for _, cmd := range documented(new(app).root()) {

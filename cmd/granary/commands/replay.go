@@ -1,0 +1,206 @@
+package commands
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc/status"
+
+	"github.com/granary-dev/granary/internal/archive/location"
+	"github.com/granary-dev/granary/internal/backup"
+	"github.com/granary-dev/granary/internal/fraud"
+	"github.com/granary-dev/granary/internal/replay"
+)
+
+const maxReplayExamples = 1000
+
+// replayFlags are the flags of `granary replay`.
+type replayFlags struct {
+	target
+	replay.Options
+	archive, repository, backup, policy string
+	exitCode                            bool
+}
+
+func (a *app) replayCommand() *cobra.Command {
+	f := &replayFlags{}
+	cmd := &cobra.Command{
+		Use:   "replay [KIND]",
+		Short: "Preview what new logic or a fraud policy would change",
+		Long: `Runs a kind's whole history under the newest version in this binary, and reports which states, rejections,
+replies, stream messages, sends and reminders would differ. Nothing is written and no effect happens. Incoming sends
+and reminders are replayed as recorded, and deleted grains are left out.
+
+History comes from the cluster at --target, from a backup, or from a shared archive, which has only the sealed part.
+With --policy, the recorded fraud decisions are made again under that policy, and KIND may be omitted.
+
+Exits with 1 if the new logic fails on an event, or if history has expired or is missing.
+
+JSON output: kind, version, part, source, seconds, grains, events, skippedEvents, differingEvents, failedGrains,
+incompleteGrains, unverifiedStates, expiredMessages, differences (category, name, added, removed, changed), backtest,
+expiredShards, sealedOnly, examples. The counts of all parts add up to those of the whole.`,
+		Example: `  granary replay account
+  granary replay account --archive s3://granary/prod --part 2/8 -o json
+  granary replay --policy policy.yaml`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 0 && cmd.Flags().Changed("policy") {
+				return nil
+			}
+			return namedArguments("KIND")(cmd, args)
+		},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := f.check(cmd); err != nil {
+				return err
+			}
+			if err := a.chooseLogic(cmd, f, args); err != nil {
+				return err
+			}
+			return a.replay(cmd, f)
+		},
+	}
+	f.addTo(cmd)
+	flags := cmd.Flags()
+	flags.StringVar(&f.archive, "archive", "", "read the shared archive at this `URL` instead of a cluster")
+	flags.StringVar(&f.repository, "from-backup", "", "read a backup at this `URL` instead of a cluster")
+	flags.StringVar(&f.backup, "backup", "", "`id` of that backup; default: the newest")
+	flags.StringVar(&f.policy, "policy", "", "backtest the fraud policy in this `file`, or - for standard input")
+	flags.Func("part", "replay only the Ith of N shares of the grains, as `I/N`", func(text string) (err error) {
+		f.Part, err = replay.ParsePart(text)
+		return err
+	})
+	flags.IntVar(&f.Examples, "examples", 3, "`number` of examples for each category")
+	flags.IntVar(&f.Parallel, "parallel", 0, "`number` of shards in memory at a time; default: one for each CPU")
+	f.TurnLimit = replay.DefaultTurnLimit
+	flags.Var((*timeout)(&f.TurnLimit), "turn-limit", "time after which a handler counts as hanging")
+	flags.BoolVar(&f.exitCode, "exit-code", false, "also exit with 1 if anything differs")
+	return cmd
+}
+
+func (f *replayFlags) check(cmd *cobra.Command) error {
+	flags := cmd.Flags()
+	for _, name := range []string{"archive", "from-backup", "backup", "policy"} {
+		if flags.Changed(name) && flags.Lookup(name).Value.String() == "" {
+			return usageFailure(cmd, "--%s is empty", name)
+		}
+	}
+	offline := f.archive != "" || f.repository != ""
+	switch {
+	case f.archive != "" && f.repository != "", offline && flags.Changed("target"):
+		return usageFailure(cmd, "choose one of --target, --archive and --from-backup")
+	case f.backup != "" && f.repository == "":
+		return usageFailure(cmd, "--backup takes an id; give the location with --from-backup URL")
+	case f.Examples < 0 || f.Examples > maxReplayExamples:
+		return usageFailure(cmd, "--examples must be from 0 to %s", count(maxReplayExamples))
+	case flags.Changed("parallel") && f.Parallel < 1:
+		return usageFailure(cmd, "--parallel must be at least 1")
+	}
+	return nil
+}
+
+// chooseLogic sets the kind and the policy.
+func (a *app) chooseLogic(cmd *cobra.Command, f *replayFlags, args []string) error {
+	name := fraud.ScorerKind
+	if f.policy == "" {
+		name = args[0]
+	} else {
+		if len(args) > 0 && !slices.Contains([]string{"account", "merchant", name}, args[0]) {
+			return usageFailure(cmd, "a fraud policy does not apply to the kind %q; omit it", args[0])
+		}
+		policy, err := a.readPolicy(f.policy)
+		if err != nil {
+			return err
+		}
+		if f.Policy, err = fraud.CompletePolicy(policy); err != nil {
+			return err
+		}
+	}
+	f.Catalog = a.Catalog
+	if f.Kind, _ = a.Catalog.Kind(name); f.Kind != nil {
+		return nil
+	}
+	var known []string
+	for _, k := range a.Catalog.Kinds() {
+		if !k.Reserved() {
+			known = append(known, k.Name)
+		}
+	}
+	return failed("run the command from the binary that has the new logic", "this binary has no kind %q; it has %s",
+		name, strings.Join(known, ", "))
+}
+
+func (a *app) replay(cmd *cobra.Command, f *replayFlags) error {
+	line, start := a.newLiveLine(), time.Now()
+	f.Progress = func(p replay.Progress) {
+		line.show(fmt.Sprintf("replaying %s: %.0f%%, %s", f.Kind.Name, 100*p.Done, several(p.Events, "event")))
+	}
+	run := f.fromStore
+	if f.archive == "" && f.repository == "" {
+		run = f.fromCluster
+	}
+	report, source, err := run(cmd)
+	line.clear()
+	if errors.As(err, new(*replay.HangError)) {
+		return failed("fix the handler, or raise --turn-limit", "replay: %w", err)
+	}
+	if err != nil {
+		return err
+	}
+	if err := a.showReplay(report, source, time.Since(start)); err != nil {
+		return err
+	}
+	switch {
+	case report.FailedGrains > 0:
+		return failed("fix the handler; a rebuild would fail for the same grains", "replay: version %d fails on %s",
+			report.Version, several(report.FailedGrains, "grain"))
+	case report.Incomplete():
+		return failed("replay a backup from before the expiry with --from-backup",
+			"replay: the result is partial, because history has expired or is missing")
+	case f.exitCode && report.Differs():
+		return &failure{exit: ExitFailed, problem: "replay: found differences", told: true}
+	}
+	return nil
+}
+
+func (f *replayFlags) fromCluster(cmd *cobra.Command) (_ *replay.Report, source string, _ error) {
+	conn, err := f.dial()
+	if err != nil {
+		return nil, "", err
+	}
+	defer conn.Close()
+	cluster := replay.Cluster{Conn: conn, Kind: f.Kind.Name, Timeout: f.timeout}
+	// A wrong target fails without retries.
+	if _, err := cluster.Ranges(cmd.Context(), replay.Hashes{}); conn.unreachable(status.Convert(err), err) {
+		return nil, "", conn.callFailure("replay", err)
+	}
+	cluster.RetryFor = 3 * f.timeout
+	report, err := replay.Run(cmd.Context(), cluster, f.Options)
+	if _, refused := status.FromError(err); err != nil && refused {
+		return nil, "", conn.callFailure("replay", err)
+	}
+	return report, conn.target, err
+}
+
+func (f *replayFlags) fromStore(cmd *cobra.Command) (_ *replay.Report, source string, _ error) {
+	store, err := location.Open(f.archive + f.repository)
+	if err != nil {
+		return nil, "", usageFailure(cmd, "%s: %w", cmd.CommandPath(), err)
+	}
+	var history replay.Source
+	if source = store.String(); f.archive != "" {
+		history, err = replay.OpenArchive(cmd.Context(), store, f.Kind.Name)
+	} else {
+		b := replay.Backup{Repository: &backup.Repository{Store: store}}
+		if b.Manifest, err = b.Repository.Find(cmd.Context(), f.backup); err == nil {
+			history, source = b, "backup "+b.Manifest.ID
+		}
+	}
+	if err != nil {
+		return nil, "", err
+	}
+	report, err := replay.Run(cmd.Context(), history, f.Options)
+	return report, source, err
+}

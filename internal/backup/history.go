@@ -1,0 +1,45 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+
+	"github.com/granary-dev/granary/internal/clusterversion"
+	"github.com/granary-dev/granary/internal/segment"
+	"github.com/granary-dev/granary/persistence/entry"
+)
+
+// Find returns the backup with an id, or the newest if id is empty.
+func (r *Repository) Find(ctx context.Context, id string) (*Manifest, error) {
+	backups, err := r.upTo(ctx, RestoreOptions{Backup: id})
+	if err != nil {
+		return nil, err
+	}
+	m := backups[len(backups)-1]
+	if m.Version > clusterversion.Latest {
+		return nil, fmt.Errorf("backup %s was written by a later version of Granary", m.ID)
+	}
+	return m, nil
+}
+
+// Division returns the split that made a shard.
+func (r *Repository) Division(ctx context.Context, s *Shard) (d entry.Division, err error) {
+	err = r.scan(ctx, s, max(s.SplitIndex, 1)-1, func(e segment.Entry) error {
+		d, _ = entry.SplitIn(e.Data)
+		return errStop
+	})
+	if err != nil && !errors.Is(err, errStop) {
+		return d, err
+	}
+	if d.Shard != s.ID {
+		return d, fmt.Errorf("%w: shard %d has no split at index %d", entry.ErrCorrupt, s.ID, s.SplitIndex)
+	}
+	return d, nil
+}
+
+// History calls fn with all data entries of a shard, including those from before its split.
+func (r *Repository) History(ctx context.Context, s *Shard, fn func(*entry.Reader) error) error {
+	return r.entriesAfter(ctx, s, Place{}, math.MinInt64, fn)
+}
