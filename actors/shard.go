@@ -76,6 +76,9 @@ type Config struct {
 	FloorStepBytes int
 	// Flights are how many entries may be under way while they are small; 4 by default.
 	Flights int
+	// BatchSize, if set, returns the current size at which an entry is closed, in place of 64 KiB. It also replaces
+	// Flights, which then falls as the size rises.
+	BatchSize func() int64
 	// Scarce is ignored.
 	//
 	// Deprecated: batching no longer depends on CPU contention.
@@ -110,6 +113,7 @@ type Shard struct {
 	open       flight
 	flights    []flight // proposed and not yet committed, consecutive
 	pending    int      // bytes of both
+	entryBytes int      // size that closes the open entry
 	changing   uint64   // index of the flight that changes the configuration; 0: none does
 	producers  map[string]*producer
 	inbox      map[uint64]persistence.Mark
@@ -225,6 +229,7 @@ func NewShard(cfg Config) *Shard {
 		cfg.MaxStateBytes = defaultMaxState
 	}
 	s := &Shard{cfg: cfg, index: cfg.Index, Heat: heat.Sketch{Seed: cfg.Shard}, reported: map[uint64]int64{}}
+	s.entryBytes = flushBytes
 	s.audit.contradicted = map[handlerID][]witness{}
 	s.sampler.first = map[handlerID]*[changedAfter]uint64{}
 	for _, k := range cfg.Catalog.Kinds() {
@@ -308,6 +313,10 @@ func (s *Shard) Activations() (n int, bytes int64) { return s.residents.count, s
 func (s *Shard) Step(now int64, input any, fx *Effects) error {
 	s.journal = journalClock{wall: now, time: s.clock(now)}
 	s.adoptVersions(fx)
+	if s.cfg.BatchSize != nil {
+		s.entryBytes = int(s.cfg.BatchSize())
+		s.cfg.Flights = max(1, smallFlights*flushBytes/s.entryBytes)
+	}
 	switch in := input.(type) {
 	case *Batch:
 		s.batch(now, in, fx)
@@ -508,7 +517,7 @@ func (s *Shard) mayFlush() bool {
 
 // room closes the open entry when it is full. It comes before anything that asks for the index of the next record.
 func (s *Shard) room(fx *Effects) {
-	if s.builder.Size() >= flushBytes {
+	if s.builder.Size() >= s.entryBytes {
 		s.flush(fx)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -60,6 +61,8 @@ type Controller struct {
 	metrics  metrics
 	wake     chan struct{}
 	stopped  chan struct{}
+	ceiling  atomic.Int64 // bytes per second; 0 for none
+	granted  atomic.Uint64
 
 	mu      sync.Mutex
 	queue   []*request         // ordered by start
@@ -92,6 +95,20 @@ func (c *Controller) Wait(ctx context.Context, class Class, bytes int) error {
 		c.metrics.admitted.WithLabelValues(class.String()).Add(float64(n))
 	}
 	return ctx.Err()
+}
+
+// SetCeiling limits the budget to a number of bytes per second, or lifts the limit if it is 0. The minimum budget and
+// [RecoveryRate] hold regardless.
+func (c *Controller) SetCeiling(bytesPerSecond int64) { c.ceiling.Store(bytesPerSecond) }
+
+// Granted returns the bytes granted from the budget so far.
+func (c *Controller) Granted() uint64 { return c.granted.Load() }
+
+func (c *Controller) capped(budget float64) float64 {
+	if ceiling := c.ceiling.Load(); ceiling > 0 {
+		return min(budget, max(float64(ceiling), minRate))
+	}
+	return budget
 }
 
 func (c *Controller) enqueue(class Class, bytes int) *request {
@@ -165,15 +182,17 @@ func (c *Controller) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		if elapsed := time.Since(sampled); elapsed >= sampleInterval {
 			overloaded := b.update(c.sample(), float64(used)/elapsed.Seconds())
-			c.metrics.observe(b.rate, overloaded, elapsed)
-			limiter.SetLimit(rate.Limit(b.rate))
-			limiter.SetBurst(max(Quantum, int(b.rate*burstTime.Seconds())))
+			c.metrics.observe(c.capped(b.rate), overloaded, elapsed)
 			sampled, used = time.Now(), 0
 		}
+		limit := c.capped(b.rate)
+		limiter.SetLimit(rate.Limit(limit))
+		limiter.SetBurst(max(Quantum, int(limit*burstTime.Seconds())))
 		delay, wake := idleSampleInterval, c.wake
 		// The delay follows the grant, so its receiver can queue again before the next request is chosen.
 		if n := c.grant(); n > 0 {
 			used += n
+			c.granted.Add(uint64(n))
 			delay, wake = limiter.ReserveN(time.Now(), n).Delay(), nil
 		}
 		select {

@@ -212,3 +212,22 @@ func TestCancelledRequestsDoNotStarveTheirClass(t *testing.T) {
 		wg.Wait()
 	})
 }
+
+func TestCeiling(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := start(t, func() Signals { return Signals{} })
+		c.SetCeiling(32 << 20)
+		if got := work(t, c, Rebalance)[Rebalance]; !near(got, 32) || !near(float64(c.Granted()), 10*32<<20) {
+			t.Errorf("ceiling of 32 MiB/s: got %.1f MiB/s, %d bytes", got, c.Granted())
+		}
+		c.SetCeiling(1) // below the minimum
+		want := []float64{16 + 8*16/21.0, 8 * 4 / 21.0, 8 / 21.0}
+		if got := work(t, c, Recovery, Rebalance, Maintenance); !slices.EqualFunc(got[:], want, near) {
+			t.Errorf("lowest ceiling: got %.2f MiB/s, want %.2f", got, want)
+		}
+		c.SetCeiling(0)
+		if got := work(t, c, Rebalance)[Rebalance]; got < 128 {
+			t.Errorf("no ceiling: got %.1f MiB/s", got)
+		}
+	})
+}

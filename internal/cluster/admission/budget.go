@@ -3,7 +3,7 @@ package admission
 import "time"
 
 const (
-	// The budget in bytes per second. It has no upper limit.
+	// The budget in bytes per second. Only [Controller.SetCeiling] gives it an upper limit.
 	minRate     = 8 << 20
 	initialRate = 64 << 20
 

@@ -69,6 +69,10 @@ type Engine struct {
 	Changed tasks.Signal
 	// Dropped counts Raft messages that exceeded their sender's share of the queue.
 	Dropped atomic.Uint64
+	// CommitDelay is the group commit delay in nanoseconds. It may change at any time.
+	CommitDelay atomic.Int64
+	// BatchSize is for [actors.Config.BatchSize]. It is 0 on a node without tuning.
+	BatchSize atomic.Int64
 
 	peers    Peers
 	queue    raftQueue
@@ -88,6 +92,7 @@ var _ routing.Router = (*Engine)(nil)
 func New(cfg Config) *Engine {
 	e := &Engine{Config: cfg, Changed: tasks.NewSignal(), metaWake: tasks.NewSignal(), watchdog: tasks.NewGroup()}
 	e.Meta = &replica.Meta{Wake: e.metaWake.Notify}
+	e.CommitDelay.Store(int64(groupCommitDelay))
 	e.queue.wake, e.queue.sizes = tasks.NewSignal(), map[uint64]queuedBytes{}
 	return e
 }

@@ -121,9 +121,10 @@ func (e *Engine) runRaft(ctx context.Context) (err error) {
 		case <-delay.C:
 			wake = e.queue.wake
 		case <-wake:
-			if inputs = e.queue.take(inputs); len(inputs) >= concurrentInputs {
+			inputs = e.queue.take(inputs)
+			if d := e.CommitDelay.Load(); d > 0 && len(inputs) >= concurrentInputs {
 				wake = nil
-				delay.Reset(groupCommitDelay)
+				delay.Reset(time.Duration(d))
 			}
 			err = e.process(appends, inputs...)
 		case err = <-appended:
