@@ -47,7 +47,7 @@ func Ask(ctx context.Context, o AskOptions) (*AskReport, error) {
 		return nil, errors.New("driver: asks require connections, a rate, accounts and terminals")
 	}
 	r := &AskReport{Failed: map[string]uint64{}}
-	latency := newTally().all
+	latency := newHistogram()
 	var mu sync.Mutex
 	var asking sync.WaitGroup
 	start, run := time.Now(), rand.Text()[:6] // an account recognizes the ids of an earlier run
@@ -78,7 +78,7 @@ func Ask(ctx context.Context, o AskOptions) (*AskReport, error) {
 			if due.Sub(start) < o.WarmUp {
 				return
 			}
-			_ = latency.RecordValue(min(time.Since(due), longest).Microseconds())
+			record(latency, time.Since(due), 1)
 		})
 	}
 }

@@ -21,12 +21,20 @@ import (
 	"google.golang.org/grpc"
 )
 
+// MaxReads is the highest fraction of reads.
+const MaxReads = 0.999
+
 // Options of a run.
 type Options struct {
 	// Conns to the cluster, at least one. Stream i uses connection i modulo their number.
 	Conns []grpc.ClientConnInterface
 	// Rate in events a second over all streams; 0 means as fast as possible.
 	Rate float64
+	// Profile varies the rate over For, instead of Rate. The warm-up runs at its first rate.
+	Profile Profile
+	// Reads is the fraction of operations that read a grain, from 0 to [MaxReads]. Reads are added to the events: the
+	// rate counts only events.
+	Reads float64
 	// For ends the run after this time; 0 means at the end of the feed.
 	For time.Duration
 	// WarmUp is how long the run goes on before For begins. It counts for the numbers of events and for the ledger, but rate and latency are
@@ -44,7 +52,7 @@ type Options struct {
 	Drain time.Duration
 	// GiveUp ends the run with an error when the oldest unanswered event has waited this long; default 1 min.
 	GiveUp time.Duration
-	// Every is the time between two calls of progress; default 1 s.
+	// Every is the time between two calls of progress, and the resolution of the timeline; default 1 s.
 	Every time.Duration
 	// Remember bounds what is kept for the ledger.
 	Remember ledger.SentOptions
@@ -105,8 +113,63 @@ type Report struct {
 	Late float64 `json:"late_ms"`
 	// Refusals counts the refused events by what they were told, "CODE REASON".
 	Refusals map[string]uint64 `json:"refusals,omitempty"`
+	// FirstRefusal is the message of the first refused event.
+	FirstRefusal string `json:"first_refusal,omitempty"`
+	// Reads is nil unless the run had any.
+	Reads *ReadReport `json:"reads,omitempty"`
+	// Started is when the run, or its warm-up, began.
+	Started time.Time `json:"started,omitzero"`
+	// Percentiles is the latency curve of the acknowledged events.
+	Percentiles []Percentile `json:"percentiles,omitempty"`
+	// Phases has an entry for each phase of the profile that began.
+	Phases []PhaseReport `json:"phases,omitempty"`
+	// Timeline covers the whole run, including the warm-up.
+	Timeline []Interval `json:"timeline,omitempty"`
 	// Ledger is what was sent and told, for [ledger.Check]; nil if it was not to be kept.
 	Ledger *ledger.Sent `json:"-"`
+}
+
+// ReadReport describes the reads of a run. Rate and latency cover the answered reads after the warm-up.
+type ReadReport struct {
+	Answered uint64 `json:"answered"`
+	// Failed counts the other reads by "CODE REASON".
+	Failed      map[string]uint64 `json:"failed,omitempty"`
+	Rate        float64           `json:"reads_per_second"`
+	Latency     Latency           `json:"latency"`
+	Percentiles []Percentile      `json:"percentiles,omitempty"`
+}
+
+// Percentile is a point of a latency curve.
+type Percentile struct {
+	Percentile float64 `json:"percentile"`
+	Millis     float64 `json:"ms"`
+}
+
+// PhaseReport describes one phase of a profile.
+type PhaseReport struct {
+	// Target is the intended rate: "500", "500 to 2000" or "max".
+	Target  string  `json:"target"`
+	Batch   int     `json:"batch"`
+	Start   float64 `json:"start_seconds"`
+	Seconds float64 `json:"seconds"`
+	// Rate counts the events acknowledged during the phase.
+	Rate float64 `json:"events_per_second"`
+	// Latency is that of the events scheduled in the phase, whenever they were acknowledged.
+	Latency Latency `json:"latency"`
+}
+
+// Interval describes the operations that completed in one interval of a run. A latency is zero if none did.
+type Interval struct {
+	Start   float64 `json:"start_seconds"`
+	Seconds float64 `json:"seconds"`
+	// Target is the intended rate of events; nil at full speed.
+	Target      *float64 `json:"target_per_second,omitempty"`
+	Rate        float64  `json:"events_per_second"`
+	Latency     Latency  `json:"latency"`
+	ReadRate    float64  `json:"reads_per_second,omitempty"`
+	ReadLatency Latency  `json:"read_latency,omitzero"`
+	// Errors counts failed reads and events that were refused or abandoned.
+	Errors uint64 `json:"errors,omitempty"`
 }
 
 // Run sends the workload's feed. It ends when the feed or the time does, or the context, and returns the report also then;
@@ -145,6 +208,10 @@ func (o Options) check(fed bool) (Options, error) {
 		return o, errors.New("no event feed given")
 	case !(o.Rate >= 0) || math.IsInf(o.Rate, 1):
 		return o, fmt.Errorf("invalid rate: %v events per second", o.Rate)
+	case len(o.Profile.phases) > 0 && (o.Rate != 0 || o.For == 0):
+		return o, errors.New("a profile requires a duration and no rate")
+	case !(o.Reads >= 0 && o.Reads <= MaxReads):
+		return o, fmt.Errorf("the fraction of reads must be from 0 to %v, got %v", MaxReads, o.Reads)
 	case o.Streams < 1:
 		return o, fmt.Errorf("streams must be at least 1, got %d", o.Streams)
 	case o.Batch < 1 || o.Batch > client.MaxBatchEvents:

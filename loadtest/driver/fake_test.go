@@ -37,6 +37,7 @@ type fakeCluster struct {
 
 	breakEvery int           // breaks the stream after each so many batches, before the answer
 	pause      time.Duration // how long one batch, the tenth, takes
+	readPause  time.Duration // how long each Get takes
 	silent     bool          // answers nothing
 	lose       bool          // forgets every hundredth event and acknowledges it
 	negative   error         // answer to transactions of no cents
@@ -133,6 +134,7 @@ func (f *fakeCluster) record(grain string, r *granaryv1.HistoryRecord, cents int
 }
 
 func (f *fakeCluster) Get(_ context.Context, r *granaryv1.GetRequest) (*granaryv1.GetResponse, error) {
+	time.Sleep(f.readPause)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	// Count and cents have the same numbers in both messages.

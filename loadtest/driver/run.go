@@ -22,12 +22,15 @@ type run[T any] struct {
 	lanes []*lane[T]
 	tally *tally
 	sent  *ledger.Sent // nil if nothing is kept
+
+	reads      chan read
+	readWindow chan struct{} // holds a token for each unfinished unpaced read
 }
 
 // batch is some happenings of one lane, and when they should be sent.
 type batch[T any] struct {
 	happenings []T
-	due        time.Time
+	slot
 }
 
 // ahead is how many full batches may wait for a lane.
@@ -40,13 +43,14 @@ type lane[T any] struct {
 	notes    *ledger.Lane // nil if nothing is kept
 	queue    chan batch[T]
 	filling  []T
-	// window holds a token for each unanswered batch of a run without a rate, so that latency leaves out the waiting in
-	// the client's own queue. Nil with a rate: then that waiting counts.
+	mix      mix
+	// window holds a token for each unanswered unpaced batch, so that its latency excludes the wait in the client's
+	// queue. For a paced batch, that wait counts.
 	window chan struct{}
 }
 
 func newRun[T any](w Workload[T], o Options) (*run[T], error) {
-	r := &run[T]{w: w, o: o, tally: newTally()}
+	r := &run[T]{w: w, o: o, tally: newTally(o)}
 	if !o.Forget && w.Note != nil {
 		r.sent = ledger.NewSent(o.Source, o.Remember)
 	}
@@ -55,13 +59,11 @@ func newRun[T any](w Workload[T], o Options) (*run[T], error) {
 		if err != nil {
 			return nil, errors.Join(err, r.close())
 		}
-		l := &lane[T]{run: r, producer: producer, queue: make(chan batch[T], ahead)}
+		l := &lane[T]{run: r, producer: producer, queue: make(chan batch[T], ahead), mix: newMix(o)}
 		if r.sent != nil {
 			l.notes = r.sent.Lane()
 		}
-		if o.Rate == 0 {
-			l.window = make(chan struct{}, o.Window)
-		}
+		l.window = make(chan struct{}, o.Window)
 		r.lanes = append(r.lanes, l)
 	}
 	return r, nil
@@ -76,17 +78,14 @@ func (r *run[T]) close() error {
 	return errors.Join(errs...)
 }
 
-var (
-	// errTimeUp ends a run that lasted as long as it should.
-	errTimeUp = errors.New("the run's duration has elapsed")
-	// errEnough ends the dealing: what comes would be due after the end.
-	errEnough = errors.New("the remaining events are due after the run ends")
-)
+// errTimeUp ends a run that lasted as long as it should.
+var errTimeUp = errors.New("the run's duration has elapsed")
 
 func (r *run[T]) run(ctx context.Context, progress func(Progress)) error {
 	limited, cancel := r.start(ctx)
 	defer cancel()
 	stopProgress := r.reportProgress(progress)
+	finishReads := r.startReaders(limited)
 	group, work := errgroup.WithContext(limited)
 	group.Go(func() error { return r.deal(work) })
 	for _, l := range r.lanes {
@@ -103,6 +102,7 @@ func (r *run[T]) run(ctx context.Context, progress func(Progress)) error {
 	if drained := r.drain(context.WithoutCancel(ctx)); err == nil {
 		err = drained
 	}
+	finishReads()
 	if closed := r.close(); err == nil {
 		err = closed
 	}
@@ -113,7 +113,7 @@ func (r *run[T]) run(ctx context.Context, progress func(Progress)) error {
 // start begins the run, and returns the context in which it goes on until its time is up.
 func (r *run[T]) start(ctx context.Context) (context.Context, context.CancelFunc) {
 	r.begin = time.Now()
-	r.tally.from = r.begin.Add(r.o.WarmUp)
+	r.tally.begin, r.tally.from = r.begin, r.begin.Add(r.o.WarmUp)
 	if ends := r.o.ends(r.begin); !ends.IsZero() {
 		return context.WithDeadlineCause(ctx, ends, errTimeUp)
 	}
@@ -127,23 +127,22 @@ func (r *run[T]) deal(ctx context.Context) error {
 			close(l.queue)
 		}
 	}()
-	dealt := 0
-	pass := func(l *lane[T]) error {
-		b := batch[T]{happenings: l.filling}
-		if r.o.Rate > 0 {
-			after := time.Duration(float64(dealt) / r.o.Rate * float64(time.Second))
-			b.due = r.begin.Add(after)
-			if ends := r.o.ends(r.begin); !ends.IsZero() && !b.due.Before(ends) {
-				return errEnough
+	s := schedule{plan: r.tally.plan, begin: r.begin}
+	// pass queues a lane's full batches and, at the end of the feed, the rest. It is false once the schedule ends.
+	pass := func(l *lane[T], all bool) (more bool, err error) {
+		for {
+			size := s.batchSize()
+			n := min(size, len(l.filling))
+			if n == 0 || n < size && !all {
+				return size > 0, nil
 			}
-		}
-		dealt += len(l.filling)
-		l.filling = make([]T, 0, r.o.Batch)
-		select {
-		case l.queue <- b:
-			return nil
-		case <-ctx.Done():
-			return ctx.Err()
+			b := batch[T]{l.filling[:n], s.take(n)}
+			l.filling = append(make([]T, 0, size), l.filling[n:]...)
+			select {
+			case l.queue <- b:
+			case <-ctx.Done():
+				return false, ctx.Err()
+			}
 		}
 	}
 	for {
@@ -155,19 +154,14 @@ func (r *run[T]) deal(ctx context.Context) error {
 			return fmt.Errorf("event feed: %w", err)
 		}
 		l := r.lanes[laneOf(r.w.Owner(h), len(r.lanes))]
-		if l.filling = append(l.filling, h); len(l.filling) == r.o.Batch {
-			if err := pass(l); errors.Is(err, errEnough) {
-				return nil
-			} else if err != nil {
-				return err
-			}
+		l.filling = append(l.filling, h)
+		if more, err := pass(l, false); !more {
+			return err
 		}
 	}
 	for _, l := range r.lanes {
-		if len(l.filling) > 0 {
-			if err := pass(l); err != nil && !errors.Is(err, errEnough) {
-				return err
-			}
+		if more, err := pass(l, true); !more {
+			return err
 		}
 	}
 	return nil
@@ -190,10 +184,10 @@ func (l *lane[T]) send(ctx context.Context) error {
 
 func (l *lane[T]) publish(ctx context.Context, b batch[T]) error {
 	t := l.run.tally
-	if l.window == nil {
-		if !sleepUntil(ctx, b.due) {
-			return ctx.Err()
-		}
+	if !sleepUntil(ctx, b.due) {
+		return ctx.Err()
+	}
+	if !b.unpaced {
 		t.late(time.Since(b.due))
 	} else {
 		select {
@@ -212,11 +206,13 @@ func (l *lane[T]) publish(ctx context.Context, b batch[T]) error {
 		note = l.notes.Note(notes)
 	}
 	t.sent.Add(uint64(len(b.happenings)))
-	err := l.producer.PublishBatch(ctx, l.run.w.Events(l.run.o.Source, b.happenings), func(result client.BatchResult) {
-		if l.window != nil {
+	events := l.run.w.Events(l.run.o.Source, b.happenings)
+	reads := l.mix.reads(events, b.slot)
+	err := l.producer.PublishBatch(ctx, events, func(result client.BatchResult) {
+		if b.unpaced {
 			<-l.window
 		}
-		exceptions := t.answer(time.Since(b.due), result)
+		exceptions := t.answerIn(b.span, time.Since(b.due), result)
 		if note != nil {
 			note.Answer(exceptions)
 		}
@@ -226,8 +222,12 @@ func (l *lane[T]) publish(ctx context.Context, b batch[T]) error {
 		if note != nil {
 			note.Withdraw()
 		}
+		return err
 	}
-	return err
+	for _, next := range reads {
+		l.run.queueRead(ctx, next)
+	}
+	return nil
 }
 
 // sleepUntil is false if the context ended first.
@@ -266,12 +266,9 @@ func (r *run[T]) drain(ctx context.Context) error {
 func (r *run[T]) reportProgress(progress func(Progress)) (stop func()) {
 	var reporter sync.WaitGroup
 	done := make(chan struct{})
-	last := r.begin
 	tell := func() {
-		now := time.Now()
-		p := r.tally.interval(now.Sub(last))
-		p.Elapsed, p.Reconnects = now.Sub(r.begin), r.reconnects()
-		last = now
+		p := r.tally.interval()
+		p.Reconnects = r.reconnects()
 		progress(p)
 	}
 	reporter.Go(func() {

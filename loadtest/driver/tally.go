@@ -14,30 +14,44 @@ import (
 	"github.com/granary-dev/granary/loadtest/ledger"
 )
 
-// tally adds up what comes back. Latencies are kept twice: for the whole run, and since the last progress.
+// tally collects the outcomes of a run: in total, per interval and per phase.
 type tally struct {
-	sent atomic.Uint64
-	from time.Time // what was answered before is left out of rate and latency
+	sent        atomic.Uint64
+	plan        plan
+	begin, from time.Time // of the run and of the measurement
 
-	mu           sync.Mutex
-	acknowledged uint64
-	refused      uint64
-	duplicates   uint64
-	refusals     map[string]uint64
-	warmUp       uint64                  // of acknowledged, what is left out of the rate
-	all, recent  *hdrhistogram.Histogram // microseconds
-	lastAnswer   time.Time
-	mostLate     time.Duration
-
-	acknowledgedBefore uint64 // at the last progress
+	mu            sync.Mutex
+	events, reads series
+	refused       uint64
+	duplicates    uint64
+	refusals      map[string]uint64
+	firstRefusal  string
+	failedReads   map[string]uint64 // nil without reads
+	mostLate      time.Duration
+	spans         []spanTally // nil without a profile
+	timeline      []Interval
+	flushed       float64 // the end of the last interval, in seconds
+	recentErrors  uint64
 }
 
-// longest latency that is told apart; more counts as this.
-const longest = time.Hour
+// spanTally counts events by when they were acknowledged, and their latency by when they were due. A backlog therefore
+// lowers the rate and raises the latency of the phase that caused it.
+type spanTally struct {
+	acknowledged uint64
+	latency      *hdrhistogram.Histogram
+}
 
-func newTally() *tally {
-	h := func() *hdrhistogram.Histogram { return hdrhistogram.New(1, longest.Microseconds(), 3) }
-	return &tally{refusals: map[string]uint64{}, all: h(), recent: h()}
+func newTally(o Options) *tally {
+	t := &tally{plan: newPlan(o), events: newSeries(), refusals: map[string]uint64{}}
+	if o.Reads > 0 {
+		t.reads, t.failedReads = newSeries(), map[string]uint64{}
+	}
+	if len(o.Profile.phases) > 0 {
+		for range t.plan {
+			t.spans = append(t.spans, spanTally{latency: newHistogram()})
+		}
+	}
+	return t
 }
 
 func (t *tally) late(by time.Duration) {
@@ -48,15 +62,22 @@ func (t *tally) late(by time.Duration) {
 
 // answer counts the outcome of a batch and says what each exception means for the ledger.
 func (t *tally) answer(latency time.Duration, r client.BatchResult) []ledger.Exception {
+	return t.answerIn(0, latency, r)
+}
+
+// answerIn is answer for a batch that was scheduled in the given span.
+func (t *tally) answerIn(span int, latency time.Duration, r client.BatchResult) []ledger.Exception {
 	var exceptions []ledger.Exception
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, e := range r.Exceptions {
-		fate, what := classify(e)
+		fate := classify(e)
 		exceptions = append(exceptions, ledger.Exception{Index: e.Index, Fate: fate})
+		t.recentErrors++
 		if fate != ledger.Unknown {
 			t.refused++
-			t.refusals[what]++
+			t.refusals[codeAndReason(e.Err)]++
+			setDefault(&t.firstRefusal, status.Convert(e.Err).Message())
 		}
 	}
 	t.duplicates += uint64(r.Duplicates)
@@ -64,74 +85,89 @@ func (t *tally) answer(latency time.Duration, r client.BatchResult) []ledger.Exc
 	if folded == 0 {
 		return exceptions
 	}
-	t.acknowledged += uint64(folded)
-	t.lastAnswer = time.Now()
-	micros := min(latency, longest).Microseconds()
-	// Values within the bounds are always taken.
-	if t.lastAnswer.Before(t.from) {
-		t.warmUp = t.acknowledged
-	} else {
-		_ = t.all.RecordValues(micros, int64(folded))
+	t.events.add(t.from, latency, folded)
+	if t.spans != nil {
+		record(t.spans[span].latency, latency, folded)
+		now := t.events.last.Sub(t.begin).Seconds()
+		if i := t.plan.at(now); now < t.plan[i].end() {
+			t.spans[i].acknowledged += uint64(folded)
+		}
 	}
-	_ = t.recent.RecordValues(micros, int64(folded))
 	return exceptions
 }
 
-// classify says what is known of an event that was not folded, and what its publisher was told as "CODE REASON".
-func classify(e client.Exception) (ledger.Fate, string) {
-	if errors.Is(e.Err, client.ErrUnknown) || errors.Is(e.Err, client.ErrNotSent) {
-		return ledger.Unknown, ""
+func (t *tally) read(latency time.Duration, err error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if err != nil {
+		t.failedReads[codeAndReason(err)]++
+		t.recentErrors++
+		return
 	}
-	st := status.Convert(e.Err)
+	t.reads.add(t.from, latency, 1)
+}
+
+// classify says what is known of an event that was not applied.
+func classify(e client.Exception) ledger.Fate {
+	switch {
+	case errors.Is(e.Err, client.ErrUnknown) || errors.Is(e.Err, client.ErrNotSent):
+		return ledger.Unknown
+	case e.Position != "":
+		return ledger.Rejected
+	}
+	return ledger.Refused
+}
+
+func codeAndReason(err error) string {
+	st := status.Convert(err)
 	what := st.Code().String()
 	for _, d := range st.Details() {
 		if info, ok := d.(*errdetails.ErrorInfo); ok {
 			what += " " + info.GetReason()
 		}
 	}
-	if e.Position != "" {
-		return ledger.Rejected, what
-	}
-	return ledger.Refused, what
+	return what
 }
 
-// interval is what happened since it was called last.
-func (t *tally) interval(length time.Duration) Progress {
+// interval ends the current interval of the timeline and returns the run's progress.
+func (t *tally) interval() Progress {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	p := Progress{Sent: t.sent.Load(), Acknowledged: t.acknowledged, Refused: t.refused}
-	if length > 0 {
-		p.Rate = float64(t.acknowledged-t.acknowledgedBefore) / length.Seconds()
+	elapsed := time.Since(t.begin)
+	i := Interval{Start: t.flushed, Seconds: elapsed.Seconds() - t.flushed, Errors: t.recentErrors}
+	i.Target = t.plan.rate(t.flushed, elapsed.Seconds())
+	i.Rate, i.Latency = t.events.flush(i.Seconds)
+	if t.failedReads != nil {
+		i.ReadRate, i.ReadLatency = t.reads.flush(i.Seconds)
 	}
-	t.acknowledgedBefore = t.acknowledged
-	if t.recent.TotalCount() > 0 {
-		p.P50 = time.Duration(t.recent.ValueAtPercentile(50)) * time.Microsecond
-		p.P99 = time.Duration(t.recent.ValueAtPercentile(99)) * time.Microsecond
-		t.recent.Reset()
+	t.timeline, t.flushed, t.recentErrors = append(t.timeline, i), elapsed.Seconds(), 0
+	duration := func(ms float64) time.Duration { return time.Duration(ms * float64(time.Millisecond)) }
+	return Progress{
+		Elapsed: elapsed, Sent: t.sent.Load(), Acknowledged: t.events.completed, Refused: t.refused,
+		Rate: i.Rate, P50: duration(i.Latency.P50), P99: duration(i.Latency.P99),
 	}
-	return p
 }
 
 func (t *tally) report() *Report {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	r := &Report{
-		Sent: t.sent.Load(), Acknowledged: t.acknowledged, Refused: t.refused, Duplicates: t.duplicates,
-		Refusals: t.refusals, Late: millis(t.mostLate.Microseconds()),
+		Sent: t.sent.Load(), Acknowledged: t.events.completed, Refused: t.refused, Duplicates: t.duplicates,
+		Refusals: t.refusals, FirstRefusal: t.firstRefusal, Late: millis(t.mostLate.Microseconds()),
+		Started: t.begin.UTC(), Timeline: t.timeline,
 	}
 	r.Unknown = r.Sent - r.Acknowledged - r.Refused
-	if t.lastAnswer.After(t.from) {
-		r.Seconds = t.lastAnswer.Sub(t.from).Seconds()
-		r.Rate = float64(r.Acknowledged-t.warmUp) / r.Seconds
-		r.Latency = latencyOf(t.all)
+	r.Seconds, r.Rate, r.Latency, r.Percentiles = t.events.summary(t.from)
+	if t.failedReads != nil {
+		r.Reads = &ReadReport{Answered: t.reads.completed, Failed: t.failedReads}
+		_, r.Reads.Rate, r.Reads.Latency, r.Reads.Percentiles = t.reads.summary(t.from)
+	}
+	for i := 1; i < len(t.spans) && t.plan[i].start < t.flushed; i++ { // span 0 is the warm-up
+		s, seconds := t.plan[i], min(t.plan[i].length, t.flushed-t.plan[i].start)
+		r.Phases = append(r.Phases, PhaseReport{
+			Target: s.target(), Batch: s.batch, Start: s.start, Seconds: seconds,
+			Rate: float64(t.spans[i].acknowledged) / seconds, Latency: latencyOf(t.spans[i].latency),
+		})
 	}
 	return r
 }
-
-// latencyOf sums up a histogram of microseconds.
-func latencyOf(h *hdrhistogram.Histogram) Latency {
-	at := func(percentile float64) float64 { return millis(h.ValueAtPercentile(percentile)) }
-	return Latency{P50: at(50), P90: at(90), P99: at(99), P999: at(99.9), Max: millis(h.Max()), Mean: h.Mean() / 1000}
-}
-
-func millis(micros int64) float64 { return float64(micros) / 1000 }

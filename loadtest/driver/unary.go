@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc"
 
 	"github.com/granary-dev/granary/client"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
@@ -16,7 +17,7 @@ import (
 
 // RunUnary sends the feed as calls of one event each, from a number of callers that each wait for their answer: what an
 // online service does. Calls follow the published retry policy of their connection and no other. Of the options it heeds
-// Conns, For, Source and Every; it keeps nothing for a ledger.
+// Conns, For, Reads, Source and Every; it keeps nothing for a ledger.
 func RunUnary[T any](ctx context.Context, w Workload[T], o Options, callers int, progress func(Progress)) (*Report, error) {
 	o, err := o.check(w.Feed != nil)
 	if err != nil {
@@ -28,7 +29,7 @@ func RunUnary[T any](ctx context.Context, w Workload[T], o Options, callers int,
 	if progress == nil {
 		progress = func(Progress) {}
 	}
-	r := &run[T]{w: w, o: o, tally: newTally()}
+	r := &run[T]{w: w, o: o, tally: newTally(o)}
 	ctx, cancel := r.start(ctx)
 	defer cancel()
 	stopProgress := r.reportProgress(progress)
@@ -40,8 +41,7 @@ func RunUnary[T any](ctx context.Context, w Workload[T], o Options, callers int,
 	}
 	var group errgroup.Group
 	for i := range callers {
-		service := granaryv1.NewEventServiceClient(o.Conns[i%len(o.Conns)])
-		group.Go(func() error { return r.call(ctx, service, next) })
+		group.Go(func() error { return r.call(ctx, o.Conns[i%len(o.Conns)], next) })
 	}
 	err = group.Wait()
 	stopProgress()
@@ -52,7 +52,8 @@ func RunUnary[T any](ctx context.Context, w Workload[T], o Options, callers int,
 }
 
 // call is one caller.
-func (r *run[T]) call(ctx context.Context, service granaryv1.EventServiceClient, next func() (T, error)) error {
+func (r *run[T]) call(ctx context.Context, conn grpc.ClientConnInterface, next func() (T, error)) error {
+	service, mix := granaryv1.NewEventServiceClient(conn), newMix(r.o)
 	for ctx.Err() == nil {
 		h, err := next()
 		if errors.Is(err, io.EOF) {
@@ -74,6 +75,9 @@ func (r *run[T]) call(ctx context.Context, service granaryv1.EventServiceClient,
 			return fmt.Errorf("%s: code %d: %s", request.Events[0].GetGrain(), s.GetCode(), s.GetMessage())
 		}
 		r.tally.answer(time.Since(start), result)
+		for _, next := range mix.reads(request.Events, slot{unpaced: true}) {
+			r.get(context.WithoutCancel(ctx), conn, next)
+		}
 	}
 	return nil
 }

@@ -31,6 +31,29 @@ func (s *loadShape) addTo(cmd *cobra.Command) {
 	f.Var(&s.rate, "rate", "event `rate` per second, or max")
 	f.IntVar(&s.driver.Streams, "streams", 4, "`number` of producer streams")
 	f.IntVar(&s.driver.Batch, "batch", 100, "`number` of events per batch, 1 to 1000")
+	f.Var(&s.driver.Profile, "profile",
+		"vary the `rate` during --for: ramp:FROM,TO, step:RATE,RATE,... or spike:BASE,PEAK")
+	f.Float64Var(&s.driver.Reads, "reads", 0,
+		"`fraction` of operations that read a grain, in addition to the events of --rate")
+	f.DurationVar(&s.driver.Every, "interval", time.Second, "resolution of the timeline in results and reports")
+	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error { return s.check(cmd) }
+}
+
+// check validates the shared flags before any input is read.
+func (s *loadShape) check(cmd *cobra.Command) error {
+	profile := cmd.Flags().Changed("profile")
+	switch {
+	case profile && (cmd.Flags().Changed("rate") || s.unary > 0):
+		return usageFailure(cmd, "--profile cannot be combined with --rate or --unary")
+	case profile && (s.driver.For <= 0 || s.from != "" && !cmd.Flags().Changed("for")):
+		return usageFailure(cmd, "--profile requires a positive --for")
+	case !(s.driver.Reads >= 0 && s.driver.Reads <= driver.MaxReads):
+		return usageFailure(cmd, "--reads must be a fraction from 0 to %v, such as 0.9 for nine reads per event",
+			driver.MaxReads)
+	case s.driver.Every < 10*time.Millisecond:
+		return usageFailure(cmd, "--interval must be at least 10ms")
+	}
+	return nil
 }
 
 // addLedger is for the loads that have one.
@@ -223,9 +246,7 @@ func (a *app) showLoad(report loadReport) error {
 		{"refused", count(r.Refused) + listed(r.Refusals)},
 		{"unknown", count(r.Unknown)},
 		{"rate", fmt.Sprintf("%s events/s over %.1f s", count(uint64(r.Rate)), r.Seconds)},
-		{"latency",
-			fmt.Sprintf("%s p50, %s p90, %s p99, %s p99.9, %s max", millis(r.Latency.P50), millis(r.Latency.P90),
-				millis(r.Latency.P99), millis(r.Latency.P999), millis(r.Latency.Max))},
+		{"latency", latencyText(r.Latency)},
 	}
 	if r.Late > 0 {
 		figures = append(figures, figure{"late", millis(r.Late) + " max behind schedule"})
@@ -233,6 +254,16 @@ func (a *app) showLoad(report loadReport) error {
 	if r.Reconnects > 0 {
 		figures = append(figures, figure{"reconnects",
 			fmt.Sprintf("%s, with %s", count(r.Reconnects), several(r.Duplicates, "event")+" deduplicated")})
+	}
+	if x := r.Reads; x != nil {
+		figures = append(figures,
+			figure{"reads", fmt.Sprintf("%s answered, %s/s%s", count(x.Answered), count(uint64(x.Rate)), listed(x.Failed))},
+			figure{"read latency", latencyText(x.Latency)})
+	}
+	for i, p := range r.Phases {
+		figures = append(figures, figure{fmt.Sprintf("phase %d", i+1), fmt.Sprintf(
+			"%s events/s (target %s); %s p50, %s p99", count(uint64(p.Rate)), p.Target,
+			millis(p.Latency.P50), millis(p.Latency.P99))})
 	}
 	if x := report.Asks; x != nil {
 		figures = append(figures, figure{"asks",
@@ -253,6 +284,11 @@ func (a *app) showLoad(report loadReport) error {
 		return err
 	}
 	return a.showFindings(l)
+}
+
+func latencyText(l driver.Latency) string {
+	return fmt.Sprintf("%s p50, %s p90, %s p99, %s p99.9, %s max",
+		millis(l.P50), millis(l.P90), millis(l.P99), millis(l.P999), millis(l.Max))
 }
 
 // ledgerFigures are the ledger's lines. Those that should be zero and are not very likely otherwise show only then.

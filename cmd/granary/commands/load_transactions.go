@@ -68,7 +68,7 @@ answered, failed, latency).`,
 			if l.asks < 0 || l.asks > 0 && l.unary > 0 || math.IsNaN(l.asks) || math.IsInf(l.asks, 0) {
 				return usageFailure(cmd, "--asks must be a non-negative number and cannot be combined with --unary")
 			}
-			if (l.from != "" || l.access.Fill) && !cmd.Flags().Changed("for") {
+			if (l.from != "" || l.access.Fill) && !cmd.Flags().Changed("for") && !cmd.Flags().Changed("profile") {
 				l.driver.For = 0
 			}
 			return a.loadTransactions(cmd.Context(), t, l)
