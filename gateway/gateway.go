@@ -208,7 +208,6 @@ type Gateway struct {
 	subscriptions atomic.Int64
 	consumers     atomic.Int64 // Attach streams, which must not take the places of their own pulls
 	exporter      Exporter     // may be nil
-	background    throttle     // may be nil
 
 	endpoints   map[string]*endpoint        // by path
 	interceptor grpc.UnaryServerInterceptor // nil if there is none

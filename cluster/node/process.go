@@ -20,7 +20,6 @@ import (
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway"
 	"github.com/granary-dev/granary/internal/cluster/admin"
-	"github.com/granary-dev/granary/internal/cluster/admission"
 	"github.com/granary-dev/granary/internal/cluster/exporter"
 	"github.com/granary-dev/granary/internal/fdlimit"
 )
@@ -118,9 +117,6 @@ func Serve(ctx context.Context, o ProcessOptions) (*Process, error) {
 	p.node = n
 	p.started.Store(true)
 	p.gate.SetExporter(exporter.Exporter{Engine: n.engine, Segments: n.engine.Archiver.Store()})
-	p.gate.SetThrottle(func(ctx context.Context, bytes int) error {
-		return n.engine.Admission.Wait(ctx, admission.Maintenance, bytes)
-	})
 	if o.Metrics {
 		registry.MustRegister(n.Collector())
 	}

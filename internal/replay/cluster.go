@@ -98,7 +98,7 @@ func (c Cluster) states(ctx context.Context, all []*grain, fn func(*grain, []byt
 	for len(all) > 0 {
 		req := &v1.ReadStatesRequest{Kind: c.Kind}
 		for _, g := range all[:min(len(all), statesPerCall)] {
-			req.Grains = append(req.Grains, &v1.GrainState{Key: g.key, Seq: g.seq})
+			req.Grains = append(req.Grains, &v1.GrainState{Key: g.key, Seq: g.seq, TimeMicros: g.time})
 		}
 		res, err := call(ctx, c, v1.ReplayServiceClient.ReadStates, req)
 		if err != nil {

@@ -76,7 +76,7 @@ func (f *fold) run(ctx context.Context) error {
 		err = f.finish(ctx)
 	}
 	if err != nil {
-		return fmt.Errorf("shard %d: %w", f.Shard, err)
+		return &ShardError{f.Shard, err}
 	}
 	f.report.cover(f.Shard, coverage)
 	f.index.Store(max(f.End, 1))

@@ -91,6 +91,16 @@ func (e *HangError) Error() string {
 	return fmt.Sprintf("%v, seq %d: the handler of %s did not return within %v", e.Grain, e.Seq, e.Event, e.Limit)
 }
 
+// ShardError reports history that could not be read.
+type ShardError struct {
+	Shard uint64
+	Err   error
+}
+
+func (e *ShardError) Error() string { return fmt.Sprintf("shard %d: %v", e.Shard, e.Err) }
+
+func (e *ShardError) Unwrap() error { return e.Err }
+
 // Run replays a kind. It returns no report unless every range was read to its end.
 func Run(ctx context.Context, source Source, o Options) (*Report, error) {
 	ctx, cancel := context.WithCancel(ctx)

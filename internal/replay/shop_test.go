@@ -15,15 +15,20 @@ import (
 type shop struct {
 	rand  *rand.Rand
 	sales map[string][]*sale // of the tills that exist
+	// booked and takings are what the wrong handler has sent to probe/sales.
+	booked  uint64
+	takings int64
 }
 
-func newShop() *shop { return &shop{rand.New(rand.NewPCG(44, 1)), map[string][]*sale{}} }
+func newShop() *shop { return &shop{rand: rand.New(rand.NewPCG(44, 1)), sales: map[string][]*sale{}} }
 
 func (s *shop) sell(n int) (events []*v1.Event) {
 	for range n {
 		till := fmt.Sprint("till/", s.rand.IntN(60))
 		e := &sale{Value: []uint64{0, 1, 1, 1, 1, 1, 1, 1, 2, 3, 5, unlucky}[s.rand.IntN(12)], Amount: 1 + s.rand.Int64N(120)}
-		s.sales[till] = append(s.sales[till], e)
+		if s.sales[till] = append(s.sales[till], e); e.Value != 0 && e.Value != unlucky {
+			s.booked, s.takings = s.booked+1, s.takings+e.Amount
+		}
 		events = append(events, event(till, e))
 	}
 	return events

@@ -14,6 +14,7 @@ import (
 	"github.com/granary-dev/granary/internal/backup"
 	"github.com/granary-dev/granary/internal/fraud"
 	"github.com/granary-dev/granary/internal/replay"
+	"github.com/granary-dev/granary/internal/retry"
 )
 
 const maxReplayExamples = 1000
@@ -178,10 +179,18 @@ func (f *replayFlags) fromCluster(cmd *cobra.Command) (_ *replay.Report, source 
 	}
 	cluster.RetryFor = 3 * f.timeout
 	report, err := replay.Run(cmd.Context(), cluster, f.Options)
-	if _, refused := status.FromError(err); err != nil && refused {
-		return nil, "", conn.callFailure("replay", err)
+	if _, refused := status.FromError(err); err == nil || !refused {
+		return report, conn.target, err
 	}
-	return report, conn.target, err
+	asked := "replay: ask every shard for the end of its journal"
+	if shard, ok := errors.AsType[*replay.ShardError](err); ok {
+		asked, err = fmt.Sprint("replay: read shard ", shard.Shard), shard.Err
+	}
+	refusal := conn.callFailure(asked, err)
+	if retry.Allowed(status.Code(err)) {
+		refusal.next = "granary status shows unavailable shards; --archive and --from-backup need no cluster"
+	}
+	return nil, "", refusal
 }
 
 func (f *replayFlags) fromStore(cmd *cobra.Command) (_ *replay.Report, source string, _ error) {

@@ -268,7 +268,7 @@ type ReadRecordsResponse struct {
 	Index uint64 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
 	// Index of the last data entry up to there.
 	DataIndex uint64 `protobuf:"varint,3,opt,name=data_index,json=dataIndex,proto3" json:"data_index,omitempty"`
-	// True if the page skips history that has expired.
+	// True if retention has removed some of the kind's records from this or a later page.
 	Expired       bool `protobuf:"varint,4,opt,name=expired,proto3" json:"expired,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -441,7 +441,9 @@ type GrainState struct {
 	// Sequence number of the record, from 1.
 	Seq uint64 `protobuf:"varint,2,opt,name=seq,proto3" json:"seq,omitempty"`
 	// The encoded state. Unset if the grain is suspended or the record is gone.
-	State         []byte `protobuf:"bytes,3,opt,name=state,proto3,oneof" json:"state,omitempty"`
+	State []byte `protobuf:"bytes,3,opt,name=state,proto3,oneof" json:"state,omitempty"`
+	// Journal time of the record in Unix microseconds. It lets the shard find the state faster.
+	TimeMicros    int64 `protobuf:"varint,4,opt,name=time_micros,json=timeMicros,proto3" json:"time_micros,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -497,6 +499,13 @@ func (x *GrainState) GetState() []byte {
 	return nil
 }
 
+func (x *GrainState) GetTimeMicros() int64 {
+	if x != nil {
+		return x.TimeMicros
+	}
+	return 0
+}
+
 var File_granary_v1_replay_proto protoreflect.FileDescriptor
 
 const file_granary_v1_replay_proto_rawDesc = "" +
@@ -530,12 +539,14 @@ const file_granary_v1_replay_proto_rawDesc = "" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12.\n" +
 	"\x06grains\x18\x02 \x03(\v2\x16.granary.v1.GrainStateR\x06grains\"D\n" +
 	"\x12ReadStatesResponse\x12.\n" +
-	"\x06grains\x18\x01 \x03(\v2\x16.granary.v1.GrainStateR\x06grains\"U\n" +
+	"\x06grains\x18\x01 \x03(\v2\x16.granary.v1.GrainStateR\x06grains\"v\n" +
 	"\n" +
 	"GrainState\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x19\n" +
-	"\x05state\x18\x03 \x01(\fH\x00R\x05state\x88\x01\x01B\b\n" +
+	"\x05state\x18\x03 \x01(\fH\x00R\x05state\x88\x01\x01\x12\x1f\n" +
+	"\vtime_micros\x18\x04 \x01(\x03R\n" +
+	"timeMicrosB\b\n" +
 	"\x06_state2\xf9\x01\n" +
 	"\rReplayService\x12K\n" +
 	"\n" +

@@ -406,6 +406,11 @@ func (m *GrainState) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.TimeMicros != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.TimeMicros))
+		i--
+		dAtA[i] = 0x20
+	}
 	if m.State != nil {
 		i -= len(m.State)
 		copy(dAtA[i:], m.State)
@@ -581,6 +586,9 @@ func (m *GrainState) SizeVT() (n int) {
 	if m.State != nil {
 		l = len(m.State)
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.TimeMicros != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.TimeMicros))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -1495,6 +1503,25 @@ func (m *GrainState) UnmarshalVT(dAtA []byte) error {
 				m.State = []byte{}
 			}
 			iNdEx = postIndex
+		case 4:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field TimeMicros", wireType)
+			}
+			m.TimeMicros = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.TimeMicros |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -2438,6 +2465,25 @@ func (m *GrainState) UnmarshalVTUnsafe(dAtA []byte) error {
 			}
 			m.State = dAtA[iNdEx:postIndex]
 			iNdEx = postIndex
+		case 4:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field TimeMicros", wireType)
+			}
+			m.TimeMicros = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.TimeMicros |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

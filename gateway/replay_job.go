@@ -1,0 +1,153 @@
+package gateway
+
+import (
+	"context"
+	"errors"
+
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/cluster/routing"
+	"github.com/granary-dev/granary/persistence/entry"
+	v1 "github.com/granary-dev/granary/proto/granary/v1"
+)
+
+const (
+	// A page ends at the first of these.
+	replayPageBytes = 1 << 20
+	replayReadBytes = 8 << 20
+	replayReads     = 64
+
+	// replayDiscount relates reading a byte to moving one, which is the unit of the background budget.
+	replayDiscount = 8
+	// replayStepCost keeps a step, during which the shard runs no turn, to a few milliseconds.
+	replayStepCost  = 256 << 10
+	replayStateCost = 1 << 10
+)
+
+// The jobs of ReplayService run on shard leaders. Gateways have validated their requests.
+func init() {
+	actors.RegisterJob(v1.ReplayService_ReadRecords_FullMethodName, func(request []byte) actors.Job {
+		j := &recordsJob{}
+		return unlessMalformed(j.req.UnmarshalVT(request), j.step)
+	})
+	actors.RegisterJob(v1.ReplayService_ReadStates_FullMethodName, func(request []byte) actors.Job {
+		j := &statesJob{}
+		return unlessMalformed(j.req.UnmarshalVT(request), j.step)
+	})
+}
+
+func unlessMalformed(err error, job actors.Job) actors.Job {
+	if err == nil {
+		return job
+	}
+	return func(*actors.Shard) ([]byte, *actors.Background, error) {
+		return nil, nil, actors.Fail(actors.LogicMissing, "the leader cannot decode the request: %w", err)
+	}
+}
+
+// recordsJob reads one page of records.
+type recordsJob struct {
+	req        v1.ReadRecordsRequest
+	res        v1.ReadRecordsResponse
+	begun      bool
+	read, size int
+}
+
+func (j *recordsJob) step(s *actors.Shard) ([]byte, *actors.Background, error) {
+	switch {
+	case !j.begun:
+		extent, err := s.Extent()
+		if err != nil {
+			return nil, nil, err
+		}
+		if j.begun = true; j.req.GetRange().GetLastIndex() > extent.Applied.Index {
+			return nil, nil, actors.Fail(actors.OutOfRange, "the journal ends at index %d, before the range",
+				extent.Applied.Index)
+		}
+		return nil, &actors.Background{Run: func(ctx context.Context) error { return j.readPage(ctx, extent) }}, nil
+	case j.read > 0:
+		defer func() { j.read = 0 }()
+		return nil, &actors.Background{Cost: j.read / replayDiscount}, nil
+	}
+	response, err := j.res.MarshalVT()
+	return response, nil, err
+}
+
+func (j *recordsJob) readPage(ctx context.Context, extent actors.Extent) error {
+	shard, last := j.req.GetRange().GetShard(), j.req.GetRange().GetLastIndex()
+	at := routing.Place{Lineage: shard, Index: j.req.AfterIndex, Data: j.req.AfterDataIndex}
+	var b entry.Builder
+	for n := 0; at.Index < last && n < replayReads && j.read < replayReadBytes && j.size < replayPageBytes; n++ {
+		filter := routing.Filter{Kind: j.req.Kind, Retained: j.res.Expired}
+		entries, next, err := extent.Store.ReadCommitted(ctx, shard, at, last, replayPageBytes, filter)
+		if errors.As(err, new(*routing.ExpiredError)) {
+			j.res.Expired = true
+			continue
+		} else if err != nil {
+			return err
+		}
+		for _, r := range entries {
+			if err := j.selectRecords(&b, r); err != nil {
+				return &routing.EntryError{Shard: shard, Index: r.Header.Index, Err: err}
+			}
+			if j.read += r.Size(); b.Len() > 0 {
+				j.res.Entries, j.size = append(j.res.Entries, b.Close(r.Header)), j.size+b.Size()
+			}
+		}
+		at = next
+	}
+	j.res.Index, j.res.DataIndex = at.Index, at.Data
+	return nil
+}
+
+// selectRecords fills b with an entry's records of the kind and range, without the fields that no handler sees.
+func (j *recordsJob) selectRecords(b *entry.Builder, r *entry.Reader) error {
+	b.Reset(r.Header.TimeBase)
+	var rec entry.Record
+	for range r.Count {
+		if _, err := r.Next(&rec); err != nil {
+			return err
+		}
+		if rec.Kind != j.req.Kind || !rec.Type.Numbered() && rec.Type != entry.Snapshot && rec.Type != entry.CompactionMark {
+			continue
+		}
+		if hash := routing.Hash(rec.Kind, rec.Key); j.req.Range.FirstHash <= hash && hash <= j.req.Range.LastHash {
+			rec.Source, rec.ID, rec.Producer, rec.Trace, rec.Headers = "", nil, "", nil, rec.Headers[:0]
+			b.Append(&rec)
+		}
+	}
+	return nil
+}
+
+// statesJob reads one page of states without activating their grains. It leaves a state unset after any error.
+type statesJob struct {
+	req  v1.ReadStatesRequest
+	res  v1.ReadStatesResponse
+	scan *actors.StateScan // of the next grain
+	size int
+}
+
+func (j *statesJob) step(s *actors.Shard) ([]byte, *actors.Background, error) {
+	cost := 0
+	for len(j.res.Grains) < len(j.req.Grains) && j.size < replayPageBytes && cost < replayStepCost {
+		g := j.req.Grains[len(j.res.Grains)]
+		if j.scan == nil {
+			j.scan = &actors.StateScan{Kind: j.req.Kind, From: g.Key, To: g.Key + "\x00", At: g.TimeMicros, Limit: 1,
+				Project: func(state []byte) []byte { return append([]byte{}, state...) }}
+		}
+		if next, err := s.ScanStates(j.scan); err == nil && next != nil {
+			if cost += next.Cost; next.Run != nil {
+				return nil, &actors.Background{Cost: cost, Run: next.Run}, nil
+			}
+			continue
+		} else if g.State = nil; err == nil && len(j.scan.States) == 1 && j.scan.States[0].Seq == g.Seq {
+			g.State = j.scan.States[0].State
+		}
+		j.res.Grains, j.scan, j.size = append(j.res.Grains, g), nil, j.size+len(g.State)
+		cost += replayStateCost + len(g.State)/replayDiscount
+	}
+	if cost > 0 {
+		return nil, &actors.Background{Cost: cost}, nil
+	}
+	response, err := j.res.MarshalVT()
+	return response, nil, err
+}
