@@ -139,6 +139,10 @@ limits:
   stream-in-flight: 33554432 # maximum unacknowledged bytes per stream
   in-flight: 268435456 # maximum unacknowledged bytes per node; at the limit, calls are refused and streams pause
   send-timeout: 30s # how long a client may leave responses unread before its stream is closed
+  sql-queries: 8 # maximum concurrent SQL queries; further ones wait 3s, then are refused
+  sql-timeout: 10m # time limit of an SQL query, including the delivery of its rows
+  sql-memory: 268435456 # maximum bytes of SQLite memory per query, 16 MiB to 4 GiB
+  sql-temp-space: 4294967296 # maximum bytes of temporary files per SQL query, in TMPDIR
 
 # Time limit for an event handler, at least 10ms. An event that exceeds it becomes a dead letter.
 turn_limit: 10s

@@ -39,7 +39,8 @@ var permitted = map[string]string{
 	"admin admin:account admin:user": "SubscriptionService/Seek SubscriptionService/DeleteSubscription",
 	"admin admin:account admin:user read read:account read:user read:stream/fraud.alerts": `SubscriptionService/Pull
 		SubscriptionService/Ack SubscriptionService/Nack SubscriptionService/Extend SubscriptionService/Release
-		SubscriptionService/Attach SubscriptionService/GetSubscription SubscriptionService/ListSubscriptions`,
+		SubscriptionService/Attach SubscriptionService/GetSubscription SubscriptionService/ListSubscriptions
+		SQLService/Query SQLService/StreamQuery SQLService/ListTables`,
 	"admin read monitor node": `/metrics ClusterService/Status ClusterService/ListShards ClusterService/Plan
 		ClusterService/ListHotGrains StorageService/GetStorage`,
 	"admin admin:account publish publish:account": `/v1/events EventService/Publish EventService/Ask

@@ -128,6 +128,11 @@ type Limits struct {
 	Subscriptions int
 	// HeaderBytes of a request. Default: 32 KiB.
 	HeaderBytes int
+	// SQLQueries that run at once. Default: 8.
+	SQLQueries int
+	// SQLTimeout, SQLMemory and SQLTempSpace bound one query. Defaults: 10 min, 256 MiB and 4 GiB.
+	SQLTimeout              time.Duration
+	SQLMemory, SQLTempSpace int64
 }
 
 // Bounds that are no options, because clients rely on them.
@@ -172,7 +177,7 @@ func (l *Limits) fill() error {
 	if l.Window < 1 || l.Window > session.MaxWindow {
 		return fmt.Errorf("gateway: Window is %d, but must be 1 to %d", l.Window, session.MaxWindow)
 	}
-	return nil
+	return l.fillSQL()
 }
 
 func def[T comparable](v *T, otherwise T) {
@@ -191,6 +196,7 @@ type Gateway struct {
 	kinds   *kindTable
 	outputs *streamTable
 	broker  *broker.Broker
+	sql     sqlService
 	scanner *scan.Cluster
 	metrics *metrics
 	budget  *semaphore.Weighted

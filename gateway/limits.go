@@ -45,17 +45,25 @@ func LimitList() []Limit {
 			func(l *Limits) *int { return &l.Window }),
 		count("stream-in-flight", d.StreamInFlight, "maximum unacknowledged bytes per stream",
 			func(l *Limits) *int { return &l.StreamInFlight }),
-		count("in-flight", int(d.InFlight),
+		count("in-flight", d.InFlight,
 			"maximum unacknowledged bytes per node; at the limit, calls are refused and streams pause",
 			func(l *Limits) *int64 { return &l.InFlight }),
 		duration("send-timeout", d.SendTimeout,
 			"how long a client may leave responses unread before its stream is closed",
 			func(l *Limits) *time.Duration { return &l.SendTimeout }),
+		count("sql-queries", d.SQLQueries, "maximum concurrent SQL queries; further ones wait 3s, then are refused",
+			func(l *Limits) *int { return &l.SQLQueries }),
+		duration("sql-timeout", d.SQLTimeout, "time limit of an SQL query, including the delivery of its rows",
+			func(l *Limits) *time.Duration { return &l.SQLTimeout }),
+		count("sql-memory", d.SQLMemory, "maximum bytes of SQLite memory per query, 16 MiB to 4 GiB",
+			func(l *Limits) *int64 { return &l.SQLMemory }),
+		count("sql-temp-space", d.SQLTempSpace, "maximum bytes of temporary files per SQL query, in TMPDIR",
+			func(l *Limits) *int64 { return &l.SQLTempSpace }),
 	}
 }
 
-func count[N int | int64](name string, otherwise int, doc string, of func(*Limits) *N) Limit {
-	return Limit{Name: name, Default: strconv.Itoa(otherwise), Doc: doc, set: func(l *Limits, value string) error {
+func count[N int | int64](name string, otherwise N, doc string, of func(*Limits) *N) Limit {
+	return Limit{Name: name, Default: fmt.Sprint(otherwise), Doc: doc, set: func(l *Limits, value string) error {
 		n, err := strconv.ParseInt(value, 10, 63)
 		if err != nil || n < 1 {
 			return fmt.Errorf("%q is not a positive integer", excerpt.Of(value))

@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -80,13 +81,13 @@ func (s *secured) logged() string {
 
 func (s *secured) advance(d time.Duration) { s.clock.Add(int64(d)) }
 
-func startSecured(t *testing.T) *secured {
+func startSecured(t *testing.T, extra ...*grains.Definition) *secured {
 	s := &secured{t: t, dir: t.TempDir(), prepare: func(*gateway.Gateway) {}}
 	s.clock.Store(time.Now().UnixNano())
 	s.catalog = orPanic(grains.NewCatalog(
 		append(catalog.Definitions(), importlog.Kind.MustDefine(), auth.Kind.MustDefine(),
 			retention.Kind.MustDefine())...))
-	s.catalog = orPanic(grains.NewCatalog(append(queue.Kinds(), s.catalog.Kinds()...)...))
+	s.catalog = orPanic(grains.NewCatalog(slices.Concat(queue.Kinds(), s.catalog.Kinds(), extra)...))
 	shards := orPanic(clusternode.Start(t.Context(), clusternode.Options{
 		DataDir: "data", FS: vfs.NewMem(), Catalog: s.catalog, Shards: 2, Logger: slog.New(slog.DiscardHandler),
 	}))

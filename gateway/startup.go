@@ -38,6 +38,7 @@ func (g *Gateway) Attach(all *grains.Catalog, router routing.Router, cluster Clu
 	if g.guard != nil {
 		g.watchRegistry(all)
 	}
+	g.startSQL()
 	g.startBroker(all)
 	close(g.attached)
 }

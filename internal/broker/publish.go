@@ -88,7 +88,7 @@ func (b *Broker) produce(
 		event.Envelopes = append(event.Envelopes, r.envelope())
 		event.Sequences = append(event.Sequences, req.Messages[i].Sequence)
 	}
-	result, err := b.call(ctx, queue.ProducerKind+"/"+keyPrefix(topic)+req.Producer, event)
+	result, err := b.call(ctx, queue.ProducerKind+"/"+KeyPrefix(topic)+req.Producer, event)
 	return &pb.PublishResponse{Duplicates: result.GetDuplicates(), LastSequence: result.GetId()}, err
 }
 

@@ -45,7 +45,7 @@ func NewSource(stream string, topic *pb.Topic) Source {
 	if topic == nil {
 		return Source{Stream: stream}
 	}
-	return Source{Kind: queue.TopicKind, Prefix: keyPrefix(topic), topic: topic}
+	return Source{Kind: queue.TopicKind, Prefix: KeyPrefix(topic), topic: topic}
 }
 
 // Source resolves the name of a topic or of a stream of kinds.

@@ -89,8 +89,8 @@ func (b *Broker) Topic(ctx context.Context, name string) (*pb.Topic, error) {
 	return nil, errorOf(queue.NoTopic(name))
 }
 
-// keyPrefix starts the keys of a topic's grains. It has the id, so that a recreated topic starts empty.
-func keyPrefix(t *pb.Topic) string { return strconv.FormatUint(t.Id, 10) + "/" }
+// KeyPrefix starts the keys of a topic's grains. It has the id, so that a recreated topic starts empty.
+func KeyPrefix(t *pb.Topic) string { return strconv.FormatUint(t.Id, 10) + "/" }
 
 func compacted(t *pb.Topic) bool { return t.GetRetention() == pb.Retention_RETENTION_LATEST_PER_KEY }
 
@@ -105,5 +105,5 @@ func partitionOf(t *pb.Topic, key string) string {
 }
 
 func topicGrain(t *pb.Topic, partition string) string {
-	return queue.TopicKind + "/" + keyPrefix(t) + partition
+	return queue.TopicKind + "/" + KeyPrefix(t) + partition
 }

@@ -22,8 +22,8 @@ type Table struct {
 	Name        string
 	Description string
 	Type        sqlv1.TableType
-	// Scan selects all rows of the table, by Source, Name and Types. It is zero for a system table. A table with Types
-	// omits rejected and dead-lettered events.
+	// Scan selects all rows of the table, by Source, Name, Topic and Types. It is zero for a system table. A table with
+	// Types omits rejected and dead-lettered events.
 	Scan scan.Request
 
 	columns []column
@@ -94,12 +94,15 @@ func NewCatalog(kinds *grains.Catalog, system ...*Table) *Catalog {
 	return c
 }
 
+// Topic has the Name and Topic of a [scan.Request].
+type Topic struct{ Name, Prefix string }
+
 // WithTopics returns a catalog that also has a table for each topic. Pass the oldest first, so that a new topic takes
 // no name from another.
-func (c *Catalog) WithTopics(topics ...string) *Catalog {
+func (c *Catalog) WithTopics(topics ...Topic) *Catalog {
 	out := &Catalog{tables: slices.Clone(c.tables), byName: maps.Clone(c.byName), types: c.types}
-	for _, name := range topics {
-		out.add(c.topicTable(name), "topic:"+name, name)
+	for _, t := range topics {
+		out.add(c.topicTable(t), "topic:"+t.Name, t.Name)
 	}
 	return out
 }

@@ -25,6 +25,14 @@ func invalid(format string, args ...any) *answer.Refusal {
 	return answer.Invalid(InvalidSQL, "sql", format, args...)
 }
 
+const missingTable = "table"
+
+// IsMissingTable reports whether a statement named a table that is not in the catalog.
+func IsMissingTable(err error) bool {
+	r, ok := errors.AsType[*answer.Refusal](err)
+	return ok && r.Reason == InvalidSQL && len(r.Metadata) > 0 && r.Metadata[0] == missingTable
+}
+
 func readOnly() error { return invalid("only SELECT statements are allowed") }
 
 // Exceeded is the error of a query that reached a limit.
@@ -34,7 +42,7 @@ func Exceeded(limit, format string, args ...any) *answer.Refusal {
 }
 
 func exceededSetting(key, what string, value any) error {
-	return Exceeded(key, "the query exceeded the %s limit of %v; narrow the query or raise %s", what, value, key)
+	return Exceeded(key, "the query exceeded the %s limit of %v; narrow it or raise limits.%s", what, value, key)
 }
 
 func mebibytes(n int64) string { return fmt.Sprintf("%g MiB", float64(n)/(1<<20)) }
@@ -49,8 +57,7 @@ func (s *Statement) fail(err error) error {
 
 // guard runs f under the time limit and translates its error. The driver panics when SQLite runs out of heap or stack.
 func (s *Statement) guard(ctx context.Context, f func(context.Context) error) (err error) {
-	timeout := s.opts.Limits.Timeout
-	ctx, cancel := context.WithTimeoutCause(ctx, timeout, exceededSetting("sql.timeout", "time", timeout))
+	ctx, cancel := s.opts.Limits.WithTimeout(ctx)
 	defer cancel()
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
@@ -59,7 +66,7 @@ func (s *Statement) guard(ctx context.Context, f func(context.Context) error) (e
 			s.disconnect()
 			switch {
 			case fmt.Sprint(p) == "sqlite3: out of memory":
-				err = exceededSetting("sql.memory", "memory", mebibytes(s.opts.Limits.Memory))
+				err = exceededSetting("sql-memory", "memory", mebibytes(s.opts.Limits.Memory))
 			case overflow:
 				err = Exceeded("depth", "the statement or one of its values is nested too deeply")
 			default:
@@ -104,7 +111,7 @@ func translate(err error) error {
 	case strings.HasSuffix(message, "may not be modified"):
 		return readOnly()
 	case strings.HasPrefix(message, "no such table"):
-		message += ` (granary sql .tables lists the tables)`
+		return invalid("%s", message).With(missingTable, strings.TrimPrefix(message, "no such table: "))
 	}
 	return invalid("%s", message)
 }

@@ -16,7 +16,7 @@ import (
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 )
 
-var builtin = NewCatalog(catalog.Builtin()).WithTopics("orders")
+var builtin = NewCatalog(catalog.Builtin()).WithTopics(Topic{Name: "orders"})
 
 // memory is a scanner that applies requests exactly and records them.
 type memory struct {

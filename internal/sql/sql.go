@@ -8,8 +8,8 @@
 //	defer s.Close()
 //	err = s.Run(ctx, sql.Input{Scanner: scanner, Parameters: parameters}, func(row *sqlv1.Row) error { ... })
 //
-// The engine checks every condition again, so a scanner may ignore all of a request but Source, Name and At. The rows
-// of a table must differ in Key, Seq, Position or ID. Nothing is cached between runs.
+// The engine checks every condition again, so a scanner may ignore all of a request but Source, Name, Topic and At.
+// The rows of a table must differ in Key, Seq, Position or ID. Nothing is cached between runs.
 //
 // Errors of the scanner, of Allow and of the row callback are returned unchanged, and a cancelled context gives its
 // cause. Other errors are an [answer.Refusal].
@@ -53,8 +53,11 @@ type Limits struct {
 	Memory int64
 	// TempBytes is the total size of the temporary files.
 	TempBytes int64
-	// TempDir defaults to the system's.
-	TempDir string
+}
+
+// WithTimeout returns a context whose cause, once the time is up, names the limit.
+func (l Limits) WithTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeoutCause(ctx, l.Timeout, exceededSetting("sql-timeout", "time", l.Timeout))
 }
 
 // Options configure a statement.
@@ -111,7 +114,7 @@ func Prepare(ctx context.Context, catalog *Catalog, text string, opts Options) (
 	l.Timeout, l.Memory = cmp.Or(l.Timeout, DefaultTimeout), cmp.Or(l.Memory, DefaultMemory)
 	l.TempBytes = cmp.Or(l.TempBytes, DefaultTempBytes)
 	s := &Statement{text: text, catalog: catalog, opts: opts}
-	s.files = newTempFiles(*l, s.fail)
+	s.files = newTempFiles(l.TempBytes, s.fail)
 	if err := s.guard(ctx, s.compile); err != nil {
 		s.Close()
 		return nil, err

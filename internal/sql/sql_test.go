@@ -140,11 +140,10 @@ func TestLimits(t *testing.T) {
 		limit, text string
 		limits      Limits
 	}{
-		{"sql.timeout", "WITH RECURSIVE r(n) AS (SELECT 1 UNION ALL SELECT n FROM r WHERE :big) SELECT count(*) FROM r",
+		{"sql-timeout", "WITH RECURSIVE r(n) AS (SELECT 1 UNION ALL SELECT n FROM r WHERE :big) SELECT count(*) FROM r",
 			Limits{Timeout: time.Second}},
-		{"sql.memory", "SELECT " + strings.Repeat("randomblob(1 + :big * 3000000), ", 8) + "1", Limits{Memory: MinMemory}},
-		{"sql.temp_space", bigSort + " WHERE :big", Limits{Memory: MinMemory, TempBytes: 1 << 20}},
-		{"sql.temp_dir", bigSort + " WHERE :big", Limits{Memory: MinMemory, TempDir: filepath.Join(t.TempDir(), "none")}},
+		{"sql-memory", "SELECT " + strings.Repeat("randomblob(1 + :big * 3000000), ", 8) + "1", Limits{Memory: MinMemory}},
+		{"sql-temp-space", bigSort + " WHERE :big", Limits{Memory: MinMemory, TempBytes: 1 << 20}},
 		{"value", "SELECT randomblob(:big * 5000000)", Limits{}},
 	} {
 		s, err := Prepare(t.Context(), builtin, c.text, Options{Limits: c.limits})
@@ -165,10 +164,15 @@ func TestLimits(t *testing.T) {
 }
 
 func TestSortLargerThanMemory(t *testing.T) {
-	limits := Limits{Memory: MinMemory, TempDir: t.TempDir()}
-	rows, err := try(t.Context(), builtin, bigSort, Options{Limits: limits}, Input{})
-	if files, _ := os.ReadDir(limits.TempDir); err != nil || rows[0] != "60000 1800030000" || len(files) > 0 {
+	dir, opts := t.TempDir(), Options{Limits: Limits{Memory: MinMemory}}
+	t.Setenv("TMPDIR", dir)
+	rows, err := try(t.Context(), builtin, bigSort, opts, Input{})
+	if files, _ := os.ReadDir(dir); err != nil || rows[0] != "60000 1800030000" || len(files) > 0 {
 		t.Errorf("got %q, %v, and the files %v", rows, err, files)
+	}
+	t.Setenv("TMPDIR", filepath.Join(dir, "missing"))
+	if _, err = try(t.Context(), builtin, bigSort, opts, Input{}); err == nil || !strings.Contains(err.Error(), "TMPDIR") {
+		t.Errorf("without a temporary directory: %v", err)
 	}
 }
 

@@ -215,10 +215,10 @@ func (c *Catalog) streamTable(name string) *Table {
 	}
 }
 
-func (c *Catalog) topicTable(name string) *Table {
+func (c *Catalog) topicTable(t Topic) *Table {
 	return &Table{
-		Description: "Messages of the topic " + name, Type: sqlv1.TableType_TABLE_TYPE_TOPIC,
-		Scan: scan.Request{Source: scan.Messages, Name: name},
+		Description: "Messages of the topic " + t.Name, Type: sqlv1.TableType_TABLE_TYPE_TOPIC,
+		Scan: scan.Request{Source: scan.Messages, Name: t.Name, Topic: t.Prefix},
 		columns: []column{keyColumn, timeColumn, eventTimeColumn, c.dataColumn(typeText), headersColumn,
 			tombstoneColumn, idColumn, seqColumn.hide(), c.typeColumn().hide(), positionColumn, bytesColumn},
 	}

@@ -12,16 +12,16 @@ import (
 
 // tempFiles is the only file system that a statement sees. It opens no file by name.
 type tempFiles struct {
-	name   string
-	limits Limits
-	fail   func(error) error
-	size   int64
+	name  string
+	limit int64
+	fail  func(error) error
+	size  int64
 }
 
 var fileSystems atomic.Uint64
 
-func newTempFiles(limits Limits, fail func(error) error) *tempFiles {
-	t := &tempFiles{name: fmt.Sprint("granary", fileSystems.Add(1)), limits: limits, fail: fail}
+func newTempFiles(limit int64, fail func(error) error) *tempFiles {
+	t := &tempFiles{name: fmt.Sprint("granary", fileSystems.Add(1)), limit: limit, fail: fail}
 	vfs.Register(t.name, t)
 	return t
 }
@@ -42,7 +42,7 @@ func (t *tempFiles) Open(name string, flags vfs.OpenFlag) (vfs.File, vfs.OpenFla
 	if name != "" {
 		return nil, 0, sqlite3.CANTOPEN
 	}
-	f, err := os.CreateTemp(t.limits.TempDir, "granary-sql-")
+	f, err := os.CreateTemp("", "granary-sql-")
 	if err != nil {
 		return nil, 0, t.unusable(err)
 	}
@@ -51,7 +51,7 @@ func (t *tempFiles) Open(name string, flags vfs.OpenFlag) (vfs.File, vfs.OpenFla
 }
 
 func (t *tempFiles) unusable(err error) error {
-	return t.fail(Exceeded("sql.temp_dir", "cannot write a temporary file: %v; check sql.temp_dir", err))
+	return t.fail(Exceeded("TMPDIR", "cannot write a temporary file: %v; check the node's TMPDIR", err))
 }
 
 func (*tempFiles) Delete(string, bool) error                   { return sqlite3.IOERR_DELETE }
@@ -66,9 +66,9 @@ type tempFile struct {
 }
 
 func (f *tempFile) resize(size int64) error {
-	limit := f.all.limits.TempBytes
+	limit := f.all.limit
 	if f.all.size+size-f.size > limit {
-		return f.all.fail(exceededSetting("sql.temp_space", "temporary file", mebibytes(limit)))
+		return f.all.fail(exceededSetting("sql-temp-space", "temporary file", mebibytes(limit)))
 	}
 	f.all.size, f.size = f.all.size+size-f.size, size
 	return nil
