@@ -45,6 +45,7 @@ const (
 // see [Credentials]. Options override what Dial sets.
 //
 // Calls that fail for a while are repeated, see [RetryServiceConfig]; Publish and Ask only if every event has an id.
+// Frequent Publish and Ask calls share a stream; see [Multiplex].
 func Dial(target string, options ...grpc.DialOption) (*grpc.ClientConn, error) {
 	if !strings.Contains(target, ",") {
 		return dial(target, options)
@@ -60,10 +61,10 @@ func Dial(target string, options ...grpc.DialOption) (*grpc.ClientConn, error) {
 func dialOne(a *addresses, options []grpc.DialOption) (*grpc.ClientConn, error) {
 	f := &failover{addresses: a}
 	var err error
-	f.conn, err = dial(listScheme+":///nodes", append([]grpc.DialOption{
+	f.conn, err = dial(listScheme+":///nodes", append(own(
 		grpc.WithResolvers(a), grpc.WithStatsHandler(f),
 		grpc.WithChainUnaryInterceptor(f.intercept), grpc.WithChainStreamInterceptor(f.interceptStream),
-	}, options...))
+	), options...))
 	return f.conn, err
 }
 
@@ -81,7 +82,7 @@ func dial(target string, options []grpc.DialOption) (*grpc.ClientConn, error) {
 			Backoff:           backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: 2 * time.Second},
 			MinConnectTimeout: 5 * time.Second,
 		}),
-	}, options...)...)
+	}, withMultiplexer(options)...)...)
 }
 
 // onceWithoutID sends a call once if repeating it might publish an event twice.

@@ -424,7 +424,8 @@ func (c *Cluster) take(t *granaryv1.TableResponse, nodes []string) error {
 			continue
 		}
 		// What the leader does not answer is asked at home, and tried again there.
-		conn, err := dialOne(&addresses{list: []string{address}}, append(slices.Clone(c.options), grpc.WithDisableRetry()))
+		options := append(slices.Clone(c.options), noRetries{grpc.WithDisableRetry()})
+		conn, err := dialOne(&addresses{list: []string{address}}, options)
 		if err != nil {
 			return err
 		}

@@ -83,15 +83,15 @@ func (c Credentials) DialOptions() ([]grpc.DialOption, error) {
 		}
 	}
 	if !c.TLS && c.CAFile == "" && c.CertFile == "" {
-		return options, nil
+		return own(options...), nil
 	}
 	initial, err := c.loadTLS()
 	if err != nil {
 		return nil, err
 	}
 	check := &handshakeCheck{}
-	return append(options, grpc.WithTransportCredentials(reloadingTLS{initial, c}),
-		grpc.WithChainUnaryInterceptor(check.unary), grpc.WithChainStreamInterceptor(check.stream)), nil
+	return own(append(options, grpc.WithTransportCredentials(reloadingTLS{initial, c}),
+		grpc.WithChainUnaryInterceptor(check.unary), grpc.WithChainStreamInterceptor(check.stream))...), nil
 }
 
 func (c Credentials) loadTLS() (credentials.TransportCredentials, error) {

@@ -21,7 +21,9 @@ type access struct {
 	identified bool
 	// unmetered calls do not count against the rate limit.
 	unmetered bool
-	fallback  auth.Fallback
+	// perCall streams outlive their credential, because each call on them is admitted by itself.
+	perCall  bool
+	fallback auth.Fallback
 }
 
 // target is a stream, or the grains of a kind whose keys have a prefix. The zero value is everything.
@@ -35,6 +37,7 @@ var (
 	// A throttled client must still find the nodes and open its streams, whose batches are metered.
 	topology     = access{action: auth.Discover, fallback: auth.ForDiagnosis, unmetered: true}
 	streamEvents = access{action: auth.Publish, perEvent: true, unmetered: true}
+	carriesCalls = access{action: auth.Publish, perEvent: true, unmetered: true, perCall: true}
 
 	publishEvents = access{action: auth.Publish, perEvent: true}
 	readGrain     = access{action: auth.Read, target: grainTarget}

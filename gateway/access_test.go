@@ -34,6 +34,8 @@ var permitted = map[string]string{
 		ClusterService/ListNodes AuthService/WhoAmI ServerReflection/ServerReflectionInfo RetentionService/ListPolicies`,
 	// These requests name no stream or subscription. TestQueueRoles checks their scopes.
 	"admin publish": "TopicService/Publish",
+	// Opening the stream grants nothing. TestMultiplexedCallsAreAdmittedOneByOne checks its calls.
+	"admin admin:account admin:user publish publish:account publish:user": "MultiplexService/Multiplex",
 	"admin ": `TopicService/CreateTopic TopicService/DeleteTopic
 		SubscriptionService/CreateSubscription`,
 	"admin admin:account admin:user": "SubscriptionService/Seek SubscriptionService/DeleteSubscription",

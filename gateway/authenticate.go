@@ -145,6 +145,9 @@ func (g *Gateway) guardStream(srv any, s grpc.ServerStream, info *grpc.StreamSer
 	if err != nil {
 		return err
 	}
+	if a.perCall {
+		return h(srv, s)
+	}
 	// Only returning to gRPC interrupts a handler that is blocked in Send or Recv.
 	done := make(chan error, 1)
 	g.running.Go(func() { done <- h(srv, admittedStream{s, ctx}) })

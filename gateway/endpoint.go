@@ -44,6 +44,8 @@ type endpoint struct {
 	method
 	g       *Gateway
 	metrics callMetrics
+	// call serves a unary gRPC call, whose request read decodes.
+	call func(ctx context.Context, read func(incoming) error) (any, error)
 }
 
 // register serves the table of methods over both protocols.
@@ -92,13 +94,16 @@ func unary[Req, Res any](route, name string, h handler[*Req, Res]) method {
 // malformed request with a bare INTERNAL.
 func customUnary[In, Req, Res any, P input[In, Req]](route, name string, h handler[P, Res]) method {
 	return method{path: route, name: name, bind: func(e *endpoint, s *grpc.ServiceDesc) http.Handler {
-		overGRPC := func(_ any, ctx context.Context, dec func(any) error, _ grpc.UnaryServerInterceptor) (any, error) {
+		e.call = func(ctx context.Context, read func(incoming) error) (any, error) {
 			in := P(new(In))
 			ctx, err := e.g.admitGRPC(ctx, route, e.access)
 			if err == nil {
-				err = receiveRequest(ctx, in, dec)
+				err = read(in)
 			}
 			return serveUnary(ctx, e, e.g.interceptor, in, err, h)
+		}
+		overGRPC := func(_ any, ctx context.Context, dec func(any) error, _ grpc.UnaryServerInterceptor) (any, error) {
+			return e.call(ctx, func(in incoming) error { return receiveRequest(ctx, in, dec) })
 		}
 		overHTTP := func(ctx context.Context, req *Req) (*Res, error) {
 			in := P(new(In))

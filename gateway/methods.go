@@ -10,6 +10,8 @@ var methods = []method{
 	bidiStream[streamRequest, v1.PublishStreamRequest](
 		v1.EventService_PublishStream_FullMethodName, "PublishStream", (*Gateway).publishStream).needs(streamEvents).
 		overHTTP1("send batches to " + v1.EventService_Publish_FullMethodName),
+	bidiStream[multiplexRequest, v1.MultiplexRequest](
+		v1.MultiplexService_Multiplex_FullMethodName, "Multiplex", (*Gateway).multiplex).needs(carriesCalls),
 
 	unary(v1.GrainService_Get_FullMethodName, "Get", (*Gateway).get).needs(readGrain),
 	unary(v1.GrainService_History_FullMethodName, "History", (*Gateway).history).needs(readGrain),

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Takes a CPU profile of a node under load, streams of batches of 100 and 64 unary callers, and keeps it as
-# cmd/granary/default.pgo: the Go compiler optimizes for what is hot in it.
+# Profiles a node under three loads: streams of 100, and 64 unary callers with and without multiplexing. The compiler
+# optimizes for the result, cmd/granary/default.pgo.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 seconds=${1:-20}
@@ -19,9 +19,10 @@ trap stop EXIT
 
 # without what an older profile has made of it
 go build -trimpath -pgo=off -o "$folder/granary" ./cmd/granary
-for mode in streams unary; do
+for mode in streams unary multiplex; do
 	load=()
 	[ "$mode" = streams ] || load=(--unary 64)
+	[ "$mode" != multiplex ] || load+=(--multiplex)
 	echo "profiling $mode for ${seconds}s"
 	"$folder/granary" dev --listen "$target" --data-dir "$folder/$mode" --profiles >"$folder/node.log" 2>&1 </dev/null &
 	node=$!
@@ -38,5 +39,5 @@ for mode in streams unary; do
 	wait "$node" 2>/dev/null || true
 	node=
 done
-go tool pprof -proto -output cmd/granary/default.pgo "$folder/streams.pb.gz" "$folder/unary.pb.gz" >/dev/null 2>&1
+go tool pprof -proto -output cmd/granary/default.pgo "$folder"/*.pb.gz >/dev/null 2>&1
 ls -l cmd/granary/default.pgo

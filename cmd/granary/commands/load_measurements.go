@@ -51,6 +51,7 @@ JSON output: load and asks as for "granary load run transactions", and recount (
 	f := cmd.Flags()
 	f.DurationVar(&l.driver.For, "for", 10*time.Second, "how long to run")
 	f.IntVar(&l.unary, "unary", 0, "use this `number` of unary callers instead of streams")
+	f.BoolVar(&t.multiplex, "multiplex", false, "let unary calls and asks share a stream, as the Go client does")
 	f.Uint32Var(&l.probes, "probes", 10_000, "`number` of grains")
 	f.Float64Var(&l.asks, "asks", 0, "also send Authorize asks to 10,000 other accounts at this `rate` per second")
 	f.Uint64Var(&l.seed, "seed", 0, "random `seed`")

@@ -85,6 +85,7 @@ answered, failed, latency).`,
 	f.DurationVar(&l.driver.WarmUp, "warm-up", 0,
 		"unmeasured load before the run, to let compaction reach a steady state")
 	f.IntVar(&l.unary, "unary", 0, "use this `number` of unary callers instead of streams; implies --ledger off")
+	f.BoolVar(&t.multiplex, "multiplex", false, "let unary calls and asks share a stream, as the Go client does")
 	f.BoolVar(&l.labels, "labels", false, "also send fraud labels, days later in event time")
 	f.IntVar(&l.parameters.Customers, "customers", 5000, "`number` of generated customers")
 	f.IntVar(&l.parameters.Terminals, "terminals", 10000, "`number` of generated terminals")

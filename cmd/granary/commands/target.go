@@ -24,6 +24,7 @@ type target struct {
 	first       int // which of them is called first
 	timeout     time.Duration
 	credentials client.Credentials
+	multiplex   bool
 }
 
 // addTo gives a command, and those below it, the flags.
@@ -105,7 +106,7 @@ func (t *target) connect(dial func(to string, common []grpc.DialOption) (connect
 	if err != nil {
 		return nil, failed("check the credential flags and their GRANARY_ variables", "load credentials: %w", err)
 	}
-	conn, err := dial(n.target, append(common, grpc.WithContextDialer(n.dialContext)))
+	conn, err := dial(n.target, append(common, grpc.WithContextDialer(n.dialContext), client.Multiplex(t.multiplex)))
 	if err != nil {
 		return nil, failed("granary --help", "invalid target %s: %w", n.target, err)
 	}
