@@ -96,7 +96,8 @@ func (s *Shard) listForScan(q *StateScan) (err error) {
 	if grain := persistence.AppendGrain(nil, "", q.Kind, q.From); q.From != "" && s.index.Owns(grain) {
 		q.listed = slices.Insert(q.listed, 0, persistence.Listed{Key: q.From}) // List starts after it
 	}
-	if end := slices.IndexFunc(q.listed, func(g persistence.Listed) bool { return g.Key >= q.To }); q.To != "" && end >= 0 {
+	beyond := func(g persistence.Listed) bool { return q.To != "" && g.Key >= q.To }
+	if end := slices.IndexFunc(q.listed, beyond); end >= 0 {
 		q.listed, q.Next = q.listed[:end], ""
 	}
 	return nil
