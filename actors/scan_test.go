@@ -73,3 +73,17 @@ func TestScanFailsOnSuspendedGrainAndRebuildResumesIt(t *testing.T) {
 	r.restart(cart(2))
 	r.wantCount("a", 0, 4)
 }
+
+func TestScanActivatesNothing(t *testing.T) {
+	r := newRig(t, cart(1), actors.Config{})
+	r.tell(actors.Folded, "a", "add 1", "add 2")
+	r.restart(cart(1))
+	read := &actors.Read{Call: &actors.Call{Method: "first state"}}
+	r.step(read)
+	r.finishJob(read)
+	var state probev1.Reply
+	r.must(proto.Unmarshal(read.Call.Response, &state))
+	if grains, bytes := r.shard.Activations(); state.Count != 3 || grains != 0 || bytes != 0 {
+		t.Errorf("count %d, with %d grains and %d bytes in memory", state.Count, grains, bytes)
+	}
+}

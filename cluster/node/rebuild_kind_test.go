@@ -170,3 +170,20 @@ func TestRebuildKindRefuses(t *testing.T) {
 	c.compact()
 	refused("note", "", answer.HistoryExpired)
 }
+
+func TestRebuildKindChecksEveryShardFirst(t *testing.T) {
+	c := newTallies(t, 1)
+	_, err := c.procs[0].node.Split(t.Context(), 1)
+	c.must(err)
+	keyOf := map[uint64]string{}
+	for _, key := range numberedKeys(20) {
+		keyOf[c.procs[0].node.Table().Shard("", "note", key)] = key
+	}
+	c.send("a", keyOf[2])
+	c.setPolicy(&retention.Policy{Kind: "note", ExpireBefore: timestamppb.New(time.UnixMicro(c.moment() + 1))})
+	c.compact()
+	c.send("a", keyOf[1])
+	c.upgrade()
+	_, reason := c.callRebuild("note", "")
+	c.expect(reason+c.rows(allStates, nil)[keyOf[1]], answer.HistoryExpired+"a1")
+}
