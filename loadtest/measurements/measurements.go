@@ -8,6 +8,7 @@ package measurements
 
 import (
 	"context"
+	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
 	"strconv"
@@ -25,6 +26,22 @@ import (
 type Measurement struct {
 	Probe  uint32
 	Amount int64
+	// Seed determines the padding.
+	Seed uint64
+}
+
+// PaddingBytes and the 8 bytes of the amount make a payload as large as the bare pipeline's.
+const PaddingBytes = 100
+
+// Pad fills buf with the measurement's padding. It is random, so that compression gains nothing.
+func (m Measurement) Pad(buf []byte) {
+	r := rand.NewPCG(m.Seed, 0x9ad)
+	for ; len(buf) >= 8; buf = buf[8:] {
+		binary.LittleEndian.PutUint64(buf, r.Uint64())
+	}
+	var rest [8]byte
+	binary.LittleEndian.PutUint64(rest[:], r.Uint64())
+	copy(buf, rest[:])
 }
 
 // Feed draws measurements without end, for each probe as many as for any other.
@@ -40,13 +57,8 @@ func NewFeed(probes uint32, seed uint64) *Feed {
 
 // Next never fails.
 func (f *Feed) Next() (Measurement, error) {
-	return Measurement{f.r.Uint32N(f.probes), f.r.Int64N(20_000) + 1}, nil
+	return Measurement{f.r.Uint32N(f.probes), f.r.Int64N(20_000) + 1, f.r.Uint64()}, nil
 }
-
-// paddingBytes make an event as large as one of the bare pipeline.
-const paddingBytes = 65
-
-var padding = []byte(strings.Repeat("padding ", 9)[:paddingBytes])
 
 // grain of a run that has the number. A run is known by the source of its events.
 func grain(source string, number uint32) string {
@@ -56,9 +68,10 @@ func grain(source string, number uint32) string {
 // Events are the measurements as events of the run's probes, in the same order. All carry the source.
 func Events(source string, all []Measurement) []*granaryv1.Event {
 	events := make([]*granaryv1.Event, len(all))
-	measured := probev1.Measured{Padding: padding}
+	measured := probev1.Measured{Padding: make([]byte, PaddingBytes)}
 	for i, m := range all {
 		measured.Amount = m.Amount
+		m.Pad(measured.Padding)
 		payload, err := measured.MarshalVT()
 		if err != nil {
 			panic(err) // the generated code of a flat message has no way to fail

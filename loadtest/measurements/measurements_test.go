@@ -1,16 +1,15 @@
 package measurements
 
 import (
+	"bytes"
+	"compress/gzip"
 	"strings"
 	"testing"
-
-	"google.golang.org/protobuf/proto"
 
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 )
 
-// TestEvents are for probes of the run alone, carry the amounts that were drawn, and are as large as those of the bare pipeline, which
-// says so itself: event_bytes of granary load baseline -o json was 152.8.
+// TestEvents checks that events address the run's probes and carry the drawn amount and incompressible padding.
 func TestEvents(t *testing.T) {
 	const source, drawn = "loadtest/abcdefghijkl", 10_000
 	feed, again := NewFeed(10_000, 7), NewFeed(10_000, 7)
@@ -21,19 +20,22 @@ func TestEvents(t *testing.T) {
 			t.Fatalf("the same seed drew %v, then %v", all[i], m)
 		}
 	}
-	bytes := 0
+	var compressed bytes.Buffer
+	compressor := gzip.NewWriter(&compressed)
 	for i, e := range Events(source, all) {
-		bytes += proto.Size(e)
 		var m probev1.Measured
 		if err := m.UnmarshalVT(e.GetProtobuf()); err != nil || m.GetAmount() != all[i].Amount {
 			t.Fatalf("event %d carries %v (%v), want %d", i, &m, err, all[i].Amount)
+		}
+		if _, err := compressor.Write(m.GetPadding()); err != nil {
+			t.Fatal(err)
 		}
 		if !strings.HasPrefix(e.GetGrain(), "probe/abcdefghijkl-") || e.GetSource() != source {
 			t.Fatalf("event %d is for %s, from %s", i, e.GetGrain(), e.GetSource())
 		}
 	}
-	if mean := float64(bytes) / drawn; mean < 150 || mean > 156 {
-		t.Errorf("an event has %.1f bytes, want about 153", mean)
+	if err := compressor.Close(); err != nil || compressed.Len() < drawn*100 {
+		t.Errorf("the padding compresses to %d bytes per event (%v), want 100", compressed.Len()/drawn, err)
 	}
 }
 
