@@ -27,6 +27,9 @@ type Options struct {
 	Window int
 	// Scatter spreads the events of a batch over all shards. Default: each batch is for one shard, which is the best case.
 	Scatter bool
+	// Stores is the number of stores that get every commit, default 1. A majority syncs before the answer, which is the
+	// least that replication can cost on one machine.
+	Stores int
 	// Dir is where the data goes: into a folder granary-baseline in it, removed before and after. Default: the system's
 	// folder for temporary files.
 	Dir string
@@ -60,7 +63,7 @@ func (o Options) withDefaults() Options {
 	for _, d := range []struct {
 		of *int
 		to int
-	}{{&o.Accounts, 10_000}, {&o.Batch, 100}, {&o.Streams, 4}, {&o.Window, 64}} {
+	}{{&o.Accounts, 10_000}, {&o.Batch, 100}, {&o.Streams, 4}, {&o.Window, 64}, {&o.Stores, 1}} {
 		if *d.of == 0 {
 			*d.of = d.to
 		}

@@ -36,7 +36,7 @@ func TestRun(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, o := range map[string]Options{
-		"streams": {}, "scattered": {Scatter: true, Batch: 7, Streams: 2}, "unary": {Unary: 4},
+		"streams": {}, "scattered": {Scatter: true, Batch: 7, Streams: 2}, "unary": {Unary: 4, Stores: 3},
 		"process": {Server: []string{self, asServer}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -60,7 +60,10 @@ func TestRun(t *testing.T) {
 }
 
 func TestRunRefuses(t *testing.T) {
-	for _, o := range []Options{{Accounts: 3}, {Batch: -1}, {Server: []string{"/nowhere/to/be/found"}}, {Server: []string{"false"}}} {
+	for _, o := range []Options{
+		{Accounts: 3}, {Batch: -1}, {Stores: -1},
+		{Server: []string{"/nowhere/to/be/found"}}, {Server: []string{"false"}},
+	} {
 		if r, err := Run(t.Context(), o); err == nil {
 			t.Errorf("%+v: got %+v", o, r)
 		}
@@ -108,40 +111,51 @@ func TestCounts(t *testing.T) {
 	}
 }
 
-// TestDurable: what was answered is in the store after a crash that loses all that was not synced.
+// TestDurable: what was answered is in a majority of the stores after a crash that loses all that was not synced.
 func TestDurable(t *testing.T) {
-	disk := vfs.NewCrashableMem()
-	db, err := pebble.Open("", &pebble.Options{FS: disk, Logger: quiet{}})
-	if err != nil {
-		t.Fatal(err)
+	for _, stores := range []int{1, 3} {
+		disk := vfs.NewCrashableMem()
+		open := func(disk vfs.FS, i int) *pebble.DB {
+			db, err := pebble.Open(fmt.Sprint(i), &pebble.Options{FS: disk, Logger: quiet{}})
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(func() { db.Close() })
+			return db
+		}
+		var dbs []*pebble.DB
+		for i := range stores {
+			dbs = append(dbs, open(disk, i))
+		}
+		p := newPipeline(dbs[0], dbs[1:]...)
+		crashed := make(chan *vfs.MemFS)
+		crash := func(*request) { crashed <- disk.CrashClone(vfs.CrashCloneCfg{}) }
+		for sent := 1; sent <= 5; sent++ {
+			p.put([]*baselinev1.Measurement{{Entity: "x"}}, &request{done: crash})
+			after, complete := <-crashed, 0
+			for i := range stores {
+				if records(t, open(after, i)) == sent {
+					complete++
+				}
+			}
+			if complete <= stores/2 {
+				t.Errorf("%d of %d stores have all %d records", complete, stores, sent)
+			}
+		}
+		if err := p.close(); err != nil {
+			t.Fatal(err)
+		}
 	}
-	p := newPipeline(db)
-	for range 20 {
-		done := make(chan struct{})
-		p.put([]*baselinev1.Measurement{{Entity: "x"}}, &request{done: func(*request) { close(done) }})
-		<-done
-	}
-	after := disk.CrashClone(vfs.CrashCloneCfg{})
-	if err := errors.Join(p.close(), db.Close()); err != nil {
-		t.Fatal(err)
-	}
-	db, err = pebble.Open("", &pebble.Options{FS: after, Logger: quiet{}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer db.Close()
-	records := 0
+}
+
+func records(t *testing.T, db *pebble.DB) (n int) {
 	it, err := db.NewIter(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
+	defer it.Close()
 	for it.First(); it.Valid(); it.Next() {
-		records++
+		n++
 	}
-	if err := it.Close(); err != nil {
-		t.Fatal(err)
-	}
-	if records != 20 {
-		t.Errorf("%d records are left of 20", records)
-	}
+	return n
 }

@@ -1,7 +1,9 @@
 package baseline
 
 import (
+	"bytes"
 	"encoding/binary"
+	"errors"
 	"sync"
 	"sync/atomic"
 
@@ -19,6 +21,7 @@ const shards = 64
 // is in its next batch.
 type pipeline struct {
 	db     *pebble.DB
+	copies []chan replicated // to the other stores
 	shards [shards]shard
 	folded chan struct{} // holds a token while a shard may have something to commit
 
@@ -35,7 +38,7 @@ type pipeline struct {
 // shard is the state of a shard's entities, and the two places where its work waits.
 type shard struct {
 	id       int
-	entities map[uint64]*entity // of the shard's goroutine
+	entities map[uint64]*Total // guarded by outbox
 
 	inbox    sync.Mutex
 	parts    []part // what came and is not folded yet
@@ -56,7 +59,23 @@ type part struct {
 	of     *request
 }
 
-type entity struct{ count, sum uint64 }
+// Total is the state of an entity: the number of its events, the sum of their amounts and the last amount.
+type Total struct{ Count, Sum, Last uint64 }
+
+// replicated is a commit on its way to another store.
+type replicated struct {
+	repr []byte
+	done chan<- error
+}
+
+// maxLag is how many commits a store outside the majority may fall behind.
+const maxLag = 4
+
+// Hash identifies an entity in [Server.Totals].
+func Hash(entity string) uint64 { return xxhash.Sum64String(entity) }
+
+// Shard returns the shard of an entity. A batch for one shard is the pipeline's best case.
+func Shard(entity string) int { return int(Hash(entity) % shards) }
 
 // request is something to be answered when all its parts are durable.
 type request struct {
@@ -69,12 +88,17 @@ type request struct {
 	done func(*request)
 }
 
-func newPipeline(db *pebble.DB) *pipeline {
+func newPipeline(db *pebble.DB, replicas ...*pebble.DB) *pipeline {
 	p := &pipeline{db: db, folded: make(chan struct{}, 1), stop: make(chan struct{}), fail: make(chan struct{})}
 	for i := range p.shards {
 		s := &p.shards[i]
-		s.id, s.entities, s.wake = i, map[uint64]*entity{}, make(chan struct{}, 1)
+		s.id, s.entities, s.wake = i, map[uint64]*Total{}, make(chan struct{}, 1)
 		p.folders.Go(func() { p.fold(s) })
+	}
+	for _, replica := range replicas {
+		queue := make(chan replicated, maxLag)
+		p.copies = append(p.copies, queue)
+		p.tasks.Go(func() { p.replicate(replica, queue) })
 	}
 	p.tasks.Go(p.commit)
 	return p
@@ -94,7 +118,7 @@ func (p *pipeline) put(events []*baselinev1.Measurement, of *request) {
 	hashes := make([]uint64, len(events))
 	var first, count [shards]int
 	for i, e := range events {
-		hashes[i] = xxhash.Sum64String(e.Entity)
+		hashes[i] = Hash(e.Entity)
 		count[hashes[i]%shards]++
 	}
 	// Sort by shard, keeping the order within each.
@@ -179,17 +203,18 @@ func (s *shard) add(part part) {
 		hash := part.hashes[i]
 		state := s.entities[hash]
 		if state == nil {
-			state = &entity{}
+			state = &Total{}
 			s.entities[hash] = state
 		}
-		state.count++
+		state.Count++
 		if len(e.Payload) >= 8 {
-			state.sum += binary.LittleEndian.Uint64(e.Payload)
+			state.Last = binary.LittleEndian.Uint64(e.Payload)
+			state.Sum += state.Last
 		}
 		if part.of.one { // others are in the hands of several shards at once
-			part.of.count = state.count
+			part.of.count = state.Count
 		}
-		s.record = appendEvent(s.record, hash, state.count, e)
+		s.record = appendEvent(s.record, hash, state.Count, e)
 	}
 	s.acks = append(s.acks, part.of)
 }
@@ -218,7 +243,7 @@ func (p *pipeline) commit() {
 			acks = p.shards[i].collect(batch, acks)
 		}
 		if len(acks) > 0 {
-			if err := batch.Commit(pebble.Sync); err != nil {
+			if err := p.sync(batch); err != nil {
 				p.failed(err)
 				continue
 			}
@@ -233,6 +258,54 @@ func (p *pipeline) commit() {
 		clear(acks)
 		acks = acks[:0]
 	}
+	for _, queue := range p.copies {
+		close(queue)
+	}
+}
+
+// sync commits a batch to all stores at once and returns when a majority has it.
+func (p *pipeline) sync(batch *pebble.Batch) error {
+	if len(p.copies) == 0 {
+		return batch.Commit(pebble.Sync)
+	}
+	done := make(chan error, len(p.copies))
+	for _, queue := range p.copies {
+		queue <- replicated{bytes.Clone(batch.Repr()), done}
+	}
+	err := batch.Commit(pebble.Sync)
+	for range (len(p.copies) + 1) / 2 {
+		err = errors.Join(err, <-done)
+	}
+	return err
+}
+
+func (p *pipeline) replicate(db *pebble.DB, queue <-chan replicated) {
+	for r := range queue {
+		batch := db.NewBatch()
+		err := batch.SetRepr(r.repr)
+		if err == nil {
+			err = batch.Commit(pebble.Sync)
+		}
+		batch.Close()
+		if err != nil {
+			p.failed(err)
+		}
+		r.done <- err
+	}
+}
+
+// totals returns the state of every entity by its hash.
+func (p *pipeline) totals() map[uint64]Total {
+	all := map[uint64]Total{}
+	for i := range p.shards {
+		s := &p.shards[i]
+		s.outbox.Lock()
+		for hash, total := range s.entities {
+			all[hash] = *total
+		}
+		s.outbox.Unlock()
+	}
+	return all
 }
 
 // collect moves what the shard has folded into a batch.

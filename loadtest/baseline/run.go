@@ -1,23 +1,16 @@
 package baseline
 
 import (
-	"bufio"
 	"context"
-	"encoding/binary"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
-	"os"
-	"os/exec"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
-	"github.com/cespare/xxhash/v2"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/protobuf/encoding/protowire"
@@ -43,16 +36,16 @@ func Run(ctx context.Context, o Options) (report *Report, err error) {
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	server, err := startServer(ctx, o)
+	server, err := Start(ctx, o)
 	if err != nil {
 		return nil, fmt.Errorf("baseline: %w", err)
 	}
 	defer func() {
-		if problem := server.stop(); problem != nil && err == nil {
+		if problem := server.Stop(); problem != nil && err == nil {
 			report, err = nil, fmt.Errorf("baseline: server: %w", problem)
 		}
 	}()
-	l, err := newLoad(o, server.address)
+	l, err := newLoad(o, server.Address)
 	if err != nil {
 		return nil, fmt.Errorf("baseline: %w", err)
 	}
@@ -62,99 +55,6 @@ func Run(ctx context.Context, o Options) (report *Report, err error) {
 		return nil, fmt.Errorf("baseline: %w", err)
 	}
 	return report, nil
-}
-
-// server is the other process, or what stands for it in tests.
-type server struct {
-	address string
-	apart   bool // a process of its own
-	in      io.WriteCloser
-	out     *bufio.Reader
-	wait    func() error
-	dir     string // to remove
-}
-
-func startServer(ctx context.Context, o Options) (*server, error) {
-	s := &server{}
-	if o.Dir == "" {
-		dir, err := os.MkdirTemp("", "granary-baseline-")
-		if err != nil {
-			return nil, err
-		}
-		s.dir, o.Dir = dir, dir
-	}
-	var err error
-	if len(o.Server) == 0 {
-		s.startHere(ctx, o.Dir)
-	} else {
-		err = s.startProcess(ctx, o)
-	}
-	if err == nil {
-		var line string
-		if line, err = s.out.ReadString('\n'); err != nil {
-			err = fmt.Errorf("the server did not report its listen address: %w", errors.Join(err, s.stop()))
-		}
-		s.address = strings.TrimSpace(line)
-	}
-	if err != nil {
-		return nil, errors.Join(err, s.removeDir())
-	}
-	return s, nil
-}
-
-func (s *server) removeDir() error {
-	if s.dir == "" {
-		return nil
-	}
-	return os.RemoveAll(s.dir)
-}
-
-func (s *server) startProcess(ctx context.Context, o Options) error {
-	cmd := exec.CommandContext(ctx, o.Server[0], append(o.Server[1:len(o.Server):len(o.Server)], o.Dir)...)
-	cmd.Stderr = os.Stderr
-	in, err := cmd.StdinPipe()
-	if err != nil {
-		return err
-	}
-	out, err := cmd.StdoutPipe()
-	if err != nil {
-		return err
-	}
-	if err := cmd.Start(); err != nil {
-		return err
-	}
-	s.apart, s.in, s.out, s.wait = true, in, bufio.NewReader(out), cmd.Wait
-	return nil
-}
-
-func (s *server) startHere(ctx context.Context, dir string) {
-	inRead, inWrite := io.Pipe()
-	outRead, outWrite := io.Pipe()
-	ended := make(chan error, 1)
-	go func() {
-		err := Serve(ctx, ServeOptions{Dir: dir}, inRead, outWrite)
-		inRead.CloseWithError(io.ErrClosedPipe)
-		outWrite.CloseWithError(io.EOF)
-		ended <- err
-	}()
-	s.in, s.out, s.wait = inWrite, bufio.NewReader(outRead), func() error { return <-ended }
-}
-
-// stop ends the server's input and waits for the server.
-func (s *server) stop() error {
-	s.in.Close()
-	return errors.Join(s.wait(), s.removeDir())
-}
-
-func (s *server) counters() (c counters, err error) {
-	if _, err := fmt.Fprintln(s.in, "counters"); err != nil {
-		return c, err
-	}
-	line, err := s.out.ReadBytes('\n')
-	if err != nil {
-		return c, err
-	}
-	return c, json.Unmarshal(line, &c)
 }
 
 // load is the client's side: requests made beforehand, and what comes of sending them.
@@ -203,23 +103,21 @@ func (l *load) makeRequests() {
 	order := r.Perm(l.o.Accounts)
 	for _, n := range order {
 		names[n] = fmt.Sprintf("account/%010d", n)
-		s := xxhash.Sum64String(names[n]) % shards
+		s := Shard(names[n])
 		byShard[s] = append(byShard[s], n)
 	}
 	size, requests := l.o.Batch, max(l.o.Accounts/l.o.Batch, 1_000)
 	if l.o.Unary > 0 {
 		size, requests = 1, max(l.o.Accounts, distinctUnary)
 	}
-	bytes, sequence := 0, uint64(0)
+	bytes, sequence, random := 0, uint64(0), rand.NewChaCha8([32]byte{})
 	next := func(request int) *baselinev1.Measurement {
 		n := order[int(sequence)%len(order)]
 		if s := byShard[request%shards]; !l.o.Scatter && len(s) > 0 {
 			n = s[int(sequence)%len(s)]
 		}
 		payload := make([]byte, payloadBytes)
-		for i := 0; i < len(payload)-7; i += 8 {
-			binary.LittleEndian.PutUint64(payload[i:], r.Uint64())
-		}
+		_, _ = random.Read(payload) // never fails
 		m := &baselinev1.Measurement{
 			Entity: names[n], Type: "measured", AtMicros: 1_700_000_000_000_000 + int64(sequence), Sequence: sequence, Payload: payload,
 		}
@@ -247,7 +145,7 @@ func (l *load) makeRequests() {
 }
 
 // run sends, and measures once the warm-up is over.
-func (l *load) run(ctx context.Context, s *server) (*Report, error) {
+func (l *load) run(ctx context.Context, s *Server) (*Report, error) {
 	l.measureFrom = time.Now().Add(warmUp)
 	l.stopAt = l.measureFrom.Add(l.o.For)
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -285,7 +183,7 @@ func (l *load) run(ctx context.Context, s *server) (*Report, error) {
 		Commits: end.server.Commits - begin.server.Commits, EventBytes: l.bytes,
 	}
 	r.Rate = float64(r.Events) / r.Seconds
-	if s.apart && r.Events > 0 {
+	if s.PID != 0 && r.Events > 0 {
 		r.ServerMicros = float64(end.server.Processor-begin.server.Processor) / float64(r.Events)
 		r.ClientMicros = float64(end.client-begin.client) / float64(r.Events)
 	}
@@ -302,14 +200,14 @@ type snapshot struct {
 }
 
 // snapshot waits and then looks at all counters.
-func (l *load) snapshot(ctx context.Context, s *server, at time.Time) (snap snapshot, err error) {
+func (l *load) snapshot(ctx context.Context, s *Server, at time.Time) (snap snapshot, err error) {
 	select {
 	case <-time.After(time.Until(at)):
 	case <-ctx.Done():
 		return snap, context.Cause(ctx)
 	}
 	snap.at, snap.answered, snap.client = time.Now(), l.answered.Load(), processorTime()
-	snap.server, err = s.counters()
+	err = s.ask("counters", &snap.server)
 	return snap, err
 }
 

@@ -10,6 +10,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strconv"
 	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -25,6 +26,8 @@ import (
 type ServeOptions struct {
 	// Dir is where the data goes: into a folder granary-baseline in it, removed before and after.
 	Dir string
+	// Stores is as in [Options].
+	Stores int
 }
 
 // counters are what the server says of itself.
@@ -35,23 +38,28 @@ type counters struct {
 	Processor int64 `json:"processor_us"`
 }
 
-// Serve is the server process. It prints its address as one line, then its counters as one line of JSON for every line it
-// is sent. It ends when its input does, or ctx, or when a commit fails.
-func Serve(ctx context.Context, o ServeOptions, in io.Reader, out io.Writer) error {
+// Serve is the server process. It prints its address as one line, then answers each line of its input with one line of
+// JSON: the totals for "totals", otherwise its counters. It ends when its input does, or ctx, or when a commit fails.
+func Serve(ctx context.Context, o ServeOptions, in io.Reader, out io.Writer) (err error) {
 	dir := filepath.Join(o.Dir, "granary-baseline")
 	if err := os.RemoveAll(dir); err != nil {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	db, err := openStore(dir)
-	if err != nil {
-		return err
+	var stores []*pebble.DB
+	for i := range max(o.Stores, 1) {
+		db, openErr := openStore(filepath.Join(dir, strconv.Itoa(i)))
+		if openErr != nil {
+			return openErr
+		}
+		defer func() { err = errors.Join(err, db.Close()) }()
+		stores = append(stores, db)
 	}
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
-		return errors.Join(err, db.Close())
+		return err
 	}
-	pipe := newPipeline(db)
+	pipe := newPipeline(stores[0], stores[1:]...)
 	server := grpc.NewServer(
 		grpc.ForceServerCodecV2(codec{}), grpc.InitialWindowSize(1<<20), grpc.InitialConnWindowSize(4<<20),
 	)
@@ -73,7 +81,7 @@ func Serve(ctx context.Context, o ServeOptions, in io.Reader, out io.Writer) err
 	}
 	close(service.stop)
 	server.Stop()
-	return errors.Join(err, pipe.close(), db.Close())
+	return errors.Join(err, pipe.close())
 }
 
 func openStore(dir string) (*pebble.DB, error) {
@@ -109,8 +117,11 @@ func (s *service) answerLines(address string, in io.Reader, out io.Writer) error
 	}
 	lines := bufio.NewScanner(in)
 	for lines.Scan() {
-		c := counters{Events: s.pipe.events.Load(), Commits: s.pipe.commits.Load(), Processor: processorTime()}
-		if err := json.NewEncoder(out).Encode(c); err != nil {
+		var answer any = counters{s.pipe.events.Load(), s.pipe.commits.Load(), processorTime()}
+		if lines.Text() == "totals" {
+			answer = s.pipe.totals()
+		}
+		if err := json.NewEncoder(out).Encode(answer); err != nil {
 			return err
 		}
 	}

@@ -27,14 +27,17 @@ func (a *app) loadCommand() *cobra.Command {
 
 // loadBaselineServerCommand is the process that the baseline measures. It is part of `load baseline` and not shown.
 func (a *app) loadBaselineServerCommand() *cobra.Command {
-	return &cobra.Command{
+	var stores int
+	cmd := &cobra.Command{
 		Use:    "baseline-server DIR",
 		Hidden: true,
 		Args:   cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return baseline.Serve(cmd.Context(), baseline.ServeOptions{Dir: args[0]}, a.In, a.Out)
+			return baseline.Serve(cmd.Context(), baseline.ServeOptions{Dir: args[0], Stores: stores}, a.In, a.Out)
 		},
 	}
+	cmd.Flags().IntVar(&stores, "stores", 1, "`number` of stores")
+	return cmd
 }
 
 func (a *app) loadBaselineCommand() *cobra.Command {
@@ -61,6 +64,7 @@ commits, event_bytes.`,
 	f.IntVar(&o.Batch, "batch", 0, "`number` of events per batch (default 100)")
 	f.IntVar(&o.Accounts, "accounts", 0, "`number` of distinct keys (default 10000)")
 	f.IntVar(&o.Unary, "unary", 0, "use this `number` of unary callers instead of streams")
+	f.IntVar(&o.Stores, "stores", 0, "`number` of stores to write to; a majority must sync (default 1)")
 	f.BoolVar(&o.Scatter, "scatter", false, "spread each batch over all shards")
 	f.StringVar(&o.Dir, "data-dir", "",
 		"`directory` to write to; its contents are deleted first (default: a temporary one)")
