@@ -126,6 +126,7 @@ lint: build/proto ## Run buf lint, gofmt, the line length check and golangci-lin
 	  if [ -n "$$unformatted" ]; then echo "these files are not formatted; run gofmt -w on them:"; echo "$$unformatted"; exit 1; fi
 	scripts/line-length.sh
 	cd examples/ownkind && go vet ./...
+	cd loadtest/peers && go vet .
 	$(golangci) run --allow-serial-runners --build-tags compat,deploy,dist,examples,s3 ./...
 
 .PHONY: portable-math
@@ -175,13 +176,21 @@ mutants: ## Check that the simulation finds deliberately injected bugs
 bench: ## Run the benchmarks of PKG (all) COUNT (5) times
 	go test -run '^$$' -bench . -benchmem -count=$(COUNT) $(PKG)
 
-.PHONY: speed
-speed: build ## Compare single-node throughput with the baseline pipeline, COUNT (5) rounds
-	scripts/speed.sh $(COUNT)
+# The harness is a module of its own, so that Granary does not depend on the peers' drivers.
+.PHONY: build/peers
+build/peers:
+	go build -C loadtest/peers -o ../../$@ .
 
-.PHONY: cluster-speed
-cluster-speed: build ## Measure throughput, latency and idle CPU of three local nodes, COUNT (5) rounds
-	scripts/cluster-speed.sh $(COUNT)
+.PHONY: bench-peers
+bench-peers: build build/peers ## Compare with Redis, PostgreSQL and the bare pipeline (needs both and Linux; ARGS=-help)
+	build/peers $(ARGS)
+
+.PHONY: test-peers
+test-peers: build/peers ## Test the benchmark, with short runs against the real servers (needs the same)
+	go build -pgo=off -o build/peers-granary ./cmd/granary
+	cd loadtest/peers && $(go_test) .
+	build/peers -granary build/peers-granary -workloads streams,callers,cards -rounds 1 -for 100ms -warm-up 0s \
+	  -keys 500 -out build/test-peers
 
 .PHONY: scale
 scale: build ## Scale from three nodes to five and back, then restart each, under load, COUNT (5) rounds

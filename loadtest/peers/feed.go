@@ -1,0 +1,101 @@
+package main
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/granary-dev/granary/loadtest/measurements"
+	"github.com/granary-dev/granary/loadtest/transactions"
+)
+
+// batch is the content of one request. With card transactions, events holds their accounts and amounts.
+type batch struct {
+	events []measurements.Measurement
+	cards  []transactions.Happening
+}
+
+// feed returns the next batch of one lane. Lanes have disjoint keys, so each key's events have one order.
+type feed func() batch
+
+func newFeeds(ctx context.Context, v variant) []feed {
+	if v.cards {
+		return cardFeeds(ctx, v)
+	}
+	feeds := make([]feed, v.lanes)
+	for lane := range feeds {
+		first, end := lane*v.keys/v.lanes, (lane+1)*v.keys/v.lanes
+		source := measurements.NewFeed(uint32(end-first), v.seed<<16+uint64(lane))
+		next := func() measurements.Measurement {
+			m, _ := source.Next() // never fails
+			m.Probe += uint32(first)
+			return m
+		}
+		// The bare pipeline is the ceiling, so it gets its best case: the same events in batches for one shard.
+		groups := make([]uint8, end-first)
+		if v.system() == "bare" {
+			for i := range groups {
+				groups[i] = uint8(bareShard(uint32(first + i)))
+			}
+		}
+		pending := make([][]measurements.Measurement, slices.Max(groups)+1)
+		feeds[lane] = func() batch {
+			for {
+				m := next()
+				group := &pending[groups[int(m.Probe)-first]]
+				if *group == nil {
+					*group = make([]measurements.Measurement, 0, v.batch)
+				}
+				if *group = append(*group, m); len(*group) == v.batch {
+					full := *group
+					*group = nil
+					return batch{events: full}
+				}
+			}
+		}
+	}
+	return feeds
+}
+
+// cardFeeds deals one sequence of transactions to the lanes. If they drifted apart in event time, the late transactions
+// would be cheaper to handle. Once ctx ends, the feeds return empty batches.
+func cardFeeds(ctx context.Context, v variant) []feed {
+	p := transactions.Parameters{Customers: v.keys, Terminals: 10_000, Seed: v.seed}
+	var sources []transactions.Source
+	if v.access.Fill {
+		sources = append(sources, transactions.Spread(p, transactions.Access{Fill: true}))
+		p.Start = time.Date(2019, time.January, 1, 0, 0, 0, 0, time.UTC) // after the fill
+		sources = append(sources, transactions.Spread(p, transactions.Access{Even: v.access.Even, Zipf: v.access.Zipf}))
+	} else {
+		sources = append(sources, transactions.Generate(p))
+	}
+	feeds, queues, pending := make([]feed, v.lanes), make([]chan batch, v.lanes), make([]batch, v.lanes)
+	for lane := range feeds {
+		queues[lane] = make(chan batch, 16)
+		feeds[lane] = func() batch { return <-queues[lane] }
+	}
+	go func() {
+		for id := uint64(0); ctx.Err() == nil; id++ {
+			t, err := sources[0].Next()
+			if err != nil { // only the fill ends
+				sources = sources[1:]
+				continue
+			}
+			t.ID = id
+			lane := int(t.Customer) % v.lanes
+			b := &pending[lane]
+			b.events = append(b.events, measurements.Measurement{Probe: t.Customer, Amount: t.Cents})
+			if b.cards = append(b.cards, transactions.Happening{Transaction: t, At: t.Time}); len(b.cards) == v.batch {
+				select {
+				case queues[lane] <- *b:
+				case <-ctx.Done():
+				}
+				*b = batch{make([]measurements.Measurement, 0, v.batch), make([]transactions.Happening, 0, v.batch)}
+			}
+		}
+		for _, queue := range queues {
+			close(queue)
+		}
+	}()
+	return feeds
+}

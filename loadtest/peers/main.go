@@ -1,0 +1,202 @@
+// Command peers benchmarks Granary against Redis, PostgreSQL and the bare pipeline of loadtest/baseline. Every run
+// starts its own servers on loopback, sends seeded events and ends with a recount. It needs Linux. Run it with
+// `make bench-peers`; docs/performance.md describes the method.
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"os/signal"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+)
+
+type options struct {
+	workloads, systems string
+	binaries           []binary
+	rounds             int
+	duration, warmUp   time.Duration
+	long               time.Duration
+	rate               float64
+	keys, history      int
+	seed               uint64
+	dir, out           string
+	json, profile      bool
+}
+
+// binary is a build of Granary with extra flags for its nodes.
+type binary struct {
+	label, path string
+	flags       []string
+}
+
+func main() {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	err := run(ctx, os.Args[1:])
+	stop()
+	if err != nil && !errors.Is(err, flag.ErrHelp) {
+		fmt.Fprintln(os.Stderr, "bench-peers:", err)
+		os.Exit(1)
+	}
+}
+
+func parse(args []string) (*options, error) {
+	o := &options{}
+	f := flag.NewFlagSet("bench-peers", flag.ContinueOnError)
+	f.StringVar(&o.workloads, "workloads", "streams,callers,single,cards,scale", "comma-separated `names`; see below")
+	f.StringVar(&o.systems, "systems", "", "comma-separated `names` of rows, such as granary,redis; "+
+		"a name may end in * (default all)")
+	f.Func("granary", "`[LABEL=]PATH [FLAG...]` of a binary; repeat to compare with the first (default bin/granary)",
+		o.addBinary)
+	f.IntVar(&o.rounds, "rounds", 3, "`number` of interleaved rounds")
+	f.DurationVar(&o.duration, "for", 3*time.Second, "measured time per run")
+	f.DurationVar(&o.warmUp, "warm-up", time.Second, "unmeasured time per run")
+	f.DurationVar(&o.long, "long", 20*time.Minute, "length of an aging run, which is divided into 20 intervals")
+	f.Float64Var(&o.rate, "rate", 0, "events per second of an aging run (default half of the measured peak)")
+	f.IntVar(&o.keys, "keys", 10_000, "`number` of keys; the many-* workloads use 1,000 times as many")
+	f.IntVar(&o.history, "history", 200_000, "`number` of events that the scale workload stores before it measures")
+	f.Uint64Var(&o.seed, "seed", 1, "random `seed`")
+	f.StringVar(&o.dir, "dir", os.TempDir(), "parent `directory` of the servers' temporary data")
+	f.StringVar(&o.out, "out", "build/bench-peers", "`directory` for results.json, results.md and results.svg")
+	f.BoolVar(&o.json, "json", false, "print JSON instead of a table")
+	f.BoolVar(&o.profile, "profile", false, "save a CPU profile of Granary's first node per run in the -out directory")
+	f.SetOutput(io.Discard)
+	if err := f.Parse(args); err != nil {
+		if errors.Is(err, flag.ErrHelp) {
+			usage(f, o)
+		}
+		return nil, err
+	}
+	switch {
+	case f.NArg() > 0:
+		return nil, fmt.Errorf("unexpected argument %q; see -help", f.Arg(0))
+	case o.rounds < 1 || o.duration <= 0 || o.long < time.Second:
+		return nil, errors.New("-rounds and -for must be positive, and -long at least 1s")
+	case o.warmUp < 0 || o.history < 0 || !(o.rate >= 0):
+		return nil, errors.New("-warm-up, -history and -rate must not be negative")
+	case o.keys < callers || o.keys > 1_000_000:
+		return nil, fmt.Errorf("-keys must be %d to 1000000", callers)
+	case len(o.binaries) == 0:
+		return o, o.addBinary("bin/granary")
+	}
+	return o, nil
+}
+
+func usage(f *flag.FlagSet, o *options) {
+	fmt.Println("Usage: make bench-peers ARGS='FLAG...'")
+	f.SetOutput(os.Stdout)
+	f.PrintDefaults()
+	fmt.Println("\nWorkloads and their systems:")
+	for _, w := range workloads(o) {
+		var names []string
+		for _, v := range w.variants {
+			names = append(names, v.name)
+		}
+		fmt.Printf("  %-15s %s\n  %-15s %s\n", w.name, w.title, "", strings.Join(names, ", "))
+	}
+}
+
+func (o *options) addBinary(text string) error {
+	words := strings.Fields(text)
+	if len(words) == 0 {
+		return errors.New("the path is empty")
+	}
+	label, path, labeled := strings.Cut(words[0], "=")
+	if !labeled {
+		label, path = string(rune('A'+len(o.binaries))), label
+	}
+	if slices.ContainsFunc(o.binaries, func(b binary) bool { return b.label == label }) {
+		return fmt.Errorf("the label %s is used twice", label)
+	}
+	path, err := exec.LookPath(path)
+	if err != nil {
+		return err
+	}
+	path, err = filepath.Abs(path)
+	o.binaries = append(o.binaries, binary{label, path, words[1:]})
+	return err
+}
+
+func run(ctx context.Context, args []string) error {
+	o, err := parse(args)
+	if err != nil {
+		return err
+	}
+	plan, err := selectWorkloads(o)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(checkMachine(o.dir), checkPrograms(plan), os.MkdirAll(o.out, 0o755)); err != nil {
+		return err
+	}
+	runs := map[rowID][]result{}
+	err = runRounds(ctx, o, plan, runs)
+	if len(runs) == 0 {
+		return err
+	}
+	// A failed or interrupted benchmark still reports the runs that passed their recount.
+	return errors.Join(err, newReport(o, plan, runs).write(o))
+}
+
+// runRounds interleaves the systems of each workload, and reverses their order in every other round.
+func runRounds(ctx context.Context, o *options, plan []workload, runs map[rowID][]result) error {
+	for round := range o.rounds {
+		for _, w := range plan {
+			variants := slices.Clone(w.variants)
+			if round%2 == 1 {
+				slices.Reverse(variants)
+			}
+			if w.figure == aging && round > 0 {
+				continue
+			}
+			if w.figure == aging {
+				if err := setHalfLoad(ctx, o, variants); err != nil {
+					return err
+				}
+			}
+			for _, v := range variants {
+				fmt.Fprintf(os.Stderr, "round %d of %d, %s, %s: ", round+1, o.rounds, w.name, v.label())
+				if o.profile {
+					name := fmt.Sprintf("%s-%s-%s-%d.pprof", w.name, v.name, v.binary.label, round+1)
+					v.profile = filepath.Join(o.out, name)
+				}
+				r, err := measure(ctx, v)
+				if err != nil {
+					fmt.Fprintln(os.Stderr, "failed")
+					return fmt.Errorf("%s, %s: %w", w.name, v.label(), err)
+				}
+				fmt.Fprintf(os.Stderr, "%s %s\n", number(r[w.figure]), w.figure.unit())
+				id := rowID{w.name, v.label()}
+				runs[id] = append(runs[id], r)
+			}
+		}
+	}
+	return nil
+}
+
+// setHalfLoad gives all variants the same rate: half of the first one's peak on a new cluster, after a warm-up.
+func setHalfLoad(ctx context.Context, o *options, variants []variant) error {
+	half := o.rate
+	if half == 0 {
+		v := variants[0]
+		v.intervals, v.warmUp = 1, v.duration
+		fmt.Fprintf(os.Stderr, "measuring the peak rate for %v\n", 2*v.duration)
+		peak, err := measure(ctx, v)
+		if err != nil {
+			return fmt.Errorf("measuring the peak rate: %w", err)
+		}
+		half = peak[rate] / 2
+	}
+	for i := range variants {
+		variants[i].rate = half
+	}
+	return nil
+}

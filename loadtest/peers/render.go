@@ -1,0 +1,118 @@
+package main
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+
+	"golang.org/x/text/language"
+	"golang.org/x/text/message"
+)
+
+// write saves the report in every format and prints it.
+func (r *report) write(o *options) error {
+	data, err := json.MarshalIndent(r, "", "  ")
+	if err != nil {
+		return err
+	}
+	files := map[string]string{"json": string(data) + "\n", "md": r.format(markdown), "svg": r.chart()}
+	for extension, content := range files {
+		err = errors.Join(err, os.WriteFile(filepath.Join(o.out, "results."+extension), []byte(content), 0o644))
+	}
+	if o.json {
+		fmt.Print(files["json"])
+	} else {
+		fmt.Printf("\n%sSaved results.json, results.md and results.svg in %s\n", r.format(aligned), o.out)
+	}
+	return err
+}
+
+// format lays out two tables: the figures of every system, and the ratios.
+func (r *report) format(layout func([][]string) string) string {
+	figures := [][]string{{
+		"Workload", "System", "Result", "Range", "Events/s", "p50 ms", "p99 ms", "Server µs", "Generator µs", "Allocs",
+		"Peak MiB",
+	}}
+	ratios := [][]string{{"Workload", "Comparison", "Figure", "Ratio", "Range", "Target"}}
+	rounds := 0
+	for _, t := range r.Tables {
+		for _, row := range t.Rows {
+			s := row.Summary[t.Figure]
+			cells := []string{t.Name, row.Name, number(s.Median) + " " + t.Figure.unit(), s.span()}
+			for _, f := range []figure{rate, p50, p99, serverCPU, generatorCPU, allocs, memory} {
+				cell := "-"
+				if s, ok := row.Summary[f]; ok {
+					cell = number(s.Median)
+				}
+				cells = append(cells, cell)
+			}
+			figures, rounds = append(figures, cells), max(rounds, len(row.Runs))
+		}
+		for _, c := range t.Ratios {
+			name := strings.TrimSuffix(c.Subject+" / "+c.Reference, " / ")
+			ratios = append(ratios, []string{t.Name, name, c.Figure.unit(), number(c.Median), c.span(), c.verdict()})
+		}
+	}
+	text := fmt.Sprintf("Medians; rounds: %d; %s. CPU time (µs) and allocations are per event.\n\n%s\n",
+		rounds, r.Machine, layout(figures))
+	if len(ratios) > 1 {
+		text += layout(ratios) + "\n"
+	}
+	return text
+}
+
+func (s summary) span() string { return number(s.Min) + "–" + number(s.Max) }
+
+func (r ratio) verdict() string {
+	if r.Met == nil {
+		return "-"
+	}
+	bound, verdict := "≤", "missed"
+	if r.Figure == rate {
+		bound = "≥"
+	}
+	if *r.Met {
+		verdict = "met"
+	}
+	return fmt.Sprintf("%s %v, %s", bound, r.Target, verdict)
+}
+
+// number rounds to three significant digits.
+func number(x float64) string {
+	x, _ = strconv.ParseFloat(strconv.FormatFloat(x, 'e', 2, 64), 64)
+	if x <= 0 {
+		return "0"
+	}
+	decimals := max(2-int(math.Floor(math.Log10(x))), 0)
+	return message.NewPrinter(language.English).Sprintf("%."+strconv.Itoa(decimals)+"f", x)
+}
+
+func aligned(rows [][]string) string {
+	var text strings.Builder
+	w := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
+	for _, cells := range rows {
+		fmt.Fprintln(w, strings.Join(cells, "\t"))
+	}
+	_ = w.Flush() // a strings.Builder never fails
+	return text.String()
+}
+
+func markdown(rows [][]string) string {
+	var text strings.Builder
+	for i, cells := range rows {
+		for _, cell := range cells {
+			text.WriteString("| " + strings.ReplaceAll(cell, "|", `\|`) + " ")
+		}
+		text.WriteString("|\n")
+		if i == 0 {
+			text.WriteString(strings.Repeat("|---", len(cells)) + "|\n")
+		}
+	}
+	return text.String()
+}

@@ -1,0 +1,186 @@
+package main
+
+import (
+	"fmt"
+	"os/exec"
+	"runtime"
+	"slices"
+	"strings"
+
+	"github.com/prometheus/procfs"
+)
+
+// figure names a measured quantity, as in the JSON output.
+type figure string
+
+const (
+	rate         figure = "events_per_second"
+	p50          figure = "p50_ms"
+	p99          figure = "p99_ms"
+	serverCPU    figure = "server_us_per_event"
+	generatorCPU figure = "generator_us_per_event"
+	cores        figure = "server_cores"
+	allocs       figure = "allocs_per_event"
+	allocBytes   figure = "alloc_bytes_per_event"
+	memory       figure = "peak_memory_mib"
+	aging        figure = "p99_late_to_early"
+)
+
+func intervalP99(i int) figure { return figure(fmt.Sprintf("p99_ms_interval_%02d", i)) }
+
+func (f figure) unit() string {
+	return map[figure]string{
+		rate: "events/s", p50: "ms p50", p99: "ms p99", serverCPU: "server µs/event", cores: "cores",
+		allocs: "allocs/event", aging: "× early p99",
+	}[f]
+}
+
+// result holds the figures of one run. Those that do not apply are absent.
+type result map[figure]float64
+
+type rowID struct{ workload, label string }
+
+type report struct {
+	Machine  string            `json:"machine"`
+	Versions map[string]string `json:"versions"`
+	Seconds  float64           `json:"seconds_per_run"`
+	Keys     int               `json:"keys"`
+	Seed     uint64            `json:"seed"`
+	Tables   []table           `json:"workloads"`
+}
+
+type table struct {
+	Name   string  `json:"name"`
+	Title  string  `json:"title"`
+	Figure figure  `json:"figure"`
+	Rows   []row   `json:"systems"`
+	Ratios []ratio `json:"ratios"`
+}
+
+type row struct {
+	Name    string             `json:"name"`
+	Summary map[figure]summary `json:"summary"`
+	Runs    []result           `json:"runs"`
+}
+
+type summary struct {
+	Median float64 `json:"median"`
+	Min    float64 `json:"min"`
+	Max    float64 `json:"max"`
+}
+
+// ratio summarizes the ratios of runs in the same round, which cancels the machine's drift between rounds.
+type ratio struct {
+	Subject   string `json:"subject"`
+	Reference string `json:"reference,omitempty"`
+	Figure    figure `json:"figure"`
+	summary
+	Target float64 `json:"target,omitempty"` // a minimum for rates, otherwise a maximum
+	Met    *bool   `json:"met,omitempty"`
+}
+
+func summarize(values []float64) summary {
+	s := slices.Sorted(slices.Values(values))
+	return summary{(s[(len(s)-1)/2] + s[len(s)/2]) / 2, s[0], s[len(s)-1]}
+}
+
+func newReport(o *options, plan []workload, runs map[rowID][]result) *report {
+	r := &report{
+		Machine: machine(), Versions: map[string]string{}, Seconds: o.duration.Seconds(), Keys: o.keys, Seed: o.seed,
+	}
+	for _, w := range plan {
+		if t := newTable(w, runs); len(t.Rows) > 0 {
+			r.Tables = append(r.Tables, t)
+		}
+		for _, v := range w.variants {
+			r.addVersion(v)
+		}
+	}
+	return r
+}
+
+func newTable(w workload, runs map[rowID][]result) table {
+	t := table{Name: w.name, Title: w.title, Figure: w.figure}
+	runsOf := func(label string) []result { return runs[rowID{w.name, label}] }
+	compare := func(subject, reference string, f figure, target float64) {
+		var ratios []float64
+		for i, run := range runsOf(subject) {
+			if others := runsOf(reference); reference == "" {
+				ratios = append(ratios, run[f])
+			} else if i < len(others) && others[i][f] > 0 {
+				ratios = append(ratios, run[f]/others[i][f])
+			}
+		}
+		if len(ratios) == 0 {
+			return
+		}
+		r := ratio{Subject: subject, Reference: reference, Figure: f, summary: summarize(ratios), Target: target}
+		if target > 0 {
+			r.Met = new(f == rate && r.Median >= target || f != rate && r.Median <= target)
+		}
+		t.Ratios = append(t.Ratios, r)
+	}
+	for _, v := range w.variants {
+		if len(runsOf(v.label())) == 0 {
+			continue
+		}
+		t.Rows = append(t.Rows, newRow(v.label(), runsOf(v.label())))
+		for _, g := range w.goals {
+			if g.subject == v.name && g.reference == "" {
+				compare(v.label(), "", w.figure, g.target)
+			}
+			for _, other := range w.variants {
+				if g.subject == v.name && g.reference == other.name && (!other.ab || other.binary.label == v.binary.label) {
+					compare(v.label(), other.label(), w.figure, g.target)
+				}
+			}
+		}
+		first := w.variants[slices.IndexFunc(w.variants, func(other variant) bool { return other.name == v.name })]
+		if first.label() != v.label() {
+			for _, f := range slices.Compact([]figure{w.figure, serverCPU, allocs}) {
+				compare(v.label(), first.label(), f, 0)
+			}
+		}
+	}
+	return t
+}
+
+func newRow(name string, runs []result) row {
+	r := row{name, map[figure]summary{}, runs}
+	for f := range runs[0] {
+		var values []float64
+		for _, run := range runs {
+			values = append(values, run[f])
+		}
+		r.Summary[f] = summarize(values)
+	}
+	return r
+}
+
+func (r *report) addVersion(v variant) {
+	name, program, arg := v.system(), v.binary.path, "version"
+	switch name {
+	case "bare":
+		return
+	case "granary":
+		v.name = name
+		name = v.label()
+	default:
+		program, _ = findProgram(name) // checked before the first run
+		arg = "--version"
+	}
+	if r.Versions[name] == "" {
+		out, _ := exec.Command(program, arg).Output() // an unknown version stays empty
+		r.Versions[name], _, _ = strings.Cut(string(out), "\n")
+	}
+}
+
+func machine() string {
+	text := fmt.Sprintf("%d cores", runtime.NumCPU())
+	if fs, err := procfs.NewDefaultFS(); err == nil {
+		if cpus, _ := fs.CPUInfo(); len(cpus) > 0 && cpus[0].ModelName != "" {
+			text += ", " + cpus[0].ModelName
+		}
+	}
+	return text
+}

@@ -1,0 +1,203 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/granary-dev/granary/loadtest/measurements"
+	"github.com/granary-dev/granary/loadtest/transactions"
+)
+
+const callers = 64
+
+// workload is one table of the report.
+type workload struct {
+	name, title string
+	figure      figure // by which its variants are compared
+	variants    []variant
+	goals       []goal
+}
+
+// goal compares two variants. A target of 0 means that the ratio is only reported. Without a reference, the figure is a
+// ratio itself.
+type goal struct {
+	subject, reference string
+	target             float64
+}
+
+// variant is one row of a table: a system and its load.
+type variant struct {
+	name   string // the system, then optionally a dash and what is special
+	binary binary
+	ab     bool // several binaries are compared
+
+	nodes    int // or stores of the bare pipeline
+	tls      bool
+	combined bool // concurrent calls are combined by the client
+	indexed  bool // PostgreSQL indexes its events by key
+	dir      string
+	profile  string // file for a CPU profile
+
+	lanes, batch, window int // senders, events per request, and unanswered requests per sender
+	keys, payload        int
+	cards                bool                // card transactions instead of measurements
+	access               transactions.Access // of cards; Fill first creates every account
+	seed                 uint64
+	rate                 float64 // 0 is a closed loop
+	history              int     // events to store before the warm-up
+	warmUp, duration     time.Duration
+	intervals            int // each of the duration
+}
+
+func (v variant) system() string {
+	system, _, _ := strings.Cut(v.name, "-")
+	return system
+}
+
+func (v variant) label() string {
+	if v.ab {
+		return v.name + " (" + v.binary.label + ")"
+	}
+	return v.name
+}
+
+func (v variant) start(ctx context.Context, h *host) (server, error) {
+	return map[string]func(context.Context, *host, variant) (server, error){
+		"granary": startGranary, "bare": startBare, "redis": startRedis, "postgres": startPostgres,
+	}[v.system()](ctx, h, v)
+}
+
+// as returns a copy for each name.
+func (v variant) as(names ...string) (variants []variant) {
+	for _, v.name = range names {
+		variants = append(variants, v)
+	}
+	return variants
+}
+
+func (v variant) with(change func(*variant)) variant {
+	change(&v)
+	return v
+}
+
+func workloads(o *options) []workload {
+	streams := variant{
+		nodes: 1, dir: o.dir, lanes: 4, batch: 100, window: 64, keys: o.keys, payload: 8 + measurements.PaddingBytes,
+		seed: o.seed, warmUp: o.warmUp, duration: o.duration, intervals: 1,
+	}
+	combine := func(v *variant) { v.combined = true }
+	calls := streams.with(func(v *variant) { v.lanes, v.batch, v.window = callers, 1, 1 })
+	single := calls.with(func(v *variant) { v.lanes = 1 })
+	three := streams.with(func(v *variant) { v.nodes = 3 })
+	cards := three.with(func(v *variant) { v.cards = true })
+	stored := streams.with(func(v *variant) { v.history, v.warmUp = o.history, 0 })
+	long := func(v *variant) { v.warmUp, v.duration, v.intervals = 0, o.long/20, 20 }
+	many := func(zipf float64) []variant {
+		return cards.with(func(v *variant) {
+			v.nodes, v.keys, v.history = 1, 1000*o.keys, 1000*o.keys
+			v.access = transactions.Access{Fill: true, Even: zipf == 0, Zipf: zipf}
+		}).as("granary")
+	}
+	return []workload{
+		{"streams", "Streams of 100 events", rate,
+			slices.Concat(streams.as("granary", "bare", "redis", "postgres"),
+				streams.with(func(v *variant) { v.indexed = true }).as("postgres-indexed")),
+			[]goal{
+				{"granary", "bare", 0.8}, {"granary", "redis", 1}, {"granary", "postgres", 1},
+				{"granary", "postgres-indexed", 1},
+			}},
+		{"callers", "64 callers, one event per call", rate,
+			slices.Concat(calls.as("granary", "bare", "redis", "postgres"),
+				calls.with(combine).as("granary-client", "redis-combined", "postgres-combined")),
+			[]goal{
+				{"granary", "bare", 0.85}, {"granary-client", "redis", 1.5}, {"granary-client", "postgres", 1},
+				{"granary-client", "redis-combined", 0}, {"granary-client", "postgres-combined", 0},
+			}},
+		{"single", "One caller", p50,
+			slices.Concat(single.as("granary", "bare", "redis", "postgres"), single.with(combine).as("granary-client")),
+			[]goal{
+				{"granary", "redis", 1.1}, {"granary", "postgres", 1.1},
+				{"granary-client", "redis", 1.1}, {"granary-client", "postgres", 1.1},
+			}},
+		{"cards", "Card transactions on three nodes", rate,
+			slices.Concat(cards.as("granary"), three.as("bare")),
+			[]goal{{"granary", "bare", 0.4}}},
+		{"scale", "Ten times the grains, history and payload", serverCPU,
+			slices.Concat(stored.as("granary"),
+				stored.with(func(v *variant) { v.keys *= 10 }).as("granary-grains"),
+				stored.with(func(v *variant) { v.history *= 10 }).as("granary-history"),
+				stored.with(func(v *variant) { v.payload *= 10 }).as("granary-payload")),
+			[]goal{
+				{"granary-grains", "granary", 0}, {"granary-history", "granary", 0}, {"granary-payload", "granary", 0},
+			}},
+		{"aging", "Card transactions on three nodes at half load, late against early", aging,
+			cards.with(long).as("granary"), []goal{{"granary", "", 1.3}}},
+		{"aging-streams", "Streams on one node at half load, late against early", aging,
+			streams.with(long).as("granary"), []goal{{"granary", "", 1.3}}},
+		{"cards-one", "Card transactions on one node", rate,
+			slices.Concat(streams.with(func(v *variant) { v.cards = true }).as("granary"), streams.as("bare")),
+			[]goal{{"granary", "bare", 0}}},
+		{"cards-single", "One caller with card transactions on three nodes", p50,
+			cards.with(func(v *variant) { v.lanes, v.batch, v.window = 1, 1, 1 }).as("granary"), nil},
+		{"idle", "Three idle nodes", cores, three.with(func(v *variant) { v.lanes = 0 }).as("granary"), nil},
+		{"tls", "Card transactions on three nodes with TLS and an API key", rate,
+			slices.Concat(cards.as("granary"), cards.with(func(v *variant) { v.tls = true }).as("granary-tls")),
+			[]goal{{"granary-tls", "granary", 0}}},
+		{"many-uniform", "Many accounts on one node, uniform access", rate, many(0), nil},
+		{"many-zipf", "Many accounts on one node, Zipf 1.1", rate, many(1.1), nil},
+	}
+}
+
+// selectWorkloads applies -workloads and -systems, and repeats Granary's variants for each binary.
+func selectWorkloads(o *options) (plan []workload, err error) {
+	all, patterns := workloads(o), strings.Split(o.systems, ",")
+	used := map[string]bool{"": true}
+	selected := func(v variant) bool {
+		found := o.systems == ""
+		for _, pattern := range patterns {
+			if ok, _ := path.Match(pattern, v.name); ok { // a malformed pattern is reported as unused
+				found, used[pattern] = true, true
+			}
+		}
+		return found
+	}
+	for name := range strings.SplitSeq(o.workloads, ",") {
+		i := slices.IndexFunc(all, func(w workload) bool { return w.name == name })
+		if i < 0 {
+			return nil, fmt.Errorf("unknown or repeated workload %q; see -help", name)
+		}
+		w := all[i]
+		all = slices.Delete(all, i, i+1)
+		var variants []variant
+		for _, v := range w.variants {
+			if !selected(v) {
+				continue
+			}
+			binaries := o.binaries
+			if v.system() != "granary" {
+				binaries = binaries[len(binaries)-1:] // the newest one runs the bare pipeline
+			}
+			for _, v.binary = range binaries {
+				v.ab = len(binaries) > 1
+				variants = append(variants, v)
+			}
+		}
+		if w.variants = variants; len(variants) > 0 {
+			plan = append(plan, w)
+		}
+	}
+	for _, pattern := range patterns {
+		if !used[pattern] {
+			return nil, fmt.Errorf("the selected workloads have no system %q; see -help", pattern)
+		}
+	}
+	if len(plan) == 0 {
+		return nil, errors.New("no system is selected")
+	}
+	return plan, nil
+}
