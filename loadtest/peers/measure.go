@@ -146,7 +146,7 @@ type sample struct {
 }
 
 func (l *load) sample(ctx context.Context, s server, h *host) (c sample, err error) {
-	if o, ok := s.(observer); ok {
+	if o, ok := s.(observer); ok && l.lanes > 0 { // a scrape would show in the CPU time of idle nodes
 		if c.objects, c.bytes, err = o.allocated(ctx); err != nil {
 			return c, err
 		}
