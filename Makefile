@@ -69,6 +69,25 @@ test-deploy: ## Test the Helm chart and alert rules (needs Linux, helm and promt
 test-s3: ## Test the archive and backups against a local S3 server (needs curl and SeaweedFS: see scripts/s3-tools.sh)
 	PATH="$$PATH:$(CURDIR)/build/s3-tools/bin" $(go_test) -tags s3 -count=1 -run '^TestS3' ./e2e
 
+.PHONY: console
+console: console/node_modules ## Build the web console into internal/console/assets (needs npm)
+	cd console && npm run --silent build
+
+.PHONY: check-console
+check-console: console/node_modules ## Lint and type-check the console, and check its assets (needs npm)
+	cd console && npm run --silent lint && npm run --silent typecheck
+	cd console && npm run --silent build -- --logLevel warn --outDir ../build/console/assets
+	@diff -rq build/console/assets internal/console/assets || { echo "the assets are stale; run make console"; exit 1; }
+
+.PHONY: test-console
+test-console: console/node_modules ## Test the console of GRANARY_BINARY (a new build) in a browser (needs npm, chromium, curl)
+	$(if $(GRANARY_BINARY),,go build -pgo=off -o build/console/granary ./cmd/granary)
+	cd console && GRANARY_BINARY="$(abspath $(GRANARY_BINARY))" npm run --silent test
+
+console/node_modules: console/package-lock.json
+	cd console && npm ci --ignore-scripts --no-audit --no-fund --loglevel error
+	@touch $@
+
 .PHONY: dist
 dist: ## Build archives, Debian packages and checksums for PLATFORMS (Linux, macOS) in dist/
 	scripts/dist.sh dist $(PLATFORMS)

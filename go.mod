@@ -2,6 +2,9 @@ module github.com/granary-dev/granary
 
 go 1.26.0
 
+// An npm package ships Go files.
+ignore ./console/node_modules
+
 require (
 	cel.dev/cel-go v0.33.4
 	charm.land/bubbletea/v2 v2.1.1

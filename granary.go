@@ -141,6 +141,8 @@ func startNode(ctx context.Context, o commands.NodeOptions) (commands.Node, erro
 		Listener: o.Listener,
 		Metrics:  o.Metrics,
 		Profiles: o.Profiles,
+
+		TrustedOrigins: o.TrustedOrigins,
 	})
 }
 

@@ -156,6 +156,10 @@ metrics: true
 # Serve CPU and memory profiles at /debug/pprof/ on the API port. With TLS, they need the admin role.
 profiles: false
 
+# Comma-separated origins, such as http://granary.internal:7080, whose pages may call this node. The
+# console needs it only at a host name without HTTPS.
+trusted_origins: ""
+
 tracing:
   # URL of an OTLP/HTTP collector, such as http://collector:4318. Tracing is off without it.
   endpoint: ""

@@ -34,6 +34,8 @@ var (
 	anyRole    = access{action: auth.Discover, fallback: auth.ForDiagnosis}
 	self       = access{action: auth.Discover, fallback: auth.ForDiagnosis, identified: true}
 	monitoring = access{action: auth.Monitor, fallback: auth.ForDiagnosis}
+	// The console's files hold no data, and a browser needs them to sign in.
+	staticFiles = access{open: true}
 	// A throttled client must still find the nodes and open its streams, whose batches are metered.
 	topology     = access{action: auth.Discover, fallback: auth.ForDiagnosis, unmetered: true}
 	streamEvents = access{action: auth.Publish, perEvent: true, unmetered: true}

@@ -29,7 +29,7 @@ const (
 
 // permitted restates the policy independently of methods.go: who may use which routes, for the kind account.
 var permitted = map[string]string{
-	everyone: "/healthz /readyz Health/Check Health/List Health/Watch",
+	everyone: "/ui/ /healthz /readyz Health/Check Health/List Health/Watch",
 	everyRole: `/ KindService/List KindService/Describe StreamService/List TopicService/ListTopics ClusterService/Table
 		ClusterService/ListNodes AuthService/WhoAmI ServerReflection/ServerReflectionInfo RetentionService/ListPolicies`,
 	// These requests name no stream or subscription. TestQueueRoles checks their scopes.

@@ -186,9 +186,10 @@ func (g *Gateway) declaredAccess() map[string]access {
 
 // routes is the HTTP mux with the access of each pattern.
 type routes struct {
-	g      *Gateway
-	mux    http.ServeMux
-	access map[string]access
+	g       *Gateway
+	mux     http.ServeMux
+	access  map[string]access
+	origins *originPolicy
 }
 
 func (rs *routes) handle(pattern string, a access, h http.Handler) {
@@ -197,12 +198,17 @@ func (rs *routes) handle(pattern string, a access, h http.Handler) {
 }
 
 func (rs *routes) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	forbidEmbedding(w.Header())
+	_, pattern := rs.mux.Handler(r)
+	a, c := rs.access[pattern], auth.Call{Method: r.URL.Path, Remote: r.RemoteAddr}
+	if refusal := rs.origins.check(r); refusal != nil && !a.open {
+		refuse(w, refusal)
+		return
+	}
 	if rs.g.guard == nil {
 		rs.mux.ServeHTTP(w, r)
 		return
 	}
-	_, pattern := rs.mux.Handler(r)
-	a, c := rs.access[pattern], auth.Call{Method: r.URL.Path, Remote: r.RemoteAddr}
 	ctx, err := rs.g.admit(r.Context(), a, c, r.Header.Values("Authorization"), r.TLS)
 	if err != nil {
 		if answer.Of(err).Code == codes.Unauthenticated {

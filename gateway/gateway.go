@@ -15,7 +15,7 @@
 //
 // A connection that opens with the HTTP/2 preface is served by grpc-go natively: the services of the API, health and
 // reflection. Any other is served as HTTP/1.1: the unary methods by the Connect protocol (POST of JSON, so curl will do),
-// CloudEvents at POST /v1/events, /metrics, /healthz and /readyz. With TLS, these are also served over HTTP/2:
+// CloudEvents at POST /v1/events, /ui/, /metrics, /healthz and /readyz. With TLS, these are also served over HTTP/2:
 // the first request of a connection decides between the two servers.
 //
 // # Unary publishing is all or nothing at the door
@@ -86,6 +86,9 @@ type Options struct {
 	StreamInterceptors []grpc.StreamServerInterceptor
 	// Auth configures authentication, which runs before the interceptors.
 	Auth AuthOptions
+	// TrustedOrigins, such as "http://granary.internal:7080", may call the node from a browser. Default: only the
+	// node's own pages may, and without TLS only at an IP address or localhost.
+	TrustedOrigins []string
 	// Connectors run webhooks and Kafka. Default: subscriptions that need them are refused.
 	Connectors Connectors
 	// Limits; the zero value of each means its default.
@@ -272,6 +275,7 @@ func newGateway(opts Options) *Gateway {
 	g.gate.drained = make(chan struct{})
 	g.port = newPort(opts.Limits, opts.Logger, g.metrics)
 	g.guard, g.routes = newGuard(opts), &routes{g: g, access: map[string]access{}}
+	g.routes.origins = newOriginPolicy(opts.TrustedOrigins)
 	g.grpc, g.http = g.newGRPC(), g.newHTTP(g.routes)
 	g.register(g.grpc, g.routes)
 	g.health = registerHealth(g.grpc, g.ready)

@@ -22,6 +22,7 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/intake"
 	"github.com/granary-dev/granary/internal/broker"
+	"github.com/granary-dev/granary/internal/console"
 	"github.com/granary-dev/granary/internal/excerpt"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
@@ -47,6 +48,7 @@ func (g *Gateway) newHTTP(mux *routes) *http.Server {
 	}
 	mux.handle("GET /healthz", probes, http.HandlerFunc(healthz))
 	mux.handle("GET /readyz", probes, http.HandlerFunc(g.readyz))
+	mux.handle("GET "+console.Path, staticFiles, http.HandlerFunc(console.Serve))
 	mux.handle("/", anyRole, http.HandlerFunc(notFound))
 	return &http.Server{
 		Handler: mux, ReadHeaderTimeout: l.HeaderTimeout, ReadTimeout: l.BodyTimeout, WriteTimeout: l.BodyTimeout,
@@ -56,8 +58,8 @@ func (g *Gateway) newHTTP(mux *routes) *http.Server {
 
 func notFound(w http.ResponseWriter, r *http.Request) {
 	refuse(w, &answer.Refusal{Code: codes.NotFound, Reason: answer.UnknownMethod,
-		Message: "unknown path " + answer.Text(r.URL.Path, 128) + "; call methods with POST to a path such as " +
-			granaryv1.EventService_Publish_FullMethodName})
+		Message: "unknown path " + answer.Text(r.URL.Path, 128) + "; the console is at " + console.Path +
+			"; call methods with POST to a path such as " + granaryv1.EventService_Publish_FullMethodName})
 }
 
 // connectStatus is a status in Connect's terms. What is to be tried again says when also in the words of HTTP.

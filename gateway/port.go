@@ -198,6 +198,8 @@ type conn struct {
 	ahead []byte
 	once  sync.Once
 	cuts  atomic.Int32 // streams that were cut because nobody read them
+	// web is set if the TLS client also offered HTTP/1.1, as browsers do and gRPC clients do not.
+	web bool
 }
 
 // Read gives the bytes read ahead first.

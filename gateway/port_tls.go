@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -58,11 +59,12 @@ func withALPN(config *tls.Config) *tls.Config {
 	}
 	c := config.Clone()
 	c.NextProtos = []string{"h2", "http/1.1"}
-	if config.GetConfigForClient != nil {
-		c.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-			chosen, err := config.GetConfigForClient(hello)
-			return withALPN(chosen), err
+	c.GetConfigForClient = func(hello *tls.ClientHelloInfo) (chosen *tls.Config, err error) {
+		hello.Conn.(*conn).web = slices.Contains(hello.SupportedProtos, "http/1.1")
+		if config.GetConfigForClient != nil {
+			chosen, err = config.GetConfigForClient(hello)
 		}
+		return withALPN(chosen), err
 	}
 	return c
 }
@@ -86,8 +88,8 @@ func (p *port) sniffTLS(c *conn) {
 		_ = c.SetDeadline(time.Now().Add(p.limits.SniffTimeout))
 		var err error
 		isGRPC, err = sniffHTTP2(t, &s.ahead, p.limits)
-		if errors.Is(err, os.ErrDeadlineExceeded) {
-			isGRPC = true // gRPC clients connect before they have a request
+		if errors.Is(err, os.ErrDeadlineExceeded) && !c.web {
+			isGRPC = true // gRPC clients connect before they have a request; a browser that does will reconnect
 		} else if err != nil {
 			_ = c.Close()
 			return

@@ -47,6 +47,8 @@ type ProcessOptions struct {
 	Metrics bool
 	// Profiles serves Go's profiles under /debug/pprof/ on the same port.
 	Profiles bool
+	// TrustedOrigins may call the gateway from a browser.
+	TrustedOrigins []string
 	// Limits of the gateway.
 	Limits gateway.Limits
 	// UnaryInterceptors of the gateway.
@@ -137,6 +139,7 @@ func (p *Process) newGateway(o *ProcessOptions, registry *prometheus.Registry) *
 		Now: func() time.Time { return p.node.opts.Now() }, // the cluster's clock; only admitted calls read it
 	}
 	g.UnaryInterceptors, g.Connectors = o.UnaryInterceptors, o.Connectors
+	g.TrustedOrigins = o.TrustedOrigins
 	if o.Metrics {
 		registry.MustRegister(o.Cluster.TLS, collectors.NewGoCollector(),
 			collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))

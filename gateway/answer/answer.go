@@ -107,6 +107,7 @@ const (
 	CredentialExpired  = "CREDENTIAL_EXPIRED"  // get a new one
 	CredentialRevoked  = "CREDENTIAL_REVOKED"  // by an administrator
 	PermissionDenied   = "PERMISSION_DENIED"   // the metadata names the missing role
+	UntrustedOrigin    = "UNTRUSTED_ORIGIN"    // a browser sent it for a page of another site
 	RateLimited        = "RATE_LIMITED"        // retry; the credential exceeded its rate
 	AuthUnavailable    = "AUTH_UNAVAILABLE"    // retry; keys, revocations or the OIDC provider cannot be read
 	AuthDisabled       = "AUTH_DISABLED"       // AuthService needs TLS

@@ -326,6 +326,7 @@ func TestDevStopsAtTheFirstSignal(t *testing.T) {
 	folder := n.options.DataDir
 	want := regexp.QuoteMeta(strings.ReplaceAll(strings.ReplaceAll(`granary is listening on ADDRESS for gRPC and JSON
   data     FOLDER (temporary, removed on exit)
+  console  http://ADDRESS/ui/
   metrics  http://ADDRESS/metrics
 
 Try in another terminal:

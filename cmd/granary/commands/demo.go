@@ -248,6 +248,7 @@ func (a *app) announceDemo(d *demo) error {
 	}
 	fmt.Fprintf(&b, "data directory %s (%s)\n", d.dir, kept)
 	first, victim := nodes[0], nodes[min(1, len(nodes)-1)]
+	fmt.Fprintf(&b, "console at %s\n", bold("http://"+first.API+"/ui/"))
 	fmt.Fprintf(&b, "\nTry in another terminal:\n  granary top --target %[1]s\n  granary status --target %[1]s\n  granary shard ls --target %[1]s\n", first.API)
 	if d.app != nil {
 		b.WriteString(appSuggestions(d.app, first.API))

@@ -214,7 +214,8 @@ func TestDemoSaysWhatToTry(t *testing.T) {
 	}
 	said := r.out.String()
 	for _, want := range []string{"demo-a is listening on " + c.Listen.API + ", PID ", "granary status --target " +
-		c.Listen.API, "granary node kill demo-b ", "granary node restart demo-b ", "(kept)"} {
+		c.Listen.API, "granary node kill demo-b ", "granary node restart demo-b ", "(kept)",
+		"console at http://" + c.Listen.API + "/ui/"} {
 		if !strings.Contains(said, want) {
 			t.Errorf("it does not say %q:\n%s", want, said)
 		}

@@ -188,6 +188,7 @@ func (a *app) announce(ctx context.Context, address string, c *config.Config, te
 	if c.CertsDir == "" {
 		scheme, try = "http", a.firstTry(ctx, address)
 	}
+	fmt.Fprintf(a.Out, "  console  %s://%s/ui/\n", scheme, netaddr.Dialable(address, "127.0.0.1"))
 	if c.Metrics {
 		fmt.Fprintf(a.Out, "  metrics  %s://%s/metrics\n", scheme, address)
 	}

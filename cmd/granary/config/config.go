@@ -36,6 +36,7 @@ type Config struct {
 	CertsDir          string
 	TLSMode           string
 	Auth              auth.Options
+	TrustedOrigins    []string
 	Insecure          bool
 	ReplicationFactor int
 	Shards            int

@@ -190,6 +190,10 @@ func Keys() []Key {
 			Alone: true,
 			Doc:   "Serve CPU and memory profiles at /debug/pprof/ on the API port. With TLS, they need the admin role.",
 			value: func(c *Config) Value { return flag{&c.Profiles} }},
+		{Name: "trusted_origins", Flag: "trusted-origins", Usage: "origin `URL`s that may call the API from a browser",
+			Doc: "Comma-separated origins, such as http://granary.internal:7080, whose pages may call this node. " +
+				"The console needs it only at a host name without HTTPS.",
+			Alone: true, value: func(c *Config) Value { return origins{&c.TrustedOrigins} }},
 		{Name: "tracing.endpoint", Flag: "tracing-endpoint", Usage: "`URL` of an OTLP/HTTP collector; enables tracing",
 			Doc:   "URL of an OTLP/HTTP collector, such as http://collector:4318. Tracing is off without it.",
 			Alone: true, value: func(c *Config) Value { return collectorURL{&c.TracingEndpoint} }},

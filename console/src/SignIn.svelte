@@ -1,0 +1,77 @@
+<script lang="ts">
+  import Load from './components/Load.svelte';
+  import Panel from './components/Panel.svelte';
+  import Problem from './components/Problem.svelte';
+  import { call, hasCode, isTransient } from './lib/api';
+  import { Action, Resource } from './lib/resource.svelte';
+  import { session } from './lib/session.svelte';
+
+  let token = $state('');
+  const signIn = new Action();
+
+  async function begin(signal?: AbortSignal) {
+    const me = await call<{ principal?: string; roles?: string[] }>('AuthService/WhoAmI', {}, signal).catch(
+      async (error) => {
+        if (session.token || isTransient(error)) throw error;
+        await call('StreamService/List', {}, signal); // without TLS, or while migrating to it, no credential is needed
+        return { principal: '', roles: [] };
+      },
+    );
+    session.begin(me.principal, me.roles);
+  }
+
+  const needsToken = new Resource((signal) =>
+    begin(signal).catch((error) => {
+      if (!session.token && !hasCode(error, 'unauthenticated')) throw error;
+      if (isTransient(error)) throw error;
+      if (session.token) session.end(error.message);
+      return true;
+    }),
+  );
+
+  function submit(event: SubmitEvent) {
+    event.preventDefault();
+    [session.token, session.endedBecause] = [token.trim(), ''];
+    void signIn.run(begin);
+  }
+</script>
+
+<svelte:head><title>Granary</title></svelte:head>
+
+<main class="stack">
+  <h1 class="row"><img src="icon.svg" alt="" width="28" height="28" /> Granary</h1>
+  <Load from={needsToken}>
+    <Panel title="Sign in">
+      <form class="pad stack" onsubmit={submit}>
+        {#if session.endedBecause}<p class="notice warn" role="alert">Signed out: {session.endedBecause}</p>{/if}
+        <div class="stack tight">
+          <label for="token">API key or token</label>
+          <input
+            id="token"
+            type="password"
+            required
+            pattern="\s*[!-~]+\s*"
+            title="A token has only visible ASCII characters."
+            autocomplete="off"
+            bind:value={token}
+            {@attach (input) => input.focus()}
+          />
+        </div>
+        <Problem error={signIn.error} />
+        <button class="primary">Sign in</button>
+        <p class="muted">
+          It stays in this tab until you sign out or close it. An administrator creates a key with
+          <code>granary auth key create NAME --role read</code>.
+        </p>
+      </form>
+    </Panel>
+  </Load>
+</main>
+
+<style>
+  main {
+    max-width: 400px;
+    margin: 16vh auto 0;
+    padding: 0 16px;
+  }
+</style>

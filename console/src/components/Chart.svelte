@@ -1,0 +1,140 @@
+<script lang="ts">
+  import { untrack } from 'svelte';
+  import uPlot from 'uplot';
+  import 'uplot/dist/uPlot.min.css';
+  import { clock } from '../lib/format';
+  import { theme } from '../lib/theme.svelte';
+
+  interface Props {
+    label: string;
+    /** Ascending; Unix seconds unless the axis is "number". */
+    x: number[];
+    series: { label: string; values: (number | null)[] }[];
+    format: (value: number) => string;
+    axis?: 'local' | 'utc' | 'number';
+    /** The legend's text for a point, where a double is not exact enough. Column 0 is x. */
+    exact?: (column: number, index: number) => string;
+    /** The shortest range of x to show. */
+    span?: number;
+    top?: number;
+    height?: number;
+  }
+  const { label, x, series, format, axis = 'local', exact, span = 0, top, height = 150 }: Props = $props();
+
+  let box: HTMLElement;
+  let width = $state(0);
+  let plot = $state.raw<uPlot>();
+  let hovered = $state<number | null>();
+  const index = $derived(Math.min(hovered ?? Infinity, x.length - 1));
+  const lines = $derived(series.length);
+  const colorName = (i: number) => `--series-${i % 6}`;
+
+  // A canvas does not understand variables or light-dark().
+  function color(name: string) {
+    box.style.color = `var(${name})`;
+    return getComputedStyle(box).color;
+  }
+
+  function tick(seconds: number, step: number) {
+    const text = new Date(seconds * 1000).toLocaleString('sv-SE', axis === 'utc' ? { timeZone: 'UTC' } : {});
+    return step >= 86400 ? text.slice(0, 10) : step >= 3600 ? text.slice(5, 16) : text.slice(11, step < 60 ? 19 : 16);
+  }
+
+  function options(): uPlot.Options {
+    const common = {
+      stroke: color('--muted'),
+      font: `11px ${getComputedStyle(box).fontFamily}`,
+      ticks: { show: false },
+    };
+    return {
+      width,
+      height,
+      padding: [8, 24, 0, 0],
+      legend: { show: false },
+      cursor: { y: false, drag: { x: false } },
+      hooks: { setCursor: [(u) => (hovered = u.cursor.idx)] },
+      tzDate: axis === 'utc' ? (seconds) => uPlot.tzDate(new Date(seconds * 1000), 'Etc/UTC') : undefined,
+      scales: {
+        x: {
+          time: axis !== 'number',
+          range: (_, low, high) => [Math.min(low, high - (span || Number(low === high))), high],
+        },
+        y: {
+          range: (_, low, high) =>
+            top ? [0, top] : uPlot.rangeNum(Math.min(0, low), Math.max(0, high) || Number(!low), 0.1, true),
+        },
+      },
+      axes: [
+        {
+          ...common,
+          size: 26,
+          space: 90,
+          grid: { show: false },
+          values: (_, ticks, _axis, _space, step) => ticks.map((t) => (axis === 'number' ? format(t) : tick(t, step))),
+        },
+        {
+          ...common,
+          size: 56,
+          grid: { stroke: color('--line'), width: 1 },
+          values: (_, ticks) => ticks.map((t) => format(t)),
+        },
+      ],
+      series: [
+        {},
+        ...series.map((_, i) => ({ stroke: color(colorName(i)), width: 1.5, points: { show: () => x.length < 3 } })),
+      ],
+    };
+  }
+
+  $effect(() => {
+    void [theme(), lines, axis];
+    const created = untrack(() => new uPlot(options(), [x, ...series.map((s) => s.values)], box));
+    plot = created;
+    return () => created.destroy();
+  });
+  $effect(() => plot?.setData([x, ...series.map((s) => s.values)]));
+  $effect(() => plot?.setSize({ width, height }));
+</script>
+
+<figure class="pad">
+  <div
+    class="plot"
+    role="img"
+    aria-label={label}
+    style:height="{height}px"
+    bind:this={box}
+    bind:clientWidth={width}
+  ></div>
+  <figcaption class="row">
+    {#each series as line, i (i)}
+      {const value = $derived(line.values[index])}
+      <span class="clip">
+        <i style:background="var({colorName(i)})"></i>
+        <span class="muted">{line.label}</span>
+        {value == null ? '–' : (exact?.(i + 1, index) ?? format(value))}
+      </span>
+    {/each}
+    {#if index >= 0}<span class="muted at">{exact?.(0, index) ?? clock(x[index] * 1000)}</span>{/if}
+  </figcaption>
+</figure>
+
+<style>
+  .plot {
+    overflow: hidden;
+  }
+  figcaption {
+    gap: 2px 14px;
+    margin-top: 4px;
+    font-size: 12px;
+  }
+  i {
+    display: inline-block;
+    width: 8px;
+    height: 8px;
+    margin-right: 2px;
+    border-radius: 2px;
+  }
+  .at {
+    margin-left: auto;
+  }
+</style>

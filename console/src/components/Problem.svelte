@@ -1,0 +1,16 @@
+<script lang="ts">
+  import { hasCode } from '../lib/api';
+
+  const { error, retry }: { error: unknown; retry?: () => void } = $props();
+  const denied = $derived(hasCode(error, 'permission_denied'));
+</script>
+
+{#if error}
+  <div class={['notice row', denied ? 'warn' : 'bad']} role="alert">
+    <p class="grow">
+      {#if denied}<strong>Permission denied:</strong>{/if}
+      {error instanceof Error ? error.message : error}
+    </p>
+    {#if retry && !denied}<button class="small" onclick={retry}>Try again</button>{/if}
+  </div>
+{/if}

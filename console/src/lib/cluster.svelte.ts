@@ -1,0 +1,35 @@
+import { call } from './api';
+import type { ClusterStatus, Int64, Node, ShardLoad } from './messages';
+import { Resource } from './resource.svelte';
+
+const windowSeconds = 300;
+
+export const isUp = (node: Node) => node.status === 'NODE_STATUS_UP';
+export const nodeName = (node: Pick<Node, 'id' | 'name'>) => node.name || `node ${node.id}`;
+
+/** Polls the cluster for as long as the console is open. Nodes keep no history, so this is where the charts' is. */
+export class Cluster {
+  samples = $state.raw<{ time: number; work: Record<Int64, ShardLoad | undefined> }[]>([]);
+
+  status = new Resource((signal) => call<ClusterStatus>('ClusterService/Status', {}, signal), { every: 2 });
+
+  /** Any role may list the nodes, so this also tells whether the console is connected. */
+  nodes = new Resource(
+    async (signal) => {
+      const { nodes = [] } = await call<{ nodes?: Node[] }>('ClusterService/ListNodes', {}, signal, 10);
+      this.#sample(nodes);
+      return nodes.sort((a, b) => nodeName(a).localeCompare(nodeName(b), 'en', { numeric: true }));
+    },
+    { every: 2 },
+  );
+
+  name = (id: Int64) => nodeName(this.nodes.value?.find((node) => node.id === id) ?? { id });
+
+  #sample(nodes: Node[]) {
+    const time = Date.now() / 1000;
+    const kept = this.samples.filter((sample) => sample.time > time - windowSeconds);
+    const gap = kept.length && time - kept.at(-1)!.time > 15 ? [{ time: time - 1, work: {} }] : [];
+    const work = Object.fromEntries(nodes.filter(isUp).map((node) => [node.id, node.load && (node.load.work ?? {})]));
+    this.samples = [...kept, ...gap, { time, work }];
+  }
+}

@@ -1,0 +1,86 @@
+<script lang="ts">
+  import Confirm from '../../components/Confirm.svelte';
+  import Load from '../../components/Load.svelte';
+  import Panel from '../../components/Panel.svelte';
+  import Table from '../../components/Table.svelte';
+  import { call } from '../../lib/api';
+  import { type Cluster, isUp, nodeName } from '../../lib/cluster.svelte';
+  import { bytes, count, integer, percent, rate, words } from '../../lib/format';
+  import type { Node } from '../../lib/messages';
+
+  const { cluster }: { cluster: Cluster } = $props();
+  let chosen = $state<Node>();
+  let force = $state(false);
+  const verb = (node: Node) => (node.drain ? 'Stop draining' : 'Drain');
+
+  async function drain(node: Node) {
+    await call('ClusterService/DrainNode', { node: node.id, force, cancel: !!node.drain });
+    cluster.nodes.reload();
+  }
+</script>
+
+<Panel title="Nodes">
+  <Load from={cluster.nodes}>
+    {#snippet children(nodes)}
+      <Table rows={nodes} key={(node) => node.id} empty="The cluster has no members yet.">
+        {#snippet head()}
+          <th>Node</th><th>Status</th><th>Address</th>
+          {#each ['Leads', 'Replicas', 'Events/s', 'CPU', 'Memory', 'Disk'] as title (title)}<th class="number">
+              {title}
+            </th>{/each}
+          <th><span class="hidden">Actions</span></th>
+        {/snippet}
+        {#snippet row(node)}
+          {const load = $derived(isUp(node) ? node.load : undefined)}
+          <tr>
+            <td><strong>{nodeName(node)}</strong> <span class="muted">{node.zone}</span></td>
+            <td>
+              <span class={['badge', isUp(node) ? 'good' : 'bad']}>{words(node.status, 'NODE_STATUS_')}</span>
+              {#if node.drain}<span class="badge warn">
+                  {node.drain === 'DRAIN_STATE_UNDER_WAY' ? 'draining' : 'drained'}
+                </span>{/if}
+              {#if load?.refusesEvents}<span class="badge bad">refuses events</span>{/if}
+            </td>
+            <td class="mono muted">{node.apiAddress}</td>
+            <td class="number">{integer(node.shardsLed)}</td>
+            <td class="number">{integer(node.shardsHeld)}</td>
+            <td class="number">{load ? rate(load.work?.eventsPerSecond) : '–'}</td>
+            <td class="number">{load ? percent(load.cpu) : '–'}</td>
+            <td class="number">{load?.memoryBytes ? bytes(load.memoryBytes) : '–'}</td>
+            <td class="number">{load ? bytes(load.diskBytes) : '–'}</td>
+            <td class="number">
+              <button
+                class="small"
+                aria-label="{verb(node)} {nodeName(node)}"
+                onclick={() => ([chosen, force] = [node, false])}
+              >
+                {verb(node)}…
+              </button>
+            </td>
+          </tr>
+        {/snippet}
+      </Table>
+    {/snippet}
+  </Load>
+</Panel>
+
+{#if chosen}
+  <Confirm
+    title="{verb(chosen)} {nodeName(chosen)}?"
+    verb={verb(chosen)}
+    act={() => drain(chosen!)}
+    onclose={() => (chosen = undefined)}
+  >
+    {#if chosen.drain}
+      <p>The node stays in the cluster, which then rebalances.</p>
+    {:else}
+      <p>
+        This moves {count(chosen.shardsHeld ?? 0, 'replica')} off the node and then removes it from the cluster. A drain can
+        be stopped only until it completes.
+      </p>
+      <label class="wrap">
+        <input type="checkbox" bind:checked={force} /> Even if fewer nodes remain than the replication factor
+      </label>
+    {/if}
+  </Confirm>
+{/if}

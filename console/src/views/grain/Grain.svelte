@@ -1,0 +1,23 @@
+<script lang="ts">
+  import { splitGrain } from '../../lib/kinds';
+  import { amend, link, param } from '../../lib/router';
+  import Send from './Send.svelte';
+  import Timeline from './Timeline.svelte';
+
+  const grain = param('name'); // the shell creates the view again for another name
+  const { kind, key } = splitGrain(grain);
+  const tab = $derived(param('tab'));
+  const tabs = { '': 'Timeline', event: 'Send an event', query: 'Query' };
+</script>
+
+<h1><a href={link('grains', { kind })}>{kind}</a><span class="muted">/</span><bdi>{key}</bdi></h1>
+<nav class="tabs" aria-label="Grain">
+  {#each Object.entries(tabs) as [name, title] (name)}
+    <a href={amend({ tab: name, type: '' })} aria-current={name === tab}>{title}</a>
+  {/each}
+</nav>
+{#if tab === 'event' || tab === 'query'}
+  {#key tab}<Send {grain} {kind} isQuery={tab === 'query'} />{/key}
+{:else}
+  <Timeline {grain} />
+{/if}

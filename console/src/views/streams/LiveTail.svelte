@@ -1,0 +1,38 @@
+<script lang="ts">
+  import Choice from '../../components/Choice.svelte';
+  import Filter from '../../components/Filter.svelte';
+  import Load from '../../components/Load.svelte';
+  import { call } from '../../lib/api';
+  import { Resource } from '../../lib/resource.svelte';
+  import { param } from '../../lib/router';
+  import Messages from './Messages.svelte';
+
+  type Named = { name: string }[];
+
+  const names = new Resource(async (signal) => {
+    const [{ streams = [] }, { topics = [] }] = await Promise.all([
+      call<{ streams?: Named }>('StreamService/List', {}, signal),
+      call<{ topics?: Named }>('messaging.v1.TopicService/ListTopics', {}, signal),
+    ]);
+    return [...streams, ...topics].map(({ name }) => name).sort();
+  });
+  const stream = $derived(
+    param('stream') || names.value?.find((name) => name === 'fraud.alerts') || names.value?.at(0),
+  );
+  const prefix = $derived(param('prefix'));
+</script>
+
+<h1>Live tail</h1>
+<Load from={names}>
+  {#snippet children(options)}
+    {#if stream}
+      <div class="row">
+        <Choice label="Stream or topic" name="stream" value={stream} {options} />
+        <Filter label="Key prefix" name="prefix" placeholder="Any" />
+      </div>
+      {#key `${stream} ${prefix}`}<Messages {stream} {prefix} />{/key}
+    {:else}
+      <p class="notice muted">There are no streams or topics. Create one with <code>granary topic create</code>.</p>
+    {/if}
+  {/snippet}
+</Load>

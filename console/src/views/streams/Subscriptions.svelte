@@ -1,0 +1,87 @@
+<script lang="ts">
+  import Filter from '../../components/Filter.svelte';
+  import Load from '../../components/Load.svelte';
+  import Pager from '../../components/Pager.svelte';
+  import Panel from '../../components/Panel.svelte';
+  import Table from '../../components/Table.svelte';
+  import Time from '../../components/Time.svelte';
+  import { call } from '../../lib/api';
+  import { count, integer } from '../../lib/format';
+  import type { Int64 } from '../../lib/messages';
+  import { localPage } from '../../lib/page';
+  import { Resource } from '../../lib/resource.svelte';
+  import { link, param } from '../../lib/router';
+
+  interface Status extends Partial<Record<'lag' | 'leased' | 'acked' | 'deadLettered', Int64>> {
+    subscription: {
+      name: string;
+      stream: string;
+      deadLetterTopic?: string;
+      kind?: { kind: string };
+      webhook?: object;
+      kafka?: object;
+    };
+    lagTruncated?: boolean;
+    oldestTime?: string;
+    consumers?: string[];
+    lastError?: string;
+  }
+
+  // Counting lag reads the backlog, so it is refreshed slowly.
+  const list = new Resource(
+    (signal) => call<{ subscriptions?: Status[] }>('messaging.v1.SubscriptionService/ListSubscriptions', {}, signal),
+    { every: 10 },
+  );
+  const filter = $derived(param('filter'));
+  const matches = ({ subscription: s }: Status) => s.name.includes(filter) || s.stream.includes(filter);
+  const page = $derived(localPage(list.value?.subscriptions?.filter(matches) ?? []));
+
+  function destination({ subscription: { kind, webhook, kafka }, consumers = [] }: Status) {
+    return kind
+      ? `kind ${kind.kind}`
+      : webhook
+        ? 'webhook'
+        : kafka
+          ? 'Kafka'
+          : count(consumers.length, 'active consumer');
+  }
+</script>
+
+<h1>Subscriptions</h1>
+<Filter label="Name or stream" name="filter" placeholder="Any" />
+<Panel title="Progress">
+  {#snippet tools()}<Pager next={page.next} /><button class="small" onclick={list.reload}>Refresh</button>{/snippet}
+  <Load from={list}>
+    <Table
+      rows={page.rows}
+      key={(s) => s.subscription.name}
+      empty={filter ? 'No subscription matches.' : 'No subscriptions. Create one with “granary subscription create”.'}
+    >
+      {#snippet head()}
+        <th>Subscription</th><th>Stream</th><th>Delivers to</th>
+        {#each ['Lag', 'Oldest waiting', 'Leased', 'Acked', 'Dead letters'] as title (title)}<th class="number">
+            {title}
+          </th>{/each}
+        <th>Last error</th>
+      {/snippet}
+      {#snippet row(s)}
+        {const { name, stream, deadLetterTopic } = $derived(s.subscription)}
+        <tr>
+          <td class="clip"><strong>{name}</strong></td>
+          <td class="clip"><a href={link('tail', { stream })}>{stream}</a></td>
+          <td class="muted" title={s.consumers?.join(', ')}>{destination(s)}</td>
+          <td class={['number', { warn: s.lag }]}>{s.lagTruncated ? '≥ ' : ''}{integer(s.lag)}</td>
+          <td class="number muted"><Time at={s.oldestTime} /></td>
+          <td class="number">{integer(s.leased)}</td>
+          <td class="number">{integer(s.acked)}</td>
+          <td class="number">
+            {#if s.deadLettered}<a href={link('tail', { stream: deadLetterTopic })}>
+                {integer(s.deadLettered)}
+              </a>{:else}0{/if}
+          </td>
+          <td class={['wrap', s.lastError ? 'bad' : 'muted']}>{s.lastError ?? '–'}</td>
+        </tr>
+      {/snippet}
+    </Table>
+  </Load>
+</Panel>

@@ -1,0 +1,79 @@
+// Package console serves the web console. `make console` builds its assets from the sources in console/.
+package console
+
+import (
+	"bytes"
+	"compress/gzip"
+	"crypto/sha256"
+	"embed"
+	"fmt"
+	"io/fs"
+	"net/http"
+	"path"
+	"strings"
+	"sync"
+	"time"
+)
+
+// Path is the console's location on the API port.
+const Path = "/ui/"
+
+const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; " +
+	"connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; " +
+	"require-trusted-types-for 'script'; trusted-types svelte-trusted-html"
+
+// The mime package would take these from the machine's configuration.
+var contentTypes = map[string]string{
+	".css": "text/css; charset=utf-8", ".html": "text/html; charset=utf-8", ".js": "text/javascript; charset=utf-8",
+	".svg": "image/svg+xml", ".txt": "text/plain; charset=utf-8",
+}
+
+//go:embed assets
+var embedded embed.FS
+
+type asset struct {
+	plain, compressed []byte
+	etag              string
+}
+
+// Embedded files and memory buffers do not fail.
+var assets = sync.OnceValue(func() map[string]asset {
+	all := map[string]asset{}
+	files, _ := fs.ReadDir(embedded, "assets")
+	for _, file := range files {
+		plain, _ := embedded.ReadFile("assets/" + file.Name())
+		var compressed bytes.Buffer
+		w := gzip.NewWriter(&compressed)
+		_, _ = w.Write(plain)
+		_ = w.Close()
+		all[file.Name()] = asset{plain, compressed.Bytes(), fmt.Sprintf(`W/"%.12x"`, sha256.Sum256(plain))}
+	}
+	return all
+})
+
+// Serve answers a request below [Path]. A name without an extension is a view, which the page itself resolves.
+func Serve(w http.ResponseWriter, r *http.Request) {
+	h := w.Header()
+	h.Set("Content-Security-Policy", contentSecurityPolicy)
+	h.Set("Cross-Origin-Opener-Policy", "same-origin")
+	h.Set("Referrer-Policy", "same-origin")
+	name := strings.TrimPrefix(r.URL.Path, Path)
+	if !strings.ContainsAny(name, "./") {
+		name = "index.html"
+	}
+	a, ok := assets()[name]
+	if !ok {
+		http.NotFound(w, r)
+		return
+	}
+	h.Set("Content-Type", contentTypes[path.Ext(name)])
+	h.Set("Cache-Control", "no-cache")
+	h.Set("ETag", a.etag)
+	h.Set("Vary", "Accept-Encoding")
+	body := a.plain
+	if strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") {
+		h.Set("Content-Encoding", "gzip")
+		body = a.compressed
+	}
+	http.ServeContent(w, r, name, time.Time{}, bytes.NewReader(body))
+}
