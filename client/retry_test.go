@@ -7,6 +7,8 @@ import (
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
+
+	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 )
 
 // notIdempotent are the unary methods whose repetition has a second effect, or fails although the call succeeded.
@@ -16,6 +18,7 @@ var notIdempotent = []string{
 	"granary.messaging.v1.SubscriptionService.Seek",
 	"granary.messaging.v1.SubscriptionService.Pull",
 	"granary.messaging.v1.SubscriptionService.Nack",
+	"granary.sql.v1.ViewService.DeleteView",
 	"granary.v1.AuthService.CreateKey",
 	"granary.v1.ClusterService.SplitShard",
 	"granary.v1.ClusterService.MoveShard",
@@ -58,6 +61,7 @@ func TestEveryRPCIsClassifiedForRetries(t *testing.T) {
 	}
 	protoregistry.GlobalFiles.RangeFilesByPackage("granary.v1", check)
 	protoregistry.GlobalFiles.RangeFilesByPackage("granary.messaging.v1", check)
+	protoregistry.GlobalFiles.RangeFilesByPackage(sqlv1.File_granary_sql_v1_view_proto.Package(), check)
 	if len(retried) > 0 {
 		t.Errorf("methodConfig names whole services or unknown methods: %v", retried)
 	}

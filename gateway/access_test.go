@@ -37,12 +37,12 @@ var permitted = map[string]string{
 	// Opening the stream grants nothing. TestMultiplexedCallsAreAdmittedOneByOne checks its calls.
 	"admin admin:account admin:user publish publish:account publish:user": "MultiplexService/Multiplex",
 	"admin ": `TopicService/CreateTopic TopicService/DeleteTopic
-		SubscriptionService/CreateSubscription`,
+		SubscriptionService/CreateSubscription ViewService/CreateView ViewService/DeleteView`,
 	"admin admin:account admin:user": "SubscriptionService/Seek SubscriptionService/DeleteSubscription",
 	"admin admin:account admin:user read read:account read:user read:stream/fraud.alerts": `SubscriptionService/Pull
 		SubscriptionService/Ack SubscriptionService/Nack SubscriptionService/Extend SubscriptionService/Release
 		SubscriptionService/Attach SubscriptionService/GetSubscription SubscriptionService/ListSubscriptions
-		SQLService/Query SQLService/StreamQuery SQLService/ListTables`,
+		SQLService/Query SQLService/StreamQuery SQLService/ListTables ViewService/Follow ViewService/ListViews`,
 	"admin read monitor node": `/metrics ClusterService/Status ClusterService/ListShards ClusterService/Plan
 		ClusterService/ListHotGrains StorageService/GetStorage`,
 	"admin admin:account publish publish:account": `/v1/events EventService/Publish EventService/Ask
@@ -52,7 +52,7 @@ var permitted = map[string]string{
 		RepairService/ListSuspended ReplayService/ListRanges ReplayService/ReadRecords ReplayService/ReadStates`,
 	"admin admin:account": `DeadLetterService/Retry DeadLetterService/Drop RepairService/Repair RepairService/RebuildKind
 		RetentionService/SetPolicy RetentionService/DeleteGrain`,
-	"admin read": "/v1/streams/{stream}",
+	"admin read": "/v1/streams/{stream} ViewService/GetView",
 	"admin": `/debug/pprof/ ClusterService/DrainNode ClusterService/SplitShard ClusterService/MoveShard
 		BackupService/ListJournals BackupService/ExportCheckpoint BackupService/ExportJournal BackupService/ExportSegment
 		AuthService/CreateKey AuthService/ListKeys AuthService/RevokeKey AuthService/RevokeCertificate

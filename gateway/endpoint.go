@@ -51,7 +51,7 @@ type endpoint struct {
 // register serves the table of methods over both protocols.
 func (g *Gateway) register(s *grpc.Server, mux *routes) {
 	services := map[string]*grpc.ServiceDesc{}
-	for _, m := range slices.Concat(methods, messagingMethods, sqlMethods) {
+	for _, m := range slices.Concat(methods, messagingMethods, sqlMethods, viewMethods) {
 		e, service := &endpoint{method: m, g: g}, path.Dir(m.path)[1:]
 		if !m.streaming {
 			e.metrics = g.metrics.forMethod(m.name)

@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/broker"
 	"github.com/granary-dev/granary/internal/broker/queue"
+	"github.com/granary-dev/granary/internal/view"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
 
@@ -21,9 +23,10 @@ const (
 	feedConsumer = "granary"
 )
 
-// startBroker serves messaging, and runs push subscriptions and sources until the gateway stops.
+// startBroker serves messaging, and runs push subscriptions, sources and views until the gateway stops.
 func (g *Gateway) startBroker(all *grains.Catalog) {
 	g.broker = broker.New(all, g.router, broker.SystemClock{})
+	g.views = &view.Service{Broker: g.broker, Scanner: g.scanner, Catalog: g.sqlCatalog, Limits: g.sql.limits}
 	if g.opts.Connectors != nil && g.opts.Metrics != nil {
 		g.opts.Metrics.MustRegister(g.opts.Connectors)
 	}
@@ -44,7 +47,7 @@ func (g *Gateway) leadsSubscription(name string) bool {
 // feeder runs until its context ends or an error occurs.
 type feeder func(ctx context.Context, b *broker.Broker, name string) error
 
-// feeds returns the cluster's push subscriptions and sources by name.
+// feeds returns the cluster's push subscriptions, sources and views by name.
 func (g *Gateway) feeds(ctx context.Context) (map[string]feeder, error) {
 	all := map[string]feeder{}
 	pushed, err := g.broker.Pushed(ctx)
@@ -54,6 +57,15 @@ func (g *Gateway) feeds(ctx context.Context) (map[string]feeder, error) {
 	if c := g.opts.Connectors; c != nil {
 		for _, name := range c.Sources() {
 			all[name] = c.RunSource
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	views, err := g.broker.Views(ctx)
+	for _, d := range views {
+		all[fmt.Sprintf("view %s (%d)", d.Name, d.Id)] = func(ctx context.Context, _ *broker.Broker, _ string) error {
+			return g.runView(ctx, d)
 		}
 	}
 	return all, err
@@ -102,7 +114,7 @@ func (g *Gateway) keepFeeding(ctx context.Context, name string, run feeder) {
 		pause := cmp.Or(answer.Of(err).RetryAfter, feedInterval)
 		if r := answer.Of(err); r.RetryAfter == 0 && r.Reason != queue.UnknownSubscription {
 			pause, backoff = backoff, min(2*backoff, maxFeedBackoff)
-			g.log.Warn("a push subscription or source failed", "name", name, "error", err, "retry_in", pause)
+			g.log.Warn("a push subscription, source or view failed", "name", name, "error", err, "retry_in", pause)
 		}
 		broker.SystemClock{}.Wait(ctx, nil, pause)
 	}

@@ -49,6 +49,7 @@ import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/broker"
 	"github.com/granary-dev/granary/internal/scan"
+	"github.com/granary-dev/granary/internal/view"
 )
 
 // Options of a gateway.
@@ -200,6 +201,7 @@ type Gateway struct {
 	outputs *streamTable
 	broker  *broker.Broker
 	sql     sqlService
+	views   *view.Service
 	scanner *scan.Cluster
 	metrics *metrics
 	budget  *semaphore.Weighted
@@ -215,6 +217,7 @@ type Gateway struct {
 	holdUntil time.Time
 
 	subscriptions atomic.Int64
+	follows       atomic.Int64
 	consumers     atomic.Int64 // Attach streams, which must not take the places of their own pulls
 	exporter      Exporter     // may be nil
 

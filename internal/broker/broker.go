@@ -1,4 +1,4 @@
-// Package broker implements topics, subscriptions and view storage for a gateway. It reads the journal and moves payloads;
+// Package broker implements topics, subscriptions and view storage. It reads the journal and moves payloads;
 // the grains of package queue decide what is delivered to whom.
 //
 // Invariant: a Broker holds only caches, so any node can serve any call. It starts no goroutines and waits only
@@ -95,6 +95,8 @@ func errorOf(r *brokerv1.Result) error {
 		code = codes.NotFound
 	case queue.NameTaken:
 		code = codes.AlreadyExists
+	case queue.StaleCheckpoint:
+		code = codes.Aborted
 	}
 	return &answer.Refusal{Code: code, Reason: r.Reason, Message: r.Message}
 }

@@ -190,7 +190,7 @@ added.`,
 	addSection(root, "RUN NODES", a.devCommand(), a.startCommand(), a.demoCommand(), a.certCommand(), a.keyCommand())
 	addSection(root, "WORK WITH GRAINS", a.publishCommand(), a.importCommand(), a.askCommand(), a.grainCommand(),
 		a.kindCommand(), a.tailCommand(), a.reminderCommand(), a.deadLetterCommand(), a.retentionCommand())
-	addSection(root, "ANALYZE", a.sqlCommand(), a.exportCommand(), a.replayCommand())
+	addSection(root, "ANALYZE", a.sqlCommand(), a.viewCommand(), a.exportCommand(), a.replayCommand())
 	addSection(root, "MESSAGING", a.topicCommand(), a.subscriptionCommand(), a.consumeCommand())
 	addSection(root, "FRAUD AND RECOMMENDATIONS", a.fraudCommand(), a.evalCommand())
 	addSection(root, "OPERATE A CLUSTER", a.statusCommand(), a.topCommand(), a.nodeCommand(), a.shardCommand(),

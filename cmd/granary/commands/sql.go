@@ -13,7 +13,7 @@ import (
 )
 
 func (a *app) sqlCommand() *cobra.Command {
-	t, in := &target{}, &sqlInput{}
+	t, in, follow := &target{}, &sqlInput{}, &followFlags{}
 	var history string
 	cmd := &cobra.Command{
 		Use:   "sql [STATEMENT]",
@@ -24,6 +24,9 @@ prompt on a terminal. ".tables" lists the tables and ".schema TABLE" shows a tab
 Rows are printed as they arrive, so the result is complete only if the exit code is 0. A query may run until the
 node's time limit unless you set --timeout.
 
+--follow keeps running the statement over the new rows of a stream, topic or event table.
+` + windowHelp + `
+
 ` + parameterHelp + `
 
 CSV output (-o csv) quotes text and leaves NULL empty. Text that a spreadsheet would run as a formula or strip of
@@ -33,15 +36,22 @@ JSON output: one object per row. A repeated column name gets a suffix (key_2), a
 		Example: `  granary sql 'SELECT key, cents FROM account ORDER BY cents DESC LIMIT 10'
   granary sql 'SELECT count, cents FROM account WHERE key = :card' -p card=42 --at 10m
   granary sql -f report.sql -o csv > report.csv
+  granary sql --follow --window 1m 'SELECT :window_start AS minute, count(*) FROM orders'
   granary sql .tables
   granary sql`,
 		Args: oneStatement,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := follow.check(cmd); err != nil {
+				return err
+			}
 			c, err := a.dialSQL(cmd, t)
 			if err != nil {
 				return err
 			}
 			defer c.conn.Close()
+			if follow.enabled {
+				return c.follow(cmd, follow, in, args)
+			}
 			if len(args) == 0 && in.file == "" && a.screen.inTerminal {
 				return c.openPrompt(cmd, in, history)
 			}
@@ -55,6 +65,7 @@ JSON output: one object per row. A repeated column name gets a suffix (key_2), a
 	t.addTo(cmd)
 	in.addTo(cmd)
 	in.addAt(cmd)
+	follow.addTo(cmd)
 	f := cmd.Flags()
 	f.VarP(rowFormat{&a.format}, "output", "o", "output `format`: table, json or csv")
 	_ = cmd.RegisterFlagCompletionFunc("output", cobra.FixedCompletions(rowFormats, cobra.ShellCompDirectiveNoFileComp))

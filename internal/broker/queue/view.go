@@ -36,7 +36,7 @@ func ViewGrain(d *viewv1.Definition) string { return ViewKind + "/" + strconv.Fo
 // NoView is the error for a view that does not exist.
 func NoView(name string) *brokerv1.Result { return failure(UnknownView, "unknown view %.128q", name) }
 
-func createView(_ *grains.Turn, r *viewv1.Registry, e *viewv1.Definition) *brokerv1.Result {
+func createView(t *grains.Turn, r *viewv1.Registry, e *viewv1.Definition) *brokerv1.Result {
 	i, exists := search(r.Views, e.Name)
 	switch {
 	case exists && (!proto.Equal(e.Query, r.Views[i].Query) || e.Output.GetId() != r.Views[i].Output.GetId()):
@@ -46,7 +46,8 @@ func createView(_ *grains.Turn, r *viewv1.Registry, e *viewv1.Definition) *broke
 	case len(r.Views) >= maxViews:
 		return failure(RegistryFull, "the cluster already has %d views; delete one first", maxViews)
 	}
-	r.LastId++
+	// A restore may keep a view's grain but not its definition, so a counter could give that grain to a new view.
+	r.LastId = max(r.LastId+1, uint64(t.Now().UnixMicro()))
 	r.Views = slices.Insert(r.Views, i, proto.CloneOf(e))
 	r.Views[i].Id = r.LastId
 	return nil

@@ -1,0 +1,224 @@
+package commands
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/granary-dev/granary/internal/sqlvalue"
+	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
+)
+
+type viewClient = sqlv1.ViewServiceClient
+
+var (
+	newViewClient = sqlv1.NewViewServiceClient
+	oneView       = authArgs(1, "one view name, for example totals")
+)
+
+const viewFields = `name, sql, parameters, source, window, lateness, settle, idle,
+messages, rows, pending, late, outOfRange, looped, gaps, watermark, lastMessage, error`
+
+type viewStatus struct {
+	Name        string         `json:"name"`
+	SQL         string         `json:"sql"`
+	Parameters  map[string]any `json:"parameters,omitempty"`
+	Source      string         `json:"source"`
+	Window      string         `json:"window,omitempty"`
+	Lateness    string         `json:"lateness,omitempty"`
+	Settle      string         `json:"settle,omitempty"`
+	Idle        string         `json:"idle,omitempty"`
+	Messages    uint64         `json:"messages"`
+	Rows        uint64         `json:"rows"`
+	Pending     uint64         `json:"pending"`
+	Late        uint64         `json:"late"`
+	OutOfRange  uint64         `json:"outOfRange"`
+	Looped      uint64         `json:"looped"`
+	Gaps        uint64         `json:"gaps"`
+	Watermark   string         `json:"watermark,omitempty"`
+	LastMessage string         `json:"lastMessage,omitempty"`
+	Error       string         `json:"error,omitempty"`
+}
+
+func statusOfView(v *sqlv1.View) viewStatus {
+	q, p := cmp.Or(v.GetQuery(), &sqlv1.ContinuousQuery{}), cmp.Or(v.GetProgress(), &sqlv1.Progress{})
+	parameters, position := map[string]any{}, 0
+	for _, parameter := range q.Parameters {
+		if parameter.Name == "" {
+			position++
+		}
+		parameters[cmp.Or(parameter.Name, fmt.Sprint(position))] = sqlvalue.Typed(&sqlv1.Column{}, parameter.Value)
+	}
+	return viewStatus{
+		Name: v.GetName(), SQL: q.Sql, Parameters: parameters, Source: q.Source, Window: optionalDuration(q.Window),
+		Lateness: optionalDuration(q.Lateness), Settle: optionalDuration(q.Settle), Idle: optionalDuration(q.Idle),
+		Messages: p.Messages, Rows: p.Rows, Pending: p.Pending, Late: p.Late, OutOfRange: p.OutOfRange, Looped: p.Looped,
+		Gaps: p.Gaps, Watermark: jsonTime(p.Watermark), LastMessage: jsonTime(p.LastMessageTime), Error: v.GetError(),
+	}
+}
+
+// skippedText describes the input that a continuous query left out. It is empty if there is none.
+func skippedText(p *sqlv1.Progress) string {
+	var parts []string
+	add := func(n uint64, noun, cause string) {
+		if n > 0 {
+			parts = append(parts, several(n, noun)+cause)
+		}
+	}
+	add(p.GetLate(), "late message", "")
+	add(p.GetOutOfRange(), "message", " with an event time out of range")
+	add(p.GetLooped(), "message", " in a feedback loop")
+	add(p.GetGaps(), "range", " of expired history")
+	return strings.Join(parts, ", ")
+}
+
+func (a *app) viewCommand() *cobra.Command {
+	t := &target{}
+	cmd := a.group(&cobra.Command{
+		Use:   "view",
+		Short: "Manage continuous queries that publish to topics",
+		Example: `  granary view create rate 'SELECT :window_start AS minute, count(*) AS n FROM orders' --window 1m
+  granary tail rate`,
+	}, a.viewCreateCommand(t), a.viewListCommand(t), a.viewShowCommand(t), a.viewRemoveCommand(t))
+	t.addTo(cmd)
+	return cmd
+}
+
+func (a *app) viewCreateCommand(t *target) *cobra.Command {
+	in, flags := &sqlInput{}, &continuousFlags{}
+	cmd := &cobra.Command{
+		Use:   "create NAME [STATEMENT]",
+		Short: "Create a view",
+		Long: `Makes the cluster follow a stream, topic or event table, and publish each row of the statement to the
+topic NAME, exactly once, as a JSON object. A column named key becomes the message's key. Repeating the same command
+succeeds. Try the statement first with "granary sql --follow".
+
+` + windowHelp + `
+
+JSON output: name, existed.`,
+		Example: `  granary view create large "SELECT key, text FROM orders WHERE text ->> 'total' > 100"
+  granary view create rate -f rate.sql --window 1m --lateness 30s --from beginning`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 0 || len(args) > 2 {
+				return usageFailure(cmd, "%s takes a name and a statement in quotes", cmd.CommandPath())
+			}
+			return nil
+		},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			query, start, err := a.readContinuous(cmd, flags, in, args[1:])
+			if err != nil {
+				return err
+			}
+			req := &sqlv1.CreateViewRequest{View: args[0], Query: query, Start: start}
+			r, err := callService(cmd, t, newViewClient, viewClient.CreateView, req)
+			switch {
+			case err != nil:
+				return err
+			case r.Existed && cmd.Flags().Changed("from"):
+				fmt.Fprintln(a.Err, "note: --from does not move an existing view")
+			case !r.Existed && r.TopicExisted:
+				fmt.Fprintf(a.Err, "note: topic %s already exists; the rows are added to its messages\n", args[0])
+			}
+			return a.printResult(map[string]any{"name": args[0], "existed": r.Existed}, createdText("view "+args[0], r.Existed))
+		},
+	}
+	in.addTo(cmd)
+	flags.addTo(cmd)
+	return cmd
+}
+
+func (a *app) viewListCommand(t *target) *cobra.Command {
+	return &cobra.Command{
+		Use:     "ls",
+		Aliases: []string{"list"},
+		Short:   "List views and their progress",
+		Long: `Lists views by name. PENDING counts the messages in open windows.
+
+JSON output, one object per line: ` + viewFields + ".",
+		Example: "  granary view ls",
+		Args:    noArguments,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			table := a.newTable("NAME", "SOURCE", "WINDOW", ">MESSAGES", ">PENDING", ">SKIPPED", ">ROWS", "?ERROR")
+			return a.pages(table, 0, "view", func(uint32, string) (int, string, error) {
+				r, err := callService(cmd, t, newViewClient, viewClient.ListViews, &sqlv1.ListViewsRequest{})
+				for i := 0; i < len(r.GetViews()) && err == nil; i++ {
+					if v := statusOfView(r.Views[i]); a.format == formatJSON {
+						err = a.printJSONLine(v)
+					} else {
+						err = table.row(v.Name, v.Source, cmp.Or(v.Window, "-"), count(v.Messages), count(v.Pending),
+							count(v.Late+v.OutOfRange+v.Looped), count(v.Rows), clip(cmp.Or(v.Error, "-"), 40))
+					}
+				}
+				return len(r.GetViews()), "", err
+			})
+		},
+	}
+}
+
+func (a *app) viewShowCommand(t *target) *cobra.Command {
+	return &cobra.Command{
+		Use:     "show NAME",
+		Short:   "Show a view's statement, progress and error",
+		Long:    "Shows a view. A failing view is retried and skips nothing.\n\nJSON output: " + viewFields + ".",
+		Example: "  granary view show rate",
+		Args:    oneView,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			r, err := callService(cmd, t, newViewClient, viewClient.GetView, &sqlv1.GetViewRequest{View: args[0]})
+			if err != nil {
+				return err
+			}
+			v := statusOfView(r.View)
+			if a.format == formatJSON {
+				return a.printResult(v, "")
+			}
+			_, err = fmt.Fprint(a.Out, v.text(skippedText(r.View.GetProgress())))
+			return err
+		},
+	}
+}
+
+func (v viewStatus) text(skipped string) string {
+	var out strings.Builder
+	field := func(label, value string) {
+		for line := range strings.Lines(strings.TrimSpace(value)) {
+			fmt.Fprintf(&out, "%-14s%s\n", label, plain(strings.ReplaceAll(strings.TrimRight(line, "\r\n"), "\t", "  ")))
+			label = ""
+		}
+	}
+	field("view", v.Name)
+	field("statement", v.SQL)
+	if text, err := jsonText(v.Parameters, ""); err == nil && len(v.Parameters) > 0 {
+		field("parameters", text)
+	}
+	field("source", v.Source)
+	if v.Window != "" {
+		field("window", fmt.Sprintf("%s (lateness %s, settle %s, idle %s)", v.Window, v.Lateness, v.Settle, v.Idle))
+		field("pending", count(v.Pending))
+	}
+	field("watermark", v.Watermark)
+	field("messages", count(v.Messages))
+	field("last message", v.LastMessage)
+	field("skipped", skipped)
+	field("rows", count(v.Rows))
+	field("error", v.Error)
+	return out.String()
+}
+
+func (a *app) viewRemoveCommand(t *target) *cobra.Command {
+	return &cobra.Command{
+		Use:     "rm NAME",
+		Short:   "Delete a view",
+		Long:    "Deletes a view and discards its open windows. Its topic stays.\n\nJSON output: name.",
+		Example: "  granary view rm rate",
+		Args:    oneView,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			req := &sqlv1.DeleteViewRequest{View: args[0]}
+			if _, err := callService(cmd, t, newViewClient, viewClient.DeleteView, req); err != nil {
+				return err
+			}
+			return a.printResult(map[string]string{"name": args[0]}, "deleted view "+args[0])
+		},
+	}
+}

@@ -1,0 +1,104 @@
+package gateway
+
+import (
+	"context"
+	"runtime/debug"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+
+	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/auth"
+	"github.com/granary-dev/granary/internal/sql"
+	"github.com/granary-dev/granary/internal/view"
+	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
+	viewv1 "github.com/granary-dev/granary/proto/granary/view/v1"
+)
+
+// maxFollows is low because each holds a SQLite instance.
+const maxFollows = 32
+
+var (
+	readView  = access{action: auth.Read, target: viewTarget}
+	adminView = access{action: auth.Admin, target: viewTarget}
+)
+
+// viewMethods continues the table of methods. Handlers authorize the tables that a statement reads.
+var viewMethods = []method{
+	serverStream(sqlv1.ViewService_Follow_FullMethodName, "Follow", (*Gateway).follow).needs(readTables).
+		overHTTP1("create a view and pull from its topic"),
+	unary(sqlv1.ViewService_CreateView_FullMethodName, "CreateView", (*Gateway).createView).needs(adminView),
+	unary(sqlv1.ViewService_ListViews_FullMethodName, "ListViews", (*Gateway).listViews).needs(readTables),
+	unary(sqlv1.ViewService_GetView_FullMethodName, "GetView", (*Gateway).getView).needs(readView),
+	unary(sqlv1.ViewService_DeleteView_FullMethodName, "DeleteView", (*Gateway).deleteView).needs(adminView),
+}
+
+// viewTarget is the topic of a view.
+func viewTarget(req any) target { return target{stream: req.(interface{ GetView() string }).GetView()} }
+
+func (g *Gateway) follow(req *sqlv1.FollowRequest, srv grpc.ServerStream) error {
+	defer g.follows.Add(-1)
+	if g.follows.Add(1) > maxFollows {
+		return &answer.Refusal{Code: codes.ResourceExhausted, Reason: answer.QueriesOverloaded, RetryAfter: feedInterval,
+			Message: "the node is at its limit of continuous queries; retry on another node"}
+	}
+	ctx, cancel := g.untilStopping(srv.Context())
+	defer cancel()
+	return sqlFailure(ctx, g.views.Follow(ctx, req, g.allowTables(ctx),
+		func(res *sqlv1.FollowResponse) error { return srv.SendMsg(res) }))
+}
+
+func (g *Gateway) allowTables(ctx context.Context) view.Allow {
+	return func(t *sql.Table) error { return g.mayQuery(ctx, t) }
+}
+
+// runView turns a panic into an error, because the view would go on to crash each node that takes it over.
+func (g *Gateway) runView(ctx context.Context, d *viewv1.Definition) (err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			g.log.Error("bug: a view panicked", "view", d.Name, "panic", p, "stack", string(debug.Stack()))
+			err = bug()
+		}
+	}()
+	return g.views.Run(ctx, d)
+}
+
+func (g *Gateway) createView(ctx context.Context, req *sqlv1.CreateViewRequest) (*sqlv1.CreateViewResponse, error) {
+	ctx, cancel := g.untilStopping(ctx) // the call is safe to repeat
+	defer cancel()
+	res, err := g.views.Create(ctx, req, g.allowTables(ctx))
+	return res, sqlFailure(ctx, err)
+}
+
+func (g *Gateway) listViews(ctx context.Context, _ *sqlv1.ListViewsRequest) (*sqlv1.ListViewsResponse, error) {
+	definitions, err := g.broker.Views(ctx)
+	res := &sqlv1.ListViewsResponse{}
+	for _, d := range definitions {
+		if !g.visible(ctx, target{stream: d.Name}) {
+			continue
+		}
+		v, err := g.views.Describe(ctx, d)
+		if err != nil {
+			return nil, err
+		}
+		res.Views = append(res.Views, v)
+	}
+	return res, err
+}
+
+func (g *Gateway) getView(ctx context.Context, req *sqlv1.GetViewRequest) (*sqlv1.GetViewResponse, error) {
+	d, err := g.broker.View(ctx, req.View)
+	if err != nil {
+		return nil, err
+	}
+	v, err := g.views.Describe(ctx, d)
+	return &sqlv1.GetViewResponse{View: v}, err
+}
+
+func (g *Gateway) deleteView(ctx context.Context, req *sqlv1.DeleteViewRequest) (*sqlv1.DeleteViewResponse, error) {
+	if !g.gate.enter() {
+		return nil, answer.Stopping()
+	}
+	defer g.gate.leave()
+	return &sqlv1.DeleteViewResponse{}, g.broker.DeleteView(ctx, req.View)
+}

@@ -1,0 +1,48 @@
+package view
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// A script has rows as EVENT_TIME@JOURNAL_TIME, and checks as JOURNAL_TIME=STARTS of the windows that close then.
+func TestWhenWindowsClose(t *testing.T) {
+	for name, c := range map[string]struct {
+		lateness int64
+		full     bool
+		script   string
+	}{
+		"after settling":           {script: "1@100 10@101 105= 106=0 9@107:late 10@107"},
+		"settling starts anew":     {script: "1@100 10@101 2@104 108= 109=0"},
+		"settling starts at pass":  {script: "1@100 10@120 124= 125=0"},
+		"lateness":                 {lateness: 20, script: "1@100 29@100 110= 30@110 114= 115=0"},
+		"in order":                 {script: "11@100 25@100 1@103 107= 108=0,10"},
+		"idle source":              {script: "1@100 11@100 105=0 159= 160=10"},
+		"late rows are not idle":   {script: "1@100 11@100 105=0 1@150:late 209= 210=10"},
+		"idle waits for the clock": {lateness: 100, script: "99@100 204= 205=90"},
+		"journal times":            {script: "101@101 114= 115=100"},
+		"fast publisher clock":     {script: "100@101 400@102 108= 107@109 110@111 116=100 300=110 414= 415=400"},
+		"full memory":              {full: true, script: "1@100 100= 10@100 100=0"},
+	} {
+		ws := &windows{size: 10, lateness: c.lateness, settle: 5, idle: 60}
+		for step := range strings.FieldsSeq(c.script) {
+			var eventTime, now int64
+			if n, _ := fmt.Sscanf(step, "%d@%d", &eventTime, &now); n == 2 {
+				if late := ws.assign(eventTime, now) == nil; late != strings.HasSuffix(step, ":late") {
+					t.Errorf("%s: %s: late is %v", name, step, late)
+				}
+				continue
+			}
+			now = eventTime
+			var closed []string
+			for w := ws.due(now, c.full); w != nil; w = ws.due(now, c.full) {
+				closed = append(closed, fmt.Sprint(w.start))
+				ws.closeOldest()
+			}
+			if got := fmt.Sprint(now, "=", strings.Join(closed, ",")); got != step {
+				t.Errorf("%s: got %s, want %s", name, got, step)
+			}
+		}
+	}
+}
