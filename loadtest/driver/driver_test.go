@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -224,5 +225,26 @@ func TestWarmUp(t *testing.T) {
 	defer cancel()
 	if r, err := Run(ctx, Transactions(feed), o, nil); r == nil || r.Acknowledged == 0 || r.Rate != 0 || r.Latency.Max != 0 {
 		t.Errorf("a run that ends while it warms up: %+v, %v", r, err)
+	}
+}
+
+func TestLedgerOfAnyKind(t *testing.T) {
+	f := newFakeCluster()
+	f.lose = true
+	conns := f.serve(t)
+	w := Transactions(generated(3))
+	w.Note = func(h transactions.Happening) ledger.Note { return ledger.NoteEvent(w.Owner(h), h.Transaction.ID) }
+	r, err := Run(t.Context(), w, Options{Conns: conns, Streams: 1}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	name := func(n uint32) string { return "account/" + strconv.Itoa(int(n)) }
+	l, err := ledger.CheckEvents(t.Context(), conns[0], r.Ledger, ledger.Options{}, name)
+	if err != nil || l.Missing == 0 || l.Missing != r.Sent/100 || l.Folded != r.Sent-l.Missing || l.Grains == 0 {
+		t.Errorf("a hundredth of %d events is lost; the ledger says %+v, %v", r.Sent, l, err)
+	}
+	l, err = ledger.CheckEvents(t.Context(), conns[0], r.Ledger, ledger.Options{}, func(uint32) string { return "" })
+	if err != nil || l.Checked > 0 {
+		t.Errorf("grains without a name were checked: %+v, %v", l, err)
 	}
 }

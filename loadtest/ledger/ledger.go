@@ -15,6 +15,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"time"
 
@@ -77,6 +78,8 @@ type Report struct {
 	// Users and Products are the numbers of grains looked at after ratings.
 	Users    int `json:"users,omitempty"`
 	Products int `json:"products,omitempty"`
+	// Grains is the number of grains looked at by [CheckEvents].
+	Grains int `json:"grains,omitempty"`
 	// WrongStates is how many grains hold a count or sum other than the recount.
 	WrongStates uint64 `json:"wrong_states"`
 	// BrokenHistories is how many grains have records that are not numbered 1, 2, 3 … up to the state's seq.
@@ -122,6 +125,7 @@ func run(ctx context.Context, conn grpc.ClientConnInterface, w workload, sent *S
 		o: o, sent: sent, grains: granaryv1.NewGrainServiceClient(conn), w: w,
 		owners: sent.owners(o.Sample), partners: map[string]*passed{},
 	}
+	maps.DeleteFunc(c.owners, func(number uint32, _ []Note) bool { return w.words().grain(number) == "" })
 	c.report.Sent, c.report.Acknowledged, c.report.Refused, c.report.Unknown = sent.Totals()
 	if err := c.checkOwners(ctx); err != nil {
 		return nil, fmt.Errorf("ledger: %w", err)

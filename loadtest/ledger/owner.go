@@ -5,7 +5,6 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/granary-dev/granary/loadtest/internal/keys"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -48,7 +47,7 @@ func (p *passed) add(position string, value int64) {
 
 func newOwner(c *check, number uint32, sent []Note) *owner {
 	return &owner{
-		c: c, name: c.w.words().owner + "/" + keys.Text(number), sent: sent, last: -1,
+		c: c, name: c.w.words().grain(number), sent: sent, last: -1,
 		folded: make([]bool, len(sent)), logged: make([]bool, len(sent)),
 		recount: c.w.newOwner(), passed: map[string]*passed{},
 	}

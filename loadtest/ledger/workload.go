@@ -1,6 +1,9 @@
 package ledger
 
-import granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+import (
+	"github.com/granary-dev/granary/loadtest/internal/keys"
+	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+)
 
 // workload is what the check has to know of what was sent. Events go to owners, who pass what they fold on to partners.
 type workload interface {
@@ -22,6 +25,15 @@ type words struct {
 	owner, partner string // their kinds
 	things, unit   string // what is passed on, and what its value is counted in
 	passedType     string // of the event by which it is
+	// name returns an owner's grain, or "" to skip it. If it is nil, the owner's number is the key.
+	name func(uint32) string
+}
+
+func (w words) grain(owner uint32) string {
+	if w.name != nil {
+		return w.name(owner)
+	}
+	return w.owner + "/" + keys.Text(owner)
 }
 
 // unmarshaler is a state to read into.

@@ -35,6 +35,8 @@ const (
 	ExitUsage = 2
 	// ExitUnreachable: no node answered at the target, or the node is still starting.
 	ExitUnreachable = 3
+	// ExitThreshold means that a load test ran correctly, but crossed a --fail-if threshold.
+	ExitThreshold = 4
 )
 
 // Environment is all that commands see of the process they run in.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/granary-dev/granary/client"
 	"github.com/granary-dev/granary/cmd/granary/fleet"
+	"github.com/granary-dev/granary/internal/loadreport"
 	"github.com/granary-dev/granary/loadtest/driver"
 	"github.com/granary-dev/granary/loadtest/ledger"
 	"github.com/granary-dev/granary/loadtest/transactions"
@@ -208,7 +209,7 @@ func (a *app) settleDemo(ctx context.Context, d *demo, t *traffic) error {
 	if t.report == nil {
 		return failed("rerun with --keep to keep the node logs", "demo: the traffic failed: %w", t.err)
 	}
-	report := loadReport{Load: t.report}
+	report := &loadreport.Result{Load: t.report}
 	checked := errors.New("no node is reachable")
 	for _, n := range d.fleet.Nodes() {
 		if _, err := a.askDemo(ctx, n); err != nil {

@@ -14,7 +14,8 @@ import (
 const exits = `  0  success
   1  the command failed or found a problem
   2  invalid usage; nothing was done
-  3  the target node is unreachable or still starting`
+  3  the target node is unreachable or still starting
+  4  a load test crossed a --fail-if threshold`
 
 // help prints the help of a command in the order of a manual page. It is our own, because the help of cobra puts the
 // examples before the commands and has no exit codes, and that of charm.land/fang cuts examples that are wider than the

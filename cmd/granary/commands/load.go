@@ -21,8 +21,8 @@ func (a *app) loadCommand() *cobra.Command {
 		Short:   "Run a workload against a cluster",
 		Example: "  granary load run transactions --for 10s",
 	}, a.loadTransactionsCommand(), a.loadRatingsCommand(), a.loadMeasurementsCommand(), a.loadProbeCommand(),
-		a.loadQueueCommand())
-	return a.group(cmd, run, a.loadBaselineCommand(), a.loadBaselineServerCommand())
+		a.loadQueueCommand(), a.loadTemplateCommand())
+	return a.group(cmd, run, a.loadCompareCommand(), a.loadBaselineCommand(), a.loadBaselineServerCommand())
 }
 
 // loadBaselineServerCommand is the process that the baseline measures. It is part of `load baseline` and not shown.

@@ -1,77 +1,22 @@
 package commands
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
-	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
 
+	"github.com/granary-dev/granary/internal/loadreport"
 	"github.com/granary-dev/granary/loadtest/driver"
 	"github.com/granary-dev/granary/loadtest/ledger"
 	"github.com/granary-dev/granary/loadtest/measurements"
 	"github.com/granary-dev/granary/loadtest/ratings"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
-
-// loadShape holds the flags of all loads that end with a ledger.
-type loadShape struct {
-	from   string
-	input  inputFlags
-	rate   eventRate
-	ledger ledgerMode
-	driver driver.Options
-	unary  int
-}
-
-func (s *loadShape) addTo(cmd *cobra.Command) {
-	f := cmd.Flags()
-	f.Var(&s.rate, "rate", "event `rate` per second, or max")
-	f.IntVar(&s.driver.Streams, "streams", 4, "`number` of producer streams")
-	f.IntVar(&s.driver.Batch, "batch", 100, "`number` of events per batch, 1 to 1000")
-	f.Var(&s.driver.Profile, "profile",
-		"vary the `rate` during --for: ramp:FROM,TO, step:RATE,RATE,... or spike:BASE,PEAK")
-	f.Float64Var(&s.driver.Reads, "reads", 0,
-		"`fraction` of operations that read a grain, in addition to the events of --rate")
-	f.DurationVar(&s.driver.Every, "interval", time.Second, "resolution of the timeline in results and reports")
-	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error { return s.check(cmd) }
-}
-
-// check validates the shared flags before any input is read.
-func (s *loadShape) check(cmd *cobra.Command) error {
-	profile := cmd.Flags().Changed("profile")
-	switch {
-	case profile && (cmd.Flags().Changed("rate") || s.unary > 0):
-		return usageFailure(cmd, "--profile cannot be combined with --rate or --unary")
-	case profile && (s.driver.For <= 0 || s.from != "" && !cmd.Flags().Changed("for")):
-		return usageFailure(cmd, "--profile requires a positive --for")
-	case !(s.driver.Reads >= 0 && s.driver.Reads <= driver.MaxReads):
-		return usageFailure(cmd, "--reads must be a fraction from 0 to %v, such as 0.9 for nine reads per event",
-			driver.MaxReads)
-	case s.driver.Every < 10*time.Millisecond:
-		return usageFailure(cmd, "--interval must be at least 10ms")
-	}
-	return nil
-}
-
-// addLedger is for the loads that have one.
-func (s *loadShape) addLedger(cmd *cobra.Command) {
-	s.ledger = ledgerFull
-	cmd.Flags().Var(&s.ledger, "ledger", "verification `mode`: full, sample (10% of grains) or off")
-	_ = cmd.RegisterFlagCompletionFunc("ledger", cobra.FixedCompletions([]string{"full", "sample", "off"}, cobra.ShellCompDirectiveNoFileComp))
-}
-
-// loadReport is the final word of a load under -o json.
-type loadReport struct {
-	Load    *driver.Report    `json:"load"`
-	Ledger  *ledger.Report    `json:"ledger"`
-	Quality *ratings.Quality  `json:"quality,omitempty"`
-	Asks    *driver.AskReport `json:"asks,omitempty"`
-	// Recount is that of measurements.
-	Recount *measurements.Recount `json:"recount,omitempty"`
-}
 
 // proof is a workload and how to find out what became of it.
 type proof[T any] struct {
@@ -86,6 +31,8 @@ type proof[T any] struct {
 	recount func(context.Context, grpc.ClientConnInterface, *driver.Report) (*measurements.Recount, error)
 	// asks beside the load, if their rate is above 0.
 	asks driver.AskOptions
+	// stopIfRefused ends the run early when the cluster refuses all of the first events.
+	stopIfRefused bool
 }
 
 // prove runs a load and its ledger, and tells the result.
@@ -106,10 +53,12 @@ func prove[T any](ctx context.Context, a *app, t *target, s loadShape, p proof[T
 			return conns[0].callFailure(p.what, err)
 		}
 	}
-	var report loadReport
-	stopAsking := p.ask(ctx, s.driver.Conns, &report)
-	report.Load, err = runLoad(ctx, a, s, p.workload)
+	report := &loadreport.Result{Settings: s.settings}
+	stopWatching := loadreport.WatchNodes(ctx, granaryv1.NewClusterServiceClient(conns[0]))
+	stopAsking := p.ask(ctx, s.driver.Conns, report)
+	report.Load, err = p.run(ctx, a, s)
 	stopAsking()
+	report.Cluster, report.Interrupted = stopWatching(), ctx.Err() != nil
 	if cause := context.Cause(ctx); accessDenied(cause) {
 		return conns[0].callFailure(p.what, cause)
 	}
@@ -119,7 +68,7 @@ func prove[T any](ctx context.Context, a *app, t *target, s loadShape, p proof[T
 	// The ledger is drawn up even if the load was interrupted or given up: then it is most wanted.
 	late := context.WithoutCancel(ctx)
 	var checkErr, judgeErr error
-	if s.ledger != ledgerOff {
+	if s.ledger != ledgerOff && (!p.stopIfRefused || report.Load.Refused < report.Load.Sent) {
 		report.Ledger, checkErr = a.checkLedger(late, conns[0], report.Load.Ledger, s.ledger, p.check)
 	}
 	if p.judge != nil && err == nil {
@@ -128,22 +77,40 @@ func prove[T any](ctx context.Context, a *app, t *target, s loadShape, p proof[T
 	if p.recount != nil {
 		report.Recount, checkErr = p.recount(late, conns[0], report.Load)
 	}
-	if err := a.showLoad(report); err != nil {
-		return err
-	}
 	switch {
 	case checkErr != nil:
-		return conns[0].callFailure(p.what+": verifying events", checkErr)
+		err = conns[0].callFailure(p.what+": verifying events", checkErr)
 	case judgeErr != nil:
-		return conns[0].callFailure(p.what+": evaluating recommendations", judgeErr)
+		err = conns[0].callFailure(p.what+": evaluating recommendations", judgeErr)
 	case err != nil && !errors.Is(err, context.Canceled):
-		return conns[0].callFailure(p.what, err)
+		err = conns[0].callFailure(p.what, err)
+	default:
+		err = loadVerdict(p.what, p.kinds, report)
 	}
-	return loadVerdict(p.what, p.kinds, report)
+	return a.finishLoad(p.what, s, report, err)
+}
+
+// finishLoad checks the thresholds and writes the result and the report, even for a run that failed. The run's own
+// failure takes precedence over a threshold, so that lost events never pass for a slow run.
+func (a *app) finishLoad(what string, s loadShape, report *loadreport.Result, err error) error {
+	if err = cmp.Or(err, checkThresholds(what, s.thresholds, report)); err != nil {
+		report.Failure = strings.TrimPrefix(err.Error(), what+": ")
+	}
+	shown := a.showLoad(report)
+	if s.report != "" {
+		if writeErr := writeReport(s.report, report); writeErr != nil && err == nil {
+			err = failed("pass another file to --report", "%s: write the report: %w", what, writeErr)
+		} else if writeErr != nil {
+			fmt.Fprintln(a.Err, "warning: write the report:", plain(writeErr.Error()))
+		} else if a.format != formatJSON {
+			fmt.Fprintln(a.Err, "wrote", plain(s.report))
+		}
+	}
+	return cmp.Or(err, shown)
 }
 
 // ask asks beside a load until it is stopped, and then reports.
-func (p *proof[T]) ask(ctx context.Context, conns []grpc.ClientConnInterface, report *loadReport) (stop func()) {
+func (p *proof[T]) ask(ctx context.Context, conns []grpc.ClientConnInterface, report *loadreport.Result) (stop func()) {
 	if p.asks.Rate <= 0 {
 		return func() {}
 	}
@@ -194,10 +161,17 @@ func closeAll(conns []*nodeConn) {
 	}
 }
 
-func runLoad[T any](ctx context.Context, a *app, s loadShape, w driver.Workload[T]) (*driver.Report, error) {
+func (p *proof[T]) run(ctx context.Context, a *app, s loadShape) (*driver.Report, error) {
+	const hopeless = 100 // refusals before the first acknowledgement
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	w, stopIfRefused := p.workload, p.stopIfRefused
 	live := a.newLiveLine()
 	defer live.clear()
 	show := func(p driver.Progress) {
+		if stopIfRefused && p.Acknowledged == 0 && p.Refused >= hopeless {
+			stop()
+		}
 		text := fmt.Sprintf("%s: %s sent, %s acknowledged, %s/s", p.Elapsed.Round(time.Second),
 			count(p.Sent), count(p.Acknowledged), count(uint64(p.Rate)))
 		if p.P99 > 0 {
@@ -235,108 +209,8 @@ func (a *app) checkLedger(
 	return check(ctx, conn, sent, o)
 }
 
-func (a *app) showLoad(report loadReport) error {
-	if a.format == formatJSON {
-		return a.printJSON(report)
-	}
-	r, l := report.Load, report.Ledger
-	figures := []figure{
-		{"sent", count(r.Sent)},
-		{"acknowledged", count(r.Acknowledged)},
-		{"refused", count(r.Refused) + listed(r.Refusals)},
-		{"unknown", count(r.Unknown)},
-		{"rate", fmt.Sprintf("%s events/s over %.1f s", count(uint64(r.Rate)), r.Seconds)},
-		{"latency", latencyText(r.Latency)},
-	}
-	if r.Late > 0 {
-		figures = append(figures, figure{"late", millis(r.Late) + " max behind schedule"})
-	}
-	if r.Reconnects > 0 {
-		figures = append(figures, figure{"reconnects",
-			fmt.Sprintf("%s, with %s", count(r.Reconnects), several(r.Duplicates, "event")+" deduplicated")})
-	}
-	if x := r.Reads; x != nil {
-		figures = append(figures,
-			figure{"reads", fmt.Sprintf("%s answered, %s/s%s", count(x.Answered), count(uint64(x.Rate)), listed(x.Failed))},
-			figure{"read latency", latencyText(x.Latency)})
-	}
-	for i, p := range r.Phases {
-		figures = append(figures, figure{fmt.Sprintf("phase %d", i+1), fmt.Sprintf(
-			"%s events/s (target %s); %s p50, %s p99", count(uint64(p.Rate)), p.Target,
-			millis(p.Latency.P50), millis(p.Latency.P99))})
-	}
-	if x := report.Asks; x != nil {
-		figures = append(figures, figure{"asks",
-			fmt.Sprintf("%s, %s answered%s; %s p50, %s p90, %s p99, %s max", count(x.Asked), count(x.Answered),
-				listed(x.Failed), millis(x.Latency.P50), millis(x.Latency.P90), millis(x.Latency.P99),
-				millis(x.Latency.Max))})
-	}
-	if l != nil {
-		figures = append(figures, ledgerFigures(l)...)
-	}
-	if x := report.Recount; x != nil {
-		figures = append(figures, figure{"recount", fmt.Sprintf("%s in %s", count(x.Measured), several(x.Probes, "probe"))})
-	}
-	if q := report.Quality; q != nil {
-		figures = append(figures, qualityFigures(q)...)
-	}
-	if err := a.figures(figures...); err != nil {
-		return err
-	}
-	return a.showFindings(l)
-}
-
-func latencyText(l driver.Latency) string {
-	return fmt.Sprintf("%s p50, %s p90, %s p99, %s p99.9, %s max",
-		millis(l.P50), millis(l.P90), millis(l.P99), millis(l.P999), millis(l.Max))
-}
-
-// ledgerFigures are the ledger's lines. Those that should be zero and are not very likely otherwise show only then.
-func ledgerFigures(l *ledger.Report) []figure {
-	grains := several(l.Accounts, "account") + " and " + several(l.Merchants, "merchant")
-	if l.Users > 0 {
-		grains = several(l.Users, "user") + " and " + several(l.Products, "product")
-	}
-	figures := []figure{
-		{"", ""},
-		{"ledger", fmt.Sprintf("%s of %s, read back in %.1f s", several(l.Checked, "event"), grains, l.Seconds)},
-		{"applied", count(l.Folded)},
-		{"missing", count(l.Missing)},
-		{"duplicated", count(l.Twice)},
-		{"forwarded", fmt.Sprintf("%s, missing %s, duplicated %s", count(l.Passed), count(l.PassedMissing),
-			count(l.PassedTwice))},
-	}
-	for _, f := range []struct {
-		name string
-		n    uint64
-	}{
-		{"out of order", l.OutOfOrder}, {"altered", l.Altered}, {"unexpected", l.Uninvited},
-		{"wrong states", l.WrongStates}, {"bad histories", l.BrokenHistories}, {"other sources", l.Foreign},
-	} {
-		if f.n > 0 {
-			figures = append(figures, figure{f.name, count(f.n)})
-		}
-	}
-	return figures
-}
-
-func (a *app) showFindings(l *ledger.Report) error {
-	if l == nil {
-		return nil
-	}
-	for _, finding := range l.Findings {
-		fmt.Fprintf(a.Out, "  %s\n", plain(finding))
-	}
-	if l.OK() {
-		_, err := fmt.Fprintln(a.Out,
-			a.screen.out.green("verified: no events lost or duplicated; counts and sums match"))
-		return err
-	}
-	return nil
-}
-
 // loadVerdict is the failure of a run that did not show what it should.
-func loadVerdict(what, kinds string, report loadReport) error {
+func loadVerdict(what, kinds string, report *loadreport.Result) error {
 	r, l := report.Load, report.Ledger
 	switch {
 	case l != nil && !l.OK():
@@ -346,8 +220,11 @@ func loadVerdict(what, kinds string, report loadReport) error {
 	case report.Recount != nil && report.Recount.Wrong(r.Acknowledged, r.Unknown) != "":
 		return failed("stop the node, keep its data directory, and run: granary verify --data-dir DIR", "%s: %s", what,
 			report.Recount.Wrong(r.Acknowledged, r.Unknown))
+	case r.Refused > 0 && r.Acknowledged == 0 && kinds == "":
+		return failed("compare the template with: granary kind show KIND",
+			"%s: no event was acknowledged: %s", what, r.FirstRefusal)
 	case r.Sent > 0 && r.Acknowledged == 0:
-		return failed("check that granary kind ls lists "+kinds,
+		return failed("check that granary kind ls lists "+cmp.Or(kinds, "the template's kind"),
 			"%s: no event was acknowledged%s", what, listed(r.Refusals))
 	}
 	return nil

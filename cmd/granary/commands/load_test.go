@@ -10,6 +10,7 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
+	"github.com/granary-dev/granary/internal/loadreport"
 	"github.com/granary-dev/granary/loadtest/driver"
 	"github.com/granary-dev/granary/loadtest/ledger"
 	"github.com/granary-dev/granary/loadtest/measurements"
@@ -49,7 +50,7 @@ func TestLoadReports(t *testing.T) {
 		if d.HasArg("nothing") {
 			r.Acknowledged, r.Refused, r.Refusals = 0, r.Sent, map[string]uint64{"NOT_FOUND UNKNOWN_KIND": r.Sent}
 		}
-		report := loadReport{Load: r, Ledger: l}
+		report := &loadreport.Result{Load: r, Ledger: l}
 		if d.HasArg("recount") {
 			report.Ledger, report.Recount = nil, &measurements.Recount{Probes: 10_000, Measured: 999_999}
 		}

@@ -1,0 +1,73 @@
+package commands
+
+import (
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/granary-dev/granary/internal/loadreport"
+)
+
+// maxResultBytes holds the timeline of about a week at the default interval.
+const maxResultBytes = 512 << 20
+
+func (a *app) loadCompareCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "compare A B",
+		Short: "Compare the results of two load tests",
+		Long: `Shows how throughput, latency and errors changed from A to B, two files written by "granary load run
+-o json" for the transactions, ratings, measurements or template workload. It warns if their settings differ, or
+if a run failed, was interrupted or saw nodes change. It needs no node.
+
+JSON output: metrics (metric, unit, a, b, change_percent, direction) and warnings.`,
+		Example: `  granary load run measurements -o json > before.json
+  granary load run measurements -o json > after.json
+  granary load compare before.json after.json`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) != 2 {
+				return usageFailure(cmd, "%s requires two result files", cmd.CommandPath())
+			}
+			return nil
+		},
+		RunE: func(_ *cobra.Command, args []string) error {
+			const next = "save a result with: granary load run WORKLOAD -o json > FILE"
+			var results [2]*loadreport.Result
+			for i, file := range args {
+				text, err := a.readText(file, maxResultBytes)
+				if err != nil {
+					return failed(next, "load compare: %w", err)
+				}
+				if results[i], err = loadreport.Parse(text); err != nil {
+					return failed(next, "load compare: %s: %w", file, err)
+				}
+			}
+			return a.showComparison(loadreport.Compare(results[0], results[1]))
+		},
+	}
+}
+
+func (a *app) showComparison(c loadreport.Comparison) error {
+	if a.format == formatJSON {
+		return a.printJSON(c)
+	}
+	t := a.newTable("METRIC", ">A", ">B", ">CHANGE", "")
+	for _, m := range c.Metrics {
+		cells := []string{m.Metric, "-", "-", "-", m.Direction}
+		for i, v := range []*float64{m.A, m.B} {
+			if v != nil {
+				cells[1+i] = m.Unit.Format(*v)
+			}
+		}
+		if m.Percent != nil && *m.Percent != 0 {
+			cells[3] = fmt.Sprintf("%+.1f%%", *m.Percent)
+		}
+		if err := t.row(cells...); err != nil {
+			return err
+		}
+	}
+	err := t.flush()
+	for _, warning := range c.Warnings {
+		fmt.Fprintln(a.Err, "warning:", plain(warning))
+	}
+	return err
+}
