@@ -15,8 +15,9 @@ type batch struct {
 	cards  []transactions.Happening
 }
 
-// feed returns the next batch of one lane. Lanes have disjoint keys, so each key's events have one order.
-type feed func() batch
+// feed returns the next batch of one lane, or an empty one if it would have to wait after stop is closed. Lanes have
+// disjoint keys, so each key's events have one order.
+type feed func(stop <-chan struct{}) batch
 
 func newFeeds(ctx context.Context, v variant) []feed {
 	if v.cards {
@@ -39,7 +40,7 @@ func newFeeds(ctx context.Context, v variant) []feed {
 			}
 		}
 		pending := make([][]measurements.Measurement, slices.Max(groups)+1)
-		feeds[lane] = func() batch {
+		feeds[lane] = func(<-chan struct{}) batch {
 			for {
 				m := next()
 				group := &pending[groups[int(m.Probe)-first]]
@@ -58,7 +59,7 @@ func newFeeds(ctx context.Context, v variant) []feed {
 }
 
 // cardFeeds deals one sequence of transactions to the lanes. If they drifted apart in event time, the late transactions
-// would be cheaper to handle. Once ctx ends, the feeds return empty batches.
+// would be cheaper to handle. The dealer ends with ctx.
 func cardFeeds(ctx context.Context, v variant) []feed {
 	p := transactions.Parameters{Customers: v.keys, Terminals: 10_000, Seed: v.seed}
 	var sources []transactions.Source
@@ -72,7 +73,13 @@ func cardFeeds(ctx context.Context, v variant) []feed {
 	feeds, queues, pending := make([]feed, v.lanes), make([]chan batch, v.lanes), make([]batch, v.lanes)
 	for lane := range feeds {
 		queues[lane] = make(chan batch, 16)
-		feeds[lane] = func() batch { return <-queues[lane] }
+		feeds[lane] = func(stop <-chan struct{}) (b batch) {
+			select {
+			case b = <-queues[lane]:
+			case <-stop:
+			}
+			return b
+		}
 	}
 	go func() {
 		for id := uint64(0); ctx.Err() == nil; id++ {
@@ -92,9 +99,6 @@ func cardFeeds(ctx context.Context, v variant) []feed {
 				}
 				*b = batch{make([]measurements.Measurement, 0, v.batch), make([]transactions.Happening, 0, v.batch)}
 			}
-		}
-		for _, queue := range queues {
-			close(queue)
 		}
 	}()
 	return feeds

@@ -53,7 +53,8 @@ func measure(ctx context.Context, v variant) (r result, err error) {
 type load struct {
 	variant
 	sent         []total // by key
-	stopping     atomic.Bool
+	feeds        []feed
+	senders      []sender
 	acknowledged atomic.Int64
 	fail         context.CancelCauseFunc
 
@@ -66,36 +67,47 @@ func drive(ctx context.Context, v variant, s server, h *host) (result, error) {
 	defer fail(nil)
 	l := &load{variant: v, sent: make([]total, v.keys), fail: fail}
 	l.latency = hdrhistogram.New(1, time.Hour.Microseconds(), 3)
-	senders := make([]sender, v.lanes)
-	for lane := range senders {
-		var err error
-		if senders[lane], err = s.connect(ctx, lane); err != nil {
+	l.feeds = newFeeds(ctx, v)
+	for lane := range v.lanes {
+		send, err := s.connect(ctx, lane)
+		if err != nil {
+			return nil, err
+		}
+		l.senders = append(l.senders, send)
+	}
+	if v.history > 0 || v.warmUp > 0 {
+		warmUp := func() error { return cmp.Or(l.await(ctx, int64(v.history)), sleep(ctx, v.warmUp)) }
+		if err := l.during(ctx, warmUp); err != nil {
 			return nil, err
 		}
 	}
-	feeding, stopFeeding := context.WithCancel(ctx)
-	var lanes sync.WaitGroup
-	for lane, next := range newFeeds(feeding, v) {
-		lanes.Go(func() { l.send(ctx, lane, next, senders[lane]) })
-	}
 	r, err := l.observe(ctx, s, h)
 	if err != nil {
-		fail(err)
-	}
-	l.stopping.Store(true)
-	stopFeeding()
-	stalled := time.AfterFunc(stallTimeout, func() { fail(fmt.Errorf("no answer for %v", stallTimeout)) })
-	lanes.Wait()
-	stalled.Stop()
-	if err := context.Cause(ctx); err != nil {
 		return nil, err
 	}
 	return r, recount(ctx, s, l.sent, !v.cards)
 }
 
-// send runs one lane until the load stops and all its batches are answered. With a rate, latency counts from the time
+// during sends until wait returns, and then waits for all answers.
+func (l *load) during(ctx context.Context, wait func() error) error {
+	sending, stop := context.WithCancel(ctx)
+	var lanes sync.WaitGroup
+	for lane := range l.lanes {
+		lanes.Go(func() { l.send(ctx, sending, lane) })
+	}
+	if err := wait(); err != nil {
+		l.fail(err)
+	}
+	stop()
+	stalled := time.AfterFunc(stallTimeout, func() { l.fail(fmt.Errorf("no answer for %v", stallTimeout)) })
+	defer stalled.Stop()
+	lanes.Wait()
+	return context.Cause(ctx)
+}
+
+// send runs one lane until sending ends and all its batches are answered. With a rate, latency counts from the time
 // at which a batch was due, so a stalled server cannot hide its backlog.
-func (l *load) send(ctx context.Context, lane int, next feed, send sender) {
+func (l *load) send(ctx, sending context.Context, lane int) {
 	window := make(chan struct{}, l.window)
 	acquire := func() bool {
 		select {
@@ -106,8 +118,8 @@ func (l *load) send(ctx context.Context, lane int, next feed, send sender) {
 		}
 	}
 	begin := time.Now()
-	for n := lane; !l.stopping.Load(); n += l.lanes {
-		b := next()
+	for n := lane; sending.Err() == nil; n += l.lanes {
+		b := l.feeds[lane](sending.Done())
 		if len(b.events) == 0 || !acquire() {
 			break
 		}
@@ -121,7 +133,7 @@ func (l *load) send(ctx context.Context, lane int, next feed, send sender) {
 				return
 			}
 		}
-		send(b, func(err error) {
+		l.senders[lane](b, func(err error) {
 			if err != nil {
 				l.fail(err)
 			}
@@ -167,7 +179,7 @@ func (l *load) sample(ctx context.Context, s server, h *host) (c sample, err err
 
 // await waits until n events are acknowledged.
 func (l *load) await(ctx context.Context, n int64) error {
-	seen, since := int64(0), time.Now()
+	seen, since := l.acknowledged.Load(), time.Now()
 	for seen < n && l.lanes > 0 {
 		if err := sleep(ctx, 5*time.Millisecond); err != nil {
 			return err
@@ -181,16 +193,10 @@ func (l *load) await(ctx context.Context, n int64) error {
 	return nil
 }
 
-// observe waits for the history and the warm-up, and then measures the running load.
+// observe measures from the first request to the last answer, with nothing in flight at either end. Answers come in
+// bursts, so a window cut from a running load could be off by everything in flight.
 func (l *load) observe(ctx context.Context, s server, h *host) (result, error) {
-	if err := l.await(ctx, int64(max(l.history, 1))); err != nil {
-		return nil, err
-	}
-	if err := sleep(ctx, l.warmUp); err != nil {
-		return nil, err
-	}
 	var profiler sync.WaitGroup
-	defer profiler.Wait()
 	o, observed := s.(observer)
 	if observed && l.profile != "" {
 		profiler.Go(func() {
@@ -204,18 +210,27 @@ func (l *load) observe(ctx context.Context, s server, h *host) (result, error) {
 		return nil, err
 	}
 	r, last := result{}, first
-	for i := 1; i <= l.intervals; i++ {
-		// An interval without an answer has no latency, so it lasts until there is one.
-		if err := cmp.Or(sleep(ctx, l.duration), l.await(ctx, int64(last.events)+1)); err != nil {
-			return nil, err
-		}
-		if last, err = l.sample(ctx, s, h); err != nil {
-			return nil, err
-		}
-		if l.intervals > 1 {
+	endInterval := func(i int) (err error) {
+		if last, err = l.sample(ctx, s, h); err == nil && l.intervals > 1 {
 			r[intervalP99(i)] = last.p99
-			fmt.Fprintf(os.Stderr, "\n  interval %d of %d: p99 %s ms ", i, l.intervals, number(last.p99))
+			fmt.Fprintf(os.Stderr, "\n  interval %d of %d: p99 %s ms; ", i, l.intervals, number(last.p99))
 		}
+		return err
+	}
+	if err := l.during(ctx, func() (err error) {
+		for i := 1; i <= l.intervals && err == nil; i++ {
+			// An interval without an answer has no latency, so it lasts until there is one.
+			err = cmp.Or(sleep(ctx, l.duration), l.await(ctx, int64(last.events)+1))
+			if err == nil && i < l.intervals {
+				err = endInterval(i)
+			}
+		}
+		return err
+	}); err != nil {
+		return nil, err
+	}
+	if err := endInterval(l.intervals); err != nil {
+		return nil, err
 	}
 	events, seconds := last.events-first.events, last.at.Sub(first.at).Seconds()
 	r[cores] = (last.server - first.server) / seconds
@@ -233,7 +248,8 @@ func (l *load) observe(ctx context.Context, s server, h *host) (result, error) {
 		}
 		r[memory], err = h.peakMiB()
 	}
-	return r, err
+	profiler.Wait()
+	return r, cmp.Or(err, context.Cause(ctx))
 }
 
 func sleep(ctx context.Context, d time.Duration) error {

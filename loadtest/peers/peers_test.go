@@ -77,7 +77,7 @@ func TestSystemsGetTheSameEvents(t *testing.T) {
 		byKey := map[uint32][]measurements.Measurement{}
 		for _, next := range newFeeds(t.Context(), variant{name: system, lanes: 4, batch: 10, keys: 100, seed: 7}) {
 			for range batches {
-				for _, m := range next().events {
+				for _, m := range next(nil).events {
 					byKey[m.Probe] = append(byKey[m.Probe], m)
 				}
 			}
