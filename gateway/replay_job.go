@@ -103,11 +103,11 @@ func (j *recordsJob) readPage(ctx context.Context, extent actors.Extent) error {
 func (j *recordsJob) selectRecords(b *entry.Builder, r *entry.Reader) error {
 	b.Reset(r.Header.TimeBase)
 	var rec entry.Record
-	for range r.Count {
-		if _, err := r.Next(&rec); err != nil {
+	for {
+		if more, err := r.NextOf(j.req.Kind, &rec); !more || err != nil {
 			return err
 		}
-		if rec.Kind != j.req.Kind || !rec.Type.Numbered() && rec.Type != entry.Snapshot && rec.Type != entry.CompactionMark {
+		if !rec.Type.Numbered() && rec.Type != entry.Snapshot && rec.Type != entry.CompactionMark {
 			continue
 		}
 		if hash := routing.Hash(rec.Kind, rec.Key); j.req.Range.FirstHash <= hash && hash <= j.req.Range.LastHash {
@@ -115,7 +115,6 @@ func (j *recordsJob) selectRecords(b *entry.Builder, r *entry.Reader) error {
 			b.Append(&rec)
 		}
 	}
-	return nil
 }
 
 // statesJob reads one page of states without activating their grains. It leaves a state unset after any error.

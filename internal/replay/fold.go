@@ -1,6 +1,7 @@
 package replay
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -11,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/cluster/routing"
+	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/rerun"
 	"github.com/granary-dev/granary/persistence/entry"
 )
@@ -29,6 +31,7 @@ type fold struct {
 	grains    map[string]*grain
 	report    *Report
 	examples  [Gap + 1]int // in the report
+	record    entry.Record
 	effects   []entry.Effect
 	keys, buf []byte
 }
@@ -55,22 +58,8 @@ func newFold(o *Options, source Source, r Range, events *atomic.Uint64) *fold {
 
 func (f *fold) run(ctx context.Context) error {
 	f.grains = map[string]*grain{}
-	var rec entry.Record
 	coverage, err := f.source.Read(ctx, f.Range, func(r *entry.Reader) error {
-		var events uint64
-		for range r.Count {
-			if _, err := r.Next(&rec); err != nil {
-				return fmt.Errorf("index %d: %w", r.Header.Index, err)
-			}
-			if g := f.grainOf(&rec); g != nil {
-				before := g.Events
-				f.take(g, r.Header.Lineage, &rec)
-				events += max(g.Events, before) - before
-			}
-		}
-		f.index.Store(r.Header.Index)
-		f.events.Add(events)
-		return ctx.Err()
+		return cmp.Or(f.takeEntry(r), ctx.Err())
 	})
 	if err == nil {
 		err = f.finish(ctx)
@@ -80,13 +69,33 @@ func (f *fold) run(ctx context.Context) error {
 	}
 	f.report.cover(f.Shard, coverage)
 	f.index.Store(max(f.End, 1))
-	f.grains, f.buf = nil, nil
+	// The record aliases its entry, and the runner keeps the buffers of its largest turn.
+	f.grains, f.buf, f.record, f.effects, f.watch.runner = nil, nil, entry.Record{}, nil, grains.Runner{}
 	return nil
+}
+
+func (f *fold) takeEntry(r *entry.Reader) error {
+	for events := uint64(0); ; {
+		more, err := r.NextOf(f.Kind.Name, &f.record)
+		if err != nil {
+			return fmt.Errorf("index %d: %w", r.Header.Index, err)
+		}
+		if !more {
+			f.index.Store(r.Header.Index)
+			f.events.Add(events)
+			return nil
+		}
+		if g := f.grainOf(&f.record); g != nil {
+			before := g.Events
+			f.take(g, r.Header.Lineage, &f.record)
+			events += g.Events - before
+		}
+	}
 }
 
 // grainOf returns nil for a record that is not part of the history of a grain in the range.
 func (f *fold) grainOf(r *entry.Record) *grain {
-	if r.Kind != f.Kind.Name || !r.Type.Numbered() && r.Type != entry.Snapshot && r.Type != entry.CompactionMark {
+	if !r.Type.Numbered() && r.Type != entry.Snapshot && r.Type != entry.CompactionMark {
 		return nil
 	}
 	g := f.grains[string(r.Key)]

@@ -60,7 +60,7 @@ func TestReplayEqualsRecount(t *testing.T) {
 	old.publish(s.sell(50)...)
 	compare("partly sealed", "")
 	expect(t, "the sealed part", fixed.replay("till"+old.fromArchive(), ""), counts, want)
-	fixed.fails("replay till"+old.fromArchive(), 0, "only sealed history", "histories end between")
+	fixed.fails("replay till"+old.fromArchive(), 0, "only sealed history", "covers 6 shards")
 
 	t.Run("text", func(t *testing.T) {
 		wrong, right := s.balances("till/0")

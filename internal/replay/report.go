@@ -114,7 +114,8 @@ type Sealed struct {
 	// Earliest and Latest bound the journal times at which the shards' histories end.
 	Earliest time.Time `json:"earliest,omitzero"`
 	Latest   time.Time `json:"latest,omitzero"`
-	// EmptyShards have no sealed history.
+	// Shards have sealed history, and EmptyShards have none. An archive of shard 1 alone does not reveal the others.
+	Shards      []uint64 `json:"shards,omitempty"`
 	EmptyShards []uint64 `json:"emptyShards,omitempty"`
 }
 
@@ -156,7 +157,7 @@ func (r *Report) cover(shard uint64, c Coverage) {
 	case c.SealedOnly && c.Through == 0:
 		r.SealedOnly = &Sealed{EmptyShards: []uint64{shard}}
 	case c.SealedOnly:
-		r.SealedOnly = &Sealed{Earliest: end, Latest: end}
+		r.SealedOnly = &Sealed{Earliest: end, Latest: end, Shards: []uint64{shard}}
 	}
 }
 
@@ -191,7 +192,7 @@ func (s *Sealed) add(o *Sealed) {
 	if o.Latest.After(s.Latest) {
 		s.Latest = o.Latest
 	}
-	s.EmptyShards = union(s.EmptyShards, o.EmptyShards)
+	s.Shards, s.EmptyShards = union(s.Shards, o.Shards), union(s.EmptyShards, o.EmptyShards)
 }
 
 func union(a, b []uint64) []uint64 {

@@ -88,8 +88,8 @@ func replayWarnings(r *replay.Report) (all []string) {
 	}
 	if s := r.SealedOnly; s != nil {
 		warn(true, "an archive has only sealed history; later events are not included")
-		warn(!s.Latest.IsZero(), "the shards' histories end between %s and %s", s.Earliest.Format(time.RFC3339),
-			s.Latest.Format(time.RFC3339))
+		warn(len(s.Shards) > 0, "it covers %s and ends between %s and %s", shardsText(s.Shards),
+			s.Earliest.Format(time.RFC3339), s.Latest.Format(time.RFC3339))
 		warn(len(s.EmptyShards) > 0, "the archive has nothing of %s", shardsText(s.EmptyShards))
 	}
 	warn(len(r.ExpiredShards) > 0, "history has expired on %s; grains without later records are not included",
