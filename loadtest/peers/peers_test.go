@@ -5,6 +5,7 @@ import (
 	"encoding/xml"
 	"runtime"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -37,14 +38,11 @@ func TestRecount(t *testing.T) {
 	} {
 		for _, cards := range []bool{false, true} {
 			v := variant{lanes: 2, batch: 10, window: 4, keys: 64, cards: cards, duration: time.Millisecond, intervals: 1}
-			s, faulty := &fakeServer{totals: make([]total, v.keys)}, true
+			s := &fakeServer{totals: make([]total, v.keys)}
+			var first sync.Once
 			s.connections = connections{v: v, dial: func(context.Context) (writer, error) {
-				pending := faulty
-				faulty = false
 				return func(e events) error {
-					if pending {
-						e, pending = fault(e), false
-					}
+					first.Do(func() { e = fault(e) })
 					for _, m := range e {
 						s.totals[m.Probe].add(m.Amount)
 					}
