@@ -134,7 +134,7 @@ func startNode(ctx context.Context, o commands.NodeOptions) (commands.Node, erro
 		Options: node.Options{
 			DataDir: o.DataDir, Catalog: o.Catalog, Shards: o.Shards, MemoryBudget: o.MemoryBudget,
 			MaxStateBytes: o.MaxStateSize, TurnLimit: o.TurnLimit, Logger: o.Logger, Version: o.Version,
-			CacheBytes: storage.CacheSize, MaxCompactions: storage.MaxCompactions, Archive: archive,
+			CacheBytes: storage.CacheSize, MaxCompactions: storage.MaxCompactions, Archive: archive, Tuning: o.Tuning,
 		},
 		Cluster:  cluster,
 		Listen:   o.Listen.API,

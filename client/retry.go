@@ -56,6 +56,7 @@ const methodConfig = `"methodConfig": [{
       {"service": "granary.v1.AuthService", "method": "ListRevokedCertificates"},
       {"service": "granary.v1.RepairService", "method": "ListSuspended"},
       {"service": "granary.v1.RetentionService", "method": "ListPolicies"},
+      {"service": "granary.v1.TuningService", "method": "GetTuning"},
       {"service": "granary.v1.StorageService", "method": "GetStorage"},
       {"service": "granary.v1.StorageService", "method": "CompactStorage"},
       {"service": "granary.v1.BackupService", "method": "ListJournals"},

@@ -123,6 +123,21 @@ archive:
   # Time before a deleted grain's records are erased. A longer one lets a rewrite serve more deletions.
   erase_delay: 1h0m0s
 
+tuning:
+  # Goal for the 99th percentile of commit latency, 1ms to 10s. Enables self-tuning.
+  latency_goal: off
+
+  # Pins the group commit delay, 0s to 10ms. auto is learned, or 600µs without a latency goal.
+  commit_delay: auto
+
+  # Pins the size at which a shard closes a log entry, 16KiB to 256KiB. auto is learned, or 64KiB
+  # without a latency goal.
+  batch_size: auto
+
+  # Pins the most bytes per second of background work, at least 8MiB. auto is learned, or unlimited
+  # without a latency goal.
+  background_budget: auto
+
 # Gateway limits on connections, timeouts and requests in flight. granary start --help lists them.
 limits:
   connections: 10000 # maximum open connections; further ones are closed

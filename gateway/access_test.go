@@ -44,7 +44,7 @@ var permitted = map[string]string{
 		SubscriptionService/Attach SubscriptionService/GetSubscription SubscriptionService/ListSubscriptions
 		SQLService/Query SQLService/StreamQuery SQLService/ListTables ViewService/Follow ViewService/ListViews`,
 	"admin read monitor node": `/metrics ClusterService/Status ClusterService/ListShards ClusterService/Plan
-		ClusterService/ListHotGrains StorageService/GetStorage`,
+		ClusterService/ListHotGrains StorageService/GetStorage TuningService/GetTuning`,
 	"admin admin:account publish publish:account": `/v1/events EventService/Publish EventService/Ask
 		EventService/PublishStream`,
 	"admin admin:account read read:account": `GrainService/Get GrainService/History GrainService/List GrainService/Query

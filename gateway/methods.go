@@ -56,6 +56,8 @@ var methods = []method{
 	unary(v1.StorageService_CompactStorage_FullMethodName, "CompactStorage", (*Gateway).compactStorage).
 		needs(adminCluster),
 
+	unary(v1.TuningService_GetTuning_FullMethodName, "GetTuning", (*Gateway).getTuning).needs(monitoring),
+
 	unary(v1.AuthService_WhoAmI_FullMethodName, "WhoAmI", (*Gateway).whoAmI).needs(self),
 	unary(v1.AuthService_CreateKey_FullMethodName, "CreateKey", (*Gateway).createKey).
 		needs(adminCredentials).withoutRetries(),

@@ -80,6 +80,9 @@ func (n *Node) Store() *persistence.Store { return n.store }
 // Collector of the node's metrics.
 func (n *Node) Collector() prometheus.Collector {
 	all := metrics.Collectors{n.meter, n.engine.Admission, metrics.Archiver{Archiver: n.engine.Archiver}}
+	if n.tuner != nil {
+		all = append(all, n.tuner)
+	}
 	if c := n.cluster; c != nil {
 		all = append(all, c.net.Links.Collector(),
 			metrics.Cluster{Engine: n.engine, Network: c.net, Router: c.endpoint.Router, Transfers: &c.control.Transfers})

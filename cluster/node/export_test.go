@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/granary-dev/granary/internal/cluster/engine"
 	"github.com/granary-dev/granary/internal/cluster/leadership"
 	"github.com/granary-dev/granary/internal/cluster/multiraft"
 )
@@ -44,3 +45,6 @@ func (n *Node) blockRaft() (release func()) {
 	n.engine.Submit(multiraft.Transfer{Done: func(error) { <-gate }})
 	return func() { close(gate) }
 }
+
+// Engine is for tests of the settings that tuning changes.
+func (n *Node) Engine() *engine.Engine { return n.engine }

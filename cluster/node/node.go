@@ -27,6 +27,7 @@ import (
 	"github.com/granary-dev/granary/internal/cluster/metrics"
 	"github.com/granary-dev/granary/internal/cluster/replica"
 	"github.com/granary-dev/granary/internal/cluster/tasks"
+	"github.com/granary-dev/granary/internal/cluster/tuner"
 	"github.com/granary-dev/granary/internal/clusterversion"
 	"github.com/granary-dev/granary/persistence"
 )
@@ -43,6 +44,7 @@ type Node struct {
 	system  *actor.ActorSystem
 	engine  *engine.Engine
 	meter   *metrics.Meter
+	tuner   *tuner.Tuner // nil without tuning options
 	admin   gateway.Cluster
 	cluster *cluster // nil on a standalone node
 
@@ -90,6 +92,10 @@ func newNode(o Options, store *persistence.Store) *Node {
 	}
 	n.engine = engine.New(cfg)
 	n.meter = metrics.NewMeter(n.engine)
+	if o.Tuning != (TuningOptions{}) {
+		n.tuner = tuner.New(o.Tuning, n.engine, metrics.CPUTime)
+		n.meter.Tuning = n.tuner.Report
+	}
 	return n
 }
 
@@ -100,6 +106,9 @@ func (n *Node) machineConfig(index *persistence.Index, shards int) actors.Config
 		MemoryBudget:      o.MemoryBudget / int64(shards),
 		CheckpointRecords: cmp.Or(o.CheckpointRecords, min(max(128<<10/shards, 4<<10), 16<<10)),
 		ClusterVersion:    func() uint32 { return clusterversion.Latest }}
+	if n.tuner != nil {
+		cfg.BatchSize = n.engine.BatchSize.Load
+	}
 	if c := n.cluster; c != nil {
 		c.versions.Observe(index)
 		cfg.ClusterVersion = c.versions.Cluster
@@ -126,6 +135,9 @@ func (n *Node) run() {
 	n.checkSpace()
 	n.engine.Start()
 	n.tasks.Go(n.engine.Admission.Run)
+	if n.tuner != nil {
+		n.tasks.Go(n.tuner.Run)
+	}
 	n.tasks.Every(time.Second, n.checkHealth)
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/cluster/bootstrap"
 	"github.com/granary-dev/granary/internal/cluster/peer"
+	"github.com/granary-dev/granary/internal/cluster/tuning"
 	"github.com/granary-dev/granary/internal/clusterclock"
 	"github.com/granary-dev/granary/internal/resources"
 	"github.com/granary-dev/granary/persistence"
@@ -42,6 +43,8 @@ type Options struct {
 	MaxCompactions int
 	// Archive configures sealed history.
 	Archive ArchiveOptions
+	// Tuning is off by default.
+	Tuning TuningOptions
 	// TurnLimit is how long the handler of an event may run before it is given up and the event dead-lettered; 10 s by
 	// default.
 	TurnLimit time.Duration
@@ -67,6 +70,9 @@ type Options struct {
 
 	gatherBytes uint64 // of the store; tests set it
 }
+
+// TuningOptions set the latency goal of self-tuning and pin its settings. A negative CommitDelay means no delay.
+type TuningOptions = tuning.Options
 
 func (o *Options) setDefaults() {
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/cespare/xxhash/v2"
+
+	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
 // View of a cluster.
@@ -65,6 +67,8 @@ type Node struct {
 	Ails string
 	// Load; nil where it is not known.
 	Load *Load
+	// Tuning is nil where it is off or Load is not known. It must not be modified.
+	Tuning *granaryv1.NodeTuning
 	// Drain is how far it is on its way out.
 	Drain DrainState
 }

@@ -196,7 +196,7 @@ added.`,
 	addSection(root, "MESSAGING", a.topicCommand(), a.subscriptionCommand(), a.consumeCommand())
 	addSection(root, "FRAUD AND RECOMMENDATIONS", a.fraudCommand(), a.evalCommand())
 	addSection(root, "OPERATE A CLUSTER", a.statusCommand(), a.topCommand(), a.nodeCommand(), a.shardCommand(),
-		a.planCommand(), a.storageCommand(), a.authCommand(), a.verifyCommand(), a.salvageCommand())
+		a.planCommand(), a.storageCommand(), a.tuningCommand(), a.authCommand(), a.verifyCommand(), a.salvageCommand())
 	addSection(root, "BACK UP AND RECOVER", a.backupCommand(), a.restoreCommand(), a.recoverCommand())
 	root.AddCommand(a.loadCommand(), a.protoCommand(), a.versionCommand())
 	a.addCompletion(root)

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/internal/auth"
+	"github.com/granary-dev/granary/internal/cluster/tuning"
 	"github.com/granary-dev/granary/internal/excerpt"
 )
 
@@ -44,6 +45,7 @@ type Config struct {
 	MaxStateSize      int64
 	Storage           Storage
 	Archive           Archive
+	Tuning            tuning.Options
 	Limits            map[string]string
 	TurnLimit         time.Duration
 	Supervise         bool

@@ -2,6 +2,7 @@ package config
 
 import (
 	"strings"
+	"time"
 
 	"github.com/spf13/pflag"
 )
@@ -173,6 +174,25 @@ func Keys() []Key {
 		{Name: "archive.erase_delay", Flag: "erase-delay", Usage: "time before a deleted grain's records are erased",
 			Doc:   "Time before a deleted grain's records are erased. A longer one lets a rewrite serve more deletions.",
 			Alone: true, value: func(c *Config) Value { return period{&c.Archive.EraseDelay} }},
+		{Name: keyLatencyGoal, Flag: "latency-goal", Usage: "goal for the p99 of commit latency; enables self-tuning",
+			Doc:   "Goal for the 99th percentile of commit latency, 1ms to 10s. Enables self-tuning.",
+			Alone: true, value: func(c *Config) Value { return latencyGoal{period{&c.Tuning.LatencyGoal}} }},
+		{Name: keyCommitDelay, Flag: "commit-delay", Usage: "pin the group commit delay",
+			Doc:   "Pins the group commit delay, 0s to 10ms. auto is learned, or 600µs without a latency goal.",
+			Alone: true, value: func(c *Config) Value {
+				return automatic[time.Duration]{commitDelay{period{&c.Tuning.CommitDelay}}, &c.Tuning.CommitDelay}
+			}},
+		{Name: keyBatchSize, Flag: "batch-size", Usage: "pin the `size` at which a shard closes a log entry",
+			Doc: "Pins the size at which a shard closes a log entry, 16KiB to 256KiB. " +
+				"auto is learned, or 64KiB without a latency goal.",
+			Alone: true,
+			value: func(c *Config) Value { return automatic[int64]{Size{&c.Tuning.BatchSize}, &c.Tuning.BatchSize} }},
+		{Name: keyBackgroundBudget, Flag: "background-budget", Usage: "pin the most background work per second, as a `size`",
+			Doc: "Pins the most bytes per second of background work, at least 8MiB. " +
+				"auto is learned, or unlimited without a latency goal.",
+			Alone: true, value: func(c *Config) Value {
+				return automatic[int64]{Size{&c.Tuning.BackgroundBudget}, &c.Tuning.BackgroundBudget}
+			}},
 		{Name: keyLimits, Flag: "limit", Usage: "set a gateway limit; may be repeated", Alone: true,
 			Doc:   "Gateway limits on connections, timeouts and requests in flight. granary start --help lists them.",
 			value: func(c *Config) Value { return limits{&c.Limits} }},

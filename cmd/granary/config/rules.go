@@ -31,6 +31,7 @@ func (e *Effective) check(s Sources, problems *Problems) {
 	}
 	e.checkLimits(s, problems)
 	e.checkArchive(wrong)
+	e.checkTuning(wrong)
 	e.checkTLS(wrong)
 	e.checkAuth(wrong)
 	e.checkReach(wrong)

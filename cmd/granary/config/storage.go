@@ -27,7 +27,7 @@ func (s Storage) ForMachine(cpus int, memory uint64) Storage {
 }
 
 // automatic is a value whose zero is written as "auto".
-type automatic[T int | int64] struct {
+type automatic[T int | ~int64] struct {
 	Value
 	to *T
 }

@@ -44,7 +44,7 @@ func NewStandalone(e *engine.Engine, m *metrics.Meter, version string) *Standalo
 // View describes the node and its shards.
 func (s *Standalone) View() *overview.View {
 	self := s.Self
-	self.Load = s.meter.Load()
+	self.Load, self.Tuning = s.meter.Load(), s.meter.Tuning()
 	view := &overview.View{Name: cmp.Or(s.Name, "granary"), Self: self.ID, ReplicationFactor: 1,
 		ClusterVersion: clusterversion.Latest, Nodes: []overview.Node{self}}
 	for _, l := range s.Leaders() {

@@ -41,9 +41,9 @@ func (c *Cluster) nodes(t *placement.Table) (all []overview.Node) {
 			}
 		}
 		if m.ID == c.engine.Node {
-			n.Load, n.Ails = c.meter.Load(), c.health.Degraded()
+			n.Load, n.Tuning, n.Ails = c.meter.Load(), c.meter.Tuning(), c.health.Degraded()
 		} else if l, ok := c.dir.NodeLoad(m.ID); ok {
-			n.Load = overview.LoadOf(l)
+			n.Load, n.Tuning = overview.LoadOf(l), c.dir.NodeTuning(m.ID)
 		}
 		all = append(all, n)
 	}

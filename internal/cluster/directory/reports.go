@@ -30,6 +30,7 @@ type Report struct {
 type nodeReport struct {
 	degraded    expiring[string]
 	load        expiring[*granaryv1.NodeLoad]
+	tuning      *granaryv1.NodeTuning // expires with load
 	quarantined expiring[[]*peerv1.QuarantinedReplica]
 }
 
@@ -52,7 +53,7 @@ func fresh(now, at int64) bool { return now-at <= reportTTL.Microseconds() }
 // Collect records a node's report on the meta leader and returns everything that is still fresh.
 func (d *Directory) Collect(from uint64, r *peerv1.ReportRequest) *peerv1.ReportResponse {
 	d.Merge(&peerv1.ReportResponse{Shards: r.GetShards(),
-		Nodes: []*peerv1.NodeReport{{Node: from, Ails: r.GetAils(), Load: r.GetLoad()}}})
+		Nodes: []*peerv1.NodeReport{{Node: from, Ails: r.GetAils(), Load: r.GetLoad(), Tuning: r.GetTuning()}}})
 	now := d.Now()
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -70,7 +71,7 @@ func (d *Directory) Collect(from uint64, r *peerv1.ReportRequest) *peerv1.Report
 	for id, n := range d.nodes {
 		if reason, ok := n.degraded.get(now); ok {
 			load, _ := n.load.get(now)
-			out.Nodes = append(out.Nodes, &peerv1.NodeReport{Node: id, Ails: reason, Load: load})
+			out.Nodes = append(out.Nodes, &peerv1.NodeReport{Node: id, Ails: reason, Load: load, Tuning: n.tuning})
 		}
 	}
 	return out
@@ -99,6 +100,7 @@ func (d *Directory) Merge(r *peerv1.ReportResponse) {
 		n.degraded.set(now, in.GetAils())
 		if in.GetLoad() != nil {
 			n.load.set(now, in.GetLoad())
+			n.tuning = in.GetTuning()
 		}
 		d.nodes[in.GetNode()] = n
 	}
@@ -141,6 +143,9 @@ func (d *Directory) Healthy(node uint64) bool {
 func (d *Directory) NodeLoad(node uint64) (*granaryv1.NodeLoad, bool) {
 	return d.node(node).load.get(d.Now())
 }
+
+// NodeTuning returns what a node reported with its last load, or nil if its tuning is off.
+func (d *Directory) NodeTuning(node uint64) *granaryv1.NodeTuning { return d.node(node).tuning }
 
 // CatchingUp reports whether a responsive replica on a node lags by more than maxLag entries.
 func (d *Directory) CatchingUp(node, maxLag uint64) bool {

@@ -13,6 +13,7 @@ import (
 	"github.com/granary-dev/granary/internal/cluster/engine"
 	"github.com/granary-dev/granary/internal/cluster/replica"
 	"github.com/granary-dev/granary/internal/resources"
+	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
 const (
@@ -24,6 +25,9 @@ const (
 
 // Meter turns the replicas' counters into smoothed rates. It is also the collector of a node's own metrics.
 type Meter struct {
+	// Tuning returns the node's tuning, or nil if it is off. The owner may replace it before the node starts.
+	Tuning func() *granaryv1.NodeTuning
+
 	engine      *engine.Engine
 	memoryLimit uint64 // 0 if unknown
 	cpus        float64
@@ -57,9 +61,13 @@ func NewMeter(e *engine.Engine) *Meter {
 	limits := resources.Current()
 	m := &Meter{engine: e, memoryLimit: limits.Memory, cpus: limits.CPUs, sampled: time.Now(), cpuTime: cpuTime(),
 		sizes: map[uint64]diskSize{}, hot: map[uint64]<-chan []heat.Grain{}}
+	m.Tuning = func() *granaryv1.NodeTuning { return nil }
 	m.latest.Store(&sample{memory: residentMemory()})
 	return m
 }
+
+// CPUTime returns the CPU time that the process has used, or 0 if that is unknown.
+func CPUTime() time.Duration { return time.Duration(cpuTime()) * time.Microsecond }
 
 // interval is the time between two samples, in seconds.
 type interval float64

@@ -22,7 +22,7 @@ type diskSize struct {
 
 // Annotate adds the planner's measurements to a report. Only one goroutine may call it.
 func (m *Meter) Annotate(r *peerv1.ReportRequest) {
-	r.Load = m.Load().Message()
+	r.Load, r.Tuning = m.Load().Message(), m.Tuning()
 	budget := sizesPerReport
 	for _, s := range r.Shards {
 		if s.Shard == persistence.MetaShard {

@@ -1662,7 +1662,9 @@ type ReportRequest struct {
 	// load of the caller.
 	Load *v1.NodeLoad `protobuf:"bytes,5,opt,name=load,proto3" json:"load,omitempty"`
 	// supported versions of the caller; absent means cluster version 1.
-	Supported     *v11.Versions `protobuf:"bytes,6,opt,name=supported,proto3" json:"supported,omitempty"`
+	Supported *v11.Versions `protobuf:"bytes,6,opt,name=supported,proto3" json:"supported,omitempty"`
+	// tuning of the caller, for display only; absent if it is off.
+	Tuning        *v1.NodeTuning `protobuf:"bytes,7,opt,name=tuning,proto3" json:"tuning,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1739,6 +1741,13 @@ func (x *ReportRequest) GetSupported() *v11.Versions {
 	return nil
 }
 
+func (x *ReportRequest) GetTuning() *v1.NodeTuning {
+	if x != nil {
+		return x.Tuning
+	}
+	return nil
+}
+
 // NodeReport is how a node says it is.
 type NodeReport struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1747,7 +1756,9 @@ type NodeReport struct {
 	// ails is why it should lead nothing for now; empty if it may.
 	Ails string `protobuf:"bytes,2,opt,name=ails,proto3" json:"ails,omitempty"`
 	// load of it; missing where that is not known.
-	Load          *v1.NodeLoad `protobuf:"bytes,3,opt,name=load,proto3" json:"load,omitempty"`
+	Load *v1.NodeLoad `protobuf:"bytes,3,opt,name=load,proto3" json:"load,omitempty"`
+	// tuning as reported with the load.
+	Tuning        *v1.NodeTuning `protobuf:"bytes,4,opt,name=tuning,proto3" json:"tuning,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1799,6 +1810,13 @@ func (x *NodeReport) GetAils() string {
 func (x *NodeReport) GetLoad() *v1.NodeLoad {
 	if x != nil {
 		return x.Load
+	}
+	return nil
+}
+
+func (x *NodeReport) GetTuning() *v1.NodeTuning {
+	if x != nil {
+		return x.Tuning
 	}
 	return nil
 }
@@ -2729,7 +2747,7 @@ var File_granary_peer_v1_peer_proto protoreflect.FileDescriptor
 
 const file_granary_peer_v1_peer_proto_rawDesc = "" +
 	"\n" +
-	"\x1agranary/peer/v1/peer.proto\x12\x0fgranary.peer.v1\x1a\x1agranary/meta/v1/meta.proto\x1a\x18granary/v1/cluster.proto\"\xd7\x01\n" +
+	"\x1agranary/peer/v1/peer.proto\x12\x0fgranary.peer.v1\x1a\x1agranary/meta/v1/meta.proto\x1a\x18granary/v1/cluster.proto\x1a\x17granary/v1/tuning.proto\"\xd7\x01\n" +
 	"\x05Hello\x12\x1a\n" +
 	"\bprotocol\x18\x01 \x01(\rR\bprotocol\x12\x1d\n" +
 	"\n" +
@@ -2833,19 +2851,21 @@ const file_granary_peer_v1_peer_proto_rawDesc = "" +
 	"\acommand\x18\x02 \x01(\fR\acommand\"?\n" +
 	"\x0fProposeResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x16\n" +
-	"\x06result\x18\x02 \x01(\fR\x06result\"\xb1\x02\n" +
+	"\x06result\x18\x02 \x01(\fR\x06result\"\xe1\x02\n" +
 	"\rReportRequest\x12,\n" +
 	"\x05hello\x18\x01 \x01(\v2\x16.granary.peer.v1.HelloR\x05hello\x124\n" +
 	"\x06shards\x18\x02 \x03(\v2\x1c.granary.peer.v1.ShardReportR\x06shards\x12E\n" +
 	"\vquarantined\x18\x03 \x03(\v2#.granary.peer.v1.QuarantinedReplicaR\vquarantined\x12\x12\n" +
 	"\x04ails\x18\x04 \x01(\tR\x04ails\x12(\n" +
 	"\x04load\x18\x05 \x01(\v2\x14.granary.v1.NodeLoadR\x04load\x127\n" +
-	"\tsupported\x18\x06 \x01(\v2\x19.granary.meta.v1.VersionsR\tsupported\"^\n" +
+	"\tsupported\x18\x06 \x01(\v2\x19.granary.meta.v1.VersionsR\tsupported\x12.\n" +
+	"\x06tuning\x18\a \x01(\v2\x16.granary.v1.NodeTuningR\x06tuning\"\x8e\x01\n" +
 	"\n" +
 	"NodeReport\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x04R\x04node\x12\x12\n" +
 	"\x04ails\x18\x02 \x01(\tR\x04ails\x12(\n" +
-	"\x04load\x18\x03 \x01(\v2\x14.granary.v1.NodeLoadR\x04load\"\\\n" +
+	"\x04load\x18\x03 \x01(\v2\x14.granary.v1.NodeLoadR\x04load\x12.\n" +
+	"\x06tuning\x18\x04 \x01(\v2\x16.granary.v1.NodeTuningR\x06tuning\"\\\n" +
 	"\x12QuarantinedReplica\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x18\n" +
 	"\areplica\x18\x02 \x01(\x04R\areplica\x12\x16\n" +
@@ -2986,8 +3006,9 @@ var file_granary_peer_v1_peer_proto_goTypes = []any{
 	(*ReadyResponse)(nil),      // 38: granary.peer.v1.ReadyResponse
 	(*v1.NodeLoad)(nil),        // 39: granary.v1.NodeLoad
 	(*v11.Versions)(nil),       // 40: granary.meta.v1.Versions
-	(*v1.ShardLoad)(nil),       // 41: granary.v1.ShardLoad
-	(*v1.HotGrain)(nil),        // 42: granary.v1.HotGrain
+	(*v1.NodeTuning)(nil),      // 41: granary.v1.NodeTuning
+	(*v1.ShardLoad)(nil),       // 42: granary.v1.ShardLoad
+	(*v1.HotGrain)(nil),        // 43: granary.v1.HotGrain
 }
 var file_granary_peer_v1_peer_proto_depIdxs = []int32{
 	0,  // 0: granary.peer.v1.LinkRequest.hello:type_name -> granary.peer.v1.Hello
@@ -3015,42 +3036,44 @@ var file_granary_peer_v1_peer_proto_depIdxs = []int32{
 	27, // 22: granary.peer.v1.ReportRequest.quarantined:type_name -> granary.peer.v1.QuarantinedReplica
 	39, // 23: granary.peer.v1.ReportRequest.load:type_name -> granary.v1.NodeLoad
 	40, // 24: granary.peer.v1.ReportRequest.supported:type_name -> granary.meta.v1.Versions
-	39, // 25: granary.peer.v1.NodeReport.load:type_name -> granary.v1.NodeLoad
-	32, // 26: granary.peer.v1.ShardReport.replicas:type_name -> granary.peer.v1.ReplicaReport
-	41, // 27: granary.peer.v1.ShardReport.load:type_name -> granary.v1.ShardLoad
-	31, // 28: granary.peer.v1.ReportResponse.shards:type_name -> granary.peer.v1.ShardReport
-	26, // 29: granary.peer.v1.ReportResponse.nodes:type_name -> granary.peer.v1.NodeReport
-	0,  // 30: granary.peer.v1.HeatRequest.hello:type_name -> granary.peer.v1.Hello
-	42, // 31: granary.peer.v1.HeatResponse.grains:type_name -> granary.v1.HotGrain
-	0,  // 32: granary.peer.v1.ReadyRequest.hello:type_name -> granary.peer.v1.Hello
-	37, // 33: granary.peer.v1.ReadyRequest.states:type_name -> granary.peer.v1.GrainState
-	1,  // 34: granary.peer.v1.PeerService.Link:input_type -> granary.peer.v1.LinkRequest
-	7,  // 35: granary.peer.v1.PeerService.Ping:input_type -> granary.peer.v1.PingRequest
-	9,  // 36: granary.peer.v1.PeerService.Image:input_type -> granary.peer.v1.ImageRequest
-	14, // 37: granary.peer.v1.PeerService.Hello:input_type -> granary.peer.v1.HelloRequest
-	16, // 38: granary.peer.v1.PeerService.Vote:input_type -> granary.peer.v1.VoteRequest
-	19, // 39: granary.peer.v1.PeerService.Join:input_type -> granary.peer.v1.JoinRequest
-	21, // 40: granary.peer.v1.PeerService.Boot:input_type -> granary.peer.v1.BootRequest
-	23, // 41: granary.peer.v1.PeerService.Propose:input_type -> granary.peer.v1.ProposeRequest
-	25, // 42: granary.peer.v1.PeerService.Report:input_type -> granary.peer.v1.ReportRequest
-	34, // 43: granary.peer.v1.PeerService.Heat:input_type -> granary.peer.v1.HeatRequest
-	36, // 44: granary.peer.v1.PeerService.Ready:input_type -> granary.peer.v1.ReadyRequest
-	6,  // 45: granary.peer.v1.PeerService.Link:output_type -> granary.peer.v1.LinkResponse
-	8,  // 46: granary.peer.v1.PeerService.Ping:output_type -> granary.peer.v1.PingResponse
-	13, // 47: granary.peer.v1.PeerService.Image:output_type -> granary.peer.v1.ImageResponse
-	15, // 48: granary.peer.v1.PeerService.Hello:output_type -> granary.peer.v1.HelloResponse
-	17, // 49: granary.peer.v1.PeerService.Vote:output_type -> granary.peer.v1.VoteResponse
-	20, // 50: granary.peer.v1.PeerService.Join:output_type -> granary.peer.v1.JoinResponse
-	22, // 51: granary.peer.v1.PeerService.Boot:output_type -> granary.peer.v1.BootResponse
-	24, // 52: granary.peer.v1.PeerService.Propose:output_type -> granary.peer.v1.ProposeResponse
-	33, // 53: granary.peer.v1.PeerService.Report:output_type -> granary.peer.v1.ReportResponse
-	35, // 54: granary.peer.v1.PeerService.Heat:output_type -> granary.peer.v1.HeatResponse
-	38, // 55: granary.peer.v1.PeerService.Ready:output_type -> granary.peer.v1.ReadyResponse
-	45, // [45:56] is the sub-list for method output_type
-	34, // [34:45] is the sub-list for method input_type
-	34, // [34:34] is the sub-list for extension type_name
-	34, // [34:34] is the sub-list for extension extendee
-	0,  // [0:34] is the sub-list for field type_name
+	41, // 25: granary.peer.v1.ReportRequest.tuning:type_name -> granary.v1.NodeTuning
+	39, // 26: granary.peer.v1.NodeReport.load:type_name -> granary.v1.NodeLoad
+	41, // 27: granary.peer.v1.NodeReport.tuning:type_name -> granary.v1.NodeTuning
+	32, // 28: granary.peer.v1.ShardReport.replicas:type_name -> granary.peer.v1.ReplicaReport
+	42, // 29: granary.peer.v1.ShardReport.load:type_name -> granary.v1.ShardLoad
+	31, // 30: granary.peer.v1.ReportResponse.shards:type_name -> granary.peer.v1.ShardReport
+	26, // 31: granary.peer.v1.ReportResponse.nodes:type_name -> granary.peer.v1.NodeReport
+	0,  // 32: granary.peer.v1.HeatRequest.hello:type_name -> granary.peer.v1.Hello
+	43, // 33: granary.peer.v1.HeatResponse.grains:type_name -> granary.v1.HotGrain
+	0,  // 34: granary.peer.v1.ReadyRequest.hello:type_name -> granary.peer.v1.Hello
+	37, // 35: granary.peer.v1.ReadyRequest.states:type_name -> granary.peer.v1.GrainState
+	1,  // 36: granary.peer.v1.PeerService.Link:input_type -> granary.peer.v1.LinkRequest
+	7,  // 37: granary.peer.v1.PeerService.Ping:input_type -> granary.peer.v1.PingRequest
+	9,  // 38: granary.peer.v1.PeerService.Image:input_type -> granary.peer.v1.ImageRequest
+	14, // 39: granary.peer.v1.PeerService.Hello:input_type -> granary.peer.v1.HelloRequest
+	16, // 40: granary.peer.v1.PeerService.Vote:input_type -> granary.peer.v1.VoteRequest
+	19, // 41: granary.peer.v1.PeerService.Join:input_type -> granary.peer.v1.JoinRequest
+	21, // 42: granary.peer.v1.PeerService.Boot:input_type -> granary.peer.v1.BootRequest
+	23, // 43: granary.peer.v1.PeerService.Propose:input_type -> granary.peer.v1.ProposeRequest
+	25, // 44: granary.peer.v1.PeerService.Report:input_type -> granary.peer.v1.ReportRequest
+	34, // 45: granary.peer.v1.PeerService.Heat:input_type -> granary.peer.v1.HeatRequest
+	36, // 46: granary.peer.v1.PeerService.Ready:input_type -> granary.peer.v1.ReadyRequest
+	6,  // 47: granary.peer.v1.PeerService.Link:output_type -> granary.peer.v1.LinkResponse
+	8,  // 48: granary.peer.v1.PeerService.Ping:output_type -> granary.peer.v1.PingResponse
+	13, // 49: granary.peer.v1.PeerService.Image:output_type -> granary.peer.v1.ImageResponse
+	15, // 50: granary.peer.v1.PeerService.Hello:output_type -> granary.peer.v1.HelloResponse
+	17, // 51: granary.peer.v1.PeerService.Vote:output_type -> granary.peer.v1.VoteResponse
+	20, // 52: granary.peer.v1.PeerService.Join:output_type -> granary.peer.v1.JoinResponse
+	22, // 53: granary.peer.v1.PeerService.Boot:output_type -> granary.peer.v1.BootResponse
+	24, // 54: granary.peer.v1.PeerService.Propose:output_type -> granary.peer.v1.ProposeResponse
+	33, // 55: granary.peer.v1.PeerService.Report:output_type -> granary.peer.v1.ReportResponse
+	35, // 56: granary.peer.v1.PeerService.Heat:output_type -> granary.peer.v1.HeatResponse
+	38, // 57: granary.peer.v1.PeerService.Ready:output_type -> granary.peer.v1.ReadyResponse
+	47, // [47:58] is the sub-list for method output_type
+	36, // [36:47] is the sub-list for method input_type
+	36, // [36:36] is the sub-list for extension type_name
+	36, // [36:36] is the sub-list for extension extendee
+	0,  // [0:36] is the sub-list for field type_name
 }
 
 func init() { file_granary_peer_v1_peer_proto_init() }
