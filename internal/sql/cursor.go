@@ -3,6 +3,7 @@ package sql
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"hash/maphash"
 	"iter"
@@ -16,6 +17,9 @@ import (
 
 // maxSeeks is how many keys a loop looks up in the cluster before it copies the table instead.
 const maxSeeks = 1024
+
+// listDone is SQLITE_DONE, which ends an IN list.
+const listDone sqlite3.ErrorCode = 101
 
 // rows is what a cursor iterates over.
 type rows interface {
@@ -53,27 +57,58 @@ func (l *loop) observe(p *plan, arguments []argument) {
 
 type cursor struct {
 	s         *Statement
-	rows      rows
-	more      bool
+	plan      *plan
 	arguments []argument
+	// list has the values that the last argument has yet to take.
+	list []value
+	rows rows
+	more bool
 }
 
 func (v *virtualTable) Open() (sqlite3.VTabCursor, error) { return &cursor{s: v.s}, nil }
 
 func (c *cursor) Filter(index int, _ string, values ...sqlite3.Value) (err error) {
 	_ = c.Close()
-	c.arguments = c.arguments[:0]
-	for _, v := range values {
+	c.plan, c.arguments, c.list = c.s.plans[index], c.arguments[:0], nil
+	for i, v := range values {
 		a := argument{value: borrow(v), bound: v.FromBind()}
-		if a.class == 0 {
+		if c.plan.list && i == len(values)-1 {
+			a = argument{}
+			if c.list, a.ignored = c.listValues(v); a.ignored {
+				c.list = []value{{}}
+			}
+		} else if a.class == 0 {
 			return nil // no comparison with NULL is true
+		} else if c.plan.list {
+			a.bytes = bytes.Clone(a.bytes) // used after Filter returns
 		}
 		c.arguments = append(c.arguments, a)
 	}
-	if c.rows, err = c.s.run.read(c.s.plans[index], c.arguments); err != nil {
-		return c.s.fail(err)
+	if !c.plan.list {
+		if c.rows, err = c.s.run.read(c.plan, c.arguments); err != nil {
+			return c.s.fail(err)
+		}
 	}
 	return c.Next()
+}
+
+// listValues returns the values of an IN, or reports that one read without them is better than a read for each.
+func (c *cursor) listValues(list sqlite3.Value) (values []value, ignore bool) {
+	p, first := c.plan, c.s.run.loops[c.plan] == nil
+	seeks := p.table.seekable() && p.table.columns[p.terms[len(p.terms)-1].column].dimension == byKey
+	next, err := list.InFirst()
+	for ; err == nil; next, err = list.InNext() {
+		switch v := borrow(next); {
+		case v.class == 0:
+		case len(values) == maxSeeks, first && (!seeks || v.class != sqlite3.TEXT),
+			len(values) > 0 && v.class != values[0].class: // values of two types may find the same row
+			return nil, true
+		default:
+			v.bytes = bytes.Clone(v.bytes)
+			values = append(values, v)
+		}
+	}
+	return values, !errors.Is(err, listDone)
 }
 
 func (r *run) read(p *plan, arguments []argument) (_ rows, err error) {
@@ -95,10 +130,21 @@ func (r *run) read(p *plan, arguments []argument) (_ rows, err error) {
 }
 
 func (c *cursor) Next() (err error) {
-	if c.more, err = c.rows.next(); err != nil {
-		return c.s.fail(err)
+	for {
+		if c.rows != nil {
+			if c.more, err = c.rows.next(); err != nil {
+				return c.s.fail(err)
+			}
+		}
+		if c.more || len(c.list) == 0 {
+			return nil
+		}
+		_ = c.Close()
+		c.arguments[len(c.arguments)-1].value, c.list = c.list[0], c.list[1:]
+		if c.rows, err = c.s.run.read(c.plan, c.arguments); err != nil {
+			return c.s.fail(err)
+		}
 	}
-	return nil
 }
 
 func (c *cursor) EOF() bool { return !c.more }

@@ -63,6 +63,9 @@ func (m *memory) Scan(_ context.Context, r scan.Request) iter.Seq2[[]scan.Row, e
 func project(row scan.Row, fields []int32) (kept []byte) {
 	for data := row.Data; len(data) > 0 && len(fields) > 0; {
 		number, _, n := protowire.ConsumeField(data)
+		if n < 0 {
+			return data
+		}
 		if slices.Contains(fields, int32(number)) {
 			kept = append(kept, data[:n]...)
 		}

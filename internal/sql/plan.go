@@ -24,6 +24,8 @@ type plan struct {
 	table   *Table
 	columns []int // those that the statement uses
 	terms   []term
+	// list is set if the last term is an IN, whose values arrive together.
+	list bool
 }
 
 // term compares a column with an argument of Filter.
@@ -49,8 +51,8 @@ var operators = map[sqlite3.IndexConstraintOp]string{
 
 func (t term) isPattern() bool { return t.op == opLike || t.op == opGlob }
 
-// assumedRows stands in for table sizes, which are unknown.
-const assumedRows = 1e6
+// The sizes of tables and IN lists are unknown.
+const assumedRows, assumedList = 1e6, 20
 
 // BestIndex takes the conditions that narrow a scan, and those that may join the table to another.
 func (v *virtualTable) BestIndex(info *sqlite3.IndexInfo) error {
@@ -60,8 +62,15 @@ func (v *virtualTable) BestIndex(info *sqlite3.IndexInfo) error {
 			p.columns = append(p.columns, i)
 		}
 	}
-	var described []string
 	cost, rows := assumedRows, assumedRows
+	var described []string
+	take := func(constraint int, t term) {
+		p.terms = append(p.terms, t)
+		info.ConstraintUsage[constraint].ArgvIndex = len(p.terms)
+		described = append(described, v.table.columns[t.column].name+" "+operators[t.op]+" ?")
+		cost, rows = cost*p.selectivity(t), rows*p.selectivity(t)
+	}
+	list, narrowest := -1, 1.0
 	for i, c := range info.Constraint {
 		if c.Column < 0 || operators[c.Op] == "" {
 			continue
@@ -69,35 +78,36 @@ func (v *virtualTable) BestIndex(info *sqlite3.IndexInfo) error {
 		_, err := info.RHSValue(i)
 		t, column := term{c.Column, c.Op, err == nil}, v.table.columns[c.Column]
 		// SQLite replaces a column that equals a parameter with that parameter, which then has the column's affinity.
-		v.s.numericAffinity = v.s.numericAffinity || column.numeric() && t.op == opEQ && !t.literal
+		v.s.numericAffinity = v.s.numericAffinity || column.numeric() && t.op == opEQ && !t.literal && !info.In(i, -1)
 		if !c.Usable {
 			continue
 		}
-		rows /= 2
-		if !p.takes(t, info.In(i, -1)) || !t.isPattern() && !strings.EqualFold(info.Collation(i), "BINARY") {
-			continue
+		switch rows /= 2; {
+		case t.isPattern():
+			if column.dimension == byKey {
+				take(i, t)
+			}
+		case !strings.EqualFold(info.Collation(i), "BINARY"):
+		case info.In(i, -1):
+			if list < 0 || column.dimension == byKey {
+				list = i
+			}
+		case column.dimension != 0 || !t.literal:
+			take(i, t)
+			narrowest = min(narrowest, p.selectivity(t))
 		}
-		p.terms = append(p.terms, t)
-		info.ConstraintUsage[i].ArgvIndex = len(p.terms)
-		described = append(described, column.name+" "+operators[t.op]+" ?")
-		share := p.selectivity(t)
-		cost, rows = cost*share, rows*share
+	}
+	if list >= 0 {
+		if t := (term{column: info.Constraint[list].Column, op: opEQ}); p.selectivity(t) < narrowest {
+			p.list = info.In(list, 1)
+			take(list, t)
+			cost, rows = cost*assumedList, rows*assumedList
+		}
 	}
 	info.IdxNum, info.IdxStr = len(v.s.plans), strings.Join(described, " AND ")
 	info.EstimatedCost, info.EstimatedRows = 10+cost, 1+int64(rows)
 	v.s.plans = append(v.s.plans, p)
 	return nil
-}
-
-func (p *plan) takes(t term, in bool) bool {
-	dimension := p.table.columns[t.column].dimension
-	switch {
-	case in: // SQLite calls Filter for each value of the list
-		return dimension == byKey && p.table.seekable()
-	case t.isPattern():
-		return dimension == byKey
-	}
-	return dimension != 0 || !t.literal
 }
 
 func (p *plan) selectivity(t term) float64 {
@@ -118,7 +128,7 @@ func (t *Table) seekable() bool { return t.Scan.Source == scan.States || t.Scan.
 // argument is the value of a term.
 type argument struct {
 	value
-	// ignored is set if the term must not narrow the scan.
+	// ignored is set if the term must not narrow the read.
 	ignored bool
 	bound   bool
 }
