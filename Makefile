@@ -88,6 +88,11 @@ console/node_modules: console/package-lock.json
 	cd console && npm ci --ignore-scripts --no-audit --no-fund --loglevel error
 	@touch $@
 
+.PHONY: test-sql
+test-sql: ## Compare SQL answers and exports with DuckDB's (needs duckdb: see scripts/sql-tools.sh)
+	PATH="$$PATH:$(CURDIR)/build/sql-tools/bin" $(go_test) -tags sql -count=1 -v -timeout=3h \
+	  -run '^TestSQL(EqualsDuckDB|Scale)' ./e2e
+
 .PHONY: dist
 dist: ## Build archives, Debian packages and checksums for PLATFORMS (Linux, macOS) in dist/
 	scripts/dist.sh dist $(PLATFORMS)
@@ -146,7 +151,7 @@ lint: build/proto ## Run buf lint, gofmt, the line length check and golangci-lin
 	scripts/line-length.sh
 	cd examples/ownkind && go vet ./...
 	cd loadtest/peers && go vet .
-	$(golangci) run --allow-serial-runners --build-tags compat,deploy,dist,examples,s3 ./...
+	$(golangci) run --allow-serial-runners --build-tags compat,deploy,dist,examples,s3,sql ./...
 
 .PHONY: portable-math
 portable-math: ## Check that the built-in kinds compute the same on every CPU
