@@ -176,7 +176,7 @@ func (c *sqlCluster) scanDuringSplit(t *testing.T, total int) (rows [][]string) 
 	defer conn.Close()
 	stream, err := sqlv1.NewSQLServiceClient(conn).StreamQuery(t.Context(), &sqlv1.StreamQueryRequest{Sql: fmt.Sprintf(
 		`SELECT key || ' ' || (data ->> 'transaction_id'), zeroblob((row_number() OVER () <= %d) * %d)
-		FROM account_events`, padded, window)})
+		FROM account_events WHERE type NOT LIKE '%%.Suspected'`, padded, window)})
 	must(t, err)
 	for {
 		res, err := stream.Recv()

@@ -35,7 +35,8 @@ func TestSQLPage(t *testing.T) {
 scored() { until [[ $(granary sql -o csv 'SELECT count(*) FROM granary_scorer_score') == *$1 ]]; do sleep 0.1; done; }
 training() {
   granary sql -o csv -p until:timestamp=$1 "SELECT printf('%s:%d:%d:%d:%d:%d', transaction_id, amount_cents,
-    charges_30d, frauds_30d, merchant_risk > 0, fraud) FROM ($(cat training.sql)) ORDER BY 1" | tail -n +2 | xargs
+    charges_30d, frauds_30d, merchant_risk > 0, fraud) AS r FROM ($(cat training.sql)) ORDER BY 1" |
+    tail -n +2 | xargs
 }
 scored 5
 echo "before: $(training 2024-05-01)"

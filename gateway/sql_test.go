@@ -145,7 +145,8 @@ func TestSQLTablesAndRoles(t *testing.T) {
 	if !slices.Equal(names, want) {
 		t.Errorf("listed %v, want %v", names, want)
 	}
-	for _, table := range orPanic(sqlv1.NewSQLServiceClient(admin.conn).ListTables(ctx, &sqlv1.ListTablesRequest{})).Tables {
+	list = orPanic(sqlv1.NewSQLServiceClient(admin.conn).ListTables(ctx, &sqlv1.ListTablesRequest{}))
+	for _, table := range list.Tables {
 		admin.expectSQL("SELECT count(*) >= 0 FROM (SELECT DISTINCT * FROM "+table.Name+")", "1")
 	}
 }

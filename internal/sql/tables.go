@@ -1,6 +1,7 @@
 package sql
 
 import (
+	"bytes"
 	"encoding/json"
 	"math"
 	"strconv"
@@ -111,7 +112,10 @@ func unsigned(buffer *[]byte, n uint64) value {
 
 // appendTime writes a time so that texts sort as the times do, and whole seconds equal SQLite's datetime().
 func appendTime(b []byte, t time.Time) []byte {
-	return t.UTC().AppendFormat(b, time.DateTime+".999999999")
+	start := len(b)
+	b = t.UTC().AppendFormat(b, time.RFC3339Nano) // much faster than other layouts
+	b[start+bytes.IndexByte(b[start:], 'T')] = ' '
+	return b[:len(b)-len("Z")]
 }
 
 func timestamp(buffer *[]byte, t time.Time) value {

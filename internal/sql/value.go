@@ -109,20 +109,29 @@ func (v value) result(ctx sqlite3.Context) {
 	}
 }
 
+// resultCell holds a value next to its variants, so that a row takes few allocations.
+type resultCell struct {
+	value   sqlv1.Value
+	integer sqlv1.Value_Integer
+	real    sqlv1.Value_Real
+	text    sqlv1.Value_Text
+}
+
 func resultRow(stmt *sqlite3.Stmt, columns int) *sqlv1.Row {
-	values, row := make([]sqlv1.Value, columns), &sqlv1.Row{Values: make([]*sqlv1.Value, columns)}
-	for i := range values {
-		row.Values[i] = &values[i]
+	cells, row := make([]resultCell, columns), &sqlv1.Row{Values: make([]*sqlv1.Value, columns)}
+	for i := range cells {
+		c := &cells[i]
 		switch v := borrow(stmt.ColumnValue(i)); {
 		case v.class == sqlite3.INTEGER:
-			values[i].Kind = &sqlv1.Value_Integer{Integer: v.integer}
+			c.value.Kind, c.integer.Integer = &c.integer, v.integer
 		case v.class == sqlite3.FLOAT:
-			values[i].Kind = &sqlv1.Value_Real{Real: v.real}
+			c.value.Kind, c.real.Real = &c.real, v.real
 		case v.class == sqlite3.TEXT && utf8.Valid(v.bytes):
-			values[i].Kind = &sqlv1.Value_Text{Text: string(v.bytes)}
+			c.value.Kind, c.text.Text = &c.text, string(v.bytes)
 		case v.class != 0:
-			values[i].Kind = &sqlv1.Value_Blob{Blob: bytes.Clone(nonNil(v.bytes))}
+			c.value.Kind = &sqlv1.Value_Blob{Blob: bytes.Clone(nonNil(v.bytes))}
 		}
+		row.Values[i] = &c.value
 	}
 	return row
 }
