@@ -165,6 +165,7 @@ func TestViews(t *testing.T) {
 	for name, statement := range map[string]string{
 		"large":  fmt.Sprintf(many+`SELECT i, printf('%%1000s', data) FROM t, n`, 10_000),
 		"latest": fmt.Sprintf(many+`SELECT i AS key FROM t, n`, 2500),
+		"huge":   fmt.Sprintf(many+`SELECT hex(zeroblob(500000)) FROM t, n`, 60),
 		"broken": `SELECT data ->> 'x' FROM t`,
 		"events": `SELECT e.key, value, "values" AS state FROM loop_append e JOIN loop USING (key)`,
 		"ping":   `SELECT key FROM pong`,
@@ -195,9 +196,11 @@ func TestViews(t *testing.T) {
 	}
 
 	// A failing view skips nothing.
-	v := n.await("broken", func(v *sqlv1.View) bool { return v.Error != "" })
-	if !strings.Contains(v.Error, "malformed JSON") || v.Progress.GetMessages() != 0 {
-		t.Errorf("got %v", v)
+	for name, want := range map[string]string{"broken": "malformed JSON", "huge": "the result exceeds 48 MiB"} {
+		v := n.await(name, func(v *sqlv1.View) bool { return v.Error != "" })
+		if !strings.Contains(v.Error, want) || v.Progress.GetMessages() != 0 {
+			t.Errorf("got %v", v)
+		}
 	}
 
 	// Refusals.

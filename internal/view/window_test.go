@@ -4,6 +4,9 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/broker"
 )
 
 // A script has rows as EVENT_TIME@JOURNAL_TIME, and checks as JOURNAL_TIME=STARTS of the windows that close then.
@@ -44,5 +47,26 @@ func TestWhenWindowsClose(t *testing.T) {
 				t.Errorf("%s: got %s, want %s", name, got, step)
 			}
 		}
+	}
+}
+
+func TestOpenWindowsAreBounded(t *testing.T) {
+	s := &Service{}
+	holding := func(bytes int) *runner {
+		return &runner{query: &query{Service: s}, journal: &broker.Merge{}, windows: &windows{}, bytes: bytes}
+	}
+	for range maxNodeBytes / maxOpenBytes {
+		if holding(maxOpenBytes).full() {
+			t.Fatal("full within both limits")
+		}
+	}
+	if holding(stepBytes).full() {
+		t.Error("the node's limit stops a small query")
+	}
+	if _, err := holding(2 * stepBytes).step(t.Context()); answer.Of(err).Reason != WindowTooLarge {
+		t.Errorf("over the node's limit: %v", err)
+	}
+	if s.buffered.Store(0); !holding(maxOpenBytes + 1).full() {
+		t.Error("not full over the query's limit")
 	}
 }
