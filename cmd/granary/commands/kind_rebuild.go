@@ -47,7 +47,7 @@ JSON output: kind, version, events, replaced, unchanged, failed, failures (grain
 		},
 	}
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "confirm the rebuild; required")
-	cmd.Flags().StringVar(&req.ResumeToken, "resume", "", "continue from the `token` that an interrupted run printed")
+	cmd.Flags().StringVar(&req.ResumeToken, "resume", "", "continue from the `position` that an interrupted run printed")
 	return cmd
 }
 
