@@ -34,8 +34,8 @@ func TestSQLPage(t *testing.T) {
 	out := newPageShell(t).run(strings.Replace(shellBlocks(t, sqlPage), stop, `
 scored() { until [[ $(granary sql -o csv 'SELECT count(*) FROM granary_scorer_score') == *$1 ]]; do sleep 0.1; done; }
 training() {
-  granary sql -o csv -p until:timestamp=$1 "SELECT printf('%s:%d:%d:%d:%d:%d', transaction_id, amount_cents,
-    charges_30d, frauds_30d, merchant_risk > 0, fraud) AS r FROM ($(cat training.sql)) ORDER BY 1" |
+  granary sql -o csv -p until:timestamp=$1 "SELECT printf('%s:%d:%d:%d:%d', transaction_id, amount_cents,
+    charges_30d, frauds_30d, fraud) AS r FROM ($(cat training.sql)) ORDER BY 1" |
     tail -n +2 | xargs
 }
 scored 5
@@ -51,9 +51,9 @@ echo "corrected: $(training 2024-05-01)"
 echo "earlier: $(training 2024-04-01)"
 `+stop, 1))
 	for _, want := range []string{
-		"before: t1:450:0:0:0:0 t2:90000:1:0:0:1 t3:520:2:1:0:0 t4:3000:0:0:1:0\n",
-		"corrected: t1:450:0:0:0:0 t2:90000:1:0:0:0 t3:520:2:1:0:0 t4:3000:0:0:1:0\n",
-		"earlier: t1:450:0:0:0:0 t2:90000:1:0:0:1\n",
+		"before: t1:450:0:0:0 t2:90000:1:0:1 t3:520:2:1:0 t4:3000:0:0:0\n",
+		"corrected: t1:450:0:0:0 t2:90000:1:0:0 t3:520:2:1:0 t4:3000:0:0:0\n",
+		"earlier: t1:450:0:0:0 t2:90000:1:0:1\n",
 	} {
 		if !strings.Contains(out, want) {
 			t.Errorf("want %s", want)
