@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math"
 	"strconv"
+	"time"
 
 	"golang.org/x/text/language"
 	"golang.org/x/text/message"
@@ -44,6 +45,9 @@ func Parse(text []byte) (*Result, error) {
 	}
 	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok && wrong.Field != "" {
 		return nil, fmt.Errorf("%s: unexpected %s", wrong.Field, wrong.Value)
+	}
+	if wrong, ok := errors.AsType[*time.ParseError](err); ok {
+		return nil, fmt.Errorf("%q is not an RFC 3339 time", wrong.Value)
 	}
 	if err != nil || r.Load == nil || r.Load.Source == "" {
 		return nil, errors.New("not a result of the transactions, ratings, measurements or template workload")

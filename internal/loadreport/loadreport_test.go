@@ -93,6 +93,7 @@ func TestParse(t *testing.T) {
 	}
 	for text, want := range map[string]string{
 		`{"events": 5}`: "not a result", `[]`: "not a result", `{"load": {"sent": "5"}}`: "load.sent", `{}{}`: "byte 3",
+		`{"load": {"started": "noon"}}`: `"noon" is not`,
 	} {
 		if _, err := Parse([]byte(text)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", text, err, want)

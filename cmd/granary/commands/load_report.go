@@ -29,6 +29,9 @@ func checkReportFile(file string) error {
 func writeReport(file string, r *loadreport.Result) error {
 	rows := func(figures []figure) (rows []loadreport.Row) {
 		for _, f := range figures {
+			if f.name == "ledger" { // the section has this title
+				f.name = "checked"
+			}
 			if f.name != "" {
 				rows = append(rows, loadreport.Row{Name: f.name, Value: f.value})
 			}
