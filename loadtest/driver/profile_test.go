@@ -3,10 +3,12 @@ package driver
 import (
 	"math"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/granary-dev/granary/loadtest/transactions"
+	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
 func profileOf(t *testing.T, text string) (p Profile) {
@@ -81,7 +83,7 @@ func TestProfileChargesStallToItsPhase(t *testing.T) {
 	f := newFakeCluster()
 	f.pause = 600 * time.Millisecond
 	r, err := Run(t.Context(), endless(), Options{
-		Conns: f.serve(t), Profile: profileOf(t, "step:100x1,maxx50"), For: time.Second, Streams: 1, Window: 16,
+		Conns: f.serve(t), Profile: profileOf(t, "step:100x1,maxx50"), For: time.Second, Streams: 1,
 		Every: 100 * time.Millisecond,
 	}, nil)
 	if err != nil {
@@ -90,7 +92,6 @@ func TestProfileChargesStallToItsPhase(t *testing.T) {
 	if len(r.Phases) != 2 || r.Phases[1].Target != "max" || r.Phases[1].Batch != 50 {
 		t.Fatalf("phases: %+v", r.Phases)
 	}
-	// Most of these batches waited for the window. Timed from the actual send, their latency would be near zero.
 	if p := r.Phases[0]; p.Latency.P50 < 200 || p.Rate > 20 {
 		t.Errorf("the stalled phase: %+v", p)
 	}
@@ -100,6 +101,25 @@ func TestProfileChargesStallToItsPhase(t *testing.T) {
 	}
 	if math.Round(events) != float64(r.Acknowledged) {
 		t.Errorf("the timeline has %v of %d events", events, r.Acknowledged)
+	}
+}
+
+// The sender stalls while the cluster is idle. Timed from the actual send, only the first batch would look slow.
+func TestLatencyCountsFromIntendedTime(t *testing.T) {
+	w := Transactions(generated(2))
+	events, stall := w.Events, sync.OnceFunc(func() { time.Sleep(500 * time.Millisecond) })
+	w.Events = func(source string, some []transactions.Happening) []*granaryv1.Event {
+		stall()
+		return events(source, some)
+	}
+	r, err := Run(t.Context(), w, Options{
+		Conns: newFakeCluster().serve(t), Profile: profileOf(t, "step:1e6"), For: time.Minute, Streams: 1, Batch: 10,
+	}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if fastest := r.Percentiles[0].Millis; r.Sent < 100 || fastest < 450 {
+		t.Errorf("the fastest of %d events took %v ms after a stall of 500 ms", r.Sent, fastest)
 	}
 }
 
