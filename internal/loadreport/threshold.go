@@ -48,7 +48,7 @@ func ParseThreshold(text string) (Threshold, error) {
 	t.index = slices.IndexFunc(metrics, func(m metric) bool { return m.name == t.Metric })
 	if t.index < 0 {
 		return t, fmt.Errorf("unknown metric %q; want throughput, read.throughput, errors, "+
-			"or p50, p90, p99, p99.9, max or mean with an optional prefix read. or ask.", parts[1])
+			"or p50, p90, p99, p99.9, max or mean with an optional read. or ask. prefix", parts[1])
 	}
 	var suffix string
 	err := strconv.ErrSyntax
