@@ -12,27 +12,32 @@ type wireField struct {
 	number   protowire.Number
 	wireType protowire.Type
 	// rivals are the other members of its oneof, which clear the field.
-	rivals []int32
+	rivals     []int32
+	rivalTypes []protowire.Type
 	// merges is set for a message, whose records add up.
 	merges bool
 }
 
-func wireFieldOf(f protoreflect.FieldDescriptor) *wireField {
-	w := &wireField{number: f.Number(), merges: f.Message() != nil}
+func wireTypeOf(f protoreflect.FieldDescriptor) protowire.Type {
 	switch f.Kind() {
 	case protoreflect.StringKind, protoreflect.BytesKind, protoreflect.MessageKind:
-		w.wireType = protowire.BytesType
+		return protowire.BytesType
 	case protoreflect.Fixed32Kind, protoreflect.Sfixed32Kind, protoreflect.FloatKind:
-		w.wireType = protowire.Fixed32Type
+		return protowire.Fixed32Type
 	case protoreflect.Fixed64Kind, protoreflect.Sfixed64Kind, protoreflect.DoubleKind:
-		w.wireType = protowire.Fixed64Type
-	default:
-		w.wireType = protowire.VarintType
+		return protowire.Fixed64Type
+	case protoreflect.GroupKind:
+		return protowire.StartGroupType
 	}
+	return protowire.VarintType
+}
+
+func wireFieldOf(f protoreflect.FieldDescriptor) *wireField {
+	w := &wireField{number: f.Number(), wireType: wireTypeOf(f), merges: f.Message() != nil}
 	if oneof := f.ContainingOneof(); oneof != nil {
 		for i := range oneof.Fields().Len() {
-			if n := oneof.Fields().Get(i).Number(); n != w.number {
-				w.rivals = append(w.rivals, int32(n))
+			if rival := oneof.Fields().Get(i); rival.Number() != w.number {
+				w.rivals, w.rivalTypes = append(w.rivals, int32(rival.Number())), append(w.rivalTypes, wireTypeOf(rival))
 			}
 		}
 	}
@@ -58,7 +63,7 @@ func (f *wireField) find(data []byte) (w wireValue, _ error) {
 		}
 		if number == f.number && wireType == f.wireType {
 			f.take(&w, data)
-		} else if slices.Contains(f.rivals, int32(number)) {
+		} else if i := slices.Index(f.rivals, int32(number)); i >= 0 && wireType == f.rivalTypes[i] {
 			w = wireValue{}
 		}
 		data = data[n:]
