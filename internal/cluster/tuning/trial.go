@@ -7,14 +7,16 @@ import (
 )
 
 // criteria says for each metric which direction is better and which relative difference is too small to matter.
+// evidence multiplies the t statistic that adopts a value: most clients set their own pace, so a gain in throughput is
+// usually chance.
 var criteria = [metrics]struct {
-	sign, tolerance float64
-	gain            string
+	sign, tolerance, evidence float64
+	gain                      string
 }{
-	throughput: {+1, 0.02, "%.0f%% more throughput"},
-	latency:    {-1, 0.05, "%.0f%% lower p99"},
-	cpu:        {-1, 0.03, "%.0f%% less CPU per turn"},
-	background: {+1, 0.10, "%.0f%% more background work"},
+	throughput: {+1, 0.02, 1.5, "%.0f%% more throughput"},
+	latency:    {-1, 0.05, 1, "%.0f%% lower p99"},
+	cpu:        {-1, 0.03, 1, "%.0f%% less CPU per turn"},
+	background: {+1, 0.10, 1, "%.0f%% more background work"},
 }
 
 const (
@@ -131,7 +133,7 @@ func (t *trial) judge(prior *noise) (v verdict, advantage string) {
 		mean, stderr := t.difference(m, prior)
 		switch gain, tolerance := criteria[m].sign*mean, criteria[m].tolerance; {
 		case math.Abs(gain) <= min(max(stderr, tolerance), 2*tolerance): // too small to matter or to see
-		case gain > 0 && !leansWorse && pairs > 2 && gain >= caution*adopt*stderr:
+		case gain > 0 && !leansWorse && pairs > 2 && gain >= criteria[m].evidence*caution*adopt*stderr:
 			return better, fmt.Sprintf(criteria[m].gain, 100*math.Abs(math.Expm1(mean)))
 		case gain < 0 && !leansBetter && (-gain >= caution*dropT*stderr || t.harmful(m)):
 			return worse, ""
