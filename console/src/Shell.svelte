@@ -72,7 +72,11 @@
         <span class={['badge', healthy ? 'good' : 'warn']}>{healthy ? 'healthy' : 'degraded'}</span>
       {/if}
       {#if session.principal}
-        <p class="wrap">{session.principal} <span class="muted">({session.roles.join(', ') || 'no roles'})</span></p>
+        {const roles = $derived(session.roles.join(', ') || 'no roles')}
+        <div class="principal">
+          <p class="clip" title={session.principal}>{session.principal}</p>
+          <p class="clip muted" title={roles}>{roles}</p>
+        </div>
       {/if}
       {#if session.token}<button class="small" onclick={() => session.end()}>Sign out</button>{/if}
       <button class="small" onclick={toggleTheme}>{theme() === 'dark' ? 'Light' : 'Dark'} theme</button>
@@ -172,6 +176,9 @@
     align-items: start;
     gap: 8px;
     padding: 0 10px;
+  }
+  .principal {
+    max-width: 144px;
   }
   .other {
     margin-right: 8px;

@@ -16,10 +16,11 @@
     exact?: (column: number, index: number) => string;
     /** The shortest range of x to show. */
     span?: number;
+    /** The y axis reaches at least this far. */
     top?: number;
     height?: number;
   }
-  const { label, x, series, format, axis = 'local', exact, span = 0, top, height = 150 }: Props = $props();
+  const { label, x, series, format, axis = 'local', exact, span = 0, top = 0, height = 150 }: Props = $props();
 
   let box: HTMLElement;
   let width = $state(0);
@@ -40,6 +41,16 @@
     return step >= 86400 ? text.slice(0, 10) : step >= 3600 ? text.slice(5, 16) : text.slice(11, step < 60 ? 19 : 16);
   }
 
+  function xRange(): uPlot.Range.MinMax {
+    const [first = 0, last = 0] = [x.at(0), x.at(-1)];
+    return [Math.min(first, last - span), last];
+  }
+
+  function yRange(_: uPlot, low: number, high: number): uPlot.Range.MinMax {
+    if (low >= 0 && high <= top) return [0, top || 1];
+    return uPlot.rangeNum(Math.min(0, low), Math.max(0, high), 0.1, true);
+  }
+
   function options(): uPlot.Options {
     const common = {
       stroke: color('--muted'),
@@ -54,16 +65,7 @@
       cursor: { y: false, drag: { x: false } },
       hooks: { setCursor: [(u) => (hovered = u.cursor.idx)] },
       tzDate: axis === 'utc' ? (seconds) => uPlot.tzDate(new Date(seconds * 1000), 'Etc/UTC') : undefined,
-      scales: {
-        x: {
-          time: axis !== 'number',
-          range: (_, low, high) => [Math.min(low, high - (span || Number(low === high))), high],
-        },
-        y: {
-          range: (_, low, high) =>
-            top ? [0, top] : uPlot.rangeNum(Math.min(0, low), Math.max(0, high) || Number(!low), 0.1, true),
-        },
-      },
+      scales: { x: { time: axis !== 'number', range: xRange }, y: { range: yRange } },
       axes: [
         {
           ...common,

@@ -22,7 +22,9 @@
   {/snippet}
   {#if tail.error && !hasCode(tail.error, 'disconnected')}<div class="pad"><Problem error={tail.error} /></div>{/if}
   {#if tail.messages.length}
-    <div class="scroll list">{@render children()}</div>
+    <div class="list">{@render children()}</div>
+  {:else if hasCode(tail.error, 'disconnected')}
+    <p class="empty">Waiting for the node.</p>
   {:else if !tail.error}
     <p class="empty">{{ loading: 'Loading…', loaded: empty, skipped: 'Waiting for new messages.' }[tail.earlier]}</p>
   {/if}
@@ -41,11 +43,11 @@
 
 <style>
   .list {
-    max-height: max(320px, 100vh - 170px);
+    --table-height: max(320px, 100vh - 170px);
   }
   @media (width < 1000px) {
     .list {
-      max-height: 50vh;
+      --table-height: 50vh;
     }
   }
 </style>

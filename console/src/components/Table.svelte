@@ -1,4 +1,4 @@
-<!-- @component A table that scrolls sideways. -->
+<!-- @component A table that scrolls sideways, and under its header beyond the height in --table-height. -->
 <script lang="ts" generics="T">
   import type { Snippet } from 'svelte';
 
@@ -14,7 +14,9 @@
 
   function focusableIfScrolling(box: HTMLElement) {
     const observer = new ResizeObserver(() =>
-      box.scrollWidth > box.clientWidth ? box.setAttribute('tabindex', '0') : box.removeAttribute('tabindex'),
+      box.scrollWidth > box.clientWidth || box.scrollHeight > box.clientHeight
+        ? box.setAttribute('tabindex', '0')
+        : box.removeAttribute('tabindex'),
     );
     for (const element of [box, box.firstElementChild!]) observer.observe(element);
     return () => observer.disconnect();
@@ -36,6 +38,14 @@
 
 <style>
   div {
+    max-height: var(--table-height);
     outline-offset: -2px;
+  }
+  thead {
+    position: sticky;
+    z-index: 1;
+    top: 0;
+    background: var(--panel);
+    box-shadow: 0 1px var(--line);
   }
 </style>

@@ -19,6 +19,8 @@ interface Options {
 export class Resource<T> {
   value = $state.raw<T>();
   error = $state.raw<unknown>();
+  /** True while a request is under way. Not reactive. */
+  loading = false;
   #reloads = $state(0);
 
   constructor(load: (signal: AbortSignal) => Promise<T>, { every, keep }: Options = {}) {
@@ -38,7 +40,8 @@ export class Resource<T> {
   async #run(load: (signal: AbortSignal) => Promise<T>, signal: AbortSignal, every = 0) {
     while (!signal.aborted) {
       try {
-        const value = await load(signal);
+        this.loading = true;
+        const value = await load(signal).finally(() => signal.aborted || (this.loading = false));
         if (signal.aborted) return;
         [this.value, this.error] = [value, undefined];
         if (!every) return;

@@ -53,6 +53,7 @@
         </div>
       {/each}
     </div>
+    {#if all.some(trouble)}<p class="note muted">Dashed shards are under-replicated or unavailable.</p>{/if}
     {#if selected}
       <dl class="pad rule facts">
         <dt>Shard {selected.id}</dt>
@@ -89,6 +90,9 @@
     grid-template-columns: fit-content(140px) 1fr;
     align-items: baseline;
     gap: 6px 16px;
+  }
+  .note {
+    padding: 0 14px 12px;
   }
   .cells {
     display: flex;

@@ -22,8 +22,13 @@
   const latest = $derived(Object.values(cluster.samples.at(-1)?.work ?? {}));
 
   const charts = [
-    { title: 'Events per second', format: rate, pick: (work: ShardLoad) => work.eventsPerSecond ?? 0 },
-    { title: 'Commit latency, p99', format: latency, pick: (work: ShardLoad) => work.commitP99Seconds ?? 0 },
+    { title: 'Events per second', format: rate, top: 1, pick: (work: ShardLoad) => work.eventsPerSecond ?? 0 },
+    {
+      title: 'Commit latency, p99',
+      format: latency,
+      top: 0.001,
+      pick: (work: ShardLoad) => work.commitP99Seconds ?? 0,
+    },
   ];
 </script>
 
@@ -71,7 +76,7 @@
 </Panel>
 
 <div class="split level">
-  {#each charts as { title, format, pick } (title)}
+  {#each charts as { title, format, top, pick } (title)}
     <Panel {title}>
       <Load from={cluster.nodes}>
         {#snippet children(nodes)}
@@ -83,6 +88,7 @@
               values: cluster.samples.map(({ work }) => (work[node.id] ? pick(work[node.id]!) : null)),
             }))}
             span={60}
+            {top}
             height={130}
             {format}
           />

@@ -104,6 +104,7 @@
           ]}
           format={percent}
           top={1}
+          span={10}
           height={260}
         />
         <p class="pad rule muted">

@@ -104,4 +104,10 @@
   button {
     margin-top: 3px;
   }
+  @media (width < 560px) {
+    .fields {
+      grid-template-columns: minmax(0, 1fr);
+      gap: 2px;
+    }
+  }
 </style>

@@ -33,6 +33,7 @@
   }
 
   const moment = new Resource((signal) => load(seq, signal), { keep: true });
+  export const isLoading = () => moment.loading;
 </script>
 
 <div class="moment">
@@ -103,6 +104,7 @@
   }
   ins,
   del {
+    display: inline-block;
     text-decoration: none;
     unicode-bidi: isolate;
   }

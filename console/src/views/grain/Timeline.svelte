@@ -14,7 +14,12 @@
   const { grain }: { grain: string } = $props();
   const rows = 20n;
 
-  const ends = new Resource(async (signal) => (await extent(grain, signal)) ?? null, { every: 2 });
+  // A large state may load more slowly than new events arrive. Moving on each time would never show one.
+  let moment = $state<Moment>();
+  const ends: Resource<{ first: bigint; last: bigint } | null> = new Resource(
+    async (signal) => untrack(() => moment?.isLoading() && ends.value) || ((await extent(grain, signal)) ?? null),
+    { every: 2 },
+  );
   const first = $derived(ends.value?.first ?? 1n);
   const last = $derived(ends.value?.last ?? 0n);
   /** Without a seq in the URL, the view follows the latest event. */
@@ -67,7 +72,7 @@
       <Panel title="Events">
         <Load from={list}>
           {#snippet children(records)}
-            <div class="scroll events">
+            <div class="events">
               <Table rows={records.toReversed()} key={(r) => r.seq} empty="Loading…">
                 {#snippet head()}<th class="number">Seq</th><th>Event</th><th class="number">Time</th>{/snippet}
                 {#snippet row(r)}
@@ -86,7 +91,7 @@
           {/snippet}
         </Load>
       </Panel>
-      <Moment {grain} {seq} />
+      <Moment {grain} {seq} bind:this={moment} />
     </div>
   {:else}
     <p class="notice muted">This grain has no events. <a href={amend({ tab: 'event' })}>Send one</a>.</p>
@@ -103,7 +108,7 @@
   }
   @media (width < 1000px) {
     .events {
-      max-height: 230px;
+      --table-height: 230px;
     }
   }
 </style>

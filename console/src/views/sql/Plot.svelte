@@ -31,7 +31,7 @@
 
 {#if !measures.length}
   <p class="empty">A chart needs a label, time or number in the first column, and numbers in another.</p>
-{:else if points.length > 1 && points.every(({ x }) => Number.isFinite(x))}
+{:else if points.every(({ x }) => Number.isFinite(x)) && points.some(({ x }) => x !== points[0].x)}
   <Chart
     label="The numeric columns by {columns[0].name}"
     axis={numeric[0] ? 'number' : 'utc'}

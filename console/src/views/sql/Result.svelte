@@ -49,24 +49,29 @@
   {#if asChart && cells.length}
     <Plot {columns} {cells} {numeric} />
   {:else}
-    <Table rows={page.rows} empty="The statement returned no rows.">
-      {#snippet head()}{#each columns as column, i (i)}<th class={{ number: numeric[i] }}>
-            {column.name}
-          </th>{/each}{/snippet}
-      {#snippet row(values)}
-        <tr class="mono">
-          {#each values as { kind, text }, i (i)}
-            <td class={['clip', { number: numeric[i], muted: kind === 'null' }]} title={shorten(text, 2000)}>
-              {shorten(text, 2000)}
-            </td>
-          {/each}
-        </tr>
-      {/snippet}
-    </Table>
+    <div class="rows">
+      <Table rows={page.rows} empty="The statement returned no rows.">
+        {#snippet head()}{#each columns as column, i (i)}<th class={{ number: numeric[i] }}>
+              {column.name}
+            </th>{/each}{/snippet}
+        {#snippet row(values)}
+          <tr class="mono">
+            {#each values as { kind, text }, i (i)}
+              <td class={['clip', { number: numeric[i], muted: kind === 'null' }]} title={shorten(text, 2000)}>
+                {shorten(text, 2000)}
+              </td>
+            {/each}
+          </tr>
+        {/snippet}
+      </Table>
+    </div>
   {/if}
 </Panel>
 
 <style>
+  .rows {
+    --table-height: max(320px, 100vh - 420px);
+  }
   .tabs {
     padding: 0 14px;
   }

@@ -43,7 +43,9 @@
         ? 'webhook'
         : kafka
           ? 'Kafka'
-          : count(consumers.length, 'active consumer');
+          : consumers.length
+            ? count(consumers.length, 'consumer')
+            : 'consumers, none active';
   }
 </script>
 

@@ -1,0 +1,71 @@
+import { test as base, expect, type Page } from '@playwright/test';
+import axe from 'axe-core';
+import { Client, granary, start } from './granary';
+import { seed } from './seed';
+
+export { expect };
+
+interface Demo {
+  client: Client;
+  nodes: { name: string; listen: string }[];
+  control: (verb: 'kill' | 'restart', node: string) => Promise<unknown>;
+}
+
+export const test = base.extend<object, { demo: Demo }>({
+  demo: [
+    // eslint-disable-next-line no-empty-pattern -- Playwright reads a fixture's dependencies from the pattern
+    async ({}, use) => {
+      const args = ['demo', '--nodes', '3', '--app', 'user', '--rate', '3'];
+      const { dir, nodes, stop } = await start<{ dir: string; nodes: Demo['nodes'] }>(...args);
+      try {
+        const client = new Client(`http://${nodes[0].listen}`);
+        await seed(client);
+        await use({ client, nodes, control: (verb, node) => granary('node', verb, node, '--demo', dir) });
+      } finally {
+        await stop();
+      }
+    },
+    { scope: 'worker', timeout: 300_000 },
+  ],
+
+  baseURL: ({ demo }, use) => use(`${demo.client.origin}/ui/`),
+
+  // Every test also fails on a script error, a violation of the content security policy, or markup that took effect.
+  page: async ({ page }, use) => {
+    const problems: string[] = [];
+    page.on('pageerror', (error) => problems.push(error.stack ?? error.message));
+    page.on('dialog', (dialog) => problems.push(`dialog: ${dialog.message()}`));
+    page.on('request', (request) => request.url().endsWith('/x') && problems.push('an injected image was requested'));
+    page.on('console', (message) => /Content Security|Trusted/.test(message.text()) && problems.push(message.text()));
+    await use(page);
+    expect(problems).toEqual([]);
+  },
+});
+
+export const url = (view: string, params: Record<string, string>) => `${view}?${new URLSearchParams(params)}`;
+export const panel = (page: Page, name: string | RegExp) => page.getByRole('region', { name, exact: true });
+export const button = (page: Page, name: string) => page.getByRole('button', { name, exact: true });
+
+/** On a slow machine, a live list gives up its own scan for earlier messages and offers this button. */
+export const alwaysLoadEarlier = (page: Page) =>
+  page.addLocatorHandler(button(page, 'Load earlier'), (load) => load.click());
+
+export async function expectAccessible(page: Page, rule?: string) {
+  if (await page.evaluate(() => !('axe' in window))) await page.evaluate(axe.source);
+  const violations = await page.evaluate(async (runOnly) => {
+    const options = { runOnly, resultTypes: ['violations' as const], preload: false };
+    return (await (window as unknown as { axe: typeof axe }).axe.run(options)).violations;
+  }, rule);
+  expect
+    .soft(
+      violations.map((v) => `${v.id}: ${v.nodes.map((node) => node.html + node.failureSummary)}`),
+      page.url(),
+    )
+    .toEqual([]);
+}
+
+/** Saves a screenshot for a person to look at, if SCREENSHOTS names a directory. */
+export async function screenshot(page: Page, name: string) {
+  if (process.env.SCREENSHOTS)
+    await page.screenshot({ path: `${process.env.SCREENSHOTS}/${name}.png`, fullPage: true });
+}
