@@ -8,7 +8,8 @@ import (
 	"github.com/granary-dev/granary/internal/rerun"
 )
 
-// maxCatchUp is how many newer records a shard applies to a rebuilt state.
+// maxCatchUp is how many newer records a shard applies to a rebuilt state. That many also end a call, during which
+// the shard runs no turn.
 const maxCatchUp = 1024
 
 // Rebuilt is a grain's state as computed from its full history by one version of its kind.
@@ -30,18 +31,22 @@ func (s *Shard) RequireVersion(kindName string, version uint32) error {
 	return nil
 }
 
-// Rebuild applies a grain's newer records to a rebuilt state and journals the result, unless it is the live state.
-// The result has a Seq only then. Its outcome is OutOfRange if the caller must read more history first, NotFound if the
-// grain was deleted, and LogicMissing if the state cannot be computed or stored.
-func (w Writer) Rebuild(r Rebuilt) Result {
-	result, err := w.rebuild(r)
-	if err != nil {
-		return Result{Outcome: outcomeOf(err), Reason: excerpt(err.Error())}
+// Rebuild applies each grain's newer records to its rebuilt state, and journals that if the live state differs. Its
+// result has a Seq only then. The outcome is OutOfRange if the caller must read more history first, NotFound if the
+// grain was deleted, and LogicMissing if the state cannot be computed or stored. There may be results for only the
+// first states; the caller passes the others again.
+func (w Writer) Rebuild(states ...Rebuilt) (results []Result) {
+	for records := uint64(0); len(results) < len(states) && records < maxCatchUp; {
+		result, err := w.rebuild(states[len(results)], &records)
+		if err != nil {
+			result = Result{Outcome: outcomeOf(err), Reason: excerpt(err.Error())}
+		}
+		results = append(results, result)
 	}
-	return result
+	return results
 }
 
-func (w Writer) rebuild(r Rebuilt) (Result, error) {
+func (w Writer) rebuild(r Rebuilt, records *uint64) (Result, error) {
 	s := w.shard
 	if err := s.RequireVersion(r.Kind, r.Version); err != nil {
 		return Result{}, err
@@ -54,7 +59,7 @@ func (w Writer) rebuild(r Rebuilt) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	data, err := w.catchUp(a, r)
+	data, err := w.catchUp(a, r, records)
 	if err != nil {
 		return Result{}, err
 	}
@@ -73,8 +78,8 @@ func (w Writer) rebuild(r Rebuilt) (Result, error) {
 	return w.replace(a, state, data, fmt.Sprintf("rebuilt by version %d", r.Version)), nil
 }
 
-// catchUp returns the rebuilt state as of the grain's last record.
-func (w Writer) catchUp(a *activation, r Rebuilt) ([]byte, error) {
+// catchUp returns the rebuilt state as of the grain's last record. It counts the records that it reads.
+func (w Writer) catchUp(a *activation, r Rebuilt, records *uint64) ([]byte, error) {
 	s, deleted := w.shard, failf(NotFound, "%v was deleted", a.name)
 	switch {
 	case a.seq == r.Seq && a.last == r.Index:
@@ -86,6 +91,7 @@ func (w Writer) catchUp(a *activation, r Rebuilt) ([]byte, error) {
 	case a.last == s.next:
 		s.flush(w.fx) // the open entry cannot be read
 	}
+	*records += a.seq - r.Seq
 	f := folder{shard: s, kind: a.kind, key: a.keyBytes, fetch: s.fetch}
 	tail, err := f.tail(a.last, r.Seq, a.seq)
 	switch {

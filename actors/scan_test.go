@@ -2,6 +2,7 @@ package actors_test
 
 import (
 	"bytes"
+	"slices"
 	"testing"
 
 	"google.golang.org/protobuf/proto"
@@ -64,7 +65,7 @@ func TestScanFailsOnSuspendedGrainAndRebuildResumesIt(t *testing.T) {
 	for version, want := range []actors.Outcome{actors.Unavailable, actors.Folded} {
 		r.step(writeCall(func(w actors.Writer) {
 			got := w.Rebuild(actors.Rebuilt{Kind: "cart", Key: "a", Version: uint32(version), Seq: 1, Index: index,
-				State: state})
+				State: state})[0]
 			if got.Outcome != want {
 				t.Errorf("version %d: %+v", version, got)
 			}
@@ -72,6 +73,23 @@ func TestScanFailsOnSuspendedGrainAndRebuildResumesIt(t *testing.T) {
 	}
 	r.restart(cart(2))
 	r.wantCount("a", 0, 4)
+}
+
+func TestRebuildBoundsItsCatchUp(t *testing.T) {
+	r := newRig(t, cart(1), actors.Config{})
+	var states []actors.Rebuilt
+	for _, key := range []string{"a", "b", "c"} {
+		r.tell(actors.Folded, key, "add 1")
+		states = append(states, actors.Rebuilt{Kind: "cart", Key: key, Version: 1, Seq: 1, Index: r.shard.Applied()})
+		r.tell(actors.Folded, key, slices.Repeat([]string{"add 1"}, 600)...)
+	}
+	r.step(writeCall(func(w actors.Writer) {
+		if got := w.Rebuild(states...); len(got) != 2 {
+			t.Errorf("results: %+v", got)
+		}
+	}))
+	r.wantCount("b", 0, 600)
+	r.wantCount("c", 0, 601)
 }
 
 func TestScanActivatesNothing(t *testing.T) {

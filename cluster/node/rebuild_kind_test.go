@@ -15,6 +15,9 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/cluster/routing"
+	"github.com/granary-dev/granary/cluster/routing/remote"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/recompute"
 	"github.com/granary-dev/granary/internal/retention"
@@ -109,6 +112,11 @@ func TestRebuildKindOnline(t *testing.T) {
 	if again, reason := c.callRebuild("note", ""); reason != "" || again.Replaced != 0 || again.Progress != 1 {
 		t.Errorf("a repeated rebuild: %v, %s", again, reason)
 	}
+	follower, _ := c.follower(1)
+	huge := &actors.Settle{Call: &actors.Call{Request: make([]byte, remote.MaxRequest)}, Done: func(*actors.Settle) {}}
+	if err := c.procs[follower].node.Router().Settle(1, huge); !errors.Is(err, routing.ErrTooLarge) {
+		t.Errorf("forwarding a huge state: %v", err)
+	}
 	c.kill(1)
 	c.kill(2)
 	c.start(1, 2)
@@ -119,7 +127,7 @@ func TestRebuildKindOnline(t *testing.T) {
 
 func TestRebuildKindCatchesUp(t *testing.T) {
 	c := newTallies(t, 1)
-	c.send("a", "few", "many", "sealed", "reborn", "deleted", "broken")
+	c.send("a", "few", "many", "sealed", "reborn", "deleted", "broken", "busy")
 	c.send("fail later", "broken")
 	c.upgrade()
 	// These happen after the history is read, and before the states are stored.
@@ -128,6 +136,7 @@ func TestRebuildKindCatchesUp(t *testing.T) {
 		c.compact()
 		c.send("b", "few", "few", "new")
 		c.send("", slices.Repeat([]string{"many"}, 1500)...)
+		c.send("", slices.Repeat([]string{"busy"}, 1024)...) // it ends the shard's first call
 		c.delete("deleted")
 		c.delete("reborn")
 		c.send("z", "reborn", "reborn")
@@ -139,12 +148,39 @@ func TestRebuildKindCatchesUp(t *testing.T) {
 	})
 	c.must(err)
 	c.expect(fmt.Sprint(c.rows(allStates, nil)),
-		"map[broken:afail later2 few:abb6 many:a3002 new:b2 reborn:zz4 sealed:ab4]")
-	if p.Replaced != 3 || p.Failed != 1 || p.Failures[0].Grain != "note/broken" ||
+		"map[broken:afail later2 busy:a2050 few:abb6 many:a3002 new:b2 reborn:zz4 sealed:ab4]")
+	if p.Replaced != 4 || p.Failed != 1 || p.Failures[0].Grain != "note/broken" ||
 		!strings.Contains(p.Failures[0].Reason, "seq 2") {
 		t.Error(p)
 	}
 	c.stopAndVerify()
+}
+
+// limitedRouter forwards no call of a megabyte or more.
+type limitedRouter struct{ routing.Router }
+
+func (r limitedRouter) Settle(shard uint64, in *actors.Settle) error {
+	if len(in.Call.Request) >= 1e6 {
+		return routing.ErrTooLarge
+	}
+	return r.Router.Settle(shard, in)
+}
+
+func TestRebuildKindContinuesAfterAHugeState(t *testing.T) {
+	c := newTallies(t, 1)
+	c.send("a", "1", "3")
+	c.send(strings.Repeat("x", 1e5), slices.Repeat([]string{"2"}, 10)...)
+	c.upgrade()
+	kind, _ := c.options(0).Catalog.Kind("note")
+	var p *granaryv1.RebuildKindResponse
+	r := &recompute.Rebuild{Cluster: c.scanner(), Kind: kind,
+		Report: func(last *granaryv1.RebuildKindResponse) { p = proto.CloneOf(last) }}
+	r.Cluster.Router = limitedRouter{r.Cluster.Router}
+	c.must(r.Run(t.Context(), ""))
+	if p.Replaced != 2 || p.Failed != 1 || p.Failures[0].Grain != "note/2" ||
+		!strings.Contains(p.Failures[0].Reason, "leader of shard 1") {
+		t.Error(p)
+	}
 }
 
 func TestRebuildKindRefuses(t *testing.T) {

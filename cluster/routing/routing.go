@@ -68,9 +68,12 @@ type Router interface {
 	// an [OutcomeError], and that of ctx.
 	Entries(ctx context.Context, shard uint64, after Place, upto uint64, maxBytes int) ([]*entry.Reader, Place, error)
 	// Settle hands a settlement of a dead letter to a shard. When it returns nil, in.Done will be called; when it returns an
-	// error (those of Publish), nothing happened.
+	// error (those of Publish, or ErrTooLarge), nothing happened.
 	Settle(shard uint64, in *actors.Settle) error
 }
+
+// ErrTooLarge refuses a call that is too large to forward to another node.
+var ErrTooLarge = errors.New("the request is too large to forward to the shard's leader")
 
 // Place is a moment of a shard's journal.
 type Place = persistence.Place

@@ -315,6 +315,10 @@ func (r *Router) Settle(shard uint64, in *actors.Settle) error {
 	if r.direct(shard, false) {
 		return r.opts.Local.Settle(shard, in)
 	}
+	const envelope = 4 << 10
+	if in.Call != nil && len(in.Call.Request) > MaxRequest-envelope {
+		return routing.ErrTooLarge
+	}
 	return r.submit(&Call{shard: shard, request: request{shard: shard, settle: in}})
 }
 

@@ -503,7 +503,7 @@ func (x *RebuiltState) GetState() []byte {
 	return nil
 }
 
-// ReplaceResponse has a result for each state, in order.
+// ReplaceResponse has results for the first states, in order. The caller sends the others again.
 type ReplaceResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Results.
