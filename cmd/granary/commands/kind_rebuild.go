@@ -57,27 +57,37 @@ func (a *app) rebuildKind(ctx context.Context, t *target, req *granaryv1.Rebuild
 		return err
 	}
 	defer conn.Close()
-	total, err := a.followRebuild(ctx, conn, req)
+	total, err := a.followRebuild(ctx, conn, req, rebuildRetry)
 	if err != nil {
 		f := conn.callFailure("kind rebuild "+req.Kind, err)
-		if total.Version != 0 && f.reason != "HISTORY_EXPIRED" {
+		switch {
+		case f.reason == "INVALID_POSITION":
+			f.next = "omit --resume to start over"
+		case f.reason == "RESERVED_KIND" || f.reason == "NOT_RUNNABLE":
+			f.next = ""
+		case total.Version != 0 && f.reason != "HISTORY_EXPIRED":
 			f.next = fmt.Sprintf("granary kind rebuild %s --yes --resume %s", req.Kind, plain(req.ResumeToken))
+			if conn.target != defaultTarget {
+				f.next += " --target " + conn.target
+			}
 		}
 		return f
 	}
 	if err := a.reportRebuild(req.Kind, total); err != nil || total.Failed == 0 {
 		return err
 	}
-	return failed("correct the handlers in a new version, and rebuild again", "kind rebuild %s: %s kept the old state",
-		req.Kind, several(total.Failed, "grain"))
+	return failed("correct the listed causes and rebuild again; a changed handler needs a new version",
+		"kind rebuild %s: %s kept the old state", req.Kind, several(total.Failed, "grain"))
 }
 
 // followRebuild reconnects after a node or shard was unavailable. It keeps the request's token current.
-func (a *app) followRebuild(ctx context.Context, conn *nodeConn, req *granaryv1.RebuildKindRequest,
+// Only a new token renews the time to retry, because each attempt may replay the same events and fail again.
+func (a *app) followRebuild(
+	ctx context.Context, conn *nodeConn, req *granaryv1.RebuildKindRequest, retryFor time.Duration,
 ) (*granaryv1.RebuildKindResponse, error) {
 	live, total := a.newLiveLine(), &granaryv1.RebuildKindResponse{}
 	defer live.clear()
-	for advanced := time.Now(); ; {
+	for deadline := (time.Time{}); ; {
 		events, replaced, unchanged := total.Events, total.Replaced, total.Unchanged
 		stream, err := granaryv1.NewRepairServiceClient(conn).RebuildKind(ctx, req)
 		for err == nil {
@@ -85,8 +95,8 @@ func (a *app) followRebuild(ctx context.Context, conn *nodeConn, req *granaryv1.
 			if p, err = stream.Recv(); err != nil {
 				break
 			}
-			if p.Events > 0 || p.ResumeToken != req.ResumeToken {
-				advanced = time.Now()
+			if p.ResumeToken != req.ResumeToken {
+				deadline = time.Time{}
 			}
 			total, req.ResumeToken = p, p.ResumeToken
 			p.Events, p.Replaced, p.Unchanged = p.Events+events, p.Replaced+replaced, p.Unchanged+unchanged
@@ -95,7 +105,10 @@ func (a *app) followRebuild(ctx context.Context, conn *nodeConn, req *granaryv1.
 		if errors.Is(err, io.EOF) {
 			return total, nil
 		}
-		if status.Code(err) != codes.Unavailable || total.Version == 0 || time.Since(advanced) > rebuildRetry ||
+		if deadline.IsZero() {
+			deadline = time.Now().Add(retryFor)
+		}
+		if status.Code(err) != codes.Unavailable || total.Version == 0 || time.Now().After(deadline) ||
 			!pause(ctx, time.Second) {
 			return total, err
 		}
