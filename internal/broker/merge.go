@@ -29,7 +29,7 @@ type Merge struct {
 
 	// Time is the journal time up to which all shards have been read.
 	Time int64
-	// Gaps counts the ranges of history that had expired.
+	// Gaps counts the ranges of history that expired after reading began. Topics do not report theirs.
 	Gaps uint64
 }
 
@@ -138,11 +138,16 @@ func (m *Merge) load(ctx context.Context, h *head) error {
 		} else if at.Index >= h.end.Index {
 			return nil
 		}
-		p, err := m.broker.page(ctx, h.shard, at, h.end.Index)
+		// Stop at the point of resumption, or the shard would count as repeating until its next entry, however new.
+		upto, resumed := h.end.Index, m.resumed[h.shard-1].Index
+		if at.Index < resumed {
+			upto = resumed
+		}
+		p, err := m.broker.page(ctx, h.shard, at, upto)
 		if err != nil {
 			return err
 		}
-		if h.page, h.pageEnd = p.entries, p.end; p.expired {
+		if h.page, h.pageEnd = p.entries, p.end; p.expired && max(at.Index, resumed) > 0 {
 			m.Gaps++
 		}
 	}
@@ -163,7 +168,8 @@ func (m *Merge) readEntry(h *head, visit Visitor) (more bool, _ error) {
 		if at.Ordinal = r.Ordinal; queue.Before(at, from) || r.Time < m.notBefore || !owns(m.table, h.shard, &r) {
 			continue
 		}
-		m.Time = max(m.Time, r.Time)
+		// A shard that reported its end late has records from after the other shards' ends.
+		m.Time = max(m.Time, min(r.Time, m.roundStart))
 		if more, err := visit(&e.Header, &r, queue.Before(at, m.resumed[h.shard-1])); !more || err != nil {
 			at.Ordinal++
 			m.cursors[h.shard-1] = at

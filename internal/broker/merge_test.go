@@ -1,0 +1,74 @@
+package broker
+
+import (
+	"context"
+	"testing"
+
+	"github.com/granary-dev/granary/cluster/routing"
+	"github.com/granary-dev/granary/persistence/entry"
+	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
+)
+
+// journals has, for each shard, the journal time of the only record of each entry. Zero is an entry without data.
+type journals struct {
+	routing.Router
+	times [][]int64
+}
+
+func (j journals) Entries(_ context.Context, shard uint64, after routing.Place, upto uint64, _ int,
+) (entries []*entry.Reader, _ routing.Place, _ error) {
+	for after.Index < upto {
+		at := j.times[shard-1][after.Index]
+		if after.Index++; at == 0 {
+			continue
+		}
+		var b entry.Builder
+		b.Reset(at)
+		b.Append(&entry.Record{Type: entry.Input, Kind: "k", Key: []byte("a"), Event: "e", Time: at})
+		r, err := entry.Open(b.Close(entry.Header{Lineage: shard, Index: after.Index, Previous: after.Data}))
+		if err != nil {
+			return nil, after, err
+		}
+		entries, after.Data = append(entries, r), after.Index
+	}
+	return entries, after, nil
+}
+
+// mergeRound returns a merge of two shards, in a round that started at time 100 and covers all entries.
+func mergeRound(resumed []*brokerv1.Point, times ...[]int64) *Merge {
+	m := New(nil, journals{times: times}, nil).Merge(Source{}, 0, []*brokerv1.Point{{}, {}}, resumed)
+	m.table, m.roundStart = routing.NewTable(2), 100
+	for i, shard := range times {
+		end := uint64(len(shard))
+		m.heads = append(m.heads, &head{shard: uint64(i + 1), end: &brokerv1.Point{Index: end, Data: end}})
+	}
+	return m
+}
+
+// Shard 2 was unavailable until time 130. What shard 1 received meanwhile is still unread.
+func TestMergeTimeStaysWithinTheRound(t *testing.T) {
+	m := mergeRound([]*brokerv1.Point{{}, {}}, []int64{90}, []int64{80, 130})
+	caughtUp, err := m.Read(t.Context(), func(*entry.Header, *entry.Record, bool) (bool, error) { return true, nil })
+	if !caughtUp || err != nil || m.Time != 100 {
+		t.Errorf("read up to time %d, want 100; caught up: %v, error: %v", m.Time, caughtUp, err)
+	}
+}
+
+// No window closes while a merge repeats, so the backlog of shard 2 must not be read in that state.
+func TestMergeStopsRepeatingAtThePointOfResumption(t *testing.T) {
+	m := mergeRound([]*brokerv1.Point{{Index: 2, Data: 1}, {}}, []int64{10, 0, 90}, []int64{20, 30})
+	for _, want := range []int64{10, 20} {
+		_, err := m.Read(t.Context(), func(_ *entry.Header, r *entry.Record, repeated bool) (bool, error) {
+			if r.Time != want || repeated != (want == 10) {
+				t.Errorf("got time %d, repeated: %v; want time %d", r.Time, repeated, want)
+			}
+			return false, nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	if m.Repeating() {
+		t.Error("still repeating")
+	}
+}
