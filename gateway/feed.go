@@ -31,7 +31,9 @@ func (g *Gateway) startBroker(all *grains.Catalog) {
 		g.opts.Metrics.MustRegister(g.opts.Connectors)
 	}
 	if _, ok := all.Kind(queue.RegistryKind); ok {
-		g.running.Go(g.superviseFeeds)
+		// The two lists come from different shards, and one may be unavailable.
+		g.running.Go(func() { g.superviseFeeds(g.feeds) })
+		g.running.Go(func() { g.superviseFeeds(g.viewFeeds) })
 	}
 }
 
@@ -47,7 +49,7 @@ func (g *Gateway) leadsSubscription(name string) bool {
 // feeder runs until its context ends or an error occurs.
 type feeder func(ctx context.Context, b *broker.Broker, name string) error
 
-// feeds returns the cluster's push subscriptions, sources and views by name.
+// feeds returns the cluster's push subscriptions and sources by name.
 func (g *Gateway) feeds(ctx context.Context) (map[string]feeder, error) {
 	all := map[string]feeder{}
 	pushed, err := g.broker.Pushed(ctx)
@@ -59,9 +61,15 @@ func (g *Gateway) feeds(ctx context.Context) (map[string]feeder, error) {
 			all[name] = c.RunSource
 		}
 	}
-	if err != nil {
-		return nil, err
+	return all, err
+}
+
+// viewFeeds returns the cluster's views. It relies on [Gateway.feeds] to keep the broker's topics current.
+func (g *Gateway) viewFeeds(ctx context.Context) (map[string]feeder, error) {
+	if !g.broker.MayHaveViews() {
+		return nil, nil
 	}
+	all := map[string]feeder{}
 	views, err := g.broker.Views(ctx)
 	for _, d := range views {
 		all[fmt.Sprintf("view %s (%d)", d.Name, d.Id)] = func(ctx context.Context, _ *broker.Broker, _ string) error {
@@ -71,13 +79,13 @@ func (g *Gateway) feeds(ctx context.Context) (map[string]feeder, error) {
 	return all, err
 }
 
-func (g *Gateway) superviseFeeds() {
+func (g *Gateway) superviseFeeds(list func(context.Context) (map[string]feeder, error)) {
 	ctx, cancel := g.untilStopping(context.Background())
 	defer cancel()
 	running := map[string]context.CancelFunc{}
 	for ctx.Err() == nil {
 		broker.SystemClock{}.Wait(ctx, nil, feedInterval)
-		feeds, err := g.feeds(ctx)
+		feeds, err := list(ctx)
 		if err != nil {
 			continue
 		}

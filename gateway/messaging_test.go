@@ -22,6 +22,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	clusternode "github.com/granary-dev/granary/cluster/node"
+	"github.com/granary-dev/granary/gateway"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/broker/queue"
@@ -49,6 +50,7 @@ type queues struct {
 	pb.TopicServiceClient
 	pb.SubscriptionServiceClient
 	options clusternode.Options
+	limits  gateway.Limits
 	process *clusternode.Process
 	conn    *grpc.ClientConn
 }
@@ -73,7 +75,7 @@ func startQueues(t testing.TB, s *pb.Subscription) *queues {
 
 func (q *queues) start() {
 	q.process = orPanic(clusternode.Serve(context.Background(),
-		clusternode.ProcessOptions{Options: q.options, Listen: "127.0.0.1:0"}))
+		clusternode.ProcessOptions{Options: q.options, Limits: q.limits, Listen: "127.0.0.1:0"}))
 	q.conn = orPanic(grpc.NewClient(q.process.Addr(), grpc.WithTransportCredentials(insecure.NewCredentials())))
 	q.TopicServiceClient = pb.NewTopicServiceClient(q.conn)
 	q.SubscriptionServiceClient = pb.NewSubscriptionServiceClient(q.conn)

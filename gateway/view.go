@@ -3,6 +3,7 @@ package gateway
 import (
 	"context"
 	"runtime/debug"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -45,7 +46,22 @@ func (g *Gateway) follow(req *sqlv1.FollowRequest, srv grpc.ServerStream) error 
 	ctx, cancel := g.untilStopping(srv.Context())
 	defer cancel()
 	return sqlFailure(ctx, g.views.Follow(ctx, req, g.allowTables(ctx),
-		func(res *sqlv1.FollowResponse) error { return srv.SendMsg(res) }))
+		func(res *sqlv1.FollowResponse) error { return g.sendInTime(ctx, srv, res) }))
+}
+
+// sendInTime gives up on a client that does not read. The handler must then return, which ends the blocked send.
+func (g *Gateway) sendInTime(ctx context.Context, srv grpc.ServerStream, res any) error {
+	sent, timeout := make(chan error, 1), g.opts.Limits.SendTimeout
+	g.running.Go(func() { sent <- srv.SendMsg(res) })
+	select {
+	case err := <-sent:
+		return err
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	case <-time.After(timeout):
+		return &answer.Refusal{Code: codes.ResourceExhausted, Reason: answer.SlowReader,
+			Message: "the client did not read the rows for " + timeout.String() + "; read faster, or create a view"}
+	}
 }
 
 func (g *Gateway) allowTables(ctx context.Context) view.Allow {
@@ -66,6 +82,12 @@ func (g *Gateway) runView(ctx context.Context, d *viewv1.Definition) (err error)
 func (g *Gateway) createView(ctx context.Context, req *sqlv1.CreateViewRequest) (*sqlv1.CreateViewResponse, error) {
 	ctx, cancel := g.untilStopping(ctx) // the call is safe to repeat
 	defer cancel()
+	select {
+	case g.sql.slots <- struct{}{}: // validation runs the statement
+		defer func() { <-g.sql.slots }()
+	case <-ctx.Done():
+		return nil, sqlFailure(ctx, ctx.Err())
+	}
 	res, err := g.views.Create(ctx, req, g.allowTables(ctx))
 	return res, sqlFailure(ctx, err)
 }

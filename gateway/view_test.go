@@ -1,18 +1,31 @@
 package gateway_test
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/archive"
+	"github.com/granary-dev/granary/internal/backup"
+	"github.com/granary-dev/granary/internal/broker/queue"
+	"github.com/granary-dev/granary/internal/retention"
+	"github.com/granary-dev/granary/internal/sql"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
@@ -150,6 +163,98 @@ func TestFollowMergesBacklogsByTime(t *testing.T) {
 	}
 	n.want("NODE_STOPPING", err)
 	n.start()
+}
+
+func TestFollowLimits(t *testing.T) {
+	n := startViews(t)
+	n.publish("a")
+	follow := func(statement string, pause time.Duration) error {
+		conn := orPanic(grpc.NewClient(n.process.Addr(), grpc.WithTransportCredentials(insecure.NewCredentials()),
+			grpc.WithStaticStreamWindowSize(1<<16)))
+		defer conn.Close()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		stream, err := sqlv1.NewViewServiceClient(conn).Follow(ctx,
+			&sqlv1.FollowRequest{Query: &sqlv1.ContinuousQuery{Sql: statement}, Start: &pb.Start{Beginning: true}})
+		for ; err == nil; time.Sleep(pause) {
+			_, err = stream.Recv()
+		}
+		return err
+	}
+	n.want(sql.LimitExceeded, follow(`SELECT zeroblob(3000000), zeroblob(3000000) FROM t`, 0))
+	n.stop()
+	n.limits.SendTimeout = 20 * time.Millisecond
+	n.start()
+	const endless = `WITH RECURSIVE n(i) AS (SELECT 1 FROM t UNION ALL SELECT i FROM n) `
+	n.want(answer.SlowReader, follow(endless+`SELECT zeroblob(100000) FROM n`, 200*time.Millisecond))
+}
+
+func TestViewCountsExpiredHistory(t *testing.T) {
+	n := startViews(t)
+	n.stop()
+	n.options.Catalog = orPanic(grains.NewCatalog(append(queue.Kinds(), loopKind.MustDefine(),
+		retention.Kind.MustDefine())...))
+	n.start()
+	publish := func(key string) {
+		payload := &granaryv1.Event_Protobuf{Protobuf: orPanic(proto.Marshal(&probev1.Append{Amount: 1}))}
+		orPanic(granaryv1.NewEventServiceClient(n.conn).Publish(t.Context(),
+			&granaryv1.PublishRequest{Events: []*granaryv1.Event{{Grain: "loop/" + key, Type: "Append", Payload: payload}}}))
+	}
+	query := &sqlv1.ContinuousQuery{Sql: `SELECT json(key) AS n FROM loop_out`}
+	n.want("", n.create("stuck", query))
+	publish("1")
+	n.awaitMessages("stuck", 1)
+	publish("malformed")
+	n.await("stuck", func(v *sqlv1.View) bool { return v.Error != "" })
+	orPanic(granaryv1.NewRetentionServiceClient(n.conn).SetPolicy(t.Context(), &granaryv1.SetPolicyRequest{
+		Policy: &granaryv1.RetentionPolicy{Stream: "loop.out", ExpireBefore: timestamppb.Now()}}))
+	n.compact()
+	publish("2")
+	n.want("", n.create("fresh", query))
+	v := n.await("stuck", func(v *sqlv1.View) bool { return v.Progress.Messages == 2 && v.Progress.Gaps > 0 })
+	if rows := n.rows("stuck", 2); fmt.Sprint(rows) != `[ {"n":"1"}  {"n":"2"}]` || v.Error != "" {
+		t.Errorf("rows %q of %v", rows, v)
+	}
+	if p := n.awaitMessages("fresh", 1); p.Gaps != 0 {
+		t.Errorf("a view that started after the expiry has the progress %v", p)
+	}
+}
+
+func TestRestoredViewContinuesItsWindows(t *testing.T) {
+	dir := t.TempDir() // first, so that it outlives the node
+	n := startViews(t)
+	n.want("", n.create("sums", perMinute(`SELECT sum(data) AS sum FROM t`, 0)))
+	send := func(second, value int) {
+		var messages []*pb.TopicMessage
+		for key := range 10 {
+			messages = append(messages, timedMessage(strconv.Itoa(key), value, second))
+		}
+		n.want("", n.send(messages...))
+	}
+	send(0, 1)
+	send(60, 2)
+	n.await("sums", func(v *sqlv1.View) bool { return v.Progress.GetRows() == 1 })
+	earlier := time.Now()
+	send(61, 3)
+	send(120, 4)
+	n.await("sums", func(v *sqlv1.View) bool { return v.Progress.Rows == 2 })
+	r := &backup.Repository{Store: archive.NewDir(vfs.NewMem(), "backups")}
+	orPanic(r.Create(t.Context(), backup.Cluster{Conn: n.conn, Timeout: time.Minute, RetryFor: time.Minute}, false))
+	for at, sums := range map[time.Time][]int{earlier: {10, 20, 70}, {}: {10, 50, 110}} {
+		n.stop()
+		n.options.DataDir, n.options.FS = filepath.Join(dir, strconv.Itoa(sums[1])), nil
+		orPanic(r.Restore(t.Context(), backup.RestoreOptions{Dir: n.options.DataDir, At: at}))
+		n.start()
+		send(121, 7)
+		send(180, 1)
+		var want []string
+		for _, sum := range sums {
+			want = append(want, fmt.Sprintf(` {"sum":%d}`, sum))
+		}
+		if got := n.rows("sums", len(want)); !slices.Equal(got, slices.Sorted(slices.Values(want))) {
+			t.Errorf("restored at %v: got %q, want %q", at, got, want)
+		}
+	}
 }
 
 func TestViews(t *testing.T) {

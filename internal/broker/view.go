@@ -32,6 +32,12 @@ func (b *Broker) Views(ctx context.Context) ([]*viewv1.Definition, error) {
 	return registry.Views, err
 }
 
+// MayHaveViews is false if the cluster had no topic, and so no view, when this broker last read the topics.
+func (b *Broker) MayHaveViews() bool {
+	last := b.registry.Load()
+	return last != nil && len(last.state.Topics) > 0
+}
+
 // View returns the definition of a view.
 func (b *Broker) View(ctx context.Context, name string) (*viewv1.Definition, error) {
 	views, err := b.Views(ctx)

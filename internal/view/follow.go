@@ -5,11 +5,16 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/granary-dev/granary/internal/sql"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 	viewv1 "github.com/granary-dev/granary/proto/granary/view/v1"
 )
 
-const responseBytes = 256 << 10
+const (
+	responseBytes = 256 << 10
+	// maxRowBytes keeps a response within gRPC's default limit.
+	maxRowBytes = 3 << 20
+)
 
 // Follow implements ViewService.Follow. It returns only with an error.
 func (s *Service) Follow(
@@ -39,7 +44,10 @@ type follower struct {
 }
 
 func (f *follower) row(_ *window, row *sqlv1.Row) (size int, err error) {
-	if size = row.SizeVT(); f.size > 0 && f.size+size > responseBytes {
+	if size = row.SizeVT(); size > maxRowBytes {
+		return 0, sql.Exceeded("row", "a row of the result is larger than 3 MiB; select fewer or shorter values")
+	}
+	if f.size > 0 && f.size+size > responseBytes {
 		err = f.respond(nil)
 	}
 	f.rows, f.size = append(f.rows, row), f.size+size

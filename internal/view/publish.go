@@ -21,9 +21,11 @@ import (
 )
 
 const (
-	// maxResultBytes keeps a window's rows within the limit on a grain's state. Each counts rowBytes extra.
+	// maxResultBytes keeps a window's rows within the limit on a grain's state. Each counts rowBytes extra, or
+	// envelopeBytes on a latest-per-key topic, where it has its own envelope.
 	maxResultBytes = 48 << 20
 	rowBytes       = 64
+	envelopeBytes  = 160
 
 	// Progress without rows is committed at most once per commitInterval. Without messages it also takes idleEntries,
 	// or a view would keep recording that it has read its own commits.
@@ -74,6 +76,9 @@ func (p *publisher) row(w *window, row *sqlv1.Row) (int, error) {
 		}
 	}
 	size := len(m.Data) + len(m.Key) + rowBytes
+	if p.definition.Output.GetRetention() == pb.Retention_RETENTION_LATEST_PER_KEY {
+		size += envelopeBytes - rowBytes
+	}
 	if p.size += size; p.size > maxResultBytes {
 		return 0, &answer.Refusal{Code: codes.ResourceExhausted, Reason: WindowTooLarge,
 			Message: fmt.Sprintf("the result exceeds %d MiB; select less, or shorten the window", maxResultBytes>>20)}

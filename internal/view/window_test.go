@@ -7,6 +7,9 @@ import (
 
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/broker"
+	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
+	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
+	viewv1 "github.com/granary-dev/granary/proto/granary/view/v1"
 )
 
 // A script has rows as EVENT_TIME@JOURNAL_TIME, and checks as JOURNAL_TIME=STARTS of the windows that close then.
@@ -68,5 +71,16 @@ func TestOpenWindowsAreBounded(t *testing.T) {
 	}
 	if s.buffered.Store(0); !holding(maxOpenBytes + 1).full() {
 		t.Error("not full over the query's limit")
+	}
+}
+
+// Otherwise a result of small rows passes the check, and then exceeds the limit on the state of the view's grain.
+func TestResultSizeIncludesEnvelopes(t *testing.T) {
+	d := &viewv1.Definition{Output: &pb.Topic{Retention: pb.Retention_RETENTION_LATEST_PER_KEY}}
+	p := newPublisher(nil, d, nil, []*sqlv1.Column{{Name: "key"}})
+	size, err := p.row(&window{end: 1}, &sqlv1.Row{Values: []*sqlv1.Value{{Kind: &sqlv1.Value_Text{Text: "a"}}}})
+	const envelope = "granary.topic/1/0123456789abcdef0123456789abcdef granary.broker.v1.Append"
+	if least := p.messages[0].SizeVT() + len(envelope); err != nil || size < least {
+		t.Errorf("the row counts %d bytes, but needs over %d; error: %v", size, least, err)
 	}
 }
