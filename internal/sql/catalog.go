@@ -57,6 +57,9 @@ func (t *Table) declaration() string {
 		if columns[i] = `"` + c.name + `" ` + c.declared; c.hidden {
 			columns[i] += " HIDDEN"
 		}
+		if c.declared == typeTimestamp {
+			columns[i] += " COLLATE " + timeCollation
+		}
 	}
 	return "CREATE TABLE x(" + strings.Join(columns, ", ") + ")"
 }

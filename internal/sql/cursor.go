@@ -8,6 +8,7 @@ import (
 	"hash/maphash"
 	"iter"
 	"slices"
+	"time"
 
 	"github.com/ncruces/go-sqlite3"
 	"google.golang.org/protobuf/proto"
@@ -15,8 +16,10 @@ import (
 	"github.com/granary-dev/granary/internal/scan"
 )
 
-// maxSeeks is how many keys a loop looks up in the cluster before it copies the table instead.
-const maxSeeks = 1024
+// The size of a table is unknown, so a loop that has looked up minSeeks keys in the cluster also starts to copy the
+// table, and gives the copy copyShare times the time of its lookups. That costs at most a few times as much as the
+// better of the two would alone. After maxSeeks keys it completes the copy.
+const minSeeks, maxSeeks, copyShare = 4, 1024, 3
 
 // listDone is SQLITE_DONE, which ends an IN list.
 const listDone sqlite3.ErrorCode = 101
@@ -36,6 +39,8 @@ type loop struct {
 	// common has the arguments that were the same in every read. They narrow the copy.
 	common []argument
 	copy   *tableCopy
+	// seeking and copying are the times spent on lookups in the cluster and on the copy.
+	seeking, copying time.Duration
 }
 
 // observe records the arguments of a read, and drops the copy if it may lack rows for them.
@@ -49,6 +54,7 @@ func (l *loop) observe(p *plan, arguments []argument) {
 	for i, a := range arguments {
 		if c := &l.common[i]; !c.ignored && !c.equal(a.value) {
 			if c.ignored = true; p.table.columns[p.terms[i].column].dimension != 0 {
+				l.copy.stop()
 				l.copy = nil
 			}
 		}
@@ -71,7 +77,8 @@ func (c *cursor) Filter(index int, _ string, values ...sqlite3.Value) (err error
 	_ = c.Close()
 	c.plan, c.arguments, c.list = c.s.plans[index], c.arguments[:0], nil
 	for i, v := range values {
-		a := argument{value: borrow(v), bound: v.FromBind()}
+		t := c.plan.terms[i]
+		a := argument{value: c.plan.operand(t, borrow(v)), bound: v.FromBind()}
 		if c.plan.list && i == len(values)-1 {
 			a = argument{}
 			if c.list, a.ignored = c.listValues(v); a.ignored {
@@ -79,6 +86,8 @@ func (c *cursor) Filter(index int, _ string, values ...sqlite3.Value) (err error
 			}
 		} else if a.class == 0 {
 			return nil // no comparison with NULL is true
+		} else if t.time && (t.literal || a.bound) && !isTime(a.value) {
+			return c.s.fail(notATime(c.plan.table.columns[t.column].name, a.value))
 		} else if c.plan.list {
 			a.bytes = bytes.Clone(a.bytes) // used after Filter returns
 		}
@@ -95,10 +104,11 @@ func (c *cursor) Filter(index int, _ string, values ...sqlite3.Value) (err error
 // listValues returns the values of an IN, or reports that one read without them is better than a read for each.
 func (c *cursor) listValues(list sqlite3.Value) (values []value, ignore bool) {
 	p, first := c.plan, c.s.run.loops[c.plan] == nil
-	seeks := p.table.seekable() && p.table.columns[p.terms[len(p.terms)-1].column].dimension == byKey
+	t := p.terms[len(p.terms)-1]
+	seeks := p.table.seekable() && p.table.columns[t.column].dimension == byKey
 	next, err := list.InFirst()
 	for ; err == nil; next, err = list.InNext() {
-		switch v := borrow(next); {
+		switch v := p.operand(t, borrow(next)); {
 		case v.class == 0:
 		case len(values) == maxSeeks, first && (!seeks || v.class != sqlite3.TEXT),
 			len(values) > 0 && v.class != values[0].class: // values of two types may find the same row
@@ -117,16 +127,29 @@ func (r *run) read(p *plan, arguments []argument) (_ rows, err error) {
 		l = &loop{}
 		r.loops[p] = l
 	}
-	if l.observe(p, arguments); l.copy == nil {
-		request := p.request(arguments)
-		if l.reads == 1 || l.reads <= maxSeeks && p.table.seekable() && request.Keys == scan.Key(request.Keys.From) {
-			return r.scan(p.table, request), nil
+	if l.observe(p, arguments); l.copy.complete() {
+		return l.copy.find(arguments)
+	}
+	request := p.request(arguments)
+	seek := l.reads <= maxSeeks && p.table.seekable() && request.Keys == scan.Key(request.Keys.From)
+	if l.reads > minSeeks || l.reads > 1 && !seek {
+		if l.copy == nil {
+			if l.copy, err = r.startCopy(p, p.request(l.common)); err != nil {
+				return nil, err
+			}
 		}
-		if l.copy, err = r.copyTable(p, p.request(l.common)); err != nil {
+		start := time.Now()
+		err = l.copy.fill(func() bool { return !seek || l.copying+time.Since(start) < copyShare*l.seeking })
+		if l.copying += time.Since(start); err != nil {
 			return nil, err
 		}
 	}
-	return l.copy.find(arguments)
+	if l.copy.complete() {
+		return l.copy.find(arguments)
+	}
+	found := r.scan(p.table, request)
+	found.waited = &l.seeking
+	return found, nil
 }
 
 func (c *cursor) Next() (err error) {
@@ -178,6 +201,8 @@ type scanRows struct {
 	row   *scan.Row
 	cells []cell
 	count uint64
+	// waited, if set, adds up the time spent in the scanner.
+	waited *time.Duration
 }
 
 // cell keeps a column's value for the current row, because SQLite asks again for each mention of the column.
@@ -217,7 +242,11 @@ func listRows(ctx context.Context, list Lister) iter.Seq2[[]scan.Row, error] {
 func (s *scanRows) next() (bool, error) {
 	for {
 		for len(s.batch) == 0 {
+			start := time.Now()
 			batch, err, more := s.pull()
+			if s.waited != nil {
+				*s.waited += time.Since(start)
+			}
 			if err == nil {
 				err = context.Cause(s.run.ctx)
 			}

@@ -33,6 +33,8 @@ type term struct {
 	column  int
 	op      sqlite3.IndexConstraintOp
 	literal bool
+	// time is set if the column is a timestamp and is compared as one.
+	time bool
 }
 
 const (
@@ -70,13 +72,15 @@ func (v *virtualTable) BestIndex(info *sqlite3.IndexInfo) error {
 		described = append(described, v.table.columns[t.column].name+" "+operators[t.op]+" ?")
 		cost, rows = cost*p.selectivity(t), rows*p.selectivity(t)
 	}
-	list, narrowest := -1, 1.0
+	list, listTerm, narrowest := -1, term{}, 1.0
 	for i, c := range info.Constraint {
 		if c.Column < 0 || operators[c.Op] == "" {
 			continue
 		}
 		_, err := info.RHSValue(i)
-		t, column := term{c.Column, c.Op, err == nil}, v.table.columns[c.Column]
+		column, collation := v.table.columns[c.Column], strings.ToLower(info.Collation(i))
+		asTime := collation == timeCollation || collation == hiddenTimeCollation
+		t := term{c.Column, c.Op, err == nil, column.declared == typeTimestamp && asTime}
 		// SQLite replaces a column that equals a parameter with that parameter, which then has the column's affinity.
 		v.s.numericAffinity = v.s.numericAffinity || column.numeric() && t.op == opEQ && !t.literal && !info.In(i, -1)
 		if !c.Usable {
@@ -87,22 +91,20 @@ func (v *virtualTable) BestIndex(info *sqlite3.IndexInfo) error {
 			if column.dimension == byKey {
 				take(i, t)
 			}
-		case !strings.EqualFold(info.Collation(i), "BINARY"):
+		case collation != "binary" && !t.time:
 		case info.In(i, -1):
 			if list < 0 || column.dimension == byKey {
-				list = i
+				list, listTerm = i, t
 			}
-		case column.dimension != 0 || !t.literal:
+		case column.dimension != 0 || !t.literal || t.time:
 			take(i, t)
 			narrowest = min(narrowest, p.selectivity(t))
 		}
 	}
-	if list >= 0 {
-		if t := (term{column: info.Constraint[list].Column, op: opEQ}); p.selectivity(t) < narrowest {
-			p.list = info.In(list, 1)
-			take(list, t)
-			cost, rows = cost*assumedList, rows*assumedList
-		}
+	if listTerm.literal = false; list >= 0 && p.selectivity(listTerm) < narrowest {
+		p.list = info.In(list, 1)
+		take(list, listTerm)
+		cost, rows = cost*assumedList, rows*assumedList
 	}
 	info.IdxNum, info.IdxStr = len(v.s.plans), strings.Join(described, " AND ")
 	info.EstimatedCost, info.EstimatedRows = 10+cost, 1+int64(rows)
@@ -131,6 +133,14 @@ type argument struct {
 	// ignored is set if the term must not narrow the read.
 	ignored bool
 	bound   bool
+}
+
+// operand returns a term's value in the form that the column stores, so that scans and copies can compare bytes.
+func (p *plan) operand(t term, v value) value {
+	if t.time && v.class == sqlite3.TEXT {
+		v.bytes = p.s.times.stored(v.bytes)
+	}
+	return v
 }
 
 // keyText returns the text that a key is compared with. A number becomes text only if it has no affinity, as literals
@@ -209,8 +219,7 @@ var (
 	eventClock   = clock{math.MinInt64, math.MaxInt64, func(n int64) time.Time { return time.Unix(0, n) }}
 )
 
-// search returns the first time whose text is at least s, or the last time. Times are compared as text, so s need not
-// be a valid time.
+// search returns the first time whose text is at least s, or the last time. s need not be a valid time.
 func (c clock) search(s string) int64 {
 	low, high := c.first, c.last
 	var b []byte

@@ -94,6 +94,7 @@ type Statement struct {
 	plans   []*plan
 
 	parameters []string
+	times      timeTexts
 	// numericAffinity is set if a constant may have numeric affinity; see [plan.keyText].
 	numericAffinity bool
 
@@ -113,7 +114,7 @@ func Prepare(ctx context.Context, catalog *Catalog, text string, opts Options) (
 	l := &opts.Limits
 	l.Timeout, l.Memory = cmp.Or(l.Timeout, DefaultTimeout), cmp.Or(l.Memory, DefaultMemory)
 	l.TempBytes = cmp.Or(l.TempBytes, DefaultTempBytes)
-	s := &Statement{text: text, catalog: catalog, opts: opts}
+	s := &Statement{text: plainSpaces(text), catalog: catalog, opts: opts, times: timeTexts{}}
 	s.files = newTempFiles(l.TempBytes, s.fail)
 	if err := s.guard(ctx, s.compile); err != nil {
 		s.Close()
@@ -182,7 +183,8 @@ func (s *Statement) connect(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	return errors.Join(stats.Register(s.conn), s.conn.SetAuthorizer(s.authorize))
+	return errors.Join(stats.Register(s.conn), s.registerPercentiles(), s.conn.SetAuthorizer(s.authorize),
+		s.conn.CreateCollation(timeCollation, s.times.compare), s.conn.CreateCollation(hiddenTimeCollation, s.times.compare))
 }
 
 // use is called when SQLite resolves a table's name, wherever in the statement that is.
@@ -199,15 +201,12 @@ func (s *Statement) use(t *Table) error {
 	return nil
 }
 
-// unbounded are the functions of package stats that keep their input in the Go heap, beyond the memory limit.
-var unbounded = []string{"median", "mode", "percentile", "percentile_cont", "percentile_disc"}
-
 func (s *Statement) authorize(
 	action sqlite3.AuthorizerActionCode, table, name, _, _ string,
 ) sqlite3.AuthorizerReturnCode {
 	switch {
-	case action == sqlite3.AUTH_FUNCTION && slices.Contains(unbounded, name):
-		_ = s.fail(invalid("%s() is not available; use ORDER BY with OFFSET, or ntile()", name))
+	case action == sqlite3.AUTH_FUNCTION && name == "mode": // it keeps its input in the Go heap, without a limit
+		_ = s.fail(invalid("mode() is not available; use GROUP BY with ORDER BY count(*) DESC LIMIT 1"))
 	case action == sqlite3.AUTH_READ && strings.HasPrefix(strings.ToLower(table), "pragma_"):
 		_ = s.fail(readOnly())
 	case action == sqlite3.AUTH_SELECT, action == sqlite3.AUTH_READ, action == sqlite3.AUTH_FUNCTION,
@@ -240,6 +239,9 @@ func (s *Statement) Run(ctx context.Context, in Input, yield func(*sqlv1.Row) er
 	}
 	r := &run{Input: in, loops: map[*plan]*loop{}}
 	defer func() {
+		for _, l := range r.loops {
+			l.copy.stop()
+		}
 		r.store.close()
 		s.run = nil
 	}()

@@ -83,7 +83,9 @@ func TestRefusedStatements(t *testing.T) {
 		"no such table":    {"SELECT * FROM acount", "SELECT * FROM fsdir('.')"},
 		"no such column":   {`SELECT "cent" FROM account`},
 		"syntax error":     {"SELEC 1"},
-		"not available":    {"SELECT MEDIAN(1)"},
+		"not available":    {"SELECT MODE(1)"},
+		"takes numbers":    {"SELECT median('x')"},
+		"from 0 to 1":      {"SELECT percentile_cont(1, 95)", "SELECT percentile(1, -1)", "SELECT percentile(1, NULL)"},
 		"overflow":         {"SELECT sum(9223372036854775807) FROM generate_series(1, 2)"},
 	} {
 		for _, text := range texts {
@@ -132,6 +134,21 @@ func TestFailedScanFailsTheQuery(t *testing.T) {
 	}
 }
 
+func TestPastedSpacesHideNoClause(t *testing.T) {
+	in := Input{Scanner: accounts(10, 20)}
+	expect(t, builtin, in, "SELECT cents, '\u00a0' /* ' */ FROM account LIMIT\u00a01", "10 '\u00a0'")
+	expect(t, builtin, in, "SELECT cents, '--\r' FROM account -- ada's\rLIMIT\u202f1", "10 '--\r'")
+}
+
+func TestPercentiles(t *testing.T) {
+	in := Input{Scanner: accounts(40, 10, 30, 20)}
+	expect(t, builtin, in, `SELECT median(cents), percentile(cents, 25), percentile_cont(cents, 1),
+		percentile_disc(cents, 0.5), median(nullif(cents, 40)), median(NULL) FROM account`, "25r 17.5r 40r 20r 20r NULL")
+	expect(t, builtin, in, "SELECT median(nullif(cents, 10)) OVER (ORDER BY key ROWS 1 PRECEDING) FROM account",
+		"40r", "40r", "30r", "25r")
+	expect(t, builtin, in, "SELECT median(cents) FROM account GROUP BY cents > 20", "15r", "35r")
+}
+
 const bigSort = `SELECT count(*), sum(n) FROM (
 	SELECT row_number() OVER (ORDER BY printf('%0400d', value * 7919 % 60000)) AS n FROM generate_series(1, 60000))`
 
@@ -144,6 +161,7 @@ func TestLimits(t *testing.T) {
 			Limits{Timeout: time.Second}},
 		{"sql-memory", "SELECT " + strings.Repeat("randomblob(1 + :big * 3000000), ", 8) + "1", Limits{Memory: MinMemory}},
 		{"sql-temp-space", bigSort + " WHERE :big", Limits{Memory: MinMemory, TempBytes: 1 << 20}},
+		{"sql-memory", "SELECT median(value) FROM generate_series(1, 1 + :big * 600000)", Limits{Memory: MinMemory}},
 		{"value", "SELECT randomblob(:big * 5000000)", Limits{}},
 	} {
 		s, err := Prepare(t.Context(), builtin, c.text, Options{Limits: c.limits})

@@ -39,9 +39,13 @@ type tableCopy struct {
 	position []int
 	lookups  map[string]*copyRows // by the form of each term
 	forms    []byte
+	// source has the rows that are not copied yet. It is nil once the copy is complete.
+	source rows
+	insert *sqlite3.Stmt
 }
 
-func (r *run) copyTable(p *plan, request scan.Request) (*tableCopy, error) {
+// startCopy returns an empty copy, which the caller must stop.
+func (r *run) startCopy(p *plan, request scan.Request) (*tableCopy, error) {
 	if r.store == nil {
 		memory := p.s.opts.Limits.Memory / storeShare
 		conn, err := p.s.files.open(r.ctx, memory, memory/4)
@@ -62,20 +66,33 @@ func (r *run) copyTable(p *plan, request scan.Request) (*tableCopy, error) {
 	if err := r.store.conn.Exec(fmt.Sprintf("CREATE TABLE %s(%s)", c.name, strings.Join(names, ","))); err != nil {
 		return nil, err
 	}
-	source := r.scan(p.table, request)
-	defer source.close()
-	return c, c.fill(source)
-}
-
-func (c *tableCopy) fill(source rows) error {
 	insert, _, err := c.store.conn.Prepare(
 		fmt.Sprintf("INSERT INTO %s VALUES (?%s)", c.name, strings.Repeat(",?", len(c.plan.columns))))
 	if err != nil {
-		return err
+		return nil, err
 	}
-	for {
-		if more, err := source.next(); !more {
+	c.insert, c.source = insert, r.scan(p.table, request)
+	return c, nil
+}
+
+func (c *tableCopy) complete() bool { return c != nil && c.source == nil }
+
+// stop ends the scan of an incomplete copy.
+func (c *tableCopy) stop() {
+	if c != nil && c.source != nil {
+		c.source.close()
+	}
+}
+
+// fill copies rows while proceed returns true.
+func (c *tableCopy) fill(proceed func() bool) error {
+	for source, insert := c.source, c.insert; proceed(); {
+		if more, err := source.next(); err != nil {
 			return err
+		} else if !more {
+			c.stop()
+			c.source = nil
+			break
 		}
 		if err := insert.BindInt64(1, source.id()); err != nil {
 			return err
@@ -93,6 +110,7 @@ func (c *tableCopy) fill(source rows) error {
 			return err
 		}
 	}
+	return nil
 }
 
 // The forms in which a lookup compares a column.

@@ -17,7 +17,7 @@ import (
 )
 
 // bareTableName matches what cannot be a statement.
-var bareTableName = regexp.MustCompile(`^[\w./-]+$`)
+var bareTableName = regexp.MustCompile(`^[\w.:/-]+$`)
 
 // exportFlags describe the file that `granary export` writes.
 type exportFlags struct {

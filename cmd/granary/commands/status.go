@@ -73,7 +73,7 @@ var reasonHints = map[string]string{
 	"REGISTRY_FULL":         "delete unused topics or subscriptions",
 	"UPGRADE_PENDING":       "check the versions of the nodes with: granary node ls",
 	"INVALID_SQL":           tablesHint,
-	"SQL_LIMIT_EXCEEDED":    "narrow the query, or raise the limit with the node's --limit flag",
+	"SQL_LIMIT_EXCEEDED":    "narrow the query; the node's --limit flag raises the limits named sql-*",
 	"INVALID_PAYLOAD":       kindHint,
 	"INVALID_POSITION":      positionHint,
 	"POSITION_OUT_OF_RANGE": positionHint,
