@@ -162,6 +162,7 @@ func TestFollowMergesBacklogsByTime(t *testing.T) {
 		_, err = stream.Recv()
 	}
 	n.want("NODE_STOPPING", err)
+	_ = n.conn.Close()
 	n.start()
 }
 

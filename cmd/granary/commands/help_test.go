@@ -46,7 +46,7 @@ func TestFlagPlaceholders(t *testing.T) {
 	known := strings.Fields(`HOST:PORT NAME=VALUE date directory distribution duration file format id level mode name
 		CEL I/N policy prefix column=type
 		node number position rate seed size source time type action column delay field=column field=factor field=value
-		key kind mark names order rating separator set sign unit words zone URL audience claim fraction role condition`)
+		key kind table mark names order rating separator set sign unit words zone URL audience claim fraction role condition`)
 	for _, cmd := range documented(new(app).root()) {
 		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
 			name, _ := pflag.UnquoteUsage(f)

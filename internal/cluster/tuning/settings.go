@@ -9,10 +9,12 @@ import (
 
 // Bounds of the options, and so of everything that the controller chooses.
 const (
-	MinGoal, MaxGoal           = time.Millisecond, 10 * time.Second
-	MaxCommitDelay             = 10 * time.Millisecond
-	MinBatchSize, MaxBatchSize = 16 << 10, 256 << 10
-	MinBackgroundBudget        = 8 << 20
+	MinGoal             = time.Millisecond
+	MaxGoal             = 10 * time.Second
+	MaxCommitDelay      = 10 * time.Millisecond
+	MinBatchSize        = 16 << 10
+	MaxBatchSize        = 256 << 10
+	MinBackgroundBudget = 8 << 20
 )
 
 // NoDelay pins the commit delay to zero in [Options].
