@@ -218,6 +218,7 @@ type Gateway struct {
 
 	subscriptions atomic.Int64
 	follows       atomic.Int64
+	idleWorkers   atomic.Int64 // of all Multiplex streams
 	consumers     atomic.Int64 // Attach streams, which must not take the places of their own pulls
 	exporter      Exporter     // may be nil
 

@@ -86,7 +86,16 @@ func (g *Gateway) multiplex(srv grpc.ServerStream) error {
 	// gRPC cancels the context when the handler returns.
 	context.AfterFunc(srv.Context(), m.cancelAll)
 	g.running.Go(func() { m.close(ignoreEOF(m.receive(first))) })
-	return m.send()
+	// Only returning to gRPC interrupts a blocked send.
+	done, stalled := make(chan error, 1), time.NewTimer(g.opts.Limits.SendTimeout)
+	stalled.Stop()
+	g.running.Go(func() { done <- m.send(stalled) })
+	select {
+	case err := <-done:
+		return err
+	case <-stalled.C:
+		return g.cutSlowReader(srv.Context(), "multiplex", "events with ids")
+	}
 }
 
 // close lets the stream end with a status once the running calls are answered.
@@ -179,13 +188,21 @@ func (m *multiplexer) start(c *v1.Call) error {
 	select {
 	case m.idle <- run:
 	default:
-		m.g.running.Go(func() {
-			for next := run; next != nil; next = <-m.idle {
-				next()
-			}
-		})
+		m.g.running.Go(func() { m.work(run) })
 	}
 	return nil
+}
+
+// work runs a call and then waits for further ones. The budget does not cover idle workers, so the gateway keeps only
+// as many as one stream can use.
+func (m *multiplexer) work(call func()) {
+	for call != nil {
+		call()
+		if call = nil; m.g.idleWorkers.Add(1) <= int64(m.g.opts.Limits.Streams) {
+			call = <-m.idle
+		}
+		m.g.idleWorkers.Add(-1)
+	}
 }
 
 // queue passes a result to the sender. The caller holds mu.
@@ -225,8 +242,8 @@ func (e *endpoint) runCall(ctx context.Context, c *v1.Call) *v1.CallResult {
 	return result
 }
 
-// send sends results until the stream is closed and every call is answered.
-func (m *multiplexer) send() error {
+// send sends results until the stream is closed and every call is answered. stalled runs during each send.
+func (m *multiplexer) send(stalled *time.Timer) error {
 	for stopping := m.g.stopping; ; {
 		select {
 		case <-m.wake:
@@ -236,7 +253,9 @@ func (m *multiplexer) send() error {
 		}
 		results, done := m.collect()
 		if len(results) > 0 {
-			if err := m.srv.SendMsg(&v1.MultiplexResponse{Results: results}); err != nil {
+			stalled.Reset(m.g.opts.Limits.SendTimeout)
+			err := m.srv.SendMsg(&v1.MultiplexResponse{Results: results})
+			if stalled.Stop(); err != nil {
 				return err
 			}
 		}

@@ -7,14 +7,18 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
@@ -122,6 +126,46 @@ func TestMultiplexLimits(t *testing.T) {
 		}
 		s.expectEnd("MALFORMED_REQUEST")
 	}
+}
+
+func TestMultiplexCutsSlowReader(t *testing.T) {
+	t.Parallel()
+	figures := prometheus.NewRegistry()
+	n := start(t, withDesks, func(o *gateway.Options) { o.Limits.SendTimeout, o.Metrics = 100*time.Millisecond, figures })
+	conn := orPanic(grpc.NewClient(n.addr, grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithStaticStreamWindowSize(64<<10)))
+	defer conn.Close()
+	s := openRaw(t.Context(), t, conn)
+	for id := range uint64(100) {
+		s.expect(nil, callOf(id, askCall, askDesk("", strings.Repeat("x", 16<<10))))
+	}
+	eventually(t, "the stream is cut", func() bool { return figure(t, figures, "granary_gateway_streams_cut_total") == 1 })
+	var err error
+	for err == nil {
+		_, err = s.Recv()
+	}
+	if grpcFailure(err).reason != "SLOW_READER" {
+		t.Error(err)
+	}
+}
+
+// Not parallel, because it counts the goroutines of the process.
+func TestMultiplexBoundsIdleWorkers(t *testing.T) {
+	const streams, limit = 3, 4
+	n := start(t, withDesks, func(o *gateway.Options) { o.Limits.Streams = limit })
+	for range streams {
+		s := openRaw(t.Context(), t, n.conn)
+		for id := range uint64(limit) {
+			s.expect(nil, callOf(id, askCall, askDesk("", "defer")))
+		}
+	}
+	eventually(t, "the asks wait", func() bool { return n.asking() == streams*limit })
+	n.reply("")
+	stacks := make([]byte, 4<<20)
+	eventually(t, "the surplus workers end", func() bool {
+		workers := strings.Count(string(stacks[:runtime.Stack(stacks, true)]), "(*multiplexer).work(")
+		return workers > 0 && workers <= limit
+	})
 }
 
 func TestMultiplexedCallsEndWithTheirStreamOrNode(t *testing.T) {

@@ -143,19 +143,23 @@ func (s *stream) wait() error {
 				continue
 			}
 			if stuck++; stuck >= looks {
-				s.g.metrics.cutStreams.Inc()
-				if client, ok := peer.FromContext(s.ctx); ok {
-					s.g.port.blame(client.Addr.String())
-				}
-				s.g.log.Warn("closed a publish stream: the client is not reading responses",
-					"for", s.g.opts.Limits.SendTimeout)
-				return &answer.Refusal{Code: codes.ResourceExhausted, Reason: answer.SlowReader, RetryAfter: time.Second,
-					Message: "the client did not read this stream's responses for " +
-						s.g.opts.Limits.SendTimeout.String() +
-						"; reconnect, resend unacknowledged batches, and read responses as they arrive"}
+				return s.g.cutSlowReader(s.ctx, "publish", "batches")
 			}
 		}
 	}
+}
+
+// cutSlowReader records that a stream's client has stopped reading, and returns the stream's status.
+func (g *Gateway) cutSlowReader(ctx context.Context, stream, items string) error {
+	g.metrics.cutStreams.Inc()
+	if client, ok := peer.FromContext(ctx); ok {
+		g.port.blame(client.Addr.String())
+	}
+	timeout := g.opts.Limits.SendTimeout
+	g.log.Warn("closed a "+stream+" stream: the client is not reading responses", "for", timeout)
+	return &answer.Refusal{Code: codes.ResourceExhausted, Reason: answer.SlowReader, RetryAfter: time.Second,
+		Message: "the client did not read this stream's responses for " + timeout.String() +
+			"; reconnect, resend unacknowledged " + items + ", and read responses as they arrive"}
 }
 
 // stop lets the session end with what is outstanding.
