@@ -57,6 +57,15 @@ func TestThresholds(t *testing.T) {
 	}
 }
 
+func TestThresholdsFailWithoutOperations(t *testing.T) {
+	for _, text := range []string{"errors>0", "errors>1%", "p99>1s", "throughput<1"} {
+		threshold, err := ParseThreshold(text)
+		if err != nil || !threshold.Check(&Result{Load: &driver.Report{}}).Failed {
+			t.Errorf("%q passed: %v", text, err)
+		}
+	}
+}
+
 func TestCompare(t *testing.T) {
 	a, b := sample(), sample()
 	if w := Compare(a, b).Warnings; len(w) > 0 {

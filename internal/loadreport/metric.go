@@ -47,7 +47,7 @@ func (r *Result) metrics() []metric {
 	all := []metric{{"throughput", perSecond, r.Load.Rate, true}}
 	all = append(all, latencyMetrics("", r.Load.Latency)...)
 	all = append(all,
-		metric{"errors", total, float64(failed), true},
+		metric{"errors", total, float64(failed), operations > 0},
 		metric{"errors", percent, 100 * float64(failed) / float64(max(operations, 1)), operations > 0},
 		metric{"read.throughput", perSecond, reads.Rate, r.Load.Reads != nil})
 	all = append(all, latencyMetrics("read.", reads.Latency)...)

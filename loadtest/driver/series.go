@@ -47,15 +47,15 @@ func (s *series) flush(seconds float64) (rate float64, latency Latency) {
 	return rate, latency
 }
 
-// summary describes the time from the start of measurement to the last completion.
-func (s *series) summary(from time.Time) (seconds, rate float64, latency Latency, curve []Percentile) {
+// summary describes the time from the start of measurement to the last completion, or to until if that is later.
+func (s *series) summary(from, until time.Time) (seconds, rate float64, latency Latency, curve []Percentile) {
 	if !s.last.After(from) {
 		return 0, 0, Latency{}, nil
 	}
 	for _, p := range percentiles {
 		curve = append(curve, Percentile{p, millis(max(s.measured.ValueAtPercentile(p), s.measured.Min()))})
 	}
-	seconds = s.last.Sub(from).Seconds()
+	seconds = max(s.last.Sub(from), until.Sub(from)).Seconds()
 	return seconds, float64(s.measured.TotalCount()) / seconds, latencyOf(s.measured), curve
 }
 

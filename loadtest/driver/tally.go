@@ -148,6 +148,15 @@ func (t *tally) interval() Progress {
 	}
 }
 
+// until is the earliest end of the measurement. After failures it is the end of the run, or a cluster that stopped
+// answering halfway would keep its earlier rate.
+func (t *tally) until(failures bool) time.Time {
+	if !failures {
+		return t.from
+	}
+	return t.begin.Add(time.Duration(min(t.flushed, t.plan[len(t.plan)-1].end()) * float64(time.Second)))
+}
+
 func (t *tally) report() *Report {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -157,10 +166,10 @@ func (t *tally) report() *Report {
 		Started: t.begin.UTC(), Timeline: t.timeline,
 	}
 	r.Unknown = r.Sent - r.Acknowledged - r.Refused
-	r.Seconds, r.Rate, r.Latency, r.Percentiles = t.events.summary(t.from)
+	r.Seconds, r.Rate, r.Latency, r.Percentiles = t.events.summary(t.from, t.until(r.Acknowledged < r.Sent))
 	if t.failedReads != nil {
 		r.Reads = &ReadReport{Answered: t.reads.completed, Failed: t.failedReads}
-		_, r.Reads.Rate, r.Reads.Latency, r.Reads.Percentiles = t.reads.summary(t.from)
+		_, r.Reads.Rate, r.Reads.Latency, r.Reads.Percentiles = t.reads.summary(t.from, t.until(len(t.failedReads) > 0))
 	}
 	for i := 1; i < len(t.spans) && t.plan[i].start < t.flushed; i++ { // span 0 is the warm-up
 		s, seconds := t.plan[i], min(t.plan[i].length, t.flushed-t.plan[i].start)

@@ -55,6 +55,9 @@ func checkThresholds(what string, thresholds []loadreport.Threshold, r *loadrepo
 			crossed = append(crossed, c.Condition+" ("+c.Measured()+")")
 		}
 	}
+	if len(crossed) == 0 && len(thresholds) > 0 && r.Interrupted {
+		return failed("repeat the run", "%s: interrupted, so the thresholds cover only part of the run", what)
+	}
 	if len(crossed) == 0 {
 		return nil
 	}
