@@ -98,7 +98,7 @@ succeeds. Try the statement first with "granary sql --follow".
 ` + windowHelp + `
 
 JSON output: name, existed.`,
-		Example: `  granary view create large "SELECT key, text FROM orders WHERE text ->> 'total' > 100"
+		Example: `  granary view create large 'SELECT key, amount_cents FROM account_charged WHERE amount_cents > 100000'
   granary view create rate -f rate.sql --window 1m --lateness 30s --from beginning`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 || len(args) > 2 {
