@@ -202,7 +202,7 @@ func (s *Stats) Add(o Stats) {
 // flight is an entry with those who wait for it.
 type flight struct {
 	index   uint64
-	since   int64 // journal time of its first record
+	since   int64 // journal time when its first record was added
 	data    []byte
 	conf    bool // it changes the group's configuration, and has no data
 	sends   bool // some of its turns sent something
@@ -526,7 +526,7 @@ func (s *Shard) room(fx *Effects) {
 func (s *Shard) append(rec *entry.Record) (ordinal uint32) {
 	if s.builder.Len() == 0 {
 		s.builder.Reset(rec.Time)
-		s.open.since = rec.Time
+		s.open.since = s.journal.time // snapshots and logic changes carry the time of the previous record
 	}
 	for i := range rec.Effects {
 		switch rec.Effects[i].Type {
