@@ -35,6 +35,9 @@ func newOriginPolicy(trusted []string) *originPolicy {
 func (p *originPolicy) check(r *http.Request) *answer.Refusal {
 	// The check exempts GET, but here even that opens subscriptions and takes profiles.
 	asPost := http.Request{Method: http.MethodPost, URL: r.URL, Host: r.Host, Header: r.Header}
+	if hidesOrigin(r) && r.URL.Path != "/" && r.URL.Path != "/metrics" { // harmless, and typed in the address bar
+		asPost.Header = http.Header{"Origin": {refererOrigin(r)}}
+	}
 	switch {
 	case p.crossOrigin.Check(&asPost) != nil:
 		return untrustedOrigin("a page of another origin may not call this node; list its origin in trusted_origins")
@@ -57,6 +60,21 @@ func mayBeRebound(r *http.Request) bool {
 		return false
 	}
 	return r.Header["Origin"] != nil || r.Method != http.MethodPost && r.Header["Accept-Language"] != nil
+}
+
+// hidesOrigin reports whether a request is a browser's GET over plain HTTP, which names its page only in Referer.
+// A page cannot change the User-Agent of a request to another origin.
+func hidesOrigin(r *http.Request) bool {
+	return mayBeRebound(r) && r.Header["Origin"] == nil && strings.HasPrefix(r.UserAgent(), "Mozilla/")
+}
+
+// refererOrigin returns the opaque origin if there is no Referer, because any page can suppress it.
+func refererOrigin(r *http.Request) string {
+	u, err := url.Parse(r.Referer())
+	if err != nil || u.Host == "" {
+		return "null"
+	}
+	return u.Scheme + "://" + u.Host
 }
 
 func (p *originPolicy) knownHost(hostPort string) bool {

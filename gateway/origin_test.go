@@ -41,8 +41,11 @@ func TestOriginPolicy(t *testing.T) {
 	n := start(t, func(o *gateway.Options) {
 		o.TrustedOrigins = []string{"http://proxy.test", "https://app.test"}
 		o.MetricsHandler = http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})
+		o.ProfileHandler = o.MetricsHandler
 	})
 	const post, get = "/granary.v1.KindService/List", "GET /metrics"
+	const profile = "GET /debug/pprof/"
+	const browser = "Host=10.0.0.1:7080 User-Agent=Mozilla/5.0 Accept-Language=en "
 	for _, c := range []struct{ name, route, headers, want string }{
 		{"curl", post, "", ""},
 		{"curl through a proxy", post, "Host=other.test", ""},
@@ -59,7 +62,13 @@ func TestOriginPolicy(t *testing.T) {
 		{"trusted site", post, "Origin=https://app.test Sec-Fetch-Site=cross-site Sec-Fetch-Mode=cors", ""},
 		{"link to the console", "GET /ui/cluster", "Sec-Fetch-Site=cross-site Sec-Fetch-Mode=navigate", ""},
 		{"console without the slash", "GET /ui", "Sec-Fetch-Site=cross-site Sec-Fetch-Mode=navigate", ""},
+		{"own page at an address", profile, browser + "Referer=http://10.0.0.1:7080/ui/alerts", ""},
+		{"own page through a trusted proxy", profile, browser + "Referer=http://proxy.test/ui/alerts", ""},
+		{"mobile app at an address", profile, "Host=10.0.0.1:7080 Accept-Language=en", ""},
+		{"address bar at an address", get, browser, ""},
 
+		{"image at an address", profile, browser + "Referer=http://other.test/", untrusted},
+		{"image without a referrer", profile, browser, untrusted},
 		{"form", post, "Origin=http://other.test Content-Type=application/x-www-form-urlencoded", untrusted},
 		{"text", "/v1/events", "Origin=http://other.test Content-Type=text/plain", untrusted},
 		{"preflight", "OPTIONS /v1/events", "Origin=http://other.test", untrusted},
