@@ -68,22 +68,31 @@ test('forms, JSON and curl send exact values', async ({ page, context, demo }) =
   await expect(page.getByRole('alert')).toContainText('Invalid JSON');
   await page.getByRole('textbox').fill('{"value": 9007199254740993}');
   await button(page, 'Copy as curl').click();
-  await expect(button(page, 'Copy as curl')).toHaveText('Copied');
-  const command = await page.evaluate(() => navigator.clipboard.readText());
+  const clipboard = () => page.evaluate(() => navigator.clipboard.readText());
+  await expect.poll(clipboard).toContain('9007199254740993');
+  const command = await clipboard();
   expect(command).not.toContain('\u202e');
   await exec('sh', ['-c', command], { env: { PATH: process.env.PATH } });
   expect(await demo.client.state(grain)).toEqual({ values: [maxUint64, '9007199254740993'] });
 });
 
-test('an event whose response was lost is applied once', async ({ page, demo }) => {
+test('an event whose response was lost is applied once, and an edited one is another event', async ({ page, demo }) => {
   await page.goto(url('grain', { name: 'probe/once', tab: 'event', type: 'Append' }));
-  await page.route('**/Ask', (route) => route.fetch().then(() => route.abort()), { times: 1 });
-  await page.getByLabel('value', { exact: true }).fill('1');
-  await button(page, 'Send event').click();
-  await expect(page.getByRole('alert')).toContainText('does not respond');
-  await button(page, 'Send event').click();
-  await expect(panel(page, 'Response')).toContainText('Applied');
-  expect(await demo.client.state('probe/once')).toEqual({ values: ['1'] });
+  const send = async (value: string) => {
+    await page.getByLabel('value', { exact: true }).fill(value);
+    await button(page, 'Send event').click();
+  };
+  for (const [lost, next] of [
+    ['1', '1'],
+    ['2', '3'],
+  ]) {
+    await page.route('**/Ask', (route) => route.fetch().then(() => route.abort()), { times: 1 });
+    await send(lost);
+    await expect(page.getByRole('alert')).toContainText('does not respond');
+    await send(next);
+    await expect(panel(page, 'Response')).toContainText('Applied');
+  }
+  expect(await demo.client.state('probe/once')).toEqual({ values: ['1', '2', '3'] });
 });
 
 test('a query form has lists, and reads the selected past state', async ({ page }) => {

@@ -24,6 +24,21 @@ test('the tail shows earlier and new messages verbatim, and subscriptions their 
   await expect(page.getByRole('row', { name: 'billing' }).getByRole('cell').nth(3)).toHaveText('3');
 });
 
+test('a tab opened in the background holds no stream until it is shown', async ({ page }) => {
+  const streams: string[] = [];
+  page.on('request', (request) => request.url().includes('/v1/streams/') && streams.push(request.url()));
+  await page.addInitScript(() => Object.defineProperty(document, 'hidden', { value: true, configurable: true }));
+  await page.goto('alerts');
+  await expect(page.getByRole('banner')).toContainText(/healthy|degraded/);
+  expect(streams).toEqual([]);
+
+  await page.evaluate(() => {
+    Object.defineProperty(document, 'hidden', { value: false });
+    document.dispatchEvent(new Event('visibilitychange', { bubbles: true }));
+  });
+  await expect(panel(page, 'Alerts').getByText('live', { exact: true })).toBeVisible();
+});
+
 test('dead letters are retried and dropped', async ({ page }) => {
   await page.goto('dead-letters?kind=probe');
   await page.getByRole('button', { name: /^Retry .* probe\/retried/ }).click();

@@ -68,6 +68,7 @@ export class Tail {
 
   async #follow() {
     let from = '';
+    await pause(0); // a tab may be opened in the background
     while (!this.#closed.signal.aborted) {
       // Over HTTP/1.1 a browser has six connections per node, which background tabs must not use up.
       const hidden = new AbortController();

@@ -23,7 +23,8 @@
   let raw = $state<string>();
   let response = $state.raw<{ result?: Result; seq?: Int64; json?: JsonObject }>();
   const action = new Action();
-  let eventId = newEventId();
+  /** After a timeout the event may be journaled. Its id is kept for a retry, unless the user edits the event. */
+  let unconfirmed: { id: string; text?: string } | undefined;
 
   function request(id?: string) {
     const message = { grain, type: type.name, json: raw === undefined ? toJson(shape, draft) : parseJson(raw) };
@@ -48,10 +49,10 @@
     event.preventDefault();
     await action.run(async () => {
       response = undefined;
-      response = await call(method, request(eventId));
+      if (!unconfirmed || unconfirmed.text !== command.text) unconfirmed = { id: newEventId(), text: command.text };
+      response = await call(method, request(unconfirmed.id));
     });
-    // After a timeout the event may be journaled. The same id keeps a second attempt from applying it again.
-    if (!action.busy && !isTransient(action.error)) eventId = newEventId();
+    if (!action.busy && !isTransient(action.error)) unconfirmed = undefined;
   }
 </script>
 
