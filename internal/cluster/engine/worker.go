@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"runtime"
 	"sync/atomic"
 	"time"
 
@@ -54,6 +55,8 @@ func (w *worker) start() {
 func (w *worker) run() {
 	e := w.engine
 	for w.wake.Wait(e.Tasks) {
+		// Go runs a woken goroutine next. Yielding lets callers that are already runnable join the same entry.
+		runtime.Gosched()
 		w.execute(w.replica.Run(e.Directory.Now()))
 	}
 	e.Tasks.Leave() // not deferred: an abandoned goroutine exits inside Run, and its successor leaves instead
