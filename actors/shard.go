@@ -33,6 +33,8 @@ const (
 	// stateEvery is after how many records the state of a grain in memory is stored again at a checkpoint: what it would
 	// cost to read them back after a crash.
 	stateEvery = 32
+	// stateBytesPerRecord stretches that interval for large states, so that storing them costs no more than the log.
+	stateBytesPerRecord = 128
 	// recordBytes is what reading one record back costs, as a size of memory that a state takes: its whole entry is read. A
 	// grain that leaves memory is stored when that is cheaper.
 	recordBytes = 12 << 10
@@ -697,7 +699,7 @@ func (s *Shard) storeStates() {
 		if a == nil {
 			return
 		}
-		often := a.unstored() >= stateEvery
+		often := a.unstored() >= max(stateEvery, uint64(a.encoded/stateBytesPerRecord))
 		inHead := leaving && s.small(a) && a.stored != seq
 		// one whose last record is the last applied holds nothing uncommitted, but for a snapshot that came later
 		if settled := a.seq == seq && a.snapshot.Index <= applied; settled && (often || inHead) {

@@ -147,7 +147,7 @@ func TestStateIsStoredSeldom(t *testing.T) {
 	r := w.shards[0]
 	r.lead()
 	w.add("+1", "small")
-	w.add("+1 big:5000", "large") // larger than its events
+	w.add("+1 big:3000", "large") // larger than its events
 	w.settle()
 	for i := range 70 {
 		for _, key := range []string{"small", "large"} {
@@ -195,5 +195,28 @@ func TestStatesOfThoseThatWillLeave(t *testing.T) {
 		if written < grains-stay+50 {
 			t.Errorf("round %d: %d heads are written, %d of %d grains are in memory", round, written, stay, grains)
 		}
+	}
+}
+
+func TestLargeStatesAreStoredLessOften(t *testing.T) {
+	kind := cart(1)
+	kind.SnapshotEvery = 1000
+	r := newRig(t, kind, actors.Config{})
+	stored := func(key string) uint64 {
+		r.step(actors.Checkpoint{})
+		index, err := r.w.store.OpenIndex(1, 1)
+		r.must(err)
+		_, state, err := index.Load(persistence.AppendGrain(nil, "", "cart", key))
+		r.must(err)
+		return state.Seq
+	}
+	r.tell(actors.Folded, "small", times(40, "size 2000")...)
+	r.tell(actors.Folded, "large", times(40, "size 10000")...)
+	if small, large := stored("small"), stored("large"); small != 40 || large != 0 {
+		t.Errorf("after 40 records, the stored states are at seq %d and %d, want 40 and 0", small, large)
+	}
+	r.tell(actors.Folded, "large", times(40, "add 1")...)
+	if large := stored("large"); large != 80 {
+		t.Errorf("after 80 records, the large state is stored at seq %d", large)
 	}
 }
