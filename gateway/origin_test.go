@@ -39,7 +39,7 @@ func browse(t *testing.T, web *http.Client, base, pattern, headers string) (stri
 func TestOriginPolicy(t *testing.T) {
 	t.Parallel()
 	n := start(t, func(o *gateway.Options) {
-		o.TrustedOrigins = []string{"http://proxy.test", "https://app.test"}
+		o.TrustedOrigins = []string{"http://front.test", "https://app.test"}
 		o.MetricsHandler = http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})
 		o.ProfileHandler = o.MetricsHandler
 	})
@@ -57,13 +57,13 @@ func TestOriginPolicy(t *testing.T) {
 		{"console at localhost", post, "Host=localhost:1 Origin=http://localhost:1", ""},
 		{"console behind an HTTPS proxy", post,
 			"Host=other.test Origin=https://other.test Sec-Fetch-Site=same-origin Sec-Fetch-Mode=cors", ""},
-		{"console at a trusted name", post, "Host=proxy.test Origin=http://proxy.test", ""},
-		{"trusted proxy that rewrites Host", post, "Origin=http://proxy.test", ""},
+		{"console at a trusted name", post, "Host=front.test Origin=http://front.test", ""},
+		{"trusted proxy that rewrites Host", post, "Origin=http://front.test", ""},
 		{"trusted site", post, "Origin=https://app.test Sec-Fetch-Site=cross-site Sec-Fetch-Mode=cors", ""},
 		{"link to the console", "GET /ui/cluster", "Sec-Fetch-Site=cross-site Sec-Fetch-Mode=navigate", ""},
 		{"console without the slash", "GET /ui", "Sec-Fetch-Site=cross-site Sec-Fetch-Mode=navigate", ""},
 		{"own page at an address", profile, browser + "Referer=http://10.0.0.1:7080/ui/alerts", ""},
-		{"own page through a trusted proxy", profile, browser + "Referer=http://proxy.test/ui/alerts", ""},
+		{"own page through a trusted proxy", profile, browser + "Referer=http://front.test/ui/alerts", ""},
 		{"mobile app at an address", profile, "Host=10.0.0.1:7080 Accept-Language=en", ""},
 		{"address bar at an address", get, browser, ""},
 
