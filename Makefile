@@ -110,31 +110,31 @@ compat: build/proto ## Test data directories, rolling upgrades and APIs against 
 walkthrough: ## Follow docs/kinds.md in an empty directory (downloads Go modules)
 	GRANARY_WALKTHROUGH=1 $(go_test) -count=1 -timeout=20m -run TestWalkThrough ./e2e
 
-# `make race` omits what has no races to find: the pure packages of ARCHITECTURE.md and the simulation, which start no
-# goroutines, and the chaos and documentation tests, which drive other processes.
+# `make race-long` omits what has no races to find: the pure packages of ARCHITECTURE.md and the simulation, which start
+# no goroutines, and the chaos and documentation tests, which drive other processes.
 pure = $(shell awk '/^```pure/ { p = 1; next } /^```/ { p = 0 } p { sub("/[.][.][.]$$", ""); print }' ARCHITECTURE.md | paste -sd '|' -)
+concurrent = ./cluster/node $$(go list ./... | grep -vE '/loadtest/(chaos|sim)$$|/granary/($(pure))(/|$$)')
 
 # These test data volume or follow the manual, which the race detector makes very slow. Other targets run them.
 no_race := TestLargeEntries|TestLargeStateThroughEveryNode|TestPendingRemindersAreOnDisk|TestRatings|TestApplications
 no_race := $(no_race)|TestQuarantine|TestQuickStart|Test.*Page
 
-# The argument names more packages to omit.
-race_test = CGO_ENABLED=1 $(go_test) -race -timeout=60m \
-  $(if $(all_packages),./cluster/node $$(go list ./... | grep -vE '/loadtest/(chaos|sim)$$|/granary/($(pure)$(1))(/|$$)'),$(PKG))
+race_test = CGO_ENABLED=1 $(go_test) -race -timeout=60m $(if $(all_packages),$(1),$(PKG))
 
-# To fit in CI, `make race` runs one long test for each way that replicas start, move and stop, and leaves the
-# command-line and offline tools to `make race-long`.
-race_long := TestDrain TestHangingTurnOfADeposedLeader TestMend TestMoveShard TestPowerCuts TestPublishWhileClosing \
-  TestReadWhileClosing TestRollingRestart TestSplitShard TestWipedFolder
+# To fit in CI, `make race` tests whole nodes, their network and the client, with one long test for each way that
+# replicas start, move and stop.
+race_packages := ./cluster/node ./gateway ./client ./cluster/membership ./cluster/transport ./internal/auth \
+  ./internal/cluster/admission ./internal/connector/...
+race_long := TestDrain TestHangingTurnOfADeposedLeader TestMend TestPublishWhileClosing TestReadWhileClosing TestSplitShard
 other_long = $(shell grep '^Test' scripts/long-tests.txt | grep -vx $(addprefix -e ,$(race_long)) | paste -sd '|' -)
 
 .PHONY: race
-race: ## Test the concurrent packages with the race detector (needs a C compiler)
-	$(call race_test,|cmd|e2e|persistence/verify) -skip '^($(no_race)|$(other_long))$$'
+race: ## Test nodes and the client with the race detector (needs a C compiler)
+	$(call race_test,$(race_packages)) -skip '^($(no_race)|$(other_long))$$'
 
 .PHONY: race-long
-race-long: ## Like race, with all long tests and the command-line and offline tools
-	$(race_test) -skip '^($(no_race))$$'
+race-long: ## Like race, with all concurrent packages and all long tests
+	$(call race_test,$(concurrent)) -skip '^($(no_race))$$'
 
 .PHONY: check
 check: check-generated lint tidy vuln ## Run check-generated, lint, tidy and vuln
