@@ -127,6 +127,21 @@ func TestManifestIgnoresChangesThatDoNotFit(t *testing.T) {
 	}
 }
 
+func TestUnsealedBytesDoNotDependOnTables(t *testing.T) {
+	w := newScribe(t)
+	for i := range 200 {
+		w.write(entry.Record{Type: entry.Input, Kind: "k", Key: []byte("a"), Seq: uint64(i + 1),
+			Payload: make([]byte, 1000+i)})
+	}
+	noError(t, w.writeThrough())
+	inMemtable := ask(w.store).UnsealedBytes()
+	noError(t, w.store.db.Flush())
+	inTable, written := ask(w.store).UnsealedBytes(), w.UnsealedBytes()
+	if inMemtable != inTable || inTable < written*95/100 || inTable > written*105/100 {
+		t.Errorf("estimated %d bytes before a flush and %d after it, want about %d", inMemtable, inTable, written)
+	}
+}
+
 func TestKeysDoNotGrowWithHistory(t *testing.T) {
 	w := newScribe(t)
 	count := func(rounds int) map[byte]int {

@@ -39,12 +39,26 @@ func (x *Index) openLifecycle() error {
 			"sealed to %d", entry.ErrCorrupt, x.at.floor, x.local.truncated.Index, x.floor.Index, x.manifest.Sealed)
 	}
 	if !x.upgraded && x.at.lastData > 0 {
-		x.local.lastEvent = x.at.lastData
-		x.local.unsealed, _ = db.EstimateDiskUsage(key(x.shard, keyLog), key(x.shard, keyHard)) // only a hint
+		x.local.lastEvent, x.local.unsealed = x.at.lastData, x.estimateLogBytes()
 	}
 	x.deleted, x.erasures = map[string]bool{}, map[string]Erasure{}
 	x.local.noteReplicas(x.at.conf)
 	return nil
+}
+
+// logSamples is the number of entries from which the size of a log is estimated.
+const logSamples = 16
+
+// estimateLogBytes extrapolates from evenly spaced entries of an untruncated log. Pebble's own estimate would vary with
+// the timing of flushes and compactions, and counts compressed bytes.
+func (x *Index) estimateLogBytes() uint64 {
+	samples, sum := min(logSamples, x.at.index), uint64(0)
+	for i := range samples {
+		index := 1 + (2*i+1)*x.at.index/(2*samples)
+		value, _ := x.store.get(logKey(nil, x.shard, index)) // readers of the entry report corruption
+		sum += uint64(len(value))
+	}
+	return sum * x.at.index / samples
 }
 
 // applyMaintenance applies a record that is alone in its entry. It checkpoints first, so that the record works on
