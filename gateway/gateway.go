@@ -92,6 +92,8 @@ type Options struct {
 	TrustedOrigins []string
 	// Connectors run webhooks and Kafka. Default: subscriptions that need them are refused.
 	Connectors Connectors
+	// TurnLimit is how long a handler may run during the rebuild of a kind. Default: 10 s.
+	TurnLimit time.Duration
 	// Limits; the zero value of each means its default.
 	Limits Limits
 }

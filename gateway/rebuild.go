@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"sync/atomic"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/recompute"
+	"github.com/granary-dev/granary/internal/rerun"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -52,6 +54,11 @@ func (g *Gateway) rebuildKind(req *v1.RebuildKindRequest, s grpc.ServerStream) (
 		case <-ctx.Done():
 			return answer.Routing(ctx.Err())
 		case <-time.After(rebuildReportInterval):
+			hang := rebuild.Watch.Check(rebuildReportInterval, cmp.Or(g.opts.TurnLimit, rerun.DefaultTurnLimit))
+			if hang != nil {
+				ended, err = true, &answer.Refusal{Code: codes.FailedPrecondition, Reason: answer.NotRunnable,
+					Message: answer.Text(hang.Error(), 1024) + "; fix it in a new version"}
+			}
 		}
 		if p := progress.Swap(nil); p != nil {
 			if err := s.SendMsg(p); err != nil {

@@ -139,7 +139,7 @@ func (p *Process) newGateway(o *ProcessOptions, registry *prometheus.Registry) *
 		Now: func() time.Time { return p.node.opts.Now() }, // the cluster's clock; only admitted calls read it
 	}
 	g.UnaryInterceptors, g.Connectors = o.UnaryInterceptors, o.Connectors
-	g.TrustedOrigins = o.TrustedOrigins
+	g.TrustedOrigins, g.TurnLimit = o.TrustedOrigins, o.TurnLimit
 	if o.Metrics {
 		registry.MustRegister(o.Cluster.TLS, collectors.NewGoCollector(),
 			collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))

@@ -156,6 +156,27 @@ func TestRebuildKindCatchesUp(t *testing.T) {
 	c.stopAndVerify()
 }
 
+func TestRebuildKindReportsAHangingHandler(t *testing.T) {
+	c := newTallies(t, 1)
+	c.send("a", "1", "2")
+	c.send("hang later", "2")
+	base := c.change
+	c.change = func(i int, o *ProcessOptions) { base(i, o); o.TurnLimit = time.Second }
+	c.upgrade()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	stream, err := granaryv1.NewRepairServiceClient(c.conn).RebuildKind(ctx, &granaryv1.RebuildKindRequest{Kind: "note"})
+	for err == nil {
+		_, err = stream.Recv()
+	}
+	if answer.FromStatus(err).Reason != answer.NotRunnable || !strings.Contains(err.Error(), "note/2, seq 2") ||
+		!strings.Contains(err.Error(), "did not return within 1s") {
+		t.Error(err)
+	}
+	c.send("b", "1")
+	c.expect(fmt.Sprint(c.rows(allStates, nil)), "map[1:ab3 2:ahang later2]")
+}
+
 // limitedRouter forwards no call of a megabyte or more.
 type limitedRouter struct{ routing.Router }
 

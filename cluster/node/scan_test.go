@@ -21,13 +21,15 @@ import (
 )
 
 // tallyHandlers append each token to the state and add weight to its count. Version 1 rejects "reject".
-func tallyHandlers(weight uint64) grains.Handlers[*probev1.Reply] {
+func tallyHandlers(test *testing.T, weight uint64) grains.Handlers[*probev1.Reply] {
 	return grains.Handlers[*probev1.Reply]{grains.On(func(t *grains.Turn, s *probev1.Reply, e *probev1.Passed) error {
 		switch {
 		case e.Token == "reject" && weight == 1:
 			return grains.Reject("as told")
 		case e.Token == "fail", e.Token == "fail later" && weight > 1:
 			return errors.New("as told")
+		case e.Token == "hang later" && weight > 1:
+			<-test.Context().Done()
 		}
 		s.Count += weight
 		if e.Token != "" {
@@ -52,9 +54,9 @@ func newTallies(t *testing.T, nodes int) *tallies {
 	c.change = func(i int, o *ProcessOptions) {
 		base(i, o)
 		kind := grains.Kind[*probev1.Reply]{Name: "note", Version: c.version, Streams: []string{"notes"}, SnapshotEvery: 3,
-			Handlers: tallyHandlers(uint64(c.version))}
+			Handlers: tallyHandlers(t, uint64(c.version))}
 		if c.version == 2 {
-			kind.Earlier = []grains.Logic[*probev1.Reply]{{Version: 1, Handlers: tallyHandlers(1)}}
+			kind.Earlier = []grains.Logic[*probev1.Reply]{{Version: 1, Handlers: tallyHandlers(t, 1)}}
 		}
 		kinds, err := grains.NewCatalog(kind.MustDefine(), retention.Kind.MustDefine())
 		c.must(err)

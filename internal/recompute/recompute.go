@@ -46,9 +46,10 @@ type Rebuild struct {
 	Memory int64
 	// Report receives the progress, which it must not keep.
 	Report func(*v1.RebuildKindResponse)
+	// Watch lets the caller notice a handler that hangs.
+	Watch rerun.Watch
 
 	progress v1.RebuildKindResponse
-	runner   grains.Runner
 
 	// The current range.
 	first   uint64
@@ -178,7 +179,7 @@ func (r *Rebuild) apply(record *entry.Record, discover bool) error {
 		return Expired(r.Kind.Name, fmt.Sprintf("%s/%s lacks seq %d", r.Kind.Name, record.Key, record.Seq-1))
 	}
 	if g.seq, g.index = record.Seq, record.Cause.Index; g.err == nil && rerun.IsEvent(record) {
-		_, g.err = rerun.Apply(r.runner.Run, r.Kind, g.state, record.Cause.Lineage, record)
+		_, g.err = rerun.Apply(r.Watch.Run, r.Kind, g.state, record.Cause.Lineage, record)
 		r.bytes += stateFactor * int64(64+len(record.Payload))
 		r.progress.Events++
 	}

@@ -23,7 +23,7 @@ type fold struct {
 	Range
 	source Source
 	states stateSource // may be nil
-	watch  watch
+	watch  rerun.Watch
 	runner rerun.Run
 	index  atomic.Uint64
 	events *atomic.Uint64
@@ -52,7 +52,7 @@ type grain struct {
 func newFold(o *Options, source Source, r Range, events *atomic.Uint64) *fold {
 	f := &fold{Options: o, Range: r, source: source, events: events, report: newReport(o)}
 	f.states, _ = source.(stateSource)
-	f.runner = f.watch.run
+	f.runner = f.watch.Run
 	return f
 }
 
@@ -70,7 +70,7 @@ func (f *fold) run(ctx context.Context) error {
 	f.report.cover(f.Shard, coverage)
 	f.index.Store(max(f.End, 1))
 	// The record aliases its entry, and the runner keeps the buffers of its largest turn.
-	f.grains, f.buf, f.record, f.effects, f.watch.runner = nil, nil, entry.Record{}, nil, grains.Runner{}
+	f.grains, f.buf, f.record, f.effects, f.watch.Runner = nil, nil, entry.Record{}, nil, grains.Runner{}
 	return nil
 }
 

@@ -14,12 +14,10 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/rerun"
 	"github.com/granary-dev/granary/persistence/entry"
 	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
 )
-
-// DefaultTurnLimit is how long a handler may run before it counts as hanging.
-const DefaultTurnLimit = 10 * time.Second
 
 const tick = 100 * time.Millisecond
 
@@ -79,18 +77,6 @@ type Coverage struct {
 	Through    int64
 }
 
-// HangError reports a handler that did not return. Its goroutine is abandoned.
-type HangError struct {
-	Grain grains.Ref
-	Seq   uint64
-	Event string
-	Limit time.Duration
-}
-
-func (e *HangError) Error() string {
-	return fmt.Sprintf("%v, seq %d: the handler of %s did not return within %v", e.Grain, e.Seq, e.Event, e.Limit)
-}
-
 // ShardError reports history that could not be read.
 type ShardError struct {
 	Shard uint64
@@ -105,7 +91,7 @@ func (e *ShardError) Unwrap() error { return e.Err }
 func Run(ctx context.Context, source Source, o Options) (*Report, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	o.TurnLimit = cmp.Or(o.TurnLimit, DefaultTurnLimit)
+	o.TurnLimit = cmp.Or(o.TurnLimit, rerun.DefaultTurnLimit)
 	ranges, err := source.Ranges(ctx, o.Part.Hashes())
 	if err != nil {
 		return nil, err
@@ -152,7 +138,7 @@ func supervise(ctx context.Context, o *Options, folds []*fold, done <-chan error
 		case <-ticker.C:
 			var read, width float64
 			for _, f := range folds {
-				if err := f.watch.check(o.TurnLimit); err != nil {
+				if err := f.watch.Check(tick, o.TurnLimit); err != nil {
 					return err
 				}
 				w := float64(f.Last-f.First) + 1

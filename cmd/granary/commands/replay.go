@@ -14,6 +14,7 @@ import (
 	"github.com/granary-dev/granary/internal/backup"
 	"github.com/granary-dev/granary/internal/fraud"
 	"github.com/granary-dev/granary/internal/replay"
+	"github.com/granary-dev/granary/internal/rerun"
 	"github.com/granary-dev/granary/internal/retry"
 )
 
@@ -75,7 +76,7 @@ expiredShards, sealedOnly, examples. The counts of all parts add up to those of 
 	})
 	flags.IntVar(&f.Examples, "examples", 3, "`number` of examples for each category")
 	flags.IntVar(&f.Parallel, "parallel", 0, "`number` of shards in memory at a time; default: one for each CPU")
-	f.TurnLimit = replay.DefaultTurnLimit
+	f.TurnLimit = rerun.DefaultTurnLimit
 	flags.Var((*timeout)(&f.TurnLimit), "turn-limit", "time after which a handler counts as hanging")
 	flags.BoolVar(&f.exitCode, "exit-code", false, "also exit with 1 if anything differs")
 	return cmd
@@ -144,7 +145,7 @@ func (a *app) replay(cmd *cobra.Command, f *replayFlags) error {
 	}
 	report, source, err := run(cmd)
 	line.clear()
-	if errors.As(err, new(*replay.HangError)) {
+	if errors.As(err, new(*rerun.HangError)) {
 		return failed("fix the handler, or raise --turn-limit", "replay: %w", err)
 	}
 	if err != nil {
