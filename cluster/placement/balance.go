@@ -17,7 +17,8 @@ func (p *planner) spread() {
 		var from, to *plannedNode
 		for _, r := range s.replicas {
 			n := p.node(r.Node)
-			if p.inZone(s.replicas, n.zone) > 1 && n.target && (from == nil || rank(s, r) > rank(s, Replica{Node: from.ID}) || rank(s, r) == rank(s, Replica{Node: from.ID}) && n.load > from.load) {
+			if p.inZone(s.replicas, n.zone) > 1 && n.target && (from == nil || p.rank(s, r.Node) > p.rank(s, from.ID) ||
+				p.rank(s, r.Node) == p.rank(s, from.ID) && n.load > from.load) {
 				from = n
 			}
 		}

@@ -458,3 +458,23 @@ func TestNotBornYet(t *testing.T) {
 		t.Errorf("behind the birth: %s", why)
 	}
 }
+
+func TestForcedDrainKeepsALiveVoter(t *testing.T) {
+	f := newFleet(t, 16, placement.Config{MaxMoves: 1000, MaxTransfers: 1000})
+	f.join(0)
+	f.join(0)
+	f.settle(8)
+	f.set(3, placement.Dead)
+	f.tryDrain(1, true, false)
+	for range 3 {
+		f.pass(time.Second)
+		f.plan()
+		f.reconcile()
+	}
+	isVoter := func(r placement.Replica) bool { return r.Voter && r.Node == 2 }
+	for s := range f.table().Shards() {
+		if s.Voters() != 1 || !slices.ContainsFunc(s.Replicas, isVoter) {
+			t.Errorf("shard %d has %v, want node 2 as its only voter", s.ID, s.Replicas)
+		}
+	}
+}

@@ -412,18 +412,20 @@ func (p *planner) sort(s *plannedShard) (kept, learners, spare []Replica) {
 			learners = append(learners, r)
 		}
 	}
-	// who leads is the last to go
-	slices.SortStableFunc(kept, func(a, b Replica) int { return rank(s, a) - rank(s, b) })
+	// If voters must go, those that are down go first, and the leader goes last.
+	slices.SortStableFunc(kept, func(a, b Replica) int { return p.rank(s, a.Node) - p.rank(s, b.Node) })
 	// dead learners cannot be promoted
 	slices.SortStableFunc(learners, func(a, b Replica) int { return rankDead(p, a) - rankDead(p, b) })
 	return kept, learners, append(spare, removed...)
 }
 
-func rank(s *plannedShard, r Replica) int {
-	switch r.Node {
-	case s.leader:
+func (p *planner) rank(s *plannedShard, node uint64) int {
+	switch {
+	case p.v.node(node).Liveness == Dead:
+		return 3
+	case node == s.leader:
 		return 0
-	case s.preferred:
+	case node == s.preferred:
 		return 1
 	}
 	return 2
