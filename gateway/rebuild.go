@@ -35,7 +35,7 @@ func (g *Gateway) rebuildKind(req *v1.RebuildKindRequest, s grpc.ServerStream) (
 	}
 	if !g.rebuilds.TryAcquire(1) {
 		return &answer.Refusal{Code: codes.ResourceExhausted, Reason: answer.GatewayOverloaded, RetryAfter: time.Second,
-			Message: "this node is running too many rebuilds"}
+			Message: "this node is running too many rebuilds; one whose handler hangs counts until the node restarts"}
 	}
 	var progress atomic.Pointer[v1.RebuildKindResponse]
 	rebuild := &recompute.Rebuild{Cluster: g.scanner, Kind: kind,
@@ -57,7 +57,7 @@ func (g *Gateway) rebuildKind(req *v1.RebuildKindRequest, s grpc.ServerStream) (
 			hang := rebuild.Watch.Check(rebuildReportInterval, cmp.Or(g.opts.TurnLimit, rerun.DefaultTurnLimit))
 			if hang != nil {
 				ended, err = true, &answer.Refusal{Code: codes.FailedPrecondition, Reason: answer.NotRunnable,
-					Message: answer.Text(hang.Error(), 1024) + "; fix it in a new version"}
+					Message: answer.Text(hang.Error(), 1024) + "; fix it in a new version, or raise turn_limit"}
 			}
 		}
 		if p := progress.Swap(nil); p != nil {

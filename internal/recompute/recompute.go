@@ -155,7 +155,7 @@ func (r *Rebuild) fold(ctx context.Context, discover bool) error {
 			if _, err := page.Next(&record); err != nil {
 				return err
 			}
-			if err := r.apply(&record, discover); err != nil {
+			if err := cmp.Or(r.apply(&record, discover), ctx.Err()); err != nil {
 				return err
 			}
 		}

@@ -25,7 +25,7 @@ type Watch struct {
 	ticks int // counted instead of time, which also passes while the process is suspended
 }
 
-// Run is a [Run].
+// Run runs one turn and records it for [Watch.Check].
 func (w *Watch) Run(e *grains.EventType, in grains.Input, state, event proto.Message) grains.Outcome {
 	w.mu.Lock()
 	w.event, w.grain, w.seq, w.ticks = e, in.Grain, in.Seq, 0

@@ -63,7 +63,7 @@ func (a *app) rebuildKind(ctx context.Context, t *target, req *granaryv1.Rebuild
 		switch {
 		case f.reason == "INVALID_POSITION":
 			f.next = "omit --resume to start over"
-		case f.reason == "RESERVED_KIND" || f.reason == "NOT_RUNNABLE":
+		case f.reason == "RESERVED_KIND" || f.reason == "NOT_RUNNABLE" && total.Version == 0:
 			f.next = ""
 		case total.Version != 0 && f.reason != "HISTORY_EXPIRED":
 			f.next = fmt.Sprintf("granary kind rebuild %s --yes --resume %s", req.Kind, plain(req.ResumeToken))

@@ -33,6 +33,8 @@ func (fakeRebuild) RebuildKind(req *granaryv1.RebuildKindRequest, s granaryv1.Re
 		p.Failed, p.Failures = 1, []*granaryv1.RebuildFailure{{Grain: "failing/1", Reason: "seq 2"}}
 	case req.Kind == "down", req.Kind == "flaky" && req.ResumeToken == "":
 		end = status.Error(codes.Unavailable, "no leader")
+	case req.Kind == "slow":
+		end = &answer.Refusal{Code: codes.FailedPrecondition, Reason: answer.NotRunnable, Message: "did not return"}
 	case req.Kind == "canceled":
 		end = status.Error(codes.Canceled, "")
 	}
@@ -61,6 +63,7 @@ func TestKindRebuildCommand(t *testing.T) {
 		"stateless -y":           {"NOT_RUNNABLE\nexit 1"},
 		"failing -y":             {"  failing/1: seq 2\n", "1 grain kept the old state", "exit 1"},
 		"flaky -y":               {"20 events replayed, 6 states replaced", "exit 0"},
+		"slow -y":                {"did not return", "next: granary kind rebuild slow --yes --resume half", "exit 1"},
 		"canceled -y":            {"next: granary kind rebuild canceled --yes --resume half --target ", "exit 1"},
 	} {
 		got := s.granary("kind rebuild "+line+" --target", "")
