@@ -49,13 +49,16 @@ func (x *Index) openLifecycle() error {
 // logSamples is the number of entries from which the size of a log is estimated.
 const logSamples = 16
 
-// estimateLogBytes extrapolates from evenly spaced entries of an untruncated log. Pebble's own estimate would vary with
-// the timing of flushes and compactions, and counts compressed bytes.
+// estimateLogBytes extrapolates from evenly spaced entries of an untruncated log. It can be rough, because it only
+// times the first seals. Pebble's own estimate would vary with the timing of flushes and compactions.
 func (x *Index) estimateLogBytes() uint64 {
 	samples, sum := min(logSamples, x.at.index), uint64(0)
 	for i := range samples {
 		index := 1 + (2*i+1)*x.at.index/(2*samples)
-		value, _ := x.store.get(logKey(nil, x.shard, index)) // readers of the entry report corruption
+		value, err := x.store.get(logKey(nil, x.shard, index))
+		if err != nil {
+			break // readers of the entry report corruption
+		}
 		sum += uint64(len(value))
 	}
 	return sum * x.at.index / samples
