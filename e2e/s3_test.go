@@ -146,6 +146,9 @@ for n in 0 1 2; do eventually save after --target 127.0.0.1:7${n}80; cmp before 
 
 granary backup create "$backups"
 granary backup verify "$backups"
+granary replay probe --exit-code --from-backup "$backups" | grep 'replayed 160 events of 2 grains'
+eventually granary storage compact --wait
+granary replay probe --exit-code --archive "$archive" | grep 'replayed 160 events of 2 grains'
 
 eventually granary retention set --kind probe --max-age 1s
 expired() { granary storage compact --wait && shows 'before seq 151' post History '{"grain":"probe/a","fromSeq":1}'; }
