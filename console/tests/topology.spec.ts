@@ -39,6 +39,19 @@ test('a move shows its progress', async ({ page }) => {
   await expect(panel(page, 'Moves')).toContainText(/Shard 1 to demo-.: receiving a Raft snapshot\s+1 MiB of 4 MiB/);
 });
 
+// A real drain would also end before the clicks.
+test('stopping a drain cancels it', async ({ page }) => {
+  const nodes = [{ id: '2', name: 'demo-b', drain: 'DRAIN_STATE_UNDER_WAY' }];
+  await page.route('**/ListNodes', (route) => route.fulfill({ json: { nodes } }));
+  await page.route('**/DrainNode', (route) => route.fulfill({ json: {} }));
+  await page.goto('cluster');
+  await button(page, 'Stop draining demo-b').click();
+  const request = page.waitForRequest('**/DrainNode');
+  await button(page, 'Stop draining').click();
+  expect((await request).postDataJSON()).toEqual({ node: '2', force: false, cancel: true });
+  await expect(page.getByRole('dialog')).toHaveCount(0);
+});
+
 test('a killed node is reported, and its own console reconnects without losing messages', async ({
   page,
   context,
