@@ -150,8 +150,8 @@ lint: build/proto ## Run buf lint, gofmt, the line length check and golangci-lin
 	  if [ -n "$$unformatted" ]; then echo "these files are not formatted; run gofmt -w on them:"; echo "$$unformatted"; exit 1; fi
 	scripts/line-length.sh
 	cd examples/ownkind && go vet ./...
-	cd loadtest/peers && go vet .
 	$(golangci) run --allow-serial-runners --build-tags compat,deploy,dist,examples,s3,sql ./...
+	lint=$$($(subst go tool,go tool -n,$(golangci))) && cd loadtest/peers && $$lint run --allow-serial-runners
 
 .PHONY: portable-math
 portable-math: ## Check that the built-in kinds compute the same on every CPU
