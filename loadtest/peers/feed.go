@@ -13,6 +13,8 @@ import (
 type batch struct {
 	events []measurements.Measurement
 	cards  []transactions.Happening
+	// position counts the events of all lanes before the batch. It paces the lanes, whose shares may differ.
+	position int
 }
 
 // feed returns the next batch of one lane, or an empty one if it would have to wait after stop is closed. Lanes have
@@ -40,6 +42,7 @@ func newFeeds(ctx context.Context, v variant) []feed {
 			}
 		}
 		pending := make([][]measurements.Measurement, slices.Max(groups)+1)
+		n := lane - v.lanes
 		feeds[lane] = func(<-chan struct{}) batch {
 			for {
 				m := next()
@@ -49,8 +52,8 @@ func newFeeds(ctx context.Context, v variant) []feed {
 				}
 				if *group = append(*group, m); len(*group) == v.batch {
 					full := *group
-					*group = nil
-					return batch{events: full}
+					*group, n = nil, n+v.lanes
+					return batch{events: full, position: n * v.batch}
 				}
 			}
 		}
@@ -93,11 +96,13 @@ func cardFeeds(ctx context.Context, v variant) []feed {
 			b := &pending[lane]
 			b.events = append(b.events, measurements.Measurement{Probe: t.Customer, Amount: t.Cents})
 			if b.cards = append(b.cards, transactions.Happening{Transaction: t, At: t.Time}); len(b.cards) == v.batch {
+				b.position = int(id)
 				select {
 				case queues[lane] <- *b:
 				case <-ctx.Done():
 				}
-				*b = batch{make([]measurements.Measurement, 0, v.batch), make([]transactions.Happening, 0, v.batch)}
+				*b = batch{events: make([]measurements.Measurement, 0, v.batch),
+					cards: make([]transactions.Happening, 0, v.batch)}
 			}
 		}
 	}()

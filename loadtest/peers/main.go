@@ -194,6 +194,7 @@ func setHalfLoad(ctx context.Context, o *options, variants []variant) error {
 			return fmt.Errorf("measuring the peak rate: %w", err)
 		}
 		half = peak[rate] / 2
+		fmt.Fprintf(os.Stderr, "sending %s events/s\n", number(half))
 	}
 	for i := range variants {
 		variants[i].rate = half

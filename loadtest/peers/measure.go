@@ -118,7 +118,7 @@ func (l *load) send(ctx, sending context.Context, lane int) {
 		}
 	}
 	begin := time.Now()
-	for n := lane; sending.Err() == nil; n += l.lanes {
+	for sending.Err() == nil {
 		b := l.feeds[lane](sending.Done())
 		if len(b.events) == 0 || !acquire() {
 			break
@@ -128,7 +128,7 @@ func (l *load) send(ctx, sending context.Context, lane int) {
 		}
 		due := time.Now()
 		if l.rate > 0 {
-			due = begin.Add(time.Duration(float64(n*l.batch) / l.rate * float64(time.Second)))
+			due = begin.Add(time.Duration(float64(b.position) / l.rate * float64(time.Second)))
 			if sleep(ctx, time.Until(due)) != nil {
 				return
 			}

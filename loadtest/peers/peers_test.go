@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/granary-dev/granary/loadtest/measurements"
@@ -57,6 +58,31 @@ func TestRecount(t *testing.T) {
 				t.Errorf("%s event, cards %v: got %v", name, cards, err)
 			}
 		}
+	}
+}
+
+// Card transactions load the lanes unequally. On virtual time, any latency of an instant server is the generator's.
+func TestPacingAddsNoLatency(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("needs /proc")
+	}
+	for _, cards := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			v := variant{lanes: 4, batch: 10, window: 4, keys: 64, cards: cards, rate: 200, duration: time.Minute,
+				intervals: 1}
+			s := &fakeServer{totals: make([]total, v.keys)}
+			s.connections = connections{v: v, dial: func(context.Context) (writer, error) {
+				return func(events []measurements.Measurement) error {
+					for _, m := range events {
+						s.totals[m.Probe].add(m.Amount)
+					}
+					return nil
+				}, nil
+			}}
+			if r, err := drive(t.Context(), v, s, &host{}); err != nil || r[p99] > 1 || r[rate] < 198 || r[rate] > 202 {
+				t.Errorf("cards %v: p99 %v ms at %v events/s, %v", cards, r[p99], r[rate], err)
+			}
+		})
 	}
 }
 
