@@ -32,18 +32,11 @@ import (
 	"github.com/granary-dev/granary/persistence/verify"
 )
 
-// gcPercent is how much the heap may grow before it is collected, in percent of what lives, where GOGC does not say. Calls wait
-// while the collector marks, and so it should come seldom; a node has a limit, near which it comes more often.
-const gcPercent = 400
-
-// memoryOverhead is what a node may use beside its grains and the store's cache: decoded entries and calls in flight.
-const memoryOverhead = 128 << 20
-
 // Main runs the command line of the process with these kinds, and ends the process with its exit code. Two kinds of one
 // name, or one that is not well defined, are told in a line, with exit code 2.
 func Main(kinds ...*grains.Definition) {
 	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(gcPercent)
+		paceGC()
 	}
 	kinds = slices.Concat(kinds, queue.Kinds())
 	catalog, err := grains.NewCatalog(append(slices.Clip(kinds), importlog.Kind.MustDefine(), auth.Kind.MustDefine(),
@@ -100,10 +93,10 @@ func limits() (all []commands.Limit) {
 // startNode starts a node with its gateway in this process.
 func startNode(ctx context.Context, o commands.NodeOptions) (commands.Node, error) {
 	machine := resources.Current()
-	storage := o.Storage.ForMachine(machine.Cores(), machine.Memory)
-	memory := 2*o.MemoryBudget + memoryOverhead
-	if node.OutsideHeap == 0 { // without cgo, the cache is on the Go heap
-		memory += storage.CacheSize
+	o.Config = o.ForMachine(machine.Cores(), machine.Memory)
+	memory := o.MemoryLimit()
+	if node.OutsideHeap != 0 { // with cgo, the cache is outside the Go heap
+		memory -= o.Storage.CacheSize
 	}
 	if os.Getenv("GOMEMLIMIT") == "" {
 		debug.SetMemoryLimit(memory)
@@ -134,7 +127,8 @@ func startNode(ctx context.Context, o commands.NodeOptions) (commands.Node, erro
 		Options: node.Options{
 			DataDir: o.DataDir, Catalog: o.Catalog, Shards: o.Shards, MemoryBudget: o.MemoryBudget,
 			MaxStateBytes: o.MaxStateSize, TurnLimit: o.TurnLimit, Logger: o.Logger, Version: o.Version,
-			CacheBytes: storage.CacheSize, MaxCompactions: storage.MaxCompactions, Archive: archive, Tuning: o.Tuning,
+			CacheBytes: o.Storage.CacheSize, MaxCompactions: o.Storage.MaxCompactions,
+			Archive: archive, Tuning: o.Tuning,
 		},
 		Cluster:  cluster,
 		Listen:   o.Listen.API,

@@ -42,6 +42,7 @@ type activation struct {
 	bytes      int64  // estimate
 	came       uint64 // see residents, with the rest
 	touched    uint64
+	resident   bool
 	queued     bool
 	prev, next *activation
 }
@@ -85,7 +86,9 @@ func (s *Shard) admit(a *activation) {
 		s.grains[a.name.Kind] = of
 	}
 	of[a.name.Key] = a
-	s.residents.add(a)
+	if s.residents.add(a) {
+		s.Stats.Reloads++
+	}
 	s.Stats.Activations++
 }
 
@@ -383,16 +386,18 @@ func (a *activation) worthState() bool {
 
 // passivate drops the activations that are to leave. A grain with records that are not applied stays. The state of one
 // with a long tail is stored, beside the log: a grain that was only read adds nothing to its journal.
-func (s *Shard) passivate() {
+func (s *Shard) passivate() (more bool) {
 	applied, _ := s.index.Applied()
-	s.residents.trim(func(a *activation) {
+	return s.residents.trim(func(a *activation) bool {
 		if a.last > applied || a.deleted > applied {
-			return
+			return false
 		}
 		if a.worthState() {
 			s.storeState(a, true, true)
 		}
 		s.drop(a)
+		s.Stats.Evictions++
+		return true
 	})
 }
 

@@ -12,7 +12,7 @@ func TestReadCacheFollowsTurns(t *testing.T) {
 	type blob = *wrapperspb.BytesValue
 	handlers := grains.Handlers[blob]{grains.On(func(*grains.Turn, blob, blob) error { return nil })}
 	s, state := &Shard{}, wrapperspb.Bytes(make([]byte, 2000))
-	a := &activation{kind: grains.Kind[blob]{Name: "blob", Version: 1, Handlers: handlers}.MustDefine(), state: state}
+	a := &activation{resident: true, kind: grains.Kind[blob]{Name: "blob", Version: 1, Handlers: handlers}.MustDefine(), state: state}
 	for a.seq = 1; a.seq < 4; a.seq++ {
 		state.Value[1999] = byte(a.seq)
 		for read := range 3 {

@@ -3,36 +3,31 @@ package actors
 import (
 	"iter"
 	"math/bits"
-	"slices"
 
 	"github.com/cespare/xxhash/v2"
 )
 
-// residents are the activations of a shard, and the order in which they leave memory. While half of the budget is enough, none
-// leaves. Where it is not, most that come do not come back before long, and each that stays costs the garbage collector more than it
-// saves. From then on who comes goes through a queue that may hold an eighth of the budget. Who is still busy at its end, or comes back
-// soon, stays as long as there is room, unless it is left alone while many others come. That is the 2Q of Johnson and Shasha
-// (VLDB 1994), but for its beginning and its end (docs/adr/0007).
+// residents are the activations of a shard, in the order of their eviction. Nothing is evicted while the pool has room.
+// The policy is a variant of 2Q (Johnson and Shasha, VLDB 1994): grains that are used once pass through a queue, and
+// cannot displace those that are reused (docs/adr/0007).
 type residents struct {
-	budget int64
-	count  int
-	bytes  int64 // estimate, with what is being loaded
-	queued int64 // of those in the queue
-	many   bool  // half of the budget was not enough, once
+	pool     *Pool
+	count    int
+	bytes    int64 // estimate
+	queued   int64 // bytes in the queue
+	reported int64 // bytes that the pool knows of
 
-	queue ring // in the order in which they came
-	known ring // who was busy or came back; the one touched last first
-
-	loads  uint64      // ever: the clock by which one is left alone
-	before uint64      // loads when some left last
-	left   [][4]uint32 // who left the queue, by hash; in each place the last four
+	queue ring // new grains, in the order of their loading
+	known ring // reused grains, in the order of their last use
 }
 
 const (
-	// queueShare of the budget is for grains that came for the first time in a while.
+	// queueShare: under memory pressure, the queue shrinks to this fraction of a shard's bytes.
 	queueShare = 8
-	// leaveAtOnce is how many more leave in one step than came, while there is room: there are many the first time.
-	leaveAtOnce = 64
+	// headroomShare is the fraction of the pool that shards free for others, if they have grains beyond the horizon.
+	headroomShare = 16
+	// yieldAtOnce bounds the grains that one step examines on behalf of other shards.
+	yieldAtOnce = 256
 )
 
 // ring of activations; the oldest is ends.prev.
@@ -59,10 +54,19 @@ func (r *ring) oldestFirst(yield func(*activation) bool) bool {
 	return true
 }
 
-func (r *residents) reset(budget int64) {
-	r.budget, r.count, r.bytes, r.queued, r.many = budget, 0, 0, 0, false
+// reset forgets all activations and returns their memory to the pool.
+func (r *residents) reset() {
+	r.count, r.bytes, r.queued = 0, 0, 0
 	r.queue.reset()
 	r.known.reset()
+	r.report()
+}
+
+func (r *residents) report() {
+	if r.bytes != r.reported {
+		r.pool.used.Add(r.bytes - r.reported)
+		r.reported = r.bytes
+	}
 }
 
 // all visits each activation; the present one may be dropped.
@@ -70,100 +74,136 @@ func (r *residents) all() iter.Seq[*activation] {
 	return func(yield func(*activation) bool) { _ = r.queue.oldestFirst(yield) && r.known.oldestFirst(yield) }
 }
 
-// memory of who left, in loads: two to four times as many as the budget has room for grains, and four million at most.
-func (r *residents) memory() uint64 {
-	return 2 << min(21, max(1, bits.Len64(uint64(r.budget/overhead))))
-}
-
-// add takes in one that was loaded.
-func (r *residents) add(a *activation) {
+// add takes in an activation that was loaded, and reports whether it was evicted recently.
+func (r *residents) add(a *activation) (reloaded bool) {
 	r.count++
-	r.loads++
-	a.came, a.touched = r.loads, r.loads
-	if len(r.left) > 0 {
-		if last, mark := r.mark(a); slices.Contains(last[:], mark) {
-			r.known.push(a)
-			return
-		}
+	r.bytes += a.bytes
+	a.came = r.pool.loads.Add(1)
+	a.touched, a.resident = a.came, true
+	if r.pool.recentlyEvicted(a.nameHash()) {
+		r.known.push(a)
+		return true
 	}
 	a.queued = true
 	r.queued += a.bytes
 	r.queue.push(a)
-}
-
-// mark is where it is noted that a grain left the queue, and what is noted.
-func (r *residents) mark(a *activation) (last *[4]uint32, mark uint32) {
-	h := a.nameHash()
-	return &r.left[h%uint64(len(r.left))], uint32(h>>32) | 1
+	return false
 }
 
 // touch tells that a grain had a turn, or was read.
 func (r *residents) touch(a *activation) {
-	a.touched = r.loads
+	a.touched = r.pool.loads.Load()
 	if !a.queued {
 		a.unlink()
 		r.known.push(a)
 	}
 }
 
+// grow changes the size of an activation, which need not be resident.
 func (r *residents) grow(a *activation, n int64) {
 	a.bytes += n
-	r.bytes += n
+	if a.resident {
+		r.bytes += n
+	}
 	if a.queued {
 		r.queued += n
 	}
 }
 
-// remove forgets one.
 func (r *residents) remove(a *activation) {
-	a.unlink()
+	r.dequeue(a)
 	r.count--
 	r.bytes -= a.bytes
-	if !a.queued {
-		return
-	}
-	r.queued -= a.bytes
-	if !r.many {
-		return
-	}
-	if r.left == nil {
-		r.left = make([][4]uint32, r.memory()/4)
-	}
-	last, mark := r.mark(a)
-	*last = [4]uint32{mark, last[0], last[1], last[2]}
+	a.resident = false
 }
 
-// trim calls leave for each grain that is to leave, for as long as some are. One that leave does not remove stays.
-func (r *residents) trim(leave func(*activation)) {
-	r.many = r.many || r.bytes > r.budget/2
-	if !r.many {
-		return
+func (r *residents) dequeue(a *activation) {
+	a.unlink()
+	if a.queued {
+		r.queued -= a.bytes
+		a.queued = false
 	}
-	n := leaveAtOnce + int(r.loads-r.before)
-	r.before = r.loads
+}
+
+func (r *residents) promote(a *activation) {
+	r.dequeue(a)
+	r.known.push(a)
+}
+
+// trim evicts what the pool has no room for. evict removes a grain, or returns false if it must stay. The result
+// reports whether another call would evict more.
+func (r *residents) trim(evict func(*activation) bool) (more bool) {
+	defer r.report() // afterwards, or other shards would evict for this one's excess too
+	p := r.pool
+	room := p.budget - (p.Used() - r.reported)
+	if r.bytes <= room-p.budget/headroomShare {
+		return false
+	}
+	remember := func(a *activation) bool {
+		evicted := evict(a)
+		if evicted {
+			p.noteEviction(a.nameHash())
+		}
+		return evicted
+	}
+	more = r.yield(room-p.budget/headroomShare, remember)
+	r.fit(room, remember)
+	return more
+}
+
+// yield evicts grains that were last used before the horizon, down to a size.
+func (r *residents) yield(size int64, evict func(*activation) bool) (more bool) {
+	horizon, left, count, queued := r.pool.horizon.Load(), yieldAtOnce, r.count, r.queued
 	r.queue.oldestFirst(func(a *activation) bool {
-		n--
-		if r.queued <= r.budget/queueShare || n < 0 && r.bytes <= r.budget {
+		if r.bytes <= size || a.came >= horizon || left == 0 {
 			return false
 		}
-		if 2*(a.touched-a.came) < r.loads-a.came { // not touched in the second half of its way
-			leave(a)
-			return true
+		if left--; a.touched < horizon {
+			evict(a)
+		} else {
+			r.promote(a)
 		}
-		a.queued = false
-		r.queued -= a.bytes
-		a.unlink()
-		r.known.push(a)
 		return true
 	})
-	n = leaveAtOnce // all that were busy while nobody came are left alone from the same load on
 	r.known.oldestFirst(func(a *activation) bool {
-		n--
-		if r.bytes <= r.budget && (n < 0 || r.loads-a.touched <= r.memory()) {
+		if r.bytes <= size || a.touched >= horizon || left == 0 {
 			return false
 		}
-		leave(a)
+		left--
+		evict(a)
 		return true
+	})
+	return left == 0 && (r.count < count || r.queued < queued)
+}
+
+// fit evicts the least valuable grains, down to a size.
+func (r *residents) fit(size int64, evict func(*activation) bool) {
+	now := r.pool.loads.Load()
+	r.queue.oldestFirst(func(a *activation) bool {
+		if r.bytes <= size || r.queued <= r.bytes/queueShare {
+			return false
+		}
+		if 2*(a.touched-a.came) > now-a.came { // used in the second half of its stay
+			r.promote(a)
+		} else {
+			evict(a)
+		}
+		return true
+	})
+	r.known.oldestFirst(func(a *activation) bool {
+		if r.bytes <= size {
+			return false
+		}
+		if evict(a) {
+			r.pool.raiseHorizon(a.touched)
+		}
+		return true
+	})
+	r.queue.oldestFirst(func(a *activation) bool {
+		if r.bytes > size {
+			evict(a)
+		}
+		return r.bytes > size
 	})
 }
 

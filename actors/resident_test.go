@@ -9,117 +9,102 @@ import (
 	"github.com/granary-dev/granary/grains"
 )
 
-// crowd is grains that come into memory and leave it, each of overhead bytes.
-type crowd struct {
+// cache is a shard's residents, each of overhead bytes.
+type cache struct {
 	residents
-	in    map[int]*activation
-	loads int
-	most  int // that left in one step
+	name           string
+	in             map[int]*activation
+	loads, reloads int
 }
 
-func newCrowd(budget int64) *crowd {
-	c := &crowd{in: map[int]*activation{}}
-	c.reset(budget)
+func newCache(pool *Pool, name string) *cache {
+	c := &cache{in: map[int]*activation{}, name: name, residents: residents{pool: pool}}
+	c.reset()
 	return c
 }
 
-// visit gives a grain a turn, and tells those to leave that are to.
-func (c *crowd) visit(n int) {
+// visit gives a grain a turn.
+func (c *cache) visit(n int) {
 	a := c.in[n]
 	if a == nil {
-		a = &activation{name: grains.Ref{Kind: "k", Key: fmt.Sprint(n)}}
+		a = &activation{name: grains.Ref{Kind: c.name, Key: fmt.Sprint(n)}, seq: uint64(n)}
 		c.grow(a, overhead)
-		c.add(a)
+		if c.add(a) {
+			c.reloads++
+		}
 		c.in[n] = a
 		c.loads++
 	}
 	c.touch(a)
-	before := len(c.in)
-	c.trim(c.leave)
-	c.most = max(c.most, before-len(c.in))
+	c.trim(c.evict)
 }
 
-func (c *crowd) leave(a *activation) {
+// cycle visits the first grains in order several times, and returns how many were loaded.
+func (c *cache) cycle(grains, times int) (loads int) {
+	before := c.loads
+	for i := range times * grains {
+		c.visit(i % grains)
+	}
+	return c.loads - before
+}
+
+func (c *cache) evict(a *activation) bool {
 	c.remove(a)
-	var n int
-	_, _ = fmt.Sscan(a.name.Key, &n)
-	delete(c.in, n)
+	delete(c.in, int(a.seq))
+	return true
 }
 
-// TestPassersByLeave: grains that come once take little room and drive nobody out who comes again and again.
-func TestPassersByLeave(t *testing.T) {
-	c := newCrowd(1000 * overhead)
+func TestGrainsUsedOnceDisplaceNoOthers(t *testing.T) {
+	pool := NewPool(1000 * overhead)
+	c, other := newCache(pool, "a"), newCache(pool, "b")
+	other.cycle(300, 2)
 	const regulars = 300
-	for i := range 200_000 {
+	for i := range 100_000 {
 		c.visit(i%10*30 + i/10%30) // each of them every 300 visits
 		c.visit(regulars + i)
+		other.trim(other.evict)
 	}
-	if c.loads -= 200_000; c.loads > 5*regulars {
+	if c.loads -= 100_000; c.loads > 3*regulars {
 		t.Errorf("%d grains that come every 600 visits were loaded %d times", regulars, c.loads)
 	}
-	if c.count > regulars+1000/queueShare+1 {
-		t.Errorf("%d grains are in memory: passers-by stay", c.count)
+	if other.count != 300 {
+		t.Errorf("another shard has %d of its 300 grains left", other.count)
 	}
 }
 
-// TestWhoFitsStays: where half of the budget is enough each grain is loaded once. Grains that need more of it are all there soon,
-// and are not loaded again.
-func TestWhoFitsStays(t *testing.T) {
-	c := newCrowd(1000 * overhead)
-	visit := func(grains, times int) (loads int) {
-		before := c.loads
-		for i := range times * grains {
-			c.visit(i % grains)
+func TestOneShardMayFillThePool(t *testing.T) {
+	pool := NewPool(1000 * overhead)
+	busy, quiet := newCache(pool, "a"), newCache(pool, "b")
+	quiet.cycle(50, 1)
+	if n := busy.cycle(950, 5); n != 950 || busy.reloads != 0 || pool.Used() != pool.Budget() {
+		t.Errorf("950 grains were loaded %d times, and the pool holds %d", n, pool.Used()/overhead)
+	}
+	busy.reset()
+	if pool.Used() != 50*overhead {
+		t.Errorf("the pool holds %d grains after a shard has left, want 50", pool.Used()/overhead)
+	}
+}
+
+func TestIdleShardsYieldMemory(t *testing.T) {
+	pool := NewPool(100_000 * overhead)
+	idle, steady, growing := newCache(pool, "a"), newCache(pool, "b"), newCache(pool, "c")
+	steady.cycle(5000, 1)
+	idle.cycle(95_000, 1)
+	for range 20 {
+		growing.cycle(40_000, 1)
+		steady.cycle(5000, 1)
+		for more := true; more; {
+			before := idle.count
+			if more = idle.trim(idle.evict); before-idle.count > yieldAtOnce {
+				t.Fatalf("one step evicted %d grains", before-idle.count)
+			}
 		}
-		return c.loads - before
 	}
-	if n := visit(500, 5); n != 500 {
-		t.Errorf("500 grains were loaded %d times", n)
+	if n := growing.cycle(40_000, 1) + steady.cycle(5000, 1); n != 0 || growing.reloads == 0 {
+		t.Errorf("%d busy grains are loaded again, while an idle shard holds %d", n, idle.count)
 	}
-	if n := visit(850, 20); n > 4*850 {
-		t.Errorf("850 grains were loaded %d times until they stayed", n)
-	}
-	if n := visit(850, 5); n != 0 {
-		t.Errorf("850 grains that fit were loaded %d times more", n)
-	}
-}
-
-// TestWhoIsLeftAloneLeaves: a grain that came back once does not stay forever while others come.
-func TestWhoIsLeftAloneLeaves(t *testing.T) {
-	c := newCrowd(1000 * overhead)
-	c.visit(0)
-	for i := range 1500 {
-		c.visit(1 + i)
-	}
-	c.visit(0) // it left, and is back
-	for i := range 1000 {
-		c.visit(2000 + i)
-	}
-	if c.in[0] == nil {
-		t.Error("a grain that came back left before the budget was used")
-	}
-	for i := range 2 * int(c.memory()) {
-		c.visit(4000 + i)
-	}
-	if c.in[0] != nil {
-		t.Errorf("a grain stays that had no turn while %d others came", c.memory())
-	}
-}
-
-// TestTheyLeaveLittleByLittle: grains that were busy while nobody came are left alone from the same moment on, and do not all leave
-// in one step.
-func TestTheyLeaveLittleByLittle(t *testing.T) {
-	c := newCrowd(1000 * overhead)
-	const regulars = 600
-	for i := range 10 * regulars {
-		c.visit(i % regulars)
-	}
-	c.most = 0
-	for i := range 3 * int(c.memory()) {
-		c.visit(regulars + i)
-	}
-	if c.in[0] != nil || c.most > 2*leaveAtOnce+1 {
-		t.Errorf("%d grains left in one step; the first one is still there: %t", c.most, c.in[0] != nil)
+	if idle.count < 45_000 {
+		t.Errorf("the idle shard keeps only %d grains, although there is room for 55,000", idle.count)
 	}
 }
 
@@ -127,18 +112,18 @@ func TestTheyLeaveLittleByLittle(t *testing.T) {
 // is in memory than the budget where all may leave.
 func TestResidentsAreCounted(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		c := newCrowd(int64(rapid.IntRange(0, 40).Draw(t, "budget")) * overhead)
+		c := newCache(NewPool(int64(rapid.IntRange(0, 40).Draw(t, "budget"))*overhead), "a")
 		for range rapid.IntRange(1, 300).Draw(t, "steps") {
 			n := rapid.IntRange(0, 60).Draw(t, "grain")
 			switch a := c.in[n]; {
 			case a != nil && rapid.IntRange(0, 3).Draw(t, "what") == 0:
-				c.leave(a)
+				c.evict(a)
 			case a != nil && rapid.Bool().Draw(t, "grows"):
 				c.grow(a, rapid.Int64Range(-a.bytes, 4*overhead).Draw(t, "bytes"))
 			default:
 				c.visit(n)
-				if c.bytes > c.budget {
-					t.Fatalf("%d bytes are in memory, and the budget is %d", c.bytes, c.budget)
+				if c.bytes > c.pool.Budget() || c.bytes != c.pool.Used() {
+					t.Fatalf("%d bytes are in memory; the pool counts %d of %d", c.bytes, c.pool.Used(), c.pool.Budget())
 				}
 			}
 			var count int

@@ -68,7 +68,9 @@ type Config struct {
 	// replica: before it applies anything behind it, or writes anything of it. It may be called again after a restart. An error
 	// ends the shard. May be nil.
 	Split func(d entry.Division, index uint64) error
-	// MemoryBudget for the activations of this shard, in bytes.
+	// Pool is the memory for activations, shared with the node's other shards.
+	Pool *Pool
+	// MemoryBudget is the size in bytes of the shard's own pool, which it uses if Pool is nil.
 	MemoryBudget int64
 	// CheckpointRecords after which derived keys are written; 4,096 by default.
 	CheckpointRecords int
@@ -169,6 +171,8 @@ type Shard struct {
 // Stats are counters since the shard was made.
 type Stats struct {
 	Turns, Rejected, DeadLetters, Duplicates, Sends, Snapshots, Activations, Passivations, Entries, Checkpoints uint64
+	// Evictions are the passivations for lack of memory, and Reloads the activations of recently evicted grains.
+	Evictions, Reloads uint64
 	// Answers are the replies to events of this shard that later turns gave.
 	Answers uint64
 	// Reminders that fired.
@@ -191,6 +195,8 @@ func (s *Stats) Add(o Stats) {
 	s.Snapshots += o.Snapshots
 	s.Activations += o.Activations
 	s.Passivations += o.Passivations
+	s.Evictions += o.Evictions
+	s.Reloads += o.Reloads
 	s.Entries += o.Entries
 	s.Checkpoints += o.Checkpoints
 	s.Reminders += o.Reminders
@@ -230,8 +236,11 @@ func NewShard(cfg Config) *Shard {
 	if cfg.MaxStateBytes == 0 {
 		cfg.MaxStateBytes = defaultMaxState
 	}
+	if cfg.Pool == nil {
+		cfg.Pool = NewPool(cfg.MemoryBudget)
+	}
 	s := &Shard{cfg: cfg, index: cfg.Index, Heat: heat.Sketch{Seed: cfg.Shard}, reported: map[uint64]int64{}}
-	s.entryBytes = flushBytes
+	s.entryBytes, s.residents.pool = flushBytes, cfg.Pool
 	s.audit.contradicted = map[handlerID][]witness{}
 	s.sampler.first = map[handlerID]*[changedAfter]uint64{}
 	for _, k := range cfg.Catalog.Kinds() {
@@ -250,7 +259,7 @@ func (s *Shard) empty() {
 		s.stop(a)
 	}
 	s.grains = map[string]map[string]*activation{}
-	s.residents.reset(s.cfg.MemoryBudget)
+	s.residents.reset()
 }
 
 // forget drops all speculative state. Grains in memory of a shard that did not lead rest on committed records only.
@@ -390,7 +399,7 @@ func (s *Shard) Step(now int64, input any, fx *Effects) error {
 		if err := s.outbox.catchUp(s, now, fx); err != nil {
 			return err
 		}
-		s.passivate()
+		fx.Again = s.passivate() || fx.Again
 		fx.Again = s.index.LearnIDs() || fx.Again
 		if s.builder.Len() > 0 && s.mayFlush() {
 			s.flush(fx)
@@ -484,7 +493,10 @@ func (s *Shard) lose(fx *Effects) {
 }
 
 // Abandon answers all who wait, after a step failed. The machine must not be used again.
-func (s *Shard) Abandon(fx *Effects) { s.lose(fx) }
+func (s *Shard) Abandon(fx *Effects) {
+	s.lose(fx)
+	s.empty() // a follower may hold shared states
+}
 
 func (s *Shard) refuse(b *Batch, o Outcome, why string, fx *Effects) {
 	b.Refused, b.Why, b.Results, b.duplicates = o, why, nil, nil

@@ -19,7 +19,7 @@ type Stuck struct {
 // given to the successor, its proposals must not be made.
 func (s *Shard) Strand(fx *Effects) Stuck {
 	if s.replaying != (Stuck{}) {
-		s.lose(fx)
+		s.Abandon(fx)
 		return s.replaying
 	}
 	a, e := s.message.activation, s.message.event

@@ -90,17 +90,20 @@ replication_factor: 3
 # is 4 per CPU (8 to 64) or, when 3 or more nodes bootstrap, 2 per CPU across all nodes (16 to 256).
 shards: 0
 
-# Memory budget for active grains. The process uses up to about twice this, plus storage.cache_size
-# and 128 MiB.
-memory_budget: 256MiB
+# Memory for active grains, shared by the node's shards. auto is up to a quarter of the node's memory.
+# The process uses up to about twice this, plus storage.cache_size and 128 MiB.
+memory_budget: auto
+
+# Number of nodes that share the machine's or container's memory. Automatic sizes use an equal part.
+nodes_per_host: 1
 
 # The largest encoded state that a grain may grow to, 1MiB to 256MiB. An event that would grow it
 # further becomes a dead letter. Use the same value on all nodes.
 max_state_size: 64MiB
 
 storage:
-  # Memory for the store's block cache and memtables, at least 192MiB. auto is 1/16 of the machine's or
-  # container's memory, and at least 320MiB.
+  # Memory for the store's block cache and memtables, at least 192MiB. auto is 1/16 of the node's
+  # memory, and at least 320MiB.
   cache_size: auto
 
   # Compactions that may run at once when the store has a backlog. auto is half of the CPUs, 1 to 8.

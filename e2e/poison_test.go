@@ -14,6 +14,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"runtime/debug"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -39,6 +40,9 @@ import (
 const asNode = "GRANARY_TEST_NODE"
 
 func TestMain(m *testing.M) {
+	if os.Getenv(asNode) != "" && slices.Contains(os.Args, "--bootstrap-expect") {
+		_ = os.Setenv("GRANARY_NODES_PER_HOST", "3")
+	}
 	if os.Getenv(asNode) == "demo" {
 		granary.Main(catalog.Definitions()...)
 	}

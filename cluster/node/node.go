@@ -42,6 +42,7 @@ type Node struct {
 	tasks   *tasks.Group
 	dir     *directory.Directory
 	system  *actor.ActorSystem
+	pool    *actors.Pool
 	engine  *engine.Engine
 	meter   *metrics.Meter
 	tuner   *tuner.Tuner // nil without tuning options
@@ -78,7 +79,7 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 }
 
 func newNode(o Options, store *persistence.Store) *Node {
-	n := &Node{opts: o, store: store, tasks: tasks.NewGroup()}
+	n := &Node{opts: o, store: store, tasks: tasks.NewGroup(), pool: actors.NewPool(o.MemoryBudget)}
 	n.dir = directory.New(func() int64 { return o.Now().UnixMicro() })
 	n.system = actor.NewActorSystemWithConfig(actor.Configure(
 		actor.WithLoggerFactory(func(*actor.ActorSystem) *slog.Logger { return slog.New(slog.DiscardHandler) }),
@@ -99,11 +100,11 @@ func newNode(o Options, store *persistence.Store) *Node {
 	return n
 }
 
-// machineConfig divides the node's budgets among its shards.
+// machineConfig configures one of the node's shards.
 func (n *Node) machineConfig(index *persistence.Index, shards int) actors.Config {
 	o := &n.opts
 	cfg := actors.Config{Catalog: o.Catalog, System: n.system, MaxStateBytes: o.MaxStateBytes, Tracer: o.Tracer,
-		MemoryBudget:      o.MemoryBudget / int64(shards),
+		Pool:              n.pool,
 		CheckpointRecords: cmp.Or(o.CheckpointRecords, min(max(128<<10/shards, 4<<10), 16<<10)),
 		ClusterVersion:    func() uint32 { return clusterversion.Latest }}
 	if n.tuner != nil {

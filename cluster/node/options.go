@@ -31,7 +31,8 @@ type Options struct {
 	Catalog *grains.Catalog
 	// Shards of a store that is made, a power of two; by default four for each core, 8 to 64.
 	Shards int
-	// MemoryBudget for the activations of all shards; 256 MiB by default.
+	// MemoryBudget is the pool that the activations of all shards share; 256 MiB by default, because the process may
+	// have other work. The commands size it from the machine.
 	MemoryBudget int64
 	// CheckpointRecords of a shard; see actors.Config. By default 131,072 for all shards together, of which each has 4,096
 	// to 16,384: a node has about as much to replay after a crash however many shards it has.

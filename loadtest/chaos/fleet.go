@@ -93,6 +93,7 @@ shards: %d
 supervise: false
 log: {level: warn}
 `, m.name, m.dir, m.listen, peers[i], gossips[i], strings.Join(gossips, `", "`), o.nodes, key, o.shards)
+		text += fmt.Sprintln("nodes_per_host:", o.nodes)
 		if o.memory != "" {
 			text += "memory_budget: " + o.memory + "\n"
 		}

@@ -339,7 +339,7 @@ Press Ctrl-C to stop.
 	if !regexp.MustCompile("^" + want + "$").MatchString(r.out.String()) {
 		t.Errorf("it says\n%s", r.out.String())
 	}
-	if o := n.options; o.Listen.API != defaultTarget || o.MemoryBudget != 256<<20 || o.Shards != 0 || o.TurnLimit != 10*time.Second || !o.Metrics || o.Profiles || o.Logger == nil {
+	if o := n.options; o.Listen.API != defaultTarget || o.MemoryBudget != 0 || o.Shards != 0 || o.TurnLimit != 10*time.Second || !o.Metrics || o.Profiles || o.Logger == nil {
 		t.Errorf("the defaults are %+v", o)
 	}
 	r.signals <- syscall.SIGTERM

@@ -41,7 +41,8 @@ type Config struct {
 	Insecure          bool
 	ReplicationFactor int
 	Shards            int
-	MemoryBudget      int64
+	MemoryBudget      int64 // 0 follows the machine
+	NodesPerHost      int
 	MaxStateSize      int64
 	Storage           Storage
 	Archive           Archive
@@ -92,7 +93,7 @@ func Default() Config {
 		Auth:              defaultAuth,
 		Archive:           defaultArchive,
 		ReplicationFactor: 3,
-		MemoryBudget:      256 << 20,
+		NodesPerHost:      1,
 		MaxStateSize:      64 << 20,
 		TurnLimit:         10 * time.Second,
 		Supervise:         runtime.GOOS != "windows" && runtime.GOOS != "plan9" && runtime.GOOS != "js",

@@ -51,6 +51,8 @@ const (
 	keyStateSize = "max_state_size"
 	keyCacheSize = "storage.cache_size"
 	keyLimits    = "limits"
+
+	keyNodesPerHost = "nodes_per_host"
 )
 
 // Keys are all keys, in the order in which they are best read.
@@ -142,16 +144,19 @@ func Keys() []Key {
 				"2 per CPU across all nodes (16 to 256).",
 			value: func(c *Config) Value { return number{&c.Shards} }},
 		{Name: "memory_budget", Flag: "memory", Usage: "memory budget for active grains", Alone: true,
-			Doc: "Memory budget for active grains. " +
-				"The process uses up to about twice this, plus storage.cache_size and 128 MiB.",
-			value: func(c *Config) Value { return Size{&c.MemoryBudget} }},
+			Doc: "Memory for active grains, shared by the node's shards. auto is up to a quarter of the node's " +
+				"memory. The process uses up to about twice this, plus storage.cache_size and 128 MiB.",
+			value: func(c *Config) Value { return automatic[int64]{Size{&c.MemoryBudget}, &c.MemoryBudget} }},
+		{Name: keyNodesPerHost, Flag: "nodes-per-host", Usage: "`number` of nodes that share this machine's memory",
+			Doc:   "Number of nodes that share the machine's or container's memory. Automatic sizes use an equal part.",
+			Alone: true, value: func(c *Config) Value { return number{&c.NodesPerHost} }},
 		{Name: keyStateSize, Flag: "max-state-size", Usage: "maximum `size` of a grain's state, 1MiB to 256MiB",
 			Doc: "The largest encoded state that a grain may grow to, 1MiB to 256MiB. An event that would grow it " +
 				"further becomes a dead letter. Use the same value on all nodes.",
 			Alone: true, value: func(c *Config) Value { return Size{&c.MaxStateSize} }},
 		{Name: keyCacheSize, Flag: "cache-size", Usage: "`size` of the store's block cache", Alone: true,
 			Doc: "Memory for the store's block cache and memtables, at least 192MiB. " +
-				"auto is 1/16 of the machine's or container's memory, and at least 320MiB.",
+				"auto is 1/16 of the node's memory, and at least 320MiB.",
 			value: func(c *Config) Value { return automatic[int64]{Size{&c.Storage.CacheSize}, &c.Storage.CacheSize} }},
 		{Name: "storage.max_compactions", Flag: "max-compactions", Usage: "maximum `number` of concurrent compactions",
 			Doc:   "Compactions that may run at once when the store has a backlog. auto is half of the CPUs, 1 to 8.",

@@ -86,7 +86,7 @@ func (f *Fleet) configure(n *Node, seeds []string, expect int) error {
 	c.ClusterName, c.NodeName = "demo", n.Name
 	c.DataDir, c.GossipKeyFile = n.Data, f.key
 	c.Listen = config.Addresses{API: n.API, Peer: n.Peer, Gossip: n.Gossip}
-	c.Shards = f.o.Shards
+	c.Shards, c.NodesPerHost = f.o.Shards, max(f.o.Most, f.o.Nodes)
 	c.Supervise = false // who kills a process is to see it gone
 	c.Join, c.BootstrapExpect = seeds, expect
 	return os.WriteFile(n.Config, []byte(config.File(c)), 0o600)
