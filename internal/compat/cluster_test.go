@@ -48,12 +48,14 @@ type cluster struct {
 // standalone is the size of a single node without gossip and meta group.
 const standalone = 0
 
-func startCluster(t *testing.T, r *release, size int) *cluster {
+// startCluster starts a release, with extra lines in each node's configuration.
+func startCluster(t *testing.T, r *release, size int, extra ...string) *cluster {
 	gossip := size != standalone
 	size = max(size, 1)
 	dir := t.TempDir()
 	link := filepath.Join(dir, "granary")
-	f, err := fleet.New(t.Context(), fleet.Options{Path: link, Environ: []string{}, Dir: dir, Nodes: size + 1})
+	environ := []string{"GRANARY_NODES_PER_HOST=8"} // two tests run at a time; older releases ignore the variable
+	f, err := fleet.New(t.Context(), fleet.Options{Path: link, Environ: environ, Dir: dir, Nodes: size + 1})
 	must(t, err)
 	c := &cluster{t: t, fleet: f, link: link, nodes: f.Nodes()[:size], spare: f.Nodes()[size],
 		running: map[*fleet.Node]*release{}}
@@ -72,8 +74,9 @@ func startCluster(t *testing.T, r *release, size int) *cluster {
 		}
 	}
 	for _, n := range f.Nodes() {
-		must(t, os.WriteFile(n.Config, fmt.Appendf(nil, configFile,
-			n.Name, n.Data, n.API, n.Peer, n.Gossip, strings.Join(seeds, ", "), len(seeds), shards, gossip), 0o600))
+		config := fmt.Appendf(nil, configFile,
+			n.Name, n.Data, n.API, n.Peer, n.Gossip, strings.Join(seeds, ", "), len(seeds), shards, gossip)
+		must(t, os.WriteFile(n.Config, append(config, strings.Join(extra, "\n")...), 0o600))
 	}
 	for _, n := range c.nodes {
 		c.start(n, r)
@@ -175,12 +178,16 @@ func readBody(r *http.Response, err error) ([]byte, error) {
 	return body, expect(r.StatusCode == http.StatusOK, "%s: %s: %s", r.Request.URL, r.Status, body)
 }
 
+// call calls a method of granary.v1, or one whose name includes its package.
 func call(n *fleet.Node, method string, request object) (response object, err error) {
 	body, err := json.Marshal(request)
 	if err != nil {
 		return nil, err
 	}
-	body, err = readBody(httpClient.Post("http://"+n.API+"/granary.v1."+method, "application/json", bytes.NewReader(body)))
+	if !strings.HasPrefix(method, "granary.") {
+		method = "granary.v1." + method
+	}
+	body, err = readBody(httpClient.Post("http://"+n.API+"/"+method, "application/json", bytes.NewReader(body)))
 	if err == nil {
 		err = json.Unmarshal(body, &response)
 	}

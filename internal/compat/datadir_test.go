@@ -5,16 +5,20 @@ package compat
 import (
 	"fmt"
 	"reflect"
+	"slices"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/granary-dev/granary/cmd/granary/fleet"
-	"github.com/granary-dev/granary/internal/clusterversion"
 )
 
 func TestDataDirectory(t *testing.T) {
 	eachRelease(t, func(t *testing.T, old *release) {
+		t.Run("cluster of one", func(t *testing.T) { testDataDirectory(startCluster(t, old, 1), old, true, syscall.SIGKILL) })
+		if old.seals() {
+			return // TestSealedDirectory covers standalone nodes
+		}
 		for _, split := range []bool{false, true} {
 			for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
 				t.Run(fmt.Sprintf("split=%v,%v", split, signal), func(t *testing.T) {
@@ -22,7 +26,6 @@ func TestDataDirectory(t *testing.T) {
 				})
 			}
 		}
-		t.Run("cluster of one", func(t *testing.T) { testDataDirectory(startCluster(t, old, 1), old, true, syscall.SIGKILL) })
 	})
 }
 
@@ -34,18 +37,10 @@ func testDataDirectory(c *cluster, old *release, split bool, signal syscall.Sign
 		"--users=3", "--products=30", "--ratings=60")
 	c.populate(n, 1)
 	if split {
-		run(t, "", old.binary, "shard", "split", "1", "--target", n.API)
-		c.eventually(func() error {
-			return expect(c.retry(n, "ClusterService/Status", object{})["shardsLed"] == shards+1.0, "no new shard")
-		})
+		c.split(n)
 	}
 	c.populate(n, 2)
-	want := c.dump(n)
-	c.eventually(func() error { // sends may still be in transit
-		previous := want
-		want = c.dump(n)
-		return compare(want, previous)
-	})
+	want := c.settled(func() object { return c.dump(n) })
 	c.stop(n, signal)
 	c.verify(n)
 
@@ -63,10 +58,28 @@ func testDataDirectory(c *cluster, old *release, split bool, signal syscall.Sign
 
 	c.populate(n, 3)
 	c.stop(n, syscall.SIGTERM)
-	if signal == syscall.SIGTERM && old.clusterVersion < clusterversion.Storage { // it can still read the configuration
+	if signal == syscall.SIGTERM && !old.seals() { // it can still read the configuration
 		c.expectRefused(n, old)
 	}
 	c.verify(n)
+}
+
+func (c *cluster) split(n *fleet.Node) {
+	run(c.t, "", c.running[n].binary, "shard", "split", "1", "--target", n.API)
+	c.eventually(func() error {
+		return expect(c.retry(n, "ClusterService/Status", object{})["shardsLed"] == shards+1.0, "no new shard")
+	})
+}
+
+// settled repeats a dump until it stops changing, because sends may still be in transit.
+func (c *cluster) settled(dump func() object) object {
+	last := dump()
+	c.eventually(func() error {
+		previous := last
+		last = dump()
+		return compare(last, previous)
+	})
+	return last
 }
 
 // populate writes snapshots, sends, reminders, rejections and dead letters. A round always has the same event ids.
@@ -96,6 +109,10 @@ func (c *cluster) populate(n *fleet.Node, round int) {
 
 // dump reads everything that a client can see, keyed by a description of the request.
 func (c *cluster) dump(n *fleet.Node) object {
+	return c.dumpKinds(n, "probe", "counter", "account", "merchant", "user", "product")
+}
+
+func (c *cluster) dumpKinds(n *fleet.Node, kinds ...string) object {
 	all := object{}
 	read := func(method string, request object) {
 		response := c.retry(n, method, request)
@@ -116,7 +133,7 @@ func (c *cluster) dump(n *fleet.Node) object {
 		must(c.t, expect(len(items) > 0, "%s is empty", key))
 		return items
 	}
-	for _, kind := range []string{"probe", "counter", "account", "merchant", "user", "product"} {
+	for _, kind := range kinds {
 		for _, g := range list("GrainService/List", "grains", object{"kind": kind}) {
 			name := g["grain"]
 			history := list("GrainService/History", "records", object{"grain": name})
@@ -127,9 +144,13 @@ func (c *cluster) dump(n *fleet.Node) object {
 			}
 		}
 	}
-	list("GrainService/ListReminders", "reminders", object{"kind": "probe"})
-	for _, letter := range list("DeadLetterService/List", "deadLetters", object{"kind": "counter"}) {
-		read("DeadLetterService/Get", object{"grain": letter["grain"], "seq": letter["seq"]})
+	if slices.Contains(kinds, "probe") {
+		list("GrainService/ListReminders", "reminders", object{"kind": "probe"})
+	}
+	if slices.Contains(kinds, "counter") {
+		for _, letter := range list("DeadLetterService/List", "deadLetters", object{"kind": "counter"}) {
+			read("DeadLetterService/Get", object{"grain": letter["grain"], "seq": letter["seq"]})
+		}
 	}
 	return all
 }

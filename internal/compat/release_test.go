@@ -19,6 +19,7 @@ import (
 // releases lists what the working tree must stay compatible with.
 var releases = []*release{
 	{commit: "d99b8ba", clusterVersion: 1},
+	{commit: "d2191f5", clusterVersion: 4},
 }
 
 // current is the working tree.
@@ -29,6 +30,9 @@ type release struct {
 	clusterVersion uint32 // the highest that it supports
 	source, binary string // set by TestMain
 }
+
+// seals reports whether the release has sealed history. Those that do also have the features of [application].
+func (r *release) seals() bool { return r.clusterVersion >= clusterversion.Storage }
 
 func TestMain(m *testing.M) {
 	var err error

@@ -18,8 +18,17 @@ import (
 
 func TestRollingUpgrade(t *testing.T) {
 	eachRelease(t, func(t *testing.T, old *release) {
-		c := startCluster(t, old, 3)
+		var config []string
+		if old.seals() {
+			config = append(config, "archive: {seal_size: 64KiB}")
+		}
+		c := startCluster(t, old, 3, config...)
 		finishLoad := c.startLoad()
+		replace, afterUpgrade := c.replace, func() {}
+		if old.seals() {
+			u := newSealedUpgrade(c, old)
+			replace, afterUpgrade = u.replace, u.finish
+		}
 		counters := &counters{cluster: c}
 		counters.check(1)
 		for _, step := range []struct {
@@ -27,7 +36,7 @@ func TestRollingUpgrade(t *testing.T) {
 			to   *release
 		}{{0, current}, {0, old}, {1, current}, {0, current}} {
 			t.Logf("node %d: upgraded=%v", step.node, step.to == current)
-			c.replace(c.nodes[step.node], step.to)
+			replace(c.nodes[step.node], step.to)
 			counters.check(1)
 			c.awaitConsistencyChecks()
 			must(t, c.hasVersion(old.clusterVersion))
@@ -35,10 +44,11 @@ func TestRollingUpgrade(t *testing.T) {
 		counters.check(1)
 
 		last := c.nodes[2]
-		c.replace(last, current)
+		replace(last, current)
 		c.eventually(func() error { return c.hasVersion(current.clusterVersion) })
 		c.eventually(func() error { return counters.query(2) })
 		c.compact(last)
+		afterUpgrade()
 		counters.check(2)
 		c.awaitConsistencyChecks()
 
@@ -58,6 +68,9 @@ func TestRollingUpgrade(t *testing.T) {
 // A release at cluster version 1 cannot send an entry above 16 MiB, and the shard stops committing.
 func TestUpgradeRecoversStalledShard(t *testing.T) {
 	eachRelease(t, func(t *testing.T, old *release) {
+		if old.clusterVersion > 1 {
+			t.Skip("the release does not stall")
+		}
 		const size = 20 << 20
 		c := startCluster(t, old, 3)
 		counters := &counters{cluster: c}
@@ -65,12 +78,10 @@ func TestUpgradeRecoversStalledShard(t *testing.T) {
 		events := []object{event("blob/a", "Append", 1, object{"value": size})}
 		_, err := call(c.nodes[0], "EventService/Publish", object{"events": events})
 		t.Log("large event before the upgrade:", err)
-		if old.clusterVersion == 1 {
-			c.eventually(func() error {
-				logs := c.log(c.nodes[0]) + c.log(c.nodes[1]) + c.log(c.nodes[2])
-				return expect(strings.Contains(logs, "that a link takes"), "the shard did not stall")
-			})
-		}
+		c.eventually(func() error {
+			logs := c.log(c.nodes[0]) + c.log(c.nodes[1]) + c.log(c.nodes[2])
+			return expect(strings.Contains(logs, "that a link takes"), "the shard did not stall")
+		})
 		for _, n := range c.nodes {
 			c.stop(n, syscall.SIGKILL) // a clean stop would wait for the stalled shard
 			c.start(n, current)
