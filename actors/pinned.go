@@ -15,9 +15,10 @@ func archived(err error) bool { return errors.Is(err, persistence.ErrBelowFloor)
 
 // folderOf returns a folder for the current state of a grain. It reads uncommitted, applied and pinned records.
 func (s *Shard) folderOf(a *activation) folder {
+	applied := s.index.GrainFetch(persistence.AppendGrain(nil, "", a.name.Kind, a.keyBytes))
 	fetch := func(index uint64) (*entry.Directory, error) {
-		if s.belowFloor(index) {
-			return s.index.GrainFetch(persistence.AppendGrain(nil, "", a.name.Kind, a.keyBytes))(index)
+		if index <= s.Applied() {
+			return applied(index)
 		}
 		return s.fetch(index)
 	}

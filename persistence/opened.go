@@ -1,10 +1,6 @@
 package persistence
 
-import (
-	"sync"
-
-	"github.com/granary-dev/granary/persistence/entry"
-)
+import "sync"
 
 // room is what the shards of a node may keep opened together. Few of them read much at a time, those that have just begun to
 // lead, and what each reads is spread over its log: with less than all of that it would open every entry again for each grain.
@@ -37,19 +33,33 @@ func (r *room) take(shard uint64, bytes int) (over bool) {
 type opened struct {
 	shard   uint64
 	room    *room
-	entries map[uint64]*entry.Directory
+	entries map[uint64]cachedEntry
 	order   []uint64
 	bytes   int
 	used    bool // since the last checkpoint
 }
 
+// cachedEntry is an *entry.Directory or an *entry.Outline.
+type cachedEntry interface{ Size() int }
+
+// get returns nil for an entry that is not kept.
+func (o *opened) get(index uint64) cachedEntry {
+	e := o.entries[index]
+	o.used = o.used || e != nil
+	return e
+}
+
 // put keeps an entry and gives up the oldest that have no room any more. The newest stays even where it alone is larger.
-func (o *opened) put(index uint64, d *entry.Directory) {
+func (o *opened) put(index uint64, d cachedEntry) {
 	if o.entries == nil {
-		o.entries = map[uint64]*entry.Directory{}
+		o.entries = map[uint64]cachedEntry{}
+	}
+	if outline := o.entries[index]; outline != nil {
+		o.bytes -= outline.Size()
+	} else {
+		o.order = append(o.order, index)
 	}
 	o.entries[index] = d
-	o.order = append(o.order, index)
 	o.bytes += d.Size()
 	o.used = true
 	o.fit()
@@ -61,7 +71,7 @@ func (o *opened) fit() {
 		o.bytes -= o.entries[o.order[n]].Size()
 		delete(o.entries, o.order[n])
 	}
-	o.order = append(o.order[:0], o.order[n:]...)
+	o.order = o.order[n:]
 }
 
 // rest gives the memory back when nothing was read since the last call, and what others need by now.

@@ -1,6 +1,7 @@
 package persistence
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 	"iter"
@@ -20,12 +21,12 @@ func pinKey[G string | []byte](shard uint64, grain G, family byte, n uint64) []b
 	return binary.BigEndian.AppendUint64(append(append(key(shard, keyPin), grain...), 0, family), n)
 }
 
-// GrainFetch returns [Index.Directory] extended by the entries below the floor that are needed to activate a grain.
-// Those hold only its newest snapshot and its records after that.
+// GrainFetch returns a [Fetch] of applied entries for one grain: they may lack the records of others. Below the floor
+// they hold only its newest snapshot and its records after that.
 func (x *Index) GrainFetch(grain []byte) Fetch {
 	return func(index uint64) (*entry.Directory, error) {
 		if !x.belowFloor(index) {
-			return x.Directory(index)
+			return x.extract(index, grain[bytes.LastIndexByte(grain, 0)+1:])
 		}
 		return x.pinned(pinKey(x.shard, grain, pinState, index), index)
 	}

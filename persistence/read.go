@@ -65,8 +65,7 @@ func (x *Index) Directory(index uint64) (*entry.Directory, error) {
 	if r := x.recently(index); r != nil && r.directory != nil {
 		return r.directory, nil
 	}
-	if d := x.opened.entries[index]; d != nil && !x.belowFloor(index) {
-		x.opened.used = true
+	if d, ok := x.opened.get(index).(*entry.Directory); ok && !x.belowFloor(index) {
 		return d, nil
 	}
 	_, data, err := x.Entry(index)
@@ -81,6 +80,38 @@ func (x *Index) Directory(index uint64) (*entry.Directory, error) {
 		r.directory = d
 	} else {
 		x.opened.put(index, d)
+	}
+	return d, nil
+}
+
+// extract returns an applied entry above the floor with at least the records of a key. Loading a grain visits an entry
+// for each of its records, so it neither copies nor checks one twice.
+func (x *Index) extract(index uint64, key []byte) (*entry.Directory, error) {
+	cached := x.opened.get(index)
+	if _, whole := cached.(*entry.Directory); whole || x.recently(index) != nil {
+		return x.Directory(index)
+	}
+	v, closer, err := x.store.db.Get(logKey(make([]byte, 0, 17), x.shard, index))
+	if err != nil {
+		return x.Directory(index) // it names the fault
+	}
+	defer closer.Close()
+	outline, ok := cached.(*entry.Outline)
+	if !ok {
+		_, _, data, err := entry.Frame(x.shard, index, v)
+		if err != nil {
+			return nil, err
+		}
+		d, err := entry.NewDirectory(data)
+		if err != nil {
+			return nil, fmt.Errorf("shard %d index %d: %w", x.shard, index, err)
+		}
+		outline = d.Outline()
+		x.opened.put(index, outline)
+	}
+	d, err := outline.Extract(v, key)
+	if err != nil {
+		return nil, fmt.Errorf("shard %d index %d: %w", x.shard, index, err)
 	}
 	return d, nil
 }
