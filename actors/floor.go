@@ -15,6 +15,9 @@ const (
 	floorStepBytes = 1 << 20
 	// floorGrains is how many grains an Idle snapshots for the floor, plus one for each turn since the last Idle.
 	floorGrains = 32
+	// floorBytes of such snapshots may be uncommitted, plus as many as there are of other records. Events commit after
+	// them, so more would show in their latency.
+	floorBytes = 128 << 10
 )
 
 var floorMark = []entry.Extension{{ID: entry.ExtensionFloor}}
@@ -34,8 +37,9 @@ type floorWork struct {
 	to     uint64                 // of the step being prepared, or 0
 	grains []persistence.GrainSeq // that may need a snapshot before it
 	turns  uint64                 // Stats.Turns at the last Idle
-	// Indexes of the last proposed floor or prune record, and of the last manifest change.
-	step, change uint64
+	// Indexes of the last proposed floor or prune record, of the last manifest change, and of the last snapshot that
+	// used up floorBytes.
+	step, change, covered uint64
 }
 
 func (s *Shard) changeManifest(now int64, in ChangeManifest, fx *Effects) {
@@ -64,7 +68,7 @@ func (s *Shard) raiseFloor(now int64, fx *Effects) (err error) {
 	budget := floorGrains + s.Stats.Turns - w.turns
 	w.turns = s.Stats.Turns
 	prune := floor > 0 && s.index.NeedsPruning()
-	if !s.leading || floor == sealed && !prune || w.step > s.Applied() {
+	if !s.leading || floor == sealed && !prune || max(w.step, w.covered) > s.Applied() {
 		return nil
 	}
 	if slices.ContainsFunc(s.reads, s.gaveRead) { // accepted before a split, it still needs the other half's keys
@@ -76,9 +80,12 @@ func (s *Shard) raiseFloor(now int64, fx *Effects) (err error) {
 			return fmt.Errorf("shard %d: cannot raise the floor: %w", s.cfg.Shard, err)
 		}
 	}
-	for ; len(w.grains) > 0 && budget > 0 && s.pending <= maxUncommitted; budget-- {
+	for limit := floorBytes + 2*s.pending; len(w.grains) > 0 && budget > 0 && s.pending <= maxUncommitted; budget-- {
 		s.cover(w.grains[0], fx)
-		w.grains = w.grains[1:]
+		if w.grains = w.grains[1:]; s.pending > limit {
+			w.covered = s.last()
+			break
+		}
 	}
 	switch {
 	case len(w.grains) > 0:
