@@ -33,6 +33,7 @@ type activation struct {
 	logic     uint32 // version that made the state
 	snapshot  persistence.SnapshotPointer
 	since     int    // records since the snapshot
+	logged    int64  // their bytes in the journal; 0 if unknown
 	stored    uint64 // seq of the state that is stored outside the log
 	inline    bool   // that is in the head, and is gone when a checkpoint writes the head without it
 
@@ -47,12 +48,13 @@ type activation struct {
 	prev, next *activation
 }
 
-// overhead is what an activation costs beside its state: the actor, the map entries, the structs.
-const overhead = 2 << 10
+// overhead is what an activation costs beside its state: the actor, the map entries, the structs. They measure
+// about 750 bytes.
+const overhead = 1 << 10
 
-// size sets the estimate of a state that takes n bytes encoded.
+// size records that the state takes n bytes encoded, and updates the estimate of its memory.
 func (a *activation) size(s *Shard, n int64) {
-	a.read = readCache{}
+	a.read, a.encoded, a.added = readCache{}, n, 0
 	s.residents.grow(a, overhead+footprint(a.state, n)-a.bytes)
 }
 
@@ -188,7 +190,8 @@ func (s *Shard) restore(a *activation, grain []byte, base persistence.State) (er
 // usable tells whether a stored state is the shortest way to the present one. One that cannot be used is as good as none:
 // the journal has everything.
 func usable(kind *grains.Definition, head persistence.Head, base *persistence.State) bool {
-	return base.Seq != 0 && base.Seq <= head.Seq && base.Logic <= kind.Version && head.Seq-base.Seq <= uint64(kind.SnapshotEvery)
+	return base.Seq != 0 && base.Seq <= head.Seq && base.Logic <= kind.Version &&
+		head.Seq-base.Seq <= uint64(kind.SnapshotLimit)
 }
 
 // rebuild puts the state of an activation back to its last record, after a turn that failed half-way. The open entry
@@ -238,10 +241,7 @@ func (s *Shard) foldFrom(a *activation, base persistence.State) error {
 	if last.Seq != 0 {
 		a.ordinal, a.back, a.placed = last.Ordinal, last.Back, true
 	}
-	if a.encoded, a.added = n, 0; last.Seq != 0 {
-		a.encoded = a.kind.StateSize(state)
-	}
-	a.size(s, max(n, a.encoded))
+	a.size(s, n)
 	return nil
 }
 
@@ -291,7 +291,7 @@ func (f *folder) snapshot(at persistence.SnapshotPointer) (persistence.State, er
 
 // fold returns the state after record seq, which is in the entry at index or before it: a state and the records behind
 // it. It also returns the last record folded (zero if there was none), with the last version of the logic that any of them
-// names, and the encoded size, roughly.
+// names, and the encoded size.
 func (f *folder) fold(from persistence.State, index, seq uint64) (state proto.Message, last entry.Record, size int64, err error) {
 	fail := func(err error) (proto.Message, entry.Record, int64, error) { return nil, last, 0, f.fail(err) }
 	if from.Seq == 0 {
@@ -299,10 +299,9 @@ func (f *folder) fold(from persistence.State, index, seq uint64) (state proto.Me
 	} else if state, err = f.kind.DecodeState(from.Data); err != nil { // its checksum matched
 		return fail(failf(LogicMissing, "the state saved at seq %d cannot be decoded: %w", from.Seq, err))
 	}
-	size = int64(len(from.Data))
 	if seq == from.Seq {
 		// where the last record stands is asked for only when it is shown
-		return state, last, size, nil
+		return state, last, int64(len(from.Data)), nil
 	}
 	tail, err := f.turns(index, from.Seq, seq)
 	if err != nil {
@@ -313,14 +312,13 @@ func (f *folder) fold(from persistence.State, index, seq uint64) (state proto.Me
 	}
 	var logic uint32
 	for i := range tail {
-		size += int64(len(tail[i].Payload))
 		if tail[i].Logic != 0 {
 			logic = tail[i].Logic
 		}
 	}
 	last = tail[len(tail)-1].Record
 	last.Logic = logic
-	return state, last, size, nil
+	return state, last, f.kind.StateSize(state), nil
 }
 
 // tail returns the numbered records above from up to to, oldest first, walking back from the entry at index.
@@ -335,7 +333,7 @@ func (f *folder) turns(index, from, to uint64) ([]HistoryRecord, error) {
 
 func (f *folder) collect(index, from, to uint64, all bool) ([]HistoryRecord, error) {
 	var found, oldest uint64
-	tail := make([]HistoryRecord, 0, min(to-from, uint64(f.kind.SnapshotEvery))) // there are seldom more
+	tail := make([]HistoryRecord, 0, min(to-from, uint64(f.kind.SnapshotLimit))) // there are seldom more
 	err := persistence.Walk(f.fetch, index, "", f.kind.Name, f.key, func(at uint64, records []entry.Record) bool {
 		for i := len(records) - 1; i >= 0; i-- {
 			r := &records[i]

@@ -187,7 +187,7 @@ func appendSamples(samples []sample, kind *grains.Definition, r *entry.Record) [
 		samples = append(samples, sample{handlerOf(r), Get{Kind: kind, Key: w.key, AtSeq: w.seq}, 0})
 	}
 	if _, digested := r.StateDigest(); digested && !changed {
-		cost := 1 + (r.Seq-1)%uint64(kind.SnapshotEvery)
+		cost := 1 + (r.Seq-1)%uint64(kind.SnapshotLimit)
 		samples = append(samples, sample{handlerOf(r), Get{Kind: kind, Key: string(r.Key), AtSeq: r.Seq}, cost})
 	}
 	return samples

@@ -132,9 +132,10 @@ func (s *Shard) follow(index uint64, r *entry.Record) {
 		if r.Logic != 0 {
 			a.logic = r.Logic
 		}
+		if a.added += int64(len(r.Payload)); !a.sizeIsCurrent(s.cfg.MaxStateBytes) {
+			a.size(s, a.kind.StateSize(a.state))
+		}
 		a.since++
-		a.added += int64(len(r.Payload))
-		s.residents.grow(a, int64(len(r.Payload)))
 		s.residents.touch(a)
 	}
 }

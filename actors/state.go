@@ -74,6 +74,13 @@ func (p *sampler) picks(a *activation, e *grains.EventType, now int64) bool {
 	return true
 }
 
+// sizeIsCurrent reports whether a state of medium size may go unmeasured after the present turn. Payloads only hint at
+// its growth: most states keep little of them.
+func (a *activation) sizeIsCurrent(limit int64) bool {
+	medium := a.encoded > tinyState && a.encoded+a.added < min(largeState, limit/2)
+	return medium && a.added < a.encoded/2 && !a.mayBeDue(a.since+1)
+}
+
 // checkState examines the state after the successful turn in s.rec and may add its digest to that record. An error
 // fails the turn.
 func (s *Shard) checkState(a *activation, e *grains.EventType, fx *Effects) error {
@@ -81,8 +88,7 @@ func (s *Shard) checkState(a *activation, e *grains.EventType, fx *Effects) erro
 	a.added += int64(len(rec.Payload))
 	changed := s.changed(rec)
 	picked := changed || p.picks(a, e, rec.Time)
-	medium := a.encoded > tinyState && a.encoded+a.added < min(largeState, limit/2)
-	if !picked && medium && a.since+1 < a.kind.SnapshotEvery {
+	if !picked && a.sizeIsCurrent(limit) {
 		return nil
 	}
 	size := a.kind.StateSize(a.state)
@@ -102,9 +108,8 @@ func (s *Shard) checkState(a *activation, e *grains.EventType, fx *Effects) erro
 			rec.Extensions = append(rec.Extensions, entry.Extension{ID: entry.ExtensionChangedHandler, Data: witnesses})
 		}
 	}
-	a.encoded, a.added = size, 0
+	a.size(s, size)
 	if size >= largeState {
-		a.size(s, size)
 		s.reportLarge(a, fx)
 	}
 	return nil

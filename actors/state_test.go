@@ -164,7 +164,7 @@ func TestStateIsStoredSeldom(t *testing.T) {
 // TestStatesOfThoseThatWillLeave: while grains leave memory, the heads that a checkpoint writes have the states of small
 // grains in them, also of those that are still in memory.
 func TestStatesOfThoseThatWillLeave(t *testing.T) {
-	w := newWorld(t, 1, 1<<20, 1000, 100)
+	w := newWorld(t, 1, 1<<19, 1000, 100)
 	defer w.close()
 	r := w.shards[0]
 	r.lead()

@@ -1,17 +1,14 @@
 package actors
 
 import (
-	"errors"
 	"fmt"
 
 	"github.com/asynkron/protoactor-go/actor"
-	"github.com/cespare/xxhash/v2"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/clusterversion"
 	"github.com/granary-dev/granary/internal/rerun"
-	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
@@ -149,61 +146,13 @@ func (s *Shard) number(a *activation) (ordinal uint32) {
 		rec.Extensions, a.since = statelessMark, 0
 	} else {
 		a.since++
-		s.residents.grow(a, int64(len(rec.Payload)))
 	}
+	before := s.pending
 	ordinal = s.append(rec)
 	a.seq, a.last, a.back, a.ordinal, a.placed, a.time = rec.Seq, s.next, rec.Back, ordinal, true, rec.Time
 	s.residents.touch(a)
-	// One batch must not pile up large snapshots in memory, so they wait until earlier entries are committed.
-	if a.state != nil && a.since >= a.kind.SnapshotEvery && (a.encoded < largeState || s.pending <= maxUncommitted) {
-		if err := s.snapshot(a); errors.Is(err, errSnapshotTooLarge) {
-			a.since = 0 // postponed; the journal has it all
-		} else if err != nil {
-			_ = s.discard(a, err)
-		}
-	}
+	s.snapshotIfDue(a, int64(s.pending-before))
 	return ordinal
-}
-
-var errSnapshotTooLarge = failf(LogicMissing, "the state is too large for a snapshot")
-
-// snapshot appends the state of a grain to the open entry, right behind the record it follows or in a later entry.
-func (s *Shard) snapshot(a *activation) error {
-	state, err := s.encode(a.kind, a.state)
-	if err != nil {
-		return err
-	}
-	if !s.replicable(len(state)) {
-		return errSnapshotTooLarge
-	}
-	s.appendSnapshot(a, state)
-	return nil
-}
-
-func (s *Shard) appendSnapshot(a *activation, state []byte, extensions ...entry.Extension) {
-	saved := s.rec
-	defer func() { s.rec = saved }()
-	rec := &s.rec
-	chunks := max(1, (len(state)+snapshotChunk-1)/snapshotChunk)
-	*rec = entry.Record{Type: entry.Snapshot, Kind: a.kind.Name, Key: a.keyBytes, Seq: a.seq, Logic: a.logic, Time: s.time,
-		Snapshot: entry.SnapshotMeta{Chunks: uint32(chunks), Digest: xxhash.Sum64(state)}, Extensions: extensions}
-	if rec.Back = a.back; a.last != s.next {
-		rec.Back = s.next - a.last
-	}
-	// the chunks stand side by side in one entry, so the entry may grow beyond its usual size here
-	for n := range chunks {
-		rec.Snapshot.Chunk = uint32(n + 1)
-		rec.Payload = state[n*snapshotChunk : min((n+1)*snapshotChunk, len(state))]
-		ordinal := s.append(rec)
-		if n == 0 {
-			s.builder.Grow((chunks - 1) * (snapshotChunk + 1<<10)) // the other chunks, with their fields
-			a.snapshot = persistence.SnapshotPointer{Seq: a.seq, Index: s.next, Ordinal: ordinal, Time: rec.Time}
-		}
-	}
-	a.since = 0
-	s.Stats.Snapshots++
-	a.encoded, a.added = int64(len(state)), 0
-	a.size(s, a.encoded)
 }
 
 // inbound takes the sends of another shard in.

@@ -24,6 +24,8 @@ type Definition struct {
 	Doc           string
 	SnapshotEvery int
 	IDWindow      time.Duration
+	// SnapshotLimit is the most records between snapshots. It equals SnapshotEvery if the kind sets that.
+	SnapshotLimit int
 	// IgnoreUnknownJSON as in [Kind].
 	IgnoreUnknownJSON bool
 

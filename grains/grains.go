@@ -40,8 +40,10 @@ import (
 
 // Defaults of a kind's settings.
 const (
-	// DefaultSnapshotEvery is after how many records since the last snapshot a grain is snapshotted again.
+	// DefaultSnapshotEvery and DefaultSnapshotLimit are the fewest and the most records between a grain's snapshots.
+	// Within these bounds, it is snapshotted once its new records take four times the space of its state.
 	DefaultSnapshotEvery = 64
+	DefaultSnapshotLimit = 1024
 	// DefaultIDWindow is how long event ids are remembered, in journal time.
 	DefaultIDWindow = 24 * time.Hour
 )
@@ -56,7 +58,8 @@ type Kind[S proto.Message] struct {
 	Version uint32
 	// Doc is one sentence for `granary kind ls`.
 	Doc string
-	// SnapshotEvery is the number of records after which a snapshot is taken. 0 means [DefaultSnapshotEvery].
+	// SnapshotEvery is the number of records after which a snapshot is taken. With 0, the interval follows the size
+	// of the state: see [DefaultSnapshotEvery].
 	SnapshotEvery int
 	// IDWindow is how long event ids are remembered, in journal time. 0 means [DefaultIDWindow].
 	IDWindow time.Duration
@@ -133,13 +136,13 @@ func (k Kind[S]) Define() (*Definition, error) {
 	var s S
 	d := &Definition{
 		Name: k.Name, Version: k.Version, Doc: k.Doc,
-		SnapshotEvery: k.SnapshotEvery, IDWindow: k.IDWindow, requires: k.Requires,
+		SnapshotEvery: k.SnapshotEvery, SnapshotLimit: k.SnapshotEvery, IDWindow: k.IDWindow, requires: k.Requires,
 		IgnoreUnknownJSON: k.IgnoreUnknownJSON,
 		state:             newMessageType(s.ProtoReflect().Type()),
 	}
 	d.recursive = recursive(d.StateDescriptor(), map[protoreflect.FullName]bool{})
 	if d.SnapshotEvery == 0 {
-		d.SnapshotEvery = DefaultSnapshotEvery
+		d.SnapshotEvery, d.SnapshotLimit = DefaultSnapshotEvery, DefaultSnapshotLimit
 	}
 	if d.IDWindow == 0 {
 		d.IDWindow = DefaultIDWindow

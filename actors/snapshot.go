@@ -1,0 +1,82 @@
+package actors
+
+import (
+	"errors"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/granary-dev/granary/persistence"
+	"github.com/granary-dev/granary/persistence/entry"
+)
+
+// snapshotRatio is how many times a grain's records must outweigh its state before it is snapshotted again. Snapshots
+// then take at most a fifth of the log (Ongaro, "Consensus: Bridging Theory and Practice", 5.1.2).
+const snapshotRatio = 4
+
+// mayBeDue reports whether a snapshot is considered this many records after the last one.
+func (a *activation) mayBeDue(since int) bool {
+	return since%a.kind.SnapshotEvery == 0 || since >= a.kind.SnapshotLimit
+}
+
+// snapshotIfDue follows a record of the given size in the journal.
+func (s *Shard) snapshotIfDue(a *activation, recordSize int64) {
+	if a.logged == 0 { // a load may skip the records since the snapshot, so this one stands for them
+		recordSize *= int64(a.since)
+	}
+	a.logged += recordSize
+	if a.state == nil || a.since == 0 || !a.mayBeDue(a.since) {
+		return
+	}
+	if a.since < a.kind.SnapshotLimit && a.logged < snapshotRatio*a.encoded {
+		return
+	}
+	// One batch must not pile up large snapshots in memory, so they wait until earlier entries are committed.
+	if a.encoded >= largeState && s.pending > maxUncommitted {
+		return
+	}
+	if err := s.snapshot(a); errors.Is(err, errSnapshotTooLarge) {
+		a.since, a.logged = 0, 0 // postponed; the journal has it all
+	} else if err != nil {
+		_ = s.discard(a, err)
+	}
+}
+
+var errSnapshotTooLarge = failf(LogicMissing, "the state is too large for a snapshot")
+
+// snapshot appends the state of a grain to the open entry, right behind the record it follows or in a later entry.
+func (s *Shard) snapshot(a *activation) error {
+	state, err := s.encode(a.kind, a.state)
+	if err != nil {
+		return err
+	}
+	if !s.replicable(len(state)) {
+		return errSnapshotTooLarge
+	}
+	s.appendSnapshot(a, state)
+	return nil
+}
+
+func (s *Shard) appendSnapshot(a *activation, state []byte, extensions ...entry.Extension) {
+	saved := s.rec
+	defer func() { s.rec = saved }()
+	rec := &s.rec
+	chunks := max(1, (len(state)+snapshotChunk-1)/snapshotChunk)
+	*rec = entry.Record{Type: entry.Snapshot, Kind: a.kind.Name, Key: a.keyBytes, Seq: a.seq, Logic: a.logic, Time: s.time,
+		Snapshot: entry.SnapshotMeta{Chunks: uint32(chunks), Digest: xxhash.Sum64(state)}, Extensions: extensions}
+	if rec.Back = a.back; a.last != s.next {
+		rec.Back = s.next - a.last
+	}
+	// the chunks stand side by side in one entry, so the entry may grow beyond its usual size here
+	for n := range chunks {
+		rec.Snapshot.Chunk = uint32(n + 1)
+		rec.Payload = state[n*snapshotChunk : min((n+1)*snapshotChunk, len(state))]
+		ordinal := s.append(rec)
+		if n == 0 {
+			s.builder.Grow((chunks - 1) * (snapshotChunk + 1<<10)) // the other chunks, with their fields
+			a.snapshot = persistence.SnapshotPointer{Seq: a.seq, Index: s.next, Ordinal: ordinal, Time: rec.Time}
+		}
+	}
+	a.since, a.logged = 0, 0
+	s.Stats.Snapshots++
+	a.size(s, int64(len(state)))
+}
