@@ -36,6 +36,9 @@ func (s *Store) SetArchive(objects archive.Store, cache *segment.Cache) {
 	s.archive.Store(&archiveTier{objects, cache})
 }
 
+// RequireRowSegments makes releases that cannot read segments of format 2 refuse the store.
+func (s *Store) RequireRowSegments() error { return s.raiseFormat(rowSegmentFormat) }
+
 func (s *Store) openSegment(ctx context.Context, info entry.Segment) (*segment.Reader, error) {
 	tier := s.archive.Load()
 	if tier == nil {
@@ -96,7 +99,7 @@ func (s *Store) scanSegment(ctx context.Context, info entry.Segment, after Place
 			after.Index, after.Data = b.Last, cmp.Or(b.LastData, after.Data)
 			continue
 		}
-		block, err := r.ReadBlock(ctx, n)
+		block, err := r.ReadBlock(ctx, n, filter.selection())
 		if err != nil {
 			return entries, after, err
 		}

@@ -121,16 +121,18 @@ type ArchivedRun struct {
 
 	reader *segment.Reader
 	block  int
+	needs  segment.Selection
 }
 
 // Runs yields the runs that may have records up to a moment, newest first. It ends where history starts or has expired.
-// With snapshots, it also searches the segments that back pointers jump over.
+// With snapshots, it also searches the segments that back pointers jump over. Without, its blocks may lack them.
 func (g *ArchivedGrain) Runs(ctx context.Context, m Moment, snapshots bool) iter.Seq2[ArchivedRun, error] {
 	return func(yield func(ArchivedRun, error) bool) {
+		needs := segment.Selection{Kind: g.kind, NoSnapshots: !snapshots}
 		above, _, previous, err := g.seek(ctx, m)
 		if err == nil && snapshots && above < len(g.manifest.Segments) { // it may start with a snapshot
 			var p grainPart
-			if p, err = g.part(ctx, above); !p.yield(m, yield) {
+			if p, err = g.part(ctx, above); !p.yield(m, needs, yield) {
 				return
 			}
 		}
@@ -144,7 +146,7 @@ func (g *ArchivedGrain) Runs(ctx context.Context, m Moment, snapshots bool) iter
 			if err == nil && snapshots && p.last <= m.Seq {
 				later, err = g.snapshotAfter(ctx, p, i, above)
 			}
-			if err == nil && !(later.yield(m, yield) && p.yield(m, yield)) {
+			if err == nil && !(later.yield(m, needs, yield) && p.yield(m, needs, yield)) {
 				return
 			}
 			above, previous = i, p.Previous
@@ -170,14 +172,14 @@ func (g *ArchivedGrain) snapshotAfter(ctx context.Context, p grainPart, i, above
 	return grainPart{}, nil
 }
 
-func (p grainPart) yield(m Moment, yield func(ArchivedRun, error) bool) bool {
+func (p grainPart) yield(m Moment, needs segment.Selection, yield func(ArchivedRun, error) bool) bool {
 	for _, run := range slices.Backward(p.Runs) {
 		seq := run.First
 		if run.Count == 0 {
 			seq = run.Snapshot
 		}
 		time := p.reader.Blocks()[run.Block].MinTime
-		if seq != 0 && m.Includes(seq, time) && !yield(ArchivedRun{run.First, run.Count, p.reader, run.Block}, nil) {
+		if seq != 0 && m.Includes(seq, time) && !yield(ArchivedRun{run.First, run.Count, p.reader, run.Block, needs}, nil) {
 			return false
 		}
 	}
@@ -190,10 +192,11 @@ func (g *ArchivedGrain) Oldest(ctx context.Context) (uint64, error) {
 	return seq, err
 }
 
-// ArchivedBlock is a decoded block, in which several grains may be visited.
+// ArchivedBlock is a decoded block, in which several grains of a kind may be visited.
 type ArchivedBlock struct {
 	object      string
 	number      int
+	holds       segment.Selection
 	entries     []segment.Entry
 	directories []*entry.Directory // built on demand
 }
@@ -203,13 +206,14 @@ func (run ArchivedRun) Index() uint64 { return run.reader.Blocks()[run.block].Fi
 
 // Read decodes the run's block.
 func (run ArchivedRun) Read(ctx context.Context) (*ArchivedBlock, error) {
-	entries, err := run.reader.ReadBlock(ctx, run.block)
-	return &ArchivedBlock{run.reader.Info().Name, run.block, entries, make([]*entry.Directory, len(entries))}, err
+	entries, err := run.reader.ReadBlock(ctx, run.block, run.needs)
+	return &ArchivedBlock{run.reader.Info().Name, run.block, run.needs, entries,
+		make([]*entry.Directory, len(entries))}, err
 }
 
 // Has reports whether a run lies in the block.
 func (b *ArchivedBlock) Has(run ArchivedRun) bool {
-	return run.block == b.number && run.reader.Info().Name == b.object
+	return run.block == b.number && run.reader.Info().Name == b.object && run.needs == b.holds
 }
 
 // Visit calls fn with the grain's records in each entry of a block, newest entry first, until it returns false. The

@@ -10,8 +10,9 @@ import (
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
-// Filter names what a reader of the journal wants. A read may skip entries without such records, but need not. With a
-// Kind, the records of its deleted grains are hidden. The zero filter reads the journal as it is stored.
+// Filter names what a reader of the journal wants. A read may skip entries without such records and replace other
+// records with placeholders, but need not. With a Kind, the records of its deleted grains are hidden. The zero filter
+// reads the journal as it is stored.
 type Filter struct {
 	Stream, Kind string
 	// Prefix of the keys of Kind.
@@ -20,6 +21,8 @@ type Filter struct {
 	NotBefore int64
 	// Retained reads what retention has left, instead of failing with an [ExpiredError]. It is not sent to other nodes.
 	Retained bool
+	// NoSnapshots means that the reader ignores snapshots. It is not sent to other nodes.
+	NoSnapshots bool
 }
 
 // ExpiredError reports that retention has removed records that a reader wants.
@@ -51,6 +54,10 @@ func (f Filter) isZero() bool { return f == Filter{} }
 func (f Filter) wants(b *segment.Block) bool {
 	return b.MaxTime >= f.NotBefore && (f.Stream == "" || slices.Contains(b.Streams, f.Stream)) &&
 		(f.Kind == "" || slices.Contains(b.Kinds, f.Kind))
+}
+
+func (f Filter) selection() segment.Selection {
+	return segment.Selection{Kind: f.Kind, Stream: f.Stream, NoSnapshots: f.NoSnapshots}
 }
 
 // hideDeleted replaces the records of a kind's deleted grains with placeholders, as their erasure will. Tombstones stay

@@ -374,7 +374,7 @@ func (in *Incoming) install(term, vote uint64) error {
 		return fmt.Errorf("cannot write the hard state: %w", err)
 	}
 	if in.check.upgraded {
-		if err := s.raiseFormat(); err != nil {
+		if err := s.raiseFormat(floorFormat); err != nil {
 			return err
 		}
 	}

@@ -90,7 +90,7 @@ func (x *Index) finishEntry() error {
 		return nil
 	}
 	if !x.upgraded {
-		if err := x.store.raiseFormat(); err != nil {
+		if err := x.store.raiseFormat(floorFormat); err != nil {
 			return err
 		}
 	}
@@ -126,11 +126,11 @@ func (x *Index) checkpointLifecycle(idsBefore int64) {
 	}
 }
 
-// raiseFormat makes earlier releases refuse the store. It must precede the first key of format 3.
-func (s *Store) raiseFormat() error {
+// raiseFormat makes earlier releases refuse the store. It must precede the first use of the format.
+func (s *Store) raiseFormat(format int) error {
 	return s.change(func(id *Identity) (bool, error) {
-		changed := id.Format < floorFormat
-		id.Format = max(id.Format, floorFormat)
+		changed := id.Format < format
+		id.Format = max(id.Format, format)
 		return changed, nil
 	})
 }

@@ -24,6 +24,7 @@ func (n *Node) openArchiver() {
 	if c := n.cluster; c != nil {
 		cfg.Call = c.net.CallArchiver
 		cfg.Enabled = func() bool { return c.versions.Cluster() >= clusterversion.Storage && !c.net.Left.Load() }
+		cfg.Upgraded = func() bool { return c.versions.Cluster() >= clusterversion.RowSegments }
 	}
 	n.engine.OpenArchiver(cfg, n.Router())
 }

@@ -12,7 +12,7 @@ import (
 
 // Filter returns the filter for the subscription's reads.
 func (s *Subscription) Filter() routing.Filter {
-	return routing.Filter{Stream: s.cfg.Stream, Kind: s.cfg.Kind, Prefix: s.cfg.Prefix}
+	return routing.Filter{Stream: s.cfg.Stream, Kind: s.cfg.Kind, Prefix: s.cfg.Prefix, NoSnapshots: true}
 }
 
 // Expired notes up to which index a shard's history of the source has expired. Call it before

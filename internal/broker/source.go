@@ -62,7 +62,7 @@ func (b *Broker) Source(ctx context.Context, stream string) (Source, error) {
 }
 
 func (s Source) filter(notBefore int64) routing.Filter {
-	return routing.Filter{Stream: s.Stream, Kind: s.Kind, Prefix: s.Prefix, NotBefore: notBefore}
+	return routing.Filter{Stream: s.Stream, Kind: s.Kind, Prefix: s.Prefix, NotBefore: notBefore, NoSnapshots: true}
 }
 
 // shards returns the shards that can hold messages, in order.

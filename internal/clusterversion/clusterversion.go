@@ -14,7 +14,9 @@ const (
 	StatelessKinds uint32 = 3
 	// Storage adds the manifest, the floor, truncated logs and grain deletion.
 	Storage uint32 = 4
+	// RowSegments adds segment format 2. This binary writes no other, so it seals only from this version on.
+	RowSegments uint32 = 5
 
 	// Latest is the highest version that this binary supports.
-	Latest = Storage
+	Latest = RowSegments
 )

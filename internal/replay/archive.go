@@ -176,7 +176,7 @@ func (a *Archive) read(ctx context.Context, e extent, fn func(*entry.Reader) err
 		if !slices.Contains(blocks[n].Kinds, a.kind) {
 			continue
 		}
-		entries, err := s.ReadBlock(ctx, n)
+		entries, err := s.ReadBlock(ctx, n, segment.Selection{Kind: a.kind})
 		if err != nil {
 			return err
 		}

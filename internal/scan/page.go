@@ -109,7 +109,7 @@ func (p *page) scanStates(s *actors.Shard) (*actors.Background, error) {
 }
 
 func (p *page) filter() persistence.Filter {
-	f := persistence.Filter{Kind: p.Name, NotBefore: p.Time.From, Retained: p.Source != records}
+	f := persistence.Filter{Kind: p.Name, NotBefore: p.Time.From, Retained: p.Source != records, NoSnapshots: true}
 	if p.Source == Messages {
 		source := p.messageSource()
 		f.Stream, f.Kind, f.Prefix = source.Stream, source.Kind, source.Prefix

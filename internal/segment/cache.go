@@ -18,10 +18,11 @@ type Cache struct {
 type CacheStats struct{ Bytes, Hits, Misses int64 }
 
 type cacheKey struct {
-	object   string
-	checksum uint64
-	offset   int64
-	decoded  bool
+	object    string
+	checksum  uint64
+	offset    int64
+	decoded   bool
+	selection Selection // of a block
 }
 
 type cacheItem struct {

@@ -1,9 +1,6 @@
 package segment
 
-import (
-	"errors"
-	"sync"
-)
+import "errors"
 
 var errMalformed = errors.New("malformed section")
 
@@ -22,33 +19,13 @@ type column struct {
 	numbers  []uint64
 	data     []byte
 	children []*column
-
-	names    []string
-	nameIDs  map[string]int // only while writing
-	lastName int
-}
-
-// spareColumns saves growing every column anew for each block.
-var spareColumns = sync.Pool{New: func() any { return new(column) }}
-
-// maxSpare is the most numbers that a spare column keeps room for.
-const maxSpare = 4096
-
-// release recycles the columns of a written section.
-func (c *codec) release() {
-	for _, col := range c.columns {
-		if cap(col.numbers) <= maxSpare {
-			*col = column{numbers: col.numbers[:0]}
-			spareColumns.Put(col)
-		}
-	}
+	names    []string // of format 1
 }
 
 // column returns the next column.
 func (c *codec) column() *column {
 	if c.used == len(c.columns) {
-		col := spareColumns.Get().(*column)
-		col.codec, c.columns = c, append(c.columns, col)
+		c.columns = append(c.columns, &column{codec: c})
 		c.require(!c.reading)
 	}
 	c.used++
@@ -108,12 +85,6 @@ func relative[T integer](c *column, v *T, expected T) {
 	*v = expected + T(d)
 }
 
-// branch codes a small number and returns the child column for it.
-func branch[T ~uint8](c *column, v *T) *column {
-	number(c, v)
-	return c.at(int(*v))
-}
-
 // each codes the length of a list and calls code for its items, which must code at least one number.
 func each[T any](c *column, items *[]T, code func(*T)) {
 	n := len(*items)
@@ -157,29 +128,3 @@ func (c *column) text(v *string) {
 		*v = string(data)
 	}
 }
-
-// name codes a string that repeats, and returns its number within the column, from 1.
-func (c *column) name(v *string) int {
-	id := c.lastName
-	if !c.reading && (len(c.names) == 0 || c.names[id] != *v) {
-		if c.nameIDs == nil {
-			c.nameIDs = map[string]int{}
-		}
-		var known bool
-		if id, known = c.nameIDs[*v]; !known {
-			id, c.nameIDs[*v] = len(c.names), len(c.names)
-		}
-	}
-	if number(c, &id); id == len(c.names) {
-		c.at(0).text(v)
-		c.names = append(c.names, *v)
-	}
-	if !c.require(id >= 0 && id < len(c.names)) {
-		return 1
-	}
-	*v, c.lastName = c.names[id], id
-	return id + 1
-}
-
-// branchName codes a name and returns the child column for it.
-func (c *column) branchName(v *string) *column { return c.at(c.name(v)) }

@@ -5,15 +5,7 @@ import "encoding/binary"
 // maxNumbers bounds the memory for decoding a section.
 const maxNumbers = 32 << 20
 
-// decode reads the stored form of a section into v.
-func decode(data []byte, v contents) error {
-	data, err := decompress(data)
-	if err != nil {
-		return err
-	}
-	return unpack(data, v, maxNumbers)
-}
-
+// decompress never returns nil without an error.
 func decompress(data []byte) ([]byte, error) {
 	size, n := binary.Uvarint(data)
 	if n <= 0 || size > maxSection {
@@ -24,11 +16,7 @@ func decompress(data []byte) ([]byte, error) {
 
 func unpack(data []byte, v contents, limit uint64) error {
 	c := &codec{reading: true}
-	u := unpacker{codec: c, header: data}
-	headerSize, shortSize := u.get(), u.get()
-	u.long = u.header
-	u.header = u.take(&u.long, headerSize)
-	u.short = u.take(&u.long, shortSize)
+	u := newUnpacker(c, data)
 	for len(u.header) > 0 && !c.bad {
 		col := &column{codec: c}
 		if count := u.get(); count > 0 && c.require(count <= limit) {
@@ -46,6 +34,15 @@ func unpack(data []byte, v contents, limit uint64) error {
 type unpacker struct {
 	*codec
 	header, short, long []byte
+}
+
+func newUnpacker(c *codec, data []byte) *unpacker {
+	u := &unpacker{codec: c, header: data}
+	headerSize, shortSize := u.get(), u.get()
+	u.long = u.header
+	u.header = u.take(&u.long, headerSize)
+	u.short = u.take(&u.long, shortSize)
+	return u
 }
 
 func (u *unpacker) get() uint64 {

@@ -4,9 +4,14 @@ import "unsafe"
 
 const (
 	magic         = "GSEG"
-	format        = 1
 	checksumBytes = 8
 	trailerBytes  = 20 + checksumBytes
+)
+
+// Formats. Only rowFormat is written.
+const (
+	columnFormat = 1
+	rowFormat    = 2
 )
 
 // contents are the decoded form of a section.
@@ -16,7 +21,7 @@ type contents interface {
 	memory() int
 }
 
-// section locates a block, an index page or the footer.
+// section locates a block of format 1, an outline, a part, an index page or the footer.
 type section struct {
 	offset   int64 // not stored: sections have no gaps
 	size     uint32
@@ -34,7 +39,8 @@ type Block struct {
 	// Kinds of the block's grains and Streams that they published to, sorted.
 	Kinds, Streams []string
 
-	section
+	section // the outline; in format 1, the whole block
+	parts   []part
 }
 
 // pageRef locates the index page that starts with a grain.
@@ -44,6 +50,7 @@ type pageRef struct {
 }
 
 type footer struct {
+	format uint32 // stored in the trailer
 	blocks []Block
 	pages  []pageRef
 }
@@ -66,6 +73,15 @@ func (f *footer) code(c *codec) {
 		number(times, &b.MaxTime)
 		each(counts, &b.Kinds, names.text)
 		each(counts, &b.Streams, names.text)
+		if f.format != columnFormat {
+			each(counts, &b.parts, func(p *part) {
+				locate(&p.section)
+				names.text(&p.kind)
+				counts.flag(&p.snapshots)
+				counts.flag(&p.shuffled)
+				each(counts, &p.streams, names.text)
+			})
+		}
 		c.require(b.First > 0 && b.First <= b.Last && (last == 0 || b.First == last+1))
 		last = b.Last
 	})
@@ -80,7 +96,7 @@ func (f *footer) memory() int {
 	const perName = 64
 	n := cap(f.blocks)*int(unsafe.Sizeof(Block{})) + cap(f.pages)*int(unsafe.Sizeof(pageRef{}))
 	for _, b := range f.blocks {
-		n += perName * (len(b.Kinds) + len(b.Streams))
+		n += perName*(len(b.Kinds)+2*len(b.Streams)) + cap(b.parts)*(int(unsafe.Sizeof(part{}))+perName)
 	}
 	for _, p := range f.pages {
 		n += len(p.first)

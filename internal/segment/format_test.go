@@ -3,15 +3,19 @@ package segment
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"flag"
 	"fmt"
 	"hash/crc32"
+	"io"
 	"math"
 	"math/rand/v2"
 	"os"
 	"reflect"
 	"strings"
 	"testing"
+
+	"github.com/cespare/xxhash/v2"
 
 	"github.com/granary-dev/granary/persistence/entry"
 )
@@ -75,15 +79,6 @@ func everyForm() []Entry {
 	return append(journal(20, 4), last)
 }
 
-// The writer falls back to verbatim blocks, which would hide a field that the columns lack.
-func TestColumnsKeepEveryField(t *testing.T) {
-	var got block
-	if err := decode(encode(&block{entries: everyForm()}), &got); err != nil {
-		t.Fatal(err)
-	}
-	wantEntries(t, got.entries, everyForm())
-}
-
 func TestUnusualEntriesStayIdentical(t *testing.T) {
 	odd := entryOf(1, entry.Record{Type: entry.Input})
 	body := odd.Data[:len(odd.Data)-4]
@@ -94,76 +89,111 @@ func TestUnusualEntriesStayIdentical(t *testing.T) {
 	wantEntries(t, must(readAll(t, storeOf(t, data), info, nil)), entries)
 }
 
-func TestIrregularPayloadsMakeFewColumns(t *testing.T) {
-	var all []entry.Record
-	for i := range 15 * 15 * 15 {
-		tag := func(n int) byte { return byte(n%15+1)<<3 | 2 }
-		all = append(all, entry.Record{Type: entry.Input, Payload: []byte{tag(i), 6, tag(i / 15), 4, tag(i / 225), 2, 8, 1}})
-	}
-	var c codec
-	if (&block{entries: []Entry{entryOf(1, all...)}}).code(&c); c.used > maxColumns+100 {
-		t.Fatalf("%d columns", c.used)
-	}
+func openFile(t testing.TB, path string) *Reader {
+	data := must(os.ReadFile(path))
+	info := Info{Name: "1/a.seg", Size: int64(len(data))}
+	info.Checksum = binary.LittleEndian.Uint64(data[len(data)-checksumBytes:])
+	return must(Open(t.Context(), storeOf(t, data), info, nil))
 }
 
-// The compressor's output may change, so the test reads the file instead of comparing it.
+// golden opens a golden file. It begins with everyForm as of its release.
+func golden(t testing.TB, format int) *Reader {
+	return openFile(t, fmt.Sprintf("testdata/format%d.seg", format))
+}
+
+// The compressor's output may change, so the test reads the files instead of comparing them.
 func TestGolden(t *testing.T) {
-	const name = "testdata/format1.seg"
-	current, currentInfo := build(t, 3000, everyForm())
+	current, currentInfo := build(t, 3000, append(everyForm(), readings(31)))
+	name := fmt.Sprintf("testdata/format%d.seg", rowFormat)
 	if _, err := os.Stat(name); err != nil && *rewrite {
 		must(0, os.WriteFile(name, current, 0o644))
 	}
-	data := must(os.ReadFile(name))
-	info := Info{Name: currentInfo.Name, Size: int64(len(data))}
-	info.Checksum = binary.LittleEndian.Uint64(data[len(data)-checksumBytes:])
-	store := storeOf(t, data)
-	must(0, Verify(t.Context(), store, info))
-	// everyForm's last entry changes when records gain a field. The hash in its block covers the stored one.
-	wantEntries(t, must(readAll(t, store, info, nil))[:20], journal(20, 4))
-	r, want := must(Open(t.Context(), store, info, nil)), must(Open(t.Context(), storeOf(t, current), currentInfo, nil))
-	for g, err := range want.Grains(t.Context()) {
-		must(0, err)
-		got, _, err := r.Grain(t.Context(), []byte(g.Name))
-		if strings.Contains(g.Name, "cart") && !reflect.DeepEqual(got, g) {
-			t.Errorf("index has %+v, want %+v: %v", got, g, err)
+	want := must(Open(t.Context(), storeOf(t, current), currentInfo, nil))
+	for _, format := range []int{columnFormat, rowFormat} {
+		r := golden(t, format)
+		must(0, Verify(t.Context(), r.store, r.info))
+		entries := must(readAll(t, r.store, r.info, nil))
+		wantEntries(t, entries[:20], journal(20, 4))
+		if format == rowFormat {
+			if wantEntries(t, entries[21:], []Entry{readings(31)}); !r.blocks[r.BlockOf(31)].parts[0].shuffled {
+				t.Error("the golden file has no shuffled part")
+			}
 		}
+		// everyForm's last entry changes when records gain a field.
+		if sum := xxhash.Sum64(entries[20].Data); sum != 0x33cc070106d971c1 || int(r.format) != format {
+			t.Errorf("format %d is read as %d, and its last entry has the hash %#x", format, r.format, sum)
+		}
+		for g, err := range want.Grains(t.Context()) {
+			must(0, err)
+			got, _, err := r.Grain(t.Context(), []byte(g.Name))
+			if strings.Contains(g.Name, "cart") && !reflect.DeepEqual(got, g) {
+				t.Errorf("format %d: index has %+v, want %+v: %v", format, got, g, err)
+			}
+		}
+		var out bytes.Buffer
+		w := NewWriter(&out)
+		must(Rewrite(t.Context(), w, r, func(uint64, *entry.Record) Action { return Keep }))
+		info := must(w.Finish(r.info.Name))
+		wantEntries(t, must(readAll(t, storeOf(t, out.Bytes()), info, nil)), entries)
 	}
 }
 
-// FuzzSection starts after the checksum and the decompressor, which would stop nearly every input.
+func TestReadBackFindsAFaultyBlock(t *testing.T) {
+	w := NewWriter(io.Discard)
+	must(0, w.Add(entryOf(1, entry.Record{Type: entry.Input, Payload: []byte("payload")})))
+	w.open.rows[0][5]++
+	if _, err := w.Finish("a"); !errors.Is(err, errReadBack) {
+		t.Fatal(err)
+	}
+}
+
+// The fuzz tests start after the checksum and the decompressor, which would stop nearly every input.
 func FuzzSection(f *testing.F) {
-	data, info := build(f, 1000, everyForm())
-	r := must(Open(f.Context(), storeOf(f, data), info, nil))
-	for _, s := range []section{r.blocks[0].section, r.blocks[len(r.blocks)-1].section, r.pages[0].section,
-		must(r.readTrailer(f.Context()))} {
-		f.Add(must(decompress(data[s.offset:s.end()])))
+	for _, format := range []int{columnFormat, rowFormat} {
+		r := golden(f, format)
+		for _, s := range []section{r.blocks[0].section, r.blocks[len(r.blocks)-1].section, r.pages[0].section,
+			must(r.readTrailer(f.Context())).section} {
+			f.Add(must(r.expand(f.Context(), s)))
+		}
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		for _, v := range [][2]contents{{&block{}, &block{}}, {&page{}, &page{}}, {&footer{}, &footer{}}} {
+		_ = unpack(data, &columnBlock{}, 1<<14)
+		for _, v := range [][2]contents{{&page{}, &page{}}, {&footer{format: columnFormat}, &footer{format: columnFormat}},
+			{&footer{format: rowFormat}, &footer{format: rowFormat}}} {
 			if unpack(data, v[0], 1<<14) != nil {
 				continue
 			}
-			if b, ok := v[0].(*block); ok {
-				b.verbatim, v[1].(*block).verbatim = true, true
-			}
-			if err := decode(encode(v[0]), v[1]); err != nil || !reflect.DeepEqual(v[0], v[1]) {
+			err := unpack(must(decompress(encode(v[0]))), v[1], maxNumbers)
+			if err != nil || !reflect.DeepEqual(v[0], v[1]) {
 				t.Fatalf("%T changed in a round trip: %v", v[0], err)
 			}
 		}
 	})
 }
 
-func FuzzValues(f *testing.F) {
-	for _, v := range sampleValues {
-		f.Add([]byte(v), []byte("\x08\x02"), int64(math.MinInt64))
-	}
-	f.Fuzz(func(t *testing.T, a, b []byte, n int64) {
-		want := []Entry{entryOf(1, entry.Record{Type: entry.Input, Payload: a, EventTime: n},
-			entry.Record{Type: entry.Input, Payload: b, EventTime: ^n})}
-		var got block
-		if err := decode(encode(&block{entries: want}), &got); err != nil {
+// FuzzBlock requires that whatever the reader assembles and the writer accepts is read back unchanged.
+func FuzzBlock(f *testing.F) {
+	r := golden(f, rowFormat)
+	expand := func(s section) []byte { return must(r.expand(f.Context(), s)) }
+	f.Add(expand(r.blocks[0].section), expand(r.blocks[0].parts[0].section), expand(r.blocks[0].parts[1].section))
+	f.Fuzz(func(t *testing.T, outline, a, b []byte) {
+		whole, err := assemble(1, outline, [][]byte{a, b})
+		some, someErr := assemble(1, outline, [][]byte{nil, b})
+		if err != nil {
+			return
+		}
+		if someErr != nil || len(some.entries) != len(whole.entries) {
+			t.Fatalf("a selection changes the block: %v", someErr)
+		}
+		var out bytes.Buffer
+		w := NewWriter(&out)
+		for _, e := range whole.entries {
+			_ = w.Add(e)
+		}
+		if info, err := w.Finish("1/a.seg"); err == nil {
+			wantEntries(t, must(readAll(t, storeOf(t, out.Bytes()), info, nil)), whole.entries)
+		} else if errors.Is(err, errReadBack) {
 			t.Fatal(err)
 		}
-		wantEntries(t, got.entries, want)
 	})
 }

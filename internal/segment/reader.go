@@ -37,17 +37,22 @@ func Open(ctx context.Context, store archive.Store, info Info, cache *Cache) (*R
 	if err != nil {
 		return nil, err
 	}
-	if r.footer, err = load(ctx, r, at, new(footer)); err != nil {
+	if r.footer, err = load(ctx, r, at.section, &footer{format: at.format}); err != nil {
 		return nil, err
 	}
 	r.info = r.describe(info.Name, info.Size, info.Checksum)
 	return r, nil
 }
 
-// readTrailer locates the footer.
-func (r *Reader) readTrailer(ctx context.Context) (footer section, err error) {
+// footerRef is what the trailer says about the footer.
+type footerRef struct {
+	format uint32
+	section
+}
+
+func (r *Reader) readTrailer(ctx context.Context) (footer footerRef, err error) {
 	trailer := section{offset: r.info.Size - trailerBytes, size: trailerBytes}
-	if footer, ok := r.cache.get(r.key(trailer.offset, true)).(section); ok {
+	if footer, ok := r.cache.get(r.key(trailer.offset, true)).(footerRef); ok {
 		return footer, nil
 	}
 	data, err := r.read(ctx, trailer)
@@ -58,12 +63,12 @@ func (r *Reader) readTrailer(ctx context.Context) (footer section, err error) {
 	if string(data[:4]) != magic || le.Uint64(data[20:]) != r.info.Checksum {
 		return footer, r.damaged("its trailer does not match the manifest")
 	}
-	if version := le.Uint32(data[4:]); version != format {
+	if footer.format = le.Uint32(data[4:]); footer.format != columnFormat && footer.format != rowFormat {
 		r.cache.Forget(r.info.Name)
 		if err := Verify(ctx, r.store, r.info); err != nil {
 			return footer, err
 		}
-		return footer, fmt.Errorf("segment %s has format %d: %w", r.info.Name, version, entry.ErrTooNew)
+		return footer, fmt.Errorf("segment %s has format %d: %w", r.info.Name, footer.format, entry.ErrTooNew)
 	}
 	footer.size, footer.checksum = le.Uint32(data[8:]), le.Uint64(data[12:])
 	footer.offset = trailer.offset - int64(footer.size)
@@ -72,7 +77,7 @@ func (r *Reader) readTrailer(ctx context.Context) (footer section, err error) {
 }
 
 func (r *Reader) key(offset int64, decoded bool) cacheKey {
-	return cacheKey{r.info.Name, r.info.Checksum, offset, decoded}
+	return cacheKey{object: r.info.Name, checksum: r.info.Checksum, offset: offset, decoded: decoded}
 }
 
 // Repairer is a store that can replace a damaged object with another copy. A [Reader] reports damage to it.
@@ -124,22 +129,34 @@ func (r *Reader) fetch(ctx context.Context, offset, length int64) ([]byte, error
 	return data, err
 }
 
+// expand reads, checks and decompresses a section.
+func (r *Reader) expand(ctx context.Context, s section) ([]byte, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, archive.Failure(r.store, r.info.Name, err)
+	}
+	data, err := r.read(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	if xxhash.Sum64(data) != s.checksum {
+		return nil, r.damaged("checksum mismatch at offset %d", s.offset)
+	}
+	if data, err = decompress(data); err != nil {
+		return nil, r.damaged("offset %d: %w", s.offset, err)
+	}
+	return data, nil
+}
+
 // load returns a section from the cache, or decodes it into v.
 func load[T contents](ctx context.Context, r *Reader, s section, v T) (T, error) {
 	if cached, ok := r.cache.get(r.key(s.offset, true)).(T); ok {
 		return cached, nil
 	}
-	if err := ctx.Err(); err != nil {
-		return v, archive.Failure(r.store, r.info.Name, err)
-	}
-	data, err := r.read(ctx, s)
+	data, err := r.expand(ctx, s)
 	if err != nil {
 		return v, err
 	}
-	if xxhash.Sum64(data) != s.checksum {
-		return v, r.damaged("checksum mismatch at offset %d", s.offset)
-	}
-	if err := decode(data, v); err != nil {
+	if err := unpack(data, v, maxNumbers); err != nil {
 		return v, r.damaged("offset %d: %w", s.offset, err)
 	}
 	r.cache.put(r.key(s.offset, true), v, v.memory())
@@ -157,24 +174,11 @@ func (r *Reader) BlockOf(index uint64) int {
 	return sort.Search(len(r.blocks), func(i int) bool { return r.blocks[i].Last >= index })
 }
 
-// ReadBlock returns the entries of a block. They must not be modified.
-func (r *Reader) ReadBlock(ctx context.Context, n int) ([]Entry, error) {
-	info := &r.blocks[n]
-	b, err := load(ctx, r, info.section, new(block))
-	if err != nil {
-		return nil, err
-	}
-	if uint64(len(b.entries)) != info.Last-info.First+1 || b.entries[0].Index != info.First {
-		return nil, r.damaged("block %d does not match the footer", n)
-	}
-	return b.entries, nil
-}
-
 // Entries yields the entries from an index on. Their data stays valid and must not be modified.
 func (r *Reader) Entries(ctx context.Context, from uint64) iter.Seq2[Entry, error] {
 	return func(yield func(Entry, error) bool) {
 		for n := r.BlockOf(from); n < len(r.blocks); n++ {
-			entries, err := r.ReadBlock(ctx, n)
+			entries, err := r.ReadBlock(ctx, n, Selection{})
 			if err != nil {
 				yield(Entry{}, err)
 				return

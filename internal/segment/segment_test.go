@@ -99,6 +99,11 @@ func readAll(t testing.TB, store archive.Store, info Info, cache *Cache) (entrie
 	return entries, nil
 }
 
+func sameEntry(a, b Entry) bool {
+	return a.Index == b.Index && a.Term == b.Term && a.Type == b.Type && bytes.Equal(a.Data, b.Data) &&
+		a.Rewritten == b.Rewritten && a.OriginalCRC == b.OriginalCRC
+}
+
 func wantEntries(t testing.TB, got, want []Entry) {
 	t.Helper()
 	if !slices.EqualFunc(got, want, sameEntry) {
@@ -146,6 +151,35 @@ func TestIndexFindsEveryRecord(t *testing.T) {
 	for _, name := range []string{"", "\x00cart\x00key-1x", "z"} {
 		if _, found, err := r.Grain(t.Context(), []byte(name)); found || err != nil {
 			t.Errorf("Grain(%q) = %v, %v", name, found, err)
+		}
+	}
+}
+
+// The parts outside a selection are corrupt, so a reader that touches them fails.
+func TestSelectionReadsOnlyItsParts(t *testing.T) {
+	publish := []entry.Effect{{Type: entry.Publish, Stream: "orders", Event: "Ordered"}}
+	all := []entry.Record{{Type: entry.Input, Kind: "cart", Key: []byte("a"), Seq: 1, Effects: publish},
+		{Type: entry.Input, Kind: "user", Key: []byte("b"), Seq: 1},
+		{Type: entry.Snapshot, Kind: "cart", Key: []byte("a"), Seq: 1, Snapshot: entry.SnapshotMeta{Chunk: 1, Chunks: 1}},
+		{Type: entry.Session, Producer: "p"}}
+	entries := []Entry{entryOf(1, all...), {Index: 2, Type: 2, Data: []byte("configuration")}}
+	data, info := build(t, 1000, entries)
+	cache := NewCache(1 << 20)
+	for s, ordinals := range map[Selection][]int{{}: {0, 1, 2, 3}, {Kind: "cart"}: {0, 2}, {Kind: "user"}: {1},
+		{Kind: "cart", NoSnapshots: true}: {0}, {NoSnapshots: true}: {0, 1, 3}, {Stream: "orders"}: {0}, {Kind: "x"}: {}} {
+		intact := must(Open(t.Context(), storeOf(t, data), info, cache))
+		damaged, want := bytes.Clone(data), records(entries[0])
+		for i, p := range intact.blocks[0].parts {
+			if !slices.Contains(ordinals, i) {
+				damaged[p.offset]++
+				want[i] = entry.Record{Type: entry.CompactionMark, Ordinal: uint32(i)}
+			}
+		}
+		for _, r := range []*Reader{intact, must(Open(t.Context(), storeOf(t, damaged), info, nil))} {
+			got := must(r.ReadBlock(t.Context(), 0, s))
+			if !reflect.DeepEqual(records(got[0]), want) || !sameEntry(got[1], entries[1]) {
+				t.Errorf("%+v: %+v", s, records(got[0]))
+			}
 		}
 	}
 }
@@ -249,7 +283,7 @@ func TestReadsAndCacheAreBounded(t *testing.T) {
 	store, cache := &meteredStore{Store: storeOf(t, data)}, NewCache(2<<20)
 	for _, limit := range []int64{3 * extentBytes, 0} {
 		store.bytes = 0
-		wantEntries(t, must(must(Open(t.Context(), store, info, cache)).ReadBlock(t.Context(), 6)), entries[6:7])
+		wantEntries(t, must(must(Open(t.Context(), store, info, cache)).ReadBlock(t.Context(), 6, Selection{})), entries[6:7])
 		if store.bytes > limit {
 			t.Fatalf("read %d bytes for one block, want at most %d", store.bytes, limit)
 		}

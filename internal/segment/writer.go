@@ -1,7 +1,7 @@
 package segment
 
 import (
-	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -14,7 +14,7 @@ import (
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
-const defaultBlockBytes = 512 << 10
+const defaultBlockBytes = 1 << 20
 
 // Writer builds a segment. It keeps one block and the grain index in memory. After an error, every call fails.
 type Writer struct {
@@ -28,10 +28,7 @@ type Writer struct {
 	last   uint64
 	footer footer
 	grains map[string]*Grain
-
-	open      block
-	openInfo  Block
-	openBytes int
+	open   blockBuilder
 
 	reader entry.Reader
 	record entry.Record
@@ -40,7 +37,8 @@ type Writer struct {
 
 // NewWriter returns a writer of one segment.
 func NewWriter(w io.Writer) *Writer {
-	return &Writer{BlockBytes: defaultBlockBytes, out: w, hash: xxhash.New(), grains: map[string]*Grain{}}
+	return &Writer{BlockBytes: defaultBlockBytes, out: w, hash: xxhash.New(), footer: footer{format: rowFormat},
+		grains: map[string]*Grain{}, open: blockBuilder{shuffles: map[string]bool{}}}
 }
 
 // Size returns the number of bytes written so far.
@@ -54,40 +52,35 @@ func (w *Writer) Add(e Entry) error {
 		w.err = fmt.Errorf("entry %d cannot follow entry %d in a segment", e.Index, w.last)
 	case len(e.Data) > maxSection-2*w.BlockBytes:
 		w.err = fmt.Errorf("entry %d is too large for a segment: %d bytes", e.Index, len(e.Data))
-	case e.HasRecords():
-		if err := w.index(&e); err != nil {
+	default:
+		if err := w.add(&e); err != nil {
 			w.err = fmt.Errorf("index %d: %w", e.Index, err)
 		}
 	}
 	if w.err != nil {
 		return w.err
 	}
-	e.Data, w.last = bytes.Clone(e.Data), e.Index
-	w.open.entries = append(w.open.entries, e)
-	if w.openBytes += len(e.Data) + entryOverhead; w.openBytes >= w.BlockBytes {
+	if w.last = e.Index; w.open.bytes >= w.BlockBytes {
 		w.closeBlock()
 	}
 	return w.err
 }
 
-func (w *Writer) index(e *Entry) error {
+func (w *Writer) add(e *Entry) error {
+	if !e.HasRecords() {
+		w.open.addEntry(e)
+		return nil
+	}
 	if err := w.reader.Reset(e.Data); err != nil {
 		return err
 	}
-	b, r := &w.openInfo, &w.record
-	b.LastData = e.Index
-	for {
+	for r, rows := &w.record, w.open.addEntry(e); ; {
 		if more, err := w.reader.Next(r); !more {
 			return err
 		}
-		b.MinTime, b.MaxTime = earliest(b.MinTime, r.Time), max(b.MaxTime, r.Time)
-		for i := range r.Effects {
-			b.Streams = insert(b.Streams, r.Effects[i].Stream)
-		}
-		if len(r.Key) == 0 {
+		if w.open.addRecord(r, rows.row()); len(r.Key) == 0 {
 			continue
 		}
-		b.Kinds = insert(b.Kinds, r.Kind)
 		w.name = append(append(w.name[:0], r.Tenant...), 0)
 		w.name = append(append(append(w.name, r.Kind...), 0), r.Key...)
 		g := w.grains[string(w.name)]
@@ -99,22 +92,12 @@ func (w *Writer) index(e *Entry) error {
 	}
 }
 
-// insert adds a name to a sorted set, unless it is empty.
-func insert(set []string, name string) []string {
-	if i, found := slices.BinarySearch(set, name); !found && name != "" {
-		return slices.Insert(set, i, name)
-	}
-	return set
-}
-
 func (w *Writer) closeBlock() {
-	if len(w.open.entries) == 0 {
+	if w.open.First == 0 || w.err != nil {
 		return
 	}
-	b := w.openInfo
-	b.First, b.Last, b.section = w.open.entries[0].Index, w.last, w.writeSection(w.open.encode())
-	w.footer.blocks = append(w.footer.blocks, b)
-	w.open, w.openInfo, w.openBytes = block{}, Block{}, 0
+	b, err := w.open.finish(w.writeSection)
+	w.footer.blocks, w.err = append(w.footer.blocks, b), cmp.Or(w.err, err)
 }
 
 func (w *Writer) writeSection(data []byte) section {
@@ -149,7 +132,7 @@ func (w *Writer) Finish(name string) (Info, error) {
 	}
 	footer := w.writeSection(encode(&w.footer))
 	le := binary.LittleEndian
-	w.write(le.AppendUint64(le.AppendUint32(le.AppendUint32([]byte(magic), format), footer.size), footer.checksum))
+	w.write(le.AppendUint64(le.AppendUint32(le.AppendUint32([]byte(magic), rowFormat), footer.size), footer.checksum))
 	checksum := w.hash.Sum64()
 	w.write(le.AppendUint64(nil, checksum))
 	return w.footer.describe(name, w.size, checksum), w.err

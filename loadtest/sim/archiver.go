@@ -33,6 +33,7 @@ func (n *node) startArchiver() {
 			return enforce.Forward(ctx, waitingRouter{n.requests, w}, shard, due)
 		}}
 	cfg.Messaging = n.topicRetention
+	s.upgrade.configure(&cfg, n.id)
 	if s.useShared {
 		cfg.Shared = faultyStore{Store: s.shared, node: n, shared: true}
 	}

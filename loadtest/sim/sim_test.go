@@ -214,7 +214,7 @@ func TestSeeds(t *testing.T) {
 	faults := map[string]int{}
 	var totals workload.Totals
 	var crashes, changes, images, rivals, violations int
-	var segments, deletions, expired int
+	var segments, oldSegments, deletions, expired int
 	var went time.Duration
 	all := runs(t)
 	for _, s := range all {
@@ -227,6 +227,7 @@ func TestSeeds(t *testing.T) {
 				t.Fatal(err)
 			}
 			segments, deletions, expired = segments+r.Segments, deletions+r.Deletions, expired+r.ExpiredReads
+			oldSegments += r.OldSegments
 			for fault, n := range r.Faults {
 				faults[fault] += n
 			}
@@ -242,7 +243,8 @@ func TestSeeds(t *testing.T) {
 	}
 	t.Logf("%d seeds from %d, %.1f virtual hours: %d operations judged %+v, %d crashes, %d changes of leaders, %d with two of them, %d images, faults %v, violations %d", len(all), all[len(all)-1].seed+1-uint64(*seeds),
 		went.Hours(), totals.OK+totals.Failed+totals.Unknown, totals, crashes, changes, rivals, images, faults, violations)
-	t.Logf("%d segments, %d deletions, %d reads of expired history", segments, deletions, expired)
+	t.Logf("%d segments, %d written in format 1, %d deletions, %d reads of expired history", segments, oldSegments,
+		deletions, expired)
 }
 
 // hashes of the seeds that TestSeeds ran in this process.
@@ -275,4 +277,21 @@ func firstDifference(a, b []string) string {
 	}
 	around := func(lines []string) string { return strings.Join(lines[max(i-3, 0):min(i+2, len(lines))], "\n") }
 	return fmt.Sprintf("around line %d:\n%s\nand then:\n%s", i, around(a), around(b))
+}
+
+// TestSegmentUpgrade runs worlds until one has segments of both formats, alone and in a cluster.
+func TestSegmentUpgrade(t *testing.T) {
+	for _, nodes := range []int{1, 3} {
+		for seed, mixed := uint64(1), false; !mixed; seed++ {
+			if seed > 20 {
+				t.Fatalf("no world of %d nodes has both formats", nodes)
+			}
+			s := run{seed: seed, nodes: nodes}
+			r := Run(t, options(s))
+			if err := r.Problem(again("TestSeeds", s)); err != nil {
+				t.Fatal(err)
+			}
+			mixed = r.OldSegments > 0 && r.Segments > r.OldSegments
+		}
+	}
 }

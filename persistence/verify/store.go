@@ -53,6 +53,9 @@ const (
 // floorFormat is the first store format with the keys from keyPin on.
 const floorFormat = 3
 
+// latestFormat has the same keys, and may list segments of format 2.
+const latestFormat = 4
+
 var keyNames = map[byte]string{keyLog: "log", keyHard: "hard", keyApplied: "applied", keyHead: "head", keySnap: "snap", keyInbox: "inbox",
 	keyOutbox: "outbox", keyProducer: "producer", keyID: "id", keyNode: "node", keyState: "state", keyLogic: "logic", keyReply: "reply", keyDead: "dead", keyMeta: "meta",
 	keyTimer: "timer", keyDescent: "descent", 0x0c: "group", 0x0d: "tier", 0x0e: "key",
@@ -282,7 +285,7 @@ func (v *verifier) identity() (uint64, error) {
 	case !found:
 		wrong("is missing: this store was not created by Granary, or its creation was interrupted")
 	case !known:
-	case id.Format < 1 || id.Format > floorFormat:
+	case id.Format < 1 || id.Format > latestFormat:
 		wrong("format %d: written by a later version", id.Format)
 	case id.Shards == 0 || id.Shards&(id.Shards-1) != 0:
 		wrong("%d shards: must be a power of two", id.Shards)

@@ -19,6 +19,7 @@ import (
 	"github.com/granary-dev/granary/internal/cluster/directory"
 	"github.com/granary-dev/granary/internal/cluster/replica"
 	"github.com/granary-dev/granary/internal/retention"
+	"github.com/granary-dev/granary/internal/segment"
 	"github.com/granary-dev/granary/persistence"
 	peerv1 "github.com/granary-dev/granary/proto/granary/peer/v1"
 )
@@ -68,6 +69,10 @@ type Config struct {
 	Sealers int
 	// Enabled reports whether the cluster version allows segments.
 	Enabled func() bool
+	// Upgraded reports whether every member reads the segment format that this binary writes. Nil means yes.
+	Upgraded func() bool
+	// Convert, if set, replaces each new segment. The simulator uses it to act as an earlier release.
+	Convert func([]byte, segment.Info) ([]byte, segment.Info)
 	Random  func() uint64
 	// Call runs [Archiver.Serve] on another node. It is nil on a standalone node.
 	Call func(ctx context.Context, node uint64, q *peerv1.ArchiveRequest) (*peerv1.ArchiveResponse, error)
@@ -127,6 +132,10 @@ func (a *Archiver) Tasks() []Task {
 	}
 	return tasks
 }
+
+// AwaitsUpgrade reports whether this node cannot seal or rewrite until a cluster version is active. The unsealed log of
+// the shards that it leads then grows at any rate of ingest.
+func (a *Archiver) AwaitsUpgrade() bool { return a.cfg.Upgraded != nil && !a.cfg.Upgraded() }
 
 func (a *Archiver) now() int64 { return a.cfg.Directory.Now() }
 

@@ -24,8 +24,8 @@ const maxAttempts = 30
 // Compression costs more CPU than I/O, so admission is charged a multiple of the output. A shard with backlogSegments
 // of unsealed log pays less: under lasting overload, sealing must still keep the disk from filling.
 const (
-	compressionCost = 16
-	backlogCost     = 2
+	compressionCost = 4
+	backlogCost     = 1
 	backlogSegments = 8
 )
 
@@ -43,6 +43,9 @@ func (l *leader) write(ctx context.Context, fill func(*segment.Writer) error) (e
 	if err != nil {
 		return entry.Segment{}, err
 	}
+	if err := l.cfg.Store.RequireRowSegments(); err != nil {
+		return entry.Segment{}, err
+	}
 	cost := compressionCost
 	if l.UnsealedBytes > backlogSegments*uint64(l.cfg.SealBytes) {
 		cost = backlogCost
@@ -56,7 +59,11 @@ func (l *leader) write(ctx context.Context, fill func(*segment.Writer) error) (e
 	if err != nil {
 		return entry.Segment{}, err
 	}
-	return entry.Segment(info), l.put(ctx, info, bytes.NewReader(out.data.Bytes()))
+	data := out.data.Bytes()
+	if l.cfg.Convert != nil {
+		data, info = l.cfg.Convert(data, info)
+	}
+	return entry.Segment(info), l.put(ctx, info, bytes.NewReader(data))
 }
 
 type pacedBuffer struct {

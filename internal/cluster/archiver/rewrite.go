@@ -65,6 +65,15 @@ func (l *leader) maintain(ctx context.Context) error {
 	return nil
 }
 
+// deleteIdle does the part of a pass that writes no segment.
+func (l *leader) deleteIdle(ctx context.Context) (err error) {
+	if l.elapsed(l.maintainedAt, l.cfg.RewriteInterval) {
+		err = l.beginPass(ctx, 0)
+		l.pass, l.maintainedAt = nil, l.now()
+	}
+	return err
+}
+
 // nextErased returns the index that completes the next batch of erasures.
 func nextErased(due []retention.Erasure, done uint64) uint64 {
 	first := sort.Search(len(due), func(i int) bool { return due[i].At > done })

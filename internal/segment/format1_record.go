@@ -15,13 +15,12 @@ const (
 	hasOther
 )
 
-// recordCodec codes the records of a block. Records with the same type, kind and event share their columns.
+// recordCodec reads the records of a block of format 1. Records with the same type, kind and event share their columns.
 type recordCodec struct {
 	headers, records *column
 	// latest predicts seqs and back pointers. A collision only spoils a prediction.
 	latest map[grainKey]grainState
 
-	reader  entry.Reader
 	builder entry.Builder
 	record  entry.Record
 	values  []byte // of the record being read
@@ -34,13 +33,11 @@ type grainKey struct {
 
 type grainState struct{ seq, index, back uint64 }
 
-// entry codes the data of an entry with records.
+// entry reads the data of an entry with records.
 func (rc *recordCodec) entry(e *Entry) {
 	c := rc.headers
-	if !c.reading && !c.require(rc.reader.Reset(e.Data) == nil) {
-		return
-	}
-	h, count := rc.reader.Header, rc.reader.Count
+	var h entry.Header
+	var count int
 	number(c, &count)
 	number(c.at(0), &h.Lineage)
 	relative(c.at(1), &h.Term, e.Term)
@@ -50,42 +47,25 @@ func (rc *recordCodec) entry(e *Entry) {
 	rc.builder.Reset(h.TimeBase)
 	r, now := &rc.record, h.TimeBase
 	for i := 0; i < count && !c.bad; i++ {
-		if c.reading {
-			*r, rc.values = entry.Record{Effects: r.Effects, Extensions: r.Extensions}, rc.values[:0]
-		} else if _, err := rc.reader.Next(r); !c.require(err == nil) {
-			return
-		}
+		*r, rc.values = entry.Record{Effects: r.Effects, Extensions: r.Extensions}, rc.values[:0]
 		relative(c.at(5), &r.Time, now)
 		now = r.Time
-		if rc.code(r, e.Index); c.reading && c.require(rc.builder.Size() <= maxColumnar) {
+		if rc.code(r, e.Index); c.require(rc.builder.Size() <= maxColumnar) {
 			rc.builder.Append(r)
 		}
 	}
-	if c.reading {
-		e.Data = rc.builder.Close(h)
-	}
+	e.Data = rc.builder.Close(h)
 }
 
 func (rc *recordCodec) value(c *column, v *[]byte) {
-	if !c.reading {
-		c.writeValue(*v, 0)
-		return
-	}
 	start := len(rc.values)
 	rc.values = c.appendValue(rc.values, 0)
 	*v = rc.values[start:]
 }
 
-func groupsOf(r *entry.Record) uint8 {
-	other := len(r.Tenant)+len(r.Trace)+len(r.Headers)+len(r.Reply)+len(r.StateAfter)+len(r.Reason) > 0 ||
-		r.Schema != 0 || r.Expiry != 0 || r.Timer != 0
-	return bit(len(r.Source)+len(r.ID) > 0, hasID) | bit(r.Producer != "" || r.Sequence != 0, hasProducer) |
-		bit(r.Sender.Kind != "" || !r.Cause.IsZero() || r.Hops != 0, hasSender) |
-		bit(r.Snapshot.Chunk != 0, hasSnapshot) | bit(other, hasOther)
-}
-
 func (rc *recordCodec) code(r *entry.Record, index uint64) {
-	kind, groups := rc.records.name(&r.Kind), groupsOf(r)
+	var groups uint8
+	kind := rc.records.name(&r.Kind)
 	c := branch(branch(rc.records.at(kind), &r.Type).branchName(&r.Event), &groups)
 	rc.value(c.at(0), &r.Key)
 	rc.position(c.at(1), r, grainKey{kind, xxhash.Sum64(r.Key)}, index)
@@ -134,7 +114,7 @@ func (rc *recordCodec) effect(c *column, e *entry.Effect, now int64) {
 	c.at(0).name(&e.Kind)
 	rc.value(c.at(1), &e.Key)
 	rc.value(c.at(2), &e.Payload)
-	other := e.Due != 0 || e.Timer != 0 || e.Every != 0 || len(e.Stream)+len(e.Token) > 0
+	var other bool
 	if c.flag(&other); !other {
 		return
 	}
