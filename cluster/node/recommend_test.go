@@ -1,23 +1,38 @@
+//go:build unix
+
 package node_test
 
 import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net"
 	"slices"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"google.golang.org/grpc"
 
 	"github.com/granary-dev/granary/client"
+	"github.com/granary-dev/granary/cluster/node"
+	"github.com/granary-dev/granary/grains/catalog"
 	"github.com/granary-dev/granary/loadtest/driver"
 	"github.com/granary-dev/granary/loadtest/ratings"
 	userv1 "github.com/granary-dev/granary/proto/granary/user/v1"
 )
 
-// BenchmarkRecommend sends 1,000 queries per second over gRPC to a node that has learned 100,000 ratings. The loop is
-// open: latency counts from the time a query was due. Run it with -benchtime 20000x.
+// BenchmarkRecommend sends 1,000 queries per second over gRPC to nodes that have learned 100,000 ratings: alone, and
+// with a like for every tenth query. The loop is open: latency counts from the time a query was due. cpu-µs/op covers
+// the whole process, so it includes the client and the likes. Run it with -benchtime 20000x.
 func BenchmarkRecommend(b *testing.B) {
-	conn := serveInMemory(b)
+	b.Run("nodes=1", func(b *testing.B) { benchmarkRecommend(b, serveInMemory(b)) })
+	b.Run("nodes=3", func(b *testing.B) { benchmarkRecommend(b, serveThreeInMemory(b)) })
+}
+
+func benchmarkRecommend(b *testing.B, conn *grpc.ClientConn) {
 	split := ratings.HoldOut(ratings.Generate(ratings.Parameters{Users: 610, Products: 9724, Ratings: 100_000}))
 	options := driver.Options{Conns: []grpc.ClientConnInterface{conn}, Batch: 100, Window: 2}
 	if _, err := driver.Run(b.Context(), driver.Ratings(ratings.NewFeed(split.Rest)), options, nil); err != nil {
@@ -27,26 +42,97 @@ func BenchmarkRecommend(b *testing.B) {
 	if _, err := ratings.Foretold(b.Context(), conn, users); err != nil { // waits for the sends
 		b.Fatal(err)
 	}
-	b.Run("rate=1000", func(b *testing.B) {
-		latencies := make([]time.Duration, b.N)
-		var wg sync.WaitGroup
-		start := time.Now()
-		for i := range latencies {
-			due := start.Add(time.Duration(i) * time.Millisecond)
-			time.Sleep(time.Until(due))
-			wg.Go(func() {
-				var reply userv1.Recommendations
-				user := "user/" + ratings.Key(users[i%len(users)])
-				_, err := client.Query(b.Context(), conn, user, &userv1.Recommend{}, &reply)
-				latencies[i] = time.Since(due)
-				if err != nil || len(reply.Products) == 0 {
-					b.Errorf("%s got no products: %v", user, err)
-				}
-			})
+	user := func(i int) string { return "user/" + ratings.Key(users[i%len(users)]) }
+	recommend := func(b *testing.B, i int) {
+		var reply userv1.Recommendations
+		_, err := client.Query(b.Context(), conn, user(i), &userv1.Recommend{}, &reply)
+		if err != nil || len(reply.Products) == 0 {
+			b.Errorf("%s got no products: %v", user(i), err)
 		}
-		wg.Wait()
-		slices.Sort(latencies)
-		b.ReportMetric(latencies[b.N/2].Seconds()*1000, "p50-ms")
-		b.ReportMetric(latencies[b.N*99/100].Seconds()*1000, "p99-ms")
-	})
+	}
+	likes := 0
+	for _, likesPerSecond := range []int{0, 100} {
+		b.Run(fmt.Sprint("likes=", likesPerSecond), func(b *testing.B) {
+			latencies := make([]time.Duration, b.N)
+			var wg sync.WaitGroup
+			start, cpu := time.Now(), processCPU(b)
+			for i := range latencies {
+				due := start.Add(time.Duration(i) * time.Millisecond)
+				time.Sleep(time.Until(due))
+				wg.Go(func() {
+					recommend(b, i)
+					latencies[i] = time.Since(due)
+				})
+				if i*likesPerSecond%1000 >= likesPerSecond {
+					continue
+				}
+				likes++ // of products as popular as in the ratings, so that the grains most read change most
+				like := &userv1.Rated{Product: ratings.Key(split.Rest[likes*7919%len(split.Rest)].Product), HalfStars: 10}
+				fan := user(likes)
+				wg.Go(func() {
+					if _, err := client.Ask(b.Context(), conn, fan, like, nil); err != nil {
+						b.Error(err)
+					}
+				})
+			}
+			wg.Wait()
+			b.ReportMetric(float64((processCPU(b)-cpu).Microseconds())/float64(b.N), "cpu-µs/op")
+			slices.Sort(latencies)
+			b.ReportMetric(latencies[b.N/2].Seconds()*1000, "p50-ms")
+			b.ReportMetric(latencies[b.N*99/100].Seconds()*1000, "p99-ms")
+		})
+	}
+}
+
+func processCPU(b *testing.B) time.Duration {
+	var usage syscall.Rusage
+	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &usage); err != nil {
+		b.Fatal(err)
+	}
+	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
+}
+
+// serveThreeInMemory is serveInMemory for a cluster. The connection goes to its first node.
+func serveThreeInMemory(b *testing.B) *grpc.ClientConn {
+	const anyPort = "127.0.0.1:0"
+	var seeds []string
+	for range 3 {
+		l, err := net.Listen("tcp", anyPort)
+		if err != nil {
+			b.Fatal(err)
+		}
+		seeds = append(seeds, l.Addr().String())
+		l.Close()
+	}
+	procs := make([]*node.Process, len(seeds))
+	var wg sync.WaitGroup
+	for i, seed := range seeds {
+		wg.Go(func() {
+			p, err := node.Serve(b.Context(), node.ProcessOptions{
+				Options: node.Options{DataDir: "data", FS: vfs.NewMem(), Catalog: catalog.Builtin(), Shards: 6,
+					Logger: slog.New(slog.DiscardHandler)},
+				Cluster: node.ClusterOptions{Name: "bench", NodeName: fmt.Sprint("n", i), ListenPeer: anyPort,
+					ListenGossip: seed, Seeds: seeds, Expect: len(seeds), Insecure: true},
+				Listen: anyPort,
+			})
+			if procs[i] = p; err != nil {
+				b.Error(err)
+				return
+			}
+			b.Cleanup(func() {
+				ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+				defer cancel()
+				_ = p.Shutdown(ctx) // the last nodes have nobody to transfer their leaderships to
+			})
+		})
+	}
+	if wg.Wait(); b.Failed() {
+		b.FailNow()
+	}
+	conn, err := client.Dial(procs[0].Addr())
+	if err != nil {
+		b.Fatal(err)
+	}
+	b.Cleanup(func() { _ = conn.Close() })
+	return conn
 }
