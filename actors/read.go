@@ -112,6 +112,19 @@ func (s *Shard) failRead(r *Read, err error, fx *Effects) {
 	fx.Reads = append(fx.Reads, r)
 }
 
+// Revision identifies a committed state of a grain by its last record. Every change of a state is a record, including
+// repairs and rebuilds. Index tells a grain from a deleted one of the same name, and Time from a lost timeline.
+type Revision struct {
+	Seq, Index uint64
+	Time       int64
+}
+
+// Revision returns the revision of the answer.
+func (g *Get) Revision() Revision { return Revision{Seq: g.Seq, Index: g.Position.Index, Time: g.Time} }
+
+// Unchanged reports whether the answer is the state that the caller has.
+func (g *Get) Unchanged() bool { return g.Seq != 0 && g.Revision() == g.Known }
+
 // getNow takes the state as it is behind all turns so far.
 func (s *Shard) getNow(g *Get) error {
 	a, err := s.activate(g.Kind, g.Key)
@@ -122,14 +135,18 @@ func (s *Shard) getNow(g *Get) error {
 	if err := s.place(a); err != nil {
 		return err
 	}
+	g.State, g.Seq, g.Time = nil, a.seq, a.time
+	if a.seq != 0 {
+		g.Position = entry.Position{Lineage: s.index.LineageOf(a.last), Index: a.last, Ordinal: a.ordinal}
+	}
+	if g.Unchanged() {
+		return nil
+	}
 	state, err := s.encodeForRead(a)
 	if err != nil {
 		return s.discard(a, err)
 	}
-	g.State, g.Seq, g.Time = append([]byte(nil), state...), a.seq, a.time
-	if a.seq != 0 {
-		g.Position = entry.Position{Lineage: s.index.LineageOf(a.last), Index: a.last, Ordinal: a.ordinal}
-	}
+	g.State = append([]byte(nil), state...)
 	return nil
 }
 

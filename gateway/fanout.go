@@ -16,7 +16,7 @@ import (
 
 // source serves [grains.Read] for a query whose own grain was read as own. It uses ordinary reads, which nodes of
 // every release answer.
-func (g *Gateway) source(ctx context.Context, req *granaryv1.QueryRequest, own *actors.Get) grains.Source {
+func (g *Gateway) source(ctx context.Context, req *granaryv1.QueryRequest, own *stateRead) grains.Source {
 	at := own.AtTime
 	if _, bySeq := req.GetAt().(*granaryv1.QueryRequest_AtSeq); bySeq {
 		at = max(own.Time, 1) // 0 would mean the present
@@ -30,29 +30,17 @@ func (g *Gateway) source(ctx context.Context, req *granaryv1.QueryRequest, own *
 			// Only the first failed read is awaited, so the query is audited once.
 			return func() (proto.Message, int, error) { return nil, 0, g.authorize(ctx, auth.Read, t) }
 		}
-		r := &actors.Read{Stale: req.GetStale(), Get: &actors.Get{Kind: kind, Key: ref.Key, AtTime: at}}
-		done, err := g.ask(g.router.Table().Shard("", ref.Kind, ref.Key), r)
-		if err != nil {
-			return failedRead(whileReading(ref, answer.Routing(err)))
+		r := &stateRead{Get: actors.Get{Kind: kind, Key: ref.Key, AtTime: at}, shared: own.shared}
+		if err := r.start(g, req.GetStale()); err != nil {
+			return failedRead(whileReading(ref, err))
 		}
 		return func() (proto.Message, int, error) {
-			if err := finished(ctx, r, done); err != nil {
+			if err := r.wait(ctx); err != nil {
 				return nil, 0, whileReading(ref, err)
 			}
-			state, err := decodeOwned(kind, r.Get.State)
-			return state, len(r.Get.State), err
+			return r.state()
 		}
 	}
-}
-
-// decodeOwned decodes a state that its shard has validated, and whose bytes nobody else uses. Sharing them saves an
-// allocation for each string, which is most of the cost of decoding.
-func decodeOwned(kind *grains.Definition, data []byte) (proto.Message, error) {
-	state := kind.NewState()
-	if fast, ok := state.(interface{ UnmarshalVTUnsafe([]byte) error }); ok {
-		return state, fast.UnmarshalVTUnsafe(data)
-	}
-	return kind.DecodeState(data)
 }
 
 func failedRead(err error) grains.PendingRead {

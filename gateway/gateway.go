@@ -212,6 +212,7 @@ type Gateway struct {
 	// outstanding.
 	stopping chan struct{}
 	queries  chan struct{} // has a value for each query that runs
+	states   *stateCache
 	rebuilds *semaphore.Weighted
 
 	// attached is closed by Attach. Until holdUntil, calls wait for that instead of failing.
@@ -274,7 +275,7 @@ func newGateway(opts Options) *Gateway {
 	g := &Gateway{
 		opts: opts, log: opts.Logger, attached: make(chan struct{}),
 		metrics: newMetrics(opts.Metrics), budget: semaphore.NewWeighted(opts.Limits.InFlight),
-		stopping: make(chan struct{}), queries: make(chan struct{}, maxQueries),
+		stopping: make(chan struct{}), queries: make(chan struct{}, maxQueries), states: newStateCache(),
 		streams: map[*stream]struct{}{}, stopped: make(chan struct{}), rebuilds: semaphore.NewWeighted(maxRebuilds),
 		endpoints: map[string]*endpoint{}, interceptor: chain(opts.UnaryInterceptors),
 	}

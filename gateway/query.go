@@ -50,14 +50,14 @@ func (r *queryRequest) decode(data []byte) {
 	}
 }
 
-// query is GrainService.Query: the state as Get gives it, and the query's handler run on a copy of it, here and not in the
-// shard. So it can neither change anything nor hold anybody up.
+// query is GrainService.Query: the handler runs here, on a copy of the state, so it can neither change nor delay the
+// shard.
 func (g *Gateway) query(ctx context.Context, in *queryRequest) (*granaryv1.QueryResponse, error) {
 	req := in.msg
 	if err := checkTenant(req); err != nil {
 		return nil, err
 	}
-	kind, key, shard, err := g.named(req.GetGrain())
+	kind, key, _, err := g.named(req.GetGrain())
 	if err != nil {
 		return nil, err
 	}
@@ -76,51 +76,53 @@ func (g *Gateway) query(ctx context.Context, in *queryRequest) (*granaryv1.Query
 	}
 	ctx, cancel := context.WithTimeout(ctx, maxQueryTime)
 	defer cancel()
-	get, now, err := g.stateFor(ctx, kind, key, shard, req)
+	own := &stateRead{Get: actors.Get{Kind: kind, Key: key}, shared: q.ReadOnly()}
+	now, err := g.readOwn(ctx, own, req)
 	if err != nil {
 		<-g.queries
 		return nil, err
 	}
-	view := grains.View{Grain: grains.Ref{Kind: kind.Name, Key: key}, Seq: get.Seq, Now: now}
+	view := grains.View{Grain: grains.Ref{Kind: kind.Name, Key: key}, Seq: own.Seq, Now: now}
 	done := make(chan queried, 1)
 	go func() {
 		defer func() { <-g.queries }()
-		done <- ask(view.WithSource(g.source(ctx, req, get)), q, get, question)
+		done <- ask(view.WithSource(g.source(ctx, req, own)), q, own, question)
 	}()
 	select {
 	case out := <-done:
-		return g.queryResponse(req, q, get, out)
+		return g.queryResponse(req, q, &own.Get, out)
 	case <-ctx.Done():
 		return nil, answer.Routing(ctx.Err()) // its goroutine ends when the handler does
 	}
 }
 
-// stateFor reads the state that a question is about, and tells what time it is for it.
-func (g *Gateway) stateFor(ctx context.Context, kind *grains.Definition, key string, shard uint64, req *granaryv1.QueryRequest) (get *actors.Get, now time.Time, err error) {
-	get = &actors.Get{Kind: kind, Key: key}
+// readOwn reads the grain that a query names, and returns the query's time.
+func (g *Gateway) readOwn(ctx context.Context, r *stateRead, req *granaryv1.QueryRequest) (now time.Time, err error) {
 	switch at := req.GetAt().(type) {
 	case *granaryv1.QueryRequest_AtSeq:
-		if get.AtSeq = at.AtSeq; at.AtSeq == 0 { // see Get
-			get.State, err = kind.AppendState(nil, kind.NewState())
-			return get, g.opts.Now().UTC(), err
+		if r.AtSeq = at.AtSeq; at.AtSeq == 0 { // the empty state; for the shard 0 means now
+			return g.opts.Now().UTC(), nil
 		}
 	case *granaryv1.QueryRequest_AtTime:
-		if get.AtTime, err = journalTime(at.AtTime); err != nil {
-			return nil, now, err
+		if r.AtTime, err = journalTime(at.AtTime); err != nil {
+			return now, err
 		}
 	}
-	if err := g.read(ctx, shard, &actors.Read{Stale: req.GetStale(), Get: get}); err != nil {
-		return nil, now, err
+	if err := r.start(g, req.GetStale()); err != nil {
+		return now, err
+	}
+	if err := r.wait(ctx); err != nil {
+		return now, err
 	}
 	switch {
-	case get.AtSeq != 0:
-		now = time.UnixMicro(get.Time)
-	case get.AtTime != 0:
+	case r.AtSeq != 0:
+		now = time.UnixMicro(r.Time)
+	case r.AtTime != 0:
 		now = req.GetAtTime().AsTime()
 	default:
 		now = g.opts.Now()
 	}
-	return get, now.UTC(), nil
+	return now.UTC(), nil
 }
 
 // queried is what came of a query.
@@ -131,8 +133,8 @@ type queried struct {
 }
 
 // ask runs a query's handler.
-func ask(view *grains.View, q *grains.QueryType, get *actors.Get, question proto.Message) queried {
-	state, err := get.Kind.DecodeState(get.State)
+func ask(view *grains.View, q *grains.QueryType, own *stateRead, question proto.Message) queried {
+	state, _, err := own.state()
 	if err != nil {
 		return queried{err: err}
 	}

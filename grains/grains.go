@@ -103,7 +103,7 @@ type Handler[S proto.Message] struct {
 	query  func(v *View, state, query proto.Message) (proto.Message, error)
 	reply  protoreflect.MessageType // of a query
 
-	adminOnly bool
+	adminOnly, readOnly bool
 }
 
 // On makes a handler out of a function over the kind's state S and one event message E.
@@ -200,6 +200,7 @@ func (hs Handlers[S]) define(d *Definition) error {
 				return fmt.Errorf("kind %q: AdminOnly applies to events, but %s is a query", d.Name, h.event.Descriptor().Name())
 			}
 			q := &QueryType{messageType: newMessageType(h.event), Reply: newMessageType(h.reply), ask: h.query}
+			q.readOnly = h.readOnly
 			for _, other := range d.queries {
 				if other.Name == q.Name || other.short() == q.short() {
 					return fmt.Errorf("kind %q: duplicate query name %s", d.Name, q.short())
@@ -207,6 +208,9 @@ func (hs Handlers[S]) define(d *Definition) error {
 			}
 			d.queries = append(d.queries, q)
 			continue
+		}
+		if h.readOnly {
+			return fmt.Errorf("kind %q: ReadOnly applies to queries, but %s is an event", d.Name, h.event.Descriptor().Name())
 		}
 		e := &EventType{messageType: newMessageType(h.event), handle: h.handle, kind: d, adminOnly: h.adminOnly}
 		if _, twice := d.byName[e.Name]; twice {

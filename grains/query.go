@@ -33,13 +33,31 @@ func Query[S, Q, R proto.Message](fn func(v *View, s S, q Q) (R, error)) Handler
 	}
 }
 
+// ReadOnly marks a query that modifies neither its grain's state nor those from [Read], not even by sorting or
+// appending to a field:
+//
+//	grains.Query(where).ReadOnly()
+//
+// Such queries share one decoded copy of each state for as long as it is current, which is much cheaper than a copy
+// per call. One that breaks the promise corrupts the replies of the others, but never a grain. The test cluster
+// checks it. Adding the mark needs no new version.
+func (h Handler[S]) ReadOnly() Handler[S] {
+	h.readOnly = true
+	return h
+}
+
 // QueryType is one question that a kind answers.
 type QueryType struct {
 	messageType
 	// Reply describes the answer.
 	Reply messageType
 	ask   func(v *View, state, query proto.Message) (proto.Message, error)
+
+	readOnly bool
 }
+
+// ReadOnly reports whether the query is marked by [Handler.ReadOnly].
+func (q *QueryType) ReadOnly() bool { return q.readOnly }
 
 // short is the last part of the name.
 func (q *QueryType) short() string { return string(q.Descriptor().Name()) }

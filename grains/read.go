@@ -3,6 +3,7 @@ package grains
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"google.golang.org/protobuf/proto"
 )
@@ -11,17 +12,18 @@ import (
 const (
 	// MaxReadGrains is the number of keys over all calls of [Read].
 	MaxReadGrains = 1024
-	// MaxReadRounds is the number of calls of [Read] with at least one key.
+	// MaxReadRounds is the number of calls of [Read] and [StartRead] with at least one key.
 	MaxReadRounds = 8
 	// MaxReadBytes is the total encoded size of the states.
 	MaxReadBytes = 32 << 20
 )
 
-// readWindow bounds the reads in flight, and so the states fetched beyond MaxReadBytes.
+// readWindow bounds the reads in flight per call, and so the states fetched beyond MaxReadBytes.
 const readWindow = 32
 
 // Read returns copies of the states of other grains of one kind, in the order of keys. It reads them in parallel,
-// wherever they are in the cluster. A grain without events has the empty state.
+// wherever they are in the cluster. A grain without events has the empty state. In a [Handler.ReadOnly] query the
+// copies are shared.
 //
 // Each read is linearizable unless the request allows stale reads, but the states are not one snapshot: a send may
 // show in its sender and not in its target, or the reverse. A query of the past reads every grain at the journal time
@@ -29,25 +31,39 @@ const readWindow = 32
 //
 // Any error fails the query, even if the handler ignores it, so a reply never rests on a partial read.
 func Read[S proto.Message](v *View, kind string, keys ...string) ([]S, error) {
+	return StartRead[S](v, kind, keys...)()
+}
+
+// StartRead begins a [Read] and returns a function that waits for its result. Reads that do not depend on each other
+// can so share one round trip. A read that is never awaited counts towards the limits, but its shard's errors are lost.
+func StartRead[S proto.Message](v *View, kind string, keys ...string) (wait func() ([]S, error)) {
 	if len(keys) == 0 {
-		return nil, nil
+		return func() ([]S, error) { return nil, nil }
 	}
 	r := &v.reads
 	if r.err == nil {
 		r.err = r.admit(kind, keys)
 	}
-	states := make([]S, len(keys))
-	pending := make([]PendingRead, 0, len(keys))
-	for i := 0; i < len(keys) && r.err == nil; i++ {
-		for len(pending) < min(len(keys), i+readWindow) {
+	keys = slices.Clone(keys)
+	states, pending := make([]S, 0, len(keys)), make([]PendingRead, 0, len(keys))
+	fillWindow := func() {
+		for r.err == nil && len(pending) < min(len(keys), len(states)+readWindow) {
 			pending = append(pending, (*r.source)(Ref{kind, keys[len(pending)]}))
 		}
-		states[i], r.err = awaitState[S](r, kind, pending[i])
 	}
-	if r.err != nil {
-		return nil, r.err
+	fillWindow()
+	return func() ([]S, error) {
+		for r.err == nil && len(states) < len(keys) {
+			var state S
+			state, r.err = awaitState[S](r, kind, pending[len(states)])
+			states = append(states, state)
+			fillWindow()
+		}
+		if r.err != nil {
+			return nil, r.err
+		}
+		return states, nil
 	}
-	return states, nil
 }
 
 // A Source starts to read a grain for [Read]. The runtime and the test kit provide it.

@@ -68,3 +68,35 @@ func TestReadIsParallelAndBounded(t *testing.T) {
 		t.Errorf("%d reads in flight: %v", most, err)
 	}
 }
+
+func TestStartedReadsOverlap(t *testing.T) {
+	var log []string
+	view := grains.View{}.WithSource(func(ref grains.Ref) grains.PendingRead {
+		log = append(log, "start "+ref.Key)
+		return func() (proto.Message, int, error) {
+			log = append(log, "wait "+ref.Key)
+			return wrapperspb.String(ref.Key), 1, nil
+		}
+	})
+	wait := grains.StartRead[*wrapperspb.StringValue](view, "note", "a")
+	if _, err := grains.Read[*wrapperspb.StringValue](view, "note", "b"); err != nil {
+		t.Fatal(err)
+	}
+	for range 2 {
+		if states, err := wait(); err != nil || len(states) != 1 || states[0].Value != "a" {
+			t.Errorf("got %v, %v", states, err)
+		}
+	}
+	if got := strings.Join(log, ", "); got != "start a, start b, wait b, wait a" {
+		t.Error(got)
+	}
+}
+
+func TestReadOnlyIsRefusedOnEvents(t *testing.T) {
+	type flag = *wrapperspb.BoolValue
+	set := grains.On(func(*grains.Turn, flag, flag) error { return nil })
+	kind := grains.Kind[flag]{Name: "flag", Version: 1, Handlers: grains.Handlers[flag]{set.ReadOnly()}}
+	if _, err := kind.Define(); err == nil {
+		t.Error("an event was marked ReadOnly")
+	}
+}

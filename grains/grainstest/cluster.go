@@ -2,6 +2,7 @@ package grainstest
 
 import (
 	"cmp"
+	"fmt"
 	"hash/crc32"
 	"slices"
 	"sort"
@@ -112,7 +113,7 @@ func (c *Cluster) State(grain string) proto.Message {
 // Stream returns all messages published to a stream so far.
 func (c *Cluster) Stream(name string) []proto.Message { return slices.Clone(c.streams[name]) }
 
-// Query runs a query on "kind/key".
+// Query runs a query on "kind/key". It fails if a [grains.Handler.ReadOnly] query modifies a state.
 func (c *Cluster) Query(grain string, query proto.Message) (proto.Message, error) {
 	ref := c.ref(grain)
 	r := c.resident(ref)
@@ -120,10 +121,27 @@ func (c *Cluster) Query(grain string, query proto.Message) (proto.Message, error
 	if !ok {
 		c.t.Fatalf("kind %q has no query %s", ref.Kind, proto.MessageName(query))
 	}
+	type copied struct {
+		ref   grains.Ref
+		state proto.Message
+	}
+	var copies []copied
+	read := func(ref grains.Ref) (proto.Message, int, error) {
+		state := proto.Clone(c.resident(ref).state)
+		copies = append(copies, copied{ref, state})
+		return state, proto.Size(state), nil
+	}
 	view := grains.View{Grain: ref, Seq: r.seq, Now: c.Now()}.WithSource(func(other grains.Ref) grains.PendingRead {
-		return States{other.String(): c.resident(other).state}.Read(other)
+		return func() (proto.Message, int, error) { return read(other) }
 	})
-	return q.Ask(view, proto.Clone(r.state), query)
+	own, _, _ := read(ref)
+	reply, err := q.Ask(view, own, query)
+	for _, cp := range copies {
+		if q.ReadOnly() && !proto.Equal(cp.state, c.resident(cp.ref).state) {
+			return nil, fmt.Errorf("query %s is marked ReadOnly, but modified the state of %v", q.Name, cp.ref)
+		}
+	}
+	return reply, err
 }
 
 func (c *Cluster) drain() {

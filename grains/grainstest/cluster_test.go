@@ -1,6 +1,7 @@
 package grainstest_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -31,5 +32,28 @@ func TestClusterDeliversAnswersAndReminders(t *testing.T) {
 	c.Advance(3 * time.Second)
 	if err != nil || !proto.Equal(reply, wrapperspb.String("b")) || c.State("peer/a").(count).Value != 3 {
 		t.Errorf("reply %v, error %v, state %v", reply, err, c.State("peer/a"))
+	}
+}
+
+func TestClusterChecksReadOnlyQueries(t *testing.T) {
+	type text = *wrapperspb.StringValue
+	set := grains.On(func(_ *grains.Turn, s, e text) error { s.Value = e.Value; return nil })
+	scribble := grains.Query(func(v *grains.View, s, q text) (text, error) {
+		others, err := grains.Read[text](v, "note", "b")
+		if target := map[string]text{"a": s, "b": others[0]}[q.Value]; target != nil {
+			target.Value = "scribbled"
+		}
+		return q, err
+	})
+	for i, query := range []grains.Handler[text]{scribble, scribble.ReadOnly()} {
+		kind := grains.Kind[text]{Name: "note", Version: 1, Handlers: grains.Handlers[text]{set, query}}
+		c := grainstest.NewCluster(t, kind.MustDefine())
+		for _, key := range []string{"a", "b", "none"} {
+			_, err := c.Query("note/a", wrapperspb.String(key))
+			found := err != nil && strings.HasSuffix(err.Error(), "modified the state of note/"+key)
+			if found != (i == 1 && key != "none") || found != (err != nil) {
+				t.Errorf("query %d modifies %s: %v", i, key, err)
+			}
+		}
 	}
 }

@@ -32,7 +32,7 @@ var Kind = grains.Kind[*productv1.Product]{
 		grains.On(rated).AdminOnly(), grains.On(viewed).AdminOnly(), grains.On(unrated).AdminOnly(),
 		grains.On(interested).AdminOnly(), grains.On(withdrawn).AdminOnly(),
 		grains.On(together).AdminOnly(), grains.On(apart).AdminOnly(),
-		grains.On(categorized), grains.On(hidden), grains.On(unhidden), grains.Query(visibleSimilar),
+		grains.On(categorized), grains.On(hidden), grains.On(unhidden), grains.Query(visibleSimilar).ReadOnly(),
 	},
 	Earlier:  []grains.Logic[*productv1.Product]{version1},
 	Requires: []*grains.Definition{recommend.Trending},

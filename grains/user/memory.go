@@ -47,9 +47,7 @@ type place struct {
 // recall is what is known of a product. Two products whose hashes are equal would be taken for one: among 4,096 that
 // happens once in 2 × 10^12 users.
 func recall(s *userv1.User, product string) (place, memory) {
-	h := fnv.New64a() // its values are in stored states
-	_, _ = h.Write([]byte(product))
-	p := place{hash: h.Sum64()}
+	p := place{hash: hashProduct(product)}
 	p.index, p.found = slices.BinarySearch(s.KnownHashes, p.hash)
 	if !p.found {
 		return p, memory{}
@@ -59,6 +57,12 @@ func recall(s *userv1.User, product string) (place, memory) {
 		known: true, at: s.KnownAtMicros[p.index], halfStars: mark & ratingMask, interested: mark&interestedMark != 0,
 		withdrawn: mark&withdrawnMark != 0, removed: mark&removedMark != 0,
 	}
+}
+
+func hashProduct(product string) uint64 {
+	h := fnv.New64a() // its values are in stored states
+	_, _ = h.Write([]byte(product))
+	return h.Sum64()
 }
 
 // remember notes what is known of a product from now on. When there is too much, the oldest is forgotten.

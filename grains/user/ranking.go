@@ -16,44 +16,50 @@ const (
 	interestDecay = 0.8
 	// trendingScore is what the product with the highest trend gains.
 	trendingScore = 0.4
-	// excluded is the index of a product that must not be recommended.
-	excluded = -1
+	// usualCandidates is about what eight interests and the trending lists suggest.
+	usualCandidates = 512
 )
 
-// ranking sums the scores of the products that may be recommended to a user.
+// ranking sums the scores of the products suggested for a user.
 type ranking struct {
 	user       *userv1.User
+	exclude    []string // ascending
+	interests  []string // that were added
+	recency    float64  // weight of the next interest
 	candidates []candidate
-	index      map[string]int
-	recency    float64 // weight of the next interest
+	// buckets index the candidates by product. A map per query would allocate several times as much.
+	buckets [2 * usualCandidates]int32
 }
 
+// A candidate refers to list elements by their index plus one, and to none by 0.
 type candidate struct {
 	product string
 	score   float64
-	because string  // the interest that added most
-	best    float64 // what it added
+	best    float64 // the most that one interest added
+	because int32   // that interest
+	next    int32   // candidate in the same bucket
 }
 
-func newRanking(user *userv1.User, exclude []string, capacity int) *ranking {
-	r := &ranking{
-		user: user, recency: 1,
-		candidates: make([]candidate, 0, capacity), index: make(map[string]int, capacity),
+func newRanking(user *userv1.User, exclude []string) *ranking {
+	return &ranking{
+		user: user, exclude: slices.Sorted(slices.Values(exclude)), recency: 1,
+		candidates: make([]candidate, 0, usualCandidates),
 	}
-	for _, product := range slices.Concat(exclude, user.Hidden) {
-		r.index[product] = excluded
-	}
-	return r
 }
 
 // addSimilar scores the products paired with an interest. Call it for the newest interest first.
 func (r *ranking) addSimilar(interest string, s *productv1.Product) {
 	scale := r.recency / math.Sqrt(float64(max(s.Fans, 1)))
 	r.recency *= interestDecay
+	r.interests = append(r.interests, interest)
 	for i, other := range s.Similar {
+		c := r.candidate(other)
 		// The power 3/4 favours products that several interests agree on.
 		root := math.Sqrt(float64(recommend.Weight(s, i)) / recommend.MaxWeight)
-		r.add(other, float64(scale*root*math.Sqrt(root)), interest)
+		score := float64(scale * root * math.Sqrt(root))
+		if c.score += score; score > c.best {
+			c.because, c.best = int32(len(r.interests)), score
+		}
 	}
 }
 
@@ -66,57 +72,70 @@ func (r *ranking) addTrending(partitions []*productv1.Trending) {
 	}
 	for _, p := range partitions {
 		for i, product := range p.Products {
-			r.add(product, float64(trendingScore*portable.Exp(p.Trends[i]-highest)), "")
+			r.candidate(product).score += float64(trendingScore * portable.Exp(p.Trends[i]-highest))
 		}
 	}
 }
 
-func (r *ranking) add(product string, score float64, interest string) {
-	i, ok := r.index[product]
-	if !ok {
-		i = excluded
-		if _, m := recall(r.user, product); !m.seen() {
-			i = len(r.candidates)
-			r.candidates = append(r.candidates, candidate{product: product})
-		}
-		r.index[product] = i
-	}
-	if i == excluded {
-		return
-	}
-	c := &r.candidates[i]
-	c.score += score
-	if interest != "" && score > c.best {
-		c.because, c.best = interest, score
-	}
-}
-
-// sortBest moves the n best candidates to the front, in order. A query seldom needs more than a few of hundreds.
-func sortBest(all []candidate, n int) {
-	best := all[:n]
-	slices.SortFunc(best, compareCandidates)
-	for i := n; i < len(all); i++ {
-		if c := all[i]; compareCandidates(c, best[n-1]) < 0 {
-			at, _ := slices.BinarySearchFunc(best, c, compareCandidates)
-			all[i] = best[n-1]
-			copy(best[at+1:], best[at:])
-			best[at] = c
+// candidate finds or adds a product.
+func (r *ranking) candidate(product string) *candidate {
+	bucket := &r.buckets[hashProduct(product)%uint64(len(r.buckets))]
+	for i := *bucket; i != 0; i = r.candidates[i-1].next {
+		if c := &r.candidates[i-1]; c.product == product {
+			return c
 		}
 	}
+	r.candidates = append(r.candidates, candidate{product: product, next: *bucket})
+	*bucket = int32(len(r.candidates))
+	return &r.candidates[*bucket-1]
 }
 
-func compareCandidates(a, b candidate) int {
+// allowed reports whether the user and the request allow a product to be recommended.
+func (r *ranking) allowed(product string) bool {
+	_, excluded := slices.BinarySearch(r.exclude, product)
+	_, hidden := slices.BinarySearch(r.user.Hidden, product)
+	_, m := recall(r.user, product)
+	return !excluded && !hidden && !m.seen()
+}
+
+// hasAllowed reports whether at least n candidates are allowed.
+func (r *ranking) hasAllowed(n int) bool {
+	for i := 0; i < len(r.candidates) && n > 0; i++ {
+		if r.allowed(r.candidates[i].product) {
+			n--
+		}
+	}
+	return n == 0
+}
+
+// best returns up to n allowed candidates that rank below after, which may be nil, in order. A query seldom needs more
+// than a few of hundreds, so most are neither sorted nor checked.
+func (r *ranking) best(n int, after *candidate) []*candidate {
+	best := make([]*candidate, 0, min(n, len(r.candidates)))
+	for i := range r.candidates {
+		c := &r.candidates[i]
+		if len(best) == n && compareCandidates(c, best[n-1]) > 0 ||
+			after != nil && compareCandidates(c, after) <= 0 || !r.allowed(c.product) {
+			continue
+		}
+		at, _ := slices.BinarySearchFunc(best, c, compareCandidates)
+		best = slices.Insert(best[:min(len(best), n-1)], at, c)
+	}
+	return best
+}
+
+func compareCandidates(a, b *candidate) int {
 	if a.score != b.score {
 		return cmp.Compare(b.score, a.score)
 	}
 	return cmp.Compare(a.product, b.product)
 }
 
-func (c candidate) recommendation() *userv1.Recommendation {
-	reason := userv1.Reason_REASON_LIKED_TOGETHER
-	if c.because == "" {
-		reason = userv1.Reason_REASON_TRENDING
-	}
+func (r *ranking) recommendation(c *candidate) *userv1.Recommendation {
 	score := uint32(min(max(1000*c.score, 1), math.MaxUint32))
-	return &userv1.Recommendation{Product: c.product, Score: score, Because: c.because, Reason: reason}
+	out := &userv1.Recommendation{Product: c.product, Score: score, Reason: userv1.Reason_REASON_TRENDING}
+	if c.because != 0 {
+		out.Because, out.Reason = r.interests[c.because-1], userv1.Reason_REASON_LIKED_TOGETHER
+	}
+	return out
 }

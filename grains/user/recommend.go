@@ -24,12 +24,8 @@ func recommendations(v *grains.View, s *userv1.User, q *userv1.Recommend) (*user
 		return nil, err
 	}
 	limit := int(cmp.Or(q.Limit, defaultLimit))
-	trending, err := recommend.ReadTrending(v, q.Category)
-	if err != nil {
-		return nil, err
-	}
-	// Interests usually add about as many candidates as the trending lists do.
-	r := newRanking(s, q.Exclude, 2*len(trending)*len(trending[0].Products))
+	awaitTrending := recommend.StartTrending(v, q.Category)
+	r := newRanking(s, q.Exclude)
 	newestFirst := slices.Clone(s.Interests)
 	slices.Reverse(newestFirst)
 	for interests := range slices.Chunk(newestFirst, recentInterests) {
@@ -40,23 +36,31 @@ func recommendations(v *grains.View, s *userv1.User, q *userv1.Recommend) (*user
 		for i, product := range products {
 			r.addSimilar(interests[i], product)
 		}
-		if len(r.candidates) >= limit {
+		if r.hasAllowed(limit) {
 			break
 		}
 	}
+	trending, err := awaitTrending()
+	if err != nil {
+		return nil, err
+	}
 	r.addTrending(trending)
-	return firstEligible(v, r.candidates, q.Category, limit)
+	return r.firstEligible(v, q.Category, limit)
 }
 
 // firstEligible checks candidates against their own grains, so that hiding a product takes effect at once. The first
 // batch usually suffices. Later ones grow fast enough to reach every candidate within the limits of [grains.Read].
-func firstEligible(v *grains.View, rest []candidate, category string, limit int) (*userv1.Recommendations, error) {
+func (r *ranking) firstEligible(v *grains.View, category string, limit int) (*userv1.Recommendations, error) {
 	out := &userv1.Recommendations{}
-	for batch := 3; len(rest) > 0 && len(out.Products) < limit; batch *= 4 {
-		keys := make([]string, min(max(batch, limit-len(out.Products)), len(rest)))
-		sortBest(rest, len(keys))
-		for i := range keys {
-			keys[i] = rest[i].product
+	var last *candidate
+	for batch := 3; len(out.Products) < limit; batch *= 4 {
+		best := r.best(max(batch, limit-len(out.Products)), last)
+		if len(best) == 0 {
+			break
+		}
+		keys := make([]string, len(best))
+		for i, c := range best {
+			keys[i] = c.product
 		}
 		products, err := grains.Read[*productv1.Product](v, "product", keys...)
 		if err != nil {
@@ -65,10 +69,10 @@ func firstEligible(v *grains.View, rest []candidate, category string, limit int)
 		for i, p := range products {
 			inCategory := category == "" || slices.Contains(p.Categories, category)
 			if inCategory && !p.Hidden && p.Fans > 0 && len(out.Products) < limit {
-				out.Products = append(out.Products, rest[i].recommendation())
+				out.Products = append(out.Products, r.recommendation(best[i]))
 			}
 		}
-		rest = rest[len(keys):]
+		last = best[len(best)-1]
 	}
 	return out, nil
 }

@@ -32,7 +32,7 @@ var Kind = grains.Kind[*userv1.User]{
 	Doc:     "a user: rated and viewed products, interests and recommendations",
 	Handlers: grains.Handlers[*userv1.User]{
 		grains.On(rated), grains.On(viewed), grains.On(unrated), grains.On(suggested).AdminOnly(),
-		grains.On(hidden), grains.On(unhidden), grains.Query(recommendations),
+		grains.On(hidden), grains.On(unhidden), grains.Query(recommendations).ReadOnly(),
 	},
 	Earlier:  []grains.Logic[*userv1.User]{version1},
 	Requires: []*grains.Definition{recommend.Trending},

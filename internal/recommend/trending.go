@@ -32,13 +32,13 @@ func ReportTrend(t *grains.Turn, category string, trend float64) {
 	t.Send(trendingKind+"/"+partitionKey(partition, category), &productv1.TrendChanged{Product: t.Key(), Trend: trend})
 }
 
-// ReadTrending returns all partitions of the list of a category, or of the overall list for "".
-func ReadTrending(v *grains.View, category string) ([]*productv1.Trending, error) {
+// StartTrending starts to read all partitions of the list of a category, or of the overall list for "".
+func StartTrending(v *grains.View, category string) (wait func() ([]*productv1.Trending, error)) {
 	keys := make([]string, partitions)
 	for i := range keys {
 		keys[i] = partitionKey(i, category)
 	}
-	return grains.Read[*productv1.Trending](v, trendingKind, keys...)
+	return grains.StartRead[*productv1.Trending](v, trendingKind, keys...)
 }
 
 func partitionKey(partition int, category string) string {

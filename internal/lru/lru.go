@@ -1,0 +1,64 @@
+// Package lru provides a cache that is bounded in bytes and evicts the least recently used values.
+package lru
+
+import (
+	"container/list"
+	"sync"
+)
+
+// Cache is safe for concurrent use.
+type Cache[K comparable, V any] struct {
+	mu      sync.Mutex
+	free    int64
+	items   map[K]*list.Element
+	recency list.List
+}
+
+type item[K comparable, V any] struct {
+	key   K
+	value V
+	size  int64
+}
+
+// New returns a cache whose values have at most this total size.
+func New[K comparable, V any](capacity int64) *Cache[K, V] {
+	return &Cache[K, V]{free: capacity, items: map[K]*list.Element{}}
+}
+
+// Get returns the value of a key, or the zero value.
+func (c *Cache[K, V]) Get(key K) (value V) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	e := c.items[key]
+	if e == nil {
+		return value
+	}
+	c.recency.MoveToFront(e)
+	return e.Value.(*item[K, V]).value
+}
+
+// Put sets the value of a key. The size must be positive and include the key. One over the capacity empties the cache.
+func (c *Cache[K, V]) Put(key K, value V, size int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.evict(c.items[key])
+	c.items[key] = c.recency.PushFront(&item[K, V]{key, value, size})
+	for c.free -= size; c.free < 0; {
+		c.evict(c.recency.Back())
+	}
+}
+
+// Delete removes the value of a key, if it has one.
+func (c *Cache[K, V]) Delete(key K) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.evict(c.items[key])
+}
+
+func (c *Cache[K, V]) evict(e *list.Element) {
+	if e != nil {
+		evicted := c.recency.Remove(e).(*item[K, V])
+		delete(c.items, evicted.key)
+		c.free += evicted.size
+	}
+}
