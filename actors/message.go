@@ -172,8 +172,8 @@ type Get struct {
 	// AtSeq or AtTime (journal time, Unix microseconds) choose a past moment; both 0: now.
 	AtSeq  uint64
 	AtTime int64
-	// Known is the revision of a state that the caller has. If that is the current one, the answer may lack its State.
-	Known Revision
+	// Known, if set, is the revision of a state that the caller has. If that is current, the answer may lack its State.
+	Known *Revision
 
 	// The answer: State in wire form, the Seq, Position and Time (Unix microseconds) of its last record.
 	State    []byte

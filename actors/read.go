@@ -123,7 +123,7 @@ type Revision struct {
 func (g *Get) Revision() Revision { return Revision{Seq: g.Seq, Index: g.Position.Index, Time: g.Time} }
 
 // Unchanged reports whether the answer is the state that the caller has.
-func (g *Get) Unchanged() bool { return g.Seq != 0 && g.Revision() == g.Known }
+func (g *Get) Unchanged() bool { return g.Known != nil && *g.Known == g.Revision() }
 
 // getNow takes the state as it is behind all turns so far.
 func (s *Shard) getNow(g *Get) error {

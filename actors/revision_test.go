@@ -10,7 +10,7 @@ import (
 )
 
 func (r *rig) readKnown(known actors.Revision) *actors.Read {
-	return &actors.Read{Get: &actors.Get{Kind: r.kind, Key: "a", Known: known}}
+	return &actors.Read{Get: &actors.Get{Kind: r.kind, Key: "a", Known: &known}}
 }
 
 func TestStateIsOmittedOnlyWhileUnchanged(t *testing.T) {

@@ -60,7 +60,7 @@ func (r *stateRead) start(g *Gateway, stale bool) (err error) {
 		r.cached = r.cache.Get(r.cacheKey())
 	}
 	if r.cached != nil {
-		r.Key, r.Known = r.cached.key, r.cached.revision
+		r.Key, r.Known = r.cached.key, &r.cached.revision
 	} else {
 		r.Key = strings.Clone(r.Key) // the cache and the shard keep it, and it may be part of another grain's state
 	}
