@@ -475,8 +475,8 @@ func TestDefects(t *testing.T) {
 
 		// --- the node ---
 		{"node missing", func(w *world) { w.change(0, 0x7f, set(nil)) }, "shard 0 node: is missing"},
-		{"node format", func(w *world) { w.change(0, 0x7f, set([]byte(`{"format":4,"shards":4}`))) },
-			"format 4: written by a later version"},
+		{"node format", func(w *world) { w.change(0, 0x7f, set([]byte(`{"format":5,"shards":4}`))) },
+			"format 5: written by a later version"},
 		{"node shards", func(w *world) { w.change(0, 0x7f, set([]byte(`{"format":1,"shards":3}`))) }, "3 shards: must be a power of two"},
 		{"node not readable", func(w *world) { w.change(0, 0x7f, set([]byte(`{`))) },
 			"shard 0 node: cannot be decoded"},

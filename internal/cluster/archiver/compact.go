@@ -55,8 +55,8 @@ func (a *Archiver) Compact(ctx context.Context, id uint64) (*granaryv1.CompactSt
 	return out, nil
 }
 
-// reportUpgrade shows that sealing waits for the cluster version. That is normal in a rolling upgrade, so it is a problem
-// only for a compaction, which a node of an earlier release may have started.
+// reportUpgrade shows that sealing waits for the cluster version. That is normal in a rolling upgrade, so it is a
+// problem only for a compaction, which a node of an earlier release may have started.
 func (a *Archiver) reportUpgrade(out *granaryv1.NodeStorage) {
 	if !a.AwaitsUpgrade() {
 		return
