@@ -70,7 +70,7 @@ func (g *Gateway) clusterStatus(context.Context, *granaryv1.StatusRequest) (*gra
 		Nodes: uint32(len(v.Nodes)), NodesUp: uint32(h.Up), Shards: uint32(len(v.Shards)), ShardsLed: uint32(h.Led),
 		ShardsUnderReplicated: uint32(h.UnderReplicated), ShardsUnavailable: uint32(h.Unavailable), Moves: uint32(h.Moves), NodesDraining: uint32(h.Draining),
 		ClusterVersion: v.ClusterVersion, SuspendedGrains: v.SuspendedGrains(),
-		JournalAheadSeconds: v.JournalAhead().Seconds(),
+		JournalAheadSeconds: v.JournalAhead().Seconds(), Warnings: v.Warnings(),
 	}
 	if h.Degraded {
 		out.Health = granaryv1.ClusterHealth_CLUSTER_HEALTH_DEGRADED

@@ -20,6 +20,7 @@ type method struct {
 	access      access
 	streaming   bool
 	noRetries   bool
+	urgent      bool
 	alternative string
 	// bind adds the gRPC handler to the service and returns the HTTP/1.1 handler.
 	bind func(*endpoint, *grpc.ServiceDesc) http.Handler
@@ -30,6 +31,12 @@ type method struct {
 // withoutRetries marks a method that would take effect twice if a gRPC retry policy repeated it.
 func (m method) withoutRetries() method {
 	m.noRetries = true
+	return m
+}
+
+// latencySensitive marks a method to which bulk work yields.
+func (m method) latencySensitive() method {
+	m.urgent = true
 	return m
 }
 

@@ -48,6 +48,7 @@ import (
 	"github.com/granary-dev/granary/gateway/session"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/broker"
+	"github.com/granary-dev/granary/internal/flow"
 	"github.com/granary-dev/granary/internal/scan"
 	"github.com/granary-dev/granary/internal/view"
 )
@@ -149,7 +150,7 @@ const (
 	// minInFlight is what one batch of the largest size can cost, and some more.
 	minInFlight = 16 << 20
 	// costOfEvent is what an event costs beside its bytes, while it waits for its outcome.
-	costOfEvent = 512
+	costOfEvent = flow.EventCost
 	// streamWindow and connectionWindow are how much HTTP/2 clients may send ahead of us.
 	streamWindow     = 1 << 20
 	connectionWindow = 4 << 20
@@ -207,6 +208,7 @@ type Gateway struct {
 	scanner *scan.Cluster
 	metrics *metrics
 	budget  *semaphore.Weighted
+	flow    *flow.Controller // may be nil
 	gate    gate
 	// stopping is closed when Stop begins: who waits for a deferred reply goes, and subscriptions end, which have nothing
 	// outstanding.

@@ -6,17 +6,17 @@ import v1 "github.com/granary-dev/granary/proto/granary/v1"
 // access, without which it is denied. CONTRIBUTING.md has the steps for adding one.
 var methods = []method{
 	customUnary(v1.EventService_Publish_FullMethodName, "Publish", (*Gateway).publish).needs(publishEvents),
-	customUnary(v1.EventService_Ask_FullMethodName, "Ask", (*Gateway).askFor).needs(publishEvents),
+	customUnary(v1.EventService_Ask_FullMethodName, "Ask", (*Gateway).askFor).needs(publishEvents).latencySensitive(),
 	bidiStream[streamRequest, v1.PublishStreamRequest](
 		v1.EventService_PublishStream_FullMethodName, "PublishStream", (*Gateway).publishStream).needs(streamEvents).
 		overHTTP1("send batches to " + v1.EventService_Publish_FullMethodName),
 	bidiStream[multiplexRequest, v1.MultiplexRequest](
 		v1.MultiplexService_Multiplex_FullMethodName, "Multiplex", (*Gateway).multiplex).needs(carriesCalls),
 
-	unary(v1.GrainService_Get_FullMethodName, "Get", (*Gateway).get).needs(readGrain),
+	unary(v1.GrainService_Get_FullMethodName, "Get", (*Gateway).get).needs(readGrain).latencySensitive(),
 	unary(v1.GrainService_History_FullMethodName, "History", (*Gateway).history).needs(readGrain),
 	unary(v1.GrainService_List_FullMethodName, "List", (*Gateway).list).needs(readKind),
-	customUnary(v1.GrainService_Query_FullMethodName, "Query", (*Gateway).query).needs(readGrain),
+	customUnary(v1.GrainService_Query_FullMethodName, "Query", (*Gateway).query).needs(readGrain).latencySensitive(),
 	unary(v1.GrainService_ListReminders_FullMethodName, "ListReminders", (*Gateway).listReminders).needs(readKind),
 
 	unary(v1.KindService_List_FullMethodName, "ListKinds", (*Gateway).listKinds).needs(anyRole),

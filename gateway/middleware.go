@@ -73,6 +73,9 @@ func handle[In, Res any](ctx context.Context, e *endpoint, in In, h handler[In, 
 	if err := e.authorize(ctx, in); err != nil {
 		return nil, err
 	}
+	if e.urgent {
+		e.g.noteCall()
+	}
 	res, err := h(e.g, ctx, in)
 	e.audit(ctx, in, res, err)
 	if err != nil {

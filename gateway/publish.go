@@ -58,6 +58,13 @@ func (g *Gateway) publish(ctx context.Context, in *publishRequest) (*granaryv1.P
 		return nil, r
 	}
 
+	ticket, r := g.admitCall(ctx, len(in.Events), cost)
+	if r != nil {
+		group.Release()
+		return nil, r
+	}
+	defer g.finish(ticket)
+
 	c := calls.Get().(*call)
 	c.pending.Store(int32(len(group.Parts)) + 1) // one more, so that it does not end while parts are handed out
 	group.OnDone = c.onDone

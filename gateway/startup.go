@@ -38,6 +38,9 @@ func (g *Gateway) Attach(all *grains.Catalog, router routing.Router, cluster Clu
 	if g.guard != nil {
 		g.watchRegistry(all)
 	}
+	if source, ok := cluster.(flowSource); ok {
+		g.flow = source.Flow()
+	}
 	g.startSQL()
 	g.startBroker(all)
 	close(g.attached)

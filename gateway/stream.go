@@ -16,12 +16,13 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/intake"
 	"github.com/granary-dev/granary/gateway/session"
+	"github.com/granary-dev/granary/internal/flow"
 )
 
 // stream drives the session of one PublishStream.
 //
 // It has two goroutines. The receiver reads messages, checks them, steps the machine and hands the parts to their shards;
-// it waits where the machine has no room, the gateway no budget or a shard no place, and then the client is not read
+// it waits for room in the machine, the gateway's budget, flow control and the shards, and then the client is not read
 // from. The sender steps the machine with what the shards are done with and sends the responses. The handler's own
 // goroutine waits for the end, and cuts the stream when the sender does not get on.
 type stream struct {
@@ -29,6 +30,7 @@ type stream struct {
 	srv    grpc.ServerStream
 	ctx    context.Context
 	cancel context.CancelFunc
+	source flow.Source
 
 	mu      sync.Mutex // guards the machine
 	machine *session.Session
@@ -198,6 +200,7 @@ func poke(c chan struct{}) {
 
 // partDone is called by shards.
 func (s *stream) partDone(p *intake.Part) {
+	s.g.finish(p.Tag.(*flow.Ticket))
 	s.doneMu.Lock()
 	s.done = append(s.done, p)
 	s.doneMu.Unlock()
@@ -250,19 +253,34 @@ func (s *stream) take(in *streamRequest, request *session.Request) {
 
 // route hands parts to their shards. A part is not looked at again behind that: it may be somebody else's by then.
 func (s *stream) route(fx *session.Effects) {
-	for _, p := range fx.Route {
-		var refused *answer.Refusal
-		if s.halted.Load() {
-			refused = &answer.Refusal{Code: codes.Unavailable, Reason: answer.ShardUnavailable,
-				Message: "the batch was not dispatched to its shards"}
-		} else if err := s.g.router.Publish(s.ctx, p.Shard, &p.Batch, true); err != nil {
-			refused = answer.Routing(err)
+	for parts := fx.Route; len(parts) > 0; {
+		n, cost := flow.Slice(parts)
+		ticket, unadmitted := s.g.awaitTicket(s.ctx, &s.source, cost, n, nil)
+		for _, p := range parts[:n] {
+			p.Tag = ticket
+			refused := unadmitted
+			if refused == nil {
+				refused = s.dispatch(p)
+			}
+			if refused != nil {
+				s.g.finish(ticket)
+				var none session.Effects
+				s.step(&session.Refused{Part: p, Reason: refused}, &none)
+			}
 		}
-		if refused != nil {
-			var none session.Effects
-			s.step(&session.Refused{Part: p, Reason: refused}, &none)
-		}
+		parts = parts[n:]
 	}
+}
+
+func (s *stream) dispatch(p *intake.Part) *answer.Refusal {
+	if s.halted.Load() {
+		return &answer.Refusal{Code: codes.Unavailable, Reason: answer.ShardUnavailable,
+			Message: "the batch was not dispatched to its shards"}
+	}
+	if err := s.g.router.Publish(s.ctx, p.Shard, &p.Batch, true); err != nil {
+		return answer.Routing(err)
+	}
+	return nil
 }
 
 // waitForRoom returns false when nothing more may be read.

@@ -56,6 +56,11 @@ func (g *Gateway) publishMessages(ctx context.Context, in *messagesRequest) (*pb
 	defer g.budget.Release(cost)
 	g.metrics.events.Add(float64(n))
 	g.charge(ctx, max(0, n-1)) // the call itself counted as one
+	ticket, r := g.admitCall(ctx, n, cost)
+	if r != nil {
+		return nil, r
+	}
+	defer g.finish(ticket)
 	return brokered((*broker.Broker).Publish)(g, ctx, in.msg)
 }
 

@@ -49,6 +49,7 @@ func (n *Node) startMember(ctx context.Context, boot bootstrap.Config, peers pee
 		boot: bootstrap.New(boot, n.store, n.dir, network), versions: versions.New(n.opts.Catalog, n.dir, network)}
 	c.control = controller.New(controller.Config{Engine: e, Network: network, Endpoint: c.endpoint,
 		Versions: c.versions, Meter: n.meter, Recovery: recoveryTime, RebalancePause: rebalancePause})
+	c.endpoint.ShareFlow(n.meter.Flow)
 	operator := admin.NewCluster(e, n.meter, network, c.versions, &c.control.Health)
 	n.cluster, n.admin, n.opts.Catalog = c, operator, n.opts.Catalog.WithActive(c.versions.Kind)
 	e.Meta.Changed = func(t *placement.Table) {

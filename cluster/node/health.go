@@ -3,6 +3,7 @@ package node
 import (
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing"
@@ -35,10 +36,14 @@ func (n *Node) checkHealth() {
 	n.engine.CheckStalls()
 	n.checkSpace()
 	n.checkCorruption()
+	n.engine.CheckSealing()
+	var roundTrip time.Duration
 	if c := n.cluster; c != nil {
 		c.net.CompareClocks()
 		c.control.CheckHealth()
+		roundTrip = c.net.RoundTrip()
 	}
+	n.meter.SampleFlow(roundTrip)
 }
 
 func (n *Node) checkSpace() {

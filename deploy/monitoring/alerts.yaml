@@ -85,6 +85,27 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is at over 85% of its capacity."
           description: Look for a hot grain in granary top, or add nodes.
+      - alert: GranaryRefusingCalls
+        expr: rate(granary_overload_refusals_total[2m]) > 0.1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is overloaded and refuses some calls."
+          description: Look for a hot grain in granary top, lower the call rate, or add nodes.
+      - alert: GranaryThrashing
+        expr: granary_thrashing == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The active grains of {{ $labels.instance }} do not fit in memory."
+          description: Raise memory_budget, or add nodes.
+      - alert: GranarySealingDebt
+        expr: max_over_time(granary_sealing_debt_segments[2m]) >= 2
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is behind with sealing, so streams are rate limited."
+          description: Add CPUs or nodes, or check the speed of the archive with granary storage status.
       - alert: GranarySlowCommits
         expr: granary_commit_lag_seconds > 0.25
         for: 10m

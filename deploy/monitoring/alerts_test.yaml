@@ -12,6 +12,9 @@ tests:
       - {series: 'granary_archive_failing{job="granary"}', values: 0+0x20 1+0x20}
       - {series: 'granary_memory_headroom_ratio{job="granary"}', values: 0.2+0x20 0.05+0x20}
       - {series: 'granary_load_ratio{job="granary"}', values: 0.8+0x20 0.9+0x20}
+      - {series: 'granary_overload_refusals_total{job="granary"}', values: 0+1x20 80+60x20}
+      - {series: 'granary_thrashing{job="granary"}', values: 0+0x20 1+0x20}
+      - {series: 'granary_sealing_debt_segments{job="granary"}', values: 1.5+0x20 2.5+0x20}
       - {series: 'granary_commit_lag_seconds{job="granary"}', values: 0.2+0x20 0.3+0x20}
       - {series: 'granary_replication_lag_entries{job="granary"}', values: 9000+0x20 11000+0x20}
       - {series: 'granary_clock_offset_seconds{job="granary"}', values: 0.4+0x20 -0.6+0x20}
@@ -39,6 +42,9 @@ tests:
           - {labels: '{alertname="GranaryArchiveFailing"}', value: 1}
           - {labels: '{alertname="GranaryMemoryLow"}', value: 1}
           - {labels: '{alertname="GranaryOverloaded"}', value: 1}
+          - {labels: '{alertname="GranaryRefusingCalls"}', value: 1}
+          - {labels: '{alertname="GranaryThrashing"}', value: 1}
+          - {labels: '{alertname="GranarySealingDebt"}', value: 1}
           - {labels: '{alertname="GranarySlowCommits"}', value: 1}
           - {labels: '{alertname="GranaryReplicationLag"}', value: 1}
           - {labels: '{alertname="GranaryClockOffset"}', value: 1}

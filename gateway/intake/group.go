@@ -51,6 +51,16 @@ type Part struct {
 	Link actors.Link
 	// Refused tells that no shard took it.
 	Refused bool
+	// Tag is for the owner of the group.
+	Tag any
+}
+
+// Size returns the number of events and the bytes of their payloads.
+func (p *Part) Size() (events, bytes int) {
+	for i := range p.Batch.Events {
+		bytes += len(p.Batch.Events[i].Payload)
+	}
+	return len(p.Batch.Events), bytes
 }
 
 // Results are the outcomes of the events of a part that its shard took, in the order of Index.
@@ -95,7 +105,7 @@ func (g *Group) Release() {
 	for _, p := range g.Parts {
 		p.Batch.Events, p.Batch.Results, p.Batch.Link = nil, nil, nil
 		p.Batch.Refused, p.Batch.Why, p.Batch.Lack, p.Batch.Untaken = actors.Folded, "", nil, false
-		p.Link, p.Refused = actors.Link{}, false
+		p.Link, p.Refused, p.Tag = actors.Link{}, false, nil
 	}
 	clear(g.results)
 	g.spare = append(g.spare, g.Parts...)

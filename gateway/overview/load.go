@@ -30,6 +30,12 @@ type Load struct {
 	JournalAhead time.Duration
 	// StorageProblem is why sealing, segment repair or collection keeps failing; empty if they work.
 	StorageProblem string
+	// RefusedCalls is the rate per second of calls refused for overload.
+	RefusedCalls float64
+	// Thrashing is set while it keeps reloading grains that it has just evicted.
+	Thrashing bool
+	// SealingDebt of the worst shard that it leads, in segments.
+	SealingDebt float64
 }
 
 // Fraction of what the node can do: by whatever is used most.
@@ -82,7 +88,8 @@ func (l *Load) Message() *granaryv1.NodeLoad {
 	return &granaryv1.NodeLoad{Turns: l.Turns, ResidentGrains: l.ResidentGrains, ResidentBytes: l.ResidentBytes, DiskBytes: l.DiskBytes, RefusesEvents: l.Refuses != "",
 		Load: l.Fraction(), Cpu: l.CPU, Queue: l.Queue, Work: l.Work.Message(), MemoryBytes: l.MemoryBytes, MemoryLimitBytes: l.MemoryLimit,
 		DiskFreeBytes: l.DiskFree, DiskTotalBytes: l.DiskTotal, DiskReserveBytes: l.DiskReserve,
-		SuspendedGrains: l.SuspendedGrains, JournalAheadSeconds: l.JournalAhead.Seconds(), StorageProblem: l.StorageProblem}
+		SuspendedGrains: l.SuspendedGrains, JournalAheadSeconds: l.JournalAhead.Seconds(), StorageProblem: l.StorageProblem,
+		RefusedCallsPerSecond: l.RefusedCalls, Thrashing: l.Thrashing, SealingDebtSegments: l.SealingDebt}
 }
 
 // LoadOf is the load of another node that came over the wire.
@@ -91,6 +98,8 @@ func LoadOf(m *granaryv1.NodeLoad) *Load {
 		CPU: m.GetCpu(), Queue: m.GetQueue(), MemoryBytes: m.GetMemoryBytes(), MemoryLimit: m.GetMemoryLimitBytes(),
 		DiskFree: m.GetDiskFreeBytes(), DiskTotal: m.GetDiskTotalBytes(), DiskReserve: m.GetDiskReserveBytes()}
 	l.SuspendedGrains, l.StorageProblem = m.GetSuspendedGrains(), m.GetStorageProblem()
+	l.RefusedCalls, l.SealingDebt = m.GetRefusedCallsPerSecond(), m.GetSealingDebtSegments()
+	l.Thrashing = m.GetThrashing()
 	l.JournalAhead = time.Duration(m.GetJournalAheadSeconds() * float64(time.Second))
 	if w := m.GetWork(); w != nil {
 		l.Work = *ShardLoadOf(w)

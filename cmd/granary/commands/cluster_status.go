@@ -22,11 +22,14 @@ func (a *app) statusCommand() *cobra.Command {
 		Long: `Shows cluster health as seen by the target node. The first line starts with "healthy" or "degraded"
 and lists the most urgent problem first. Exits 1 if the cluster is degraded.
 
+Overload, thrashing and sealing debt are warnings, each with a remedy. They do not change the exit code.
+
 --watch prints a timestamped line on every change, and switches to another node if the target fails.
 
 JSON output: health, sentence, clusterId, clusterName, nodeId, nodeName, version, replicationFactor,
 failuresSurvived, nodes, nodesUp, shards, shardsLed, shardsUnderReplicated, shardsUnavailable, moves,
-nodesDraining, clusterVersion, suspendedGrains, journalAheadSeconds. With --watch, one object per line.`,
+nodesDraining, clusterVersion, suspendedGrains, journalAheadSeconds, warnings (condition, nodeId,
+message, remedy). With --watch, one object per line.`,
 		Example: `  granary status
   granary status -o json | jq -r .sentence`,
 		Args: noArguments,
@@ -64,6 +67,15 @@ type statusJSON struct {
 	ClusterVersion        uint32  `json:"clusterVersion"`
 	SuspendedGrains       uint64  `json:"suspendedGrains"`
 	JournalAheadSeconds   float64 `json:"journalAheadSeconds"`
+
+	Warnings []warningJSON `json:"warnings,omitempty"`
+}
+
+type warningJSON struct {
+	Condition string `json:"condition"`
+	NodeID    uint64 `json:"nodeId"`
+	Message   string `json:"message"`
+	Remedy    string `json:"remedy"`
 }
 
 func (a *app) clusterStatus(ctx context.Context, t *target) error {
@@ -101,11 +113,16 @@ func healthy(s *granaryv1.StatusResponse) bool {
 }
 
 func statusOf(s *granaryv1.StatusResponse) statusJSON {
+	var warnings []warningJSON
+	for _, w := range s.GetWarnings() {
+		warnings = append(warnings, warningJSON{w.GetCondition(), w.GetNodeId(), w.GetMessage(), w.GetRemedy()})
+	}
 	return statusJSON{
 		enumName(s.GetHealth().String(), "CLUSTER_HEALTH_"), s.GetSentence(), s.GetClusterId(), s.GetClusterName(), s.GetNodeId(), s.GetNodeName(), s.GetVersion(),
 		s.GetReplicationFactor(), s.GetFailuresSurvived(), s.GetNodes(), s.GetNodesUp(), s.GetShards(), s.GetShardsLed(),
 		s.GetShardsUnderReplicated(), s.GetShardsUnavailable(), s.GetMoves(), s.GetNodesDraining(),
 		max(s.GetClusterVersion(), clusterversion.Initial), s.GetSuspendedGrains(), s.GetJournalAheadSeconds(),
+		warnings,
 	}
 }
 
@@ -143,14 +160,18 @@ func (a *app) showStatus(s *granaryv1.StatusResponse) error {
 	if n := s.GetNodesDraining(); n > 0 {
 		nodes += fmt.Sprintf(", %s draining", count(n))
 	}
-	return a.figures(
-		figure{"cluster", plain(cluster)},
-		figure{"reported by", plain(fmt.Sprintf("node %s, version %s", nodeCalled(s.GetNodeId(), s.GetNodeName()),
+	figures := []figure{
+		{"cluster", plain(cluster)},
+		{"reported by", plain(fmt.Sprintf("node %s, version %s", nodeCalled(s.GetNodeId(), s.GetNodeName()),
 			cmp.Or(s.GetVersion(), "unknown")))},
-		figure{"nodes", nodes},
-		figure{"shards", shards},
-		figure{"fault tolerance", several(s.GetFailuresSurvived(), "node")},
-	)
+		{"nodes", nodes},
+		{"shards", shards},
+		{"fault tolerance", several(s.GetFailuresSurvived(), "node")},
+	}
+	for _, w := range s.GetWarnings() {
+		figures = append(figures, figure{"warning", plain(w.GetMessage())}, figure{"remedy", plain(w.GetRemedy())})
+	}
+	return a.figures(figures...)
 }
 
 // nodeCalled is how a node is spoken of.

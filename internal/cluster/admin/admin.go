@@ -20,6 +20,7 @@ import (
 	"github.com/granary-dev/granary/internal/cluster/metrics"
 	"github.com/granary-dev/granary/internal/cluster/peer"
 	"github.com/granary-dev/granary/internal/cluster/versions"
+	"github.com/granary-dev/granary/internal/flow"
 	metav1 "github.com/granary-dev/granary/proto/granary/meta/v1"
 )
 
@@ -41,6 +42,9 @@ func NewCluster(e *engine.Engine, m *metrics.Meter, n *peer.Network, v *versions
 ) *Cluster {
 	return &Cluster{storage: storage{e}, engine: e, dir: e.Directory, meter: m, net: n, versions: v, health: h}
 }
+
+// Flow returns the flow control for the node's gateway.
+func (c *Cluster) Flow() *flow.Controller { return c.meter.Flow }
 
 // record commits a command to the meta group. The result may be a refusal.
 func (c *Cluster) record(ctx context.Context, what string, cmd *metav1.Command) (*metav1.Result, error) {

@@ -19,6 +19,7 @@ import (
 	"github.com/granary-dev/granary/internal/cluster/metrics"
 	"github.com/granary-dev/granary/internal/cluster/split"
 	"github.com/granary-dev/granary/internal/clusterversion"
+	"github.com/granary-dev/granary/internal/flow"
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
@@ -40,6 +41,9 @@ func NewStandalone(e *engine.Engine, m *metrics.Meter, version string) *Standalo
 	return &Standalone{engine: e, meter: m, Self: overview.Node{ID: e.Node, Version: version, GoArch: runtime.GOARCH,
 		Status: overview.Up, Since: time.UnixMicro(e.Directory.Now())}, storage: storage{e}}
 }
+
+// Flow returns the flow control for the node's gateway.
+func (s *Standalone) Flow() *flow.Controller { return s.meter.Flow }
 
 // View describes the node and its shards.
 func (s *Standalone) View() *overview.View {

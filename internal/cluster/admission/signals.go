@@ -16,6 +16,8 @@ type Signals struct {
 	L0Sublevels int
 	// FsyncLatency is the mean duration of WAL fsyncs; 0 if there were none.
 	FsyncLatency time.Duration
+	// FsyncMedian is an upper bound of their median, which CPU contention distorts less.
+	FsyncMedian time.Duration
 }
 
 // Sampler returns a function that measures this process and a store. It is not safe for concurrent use.
@@ -30,10 +32,26 @@ func Sampler(store func() *pebble.Metrics) func() Signals {
 		fsyncs := metric.GetHistogram()
 		if n := fsyncs.GetSampleCount() - lastFsyncs.GetSampleCount(); n > 0 {
 			s.FsyncLatency = time.Duration((fsyncs.GetSampleSum() - lastFsyncs.GetSampleSum()) / float64(n))
+			s.FsyncMedian = medianBetween(lastFsyncs, fsyncs)
 		}
 		lastWaits, lastFsyncs = waits, fsyncs
 		return s
 	}
+}
+
+// medianBetween returns the bucket bound of the median of the values added between two readings. before may be nil.
+func medianBetween(before, after *dto.Histogram) (bound time.Duration) {
+	total := after.GetSampleCount() - before.GetSampleCount()
+	for i, b := range after.GetBucket() {
+		n := b.GetCumulativeCount()
+		if before != nil {
+			n -= before.GetBucket()[i].GetCumulativeCount()
+		}
+		if bound = time.Duration(b.GetUpperBound()); 2*n >= total {
+			break
+		}
+	}
+	return bound
 }
 
 func schedulerWaits() *runtimemetrics.Float64Histogram {

@@ -2,8 +2,10 @@ package engine
 
 import (
 	"context"
+	"math"
 	"math/rand/v2"
 	"runtime"
+	"sync/atomic"
 	"time"
 
 	"github.com/granary-dev/granary/cluster/routing"
@@ -36,7 +38,7 @@ func (e *Engine) OpenArchiver(cfg archiver.Config, router routing.Router) {
 		if urgent {
 			return e.Admission.Wait(ctx, admission.Recovery, bytes)
 		}
-		return e.Admission.Wait(ctx, admission.Maintenance, bytes)
+		return e.Admission.Wait(ctx, admission.Maintenance, archiver.Discount(bytes, e.SealingDebt()))
 	}
 	cfg.Policies = func(ctx context.Context) (retention.Policies, error) {
 		ctx, cancel := context.WithTimeout(ctx, policyTimeout)
@@ -74,3 +76,14 @@ func (e *Engine) startArchiver() {
 		})
 	}
 }
+
+type sealingDebt struct {
+	archiver.Debt
+	latest atomic.Uint64 // bits of a float64
+}
+
+// CheckSealing updates [Engine.SealingDebt]. One goroutine must call it every second.
+func (e *Engine) CheckSealing() { e.debt.latest.Store(math.Float64bits(e.debt.Sample(e.Archiver))) }
+
+// SealingDebt returns the last sample of [archiver.Debt].
+func (e *Engine) SealingDebt() float64 { return math.Float64frombits(e.debt.latest.Load()) }

@@ -79,6 +79,7 @@ type Engine struct {
 	metaWake tasks.Signal
 	turns    *slots.File // may be nil
 	stalls   stalls
+	debt     sealingDebt
 	running  atomic.Bool
 	watchdog *tasks.Group // outlives Tasks, because a turn may hang during shutdown
 

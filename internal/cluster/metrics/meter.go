@@ -10,8 +10,10 @@ import (
 	"github.com/granary-dev/granary/actors/heat"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway/overview"
+	"github.com/granary-dev/granary/internal/cluster/admission"
 	"github.com/granary-dev/granary/internal/cluster/engine"
 	"github.com/granary-dev/granary/internal/cluster/replica"
+	"github.com/granary-dev/granary/internal/flow"
 	"github.com/granary-dev/granary/internal/resources"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -27,6 +29,10 @@ const (
 type Meter struct {
 	// Tuning returns the node's tuning, or nil if it is off. The owner may replace it before the node starts.
 	Tuning func() *granaryv1.NodeTuning
+	// Flow admits the bulk work of the node's gateway.
+	Flow *flow.Controller
+	// Pool is the memory for grains. The owner sets it before the node starts.
+	Pool *actors.Pool
 
 	engine      *engine.Engine
 	memoryLimit uint64 // 0 if unknown
@@ -37,6 +43,11 @@ type Meter struct {
 	sampled time.Time
 	cpuTime int64
 	shards  []shardMeter
+	thrash  thrashing
+
+	// Owned by the caller of SampleFlow.
+	signals func() admission.Signals
+	fsync   time.Duration
 
 	// Owned by the caller of Annotate.
 	sizes map[uint64]diskSize
@@ -44,16 +55,20 @@ type Meter struct {
 }
 
 type sample struct {
-	total      overview.ShardLoad
-	shards     []overview.ShardLoad // by shard id - 1
-	cpu, queue float64              // fractions
-	memory     uint64
+	total        overview.ShardLoad
+	shards       []overview.ShardLoad // by shard id - 1
+	cpu, queue   float64              // fractions
+	memory       uint64
+	refused      float64 // calls per second
+	refusedTotal uint64
+	thrashing    bool
 }
 
 type shardMeter struct {
 	last    actors.Stats
 	load    overview.ShardLoad
 	commits histogram
+	reloads float64 // per second
 }
 
 // NewMeter returns a meter for an engine that need not be open yet.
@@ -62,6 +77,7 @@ func NewMeter(e *engine.Engine) *Meter {
 	m := &Meter{engine: e, memoryLimit: limits.Memory, cpus: limits.CPUs, sampled: time.Now(), cpuTime: cpuTime(),
 		sizes: map[uint64]diskSize{}, hot: map[uint64]<-chan []heat.Grain{}}
 	m.Tuning = func() *granaryv1.NodeTuning { return nil }
+	m.Flow = newFlow()
 	m.latest.Store(&sample{memory: residentMemory()})
 	return m
 }
@@ -83,9 +99,11 @@ func (i interval) average(old, current float64) float64 {
 }
 
 // Sample updates the rates. It should run every second.
-func (m *Meter) Sample() { m.sample(m.engine.All()) }
+func (m *Meter) Sample() { m.sample(m.engine.All(), m.refused()) }
 
-func (m *Meter) sample(replicas []*replica.Replica) {
+func (m *Meter) refused() uint64 { return m.engine.Refused.Load() + m.Flow.Refused.Load() }
+
+func (m *Meter) sample(replicas []*replica.Replica, refused uint64) {
 	elapsed, cpu := interval(time.Since(m.sampled).Seconds()), cpuTime()
 	last, next := m.latest.Load(), &sample{memory: residentMemory()}
 	// GOMAXPROCS alone is not enough: Go rounds the quota up, and to at least 2.
@@ -94,28 +112,32 @@ func (m *Meter) sample(replicas []*replica.Replica) {
 	m.sampled, m.cpuTime = time.Now(), cpu
 	m.shards = append(m.shards, make([]shardMeter, len(replicas)-len(m.shards))...)
 	var commits histogram
-	fullest, sum := 0.0, &next.total
+	fullest, reloads, sum := 0.0, 0.0, &next.total
 	for i, r := range replicas {
 		l := m.shards[i].update(r, elapsed)
 		next.shards = append(next.shards, l)
 		commits.add(&m.shards[i].commits)
+		reloads += m.shards[i].reloads
 		fullest = max(fullest, float64(l.Queued)/replica.MaxQueued, float64(l.QueuedBytes)/replica.MaxQueuedBytes)
 		sum.Events, sum.Turns, sum.Bytes = sum.Events+l.Events, sum.Turns+l.Turns, sum.Bytes+l.Bytes
 		sum.Queued, sum.QueuedBytes = sum.Queued+l.Queued, sum.QueuedBytes+l.QueuedBytes
 	}
 	sum.Commit, sum.CommitP99 = commits.summary()
 	next.queue = elapsed.average(last.queue, min(1, fullest))
+	next.refused = elapsed.average(last.refused, float64(refused-last.refusedTotal)/float64(elapsed))
+	next.refusedTotal, next.thrashing = refused, m.thrash.update(elapsed, reloads, sum.Turns)
 	m.latest.Store(next)
 }
 
 func (s *shardMeter) update(r *replica.Replica, elapsed interval) overview.ShardLoad {
 	now, l := r.Stats().Stats, &s.load
-	if now.Turns < s.last.Turns { // a new state machine
+	if now.Turns < s.last.Turns || now.Reloads < s.last.Reloads { // a new state machine
 		s.last = actors.Stats{}
 	}
 	l.Events = elapsed.average(l.Events, float64(now.Events-s.last.Events)/float64(elapsed))
 	l.Turns = elapsed.average(l.Turns, float64(now.Turns-s.last.Turns)/float64(elapsed))
 	l.Bytes = elapsed.average(l.Bytes, float64(now.EventBytes-s.last.EventBytes)/float64(elapsed))
+	s.reloads = elapsed.average(s.reloads, float64(now.Reloads-s.last.Reloads)/float64(elapsed))
 	events, size := r.Queued()
 	l.Queued, l.QueuedBytes = uint64(events), uint64(size)
 	s.commits.update(&now.Commits, &s.last.Commits, elapsed.decay())
@@ -143,7 +165,8 @@ func (m *Meter) Load() *overview.Load {
 	l := &overview.Load{Turns: stats.Turns, ResidentGrains: uint64(stats.Resident), ResidentBytes: uint64(stats.Bytes),
 		SuspendedGrains: uint64(stats.Suspended), DiskBytes: disk.StoreBytes + disk.SegmentBytes,
 		CPU: s.cpu, Queue: s.queue, Work: s.total, MemoryBytes: s.memory, MemoryLimit: m.memoryLimit,
-		StorageProblem: disk.Problem}
+		StorageProblem: disk.Problem, RefusedCalls: s.refused, Thrashing: s.thrashing,
+		SealingDebt: m.engine.SealingDebt()}
 	for _, st := range m.engine.Statuses() {
 		if st.Leading {
 			l.JournalAhead = max(l.JournalAhead, time.Duration(st.Ahead)*time.Microsecond)

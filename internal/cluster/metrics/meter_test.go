@@ -15,7 +15,7 @@ func TestMeterUsesContainerLimits(t *testing.T) {
 	}
 	// A quarter of a CPU for an hour, under a quota of half a CPU.
 	m.cpus, m.sampled, m.cpuTime = 0.5, m.sampled.Add(-time.Hour), m.cpuTime-time.Hour.Microseconds()/4
-	m.sample(nil)
+	m.sample(nil, 0)
 	if load := m.latest.Load().cpu; load < 0.49 || load > 0.51 {
 		t.Errorf("CPU load is %v, want 0.5", load)
 	}

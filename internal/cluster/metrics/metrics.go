@@ -9,6 +9,7 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/overview"
 	"github.com/granary-dev/granary/internal/cluster/replica"
+	"github.com/granary-dev/granary/internal/flow"
 )
 
 type figure struct {
@@ -25,6 +26,9 @@ type reading struct {
 	checks, differences, dropped                      float64
 	load                                              *overview.Load
 	waiting, held                                     float64
+	flow                                              flow.Stats
+	pool                                              *actors.Pool
+	refused                                           uint64
 }
 
 func counter(name, help string, value func(*reading) float64) figure {
@@ -62,6 +66,26 @@ var figures = []figure{
 	counter("activations_total", "Grains loaded.", func(r *reading) float64 { return float64(r.stats.Activations) }),
 	counter("passivations_total", "Grains evicted from memory.",
 		func(r *reading) float64 { return float64(r.stats.Passivations) }),
+	counter("evictions_total", "Grains evicted because the memory pool was full.",
+		func(r *reading) float64 { return float64(r.stats.Evictions) }),
+	counter("reloads_total", "Loads of recently evicted grains.",
+		func(r *reading) float64 { return float64(r.stats.Reloads) }),
+	gauge("thrashing", "1 while reloads are a tenth of the turns or more.",
+		func(r *reading) float64 { return one(r.load.Thrashing) }),
+	gauge("pool_budget_bytes", "Size of the memory pool for grains.",
+		func(r *reading) float64 { return float64(r.pool.Budget()) }),
+	gauge("pool_used_bytes", "Used part of the memory pool for grains.",
+		func(r *reading) float64 { return float64(r.pool.Used()) }),
+	counter("overload_refusals_total", "Calls refused by an overloaded shard or by flow control, once per shard.",
+		func(r *reading) float64 { return float64(r.refused) }),
+	gauge("flow_window_bytes", "Bulk work that the gateway may have in flight, at 512 bytes per event plus payload.",
+		func(r *reading) float64 { return float64(r.flow.Window) }),
+	gauge("flow_target_seconds", "Latency of bulk work that flow control aims for.",
+		func(r *reading) float64 { return r.flow.Target.Seconds() }),
+	counter("flow_wait_seconds_total", "Time that bulk work waited for admission at the gateway.",
+		func(r *reading) float64 { return r.flow.Waited.Seconds() }),
+	gauge("sealing_debt_segments", "How far sealing has fallen behind in the worst shard led here.",
+		func(r *reading) float64 { return r.load.SealingDebt }),
 	counter("entries_total", "Entries proposed.", func(r *reading) float64 { return float64(r.stats.Entries) }),
 	counter("checkpoints_total", "Checkpoints of derived keys.",
 		func(r *reading) float64 { return float64(r.stats.Checkpoints) }),
@@ -148,6 +172,7 @@ func (m *Meter) Collect(ch chan<- prometheus.Metric) {
 		walBytes: float64(store.WAL.BytesWritten), flushes: float64(store.Flush.Count),
 		compactions: float64(store.Compact.Count), full: e.Store.Full(), damaged: e.Store.Damaged() != nil,
 		checks: float64(e.Checks.Load()), differences: float64(e.Differences.Load()), dropped: float64(e.Deleted.Load())}
+	r.flow, r.pool, r.refused = m.Flow.Stats(), m.Pool, m.refused()
 	for _, f := range figures {
 		ch <- prometheus.MustNewConstMetric(f.desc, f.kind, f.value(r))
 	}

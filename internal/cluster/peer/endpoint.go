@@ -14,6 +14,7 @@ import (
 	"github.com/granary-dev/granary/internal/cluster/engine"
 	"github.com/granary-dev/granary/internal/cluster/multiraft"
 	"github.com/granary-dev/granary/internal/cluster/tasks"
+	"github.com/granary-dev/granary/internal/flow"
 )
 
 const (
@@ -29,6 +30,7 @@ type Endpoint struct {
 
 	net       *Network
 	engine    *engine.Engine
+	flow      *flow.Controller // may be nil
 	rerouted  tasks.Signal
 	outgoing  map[uint64][]transport.RaftMessage // by node; owned by the Raft loop
 	snapshots sync.Map                           // snapshotKey to SnapshotProgress
@@ -125,7 +127,9 @@ func (p *Endpoint) Input(from, shard uint64, kind uint32, data []byte) {
 	if !p.engine.Running() {
 		return
 	}
-	if err := p.engine.Receive(from, shard, kind, data); err != nil {
+	if shard == flowShard && kind == flowKind {
+		p.observeFlow(from, data)
+	} else if err := p.engine.Receive(from, shard, kind, data); err != nil {
 		p.net.log.Error("cannot decode a message from a peer", "node", from, "shard", shard, "kind", kind, "error", err)
 	}
 }

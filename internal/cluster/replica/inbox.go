@@ -18,6 +18,7 @@ const (
 type inbox struct {
 	inputs                  []any
 	events, bytes, requests int
+	shedder                 shedder
 	overloaded, closed      bool
 	room                    chan struct{} // closed when blocked publishers should retry
 }
@@ -49,12 +50,13 @@ func (r *Replica) pushAndUnlock(in any) {
 	}
 }
 
-func (r *Replica) take() (inputs []any, paused bool) {
+func (r *Replica) take(now int64) (inputs []any, paused bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	q := &r.inbox
 	inputs = q.inputs
 	q.inputs, q.events, q.bytes, r.spare = r.spare, 0, 0, nil
+	q.shedder.run(now)
 	return inputs, r.status.Paused
 }
 
@@ -74,10 +76,14 @@ func (r *Replica) Request(in any) error {
 	return nil
 }
 
-// Publish queues a batch. If the queue is full, it blocks or returns routing.ErrOverloaded.
+// Publish queues a batch. If the queue is full or too slow, it blocks or returns routing.ErrOverloaded.
 func (r *Replica) Publish(ctx context.Context, b *actors.Batch, block bool) error {
+	stream := block || b.Link != nil // flow control slows these at their gateway
 	for {
-		room, err := r.offer(b)
+		room, err := r.offer(b, stream)
+		if room != nil && !stream {
+			r.set.Refused.Add(1)
+		}
 		if room == nil || !block {
 			return err
 		}
@@ -94,7 +100,7 @@ func (r *Replica) Publish(ctx context.Context, b *actors.Batch, block bool) erro
 	}
 }
 
-func (r *Replica) offer(b *actors.Batch) (room <-chan struct{}, err error) {
+func (r *Replica) offer(b *actors.Batch, stream bool) (room <-chan struct{}, err error) {
 	size := 0
 	for i := range b.Events {
 		size += len(b.Events[i].Payload)
@@ -102,7 +108,7 @@ func (r *Replica) offer(b *actors.Batch) (room <-chan struct{}, err error) {
 	r.mu.Lock()
 	q := &r.inbox
 	fits := q.events == 0 || q.events+len(b.Events) <= MaxQueued && q.bytes+size <= MaxQueuedBytes
-	if fits && !q.overloaded && !q.closed {
+	if fits && !q.overloaded && !q.closed && (stream || q.shedder.admit(r.cfg.Directory.Now())) {
 		q.events += len(b.Events)
 		q.bytes += size
 		r.pushAndUnlock(b)

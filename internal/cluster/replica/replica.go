@@ -102,7 +102,7 @@ func (r *Replica) Run(now int64) *Effects {
 	if r.restart != nil && r.restart.previous != nil {
 		r.reopen(now)
 	}
-	inputs, paused := r.take()
+	inputs, paused := r.take(now)
 	r.process(now, inputs)
 	if r.fx.Leading || r.fx.Unfit != nil {
 		r.elected(r.fx.Unfit)
@@ -276,7 +276,7 @@ func (r *Replica) Close(checkpoint bool) (err error) {
 	r.mu.Lock()
 	r.inbox.closed = true
 	r.mu.Unlock()
-	queued, _ := r.take()
+	queued, _ := r.take(0)
 	for _, in := range slices.Concat(r.deferred, queued) {
 		r.refuse(in, actors.Unavailable, routing.ErrStopping.Error())
 	}

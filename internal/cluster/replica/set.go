@@ -50,6 +50,8 @@ type Set struct {
 	Splits   split.Coordinator
 	// Checks, Differences and Deleted count consistency checks, divergent replicas and deleted replicas.
 	Checks, Differences, Deleted atomic.Uint64
+	// Refused counts the calls that an overloaded shard refused.
+	Refused atomic.Uint64
 
 	cfg       Config
 	meta      *Meta

@@ -323,8 +323,10 @@ type StatusResponse struct {
 	SuspendedGrains uint64 `protobuf:"varint,19,opt,name=suspended_grains,json=suspendedGrains,proto3" json:"suspended_grains,omitempty"`
 	// Largest lead of any shard's journal time over the clock; 0 if under two seconds.
 	JournalAheadSeconds float64 `protobuf:"fixed64,20,opt,name=journal_ahead_seconds,json=journalAheadSeconds,proto3" json:"journal_ahead_seconds,omitempty"`
-	unknownFields       protoimpl.UnknownFields
-	sizeCache           protoimpl.SizeCache
+	// Conditions that cost performance. They do not affect health.
+	Warnings      []*Warning `protobuf:"bytes,21,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StatusResponse) Reset() {
@@ -497,6 +499,86 @@ func (x *StatusResponse) GetJournalAheadSeconds() float64 {
 	return 0
 }
 
+func (x *StatusResponse) GetWarnings() []*Warning {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
+// Warning is a lack of capacity on one node.
+type Warning struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// "overload", "thrashing" or "sealing_debt". Later releases may add more.
+	Condition string `protobuf:"bytes,1,opt,name=condition,proto3" json:"condition,omitempty"`
+	// Id of the node.
+	NodeId uint64 `protobuf:"varint,2,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	// Human-readable description.
+	Message string `protobuf:"bytes,3,opt,name=message,proto3" json:"message,omitempty"`
+	// What the operator can do.
+	Remedy        string `protobuf:"bytes,4,opt,name=remedy,proto3" json:"remedy,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Warning) Reset() {
+	*x = Warning{}
+	mi := &file_granary_v1_cluster_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Warning) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Warning) ProtoMessage() {}
+
+func (x *Warning) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_v1_cluster_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Warning.ProtoReflect.Descriptor instead.
+func (*Warning) Descriptor() ([]byte, []int) {
+	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Warning) GetCondition() string {
+	if x != nil {
+		return x.Condition
+	}
+	return ""
+}
+
+func (x *Warning) GetNodeId() uint64 {
+	if x != nil {
+		return x.NodeId
+	}
+	return 0
+}
+
+func (x *Warning) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
+func (x *Warning) GetRemedy() string {
+	if x != nil {
+		return x.Remedy
+	}
+	return ""
+}
+
 // ListNodesRequest has no parameters.
 type ListNodesRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -506,7 +588,7 @@ type ListNodesRequest struct {
 
 func (x *ListNodesRequest) Reset() {
 	*x = ListNodesRequest{}
-	mi := &file_granary_v1_cluster_proto_msgTypes[2]
+	mi := &file_granary_v1_cluster_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -518,7 +600,7 @@ func (x *ListNodesRequest) String() string {
 func (*ListNodesRequest) ProtoMessage() {}
 
 func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_cluster_proto_msgTypes[2]
+	mi := &file_granary_v1_cluster_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -531,7 +613,7 @@ func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesRequest.ProtoReflect.Descriptor instead.
 func (*ListNodesRequest) Descriptor() ([]byte, []int) {
-	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{2}
+	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{3}
 }
 
 // ListNodesResponse holds all nodes.
@@ -545,7 +627,7 @@ type ListNodesResponse struct {
 
 func (x *ListNodesResponse) Reset() {
 	*x = ListNodesResponse{}
-	mi := &file_granary_v1_cluster_proto_msgTypes[3]
+	mi := &file_granary_v1_cluster_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -557,7 +639,7 @@ func (x *ListNodesResponse) String() string {
 func (*ListNodesResponse) ProtoMessage() {}
 
 func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_cluster_proto_msgTypes[3]
+	mi := &file_granary_v1_cluster_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -570,7 +652,7 @@ func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesResponse.ProtoReflect.Descriptor instead.
 func (*ListNodesResponse) Descriptor() ([]byte, []int) {
-	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{3}
+	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ListNodesResponse) GetNodes() []*Node {
@@ -619,7 +701,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_granary_v1_cluster_proto_msgTypes[4]
+	mi := &file_granary_v1_cluster_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -631,7 +713,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_cluster_proto_msgTypes[4]
+	mi := &file_granary_v1_cluster_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -644,7 +726,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{4}
+	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Node) GetId() uint64 {
@@ -767,7 +849,7 @@ type DrainNodeRequest struct {
 
 func (x *DrainNodeRequest) Reset() {
 	*x = DrainNodeRequest{}
-	mi := &file_granary_v1_cluster_proto_msgTypes[5]
+	mi := &file_granary_v1_cluster_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -779,7 +861,7 @@ func (x *DrainNodeRequest) String() string {
 func (*DrainNodeRequest) ProtoMessage() {}
 
 func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_cluster_proto_msgTypes[5]
+	mi := &file_granary_v1_cluster_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -792,7 +874,7 @@ func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeRequest.ProtoReflect.Descriptor instead.
 func (*DrainNodeRequest) Descriptor() ([]byte, []int) {
-	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{5}
+	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *DrainNodeRequest) GetNode() string {
@@ -837,7 +919,7 @@ type DrainNodeResponse struct {
 
 func (x *DrainNodeResponse) Reset() {
 	*x = DrainNodeResponse{}
-	mi := &file_granary_v1_cluster_proto_msgTypes[6]
+	mi := &file_granary_v1_cluster_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -849,7 +931,7 @@ func (x *DrainNodeResponse) String() string {
 func (*DrainNodeResponse) ProtoMessage() {}
 
 func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_cluster_proto_msgTypes[6]
+	mi := &file_granary_v1_cluster_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -862,7 +944,7 @@ func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeResponse.ProtoReflect.Descriptor instead.
 func (*DrainNodeResponse) Descriptor() ([]byte, []int) {
-	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{6}
+	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *DrainNodeResponse) GetNode() uint64 {
@@ -922,7 +1004,7 @@ type MoveShardRequest struct {
 
 func (x *MoveShardRequest) Reset() {
 	*x = MoveShardRequest{}
-	mi := &file_granary_v1_cluster_proto_msgTypes[7]
+	mi := &file_granary_v1_cluster_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -934,7 +1016,7 @@ func (x *MoveShardRequest) String() string {
 func (*MoveShardRequest) ProtoMessage() {}
 
 func (x *MoveShardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_cluster_proto_msgTypes[7]
+	mi := &file_granary_v1_cluster_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -947,7 +1029,7 @@ func (x *MoveShardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveShardRequest.ProtoReflect.Descriptor instead.
 func (*MoveShardRequest) Descriptor() ([]byte, []int) {
-	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{7}
+	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *MoveShardRequest) GetShard() uint64 {
@@ -990,7 +1072,7 @@ type MoveShardResponse struct {
 
 func (x *MoveShardResponse) Reset() {
 	*x = MoveShardResponse{}
-	mi := &file_granary_v1_cluster_proto_msgTypes[8]
+	mi := &file_granary_v1_cluster_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1002,7 +1084,7 @@ func (x *MoveShardResponse) String() string {
 func (*MoveShardResponse) ProtoMessage() {}
 
 func (x *MoveShardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_cluster_proto_msgTypes[8]
+	mi := &file_granary_v1_cluster_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1015,7 +1097,7 @@ func (x *MoveShardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveShardResponse.ProtoReflect.Descriptor instead.
 func (*MoveShardResponse) Descriptor() ([]byte, []int) {
-	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{8}
+	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *MoveShardResponse) GetShard() uint64 {
@@ -1062,7 +1144,7 @@ type PlanRequest struct {
 
 func (x *PlanRequest) Reset() {
 	*x = PlanRequest{}
-	mi := &file_granary_v1_cluster_proto_msgTypes[9]
+	mi := &file_granary_v1_cluster_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1074,7 +1156,7 @@ func (x *PlanRequest) String() string {
 func (*PlanRequest) ProtoMessage() {}
 
 func (x *PlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_cluster_proto_msgTypes[9]
+	mi := &file_granary_v1_cluster_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1087,7 +1169,7 @@ func (x *PlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanRequest.ProtoReflect.Descriptor instead.
 func (*PlanRequest) Descriptor() ([]byte, []int) {
-	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{9}
+	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{10}
 }
 
 // PlanResponse is the placement plan, computed from the responding node's view.
@@ -1105,7 +1187,7 @@ type PlanResponse struct {
 
 func (x *PlanResponse) Reset() {
 	*x = PlanResponse{}
-	mi := &file_granary_v1_cluster_proto_msgTypes[10]
+	mi := &file_granary_v1_cluster_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1117,7 +1199,7 @@ func (x *PlanResponse) String() string {
 func (*PlanResponse) ProtoMessage() {}
 
 func (x *PlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_cluster_proto_msgTypes[10]
+	mi := &file_granary_v1_cluster_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1130,7 +1212,7 @@ func (x *PlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanResponse.ProtoReflect.Descriptor instead.
 func (*PlanResponse) Descriptor() ([]byte, []int) {
-	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{10}
+	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *PlanResponse) GetNext() []*PlannedChange {
@@ -1169,7 +1251,7 @@ type PlannedChange struct {
 
 func (x *PlannedChange) Reset() {
 	*x = PlannedChange{}
-	mi := &file_granary_v1_cluster_proto_msgTypes[11]
+	mi := &file_granary_v1_cluster_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1181,7 +1263,7 @@ func (x *PlannedChange) String() string {
 func (*PlannedChange) ProtoMessage() {}
 
 func (x *PlannedChange) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_cluster_proto_msgTypes[11]
+	mi := &file_granary_v1_cluster_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1194,7 +1276,7 @@ func (x *PlannedChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlannedChange.ProtoReflect.Descriptor instead.
 func (*PlannedChange) Descriptor() ([]byte, []int) {
-	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{11}
+	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *PlannedChange) GetWhy() string {
@@ -1229,7 +1311,7 @@ type SplitShardRequest struct {
 
 func (x *SplitShardRequest) Reset() {
 	*x = SplitShardRequest{}
-	mi := &file_granary_v1_cluster_proto_msgTypes[12]
+	mi := &file_granary_v1_cluster_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1241,7 +1323,7 @@ func (x *SplitShardRequest) String() string {
 func (*SplitShardRequest) ProtoMessage() {}
 
 func (x *SplitShardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_cluster_proto_msgTypes[12]
+	mi := &file_granary_v1_cluster_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1254,7 +1336,7 @@ func (x *SplitShardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitShardRequest.ProtoReflect.Descriptor instead.
 func (*SplitShardRequest) Descriptor() ([]byte, []int) {
-	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{12}
+	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *SplitShardRequest) GetShard() uint64 {
@@ -1277,7 +1359,7 @@ type SplitShardResponse struct {
 
 func (x *SplitShardResponse) Reset() {
 	*x = SplitShardResponse{}
-	mi := &file_granary_v1_cluster_proto_msgTypes[13]
+	mi := &file_granary_v1_cluster_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1289,7 +1371,7 @@ func (x *SplitShardResponse) String() string {
 func (*SplitShardResponse) ProtoMessage() {}
 
 func (x *SplitShardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_cluster_proto_msgTypes[13]
+	mi := &file_granary_v1_cluster_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1302,7 +1384,7 @@ func (x *SplitShardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitShardResponse.ProtoReflect.Descriptor instead.
 func (*SplitShardResponse) Descriptor() ([]byte, []int) {
-	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{13}
+	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *SplitShardResponse) GetShard() uint64 {
@@ -1356,13 +1438,19 @@ type NodeLoad struct {
 	JournalAheadSeconds float64 `protobuf:"fixed64,16,opt,name=journal_ahead_seconds,json=journalAheadSeconds,proto3" json:"journal_ahead_seconds,omitempty"`
 	// Why sealing, segment repair or collection fails on the node. Empty if they work.
 	StorageProblem string `protobuf:"bytes,17,opt,name=storage_problem,json=storageProblem,proto3" json:"storage_problem,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Rate of calls refused for overload over the last few seconds.
+	RefusedCallsPerSecond float64 `protobuf:"fixed64,18,opt,name=refused_calls_per_second,json=refusedCallsPerSecond,proto3" json:"refused_calls_per_second,omitempty"`
+	// True while the node keeps reloading grains that it has just evicted.
+	Thrashing bool `protobuf:"varint,19,opt,name=thrashing,proto3" json:"thrashing,omitempty"`
+	// How far sealing has fallen behind in the worst shard that the node leads, in segments.
+	SealingDebtSegments float64 `protobuf:"fixed64,20,opt,name=sealing_debt_segments,json=sealingDebtSegments,proto3" json:"sealing_debt_segments,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *NodeLoad) Reset() {
 	*x = NodeLoad{}
-	mi := &file_granary_v1_cluster_proto_msgTypes[14]
+	mi := &file_granary_v1_cluster_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1374,7 +1462,7 @@ func (x *NodeLoad) String() string {
 func (*NodeLoad) ProtoMessage() {}
 
 func (x *NodeLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_cluster_proto_msgTypes[14]
+	mi := &file_granary_v1_cluster_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1387,7 +1475,7 @@ func (x *NodeLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeLoad.ProtoReflect.Descriptor instead.
 func (*NodeLoad) Descriptor() ([]byte, []int) {
-	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{14}
+	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *NodeLoad) GetTurns() uint64 {
@@ -1509,6 +1597,27 @@ func (x *NodeLoad) GetStorageProblem() string {
 	return ""
 }
 
+func (x *NodeLoad) GetRefusedCallsPerSecond() float64 {
+	if x != nil {
+		return x.RefusedCallsPerSecond
+	}
+	return 0
+}
+
+func (x *NodeLoad) GetThrashing() bool {
+	if x != nil {
+		return x.Thrashing
+	}
+	return false
+}
+
+func (x *NodeLoad) GetSealingDebtSegments() float64 {
+	if x != nil {
+		return x.SealingDebtSegments
+	}
+	return 0
+}
+
 // ShardLoad is the load of one or more shard leaders over the last few seconds.
 type ShardLoad struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1532,7 +1641,7 @@ type ShardLoad struct {
 
 func (x *ShardLoad) Reset() {
 	*x = ShardLoad{}
-	mi := &file_granary_v1_cluster_proto_msgTypes[15]
+	mi := &file_granary_v1_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1544,7 +1653,7 @@ func (x *ShardLoad) String() string {
 func (*ShardLoad) ProtoMessage() {}
 
 func (x *ShardLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_cluster_proto_msgTypes[15]
+	mi := &file_granary_v1_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1557,7 +1666,7 @@ func (x *ShardLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardLoad.ProtoReflect.Descriptor instead.
 func (*ShardLoad) Descriptor() ([]byte, []int) {
-	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{15}
+	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ShardLoad) GetEventsPerSecond() float64 {
@@ -1627,7 +1736,7 @@ type ListShardsRequest struct {
 
 func (x *ListShardsRequest) Reset() {
 	*x = ListShardsRequest{}
-	mi := &file_granary_v1_cluster_proto_msgTypes[16]
+	mi := &file_granary_v1_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1639,7 +1748,7 @@ func (x *ListShardsRequest) String() string {
 func (*ListShardsRequest) ProtoMessage() {}
 
 func (x *ListShardsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_cluster_proto_msgTypes[16]
+	mi := &file_granary_v1_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1652,7 +1761,7 @@ func (x *ListShardsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListShardsRequest.ProtoReflect.Descriptor instead.
 func (*ListShardsRequest) Descriptor() ([]byte, []int) {
-	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{16}
+	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ListShardsRequest) GetNode() uint64 {
@@ -1696,7 +1805,7 @@ type ListShardsResponse struct {
 
 func (x *ListShardsResponse) Reset() {
 	*x = ListShardsResponse{}
-	mi := &file_granary_v1_cluster_proto_msgTypes[17]
+	mi := &file_granary_v1_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1708,7 +1817,7 @@ func (x *ListShardsResponse) String() string {
 func (*ListShardsResponse) ProtoMessage() {}
 
 func (x *ListShardsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_cluster_proto_msgTypes[17]
+	mi := &file_granary_v1_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1721,7 +1830,7 @@ func (x *ListShardsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListShardsResponse.ProtoReflect.Descriptor instead.
 func (*ListShardsResponse) Descriptor() ([]byte, []int) {
-	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{17}
+	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ListShardsResponse) GetShards() []*Shard {
@@ -1775,7 +1884,7 @@ type Shard struct {
 
 func (x *Shard) Reset() {
 	*x = Shard{}
-	mi := &file_granary_v1_cluster_proto_msgTypes[18]
+	mi := &file_granary_v1_cluster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1787,7 +1896,7 @@ func (x *Shard) String() string {
 func (*Shard) ProtoMessage() {}
 
 func (x *Shard) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_cluster_proto_msgTypes[18]
+	mi := &file_granary_v1_cluster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1800,7 +1909,7 @@ func (x *Shard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shard.ProtoReflect.Descriptor instead.
 func (*Shard) Descriptor() ([]byte, []int) {
-	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{18}
+	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Shard) GetId() uint64 {
@@ -1922,7 +2031,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_granary_v1_cluster_proto_msgTypes[19]
+	mi := &file_granary_v1_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1934,7 +2043,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_cluster_proto_msgTypes[19]
+	mi := &file_granary_v1_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1947,7 +2056,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{19}
+	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Replica) GetNode() uint64 {
@@ -2005,7 +2114,7 @@ type WishedReplica struct {
 
 func (x *WishedReplica) Reset() {
 	*x = WishedReplica{}
-	mi := &file_granary_v1_cluster_proto_msgTypes[20]
+	mi := &file_granary_v1_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2017,7 +2126,7 @@ func (x *WishedReplica) String() string {
 func (*WishedReplica) ProtoMessage() {}
 
 func (x *WishedReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_cluster_proto_msgTypes[20]
+	mi := &file_granary_v1_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2030,7 +2139,7 @@ func (x *WishedReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WishedReplica.ProtoReflect.Descriptor instead.
 func (*WishedReplica) Descriptor() ([]byte, []int) {
-	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{20}
+	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *WishedReplica) GetNode() uint64 {
@@ -2064,7 +2173,7 @@ type Move struct {
 
 func (x *Move) Reset() {
 	*x = Move{}
-	mi := &file_granary_v1_cluster_proto_msgTypes[21]
+	mi := &file_granary_v1_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2076,7 +2185,7 @@ func (x *Move) String() string {
 func (*Move) ProtoMessage() {}
 
 func (x *Move) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_cluster_proto_msgTypes[21]
+	mi := &file_granary_v1_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2089,7 +2198,7 @@ func (x *Move) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Move.ProtoReflect.Descriptor instead.
 func (*Move) Descriptor() ([]byte, []int) {
-	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{21}
+	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Move) GetNode() uint64 {
@@ -2131,7 +2240,7 @@ type TableRequest struct {
 
 func (x *TableRequest) Reset() {
 	*x = TableRequest{}
-	mi := &file_granary_v1_cluster_proto_msgTypes[22]
+	mi := &file_granary_v1_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2143,7 +2252,7 @@ func (x *TableRequest) String() string {
 func (*TableRequest) ProtoMessage() {}
 
 func (x *TableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_cluster_proto_msgTypes[22]
+	mi := &file_granary_v1_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2156,7 +2265,7 @@ func (x *TableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableRequest.ProtoReflect.Descriptor instead.
 func (*TableRequest) Descriptor() ([]byte, []int) {
-	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{22}
+	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *TableRequest) GetKnown() string {
@@ -2182,7 +2291,7 @@ type TableResponse struct {
 
 func (x *TableResponse) Reset() {
 	*x = TableResponse{}
-	mi := &file_granary_v1_cluster_proto_msgTypes[23]
+	mi := &file_granary_v1_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2194,7 +2303,7 @@ func (x *TableResponse) String() string {
 func (*TableResponse) ProtoMessage() {}
 
 func (x *TableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_cluster_proto_msgTypes[23]
+	mi := &file_granary_v1_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2207,7 +2316,7 @@ func (x *TableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableResponse.ProtoReflect.Descriptor instead.
 func (*TableResponse) Descriptor() ([]byte, []int) {
-	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{23}
+	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *TableResponse) GetVersion() string {
@@ -2252,7 +2361,7 @@ type TableShard struct {
 
 func (x *TableShard) Reset() {
 	*x = TableShard{}
-	mi := &file_granary_v1_cluster_proto_msgTypes[24]
+	mi := &file_granary_v1_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2264,7 +2373,7 @@ func (x *TableShard) String() string {
 func (*TableShard) ProtoMessage() {}
 
 func (x *TableShard) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_cluster_proto_msgTypes[24]
+	mi := &file_granary_v1_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2277,7 +2386,7 @@ func (x *TableShard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableShard.ProtoReflect.Descriptor instead.
 func (*TableShard) Descriptor() ([]byte, []int) {
-	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{24}
+	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *TableShard) GetId() uint64 {
@@ -2333,7 +2442,7 @@ type ListHotGrainsRequest struct {
 
 func (x *ListHotGrainsRequest) Reset() {
 	*x = ListHotGrainsRequest{}
-	mi := &file_granary_v1_cluster_proto_msgTypes[25]
+	mi := &file_granary_v1_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2345,7 +2454,7 @@ func (x *ListHotGrainsRequest) String() string {
 func (*ListHotGrainsRequest) ProtoMessage() {}
 
 func (x *ListHotGrainsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_cluster_proto_msgTypes[25]
+	mi := &file_granary_v1_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2358,7 +2467,7 @@ func (x *ListHotGrainsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListHotGrainsRequest.ProtoReflect.Descriptor instead.
 func (*ListHotGrainsRequest) Descriptor() ([]byte, []int) {
-	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{25}
+	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ListHotGrainsRequest) GetLimit() uint32 {
@@ -2381,7 +2490,7 @@ type ListHotGrainsResponse struct {
 
 func (x *ListHotGrainsResponse) Reset() {
 	*x = ListHotGrainsResponse{}
-	mi := &file_granary_v1_cluster_proto_msgTypes[26]
+	mi := &file_granary_v1_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2393,7 +2502,7 @@ func (x *ListHotGrainsResponse) String() string {
 func (*ListHotGrainsResponse) ProtoMessage() {}
 
 func (x *ListHotGrainsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_cluster_proto_msgTypes[26]
+	mi := &file_granary_v1_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2406,7 +2515,7 @@ func (x *ListHotGrainsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListHotGrainsResponse.ProtoReflect.Descriptor instead.
 func (*ListHotGrainsResponse) Descriptor() ([]byte, []int) {
-	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{26}
+	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ListHotGrainsResponse) GetGrains() []*HotGrain {
@@ -2445,7 +2554,7 @@ type HotGrain struct {
 
 func (x *HotGrain) Reset() {
 	*x = HotGrain{}
-	mi := &file_granary_v1_cluster_proto_msgTypes[27]
+	mi := &file_granary_v1_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2457,7 +2566,7 @@ func (x *HotGrain) String() string {
 func (*HotGrain) ProtoMessage() {}
 
 func (x *HotGrain) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_cluster_proto_msgTypes[27]
+	mi := &file_granary_v1_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2470,7 +2579,7 @@ func (x *HotGrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HotGrain.ProtoReflect.Descriptor instead.
 func (*HotGrain) Descriptor() ([]byte, []int) {
-	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{27}
+	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *HotGrain) GetGrain() string {
@@ -2521,7 +2630,7 @@ const file_granary_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"\x18granary/v1/cluster.proto\x12\n" +
 	"granary.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x0f\n" +
-	"\rStatusRequest\"\xe1\x05\n" +
+	"\rStatusRequest\"\x92\x06\n" +
 	"\x0eStatusResponse\x121\n" +
 	"\x06health\x18\x01 \x01(\x0e2\x19.granary.v1.ClusterHealthR\x06health\x12\x1a\n" +
 	"\bsentence\x18\x02 \x01(\tR\bsentence\x12\x1d\n" +
@@ -2545,7 +2654,13 @@ const file_granary_v1_cluster_proto_rawDesc = "" +
 	"\x0enodes_draining\x18\x11 \x01(\rR\rnodesDraining\x12'\n" +
 	"\x0fcluster_version\x18\x12 \x01(\rR\x0eclusterVersion\x12)\n" +
 	"\x10suspended_grains\x18\x13 \x01(\x04R\x0fsuspendedGrains\x122\n" +
-	"\x15journal_ahead_seconds\x18\x14 \x01(\x01R\x13journalAheadSeconds\"\x12\n" +
+	"\x15journal_ahead_seconds\x18\x14 \x01(\x01R\x13journalAheadSeconds\x12/\n" +
+	"\bwarnings\x18\x15 \x03(\v2\x13.granary.v1.WarningR\bwarnings\"r\n" +
+	"\aWarning\x12\x1c\n" +
+	"\tcondition\x18\x01 \x01(\tR\tcondition\x12\x17\n" +
+	"\anode_id\x18\x02 \x01(\x04R\x06nodeId\x12\x18\n" +
+	"\amessage\x18\x03 \x01(\tR\amessage\x12\x16\n" +
+	"\x06remedy\x18\x04 \x01(\tR\x06remedy\"\x12\n" +
 	"\x10ListNodesRequest\";\n" +
 	"\x11ListNodesResponse\x12&\n" +
 	"\x05nodes\x18\x01 \x03(\v2\x10.granary.v1.NodeR\x05nodes\"\xf4\x03\n" +
@@ -2605,7 +2720,7 @@ const file_granary_v1_cluster_proto_rawDesc = "" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\"G\n" +
 	"\x12SplitShardResponse\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x1b\n" +
-	"\tnew_shard\x18\x02 \x01(\x04R\bnewShard\"\xf6\x04\n" +
+	"\tnew_shard\x18\x02 \x01(\x04R\bnewShard\"\x81\x06\n" +
 	"\bNodeLoad\x12\x14\n" +
 	"\x05turns\x18\x01 \x01(\x04R\x05turns\x12'\n" +
 	"\x0fresident_grains\x18\x02 \x01(\x04R\x0eresidentGrains\x12%\n" +
@@ -2625,7 +2740,10 @@ const file_granary_v1_cluster_proto_rawDesc = "" +
 	"\x12disk_reserve_bytes\x18\x0e \x01(\x04R\x10diskReserveBytes\x12)\n" +
 	"\x10suspended_grains\x18\x0f \x01(\x04R\x0fsuspendedGrains\x122\n" +
 	"\x15journal_ahead_seconds\x18\x10 \x01(\x01R\x13journalAheadSeconds\x12'\n" +
-	"\x0fstorage_problem\x18\x11 \x01(\tR\x0estorageProblem\"\xa8\x02\n" +
+	"\x0fstorage_problem\x18\x11 \x01(\tR\x0estorageProblem\x127\n" +
+	"\x18refused_calls_per_second\x18\x12 \x01(\x01R\x15refusedCallsPerSecond\x12\x1c\n" +
+	"\tthrashing\x18\x13 \x01(\bR\tthrashing\x122\n" +
+	"\x15sealing_debt_segments\x18\x14 \x01(\x01R\x13sealingDebtSegments\"\xa8\x02\n" +
 	"\tShardLoad\x12*\n" +
 	"\x11events_per_second\x18\x01 \x01(\x01R\x0feventsPerSecond\x12(\n" +
 	"\x10turns_per_second\x18\x02 \x01(\x01R\x0eturnsPerSecond\x12(\n" +
@@ -2751,7 +2869,7 @@ func file_granary_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_granary_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_granary_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
+var file_granary_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_granary_v1_cluster_proto_goTypes = []any{
 	(ClusterHealth)(0),            // 0: granary.v1.ClusterHealth
 	(NodeStatus)(0),               // 1: granary.v1.NodeStatus
@@ -2759,80 +2877,82 @@ var file_granary_v1_cluster_proto_goTypes = []any{
 	(ReplicaRole)(0),              // 3: granary.v1.ReplicaRole
 	(*StatusRequest)(nil),         // 4: granary.v1.StatusRequest
 	(*StatusResponse)(nil),        // 5: granary.v1.StatusResponse
-	(*ListNodesRequest)(nil),      // 6: granary.v1.ListNodesRequest
-	(*ListNodesResponse)(nil),     // 7: granary.v1.ListNodesResponse
-	(*Node)(nil),                  // 8: granary.v1.Node
-	(*DrainNodeRequest)(nil),      // 9: granary.v1.DrainNodeRequest
-	(*DrainNodeResponse)(nil),     // 10: granary.v1.DrainNodeResponse
-	(*MoveShardRequest)(nil),      // 11: granary.v1.MoveShardRequest
-	(*MoveShardResponse)(nil),     // 12: granary.v1.MoveShardResponse
-	(*PlanRequest)(nil),           // 13: granary.v1.PlanRequest
-	(*PlanResponse)(nil),          // 14: granary.v1.PlanResponse
-	(*PlannedChange)(nil),         // 15: granary.v1.PlannedChange
-	(*SplitShardRequest)(nil),     // 16: granary.v1.SplitShardRequest
-	(*SplitShardResponse)(nil),    // 17: granary.v1.SplitShardResponse
-	(*NodeLoad)(nil),              // 18: granary.v1.NodeLoad
-	(*ShardLoad)(nil),             // 19: granary.v1.ShardLoad
-	(*ListShardsRequest)(nil),     // 20: granary.v1.ListShardsRequest
-	(*ListShardsResponse)(nil),    // 21: granary.v1.ListShardsResponse
-	(*Shard)(nil),                 // 22: granary.v1.Shard
-	(*Replica)(nil),               // 23: granary.v1.Replica
-	(*WishedReplica)(nil),         // 24: granary.v1.WishedReplica
-	(*Move)(nil),                  // 25: granary.v1.Move
-	(*TableRequest)(nil),          // 26: granary.v1.TableRequest
-	(*TableResponse)(nil),         // 27: granary.v1.TableResponse
-	(*TableShard)(nil),            // 28: granary.v1.TableShard
-	(*ListHotGrainsRequest)(nil),  // 29: granary.v1.ListHotGrainsRequest
-	(*ListHotGrainsResponse)(nil), // 30: granary.v1.ListHotGrainsResponse
-	(*HotGrain)(nil),              // 31: granary.v1.HotGrain
-	(*timestamppb.Timestamp)(nil), // 32: google.protobuf.Timestamp
+	(*Warning)(nil),               // 6: granary.v1.Warning
+	(*ListNodesRequest)(nil),      // 7: granary.v1.ListNodesRequest
+	(*ListNodesResponse)(nil),     // 8: granary.v1.ListNodesResponse
+	(*Node)(nil),                  // 9: granary.v1.Node
+	(*DrainNodeRequest)(nil),      // 10: granary.v1.DrainNodeRequest
+	(*DrainNodeResponse)(nil),     // 11: granary.v1.DrainNodeResponse
+	(*MoveShardRequest)(nil),      // 12: granary.v1.MoveShardRequest
+	(*MoveShardResponse)(nil),     // 13: granary.v1.MoveShardResponse
+	(*PlanRequest)(nil),           // 14: granary.v1.PlanRequest
+	(*PlanResponse)(nil),          // 15: granary.v1.PlanResponse
+	(*PlannedChange)(nil),         // 16: granary.v1.PlannedChange
+	(*SplitShardRequest)(nil),     // 17: granary.v1.SplitShardRequest
+	(*SplitShardResponse)(nil),    // 18: granary.v1.SplitShardResponse
+	(*NodeLoad)(nil),              // 19: granary.v1.NodeLoad
+	(*ShardLoad)(nil),             // 20: granary.v1.ShardLoad
+	(*ListShardsRequest)(nil),     // 21: granary.v1.ListShardsRequest
+	(*ListShardsResponse)(nil),    // 22: granary.v1.ListShardsResponse
+	(*Shard)(nil),                 // 23: granary.v1.Shard
+	(*Replica)(nil),               // 24: granary.v1.Replica
+	(*WishedReplica)(nil),         // 25: granary.v1.WishedReplica
+	(*Move)(nil),                  // 26: granary.v1.Move
+	(*TableRequest)(nil),          // 27: granary.v1.TableRequest
+	(*TableResponse)(nil),         // 28: granary.v1.TableResponse
+	(*TableShard)(nil),            // 29: granary.v1.TableShard
+	(*ListHotGrainsRequest)(nil),  // 30: granary.v1.ListHotGrainsRequest
+	(*ListHotGrainsResponse)(nil), // 31: granary.v1.ListHotGrainsResponse
+	(*HotGrain)(nil),              // 32: granary.v1.HotGrain
+	(*timestamppb.Timestamp)(nil), // 33: google.protobuf.Timestamp
 }
 var file_granary_v1_cluster_proto_depIdxs = []int32{
 	0,  // 0: granary.v1.StatusResponse.health:type_name -> granary.v1.ClusterHealth
-	8,  // 1: granary.v1.ListNodesResponse.nodes:type_name -> granary.v1.Node
-	1,  // 2: granary.v1.Node.status:type_name -> granary.v1.NodeStatus
-	32, // 3: granary.v1.Node.since:type_name -> google.protobuf.Timestamp
-	18, // 4: granary.v1.Node.load:type_name -> granary.v1.NodeLoad
-	2,  // 5: granary.v1.Node.drain:type_name -> granary.v1.DrainState
-	2,  // 6: granary.v1.DrainNodeResponse.state:type_name -> granary.v1.DrainState
-	32, // 7: granary.v1.MoveShardResponse.held_until:type_name -> google.protobuf.Timestamp
-	15, // 8: granary.v1.PlanResponse.next:type_name -> granary.v1.PlannedChange
-	15, // 9: granary.v1.PlanResponse.recent:type_name -> granary.v1.PlannedChange
-	32, // 10: granary.v1.PlannedChange.time:type_name -> google.protobuf.Timestamp
-	19, // 11: granary.v1.NodeLoad.work:type_name -> granary.v1.ShardLoad
-	22, // 12: granary.v1.ListShardsResponse.shards:type_name -> granary.v1.Shard
-	23, // 13: granary.v1.Shard.replicas:type_name -> granary.v1.Replica
-	24, // 14: granary.v1.Shard.wish:type_name -> granary.v1.WishedReplica
-	25, // 15: granary.v1.Shard.moves:type_name -> granary.v1.Move
-	19, // 16: granary.v1.Shard.load:type_name -> granary.v1.ShardLoad
-	3,  // 17: granary.v1.Replica.role:type_name -> granary.v1.ReplicaRole
-	32, // 18: granary.v1.Replica.last_heard:type_name -> google.protobuf.Timestamp
-	3,  // 19: granary.v1.WishedReplica.role:type_name -> granary.v1.ReplicaRole
-	28, // 20: granary.v1.TableResponse.shards:type_name -> granary.v1.TableShard
-	31, // 21: granary.v1.ListHotGrainsResponse.grains:type_name -> granary.v1.HotGrain
-	4,  // 22: granary.v1.ClusterService.Status:input_type -> granary.v1.StatusRequest
-	6,  // 23: granary.v1.ClusterService.ListNodes:input_type -> granary.v1.ListNodesRequest
-	20, // 24: granary.v1.ClusterService.ListShards:input_type -> granary.v1.ListShardsRequest
-	26, // 25: granary.v1.ClusterService.Table:input_type -> granary.v1.TableRequest
-	29, // 26: granary.v1.ClusterService.ListHotGrains:input_type -> granary.v1.ListHotGrainsRequest
-	9,  // 27: granary.v1.ClusterService.DrainNode:input_type -> granary.v1.DrainNodeRequest
-	16, // 28: granary.v1.ClusterService.SplitShard:input_type -> granary.v1.SplitShardRequest
-	11, // 29: granary.v1.ClusterService.MoveShard:input_type -> granary.v1.MoveShardRequest
-	13, // 30: granary.v1.ClusterService.Plan:input_type -> granary.v1.PlanRequest
-	5,  // 31: granary.v1.ClusterService.Status:output_type -> granary.v1.StatusResponse
-	7,  // 32: granary.v1.ClusterService.ListNodes:output_type -> granary.v1.ListNodesResponse
-	21, // 33: granary.v1.ClusterService.ListShards:output_type -> granary.v1.ListShardsResponse
-	27, // 34: granary.v1.ClusterService.Table:output_type -> granary.v1.TableResponse
-	30, // 35: granary.v1.ClusterService.ListHotGrains:output_type -> granary.v1.ListHotGrainsResponse
-	10, // 36: granary.v1.ClusterService.DrainNode:output_type -> granary.v1.DrainNodeResponse
-	17, // 37: granary.v1.ClusterService.SplitShard:output_type -> granary.v1.SplitShardResponse
-	12, // 38: granary.v1.ClusterService.MoveShard:output_type -> granary.v1.MoveShardResponse
-	14, // 39: granary.v1.ClusterService.Plan:output_type -> granary.v1.PlanResponse
-	31, // [31:40] is the sub-list for method output_type
-	22, // [22:31] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	6,  // 1: granary.v1.StatusResponse.warnings:type_name -> granary.v1.Warning
+	9,  // 2: granary.v1.ListNodesResponse.nodes:type_name -> granary.v1.Node
+	1,  // 3: granary.v1.Node.status:type_name -> granary.v1.NodeStatus
+	33, // 4: granary.v1.Node.since:type_name -> google.protobuf.Timestamp
+	19, // 5: granary.v1.Node.load:type_name -> granary.v1.NodeLoad
+	2,  // 6: granary.v1.Node.drain:type_name -> granary.v1.DrainState
+	2,  // 7: granary.v1.DrainNodeResponse.state:type_name -> granary.v1.DrainState
+	33, // 8: granary.v1.MoveShardResponse.held_until:type_name -> google.protobuf.Timestamp
+	16, // 9: granary.v1.PlanResponse.next:type_name -> granary.v1.PlannedChange
+	16, // 10: granary.v1.PlanResponse.recent:type_name -> granary.v1.PlannedChange
+	33, // 11: granary.v1.PlannedChange.time:type_name -> google.protobuf.Timestamp
+	20, // 12: granary.v1.NodeLoad.work:type_name -> granary.v1.ShardLoad
+	23, // 13: granary.v1.ListShardsResponse.shards:type_name -> granary.v1.Shard
+	24, // 14: granary.v1.Shard.replicas:type_name -> granary.v1.Replica
+	25, // 15: granary.v1.Shard.wish:type_name -> granary.v1.WishedReplica
+	26, // 16: granary.v1.Shard.moves:type_name -> granary.v1.Move
+	20, // 17: granary.v1.Shard.load:type_name -> granary.v1.ShardLoad
+	3,  // 18: granary.v1.Replica.role:type_name -> granary.v1.ReplicaRole
+	33, // 19: granary.v1.Replica.last_heard:type_name -> google.protobuf.Timestamp
+	3,  // 20: granary.v1.WishedReplica.role:type_name -> granary.v1.ReplicaRole
+	29, // 21: granary.v1.TableResponse.shards:type_name -> granary.v1.TableShard
+	32, // 22: granary.v1.ListHotGrainsResponse.grains:type_name -> granary.v1.HotGrain
+	4,  // 23: granary.v1.ClusterService.Status:input_type -> granary.v1.StatusRequest
+	7,  // 24: granary.v1.ClusterService.ListNodes:input_type -> granary.v1.ListNodesRequest
+	21, // 25: granary.v1.ClusterService.ListShards:input_type -> granary.v1.ListShardsRequest
+	27, // 26: granary.v1.ClusterService.Table:input_type -> granary.v1.TableRequest
+	30, // 27: granary.v1.ClusterService.ListHotGrains:input_type -> granary.v1.ListHotGrainsRequest
+	10, // 28: granary.v1.ClusterService.DrainNode:input_type -> granary.v1.DrainNodeRequest
+	17, // 29: granary.v1.ClusterService.SplitShard:input_type -> granary.v1.SplitShardRequest
+	12, // 30: granary.v1.ClusterService.MoveShard:input_type -> granary.v1.MoveShardRequest
+	14, // 31: granary.v1.ClusterService.Plan:input_type -> granary.v1.PlanRequest
+	5,  // 32: granary.v1.ClusterService.Status:output_type -> granary.v1.StatusResponse
+	8,  // 33: granary.v1.ClusterService.ListNodes:output_type -> granary.v1.ListNodesResponse
+	22, // 34: granary.v1.ClusterService.ListShards:output_type -> granary.v1.ListShardsResponse
+	28, // 35: granary.v1.ClusterService.Table:output_type -> granary.v1.TableResponse
+	31, // 36: granary.v1.ClusterService.ListHotGrains:output_type -> granary.v1.ListHotGrainsResponse
+	11, // 37: granary.v1.ClusterService.DrainNode:output_type -> granary.v1.DrainNodeResponse
+	18, // 38: granary.v1.ClusterService.SplitShard:output_type -> granary.v1.SplitShardResponse
+	13, // 39: granary.v1.ClusterService.MoveShard:output_type -> granary.v1.MoveShardResponse
+	15, // 40: granary.v1.ClusterService.Plan:output_type -> granary.v1.PlanResponse
+	32, // [32:41] is the sub-list for method output_type
+	23, // [23:32] is the sub-list for method input_type
+	23, // [23:23] is the sub-list for extension type_name
+	23, // [23:23] is the sub-list for extension extendee
+	0,  // [0:23] is the sub-list for field type_name
 }
 
 func init() { file_granary_v1_cluster_proto_init() }
@@ -2846,7 +2966,7 @@ func file_granary_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_v1_cluster_proto_rawDesc), len(file_granary_v1_cluster_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   28,
+			NumMessages:   29,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -1,0 +1,68 @@
+package gateway
+
+import (
+	"context"
+	"time"
+
+	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/flow"
+)
+
+const (
+	// bulkEvents is the size from which a unary publish is admitted like a stream's batch.
+	bulkEvents = 32
+	// maxBulkWait is how long such a call waits for admission. It outlasts a leader election.
+	maxBulkWait = 5 * time.Second
+)
+
+// flowSource is a [Cluster] that measures its node. Without one, only the [Limits] bound bulk work.
+type flowSource interface{ Flow() *flow.Controller }
+
+// noteCall makes bulk work yield to calls like this one.
+func (g *Gateway) noteCall() {
+	if g.flow != nil {
+		g.flow.Call(time.Now())
+	}
+}
+
+// awaitTicket waits for admission. The ticket is nil if the work needs none.
+func (g *Gateway) awaitTicket(ctx context.Context, source *flow.Source, cost, parts int, timeout <-chan time.Time,
+) (_ *flow.Ticket, refusal *answer.Refusal) {
+	if g.flow == nil {
+		return nil, nil
+	}
+	granted := make(chan struct{})
+	t := &flow.Ticket{Source: source, Cost: cost, Parts: parts, Grant: func() { close(granted) }}
+	g.flow.Request(time.Now(), t)
+	select {
+	case <-granted:
+		return t, nil
+	case <-g.stopping: // what was read from a stream is still answered
+		g.flow.Cancel(time.Now(), t)
+		return nil, nil
+	case <-ctx.Done():
+		refusal = answer.Routing(context.Cause(ctx))
+	case <-timeout:
+		g.flow.Refused.Add(1)
+		refusal = answer.Overloaded()
+		refusal.RetryAfter = time.Second
+	}
+	g.flow.Cancel(time.Now(), t)
+	return nil, refusal
+}
+
+// finish reports that one part of a ticket, which may be nil, has its outcome.
+func (g *Gateway) finish(t *flow.Ticket) {
+	if t != nil {
+		g.flow.Done(time.Now(), t)
+	}
+}
+
+// admitCall admits a unary publish. The caller passes the ticket to finish.
+func (g *Gateway) admitCall(ctx context.Context, events int, cost int64) (*flow.Ticket, *answer.Refusal) {
+	if events < bulkEvents {
+		g.noteCall()
+		return nil, nil
+	}
+	return g.awaitTicket(ctx, new(flow.Source), int(cost), 1, time.After(maxBulkWait))
+}

@@ -1,0 +1,220 @@
+// Package flow bounds the bulk work that a gateway has in flight by the time that it takes to commit. Calls share every
+// queue with that work, so short queues are what keeps them fast. See docs/adr/0025-admission-control.md.
+//
+// The package takes the time as input. Production and the simulator both drive it.
+//
+// Invariant: tickets are granted in order, except that a source with overdue work waits and holds up no other.
+package flow
+
+import (
+	"math"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// EventCost is the cost of an event in addition to its payload, in bytes.
+	EventCost = 512
+	// sliceEvents is how many events of a large batch are admitted together.
+	sliceEvents = 128
+
+	minWindow     = 64 * EventCost
+	initialWindow = 4096 * EventCost
+	// windowStep is added once per round trip, which makes the shares of competing gateways converge.
+	windowStep = 16 * EventCost
+	// gain is the part of the relative latency error that one round trip corrects.
+	gain = 0.5
+
+	// Work is overdue after overdueTargets times the target latency, plus overdueSlack.
+	overdueTargets = 3
+	overdueSlack   = 250 * time.Millisecond
+
+	// paceBurst makes up for late timers, and maxPause keeps large batches moving at the lowest rate.
+	paceBurst = 20 * time.Millisecond
+	maxPause  = time.Second
+)
+
+// Source is a stream. The zero value is ready.
+type Source struct{ overdue int }
+
+// Ticket is a request to dispatch bulk work.
+type Ticket struct {
+	Source *Source
+	Cost   int
+	// Parts is the number of calls to [Controller.Done] that complete the work.
+	Parts int
+	// Grant is called once the work may start, under the controller's lock.
+	Grant func()
+
+	done    atomic.Int32
+	state   state
+	since   time.Time // of the current state
+	limited bool      // the window was in use when it was granted
+}
+
+// Slice returns how many of a batch's next parts share a ticket, and their cost. A large batch takes several tickets,
+// or it would fill the queues by itself.
+func Slice[P interface{ Size() (events, bytes int) }](parts []P) (n, cost int) {
+	for total := 0; n < len(parts) && total < sliceEvents; n++ {
+		events, bytes := parts[n].Size()
+		total, cost = total+events, cost+bytes+events*EventCost
+	}
+	return n, cost
+}
+
+type state uint8
+
+const (
+	waiting state = iota
+	flying
+	overdue
+	finished
+)
+
+// Controller admits a gateway's bulk work. It is safe for concurrent use.
+type Controller struct {
+	// Announce, if set, sends a report to the other nodes. It must be set before the first use and must not block.
+	Announce func(Report)
+	// Refused counts the calls that gave up waiting for a ticket.
+	Refused atomic.Uint64
+
+	wake func(after time.Duration)
+
+	mu              sync.Mutex
+	conditions      conditions
+	target          time.Duration
+	rate            float64 // cost per second; +Inf without sealing debt
+	window          float64
+	inFlight        int
+	waiting, flying []*Ticket
+	paceAt          time.Time // earliest next grant
+	waited          time.Duration
+}
+
+// New returns a controller. wake must schedule a call of [Controller.Tick], and may cancel earlier ones.
+func New(wake func(after time.Duration)) *Controller {
+	return &Controller{wake: wake, target: bulkDelay, rate: math.Inf(1), window: initialWindow,
+		conditions: conditions{peers: map[uint64]peerReport{}}}
+}
+
+// Request queues a ticket.
+func (c *Controller) Request(now time.Time, t *Ticket) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	t.since = now
+	c.waiting = append(c.waiting, t)
+	c.dispatch(now)
+}
+
+// Cancel withdraws a ticket whose work will not start, whether or not it was granted.
+func (c *Controller) Cancel(now time.Time, t *Ticket) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.waiting = slices.DeleteFunc(c.waiting, func(w *Ticket) bool { return w == t })
+	c.finish(now, t)
+}
+
+// Done reports that one part of a granted ticket has its outcome.
+func (c *Controller) Done(now time.Time, t *Ticket) {
+	if int(t.done.Add(1)) < t.Parts {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.adapt(t, now.Sub(t.since))
+	c.finish(now, t)
+}
+
+// Tick grants what is due.
+func (c *Controller) Tick(now time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.dispatch(now)
+}
+
+// adapt moves the window toward the size at which work takes the target latency. Each ticket counts by its share of
+// the window, so a stall of any length costs at most about half of it.
+func (c *Controller) adapt(t *Ticket, latency time.Duration) {
+	cost, load := min(float64(t.Cost), c.window), float64(latency)/float64(c.target)
+	switch step := windowStep * cost / c.window; {
+	case load > 1:
+		c.window = max(minWindow, c.window+step-gain*cost*(1-1/load))
+	case t.limited:
+		c.window += step + gain*cost*(1-load)
+	}
+}
+
+func (c *Controller) finish(now time.Time, t *Ticket) {
+	switch t.state {
+	case flying:
+		c.inFlight -= t.Cost
+	case overdue:
+		t.Source.overdue--
+	}
+	t.state = finished
+	c.dispatch(now)
+}
+
+func (c *Controller) dispatch(now time.Time) {
+	timeout := overdueTargets*c.target + overdueSlack
+	c.expire(now, timeout)
+	for i := 0; i < len(c.waiting); {
+		switch t := c.waiting[i]; {
+		case t.Source.overdue > 0:
+			i++
+		case float64(c.inFlight) >= c.window:
+			c.wake(c.flying[0].since.Add(timeout).Sub(now))
+			return
+		case now.Before(c.paceAt) && !math.IsInf(c.rate, 1):
+			c.wake(c.paceAt.Sub(now))
+			return
+		default:
+			c.waiting = slices.Delete(c.waiting, i, i+1)
+			c.grant(now, t)
+		}
+	}
+}
+
+// expire takes overdue work out of the window. It waits for a shard that has stalled, not for its turn in a queue.
+func (c *Controller) expire(now time.Time, timeout time.Duration) {
+	for ; len(c.flying) > 0; c.flying[0], c.flying = nil, c.flying[1:] {
+		if t := c.flying[0]; t.state == flying {
+			if now.Sub(t.since) < timeout {
+				return
+			}
+			t.state = overdue
+			t.Source.overdue++
+			c.inFlight -= t.Cost
+		}
+	}
+}
+
+func (c *Controller) grant(now time.Time, t *Ticket) {
+	c.waited += now.Sub(t.since)
+	c.inFlight += t.Cost
+	c.flying = append(c.flying, t)
+	t.state, t.since, t.limited = flying, now, float64(c.inFlight) >= c.window/2
+	if earliest := now.Add(-paceBurst); c.paceAt.Before(earliest) {
+		c.paceAt = earliest
+	}
+	c.paceAt = c.paceAt.Add(min(maxPause, time.Duration(float64(t.Cost)/c.rate*float64(time.Second))))
+	t.Grant()
+}
+
+// Stats describe a controller.
+type Stats struct {
+	// Window is the cost that may be in flight, and Target the latency that it aims for.
+	Window int
+	Target time.Duration
+	// Waited is the total time that granted tickets have waited.
+	Waited time.Duration
+}
+
+// Stats returns the current state.
+func (c *Controller) Stats() Stats {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return Stats{Window: int(c.window), Target: c.target, Waited: c.waited}
+}
