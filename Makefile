@@ -213,8 +213,8 @@ bench-peers: build build/peers ## Compare with Redis, PostgreSQL and the bare pi
 test-peers: build/peers ## Test the benchmark, with short runs against the real servers (needs the same)
 	go build -pgo=off -o build/peers-granary ./cmd/granary
 	cd loadtest/peers && $(go_test) .
-	build/peers -granary build/peers-granary -workloads streams,callers,cards -rounds 1 -for 100ms -warm-up 0s \
-	  -keys 500 -out build/test-peers
+	build/peers -granary build/peers-granary -workloads streams,callers,cards,priority,working-set -rounds 1 \
+	  -for 100ms -warm-up 0s -keys 500 -out build/test-peers
 
 .PHONY: scale
 scale: build ## Scale from three nodes to five and back, then restart each, under load, COUNT (5) rounds

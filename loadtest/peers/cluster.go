@@ -6,10 +6,11 @@ import (
 	"crypto/x509"
 	"fmt"
 	"io"
+	"math"
 	"net/http"
 	"os"
 	"path/filepath"
-	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -21,7 +22,7 @@ import (
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
-// cluster is one or more Granary processes with default settings.
+// cluster is one or more Granary processes, with default settings unless the variant has others.
 type cluster struct {
 	v           variant
 	host        *host
@@ -40,6 +41,10 @@ func startCluster(ctx context.Context, h *host, v variant) (*cluster, error) {
 			return nil, fmt.Errorf("granary cert init: %w", err)
 		}
 		security = "--certs-dir=" + c.credentials.CertsDir
+	}
+	h.environ = []string{fmt.Sprint("GRANARY_NODES_PER_HOST=", max(v.hostShares, v.nodes))} // older releases ignore it
+	if v.quota > 0 {
+		h.environ = append(h.environ, fmt.Sprint("GOMAXPROCS=", math.Ceil(v.quota))) // Go would use at least two
 	}
 	ports, err := freePorts(3 * v.nodes)
 	if err != nil {
@@ -60,7 +65,22 @@ func startCluster(ctx context.Context, h *host, v variant) (*cluster, error) {
 		if v.profile != "" {
 			args = append(args, "--profiles")
 		}
-		if err := h.start(syscall.SIGKILL, v.binary.path, append(args, v.binary.flags...)...); err != nil {
+		if v.shards > 0 {
+			args = append(args, fmt.Sprint("--shards=", v.shards))
+		}
+		if v.budget > 0 {
+			args = append(args, fmt.Sprintf("--memory=%dKiB", v.budget>>10))
+		}
+		command := slices.Concat([]string{v.binary.path}, args, v.binary.flags)
+		if v.quota > 0 {
+			group, err := newCgroup(cgroupRoots, v.quota)
+			if err != nil {
+				return nil, err
+			}
+			h.onClose(group.remove)
+			command = group.wrap(command)
+		}
+		if err := h.start(syscall.SIGKILL, command[0], command[1:]...); err != nil {
 			return nil, err
 		}
 	}
@@ -95,7 +115,7 @@ func (c *cluster) ready(ctx context.Context, address string) error {
 		return err
 	}
 	if int(s.NodesUp) != c.v.nodes || s.Shards == 0 || s.ShardsLed != s.Shards || s.Moves > 0 ||
-		int(s.FailuresSurvived) != (c.v.nodes-1)/2 {
+		int(s.FailuresSurvived) != min((c.v.nodes-1)/2, 1) {
 		return fmt.Errorf("the cluster has not settled: %v", s)
 	}
 	list, err := granaryv1.NewClusterServiceClient(conn).ListNodes(ctx, &granaryv1.ListNodesRequest{})
@@ -122,7 +142,7 @@ func (c *cluster) useAPIKey(ctx context.Context) error {
 	c.transport.TLSClientConfig = &tls.Config{RootCAs: x509.NewCertPool()}
 	c.transport.TLSClientConfig.RootCAs.AppendCertsFromPEM(ca)
 	return c.host.await(ctx, func(ctx context.Context) error { // until every node knows the key
-		_, _, err := c.allocated(ctx)
+		_, err := c.metrics(ctx)
 		return err
 	})
 }
@@ -147,25 +167,50 @@ func (c *cluster) fetch(ctx context.Context, address, path string, timeout time.
 	return io.ReadAll(response.Body)
 }
 
-func (c *cluster) allocated(ctx context.Context) (objects, bytes float64, err error) {
+// metrics has the values of each metric on all nodes, whatever their labels.
+type metrics map[string][]float64
+
+func (m metrics) sum(name string) (sum float64) {
+	for _, value := range m[name] {
+		sum += value
+	}
+	return sum
+}
+
+// The metrics that every release has, and sealing debt, which older ones lack.
+const (
+	mallocsMetric     = "go_memstats_mallocs_total"
+	allocBytesMetric  = "go_memstats_alloc_bytes_total"
+	activationsMetric = "granary_activations_total"
+	grainsMetric      = "granary_resident_grains"
+	grainBytesMetric  = "granary_resident_bytes"
+	debtMetric        = "granary_sealing_debt_segments"
+)
+
+func (c *cluster) metrics(ctx context.Context) (metrics, error) {
+	m := metrics{}
 	for _, address := range c.addresses {
-		metrics, err := c.fetch(ctx, address, "/metrics", stallTimeout)
+		text, err := c.fetch(ctx, address, "/metrics", stallTimeout)
 		if err != nil {
-			return 0, 0, err
+			return nil, err
 		}
-		for name, sum := range map[string]*float64{"mallocs": &objects, "alloc_bytes": &bytes} {
-			match := regexp.MustCompile(`\ngo_memstats_` + name + `_total (\S+)`).FindSubmatch(metrics)
-			if match == nil {
-				return 0, 0, fmt.Errorf("the metric go_memstats_%s_total is missing", name)
+		for line := range strings.Lines(string(text)) {
+			if words := strings.Fields(line); len(words) > 1 && words[0] != "#" {
+				name, _, _ := strings.Cut(words[0], "{")
+				value, err := strconv.ParseFloat(words[len(words)-1], 64)
+				if err != nil {
+					return nil, fmt.Errorf("metric %s: %w", name, err)
+				}
+				m[name] = append(m[name], value)
 			}
-			value, err := strconv.ParseFloat(string(match[1]), 64)
-			if err != nil {
-				return 0, 0, err
-			}
-			*sum += value
 		}
 	}
-	return objects, bytes, nil
+	for _, name := range []string{mallocsMetric, allocBytesMetric, activationsMetric, grainsMetric, grainBytesMetric} {
+		if len(m[name]) < len(c.addresses) {
+			return nil, fmt.Errorf("the metric %s is missing", name)
+		}
+	}
+	return m, nil
 }
 
 func (c *cluster) profile(ctx context.Context, file string, d time.Duration) error {

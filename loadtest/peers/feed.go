@@ -9,6 +9,9 @@ import (
 	"github.com/granary-dev/granary/loadtest/transactions"
 )
 
+// terminals is the number of merchants in card transactions.
+const terminals = 10_000
+
 // batch is the content of one request. With card transactions, events holds their accounts and amounts.
 type batch struct {
 	events []measurements.Measurement
@@ -22,7 +25,7 @@ type batch struct {
 type feed func(stop <-chan struct{}) batch
 
 func newFeeds(ctx context.Context, v variant) []feed {
-	if v.cards {
+	if v.cards && v.lanes > 0 {
 		return cardFeeds(ctx, v)
 	}
 	feeds := make([]feed, v.lanes)
@@ -61,10 +64,25 @@ func newFeeds(ctx context.Context, v variant) []feed {
 	return feeds
 }
 
+// fillFeeds send one event to each key, and then end.
+func fillFeeds(v variant) []feed {
+	feeds := make([]feed, v.lanes)
+	for lane := range feeds {
+		key, end := lane*v.keys/v.lanes, (lane+1)*v.keys/v.lanes
+		feeds[lane] = func(<-chan struct{}) (b batch) {
+			for ; key < end && len(b.events) < v.batch; key++ {
+				b.events = append(b.events, measurements.Measurement{Probe: uint32(key), Amount: 1})
+			}
+			return b
+		}
+	}
+	return feeds
+}
+
 // cardFeeds deals one sequence of transactions to the lanes. If they drifted apart in event time, the late transactions
 // would be cheaper to handle. The dealer ends with ctx.
 func cardFeeds(ctx context.Context, v variant) []feed {
-	p := transactions.Parameters{Customers: v.keys, Terminals: 10_000, Seed: v.seed}
+	p := transactions.Parameters{Customers: v.keys, Terminals: terminals, Seed: v.seed}
 	var sources []transactions.Source
 	if v.access.Fill {
 		sources = append(sources, transactions.Spread(p, transactions.Access{Fill: true}))

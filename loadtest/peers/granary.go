@@ -42,6 +42,8 @@ func startGranary(ctx context.Context, h *host, v variant) (server, error) {
 		conns = 1
 	} else if v.batch == 1 {
 		dial = func(address string) (*grpc.ClientConn, error) { return dialStock(address) }
+	} else {
+		conns = max(conns, v.lanes)
 	}
 	for i := range conns {
 		conn, err := dial(c.addresses[i%v.nodes])

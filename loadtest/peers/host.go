@@ -23,6 +23,7 @@ type host struct {
 	dir      string
 	log      *os.File // of all processes
 	pids     []int
+	environ  []string            // added for new processes
 	user     *syscall.Credential // of new processes; nil is the current one
 	exited   chan error
 	cleanups []func()
@@ -67,6 +68,7 @@ func (h *host) command(ctx context.Context, program string, args ...string) *exe
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(variable string) bool {
 		return strings.HasPrefix(variable, "GRANARY_") || strings.HasPrefix(variable, "PG")
 	})
+	cmd.Env = append(cmd.Env, h.environ...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: h.user, Setpgid: true}
 	endWithParent(cmd.SysProcAttr)
 	return cmd

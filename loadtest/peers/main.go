@@ -59,7 +59,8 @@ func parse(args []string) (*options, error) {
 	f.IntVar(&o.rounds, "rounds", 3, "`number` of interleaved rounds")
 	f.DurationVar(&o.duration, "for", 3*time.Second, "measured time per run")
 	f.DurationVar(&o.warmUp, "warm-up", time.Second, "unmeasured time per run")
-	f.DurationVar(&o.long, "long", 20*time.Minute, "length of an aging run, which is divided into 20 intervals")
+	f.DurationVar(&o.long, "long", 20*time.Minute,
+		"length of an aging run, in intervals of a minute, and at least 20 of them")
 	f.Float64Var(&o.rate, "rate", 0, "events per second of an aging run (default half of the measured peak)")
 	f.IntVar(&o.keys, "keys", 10_000, "`number` of keys; the many-* workloads use 1,000 times as many")
 	f.IntVar(&o.history, "history", 200_000, "`number` of events that the scale workload stores before it measures")
@@ -134,7 +135,8 @@ func run(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(checkMachine(o.dir), checkPrograms(plan), os.MkdirAll(o.out, 0o755)); err != nil {
+	err = errors.Join(checkMachine(o.dir), checkPrograms(plan), checkQuotas(plan), os.MkdirAll(o.out, 0o755))
+	if err != nil {
 		return err
 	}
 	runs := map[rowID][]result{}
@@ -150,17 +152,17 @@ func run(ctx context.Context, args []string) error {
 func runRounds(ctx context.Context, o *options, plan []workload, runs map[rowID][]result) error {
 	for round := range o.rounds {
 		for _, w := range plan {
-			variants := slices.Clone(w.variants)
-			if round%2 == 1 {
-				slices.Reverse(variants)
-			}
 			if w.figure == aging && round > 0 {
 				continue
 			}
-			if w.figure == aging {
-				if err := setHalfLoad(ctx, o, variants); err != nil {
-					return err
+			if calibrate := calibrations[w.figure]; calibrate != nil && round == 0 {
+				if err := calibrate(ctx, o, w.variants); err != nil {
+					return fmt.Errorf("%s: %w", w.name, err)
 				}
+			}
+			variants := slices.Clone(w.variants)
+			if round%2 == 1 {
+				slices.Reverse(variants)
 			}
 			for _, v := range variants {
 				fmt.Fprintf(os.Stderr, "round %d of %d, %s, %s: ", round+1, o.rounds, w.name, v.label())
@@ -178,26 +180,6 @@ func runRounds(ctx context.Context, o *options, plan []workload, runs map[rowID]
 				runs[id] = append(runs[id], r)
 			}
 		}
-	}
-	return nil
-}
-
-// setHalfLoad gives all variants the same rate: half of the first one's peak on a new cluster, after a warm-up.
-func setHalfLoad(ctx context.Context, o *options, variants []variant) error {
-	half := o.rate
-	if half == 0 {
-		v := variants[0]
-		v.intervals, v.warmUp = 1, v.duration
-		fmt.Fprintf(os.Stderr, "measuring the peak rate for %v\n", 2*v.duration)
-		peak, err := measure(ctx, v)
-		if err != nil {
-			return fmt.Errorf("measuring the peak rate: %w", err)
-		}
-		half = peak[rate] / 2
-		fmt.Fprintf(os.Stderr, "sending %s events/s\n", number(half))
-	}
-	for i := range variants {
-		variants[i].rate = half
 	}
 	return nil
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"os"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -24,10 +23,9 @@ type server interface {
 // sender sends batches in order, and calls done once when a batch is durable or has failed.
 type sender func(b batch, done func(error))
 
-// observer is a server that reports on its Go runtime.
+// observer is a server that reports on itself.
 type observer interface {
-	// allocated returns the objects and bytes that were allocated so far.
-	allocated(ctx context.Context) (objects, bytes float64, err error)
+	metrics(ctx context.Context) (metrics, error)
 	profile(ctx context.Context, file string, d time.Duration) error
 }
 
@@ -55,6 +53,7 @@ type load struct {
 	sent         []total // by key
 	feeds        []feed
 	senders      []sender
+	asker        *asker // nil without asks
 	acknowledged atomic.Int64
 	fail         context.CancelCauseFunc
 
@@ -67,7 +66,6 @@ func drive(ctx context.Context, v variant, s server, h *host) (result, error) {
 	defer fail(nil)
 	l := &load{variant: v, sent: make([]total, v.keys), fail: fail}
 	l.latency = hdrhistogram.New(1, time.Hour.Microseconds(), 3)
-	l.feeds = newFeeds(ctx, v)
 	for lane := range v.lanes {
 		send, err := s.connect(ctx, lane)
 		if err != nil {
@@ -75,6 +73,19 @@ func drive(ctx context.Context, v variant, s server, h *host) (result, error) {
 		}
 		l.senders = append(l.senders, send)
 	}
+	if v.asks > 0 {
+		var err error
+		if l.asker, err = s.(*granaryServer).newAsker(); err != nil {
+			return nil, err
+		}
+	}
+	if v.access.Fill && !v.cards {
+		l.feeds = fillFeeds(v)
+		if err := l.during(ctx, func() error { return l.await(ctx, int64(v.keys)) }); err != nil {
+			return nil, err
+		}
+	}
+	l.feeds = newFeeds(ctx, v)
 	if v.history > 0 || v.warmUp > 0 {
 		warmUp := func() error { return cmp.Or(l.await(ctx, int64(v.history)), sleep(ctx, v.warmUp)) }
 		if err := l.during(ctx, warmUp); err != nil {
@@ -94,6 +105,13 @@ func (l *load) during(ctx context.Context, wait func() error) error {
 	var lanes sync.WaitGroup
 	for lane := range l.lanes {
 		lanes.Go(func() { l.send(ctx, sending, lane) })
+	}
+	if l.asker != nil {
+		lanes.Go(func() {
+			if err := l.asker.run(ctx, sending); err != nil {
+				l.fail(err)
+			}
+		})
 	}
 	if err := wait(); err != nil {
 		l.fail(err)
@@ -150,33 +168,6 @@ func (l *load) send(ctx, sending context.Context, lane int) {
 	}
 }
 
-// sample holds the counters at one moment, and the latencies since the previous sample.
-type sample struct {
-	at                                        time.Time
-	events, server, generator, objects, bytes float64
-	p50, p99                                  float64
-}
-
-func (l *load) sample(ctx context.Context, s server, h *host) (c sample, err error) {
-	if o, ok := s.(observer); ok && l.lanes > 0 { // a scrape would show in the CPU time of idle nodes
-		if c.objects, c.bytes, err = o.allocated(ctx); err != nil {
-			return c, err
-		}
-	}
-	if c.server, err = h.cpuSeconds(); err != nil {
-		return c, err
-	}
-	var usage syscall.Rusage
-	err = syscall.Getrusage(syscall.RUSAGE_SELF, &usage)
-	c.generator = float64(usage.Utime.Nano()+usage.Stime.Nano()) / 1e9
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	c.at, c.events = time.Now(), float64(l.acknowledged.Load())
-	c.p50, c.p99 = float64(l.latency.ValueAtPercentile(50))/1e3, float64(l.latency.ValueAtPercentile(99))/1e3
-	l.latency.Reset()
-	return c, err
-}
-
 // await waits until n events are acknowledged.
 func (l *load) await(ctx context.Context, n int64) error {
 	seen, since := l.acknowledged.Load(), time.Now()
@@ -191,65 +182,6 @@ func (l *load) await(ctx context.Context, n int64) error {
 		}
 	}
 	return nil
-}
-
-// observe measures from the first request to the last answer, with nothing in flight at either end. Answers come in
-// bursts, so a window cut from a running load could be off by everything in flight.
-func (l *load) observe(ctx context.Context, s server, h *host) (result, error) {
-	var profiler sync.WaitGroup
-	o, observed := s.(observer)
-	if observed && l.profile != "" {
-		profiler.Go(func() {
-			if err := o.profile(ctx, l.profile, l.duration*time.Duration(l.intervals)); err != nil {
-				l.fail(fmt.Errorf("CPU profile: %w", err))
-			}
-		})
-	}
-	first, err := l.sample(ctx, s, h)
-	if err != nil {
-		return nil, err
-	}
-	r, last := result{}, first
-	endInterval := func(i int) (err error) {
-		if last, err = l.sample(ctx, s, h); err == nil && l.intervals > 1 {
-			r[intervalP99(i)] = last.p99
-			fmt.Fprintf(os.Stderr, "\n  interval %d of %d: p99 %s ms; ", i, l.intervals, number(last.p99))
-		}
-		return err
-	}
-	if err := l.during(ctx, func() (err error) {
-		for i := 1; i <= l.intervals && err == nil; i++ {
-			// An interval without an answer has no latency, so it lasts until there is one.
-			err = cmp.Or(sleep(ctx, l.duration), l.await(ctx, int64(last.events)+1))
-			if err == nil && i < l.intervals {
-				err = endInterval(i)
-			}
-		}
-		return err
-	}); err != nil {
-		return nil, err
-	}
-	if err := endInterval(l.intervals); err != nil {
-		return nil, err
-	}
-	events, seconds := last.events-first.events, last.at.Sub(first.at).Seconds()
-	r[cores] = (last.server - first.server) / seconds
-	if events > 0 {
-		r[rate], r[p50], r[p99] = events/seconds, last.p50, last.p99
-		r[serverCPU] = (last.server - first.server) * 1e6 / events
-		r[generatorCPU] = (last.generator - first.generator) * 1e6 / events
-	}
-	if l.intervals > 1 {
-		r[aging] = last.p99 / max(r[intervalP99(2)], 1e-3)
-	}
-	if observed {
-		if events > 0 {
-			r[allocs], r[allocBytes] = (last.objects-first.objects)/events, (last.bytes-first.bytes)/events
-		}
-		r[memory], err = h.peakMiB()
-	}
-	profiler.Wait()
-	return r, cmp.Or(err, context.Cause(ctx))
 }
 
 func sleep(ctx context.Context, d time.Duration) error {

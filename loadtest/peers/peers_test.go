@@ -3,7 +3,11 @@ package main
 import (
 	"context"
 	"encoding/xml"
+	"math"
+	"os"
+	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -86,6 +90,65 @@ func TestPacingAddsNoLatency(t *testing.T) {
 	}
 }
 
+// A server that handles half of the rate falls behind by the other half.
+func TestIntervalsShowBacklog(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("needs /proc")
+	}
+	synctest.Test(t, func(t *testing.T) {
+		plan, err := selectWorkloads(&options{workloads: "aging", long: 30 * time.Minute, keys: 64,
+			binaries: []binary{{}}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		v := plan[0].variants[0]
+		v.lanes, v.batch, v.window, v.rate, v.burstCPU = 1, 10, 1, 20, 1
+		s := &fakeServer{totals: make([]total, v.keys)}
+		s.connections = connections{v: v, dial: func(context.Context) (writer, error) {
+			return func(events []measurements.Measurement) error {
+				time.Sleep(time.Second)
+				for _, m := range events {
+					s.totals[m.Probe].add(m.Amount)
+				}
+				return nil
+			}, nil
+		}}
+		r, err := drive(t.Context(), v, s, &host{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for f, want := range map[figure]float64{
+			backlog.in(2): 1200, backlog.in(30): 18_000, backlog: 18_000, rate.in(2): 10, p99.in(2): 60_000, aging: 15,
+		} {
+			if math.Abs(r[f]/want-1) > 0.02 {
+				t.Errorf("%s is %v, want %v", f, r[f], want)
+			}
+		}
+	})
+}
+
+func TestFillSendsEachKeyOnce(t *testing.T) {
+	sent := make([]int, 103)
+	for _, next := range fillFeeds(variant{lanes: 4, batch: 10, keys: len(sent)}) {
+		for b := next(nil); len(b.events) > 0; b = next(nil) {
+			for _, m := range b.events {
+				sent[m.Probe]++
+			}
+		}
+	}
+	if slices.Min(sent) != 1 || slices.Max(sent) != 1 {
+		t.Errorf("events per key: %v", sent)
+	}
+}
+
+func TestQuotaNeedsCgroup(t *testing.T) {
+	root := t.TempDir()
+	_, err := newCgroup([]string{root, filepath.Join(root, "missing")}, 0.5)
+	if left, _ := os.ReadDir(root); err == nil || !strings.Contains(err.Error(), "writable cgroup") || len(left) > 0 {
+		t.Errorf("got %v, and left %v", err, left)
+	}
+}
+
 func TestRecountDetectsOrderAndMissingRecords(t *testing.T) {
 	sent := []total{{records: 2, count: 2, sum: 3, last: 2}}
 	for _, stored := range []total{{2, 2, 3, 1}, {1, 2, 3, 2}} {
@@ -122,7 +185,7 @@ func TestSystemsGetTheSameEvents(t *testing.T) {
 }
 
 func TestReport(t *testing.T) {
-	o := &options{workloads: "streams,single", binaries: []binary{{label: "A"}, {label: "<B>"}}}
+	o := &options{workloads: "streams,single,working-set", binaries: []binary{{label: "A"}, {label: "<B>"}}}
 	plan, err := selectWorkloads(o)
 	if err != nil {
 		t.Fatal(err)
@@ -133,8 +196,11 @@ func TestReport(t *testing.T) {
 		{"streams", "bare"}:          {{rate: 2000}, {rate: 4000}, {rate: 2000}},
 		{"single", "granary (A)"}:    {{p50: 0.6}},
 		{"single", "redis"}:          {{p50: 0.4}},
+
+		{"working-set", "granary (A)"}:   {{reloaded: 89}},
+		{"working-set", "granary (<B>)"}: {{reloaded: 0}},
 	}
-	r := &report{Tables: []table{newTable(plan[0], runs), newTable(plan[1], runs)}}
+	r := &report{Tables: []table{newTable(plan[0], runs), newTable(plan[1], runs), newTable(plan[2], runs)}}
 	text := r.format(markdown)
 	for _, want := range []string{
 		"| streams | granary (A) | 1,400 events/s | 1,000–3,000 |",
@@ -142,6 +208,8 @@ func TestReport(t *testing.T) {
 		"| granary (<B>) / bare | events/s | 0.900 | 0.900–1.05 | ≥ 0.8, met |",
 		"| granary (<B>) / granary (A) | events/s | 1.50 | 1.20–1.80 | - |",
 		"| granary (A) / redis | ms p50 | 1.50 | 1.50–1.50 | ≤ 1.1, missed |",
+		"| granary (A) | % reloaded | 89.0 | 89.0–89.0 | ≤ 0, missed |",
+		"| granary (<B>) | % reloaded | 0 | 0–0 | ≤ 0, met |",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("missing %s in\n%s", want, text)

@@ -39,7 +39,7 @@ func (r *report) format(layout func([][]string) string) string {
 		"Workload", "System", "Result", "Range", "Events/s", "p50 ms", "p99 ms", "Server µs", "Generator µs", "Allocs",
 		"Peak MiB",
 	}}
-	ratios := [][]string{{"Workload", "Comparison", "Figure", "Ratio", "Range", "Target"}}
+	ratios := [][]string{{"Workload", "Comparison", "Figure", "Result", "Range", "Target"}}
 	rounds := 0
 	for _, t := range r.Tables {
 		for _, row := range t.Rows {

@@ -24,14 +24,24 @@ const (
 	allocBytes   figure = "alloc_bytes_per_event"
 	memory       figure = "peak_memory_mib"
 	aging        figure = "p99_late_to_early"
+	sustainedCPU figure = "server_us_sustained_to_burst"
+	backlog      figure = "backlog_events"
+	sealingDebt  figure = "sealing_debt"
+	askP50       figure = "authorize_p50_ms"
+	askP99       figure = "authorize_p99_ms"
+	refused      figure = "refused_calls"
+	reloaded     figure = "reloaded_percent"
+	grainBytes   figure = "resident_bytes_per_grain"
 )
 
-func intervalP99(i int) figure { return figure(fmt.Sprintf("p99_ms_interval_%02d", i)) }
+// in names the figure of one interval of a long run.
+func (f figure) in(interval int) figure { return figure(fmt.Sprintf("%s_interval_%02d", f, interval)) }
 
 func (f figure) unit() string {
 	return map[figure]string{
 		rate: "events/s", p50: "ms p50", p99: "ms p99", serverCPU: "server µs/event", cores: "cores",
-		allocs: "allocs/event", aging: "× early p99",
+		allocs: "allocs/event", aging: "× early p99", sustainedCPU: "× burst CPU", backlog: "events behind",
+		askP99: "ms Authorize p99", refused: "refused calls", reloaded: "% reloaded",
 	}[f]
 }
 
@@ -102,7 +112,7 @@ func newReport(o *options, plan []workload, runs map[rowID][]result) *report {
 func newTable(w workload, runs map[rowID][]result) table {
 	t := table{Name: w.name, Title: w.title, Figure: w.figure}
 	runsOf := func(label string) []result { return runs[rowID{w.name, label}] }
-	compare := func(subject, reference string, f figure, target float64) {
+	compare := func(subject, reference string, f figure, target *float64) {
 		var ratios []float64
 		for i, run := range runsOf(subject) {
 			if others := runsOf(reference); reference == "" {
@@ -114,9 +124,9 @@ func newTable(w workload, runs map[rowID][]result) table {
 		if len(ratios) == 0 {
 			return
 		}
-		r := ratio{Subject: subject, Reference: reference, Figure: f, summary: summarize(ratios), Target: target}
-		if target > 0 {
-			r.Met = new(f == rate && r.Median >= target || f != rate && r.Median <= target)
+		r := ratio{Subject: subject, Reference: reference, Figure: f, summary: summarize(ratios)}
+		if target != nil {
+			r.Target, r.Met = *target, new(f == rate && r.Median >= *target || f != rate && r.Median <= *target)
 		}
 		t.Ratios = append(t.Ratios, r)
 	}
@@ -125,20 +135,24 @@ func newTable(w workload, runs map[rowID][]result) table {
 			continue
 		}
 		t.Rows = append(t.Rows, newRow(v.label(), runsOf(v.label())))
+		for _, l := range v.limits {
+			compare(v.label(), "", l.figure, l.maximum)
+		}
 		for _, g := range w.goals {
-			if g.subject == v.name && g.reference == "" {
-				compare(v.label(), "", w.figure, g.target)
+			var target *float64
+			if g.target > 0 {
+				target = &g.target
 			}
 			for _, other := range w.variants {
 				if g.subject == v.name && g.reference == other.name && (!other.ab || other.binary.label == v.binary.label) {
-					compare(v.label(), other.label(), w.figure, g.target)
+					compare(v.label(), other.label(), w.figure, target)
 				}
 			}
 		}
 		first := w.variants[slices.IndexFunc(w.variants, func(other variant) bool { return other.name == v.name })]
 		if first.label() != v.label() {
 			for _, f := range slices.Compact([]figure{w.figure, serverCPU, allocs}) {
-				compare(v.label(), first.label(), f, 0)
+				compare(v.label(), first.label(), f, nil)
 			}
 		}
 	}

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/bits"
 	"path"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/granary-dev/granary/internal/resources"
 	"github.com/granary-dev/granary/loadtest/measurements"
 	"github.com/granary-dev/granary/loadtest/transactions"
 )
@@ -23,11 +25,16 @@ type workload struct {
 	goals       []goal
 }
 
-// goal compares two variants. A target of 0 means that the ratio is only reported. Without a reference, the figure is a
-// ratio itself.
+// goal compares two variants. A target of 0 means that the ratio is only reported.
 type goal struct {
 	subject, reference string
 	target             float64
+}
+
+// limit is the maximum of one of a variant's own figures. Without one, the figure is only reported.
+type limit struct {
+	figure  figure
+	maximum *float64
 }
 
 // variant is one row of a table: a system and its load.
@@ -35,6 +42,7 @@ type variant struct {
 	name   string // the system, then optionally a dash and what is special
 	binary binary
 	ab     bool // several binaries are compared
+	limits []limit
 
 	nodes    int // or stores of the bare pipeline
 	tls      bool
@@ -43,12 +51,19 @@ type variant struct {
 	dir      string
 	profile  string // file for a CPU profile
 
+	hostShares int     // the nodes that divide the machine's memory, if more than nodes
+	quota      float64 // cores per node; 0 is unlimited
+	shards     int     // 0 is the default
+	budget     int     // bytes per node for grains; 0 is the default
+
 	lanes, batch, window int // senders, events per request, and unanswered requests per sender
 	keys, payload        int
 	cards                bool                // card transactions instead of measurements
-	access               transactions.Access // of cards; Fill first creates every account
+	access               transactions.Access // Fill first creates every key; the rest applies to cards
 	seed                 uint64
 	rate                 float64 // 0 is a closed loop
+	asks                 float64 // Authorize calls per second beside the lanes
+	burstCPU             float64 // server CPU per event in a short run
 	history              int     // events to store before the warm-up
 	warmUp, duration     time.Duration
 	intervals            int // each of the duration
@@ -96,7 +111,19 @@ func workloads(o *options) []workload {
 	three := streams.with(func(v *variant) { v.nodes = 3 })
 	cards := three.with(func(v *variant) { v.cards = true })
 	stored := streams.with(func(v *variant) { v.history, v.warmUp = o.history, 0 })
-	long := func(v *variant) { v.warmUp, v.duration, v.intervals = 0, o.long/20, 20 }
+	long := func(limits ...limit) func(*variant) {
+		return func(v *variant) {
+			v.warmUp, v.intervals, v.limits = 0, max(20, int(o.long/time.Minute)), limits
+			v.duration = o.long / time.Duration(v.intervals)
+		}
+	}
+	// Both sizes have the same nodes, shards and load. A fifth of the cores is left to the generator and the kernel.
+	limited := cards.with(func(v *variant) {
+		cpus := resources.Current()
+		v.hostShares, v.quota, v.shards = 6, 0.8*cpus.CPUs/6, max(32, 2<<bits.Len(uint(cpus.Cores()-1)))
+		v.lanes, v.window = 6, 16
+	})
+	asking := cards.with(func(v *variant) { v.asks = 200 })
 	many := func(zipf float64) []variant {
 		return cards.with(func(v *variant) {
 			v.nodes, v.keys, v.history = 1, 1000*o.keys, 1000*o.keys
@@ -133,12 +160,23 @@ func workloads(o *options) []workload {
 				stored.with(func(v *variant) { v.history *= 10 }).as("granary-history"),
 				stored.with(func(v *variant) { v.payload *= 10 }).as("granary-payload")),
 			[]goal{
-				{"granary-grains", "granary", 0}, {"granary-history", "granary", 0}, {"granary-payload", "granary", 0},
+				{"granary-grains", "granary", 0}, {"granary-history", "granary", 0}, {"granary-payload", "granary", 4},
 			}},
 		{"aging", "Card transactions on three nodes at half load, late against early", aging,
-			cards.with(long).as("granary"), []goal{{"granary", "", 1.3}}},
+			cards.with(long(limit{aging, new(2.0)}, limit{sustainedCPU, new(1.4)}, limit{backlog, nil})).as("granary"), nil},
 		{"aging-streams", "Streams on one node at half load, late against early", aging,
-			streams.with(long).as("granary"), []goal{{"granary", "", 1.3}}},
+			streams.with(long(limit{aging, new(1.3)}, limit{sustainedCPU, nil}, limit{backlog, nil})).as("granary"), nil},
+		{"scale-out", "Card transactions on three and six nodes with equal CPU quotas", rate,
+			slices.Concat(limited.as("granary"), limited.with(func(v *variant) { v.nodes = 6 }).as("granary-six")),
+			[]goal{{"granary-six", "granary", 1.7}}},
+		{"priority", "Authorize on three nodes, idle and beside streamed card transactions", askP99,
+			slices.Concat(asking.with(func(v *variant) { v.lanes = 0 }).as("granary"),
+				asking.with(func(v *variant) { v.limits = []limit{{refused, nil}} }).as("granary-bulk")),
+			[]goal{{"granary-bulk", "granary", 25}}},
+		{"working-set", "Grains that fill two thirds of the memory budgets of three nodes", reloaded,
+			three.with(func(v *variant) {
+				v.budget, v.payload, v.access.Fill, v.limits = 32<<20, 8, true, []limit{{reloaded, new(0.0)}}
+			}).as("granary"), nil},
 		{"cards-one", "Card transactions on one node", rate,
 			slices.Concat(streams.with(func(v *variant) { v.cards = true }).as("granary"), streams.as("bare")),
 			[]goal{{"granary", "bare", 0}}},

@@ -1,0 +1,135 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+)
+
+// sample holds the counters at one moment, and the latencies since the previous sample.
+type sample struct {
+	at                        time.Time
+	events, server, generator float64
+	p50, p99                  float64
+	metrics                   metrics
+}
+
+func (l *load) sample(ctx context.Context, s server, h *host) (c sample, err error) {
+	if o, ok := s.(observer); ok && l.lanes > 0 { // a scrape would show in the CPU time of idle nodes
+		if c.metrics, err = o.metrics(ctx); err != nil {
+			return c, err
+		}
+	}
+	if c.server, err = h.cpuSeconds(); err != nil {
+		return c, err
+	}
+	var usage syscall.Rusage
+	err = syscall.Getrusage(syscall.RUSAGE_SELF, &usage)
+	c.generator = float64(usage.Utime.Nano()+usage.Stime.Nano()) / 1e9
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	c.at, c.events = time.Now(), float64(l.acknowledged.Load())
+	c.p50, c.p99 = float64(l.latency.ValueAtPercentile(50))/1e3, float64(l.latency.ValueAtPercentile(99))/1e3
+	l.latency.Reset()
+	return c, err
+}
+
+// since returns the figures of the time between two samples. Latencies are those of the later one.
+func (c sample) since(first sample) result {
+	events, seconds := c.events-first.events, c.at.Sub(first.at).Seconds()
+	r := result{cores: (c.server - first.server) / seconds}
+	if events == 0 {
+		return r
+	}
+	r[rate], r[p50], r[p99] = events/seconds, c.p50, c.p99
+	r[serverCPU] = (c.server - first.server) * 1e6 / events
+	r[generatorCPU] = (c.generator - first.generator) * 1e6 / events
+	if c.metrics != nil {
+		perEvent := func(name string) float64 { return (c.metrics.sum(name) - first.metrics.sum(name)) / events }
+		r[allocs], r[allocBytes] = perEvent(mallocsMetric), perEvent(allocBytesMetric)
+	}
+	return r
+}
+
+// observe measures from the first request to the last answer, with nothing in flight at either end. Answers come in
+// bursts, so a window cut from a running load could be off by everything in flight.
+func (l *load) observe(ctx context.Context, s server, h *host) (result, error) {
+	var profiler sync.WaitGroup
+	o, observed := s.(observer)
+	if observed && l.profile != "" {
+		profiler.Go(func() {
+			if err := o.profile(ctx, l.profile, l.duration*time.Duration(l.intervals)); err != nil {
+				l.fail(fmt.Errorf("CPU profile: %w", err))
+			}
+		})
+	}
+	first, err := l.sample(ctx, s, h)
+	if err != nil {
+		return nil, err
+	}
+	r, samples := result{}, []sample{first}
+	var behind float64 // events that were due but not acknowledged when the interval's time was up
+	endInterval := func(i int) error {
+		c, err := l.sample(ctx, s, h)
+		if samples = append(samples, c); err == nil && l.intervals > 1 {
+			fmt.Fprintf(os.Stderr, "\n  interval %d of %d: %s; ", i, l.intervals, r.addInterval(i, samples, behind))
+		}
+		return err
+	}
+	if err := l.during(ctx, func() (err error) {
+		for i := 1; i <= l.intervals && err == nil; i++ {
+			// An interval without an answer has no latency, so it lasts until there is one.
+			err = cmp.Or(sleep(ctx, l.duration), l.await(ctx, int64(samples[i-1].events)+1))
+			behind = max(l.rate*time.Since(first.at).Seconds()-(float64(l.acknowledged.Load())-first.events), 0)
+			if err == nil && i < l.intervals {
+				err = endInterval(i)
+			}
+		}
+		return err
+	}); err != nil {
+		return nil, err
+	}
+	if err := endInterval(l.intervals); err != nil {
+		return nil, err
+	}
+	last := samples[l.intervals]
+	maps.Copy(r, last.since(first))
+	if l.intervals > 1 {
+		r[aging], r[backlog] = last.p99/max(r[p99.in(2)], 1e-3), behind
+		// Sealing and compactions come in waves, so one interval would not show their average cost.
+		r[sustainedCPU] = last.since(samples[l.intervals/2])[serverCPU] / l.burstCPU
+	}
+	if l.budget > 0 {
+		// Access is uniform, so the share of events that load their grain is the share of grains that are not in memory.
+		loads := last.metrics.sum(activationsMetric) - first.metrics.sum(activationsMetric)
+		r[reloaded] = 100 * loads / (last.events - first.events)
+		r[grainBytes] = last.metrics.sum(grainBytesMetric) / max(last.metrics.sum(grainsMetric), 1)
+	}
+	if l.asker != nil {
+		maps.Copy(r, l.asker.result)
+	}
+	if observed {
+		r[memory], err = h.peakMiB()
+	}
+	profiler.Wait()
+	return r, cmp.Or(err, context.Cause(ctx))
+}
+
+// addInterval records the figures between the samples i-1 and i, and describes them.
+func (r result) addInterval(i int, samples []sample, behind float64) string {
+	in := samples[i].since(samples[i-1])
+	r[p99.in(i)], r[rate.in(i)], r[serverCPU.in(i)], r[backlog.in(i)] = in[p99], in[rate], in[serverCPU], behind
+	text := fmt.Sprintf("p99 %s ms, %s events/s, %s server µs/event, backlog %.0f",
+		number(in[p99]), number(in[rate]), number(in[serverCPU]), behind)
+	if debts := samples[i].metrics[debtMetric]; len(debts) > 0 {
+		r[sealingDebt.in(i)] = slices.Max(debts)
+		text += fmt.Sprintf(", sealing debt %.2f", debts)
+	}
+	return text
+}
