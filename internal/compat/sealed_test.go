@@ -140,7 +140,7 @@ func (u *sealedUpgrade) writeAndRead(n *fleet.Node) {
 }
 
 // replace restarts a node with another release. The other nodes take over its shards and must load what it wrote.
-// Once it leads again, it seals and writes, so that it leaves both segments and a recent log.
+// Once it leads again, it writes more. Old leaders must keep sealing, with upgraded followers too.
 func (u *sealedUpgrade) replace(n *fleet.Node, r *release) {
 	u.t.Helper()
 	other := u.nodes[2] // the last to be upgraded
@@ -158,8 +158,11 @@ func (u *sealedUpgrade) replace(n *fleet.Node, r *release) {
 	u.eventually(func() error {
 		return expect(u.retry(n, "ClusterService/Status", object{})["shardsLed"] != nil, "%s leads no shard", n.Name)
 	})
-	u.compact(n)
+	before := u.sealedEntries(other)
 	u.writeAndRead(n)
+	if u.running[other] == u.old {
+		u.eventually(func() error { return expect(u.sealedEntries(other) > before, "sealing has stopped") })
+	}
 }
 
 // finish runs once the new cluster version is active and the log is sealed.

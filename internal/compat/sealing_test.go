@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"syscall"
 	"time"
 
@@ -30,7 +31,7 @@ func (c *cluster) seal(n *fleet.Node, shared bool) {
 		files, _ := filepath.Glob(filepath.Join(dir, "*", "[0-9]", "*"))
 		return len(files) > 0
 	}
-	for _, reached := range []func() bool{writing, func() bool { return slices.Contains(c.haveFloors(n), true) }} {
+	for _, reached := range []func() bool{writing, func() bool { return c.sealedEntries(n) > 0 }} {
 		c.start(n, current)
 		for deadline := time.Now().Add(timeout); !reached(); time.Sleep(2 * time.Millisecond) {
 			must(t, expect(time.Now().Before(deadline), "sealing makes no progress"))
@@ -45,16 +46,25 @@ func (c *cluster) seal(n *fleet.Node, shared bool) {
 
 func (c *cluster) compact(n *fleet.Node) {
 	run(c.t, "", current.binary, "storage", "compact", "--wait", "--target", n.API)
-	floors := c.haveFloors(n)
-	must(c.t, expect(len(floors) >= shards && !slices.Contains(floors, false), "shards with a floor: %v", floors))
+	floors := c.floors(n)
+	must(c.t, expect(len(floors) >= shards && !slices.Contains(floors, 0), "floors: %v", floors))
 }
 
-// haveFloors reports for each shard whether its floor has risen. It is empty while the node starts.
-func (c *cluster) haveFloors(n *fleet.Node) (floors []bool) {
+// floors returns the floor of each shard. It is empty while the node starts.
+func (c *cluster) floors(n *fleet.Node) (floors []int) {
 	response, _ := call(n, "StorageService/GetStorage", object{})
 	all, _ := response["shards"].([]any)
 	for _, shard := range all {
-		floors = append(floors, shard.(object)["floor"] != nil)
+		text, _ := shard.(object)["floor"].(string)
+		floor, _ := strconv.Atoi(text) // JSON omits 0
+		floors = append(floors, floor)
 	}
 	return floors
+}
+
+func (c *cluster) sealedEntries(n *fleet.Node) (sum int) {
+	for _, floor := range c.floors(n) {
+		sum += floor
+	}
+	return sum
 }
