@@ -1,6 +1,7 @@
 package persistence
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"fmt"
@@ -90,10 +91,11 @@ func (s *Store) readCommitted(ctx context.Context, shard uint64, after Place, up
 			after.Data = start.Data
 		}
 		behind, err = s.scanLog(db, shard, after, upto, maxBytes, func(_ uint64, _ []byte, r *entry.Reader) error {
-			if r != nil {
-				entries = append(entries, r)
+			if r == nil {
+				return nil
 			}
-			return nil
+			entries = append(entries, r)
+			return r.Reset(bytes.Clone(r.Data()))
 		})
 	}
 	if filter.Kind != "" {
@@ -151,7 +153,8 @@ func (s *Store) WriteSegment(w *segment.Writer, shard uint64, after Place, upto 
 	return behind, err
 }
 
-// scanLog visits committed entries of the local log. The reader is nil for an entry without effect.
+// scanLog visits committed entries of the local log. The reader is nil for an entry without effect. Its data is
+// valid only during the visit.
 func (s *Store) scanLog(db pebble.Reader, shard uint64, after Place, upto uint64, maxBytes int,
 	visit func(index uint64, frame []byte, r *entry.Reader) error,
 ) (Place, error) {
@@ -211,7 +214,7 @@ func (s *Store) lineages(shard uint64, known Place) (func(index uint64) uint64, 
 	return func(index uint64) uint64 { return from.lineageOf(index, newest) }, err
 }
 
-// committed opens the entry behind a place; nil where it has no effect.
+// committed opens the entry behind a place; nil where it has no effect. The reader aliases value.
 func committed(after Place, shard, index uint64, value []byte) (*entry.Reader, error) {
 	term, typ, data, err := entry.Frame(shard, index, value)
 	if err != nil {
@@ -227,7 +230,7 @@ func committed(after Place, shard, index uint64, value []byte) (*entry.Reader, e
 	if len(data) == 0 {
 		return nil, nil
 	}
-	r, err := entry.Open(append([]byte(nil), data...))
+	r, err := entry.Open(data)
 	if err != nil {
 		return nil, err
 	}

@@ -53,6 +53,7 @@ type page struct {
 	rows   entry.Builder
 	done   bool
 
+	record    entry.Record
 	extracted []Row
 	projected []byte
 }
@@ -147,18 +148,24 @@ func (p *page) readJournal(ctx context.Context, store *persistence.Store, shard 
 	return nil
 }
 
-func (p *page) addEntry(e *entry.Reader) (err error) {
-	var r entry.Record
-	for range e.Count {
-		if _, err := e.Next(&r); err != nil {
+// late reports whether the scan ends before a journal time, which never decreases within a shard.
+func (p *page) late(time int64) bool {
+	return p.At != 0 && time > p.At || p.Time.To != 0 && time >= p.Time.To
+}
+
+func (p *page) next(e *entry.Reader, r *entry.Record) (bool, error) {
+	if p.Source == Messages {
+		return e.Next(r)
+	}
+	return e.NextOf(p.Name, r)
+}
+
+func (p *page) addEntry(e *entry.Reader) error {
+	p.done = p.done || p.late(e.Header.TimeBase)
+	for r := &p.record; ; {
+		more, err := p.next(e, r)
+		if !more {
 			return err
-		}
-		// Journal time never decreases within a shard.
-		if r.Type.Numbered() && (p.At != 0 && r.Time > p.At || p.Time.To != 0 && r.Time >= p.Time.To) {
-			p.done = true
-		}
-		if r.Kind != p.Name && p.Source != Messages {
-			continue
 		}
 		// The halves of a split both have the earlier records.
 		if hash := persistence.GrainHash(r.Tenant, r.Kind, r.Key); hash < p.cursor.FirstHash || hash > p.cursor.LastHash {
@@ -168,7 +175,7 @@ func (p *page) addEntry(e *entry.Reader) (err error) {
 			p.addRecord(&e.Header, r)
 			continue
 		}
-		if p.extracted, err = Extract(&p.Request, e.Header.Lineage, e.Header.Index, &r, p.extracted[:0]); err != nil {
+		if p.extracted, err = Extract(&p.Request, e.Header.Lineage, e.Header.Index, r, p.extracted[:0]); err != nil {
 			return err
 		}
 		for i := range p.extracted {
@@ -180,11 +187,10 @@ func (p *page) addEntry(e *entry.Reader) (err error) {
 			appendRow(&p.rows, row)
 		}
 	}
-	return nil
 }
 
 // addRecord keeps what running a record again needs.
-func (p *page) addRecord(h *entry.Header, r entry.Record) {
+func (p *page) addRecord(h *entry.Header, r *entry.Record) {
 	if !r.Type.Numbered() {
 		return
 	}

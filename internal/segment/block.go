@@ -80,17 +80,22 @@ func (r *Reader) loadBlock(ctx context.Context, info *Block, s Selection) (*bloc
 	if b, ok := r.cache.get(key).(*block); ok {
 		return b, nil
 	}
-	outline, err := r.expand(ctx, info.section)
+	mem := newScratch()
+	defer mem.release()
+	outline, err := r.expand(ctx, info.section, mem)
 	parts := make([][]byte, len(info.parts))
 	for i := 0; i < len(parts) && err == nil; i++ {
 		if s.needs(&info.parts[i]) {
-			parts[i], err = r.expand(ctx, info.parts[i].section)
+			parts[i], err = r.expand(ctx, info.parts[i].section, mem)
 		}
 	}
 	if err != nil {
 		return nil, err
 	}
-	b, err := info.decode(outline, parts)
+	var b *block
+	if err = info.unshuffle(parts, mem); err == nil {
+		b, err = assemble(info.First, outline, parts, nil)
+	}
 	if err != nil {
 		return nil, r.damaged("offset %d: %w", info.offset, err)
 	}
@@ -98,27 +103,25 @@ func (r *Reader) loadBlock(ctx context.Context, info *Block, s Selection) (*bloc
 	return b, nil
 }
 
-// decode rebuilds the entries from decompressed sections.
-func (b *Block) decode(outline []byte, parts [][]byte) (_ *block, err error) {
-	for i := range parts {
+// unshuffle turns the decompressed parts into rows. It skips nil ones.
+func (b *Block) unshuffle(parts [][]byte, mem *scratch) (err error) {
+	for i := 0; i < len(parts) && err == nil; i++ {
 		if parts[i] != nil && b.parts[i].shuffled {
-			if parts[i], err = unshuffle(parts[i], maxSection); err != nil {
-				return nil, err
-			}
+			parts[i], err = unshuffle(parts[i], maxSection, mem)
 		}
 	}
-	return assemble(b.First, outline, parts)
+	return err
 }
 
 // assemble rebuilds entries from an outline and its parts. The records of a nil part become placeholders.
-func assemble(first uint64, outline []byte, parts [][]byte) (*block, error) {
+func assemble(first uint64, outline []byte, parts [][]byte, mem *scratch) (*block, error) {
 	// An outline has at least a byte for each placeholder, and for each CRC.
 	b, in, rows := &block{}, cursor{rest: outline}, make([]cursor, len(parts))
 	size := len(placeholder) * len(outline)
 	for i, p := range parts {
 		rows[i].rest, size = p, size+len(p)
 	}
-	data := make([]byte, 0, size)
+	data := mem.take(size)[:0]
 	for len(in.rest) > 0 {
 		e, start := Entry{Index: first + uint64(len(b.entries)), Term: in.number(), Type: byte(in.number())}, len(data)
 		flags := in.number()

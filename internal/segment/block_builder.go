@@ -145,13 +145,17 @@ func (b *blockBuilder) compressPart(p *part, rows []byte) []byte {
 // readBack decodes the sections as a reader would. The log is deleted on the strength of them, and checksums cannot
 // reveal a fault that precedes them.
 func (b *blockBuilder) readBack(sections [][]byte) (err error) {
-	plain := make([][]byte, len(sections))
+	plain, mem := make([][]byte, len(sections)), newScratch()
+	defer mem.release()
 	for i, s := range sections {
-		if plain[i], err = decompress(s); err != nil {
+		if plain[i], err = decompress(s, mem); err != nil {
 			return errReadBack
 		}
 	}
-	again, err := b.decode(plain[0], plain[1:])
+	if b.unshuffle(plain[1:], mem) != nil {
+		return errReadBack
+	}
+	again, err := assemble(b.First, plain[0], plain[1:], mem)
 	if err != nil {
 		return errReadBack
 	}

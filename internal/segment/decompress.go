@@ -2,16 +2,20 @@ package segment
 
 import "encoding/binary"
 
-// maxNumbers bounds the memory for decoding a section.
-const maxNumbers = 32 << 20
+const (
+	// maxNumbers bounds the memory for decoding a section.
+	maxNumbers = 32 << 20
+	// decoderSlack lets the decompressor copy whole words.
+	decoderSlack = 16
+)
 
 // decompress never returns nil without an error.
-func decompress(data []byte) ([]byte, error) {
+func decompress(data []byte, mem *scratch) ([]byte, error) {
 	size, n := binary.Uvarint(data)
 	if n <= 0 || size > maxSection {
 		return nil, errMalformed
 	}
-	return decompressor.DecodeAll(data[n:], make([]byte, 0, size))
+	return decompressor.DecodeAll(data[n:], mem.take(int(size) + decoderSlack)[:0])
 }
 
 func unpack(data []byte, v contents, limit uint64) error {

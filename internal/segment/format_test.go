@@ -153,7 +153,7 @@ func FuzzSection(f *testing.F) {
 		r := golden(f, format)
 		for _, s := range []section{r.blocks[0].section, r.blocks[len(r.blocks)-1].section, r.pages[0].section,
 			must(r.readTrailer(f.Context())).section} {
-			f.Add(must(r.expand(f.Context(), s)))
+			f.Add(must(r.expand(f.Context(), s, nil)))
 		}
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
@@ -163,7 +163,7 @@ func FuzzSection(f *testing.F) {
 			if unpack(data, v[0], 1<<14) != nil {
 				continue
 			}
-			err := unpack(must(decompress(encode(v[0]))), v[1], maxNumbers)
+			err := unpack(must(decompress(encode(v[0]), nil)), v[1], maxNumbers)
 			if err != nil || !reflect.DeepEqual(v[0], v[1]) {
 				t.Fatalf("%T changed in a round trip: %v", v[0], err)
 			}
@@ -174,11 +174,11 @@ func FuzzSection(f *testing.F) {
 // FuzzBlock requires that whatever the reader assembles and the writer accepts is read back unchanged.
 func FuzzBlock(f *testing.F) {
 	r := golden(f, rowFormat)
-	expand := func(s section) []byte { return must(r.expand(f.Context(), s)) }
+	expand := func(s section) []byte { return must(r.expand(f.Context(), s, nil)) }
 	f.Add(expand(r.blocks[0].section), expand(r.blocks[0].parts[0].section), expand(r.blocks[0].parts[1].section))
 	f.Fuzz(func(t *testing.T, outline, a, b []byte) {
-		whole, err := assemble(1, outline, [][]byte{a, b})
-		some, someErr := assemble(1, outline, [][]byte{nil, b})
+		whole, err := assemble(1, outline, [][]byte{a, b}, nil)
+		some, someErr := assemble(1, outline, [][]byte{nil, b}, nil)
 		if err != nil {
 			return
 		}

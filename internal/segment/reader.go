@@ -130,7 +130,7 @@ func (r *Reader) fetch(ctx context.Context, offset, length int64) ([]byte, error
 }
 
 // expand reads, checks and decompresses a section.
-func (r *Reader) expand(ctx context.Context, s section) ([]byte, error) {
+func (r *Reader) expand(ctx context.Context, s section, mem *scratch) ([]byte, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, archive.Failure(r.store, r.info.Name, err)
 	}
@@ -141,7 +141,7 @@ func (r *Reader) expand(ctx context.Context, s section) ([]byte, error) {
 	if xxhash.Sum64(data) != s.checksum {
 		return nil, r.damaged("checksum mismatch at offset %d", s.offset)
 	}
-	if data, err = decompress(data); err != nil {
+	if data, err = decompress(data, mem); err != nil {
 		return nil, r.damaged("offset %d: %w", s.offset, err)
 	}
 	return data, nil
@@ -152,7 +152,7 @@ func load[T contents](ctx context.Context, r *Reader, s section, v T) (T, error)
 	if cached, ok := r.cache.get(r.key(s.offset, true)).(T); ok {
 		return cached, nil
 	}
-	data, err := r.expand(ctx, s)
+	data, err := r.expand(ctx, s, nil)
 	if err != nil {
 		return v, err
 	}

@@ -59,15 +59,18 @@ func (s *shuffler) shuffle(rows []byte) []byte {
 	for all := (cursor{rest: rows}); len(all.rest) > 0; {
 		s.add(all.row())
 	}
-	var p packer
+	mem := newScratch()
+	defer mem.release()
+	p := packer{frames: mem.take(len(rows))[:0]}
 	p.put(uint64(len(s.known)), uint64(len(s.order)), uint64(len(s.columns)))
 	p.stream(s.known)
 	p.stream(s.order)
 	var planes [][]byte
 	earlier := map[uint64]int{} // by hash
 	for _, c := range s.columns {
-		p.put(uint64(c.width), uint64(len(c.data)/max(c.width, 1)))
-		for plane := range slices.Chunk(transpose(c.data, max(c.width, 1)), len(c.data)/max(c.width, 1)) {
+		stride := max(c.width, 1)
+		p.put(uint64(c.width), uint64(len(c.data)/stride))
+		for plane := range slices.Chunk(transpose(c.data, stride, mem), len(c.data)/stride) {
 			if bytes.Equal(plane[1:], plane[:len(plane)-1]) {
 				p.put(constantPlane, uint64(plane[0]))
 				continue
@@ -86,11 +89,11 @@ func (s *shuffler) shuffle(rows []byte) []byte {
 }
 
 // transpose returns the first byte of every cell, then the second, and so on.
-func transpose(data []byte, width int) []byte {
+func transpose(data []byte, width int, mem *scratch) []byte {
 	if width == 1 {
 		return data
 	}
-	planes, n := make([]byte, len(data)), len(data)/width
+	planes, n := mem.take(len(data)), len(data)/width
 	for offset := range width {
 		plane := planes[offset*n:][:n]
 		for i := range plane {

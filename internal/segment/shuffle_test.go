@@ -51,13 +51,14 @@ func FuzzShuffle(f *testing.F) {
 		rows := new(blockBuilder).addEntry(&e).rest
 		rows = rows[:min(len(rows), 2000)]
 		f.Add(rows)
-		f.Add(must(decompress(s.shuffle(rows))))
+		f.Add(must(decompress(s.shuffle(rows), nil)))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		if rows, _ := unshuffle(data, 1<<16); len(rows) > 1<<16 {
+		if rows, _ := unshuffle(data, 1<<16, nil); len(rows) > 1<<16 {
 			t.Fatalf("%d bytes exceed the limit", len(rows))
 		}
-		if rows, err := unshuffle(must(decompress(s.shuffle(data))), maxSection); err != nil || !bytes.Equal(rows, data) {
+		rows, err := unshuffle(must(decompress(s.shuffle(data), nil)), maxSection, nil)
+		if err != nil || !bytes.Equal(rows, data) {
 			t.Fatalf("changed in a round trip: %v", err)
 		}
 	})

@@ -2,7 +2,7 @@ package segment
 
 // unshuffle returns the records of a shuffled part, unless they exceed limit bytes. It never returns nil without an
 // error.
-func unshuffle(data []byte, limit uint64) ([]byte, error) {
+func unshuffle(data []byte, limit uint64, mem *scratch) ([]byte, error) {
 	u := newUnpacker(&codec{reading: true}, data)
 	knownSize, orderSize, count := u.get(), u.get(), u.get()
 	known, order := cursor{rest: u.stream(knownSize)}, cursor{rest: u.stream(orderSize)}
@@ -15,7 +15,7 @@ func unshuffle(data []byte, limit uint64) ([]byte, error) {
 		if width > maxCell || n > (limit-size)/stride {
 			return nil, errMalformed
 		}
-		c := cells{int(width), make([]byte, n*stride)}
+		c := cells{int(width), mem.take(int(n * stride))}
 		for offset := 0; offset < int(stride) && !u.bad; offset++ {
 			planes = u.plane(c.data, offset, int(stride), planes)
 		}
@@ -25,7 +25,7 @@ func unshuffle(data []byte, limit uint64) ([]byte, error) {
 	if !ok || u.bad || len(u.header)+len(u.short)+len(u.long) > 0 {
 		return nil, errMalformed
 	}
-	rows := make([]byte, 0, size)
+	rows := mem.take(int(size))[:0]
 	for len(order.rest) > 0 {
 		id := order.number()
 		if order.bad || id >= uint64(len(layouts)) {
