@@ -165,7 +165,7 @@ func TestSamplerReadsTheStore(t *testing.T) {
 	if err := errors.Join(db.Set([]byte("k"), nil, pebble.Sync), db.Flush()); err != nil {
 		t.Fatal(err)
 	}
-	if s := sample(); s.L0Sublevels != 1 || s.FsyncLatency <= 0 {
+	if s := sample(); s.L0Sublevels != 1 || s.FsyncLatency <= 0 || s.FsyncMedian <= 0 {
 		t.Errorf("after a write: %+v", s)
 	}
 	if s := sample(); s.FsyncLatency != 0 {

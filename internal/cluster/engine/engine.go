@@ -80,6 +80,7 @@ type Engine struct {
 	turns    *slots.File // may be nil
 	stalls   stalls
 	debt     sealingDebt
+	fsyncs   fsyncs
 	running  atomic.Bool
 	watchdog *tasks.Group // outlives Tasks, because a turn may hang during shutdown
 

@@ -1,10 +1,8 @@
 package metrics
 
 import (
-	"cmp"
 	"time"
 
-	"github.com/granary-dev/granary/internal/cluster/admission"
 	"github.com/granary-dev/granary/internal/flow"
 )
 
@@ -16,9 +14,5 @@ func newFlow() (c *flow.Controller) {
 
 // SampleFlow updates the conditions of flow control, given the longest round trip to a peer. It must run every second.
 func (m *Meter) SampleFlow(roundTrip time.Duration) {
-	if m.signals == nil {
-		m.signals = admission.Sampler(m.engine.Store.Metrics)
-	}
-	m.fsync = cmp.Or(m.signals().FsyncMedian, m.fsync) // an idle disk is as fast as it was
-	m.Flow.Sample(time.Now(), m.fsync, roundTrip, m.engine.SealingDebt())
+	m.Flow.Sample(time.Now(), m.engine.SampleFsync(), roundTrip, m.engine.SealingDebt())
 }

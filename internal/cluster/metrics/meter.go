@@ -10,7 +10,6 @@ import (
 	"github.com/granary-dev/granary/actors/heat"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway/overview"
-	"github.com/granary-dev/granary/internal/cluster/admission"
 	"github.com/granary-dev/granary/internal/cluster/engine"
 	"github.com/granary-dev/granary/internal/cluster/replica"
 	"github.com/granary-dev/granary/internal/flow"
@@ -44,10 +43,6 @@ type Meter struct {
 	cpuTime int64
 	shards  []shardMeter
 	thrash  thrashing
-
-	// Owned by the caller of SampleFlow.
-	signals func() admission.Signals
-	fsync   time.Duration
 
 	// Owned by the caller of Annotate.
 	sizes map[uint64]diskSize
