@@ -1,6 +1,8 @@
 package actors
 
 import (
+	"slices"
+
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
@@ -36,13 +38,16 @@ func (s *Shard) confirm(fx *Effects) {
 	if s.asked || len(s.reads) == 0 {
 		return
 	}
-	for _, r := range s.reads {
-		if r.token > s.token {
-			s.token++
-			s.asked, fx.Confirm = true, s.token
-			return
-		}
+	if !slices.ContainsFunc(s.reads, func(r *Read) bool { return r.token > s.token }) {
+		return
 	}
+	s.token++
+	if s.cfg.OneLog { // a standalone node is its own quorum
+		s.confirmed = s.token
+		s.answer(fx)
+		return
+	}
+	s.asked, fx.Confirm = true, s.token
 }
 
 // answer gives the reads their answers whose place in the order is committed and whose leadership is confirmed.

@@ -73,3 +73,18 @@ func TestKnownStateWaitsLikeAnyRead(t *testing.T) {
 		}
 	}
 }
+
+func TestStandaloneReadWaitsOnlyForCommits(t *testing.T) {
+	r := newRig(t, cart(1), actors.Config{OneLog: true})
+	answers := func(inputs ...any) int {
+		var fx actors.Effects
+		for _, in := range append(inputs, actors.Idle{}) {
+			r.must(r.shard.Step(r.w.now, in, &fx))
+		}
+		return len(fx.Reads)
+	}
+	write := &actors.Batch{Events: []actors.Event{r.event("a", command("add 1"))}}
+	if answers(r.readKnown(actors.Revision{})) != 1 || answers(write, r.readKnown(actors.Revision{})) != 0 {
+		t.Error("a read waited for a confirmation, or did not wait for a commit")
+	}
+}
