@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math"
 	"slices"
+	"sync"
 
 	"github.com/granary-dev/granary/grains/portable"
 	"github.com/granary-dev/granary/internal/recommend"
@@ -16,8 +17,6 @@ const (
 	interestDecay = 0.8
 	// trendingScore is what the product with the highest trend gains.
 	trendingScore = 0.4
-	// usualCandidates is about what eight interests and the trending lists suggest.
-	usualCandidates = 512
 )
 
 // ranking sums the scores of the products suggested for a user.
@@ -27,8 +26,8 @@ type ranking struct {
 	interests  []string // that were added
 	recency    float64  // weight of the next interest
 	candidates []candidate
-	// buckets index the candidates by product. A map per query would allocate several times as much.
-	buckets [2 * usualCandidates]int32
+	// buckets index the candidates by product. There are usually about 600.
+	buckets [1024]int32
 }
 
 // A candidate refers to list elements by their index plus one, and to none by 0.
@@ -40,11 +39,19 @@ type candidate struct {
 	next    int32   // candidate in the same bucket
 }
 
+// rankings are reused, because they would be half of what a query allocates.
+var rankings = sync.Pool{New: func() any { return new(ranking) }}
+
 func newRanking(user *userv1.User, exclude []string) *ranking {
-	return &ranking{
-		user: user, exclude: slices.Sorted(slices.Values(exclude)), recency: 1,
-		candidates: make([]candidate, 0, usualCandidates),
-	}
+	r := rankings.Get().(*ranking)
+	r.user, r.exclude, r.recency = user, slices.Sorted(slices.Values(exclude)), 1
+	return r
+}
+
+func (r *ranking) release() {
+	clear(r.candidates)
+	*r = ranking{candidates: r.candidates[:0]}
+	rankings.Put(r)
 }
 
 // addSimilar scores the products paired with an interest. Call it for the newest interest first.

@@ -26,6 +26,7 @@ func recommendations(v *grains.View, s *userv1.User, q *userv1.Recommend) (*user
 	limit := int(cmp.Or(q.Limit, defaultLimit))
 	awaitTrending := recommend.StartTrending(v, q.Category)
 	r := newRanking(s, q.Exclude)
+	defer r.release()
 	newestFirst := slices.Clone(s.Interests)
 	slices.Reverse(newestFirst)
 	for interests := range slices.Chunk(newestFirst, recentInterests) {
