@@ -279,19 +279,22 @@ func firstDifference(a, b []string) string {
 	return fmt.Sprintf("around line %d:\n%s\nand then:\n%s", i, around(a), around(b))
 }
 
-// TestSegmentUpgrade runs worlds until one has segments of both formats, alone and in a cluster.
+// TestSegmentUpgrade runs worlds until enough have segments of both formats, alone and in a cluster.
 func TestSegmentUpgrade(t *testing.T) {
-	for _, nodes := range []int{1, 3} {
-		for seed, mixed := uint64(1), false; !mixed; seed++ {
-			if seed > 20 {
-				t.Fatalf("no world of %d nodes has both formats", nodes)
+	for nodes, wanted := range map[int]int{1: 1, 3: 2} {
+		for seed := uint64(1); wanted > 0; seed++ {
+			if seed > 30 {
+				t.Fatalf("too few worlds of %d nodes have both formats", nodes)
 			}
 			s := run{seed: seed, nodes: nodes}
 			r := Run(t, options(s))
 			if err := r.Problem(again("TestSeeds", s)); err != nil {
 				t.Fatal(err)
 			}
-			mixed = r.OldSegments > 0 && r.Segments > r.OldSegments
+			if r.OldSegments > 0 && r.Segments > r.OldSegments {
+				t.Logf("seed %v: %d segments, %d written in format 1", s, r.Segments, r.OldSegments)
+				wanted--
+			}
 		}
 	}
 }

@@ -27,10 +27,11 @@ func (w *world) newUpgrade() *upgrade {
 	}
 	tenths := func(n float64) time.Duration { return time.Duration(rnd.Float64() * n * float64(w.o.Virtual/10)) }
 	for i := range u.installed {
-		u.installed[i] = w.o.Virtual/5 + tenths(5)
+		u.installed[i] = 2*w.o.Virtual/10 + tenths(2)
 	}
+	u.installed[rnd.IntN(len(w.nodes))] += w.o.Virtual / 2 // long enough for upgraded nodes to lead
 	for i := range u.activated {
-		u.activated[i] = slices.Max(u.installed) + tenths(1)
+		u.activated[i] = slices.Max(u.installed) + tenths(0.5)
 	}
 	return u
 }
