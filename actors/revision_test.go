@@ -58,7 +58,7 @@ func TestKnownStateWaitsLikeAnyRead(t *testing.T) {
 		r := newRig(t, cart(1), actors.Config{})
 		r.tell(actors.Folded, "a", "add 1")
 		rd := r.readKnown(r.get("a", 0).Get.Revision())
-		inputs := []any{rd, actors.Idle{}}
+		inputs := []any{rd, actors.Idle{}, &actors.Committed{}}
 		if rd.Stale = uncommitted; uncommitted {
 			inputs = append([]any{&actors.Batch{Events: []actors.Event{r.event("a", command("add 1"))}}}, inputs...)
 		}
