@@ -10,6 +10,7 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/intake"
 	"github.com/granary-dev/granary/gateway/session"
+	"github.com/granary-dev/granary/internal/flow"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -39,6 +40,9 @@ func (w *world) slowest() time.Duration {
 	return time.Millisecond
 }
 
+// costScale lets the few events of a simulation fill the window of flow control.
+const costScale = 32
+
 // conn is a PublishStream between a client and a node. Each direction keeps its order; when it breaks, what is under way is
 // lost.
 type conn struct {
@@ -53,6 +57,9 @@ type conn struct {
 	inbox   []*granaryv1.PublishStreamRequest
 	waiting []*intake.Part // for room at their shards, in order
 	fx      session.Effects
+
+	source  flow.Source
+	pending bool // the first waiting parts have a ticket that is not granted yet
 }
 
 // dial opens a stream, or tells the client that it is lost.
@@ -130,6 +137,12 @@ func (c *conn) read() {
 func (c *conn) route() {
 	for len(c.waiting) > 0 {
 		p := c.waiting[0]
+		if p.Tag == nil {
+			c.requestTicket()
+		}
+		if c.pending {
+			return
+		}
 		var refused *answer.Refusal
 		switch {
 		case c.machine.Halted():
@@ -137,6 +150,7 @@ func (c *conn) route() {
 		case !c.world.healed && c.world.chance(c.world.o.Faults.Lost):
 			c.world.count("batch lost")
 			c.waiting = c.waiting[1:]
+			c.finish(p)
 			c.node.after(c.world.between(time.Millisecond, 100*time.Millisecond), func() {
 				if c.open {
 					c.step(&session.Refused{Part: p, Reason: answer.Stopping()})
@@ -161,15 +175,43 @@ func (c *conn) route() {
 		}
 		c.waiting = c.waiting[1:]
 		if refused != nil {
+			c.finish(p)
 			c.step(&session.Refused{Part: p, Reason: refused})
 		}
 	}
 }
 
+// requestTicket asks flow control to admit the first waiting parts.
+func (c *conn) requestTicket() {
+	n, cost := flow.Slice(c.waiting)
+	delayed := false
+	t := &flow.Ticket{Source: &c.source, Cost: cost * costScale, Parts: n, Grant: func() {
+		if c.pending = false; delayed {
+			c.node.after(0, func() {
+				if c.open {
+					c.route()
+					c.read()
+				}
+			})
+		}
+	}}
+	for _, p := range c.waiting[:n] {
+		p.Tag = t
+	}
+	c.pending = true
+	c.node.flow.Request(c.world.clock(), t)
+	if delayed = c.pending; delayed {
+		c.world.count("batch delayed")
+	}
+}
+
+func (c *conn) finish(p *intake.Part) { c.node.flow.Done(c.world.clock(), p.Tag.(*flow.Ticket)) }
+
 func (c *conn) step(in session.Input) { c.machine.Step(c.world.clock(), in, &c.fx) }
 
 // done is called by a shard. The machine hears of it a little later.
 func (c *conn) done(p *intake.Part) {
+	c.finish(p)
 	c.node.after(c.world.between(time.Microsecond, 50*time.Microsecond), func() {
 		if c.open {
 			c.step(session.Done{Part: p})
@@ -212,6 +254,9 @@ func (c *conn) answer() {
 // asked for, and given up after that time.
 func (w *world) call(client int, e *granaryv1.Event, wait time.Duration, done func(r *actors.Result, refused *answer.Refusal)) {
 	n := w.gateway(client, false)
+	if n.serves() {
+		n.flow.Call(w.clock())
+	}
 	lost := func(share float64) bool { return !w.healed && w.chance(share) }
 	if lost(w.o.Faults.Cut / 2) {
 		w.count("request lost")

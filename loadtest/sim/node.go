@@ -14,6 +14,7 @@ import (
 	"github.com/granary-dev/granary/internal/cluster/directory"
 	"github.com/granary-dev/granary/internal/cluster/multiraft"
 	"github.com/granary-dev/granary/internal/cluster/replica"
+	"github.com/granary-dev/granary/internal/flow"
 	"github.com/granary-dev/granary/persistence"
 )
 
@@ -42,6 +43,7 @@ type node struct {
 	meta     *replica.Meta // nil on a standalone node
 	dir      *directory.Directory
 	intake   *intake.Intake
+	flow     *flow.Controller
 	archiver *archiver.Archiver
 	shards   []*shard
 	alive    bool
@@ -91,6 +93,7 @@ func (w *world) startNode(id int, disk *Disk) (*node, error) {
 		return nil, errors.Join(err, n.store.Close())
 	}
 	n.intake = intake.New(w.catalog, n.replicas.Table)
+	n.flow = flow.New(func(d time.Duration) { n.after(d, func() { n.flow.Tick(w.clock()) }) })
 	n.join()
 	n.startArchiver()
 	n.checkSpace()
