@@ -251,6 +251,11 @@ func TestRealShards(t *testing.T) {
 			}
 		}
 	}
+	known := read(t, p.far, shard, &actors.Read{Get: &actors.Get{Kind: kind, Key: "k"}}).Get.Revision()
+	again := read(t, p.far, shard, &actors.Read{Get: &actors.Get{Kind: kind, Key: "k", Known: &known}}).Get
+	if !again.Unchanged() || len(again.State) > 0 {
+		t.Errorf("the leader sent a state that the caller has: %+v", again)
+	}
 	tail := read(t, p.far, shard, &actors.Read{Tail: &actors.Tail{}}).Tail.Place
 	from := routing.Place{Lineage: tail.Lineage}
 	near, nearBehind, err := p.node.Entries(t.Context(), shard, from, tail.Index, 1<<20)

@@ -220,7 +220,11 @@ func wireRead(r *actors.Read) *remotev1.Read {
 	switch {
 	case r.Get != nil:
 		g := r.Get
-		out.Body = &remotev1.Read_Get{Get: &remotev1.Get{Kind: g.Kind.Name, Key: g.Key, AtSeq: g.AtSeq, AtTime: g.AtTime}}
+		m := &remotev1.Get{Kind: g.Kind.Name, Key: g.Key, AtSeq: g.AtSeq, AtTime: g.AtTime}
+		if g.Known != nil {
+			m.KnownSeq, m.KnownIndex, m.KnownTime = g.Known.Seq, g.Known.Index, g.Known.Time
+		}
+		out.Body = &remotev1.Read_Get{Get: m}
 	case r.History != nil:
 		h := r.History
 		out.Body = &remotev1.Read_History{History: &remotev1.History{Kind: h.Kind.Name, Key: h.Key, From: h.From, To: h.To, Limit: wireLimit(h.Limit), NewestFirst: h.NewestFirst}}
@@ -259,6 +263,9 @@ func readOf(catalog *grains.Catalog, m *remotev1.Read) (*actors.Read, error) {
 			return nil, noKind(m.Get.GetKind())
 		}
 		r.Get = &actors.Get{Kind: kind, Key: owned(m.Get.GetKey()), AtSeq: m.Get.GetAtSeq(), AtTime: m.Get.GetAtTime()}
+		if g := m.Get; g.GetKnownSeq() != 0 {
+			r.Get.Known = &actors.Revision{Seq: g.GetKnownSeq(), Index: g.GetKnownIndex(), Time: g.GetKnownTime()}
+		}
 	case *remotev1.Read_History:
 		kind, ok := catalog.Kind(m.History.GetKind())
 		if !ok {

@@ -875,7 +875,14 @@ type Get struct {
 	// at_seq is a past moment by seq.
 	AtSeq uint64 `protobuf:"varint,3,opt,name=at_seq,json=atSeq,proto3" json:"at_seq,omitempty"`
 	// at_time is a past moment by journal time, in Unix microseconds.
-	AtTime        int64 `protobuf:"varint,4,opt,name=at_time,json=atTime,proto3" json:"at_time,omitempty"`
+	AtTime int64 `protobuf:"varint,4,opt,name=at_time,json=atTime,proto3" json:"at_time,omitempty"`
+	// known_seq, known_index and known_time repeat seq, index and time of an earlier GetAnswer. If they are still
+	// current, the answer may lack its state. Older leaders ignore them.
+	KnownSeq uint64 `protobuf:"varint,5,opt,name=known_seq,json=knownSeq,proto3" json:"known_seq,omitempty"`
+	// known_index belongs to known_seq.
+	KnownIndex uint64 `protobuf:"varint,6,opt,name=known_index,json=knownIndex,proto3" json:"known_index,omitempty"`
+	// known_time belongs to known_seq.
+	KnownTime     int64 `protobuf:"varint,7,opt,name=known_time,json=knownTime,proto3" json:"known_time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -934,6 +941,27 @@ func (x *Get) GetAtSeq() uint64 {
 func (x *Get) GetAtTime() int64 {
 	if x != nil {
 		return x.AtTime
+	}
+	return 0
+}
+
+func (x *Get) GetKnownSeq() uint64 {
+	if x != nil {
+		return x.KnownSeq
+	}
+	return 0
+}
+
+func (x *Get) GetKnownIndex() uint64 {
+	if x != nil {
+		return x.KnownIndex
+	}
+	return 0
+}
+
+func (x *Get) GetKnownTime() int64 {
+	if x != nil {
+		return x.KnownTime
 	}
 	return 0
 }
@@ -4289,12 +4317,17 @@ const file_granary_remote_v1_request_proto_rawDesc = "" +
 	"\x04call\x18\n" +
 	" \x01(\v2\x17.granary.remote.v1.CallH\x00R\x04callB\x06\n" +
 	"\x04bodyJ\x04\b\t\x10\n" +
-	"\"[\n" +
+	"\"\xb8\x01\n" +
 	"\x03Get\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x15\n" +
 	"\x06at_seq\x18\x03 \x01(\x04R\x05atSeq\x12\x17\n" +
-	"\aat_time\x18\x04 \x01(\x03R\x06atTime\"\x8c\x01\n" +
+	"\aat_time\x18\x04 \x01(\x03R\x06atTime\x12\x1b\n" +
+	"\tknown_seq\x18\x05 \x01(\x04R\bknownSeq\x12\x1f\n" +
+	"\vknown_index\x18\x06 \x01(\x04R\n" +
+	"knownIndex\x12\x1d\n" +
+	"\n" +
+	"known_time\x18\a \x01(\x03R\tknownTime\"\x8c\x01\n" +
 	"\aHistory\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x12\n" +

@@ -832,6 +832,21 @@ func (m *Get) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.KnownTime != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.KnownTime))
+		i--
+		dAtA[i] = 0x38
+	}
+	if m.KnownIndex != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.KnownIndex))
+		i--
+		dAtA[i] = 0x30
+	}
+	if m.KnownSeq != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.KnownSeq))
+		i--
+		dAtA[i] = 0x28
+	}
 	if m.AtTime != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.AtTime))
 		i--
@@ -4121,6 +4136,15 @@ func (m *Get) SizeVT() (n int) {
 	if m.AtTime != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.AtTime))
 	}
+	if m.KnownSeq != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.KnownSeq))
+	}
+	if m.KnownIndex != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.KnownIndex))
+	}
+	if m.KnownTime != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.KnownTime))
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -7109,6 +7133,63 @@ func (m *Get) UnmarshalVT(dAtA []byte) error {
 				b := dAtA[iNdEx]
 				iNdEx++
 				m.AtTime |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 5:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field KnownSeq", wireType)
+			}
+			m.KnownSeq = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.KnownSeq |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 6:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field KnownIndex", wireType)
+			}
+			m.KnownIndex = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.KnownIndex |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 7:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field KnownTime", wireType)
+			}
+			m.KnownTime = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.KnownTime |= int64(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}
@@ -16056,6 +16137,63 @@ func (m *Get) UnmarshalVTUnsafe(dAtA []byte) error {
 				b := dAtA[iNdEx]
 				iNdEx++
 				m.AtTime |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 5:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field KnownSeq", wireType)
+			}
+			m.KnownSeq = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.KnownSeq |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 6:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field KnownIndex", wireType)
+			}
+			m.KnownIndex = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.KnownIndex |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 7:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field KnownTime", wireType)
+			}
+			m.KnownTime = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.KnownTime |= int64(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}
