@@ -38,7 +38,6 @@ type activation struct {
 	inline    bool   // that is in the head, and is gone when a checkpoint writes the head without it
 
 	encoded, added int64 // bytes of the state when it was last measured, and of the payloads since
-	read           readCache
 
 	bytes      int64  // estimate
 	came       uint64 // see residents, with the rest
@@ -54,7 +53,7 @@ const overhead = 1 << 10
 
 // size records that the state takes n bytes encoded, and updates the estimate of its memory.
 func (a *activation) size(s *Shard, n int64) {
-	a.read, a.encoded, a.added = readCache{}, n, 0
+	a.encoded, a.added = n, 0
 	s.residents.grow(a, overhead+footprint(a.state, n)-a.bytes)
 }
 

@@ -147,7 +147,7 @@ func (s *Shard) getNow(g *Get) error {
 	if g.Unchanged() {
 		return nil
 	}
-	state, err := s.encodeForRead(a)
+	state, err := s.encode(a.kind, a.state)
 	if err != nil {
 		return s.discard(a, err)
 	}
