@@ -149,7 +149,7 @@ func (s *Shard) scanGrain(q *StateScan, key string) error {
 		if a, err = s.peek(q.kind, key); err != nil {
 			return err
 		}
-		q.cost += scanRecordCost * int(1+min(a.unstored(), uint64(q.kind.SnapshotEvery)))
+		q.cost += scanRecordCost * int(1+min(a.unstored(), uint64(q.kind.SnapshotLimit)))
 	}
 	switch {
 	case a.seq == 0:
@@ -174,9 +174,6 @@ func (s *Shard) peek(kind *grains.Definition, key string) (*activation, error) {
 		return nil, s.suspend(name, cause)
 	}
 	a, err := s.load(kind, key, nil)
-	if a != nil {
-		s.residents.grow(a, -a.bytes)
-	}
 	if err != nil {
 		return nil, s.suspend(name, err)
 	}

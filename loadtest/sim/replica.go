@@ -41,12 +41,13 @@ type shard struct {
 
 func (n *node) openReplicas() (err error) {
 	w := n.world
+	pool := actors.NewPool(w.budget)
 	n.replicas, err = replica.Open(replica.Config{
 		Node: n.self, Standalone: w.cluster == nil, Store: n.store, Logger: slog.New(slog.DiscardHandler),
 		Directory: n.dir, Backlog: &n.raft.Backlog, CheckInterval: checkInterval.Microseconds(),
 		CanSendSnapshot: func() bool { return true }, Send: n.sendInput,
-		Machine: func(_ *persistence.Index, shards int) actors.Config {
-			return actors.Config{Catalog: w.catalog, System: w.system, MemoryBudget: w.budget / int64(shards),
+		Machine: func(*persistence.Index, int) actors.Config {
+			return actors.Config{Catalog: w.catalog, System: w.system, Pool: pool,
 				CheckpointRecords: w.checkpoint, CutGrains: w.cutGrains, Flights: w.flights,
 				FloorStepBytes: w.storage.floorStep}
 		},

@@ -26,7 +26,6 @@ drain:
 
 # Node configuration, as in docs/granary.yaml. The chart sets addresses, directories and bootstrap keys.
 config:
-  memory_budget: 256MiB
   # Keeps sealed history off the volumes. Pass the credentials in env.
   # archive:
   #   url: s3://bucket/granary?region=eu-west-1
@@ -42,7 +41,7 @@ storage:
   # Empty selects the default class.
   className: ""
 
-# A node uses about twice memory_budget plus 448 MiB.
+# A node sizes its grain memory and its cache from the memory limit.
 resources:
   requests:
     cpu: "1"
