@@ -5,8 +5,10 @@ import (
 	"context"
 	"reflect"
 	"strings"
+	"time"
 
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
@@ -23,11 +25,16 @@ const (
 	cachedStateOverhead = 384
 )
 
+// stateCacheIdle is how long an unused entry stays, at least. It keeps deleted grains from lingering in memory.
+const stateCacheIdle = 5 * time.Minute
+
 // stateCache holds the committed states that queries have read. An entry is used only after the shard's leader has
 // answered a read with the entry's revision, so the cache needs no invalidation and weakens no guarantee.
 type stateCache = lru.Cache[stateKey, *cachedState]
 
-func newStateCache() *stateCache { return lru.New[stateKey, *cachedState](stateCacheBytes) }
+func newStateCache() *stateCache {
+	return lru.New[stateKey, *cachedState](stateCacheBytes).ExpireIdle(stateCacheIdle)
+}
 
 type stateKey struct {
 	grain grains.Ref
@@ -94,10 +101,8 @@ func (r *stateRead) state() (_ proto.Message, size int, err error) {
 		return nil, 0, err
 	case r.shared && r.cached != nil:
 		return r.cached.decoded, len(data), nil
-	case r.Unchanged():
-		data = bytes.Clone(data)
 	}
-	state, err := decodeAliased(r.Kind, data)
+	state, err := r.Kind.DecodeState(data)
 	return state, len(data), err
 }
 
@@ -106,7 +111,7 @@ func (r *stateRead) remember() (err error) {
 	c := &cachedState{key: r.Key, revision: r.Revision(), data: bytes.Clone(r.State)}
 	size := cachedStateOverhead + len(c.key) + cap(c.data)
 	if r.shared {
-		if c.decoded, err = decodeAliased(r.Kind, c.data); err != nil {
+		if c.decoded, err = decodeShared(r.Kind, c.data); err != nil {
 			return err
 		}
 		size += len(c.data) + referencedBytes(reflect.ValueOf(c.decoded))
@@ -116,14 +121,29 @@ func (r *stateRead) remember() (err error) {
 	return nil
 }
 
-// decodeAliased decodes a state that its shard has validated. The result may point into data, which saves an
-// allocation for each string and so most of the cost.
-func decodeAliased(kind *grains.Definition, data []byte) (proto.Message, error) {
+// decodeShared decodes a state that its shard has validated. Its strings may point into data, which saves most of the
+// cost. Bytes must not: an append to them would overwrite the fields that follow.
+func decodeShared(kind *grains.Definition, data []byte) (proto.Message, error) {
 	state := kind.NewState()
-	if fast, ok := state.(interface{ UnmarshalVTUnsafe([]byte) error }); ok {
+	fast, ok := state.(interface{ UnmarshalVTUnsafe([]byte) error })
+	if ok && !hasBytes(state.ProtoReflect().Descriptor(), map[protoreflect.FullName]bool{}) {
 		return state, fast.UnmarshalVTUnsafe(data)
 	}
 	return kind.DecodeState(data)
+}
+
+// hasBytes reports whether a message type has a bytes field at any depth.
+func hasBytes(d protoreflect.MessageDescriptor, seen map[protoreflect.FullName]bool) bool {
+	if d == nil || seen[d.FullName()] {
+		return false
+	}
+	seen[d.FullName()] = true
+	for i := range d.Fields().Len() {
+		if f := d.Fields().Get(i); f.Kind() == protoreflect.BytesKind || hasBytes(f.Message(), seen) {
+			return true
+		}
+	}
+	return false
 }
 
 // referencedBytes estimates the memory that a generated message refers to, without the contents of its strings. The
@@ -144,9 +164,6 @@ func referencedBytes(v reflect.Value) (n int) {
 		}
 	case reflect.Slice:
 		element := v.Type().Elem()
-		if element.Kind() == reflect.Uint8 {
-			return v.Len() // its capacity may be the rest of the encoded state
-		}
 		n = v.Cap() * int(element.Size())
 		for i := 0; element.Kind() == reflect.Pointer && i < v.Len(); i++ {
 			n += referencedBytes(v.Index(i))

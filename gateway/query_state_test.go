@@ -6,9 +6,13 @@ import (
 	"runtime"
 	"strconv"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/known/structpb"
+	"google.golang.org/protobuf/types/known/typepb"
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing"
@@ -29,6 +33,7 @@ type blobLeader struct {
 	old      bool // it ignores Get.Known, as released nodes do
 	revision actors.Revision
 	content  []byte
+	more     []byte // encoded fields after the content
 	failed   actors.Outcome
 	known    int // reads that named the current revision
 }
@@ -43,6 +48,7 @@ func (l *blobLeader) Read(_ uint64, r *actors.Read) (err error) {
 	}
 	if l.old || !g.Unchanged() {
 		g.State, err = proto.Marshal(&remotev1.GetAnswer{State: l.content})
+		g.State = append(g.State, l.more...)
 	}
 	r.Done(r)
 	return err
@@ -103,6 +109,44 @@ func TestStateCacheFollowsTheLeader(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestAppendingToBytesChangesNoState(t *testing.T) {
+	l := &blobLeader{revision: actors.Revision{Seq: 1}, content: []byte("a")}
+	l.more, _ = proto.Marshal(&remotev1.GetAnswer{Seq: 7})
+	g := &Gateway{router: l, states: newStateCache()}
+	for _, shared := range []bool{false, false, true, true} {
+		state := readBlob(t, g, actors.Get{}, shared)
+		if room := state.GetState()[1:cap(state.GetState())]; bytes.HasPrefix(room, l.more) {
+			t.Errorf("shared %v: an append would overwrite the next field", shared)
+		}
+	}
+}
+
+func TestHasBytesSearchesNestedTypes(t *testing.T) {
+	for m, want := range map[proto.Message]bool{&structpb.Value{}: false, &typepb.Type{}: true} {
+		if d := m.ProtoReflect().Descriptor(); hasBytes(d, map[protoreflect.FullName]bool{}) != want {
+			t.Errorf("%s: want %v", d.FullName(), want)
+		}
+	}
+}
+
+func TestUnusedStatesExpire(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := &blobLeader{revision: actors.Revision{Seq: 1}}
+		g := &Gateway{router: l, states: newStateCache()}
+		for round := range 2 { // the second starts with a cache that has emptied
+			l.known = 0
+			for range 5 {
+				readBlob(t, g, actors.Get{}, true)
+				time.Sleep(stateCacheIdle - time.Second)
+			}
+			time.Sleep(stateCacheIdle + 2*time.Second)
+			if l.known != 4 || g.states.Get(stateKey{grains.Ref{Kind: "blob"}, true}) != nil {
+				t.Errorf("round %d: %d of 4 reads hit the cache, or the unused state remains", round, l.known)
+			}
+		}
+	})
 }
 
 func TestStateCacheIsBounded(t *testing.T) {

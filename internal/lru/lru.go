@@ -4,6 +4,7 @@ package lru
 import (
 	"container/list"
 	"sync"
+	"time"
 )
 
 // Cache is safe for concurrent use.
@@ -12,17 +13,28 @@ type Cache[K comparable, V any] struct {
 	free    int64
 	items   map[K]*list.Element
 	recency list.List
+
+	idle     time.Duration
+	sweeps   uint64
+	sweeping bool // a sweep is scheduled
 }
 
 type item[K comparable, V any] struct {
 	key   K
 	value V
 	size  int64
+	used  uint64 // the number of sweeps before its last use
 }
 
 // New returns a cache whose values have at most this total size.
 func New[K comparable, V any](capacity int64) *Cache[K, V] {
 	return &Cache[K, V]{free: capacity, items: map[K]*list.Element{}}
+}
+
+// ExpireIdle makes a new cache drop values that go unused for one to two such periods. An empty cache has no timer.
+func (c *Cache[K, V]) ExpireIdle(period time.Duration) *Cache[K, V] {
+	c.idle = period
+	return c
 }
 
 // Get returns the value of a key, or the zero value.
@@ -34,7 +46,9 @@ func (c *Cache[K, V]) Get(key K) (value V) {
 		return value
 	}
 	c.recency.MoveToFront(e)
-	return e.Value.(*item[K, V]).value
+	found := e.Value.(*item[K, V])
+	found.used = c.sweeps
+	return found.value
 }
 
 // Put sets the value of a key. The size must be positive and include the key. One over the capacity empties the cache.
@@ -42,9 +56,25 @@ func (c *Cache[K, V]) Put(key K, value V, size int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.evict(c.items[key])
-	c.items[key] = c.recency.PushFront(&item[K, V]{key, value, size})
+	c.items[key] = c.recency.PushFront(&item[K, V]{key, value, size, c.sweeps})
 	for c.free -= size; c.free < 0; {
 		c.evict(c.recency.Back())
+	}
+	if c.idle > 0 && !c.sweeping {
+		c.sweeping = true
+		time.AfterFunc(c.idle, c.sweep)
+	}
+}
+
+func (c *Cache[K, V]) sweep() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for e := c.recency.Back(); e != nil && e.Value.(*item[K, V]).used < c.sweeps; e = c.recency.Back() {
+		c.evict(e)
+	}
+	c.sweeps++
+	if c.sweeping = len(c.items) > 0; c.sweeping {
+		time.AfterFunc(c.idle, c.sweep)
 	}
 }
 
