@@ -69,9 +69,12 @@ func expiredBefore(kind, key string, oldest uint64) error {
 // walkLog is [persistence.Walk] above the floor. If the walk reaches the floor, it returns the rest of the history.
 func (f *folder) walkLog(start uint64, fn func(uint64, []entry.Record) bool) (*persistence.ArchivedGrain, error) {
 	x, reached := f.shard.index, start
+	fetch := x.GrainFetch(persistence.AppendGrain(nil, "", f.kind.Name, f.key))
 	err := persistence.Walk(func(index uint64) (*entry.Directory, error) {
-		reached = index
-		return x.Directory(index)
+		if reached = index; f.shard.belowFloor(index) {
+			return nil, persistence.ErrBelowFloor // what is pinned there is only a part of the history
+		}
+		return fetch(index)
 	}, start, "", f.kind.Name, f.key, fn)
 	if errors.Is(err, persistence.ErrBelowFloor) {
 		return x.Archived(f.kind.Name, f.key, reached)

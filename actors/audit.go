@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
@@ -18,6 +20,8 @@ const (
 	auditBytes   = 4 << 20
 	// auditSamples is how many grains an audit replays per handler.
 	auditSamples = 4
+	// auditLookups is for how many samples per handler an audit looks up the snapshot.
+	auditLookups = 64
 	// auditSuspects is how many grains that may be suspended a new leader loads.
 	auditSuspects = 64
 	// changedAfter is in how many grains a handler must contradict state digests to count as changed. A fault in one
@@ -131,7 +135,7 @@ func (s *Shard) auditHandlers() {
 		return
 	}
 	samples := s.findSamples()
-	slices.SortStableFunc(samples, func(a, b sample) int { return cmp.Compare(a.cost, b.cost) })
+	s.rankSamples(samples)
 	tried := map[handlerID][]string{}
 	for i := range samples {
 		h, get := samples[i].handler, samples[i].get
@@ -144,6 +148,36 @@ func (s *Shard) auditHandlers() {
 		}
 	}
 	s.audit.done = true
+}
+
+// rankSamples puts the cheapest samples first. It looks up the real cost of the most promising ones.
+func (s *Shard) rankSamples(samples []sample) {
+	byCost := func(a, b sample) int { return cmp.Compare(a.cost, b.cost) }
+	slices.SortStableFunc(samples, byCost)
+	type handlerGrain struct {
+		handlerID
+		key string
+	}
+	perHandler, perGrain := map[handlerID]int{}, map[handlerGrain]int{}
+	for i := range samples {
+		c := &samples[i]
+		if c.cost == 0 {
+			continue
+		}
+		c.cost += uint64(c.get.Kind.SnapshotLimit) // unless the lookup tells better
+		grain := handlerGrain{c.handler, c.get.Key}
+		if perHandler[c.handler] == auditLookups || perGrain[grain] == auditLookups/auditSamples {
+			continue
+		}
+		perHandler[c.handler]++
+		perGrain[grain]++
+		below, _, err := s.index.Snapshots(persistence.AppendGrain(nil, "", c.handler.kind, c.get.Key), c.get.AtSeq)
+		if err == nil {
+			// A turn with a snapshot of its own is not replayed, so it proves nothing.
+			c.cost = cmp.Or(c.get.AtSeq-below.Seq, math.MaxUint64)
+		}
+	}
+	slices.SortStableFunc(samples, byCost)
 }
 
 // findSamples returns the recent turns with digests. It also notes missing event types and suspect grains.
@@ -187,7 +221,7 @@ func appendSamples(samples []sample, kind *grains.Definition, r *entry.Record) [
 		samples = append(samples, sample{handlerOf(r), Get{Kind: kind, Key: w.key, AtSeq: w.seq}, 0})
 	}
 	if _, digested := r.StateDigest(); digested && !changed {
-		cost := 1 + (r.Seq-1)%uint64(kind.SnapshotLimit)
+		cost := 1 + (r.Seq-1)%uint64(kind.SnapshotEvery) // a guess, until rankSamples
 		samples = append(samples, sample{handlerOf(r), Get{Kind: kind, Key: string(r.Key), AtSeq: r.Seq}, cost})
 	}
 	return samples

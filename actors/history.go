@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// historyWindow is the number of records read from the log at once.
+	// historyWindow is the least number of records read from the log at once, if the page has room.
 	historyWindow = 64
 	// historyBytes is the payload size after which a page ends.
 	historyBytes = 2 << 20
@@ -48,7 +48,13 @@ func (s *Shard) fillPage(p *historyPage) (*archiveRead, error) {
 		if err != nil {
 			return fail(err)
 		}
-		archived, err := f.walkLog(s.walkStart(above, head), w.visit)
+		// Every walk starts at that snapshot, so one takes all it can.
+		if p.NewestFirst || above.Index == 0 {
+			w = p.next(p.Limit)
+		} else {
+			w = p.next(int(above.Seq - p.from + 1))
+		}
+		archived, err := f.walkLog(s.walkStart(above, head), p.collect(w))
 		if err != nil {
 			return fail(err)
 		}
@@ -84,6 +90,24 @@ func (p *historyPage) next(n int) *window {
 	return &window{lo: p.from, hi: p.from + span}
 }
 
+// collect is w.visit, but narrows the window to the records that the page has bytes left for.
+func (p *historyPage) collect(w *window) func(uint64, []entry.Record) bool {
+	room := historyBytes - p.bytes
+	return func(index uint64, records []entry.Record) bool {
+		more := w.visit(index, records)
+		if p.NewestFirst && w.bytes > room {
+			w.lo = w.records[len(w.records)-1].Seq
+			return false
+		}
+		for w.bytes > room && w.bytes-len(w.records[0].Payload) > room {
+			w.bytes -= len(w.records[0].Payload)
+			w.records[0] = HistoryRecord{} // releases its entry
+			w.records, w.hi = w.records[1:], w.hi-1
+		}
+		return more
+	}
+}
+
 func (s *Shard) addRecords(p *historyPage, records []HistoryRecord) {
 	for _, r := range records {
 		lineage := s.index.LineageOf(r.Index)
@@ -106,6 +130,7 @@ func (s *Shard) addRecords(p *historyPage, records []HistoryRecord) {
 type window struct {
 	lo, hi  uint64
 	records []HistoryRecord
+	bytes   int    // of their payloads
 	oldest  uint64 // every record before this seq is still to come; 0 before the first visit
 }
 
@@ -116,7 +141,7 @@ func (w *window) visit(index uint64, records []entry.Record) bool {
 			w.oldest = r.Seq + 1
 		case r.Type.Numbered():
 			if w.oldest = r.Seq; r.Seq >= w.lo && r.Seq <= w.hi {
-				w.records = append(w.records, HistoryRecord{index, *r})
+				w.records, w.bytes = append(w.records, HistoryRecord{index, *r}), w.bytes+len(r.Payload)
 			}
 		}
 	}

@@ -3,6 +3,7 @@ package actors
 import (
 	"bytes"
 	"fmt"
+	"slices"
 
 	"google.golang.org/protobuf/proto"
 
@@ -117,30 +118,46 @@ func (s *Shard) replacement(a *activation, r *Repair) ([]byte, error) {
 	case err != nil:
 		return nil, f.fail(err)
 	}
+	tail = slices.DeleteFunc(tail, func(r HistoryRecord) bool { return !folded(&r.Record) })
+	if r.Reset {
+		r.Skipped = uint64(len(tail))
+		return base.Data, nil
+	}
+	// Each attempt decodes and encodes the state, so runs of turns shrink only around a failure.
 	data := base.Data
-	for i := range tail {
+	for n := len(tail); len(tail) > 0; n = min(n, len(tail)) {
 		switch {
-		case !folded(&tail[i].Record):
-		case !r.Reset && f.tryTurn(&data, &tail[i]):
-			r.Replayed++
+		case f.tryTurns(&data, tail[:n]):
+			r.Replayed += uint64(n)
+			tail, n = tail[n:], 2*n
+		case n > 1:
+			n /= 2
 		default:
 			r.Skipped++
+			tail = tail[1:]
 		}
 	}
 	return data, nil
 }
 
-// tryTurn applies a record to an encoded state, unless its turn fails or leaves a state that cannot be stored.
-func (f *folder) tryTurn(data *[]byte, r *HistoryRecord) bool {
+// tryTurns applies records to an encoded state, unless a turn fails or they leave a state that cannot be stored.
+func (f *folder) tryTurns(data *[]byte, records []HistoryRecord) bool {
 	state, err := f.kind.DecodeState(*data)
 	if err != nil {
 		return false
 	}
-	if _, err := f.rerun(f.kind.AtLeast(r.Logic), state, r); err != nil {
-		return false
+	size := int64(len(*data))
+	for i := range records {
+		if _, err := f.rerun(f.kind.AtLeast(records[i].Logic), state, &records[i]); err != nil {
+			return false
+		}
+		limit := max(size, f.shard.cfg.MaxStateBytes) // a state that is already too large may still shrink
+		if size = f.kind.StateSize(state); size > limit {
+			return false
+		}
 	}
 	next, err := f.shard.encode(f.kind, state)
-	if err != nil || int64(len(next)) > f.shard.cfg.MaxStateBytes && len(next) > len(*data) {
+	if err != nil {
 		return false
 	}
 	*data = bytes.Clone(next)
