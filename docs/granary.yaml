@@ -91,7 +91,7 @@ replication_factor: 3
 shards: 0
 
 # Memory for active grains, shared by the node's shards. auto is up to a quarter of the node's memory.
-# The process uses up to about twice this, plus storage.cache_size and 128 MiB.
+# The process uses up to about twice this, plus storage.cache_size and 192 MiB.
 memory_budget: auto
 
 # Number of nodes that share the machine's or container's memory. Automatic sizes use an equal part.

@@ -1,5 +1,6 @@
 # What scripts share that measure a cluster of real processes: to be sourced, from the root of the project.
 granary=${GRANARY:-bin/granary}
+export GRANARY_NODES_PER_HOST=${GRANARY_NODES_PER_HOST:-5} # the most that a script runs at once
 folder=$(mktemp -d)
 declare -A pid # of the nodes that run, by number
 stop() {

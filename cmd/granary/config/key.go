@@ -145,7 +145,7 @@ func Keys() []Key {
 			value: func(c *Config) Value { return number{&c.Shards} }},
 		{Name: "memory_budget", Flag: "memory", Usage: "memory budget for active grains", Alone: true,
 			Doc: "Memory for active grains, shared by the node's shards. auto is up to a quarter of the node's " +
-				"memory. The process uses up to about twice this, plus storage.cache_size and 128 MiB.",
+				"memory. The process uses up to about twice this, plus storage.cache_size and 192 MiB.",
 			value: func(c *Config) Value { return automatic[int64]{Size{&c.MemoryBudget}, &c.MemoryBudget} }},
 		{Name: keyNodesPerHost, Flag: "nodes-per-host", Usage: "`number` of nodes that share this machine's memory",
 			Doc:   "Number of nodes that share the machine's or container's memory. Automatic sizes use an equal part.",

@@ -3,8 +3,9 @@ package config
 import "cmp"
 
 const (
-	// memoryOverhead is what a node uses beside its grains and the store's cache: decoded entries and calls in flight.
-	memoryOverhead = 128 << 20
+	// memoryOverhead is what a node uses beside its grains and the store's cache: 128 MiB for decoded entries and
+	// calls in flight, and 64 MiB for the states that queries cache.
+	memoryOverhead = (128 + 64) << 20
 	// minAutoBudget applies to nodes so small that the cache alone nearly fills them.
 	minAutoBudget = 32 << 20
 	// unknownMemory is assumed where the system does not report its memory.

@@ -27,7 +27,7 @@ func (e *Effective) check(s Sources, problems *Problems) {
 		wrong(keyStateSize, "%v: want 1MiB to 256MiB", Size{&e.MaxStateSize})
 	}
 	if e.NodesPerHost < 0 {
-		wrong(keyNodesPerHost, "%d: want at least 1", e.NodesPerHost)
+		wrong(keyNodesPerHost, "%d: must not be negative", e.NodesPerHost)
 	}
 	if n := e.Storage.CacheSize; n != 0 && n < minCacheSize {
 		wrong(keyCacheSize, "%v: want at least %dMiB, or auto", Size{&n}, minCacheSize>>20)
