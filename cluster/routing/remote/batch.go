@@ -29,6 +29,7 @@ const (
 	publishAsk    = 2
 	publishTypes  = 3
 	publishEvents = 4
+	publishBulk   = 5
 
 	linkProducer = 1
 	linkEpoch    = 2
@@ -99,6 +100,9 @@ func appendPublish(dst []byte, b *actors.Batch) []byte {
 	if b.Ask {
 		size += 2
 	}
+	if b.Bulk {
+		size += 2
+	}
 	for i := range b.Events {
 		e := &b.Events[i]
 		size += 1 + protowire.SizeBytes(eventSize(e, types.number(e)))
@@ -126,7 +130,7 @@ func appendPublish(dst []byte, b *actors.Batch) []byte {
 		e := &b.Events[i]
 		dst = appendEvent(dst, e, types.number(e))
 	}
-	return dst
+	return appendBool(dst, publishBulk, b.Bulk)
 }
 
 func appendEvent(dst []byte, e *actors.Event, number uint64) []byte {
@@ -165,6 +169,8 @@ func decodePublish(catalog *grains.Catalog, data []byte) (*actors.Batch, error) 
 			err = decodeLink(b, &f)
 		case publishAsk:
 			b.Ask, err = f.value != 0, f.is(protowire.VarintType)
+		case publishBulk:
+			b.Bulk, err = f.value != 0, f.is(protowire.VarintType)
 		case publishTypes:
 			var t knownType
 			if t, err = decodeType(catalog, &f); len(types) >= maxTypes {

@@ -125,6 +125,7 @@ func drawBatch(t *rapid.T, n int) *actors.Batch {
 	case 1:
 		b.Ask, b.Events = true, b.Events[:1]
 	}
+	b.Bulk = !b.Ask && rapid.Bool().Draw(t, "bulk")
 	return b
 }
 
@@ -281,7 +282,8 @@ func compareWithGenerated(t *rapid.T, data []byte, b *actors.Batch) {
 		t.Fatalf("what is written is not a request: %v", err)
 	}
 	p := m.GetPublish()
-	if p.GetAsk() != b.Ask || (p.GetLink() != nil) != (b.Link != nil) || len(p.GetEvents()) != len(b.Events) || len(m.ProtoReflect().GetUnknown()) > 0 {
+	if p.GetAsk() != b.Ask || p.GetBulk() != b.Bulk || (p.GetLink() != nil) != (b.Link != nil) ||
+		len(p.GetEvents()) != len(b.Events) || len(m.ProtoReflect().GetUnknown()) > 0 {
 		t.Fatalf("%v of %+v", p, b)
 	}
 	for i, e := range p.GetEvents() {

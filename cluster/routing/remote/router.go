@@ -257,10 +257,12 @@ func (r *Router) submit(c *Call) error {
 
 // Publish implements [routing.Router].
 func (r *Router) Publish(ctx context.Context, shard uint64, b *actors.Batch, wait bool) error {
+	b.Bulk = wait && !b.Ask
 	if r.direct(shard, !b.Ask) {
 		return r.opts.Local.Publish(ctx, shard, b, wait)
 	}
-	c := &Call{shard: shard, ordered: !b.Ask, wait: wait && !b.Ask, unknownLength: b.Ask, ctx: ctx, request: request{shard: shard, batch: b}}
+	c := &Call{shard: shard, ordered: !b.Ask, wait: b.Bulk, unknownLength: b.Ask, ctx: ctx,
+		request: request{shard: shard, batch: b}}
 	return r.submit(c)
 }
 

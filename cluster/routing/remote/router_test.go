@@ -651,3 +651,15 @@ func TestForwardedEventMayUseAnAlias(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestLeaderLearnsThatABatchIsBulk(t *testing.T) {
+	for _, wait := range []bool{true, false} {
+		sender, leader := newDesk(), newDesk()
+		leader.leads = 1
+		sender.publish(t, 1, wait)
+		leader.server.serve(2, 1, sender.take(t, 1)[0].data)
+		if got := leader.local.batches[0].Bulk; got != wait {
+			t.Errorf("wait %t: bulk is %t", wait, got)
+		}
+	}
+}

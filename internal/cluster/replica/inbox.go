@@ -78,7 +78,7 @@ func (r *Replica) Request(in any) error {
 
 // Publish queues a batch. If the queue is full or too slow, it blocks or returns routing.ErrOverloaded.
 func (r *Replica) Publish(ctx context.Context, b *actors.Batch, block bool) error {
-	stream := block || b.Link != nil // flow control slows these at their gateway
+	stream := block || b.Bulk || b.Link != nil // flow control slows these at their gateway
 	for {
 		room, err := r.offer(b, stream)
 		if room != nil && !stream {

@@ -39,7 +39,7 @@ func newQueueModel(t *testing.T) *queueModel {
 }
 
 // offer makes calls at a rate per second, and returns how many were accepted and refused.
-func (m *queueModel) offer(rate int64, d time.Duration, link *actors.Link) (accepted, refused int) {
+func (m *queueModel) offer(rate int64, d time.Duration, like actors.Batch) (accepted, refused int) {
 	m.wait = 0
 	for end := m.now + d.Microseconds(); m.now < end; m.now += 1e6 / rate {
 		if r := m.set.Get(1); m.now >= m.busyUntil {
@@ -47,7 +47,7 @@ func (m *queueModel) offer(rate int64, d time.Duration, link *actors.Link) (acce
 			r.Reply()
 		}
 		arrived, taken := m.now, true
-		b := &actors.Batch{Link: link, Events: make([]actors.Event, 1), Done: func(*actors.Batch) {
+		b := &actors.Batch{Link: like.Link, Bulk: like.Bulk, Events: make([]actors.Event, 1), Done: func(*actors.Batch) {
 			if m.wait = max(m.wait, time.Duration(m.now-arrived)*time.Microsecond); !taken {
 				m.t.Error("a refused call ran")
 			}
@@ -67,17 +67,19 @@ func (m *queueModel) offer(rate int64, d time.Duration, link *actors.Link) (acce
 func TestOverloadRefusesCallsEarly(t *testing.T) {
 	for _, rate := range []int64{1250, 2000, 10_000} {
 		m := newQueueModel(t)
-		m.offer(rate, 30*time.Second, nil)
+		m.offer(rate, 30*time.Second, actors.Batch{})
 		before := m.set.Refused.Load()
-		accepted, refused := m.offer(rate, 5*time.Second, nil)
+		accepted, refused := m.offer(rate, 5*time.Second, actors.Batch{})
 		if accepted < 4700 || m.wait > 2*targetWait*time.Microsecond || m.set.Refused.Load()-before != uint64(refused) {
 			t.Errorf("%d calls per second: %d accepted and %d refused, waiting up to %v", rate, accepted, refused, m.wait)
 		}
-		if _, refused := m.offer(10_000, 100*time.Millisecond, &actors.Link{}); refused > 0 {
-			t.Errorf("%d batches of a stream were refused", refused)
+		for _, stream := range []actors.Batch{{Link: &actors.Link{}}, {Bulk: true}} {
+			if _, refused := m.offer(10_000, 50*time.Millisecond, stream); refused > 0 {
+				t.Errorf("%d batches of a stream were refused", refused)
+			}
 		}
-		m.offer(500, 6*time.Second, nil)
-		if _, refused := m.offer(100_000, 10*time.Millisecond, nil); refused > 0 {
+		m.offer(500, 6*time.Second, actors.Batch{})
+		if _, refused := m.offer(100_000, 10*time.Millisecond, actors.Batch{}); refused > 0 {
 			t.Errorf("%d calls of a burst after the overload were refused", refused)
 		}
 	}
@@ -87,7 +89,7 @@ func TestStallsRefuseNothing(t *testing.T) {
 	m := newQueueModel(t)
 	for _, stall := range []time.Duration{time.Second, 3 * time.Second, time.Second, time.Second} {
 		m.busyUntil = m.now + stall.Microseconds()
-		if _, refused := m.offer(250, 5*time.Second, nil); refused > 0 || m.wait < stall {
+		if _, refused := m.offer(250, 5*time.Second, actors.Batch{}); refused > 0 || m.wait < stall {
 			t.Errorf("%d calls were refused after a stall of %v; waited %v", refused, stall, m.wait)
 		}
 	}

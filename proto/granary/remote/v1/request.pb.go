@@ -312,7 +312,9 @@ type Publish struct {
 	// types of the events, each once.
 	Types []*EventType `protobuf:"bytes,3,rep,name=types,proto3" json:"types,omitempty"`
 	// events in order.
-	Events        []*Event `protobuf:"bytes,4,rep,name=events,proto3" json:"events,omitempty"`
+	Events []*Event `protobuf:"bytes,4,rep,name=events,proto3" json:"events,omitempty"`
+	// bulk is set if the sender retries until the shard has room. Older nodes ignore it.
+	Bulk          bool `protobuf:"varint,5,opt,name=bulk,proto3" json:"bulk,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -373,6 +375,13 @@ func (x *Publish) GetEvents() []*Event {
 		return x.Events
 	}
 	return nil
+}
+
+func (x *Publish) GetBulk() bool {
+	if x != nil {
+		return x.Bulk
+	}
+	return false
 }
 
 // Link ties a batch of a producer to what the same stream sent to the same shard before.
@@ -4278,12 +4287,13 @@ const file_granary_remote_v1_request_proto_rawDesc = "" +
 	"\x05write\x18\t \x01(\v2\x17.granary.remote.v1.CallH\x00R\x05writeB\x06\n" +
 	"\x04bodyJ\x04\b\b\x10\t\"\x18\n" +
 	"\x06GiveUp\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\x04R\x02id\"\xae\x01\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\"\xc2\x01\n" +
 	"\aPublish\x12+\n" +
 	"\x04link\x18\x01 \x01(\v2\x17.granary.remote.v1.LinkR\x04link\x12\x10\n" +
 	"\x03ask\x18\x02 \x01(\bR\x03ask\x122\n" +
 	"\x05types\x18\x03 \x03(\v2\x1c.granary.remote.v1.EventTypeR\x05types\x120\n" +
-	"\x06events\x18\x04 \x03(\v2\x18.granary.remote.v1.EventR\x06events\"T\n" +
+	"\x06events\x18\x04 \x03(\v2\x18.granary.remote.v1.EventR\x06events\x12\x12\n" +
+	"\x04bulk\x18\x05 \x01(\bR\x04bulk\"T\n" +
 	"\x04Link\x12\x1a\n" +
 	"\bproducer\x18\x01 \x01(\tR\bproducer\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x1a\n" +
