@@ -107,13 +107,14 @@ func (b *Broker) commit(ctx context.Context, events []actors.Event, ask bool) ([
 			}
 			of[i], batches[shard].Events = batches[shard], append(batches[shard].Events, e)
 		}
-		if err := b.submit(ctx, batches); err != nil {
+		if err := b.submit(ctx, batches, len(results) > 0); err != nil {
 			return nil, err
 		}
+		started := len(results) > 0 || slices.ContainsFunc(of, mayBeApplied)
 		taken := map[*actors.Batch]int{}
 		for _, batch := range of {
 			if refusal := answer.Batch(batch); refusal != nil {
-				return nil, refusal
+				return nil, uncertainIf(started, refusal)
 			}
 			result := batch.Results[taken[batch]]
 			if refusal := answer.Outcome(result.Outcome, result.Reason); refusal != nil {
@@ -126,17 +127,31 @@ func (b *Broker) commit(ctx context.Context, events []actors.Event, ask bool) ([
 	return results, nil
 }
 
-// submit publishes batches, which are indexed by shard, and waits for them.
-func (b *Broker) submit(ctx context.Context, batches []*actors.Batch) error {
-	done := make(chan struct{}, len(batches))
+func mayBeApplied(b *actors.Batch) bool {
+	return b != nil && (b.Refused == actors.Folded || b.Refused == actors.Unavailable)
+}
+
+// uncertainIf replaces a refusal that promises no effect, if a part of the request has started.
+func uncertainIf(started bool, err error) error {
+	if started && err != nil && answer.Of(err).Code == codes.ResourceExhausted {
+		return answer.Outcome(actors.Unavailable, answer.Of(err).Message+"; the request may have taken effect")
+	}
+	return err
+}
+
+// submit publishes batches, which are indexed by shard, and waits for them. Once a part of the request has started,
+// the rest waits for room, because a retry would repeat that part.
+func (b *Broker) submit(ctx context.Context, batches []*actors.Batch, started bool) error {
+	done, wait := make(chan struct{}, len(batches)), started
 	for shard, batch := range batches {
 		if batch == nil {
 			continue
 		}
 		batch.Done = func(*actors.Batch) { done <- struct{}{} }
-		if err := b.router.Publish(ctx, uint64(shard), batch, false); err != nil {
-			return answer.Routing(err)
+		if err := b.router.Publish(ctx, uint64(shard), batch, wait); err != nil {
+			return uncertainIf(wait, answer.Routing(err))
 		}
+		wait = true
 	}
 	for shard, batch := range batches {
 		if batch == nil {
@@ -148,6 +163,11 @@ func (b *Broker) submit(ctx context.Context, batches []*actors.Batch) error {
 			}
 			return err
 		}
+	}
+	// A leader on another node refuses the first batch only after the others have left.
+	first := slices.IndexFunc(batches, func(b *actors.Batch) bool { return b != nil })
+	if !started && batches[first].Refused == actors.Overloaded && slices.ContainsFunc(batches, mayBeApplied) {
+		return b.submit(ctx, batches[:first+1], true)
 	}
 	return nil
 }

@@ -42,7 +42,7 @@ func (b *Broker) Publish(ctx context.Context, req *pb.PublishRequest) (*pb.Publi
 			res, failed := b.publish(ctx, topic, req)
 			registry, err := b.decodeRegistry(confirm())
 			if err != nil || queue.Find(registry.Topics, req.Topic).GetId() == topic.Id {
-				return res, cmp.Or(failed, err)
+				return res, cmp.Or(failed, uncertainIf(true, err))
 			}
 		}
 	}
