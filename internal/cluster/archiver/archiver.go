@@ -76,6 +76,8 @@ type Config struct {
 	Random  func() uint64
 	// Call runs [Archiver.Serve] on another node. It is nil on a standalone node.
 	Call func(ctx context.Context, node uint64, q *peerv1.ArchiveRequest) (*peerv1.ArchiveResponse, error)
+	// WithTimeout is [context.WithTimeout], or nil where time is simulated.
+	WithTimeout func(context.Context, time.Duration) (context.Context, context.CancelFunc)
 	// Post queues an input for a local replica. The input may be delayed or lost.
 	Post func(shard uint64, input any)
 	// Admit, if set, throttles I/O. Urgent work restores redundancy.
@@ -102,6 +104,7 @@ type Archiver struct {
 	copies     map[string]copyState // by segment name
 	failures   map[string]failure   // by job
 	gates      map[uint64]gate      // by shard
+	slow       map[uint64]slowness  // by node
 	released   bool
 	compaction compaction
 }
@@ -115,7 +118,7 @@ func New(cfg Config) *Archiver {
 	}
 	return &Archiver{cfg: cfg, tiers: layout.Tiers{Local: cfg.Local, Shared: cfg.Shared},
 		copies: map[string]copyState{}, failures: map[string]failure{}, gates: map[uint64]gate{},
-		compaction: compaction{shards: map[uint64]uint64{}}}
+		slow: map[uint64]slowness{}, compaction: compaction{shards: map[uint64]uint64{}}}
 }
 
 // Task does one step of work and reports whether more is due soon. Different tasks may run concurrently.

@@ -7,7 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
+	"math"
 	"slices"
+	"time"
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/placement"
@@ -16,6 +19,7 @@ import (
 	"github.com/granary-dev/granary/internal/cluster/multiraft"
 	"github.com/granary-dev/granary/internal/segment"
 	"github.com/granary-dev/granary/persistence/entry"
+	peerv1 "github.com/granary-dev/granary/proto/granary/peer/v1"
 )
 
 // maxAttempts is how often a change is tried before it is made anew.
@@ -28,6 +32,16 @@ const (
 	backlogCost     = 1
 	backlogSegments = 8
 )
+
+// A node that took slowOffer to accept a segment is offered the next ones last. For slowRest it is offered only those
+// that need it for a quorum, and copies the others by repair.
+const (
+	slowOffer = time.Second
+	slowRest  = time.Minute
+)
+
+// slowness describes the last offer to a slow node, in microseconds.
+type slowness struct{ at, took int64 }
 
 // proposal is a manifest change whose segments are stored on this node.
 type proposal struct {
@@ -141,31 +155,72 @@ func (l *leader) commit(ctx context.Context) error {
 	return nil
 }
 
-// replicate offers a segment to every replica and succeeds if a quorum holds it. A single replica that looks for it
-// in another archive is enough to fail.
+// replicate succeeds if a quorum holds a segment.
 func (l *leader) replicate(ctx context.Context, s entry.Segment) error {
-	holds := map[uint64]bool{l.cfg.Node: true}
+	return l.offer(ctx, s, nodesOf(multiraft.Members(l.Conf)), func(holds func(uint64) bool) bool {
+		now, _ := l.cfg.Replicas.Get(l.Shard).History() // the voters may change during the transfers
+		for _, voters := range [][]uint64{now.Conf.GetVoters(), now.Conf.GetVotersOutgoing()} {
+			if len(voters) > 0 && !quorum(nodesOf(voters), holds) {
+				return false
+			}
+		}
+		return true
+	})
+}
+
+// offer asks nodes to hold a segment, and waits only briefly once enough of them do. A single node that looks for it
+// in another archive is enough to fail.
+func (a *Archiver) offer(ctx context.Context, s entry.Segment, nodes []uint64, enough func(func(uint64) bool) bool,
+) error {
+	stored := map[uint64]bool{a.cfg.Node: true}
+	holds := func(node uint64) bool { return stored[node] }
+	a.mu.Lock()
+	slow := maps.Clone(a.slow)
+	a.mu.Unlock()
+	slices.SortStableFunc(nodes, func(x, y uint64) int { return cmp.Compare(slow[x].took, slow[y].took) })
 	var cause error
-	for _, node := range nodesOf(multiraft.Members(l.Conf)) {
-		if holds[node] {
+	for _, node := range nodes {
+		spare := enough(holds)
+		if last, ok := slow[node]; stored[node] || spare && ok && !a.elapsed(last.at, slowRest) {
 			continue
 		}
-		response, err := l.cfg.Call(ctx, node, holdRequest(segment.Info(s)))
+		response, err := a.offerTo(ctx, node, s, spare)
 		if response.GetNotFound() {
 			return fmt.Errorf("node %d does not see what this node writes to %v: set the same --archive on all nodes",
-				node, l.cfg.Shared)
+				node, a.cfg.Shared)
 		}
-		if holds[node] = err == nil; err != nil {
+		if stored[node] = err == nil; err != nil {
 			cause = fmt.Errorf("too few replicas stored it: node %d: %w", node, err)
 		}
 	}
-	now, _ := l.cfg.Replicas.Get(l.Shard).History() // the voters may have changed during the transfers
-	for _, voters := range [][]uint64{now.Conf.GetVoters(), now.Conf.GetVotersOutgoing()} {
-		if len(voters) > 0 && !quorum(nodesOf(voters), func(node uint64) bool { return holds[node] }) {
-			return cmp.Or(cause, errWaiting)
-		}
+	if !enough(holds) {
+		return cmp.Or(cause, errWaiting)
 	}
 	return nil
+}
+
+// offerTo makes one offer and records whether the node was slow.
+func (a *Archiver) offerTo(ctx context.Context, node uint64, s entry.Segment, spare bool,
+) (*peerv1.ArchiveResponse, error) {
+	if spare && a.cfg.WithTimeout != nil {
+		var cancel context.CancelFunc
+		ctx, cancel = a.cfg.WithTimeout(ctx, 2*slowOffer)
+		defer cancel()
+	}
+	start := a.now()
+	response, err := a.cfg.Call(ctx, node, holdRequest(segment.Info(s)))
+	end := a.now()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	switch {
+	case end-start < slowOffer.Microseconds():
+		delete(a.slow, node)
+	case err != nil:
+		a.slow[node] = slowness{end, math.MaxInt64}
+	default:
+		a.slow[node] = slowness{end, end - start}
+	}
+	return response, err
 }
 
 func nodesOf(replicas []uint64) (nodes []uint64) {

@@ -33,6 +33,7 @@ const (
 func (e *Engine) OpenArchiver(cfg archiver.Config, router routing.Router) {
 	cfg.Node, cfg.Store, cfg.Replicas, cfg.Directory, cfg.Logger = e.Node, e.Store, e.Set, e.Directory, e.Logger
 	cfg.Random, cfg.Sealers = rand.Uint64, runtime.GOMAXPROCS(0)/cpusPerSealer
+	cfg.WithTimeout = context.WithTimeout
 	cfg.Post = func(shard uint64, input any) { e.Get(shard).Post(input) }
 	cfg.Admit = func(ctx context.Context, urgent bool, bytes int) error {
 		if urgent {
