@@ -14,6 +14,7 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/broker"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -44,6 +45,9 @@ func DeclareApplied(t *testing.T) {
 func (g *Gateway) Registered() (rpcs, patterns []string) {
 	return slices.Sorted(maps.Keys(g.declaredAccess())), slices.Sorted(maps.Keys(g.routes.access))
 }
+
+// Broker returns what connectors write to.
+func (g *Gateway) Broker() *broker.Broker { return g.broker }
 
 // Servers lets a test add handlers that bypass the table of methods.
 func (g *Gateway) Servers() (*grpc.Server, *http.ServeMux) { return g.grpc, &g.routes.mux }

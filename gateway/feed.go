@@ -26,6 +26,7 @@ const (
 // startBroker serves messaging, and runs push subscriptions, sources and views until the gateway stops.
 func (g *Gateway) startBroker(all *grains.Catalog) {
 	g.broker = broker.New(all, g.router, broker.SystemClock{})
+	g.broker.Admit = g.admitSource
 	g.views = &view.Service{Broker: g.broker, Scanner: g.scanner, Catalog: g.sqlCatalog, Limits: g.sql.limits}
 	if g.opts.Connectors != nil && g.opts.Metrics != nil {
 		g.opts.Metrics.MustRegister(g.opts.Connectors)

@@ -4,7 +4,10 @@ import (
 	"context"
 	"time"
 
+	"google.golang.org/grpc/peer"
+
 	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/gateway/intake"
 	"github.com/granary-dev/granary/internal/flow"
 )
 
@@ -26,7 +29,7 @@ func (g *Gateway) noteCall() {
 }
 
 // awaitTicket waits for admission. The ticket is nil if the work needs none.
-func (g *Gateway) awaitTicket(ctx context.Context, source *flow.Source, cost, parts int, timeout <-chan time.Time,
+func (g *Gateway) awaitTicket(ctx context.Context, source flow.Source, cost, parts int, timeout <-chan time.Time,
 ) (_ *flow.Ticket, refusal *answer.Refusal) {
 	if g.flow == nil {
 		return nil, nil
@@ -58,11 +61,33 @@ func (g *Gateway) finish(t *flow.Ticket) {
 	}
 }
 
+// sourceOf groups event publishes, so that retries against a stalled shard do not keep filling the window. A call to
+// several shards does not tell which one has stalled, so it belongs to its connection.
+func sourceOf(ctx context.Context, group *intake.Group) flow.Source {
+	if len(group.Parts) == 1 {
+		return group.Parts[0].Shard
+	}
+	if p, ok := peer.FromContext(ctx); ok {
+		return p.Addr.String()
+	}
+	return new(flow.Source)
+}
+
 // admitCall admits a unary publish. The caller passes the ticket to finish.
-func (g *Gateway) admitCall(ctx context.Context, events int, cost int64) (*flow.Ticket, *answer.Refusal) {
+func (g *Gateway) admitCall(ctx context.Context, source flow.Source, events int, cost int64,
+) (*flow.Ticket, *answer.Refusal) {
 	if events < bulkEvents {
 		g.noteCall()
 		return nil, nil
 	}
-	return g.awaitTicket(ctx, new(flow.Source), int(cost), 1, time.After(maxBulkWait))
+	return g.awaitTicket(ctx, source, int(cost), 1, time.After(maxBulkWait))
+}
+
+// admitSource admits a batch of a connector's source. Like a stream, it waits without a limit.
+func (g *Gateway) admitSource(ctx context.Context, producer string, messages, bytes int) (done func(), _ error) {
+	ticket, refusal := g.awaitTicket(ctx, producer, bytes+costOfEvent*messages, 1, nil)
+	if refusal != nil {
+		return nil, refusal
+	}
+	return func() { g.finish(ticket) }, nil
 }

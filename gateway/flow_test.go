@@ -3,13 +3,16 @@ package gateway_test
 import (
 	"context"
 	"slices"
+	"strconv"
 	"testing"
 	"time"
 
 	"google.golang.org/grpc/codes"
 
 	"github.com/granary-dev/granary/gateway"
+	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/flow"
+	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -82,5 +85,50 @@ func TestBulkCallIsRefusedWithoutEffect(t *testing.T) {
 	release()
 	if n.publish(t, bulk.Events...); n.records("box/bulk") != 100 {
 		t.Errorf("%d records after one accepted call", n.records("box/bulk"))
+	}
+}
+
+func TestSourcesWaitForAdmission(t *testing.T) {
+	n, waiting, _ := startFull(t)
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	go func() {
+		select {
+		case <-waiting:
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+	req := &pb.PublishRequest{Producer: "p", Messages: []*pb.TopicMessage{{Sequence: 1}}}
+	if _, err := n.gateway.Broker().PublishTo(ctx, &pb.Topic{Partitions: 1}, req); answer.Of(err).Code != codes.Canceled {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestBulkCallsWaitBehindOverdueOnes(t *testing.T) {
+	for _, grains := range []int{1, 32} {
+		c := flow.New(func(time.Duration) {})
+		n := start(t, func(o *gateway.Options) { o.Cluster = flowCluster{controller: c} })
+		bulk := &granaryv1.PublishRequest{}
+		for i := range 32 {
+			bulk.Events = append(bulk.Events, charged("box/"+strconv.Itoa(i%grains), "", 1))
+		}
+		n.set(func(m *memory) { m.hold = true })
+		go func() { _, _ = n.events.Publish(t.Context(), bulk) }()
+		for held := 0; held == 0; time.Sleep(time.Millisecond) {
+			n.set(func(m *memory) { held = len(m.held) })
+		}
+		c.Tick(time.Now().Add(time.Hour))
+		n.set(func(m *memory) { m.hold = false })
+		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+		if _, err := n.events.Publish(ctx, bulk); grpcFailure(err).code != codes.DeadlineExceeded {
+			t.Errorf("%d grains: the retry did not wait: %v", grains, err)
+		}
+		cancel()
+		if grains == 1 { // another shard
+			n.publish(t, slices.Repeat([]*granaryv1.Event{charged("box/other", "", 1)}, 32)...)
+		}
+		n.release()
+		n.publish(t, bulk.Events...)
 	}
 }

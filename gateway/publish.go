@@ -58,7 +58,7 @@ func (g *Gateway) publish(ctx context.Context, in *publishRequest) (*granaryv1.P
 		return nil, r
 	}
 
-	ticket, r := g.admitCall(ctx, len(in.Events), cost)
+	ticket, r := g.admitCall(ctx, sourceOf(ctx, group), len(in.Events), cost)
 	if r != nil {
 		group.Release()
 		return nil, r

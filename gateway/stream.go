@@ -30,7 +30,6 @@ type stream struct {
 	srv    grpc.ServerStream
 	ctx    context.Context
 	cancel context.CancelFunc
-	source flow.Source
 
 	mu      sync.Mutex // guards the machine
 	machine *session.Session
@@ -255,7 +254,7 @@ func (s *stream) take(in *streamRequest, request *session.Request) {
 func (s *stream) route(fx *session.Effects) {
 	for parts := fx.Route; len(parts) > 0; {
 		n, cost := flow.Slice(parts)
-		ticket, unadmitted := s.g.awaitTicket(s.ctx, &s.source, cost, n, nil)
+		ticket, unadmitted := s.g.awaitTicket(s.ctx, s, cost, n, nil)
 		for _, p := range parts[:n] {
 			p.Tag = ticket
 			refused := unadmitted

@@ -56,7 +56,7 @@ func (g *Gateway) publishMessages(ctx context.Context, in *messagesRequest) (*pb
 	defer g.budget.Release(cost)
 	g.metrics.events.Add(float64(n))
 	g.charge(ctx, max(0, n-1)) // the call itself counted as one
-	ticket, r := g.admitCall(ctx, n, cost)
+	ticket, r := g.admitCall(ctx, strings.Clone(in.msg.Topic), n, cost)
 	if r != nil {
 		return nil, r
 	}

@@ -66,6 +66,9 @@ func (SystemClock) Wait(ctx context.Context, c <-chan struct{}, timeout time.Dur
 
 // Broker is safe for concurrent use.
 type Broker struct {
+	// Admit, if set before the first use, waits until a producer may publish. Call done after the commit.
+	Admit func(ctx context.Context, producer string, messages, bytes int) (done func(), err error)
+
 	catalog *grains.Catalog
 	router  routing.Router
 	clock   Clock

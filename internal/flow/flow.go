@@ -36,12 +36,12 @@ const (
 	maxPause  = time.Second
 )
 
-// Source is a stream. The zero value is ready.
-type Source struct{ overdue int }
+// Source is a comparable value that identifies work which stalls together, such as that of one stream.
+type Source any
 
 // Ticket is a request to dispatch bulk work.
 type Ticket struct {
-	Source *Source
+	Source Source
 	Cost   int
 	// Parts is the number of calls to [Controller.Done] that complete the work.
 	Parts int
@@ -89,6 +89,8 @@ type Controller struct {
 	window          float64
 	inFlight        int
 	waiting, flying []*Ticket
+	overdue         map[Source]int
+	timely          time.Time // latest grant of a ticket that finished before it was overdue
 	paceAt          time.Time // earliest next grant
 	waited          time.Duration
 }
@@ -96,7 +98,7 @@ type Controller struct {
 // New returns a controller. wake must schedule a call of [Controller.Tick], and may cancel earlier ones.
 func New(wake func(after time.Duration)) *Controller {
 	return &Controller{wake: wake, target: bulkDelay, rate: math.Inf(1), window: initialWindow,
-		conditions: conditions{peers: map[uint64]peerReport{}}}
+		overdue: map[Source]int{}, conditions: conditions{peers: map[uint64]peerReport{}}}
 }
 
 // Request queues a ticket.
@@ -123,7 +125,13 @@ func (c *Controller) Done(now time.Time, t *Ticket) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.adapt(t, now.Sub(t.since))
+	if t.state == flying && t.since.After(c.timely) {
+		c.timely = t.since
+	}
+	// Overdue work that later work has overtaken waited for a stalled shard. A smaller window would not have helped.
+	if t.state != overdue || !c.timely.After(t.since) {
+		c.adapt(t, now.Sub(t.since))
+	}
 	c.finish(now, t)
 }
 
@@ -151,7 +159,9 @@ func (c *Controller) finish(now time.Time, t *Ticket) {
 	case flying:
 		c.inFlight -= t.Cost
 	case overdue:
-		t.Source.overdue--
+		if c.overdue[t.Source]--; c.overdue[t.Source] == 0 {
+			delete(c.overdue, t.Source)
+		}
 	}
 	t.state = finished
 	c.dispatch(now)
@@ -162,7 +172,7 @@ func (c *Controller) dispatch(now time.Time) {
 	c.expire(now, timeout)
 	for i := 0; i < len(c.waiting); {
 		switch t := c.waiting[i]; {
-		case t.Source.overdue > 0:
+		case c.overdue[t.Source] > 0:
 			i++
 		case float64(c.inFlight) >= c.window:
 			c.wake(c.flying[0].since.Add(timeout).Sub(now))
@@ -185,7 +195,7 @@ func (c *Controller) expire(now time.Time, timeout time.Duration) {
 				return
 			}
 			t.state = overdue
-			t.Source.overdue++
+			c.overdue[t.Source]++
 			c.inFlight -= t.Cost
 		}
 	}

@@ -80,7 +80,7 @@ func (m *model) after(d time.Duration, run func()) {
 
 func (m *model) every(d time.Duration, run func()) { m.after(d, func() { run(); m.every(d, run) }) }
 
-func (m *model) stream(gateway int, source *Source) {
+func (m *model) stream(gateway int, source Source) {
 	c, t := m.gateways[gateway], &Ticket{Source: source, Cost: batchCost, Parts: 1}
 	t.Grant = func() {
 		queue := max(0, m.freeAt.Sub(m.now))
@@ -186,7 +186,7 @@ func TestSealingDebtSettles(t *testing.T) {
 func TestStalledSourceBlocksOnlyItself(t *testing.T) {
 	now, wake, granted := time.Unix(1e9, 0), time.Duration(0), ""
 	c := New(func(after time.Duration) { wake = after })
-	request := func(name string, source *Source) *Ticket {
+	request := func(name string, source Source) *Ticket {
 		t := &Ticket{Source: source, Cost: initialWindow, Parts: 2, Grant: func() { granted += name }}
 		c.Request(now, t)
 		return t
@@ -197,9 +197,8 @@ func TestStalledSourceBlocksOnlyItself(t *testing.T) {
 			t.Fatalf("granted %q, want %q", granted, want)
 		}
 	}
-	var stalled Source
-	first := request("a", &stalled)
-	request("b", &stalled)
+	first := request("a", "stalled")
+	request("b", "stalled")
 	c.Cancel(now, request("x", new(Source)))
 	other := request("c", new(Source))
 	expect("a")
@@ -211,6 +210,30 @@ func TestStalledSourceBlocksOnlyItself(t *testing.T) {
 	expect("ac")
 	c.Done(now, first)
 	expect("acb")
+}
+
+func TestOverdueWorkShrinksTheWindowUnlessOvertaken(t *testing.T) {
+	for _, overtaken := range []bool{true, false} {
+		now, c := time.Unix(1e9, 0), New(func(time.Duration) {})
+		start := func() *Ticket {
+			now = now.Add(time.Millisecond)
+			t := &Ticket{Source: new(Source), Cost: initialWindow / 4, Parts: 1, Grant: func() {}}
+			c.Request(now, t)
+			return t
+		}
+		for range 20 {
+			late := start()
+			now = now.Add(5 * time.Second)
+			if c.Tick(now); overtaken {
+				other := start()
+				c.Done(now, other)
+			}
+			c.Done(now, late)
+		}
+		if w := c.Stats().Window; overtaken && w < initialWindow || !overtaken && w > 2*minWindow || len(c.overdue) > 0 {
+			t.Errorf("overtaken %t: window %d with %d overdue sources", overtaken, w, len(c.overdue))
+		}
+	}
 }
 
 func TestReportsExpire(t *testing.T) {

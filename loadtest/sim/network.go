@@ -58,7 +58,6 @@ type conn struct {
 	waiting []*intake.Part // for room at their shards, in order
 	fx      session.Effects
 
-	source  flow.Source
 	pending bool // the first waiting parts have a ticket that is not granted yet
 }
 
@@ -185,7 +184,7 @@ func (c *conn) route() {
 func (c *conn) requestTicket() {
 	n, cost := flow.Slice(c.waiting)
 	delayed := false
-	t := &flow.Ticket{Source: &c.source, Cost: cost * costScale, Parts: n, Grant: func() {
+	t := &flow.Ticket{Source: c, Cost: cost * costScale, Parts: n, Grant: func() {
 		if c.pending = false; delayed {
 			c.node.after(0, func() {
 				if c.open {
