@@ -157,7 +157,7 @@
 //	3 table  uv size, 8 bytes XXH64 of the bytes of the table that ends here
 //	4 end    uv tables, uv bytes of all tables, uv keys
 //
-// A table is one of Pebble, of about 32 MiB, packed as the lowest level is, and has set keys only. Tables follow each other
+// A table is one of Pebble, of about 32 MiB, compressed with Snappy, and has set keys only. Tables follow each other
 // in the order of their keys, and none has both log keys and others, so that none spans hard. The receiver keeps them in
 // incoming/SHARD-N of the data folder, which is emptied when the store is opened, and takes them in together with a table that
 // has hard, in the place of all keys of the shard, as one change.

@@ -221,6 +221,7 @@ func Open(o Options) (*Store, error) {
 		compactions: p.Experimental.CompactionScheduler.(*compactionScheduler),
 	}
 	s.tables, s.reads = p.MakeWriterOptions(len(p.Levels)-1, db.TableFormat()), p.MakeReaderOptions()
+	s.tables.Compression = snapshotCompression()
 	if err = tracker.Start(); err == nil {
 		err = s.identify(o)
 	}
@@ -330,7 +331,8 @@ func pebbleOptions(o Options, cache *pebble.Cache, lock *pebble.Lock, found *dam
 		p.Levels[i].BlockSize, p.Levels[i].IndexBlockSize = blockBytes, indexBlockBytes
 	}
 	p.MaxManifestFileSize = 1 << 20 // it grows with history, is read at every start, and quotes keys
-	p.ApplyCompressionSettings(compression)
+	// Most bytes are log entries, which are read twice and deleted within minutes.
+	p.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return pebble.DBCompressionNone })
 	p.Experimental.CompactionScheduler = &compactionScheduler{found: found}
 	p.CompactionConcurrencyRange = func() (int, int) { return 1, max(1, o.MaxCompactions) }
 	p.Experimental.L0CompactionConcurrency = 4 // sublevels for each additional compaction
@@ -350,14 +352,11 @@ func pebbleOptions(o Options, cache *pebble.Cache, lock *pebble.Lock, found *dam
 	return p
 }
 
-// compression packs what is merged into the last level, where it stays, if that saves a third; a tenth of the blocks is packed to find out.
-// All above it is soon written again, and left as it is; so is a table that is only moved down.
-func compression() pebble.DBCompressionSettings {
-	c := pebble.UniformDBCompressionSettings(block.NoCompression)
-	packed := *block.SnappyCompression
-	packed.OtherBlocks, packed.AdaptiveReductionCutoffPercent = block.NoCompression.OtherBlocks, 34
-	c.Levels[len(c.Levels)-1] = &packed
-	return c
+// snapshotCompression is for the tables of Raft snapshots, which cross the network. It applies where it saves a third.
+func snapshotCompression() *block.CompressionProfile {
+	c := *block.SnappyCompression
+	c.OtherBlocks, c.AdaptiveReductionCutoffPercent = block.NoCompression.OtherBlocks, 34
+	return &c
 }
 
 // damage says in one line what Pebble found damaged, and where.
