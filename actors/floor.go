@@ -37,8 +37,8 @@ type floorWork struct {
 	to     uint64                 // of the step being prepared, or 0
 	grains []persistence.GrainSeq // that may need a snapshot before it
 	turns  uint64                 // Stats.Turns at the last Idle
-	// Indexes of the last proposed floor or prune record, of the last manifest change, and of the last snapshot that
-	// used up floorBytes.
+	bytes  int                    // of the snapshots up to covered, while that is not applied
+	// Indexes of the last proposed floor or prune record, of the last manifest change, and of the last snapshot.
 	step, change, covered uint64
 }
 
@@ -68,7 +68,7 @@ func (s *Shard) raiseFloor(now int64, fx *Effects) (err error) {
 	budget := floorGrains + s.Stats.Turns - w.turns
 	w.turns = s.Stats.Turns
 	prune := floor > 0 && s.index.NeedsPruning()
-	if !s.leading || floor == sealed && !prune || max(w.step, w.covered) > s.Applied() {
+	if !s.leading || floor == sealed && !prune || w.step > s.Applied() {
 		return nil
 	}
 	if slices.ContainsFunc(s.reads, s.gaveRead) { // accepted before a split, it still needs the other half's keys
@@ -80,16 +80,20 @@ func (s *Shard) raiseFloor(now int64, fx *Effects) (err error) {
 			return fmt.Errorf("shard %d: cannot raise the floor: %w", s.cfg.Shard, err)
 		}
 	}
-	for limit := floorBytes + 2*s.pending; len(w.grains) > 0 && budget > 0 && s.pending <= maxUncommitted; budget-- {
-		s.cover(w.grains[0], fx)
-		if w.grains = w.grains[1:]; s.pending > limit {
-			w.covered = s.last()
-			break
+	if w.covered <= s.Applied() {
+		w.bytes = 0
+	}
+	room := func() bool { return w.bytes <= floorBytes+max(s.pending-w.bytes, 0) && s.pending <= maxUncommitted }
+	for ; len(w.grains) > 0 && budget > 0 && room(); budget-- {
+		before := s.pending
+		if s.cover(w.grains[0], fx); s.pending > before {
+			w.bytes, w.covered = w.bytes+s.pending-before, s.last()
 		}
+		w.grains = w.grains[1:]
 	}
 	switch {
 	case len(w.grains) > 0:
-		fx.Again = fx.Again || s.pending <= cutPending // otherwise a commit brings the next Idle
+		fx.Again = fx.Again || room() // otherwise a commit brings the next Idle
 	case w.to != 0:
 		w.step, w.to, w.grains = s.proposeAlone(now, entry.Record{Type: entry.Floor, Seq: w.to}, fx), 0, nil
 	case prune:
