@@ -92,9 +92,18 @@ func (l *leader) step(ctx context.Context) (busy bool) {
 	return busy
 }
 
+// segmentBytes is how much log the next segment takes. The first segments differ in size, or equally loaded shards
+// would always seal at the same time.
+func (l *leader) segmentBytes() int64 {
+	if l.Sealed > 0 {
+		return l.cfg.SealBytes
+	}
+	return l.cfg.SealBytes - l.cfg.SealBytes/16*int64((l.Shard-1)*7%16)
+}
+
 func (l *leader) sealDue() bool {
 	// The quarter that stays in the log serves lagging followers and subscribers.
-	full := l.UnsealedBytes >= uint64(l.cfg.SealBytes+l.cfg.SealBytes/4)
+	full := l.UnsealedBytes >= uint64(l.segmentBytes()+l.cfg.SealBytes/4)
 	old := l.LastEvent > l.Sealed && l.elapsed(l.sealedAt, l.cfg.SealAge)
 	return l.Applied > l.Sealed && (full || old || l.pass != nil && l.pass.floor > l.Sealed)
 }
@@ -110,7 +119,7 @@ func (l *leader) seal(ctx context.Context) error {
 		l.place = at
 	}
 	info, err := l.write(ctx, func(w *segment.Writer) (err error) {
-		for left := l.cfg.SealBytes; left > 0 && at.Index < l.Applied && err == nil; left -= readBytes {
+		for left := l.segmentBytes(); left > 0 && at.Index < l.Applied && err == nil; left -= readBytes {
 			at, err = l.cfg.Store.WriteSegment(w, l.Shard, at, l.Applied, int(min(left, readBytes)))
 		}
 		return err
