@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"runtime"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -289,38 +290,13 @@ func TestFailedSyncIsFatal(t *testing.T) {
 	t.Errorf("the write returned: %v", err)
 }
 
-// TestOnlyTheLastLevelIsPacked: tables that are soon written again are left as they are, and those that are merged into the last level take
-// less, where that saves enough.
-func TestOnlyTheLastLevelIsPacked(t *testing.T) {
-	random := newRand(1)
-	for name, test := range map[string]struct {
-		zeros       int // of each 1,024 bytes, the others are random
-		least, most uint64
-	}{
-		"much to save":   {1024, 0, 1 << 18},
-		"little to save": {192, 1 << 20, 1<<20 + 1<<17},
-	} {
-		t.Run(name, func(t *testing.T) {
-			value := make([]byte, 1<<10)
-			packs(t, test.least, test.most, func() []byte {
-				for i := test.zeros; i < len(value); i++ {
-					value[i] = byte(random.Uint32())
-				}
-				return value
-			})
-		})
-	}
-}
-
-// packs writes a MiB twice and looks at what it takes, then merges it into the last level and looks again.
-func packs(t *testing.T, least, most uint64, value func() []byte) {
-	t.Helper()
+func TestOnlyRaftSnapshotsAreCompressed(t *testing.T) {
 	const size = 1 << 20
 	s := openStore(t, vfs.NewMem())
 	defer s.Close()
 	for range 2 { // a table that overlaps no other would be moved as it is
-		for i := range size >> 10 {
-			if err := s.db.Set(fmt.Appendf(nil, "%06d", i), value(), pebble.NoSync); err != nil {
+		for i := range uint64(size >> 10) {
+			if err := s.db.Set(snapKey(1, []byte("g"), i), make([]byte, 1<<10), pebble.NoSync); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -328,15 +304,15 @@ func packs(t *testing.T, least, most uint64, value func() []byte) {
 			t.Fatal(err)
 		}
 	}
-	m := s.Metrics()
-	if flushed := m.Total(); flushed.TablesSize < 2*size {
-		t.Errorf("twice %d bytes take %d when they are flushed", size, flushed.TablesSize)
+	x, err := s.OpenIndex(1, 1)
+	if err == nil {
+		err = errors.Join(x.Checkpoint(0, 0), s.db.Compact(t.Context(), key(1, 0), key(2, 0), false))
 	}
-	if err := s.db.Compact(t.Context(), []byte("0"), []byte("9"), false); err != nil {
+	if err != nil {
 		t.Fatal(err)
 	}
-	m = s.Metrics()
-	if last := m.Levels[len(m.Levels)-1]; last.TablesCount == 0 || uint64(last.TablesSize) < least || uint64(last.TablesSize) > most {
-		t.Errorf("%d bytes take %d in %d tables of the last level, want %d to %d", size, last.TablesSize, last.TablesCount, least, most)
+	stored, sent := s.Metrics().Total().TablesSize, len(slices.Concat(chunks(t, s, 1)...))
+	if stored < size || sent > size/4 {
+		t.Errorf("%d zero bytes take %d in the store and %d in a Raft snapshot", size, stored, sent)
 	}
 }
