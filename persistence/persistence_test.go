@@ -304,9 +304,12 @@ func TestOnlyRaftSnapshotsAreCompressed(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	b := s.NewBatch()
 	x, err := s.OpenIndex(1, 1)
 	if err == nil {
-		err = errors.Join(x.Checkpoint(0, 0), s.db.Compact(t.Context(), key(1, 0), key(2, 0), false))
+		first := raftEntry(1, 1, "")
+		err = errors.Join(openLog(t, s).Append(b, []*raftpb.Entry{first}), b.Commit(pebble.NoSync),
+			x.Apply(first, nil), x.Checkpoint(0, 0), s.db.Compact(t.Context(), key(1, 0), key(2, 0), false))
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -148,7 +148,8 @@ func TestPendingRemindersAreOnDisk(t *testing.T) {
 	const each = 100
 	dir := t.TempDir()
 	open := func() *node.Node {
-		n, err := node.Start(t.Context(), node.Options{DataDir: dir, Shards: 2, Catalog: catalog.Builtin(), MemoryBudget: 1 << 20, CheckpointRecords: 512})
+		n, err := node.Start(t.Context(), node.Options{DataDir: dir, Shards: 2, Catalog: catalog.Builtin(),
+			MemoryBudget: 128 << 10, CheckpointRecords: 512})
 		if err != nil {
 			t.Fatal(err)
 		}
