@@ -372,13 +372,13 @@ func (a *activation) unstored() uint64 {
 
 // small tells whether the state of a grain would stand in its head, by the estimate.
 func (s *Shard) small(a *activation) bool {
-	return a.kind != nil && a.state != nil && a.bytes-overhead <= 3*int64(s.index.InlineBytes())
+	return a.kind != nil && a.state != nil && a.encoded <= int64(s.index.InlineBytes())
 }
 
 // worthState tells whether the state of a grain that leaves memory is to be stored.
 func (a *activation) worthState() bool {
 	n := a.unstored()
-	return n > 0 && int64(n)*recordBytes >= a.bytes-overhead
+	return n > 0 && int64(n)*recordBytes >= a.encoded
 }
 
 // passivate drops the activations that are to leave. A grain with records that are not applied stays. The state of one

@@ -35,9 +35,9 @@ const (
 	stateEvery = 32
 	// stateBytesPerRecord stretches that interval for large states, so that storing them costs no more than the log.
 	stateBytesPerRecord = 128
-	// recordBytes is what reading one record back costs, as a size of memory that a state takes: its whole entry is read. A
-	// grain that leaves memory is stored when that is cheaper.
-	recordBytes = 12 << 10
+	// recordBytes is the size of a state that costs as much to store as one record costs to replay. An evicted grain's
+	// state is stored when that is cheaper.
+	recordBytes = 4 << 10
 	// maxHops is how many sends may follow from one event.
 	maxHops = 64
 	// snapshotChunk is the largest part of a state in one record.
