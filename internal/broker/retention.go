@@ -3,14 +3,12 @@ package broker
 import (
 	"context"
 	"math"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/broker/queue"
 	"github.com/granary-dev/granary/internal/retention"
 	"github.com/granary-dev/granary/internal/segment"
@@ -53,43 +51,6 @@ func (b *Broker) Retention(ctx context.Context, shard uint64) (retention.Policie
 		{Kind: queue.ViewKind, MaxAge: age},
 	}
 	return policies, map[string]retention.Filter{queue.TopicKind: {Applies: e.applies, Drop: e.drops}}, nil
-}
-
-// acknowledged returns the index up to which no subscription needs a topic's messages in a shard.
-func (b *Broker) acknowledged(ctx context.Context, r *brokerv1.Registry, t *pb.Topic, shard uint64) (uint64, error) {
-	var needed []uint64
-	for _, registered := range r.Subscriptions {
-		if registered.Stream != t.Name {
-			continue
-		}
-		s, err := b.snapshot(ctx, registered.Name)
-		if err != nil && answer.Of(err).Reason != queue.UnknownSubscription {
-			return 0, err
-		}
-		if err != nil || s.Config.Id != registered.Id || shard > uint64(len(s.Cursors)) {
-			return 0, nil // it is being created, or the shard is
-		}
-		needed = append(needed, s.oldestNeeded(shard))
-	}
-	if len(needed) == 0 {
-		return 0, nil
-	}
-	return slices.Min(needed), nil
-}
-
-// oldestNeeded includes the messages that were read from the shard's ancestors before it was split off.
-func (s *snapshot) oldestNeeded(shard uint64) uint64 {
-	oldest := queue.Oldest(s.Cursors[shard-1]).Index
-	for shared := uint64(math.MaxUint64); shard != 0; {
-		for _, span := range s.Window {
-			if span.Shard == shard && span.Point.Index < shared {
-				oldest = min(oldest, span.Point.Index)
-			}
-		}
-		parent, half, _ := s.table.Parent(shard)
-		shard, shared = parent, half.Index
-	}
-	return oldest
 }
 
 // rule says which records of a topic expire. The zero value keeps all.
