@@ -43,7 +43,8 @@ type Options struct {
 	Reject func(*tabular.RowError) error
 }
 
-// Set is the good rows of a file, in time order and without repeats.
+// Set is the good rows of a file, in time order and without repeats. Rows with equal times stay in file order: an order
+// by content would make each row predictable from the one before it.
 type Set[T any] struct {
 	Summary
 	sorted extsort.Sorter
@@ -80,8 +81,6 @@ type parsed struct {
 	id, body extsort.Record
 	// labels follow the body, but do not tell rows without an id apart.
 	labels extsort.Record
-	// order breaks ties in time before the line does.
-	order [2]string
 }
 
 // format is what differs between the types of rows.
@@ -99,7 +98,7 @@ func (s *Set[T]) All() iter.Seq2[T, error] {
 		for data, err := range s.sorted.All() {
 			var row T
 			if r := extsort.Record(data); err == nil {
-				at, _, _, line, occurrence := r.NextInt(), r.NextText(), r.NextText(), r.NextInt(), r.NextInt()
+				at, line, occurrence := r.NextInt(), r.NextInt(), r.NextInt()
 				row = s.decode(position{int(line), time.UnixMicro(at).UTC(), occurrence}, r)
 			}
 			if !yield(row, err) {
@@ -167,7 +166,7 @@ func (s *Set[T]) parseAll(f format[T], byID *extsort.Sorter, reject func(*tabula
 				p.id = append(p.id.Int(p.time.UnixMicro()), p.body...)
 			}
 			record = record[:0].Text(string(p.id)).Int(int64(r.Line)).Bool(hasID).Int(p.time.UnixMicro())
-			record = append(append(record.Text(p.order[0]).Text(p.order[1]), p.body...), p.labels...)
+			record = append(append(record, p.body...), p.labels...)
 			err = byID.Add(record)
 		}
 		if err != nil {
@@ -219,7 +218,7 @@ func (s *Set[T]) add(line, occurrence int64, r extsort.Record) error {
 	if at.After(s.Last) {
 		s.Last = at
 	}
-	record := make(extsort.Record, 0, 256).Int(micros).Text(r.NextText()).Text(r.NextText())
+	record := make(extsort.Record, 0, 256).Int(micros)
 	return s.sorted.Add(append(record.Int(line).Int(occurrence), r...))
 }
 

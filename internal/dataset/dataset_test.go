@@ -77,12 +77,21 @@ func TestStripeDashboardColumns(t *testing.T) {
 func TestRatingOrderAndRepeats(t *testing.T) {
 	const file = "user,item,stars,date\n1,1,5,2023-01-02\n10,1,5,2023-01-01\n9,10,5,2023-01-01\n9,2,5,2023-01-01\n"
 	for extra, want := range map[string]string{
-		"9,2,5.0,1 Jan 2023": "[9/2 9/10 10/1 1/1]", "9,2,4,2023-01-01": "as line 5", "1,1,5,2999-01-01": "future",
+		"9,2,5.0,1 Jan 2023": "[10/1 9/10 9/2 1/1]", "9,2,4,2023-01-01": "as line 5", "1,1,5,2999-01-01": "future",
 	} {
 		got := describe(t, ReadRatings, file+extra, Options{}, func(r Rating) string { return r.User + "/" + r.Product })
 		if !strings.Contains(got, want) {
 			t.Errorf("%s: got %s, want %s", extra, got, want)
 		}
+	}
+}
+
+func TestTransactionsWithEqualTimesStayInFileOrder(t *testing.T) {
+	const file = "id,time,account,merchant,amount\nz,2023-01-02,a,m,1\n10,2023-01-02,c,m,1\nq,2023-01-01,a,m,1\n" +
+		"9,2023-01-02,b,m,1\n"
+	got := describe(t, ReadTransactions, file, Options{}, func(t Transaction) string { return t.ID })
+	if got != "[q z 10 9]" {
+		t.Errorf("got %s", got)
 	}
 }
 

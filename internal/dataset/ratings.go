@@ -34,7 +34,7 @@ var ratingFields = []tabular.Field{
 	{Name: "time", Aliases: append([]string{"ratedat"}, timeAliases...), Time: true},
 }
 
-// ReadRatings reads ratings, ordered by time, user and product.
+// ReadRatings reads ratings, ordered by time and line.
 func ReadRatings(ctx context.Context, in io.ReaderAt, o Options) (*Set[Rating], error) {
 	t, err := tabular.Open(ctx, in, ratingFields, o.Options)
 	if err != nil {
@@ -45,7 +45,7 @@ func ReadRatings(ctx context.Context, in io.ReaderAt, o Options) (*Set[Rating], 
 		parse: func(r *tabular.Row, p *parsed) bool {
 			user, product := r.ID(t.Columns[0], maxKeyBytes), r.ID(t.Columns[1], maxIDBytes)
 			p.body = p.body.Text(user).Text(product).Int(halfStars(r, t.Columns[2], float64(cmp.Or(o.Scale, 5))))
-			p.time, p.order = eventTime(r, t.Columns[3]), [2]string{user, product}
+			p.time = eventTime(r, t.Columns[3])
 			p.id = p.id.Text(user).Text(product).Int(p.time.UnixMicro())
 			return true
 		},

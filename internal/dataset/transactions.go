@@ -61,7 +61,7 @@ var transactionFields = []tabular.Field{
 	{Name: "fraud", Optional: true, Aliases: []string{"txfraud", "isfraud", "fraudulent", "fraudflag", "fraudlabel"}},
 }
 
-// ReadTransactions reads transactions, ordered by time and id.
+// ReadTransactions reads transactions, ordered by time and line.
 func ReadTransactions(ctx context.Context, in io.ReaderAt, o Options) (*Set[Transaction], error) {
 	t, err := tabular.Open(ctx, in, transactionFields, o.Options)
 	if err != nil {
@@ -111,7 +111,7 @@ func (t *transactionParser) parse(r *tabular.Row, p *parsed) bool {
 	var id string
 	if t.id.Present() {
 		id = r.ID(t.id, maxIDBytes)
-		p.id, p.order[0] = p.id.Text(id).Text(account).Bool(cents < 0), id // a refund may reuse its charge's id
+		p.id = p.id.Text(id).Text(account).Bool(cents < 0) // a refund may reuse its charge's id
 	}
 	p.body = p.body.Text(id).Text(account).Text(merchant).Text(currency).Int(cents)
 	labelled := cents >= 0 && !r.Missing(t.fraud)
