@@ -143,7 +143,7 @@ func startNode(ctx context.Context, o commands.NodeOptions) (commands.Node, erro
 func archiveOptions(c config.Archive) (o node.ArchiveOptions, err error) {
 	o.SealBytes, o.SealAge, o.RewriteInterval, o.EraseDelay = c.SealSize, c.SealAge, c.RetentionInterval, c.EraseDelay
 	if c.URL != "" {
-		o.Shared, err = location.Open(c.URL)
+		o.Shared, err = location.OpenForNode(c.URL)
 	}
 	return o, err
 }

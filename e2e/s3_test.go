@@ -64,7 +64,8 @@ func startSeaweed(t *testing.T) string {
 
 func openS3(t *testing.T, address, prefix, secret string) archive.Store {
 	env := map[string]string{"AWS_ACCESS_KEY_ID": s3Key, "AWS_SECRET_ACCESS_KEY": secret, "AWS_REGION": s3Region}
-	store, err := s3.Open("s3://test/"+prefix+"?endpoint=http://"+address, func(name string) string { return env[name] })
+	getenv := func(name string) string { return env[name] }
+	store, err := s3.Open("s3://test/"+prefix+"?endpoint=http://"+address, getenv, 0)
 	must(t, err)
 	return store
 }

@@ -41,6 +41,8 @@ type Object struct {
 	Name     string
 	Size     int64
 	Modified time.Time
+	// Versioned means that the store keeps the contents after Delete. Only Stat sets it.
+	Versioned bool
 }
 
 var validName = regexp.MustCompile(`^[\w-][\w.-]*(/[\w-][\w.-]*)*$`)

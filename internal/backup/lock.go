@@ -25,6 +25,7 @@ type lock struct {
 	store     archive.Store
 	name      string
 	refreshed atomic.Int64 // wall clock, which also counts the time that a machine is suspended
+	versioned bool         // the store keeps deleted objects
 	stop      context.CancelFunc
 	running   sync.WaitGroup
 }
@@ -69,6 +70,7 @@ func (l *lock) exclude(ctx context.Context, operation string) error {
 	if err != nil {
 		return err
 	}
+	l.versioned = own.Versioned
 	others, err := l.store.List(ctx, "locks/")
 	for _, o := range others {
 		if !strings.HasPrefix(o.Name, "locks/"+operation+"-") {

@@ -28,6 +28,8 @@ type Pruned struct {
 	Objects int      `json:"objects"`
 	Bytes   int64    `json:"bytes"`
 	DryRun  bool     `json:"dryRun"`
+	// Versioned means that the bucket keeps the deleted objects as noncurrent versions. A dry run does not set it.
+	Versioned bool `json:"versioned,omitempty"`
 }
 
 // Prune deletes backups, and then the objects that no remaining backup needs.
@@ -45,6 +47,7 @@ func (r *Repository) Prune(ctx context.Context, o PruneOptions) (*Pruned, error)
 	if err != nil {
 		return nil, err
 	}
+	p.Versioned = lock.versioned
 	r.begin("deleting objects", len(names))
 	for _, name := range names {
 		if err := lock.check(); err != nil {

@@ -253,7 +253,7 @@ func TestUsage(t *testing.T) {
 		"till --part 0/2":                       "I from 1 to N",
 		"till --part 3/2":                       "I from 1 to N",
 		"till --archive=":                       "--archive is empty",
-		"till --archive /mnt":                   "invalid storage URL",
+		"till --archive gs://b":                 "invalid storage URL",
 		"till --archive file:///a --target a:1": "choose one",
 		"till --backup 1":                       "--from-backup",
 		"till --parallel 0":                     "at least 1",

@@ -17,6 +17,7 @@ import (
 
 type config struct {
 	bucket, prefix, host string
+	dualStack            bool
 	options              minio.Options
 }
 
@@ -56,6 +57,7 @@ func parseConfig(location string, getenv func(string) string) (c config, err err
 	if err != nil {
 		return c, err
 	}
+	c.dualStack = strings.Contains(c.host, "dualstack.") || strings.EqualFold(getenv("AWS_USE_DUALSTACK_ENDPOINT"), "true")
 	c.options.Region = cmp.Or(query.Get("region"), getenv("AWS_REGION"), getenv("AWS_DEFAULT_REGION"))
 	if c.options.BucketLookup, valid = addressing[query.Get("addressing")]; !valid {
 		return c, errors.New("invalid S3 URL: addressing must be path or virtual")

@@ -5,11 +5,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"io"
 	"net"
-	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/minio/minio-go/v7"
@@ -18,27 +17,26 @@ import (
 )
 
 const (
-	// attempts is low because callers retry, and a client may be waiting.
-	attempts    = 3
 	dialTimeout = 5 * time.Second
 	// stallTimeout ends a request that makes no progress.
 	stallTimeout = 30 * time.Second
-	// maxSinglePut is the largest object uploaded in one request. A crash during a multipart upload leaves parts that
-	// List does not show.
-	maxSinglePut = 1 << 30
 )
 
 type store struct {
 	client         *minio.Client
 	bucket, prefix string
+	maxBuffered    int64
+	retryFor       time.Duration
+	reached        atomic.Bool // the server has answered a request
 }
 
-// Open returns the store at s3://bucket/prefix without contacting it. getenv supplies the AWS_ variables.
-func Open(location string, getenv func(string) string) (archive.Store, error) {
-	return open(location, getenv, stallTimeout)
+// Open returns the store at s3://bucket/prefix without contacting it. getenv supplies the AWS_ variables. After a
+// transient failure, an operation is tried three times in all, and further until retryFor has passed.
+func Open(location string, getenv func(string) string, retryFor time.Duration) (archive.Store, error) {
+	return open(location, getenv, retryFor, stallTimeout)
 }
 
-func open(location string, getenv func(string) string, stall time.Duration) (archive.Store, error) {
+func open(location string, getenv func(string) string, retryFor, stall time.Duration) (archive.Store, error) {
 	c, err := parseConfig(location, getenv)
 	if err != nil {
 		return nil, err
@@ -55,12 +53,23 @@ func open(location string, getenv func(string) string, stall time.Duration) (arc
 		}
 		return watchedConn{conn, stall}, nil
 	}
-	c.options.Transport, c.options.MaxRetries = transport, attempts
+	c.options.Transport = transport
+	s, err := newStore(c, retryFor)
+	if err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+func newStore(c config, retryFor time.Duration) (*store, error) {
+	c.options.MaxRetries = 1 // see retry
 	client, err := minio.New(c.host, &c.options)
 	if err != nil {
 		return nil, fmt.Errorf("invalid S3 endpoint: %w", err)
 	}
-	return &store{client: client, bucket: c.bucket, prefix: c.prefix}, nil
+	// minio-go defaults to dual-stack hosts, which VPC endpoints and egress rules often do not cover.
+	client.SetS3EnableDualstack(c.dualStack)
+	return &store{client: client, bucket: c.bucket, prefix: c.prefix, maxBuffered: maxBuffered, retryFor: retryFor}, nil
 }
 
 // watchedConn times out when neither direction makes progress.
@@ -88,60 +97,35 @@ func (s *store) failure(name string, err error) error {
 	return archive.Failure(s, name, err)
 }
 
-func (s *store) Put(ctx context.Context, name string, r io.Reader, size int64) error {
-	if err := archive.CheckName(name); err != nil {
-		return err
-	}
-	upload := archive.NewUpload(r, size)
-	_, err := s.client.PutObject(ctx, s.bucket, s.prefix+name, upload, size,
-		minio.PutObjectOptions{DisableMultipart: size <= maxSinglePut})
-	return cmp.Or(upload.Err(), archive.Failure(s, name, err))
-}
-
-func (s *store) Get(ctx context.Context, name string, offset, length int64) (io.ReadCloser, error) {
-	if err := archive.CheckName(name); err != nil {
-		return nil, err
-	}
-	var options minio.GetObjectOptions
-	switch {
-	case length == 0: // HTTP has no empty range
-		_, err := s.Stat(ctx, name)
-		return http.NoBody, err
-	case length > 0:
-		options.Set("Range", fmt.Sprintf("bytes=%d-%d", offset, offset+length-1))
-	case offset > 0:
-		options.Set("Range", fmt.Sprintf("bytes=%d-", offset))
-	}
-	body, _, _, err := minio.Core{Client: s.client}.GetObject(ctx, s.bucket, s.prefix+name, options)
-	if minio.ToErrorResponse(err).StatusCode == http.StatusRequestedRangeNotSatisfiable {
-		return http.NoBody, nil
-	}
-	if err != nil {
-		return nil, s.failure(name, err)
-	}
-	return archive.Download{Store: s, Name: name, Body: body, Closer: body}, nil
-}
-
 func (s *store) Stat(ctx context.Context, name string) (archive.Object, error) {
 	if err := archive.CheckName(name); err != nil {
 		return archive.Object{}, err
 	}
-	info, err := s.client.StatObject(ctx, s.bucket, s.prefix+name, minio.StatObjectOptions{})
-	return archive.Object{Name: name, Size: info.Size, Modified: info.LastModified}, s.failure(name, err)
+	var info minio.ObjectInfo
+	err := s.retry(ctx, func() (err error) {
+		info, err = s.client.StatObject(ctx, s.bucket, s.prefix+name, minio.StatObjectOptions{})
+		return err
+	})
+	return archive.Object{Name: name, Size: info.Size, Modified: info.LastModified,
+		Versioned: info.VersionID != "" && info.VersionID != "null"}, s.failure(name, err)
 }
 
 func (s *store) List(ctx context.Context, prefix string) ([]archive.Object, error) {
 	var objects []archive.Object
 	options := minio.ListObjectsOptions{Prefix: s.prefix + prefix, Recursive: true}
-	for info := range s.client.ListObjectsIter(ctx, s.bucket, options) {
-		if info.Err != nil {
-			return nil, archive.Failure(s, prefix, info.Err)
+	err := s.retry(ctx, func() error {
+		objects = nil // not every server can continue after a name
+		for info := range s.client.ListObjectsIter(ctx, s.bucket, options) {
+			if info.Err != nil {
+				return info.Err
+			}
+			if name := strings.TrimPrefix(info.Key, s.prefix); archive.CheckName(name) == nil {
+				objects = append(objects, archive.Object{Name: name, Size: info.Size, Modified: info.LastModified})
+			}
 		}
-		if name := strings.TrimPrefix(info.Key, s.prefix); archive.CheckName(name) == nil {
-			objects = append(objects, archive.Object{Name: name, Size: info.Size, Modified: info.LastModified})
-		}
-	}
-	if err := ctx.Err(); err != nil { // the iterator ends silently
+		return ctx.Err() // the iterator ends silently
+	})
+	if err != nil {
 		return nil, archive.Failure(s, prefix, err)
 	}
 	slices.SortFunc(objects, func(a, b archive.Object) int { return cmp.Compare(a.Name, b.Name) })
@@ -152,7 +136,10 @@ func (s *store) Delete(ctx context.Context, name string) error {
 	if err := archive.CheckName(name); err != nil {
 		return err
 	}
-	err := s.client.RemoveObject(ctx, s.bucket, s.prefix+name, minio.RemoveObjectOptions{})
+	// Without a version id, this only adds a delete marker in a versioned bucket, which Object Lock permits.
+	err := s.retry(ctx, func() error {
+		return s.client.RemoveObject(ctx, s.bucket, s.prefix+name, minio.RemoveObjectOptions{})
+	})
 	if minio.ToErrorResponse(err).Code == minio.NoSuchKey {
 		return nil
 	}

@@ -73,7 +73,7 @@ func TestOutageIsNotDataLoss(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			server := httptest.NewServer(handler)
 			defer server.Close()
-			s, err := open("s3://bucket/p?endpoint="+server.URL, environment, 200*time.Millisecond)
+			s, err := open("s3://bucket/p?endpoint="+server.URL, environment, 0, 200*time.Millisecond)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -1,0 +1,28 @@
+package location
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestDirectories(t *testing.T) {
+	dir := t.TempDir()
+	t.Chdir(dir)
+	t.Setenv("HOME", "/home/ada")
+	for location, want := range map[string]string{
+		"file:///mnt/a%20b": "/mnt/a b", "/mnt/a%20b#1": "/mnt/a%20b#1", "~/backups": "/home/ada/backups",
+		"backups/": dir + "/backups", "./10:30": dir + "/10:30", ".": dir,
+	} {
+		if s, err := Open(location); err != nil || s.String() != "file://"+want {
+			t.Errorf("Open(%q) = %v, %v; want %s", location, s, err, want)
+		}
+	}
+	for _, location := range []string{
+		"", "gs://secret", "S3://secret", "s3:/secret", "file://secret", "file:///a?secret", "user@host:secret",
+		"bucket/prefix?secret", " s3://secret", "~secret",
+	} {
+		if s, err := Open(location); err == nil || strings.Contains(err.Error(), "secret") {
+			t.Errorf("Open(%q) = %v, %v", location, s, err)
+		}
+	}
+}
