@@ -13,6 +13,7 @@ import (
 	"github.com/granary-dev/granary/grains/grainstest"
 	"github.com/granary-dev/granary/grains/product"
 	"github.com/granary-dev/granary/grains/user"
+	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 	productv1 "github.com/granary-dev/granary/proto/granary/product/v1"
 	userv1 "github.com/granary-dev/granary/proto/granary/user/v1"
 )
@@ -126,6 +127,44 @@ func TestUnlearning(t *testing.T) {
 	s.at = s.at.Add(2 * time.Hour)
 	s.like("1", "B")
 	s.expect("u", topTen, "B<A")
+}
+
+func TestDeletedProductIsNotListed(t *testing.T) {
+	deletable := product.Kind
+	deletable.Handlers = append(slices.Clone(deletable.Handlers),
+		grains.On(func(t *grains.Turn, _ *productv1.Product, _ *probev1.Forget) error { t.Delete(); return nil }))
+	s := shopOf(t, user.Kind.MustDefine(), deletable.MustDefine())
+	expectSimilar := func(key, want string) {
+		t.Helper()
+		reply, err := s.Query("product/"+key, &productv1.Similar{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var got []string
+		for _, p := range reply.(*productv1.SimilarProducts).Products {
+			got = append(got, p.Product)
+		}
+		if slices.Sort(got); strings.Join(got, " ") != want {
+			t.Errorf("similar to %s: got %q, want %q", key, got, want)
+		}
+	}
+	s.like("1 2 3", "A B C")
+	s.like("a", "A")
+	s.like("b1 b2", "B")
+	expectSimilar("A", "B C")
+
+	s.send("product/B", &probev1.Forget{})
+	expectSimilar("A", "C")
+	s.expect("a", topTen, "C<A")
+	s.expect("new", topTen, "A C")
+
+	s.like("b1", "D") // pairs D with B, which creates B's grain again
+	expectSimilar("D", "")
+	s.expect("b2", topTen, "A C D")
+	s.expect("new", topTen, "A C D")
+
+	s.like("4", "A B")
+	expectSimilar("A", "B C")
 }
 
 func TestTrending(t *testing.T) {

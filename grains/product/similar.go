@@ -95,7 +95,8 @@ func root(n uint64) uint64 {
 	return low
 }
 
-// visibleSimilar is similar without the hidden products.
+// visibleSimilar is similar without the products that are hidden or have no fans. A deleted product has none, even
+// after a later pair has created its grain again.
 func visibleSimilar(v *grains.View, s *productv1.Product, q *productv1.Similar) (*productv1.SimilarProducts, error) {
 	others, err := grains.Read[*productv1.Product](v, "product", s.Similar...)
 	if err != nil {
@@ -103,7 +104,7 @@ func visibleSimilar(v *grains.View, s *productv1.Product, q *productv1.Similar) 
 	}
 	visible := proto.CloneOf(s)
 	for i, other := range slices.Backward(others) {
-		if other.Hidden {
+		if other.Hidden || other.Fans == 0 {
 			removeSimilar(visible, i)
 		}
 	}

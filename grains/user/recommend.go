@@ -35,7 +35,9 @@ func recommendations(v *grains.View, s *userv1.User, q *userv1.Recommend) (*user
 			return nil, err
 		}
 		for i, product := range products {
-			r.addSimilar(interests[i], product)
+			if product.Fans > 0 { // otherwise it was deleted, and must not be named as a reason
+				r.addSimilar(interests[i], product)
+			}
 		}
 		if r.hasAllowed(limit) {
 			break
@@ -49,8 +51,8 @@ func recommendations(v *grains.View, s *userv1.User, q *userv1.Recommend) (*user
 	return r.firstEligible(v, q.Category, limit)
 }
 
-// firstEligible checks candidates against their own grains, so that hiding a product takes effect at once. The first
-// batch usually suffices. Later ones grow fast enough to reach every candidate within the limits of [grains.Read].
+// firstEligible checks candidates against their own grains, so that hiding or deleting a product applies at once. The
+// first batch usually suffices. Later ones grow fast enough to reach all candidates within the limits of [grains.Read].
 func (r *ranking) firstEligible(v *grains.View, category string, limit int) (*userv1.Recommendations, error) {
 	out := &userv1.Recommendations{}
 	var last *candidate
