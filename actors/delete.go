@@ -16,12 +16,12 @@ import (
 // Reasons of tombstones.
 const (
 	deletedByRequest = "deleted by request"
-	deletedByTurn    = "deleted by its handler"
+	deletedByTurn    = persistence.DeletedByTurn
 	deletedAsIdle    = "deleted after its idle time to live"
 )
 
-// idlePage is how many grains one call of [Writer.DeleteIdle] examines.
-const idlePage = 256
+// deletePage is how many grains one call of [Writer.DeleteIdle] or [Writer.DeletePrefix] examines.
+const deletePage = 256
 
 var errDeleteTooEarly = failf(Unrunnable, "deleting a grain needs cluster version %d: upgrade every node first",
 	clusterversion.Storage)
@@ -128,7 +128,7 @@ func (s *Shard) roomFor(a *activation, fx *Effects) {
 // for no reminder, dead letter or repair. next is the key to continue after, or empty at the end.
 func (w Writer) DeleteIdle(kind, after string, ttl time.Duration) (deleted int, next string, err error) {
 	s := w.shard
-	page, err := s.index.List("", kind, "", after, idlePage)
+	page, err := s.index.List("", kind, "", after, deletePage)
 	if err != nil {
 		return 0, "", err
 	}
@@ -142,10 +142,31 @@ func (w Writer) DeleteIdle(kind, after string, ttl time.Duration) (deleted int, 
 			return 0, "", err
 		}
 	}
-	if len(page) == idlePage {
-		next = page[idlePage-1].Key
+	if len(page) == deletePage {
+		next = page[deletePage-1].Key
 	}
 	return deleted, next, nil
+}
+
+// DeletePrefix deletes a page of the grains of a kind whose keys have a prefix, after a key. next is the key to
+// continue after, or empty at the end.
+func (w Writer) DeletePrefix(kind, prefix, after string) (next string, err error) {
+	page, err := w.shard.index.List("", kind, prefix, after, deletePage)
+	if err != nil {
+		return "", err
+	}
+	for _, g := range page {
+		if w.shard.gave(kind, []byte(g.Key)) || w.shard.deleting(kind, g.Key) {
+			continue
+		}
+		if _, err := w.delete(kind, g.Key, deletedByRequest); err != nil {
+			return "", err
+		}
+	}
+	if len(page) == deletePage {
+		next = page[deletePage-1].Key
+	}
+	return next, nil
 }
 
 func (s *Shard) idle(kind string, g persistence.Listed, since int64) (bool, error) {

@@ -7,8 +7,8 @@ import (
 )
 
 // Delete deletes the grain if this turn succeeds: its state, history, dead letters and reminders, including those that
-// this turn sets. The turn's reply, sends and stream messages still go out. A later event for the same key starts a new
-// grain at seq 1. A turn cannot both delete its grain and defer its reply.
+// this turn sets, and the stream messages of earlier turns. This turn's reply, sends and stream messages still go out.
+// A later event for the same key starts a new grain at seq 1. A turn cannot both delete its grain and defer its reply.
 func (t *Turn) Delete() { t.deleted = true }
 
 // PublishKey is [Turn.Publish] with a key of at most [MaxMessageKeyBytes]. A stream that retains the latest message per

@@ -98,10 +98,8 @@ func (s *Store) readCommitted(ctx context.Context, shard uint64, after Place, up
 			return r.Reset(bytes.Clone(r.Data()))
 		})
 	}
-	if filter.Kind != "" {
-		if err := hideDeleted(db, shard, filter.Kind, entries); err != nil {
-			return nil, after, err
-		}
+	if err := hide(db, shard, filter, entries); err != nil {
+		return nil, after, err
 	}
 	// Replacing or deleting the replica removes its keys from open snapshots too.
 	if again, _ := loadStart(db, shard); again != start {

@@ -4,15 +4,12 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"github.com/granary-dev/granary/internal/segment"
-	"github.com/granary-dev/granary/persistence/entry"
 )
 
 // Filter names what a reader of the journal wants. A read may skip entries without such records and replace other
-// records with placeholders, but need not. With a Kind, the records of its deleted grains are hidden. The zero filter
-// reads the journal as it is stored.
+// records with placeholders, but need not. With a Kind or a Stream, what deleted grains wrote to it is hidden. The zero
+// filter reads the journal as it is stored.
 type Filter struct {
 	Stream, Kind string
 	// Prefix of the keys of Kind.
@@ -58,43 +55,4 @@ func (f Filter) wants(b *segment.Block) bool {
 
 func (f Filter) selection() segment.Selection {
 	return segment.Selection{Kind: f.Kind, Stream: f.Stream, NoSnapshots: f.NoSnapshots}
-}
-
-// hideDeleted replaces the records of a kind's deleted grains with placeholders, as their erasure will. Tombstones stay
-// visible until then, so that subscribers learn of the deletion.
-func hideDeleted(db pebble.Reader, shard uint64, kind string, entries []*entry.Reader) error {
-	pending := false
-	err := scan(db, erasureGrainKey(shard, AppendGrain(nil, "", kind, "")), func(_, _ []byte) error {
-		pending = true
-		return errStop
-	})
-	if !pending || err != nil {
-		return err
-	}
-	deleted := map[string]uint64{}
-	edit := func(index uint64, r *entry.Record) segment.Action {
-		if r.Kind != kind || r.Type == entry.Tombstone || err != nil {
-			return segment.Keep
-		}
-		through, known := deleted[string(r.Key)]
-		if !known {
-			through, err = erasedThrough(db, shard, AppendGrain(nil, "", kind, r.Key))
-			deleted[string(r.Key)] = through
-		}
-		if index <= through {
-			return segment.Drop
-		}
-		return segment.Keep
-	}
-	var builder entry.Builder
-	for _, r := range entries {
-		e := segment.Entry{Index: r.Header.Index, Data: r.Data()}
-		if _, err := e.Rewrite(&builder, edit); err != nil {
-			return err
-		}
-		if err := r.Reset(e.Data); err != nil {
-			return err
-		}
-	}
-	return err
 }

@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/broker/queue"
 	"github.com/granary-dev/granary/persistence/entry"
@@ -24,7 +25,7 @@ type batch struct {
 }
 
 type delivery struct {
-	*pb.Message // nil if retention has removed it
+	*pb.Message // nil if it has expired, or its grain was deleted
 	origin
 }
 
@@ -115,7 +116,7 @@ func (p *pull) fetch(ctx context.Context, spans []*brokerv1.Span, scanned map[ad
 	}
 	budget := math.MaxInt
 	for shard := uint64(1); shard < uint64(len(missing)); shard++ {
-		// After a split, retention may remove a record from the half that does not own its grain.
+		// After a split, a record is read from the half that owns its grain: only that one knows of a deletion.
 		if parent, half, ok := table.Parent(shard); ok {
 			for _, s := range missing[parent] {
 				if s.point.Index < half.Index && slices.ContainsFunc(s.into, func(d delivery) bool { return d.Message == nil }) {
@@ -123,14 +124,14 @@ func (p *pull) fetch(ctx context.Context, spans []*brokerv1.Span, scanned map[ad
 				}
 			}
 		}
-		if err := p.fetchFrom(ctx, shard, missing[shard], &budget); err != nil {
+		if err := p.fetchFrom(ctx, table, shard, missing[shard], &budget); err != nil {
 			return nil, err
 		}
 	}
 	return all, nil
 }
 
-func (p *pull) fetchFrom(ctx context.Context, shard uint64, slots []slot, budget *int) error {
+func (p *pull) fetchFrom(ctx context.Context, table routing.Table, shard uint64, slots []slot, budget *int) error {
 	slices.SortFunc(slots, func(a, b slot) int { return cmp.Compare(a.point.Index, b.point.Index) })
 	for len(slots) > 0 {
 		first, wanted := slots[0].point, map[address][]slot{}
@@ -140,7 +141,9 @@ func (p *pull) fetchFrom(ctx context.Context, shard uint64, slots []slot, budget
 			a := addressOf(shard, slots[0].point)
 			wanted[a], w.upto = append(wanted[a], slots[0]), a.index+1
 		}
-		w.selects = func(index uint64, r *entry.Record) bool { return wanted[address{shard, index - 1, r.Ordinal}] != nil }
+		w.selects = func(index uint64, r *entry.Record) bool {
+			return wanted[address{shard, index - 1, r.Ordinal}] != nil && owns(table, shard, r)
+		}
 		w.visit = func(point *brokerv1.Point, r *record) bool {
 			for _, s := range wanted[addressOf(shard, point)] {
 				s.fill(r, math.MaxInt-*budget > queue.MaxBatchBytes)

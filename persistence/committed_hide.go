@@ -1,0 +1,131 @@
+package persistence
+
+import (
+	"bytes"
+	"encoding/binary"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/granary-dev/granary/internal/segment"
+	"github.com/granary-dev/granary/persistence/entry"
+)
+
+// DeletedByTurn is the reason of a tombstone that a handler asked for. The record of that turn is in the same entry.
+const DeletedByTurn = "deleted by its handler"
+
+// hider removes what is still stored but must no longer be read. Every reader of a kind or stream passes through it.
+type hider struct {
+	db     pebble.Reader
+	shard  uint64
+	filter Filter
+
+	erasedThrough map[string]uint64 // by grain
+	grain         []byte
+	record        entry.Record
+	builder       entry.Builder
+}
+
+// hide replaces the records of deleted grains with placeholders, as their erasure will. Until then, readers of a kind
+// keep the tombstone and readers of a stream the messages of the deleting turn, so that both learn of the deletion.
+func hide(db pebble.Reader, shard uint64, filter Filter, entries []*entry.Reader) error {
+	if len(entries) == 0 || filter.Kind == "" && filter.Stream == "" {
+		return nil
+	}
+	if pending, err := hasErasures(db, shard, filter.Kind); !pending || err != nil {
+		return err
+	}
+	h := hider{db: db, shard: shard, filter: filter, erasedThrough: map[string]uint64{}}
+	for _, r := range entries {
+		if err := h.hideIn(r); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// hasErasures reports whether a grain of a kind, or of any kind for "", awaits its erasure.
+func hasErasures(db pebble.Reader, shard uint64, kind string) (pending bool, err error) {
+	found := func(_, _ []byte) error {
+		pending = true
+		return errStop
+	}
+	if kind != "" {
+		err = scan(db, erasureGrainKey(shard, AppendGrain(nil, "", kind, "")), found)
+		return pending, err
+	}
+	// The scan starts after the completed erasures, whose deleted keys Pebble would otherwise step over.
+	m, err := loadManifestHeader(db, shard)
+	if err != nil {
+		return false, err
+	}
+	from := binary.BigEndian.AppendUint64(nil, m.ErasedThrough+1)
+	err = scanFrom(db, append(key(shard, keyErasure), erasureByIndex), from, found)
+	return pending, err
+}
+
+func (h *hider) hideIn(r *entry.Reader) error {
+	ordinals, err := h.hidden(*r)
+	if len(ordinals) == 0 || err != nil {
+		return err
+	}
+	e := segment.Entry{Index: r.Header.Index, Data: r.Data()}
+	_, err = e.Rewrite(&h.builder, func(_ uint64, record *entry.Record) segment.Action {
+		if _, hidden := slices.BinarySearch(ordinals, record.Ordinal); hidden {
+			return segment.Drop
+		}
+		return segment.Keep
+	})
+	if err != nil {
+		return err
+	}
+	return r.Reset(e.Data)
+}
+
+// hidden returns the ordinals of the records to hide, in order. It consumes a copy of the reader.
+func (h *hider) hidden(r entry.Reader) (ordinals []uint32, _ error) {
+	record := &h.record
+	var lastKey []byte // of the last hidden record
+	var lastKind string
+	var lastSeq uint64
+	for {
+		if more, err := h.next(&r); !more || err != nil {
+			return ordinals, err
+		}
+		if record.Type == entry.Tombstone {
+			follows := record.Seq == lastSeq+1 && record.Kind == lastKind && bytes.Equal(record.Key, lastKey)
+			if h.filter.Stream != "" && follows && string(record.Reason) == DeletedByTurn {
+				ordinals = ordinals[:len(ordinals)-1]
+			}
+			continue
+		}
+		if hides, err := h.hides(r.Header.Index, record); err != nil {
+			return nil, err
+		} else if hides {
+			ordinals = append(ordinals, record.Ordinal)
+			lastKind, lastKey, lastSeq = record.Kind, record.Key, record.Seq
+		}
+	}
+}
+
+func (h *hider) next(r *entry.Reader) (bool, error) {
+	if h.filter.Kind != "" {
+		return r.NextOf(h.filter.Kind, &h.record)
+	}
+	return r.Next(&h.record)
+}
+
+// hides decides about a record of the filter's kind, or of any kind for a stream.
+func (h *hider) hides(index uint64, r *entry.Record) (_ bool, err error) {
+	publishes := func(e entry.Effect) bool { return e.Stream == h.filter.Stream }
+	if h.filter.Stream != "" && !slices.ContainsFunc(r.Effects, publishes) {
+		return false, nil
+	}
+	h.grain = AppendGrain(h.grain[:0], r.Tenant, r.Kind, r.Key)
+	through, known := h.erasedThrough[string(h.grain)]
+	if !known {
+		through, err = erasedThrough(h.db, h.shard, h.grain)
+		h.erasedThrough[string(h.grain)] = through
+	}
+	return index <= through, err
+}
