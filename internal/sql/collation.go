@@ -22,8 +22,7 @@ func (c timeTexts) compare(a, b []byte) int { return bytes.Compare(c.stored(a), 
 
 // stored returns a time as [appendTime] writes it, and other text unchanged.
 func (c timeTexts) stored(b []byte) []byte {
-	const longest = 64
-	if isStoredTime(b) || len(b) > longest {
+	if isStoredTime(b) || !mayBeTime(b) {
 		return b
 	}
 	out, found := c[string(b)]
@@ -39,6 +38,13 @@ func (c timeTexts) stored(b []byte) []byte {
 		c[string(b)] = out
 	}
 	return out
+}
+
+// mayBeTime spares most other texts the cost of [parseTime].
+func mayBeTime(b []byte) bool {
+	const longest = 64
+	return len(b) >= len(time.DateOnly) && len(b) <= longest && b[0] <= '9' &&
+		(b[4] == '-' && b[7] == '-' || b[8] == 'T' || b[8] == 't')
 }
 
 // isStoredTime is the fast path of sorts and joins. It reports true for no other form of a time.
@@ -59,12 +65,18 @@ func isStoredTime(b []byte) bool {
 }
 
 func parseTime(s string) (time.Time, bool) {
-	if s = strings.ToUpper(s); len(s) > 10 && s[10] == 'T' {
+	if !mayBeTime([]byte(s)) {
+		return time.Time{}, false
+	}
+	date, clocks := time.DateOnly, []string{" 15:04:05", "", " 15:04", " 15"}
+	if s = strings.ToUpper(s); s[8] == 'T' { // ISO 8601's basic format
+		date, clocks = "20060102T", []string{"150405", "1504", "15"}
+	} else if len(s) > 10 && s[10] == 'T' {
 		s = s[:10] + " " + s[11:]
 	}
-	for _, clock := range []string{" 15:04:05", "", " 15:04", " 15"} {
+	for _, clock := range clocks {
 		for _, zone := range []string{"", "Z07:00", "Z0700", "Z07", " Z07:00", " Z0700", " UTC"} {
-			if t, err := time.Parse(time.DateOnly+clock+zone, s); err == nil {
+			if t, err := time.Parse(date+clock+zone, s); err == nil {
 				return t, true
 			}
 		}

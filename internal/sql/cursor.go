@@ -79,6 +79,7 @@ func (c *cursor) Filter(index int, _ string, values ...sqlite3.Value) (err error
 	for i, v := range values {
 		t := c.plan.terms[i]
 		a := argument{value: c.plan.operand(t, borrow(v)), bound: v.FromBind()}
+		a.ignored = t.exceptTimes && mayBeTime(a.bytes)
 		if c.plan.list && i == len(values)-1 {
 			a = argument{}
 			if c.list, a.ignored = c.listValues(v); a.ignored {
@@ -110,7 +111,7 @@ func (c *cursor) listValues(list sqlite3.Value) (values []value, ignore bool) {
 	for ; err == nil; next, err = list.InNext() {
 		switch v := p.operand(t, borrow(next)); {
 		case v.class == 0:
-		case len(values) == maxSeeks, first && (!seeks || v.class != sqlite3.TEXT),
+		case len(values) == maxSeeks, first && (!seeks || v.class != sqlite3.TEXT), t.exceptTimes && mayBeTime(v.bytes),
 			len(values) > 0 && v.class != values[0].class: // values of two types may find the same row
 			return nil, true
 		default:

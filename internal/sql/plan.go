@@ -35,6 +35,8 @@ type term struct {
 	literal bool
 	// time is set if the column is a timestamp and is compared as one.
 	time bool
+	// exceptTimes is set if another column is equated under the time collation, which differs only for times.
+	exceptTimes bool
 }
 
 const (
@@ -80,7 +82,8 @@ func (v *virtualTable) BestIndex(info *sqlite3.IndexInfo) error {
 		_, err := info.RHSValue(i)
 		column, collation := v.table.columns[c.Column], strings.ToLower(info.Collation(i))
 		asTime := collation == timeCollation || collation == hiddenTimeCollation
-		t := term{c.Column, c.Op, err == nil, column.declared == typeTimestamp && asTime}
+		t := term{c.Column, c.Op, err == nil, column.declared == typeTimestamp && asTime, false}
+		t.exceptTimes = asTime && !t.time && t.op == opEQ
 		// SQLite replaces a column that equals a parameter with that parameter, which then has the column's affinity.
 		v.s.numericAffinity = v.s.numericAffinity || column.numeric() && t.op == opEQ && !t.literal && !info.In(i, -1)
 		if !c.Usable {
@@ -91,7 +94,7 @@ func (v *virtualTable) BestIndex(info *sqlite3.IndexInfo) error {
 			if column.dimension == byKey {
 				take(i, t)
 			}
-		case collation != "binary" && !t.time:
+		case collation != "binary" && !t.time && !t.exceptTimes:
 		case info.In(i, -1):
 			if list < 0 || column.dimension == byKey {
 				list, listTerm = i, t

@@ -157,7 +157,16 @@ func (s *Statement) compile(ctx context.Context) (err error) {
 		name := strings.ToValidUTF8(stmt.ColumnName(i), "?")
 		s.Columns = append(s.Columns, &sqlv1.Column{Name: name, Type: declaredTypes[stmt.ColumnDeclType(i)]})
 	}
-	return nil
+	// The original text has supplied the errors and the column names.
+	collated, err := collateTimes(s.text, s.Tables)
+	if err != nil || collated == s.text {
+		return err
+	}
+	s.stmt = nil
+	if err = stmt.Close(); err == nil {
+		s.stmt, _, err = s.conn.Prepare(collated)
+	}
+	return err
 }
 
 func (s *Statement) connect(ctx context.Context) (err error) {

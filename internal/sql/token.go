@@ -1,0 +1,130 @@
+package sql
+
+import (
+	"iter"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// tokenPattern follows SQLite's tokenizer. The first alternative is white space or a comment.
+var tokenPattern = regexp.MustCompile(`(?s)^(?:([\s\x{FEFF}]+|--[^\n]*|/\*.*?(?:\*/|$))` +
+	`|[xX]?'(?:[^']|'')*'|"(?:[^"]|"")*"|` + "`(?:[^`]|``)*`" + `|\[[^\]]*\]` +
+	`|\.?\d(?:[eE][-+]\d|[\w.])*|[$@:#](?:[\w$[:^ascii:]]|::)+(?:\([^\s)]*\))?|\?\d*|[\w$[:^ascii:]]+` +
+	`|->>?|\|\||<<|>>|[<>=!]=|<>|.)`)
+
+// token is a token of a statement, or a group of them in parentheses or from CASE to END.
+type token struct {
+	// text is in lower case. A group has its first token's.
+	text  string
+	end   int // offset in the statement
+	inner []*token
+}
+
+// tokenize groups the tokens of a statement that SQLite has accepted.
+func tokenize(statement string) []*token {
+	open := []*token{{}}
+	for end := 0; end < len(statement); {
+		match := tokenPattern.FindStringSubmatch(statement[end:])
+		end += len(match[0])
+		t := &token{text: strings.ToLower(match[0]), end: end}
+		switch group := open[len(open)-1]; {
+		case match[1] != "" || t.text == ";":
+		case t.text == ")" && len(open) > 1,
+			t.text == "end" && group.text == "case" && last(group.inner).endsOperand(): // END may name a column
+			group.end, open = t.end, open[:len(open)-1]
+		default:
+			if group.inner = append(group.inner, t); t.is("(", "case") {
+				open = append(open, t)
+			}
+		}
+	}
+	return open[0].inner
+}
+
+// at returns an empty token outside the list.
+func at(tokens []*token, i int) *token {
+	if i < 0 || i >= len(tokens) {
+		return &token{}
+	}
+	return tokens[i]
+}
+
+func last(tokens []*token) *token { return at(tokens, len(tokens)-1) }
+
+func (t *token) is(texts ...string) bool { return slices.Contains(texts, t.text) }
+
+func (t *token) startsWith(characters string) bool {
+	return t.text != "" && strings.Contains(characters, t.text[:1])
+}
+
+func (t *token) isString() bool { return t.startsWith("'") }
+
+func (t *token) isLiteral() bool {
+	return t.startsWith("'0123456789.") && t.text != "." || strings.HasPrefix(t.text, "x'") || t.is("null")
+}
+
+// separates reports whether a token ends a term: an expression without AND and OR, with its alias.
+func (t *token) separates() bool {
+	return t.is(",", "and", "or", "when", "then", "else") || t.startsClause()
+}
+
+func (t *token) startsClause() bool {
+	return t.is("select", "values", "from", "join", "on", "where", "group", "having", "order", "limit", "union", "except",
+		"intersect")
+}
+
+// bindsTightly reports whether a token is an operator that takes its operands before a comparison does.
+func (t *token) bindsTightly() bool {
+	return t.is("||", "->", "->>", "+", "-", "*", "/", "%", "&", "|", "<<", ">>", "~", "collate")
+}
+
+func (t *token) compares() bool {
+	return t.is("=", "==", "!=", "<>", "<", "<=", ">", ">=", "is", "between", "in")
+}
+
+func (t *token) endsOperand() bool {
+	return !t.separates() && !t.bindsTightly() && !t.compares() &&
+		!t.is("", ".", "not", "distinct", "all", "by", "like", "glob", "regexp", "escape", "over")
+}
+
+// name returns an identifier or string without its quotes.
+func (t *token) name() string { return strings.Trim(t.text, "\"`[]'") }
+
+// items splits the tokens of a group at its commas.
+func (t *token) items() [][]*token {
+	items := [][]*token{nil}
+	for _, inner := range t.inner {
+		if inner.is(",") {
+			items = append(items, nil)
+		} else {
+			items[len(items)-1] = append(items[len(items)-1], inner)
+		}
+	}
+	return items
+}
+
+func (t *token) isQuery() bool { return at(t.inner, 0).is("select", "values", "with") }
+
+// terms yields the terms of a group, each with the keyword of its clause.
+func terms(tokens []*token) iter.Seq2[string, []*token] {
+	return func(yield func(string, []*token) bool) {
+		clause, start, between := "", 0, 0
+		for i, t := range tokens {
+			switch {
+			case t.is("between"):
+				between++
+			case t.is("and") && between > 0:
+				between--
+			case t.separates() && !(t.is("from") && at(tokens, i-1).is("distinct")):
+				if !yield(clause, tokens[start:i]) {
+					return
+				}
+				if start = i + 1; t.startsClause() {
+					clause = t.text
+				}
+			}
+		}
+		yield(clause, tokens[start:])
+	}
+}
