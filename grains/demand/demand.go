@@ -30,14 +30,19 @@ const (
 
 // Kind is keyed by product.
 var Kind = grains.Kind[*demandv1.Demand]{
-	Name:    kindName,
-	Version: 1,
-	Doc:     "a product's sales in the last hour, with top sellers and surge alerts",
-	Handlers: grains.Handlers[*demandv1.Demand]{
-		grains.On(sold), grains.On(idle).AdminOnly(), grains.Query(lastHour), grains.Query(topSellers),
-	},
+	Name:     kindName,
+	Version:  2,
+	Doc:      "a product's sales in the last hour, with top sellers and surge alerts",
+	Handlers: handlers(sold),
+	Earlier:  []grains.Logic[*demandv1.Demand]{{Version: 1, Handlers: handlers(soldV1)}},
 	Streams:  []string{minutesStream, surgesStream, lateStream},
 	Requires: []*grains.Definition{candidatesKind.MustDefine()},
+}
+
+func handlers(onSale func(*grains.Turn, *demandv1.Demand, *demandv1.Sold) error) grains.Handlers[*demandv1.Demand] {
+	return grains.Handlers[*demandv1.Demand]{
+		grains.On(onSale), grains.On(idle).AdminOnly(), grains.Query(lastHour), grains.Query(topSellers),
+	}
 }
 
 // minutes stay open for an hour, so a sale counts whenever it still belongs to the last hour.
@@ -50,7 +55,22 @@ func minutes(s *demandv1.Demand) window.Set[*demandv1.Minute] {
 	}
 }
 
+// sold also looks for a surge around a delayed sale, unless that is before the last hour.
 func sold(t *grains.Turn, s *demandv1.Demand, e *demandv1.Sold) error {
+	late := s.Late
+	if err := soldV1(t, s, e); err != nil || s.Late != late {
+		return err
+	}
+	minute := minuteOf(t.EventTime())
+	end := min(minute+surgeMinutes, s.NewestMinute)
+	for last := max(minute, s.NewestMinute-hourMinutes+surgeMinutes); last < end; last++ {
+		detectSurge(t, s, last, units(s, s.NewestMinute, hourMinutes))
+	}
+	return nil
+}
+
+// soldV1 counts a sale, and looks for a surge in the newest minutes.
+func soldV1(t *grains.Turn, s *demandv1.Demand, e *demandv1.Sold) error {
 	if e.Units < 1 || e.Units > maxUnits {
 		return grains.Rejectf("units must be 1 to %d, not %d", maxUnits, e.Units)
 	}
@@ -66,7 +86,7 @@ func sold(t *grains.Turn, s *demandv1.Demand, e *demandv1.Sold) error {
 	}
 	s.NewestMinute = max(s.NewestMinute, minute)
 	total := units(s, s.NewestMinute, hourMinutes)
-	detectSurge(t, s, total)
+	detectSurge(t, s, s.NewestMinute, total)
 	nominate(t, s, total)
 	return nil
 }
@@ -76,17 +96,17 @@ func idle(t *grains.Turn, s *demandv1.Demand, _ *demandv1.Idle) error {
 	return nil
 }
 
-// detectSurge compares the newest minutes with the rest of the hour, or as much of it as the product was on sale.
-func detectSurge(t *grains.Turn, s *demandv1.Demand, total int64) {
+// detectSurge compares the minutes up to last with the rest of the hour, or as much of it as the product was on sale.
+func detectSurge(t *grains.Turn, s *demandv1.Demand, last, total int64) {
 	baseline := min(s.NewestMinute-*s.FirstMinute+1, hourMinutes) - surgeMinutes
-	if baseline < minBaselineMinutes || s.NewestMinute < s.SurgeMinute+cooldownMinutes {
+	if last-*s.FirstMinute+1-surgeMinutes < minBaselineMinutes || last < s.SurgeMinute+cooldownMinutes {
 		return
 	}
-	recent := units(s, s.NewestMinute, surgeMinutes)
+	recent := units(s, last, surgeMinutes)
 	expected := float64(total-recent) * surgeMinutes / float64(baseline)
 	if recent >= minSurgeUnits && float64(recent) >= surgeFactor*expected {
-		s.SurgeMinute = s.NewestMinute
-		until := &timestamppb.Timestamp{Seconds: (s.NewestMinute + 1) * 60}
+		s.SurgeMinute = last
+		until := &timestamppb.Timestamp{Seconds: (last + 1) * 60}
 		t.Publish(surgesStream, &demandv1.Surge{Until: until, Units: recent, Expected: expected})
 	}
 }

@@ -44,6 +44,27 @@ func TestSurgeAlertsOnceAndSalesExpire(t *testing.T) {
 	}
 }
 
+func TestDelayedSaleSurges(t *testing.T) {
+	start := time.Date(2020, 1, 1, 9, 0, 0, 0, time.UTC)
+	for minute, want := range map[int]int{2: 0, 24: 1, 29: 1} { // minute 2 has too little history
+		c := grainstest.NewCluster(t, Kind.MustDefine())
+		sellAt := func(minute int, units int32) {
+			sale := grainstest.Event{Message: &demandv1.Sold{Units: units}, At: start.Add(time.Duration(minute) * time.Minute)}
+			if _, err := c.Publish("demand/tea", sale); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for minute := range 31 {
+			sellAt(minute, 5)
+		}
+		sellAt(minute, 200)
+		sellAt(minute, 200)
+		if got := c.Stream(surgesStream); len(got) != want || want > 0 && got[0].(*demandv1.Surge).Units != 225 {
+			t.Errorf("a sale in minute %d gave the surges %v", minute, got)
+		}
+	}
+}
+
 func TestTopSellersAmongMoreProductsThanCandidates(t *testing.T) {
 	const products = 2000
 	c := grainstest.NewCluster(t, Kind.MustDefine())
