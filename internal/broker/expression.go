@@ -4,6 +4,9 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"slices"
+	"strconv"
+	"strings"
 	"sync"
 
 	"cel.dev/cel-go/cel"
@@ -13,7 +16,7 @@ import (
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
 
-const maxExpressionBytes = 2048
+const maxExpressionBytes, maxExpressionDepth = 2048, 32
 
 // environment has no loop macros, so an expression's cost is bounded by its length and the message's size.
 var environment = sync.OnceValues(func() (*cel.Env, error) {
@@ -22,9 +25,28 @@ var environment = sync.OnceValues(func() (*cel.Env, error) {
 		cel.ParserExpressionSizeLimit(maxExpressionBytes), cel.ASTValidators(cel.ValidateRegexLiterals()),
 		cel.Variable("key", cel.StringType), cel.Variable("message_type", cel.StringType),
 		cel.Variable("headers", cel.MapType(cel.StringType, cel.StringType)),
-		cel.Variable("text", cel.StringType), cel.Variable("data", cel.DynType),
+		cel.Variable("text", cel.StringType), cel.Variable("data", cel.DynType), declareMixedArithmetic,
 	)
 })
+
+var shallowParser = sync.OnceValues(func() (*cel.Env, error) {
+	return cel.NewEnv(cel.ClearMacros(), cel.ParserExpressionSizeLimit(maxExpressionBytes),
+		cel.ParserRecursionLimit(maxExpressionDepth))
+})
+
+// checkDepth refuses a new expression whose type check could take seconds. Stored expressions may be deeper.
+func checkDepth(field, expression string) error {
+	env, err := shallowParser()
+	if err != nil || expression == "" {
+		return err
+	}
+	tooDeep := func(e *cel.Error) bool { return strings.Contains(e.Message, "recursion") }
+	if _, issues := env.Parse(expression); slices.ContainsFunc(issues.Errors(), tooDeep) {
+		return answer.Invalid(InvalidFilter, field, "the expression is nested more than %d levels deep; simplify it",
+			maxExpressionDepth)
+	}
+	return nil
+}
 
 // compile returns nil for an empty expression.
 func compile(field, expression string, want *cel.Type) (cel.Program, error) {
@@ -43,7 +65,7 @@ func compile(field, expression string, want *cel.Type) (cel.Program, error) {
 	if got := ast.OutputType(); !got.IsExactType(want) && !got.IsExactType(cel.DynType) {
 		return nil, answer.Invalid(InvalidFilter, field, "the expression has type %s, want %s", got, want)
 	}
-	program, err := env.Program(ast, cel.EvalOptions(cel.OptOptimize))
+	program, err := env.Program(ast, cel.EvalOptions(cel.OptOptimize), cel.CustomDecoratorV2(mixedArithmetic))
 	if err != nil {
 		return nil, answer.Invalid(InvalidFilter, field, "%v", err)
 	}
@@ -112,6 +134,8 @@ func exactNumbers(value any) any {
 	switch v := value.(type) {
 	case json.Number:
 		if n, err := v.Int64(); err == nil {
+			return n
+		} else if n, err := strconv.ParseUint(string(v), 10, 64); err == nil {
 			return n
 		}
 		value, _ = v.Float64()

@@ -38,7 +38,10 @@ func WithDefaults(settings *pb.Subscription) *pb.Subscription {
 
 func (b *Broker) checkSettings(s *pb.Subscription) error {
 	const invalid = answer.InvalidSubscription
-	_, badExpression := newReader(&brokerv1.Config{Settings: s})
+	badExpression := cmp.Or(checkDepth("filter", s.Filter), checkDepth("kind.key", s.GetKind().GetKey()))
+	if badExpression == nil {
+		_, badExpression = newReader(&brokerv1.Config{Settings: s})
+	}
 	switch err := cmp.Or(
 		checkName(invalid, "name", s.Name), checkName(invalid, "stream", s.Stream), badExpression,
 		checkDuration(invalid, "lease_duration", s.LeaseDuration, minLease, maxHold),
