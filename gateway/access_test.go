@@ -38,7 +38,8 @@ var permitted = map[string]string{
 	"admin admin:account admin:user publish publish:account publish:user": "MultiplexService/Multiplex",
 	"admin ": `TopicService/CreateTopic TopicService/DeleteTopic
 		SubscriptionService/CreateSubscription ViewService/CreateView ViewService/DeleteView`,
-	"admin admin:account admin:user": "SubscriptionService/Seek SubscriptionService/DeleteSubscription",
+	"admin admin:account admin:user": "SubscriptionService/Seek SubscriptionService/DeleteSubscription " +
+		"SubscriptionService/Resume",
 	"admin admin:account admin:user read read:account read:user read:stream/fraud.alerts": `SubscriptionService/Pull
 		SubscriptionService/Ack SubscriptionService/Nack SubscriptionService/Extend SubscriptionService/Release
 		SubscriptionService/Attach SubscriptionService/GetSubscription SubscriptionService/ListSubscriptions

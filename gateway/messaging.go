@@ -37,6 +37,7 @@ var messagingMethods = []method{
 		overHTTP1("call Release before the consumer exits"),
 	onSubscription("DeleteSubscription", adminSubscription, (*broker.Broker).DeleteSubscription),
 	onSubscription("Seek", adminSubscription, (*broker.Broker).Seek).withoutRetries(),
+	onSubscription("Resume", adminSubscription, (*broker.Broker).Resume),
 	onSubscription("GetSubscription", consume, (*broker.Broker).GetSubscription),
 	onSubscription("Ack", consume, (*broker.Broker).Ack),
 	onSubscription("Nack", consume, (*broker.Broker).Nack),

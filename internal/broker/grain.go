@@ -25,10 +25,23 @@ func (b *Broker) kind(name string) (*grains.Definition, error) {
 	case !ok:
 		return nil, answer.Outcome(actors.LogicMissing, "this binary lacks the kind "+name+"; build it with granary.Main")
 	case b.catalog.ActiveVersion(kind) == 0:
-		return nil, &answer.Refusal{Code: codes.FailedPrecondition, Reason: answer.UpgradePending,
-			Message: "this feature becomes available when every node supports it; finish the upgrade first"}
+		return nil, errUpgradePending()
 	}
 	return kind, nil
+}
+
+// needVersion returns an error unless a kind's active version is at least version.
+func (b *Broker) needVersion(name string, version uint32) error {
+	kind, err := b.kind(name)
+	if err == nil && b.catalog.ActiveVersion(kind) < version {
+		return errUpgradePending()
+	}
+	return err
+}
+
+func errUpgradePending() error {
+	return &answer.Refusal{Code: codes.FailedPrecondition, Reason: answer.UpgradePending,
+		Message: "this feature becomes available when every node supports it; finish the upgrade first"}
 }
 
 // Available reports whether every node has the kinds that messaging needs.

@@ -83,13 +83,21 @@ func (b *Broker) publish(ctx context.Context, topic *pb.Topic, req *pb.PublishRe
 func (b *Broker) produce(
 	ctx context.Context, topic *pb.Topic, req *pb.PublishRequest, records []*newRecord,
 ) (*pb.PublishResponse, error) {
+	result, err := b.call(ctx, producerGrain(topic, req.Producer), produceEvent(req, records))
+	return &pb.PublishResponse{Duplicates: result.GetDuplicates(), LastSequence: result.GetId()}, err
+}
+
+func producerGrain(topic *pb.Topic, producer string) string {
+	return queue.ProducerKind + "/" + KeyPrefix(topic) + producer
+}
+
+func produceEvent(req *pb.PublishRequest, records []*newRecord) *brokerv1.Produce {
 	event := &brokerv1.Produce{}
 	for i, r := range records {
 		event.Envelopes = append(event.Envelopes, r.envelope())
 		event.Sequences = append(event.Sequences, req.Messages[i].Sequence)
 	}
-	result, err := b.call(ctx, queue.ProducerKind+"/"+KeyPrefix(topic)+req.Producer, event)
-	return &pb.PublishResponse{Duplicates: result.GetDuplicates(), LastSequence: result.GetId()}, err
+	return event
 }
 
 // newRecord collects messages for one grain of a topic.

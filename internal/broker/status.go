@@ -57,6 +57,7 @@ func (b *Broker) status(ctx context.Context, name string, budget int) (*pb.Subsc
 	}
 	status := &pb.SubscriptionStatus{
 		Subscription: proto.CloneOf(s.Config.Settings), Acked: s.Acked, DeadLettered: s.DeadLettered, LastError: s.LastError,
+		Paused: s.Paused,
 	}
 	for _, l := range s.Leases {
 		if l.Expires <= s.now {

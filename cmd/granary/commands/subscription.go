@@ -25,7 +25,8 @@ func (a *app) subscriptionCommand() *cobra.Command {
 		Short: "Manage durable subscriptions",
 		Example: `  granary subscription create billing --stream orders --from beginning
   granary subscription ls`,
-	}, a.subscriptionCreateCommand(t), a.subscriptionListCommand(t), a.seekCommand(t), a.subscriptionRemoveCommand(t))
+	}, a.subscriptionCreateCommand(t), a.subscriptionListCommand(t), a.seekCommand(t), a.resumeSubscriptionCommand(t),
+		a.subscriptionRemoveCommand(t))
 	t.addTo(cmd)
 	return cmd
 }
@@ -73,6 +74,30 @@ JSON output: name, to.`,
 	cmd.Flags().StringVar(&to, "to", "", "beginning, now, a `time`, or an age such as 2h; required")
 	cmd.Flags().StringVar(&to, "from", "", "the same `time` as --to")
 	return cmd
+}
+
+func (a *app) resumeSubscriptionCommand(t *target) *cobra.Command {
+	return &cobra.Command{
+		Use:   "resume NAME",
+		Short: "Resume a paused webhook",
+		Long: `Continues the deliveries of a webhook that was paused because its receiver answered 410 Gone.
+
+JSON output: name, wasPaused.`,
+		Example: "  granary subscription resume billing",
+		Args:    oneSubscription,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			req := &messagingv1.ResumeRequest{Subscription: args[0]}
+			res, err := callService(cmd, t, newSubscriptionClient, subscriptionClient.Resume, req)
+			if err != nil {
+				return err
+			}
+			text := "resumed subscription " + args[0]
+			if !res.GetWasPaused() {
+				text = "subscription " + args[0] + " is not paused"
+			}
+			return a.printResult(map[string]any{"name": args[0], "wasPaused": res.GetWasPaused()}, text)
+		},
+	}
 }
 
 func (a *app) subscriptionRemoveCommand(t *target) *cobra.Command {

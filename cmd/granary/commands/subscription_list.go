@@ -44,6 +44,7 @@ type subscriptionStatusView struct {
 	DeadLettered uint64   `json:"deadLettered"`
 	Consumers    []string `json:"consumers,omitempty"`
 	LastError    string   `json:"lastError,omitempty"`
+	Paused       string   `json:"paused,omitempty"`
 }
 
 func (a *app) subscriptionListCommand(t *target) *cobra.Command {
@@ -55,7 +56,7 @@ func (a *app) subscriptionListCommand(t *target) *cobra.Command {
 		Long: `Lists subscriptions by name. LAG counts unacknowledged messages; a trailing + marks a lower bound.
 
 JSON output, one object per line: ` + subscriptionFields + `,
-lag, lagTruncated, oldest, leased, acked, deadLettered, consumers, lastError.`,
+lag, lagTruncated, oldest, leased, acked, deadLettered, consumers, lastError, paused.`,
 		Example: "  granary subscription ls --stream orders",
 		Args:    noArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -77,13 +78,17 @@ lag, lagTruncated, oldest, leased, acked, deadLettered, consumers, lastError.`,
 func (a *app) printSubscription(t *table, s *messagingv1.SubscriptionStatus) error {
 	v := subscriptionStatusView{subscriptionView: viewOfSubscription(s.GetSubscription()),
 		Lag: s.GetLag(), LagTruncated: s.GetLagTruncated(), Oldest: jsonTime(s.GetOldestTime()), Leased: s.GetLeased(),
-		Acked: s.GetAcked(), DeadLettered: s.GetDeadLettered(), Consumers: s.GetConsumers(), LastError: s.GetLastError()}
+		Acked: s.GetAcked(), DeadLettered: s.GetDeadLettered(), Consumers: s.GetConsumers(), LastError: s.GetLastError(),
+		Paused: s.GetPaused()}
 	if a.format == formatJSON {
 		return a.printJSONLine(v)
 	}
 	lag, oldest := count(v.Lag), "-"
 	if v.LagTruncated {
 		lag += "+"
+	}
+	if v.Paused != "" {
+		v.LastError = "paused: " + v.Paused
 	}
 	if s.GetOldestTime() != nil {
 		oldest = max(time.Since(s.GetOldestTime().AsTime()), 0).Round(time.Second).String()

@@ -11,12 +11,17 @@ import (
 )
 
 var subscriptionKind = grains.Kind[*brokerv1.Subscription]{
-	Name: SubscriptionKind, Version: 1, Doc: "the cursors and leases of a durable subscription",
+	Name: SubscriptionKind, Version: 2, Doc: "the cursors and leases of a durable subscription",
 	SnapshotEvery: 256,
-	Handlers: grains.Handlers[*brokerv1.Subscription]{
+	Handlers:      append(subscriptionV1(), on(state.pause), on(state.resume)),
+	Earlier:       []grains.Logic[*brokerv1.Subscription]{{Version: 1, Handlers: subscriptionV1()}},
+}
+
+func subscriptionV1() grains.Handlers[*brokerv1.Subscription] {
+	return grains.Handlers[*brokerv1.Subscription]{
 		grains.On(configure), on(state.seek), on(state.claim), on(state.ack), on(state.nack), on(state.extend),
 		on(state.release), on(state.forward),
-	},
+	}
 }
 
 // state is an existing subscription at a journal time.
@@ -106,9 +111,10 @@ func (s state) claim(t *grains.Turn, e *brokerv1.Claim) *brokerv1.Result {
 	return result
 }
 
-// standby reports whether another consumer is the active one of a failover subscription.
+// standby reports whether the subscription is paused, or another consumer is the active one in failover mode.
 func (s state) standby(consumer string) bool {
-	return s.Active != nil && s.Active.Consumer != consumer && (s.now < s.Active.Expires || len(s.Leases) > 0)
+	return s.Paused != "" ||
+		s.Active != nil && s.Active.Consumer != consumer && (s.now < s.Active.Expires || len(s.Leases) > 0)
 }
 
 func (s state) ack(_ *grains.Turn, e *brokerv1.Ack) *brokerv1.Result {
@@ -176,5 +182,24 @@ func (s state) release(_ *grains.Turn, e *brokerv1.Release) *brokerv1.Result {
 	if s.Active.GetConsumer() == e.Consumer && len(s.Leases) == 0 {
 		s.Active = nil
 	}
+	return nil
+}
+
+// pause needs a lease, so that a late response cannot pause a recreated subscription.
+func (s state) pause(_ *grains.Turn, e *brokerv1.Pause) *brokerv1.Result {
+	if s.lease(e.Lease) == nil {
+		return leaseEnded(e.Lease)
+	}
+	s.Paused = e.Reason
+	s.update(func(span *brokerv1.Span) bool { return span.Lease == e.Lease }, func(id uint64, _ uint32, m *status) {
+		if Ranges(e.Ranges).contain(id) {
+			m.lease = 0
+		}
+	})
+	return nil
+}
+
+func (s state) resume(*grains.Turn, *brokerv1.Resume) *brokerv1.Result {
+	s.Paused = ""
 	return nil
 }

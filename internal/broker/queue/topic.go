@@ -26,8 +26,11 @@ var topicKind = grains.Kind[grains.NoState]{
 }
 
 var producerKind = grains.Kind[*brokerv1.Producer]{
-	Name: ProducerKind, Version: 1, Doc: "the last sequence of a topic's producer",
-	Handlers: grains.Handlers[*brokerv1.Producer]{replying(produce)},
+	Name: ProducerKind, Version: 2, Doc: "the last sequence of a topic's producer",
+	Handlers: grains.Handlers[*brokerv1.Producer]{replying(produce), replying(advance)},
+	Earlier: []grains.Logic[*brokerv1.Producer]{
+		{Version: 1, Handlers: grains.Handlers[*brokerv1.Producer]{replying(produce)}},
+	},
 }
 
 func produce(t *grains.Turn, p *brokerv1.Producer, e *brokerv1.Produce) *brokerv1.Result {
@@ -41,6 +44,14 @@ func produce(t *grains.Turn, p *brokerv1.Producer, e *brokerv1.Produce) *brokerv
 		p.LastSequence = sequence
 	}
 	result.Id = p.LastSequence
+	return result
+}
+
+func advance(t *grains.Turn, p *brokerv1.Producer, e *brokerv1.Advance) *brokerv1.Result {
+	result := produce(t, p, e.Produce)
+	if e.Sequence >= p.LastSequence {
+		p.LastSequence, p.Checkpoint, result.Id = e.Sequence, e.Checkpoint, e.Sequence
+	}
 	return result
 }
 

@@ -922,7 +922,9 @@ type Subscription struct {
 	// Count since creation.
 	DeadLettered uint64 `protobuf:"varint,10,opt,name=dead_lettered,json=deadLettered,proto3" json:"dead_lettered,omitempty"`
 	// Reason of the latest failed attempt.
-	LastError     string `protobuf:"bytes,11,opt,name=last_error,json=lastError,proto3" json:"last_error,omitempty"`
+	LastError string `protobuf:"bytes,11,opt,name=last_error,json=lastError,proto3" json:"last_error,omitempty"`
+	// If set, no leases are granted, for this reason.
+	Paused        string `protobuf:"bytes,12,opt,name=paused,proto3" json:"paused,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1030,6 +1032,13 @@ func (x *Subscription) GetDeadLettered() uint64 {
 func (x *Subscription) GetLastError() string {
 	if x != nil {
 		return x.LastError
+	}
+	return ""
+}
+
+func (x *Subscription) GetPaused() string {
+	if x != nil {
+		return x.Paused
 	}
 	return ""
 }
@@ -1600,6 +1609,107 @@ func (x *Release) GetLease() uint64 {
 	return 0
 }
 
+// Pause stops deliveries, and returns messages without counting an attempt.
+type Pause struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Lease id.
+	Lease uint64 `protobuf:"varint,1,opt,name=lease,proto3" json:"lease,omitempty"`
+	// As in Ack.
+	Ranges []uint64 `protobuf:"varint,2,rep,packed,name=ranges,proto3" json:"ranges,omitempty"`
+	// Not empty.
+	Reason        string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Pause) Reset() {
+	*x = Pause{}
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Pause) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Pause) ProtoMessage() {}
+
+func (x *Pause) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Pause.ProtoReflect.Descriptor instead.
+func (*Pause) Descriptor() ([]byte, []int) {
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *Pause) GetLease() uint64 {
+	if x != nil {
+		return x.Lease
+	}
+	return 0
+}
+
+func (x *Pause) GetRanges() []uint64 {
+	if x != nil {
+		return x.Ranges
+	}
+	return nil
+}
+
+func (x *Pause) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+// Resume ends a pause.
+type Resume struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Resume) Reset() {
+	*x = Resume{}
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Resume) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Resume) ProtoMessage() {}
+
+func (x *Resume) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Resume.ProtoReflect.Descriptor instead.
+func (*Resume) Descriptor() ([]byte, []int) {
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{22}
+}
+
 // Envelope is an encoded event with its destination.
 type Envelope struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1615,7 +1725,7 @@ type Envelope struct {
 
 func (x *Envelope) Reset() {
 	*x = Envelope{}
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[21]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1627,7 +1737,7 @@ func (x *Envelope) String() string {
 func (*Envelope) ProtoMessage() {}
 
 func (x *Envelope) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[21]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1640,7 +1750,7 @@ func (x *Envelope) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Envelope.ProtoReflect.Descriptor instead.
 func (*Envelope) Descriptor() ([]byte, []int) {
-	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{21}
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Envelope) GetGrain() string {
@@ -1668,14 +1778,16 @@ func (x *Envelope) GetPayload() []byte {
 type Producer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The highest sequence sent.
-	LastSequence  uint64 `protobuf:"varint,1,opt,name=last_sequence,json=lastSequence,proto3" json:"last_sequence,omitempty"`
+	LastSequence uint64 `protobuf:"varint,1,opt,name=last_sequence,json=lastSequence,proto3" json:"last_sequence,omitempty"`
+	// From the latest Advance.
+	Checkpoint    *Checkpoint `protobuf:"bytes,2,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Producer) Reset() {
 	*x = Producer{}
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[22]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1687,7 +1799,7 @@ func (x *Producer) String() string {
 func (*Producer) ProtoMessage() {}
 
 func (x *Producer) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[22]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1700,7 +1812,7 @@ func (x *Producer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Producer.ProtoReflect.Descriptor instead.
 func (*Producer) Descriptor() ([]byte, []int) {
-	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{22}
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Producer) GetLastSequence() uint64 {
@@ -1708,6 +1820,159 @@ func (x *Producer) GetLastSequence() uint64 {
 		return x.LastSequence
 	}
 	return 0
+}
+
+func (x *Producer) GetCheckpoint() *Checkpoint {
+	if x != nil {
+		return x.Checkpoint
+	}
+	return nil
+}
+
+// Checkpoint identifies the Kafka log that a producer copies.
+type Checkpoint struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Id of the Kafka topic, or empty if no broker has reported one.
+	TopicId []byte `protobuf:"bytes,1,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
+	// True if the position in that topic is stored by the producer that is named after topic_id.
+	Moved bool `protobuf:"varint,2,opt,name=moved,proto3" json:"moved,omitempty"`
+	// Ascending offsets of sampled records.
+	Offsets []int64 `protobuf:"varint,3,rep,packed,name=offsets,proto3" json:"offsets,omitempty"`
+	// One per offset.
+	Hashes []uint32 `protobuf:"fixed32,4,rep,packed,name=hashes,proto3" json:"hashes,omitempty"`
+	// Leader epoch of the last sampled record, or -1.
+	LeaderEpoch   int32 `protobuf:"varint,5,opt,name=leader_epoch,json=leaderEpoch,proto3" json:"leader_epoch,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Checkpoint) Reset() {
+	*x = Checkpoint{}
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Checkpoint) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Checkpoint) ProtoMessage() {}
+
+func (x *Checkpoint) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Checkpoint.ProtoReflect.Descriptor instead.
+func (*Checkpoint) Descriptor() ([]byte, []int) {
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *Checkpoint) GetTopicId() []byte {
+	if x != nil {
+		return x.TopicId
+	}
+	return nil
+}
+
+func (x *Checkpoint) GetMoved() bool {
+	if x != nil {
+		return x.Moved
+	}
+	return false
+}
+
+func (x *Checkpoint) GetOffsets() []int64 {
+	if x != nil {
+		return x.Offsets
+	}
+	return nil
+}
+
+func (x *Checkpoint) GetHashes() []uint32 {
+	if x != nil {
+		return x.Hashes
+	}
+	return nil
+}
+
+func (x *Checkpoint) GetLeaderEpoch() int32 {
+	if x != nil {
+		return x.LeaderEpoch
+	}
+	return 0
+}
+
+// Advance is a Produce that also stores a position, unless the producer is past it.
+type Advance struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// May have no messages.
+	Produce *Produce `protobuf:"bytes,1,opt,name=produce,proto3" json:"produce,omitempty"`
+	// At least the sequence of the last message.
+	Sequence uint64 `protobuf:"varint,2,opt,name=sequence,proto3" json:"sequence,omitempty"`
+	// Stored with the sequence.
+	Checkpoint    *Checkpoint `protobuf:"bytes,3,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Advance) Reset() {
+	*x = Advance{}
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Advance) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Advance) ProtoMessage() {}
+
+func (x *Advance) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Advance.ProtoReflect.Descriptor instead.
+func (*Advance) Descriptor() ([]byte, []int) {
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *Advance) GetProduce() *Produce {
+	if x != nil {
+		return x.Produce
+	}
+	return nil
+}
+
+func (x *Advance) GetSequence() uint64 {
+	if x != nil {
+		return x.Sequence
+	}
+	return 0
+}
+
+func (x *Advance) GetCheckpoint() *Checkpoint {
+	if x != nil {
+		return x.Checkpoint
+	}
+	return nil
 }
 
 // Produce sends the envelopes whose sequences are new.
@@ -1723,7 +1988,7 @@ type Produce struct {
 
 func (x *Produce) Reset() {
 	*x = Produce{}
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[23]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1735,7 +2000,7 @@ func (x *Produce) String() string {
 func (*Produce) ProtoMessage() {}
 
 func (x *Produce) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[23]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1748,7 +2013,7 @@ func (x *Produce) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Produce.ProtoReflect.Descriptor instead.
 func (*Produce) Descriptor() ([]byte, []int) {
-	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{23}
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Produce) GetEnvelopes() []*Envelope {
@@ -1784,7 +2049,7 @@ type Forward struct {
 
 func (x *Forward) Reset() {
 	*x = Forward{}
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[24]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1796,7 +2061,7 @@ func (x *Forward) String() string {
 func (*Forward) ProtoMessage() {}
 
 func (x *Forward) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[24]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1809,7 +2074,7 @@ func (x *Forward) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forward.ProtoReflect.Descriptor instead.
 func (*Forward) Descriptor() ([]byte, []int) {
-	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{24}
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Forward) GetLease() uint64 {
@@ -1918,7 +2183,7 @@ const file_granary_broker_v1_broker_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x1a\n" +
 	"\bconsumer\x18\x02 \x01(\tR\bconsumer\x12\x18\n" +
 	"\aexpires\x18\x03 \x01(\x03R\aexpires\x12\x1a\n" +
-	"\bmessages\x18\x04 \x01(\rR\bmessages\"\xba\x03\n" +
+	"\bmessages\x18\x04 \x01(\rR\bmessages\"\xd2\x03\n" +
 	"\fSubscription\x121\n" +
 	"\x06config\x18\x01 \x01(\v2\x19.granary.broker.v1.ConfigR\x06config\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x1d\n" +
@@ -1933,7 +2198,8 @@ const file_granary_broker_v1_broker_proto_rawDesc = "" +
 	"\rdead_lettered\x18\n" +
 	" \x01(\x04R\fdeadLettered\x12\x1d\n" +
 	"\n" +
-	"last_error\x18\v \x01(\tR\tlastError\"W\n" +
+	"last_error\x18\v \x01(\tR\tlastError\x12\x16\n" +
+	"\x06paused\x18\f \x01(\tR\x06paused\"W\n" +
 	"\x04Seek\x120\n" +
 	"\x06points\x18\x01 \x03(\v2\x18.granary.broker.v1.PointR\x06points\x12\x1d\n" +
 	"\n" +
@@ -1974,13 +2240,34 @@ const file_granary_broker_v1_broker_proto_rawDesc = "" +
 	"\aRelease\x12\x1a\n" +
 	"\bconsumer\x18\x01 \x01(\tR\bconsumer\x12\"\n" +
 	"\fdisconnected\x18\x02 \x01(\bR\fdisconnected\x12\x14\n" +
-	"\x05lease\x18\x03 \x01(\x04R\x05lease\"N\n" +
+	"\x05lease\x18\x03 \x01(\x04R\x05lease\"M\n" +
+	"\x05Pause\x12\x14\n" +
+	"\x05lease\x18\x01 \x01(\x04R\x05lease\x12\x16\n" +
+	"\x06ranges\x18\x02 \x03(\x04R\x06ranges\x12\x16\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\"\b\n" +
+	"\x06Resume\"N\n" +
 	"\bEnvelope\x12\x14\n" +
 	"\x05grain\x18\x01 \x01(\tR\x05grain\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x18\n" +
-	"\apayload\x18\x03 \x01(\fR\apayload\"/\n" +
+	"\apayload\x18\x03 \x01(\fR\apayload\"n\n" +
 	"\bProducer\x12#\n" +
-	"\rlast_sequence\x18\x01 \x01(\x04R\flastSequence\"b\n" +
+	"\rlast_sequence\x18\x01 \x01(\x04R\flastSequence\x12=\n" +
+	"\n" +
+	"checkpoint\x18\x02 \x01(\v2\x1d.granary.broker.v1.CheckpointR\n" +
+	"checkpoint\"\x92\x01\n" +
+	"\n" +
+	"Checkpoint\x12\x19\n" +
+	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x14\n" +
+	"\x05moved\x18\x02 \x01(\bR\x05moved\x12\x18\n" +
+	"\aoffsets\x18\x03 \x03(\x03R\aoffsets\x12\x16\n" +
+	"\x06hashes\x18\x04 \x03(\aR\x06hashes\x12!\n" +
+	"\fleader_epoch\x18\x05 \x01(\x05R\vleaderEpoch\"\x9a\x01\n" +
+	"\aAdvance\x124\n" +
+	"\aproduce\x18\x01 \x01(\v2\x1a.granary.broker.v1.ProduceR\aproduce\x12\x1a\n" +
+	"\bsequence\x18\x02 \x01(\x04R\bsequence\x12=\n" +
+	"\n" +
+	"checkpoint\x18\x03 \x01(\v2\x1d.granary.broker.v1.CheckpointR\n" +
+	"checkpoint\"b\n" +
 	"\aProduce\x129\n" +
 	"\tenvelopes\x18\x01 \x03(\v2\x1b.granary.broker.v1.EnvelopeR\tenvelopes\x12\x1c\n" +
 	"\tsequences\x18\x02 \x03(\x04R\tsequences\"\xb3\x01\n" +
@@ -2004,7 +2291,7 @@ func file_granary_broker_v1_broker_proto_rawDescGZIP() []byte {
 	return file_granary_broker_v1_broker_proto_rawDescData
 }
 
-var file_granary_broker_v1_broker_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
+var file_granary_broker_v1_broker_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
 var file_granary_broker_v1_broker_proto_goTypes = []any{
 	(*Registry)(nil),        // 0: granary.broker.v1.Registry
 	(*Registration)(nil),    // 1: granary.broker.v1.Registration
@@ -2027,28 +2314,32 @@ var file_granary_broker_v1_broker_proto_goTypes = []any{
 	(*Nack)(nil),            // 18: granary.broker.v1.Nack
 	(*Extend)(nil),          // 19: granary.broker.v1.Extend
 	(*Release)(nil),         // 20: granary.broker.v1.Release
-	(*Envelope)(nil),        // 21: granary.broker.v1.Envelope
-	(*Producer)(nil),        // 22: granary.broker.v1.Producer
-	(*Produce)(nil),         // 23: granary.broker.v1.Produce
-	(*Forward)(nil),         // 24: granary.broker.v1.Forward
-	nil,                     // 25: granary.broker.v1.Cursor.ParkedEntry
-	(*v1.Topic)(nil),        // 26: granary.messaging.v1.Topic
-	(*v1.Subscription)(nil), // 27: granary.messaging.v1.Subscription
+	(*Pause)(nil),           // 21: granary.broker.v1.Pause
+	(*Resume)(nil),          // 22: granary.broker.v1.Resume
+	(*Envelope)(nil),        // 23: granary.broker.v1.Envelope
+	(*Producer)(nil),        // 24: granary.broker.v1.Producer
+	(*Checkpoint)(nil),      // 25: granary.broker.v1.Checkpoint
+	(*Advance)(nil),         // 26: granary.broker.v1.Advance
+	(*Produce)(nil),         // 27: granary.broker.v1.Produce
+	(*Forward)(nil),         // 28: granary.broker.v1.Forward
+	nil,                     // 29: granary.broker.v1.Cursor.ParkedEntry
+	(*v1.Topic)(nil),        // 30: granary.messaging.v1.Topic
+	(*v1.Subscription)(nil), // 31: granary.messaging.v1.Subscription
 }
 var file_granary_broker_v1_broker_proto_depIdxs = []int32{
-	26, // 0: granary.broker.v1.Registry.topics:type_name -> granary.messaging.v1.Topic
+	30, // 0: granary.broker.v1.Registry.topics:type_name -> granary.messaging.v1.Topic
 	1,  // 1: granary.broker.v1.Registry.subscriptions:type_name -> granary.broker.v1.Registration
-	27, // 2: granary.broker.v1.Register.settings:type_name -> granary.messaging.v1.Subscription
+	31, // 2: granary.broker.v1.Register.settings:type_name -> granary.messaging.v1.Subscription
 	13, // 3: granary.broker.v1.Register.start:type_name -> granary.broker.v1.Seek
-	27, // 4: granary.broker.v1.Config.settings:type_name -> granary.messaging.v1.Subscription
-	26, // 5: granary.broker.v1.Config.topic:type_name -> granary.messaging.v1.Topic
-	26, // 6: granary.broker.v1.Config.dead_letters:type_name -> granary.messaging.v1.Topic
+	31, // 4: granary.broker.v1.Config.settings:type_name -> granary.messaging.v1.Subscription
+	30, // 5: granary.broker.v1.Config.topic:type_name -> granary.messaging.v1.Topic
+	30, // 6: granary.broker.v1.Config.dead_letters:type_name -> granary.messaging.v1.Topic
 	3,  // 7: granary.broker.v1.Configure.config:type_name -> granary.broker.v1.Config
 	13, // 8: granary.broker.v1.Configure.start:type_name -> granary.broker.v1.Seek
 	10, // 9: granary.broker.v1.Result.spans:type_name -> granary.broker.v1.Span
 	6,  // 10: granary.broker.v1.Schedule.append:type_name -> granary.broker.v1.Append
 	8,  // 11: granary.broker.v1.Cursor.point:type_name -> granary.broker.v1.Point
-	25, // 12: granary.broker.v1.Cursor.parked:type_name -> granary.broker.v1.Cursor.ParkedEntry
+	29, // 12: granary.broker.v1.Cursor.parked:type_name -> granary.broker.v1.Cursor.ParkedEntry
 	8,  // 13: granary.broker.v1.Span.point:type_name -> granary.broker.v1.Point
 	3,  // 14: granary.broker.v1.Subscription.config:type_name -> granary.broker.v1.Config
 	9,  // 15: granary.broker.v1.Subscription.cursors:type_name -> granary.broker.v1.Cursor
@@ -2061,14 +2352,17 @@ var file_granary_broker_v1_broker_proto_depIdxs = []int32{
 	10, // 22: granary.broker.v1.Scan.spans:type_name -> granary.broker.v1.Span
 	14, // 23: granary.broker.v1.Claim.splits:type_name -> granary.broker.v1.Split
 	15, // 24: granary.broker.v1.Claim.scans:type_name -> granary.broker.v1.Scan
-	21, // 25: granary.broker.v1.Produce.envelopes:type_name -> granary.broker.v1.Envelope
-	21, // 26: granary.broker.v1.Forward.envelope:type_name -> granary.broker.v1.Envelope
-	8,  // 27: granary.broker.v1.Cursor.ParkedEntry.value:type_name -> granary.broker.v1.Point
-	28, // [28:28] is the sub-list for method output_type
-	28, // [28:28] is the sub-list for method input_type
-	28, // [28:28] is the sub-list for extension type_name
-	28, // [28:28] is the sub-list for extension extendee
-	0,  // [0:28] is the sub-list for field type_name
+	25, // 25: granary.broker.v1.Producer.checkpoint:type_name -> granary.broker.v1.Checkpoint
+	27, // 26: granary.broker.v1.Advance.produce:type_name -> granary.broker.v1.Produce
+	25, // 27: granary.broker.v1.Advance.checkpoint:type_name -> granary.broker.v1.Checkpoint
+	23, // 28: granary.broker.v1.Produce.envelopes:type_name -> granary.broker.v1.Envelope
+	23, // 29: granary.broker.v1.Forward.envelope:type_name -> granary.broker.v1.Envelope
+	8,  // 30: granary.broker.v1.Cursor.ParkedEntry.value:type_name -> granary.broker.v1.Point
+	31, // [31:31] is the sub-list for method output_type
+	31, // [31:31] is the sub-list for method input_type
+	31, // [31:31] is the sub-list for extension type_name
+	31, // [31:31] is the sub-list for extension extendee
+	0,  // [0:31] is the sub-list for field type_name
 }
 
 func init() { file_granary_broker_v1_broker_proto_init() }
@@ -2083,7 +2377,7 @@ func file_granary_broker_v1_broker_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_broker_v1_broker_proto_rawDesc), len(file_granary_broker_v1_broker_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   26,
+			NumMessages:   30,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

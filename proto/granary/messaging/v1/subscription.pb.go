@@ -405,7 +405,9 @@ type SubscriptionStatus struct {
 	// Consumers that hold leases.
 	Consumers []string `protobuf:"bytes,8,rep,name=consumers,proto3" json:"consumers,omitempty"`
 	// Reason of the latest failed attempt.
-	LastError     string `protobuf:"bytes,9,opt,name=last_error,json=lastError,proto3" json:"last_error,omitempty"`
+	LastError string `protobuf:"bytes,9,opt,name=last_error,json=lastError,proto3" json:"last_error,omitempty"`
+	// If set, nothing is delivered until Resume is called, for this reason.
+	Paused        string `protobuf:"bytes,10,opt,name=paused,proto3" json:"paused,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -499,6 +501,13 @@ func (x *SubscriptionStatus) GetConsumers() []string {
 func (x *SubscriptionStatus) GetLastError() string {
 	if x != nil {
 		return x.LastError
+	}
+	return ""
+}
+
+func (x *SubscriptionStatus) GetPaused() string {
+	if x != nil {
+		return x.Paused
 	}
 	return ""
 }
@@ -972,6 +981,98 @@ func (*SeekResponse) Descriptor() ([]byte, []int) {
 	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{13}
 }
 
+// ResumeRequest names a subscription.
+type ResumeRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Subscription name.
+	Subscription  string `protobuf:"bytes,1,opt,name=subscription,proto3" json:"subscription,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResumeRequest) Reset() {
+	*x = ResumeRequest{}
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResumeRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResumeRequest) ProtoMessage() {}
+
+func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResumeRequest.ProtoReflect.Descriptor instead.
+func (*ResumeRequest) Descriptor() ([]byte, []int) {
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *ResumeRequest) GetSubscription() string {
+	if x != nil {
+		return x.Subscription
+	}
+	return ""
+}
+
+// ResumeResponse confirms that the subscription is not paused.
+type ResumeResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// True if it was paused before the call.
+	WasPaused     bool `protobuf:"varint,1,opt,name=was_paused,json=wasPaused,proto3" json:"was_paused,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResumeResponse) Reset() {
+	*x = ResumeResponse{}
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResumeResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResumeResponse) ProtoMessage() {}
+
+func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResumeResponse.ProtoReflect.Descriptor instead.
+func (*ResumeResponse) Descriptor() ([]byte, []int) {
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *ResumeResponse) GetWasPaused() bool {
+	if x != nil {
+		return x.WasPaused
+	}
+	return false
+}
+
 // PullRequest asks for a batch.
 type PullRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -993,7 +1094,7 @@ type PullRequest struct {
 
 func (x *PullRequest) Reset() {
 	*x = PullRequest{}
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[14]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1005,7 +1106,7 @@ func (x *PullRequest) String() string {
 func (*PullRequest) ProtoMessage() {}
 
 func (x *PullRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[14]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1018,7 +1119,7 @@ func (x *PullRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PullRequest.ProtoReflect.Descriptor instead.
 func (*PullRequest) Descriptor() ([]byte, []int) {
-	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{14}
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *PullRequest) GetSubscription() string {
@@ -1080,7 +1181,7 @@ type PullResponse struct {
 
 func (x *PullResponse) Reset() {
 	*x = PullResponse{}
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[15]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1092,7 +1193,7 @@ func (x *PullResponse) String() string {
 func (*PullResponse) ProtoMessage() {}
 
 func (x *PullResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[15]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1105,7 +1206,7 @@ func (x *PullResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PullResponse.ProtoReflect.Descriptor instead.
 func (*PullResponse) Descriptor() ([]byte, []int) {
-	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{15}
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *PullResponse) GetMessages() []*Message {
@@ -1167,7 +1268,7 @@ type Message struct {
 
 func (x *Message) Reset() {
 	*x = Message{}
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[16]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1179,7 +1280,7 @@ func (x *Message) String() string {
 func (*Message) ProtoMessage() {}
 
 func (x *Message) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[16]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1192,7 +1293,7 @@ func (x *Message) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Message.ProtoReflect.Descriptor instead.
 func (*Message) Descriptor() ([]byte, []int) {
-	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{16}
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Message) GetId() string {
@@ -1287,7 +1388,7 @@ type AckRequest struct {
 
 func (x *AckRequest) Reset() {
 	*x = AckRequest{}
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[17]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1299,7 +1400,7 @@ func (x *AckRequest) String() string {
 func (*AckRequest) ProtoMessage() {}
 
 func (x *AckRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[17]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1312,7 +1413,7 @@ func (x *AckRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AckRequest.ProtoReflect.Descriptor instead.
 func (*AckRequest) Descriptor() ([]byte, []int) {
-	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{17}
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *AckRequest) GetSubscription() string {
@@ -1345,7 +1446,7 @@ type AckResponse struct {
 
 func (x *AckResponse) Reset() {
 	*x = AckResponse{}
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[18]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1357,7 +1458,7 @@ func (x *AckResponse) String() string {
 func (*AckResponse) ProtoMessage() {}
 
 func (x *AckResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[18]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1370,7 +1471,7 @@ func (x *AckResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AckResponse.ProtoReflect.Descriptor instead.
 func (*AckResponse) Descriptor() ([]byte, []int) {
-	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{18}
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{20}
 }
 
 // NackRequest reports failed attempts.
@@ -1394,7 +1495,7 @@ type NackRequest struct {
 
 func (x *NackRequest) Reset() {
 	*x = NackRequest{}
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[19]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1406,7 +1507,7 @@ func (x *NackRequest) String() string {
 func (*NackRequest) ProtoMessage() {}
 
 func (x *NackRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[19]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1419,7 +1520,7 @@ func (x *NackRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NackRequest.ProtoReflect.Descriptor instead.
 func (*NackRequest) Descriptor() ([]byte, []int) {
-	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{19}
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *NackRequest) GetSubscription() string {
@@ -1473,7 +1574,7 @@ type NackResponse struct {
 
 func (x *NackResponse) Reset() {
 	*x = NackResponse{}
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[20]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1485,7 +1586,7 @@ func (x *NackResponse) String() string {
 func (*NackResponse) ProtoMessage() {}
 
 func (x *NackResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[20]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1498,7 +1599,7 @@ func (x *NackResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NackResponse.ProtoReflect.Descriptor instead.
 func (*NackResponse) Descriptor() ([]byte, []int) {
-	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{20}
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{22}
 }
 
 // ExtendRequest renews a lease.
@@ -1516,7 +1617,7 @@ type ExtendRequest struct {
 
 func (x *ExtendRequest) Reset() {
 	*x = ExtendRequest{}
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[21]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1528,7 +1629,7 @@ func (x *ExtendRequest) String() string {
 func (*ExtendRequest) ProtoMessage() {}
 
 func (x *ExtendRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[21]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1541,7 +1642,7 @@ func (x *ExtendRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendRequest.ProtoReflect.Descriptor instead.
 func (*ExtendRequest) Descriptor() ([]byte, []int) {
-	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{21}
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ExtendRequest) GetSubscription() string {
@@ -1574,7 +1675,7 @@ type ExtendResponse struct {
 
 func (x *ExtendResponse) Reset() {
 	*x = ExtendResponse{}
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[22]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1586,7 +1687,7 @@ func (x *ExtendResponse) String() string {
 func (*ExtendResponse) ProtoMessage() {}
 
 func (x *ExtendResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[22]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1599,7 +1700,7 @@ func (x *ExtendResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendResponse.ProtoReflect.Descriptor instead.
 func (*ExtendResponse) Descriptor() ([]byte, []int) {
-	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{22}
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{24}
 }
 
 // ReleaseRequest names a consumer.
@@ -1615,7 +1716,7 @@ type ReleaseRequest struct {
 
 func (x *ReleaseRequest) Reset() {
 	*x = ReleaseRequest{}
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[23]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1627,7 +1728,7 @@ func (x *ReleaseRequest) String() string {
 func (*ReleaseRequest) ProtoMessage() {}
 
 func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[23]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1640,7 +1741,7 @@ func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{23}
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ReleaseRequest) GetSubscription() string {
@@ -1666,7 +1767,7 @@ type ReleaseResponse struct {
 
 func (x *ReleaseResponse) Reset() {
 	*x = ReleaseResponse{}
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[24]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1678,7 +1779,7 @@ func (x *ReleaseResponse) String() string {
 func (*ReleaseResponse) ProtoMessage() {}
 
 func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[24]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1691,7 +1792,7 @@ func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{24}
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{26}
 }
 
 // AttachRequest names a consumer.
@@ -1707,7 +1808,7 @@ type AttachRequest struct {
 
 func (x *AttachRequest) Reset() {
 	*x = AttachRequest{}
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[25]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1719,7 +1820,7 @@ func (x *AttachRequest) String() string {
 func (*AttachRequest) ProtoMessage() {}
 
 func (x *AttachRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[25]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1732,7 +1833,7 @@ func (x *AttachRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachRequest.ProtoReflect.Descriptor instead.
 func (*AttachRequest) Descriptor() ([]byte, []int) {
-	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{25}
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *AttachRequest) GetSubscription() string {
@@ -1758,7 +1859,7 @@ type AttachResponse struct {
 
 func (x *AttachResponse) Reset() {
 	*x = AttachResponse{}
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[26]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1770,7 +1871,7 @@ func (x *AttachResponse) String() string {
 func (*AttachResponse) ProtoMessage() {}
 
 func (x *AttachResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[26]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1783,7 +1884,7 @@ func (x *AttachResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachResponse.ProtoReflect.Descriptor instead.
 func (*AttachResponse) Descriptor() ([]byte, []int) {
-	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{26}
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{28}
 }
 
 var File_granary_messaging_v1_subscription_proto protoreflect.FileDescriptor
@@ -1814,7 +1915,7 @@ const file_granary_messaging_v1_subscription_proto_rawDesc = "" +
 	"\x03key\x18\x03 \x01(\tR\x03key\"U\n" +
 	"\x05Start\x12\x1c\n" +
 	"\tbeginning\x18\x01 \x01(\bR\tbeginning\x12.\n" +
-	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\xe0\x02\n" +
+	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\xf8\x02\n" +
 	"\x12SubscriptionStatus\x12F\n" +
 	"\fsubscription\x18\x01 \x01(\v2\".granary.messaging.v1.SubscriptionR\fsubscription\x12\x10\n" +
 	"\x03lag\x18\x02 \x01(\x04R\x03lag\x12#\n" +
@@ -1826,7 +1927,9 @@ const file_granary_messaging_v1_subscription_proto_rawDesc = "" +
 	"\rdead_lettered\x18\a \x01(\x04R\fdeadLettered\x12\x1c\n" +
 	"\tconsumers\x18\b \x03(\tR\tconsumers\x12\x1d\n" +
 	"\n" +
-	"last_error\x18\t \x01(\tR\tlastError\"\x96\x01\n" +
+	"last_error\x18\t \x01(\tR\tlastError\x12\x16\n" +
+	"\x06paused\x18\n" +
+	" \x01(\tR\x06paused\"\x96\x01\n" +
 	"\x19CreateSubscriptionRequest\x12F\n" +
 	"\fsubscription\x18\x01 \x01(\v2\".granary.messaging.v1.SubscriptionR\fsubscription\x121\n" +
 	"\x05start\x18\x02 \x01(\v2\x1b.granary.messaging.v1.StartR\x05start\"~\n" +
@@ -1847,7 +1950,12 @@ const file_granary_messaging_v1_subscription_proto_rawDesc = "" +
 	"\vSeekRequest\x12\"\n" +
 	"\fsubscription\x18\x01 \x01(\tR\fsubscription\x121\n" +
 	"\x05start\x18\x02 \x01(\v2\x1b.granary.messaging.v1.StartR\x05start\"\x0e\n" +
-	"\fSeekResponse\"\xd6\x01\n" +
+	"\fSeekResponse\"3\n" +
+	"\rResumeRequest\x12\"\n" +
+	"\fsubscription\x18\x01 \x01(\tR\fsubscription\"/\n" +
+	"\x0eResumeResponse\x12\x1d\n" +
+	"\n" +
+	"was_paused\x18\x01 \x01(\bR\twasPaused\"\xd6\x01\n" +
 	"\vPullRequest\x12\"\n" +
 	"\fsubscription\x18\x01 \x01(\tR\fsubscription\x12\x1a\n" +
 	"\bconsumer\x18\x02 \x01(\tR\bconsumer\x12!\n" +
@@ -1908,13 +2016,14 @@ const file_granary_messaging_v1_subscription_proto_rawDesc = "" +
 	"\x10MODE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rMODE_FAILOVER\x10\x01\x12\x0f\n" +
 	"\vMODE_SHARED\x10\x02\x12\x13\n" +
-	"\x0fMODE_KEY_SHARED\x10\x032\xaa\b\n" +
+	"\x0fMODE_KEY_SHARED\x10\x032\xff\b\n" +
 	"\x13SubscriptionService\x12w\n" +
 	"\x12CreateSubscription\x12/.granary.messaging.v1.CreateSubscriptionRequest\x1a0.granary.messaging.v1.CreateSubscriptionResponse\x12n\n" +
 	"\x0fGetSubscription\x12,.granary.messaging.v1.GetSubscriptionRequest\x1a-.granary.messaging.v1.GetSubscriptionResponse\x12t\n" +
 	"\x11ListSubscriptions\x12..granary.messaging.v1.ListSubscriptionsRequest\x1a/.granary.messaging.v1.ListSubscriptionsResponse\x12w\n" +
 	"\x12DeleteSubscription\x12/.granary.messaging.v1.DeleteSubscriptionRequest\x1a0.granary.messaging.v1.DeleteSubscriptionResponse\x12M\n" +
-	"\x04Seek\x12!.granary.messaging.v1.SeekRequest\x1a\".granary.messaging.v1.SeekResponse\x12M\n" +
+	"\x04Seek\x12!.granary.messaging.v1.SeekRequest\x1a\".granary.messaging.v1.SeekResponse\x12S\n" +
+	"\x06Resume\x12#.granary.messaging.v1.ResumeRequest\x1a$.granary.messaging.v1.ResumeResponse\x12M\n" +
 	"\x04Pull\x12!.granary.messaging.v1.PullRequest\x1a\".granary.messaging.v1.PullResponse\x12J\n" +
 	"\x03Ack\x12 .granary.messaging.v1.AckRequest\x1a!.granary.messaging.v1.AckResponse\x12M\n" +
 	"\x04Nack\x12!.granary.messaging.v1.NackRequest\x1a\".granary.messaging.v1.NackResponse\x12S\n" +
@@ -1935,7 +2044,7 @@ func file_granary_messaging_v1_subscription_proto_rawDescGZIP() []byte {
 }
 
 var file_granary_messaging_v1_subscription_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_granary_messaging_v1_subscription_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
+var file_granary_messaging_v1_subscription_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
 var file_granary_messaging_v1_subscription_proto_goTypes = []any{
 	(Mode)(0),                          // 0: granary.messaging.v1.Mode
 	(*Subscription)(nil),               // 1: granary.messaging.v1.Subscription
@@ -1952,75 +2061,79 @@ var file_granary_messaging_v1_subscription_proto_goTypes = []any{
 	(*DeleteSubscriptionResponse)(nil), // 12: granary.messaging.v1.DeleteSubscriptionResponse
 	(*SeekRequest)(nil),                // 13: granary.messaging.v1.SeekRequest
 	(*SeekResponse)(nil),               // 14: granary.messaging.v1.SeekResponse
-	(*PullRequest)(nil),                // 15: granary.messaging.v1.PullRequest
-	(*PullResponse)(nil),               // 16: granary.messaging.v1.PullResponse
-	(*Message)(nil),                    // 17: granary.messaging.v1.Message
-	(*AckRequest)(nil),                 // 18: granary.messaging.v1.AckRequest
-	(*AckResponse)(nil),                // 19: granary.messaging.v1.AckResponse
-	(*NackRequest)(nil),                // 20: granary.messaging.v1.NackRequest
-	(*NackResponse)(nil),               // 21: granary.messaging.v1.NackResponse
-	(*ExtendRequest)(nil),              // 22: granary.messaging.v1.ExtendRequest
-	(*ExtendResponse)(nil),             // 23: granary.messaging.v1.ExtendResponse
-	(*ReleaseRequest)(nil),             // 24: granary.messaging.v1.ReleaseRequest
-	(*ReleaseResponse)(nil),            // 25: granary.messaging.v1.ReleaseResponse
-	(*AttachRequest)(nil),              // 26: granary.messaging.v1.AttachRequest
-	(*AttachResponse)(nil),             // 27: granary.messaging.v1.AttachResponse
-	nil,                                // 28: granary.messaging.v1.Message.HeadersEntry
-	(*durationpb.Duration)(nil),        // 29: google.protobuf.Duration
-	(*Webhook)(nil),                    // 30: granary.messaging.v1.Webhook
-	(*KafkaSink)(nil),                  // 31: granary.messaging.v1.KafkaSink
-	(*timestamppb.Timestamp)(nil),      // 32: google.protobuf.Timestamp
-	(*structpb.Value)(nil),             // 33: google.protobuf.Value
+	(*ResumeRequest)(nil),              // 15: granary.messaging.v1.ResumeRequest
+	(*ResumeResponse)(nil),             // 16: granary.messaging.v1.ResumeResponse
+	(*PullRequest)(nil),                // 17: granary.messaging.v1.PullRequest
+	(*PullResponse)(nil),               // 18: granary.messaging.v1.PullResponse
+	(*Message)(nil),                    // 19: granary.messaging.v1.Message
+	(*AckRequest)(nil),                 // 20: granary.messaging.v1.AckRequest
+	(*AckResponse)(nil),                // 21: granary.messaging.v1.AckResponse
+	(*NackRequest)(nil),                // 22: granary.messaging.v1.NackRequest
+	(*NackResponse)(nil),               // 23: granary.messaging.v1.NackResponse
+	(*ExtendRequest)(nil),              // 24: granary.messaging.v1.ExtendRequest
+	(*ExtendResponse)(nil),             // 25: granary.messaging.v1.ExtendResponse
+	(*ReleaseRequest)(nil),             // 26: granary.messaging.v1.ReleaseRequest
+	(*ReleaseResponse)(nil),            // 27: granary.messaging.v1.ReleaseResponse
+	(*AttachRequest)(nil),              // 28: granary.messaging.v1.AttachRequest
+	(*AttachResponse)(nil),             // 29: granary.messaging.v1.AttachResponse
+	nil,                                // 30: granary.messaging.v1.Message.HeadersEntry
+	(*durationpb.Duration)(nil),        // 31: google.protobuf.Duration
+	(*Webhook)(nil),                    // 32: granary.messaging.v1.Webhook
+	(*KafkaSink)(nil),                  // 33: granary.messaging.v1.KafkaSink
+	(*timestamppb.Timestamp)(nil),      // 34: google.protobuf.Timestamp
+	(*structpb.Value)(nil),             // 35: google.protobuf.Value
 }
 var file_granary_messaging_v1_subscription_proto_depIdxs = []int32{
 	0,  // 0: granary.messaging.v1.Subscription.mode:type_name -> granary.messaging.v1.Mode
-	29, // 1: granary.messaging.v1.Subscription.lease_duration:type_name -> google.protobuf.Duration
-	29, // 2: granary.messaging.v1.Subscription.min_backoff:type_name -> google.protobuf.Duration
-	29, // 3: granary.messaging.v1.Subscription.max_backoff:type_name -> google.protobuf.Duration
+	31, // 1: granary.messaging.v1.Subscription.lease_duration:type_name -> google.protobuf.Duration
+	31, // 2: granary.messaging.v1.Subscription.min_backoff:type_name -> google.protobuf.Duration
+	31, // 3: granary.messaging.v1.Subscription.max_backoff:type_name -> google.protobuf.Duration
 	2,  // 4: granary.messaging.v1.Subscription.kind:type_name -> granary.messaging.v1.KindSink
-	30, // 5: granary.messaging.v1.Subscription.webhook:type_name -> granary.messaging.v1.Webhook
-	31, // 6: granary.messaging.v1.Subscription.kafka:type_name -> granary.messaging.v1.KafkaSink
-	32, // 7: granary.messaging.v1.Start.time:type_name -> google.protobuf.Timestamp
+	32, // 5: granary.messaging.v1.Subscription.webhook:type_name -> granary.messaging.v1.Webhook
+	33, // 6: granary.messaging.v1.Subscription.kafka:type_name -> granary.messaging.v1.KafkaSink
+	34, // 7: granary.messaging.v1.Start.time:type_name -> google.protobuf.Timestamp
 	1,  // 8: granary.messaging.v1.SubscriptionStatus.subscription:type_name -> granary.messaging.v1.Subscription
-	32, // 9: granary.messaging.v1.SubscriptionStatus.oldest_time:type_name -> google.protobuf.Timestamp
+	34, // 9: granary.messaging.v1.SubscriptionStatus.oldest_time:type_name -> google.protobuf.Timestamp
 	1,  // 10: granary.messaging.v1.CreateSubscriptionRequest.subscription:type_name -> granary.messaging.v1.Subscription
 	3,  // 11: granary.messaging.v1.CreateSubscriptionRequest.start:type_name -> granary.messaging.v1.Start
 	1,  // 12: granary.messaging.v1.CreateSubscriptionResponse.subscription:type_name -> granary.messaging.v1.Subscription
 	4,  // 13: granary.messaging.v1.GetSubscriptionResponse.status:type_name -> granary.messaging.v1.SubscriptionStatus
 	4,  // 14: granary.messaging.v1.ListSubscriptionsResponse.subscriptions:type_name -> granary.messaging.v1.SubscriptionStatus
 	3,  // 15: granary.messaging.v1.SeekRequest.start:type_name -> granary.messaging.v1.Start
-	29, // 16: granary.messaging.v1.PullRequest.wait:type_name -> google.protobuf.Duration
-	17, // 17: granary.messaging.v1.PullResponse.messages:type_name -> granary.messaging.v1.Message
-	29, // 18: granary.messaging.v1.PullResponse.lease_duration:type_name -> google.protobuf.Duration
-	28, // 19: granary.messaging.v1.Message.headers:type_name -> granary.messaging.v1.Message.HeadersEntry
-	32, // 20: granary.messaging.v1.Message.time:type_name -> google.protobuf.Timestamp
-	33, // 21: granary.messaging.v1.Message.json:type_name -> google.protobuf.Value
-	29, // 22: granary.messaging.v1.NackRequest.delay:type_name -> google.protobuf.Duration
-	29, // 23: granary.messaging.v1.ExtendRequest.lease_duration:type_name -> google.protobuf.Duration
+	31, // 16: granary.messaging.v1.PullRequest.wait:type_name -> google.protobuf.Duration
+	19, // 17: granary.messaging.v1.PullResponse.messages:type_name -> granary.messaging.v1.Message
+	31, // 18: granary.messaging.v1.PullResponse.lease_duration:type_name -> google.protobuf.Duration
+	30, // 19: granary.messaging.v1.Message.headers:type_name -> granary.messaging.v1.Message.HeadersEntry
+	34, // 20: granary.messaging.v1.Message.time:type_name -> google.protobuf.Timestamp
+	35, // 21: granary.messaging.v1.Message.json:type_name -> google.protobuf.Value
+	31, // 22: granary.messaging.v1.NackRequest.delay:type_name -> google.protobuf.Duration
+	31, // 23: granary.messaging.v1.ExtendRequest.lease_duration:type_name -> google.protobuf.Duration
 	5,  // 24: granary.messaging.v1.SubscriptionService.CreateSubscription:input_type -> granary.messaging.v1.CreateSubscriptionRequest
 	7,  // 25: granary.messaging.v1.SubscriptionService.GetSubscription:input_type -> granary.messaging.v1.GetSubscriptionRequest
 	9,  // 26: granary.messaging.v1.SubscriptionService.ListSubscriptions:input_type -> granary.messaging.v1.ListSubscriptionsRequest
 	11, // 27: granary.messaging.v1.SubscriptionService.DeleteSubscription:input_type -> granary.messaging.v1.DeleteSubscriptionRequest
 	13, // 28: granary.messaging.v1.SubscriptionService.Seek:input_type -> granary.messaging.v1.SeekRequest
-	15, // 29: granary.messaging.v1.SubscriptionService.Pull:input_type -> granary.messaging.v1.PullRequest
-	18, // 30: granary.messaging.v1.SubscriptionService.Ack:input_type -> granary.messaging.v1.AckRequest
-	20, // 31: granary.messaging.v1.SubscriptionService.Nack:input_type -> granary.messaging.v1.NackRequest
-	22, // 32: granary.messaging.v1.SubscriptionService.Extend:input_type -> granary.messaging.v1.ExtendRequest
-	24, // 33: granary.messaging.v1.SubscriptionService.Release:input_type -> granary.messaging.v1.ReleaseRequest
-	26, // 34: granary.messaging.v1.SubscriptionService.Attach:input_type -> granary.messaging.v1.AttachRequest
-	6,  // 35: granary.messaging.v1.SubscriptionService.CreateSubscription:output_type -> granary.messaging.v1.CreateSubscriptionResponse
-	8,  // 36: granary.messaging.v1.SubscriptionService.GetSubscription:output_type -> granary.messaging.v1.GetSubscriptionResponse
-	10, // 37: granary.messaging.v1.SubscriptionService.ListSubscriptions:output_type -> granary.messaging.v1.ListSubscriptionsResponse
-	12, // 38: granary.messaging.v1.SubscriptionService.DeleteSubscription:output_type -> granary.messaging.v1.DeleteSubscriptionResponse
-	14, // 39: granary.messaging.v1.SubscriptionService.Seek:output_type -> granary.messaging.v1.SeekResponse
-	16, // 40: granary.messaging.v1.SubscriptionService.Pull:output_type -> granary.messaging.v1.PullResponse
-	19, // 41: granary.messaging.v1.SubscriptionService.Ack:output_type -> granary.messaging.v1.AckResponse
-	21, // 42: granary.messaging.v1.SubscriptionService.Nack:output_type -> granary.messaging.v1.NackResponse
-	23, // 43: granary.messaging.v1.SubscriptionService.Extend:output_type -> granary.messaging.v1.ExtendResponse
-	25, // 44: granary.messaging.v1.SubscriptionService.Release:output_type -> granary.messaging.v1.ReleaseResponse
-	27, // 45: granary.messaging.v1.SubscriptionService.Attach:output_type -> granary.messaging.v1.AttachResponse
-	35, // [35:46] is the sub-list for method output_type
-	24, // [24:35] is the sub-list for method input_type
+	15, // 29: granary.messaging.v1.SubscriptionService.Resume:input_type -> granary.messaging.v1.ResumeRequest
+	17, // 30: granary.messaging.v1.SubscriptionService.Pull:input_type -> granary.messaging.v1.PullRequest
+	20, // 31: granary.messaging.v1.SubscriptionService.Ack:input_type -> granary.messaging.v1.AckRequest
+	22, // 32: granary.messaging.v1.SubscriptionService.Nack:input_type -> granary.messaging.v1.NackRequest
+	24, // 33: granary.messaging.v1.SubscriptionService.Extend:input_type -> granary.messaging.v1.ExtendRequest
+	26, // 34: granary.messaging.v1.SubscriptionService.Release:input_type -> granary.messaging.v1.ReleaseRequest
+	28, // 35: granary.messaging.v1.SubscriptionService.Attach:input_type -> granary.messaging.v1.AttachRequest
+	6,  // 36: granary.messaging.v1.SubscriptionService.CreateSubscription:output_type -> granary.messaging.v1.CreateSubscriptionResponse
+	8,  // 37: granary.messaging.v1.SubscriptionService.GetSubscription:output_type -> granary.messaging.v1.GetSubscriptionResponse
+	10, // 38: granary.messaging.v1.SubscriptionService.ListSubscriptions:output_type -> granary.messaging.v1.ListSubscriptionsResponse
+	12, // 39: granary.messaging.v1.SubscriptionService.DeleteSubscription:output_type -> granary.messaging.v1.DeleteSubscriptionResponse
+	14, // 40: granary.messaging.v1.SubscriptionService.Seek:output_type -> granary.messaging.v1.SeekResponse
+	16, // 41: granary.messaging.v1.SubscriptionService.Resume:output_type -> granary.messaging.v1.ResumeResponse
+	18, // 42: granary.messaging.v1.SubscriptionService.Pull:output_type -> granary.messaging.v1.PullResponse
+	21, // 43: granary.messaging.v1.SubscriptionService.Ack:output_type -> granary.messaging.v1.AckResponse
+	23, // 44: granary.messaging.v1.SubscriptionService.Nack:output_type -> granary.messaging.v1.NackResponse
+	25, // 45: granary.messaging.v1.SubscriptionService.Extend:output_type -> granary.messaging.v1.ExtendResponse
+	27, // 46: granary.messaging.v1.SubscriptionService.Release:output_type -> granary.messaging.v1.ReleaseResponse
+	29, // 47: granary.messaging.v1.SubscriptionService.Attach:output_type -> granary.messaging.v1.AttachResponse
+	36, // [36:48] is the sub-list for method output_type
+	24, // [24:36] is the sub-list for method input_type
 	24, // [24:24] is the sub-list for extension type_name
 	24, // [24:24] is the sub-list for extension extendee
 	0,  // [0:24] is the sub-list for field type_name
@@ -2043,7 +2156,7 @@ func file_granary_messaging_v1_subscription_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_messaging_v1_subscription_proto_rawDesc), len(file_granary_messaging_v1_subscription_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   28,
+			NumMessages:   30,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

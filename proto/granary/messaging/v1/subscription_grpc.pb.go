@@ -24,6 +24,7 @@ const (
 	SubscriptionService_ListSubscriptions_FullMethodName  = "/granary.messaging.v1.SubscriptionService/ListSubscriptions"
 	SubscriptionService_DeleteSubscription_FullMethodName = "/granary.messaging.v1.SubscriptionService/DeleteSubscription"
 	SubscriptionService_Seek_FullMethodName               = "/granary.messaging.v1.SubscriptionService/Seek"
+	SubscriptionService_Resume_FullMethodName             = "/granary.messaging.v1.SubscriptionService/Resume"
 	SubscriptionService_Pull_FullMethodName               = "/granary.messaging.v1.SubscriptionService/Pull"
 	SubscriptionService_Ack_FullMethodName                = "/granary.messaging.v1.SubscriptionService/Ack"
 	SubscriptionService_Nack_FullMethodName               = "/granary.messaging.v1.SubscriptionService/Nack"
@@ -48,6 +49,8 @@ type SubscriptionServiceClient interface {
 	DeleteSubscription(ctx context.Context, in *DeleteSubscriptionRequest, opts ...grpc.CallOption) (*DeleteSubscriptionResponse, error)
 	// Seek moves a subscription, ends its leases and forgets its acknowledgements.
 	Seek(ctx context.Context, in *SeekRequest, opts ...grpc.CallOption) (*SeekResponse, error)
+	// Resume continues the deliveries of a webhook that a 410 response has paused. Safe to repeat.
+	Resume(ctx context.Context, in *ResumeRequest, opts ...grpc.CallOption) (*ResumeResponse, error)
 	// Pull leases a batch of messages.
 	Pull(ctx context.Context, in *PullRequest, opts ...grpc.CallOption) (*PullResponse, error)
 	// Ack acknowledges all the listed messages or none. After it succeeds they are not leased again. Safe to repeat.
@@ -114,6 +117,16 @@ func (c *subscriptionServiceClient) Seek(ctx context.Context, in *SeekRequest, o
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(SeekResponse)
 	err := c.cc.Invoke(ctx, SubscriptionService_Seek_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *subscriptionServiceClient) Resume(ctx context.Context, in *ResumeRequest, opts ...grpc.CallOption) (*ResumeResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ResumeResponse)
+	err := c.cc.Invoke(ctx, SubscriptionService_Resume_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -205,6 +218,8 @@ type SubscriptionServiceServer interface {
 	DeleteSubscription(context.Context, *DeleteSubscriptionRequest) (*DeleteSubscriptionResponse, error)
 	// Seek moves a subscription, ends its leases and forgets its acknowledgements.
 	Seek(context.Context, *SeekRequest) (*SeekResponse, error)
+	// Resume continues the deliveries of a webhook that a 410 response has paused. Safe to repeat.
+	Resume(context.Context, *ResumeRequest) (*ResumeResponse, error)
 	// Pull leases a batch of messages.
 	Pull(context.Context, *PullRequest) (*PullResponse, error)
 	// Ack acknowledges all the listed messages or none. After it succeeds they are not leased again. Safe to repeat.
@@ -241,6 +256,9 @@ func (UnimplementedSubscriptionServiceServer) DeleteSubscription(context.Context
 }
 func (UnimplementedSubscriptionServiceServer) Seek(context.Context, *SeekRequest) (*SeekResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Seek not implemented")
+}
+func (UnimplementedSubscriptionServiceServer) Resume(context.Context, *ResumeRequest) (*ResumeResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Resume not implemented")
 }
 func (UnimplementedSubscriptionServiceServer) Pull(context.Context, *PullRequest) (*PullResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Pull not implemented")
@@ -367,6 +385,24 @@ func _SubscriptionService_Seek_Handler(srv interface{}, ctx context.Context, dec
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(SubscriptionServiceServer).Seek(ctx, req.(*SeekRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _SubscriptionService_Resume_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ResumeRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SubscriptionServiceServer).Resume(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SubscriptionService_Resume_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SubscriptionServiceServer).Resume(ctx, req.(*ResumeRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -498,6 +534,10 @@ var SubscriptionService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Seek",
 			Handler:    _SubscriptionService_Seek_Handler,
+		},
+		{
+			MethodName: "Resume",
+			Handler:    _SubscriptionService_Resume_Handler,
 		},
 		{
 			MethodName: "Pull",
