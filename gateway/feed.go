@@ -7,10 +7,13 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/broker"
 	"github.com/granary-dev/granary/internal/broker/queue"
+	"github.com/granary-dev/granary/internal/problem"
 	"github.com/granary-dev/granary/internal/view"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
@@ -19,6 +22,7 @@ const (
 	feedInterval   = time.Second
 	maxFeedBackoff = 15 * time.Second
 	feedWait       = time.Minute
+	lagInterval    = 10 * time.Second
 	// feedConsumer is the same on every node, so that a new leader can release its predecessor's leases.
 	feedConsumer = "granary"
 )
@@ -27,14 +31,32 @@ const (
 func (g *Gateway) startBroker(all *grains.Catalog) {
 	g.broker = broker.New(all, g.router, broker.SystemClock{})
 	g.broker.Admit = g.admitSource
+	if source, ok := g.opts.Cluster.(interface{ Problems() *problem.Board }); ok {
+		g.broker.Problems = source.Problems()
+	}
 	g.views = &view.Service{Broker: g.broker, Scanner: g.scanner, Catalog: g.sqlCatalog, Limits: g.sql.limits}
+	lag := &broker.LagMonitor{Broker: g.broker, Selects: g.leadsSubscription}
+	failures := newFeedFailures()
+	if g.opts.Metrics != nil {
+		g.opts.Metrics.MustRegister(lag, failures)
+	}
 	if g.opts.Connectors != nil && g.opts.Metrics != nil {
 		g.opts.Metrics.MustRegister(g.opts.Connectors)
 	}
 	if _, ok := all.Kind(queue.RegistryKind); ok {
 		// The two lists come from different shards, and one may be unavailable.
-		g.running.Go(func() { g.superviseFeeds(g.feeds) })
-		g.running.Go(func() { g.superviseFeeds(g.viewFeeds) })
+		g.running.Go(func() { g.superviseFeeds(g.feeds, failures) })
+		g.running.Go(func() { g.superviseFeeds(g.viewFeeds, failures) })
+		g.running.Go(func() { g.sampleLag(lag) })
+	}
+}
+
+func (g *Gateway) sampleLag(m *broker.LagMonitor) {
+	ctx, cancel := g.untilStopping(context.Background())
+	defer cancel()
+	for pause := feedInterval; ctx.Err() == nil; pause = lagInterval {
+		broker.SystemClock{}.Wait(ctx, nil, pause)
+		m.Sample(ctx)
 	}
 }
 
@@ -47,40 +69,46 @@ func (g *Gateway) leadsSubscription(name string) bool {
 	return shard <= uint64(len(leaders)) && leaders[shard-1].Node == g.opts.Cluster.View().Self
 }
 
-// feeder runs until its context ends or an error occurs.
-type feeder func(ctx context.Context, b *broker.Broker, name string) error
+// feed is a push subscription, source or view.
+type feed struct {
+	typ     feedType
+	subject string
+	// run, the feeder, returns when its context ends or an error occurs.
+	run func(ctx context.Context, b *broker.Broker, name string) error
+}
 
 // feeds returns the cluster's push subscriptions and sources by name.
-func (g *Gateway) feeds(ctx context.Context) (map[string]feeder, error) {
-	all := map[string]feeder{}
+func (g *Gateway) feeds(ctx context.Context) (map[string]feed, error) {
+	all := map[string]feed{}
 	pushed, err := g.broker.Pushed(ctx)
 	for _, s := range pushed {
-		all[s.Name] = g.push
+		all[s.Name] = feed{pushFeed, s.Name, g.push}
 	}
 	if c := g.opts.Connectors; c != nil {
 		for _, name := range c.Sources() {
-			all[name] = c.RunSource
+			all[name] = feed{sourceFeed, name, c.RunSource}
 		}
 	}
 	return all, err
 }
 
 // viewFeeds returns the cluster's views. It relies on [Gateway.feeds] to keep the broker's topics current.
-func (g *Gateway) viewFeeds(ctx context.Context) (map[string]feeder, error) {
+func (g *Gateway) viewFeeds(ctx context.Context) (map[string]feed, error) {
 	if !g.broker.MayHaveViews() {
 		return nil, nil
 	}
-	all := map[string]feeder{}
+	all := map[string]feed{}
 	views, err := g.broker.Views(ctx)
 	for _, d := range views {
-		all[fmt.Sprintf("view %s (%d)", d.Name, d.Id)] = func(ctx context.Context, _ *broker.Broker, _ string) error {
-			return g.runView(ctx, d)
-		}
+		run := func(ctx context.Context, _ *broker.Broker, _ string) error { return g.runView(ctx, d) }
+		all[fmt.Sprintf("view %s (%d)", d.Name, d.Id)] = feed{viewFeed, d.Name, run}
 	}
 	return all, err
 }
 
-func (g *Gateway) superviseFeeds(list func(context.Context) (map[string]feeder, error)) {
+func (g *Gateway) superviseFeeds(
+	list func(context.Context) (map[string]feed, error), failures *prometheus.CounterVec,
+) {
 	ctx, cancel := g.untilStopping(context.Background())
 	defer cancel()
 	running := map[string]context.CancelFunc{}
@@ -92,14 +120,14 @@ func (g *Gateway) superviseFeeds(list func(context.Context) (map[string]feeder, 
 		}
 		stale := running
 		running = map[string]context.CancelFunc{}
-		for name, run := range feeds {
+		for name, f := range feeds {
 			if !g.leadsSubscription(name) {
 				continue
 			}
 			if running[name] = stale[name]; running[name] == nil {
 				feedCtx, stop := context.WithCancel(ctx)
 				running[name] = stop
-				g.running.Go(func() { g.keepFeeding(feedCtx, name, run) })
+				g.running.Go(func() { g.keepFeeding(feedCtx, name, f, failures) })
 			}
 			delete(stale, name)
 		}
@@ -110,10 +138,13 @@ func (g *Gateway) superviseFeeds(list func(context.Context) (map[string]feeder, 
 }
 
 // keepFeeding restarts a feeder after errors, more slowly while they persist.
-func (g *Gateway) keepFeeding(ctx context.Context, name string, run feeder) {
+func (g *Gateway) keepFeeding(ctx context.Context, name string, f feed, failures *prometheus.CounterVec) {
+	health := &feedHealth{feed: f, board: g.broker.Problems, failures: failures.WithLabelValues(string(f.typ), f.subject)}
+	defer failures.DeleteLabelValues(string(f.typ), f.subject)
+	defer health.clear()
 	for backoff := feedInterval; ctx.Err() == nil; {
 		start := time.Now()
-		err := run(ctx, g.broker, name)
+		err := health.attempt(ctx, g.broker, name)
 		if ctx.Err() != nil {
 			return
 		}
@@ -121,7 +152,7 @@ func (g *Gateway) keepFeeding(ctx context.Context, name string, run feeder) {
 			backoff = feedInterval
 		}
 		pause := cmp.Or(answer.Of(err).RetryAfter, feedInterval)
-		if r := answer.Of(err); r.RetryAfter == 0 && r.Reason != queue.UnknownSubscription {
+		if !transient(err) {
 			pause, backoff = backoff, min(2*backoff, maxFeedBackoff)
 			g.log.Warn("a push subscription, source or view failed", "name", name, "error", err, "retry_in", pause)
 		}

@@ -36,6 +36,8 @@ type Load struct {
 	Thrashing bool
 	// SealingDebt of the worst shard that it leads, in segments.
 	SealingDebt float64
+	// Problems is nil if there are none.
+	Problems *Problems
 }
 
 // Fraction of what the node can do: by whatever is used most.
@@ -89,7 +91,8 @@ func (l *Load) Message() *granaryv1.NodeLoad {
 		Load: l.Fraction(), Cpu: l.CPU, Queue: l.Queue, Work: l.Work.Message(), MemoryBytes: l.MemoryBytes, MemoryLimitBytes: l.MemoryLimit,
 		DiskFreeBytes: l.DiskFree, DiskTotalBytes: l.DiskTotal, DiskReserveBytes: l.DiskReserve,
 		SuspendedGrains: l.SuspendedGrains, JournalAheadSeconds: l.JournalAhead.Seconds(), StorageProblem: l.StorageProblem,
-		RefusedCallsPerSecond: l.RefusedCalls, Thrashing: l.Thrashing, SealingDebtSegments: l.SealingDebt}
+		RefusedCallsPerSecond: l.RefusedCalls, Thrashing: l.Thrashing, SealingDebtSegments: l.SealingDebt,
+		Problems: l.Problems.warnings(0)}
 }
 
 // LoadOf is the load of another node that came over the wire.
@@ -99,7 +102,7 @@ func LoadOf(m *granaryv1.NodeLoad) *Load {
 		DiskFree: m.GetDiskFreeBytes(), DiskTotal: m.GetDiskTotalBytes(), DiskReserve: m.GetDiskReserveBytes()}
 	l.SuspendedGrains, l.StorageProblem = m.GetSuspendedGrains(), m.GetStorageProblem()
 	l.RefusedCalls, l.SealingDebt = m.GetRefusedCallsPerSecond(), m.GetSealingDebtSegments()
-	l.Thrashing = m.GetThrashing()
+	l.Thrashing, l.Problems = m.GetThrashing(), problemsOf(m.GetProblems())
 	l.JournalAhead = time.Duration(m.GetJournalAheadSeconds() * float64(time.Second))
 	if w := m.GetWork(); w != nil {
 		l.Work = *ShardLoadOf(w)

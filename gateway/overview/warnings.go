@@ -30,8 +30,8 @@ var conditions = []condition{
 
 func (c condition) affects(n Node) bool { return n.Status == Up && n.Load != nil && c.holds(n.Load) }
 
-// Warnings returns the nodes' lack of capacity. It does not degrade the cluster, or a rolling upgrade that waits for
-// health would stop under load, although it risks no data.
+// Warnings returns the nodes' lack of capacity and their problems. Neither degrades the cluster, or a rolling upgrade
+// that waits for health would stop under load or for a failing webhook, although it risks no data.
 func (v *View) Warnings() (all []*granaryv1.Warning) {
 	for _, c := range conditions {
 		for _, n := range v.Nodes {
@@ -41,7 +41,7 @@ func (v *View) Warnings() (all []*granaryv1.Warning) {
 			}
 		}
 	}
-	return all
+	return append(all, v.problems()...)
 }
 
 // warningNotices has no measurements, so that the sentence changes only when a condition does.

@@ -20,6 +20,7 @@ import (
 	"github.com/granary-dev/granary/gateway/intake"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/broker/queue"
+	"github.com/granary-dev/granary/internal/problem"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
 )
 
@@ -68,6 +69,8 @@ func (SystemClock) Wait(ctx context.Context, c <-chan struct{}, timeout time.Dur
 type Broker struct {
 	// Admit, if set before the first use, waits until a producer may publish. Call done after the commit.
 	Admit func(ctx context.Context, producer string, messages, bytes int) (done func(), err error)
+	// Problems is the board for the workers that use this broker. It may be nil.
+	Problems *problem.Board
 
 	catalog *grains.Catalog
 	router  routing.Router

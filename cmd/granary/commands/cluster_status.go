@@ -76,6 +76,7 @@ type warningJSON struct {
 	NodeID    uint64 `json:"nodeId"`
 	Message   string `json:"message"`
 	Remedy    string `json:"remedy"`
+	Subject   string `json:"subject,omitempty"`
 }
 
 func (a *app) clusterStatus(ctx context.Context, t *target) error {
@@ -115,7 +116,8 @@ func healthy(s *granaryv1.StatusResponse) bool {
 func statusOf(s *granaryv1.StatusResponse) statusJSON {
 	var warnings []warningJSON
 	for _, w := range s.GetWarnings() {
-		warnings = append(warnings, warningJSON{w.GetCondition(), w.GetNodeId(), w.GetMessage(), w.GetRemedy()})
+		warnings = append(warnings, warningJSON{
+			w.GetCondition(), w.GetNodeId(), w.GetMessage(), w.GetRemedy(), w.GetSubject()})
 	}
 	return statusJSON{
 		enumName(s.GetHealth().String(), "CLUSTER_HEALTH_"), s.GetSentence(), s.GetClusterId(), s.GetClusterName(), s.GetNodeId(), s.GetNodeName(), s.GetVersion(),

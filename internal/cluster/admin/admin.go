@@ -21,6 +21,7 @@ import (
 	"github.com/granary-dev/granary/internal/cluster/peer"
 	"github.com/granary-dev/granary/internal/cluster/versions"
 	"github.com/granary-dev/granary/internal/flow"
+	"github.com/granary-dev/granary/internal/problem"
 	metav1 "github.com/granary-dev/granary/proto/granary/meta/v1"
 )
 
@@ -45,6 +46,9 @@ func NewCluster(e *engine.Engine, m *metrics.Meter, n *peer.Network, v *versions
 
 // Flow returns the flow control for the node's gateway.
 func (c *Cluster) Flow() *flow.Controller { return c.meter.Flow }
+
+// Problems returns the node's problem board.
+func (c *Cluster) Problems() *problem.Board { return c.meter.Problems() }
 
 // record commits a command to the meta group. The result may be a refusal.
 func (c *Cluster) record(ctx context.Context, what string, cmd *metav1.Command) (*metav1.Result, error) {

@@ -20,6 +20,7 @@ import (
 	"github.com/granary-dev/granary/internal/cluster/split"
 	"github.com/granary-dev/granary/internal/clusterversion"
 	"github.com/granary-dev/granary/internal/flow"
+	"github.com/granary-dev/granary/internal/problem"
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
@@ -44,6 +45,9 @@ func NewStandalone(e *engine.Engine, m *metrics.Meter, version string) *Standalo
 
 // Flow returns the flow control for the node's gateway.
 func (s *Standalone) Flow() *flow.Controller { return s.meter.Flow }
+
+// Problems returns the node's problem board.
+func (s *Standalone) Problems() *problem.Board { return s.meter.Problems() }
 
 // View describes the node and its shards.
 func (s *Standalone) View() *overview.View {

@@ -20,6 +20,7 @@ import (
 	"github.com/granary-dev/granary/internal/cluster/multiraft"
 	"github.com/granary-dev/granary/internal/cluster/replica"
 	"github.com/granary-dev/granary/internal/cluster/tasks"
+	"github.com/granary-dev/granary/internal/problem"
 	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/entry"
 )
@@ -73,6 +74,8 @@ type Engine struct {
 	CommitDelay atomic.Int64
 	// BatchSize is for [actors.Config.BatchSize]. It is 0 on a node without tuning.
 	BatchSize atomic.Int64
+	// Problems is shared by all parts of the node.
+	Problems problem.Board
 
 	peers    Peers
 	queue    raftQueue

@@ -161,7 +161,7 @@ func (m *Meter) Load() *overview.Load {
 		SuspendedGrains: uint64(stats.Suspended), DiskBytes: disk.StoreBytes + disk.SegmentBytes,
 		CPU: s.cpu, Queue: s.queue, Work: s.total, MemoryBytes: s.memory, MemoryLimit: m.memoryLimit,
 		StorageProblem: disk.Problem, RefusedCalls: s.refused, Thrashing: s.thrashing,
-		SealingDebt: m.engine.SealingDebt()}
+		SealingDebt: m.engine.SealingDebt(), Problems: summarize(m.Problems().List())}
 	for _, st := range m.engine.Statuses() {
 		if st.Leading {
 			l.JournalAhead = max(l.JournalAhead, time.Duration(st.Ahead)*time.Microsecond)

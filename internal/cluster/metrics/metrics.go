@@ -157,6 +157,7 @@ func (m *Meter) Describe(ch chan<- *prometheus.Desc) {
 	for _, f := range figures {
 		ch <- f.desc
 	}
+	ch <- problemDesc
 	for _, d := range shardDescs {
 		ch <- d
 	}
@@ -178,6 +179,7 @@ func (m *Meter) Collect(ch chan<- prometheus.Metric) {
 	}
 	collectCommits(ch, &r.stats.Commits)
 	m.collectShards(ch)
+	m.collectProblems(ch)
 }
 
 var (

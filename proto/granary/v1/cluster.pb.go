@@ -323,7 +323,7 @@ type StatusResponse struct {
 	SuspendedGrains uint64 `protobuf:"varint,19,opt,name=suspended_grains,json=suspendedGrains,proto3" json:"suspended_grains,omitempty"`
 	// Largest lead of any shard's journal time over the clock; 0 if under two seconds.
 	JournalAheadSeconds float64 `protobuf:"fixed64,20,opt,name=journal_ahead_seconds,json=journalAheadSeconds,proto3" json:"journal_ahead_seconds,omitempty"`
-	// Conditions that cost performance. They do not affect health.
+	// Conditions that cost performance or need an operator. They do not affect health.
 	Warnings      []*Warning `protobuf:"bytes,21,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -506,17 +506,19 @@ func (x *StatusResponse) GetWarnings() []*Warning {
 	return nil
 }
 
-// Warning is a lack of capacity on one node.
+// Warning is a lack of capacity on one node, or work that needs an operator, such as a failing view.
 type Warning struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// "overload", "thrashing" or "sealing_debt". Later releases may add more.
+	// A fixed name such as "overload" or "view_failing"; see docs/monitoring.md. Later releases may add more.
 	Condition string `protobuf:"bytes,1,opt,name=condition,proto3" json:"condition,omitempty"`
 	// Id of the node.
 	NodeId uint64 `protobuf:"varint,2,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	// Human-readable description.
 	Message string `protobuf:"bytes,3,opt,name=message,proto3" json:"message,omitempty"`
 	// What the operator can do.
-	Remedy        string `protobuf:"bytes,4,opt,name=remedy,proto3" json:"remedy,omitempty"`
+	Remedy string `protobuf:"bytes,4,opt,name=remedy,proto3" json:"remedy,omitempty"`
+	// What is affected, such as the name of a view. Empty if it is the node or the cluster.
+	Subject       string `protobuf:"bytes,5,opt,name=subject,proto3" json:"subject,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -575,6 +577,13 @@ func (x *Warning) GetMessage() string {
 func (x *Warning) GetRemedy() string {
 	if x != nil {
 		return x.Remedy
+	}
+	return ""
+}
+
+func (x *Warning) GetSubject() string {
+	if x != nil {
+		return x.Subject
 	}
 	return ""
 }
@@ -1444,8 +1453,10 @@ type NodeLoad struct {
 	Thrashing bool `protobuf:"varint,19,opt,name=thrashing,proto3" json:"thrashing,omitempty"`
 	// How far sealing has fallen behind in the worst shard that the node leads, in segments.
 	SealingDebtSegments float64 `protobuf:"fixed64,20,opt,name=sealing_debt_segments,json=sealingDebtSegments,proto3" json:"sealing_debt_segments,omitempty"`
-	unknownFields       protoimpl.UnknownFields
-	sizeCache           protoimpl.SizeCache
+	// Work on the node that needs an operator. The node id is not set.
+	Problems      []*Warning `protobuf:"bytes,21,rep,name=problems,proto3" json:"problems,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *NodeLoad) Reset() {
@@ -1616,6 +1627,13 @@ func (x *NodeLoad) GetSealingDebtSegments() float64 {
 		return x.SealingDebtSegments
 	}
 	return 0
+}
+
+func (x *NodeLoad) GetProblems() []*Warning {
+	if x != nil {
+		return x.Problems
+	}
+	return nil
 }
 
 // ShardLoad is the load of one or more shard leaders over the last few seconds.
@@ -2655,12 +2673,13 @@ const file_granary_v1_cluster_proto_rawDesc = "" +
 	"\x0fcluster_version\x18\x12 \x01(\rR\x0eclusterVersion\x12)\n" +
 	"\x10suspended_grains\x18\x13 \x01(\x04R\x0fsuspendedGrains\x122\n" +
 	"\x15journal_ahead_seconds\x18\x14 \x01(\x01R\x13journalAheadSeconds\x12/\n" +
-	"\bwarnings\x18\x15 \x03(\v2\x13.granary.v1.WarningR\bwarnings\"r\n" +
+	"\bwarnings\x18\x15 \x03(\v2\x13.granary.v1.WarningR\bwarnings\"\x8c\x01\n" +
 	"\aWarning\x12\x1c\n" +
 	"\tcondition\x18\x01 \x01(\tR\tcondition\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\x04R\x06nodeId\x12\x18\n" +
 	"\amessage\x18\x03 \x01(\tR\amessage\x12\x16\n" +
-	"\x06remedy\x18\x04 \x01(\tR\x06remedy\"\x12\n" +
+	"\x06remedy\x18\x04 \x01(\tR\x06remedy\x12\x18\n" +
+	"\asubject\x18\x05 \x01(\tR\asubject\"\x12\n" +
 	"\x10ListNodesRequest\";\n" +
 	"\x11ListNodesResponse\x12&\n" +
 	"\x05nodes\x18\x01 \x03(\v2\x10.granary.v1.NodeR\x05nodes\"\xf4\x03\n" +
@@ -2720,7 +2739,7 @@ const file_granary_v1_cluster_proto_rawDesc = "" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\"G\n" +
 	"\x12SplitShardResponse\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x1b\n" +
-	"\tnew_shard\x18\x02 \x01(\x04R\bnewShard\"\x81\x06\n" +
+	"\tnew_shard\x18\x02 \x01(\x04R\bnewShard\"\xb2\x06\n" +
 	"\bNodeLoad\x12\x14\n" +
 	"\x05turns\x18\x01 \x01(\x04R\x05turns\x12'\n" +
 	"\x0fresident_grains\x18\x02 \x01(\x04R\x0eresidentGrains\x12%\n" +
@@ -2743,7 +2762,8 @@ const file_granary_v1_cluster_proto_rawDesc = "" +
 	"\x0fstorage_problem\x18\x11 \x01(\tR\x0estorageProblem\x127\n" +
 	"\x18refused_calls_per_second\x18\x12 \x01(\x01R\x15refusedCallsPerSecond\x12\x1c\n" +
 	"\tthrashing\x18\x13 \x01(\bR\tthrashing\x122\n" +
-	"\x15sealing_debt_segments\x18\x14 \x01(\x01R\x13sealingDebtSegments\"\xa8\x02\n" +
+	"\x15sealing_debt_segments\x18\x14 \x01(\x01R\x13sealingDebtSegments\x12/\n" +
+	"\bproblems\x18\x15 \x03(\v2\x13.granary.v1.WarningR\bproblems\"\xa8\x02\n" +
 	"\tShardLoad\x12*\n" +
 	"\x11events_per_second\x18\x01 \x01(\x01R\x0feventsPerSecond\x12(\n" +
 	"\x10turns_per_second\x18\x02 \x01(\x01R\x0eturnsPerSecond\x12(\n" +
@@ -2920,39 +2940,40 @@ var file_granary_v1_cluster_proto_depIdxs = []int32{
 	16, // 10: granary.v1.PlanResponse.recent:type_name -> granary.v1.PlannedChange
 	33, // 11: granary.v1.PlannedChange.time:type_name -> google.protobuf.Timestamp
 	20, // 12: granary.v1.NodeLoad.work:type_name -> granary.v1.ShardLoad
-	23, // 13: granary.v1.ListShardsResponse.shards:type_name -> granary.v1.Shard
-	24, // 14: granary.v1.Shard.replicas:type_name -> granary.v1.Replica
-	25, // 15: granary.v1.Shard.wish:type_name -> granary.v1.WishedReplica
-	26, // 16: granary.v1.Shard.moves:type_name -> granary.v1.Move
-	20, // 17: granary.v1.Shard.load:type_name -> granary.v1.ShardLoad
-	3,  // 18: granary.v1.Replica.role:type_name -> granary.v1.ReplicaRole
-	33, // 19: granary.v1.Replica.last_heard:type_name -> google.protobuf.Timestamp
-	3,  // 20: granary.v1.WishedReplica.role:type_name -> granary.v1.ReplicaRole
-	29, // 21: granary.v1.TableResponse.shards:type_name -> granary.v1.TableShard
-	32, // 22: granary.v1.ListHotGrainsResponse.grains:type_name -> granary.v1.HotGrain
-	4,  // 23: granary.v1.ClusterService.Status:input_type -> granary.v1.StatusRequest
-	7,  // 24: granary.v1.ClusterService.ListNodes:input_type -> granary.v1.ListNodesRequest
-	21, // 25: granary.v1.ClusterService.ListShards:input_type -> granary.v1.ListShardsRequest
-	27, // 26: granary.v1.ClusterService.Table:input_type -> granary.v1.TableRequest
-	30, // 27: granary.v1.ClusterService.ListHotGrains:input_type -> granary.v1.ListHotGrainsRequest
-	10, // 28: granary.v1.ClusterService.DrainNode:input_type -> granary.v1.DrainNodeRequest
-	17, // 29: granary.v1.ClusterService.SplitShard:input_type -> granary.v1.SplitShardRequest
-	12, // 30: granary.v1.ClusterService.MoveShard:input_type -> granary.v1.MoveShardRequest
-	14, // 31: granary.v1.ClusterService.Plan:input_type -> granary.v1.PlanRequest
-	5,  // 32: granary.v1.ClusterService.Status:output_type -> granary.v1.StatusResponse
-	8,  // 33: granary.v1.ClusterService.ListNodes:output_type -> granary.v1.ListNodesResponse
-	22, // 34: granary.v1.ClusterService.ListShards:output_type -> granary.v1.ListShardsResponse
-	28, // 35: granary.v1.ClusterService.Table:output_type -> granary.v1.TableResponse
-	31, // 36: granary.v1.ClusterService.ListHotGrains:output_type -> granary.v1.ListHotGrainsResponse
-	11, // 37: granary.v1.ClusterService.DrainNode:output_type -> granary.v1.DrainNodeResponse
-	18, // 38: granary.v1.ClusterService.SplitShard:output_type -> granary.v1.SplitShardResponse
-	13, // 39: granary.v1.ClusterService.MoveShard:output_type -> granary.v1.MoveShardResponse
-	15, // 40: granary.v1.ClusterService.Plan:output_type -> granary.v1.PlanResponse
-	32, // [32:41] is the sub-list for method output_type
-	23, // [23:32] is the sub-list for method input_type
-	23, // [23:23] is the sub-list for extension type_name
-	23, // [23:23] is the sub-list for extension extendee
-	0,  // [0:23] is the sub-list for field type_name
+	6,  // 13: granary.v1.NodeLoad.problems:type_name -> granary.v1.Warning
+	23, // 14: granary.v1.ListShardsResponse.shards:type_name -> granary.v1.Shard
+	24, // 15: granary.v1.Shard.replicas:type_name -> granary.v1.Replica
+	25, // 16: granary.v1.Shard.wish:type_name -> granary.v1.WishedReplica
+	26, // 17: granary.v1.Shard.moves:type_name -> granary.v1.Move
+	20, // 18: granary.v1.Shard.load:type_name -> granary.v1.ShardLoad
+	3,  // 19: granary.v1.Replica.role:type_name -> granary.v1.ReplicaRole
+	33, // 20: granary.v1.Replica.last_heard:type_name -> google.protobuf.Timestamp
+	3,  // 21: granary.v1.WishedReplica.role:type_name -> granary.v1.ReplicaRole
+	29, // 22: granary.v1.TableResponse.shards:type_name -> granary.v1.TableShard
+	32, // 23: granary.v1.ListHotGrainsResponse.grains:type_name -> granary.v1.HotGrain
+	4,  // 24: granary.v1.ClusterService.Status:input_type -> granary.v1.StatusRequest
+	7,  // 25: granary.v1.ClusterService.ListNodes:input_type -> granary.v1.ListNodesRequest
+	21, // 26: granary.v1.ClusterService.ListShards:input_type -> granary.v1.ListShardsRequest
+	27, // 27: granary.v1.ClusterService.Table:input_type -> granary.v1.TableRequest
+	30, // 28: granary.v1.ClusterService.ListHotGrains:input_type -> granary.v1.ListHotGrainsRequest
+	10, // 29: granary.v1.ClusterService.DrainNode:input_type -> granary.v1.DrainNodeRequest
+	17, // 30: granary.v1.ClusterService.SplitShard:input_type -> granary.v1.SplitShardRequest
+	12, // 31: granary.v1.ClusterService.MoveShard:input_type -> granary.v1.MoveShardRequest
+	14, // 32: granary.v1.ClusterService.Plan:input_type -> granary.v1.PlanRequest
+	5,  // 33: granary.v1.ClusterService.Status:output_type -> granary.v1.StatusResponse
+	8,  // 34: granary.v1.ClusterService.ListNodes:output_type -> granary.v1.ListNodesResponse
+	22, // 35: granary.v1.ClusterService.ListShards:output_type -> granary.v1.ListShardsResponse
+	28, // 36: granary.v1.ClusterService.Table:output_type -> granary.v1.TableResponse
+	31, // 37: granary.v1.ClusterService.ListHotGrains:output_type -> granary.v1.ListHotGrainsResponse
+	11, // 38: granary.v1.ClusterService.DrainNode:output_type -> granary.v1.DrainNodeResponse
+	18, // 39: granary.v1.ClusterService.SplitShard:output_type -> granary.v1.SplitShardResponse
+	13, // 40: granary.v1.ClusterService.MoveShard:output_type -> granary.v1.MoveShardResponse
+	15, // 41: granary.v1.ClusterService.Plan:output_type -> granary.v1.PlanResponse
+	33, // [33:42] is the sub-list for method output_type
+	24, // [24:33] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_granary_v1_cluster_proto_init() }
