@@ -8,10 +8,11 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/granary-dev/granary/persistence/entry"
 )
 
 // failures counts what a store reports.
@@ -73,29 +74,31 @@ func TestDamageStopsCompactions(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer s.Close()
 	if err := s.Damaged(); err != nil {
 		t.Fatalf("before it was met: %v", err)
 	}
-	for deadline := time.Now().Add(20 * time.Second); s.Damaged() == nil; {
-		write(s, "~a", "2") // overlaps, so that a compaction has to read it
-		if err := s.db.Flush(); err != nil {
-			t.Fatal(err)
-		}
-		if time.Now().After(deadline) {
-			t.Fatal("no compaction has met the damage")
-		}
+	for range level0Compacts { // enough overlapping tables for a compaction, which has to read the corrupt one
+		must(t, addSublevel(s, "~a"))
 	}
+	awaitTrue(t, "a compaction meets the corruption", func() bool { return s.Damaged() != nil })
 	if err := s.Damaged(); !strings.Contains(err.Error(), damaged) || strings.Contains(err.Error(), "\n") {
 		t.Errorf("the damage is in %s, told is: %v", damaged, err)
 	}
-	for range 8 { // each could start a compaction
-		write(s, "~b", "3")
-		if err := s.db.Flush(); err != nil {
-			t.Fatal(err)
+	// Repair and shutdown need writes however deep L0 gets, and a manual compaction must not wait for the repair.
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		for range 2 * level0Stalls {
+			err = errors.Join(err, addSublevel(s, "~b"))
 		}
-	}
-	time.Sleep(50 * time.Millisecond)
+		if failed := s.compactRange(t.Context(), []byte("~a"), []byte("~c")); !errors.Is(failed, entry.ErrCorrupt) {
+			err = errors.Join(err, fmt.Errorf("manual compaction: %v", failed)) //nolint:errorlint // it may be nil
+		}
+		done <- err
+	}()
+	awaitTrue(t, "the writes end", func() bool { return len(done) > 0 })
+	defer s.Close() // not earlier: it would hang with the writes
+	must(t, <-done)
 	if n := s.Metrics().Compact.FailedCount; n != 1 {
 		t.Errorf("the compaction was tried %d times", n)
 	}

@@ -27,7 +27,7 @@ const syncEvery = 1 << 20
 // ErrImageNotNeeded is the error of an image whose entries are all in the log of its receiver already.
 var ErrImageNotNeeded = errors.New("the Raft snapshot is not needed")
 
-// ErrNoRoom is the error of an image that does not fit on the disk.
+// ErrNoRoom means that a Raft snapshot, a segment or a compaction does not fit on the disk.
 var ErrNoRoom = errors.New("not enough disk space")
 
 // Incoming is an image that is being received: tables in a folder of their own, of which the shard sees nothing until
@@ -179,22 +179,14 @@ func (in *Incoming) begin(body []byte) error {
 	return in.room(bytes)
 }
 
-// room refuses what does not fit on the disk beside its reserve.
+// room refuses what does not fit on the disk. Only an existing replica may use the reserve: until it has caught up, it
+// cannot apply the deletions that free its space.
 func (in *Incoming) room(bytes uint64) error {
-	s := in.store
-	u, err := s.fs.GetDiskUsage(s.dir)
-	if errors.Is(err, vfs.ErrUnsupported) {
-		return nil
+	s, keep := in.store, in.store.reserve
+	if applied, err := s.get(key(in.shard, keyApplied)); err == nil && applied != nil {
+		keep = s.eighths(leftByFiles)
 	}
-	if err != nil {
-		return fmt.Errorf("cannot read free disk space: %w", err)
-	}
-	if u.AvailBytes < bytes+s.reserve {
-		return fmt.Errorf("%w: %d MiB are needed in addition to the reserve of %d MiB, "+
-			"but the disk of %s has %d MiB free", ErrNoRoom,
-			(bytes+1<<20-1)>>20, s.reserve>>20, s.dir, u.AvailBytes>>20)
-	}
-	return nil
+	return fits(s.fs, s.dir, bytes, keep)
 }
 
 func (in *Incoming) data(body []byte) error {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"math"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -16,7 +17,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/sstable/block"
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"github.com/cockroachdb/pebble/v2/wal"
 
 	"github.com/granary-dev/granary/internal/datadir"
 	"github.com/granary-dev/granary/internal/fdlimit"
@@ -94,6 +94,8 @@ type Store struct {
 	free    atomic.Uint64 // bytes on the disk, and total
 	total   atomic.Uint64
 	found   *damageFound
+
+	borrowed atomic.Int64 // bytes of files that are being written
 
 	imageTable uint64        // size from which on a table of an image is closed
 	imageRead  time.Duration // for which an image is read through one iterator
@@ -194,7 +196,7 @@ func Open(o Options) (*Store, error) {
 		return nil, errors.Join(fmt.Errorf("data directory %s: cannot remove a partial Raft snapshot: %w", o.Dir, err),
 			lock.Close())
 	}
-	if err := checkRoom(o.FS, o.Dir); err != nil {
+	if err := checkRoom(o.directory(), checked); err != nil {
 		return nil, errors.Join(err, lock.Close())
 	}
 	var fatal func(error)
@@ -205,7 +207,9 @@ func Open(o Options) (*Store, error) {
 	cache := pebble.NewCache(o.CacheBytes)
 	found := &damageFound{}
 	p := pebbleOptions(o, cache, lock, found)
-	walFS := &purgingFS{FS: tracker}
+	throttle := &throttlingFS{FS: tracker, compactions: p.Experimental.CompactionScheduler.(*compactionScheduler),
+		room: func(bytes uint64) error { return fits(o.FS, o.Dir, bytes, o.ReserveBytes/8*leftByCompaction) }}
+	walFS := &purgingFS{FS: throttle}
 	p.FS = walFS
 	p.EnsureDefaults()
 	db, err := pebble.Open(o.Dir, p)
@@ -214,11 +218,12 @@ func Open(o Options) (*Store, error) {
 		_ = lock.Close()
 		return nil, notOpened(o.Dir, err)
 	}
+	throttle.db.Store(db)
 	s := &Store{
 		db: db, cache: cache, lock: lock, tracker: tracker, dir: o.Dir, fs: o.FS, found: found, walFS: walFS,
 		tail: o.TailBytes, inline: o.InlineBytes, reserve: o.ReserveBytes, imageTable: imageTable, imageRead: imageRead,
 		opened:      &room{limit: o.OpenedBytes, of: map[uint64]int{}},
-		compactions: p.Experimental.CompactionScheduler.(*compactionScheduler),
+		compactions: throttle.compactions,
 	}
 	s.tables, s.reads = p.MakeWriterOptions(len(p.Levels)-1, db.TableFormat()), p.MakeReaderOptions()
 	s.tables.Compression = snapshotCompression()
@@ -230,39 +235,6 @@ func Open(o Options) (*Store, error) {
 		return nil, fmt.Errorf("data directory %s: %w", o.Dir, err)
 	}
 	return s, nil
-}
-
-// openingNeeds is what is needed beside the size of the logs to open a store.
-const openingNeeds = 16 << 20
-
-// checkRoom refuses to open a store on a disk that has no room for what opening it writes: what is in the write-ahead logs
-// becomes a table. Pebble would try that again and again, and neither serve nor end.
-func checkRoom(fs vfs.FS, dir string) error {
-	usage, err := fs.GetDiskUsage(dir)
-	if err != nil {
-		return nil //nolint:nilerr // not every file system can tell; then opening it shows
-	}
-	names, err := fs.List(dir)
-	if err != nil {
-		return fmt.Errorf("data directory %s cannot be read: %w", dir, err)
-	}
-	need := uint64(openingNeeds)
-	for _, name := range names {
-		if _, _, log := wal.ParseLogFilename(name); !log {
-			continue
-		}
-		info, err := fs.Stat(fs.PathJoin(dir, name))
-		if err != nil {
-			return fmt.Errorf("data directory %s cannot be read: %w", dir, err)
-		}
-		need += uint64(info.Size())
-	}
-	if usage.AvailBytes < need {
-		return fmt.Errorf("data directory %s: the disk has %d MiB free, "+
-			"but replaying the write-ahead log needs %d MiB: free some space and start again; nothing was changed",
-			dir, usage.AvailBytes>>20, (need+1<<20-1)>>20)
-	}
-	return nil
 }
 
 func notOpened(dir string, err error) error {
@@ -320,7 +292,7 @@ func pebbleOptions(o Options, cache *pebble.Cache, lock *pebble.Lock, found *dam
 		// Log entries come in order and are seldom read, so that merging tables early is for nothing where grains stay in memory; a cold
 		// grain is looked for in each sublevel. This is between the two (docs/adr/0007).
 		L0CompactionThreshold: level0Compacts,
-		L0StopWritesThreshold: 5 * level0Compacts,
+		L0StopWritesThreshold: math.MaxInt32, // see throttlingFS
 		// A journal only grows at its end, so that its tables overlap none: what goes straight to the last level is not
 		// written again (docs/adr/0010).
 		LBaseMaxBytes: 2 << 30,
@@ -372,31 +344,6 @@ func (s *Store) NewBatch() *pebble.Batch { return s.db.NewBatch() }
 
 // Metrics of the store.
 func (s *Store) Metrics() *pebble.Metrics { return s.db.Metrics() }
-
-// CheckSpace looks at the free disk space and sets what [Store.Full] tells. The owner of the node's clock calls it every
-// second or so.
-func (s *Store) CheckSpace() (free uint64, err error) {
-	u, err := s.fs.GetDiskUsage(s.dir)
-	if errors.Is(err, vfs.ErrUnsupported) {
-		return 0, nil
-	}
-	if err != nil {
-		return 0, err
-	}
-	s.full.Store(u.AvailBytes < s.reserve)
-	s.free.Store(u.AvailBytes)
-	s.total.Store(u.TotalBytes)
-	return u.AvailBytes, nil
-}
-
-// Space of the disk in bytes as of the last [Store.CheckSpace]: what is free of all that there is, both 0 where that is not
-// known, and the reserve below which the store is full.
-func (s *Store) Space() (free, total, reserve uint64) {
-	return s.free.Load(), s.total.Load(), s.reserve
-}
-
-// Full tells whether the disk is down to its reserve: new events must be refused, reads go on.
-func (s *Store) Full() bool { return s.full.Load() }
 
 // Damaged is the damage in a table that the store met while it rewrote its tables, nil if it met none. From then on it
 // rewrites none, and new events must be refused before it has no room for them; reads of what is whole go on. It stays so

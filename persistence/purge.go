@@ -50,21 +50,14 @@ func (fs *purgingFS) ReuseForWrite(old, name string, category vfs.DiskWriteCateg
 // Purge removes the deleted and overwritten data of some shards, or of all if none is named, from the store's tables
 // and WAL files. It rewrites all of their tables, and may run while the store is in use.
 func (s *Store) Purge(ctx context.Context, shards ...uint64) error {
-	if err := s.Damaged(); err != nil {
-		return err // compactions are paused
+	if err := s.compactions.paused(); err != nil {
+		return err
 	}
 	wals, err := s.replaceWALs(ctx)
 	if err != nil {
 		return err
 	}
-	spans := [][2]uint64{{1, s.last.Load()}}
-	if len(shards) > 0 && 2*uint64(len(shards)) < s.last.Load() { // otherwise one pass over everything is cheaper
-		spans = nil
-		for _, shard := range shards {
-			spans = append(spans, [2]uint64{shard, shard})
-		}
-	}
-	for _, span := range spans {
+	for _, span := range s.purgeSpans(shards) {
 		if err := s.compactShards(ctx, span[0], span[1]); err != nil {
 			return damage(err)
 		}
@@ -77,6 +70,22 @@ func (s *Store) Purge(ctx context.Context, shards ...uint64) error {
 		return err
 	}
 	return s.awaitDeletion(ctx, append(tables, wals...))
+}
+
+// purgeSpans returns the ranges of shards to compact. One pass over everything is cheaper than many, but needs room
+// for a copy of the store.
+func (s *Store) purgeSpans(shards []uint64) (spans [][2]uint64) {
+	last := s.last.Load()
+	most := len(shards) == 0 || 2*uint64(len(shards)) >= last
+	if most && fits(s.fs, s.dir, s.db.Metrics().DiskSpaceUsage(), s.reserve) == nil {
+		return [][2]uint64{{1, last}}
+	}
+	for shard := uint64(1); shard <= last; shard++ {
+		if len(shards) == 0 || slices.Contains(shards, shard) {
+			spans = append(spans, [2]uint64{shard, shard})
+		}
+	}
+	return spans
 }
 
 func (s *Store) files(suffix string) ([]string, error) {
@@ -116,7 +125,7 @@ func (s *Store) compact(ctx context.Context, first, last uint64) error {
 	if err := errors.Join(s.db.Delete(lower, pebble.NoSync), s.db.Delete(upper, pebble.NoSync)); err != nil {
 		return err
 	}
-	return s.db.Compact(ctx, lower, successor(upper), false)
+	return s.compactRange(ctx, lower, successor(upper))
 }
 
 // compactShards compacts a range of shards until the last level hides no deleted data.

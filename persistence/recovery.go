@@ -157,7 +157,11 @@ func (r *Recovery) Salvage(ctx context.Context) ([]string, error) {
 		if last.ClusterID == 0 {
 			last.SplitOff = left.SplitOff
 		}
-		if err := checkRoom(r.dir.FS, r.dir.Path); err != nil {
+		checked, err := datadir.Check(ctx, r.dir)
+		if err != nil {
+			return err
+		}
+		if err := checkRoom(r.dir, checked); err != nil {
 			return err
 		}
 		raw, err := json.Marshal(last)

@@ -114,10 +114,7 @@ func (x *Index) Truncate(upto uint64) (err error) {
 	x.removeRange(logKey(nil, x.shard, x.at.floor+1), logKey(nil, x.shard, end.Index+1))
 	x.at.floor, x.local.truncated = end.Index, end
 	x.steps = slices.DeleteFunc(x.steps, func(b Boundary) bool { return b.Index <= end.Index })
-	if err = x.writeThrough(); err == nil && x.store.Full() {
-		_, err = x.store.db.AsyncFlush() // no events arrive to fill the memtable, and only a flush frees the space
-	}
-	return err
+	return x.writeThrough()
 }
 
 // truncateScanBytes bounds what one truncation reads to find its boundary.

@@ -42,6 +42,8 @@ type Report struct {
 	Problems []Problem
 	// Files and Bytes that were read.
 	Files, Bytes uint64
+	// Unflushed is how many bytes of WAL the store replays when it opens. Recycled files are larger than that.
+	Unflushed uint64
 
 	manifest extent
 }
@@ -212,6 +214,9 @@ func (c *checker) checkStream(name string, number uint64, length int64) (closed 
 	c.Files++
 	c.Bytes += uint64(info.Size())
 	intact, closed, err := chunk.Intact(f, info.Size(), uint32(number))
+	if number != 0 {
+		c.Unflushed += uint64(intact)
+	}
 	if err != nil || closed && intact >= length {
 		return closed, err
 	}
