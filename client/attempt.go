@@ -12,7 +12,8 @@ import (
 
 const attemptTimeout = 30 * time.Second
 
-// retryFor repeats attempt after temporary errors, until giveUp has passed since the first. It returns the last error.
+// retryFor repeats attempt after temporary errors, until giveUp has passed since the first or would pass during the
+// pause that the node asks for. It returns the last error.
 func retryFor(ctx context.Context, giveUp time.Duration, attempt func() error) error {
 	var since time.Time
 	for pause := minPause; ; pause = min(2*pause, time.Second) {
@@ -22,7 +23,7 @@ func retryFor(ctx context.Context, giveUp time.Duration, attempt func() error) e
 		}
 		setDefault(&since, time.Now())
 		asked, again := pauseAsked(err)
-		if !again && status.Code(err) != codes.DeadlineExceeded || time.Since(since) >= giveUp {
+		if !again && status.Code(err) != codes.DeadlineExceeded || time.Since(since) >= giveUp-asked {
 			return err
 		}
 		select {

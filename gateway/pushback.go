@@ -28,9 +28,12 @@ func pushBack(ctx context.Context, after time.Duration) {
 	if after <= 0 {
 		return
 	}
-	attempts := previousAttempts(ctx)
+	pause := pushback(after, previousAttempts(ctx))
+	if end, ok := ctx.Deadline(); ok && pause > longestPushback && time.Until(end) <= pause {
+		pause = -time.Millisecond // no retry, or the client would report its deadline instead of a lasting cause
+	}
 	// It fails for calls that did not come by gRPC, which read RetryInfo.
-	_ = grpc.SetTrailer(ctx, metadata.Pairs(pushbackHeader, strconv.FormatInt(pushback(after, attempts).Milliseconds(), 10)))
+	_ = grpc.SetTrailer(ctx, metadata.Pairs(pushbackHeader, strconv.FormatInt(pause.Milliseconds(), 10)))
 }
 
 // previousAttempts returns how often a gRPC retry policy has already sent this call.

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"time"
@@ -8,6 +9,8 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/internal/cluster/replica"
+	"github.com/granary-dev/granary/internal/cluster/tasks"
+	"github.com/granary-dev/granary/internal/reserve"
 )
 
 // Ready returns why the node should receive no traffic, or nil. A node is ready while it reaches the leader of at
@@ -35,6 +38,7 @@ func (n *Node) checkHealth() {
 	n.meter.Sample()
 	n.engine.CheckStalls()
 	n.checkSpace()
+	n.engine.CheckDisks()
 	n.checkCorruption()
 	n.engine.CheckSealing()
 	var roundTrip time.Duration
@@ -53,10 +57,24 @@ func (n *Node) checkSpace() {
 	case err != nil:
 		n.opts.Logger.Warn("cannot read free disk space", "dir", n.opts.DataDir, "error", err)
 	case full && !was:
-		n.opts.Logger.Error("free disk space is down to the reserve; refusing new events, still serving reads", "dir",
-			n.opts.DataDir, "free_bytes", free)
+		n.opts.Logger.Error("free disk space is down to the reserve; refusing new events", "dir", n.opts.DataDir,
+			"free_bytes", free, "next", reserve.Advice)
 	case was && !full:
 		n.opts.Logger.Info("free disk space is above the reserve again", "dir", n.opts.DataDir, "free_bytes", free)
+	}
+}
+
+// reclaimSpace has its own goroutine, because it waits for compactions.
+func (n *Node) reclaimSpace(ctx context.Context) {
+	for failing := false; tasks.Sleep(ctx, time.Second); {
+		var err error
+		if n.store.Full() {
+			err = n.store.Reclaim(ctx)
+		}
+		if err != nil && !failing && ctx.Err() == nil {
+			n.opts.Logger.Warn("cannot reclaim disk space; retrying", "error", err)
+		}
+		failing = err != nil
 	}
 }
 

@@ -141,6 +141,7 @@ func (n *Node) run() {
 		n.tasks.Go(n.tuner.Run)
 	}
 	n.tasks.Every(time.Second, n.checkHealth)
+	n.tasks.Go(n.reclaimSpace)
 }
 
 func (n *Node) await(ctx context.Context, ready <-chan struct{}) error {

@@ -109,7 +109,10 @@ func (b *Broker) Feed(ctx context.Context, name, consumer string, wait time.Dura
 			forwards[i] = leased.deadLetter(d, d.Attempt, answer.Text(err.Error(), maxReasonBytes))
 		}
 	}
-	return b.forward(ctx, leased, forwards)
+	if err = b.forward(ctx, leased, forwards); err != nil { // an expired lease would count as a failed attempt
+		_ = b.update(ctx, name, &brokerv1.Release{Consumer: consumer, Lease: leased.lease})
+	}
+	return err
 }
 
 // convert makes an event of a message, and validates it like a client's.

@@ -14,13 +14,14 @@ import (
 )
 
 const (
-	replaceMethod = "granary.scan.v1/Replace"
+	// ReplaceMethod is the write method on shard leaders that stores rebuilt states.
+	ReplaceMethod = "granary.scan.v1/Replace"
 	// A batch is small, because the shard runs no turn while it loads and compares the live states.
 	batchStates = 32
 	batchBytes  = 512 << 10
 )
 
-func init() { actors.RegisterWrite(replaceMethod, replace) }
+func init() { actors.RegisterWrite(ReplaceMethod, replace) }
 
 func replace(w actors.Writer, data []byte) []byte {
 	var request scanv1.ReplaceRequest
@@ -107,7 +108,7 @@ func (r *Rebuild) send(ctx context.Context, states []*scanv1.RebuiltState) ([]*s
 	var call *actors.Call
 	var tooLarge string
 	err := r.Cluster.Retry(ctx, r.first, func(shard uint64) *answer.Refusal {
-		call = &actors.Call{Method: replaceMethod, Request: request}
+		call = &actors.Call{Method: ReplaceMethod, Request: request}
 		done := make(chan struct{})
 		write := &actors.Settle{Call: call, Done: func(*actors.Settle) { close(done) }}
 		if err := r.Cluster.Router.Settle(shard, write); errors.Is(err, routing.ErrTooLarge) {

@@ -3,6 +3,7 @@ package remote
 import (
 	"errors"
 	"fmt"
+	"strings"
 
 	"google.golang.org/protobuf/encoding/protowire"
 
@@ -109,6 +110,9 @@ var causes = map[remotev1.RefusedCause]error{
 // nothing was taken, and another may lead soon.
 func refusalOf(m *remotev1.Refused) error {
 	if err := causes[m.GetCause()]; err != nil {
+		if detail, ok := strings.CutPrefix(m.GetWhy(), err.Error()); ok && detail != "" {
+			return fmt.Errorf("%w%s", err, detail)
+		}
 		return err
 	}
 	return fmt.Errorf("%w: %s", routing.ErrStopping, m.GetWhy())

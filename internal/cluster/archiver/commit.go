@@ -14,7 +14,6 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/placement"
-	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/internal/archive/layout"
 	"github.com/granary-dev/granary/internal/cluster/multiraft"
 	"github.com/granary-dev/granary/internal/segment"
@@ -97,15 +96,13 @@ func (l *leader) newName(ctx context.Context) (name string, err error) {
 		err = l.renewClaim(ctx)
 	case slices.ContainsFunc(l.Segments, func(s entry.Segment) bool { return !layout.IsLocal(s.Name) }):
 		err = errors.New("the cluster uses a shared archive, but this node has no --archive")
-	case l.cfg.Store.Full():
-		err = routing.ErrDiskFull
 	}
 	n := layout.Name{Namespace: l.namespace(), Shard: l.Shard, Version: l.Version + 1, Nonce: l.cfg.Random()}
 	return n.String(), err
 }
 
 func (l *leader) put(ctx context.Context, info segment.Info, data io.Reader) error {
-	err := l.tiers.Put(ctx, info.Name, data, info.Size)
+	err := l.store(ctx, info, data)
 	if err == nil {
 		err = segment.Verify(ctx, l.tiers, info)
 	}

@@ -104,7 +104,7 @@ func (l *leader) segmentBytes() int64 {
 func (l *leader) sealDue() bool {
 	// The quarter that stays in the log serves lagging followers and subscribers.
 	full := l.UnsealedBytes >= uint64(l.segmentBytes()+l.cfg.SealBytes/4)
-	old := l.LastEvent > l.Sealed && l.elapsed(l.sealedAt, l.cfg.SealAge)
+	old := l.LastEvent > l.Sealed && (l.elapsed(l.sealedAt, l.cfg.SealAge) || l.sealsEarly())
 	return l.Applied > l.Sealed && (full || old || l.pass != nil && l.pass.floor > l.Sealed)
 }
 

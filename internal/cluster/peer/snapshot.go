@@ -112,8 +112,6 @@ func (p *Endpoint) acceptSnapshot(h transport.ImageHeader) error {
 		return errors.New("the node is still starting")
 	case placement.NodeOf(h.Replica) != e.Node:
 		return fmt.Errorf("replica %s does not belong to this node", multiraft.ReplicaName(h.Replica))
-	case e.Store.Full():
-		return errors.New("free disk space is down to the reserve")
 	case h.Shard == persistence.MetaShard:
 		return nil
 	case h.Shard < 1 || h.Shard > uint64(e.Table().Len()):

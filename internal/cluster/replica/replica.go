@@ -6,7 +6,6 @@
 package replica
 
 import (
-	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -86,6 +85,7 @@ type Replica struct {
 
 	pendingCopy      atomic.Pointer[split.Copy]
 	accepting, awake atomic.Bool
+	fullVoter        atomic.Uint64 // see [Set.CheckDisks]
 	started          chan struct{}
 	startOnce        sync.Once
 
@@ -143,10 +143,7 @@ func (r *Replica) process(now int64, inputs []any) {
 		r.release(in)
 	}
 	r.current = nil
-	st := r.Status()
-	leaving, refusal := st.Paused || st.Evacuating, r.set.writable()
-	full := errors.Is(refusal, routing.ErrDiskFull)
-	r.step(now, actors.Idle{Hold: leaving || refusal != nil, Reclaim: full && !leaving})
+	r.step(now, r.idle())
 }
 
 // release returns the budget of committed entries.

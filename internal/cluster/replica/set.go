@@ -186,27 +186,22 @@ func (s *Set) Destination(shard uint64) (node, term uint64) {
 // Table implements [routing.Router].
 func (s *Set) Table() routing.Table { return *s.routes.Load() }
 
-func (s *Set) writable() error {
-	if s.Stopping.Load() {
-		return routing.ErrStopping
-	}
-	return routing.Takes(s.cfg.Store)
-}
-
 // Publish implements [routing.Router].
 func (s *Set) Publish(ctx context.Context, shard uint64, b *actors.Batch, block bool) error {
-	if err := s.writable(); err != nil {
+	r := s.Get(shard)
+	if err := r.admit(b); err != nil {
 		return err
 	}
-	return s.Get(shard).Publish(ctx, b, block)
+	return r.Publish(ctx, b, block)
 }
 
 // Settle implements [routing.Router].
 func (s *Set) Settle(shard uint64, in *actors.Settle) error {
-	if err := s.writable(); err != nil {
+	r := s.Get(shard)
+	if err := r.admit(in); err != nil {
 		return err
 	}
-	return s.Get(shard).Request(in)
+	return r.Request(in)
 }
 
 // Read implements [routing.Router].

@@ -1,0 +1,72 @@
+package replica
+
+import (
+	"fmt"
+
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/cluster/placement"
+	"github.com/granary-dev/granary/cluster/routing"
+	"github.com/granary-dev/granary/internal/reserve"
+)
+
+// admit returns why the shard refuses an *actors.Batch or *actors.Settle, or nil.
+func (r *Replica) admit(write any) error {
+	switch store, follower := r.cfg.Store, r.fullVoter.Load(); {
+	case r.set.Stopping.Load():
+		return routing.ErrStopping
+	case store.Damaged() != nil:
+		return routing.ErrDamaged
+	case store.Exhausted():
+		return fmt.Errorf("%w on the disk of %s, and too little of the reserve is left even to acknowledge or delete; "+
+			"enlarge the disk or remove other files from it", routing.ErrDiskFull, r.cfg.DataDir)
+	case !store.Full() && follower == 0, reserve.Admits(write):
+		return nil
+	case store.Full():
+		return fmt.Errorf("%w on the disk of %s; %s", routing.ErrDiskFull, r.cfg.DataDir, reserve.Advice)
+	default:
+		return fmt.Errorf("%w on node %d, which shard %d needs for a quorum; %s", routing.ErrDiskFull, follower, r.Shard,
+			reserve.Advice)
+	}
+}
+
+// idle says which of its own writes the state machine must put off.
+func (r *Replica) idle() actors.Idle {
+	st, store := r.Status(), r.cfg.Store
+	if st.Paused || st.Evacuating || r.set.Stopping.Load() || store.Damaged() != nil {
+		return actors.Idle{Hold: true}
+	}
+	full := store.Full() || r.fullVoter.Load() != 0
+	return actors.Idle{Hold: full, Reclaim: full && store.CanRaiseFloor()}
+}
+
+// CheckDisks makes a shard refuse new events while it has no quorum without a full disk. Followers append whatever
+// they are sent, so they would use up their reserves and stop. Call it about once per second.
+func (s *Set) CheckDisks() {
+	anyFull := s.cfg.Directory.AnyDiskFull()
+	for _, r := range s.All() {
+		var node uint64
+		if anyFull {
+			node = r.neededFullVoter()
+		}
+		r.fullVoter.Store(node)
+	}
+}
+
+// neededFullVoter returns another node with a full disk, unless the voters that are known to have room are a quorum.
+func (r *Replica) neededFullVoter() (needed uint64) {
+	h, _ := r.History()
+	voters, withRoom := h.Conf.GetVoters(), 0
+	for _, id := range voters {
+		node := placement.NodeOf(id)
+		switch full, known := r.cfg.Directory.DiskFull(node); {
+		case node == r.cfg.Node || known && !full:
+			withRoom++
+		case full:
+			needed = node
+		}
+	}
+	if withRoom > len(voters)/2 {
+		return 0
+	}
+	return needed
+}

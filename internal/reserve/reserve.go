@@ -1,0 +1,45 @@
+// Package reserve decides which writes a shard accepts while a disk is down to its reserve: those that free space,
+// lead to that, or are small and administrative.
+//
+// Invariant: no write that adds events, messages or states in bulk may use the reserve.
+package reserve
+
+import (
+	"slices"
+
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/internal/auth"
+	"github.com/granary-dev/granary/internal/broker/queue"
+	"github.com/granary-dev/granary/internal/recompute"
+	"github.com/granary-dev/granary/internal/retention"
+	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
+	viewv1 "github.com/granary-dev/granary/proto/granary/view/v1"
+)
+
+// Advice tells an operator how to get out of a full disk.
+const Advice = "enlarge the disk, or consume backlogs, delete data or shorten retention and then run " +
+	"granary storage compact"
+
+// Admits reports whether an *actors.Batch or *actors.Settle may use the reserve.
+func Admits(write any) bool {
+	switch w := write.(type) {
+	case *actors.Batch:
+		return !slices.ContainsFunc(w.Events, addsData)
+	case *actors.Settle:
+		return w.Call == nil || w.Call.Method != recompute.ReplaceMethod
+	}
+	return false
+}
+
+func addsData(e actors.Event) bool {
+	if kind := e.Kind.Name; !queue.IsKind(kind) && kind != retention.Kind.Name && kind != auth.Kind.Name {
+		return true
+	}
+	switch m := e.Message.(type) {
+	case *brokerv1.Append, *brokerv1.Schedule, *brokerv1.Produce, *viewv1.Stage, *viewv1.Commit, *viewv1.Drain:
+		return true
+	case *brokerv1.Forward:
+		return !m.DeadLetter // a pull cannot get past a dead letter without moving it
+	}
+	return false
+}
