@@ -10,6 +10,7 @@ import (
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/internal/cluster/replica"
 	"github.com/granary-dev/granary/internal/cluster/tasks"
+	"github.com/granary-dev/granary/internal/problem"
 	"github.com/granary-dev/granary/internal/reserve"
 )
 
@@ -61,6 +62,16 @@ func (n *Node) checkSpace() {
 			"free_bytes", free, "next", reserve.Advice)
 	case was && !full:
 		n.opts.Logger.Info("free disk space is above the reserve again", "dir", n.opts.DataDir, "free_bytes", free)
+	}
+	p := problem.Problem{Condition: "disk_full", Remedy: reserve.Advice,
+		Message: "the disk of " + n.opts.DataDir + " is down to its reserve"}
+	if n.store.Exhausted() {
+		p.Message, p.Remedy = p.Message+", with too little left even to acknowledge or delete", reserve.ExhaustedAdvice
+	}
+	if n.store.Full() {
+		n.engine.Problems.Set(p)
+	} else {
+		n.engine.Problems.Clear(p.Condition, "")
 	}
 }
 

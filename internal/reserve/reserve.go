@@ -16,9 +16,12 @@ import (
 	viewv1 "github.com/granary-dev/granary/proto/granary/view/v1"
 )
 
-// Advice tells an operator how to get out of a full disk.
-const Advice = "enlarge the disk, or consume backlogs, delete data or shorten retention and then run " +
-	"granary storage compact"
+// What an operator can do about a full disk, and about one with too little left for the writes that [Admits] accepts.
+const (
+	Advice = "enlarge the disk, or consume backlogs, delete data or shorten retention and then run " +
+		"granary storage compact"
+	ExhaustedAdvice = "enlarge the disk or remove other files from it"
+)
 
 // Admits reports whether an *actors.Batch or *actors.Settle may use the reserve.
 func Admits(write any) bool {
@@ -36,10 +39,10 @@ func addsData(e actors.Event) bool {
 		return true
 	}
 	switch m := e.Message.(type) {
-	case *brokerv1.Append, *brokerv1.Schedule, *brokerv1.Produce, *viewv1.Stage, *viewv1.Commit, *viewv1.Drain:
+	case *brokerv1.Append, *brokerv1.Schedule, *viewv1.Stage, *viewv1.Commit, *viewv1.Drain:
 		return true
 	case *brokerv1.Forward:
 		return !m.DeadLetter // a pull cannot get past a dead letter without moving it
 	}
-	return false
+	return e.Kind.Name == queue.ProducerKind
 }

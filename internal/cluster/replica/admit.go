@@ -17,8 +17,8 @@ func (r *Replica) admit(write any) error {
 	case store.Damaged() != nil:
 		return routing.ErrDamaged
 	case store.Exhausted():
-		return fmt.Errorf("%w on the disk of %s, and too little of the reserve is left even to acknowledge or delete; "+
-			"enlarge the disk or remove other files from it", routing.ErrDiskFull, r.cfg.DataDir)
+		return fmt.Errorf("%w on the disk of %s, and too little of the reserve is left even to acknowledge or "+
+			"delete; %s", routing.ErrDiskFull, r.cfg.DataDir, reserve.ExhaustedAdvice)
 	case !store.Full() && follower == 0, reserve.Admits(write):
 		return nil
 	case store.Full():
