@@ -9,7 +9,6 @@
 package ratings
 
 import (
-	"cmp"
 	"io"
 	"slices"
 	"strconv"
@@ -50,11 +49,9 @@ const (
 	PassedType = "granary.product.v1.Rated"
 )
 
-// sorted puts ratings in the order of their times, then of users and products, and numbers them.
+// sorted puts ratings in time order, keeping the order of those with equal times, and numbers them.
 func sorted(all []Rating) []Rating {
-	slices.SortFunc(all, func(a, b Rating) int {
-		return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.User, b.User), cmp.Compare(a.Product, b.Product))
-	})
+	slices.SortStableFunc(all, func(a, b Rating) int { return a.Time.Compare(b.Time) })
 	for i := range all {
 		all[i].ID = uint64(i)
 	}

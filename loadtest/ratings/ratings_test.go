@@ -23,9 +23,9 @@ func TestRead(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := []Rating{
-		{ID: 0, Time: time.Unix(1000, 0).UTC(), User: 1, Product: 9, HalfStars: 7},
-		{ID: 1, Time: time.Unix(1000, 0).UTC(), User: 1, Product: 11, HalfStars: 1},
-		{ID: 2, Time: time.Unix(1000, 0).UTC(), User: 2, Product: 10, HalfStars: 10},
+		{ID: 0, Time: time.Unix(1000, 0).UTC(), User: 1, Product: 11, HalfStars: 1},
+		{ID: 1, Time: time.Unix(1000, 0).UTC(), User: 2, Product: 10, HalfStars: 10},
+		{ID: 2, Time: time.Unix(1000, 0).UTC(), User: 1, Product: 9, HalfStars: 7},
 		{ID: 3, Time: time.Unix(2000, 0).UTC(), User: 1, Product: 10, HalfStars: 8},
 	}
 	if !slices.Equal(got, want) {
