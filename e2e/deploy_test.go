@@ -164,11 +164,64 @@ func TestDeployChart(t *testing.T) {
 	for values, want := range map[string]string{
 		"replicas=2": "replicas", "replica=4": "replica", "tls.enabled=no": "enabled", "storage.size=20GB": "size",
 		"replicationFactor=5": "at least replicationFactor", "config.insecure=true": "config.insecure is set by the chart",
+		"extraVolumes[0].name=data": "volume data is set", "extraVolumeMounts[0].name=a": "mountPath",
+		`podLabels.app\.kubernetes\.io/component=x`: "is set by the chart",
+		"serviceAccount.annotations.a=b":            "needs serviceAccount.create",
 	} {
 		out, err := exec.Command("helm", "template", "granary", chartDir, "--set", values).CombinedOutput()
 		if err == nil || !strings.Contains(string(out), want) {
 			t.Errorf("--set %s: want an error about %q, got %v\n%s", values, want, err, out)
 		}
+	}
+}
+
+func TestDeployPodValues(t *testing.T) {
+	t.Parallel()
+	const nodes, job = "StatefulSet/granary", "Job/granary-drain"
+	const pod = "spec.template.spec."
+	want := func(m manifest, path, want string) {
+		t.Helper()
+		if got := m.text(path); got != want {
+			t.Errorf("%s is %s, want %s", path, got, want)
+		}
+	}
+	o := renderChart(t, "serviceAccount.create=true,serviceAccount.annotations.role=r,podLabels.team=risk,"+
+		"podAnnotations.a=b,drain.podLabels.team=ops,drain.podAnnotations.inject=no,"+
+		"extraVolumes[0].name=ca,extraVolumes[0].secret.secretName=s,"+
+		"extraVolumeMounts[0].name=ca,extraVolumeMounts[0].mountPath=/ca,"+
+		"podSecurityContext.runAsUser=null,podSecurityContext.fsGroup=7,securityContext.readOnlyRootFilesystem=false")
+	want(o["ServiceAccount/granary"], "metadata.annotations.role", "r")
+	want(o[nodes], pod+"serviceAccountName", "granary")
+	want(o[job], pod+"serviceAccountName", "<nil>")
+	want(o[nodes], "spec.template.metadata.labels.team", "risk")
+	want(o[nodes], "spec.template.metadata.annotations.a", "b")
+	want(o[nodes], "spec.selector.matchLabels.team", "<nil>")
+	want(o[job], "spec.template.metadata.labels.team", "ops")
+	want(o[job], "spec.template.metadata.annotations", "map[inject:no]")
+	want(o[nodes].named(pod+"volumes", "ca"), "secret.secretName", "s")
+	want(o[nodes].named(pod+"containers", "granary").named("volumeMounts", "ca"), "mountPath", "/ca")
+	for _, name := range []string{nodes, job} {
+		want(o[name], pod+"securityContext.runAsUser", "<nil>")
+		want(o[name], pod+"securityContext.fsGroup", "7")
+		want(o[name], pod+"securityContext.runAsNonRoot", "true")
+		for _, c := range append(o[name].list(pod+"initContainers"), o[name].list(pod+"containers")...) {
+			want(c, "securityContext.readOnlyRootFilesystem", "false")
+			want(c, "securityContext.capabilities.drop", "[ALL]")
+		}
+	}
+
+	o = renderChart(t, "serviceAccount.name=existing,serviceAccount.automountToken=true")
+	want(o["ServiceAccount/existing"], "kind", "<nil>")
+	want(o[nodes], pod+"serviceAccountName", "existing")
+	want(o[job], pod+"serviceAccountName", "existing")
+	want(o[nodes], pod+"automountServiceAccountToken", "true")
+
+	// helm upgrade --reuse-values renders the chart without the values that the installed one did not have.
+	defaults := renderChart(t, "replicas=3")
+	o = renderChart(t, "serviceAccount=null,podSecurityContext=null,securityContext=null,podLabels=null,"+
+		"extraVolumes=null,extraVolumeMounts=null,drain.podLabels=null,drain.podAnnotations=null")
+	for _, name := range []string{nodes, job} {
+		want(o[name], "spec.template", defaults[name].text("spec.template"))
 	}
 }
 

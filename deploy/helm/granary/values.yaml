@@ -15,7 +15,8 @@ tls:
   secret: ""
   # Holds gossip.key if the secret above does not, as with cert-manager.
   gossipSecret: ""
-  # Holds ca.crt, client.crt and client.key with the admin role. Only the drain job mounts it. Default: NAME-admin.
+  # Holds ca.crt, client.crt and client.key (or tls.crt, tls.key) with the admin role. Only the drain job mounts it.
+  # Default: NAME-admin.
   adminSecret: ""
 
 drain:
@@ -23,10 +24,13 @@ drain:
   enabled: true
   # Give helm a --timeout at least this long.
   timeoutSeconds: 3600
+  # The job's pod has its own, because an injected sidecar would keep it from finishing.
+  podLabels: {}
+  podAnnotations: {}
 
 # Node configuration, as in docs/granary.yaml. The chart sets addresses, directories and bootstrap keys.
 config:
-  # Keeps sealed history off the volumes. Pass the credentials in env.
+  # Keeps sealed history off the volumes. Pass the credentials in env, or use serviceAccount.
   # archive:
   #   url: s3://bucket/granary?region=eu-west-1
   log:
@@ -52,7 +56,34 @@ resources:
 # Time that a restarted pod gets to catch up before a rolling update stops the next.
 minReadySeconds: 30
 
+serviceAccount:
+  create: false
+  # Default: NAME with create, otherwise the namespace's default account.
+  name: ""
+  # For a created account, such as eks.amazonaws.com/role-arn.
+  annotations: {}
+  # Granary does not call the Kubernetes API, but an injected sidecar may.
+  automountToken: false
+
+# Further volumes of the node's pod and their mounts, such as a connectors file, a CA bundle or a shared archive.
+extraVolumes: []
+extraVolumeMounts: []
+
+# For all pods and containers. Your keys are merged with these; null removes one, such as runAsUser on OpenShift.
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 10001
+  runAsGroup: 10001
+  fsGroup: 10001
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+
 clusterDomain: cluster.local
+podLabels: {}
 podAnnotations: {}
 # All pods need the same CPU architecture.
 nodeSelector: {}

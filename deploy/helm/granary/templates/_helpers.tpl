@@ -44,16 +44,33 @@ replication_factor: {{ .Values.replicationFactor }}
 {{ merge (deepCopy .Values.config) (dict "cluster" (dict "name" $cluster)) | toYaml }}
 {{- end }}
 
+{{- define "granary.serviceAccount" -}}
+{{- with .Values.serviceAccount }}{{ .name | default (ternary (include "granary.name" $) "" (.create | default false)) }}{{ end }}
+{{- end }}
+
+{{/* Takes the user's labels for a pod. */}}
+{{- define "granary.extraLabels" -}}
+{{- range $key, $value := . }}
+{{- if has $key (list "app.kubernetes.io/name" "app.kubernetes.io/instance" "app.kubernetes.io/component") }}
+{{- fail (printf "the label %s is set by the chart; remove it from podLabels" $key) }}
+{{- end }}
+{{ quote $key }}: {{ quote $value }}
+{{- end }}
+{{- end }}
+
+{{/* The security contexts repeat values.yaml, because helm upgrade --reuse-values does not add new defaults. */}}
 {{- define "granary.pod" -}}
-automountServiceAccountToken: false
+automountServiceAccountToken: {{ (.Values.serviceAccount).automountToken | default false }}
 enableServiceLinks: false
 securityContext:
+  {{- with .Values.podSecurityContext }}{{ toYaml . | nindent 2 }}{{ else }}
   runAsNonRoot: true
   runAsUser: 10001
   runAsGroup: 10001
   fsGroup: 10001
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile: {type: RuntimeDefault}
+  {{- end }}
 imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
 nodeSelector: {{ toJson .Values.nodeSelector }}
 tolerations: {{ toJson .Values.tolerations }}
@@ -65,9 +82,11 @@ tolerations: {{ toJson .Values.tolerations }}
 image: {{ $root.Values.image | quote }}
 imagePullPolicy: {{ $root.Values.imagePullPolicy }}
 securityContext:
+  {{- with $root.Values.securityContext }}{{ toYaml . | nindent 2 }}{{ else }}
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
   capabilities: {drop: [ALL]}
+  {{- end }}
 terminationMessagePolicy: FallbackToLogsOnError
 command:
   - sh

@@ -17,8 +17,14 @@ spec:
       labels:
         {{- include "granary.labels" . | nindent 8 }}
         app.kubernetes.io/component: drain
+        {{- include "granary.extraLabels" .Values.drain.podLabels | indent 8 }}
+      annotations: {{ toJson (.Values.drain.podAnnotations | default dict) }}
     spec:
       {{- include "granary.pod" . | nindent 6 }}
+      {{- /* The hook runs before the upgrade that would create an account. */}}
+      {{- with and (not (.Values.serviceAccount).create) (.Values.serviceAccount).name }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
       restartPolicy: Never
       containers:
         - name: drain

@@ -19,11 +19,15 @@ spec:
   template:
     metadata:
       labels: {{- include "granary.nodeLabels" . | nindent 8 }}
+        {{- include "granary.extraLabels" .Values.podLabels | indent 8 }}
       annotations:
         checksum/config: {{ include "granary.config" . | sha256sum | quote }}
         {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
     spec:
       {{- include "granary.pod" . | nindent 6 }}
+      {{- with include "granary.serviceAccount" . }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
       # A node takes up to 30 s to answer its clients and transfer its leaderships.
       terminationGracePeriodSeconds: 45
       topologySpreadConstraints: {{ toJson .Values.topologySpreadConstraints }}
@@ -71,6 +75,7 @@ spec:
             timeoutSeconds: 3
           resources: {{ toJson .Values.resources }}
           volumeMounts: {{- include "granary.mounts" . | nindent 12 }}
+            {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
       volumes:
         - {name: config, configMap: {name: {{ quote $name }}}}
         - {name: tmp, emptyDir: {}}
@@ -83,6 +88,12 @@ spec:
               {{- with .Values.tls.gossipSecret }}
               - secret: {name: {{ quote . }}}
               {{- end }}
+        {{- end }}
+        {{- range .Values.extraVolumes }}
+        {{- if has .name (list "data" "config" "tmp" "certs") }}
+        {{- fail (printf "the volume %s is set by the chart; choose another name in extraVolumes" .name) }}
+        {{- end }}
+        - {{ toJson . }}
         {{- end }}
   # Claims are retained. With whenScaled: Delete, scaling to zero would destroy the data.
   volumeClaimTemplates:
