@@ -21,6 +21,7 @@ import (
 // Certificate files are read for each new connection, so they can be renewed in place.
 type Credentials struct {
 	// CertsDir supplies the defaults ca.crt and, unless there is a token, client.crt and client.key if present.
+	// tls.crt and tls.key of a Kubernetes secret stand in for those two, unless they belong to a node.
 	CertsDir string
 	// CAFile holds the CA certificates that verify nodes. Default: the system's.
 	CAFile string
@@ -78,8 +79,8 @@ func (c Credentials) DialOptions() ([]grpc.DialOption, error) {
 	}
 	if c.CertsDir != "" {
 		c.CAFile = cmp.Or(c.CAFile, filepath.Join(c.CertsDir, certs.CACert))
-		if cert := filepath.Join(c.CertsDir, certs.ClientCert); c.CertFile == "" && !hasToken && certs.Exists(cert) {
-			c.CertFile, c.KeyFile = cert, filepath.Join(c.CertsDir, certs.ClientKey)
+		if c.CertFile == "" && !hasToken {
+			c.CertFile, c.KeyFile = certs.ClientFiles(c.CertsDir)
 		}
 	}
 	if !c.TLS && c.CAFile == "" && c.CertFile == "" {

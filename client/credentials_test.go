@@ -1,6 +1,7 @@
 package client
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -13,6 +14,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/granary-dev/granary/internal/certs"
 )
 
 func TestInvalidCredentials(t *testing.T) {
@@ -26,6 +29,26 @@ func TestInvalidCredentials(t *testing.T) {
 		_, err := c.DialOptions()
 		if got := fmt.Sprint(err, c); !strings.Contains(got, want) || strings.Contains(got, "secret") {
 			t.Errorf("got %s, want %q and no token", got, want)
+		}
+	}
+}
+
+func TestKubernetesSecretAsCertsDir(t *testing.T) {
+	for holder, used := range map[string]bool{"client": true, "node": false} {
+		dir := t.TempDir()
+		err := certs.Init(dir, []string{"127.0.0.1"}, time.Hour)
+		for _, ext := range []string{".crt", ".key"} {
+			err = errors.Join(err, os.Rename(dir+"/"+holder+ext, dir+"/tls"+ext), os.RemoveAll(dir+"/client"+ext))
+		}
+		if _, dialErr := (Credentials{CertsDir: dir}).DialOptions(); err != nil || dialErr != nil {
+			t.Fatal(err, dialErr)
+		}
+		// Only a certificate that is in use needs its key.
+		if err := os.Remove(dir + "/tls.key"); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := (Credentials{CertsDir: dir}).DialOptions(); (err != nil) != used {
+			t.Errorf("tls.crt of a %s without its key: %v", holder, err)
 		}
 	}
 }

@@ -30,6 +30,9 @@ const (
 	ClientCert = "client.crt"
 	ClientKey  = "client.key"
 	GossipKey  = "gossip.key"
+	// The files of a Kubernetes TLS secret stand in for those of a node or a client.
+	secretCert = "tls.crt"
+	secretKey  = "tls.key"
 )
 
 const maxFileSize = 4 << 20
@@ -141,6 +144,23 @@ func encodeCert(der []byte) []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
 }
 
+// ClientFiles returns the client certificate and key in a directory, or empty names. It passes over a tls.crt that
+// belongs to a node or another server, so that a client which takes the CA from there stays anonymous.
+func ClientFiles(dir string) (certFile, keyFile string) {
+	if certFile = filepath.Join(dir, ClientCert); Exists(certFile) {
+		return certFile, filepath.Join(dir, ClientKey)
+	}
+	certFile = filepath.Join(dir, secretCert)
+	chain, err := Read(certFile)
+	if errors.Is(err, fs.ErrNotExist) {
+		return "", ""
+	}
+	if err == nil && Identify(chain[0], chain[0]).Node {
+		return "", ""
+	}
+	return certFile, filepath.Join(dir, secretKey)
+}
+
 // Node is the verified content of a node's certificate directory.
 type Node struct {
 	Pair  *tls.Certificate
@@ -152,8 +172,8 @@ type Node struct {
 // LoadNode reads a node's directory and checks that peers with the same CA would accept its certificate.
 func LoadNode(dir string) (*Node, error) {
 	caFile, certFile, keyFile := filepath.Join(dir, CACert), filepath.Join(dir, NodeCert), filepath.Join(dir, NodeKey)
-	if secret := filepath.Join(dir, "tls.crt"); !Exists(certFile) && Exists(secret) { // a Kubernetes TLS secret
-		certFile, keyFile = secret, filepath.Join(dir, "tls.key")
+	if secret := filepath.Join(dir, secretCert); !Exists(certFile) && Exists(secret) {
+		certFile, keyFile = secret, filepath.Join(dir, secretKey)
 	}
 	roots, err := Read(caFile)
 	if err != nil {
