@@ -68,8 +68,9 @@ func New(ctx context.Context, o Options) (*Tracer, error) {
 		identity = append(identity, attribute.String("service.instance.id", o.Node))
 	}
 	process, err := resource.New(ctx, resource.WithAttributes(identity...), resource.WithHost(), resource.WithFromEnv())
-	if err != nil {
-		return nil, fmt.Errorf("tracing resource attributes: %w", err)
+	if err != nil { // process has the attributes that could be read
+		o.Logger.Warn("some tracing resource attributes are left out; OTEL_RESOURCE_ATTRIBUTES must be "+
+			"KEY=VALUE pairs separated by commas", "error", err)
 	}
 	exporter, err := otlptracehttp.New(ctx, otlptracehttp.WithEndpointURL(endpoint.String()))
 	if err != nil {
