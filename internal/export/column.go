@@ -20,6 +20,12 @@ type encoding struct {
 	convert func(*sqlv1.Value) (parquet.Value, bool)
 }
 
+// The timestamp encodings. micros is the exception to exactness: it drops the digits after the microsecond.
+var (
+	micros = &encoding{sqlv1.ColumnType_COLUMN_TYPE_TIMESTAMP, parquet.Timestamp(parquet.Microsecond), toMicros}
+	nanos  = &encoding{sqlv1.ColumnType_COLUMN_TYPE_TIMESTAMP, parquet.Timestamp(parquet.Nanosecond), toNanos}
+)
+
 // storageClasses suit any column. Text is first, so it is the type of an expression without values.
 var storageClasses = []*encoding{
 	{sqlv1.ColumnType_COLUMN_TYPE_TEXT, parquet.String(), toText},
@@ -31,21 +37,25 @@ var storageClasses = []*encoding{
 var encodings = append([]*encoding{
 	{sqlv1.ColumnType_COLUMN_TYPE_BOOLEAN, parquet.Leaf(parquet.BooleanType), toBoolean},
 	{sqlv1.ColumnType_COLUMN_TYPE_UNSIGNED, parquet.Uint(64), toUnsigned},
-	{sqlv1.ColumnType_COLUMN_TYPE_TIMESTAMP, parquet.Timestamp(parquet.Microsecond), toMicros},
-	{sqlv1.ColumnType_COLUMN_TYPE_TIMESTAMP, parquet.Timestamp(parquet.Nanosecond), toNanos},
+	micros,
 	{sqlv1.ColumnType_COLUMN_TYPE_JSON, parquet.JSON(), toJSON},
 }, storageClasses...)
 
 type column struct {
 	name       string
 	candidates []*encoding // those that hold every value so far, best first
+	truncated  int64       // values that micros has shortened
 }
 
-func newColumn(name string, declared, required sqlv1.ColumnType) *column {
+func newColumn(name string, declared, required sqlv1.ColumnType, nanoseconds bool) *column {
+	c := &column{name: name, candidates: append(encodingsOf(declared), storageClasses...)}
 	if required != sqlv1.ColumnType_COLUMN_TYPE_UNSPECIFIED {
-		return &column{name, encodingsOf(required)}
+		c.candidates = encodingsOf(required)
 	}
-	return &column{name, append(encodingsOf(declared), storageClasses...)}
+	if nanoseconds && c.encoding() == micros {
+		c.candidates[0] = nanos
+	}
+	return c
 }
 
 func encodingsOf(t sqlv1.ColumnType) []*encoding {
@@ -66,6 +76,11 @@ func (c *column) observe(v *sqlv1.Value) error {
 	if len(c.candidates) == 0 {
 		return fmt.Errorf("%s does not fit the column's type, %s; CAST the values to one type in the query",
 			describe(v), TypeName(before.logical))
+	}
+	if c.encoding() != micros {
+		c.truncated = 0
+	} else if t, _ := sqlvalue.Timestamp(v); t.Nanosecond()%1000 != 0 {
+		c.truncated++
 	}
 	return nil
 }
@@ -131,7 +146,7 @@ func toUnsigned(v *sqlv1.Value) (parquet.Value, bool) {
 
 func toMicros(v *sqlv1.Value) (parquet.Value, bool) {
 	t, ok := sqlvalue.Timestamp(v)
-	return parquet.Int64Value(t.UnixMicro()), ok && t.Nanosecond()%1000 == 0
+	return parquet.Int64Value(t.UnixMicro()), ok
 }
 
 func toNanos(v *sqlv1.Value) (parquet.Value, bool) {

@@ -1,7 +1,8 @@
 // Package export writes SQL results as Parquet.
 //
 // A SQLite column may hold a different type in every row, and a Parquet column has one type. Rows are therefore spooled
-// to disk, and each column gets a type that holds all of its values exactly.
+// to disk, and each column gets a type that holds all of its values exactly, except that timestamps are
+// microseconds by default.
 package export
 
 import (
@@ -35,8 +36,9 @@ type Spool struct {
 	rows    int64
 }
 
-// NewSpool returns an empty spool. The columns named in types must have that type.
-func NewSpool(columns []*sqlv1.Column, types map[string]sqlv1.ColumnType) (*Spool, error) {
+// NewSpool returns an empty spool. The columns named in types must have that type. Timestamps are truncated to
+// microseconds, the finest unit that Spark reads, unless nanoseconds is set.
+func NewSpool(columns []*sqlv1.Column, types map[string]sqlv1.ColumnType, nanoseconds bool) (*Spool, error) {
 	names := sqlvalue.UniqueNames(columns)
 	for name := range types {
 		if !slices.Contains(names, name) {
@@ -49,7 +51,7 @@ func NewSpool(columns []*sqlv1.Column, types map[string]sqlv1.ColumnType) (*Spoo
 	}
 	s := &Spool{file: file, buffer: bufio.NewWriterSize(file, 64<<10)}
 	for i, name := range names {
-		s.columns = append(s.columns, newColumn(name, columns[i].GetType(), types[name]))
+		s.columns = append(s.columns, newColumn(name, columns[i].GetType(), types[name], nanoseconds))
 	}
 	return s, nil
 }
@@ -75,6 +77,17 @@ func (s *Spool) Columns() (all []*sqlv1.Column) {
 		all = append(all, &sqlv1.Column{Name: c.name, Type: c.encoding().logical})
 	}
 	return all
+}
+
+// Truncated returns how many timestamps lose digits, by column name.
+func (s *Spool) Truncated() map[string]int64 {
+	counts := map[string]int64{}
+	for _, c := range s.columns {
+		if c.truncated > 0 {
+			counts[c.name] = c.truncated
+		}
+	}
+	return counts
 }
 
 // WriteParquet writes all rows, and reports how many are done from time to time.

@@ -34,7 +34,7 @@ func must(t *testing.T, err error) {
 }
 
 func write(ctx context.Context, all values, columns ...*sqlv1.Column) (*parquet.File, error) {
-	s, err := NewSpool(columns, nil)
+	s, err := NewSpool(columns, nil, false)
 	if err != nil {
 		return nil, err
 	}
@@ -88,8 +88,9 @@ func TestTypes(t *testing.T) {
 		{"json", values{text("[1]")}, "JSON [1]"},
 		{"json", values{text("[1")}, "STRING [1"},
 		{"timestamp", values{text(second)}, "MICROS) 1000000"},
-		{"timestamp", values{text(second), text(nano)}, "NANOS) 1000000000,1"},
-		{"timestamp", values{text(nano), text("9999-01-01 00:00:00")}, "STRING " + nano},
+		{"timestamp", values{text(second), text(nano)}, "MICROS) 1000000,0"},
+		{"timestamp", values{text("1969-12-31 23:59:59.9999999"), text("9999-01-01 00:00:00")}, "MICROS) -1,2533707648"},
+		{"timestamp", values{text(nano), text("soon")}, "STRING " + nano},
 		{"", values{integer(1<<53 + 1), double(0.5)}, "row 2: the real number 0.5 does not fit"},
 		{"", values{double(0.5), integer(math.MaxInt64)}, "row 2: the integer 9223372036854775807 does not fit"},
 		{"", values{integer(1), text("1")}, `row 2: the text "1" does not fit`},
@@ -102,6 +103,32 @@ func TestTypes(t *testing.T) {
 		}
 		if !strings.Contains(got, c.want) {
 			t.Errorf("%s %v: got %q, want %q", c.declared, c.values, got, c.want)
+		}
+	}
+}
+
+func TestTimestampUnit(t *testing.T) {
+	const second, nano = "1970-01-01 00:00:01", "1970-01-01 00:00:00.000001999"
+	timestamp := sqlv1.ColumnType_COLUMN_TYPE_TIMESTAMP
+	for nanoseconds, want := range map[bool]string{
+		false: "MICROS) MICROS) 1000000,1 map[b:1]", true: "NANOS) NANOS) 1000000000,1999 map[]",
+	} {
+		s, err := NewSpool([]*sqlv1.Column{{Name: "a", Type: timestamp}, {Name: "b"}},
+			map[string]sqlv1.ColumnType{"b": timestamp}, nanoseconds)
+		must(t, err)
+		defer s.Close()
+		must(t, s.Add(&sqlv1.Row{Values: values{text(second), text(nano)}}))
+		var out bytes.Buffer
+		must(t, s.WriteParquet(t.Context(), &out, func(int64) {}))
+		f, err := parquet.OpenFile(bytes.NewReader(out.Bytes()), int64(out.Len()))
+		must(t, err)
+		got := ""
+		for _, field := range f.Schema().Fields() {
+			_, unit, _ := strings.Cut(field.Type().String(), "unit=")
+			got += unit + " "
+		}
+		if got += fmt.Sprint(read(t, f), " ", s.Truncated()); got != want {
+			t.Errorf("got %s, want %s", got, want)
 		}
 	}
 }

@@ -21,9 +21,10 @@ var bareTableName = regexp.MustCompile(`^[\w.:/-]+$`)
 
 // exportFlags describe the file that `granary export` writes.
 type exportFlags struct {
-	path  string
-	force bool
-	types map[string]sqlv1.ColumnType
+	path        string
+	force       bool
+	nanoseconds bool
+	types       map[string]sqlv1.ColumnType
 }
 
 func (a *app) exportCommand() *cobra.Command {
@@ -36,6 +37,7 @@ when it is complete. Until then the rows are kept in TMPDIR.
 
 Table columns keep their types, and an expression gets a type that holds all of its values exactly. If there is none,
 the export fails. --type sets a column's type: integer, unsigned, real, boolean, text, timestamp, json or blob.
+Timestamps are truncated to microseconds, with a warning if that drops digits.
 
 JSON output: file, rows, bytes, columns (name, type).`,
 		Example: `  granary export account --to accounts.parquet
@@ -74,6 +76,7 @@ JSON output: file, rows, bytes, columns (name, type).`,
 	in.addAt(cmd)
 	cmd.Flags().StringVar(&e.path, "to", "", "Parquet `file` to write")
 	cmd.Flags().BoolVar(&e.force, "force", false, "replace the file if it exists")
+	cmd.Flags().BoolVar(&e.nanoseconds, "nanoseconds", false, "write timestamps in nanoseconds, which Spark cannot read")
 	cmd.Flags().Func("type", "set a column's type, as `column=type`; repeatable", e.setType)
 	return cmd
 }
@@ -94,7 +97,7 @@ func (c *sqlClient) export(ctx context.Context, request *sqlv1.StreamQueryReques
 	}
 	defer file.Discard()
 	c.beforeExit(file.Discard)
-	spool, err := c.spool(ctx, request, e.types)
+	spool, err := c.spool(ctx, request, e)
 	if err != nil {
 		return err
 	}
@@ -118,12 +121,12 @@ func (c *sqlClient) export(ctx context.Context, request *sqlv1.StreamQueryReques
 }
 
 func (c *sqlClient) spool(ctx context.Context, request *sqlv1.StreamQueryRequest,
-	types map[string]sqlv1.ColumnType) (spool *export.Spool, err error) {
+	e *exportFlags) (spool *export.Spool, err error) {
 	line := c.newLiveLine()
 	defer line.clear()
 	err = c.stream(ctx, request, func(r *sqlv1.StreamQueryResponse) (err error) {
 		if spool == nil {
-			if spool, err = export.NewSpool(r.Columns, types); err != nil {
+			if spool, err = export.NewSpool(r.Columns, e.types, e.nanoseconds); err != nil {
 				return err
 			}
 		}
@@ -143,7 +146,12 @@ func (c *sqlClient) spool(ctx context.Context, request *sqlv1.StreamQueryRequest
 
 func (a *app) reportExport(path string, size int64, spool *export.Spool) error {
 	var columns []map[string]string
+	truncated := spool.Truncated()
 	for _, c := range spool.Columns() {
+		if n := truncated[c.Name]; n > 0 {
+			fmt.Fprintf(a.Err, "warning: column %q: %s truncated to microseconds; --nanoseconds keeps all digits\n",
+				c.Name, several(n, "time"))
+		}
 		columns = append(columns, map[string]string{"name": c.Name, "type": export.TypeName(c.Type)})
 	}
 	if a.format == formatJSON {
