@@ -1,11 +1,14 @@
 package connector
 
 import (
+	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"log/slog"
 	"os"
+	"reflect"
 	"regexp"
 	"strings"
 
@@ -13,7 +16,11 @@ import (
 
 	"github.com/granary-dev/granary/internal/connector/kafka"
 	"github.com/granary-dev/granary/internal/connector/webhook"
+	"github.com/granary-dev/granary/internal/userpath"
+	"github.com/granary-dev/granary/internal/yamlsize"
 )
+
+const maxConfigBytes = 1 << 20
 
 type config struct {
 	Webhooks webhook.Config `yaml:"webhooks"`
@@ -51,7 +58,18 @@ func (c *config) read(path string) error {
 		return errors.Unwrap(err)
 	}
 	defer f.Close()
-	d := yaml.NewDecoder(f)
+	text, err := io.ReadAll(io.LimitReader(f, maxConfigBytes+1))
+	if err != nil {
+		return err
+	}
+	if len(text) > maxConfigBytes {
+		return fmt.Errorf("larger than %d MiB", maxConfigBytes>>20)
+	}
+	var document yaml.Node
+	if err := cmp.Or(yaml.Unmarshal(text, &document), yamlsize.Check(&document)); err != nil {
+		return err
+	}
+	d := yaml.NewDecoder(bytes.NewReader(text))
 	d.KnownFields(true)
 	var mismatch *yaml.TypeError
 	if err := d.Decode(c); errors.As(err, &mismatch) {
@@ -59,9 +77,32 @@ func (c *config) read(path string) error {
 	} else if err != nil && !errors.Is(err, io.EOF) {
 		return err
 	}
-	var more any
-	if err := d.Decode(&more); more != nil || err != nil && !errors.Is(err, io.EOF) {
+	var more yaml.Node
+	if err := d.Decode(&more); !errors.Is(err, io.EOF) && (err != nil || more.Content[0].Tag != "!!null") {
 		return errors.New("the file must contain a single YAML document")
 	}
-	return nil
+	return expandPaths(reflect.ValueOf(c), "")
+}
+
+// expandPaths applies [userpath.Expand] to every setting whose key ends in _file or _dir.
+func expandPaths(v reflect.Value, key string) (err error) {
+	switch v = reflect.Indirect(v); {
+	case v.Kind() == reflect.Struct:
+		for field, value := range v.Fields() {
+			if field.IsExported() {
+				err = cmp.Or(err, expandPaths(value, field.Tag.Get("yaml")))
+			}
+		}
+	case v.Kind() == reflect.Slice:
+		for i := range v.Len() {
+			err = cmp.Or(err, expandPaths(v.Index(i), key))
+		}
+	case v.Kind() == reflect.String && (strings.HasSuffix(key, "_file") || strings.HasSuffix(key, "_dir")):
+		path, err := userpath.Expand(v.String())
+		if err != nil {
+			return fmt.Errorf("%s: %w", key, err)
+		}
+		v.SetString(path)
+	}
+	return err
 }

@@ -9,15 +9,18 @@ import (
 	"strings"
 )
 
-// Expand replaces a leading ~ with the home directory. A path that exists as written is kept, because a node may
-// have its data there.
+// Expand replaces a leading ~ with the home directory, and refuses a leading variable. A path that exists as written is
+// kept, because a node may have its data there.
 func Expand(path string) (string, error) {
 	rest, ok := strings.CutPrefix(path, "~")
-	if !ok {
+	if !ok && !strings.HasPrefix(path, "$") {
 		return path, nil
 	}
 	if _, err := os.Lstat(path); err == nil {
 		return path, nil
+	}
+	if !ok {
+		return "", errors.New("variables are not expanded: write the full path, or start it with ~/ or ./")
 	}
 	if rest != "" && !os.IsPathSeparator(rest[0]) {
 		return "", errors.New("~USER is not expanded: write the full path, or ./~NAME for a name that starts with ~")

@@ -13,6 +13,7 @@ func TestExpand(t *testing.T) {
 	}
 	for path, want := range map[string]string{
 		"~/data": "/home/ada/data", "~/old": "~/old", "a/~/b": "a/~/b", "./~/data": "./~/data", "~bob/data": "",
+		"$HOME/data": "",
 	} {
 		if got, err := Expand(path); got != want || (err != nil) != (want == "") {
 			t.Errorf("Expand(%q) = %q, %v; want %q", path, got, err, want)

@@ -9,13 +9,14 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/granary-dev/granary/client"
+	"github.com/granary-dev/granary/internal/userpath"
 )
 
 // envAnnotation marks a flag that defaults to an environment variable, and holds the variable's name.
 const envAnnotation = "env"
 
 func addCredentialFlags(f *pflag.FlagSet, c *client.Credentials) {
-	f.StringVar(&c.CertsDir, "certs-dir", "", "`directory` with ca.crt and, optionally, client.crt and client.key")
+	f.StringVar(&c.CertsDir, "certs-dir", "", "`directory` with ca.crt and, optionally, a client certificate and key")
 	f.StringVar(&c.CAFile, "ca-file", "", "CA certificate `file`")
 	f.StringVar(&c.CertFile, "cert-file", "", "client certificate `file`")
 	f.StringVar(&c.KeyFile, "key-file", "", "client key `file`")
@@ -50,6 +51,17 @@ func (a *app) applyEnv(cmd *cobra.Command) (err error) {
 		}
 	})
 	return err
+}
+
+// expandPathFlags expands ~ in the flags that name a file or directory, as a shell does not in --flag=~/path.
+func expandPathFlags(flags *pflag.FlagSet) {
+	flags.VisitAll(func(f *pflag.Flag) {
+		if word, _ := pflag.UnquoteUsage(f); f.Value.Type() == "string" && (word == "file" || word == "directory") {
+			if path, err := userpath.Expand(f.Value.String()); err == nil && path != f.Value.String() {
+				_ = f.Value.Set(path) // any text is a valid string
+			}
+		}
+	})
 }
 
 // accessDenied reports whether a call failed for its credentials, which waiting does not fix.

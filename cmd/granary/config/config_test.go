@@ -149,6 +149,7 @@ func TestWhatIsPrintedIsReadAgain(t *testing.T) {
 		c := Default()
 		c.ClusterName, c.NodeName, c.NodeZone = word.Draw(t, "cluster"), word.Draw(t, "node"), word.Draw(t, "zone")
 		c.DataDir = strings.ReplaceAll(path.Draw(t, "dir"), "DIR", "")
+		c.DataDir = strings.TrimLeft(c.DataDir, "~$") // these are expanded or refused
 		c.Advertise.Peer = rapid.SampledFrom([]string{"", "10.0.0.1:7", "[2001:db8::1]:7081", "host.example:1"}).Draw(t, "peer")
 		c.Insecure = rapid.Bool().Draw(t, "insecure")
 		c.Shards = 1 << rapid.SampledFrom([]int{0, 6, 8, 16}).Draw(t, "shards")

@@ -13,10 +13,14 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/granary-dev/granary/cmd/granary/nearest"
+	"github.com/granary-dev/granary/internal/yamlsize"
 )
 
 // maxFile is the most bytes that a file has. What is larger is something else.
 const maxFile = 1 << 20
+
+// maxProblems ends the reading of a file that is probably not a configuration.
+const maxProblems = 20
 
 // reader walks through a file.
 type reader struct {
@@ -65,6 +69,10 @@ func (s *Sources) file(problems *Problems) *layer {
 			r.wrong(&more, "", "the file must contain a single YAML document")
 			return r.layer
 		}
+	}
+	if err := yamlsize.Check(&root); err != nil {
+		r.problems.add(Origin(s.File), "", "%v", err)
+		return r.layer
 	}
 	r.section(root.Content[0], "")
 	return r.layer
@@ -121,6 +129,8 @@ func (r *reader) wrong(n *yaml.Node, key, format string, args ...any) {
 	r.problems.add(r.at(n), key, format, args...)
 }
 
+func (r *reader) gaveUp() bool { return len(*r.problems) >= maxProblems }
+
 // section reads a mapping. prefix is its name with a dot behind it, or nothing for the whole.
 func (r *reader) section(n *yaml.Node, prefix string) {
 	n = pointedAt(n)
@@ -143,7 +153,7 @@ func (r *reader) mapping(n *yaml.Node, prefix string, visited map[*yaml.Node]boo
 	merged := len(visited) > 0
 	visited[n] = true
 	var sources []*yaml.Node
-	for i := 0; i+1 < len(n.Content); i += 2 {
+	for i := 0; i+1 < len(n.Content) && !r.gaveUp(); i += 2 {
 		key, value := n.Content[i], pointedAt(n.Content[i+1])
 		switch _, set := r.lines[prefix+key.Value]; {
 		case key.Tag == "!!merge" && value.Kind == yaml.SequenceNode:
@@ -155,6 +165,9 @@ func (r *reader) mapping(n *yaml.Node, prefix string, visited map[*yaml.Node]boo
 		}
 	}
 	for _, source := range sources {
+		if r.gaveUp() {
+			break
+		}
 		if source = pointedAt(source); source.Kind != yaml.MappingNode {
 			r.wrong(source, prefix+"<<", "want a mapping, or a list of mappings")
 		} else if !visited[source] {
@@ -235,6 +248,9 @@ func (r *reader) value(name string, key, n *yaml.Node) {
 	if n.Kind == yaml.SequenceNode && name == keyJoin {
 		list := []string{}
 		for _, one := range n.Content {
+			if r.gaveUp() {
+				break
+			}
 			one = pointedAt(one)
 			if one.Kind != yaml.ScalarNode || one.Tag == "!!null" {
 				r.wrong(one, name, "want a list of HOST:PORT")

@@ -70,7 +70,7 @@ func Keys() []Key {
 		{Name: keyDataDir, Flag: "data-dir", Usage: "data `directory` (default: a temporary one)", Alone: true,
 			Doc: "Data directory, used by one node at a time. Required. " +
 				"A relative path starts at the working directory.",
-			value: func(c *Config) Value { return text{&c.DataDir} }},
+			value: func(c *Config) Value { return localPath{text{&c.DataDir}} }},
 		{Name: keyAPI, Flag: "listen", Usage: "API listen address; port 0 picks a free port", Alone: true,
 			Doc:   "Listen address for gRPC, JSON, metrics and health checks. Port 0 picks a free port.",
 			value: func(c *Config) Value { return address{&c.Listen.API, false} }},
@@ -102,11 +102,11 @@ func Keys() []Key {
 		{Name: keyGossipKey, Flag: "gossip-key-file", Usage: "gossip key `file`, from granary key generate",
 			Doc: "File with the gossip encryption keys, one per line, the same on all nodes. " +
 				"Create it with granary key generate FILE. Defaults to gossip.key in certs_dir.",
-			value: func(c *Config) Value { return text{&c.GossipKeyFile} }},
+			value: func(c *Config) Value { return localPath{text{&c.GossipKeyFile}} }},
 		{Name: keyCertsDir, Flag: "certs-dir", Usage: "certificate `directory`, from granary cert init",
 			Doc: "Directory with ca.crt, node.crt and node.key, reloaded every second. " +
 				"Enables TLS and authentication. Create it with granary cert init DIR.",
-			value: func(c *Config) Value { return text{&c.CertsDir} }},
+			value: func(c *Config) Value { return localPath{text{&c.CertsDir}} }},
 		{Name: keyTLSMode, Flag: "tls-mode", Usage: "TLS migration `mode`: allow, prefer or require",
 			Doc: "With certs_dir, require refuses plaintext. A running plaintext cluster first moves to allow " +
 				"(accept both, dial plaintext), then to prefer (accept both, dial TLS).",
@@ -163,8 +163,8 @@ func Keys() []Key {
 			Alone: true, value: func(c *Config) Value {
 				return automatic[int]{number{&c.Storage.MaxCompactions}, &c.Storage.MaxCompactions}
 			}},
-		{Name: keyArchive, Flag: "archive", Usage: "`URL` of a shared archive: file:///PATH or s3://BUCKET/PREFIX",
-			Doc: "Shared archive for sealed history, the same on all nodes: file:///PATH or s3://BUCKET/PREFIX. " +
+		{Name: keyArchive, Flag: "archive", Usage: "`URL` of a shared archive: a path or s3://BUCKET/PREFIX",
+			Doc: "Shared archive for sealed history, the same on all nodes: a path, file:///PATH or s3://BUCKET/PREFIX. " +
 				"Without it, every replica keeps the segments in its data directory.",
 			Alone: true, value: func(c *Config) Value { return text{&c.Archive.URL} }},
 		{Name: keySealSize, Flag: "seal-size", Usage: "`size` of the log that is sealed into one segment",
@@ -227,7 +227,7 @@ func Keys() []Key {
 			Alone: true, value: func(c *Config) Value { return fraction{&c.TracingRatio} }},
 		{Name: "connectors_file", Flag: "connectors", Usage: "YAML `file` that enables webhooks and Kafka",
 			Doc:   "YAML file with the allowed webhook URLs and the Kafka brokers and sources, the same on all nodes.",
-			Alone: true, value: func(c *Config) Value { return text{&c.ConnectorsFile} }},
+			Alone: true, value: func(c *Config) Value { return localPath{text{&c.ConnectorsFile}} }},
 		{Name: "log.level", Flag: "log-level", Usage: "log `level`: debug, info, warn or error", Alone: true,
 			Doc:   "Minimum log level: debug, info, warn or error. Logs go to standard error.",
 			value: func(c *Config) Value { return level{&c.LogLevel} }},

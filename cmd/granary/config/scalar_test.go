@@ -35,7 +35,7 @@ func TestYAMLSpellings(t *testing.T) {
 	for _, file := range []string{
 		"metrics: maybe", "shards: 8.5", "shards: .inf", "shards: .nan", "shards: -8", "<<: 1", "<<: {shard: 1}",
 		"storage: {cache_size: 191MiB}", "storage: {cache_size: 512}", "storage: {max_compactions: -1}",
-		"archive: {url: /a}", "archive: {seal_size: 1KiB}", "archive: {retention_interval: 1ms}",
+		"archive: {url: gs://a}", "archive: {seal_size: 1KiB}", "archive: {retention_interval: 1ms}",
 		"max_state_size: 257MiB", "max_state_size: 1023KiB", "GRANARY_LISTEN_PORT=7080",
 		"advertise: {api: '0:1'}", "advertise: {peer: '[::%eth0]:1'}", "advertise: {gossip: '0.0.0.0:1'}",
 	} {

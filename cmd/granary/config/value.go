@@ -12,6 +12,7 @@ import (
 
 	"github.com/granary-dev/granary/internal/excerpt"
 	"github.com/granary-dev/granary/internal/netaddr"
+	"github.com/granary-dev/granary/internal/userpath"
 )
 
 // Value is one value of a configuration, as text: what a flag is to pflag. Set says what it wants when it is given
@@ -22,12 +23,20 @@ type Value interface {
 	Type() string
 }
 
-// text is a name or a path.
+// text is any string.
 type text struct{ to *string }
 
 func (v text) String() string        { return *v.to }
 func (v text) Type() string          { return "string" }
 func (v text) Set(text string) error { *v.to = text; return nil }
+
+// localPath is the name of a file or directory.
+type localPath struct{ text }
+
+func (v localPath) Set(text string) (err error) {
+	*v.to, err = userpath.Expand(text)
+	return err
+}
 
 // label is a name of a cluster, a node or a zone.
 type label struct{ to *string }
