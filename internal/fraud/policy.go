@@ -36,9 +36,16 @@ func DefaultRules() []*fraudv1.Rule { return proto.CloneOf(defaultPolicy).Rules 
 
 var policy = grains.Kind[*fraudv1.ActivePolicy]{
 	Name:     policyKind,
-	Version:  1,
+	Version:  2,
 	Doc:      "helper: the thresholds, lists and rules of fraud decisions",
-	Handlers: grains.Handlers[*fraudv1.ActivePolicy]{grains.On(applyPolicy), grains.Query(getPolicy)},
+	Handlers: policyHandlers(CompletePolicy),
+	Earlier:  []grains.Logic[*fraudv1.ActivePolicy]{{Version: 1, Handlers: policyHandlers(completePolicyV1)}},
+}
+
+type completion func(*fraudv1.Policy) (*fraudv1.Policy, error)
+
+func policyHandlers(complete completion) grains.Handlers[*fraudv1.ActivePolicy] {
+	return grains.Handlers[*fraudv1.ActivePolicy]{grains.On(complete.apply), grains.Query(getPolicy)}
 }
 
 func policyOf(active *fraudv1.ActivePolicy) *fraudv1.Policy {
@@ -49,11 +56,11 @@ func getPolicy(_ *grains.View, s *fraudv1.ActivePolicy, _ *fraudv1.GetPolicy) (*
 	return &fraudv1.ActivePolicy{Version: s.Version, Policy: proto.CloneOf(policyOf(s))}, nil
 }
 
-func applyPolicy(t *grains.Turn, s *fraudv1.ActivePolicy, e *fraudv1.Policy) error {
+func (complete completion) apply(t *grains.Turn, s *fraudv1.ActivePolicy, e *fraudv1.Policy) error {
 	if t.Grain().String() != PolicyGrain {
 		return grains.Rejectf("send the policy to %s", PolicyGrain)
 	}
-	p, err := CompletePolicy(e)
+	p, err := complete(e)
 	if err != nil {
 		return grains.Reject(err.Error())
 	}
@@ -65,6 +72,16 @@ func applyPolicy(t *grains.Turn, s *fraudv1.ActivePolicy, e *fraudv1.Policy) err
 
 // CompletePolicy checks a policy and returns a copy with defaults filled in and lists sorted.
 func CompletePolicy(e *fraudv1.Policy) (*fraudv1.Policy, error) {
+	for i, r := range e.GetRules() {
+		if err := rule.CheckNesting(r.GetWhen()); err != nil {
+			return nil, fmt.Errorf("rule %d (%.64q): %w", i+1, r.GetName(), err)
+		}
+	}
+	return completePolicyV1(e)
+}
+
+// completePolicyV1 does not limit nesting.
+func completePolicyV1(e *fraudv1.Policy) (*fraudv1.Policy, error) {
 	p := proto.CloneOf(e)
 	p.DeclineThreshold = cmp.Or(p.DeclineThreshold, new(max(*defaultPolicy.DeclineThreshold, e.GetReviewThreshold())))
 	p.ReviewThreshold = cmp.Or(p.ReviewThreshold, new(min(*defaultPolicy.ReviewThreshold, *p.DeclineThreshold)))

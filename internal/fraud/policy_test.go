@@ -3,8 +3,12 @@ package fraud_test
 import (
 	"fmt"
 	"math"
+	"strings"
 	"testing"
 
+	"github.com/granary-dev/granary/grains/account"
+	"github.com/granary-dev/granary/grains/grainstest"
+	"github.com/granary-dev/granary/grains/merchant"
 	"github.com/granary-dev/granary/internal/fraud"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
@@ -41,6 +45,8 @@ func TestPolicyDecides(t *testing.T) {
 	b.want("threshold over a review rule", "OUTCOME_DECLINE", b.ask("a", "m", 100_000_001, 0).Outcome)
 }
 
+var nested = strings.Repeat("(", 33) + "true" + strings.Repeat(")", 33)
+
 func TestBadPolicyIsRefused(t *testing.T) {
 	b := newBank(t)
 	for reason, p := range map[string]*fraudv1.Policy{
@@ -50,6 +56,7 @@ func TestBadPolicyIsRefused(t *testing.T) {
 		"undeclared":                                  reviewWhen("{1: 2}.exists(k, k > 0)"),
 		"timestamps":                                  reviewWhen(`timestamp(0).getHours("Local") > 1`),
 		"invalid matches argument":                    reviewWhen(`merchant.matches("(")`),
+		"nested more than 32":                         reviewWhen("true", nested),
 		"outcome must be":                             {Rules: []*fraudv1.Rule{{Name: "r", When: "true"}}},
 		"review <= decline":                           {ReviewThreshold: new(0.9), DeclineThreshold: new(0.5)},
 		"without the kind":                            {BlockedAccounts: []string{"account/a"}},
@@ -59,6 +66,15 @@ func TestBadPolicyIsRefused(t *testing.T) {
 		b.rejects(fraud.PolicyGrain, p, reason)
 	}
 	b.rejects("granary.policy/other", &fraudv1.Policy{}, fraud.PolicyGrain)
+}
+
+func TestJournaledDeepPolicyStillApplies(t *testing.T) {
+	kinds := fraud.Kinds()
+	kinds[0], _ = kinds[0].At(1)
+	kinds = append(kinds, account.Kind.MustDefine(), merchant.Kind.MustDefine())
+	b := &bank{T: t, Cluster: grainstest.NewCluster(t, kinds...)}
+	b.send(fraud.PolicyGrain, 0, reviewWhen(nested))
+	b.want("rule", "r1", b.ask("a", "m", 1, 0).Rule)
 }
 
 func TestDefaultPolicyIsValid(t *testing.T) {

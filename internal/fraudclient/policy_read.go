@@ -13,13 +13,29 @@ import (
 
 	"github.com/granary-dev/granary/internal/fraud"
 	"github.com/granary-dev/granary/internal/fraud/rule"
+	"github.com/granary-dev/granary/internal/yamlsize"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
 )
 
 // ReadPolicy parses and validates a policy in YAML or JSON. It walks the syntax tree itself, so that errors have
-// positions and an unquoted key such as 007 keeps its spelling.
-func ReadPolicy(r io.Reader) (*fraudv1.Policy, error) {
+// positions and an unquoted key such as 007 keeps its spelling. The warnings name entries that probably never match.
+func ReadPolicy(r io.Reader) (_ *fraudv1.Policy, warnings []string, _ error) {
+	document, err := parsePolicy(r)
+	if err != nil {
+		return nil, nil, err
+	}
+	policy := &fraudv1.Policy{Rules: fraud.DefaultRules()}
+	if err := readMessage(document.Content[0], policy.ProtoReflect()); err != nil {
+		return nil, nil, err
+	}
+	if _, err := fraud.CompletePolicy(policy); err != nil {
+		return nil, nil, err
+	}
+	return policy, warningsOf(document, ""), nil
+}
+
+func parsePolicy(r io.Reader) (*yaml.Node, error) {
 	text, err := readPolicyText(r)
 	if err != nil {
 		return nil, err
@@ -34,12 +50,7 @@ func ReadPolicy(r io.Reader) (*fraudv1.Policy, error) {
 	case !errors.Is(decoder.Decode(&second), io.EOF):
 		return nil, errors.New("unexpected text after the policy; a file holds one document")
 	}
-	policy := &fraudv1.Policy{Rules: fraud.DefaultRules()}
-	if err := readMessage(document.Content[0], policy.ProtoReflect()); err != nil {
-		return nil, err
-	}
-	_, err = fraud.CompletePolicy(policy)
-	return policy, err
+	return &document, yamlsize.Check(&document)
 }
 
 func errorAt(n *yaml.Node, format string, args ...any) error {
@@ -113,7 +124,13 @@ func readScalar(n *yaml.Node, field protoreflect.FieldDescriptor) (protoreflect.
 	switch kind := field.Kind(); {
 	case n.Kind != yaml.ScalarNode || n.Style&yaml.TaggedStyle != 0:
 	case field.Name() == "when":
+		if err := rule.CheckNesting(n.Value); err != nil {
+			return protoreflect.Value{}, errorAt(n, "%w", err)
+		}
 		if _, err := rule.Compile(n.Value); err != nil {
+			if n.Style == 0 && notAComment.MatchString(n.LineComment) {
+				err = fmt.Errorf("%w; # starts a comment, so put the whole condition in single quotes", err)
+			}
 			return protoreflect.Value{}, errorAt(n, "bad condition, at its %w", err)
 		}
 		fallthrough

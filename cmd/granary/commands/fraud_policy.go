@@ -80,7 +80,7 @@ JSON output: version.`,
 			return err
 		},
 	}
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only check the file, without a node; print nothing if it is valid")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only check the file, without a node; print only errors and warnings")
 	return cmd
 }
 
@@ -113,9 +113,12 @@ func (a *app) readPolicy(path string) (*fraudv1.Policy, error) {
 		defer f.Close()
 		name, in = path, f
 	}
-	policy, err := fraudclient.ReadPolicy(in)
+	policy, warnings, err := fraudclient.ReadPolicy(in)
 	if err != nil {
 		return nil, failed("granary fraud policy apply --help lists the keys and features", "%s: %w", name, err)
+	}
+	for _, warning := range warnings {
+		fmt.Fprintf(a.Err, "warning: %s: %s\n", name, warning)
 	}
 	return policy, nil
 }

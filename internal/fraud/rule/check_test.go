@@ -1,0 +1,61 @@
+package rule
+
+import (
+	"strings"
+	"testing"
+
+	"cel.dev/cel-go/common/ast"
+)
+
+func TestCheckNesting(t *testing.T) {
+	deep := strings.Repeat("(", maxNesting+1)
+	for condition, valid := range map[string]bool{
+		deep[1:]: true, deep: false, strings.Repeat("{1:[", 17): false, strings.Repeat("(1)+", 100): true,
+		`"\"` + deep + `"`: true, `'''a'` + deep + `'''`: true, "// " + deep: true,
+		`r"\" + ` + deep + `""`: false, "// '\n" + deep + "'": false, strings.Repeat(`(")"+`, 33): false,
+	} {
+		if err := CheckNesting(condition); (err == nil) != valid {
+			t.Errorf("%s: %v", condition, err)
+		}
+	}
+}
+
+// FuzzCheckNesting checks that no text hides nested lists from CheckNesting, and that Warnings does not panic.
+func FuzzCheckNesting(f *testing.F) {
+	f.Add(`r'\' + `, ` + ''`)
+	f.Add(`currency in ["""a"""] || `, "// x")
+	f.Fuzz(func(t *testing.T, before, after string) {
+		condition := before + strings.Repeat("[", maxNesting+1) + strings.Repeat("]", maxNesting+1) + after
+		if CheckNesting(condition) != nil {
+			return
+		}
+		Warnings(condition)
+		env, _ := environment()
+		parsed, issues := env.Parse(condition)
+		if issues.Err() != nil {
+			return
+		}
+		for _, e := range ast.MatchDescendants(ast.NavigateAST(parsed.NativeRep()), ast.KindMatcher(ast.ListKind)) {
+			depth := 0
+			for ok := true; ok && e.Kind() == ast.ListKind; e, ok = e.Parent() {
+				depth++
+			}
+			if depth > maxNesting {
+				t.Fatalf("accepted %q", condition)
+			}
+		}
+	})
+}
+
+func TestWarnings(t *testing.T) {
+	for condition, want := range map[string]int{
+		`currency == "EUR" || currency == "" || merchant == "eur" || currency.startsWith("E")`: 0,
+		`currency == merchant || currency in {"EUR": 1} || hour == 1`:                          0,
+		`currency == "eur"`: 1, `hour > 1 && !("EURO" != currency)`: 1, `currency in ["usd", "EUR", "€"]`: 2,
+		`currency.startsWith("e")`: 1, `merchant == "merchant/7"`: 1,
+	} {
+		if got := Warnings(condition); len(got) != want {
+			t.Errorf("%s: got %q, want %d warnings", condition, got, want)
+		}
+	}
+}
