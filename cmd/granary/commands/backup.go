@@ -16,9 +16,9 @@ func (a *app) backupCommand() *cobra.Command {
 	return a.group(&cobra.Command{
 		Use:   "backup",
 		Short: "Create, list, verify and prune backups",
-		Long: `A backup location is file:///PATH or s3://BUCKET/PREFIX. These commands open it themselves, with the AWS_
-variables of their own environment; nodes need no access to it. "granary restore" reads it back.`,
-		Example: "  granary backup create file:///backups/prod\n  granary backup ls file:///backups/prod",
+		Long: `A backup location is a path, file:///PATH or s3://BUCKET/PREFIX. These commands open it themselves, with the
+AWS_ variables of their own environment; nodes need no access to it. "granary restore" reads it back.`,
+		Example: "  granary backup create /backups/prod\n  granary backup ls /backups/prod",
 	}, a.backupCreateCommand(), a.backupListCommand(), a.backupVerifyCommand(), a.backupPruneCommand())
 }
 
@@ -204,7 +204,7 @@ func (a *app) backupPruneCommand() *cobra.Command {
 backup is deleted only if both allow it. Only --backup deletes a cluster's newest backup. Without these flags, only
 what interrupted backups have left is deleted. It refuses to run while a backup is being created.
 
-JSON output: deleted, kept, objects, bytes, dryRun.`,
+JSON output: deleted, kept, objects, bytes, dryRun, and versioned if the bucket keeps deleted objects.`,
 		Example: "  granary backup prune s3://backups/prod --keep 7 --older-than 30d",
 		Args:    namedArguments("URL"),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
@@ -243,6 +243,9 @@ func (a *app) showPruned(p *backup.Pruned) error {
 	}
 	_, err := fmt.Fprintf(a.Out, "%s %s (%s), leaving %s\n", verb, several(p.Objects, "object"),
 		bytesText(uint64(p.Bytes)), several(p.Kept, "backup"))
+	if p.Versioned && p.Objects+len(p.Deleted) > 0 {
+		fmt.Fprintln(a.Err, "the bucket is versioned: the data stays until a lifecycle rule expires noncurrent versions")
+	}
 	return err
 }
 

@@ -95,6 +95,7 @@ func Run(ctx context.Context, env Environment) int {
 func (a *app) run(ctx context.Context) int {
 	ctx, stop := a.watchSignals(ctx)
 	defer stop()
+	a.guardTerminals()
 	root := a.root()
 	root.SetArgs(a.Args)
 	root.SetIn(a.In)
@@ -180,6 +181,7 @@ added.`,
 		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
 			a.running = true
+			defer expandPathFlags(cmd.Flags())
 			return a.applyEnv(cmd)
 		},
 	}

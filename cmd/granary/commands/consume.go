@@ -117,7 +117,7 @@ func (a *app) messageLine(v messageView) (string, error) {
 	if v.Text != nil {
 		line = *v.Text
 	}
-	if a.screen.width > 0 {
+	if a.screen.outTerminal {
 		line = plain(line)
 	}
 	return line, nil

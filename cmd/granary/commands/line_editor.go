@@ -24,7 +24,7 @@ type lineEditor struct {
 }
 
 func (a *app) newLineEditor(historyFile string) *lineEditor {
-	e := &lineEditor{Writer: a.Err, in: a.In, history: a.loadHistory(historyFile)}
+	e := &lineEditor{Writer: unguarded(a.Err), in: a.In, history: a.loadHistory(historyFile)}
 	e.terminal = term.NewTerminal(e, "")
 	e.terminal.History = e.history
 	e.terminal.AutoCompleteCallback = func(line string, at int, key rune) (string, int, bool) {

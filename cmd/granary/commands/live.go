@@ -19,7 +19,7 @@ func (l *liveLine) show(text string) {
 	switch {
 	case l.app.format == formatJSON:
 	case l.app.screen.errTerminal:
-		fmt.Fprintf(l.app.Err, "\r%s\x1b[K", text) // to the line's begin, the text, and nothing of the last one behind it
+		fmt.Fprintf(unguarded(l.app.Err), "\r%s\x1b[K", plain(text)) // overwrites the previous line
 		l.drawn = true
 	case time.Since(l.shown) >= pause:
 		l.shown = time.Now()
@@ -30,7 +30,7 @@ func (l *liveLine) show(text string) {
 // clear takes the line away.
 func (l *liveLine) clear() {
 	if l.drawn {
-		fmt.Fprint(l.app.Err, "\r\x1b[K")
+		fmt.Fprint(unguarded(l.app.Err), "\r\x1b[K")
 		l.drawn = false
 	}
 }

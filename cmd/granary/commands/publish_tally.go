@@ -65,7 +65,7 @@ func newTally(a *app, file string, size int64) *tally {
 			size = -1
 		}
 		t.bar = progressbar.NewOptions64(size,
-			progressbar.OptionSetWriter(a.Err), progressbar.OptionSetDescription("publishing"),
+			progressbar.OptionSetWriter(unguarded(a.Err)), progressbar.OptionSetDescription("publishing"),
 			progressbar.OptionShowBytes(true), progressbar.OptionThrottle(100*time.Millisecond),
 			progressbar.OptionSetWidth(30), progressbar.OptionClearOnFinish(), progressbar.OptionEnableColorCodes(false),
 			progressbar.OptionSetPredictTime(size > 0))

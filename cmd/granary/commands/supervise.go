@@ -15,7 +15,8 @@ func (a *app) superviseNode(ctx context.Context, n *nodeRun) (err error) {
 	if !supervise.Supported {
 		return a.node(ctx, n)
 	}
-	o := supervise.Options{Path: a.Executable, Args: a.Args, Out: a.Out, Err: a.Err, Say: supervise.Say(a.Err)}
+	o := supervise.Options{Path: a.Executable, Args: a.Args, Out: unguarded(a.Out), Err: unguarded(a.Err),
+		Say: supervise.Say(a.Err)}
 	if n.DataDir == "" {
 		if o.Temporary, err = temporaryFolder(); err != nil {
 			return err

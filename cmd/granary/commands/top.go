@@ -62,7 +62,8 @@ func (a *app) top(ctx context.Context, t *target, once bool, every time.Duration
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	m := &topModel{ctx: ctx, watch: w, every: every, asked: w.addresses[0], screen: topScreen{width: a.screen.width, live: true, paint: a.screen.out}}
-	_, err := tea.NewProgram(m, tea.WithContext(ctx), tea.WithInput(a.In), tea.WithOutput(a.Out), tea.WithEnvironment(a.Environ), tea.WithoutSignalHandler()).Run()
+	_, err := tea.NewProgram(m, tea.WithContext(ctx), tea.WithInput(a.In), tea.WithOutput(unguarded(a.Out)),
+		tea.WithEnvironment(a.Environ), tea.WithoutSignalHandler()).Run()
 	if errors.Is(err, tea.ErrProgramKilled) && ctx.Err() != nil {
 		return nil // a signal, which is how a view that has no end is ended
 	}
