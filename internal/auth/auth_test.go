@@ -57,7 +57,8 @@ func TestOIDC(t *testing.T) {
 	defer server.Close()
 	provider.SetIssuer(server.URL)
 	now := time.Now()
-	a := New(Options{OIDC: OIDC{server.URL, "granary", "realm.roles"}, Now: func() time.Time { return now }}, discard)
+	config := OIDC{Issuer: server.URL, Audience: "granary", RolesClaim: "realm.roles"}
+	a := New(Options{OIDC: config, Now: func() time.Time { return now }}, discard)
 	a.oidc.requests.SetLimit(1000)
 	type claims = map[string]any
 	sign := func(key *ecdsa.PrivateKey, changes claims) string {
@@ -198,6 +199,9 @@ func FuzzParsers(f *testing.F) {
 			if again, _ := ParseFingerprint(strings.ToUpper(fingerprint)); again != fingerprint {
 				t.Errorf("%q is not canonical", fingerprint)
 			}
+		}
+		if subjects, err := ParseSubjectRoles(text); err == nil && len(subjects) > strings.Count(text, "=") {
+			t.Errorf("%q names the subjects %v", text, subjects)
 		}
 		var claims map[string]any
 		_ = json.Unmarshal([]byte(text), &claims)

@@ -6,9 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -41,6 +43,28 @@ type OIDC struct {
 	Issuer, Audience string
 	// RolesClaim names the claim that lists roles as "granary:ROLE". Dots lead into nested objects.
 	RolesClaim string
+	// SubjectRoles grants roles by subject, in the syntax of [ParseSubjectRoles].
+	SubjectRoles string
+	// ClientIDs, separated by commas or spaces, are accepted besides Audience in access tokens without "aud".
+	ClientIDs string
+}
+
+// ParseSubjectRoles reads entries of the form SUBJECT=ROLE[,ROLE...], separated by white space.
+func ParseSubjectRoles(text string) (map[string]Roles, error) {
+	all := map[string]Roles{}
+	for entry := range strings.FieldsSeq(text) {
+		i := strings.LastIndex(entry, "=")
+		// "a=read,b=admin" must not pass for one subject.
+		if i <= 0 || strings.Contains(entry[:i], ",") {
+			return nil, errors.New("want SUBJECT=ROLE[,ROLE...] entries, separated by spaces or line breaks")
+		}
+		roles, err := ParseRoles(strings.Split(entry[i+1:], ","))
+		if err != nil {
+			return nil, err
+		}
+		all[entry[:i]] = append(all[entry[:i]], roles...)
+	}
+	return all, nil
 }
 
 // CheckIssuer reports whether signing keys can be fetched safely from a URL.
@@ -57,6 +81,8 @@ func CheckIssuer(text string) error {
 // issuer verifies tokens. It contacts the provider on demand, so a node starts without it.
 type issuer struct {
 	OIDC
+	subjects  map[string]Roles
+	clientIDs []string
 	now       func() time.Time
 	log       *slog.Logger
 	warn      rate.Sometimes
@@ -71,8 +97,13 @@ type verifier struct {
 }
 
 func newIssuer(o OIDC, now func() time.Time, log *slog.Logger) *issuer {
+	subjects, err := ParseSubjectRoles(o.SubjectRoles)
+	if err != nil { // only a program that embeds the gateway gets here
+		log.Error("the OIDC subject roles are invalid and grant nothing", "err", err)
+	}
 	return &issuer{OIDC: o, now: now, log: log, warn: rate.Sometimes{Interval: time.Minute},
-		requests: rate.NewLimiter(1, 10)}
+		requests: rate.NewLimiter(1, 10), subjects: subjects,
+		clientIDs: append(strings.Fields(strings.ReplaceAll(o.ClientIDs, ",", " ")), o.Audience)}
 }
 
 // RoundTrip paces requests to the provider, because go-oidc fetches the keys again for every bad signature.
@@ -90,7 +121,7 @@ func (i *issuer) discover(token string) error {
 	if err != nil {
 		return i.unreachable(err)
 	}
-	next := &verifier{provider.Verifier(&oidc.Config{ClientID: i.Audience, Now: i.now}), i.now()}
+	next := &verifier{provider.Verifier(&oidc.Config{SkipClientIDCheck: true, Now: i.now}), i.now()}
 	if i.current.Load() != nil {
 		switch _, err := next.Verify(ctx, token); {
 		case failedWith(err, keysUnavailable):
@@ -143,12 +174,28 @@ func (i *issuer) verify(ctx context.Context, raw string) (*Principal, error) {
 		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
 	case token.Subject == "" || token.Claims(&claims) != nil:
 		return nil, fmt.Errorf("%w: the token has no subject", ErrInvalid)
+	case !i.isAudience(token, claims):
+		return nil, fmt.Errorf("%w: the token was issued for another audience than %q", ErrInvalid, i.Audience)
 	}
-	roles := claimedRoles(claims, cmp.Or(i.RolesClaim, DefaultRolesClaim))
-	return &Principal{Type: Token, Name: token.Subject, Roles: knownRoles(roles), Expires: token.Expiry}, nil
+	claimed := knownRoles(claimedRoles(claims, cmp.Or(i.RolesClaim, DefaultRolesClaim)))
+	roles := append(claimed, i.subjects[token.Subject]...)
+	return &Principal{Type: Token, Name: token.Subject, Roles: roles, Expires: token.Expiry}, nil
 }
 
-// claimedRoles reads a list of strings, or a space-separated string such as "scope".
+// isAudience reports whether a token is meant for this cluster. Cognito's access tokens name only their client. A token
+// that has "aud" is meant for that audience, whichever client requested it.
+func (i *issuer) isAudience(token *oidc.IDToken, claims map[string]any) bool {
+	if i.Audience == "" {
+		return false
+	}
+	if _, named := claims["aud"]; named {
+		return slices.Contains(token.Audience, i.Audience)
+	}
+	client, _ := claims["client_id"].(string)
+	return claims["token_use"] == "access" && slices.Contains(i.clientIDs, client)
+}
+
+// claimedRoles reads a list of strings, the keys of an object, or a space-separated string such as "scope".
 func claimedRoles(claims map[string]any, name string) (roles []string) {
 	var values []string
 	switch claim := claims[name].(type) {
@@ -159,10 +206,18 @@ func claimedRoles(claims map[string]any, name string) (roles []string) {
 			text, _ := element.(string)
 			values = append(values, text)
 		}
+	case map[string]any:
+		for _, key := range slices.Sorted(maps.Keys(claim)) {
+			if _, isObject := claim[key].(map[string]any); isObject || claim[key] == true {
+				values = append(values, key)
+			}
+		}
 	case nil:
-		first, rest, _ := strings.Cut(name, ".")
-		if nested, ok := claims[first].(map[string]any); ok {
-			return claimedRoles(nested, rest)
+		// A key may contain dots too. The longest one wins.
+		for i := strings.LastIndex(name, "."); i >= 0; i = strings.LastIndex(name[:i], ".") {
+			if nested, ok := claims[name[:i]].(map[string]any); ok {
+				return claimedRoles(nested, name[i+1:])
+			}
 		}
 	}
 	for _, value := range values {

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"strings"
 	"time"
 
 	"github.com/granary-dev/granary/internal/auth"
@@ -11,6 +12,8 @@ const (
 	keyStaleness = "auth.max_staleness"
 	keyIssuer    = "oidc.issuer"
 	keyAudience  = "oidc.audience"
+	keySubjects  = "oidc.subject_roles"
+	keyClients   = "oidc.client_ids"
 	// leastStaleness outlasts an ordinary election.
 	leastStaleness = 5 * time.Second
 )
@@ -27,6 +30,10 @@ func (e *Effective) checkAuth(wrong func(key, format string, args ...any)) {
 		wrong(keyRateLimit, "needs certs_dir, which enables authentication")
 	}
 	switch oidc := e.Auth.OIDC; {
+	case oidc.Issuer == "" && oidc.SubjectRoles != "":
+		wrong(keySubjects, "needs %s", keyIssuer)
+	case oidc.Issuer == "" && oidc.ClientIDs != "":
+		wrong(keyClients, "needs %s", keyIssuer)
 	case oidc.Issuer == "" && oidc.Audience == "":
 	case oidc.Issuer == "":
 		wrong(keyAudience, "needs %s", keyIssuer)
@@ -37,4 +44,17 @@ func (e *Effective) checkAuth(wrong func(key, format string, args ...any)) {
 	case e.CertsDir == "":
 		wrong(keyIssuer, "needs certs_dir, which enables authentication")
 	}
+}
+
+// subjectRoles are the roles of OIDC subjects, stored on one line.
+type subjectRoles struct{ to *string }
+
+func (v subjectRoles) String() string { return *v.to }
+func (v subjectRoles) Type() string   { return "SUBJECT=ROLE" }
+func (v subjectRoles) Set(text string) error {
+	_, err := auth.ParseSubjectRoles(text)
+	if err == nil {
+		*v.to = strings.Join(strings.Fields(text), " ")
+	}
+	return err
 }

@@ -10,6 +10,10 @@ func TestAuthRules(t *testing.T) {
 	for file, want := range map[string]string{
 		"auth: {max_staleness: 4s}":                  "at least 5s",
 		"auth: {rate_limit: 1}":                      "needs certs_dir",
+		"oidc: {subject_roles: a=read}":              "needs oidc.issuer",
+		"oidc: {client_ids: a}":                      "needs oidc.issuer",
+		"oidc: {subject_roles: a=root}":              "invalid role",
+		"oidc: {subject_roles: 'a=read,b=admin'}":    "separated by spaces",
 		"oidc: {audience: a}":                        "needs oidc.issuer",
 		"oidc: {issuer: 'https://idp'}":              "needs oidc.audience",
 		"oidc: {issuer: 'http://idp', audience: a}":  "want an https URL",

@@ -127,6 +127,12 @@ func Keys() []Key {
 		{Name: "oidc.roles_claim", Flag: "oidc-roles-claim", Usage: "`claim` with the roles of an OIDC token",
 			Doc:   "Claim that lists a token's roles as granary:ROLE. Dots lead into nested objects.",
 			value: func(c *Config) Value { return text{&c.Auth.OIDC.RolesClaim} }},
+		{Name: keySubjects, Flag: "oidc-subject-roles", Usage: "roles of OIDC subjects, as `SUBJECT=ROLE` entries",
+			Doc:   "Roles by a token's subject, as SUBJECT=ROLE,ROLE entries separated by spaces or line breaks.",
+			value: func(c *Config) Value { return subjectRoles{&c.Auth.OIDC.SubjectRoles} }},
+		{Name: keyClients, Flag: "oidc-client-ids", Usage: "further client `ids` for OIDC access tokens without aud",
+			Doc:   "Comma-separated client ids, besides oidc.audience, whose access tokens need no aud claim (Cognito).",
+			value: func(c *Config) Value { return text{&c.Auth.OIDC.ClientIDs} }},
 		{Name: "insecure", Flag: "insecure", Alone: true,
 			Usage: "allow non-loopback addresses without TLS or authentication, and unencrypted gossip",
 			Doc: "Allow non-loopback listen addresses without TLS, and gossip without a key. " +
