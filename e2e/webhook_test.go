@@ -97,3 +97,35 @@ until granary subscription ls -o json | grep '"lag":0,'; do sleep 0.3; done
 		t.Error("the secret was listed or logged")
 	}
 }
+
+func TestGonePausesAWebhookAcrossARestart(t *testing.T) {
+	t.Parallel()
+	s := newShell(t)
+	var got output
+	url := receiveWebhooks(s, func(w http.ResponseWriter, e webhookEvent) {
+		fmt.Fprintf(&got, "%s", e.Data)
+		if _, err := os.Stat(s.dir + "/restored"); err != nil && string(e.Data) != `"first"` {
+			w.WriteHeader(http.StatusGone)
+		}
+	})
+	s.run(fmt.Sprintf(`mkdir secrets && echo whsec_c2VjcmV0c2VjcmV0c2VjcmV0c2VjcmV0 >secrets/default
+echo 'webhooks: {allow: [%q], secrets_dir: %s/secrets}' >connectors.yaml`, url, s.dir))
+	const untilPaused = `until (granary status || true) | grep 'webhook s is paused'; do sleep 0.2; done
+granary subscription ls`
+	node := startMessaging(s, "--connectors", s.dir+"/connectors.yaml")
+	wantOutput(t, s.run(`granary topic create t
+granary subscription create s --stream t --webhook `+url+` --min-backoff 10ms --max-attempts 1
+printf 'first\ngone\nlast\n' | granary topic publish t --key k
+`+untilPaused), "paused: HTTP 410 Gone")
+	must(t, node.cmd.Process.Kill())
+	node.end(t)
+	startMessaging(s, "--connectors", s.dir+"/connectors.yaml")
+	wantOutput(t, s.run(untilPaused+`
+touch restored && granary subscription resume s && granary subscription resume s
+until granary subscription ls -o json | grep '"lag":0,'; do sleep 0.2; done
+while (granary status || true) | grep paused; do sleep 0.2; done`),
+		"paused: HTTP 410 Gone", "resumed subscription s", "s is not paused", `"acked":3,"deadLettered":0}`)
+	if want := `"first""gone""gone""last"`; got.String() != want {
+		t.Errorf("got %s, want %s", &got, want)
+	}
+}

@@ -15,6 +15,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/granary-dev/granary/internal/connector/kafka"
+	"github.com/granary-dev/granary/internal/connector/push"
 	"github.com/granary-dev/granary/internal/connector/webhook"
 	"github.com/granary-dev/granary/internal/userpath"
 	"github.com/granary-dev/granary/internal/yamlsize"
@@ -36,9 +37,9 @@ func Load(path string, log *slog.Logger) (*Set, error) {
 	if err != nil {
 		return nil, fmt.Errorf("connectors file %s: %w", path, err)
 	}
-	s := &Set{sources: map[string]kafka.Source{}, log: log, lag: kafka.NewLagGauge()}
+	s := &Set{sources: map[string]kafka.Source{}, log: log, Metrics: push.NewMetrics()}
 	for _, source := range c.Kafka.Sources {
-		s.sources["kafka:"+source.From+">"+source.To] = source
+		s.sources[source.Name()] = source
 	}
 	if s.webhooks, err = webhook.New(c.Webhooks); err != nil {
 		return nil, fmt.Errorf("connectors file %s: webhooks: %w", path, err)

@@ -9,22 +9,22 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/internal/broker"
 	"github.com/granary-dev/granary/internal/connector/kafka"
+	"github.com/granary-dev/granary/internal/connector/push"
 	"github.com/granary-dev/granary/internal/connector/webhook"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
 
 // Set holds the connectors that the operator configured.
 type Set struct {
+	*push.Metrics
 	webhooks *webhook.Sender
 	kafka    *kafka.Cluster
 	sources  map[string]kafka.Source
 	log      *slog.Logger
-	lag      *prometheus.GaugeVec
 }
 
 // Check returns an error if this node cannot deliver to the subscription's destination.
@@ -38,9 +38,9 @@ func (s *Set) Check(sub *pb.Subscription) error {
 // RunSink delivers a subscription's messages.
 func (s *Set) RunSink(ctx context.Context, b *broker.Broker, sub *pb.Subscription) error {
 	if sub.GetKafka() != nil {
-		return s.kafka.RunSink(ctx, pinned{b, sub}, sub)
+		return s.kafka.RunSink(ctx, pinned{b, sub}, sub, s.monitor(b, sub.GetName()))
 	}
-	return s.webhooks.Run(ctx, pinned{b, sub}, sub)
+	return s.webhooks.Run(ctx, pinned{b, sub}, sub, s.monitor(b, sub.GetName()))
 }
 
 // pinned keeps the messages of a recreated subscription from its predecessor's destination.
@@ -63,11 +63,9 @@ func (s *Set) Sources() []string { return slices.Collect(maps.Keys(s.sources)) }
 
 // RunSource copies the records of a Kafka source.
 func (s *Set) RunSource(ctx context.Context, b *broker.Broker, name string) error {
-	return s.kafka.RunSource(ctx, s.sources[name], b, s.log.With("name", name), s.lag)
+	return s.kafka.RunSource(ctx, s.sources[name], b, s.monitor(b, name))
 }
 
-// Describe implements [prometheus.Collector].
-func (s *Set) Describe(out chan<- *prometheus.Desc) { s.lag.Describe(out) }
-
-// Collect implements [prometheus.Collector].
-func (s *Set) Collect(out chan<- prometheus.Metric) { s.lag.Collect(out) }
+func (s *Set) monitor(b *broker.Broker, name string) push.Monitor {
+	return push.Monitor{Metrics: s.Metrics, Log: s.log.With("name", name), Problems: b.Problems}
+}

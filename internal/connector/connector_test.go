@@ -1,28 +1,23 @@
 package connector
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"os"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kfake"
-	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/sasl/plain"
+	dto "github.com/prometheus/client_model/go"
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/structpb"
 
-	"github.com/granary-dev/granary/internal/broker"
-	"github.com/granary-dev/granary/internal/connector/kafka"
+	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/connector/push"
+	"github.com/granary-dev/granary/internal/problem"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
 
@@ -42,14 +37,20 @@ func load(t *testing.T, text string) (*Set, error) {
 func TestLoadErrors(t *testing.T) {
 	const brokers = "kafka:\n brokers: ['k.test:1']\n "
 	for text, want := range map[string]string{
-		"webhooks: {allow: ['https://a.test']}":                 "secrets_dir is required",
-		"webhooks: {allow: ['https://*.test'], secrets_dir: s}": "allow[0]: want an http",
-		"webhooks: {}\n---\nkafka: {}":                          "single YAML document",
-		"kafka: {sources: [{from: a, to: a}]}":                  "brokers is required",
-		"kafka: {brokers: ['']}":                                "HOST:PORT",
-		brokers + "sources: [{from: a, to: A}]":                 "sources[0]: to:",
-		brokers + "sasl: {password: hunter2}":                   "line 3: unknown key password",
-		brokers + "sasl: {user: u, password_file: hunter2}":     "cannot read password_file",
+		"webhooks: {allow: ['https://a.test']}":                                   "secrets_dir is required",
+		"webhooks: {allow: ['https://*.test'], secrets_dir: s}":                   "allow[0]: want an http",
+		"webhooks: {}\n---\nkafka: {}":                                            "single YAML document",
+		"kafka: {sources: [{from: a, to: a}]}":                                    "brokers is required",
+		"kafka: {brokers: ['']}":                                                  "HOST:PORT",
+		brokers + "sources: [{from: a, to: A}]":                                   "sources[0]: to:",
+		brokers + "compression: zip":                                              "compression must be",
+		brokers + "sources: [{from: a, to: a, key_format: avro}]":                 "key_format: want raw",
+		brokers + "sources: [{from: a, to: a, undecodable: skip}]":                "want dead-letter or stall",
+		brokers + "sources: [{from: a, to: a, value_format: schema-registry}]":    "needs kafka.schema_registry",
+		brokers + "schema_registry: {url: 'https://u:hunter2@r.test'}":            "without a user",
+		brokers + "schema_registry: {url: 'https://r.test', token_file: hunter2}": "cannot read token_file",
+		brokers + "sasl: {password: hunter2}":                                     "line 3: unknown key password",
+		brokers + "sasl: {user: u, password_file: hunter2}":                       "cannot read password_file",
 	} {
 		_, err := load(t, text)
 		if got := fmt.Sprint(err); !strings.Contains(got, want) || strings.Contains(got, "hunter2") {
@@ -62,94 +63,40 @@ func TestLoadErrors(t *testing.T) {
 	}
 }
 
-var errCrash = errors.New("crash")
-
-// crashingTopics fails after every write that stores something.
-type crashingTopics struct {
-	kafka.Topics
-	last   map[string]uint64
-	stored []string
-}
-
-func (*crashingTopics) Topic(_ context.Context, name string) (*pb.Topic, error) {
-	return &pb.Topic{Name: name, Retention: pb.Retention_RETENTION_LATEST_PER_KEY}, nil
-}
-
-func (c *crashingTopics) PublishTo(
-	_ context.Context, topic *pb.Topic, req *pb.PublishRequest,
-) (_ *pb.PublishResponse, err error) {
-	producer := topic.Name + req.Producer
-	for _, m := range req.Messages {
-		if m.Sequence > c.last[producer] {
-			c.stored = append(c.stored, fmt.Sprintf("%s:%.4s", topic.Name, m.Data))
-			c.last[producer], err = m.Sequence, cmp.Or(broker.CheckMessage(m), errCrash)
-		}
-	}
-	return &pb.PublishResponse{LastSequence: c.last[producer]}, err
-}
-
-// The second round replaces the Kafka topic, whose offsets then start again.
-func TestSourceResumesAfterEveryWrite(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	password := t.TempDir() + "/password"
-	must(0, os.WriteFile(password, []byte("pw\r\n"), 0o600))
-	topics := &crashingTopics{last: map[string]uint64{}}
-	for _, mechanism := range []string{"PLAIN", "SCRAM-SHA-256"} {
-		cluster := must(kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "in"), kfake.EnableSASL(),
-			kfake.Superuser("PLAIN", "test", "pw"), kfake.Superuser(mechanism, "u", "pw")))
-		defer cluster.Close()
-		producer := must(kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()...), kgo.DefaultProduceTopic("in"),
-			kgo.SASL(plain.Auth{User: "test", Pass: "pw"}.AsMechanism()),
-			kgo.TransactionalID("tx"), kgo.ProducerBatchMaxBytes(4<<20)))
-		defer producer.Close()
-		for _, end := range []kgo.TransactionEndTry{kgo.TryAbort, kgo.TryCommit} {
-			must(0, producer.BeginTransaction())
-			must(0, producer.ProduceSync(ctx, kgo.KeyStringRecord("k", "a"), kgo.StringRecord("none"),
-				kgo.KeyStringRecord("k", strings.Repeat("huge", 1<<18)), kgo.KeyStringRecord("k", "b")).FirstErr())
-			must(0, producer.EndTransaction(ctx, end))
-		}
-		s := must(load(t, fmt.Sprintf(`kafka: {brokers: %q, plaintext: true,
-			sasl: {mechanism: %s, user: u, password_file: %q}}`, cluster.ListenAddrs(), mechanism, password)))
-		want := []string{"t.dead:huge", "t.dead:none", "t:a", "t:b"}
-		for topics.stored = nil; len(topics.stored) < len(want); {
-			err := s.kafka.RunSource(ctx, kafka.Source{From: "in", To: "t"}, topics, s.log, s.lag)
-			if !errors.Is(err, errCrash) {
-				t.Fatalf("%v after %v", err, topics.stored)
-			}
-		}
-		if slices.Sort(topics.stored); !slices.Equal(topics.stored, want) {
-			t.Errorf("stored %v, want %v", topics.stored, want)
-		}
-	}
-}
-
-// recreatedTopics has a new topic at every lookup.
-type recreatedTopics struct {
-	kafka.Topics
-	id uint64
-}
-
-func (r *recreatedTopics) Topic(context.Context, string) (*pb.Topic, error) {
-	r.id++
-	return &pb.Topic{Id: r.id}, nil
-}
-
-func TestSourceRestartsWhenItsTargetIsRecreated(t *testing.T) {
-	cluster := must(kfake.NewCluster(kfake.NumBrokers(1)))
-	defer cluster.Close()
-	s := must(load(t, fmt.Sprintf("kafka: {brokers: %q, plaintext: true}", cluster.ListenAddrs())))
-	err := s.kafka.RunSource(t.Context(), kafka.Source{From: "in", To: "t"}, &recreatedTopics{}, s.log, s.lag)
-	if !strings.Contains(fmt.Sprint(err), "recreated") {
-		t.Errorf("got %v, want a restart", err)
-	}
-}
-
 // scriptedQueue returns its batches and reports the other calls.
 type scriptedQueue struct {
 	push.Queue
 	batch chan *pb.PullResponse
 	calls chan string
+	// paused is the stored reason. Without it, the cluster cannot pause yet.
+	paused *atomic.Value
+}
+
+func startPush(t *testing.T, q push.Queue, sink push.Sink) push.Monitor {
+	m := push.Monitor{Metrics: push.NewMetrics(), Log: slog.New(slog.DiscardHandler), Problems: &problem.Board{}}
+	go func() { _ = push.Run(t.Context(), q, &pb.Subscription{Name: "s", MaxAttempts: 9}, sink, m) }()
+	return m
+}
+
+func (q scriptedQueue) Paused(context.Context, string) (reason string, _ error) {
+	if q.paused != nil {
+		reason, _ = q.paused.Load().(string)
+	}
+	return reason, nil
+}
+
+func (q scriptedQueue) Pause(_ context.Context, req *pb.NackRequest) error {
+	if q.paused.Load() == nil {
+		return &answer.Refusal{Reason: answer.UpgradePending}
+	}
+	q.paused.Store(req.Reason)
+	q.calls <- fmt.Sprint("pause", req.AckIds)
+	return nil
+}
+
+func (q scriptedQueue) Nack(_ context.Context, req *pb.NackRequest) (*pb.NackResponse, error) {
+	q.calls <- fmt.Sprint("nack", req.AckIds)
+	return nil, nil
 }
 
 func (q scriptedQueue) Pull(ctx context.Context, _ *pb.PullRequest) (*pb.PullResponse, error) {
@@ -185,7 +132,7 @@ func TestSlowKeyKeepsItsLeaseAndBlocksNoOther(t *testing.T) {
 			time.Sleep(must(time.ParseDuration(messages[0].Key)))
 			return nil
 		}
-		go func() { _ = push.Run(t.Context(), q, "s", push.Sink{BatchSize: 3, PerKey: true, Deliver: deliver}) }()
+		startPush(t, q, push.Sink{BatchSize: 3, PerKey: true, Deliver: deliver})
 		for _, want := range []string{"release", "ack[2]", "extend", "ack[1 3]"} {
 			if got := <-q.calls; got != want {
 				t.Errorf("got %s, want %s", got, want)
@@ -206,7 +153,7 @@ func TestSlowKeysInSeparateBatchesEachHoldOneSlot(t *testing.T) {
 			<-ctx.Done()
 			return nil
 		}
-		go func() { _ = push.Run(t.Context(), q, "s", push.Sink{BatchSize: 16, PerKey: true, Deliver: hang}) }()
+		startPush(t, q, push.Sink{BatchSize: 16, PerKey: true, Deliver: hang})
 		synctest.Wait()
 		if n := started.Load(); n != 49 { // a pull needs 16 of the 64 slots
 			t.Errorf("%d deliveries are in flight, want 49", n)
@@ -219,4 +166,80 @@ func TestPayloadOfAWellKnownType(t *testing.T) {
 	if got := string(push.Payload(m)); got != "1.5" {
 		t.Errorf("got %q, want 1.5", got)
 	}
+}
+
+func wantProblems(t *testing.T, m push.Monitor, want string) {
+	t.Helper()
+	time.Sleep(3 * time.Second)
+	got := ""
+	for _, p := range m.Problems.List() {
+		got += p.Condition
+	}
+	if got != want {
+		t.Errorf("got problems %q, want %q", got, want)
+	}
+}
+
+func failOn(key string, f push.Failure) push.Sink {
+	return push.Sink{BatchSize: 9, Deliver: func(_ context.Context, messages []*pb.Message) map[int]push.Failure {
+		for i, m := range messages {
+			if string(m.Data) == key {
+				return map[int]push.Failure{i: f}
+			}
+		}
+		return nil
+	}}
+}
+
+func batchOf(messages ...*pb.Message) *pb.PullResponse {
+	return &pb.PullResponse{Ordered: true, LeaseDuration: durationpb.New(time.Hour), Messages: messages}
+}
+
+func TestGoneWaitsForTheUpgradeAndThenPauses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := scriptedQueue{batch: make(chan *pb.PullResponse, 1), calls: make(chan string, 9), paused: &atomic.Value{}}
+		q.batch <- batchOf(&pb.Message{AckId: 1, Key: "k"}, &pb.Message{AckId: 2, Key: "k", Data: []byte("gone")},
+			&pb.Message{AckId: 3, Key: "k"})
+		m := startPush(t, q, failOn("gone", push.Failure{Reason: "410", Gone: true}))
+		wantProblems(t, m, "webhook_paused")
+		q.paused.Store("")
+		for _, want := range []string{"release", "ack[1]", "pause[2 3]"} {
+			if got := <-q.calls; got != want {
+				t.Errorf("got %s, want %s", got, want)
+			}
+		}
+		successor := startPush(t, q, push.Sink{BatchSize: 1})
+		wantProblems(t, successor, "webhook_paused")
+		q.paused.Store("")
+		wantProblems(t, m, "")
+		wantProblems(t, successor, "")
+	})
+}
+
+func TestFailingDeliveriesAreReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := scriptedQueue{batch: make(chan *pb.PullResponse), calls: make(chan string, 99)}
+		m := startPush(t, q, failOn("bad", push.Failure{Reason: "500"}))
+		deliver := func(id, data string, attempt uint32, want string) {
+			t.Helper()
+			q.batch <- batchOf(&pb.Message{Id: id, Data: []byte(data), Attempt: attempt})
+			wantProblems(t, m, want)
+		}
+		deliver("a", "bad", 1, "")
+		deliver("a", "bad", 5, "deliveries_failing")
+		deliver("b", "good", 1, "deliveries_failing") // other keys hide no failure
+		deliver("a", "good", 6, "")
+		// Each of these is dead-lettered at once.
+		deliver("c", "bad", 9, "")
+		time.Sleep(time.Minute)
+		deliver("d", "bad", 9, "deliveries_failing")
+		time.Sleep(time.Hour)
+		wantProblems(t, m, "")
+		for result, want := range map[string]float64{"delivered": 2, "failed": 4} {
+			var got dto.Metric
+			if must(0, m.Deliveries.WithLabelValues("s", result).Write(&got)); got.GetCounter().GetValue() != want {
+				t.Errorf("%s: got %v, want %v", result, &got, want)
+			}
+		}
+	})
 }

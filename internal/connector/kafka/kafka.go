@@ -2,14 +2,16 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl"
@@ -17,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/granary-dev/granary/internal/connector/push"
+	"github.com/granary-dev/granary/internal/connector/serde"
 )
 
 // Config is the kafka section of the connectors file.
@@ -27,6 +30,11 @@ type Config struct {
 	TLS       push.TLS `yaml:",inline"`
 	SASL      *SASL    `yaml:"sasl"`
 	Sources   []Source `yaml:"sources"`
+	// Compression is the codec of sinks. Sources read every codec.
+	Compression    string                `yaml:"compression"`
+	SchemaRegistry *serde.RegistryConfig `yaml:"schema_registry"`
+	// StallAfter is how long a source's partition may make no progress before that is reported.
+	StallAfter time.Duration `yaml:"stall_after"`
 }
 
 // SASL holds the credentials for the brokers. The password file is read for each connection.
@@ -37,11 +45,27 @@ type SASL struct {
 }
 
 // Cluster is the Kafka cluster that the operator configured, if any.
-type Cluster struct{ options []kgo.Opt }
+type Cluster struct {
+	options    []kgo.Opt
+	registry   *serde.Registry
+	stallAfter time.Duration
+	// unsaved holds a *brokerv1.Producer by producerKey, until the cluster can store checkpoints.
+	unsaved sync.Map
+}
+
+const (
+	defaultStallAfter = 30 * time.Second
+	minStallAfter     = 100 * time.Millisecond
+)
+
+var codecs = map[string]kgo.CompressionCodec{
+	"none": kgo.NoCompression(), "gzip": kgo.GzipCompression(), "snappy": kgo.SnappyCompression(),
+	"lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression(),
+}
 
 // New validates a configuration. It makes no connection.
 func New(c Config) (*Cluster, error) {
-	if len(c.Brokers) == 0 && len(c.Sources) == 0 && c.SASL == nil {
+	if len(c.Brokers) == 0 && len(c.Sources) == 0 && c.SASL == nil && c.SchemaRegistry == nil && c.Compression == "" {
 		return &Cluster{}, nil
 	}
 	if len(c.Brokers) == 0 {
@@ -52,12 +76,24 @@ func New(c Config) (*Cluster, error) {
 			return nil, fmt.Errorf("brokers[%d]: want HOST:PORT", i)
 		}
 	}
+	codec, ok := codecs[cmp.Or(c.Compression, "snappy")]
+	if !ok {
+		return nil, errors.New("compression must be none, gzip, snappy, lz4 or zstd")
+	}
+	if c.StallAfter = cmp.Or(c.StallAfter, defaultStallAfter); c.StallAfter < minStallAfter {
+		return nil, fmt.Errorf("stall_after must be at least %v", minStallAfter)
+	}
+	registry, err := serde.NewRegistry(c.SchemaRegistry)
+	if err != nil {
+		return nil, fmt.Errorf("schema_registry: %w", err)
+	}
 	for i, s := range c.Sources {
-		if err := s.check(c.Sources[:i]); err != nil {
+		if err := s.check(c.Sources[:i], registry); err != nil {
 			return nil, fmt.Errorf("sources[%d]: %w", i, err)
 		}
 	}
-	options := []kgo.Opt{kgo.SeedBrokers(c.Brokers...), kgo.ClientID("granary"), kgo.DisableClientMetrics()}
+	options := []kgo.Opt{kgo.SeedBrokers(c.Brokers...), kgo.ClientID("granary"), kgo.DisableClientMetrics(),
+		kgo.ProducerBatchCompression(codec)}
 	switch tls, err := c.TLS.Config(); {
 	case err != nil:
 		return nil, err
@@ -73,7 +109,7 @@ func New(c Config) (*Cluster, error) {
 		}
 		options = append(options, kgo.SASL(mechanism))
 	}
-	return &Cluster{options}, kgo.ValidateOpts(options...)
+	return &Cluster{options: options, registry: registry, stallAfter: c.StallAfter}, kgo.ValidateOpts(options...)
 }
 
 func (c *Cluster) connect(options ...kgo.Opt) (*kgo.Client, error) {
@@ -83,13 +119,7 @@ func (c *Cluster) connect(options ...kgo.Opt) (*kgo.Client, error) {
 	return kgo.NewClient(slices.Concat(c.options, options)...)
 }
 
-func (s *SASL) password() (string, error) {
-	text, err := os.ReadFile(s.PasswordFile)
-	if err != nil { // without the path, in case it is the password itself
-		return "", fmt.Errorf("cannot read password_file: %w", errors.Unwrap(err))
-	}
-	return strings.TrimRight(string(text), "\r\n"), nil
-}
+func (s *SASL) password() (string, error) { return push.ReadSecret("password_file", s.PasswordFile) }
 
 func (s *SASL) mechanism() (sasl.Mechanism, error) {
 	if s.User == "" || s.PasswordFile == "" {

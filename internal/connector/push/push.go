@@ -8,17 +8,21 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/granary-dev/granary/gateway/answer"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
+
+// Batches is the number of batches in flight, if all are full.
+const Batches = 4
 
 const (
 	// All nodes use one consumer name, so that a node that takes over can release its predecessor's leases.
 	consumer = "granary-connector"
-	batches  = 4 // in flight, if all are full
 	pullWait = time.Minute
 	maxDelay = 12 * time.Hour
 	maxPause = time.Minute
@@ -31,6 +35,8 @@ type Queue interface {
 	Nack(context.Context, *pb.NackRequest) (*pb.NackResponse, error)
 	Extend(context.Context, *pb.ExtendRequest) (*pb.ExtendResponse, error)
 	Release(context.Context, *pb.ReleaseRequest) (*pb.ReleaseResponse, error)
+	Pause(context.Context, *pb.NackRequest) error
+	Paused(ctx context.Context, subscription string) (reason string, _ error)
 }
 
 // Sink is a destination.
@@ -56,6 +62,8 @@ type Failure struct {
 	Reason string
 	// RetryAfter replaces the subscription's backoff, and also pauses the subscription for up to a minute.
 	RetryAfter time.Duration
+	// Gone pauses the subscription until an operator resumes it, and counts no attempt.
+	Gone bool
 }
 
 type pusher struct {
@@ -64,15 +72,24 @@ type pusher struct {
 	subscription string
 	slots        *semaphore.Weighted // one per call of Deliver
 	pausedUntil  atomic.Pointer[time.Time]
+	health       *health
+	sawGone      atomic.Bool  // since the last report
+	holding      atomic.Int32 // parts whose pause is not journaled yet
 }
 
 // Run delivers messages until ctx ends or a call to the queue fails.
-func Run(ctx context.Context, q Queue, subscription string, sink Sink) error {
+func Run(ctx context.Context, q Queue, settings *pb.Subscription, sink Sink, m Monitor) error {
+	subscription := settings.GetName()
 	if _, err := q.Release(ctx, &pb.ReleaseRequest{Subscription: subscription, Consumer: consumer}); err != nil {
 		return err
 	}
-	p := &pusher{Sink: sink, queue: q, subscription: subscription, slots: semaphore.NewWeighted(batches * sink.maxParts())}
+	p := &pusher{Sink: sink, queue: q, subscription: subscription, slots: semaphore.NewWeighted(Batches * sink.maxParts())}
+	p.health = &health{Monitor: m, settings: settings, streaks: map[string]streak{}}
+	p.health.count("delivered", 0)
+	p.health.count("failed", 0)
+	defer m.Deliveries.DeletePartialMatch(prometheus.Labels{"subscription": subscription})
 	all, ctx := errgroup.WithContext(ctx)
+	all.Go(func() error { return p.report(ctx) })
 	all.Go(func() error {
 		for p.slots.Acquire(ctx, sink.maxParts()) == nil {
 			batch, err := q.Pull(ctx, &pb.PullRequest{Subscription: subscription, Consumer: consumer,
@@ -154,31 +171,62 @@ func (p *pusher) split(batch *pb.PullResponse) map[lane][]*pb.Message {
 
 func (p *pusher) settle(ctx context.Context, batch *pb.PullResponse, part []*pb.Message, failed map[int]Failure) error {
 	ack := &pb.AckRequest{Subscription: p.subscription, Lease: batch.GetLease()}
-	nacks, blocked := map[Failure][]uint64{}, map[lane]bool{}
+	nacks, blocked := map[Failure][]uint64{}, map[lane]Failure{}
+	var delivered []*pb.Message
 	for i, m := range part {
+		earlier, isBlocked := blocked[laneOf(batch, m)]
 		switch f, isFailed := failed[i]; {
-		case blocked[laneOf(batch, m)]:
+		case earlier.Gone:
+			nacks[earlier] = append(nacks[earlier], m.GetAckId())
+		case isBlocked: // the nack returns it
 		case isFailed:
-			nacks[f], blocked[laneOf(batch, m)] = append(nacks[f], m.GetAckId()), true
+			if nacks[f], blocked[laneOf(batch, m)] = append(nacks[f], m.GetAckId()), f; !f.Gone {
+				p.health.failed(m, f)
+			}
 		default:
-			ack.AckIds = append(ack.AckIds, m.GetAckId())
+			ack.AckIds, delivered = append(ack.AckIds, m.GetAckId()), append(delivered, m)
 		}
 	}
-	if len(ack.AckIds) > 0 {
+	if p.health.delivered(delivered); len(ack.AckIds) > 0 {
 		if _, err := p.queue.Ack(ctx, ack); err != nil {
 			return err
 		}
 	}
 	for f, ids := range nacks {
-		nack := &pb.NackRequest{Subscription: p.subscription, Lease: batch.GetLease(), AckIds: ids,
-			Reason: strings.ToValidUTF8(f.Reason, "?")}
-		if f.RetryAfter > 0 {
-			nack.Delay = durationpb.New(min(f.RetryAfter, maxDelay))
-			p.pausedUntil.Store(new(time.Now().Add(min(f.RetryAfter, maxPause))))
-		}
-		if _, err := p.queue.Nack(ctx, nack); err != nil {
+		if err := p.fail(ctx, f, &pb.NackRequest{Subscription: p.subscription, Lease: batch.GetLease(), AckIds: ids,
+			Reason: strings.ToValidUTF8(f.Reason, "?")}); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func (p *pusher) fail(ctx context.Context, f Failure, nack *pb.NackRequest) error {
+	if f.Gone {
+		return p.pause(ctx, nack)
+	}
+	if f.RetryAfter > 0 {
+		nack.Delay = durationpb.New(min(f.RetryAfter, maxDelay))
+		p.pausedUntil.Store(new(time.Now().Add(min(f.RetryAfter, maxPause))))
+	}
+	_, err := p.queue.Nack(ctx, nack)
+	return err
+}
+
+// pause keeps the lease until a rolling upgrade has finished, so that no attempt is counted then either.
+func (p *pusher) pause(ctx context.Context, req *pb.NackRequest) error {
+	p.health.count("paused", 1)
+	p.holding.Add(1)
+	defer p.holding.Add(-1)
+	for {
+		err := p.queue.Pause(ctx, req)
+		if p.sawGone.Store(true); err == nil || answer.Of(err).Reason != answer.UpgradePending {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(time.Second):
+		}
+	}
 }

@@ -23,6 +23,8 @@ const (
 	maxResponse    = 64 << 10
 )
 
+var errGone = errors.New("HTTP 410 Gone")
+
 // Config is the webhooks section of the connectors file. The zero value allows no URL.
 type Config struct {
 	Allow      []string      `yaml:"allow"`
@@ -81,17 +83,17 @@ func (s *Sender) authorize(w *pb.Webhook) (keys [][]byte, err error) {
 }
 
 // Run delivers a subscription's messages until ctx ends or the queue fails.
-func (s *Sender) Run(ctx context.Context, q push.Queue, sub *pb.Subscription) error {
+func (s *Sender) Run(ctx context.Context, q push.Queue, sub *pb.Subscription, monitor push.Monitor) error {
 	defer s.transport.CloseIdleConnections()
 	deliver := func(ctx context.Context, messages []*pb.Message) map[int]push.Failure {
 		for i, m := range messages {
 			if delay, err := s.post(ctx, sub, m); err != nil {
-				return map[int]push.Failure{i: {Reason: err.Error(), RetryAfter: delay}}
+				return map[int]push.Failure{i: {Reason: err.Error(), RetryAfter: delay, Gone: errors.Is(err, errGone)}}
 			}
 		}
 		return nil
 	}
-	return push.Run(ctx, q, sub.GetName(), push.Sink{BatchSize: batchSize, PerKey: true, Deliver: deliver})
+	return push.Run(ctx, q, sub, push.Sink{BatchSize: batchSize, PerKey: true, Deliver: deliver}, monitor)
 }
 
 func (s *Sender) post(ctx context.Context, sub *pb.Subscription, m *pb.Message) (delay time.Duration, err error) {
@@ -123,11 +125,13 @@ func (s *Sender) post(ctx context.Context, sub *pb.Subscription, m *pb.Message) 
 	if res.StatusCode != http.StatusSwitchingProtocols { // whose body ignores the timeout
 		_, _ = io.CopyN(io.Discard, res.Body, maxResponse) // so that the connection can be reused
 	}
-	switch res.StatusCode / 100 {
-	case 2:
+	switch {
+	case res.StatusCode/100 == 2:
 		return 0, nil
-	case 3:
+	case res.StatusCode/100 == 3:
 		return 0, fmt.Errorf("HTTP %d: redirects are not followed", res.StatusCode)
+	case res.StatusCode == http.StatusGone:
+		return 0, errGone
 	}
 	return retryAfter(res.Header.Get("Retry-After"), time.Now()),
 		fmt.Errorf("HTTP %d %s", res.StatusCode, http.StatusText(res.StatusCode))
