@@ -56,14 +56,21 @@ func (s *Shard) readHistory(r *Read) (err error) {
 	return err
 }
 
-type expiredError struct{ oldest uint64 }
+// expiredError names the seq from which history continues. gap means that earlier records remain too.
+type expiredError struct {
+	oldest uint64
+	gap    bool
+}
 
 func (e *expiredError) Error() string {
+	if e.gap {
+		return fmt.Sprintf("records before seq %d were lost with an abandoned segment", e.oldest)
+	}
 	return fmt.Sprintf("history before seq %d has expired", e.oldest)
 }
 
-func expiredBefore(kind, key string, oldest uint64) error {
-	return failf(Expired, "%s/%s: %w", kind, key, &expiredError{oldest})
+func expiredBefore(kind, key string, oldest uint64, gap bool) error {
+	return failf(Expired, "%s/%s: %w", kind, key, &expiredError{oldest, gap})
 }
 
 // walkLog is [persistence.Walk] above the floor. If the walk reaches the floor, it returns the rest of the history.

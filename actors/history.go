@@ -162,6 +162,7 @@ type archivedPage struct {
 
 	records []HistoryRecord
 	oldest  uint64 // the first seq that has not expired, if the page reaches below it
+	gap     bool   // there are earlier records, before an abandoned segment
 	late    bool   // the deadline cut the page short
 }
 
@@ -197,7 +198,8 @@ func (a *archivedPage) fetch(ctx context.Context, g *persistence.ArchivedGrain) 
 	return nil
 }
 
-// locate finds the runs of a window, newest first, and notes whether its start has expired.
+// locate finds the runs of a window, newest first, and notes whether its start has expired. An ascending window ends
+// before a gap.
 func (a *archivedPage) locate(ctx context.Context, g *persistence.ArchivedGrain, w *window,
 ) (runs []persistence.ArchivedRun, err error) {
 	next := min(w.hi, a.inLog-1)
@@ -208,14 +210,20 @@ func (a *archivedPage) locate(ctx context.Context, g *persistence.ArchivedGrain,
 		if run.Count == 0 {
 			continue
 		}
-		if next-run.First >= run.Count {
+		if run.First > next {
 			break
+		}
+		if end := run.First + run.Count - 1; end < next {
+			if a.gap = a.page.NewestFirst || end < w.lo; a.gap {
+				break
+			}
+			runs = nil
 		}
 		if runs, next = append(runs, run), run.First-1; next < w.lo {
 			return runs, nil
 		}
 	}
-	oldest, err := g.Oldest(ctx)
+	oldest, err := g.After(ctx, next)
 	a.oldest = max(cmp.Or(oldest, a.inLog), next+1)
 	return runs, err
 }
@@ -225,10 +233,10 @@ func (a *archivedPage) resume(s *Shard) (*archiveRead, error) {
 	s.addRecords(p, a.records)
 	switch {
 	case a.oldest == 0:
-	case p.From == 0 && (p.NewestFirst || len(p.Records) == 0):
+	case p.From == 0 && !a.gap && (p.NewestFirst || len(p.Records) == 0):
 		p.from = a.oldest
 	case len(p.Records) == 0:
-		return nil, expiredBefore(p.Kind.Name, p.Key, a.oldest)
+		return nil, expiredBefore(p.Kind.Name, p.Key, a.oldest, a.gap)
 	default:
 		p.More = true // the next page reports the expiry
 	}

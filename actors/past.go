@@ -25,6 +25,8 @@ type past struct {
 	snapshot HistoryRecord   // the newest one up to next, with the whole state as its payload
 	complete bool
 	oldest   uint64 // seq of the oldest record that remains, if the walk ends early
+	inLog    uint64 // the first seq above the floor
+	gap      bool   // the walk needs a record of an abandoned segment
 	visited  int    // entries
 }
 
@@ -114,6 +116,7 @@ func (s *Shard) collectPast(g *Get) (*past, *persistence.ArchivedGrain, error) {
 	if err != nil {
 		return nil, nil, f.fail(err)
 	}
+	p.inLog = p.oldest
 	return p, archived, nil
 }
 
@@ -169,6 +172,10 @@ func (p *past) setSnapshot(index uint64, records []entry.Record) {
 func (p *past) conclude(ctx context.Context, g *persistence.ArchivedGrain) error {
 	oldest, err := g.Oldest(ctx)
 	p.oldest = cmp.Or(oldest, p.oldest)
+	if p.gap = (p.last.Seq != 0 || p.get.AtSeq != 0) && p.next >= p.oldest; p.gap && err == nil {
+		oldest, err = g.After(ctx, p.next)
+		p.oldest = cmp.Or(oldest, p.inLog)
+	}
 	switch {
 	case p.last.Seq != 0:
 		p.oldest = max(p.oldest, p.last.Seq+1)
@@ -181,12 +188,25 @@ func (p *past) conclude(ctx context.Context, g *persistence.ArchivedGrain) error
 	return err
 }
 
+// confirm rejects a walk to a journal time if the record after its last one was abandoned and may be before that time.
+func (p *past) confirm(ctx context.Context, g *persistence.ArchivedGrain) (err error) {
+	next := p.last.Seq + 1
+	if p.last.Seq == 0 || next > p.moment.Seq || next >= p.inLog {
+		return nil
+	}
+	if p.gap, err = g.Abandoned(ctx, next, p.last.Index, p.moment.Time); p.gap && err == nil {
+		next, err = g.After(ctx, next)
+		p.complete, p.oldest = false, cmp.Or(next, p.inLog)
+	}
+	return err
+}
+
 func (s *Shard) replayPast(p *past) error {
 	g, base := p.get, &p.snapshot
 	f := folder{shard: s, kind: g.Kind, key: []byte(g.Key)}
 	switch {
 	case !p.complete:
-		return expiredBefore(g.Kind.Name, g.Key, p.oldest)
+		return expiredBefore(g.Kind.Name, g.Key, p.oldest, p.gap)
 	case base.Logic > g.Kind.Version:
 		return f.fail(f.lacks("the snapshot needs", base.Logic))
 	case base.Type == entry.Snapshot && xxhash.Sum64(base.Payload) != base.Snapshot.Digest:

@@ -36,7 +36,7 @@ type pastWalk struct {
 
 func (w *pastWalk) advance(ctx context.Context) (err error) {
 	if w.done, w.held = w.complete, w.size(); w.done {
-		return nil
+		return w.confirm(ctx, w.grain)
 	}
 	var more bool
 	if w.run, err, more = w.next(); more {

@@ -57,7 +57,7 @@ var permitted = map[string]string{
 	"admin": `/debug/pprof/ ClusterService/DrainNode ClusterService/SplitShard ClusterService/MoveShard
 		BackupService/ListJournals BackupService/ExportCheckpoint BackupService/ExportJournal BackupService/ExportSegment
 		AuthService/CreateKey AuthService/ListKeys AuthService/RevokeKey AuthService/RevokeCertificate
-		AuthService/ListRevokedCertificates StorageService/CompactStorage`,
+		AuthService/ListRevokedCertificates StorageService/CompactStorage StorageService/AbandonSegment`,
 }
 
 func permittedFor(t *testing.T, route string) []string {

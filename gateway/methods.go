@@ -55,6 +55,8 @@ var methods = []method{
 	unary(v1.StorageService_GetStorage_FullMethodName, "GetStorage", (*Gateway).getStorage).needs(monitoring),
 	unary(v1.StorageService_CompactStorage_FullMethodName, "CompactStorage", (*Gateway).compactStorage).
 		needs(adminCluster),
+	unary(v1.StorageService_AbandonSegment_FullMethodName, "AbandonSegment", (*Gateway).abandonSegment).
+		needs(adminCluster).withoutRetries(),
 
 	unary(v1.TuningService_GetTuning_FullMethodName, "GetTuning", (*Gateway).getTuning).needs(monitoring),
 

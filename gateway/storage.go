@@ -17,6 +17,13 @@ type Storage interface {
 	Compact(ctx context.Context, id uint64) (*v1.CompactStorageResponse, error)
 }
 
+// abandoner is implemented by a [Storage] that can give up lost segments.
+type abandoner interface {
+	Abandon(context.Context, *v1.AbandonSegmentRequest) (*v1.AbandonSegmentResponse, error)
+}
+
+const maxSegmentName = 256
+
 var errNoStorage = &answer.Refusal{Code: codes.Unimplemented, Reason: answer.UnknownMethod,
 	Message: "this gateway has no access to the cluster's storage"}
 
@@ -30,6 +37,16 @@ func (g *Gateway) getStorage(ctx context.Context, _ *v1.GetStorageRequest) (*v1.
 func (g *Gateway) compactStorage(ctx context.Context, r *v1.CompactStorageRequest) (*v1.CompactStorageResponse, error) {
 	if s, ok := g.opts.Cluster.(Storage); ok {
 		return s.Compact(ctx, r.GetId())
+	}
+	return nil, errNoStorage
+}
+
+func (g *Gateway) abandonSegment(ctx context.Context, r *v1.AbandonSegmentRequest) (*v1.AbandonSegmentResponse, error) {
+	if r.GetSegment() == "" || len(r.GetSegment()) > maxSegmentName {
+		return nil, answer.Invalid(answer.MalformedRequest, "segment", "must be the name of a lost segment")
+	}
+	if s, ok := g.opts.Cluster.(abandoner); ok {
+		return s.Abandon(ctx, r)
 	}
 	return nil, errNoStorage
 }

@@ -64,7 +64,7 @@ func superseded(err error, current []entry.Segment) bool {
 		!slices.ContainsFunc(current, func(s entry.Segment) bool { return s.Name == damaged.Object })
 }
 
-// findSegment returns the listed segment that holds an index. Retention leaves placeholders, so a gap is a fault.
+// findSegment returns the listed segment that holds an index. It fails with errNoSegment in a gap.
 func findSegment(db pebble.Reader, shard, index uint64) (s entry.Segment, err error) {
 	it, err := db.NewIter(&pebble.IterOptions{LowerBound: segmentKey(shard, 0), UpperBound: segmentKey(shard, index+1)})
 	if err != nil {

@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"iter"
+	"math"
 	"slices"
 
 	"github.com/granary-dev/granary/internal/segment"
@@ -76,6 +78,25 @@ func (g *ArchivedGrain) part(ctx context.Context, i int) (p grainPart, err error
 	return p, err
 }
 
+// bridge returns the index of a back pointer, unless it lies in an abandoned segment. It then returns the end of the
+// last earlier segment with records of the grain, or 0.
+func (g *ArchivedGrain) bridge(ctx context.Context, index uint64) (uint64, error) {
+	segments := g.manifest.Segments
+	i := segmentAt(segments, index)
+	if i < len(segments) && segments[i].First <= index {
+		return index, nil
+	}
+	if _, ok := g.manifest.abandonedAt(index); !ok {
+		return 0, fmt.Errorf("index %d: %w", index, errNoSegment)
+	}
+	for i--; i >= 0 && segments[i].Last > g.deleted; i-- {
+		if p, err := g.part(ctx, i); err != nil || p.first != 0 {
+			return segments[i].Last, err
+		}
+	}
+	return 0, nil
+}
+
 // seek skips the segments in which the grain has only records after a moment. It returns the oldest of them, its first
 // seq and the index of the record before that.
 //
@@ -86,10 +107,10 @@ func (g *ArchivedGrain) seek(ctx context.Context, m Moment) (above int, seq, pre
 	above, previous = len(segments), g.newest
 	low := segmentAt(segments, g.deleted) // bisection stays above it, clear of a deleted grain's seqs
 	for step, missed := 0, 0; previous != 0; step++ {
-		high := segmentAt(segments, previous)
-		if high == len(segments) || previous < segments[high].First {
-			return 0, 0, 0, fmt.Errorf("index %d: %w", previous, errNoSegment)
+		if previous, err = g.bridge(ctx, previous); err != nil || previous == 0 {
+			return above, seq, 0, err
 		}
+		high := segmentAt(segments, previous)
 		if high >= above {
 			break
 		}
@@ -99,6 +120,8 @@ func (g *ArchivedGrain) seek(ctx context.Context, m Moment) (above int, seq, pre
 		}
 		p, err := g.part(ctx, i)
 		switch {
+		case i != high && errors.Is(err, entry.ErrCorrupt): // the grain may not need this segment
+			missed++
 		case err != nil:
 			return 0, 0, 0, err
 		case p.first != 0 && !m.Includes(p.first, p.start):
@@ -124,7 +147,8 @@ type ArchivedRun struct {
 	needs  segment.Selection
 }
 
-// Runs yields the runs that may have records up to a moment, newest first. It ends where history starts or has expired.
+// Runs yields the runs that may have records up to a moment, newest first. It ends where history starts or has expired,
+// and skips abandoned segments.
 // With snapshots, it also searches the segments that back pointers jump over. Without, its blocks may lack them.
 func (g *ArchivedGrain) Runs(ctx context.Context, m Moment, snapshots bool) iter.Seq2[ArchivedRun, error] {
 	return func(yield func(ArchivedRun, error) bool) {
@@ -137,6 +161,9 @@ func (g *ArchivedGrain) Runs(ctx context.Context, m Moment, snapshots bool) iter
 			}
 		}
 		for err == nil && previous != 0 {
+			if previous, err = g.bridge(ctx, previous); err != nil || previous == 0 {
+				break
+			}
 			i := segmentAt(g.manifest.Segments, previous)
 			if i >= above {
 				return
@@ -190,6 +217,27 @@ func (p grainPart) yield(m Moment, needs segment.Selection, yield func(ArchivedR
 func (g *ArchivedGrain) Oldest(ctx context.Context) (uint64, error) {
 	_, seq, _, err := g.seek(ctx, Moment{})
 	return seq, err
+}
+
+// After returns the seq of the first record after one that the archive lacks, or 0 if it has no later one.
+func (g *ArchivedGrain) After(ctx context.Context, missing uint64) (uint64, error) {
+	_, seq, _, err := g.seek(ctx, Moment{Seq: missing, Time: math.MaxInt64})
+	return seq, err
+}
+
+// Abandoned reports whether the record with a seq was in an abandoned segment and may be as early as a journal time.
+// The record before it is at the index previous.
+func (g *ArchivedGrain) Abandoned(ctx context.Context, seq, previous uint64, time int64) (bool, error) {
+	between := func(s entry.Segment) bool { return s.First > previous && s.MinTime <= time }
+	if !slices.ContainsFunc(g.manifest.Abandoned(), between) {
+		return false, nil
+	}
+	for run, err := range g.Runs(ctx, Moment{Seq: seq, Time: math.MaxInt64}, false) {
+		if err != nil || run.Count > 0 {
+			return seq >= run.First+run.Count, err
+		}
+	}
+	return true, nil
 }
 
 // ArchivedBlock is a decoded block, in which several grains of a kind may be visited.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"math"
 
@@ -118,15 +119,24 @@ func (s *Store) scanArchive(ctx context.Context, db pebble.Reader, shard uint64,
 	if through := filter.expiredIn(m); after.Index < through {
 		return nil, after, &ExpiredError{Through: through}
 	}
-	info, err := findSegment(db, shard, after.Index+1)
-	if err != nil {
-		return nil, after, err
-	}
 	lineageOf, err := s.lineages(shard, after)
 	if err != nil {
 		return nil, after, err
 	}
-	entries, behind, err := s.scanSegment(ctx, info, after, upto, maxBytes, filter)
+	var entries []*entry.Reader
+	behind := after
+	info, err := findSegment(db, shard, after.Index+1)
+	skip := func(gone entry.Segment) { behind, err = Place{Index: min(gone.Last, upto), Data: AnyData}, nil }
+	if err == nil {
+		entries, behind, err = s.scanSegment(ctx, info, after, upto, maxBytes, filter)
+		if errors.Is(err, entry.ErrCorrupt) && info.MaxTime < filter.NotBefore {
+			skip(info)
+		}
+	} else if gap, ok := m.abandonedAt(after.Index + 1); ok {
+		if err = (&ExpiredError{Through: gap.Last}); filter.Retained || gap.MaxTime < filter.NotBefore {
+			skip(gap)
+		}
+	}
 	behind.Lineage = lineageOf(behind.Index + 1)
 	return entries, behind, err
 }

@@ -21,7 +21,7 @@ type Manifest struct {
 	Sealed uint64
 	// ErasedThrough is the index up to which journaled erasures have left the segments.
 	ErasedThrough uint64
-	// Segments are in index order. A gap is expired history.
+	// Segments are in index order. A gap is an abandoned segment.
 	Segments []entry.Segment
 	// Marks are named indexes that only rise, such as how far a stream has expired.
 	Marks map[string]uint64

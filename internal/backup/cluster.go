@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -23,6 +24,8 @@ type Cluster struct {
 	Dial func(address string) (Conn, error)
 	// Timeout limits a unary call, and RetryFor how long a shard may be unavailable.
 	Timeout, RetryFor time.Duration
+	// AllowLost leaves out the segments of which the cluster has no intact copy, and lists them in [Shard.Lost].
+	AllowLost bool
 
 	id string // as first reported through Conn
 }
@@ -104,7 +107,15 @@ func (c Cluster) onNode(ctx context.Context, address string, f export) error {
 
 func tryElsewhere(err error) bool {
 	code := status.Code(err)
-	return retry.Allowed(code) || code == codes.DataLoss || code == codes.Unimplemented
+	return retry.Allowed(code) || code == codes.DataLoss && !isLost(err) || code == codes.Unimplemented
+}
+
+// isLost reports whether a node has established that no other one has a segment either.
+func isLost(err error) bool {
+	return slices.ContainsFunc(status.Convert(err).Details(), func(detail any) bool {
+		info, _ := detail.(*errdetails.ErrorInfo)
+		return info.GetReason() == "SEGMENT_LOST"
+	})
 }
 
 // replicas returns the API addresses of a shard's nodes, the leader first, or none if they cannot be listed.

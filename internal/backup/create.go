@@ -184,9 +184,8 @@ func (c *creation) copySegment(ctx context.Context, api granaryv1.BackupServiceC
 	if err != nil {
 		return fmt.Errorf("segment description: %w", err)
 	}
-	s.Segments = append(s.Segments, Segment(info))
 	name := Segment(info).stored().Name
-	return c.upload(name, info.Size, func() error {
+	err = c.upload(name, info.Size, func() error {
 		stream, err := api.ExportSegment(ctx, &granaryv1.ExportSegmentRequest{Shard: s.ID, Segment: description})
 		if err != nil {
 			return err
@@ -195,6 +194,12 @@ func (c *creation) copySegment(ctx context.Context, api granaryv1.BackupServiceC
 		err = c.Store.Put(ctx, name, segment.Checked(body, segment.Info(info)), info.Size)
 		return cmp.Or(body.err, err)
 	})
+	if c.cluster.AllowLost && isLost(err) {
+		s.Lost = append(s.Lost, Segment(info))
+		return nil
+	}
+	s.Segments = append(s.Segments, Segment(info))
+	return err
 }
 
 func (c *creation) copyTail(ctx context.Context, api granaryv1.BackupServiceClient, j *granaryv1.Journal) error {

@@ -47,6 +47,8 @@ type Shard struct {
 	Log        []Chunk   `json:"log,omitempty"`
 	State      []Chunk   `json:"state,omitempty"`
 	Tail       []Chunk   `json:"tail,omitempty"`
+	// Lost are the segments that State lists, but that the backup lacks because the cluster had lost them.
+	Lost []Segment `json:"lost,omitempty"`
 }
 
 // Place is a log index, and the last data entry up to there.
@@ -104,6 +106,17 @@ func (m *Manifest) Size() (total int64) {
 		total += size
 	}
 	return total
+}
+
+// Lost returns the names of the segments that the backup lacks.
+func (m *Manifest) Lost() (names []string) {
+	for _, s := range m.Shards {
+		for _, seg := range s.Lost {
+			names = append(names, seg.Name)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // shard returns nil if the backup, which may be nil, predates the shard.

@@ -41,6 +41,8 @@ type Restored struct {
 	Backup     string    `json:"backup"`
 	Shards     int       `json:"shards"`
 	LastRecord time.Time `json:"lastRecord,omitzero"`
+	// LostSegments counts the segments that the directory lists and lacks.
+	LostSegments int `json:"lostSegments,omitempty"`
 }
 
 // Restore creates the data directory of a new cluster's first node. No node starts on it before it is complete.
@@ -74,6 +76,9 @@ func (r *Repository) Restore(ctx context.Context, o RestoreOptions) (*Restored, 
 		return nil, err
 	}
 	result := &Restored{Dir: o.Dir, Backup: p.target.ID, Shards: len(ends)}
+	if p.base != nil {
+		result.LostSegments = len(p.base.Lost())
+	}
 	if last != 0 {
 		result.LastRecord = time.UnixMicro(last).UTC()
 	} else if p.base == nil {

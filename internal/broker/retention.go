@@ -50,7 +50,28 @@ func (b *Broker) Retention(ctx context.Context, shard uint64) (retention.Policie
 		{Kind: queue.SubscriptionKind, MaxAge: age}, {Kind: queue.ProducerKind, MaxAge: age},
 		{Kind: queue.ViewKind, MaxAge: age},
 	}
-	return policies, map[string]retention.Filter{queue.TopicKind: {Applies: e.applies, Drop: e.drops}}, nil
+	filter := retention.Filter{Applies: e.applies, Drop: e.drops, Tombstone: isTombstone}
+	return policies, map[string]retention.Filter{queue.TopicKind: filter}, nil
+}
+
+// TopicsOf returns the topics whose messages some grains hold, or none if the registry cannot be read.
+func (b *Broker) TopicsOf(ctx context.Context, grains []string) (names []string) {
+	prefixes := map[string]bool{}
+	for _, grain := range grains {
+		if key, ok := strings.CutPrefix(grain, queue.TopicKind+"/"); ok {
+			prefixes[key[:strings.IndexByte(key, '/')+1]] = true
+		}
+	}
+	if len(prefixes) == 0 {
+		return nil
+	}
+	registry, _ := b.Registry(ctx)
+	for _, topic := range registry.GetTopics() {
+		if prefixes[KeyPrefix(topic)] {
+			names = append(names, topic.Name)
+		}
+	}
+	return names
 }
 
 // rule says which records of a topic expire. The zero value keeps all.
@@ -87,7 +108,10 @@ func (e expiry) drops(index uint64, record *entry.Record, latest bool) bool {
 	if index <= r.through || record.Time < r.before || r.compacted && !latest {
 		return true
 	}
+	return r.compacted && record.Time < e.now-tombstoneAge.Microseconds() && isTombstone(record)
+}
+
+func isTombstone(record *entry.Record) bool {
 	var body brokerv1.Append
-	return r.compacted && record.Time < e.now-tombstoneAge.Microseconds() &&
-		body.UnmarshalVTUnsafe(record.Payload) == nil && body.Tombstone
+	return body.UnmarshalVTUnsafe(record.Payload) == nil && body.Tombstone
 }

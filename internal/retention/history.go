@@ -95,6 +95,17 @@ func (p *plan) surveyGrains(ctx context.Context, r *segment.Reader) error {
 	return nil
 }
 
+// forgoBases expires the records whose base snapshot was due in a lost or abandoned segment. A grain that stays idle
+// gets no other, and its current state does not depend on segments.
+func (p *plan) forgoBases() {
+	for name := range p.awaitsBase {
+		h := p.histories[name]
+		h.base, h.through = h.aged, h.aged
+		p.histories[name] = h
+	}
+	clear(p.awaitsBase)
+}
+
 // needsBase is false if this shard never computes the grain's state from its records.
 func (p *plan) needsBase(kind, grain string) bool {
 	if hash := xxhash.Sum64String(grain); p.LastHash != 0 && (hash < p.FirstHash || hash > p.LastHash) {
@@ -110,6 +121,8 @@ type Filter struct {
 	Applies func(key string, s segment.Info) bool
 	// Drop must select a prefix of each grain's records. latest is true for the newest sealed one.
 	Drop func(index uint64, r *entry.Record, latest bool) bool
+	// Tombstone, if set, selects the records that must stay while a lost segment may return with an earlier value.
+	Tombstone func(r *entry.Record) bool
 }
 
 func (p *plan) filters(index uint64, r *entry.Record) bool {
@@ -118,7 +131,11 @@ func (p *plan) filters(index uint64, r *entry.Record) bool {
 		return false
 	}
 	h, surveyed := p.histories[string(persistence.AppendGrain(nil, r.Tenant, r.Kind, r.Key))]
-	return surveyed && f.Drop(index, r, r.Seq >= h.last)
+	latest := r.Seq >= h.last
+	if latest && p.afterLoss(index) && f.Tombstone != nil && f.Tombstone(r) {
+		return false
+	}
+	return surveyed && f.Drop(index, r, latest)
 }
 
 // eachRecord visits the records of a segment from an index on, until visit returns false.

@@ -39,6 +39,8 @@ type Input struct {
 	Filters  map[string]Filter // by kind
 	Catalog  *grains.Catalog
 	Manifest persistence.Manifest
+	// Lost are the manifest's segments that cannot be read. They may return.
+	Lost []entry.Segment
 	// Floor bounds the segments that may be rewritten.
 	Floor uint64
 	Open  func(context.Context, segment.Info) (*segment.Reader, error)
@@ -59,6 +61,7 @@ type plan struct {
 	awaitsBase     map[string]bool // grains whose last record is too old, but precedes no snapshot so far
 	messages       map[messageKey]message
 	superseded     map[string]bool // names of segments with a message that a survey found to drop
+	lost           map[string]bool // names of Lost
 
 	// horizon is the journal time from which no policy drops anything.
 	horizon int64
@@ -97,6 +100,10 @@ func newPlan(in Input) *plan {
 	p := &plan{Input: in, kinds: map[string]*Policy{}, streams: map[string]*Policy{}, erasures: map[string]Erasure{},
 		histories: map[string]history{}, messages: map[messageKey]message{}, superseded: map[string]bool{},
 		awaitsBase: map[string]bool{}, agedThrough: map[*Policy]uint64{}, agedSeqs: map[string]uint64{}}
+	p.lost = map[string]bool{}
+	for _, s := range in.Lost {
+		p.lost[s.Name] = true
+	}
 	if len(in.Filters) > 0 {
 		p.horizon = math.MaxInt64
 	}
@@ -125,7 +132,14 @@ func newPlan(in Input) *plan {
 
 // eachSegment visits the segments below the floor that the pass may change or needs a base from.
 func (p *plan) eachSegment(ctx context.Context, visitors ...func(context.Context, *segment.Reader) error) error {
+	next := uint64(1)
 	for _, s := range p.Manifest.Segments {
+		if s.First > next || p.lost[s.Name] {
+			p.forgoBases()
+		}
+		if next = s.Last + 1; p.lost[s.Name] {
+			continue
+		}
 		if s.Last > p.Floor && s.First <= p.EraseThrough {
 			return fmt.Errorf("cannot erase from segment %s until the floor reaches index %d", s.Name, s.Last)
 		}
@@ -142,6 +156,9 @@ func (p *plan) eachSegment(ctx context.Context, visitors ...func(context.Context
 	}
 	return nil
 }
+
+// afterLoss reports whether a lost segment may return with records before an index.
+func (p *plan) afterLoss(index uint64) bool { return len(p.Lost) > 0 && p.Lost[0].First < index }
 
 // needsRewrite decides from the segment's index where it can.
 func (p *plan) needsRewrite(ctx context.Context, r *segment.Reader) (bool, error) {

@@ -220,6 +220,35 @@ func TestPlan(t *testing.T) {
 	}
 }
 
+func TestPlanSkipsALostSegment(t *testing.T) {
+	old := Input{Policies: Policies{{Kind: "cart", MaxAge: before(99)}}}
+	for name, c := range map[string]struct {
+		in                   Input
+		journal, lost, later string // after a pass without the second segment, and after one with it
+	}{
+		"erasure": {Input{Pending: []Erasure{{Kind: "cart", Key: "a", Through: 4, At: 4}}, EraseThrough: 4},
+			"a1 b1 | a2 | a3T a1", "- b1 | a2 | - a1", "- b1 | - | - a1"},
+		"age": {old, "a1 b1 | a1S b2 | b3 b3S", "- - | a1S b2 | - b3S", "- - | a1S - | - b3S"},
+		"tombstone": {Input{Policies: Policies{{Stream: "s", LatestPerKey: true, TombstoneAge: before(99)}}},
+			"a1:yY | a2:x | a3:X", "a1:__ | a2:x | a3:X", "a1:__ | a2:_ | a3:_"},
+		"tombstone of a filter": {Input{Filters: map[string]Filter{"log": {
+			Applies:   func(string, segment.Info) bool { return true },
+			Drop:      func(uint64, *entry.Record, bool) bool { return true },
+			Tombstone: func(r *entry.Record) bool { return r.Seq == 3 },
+		}}}, "z1 | z2 | z3", "- | z2 | z3", "- | - | -"},
+	} {
+		s := newShard(t, c.journal, c.in)
+		s.Lost = s.Manifest.Segments[1:2]
+		if s.pass(100); s.String() != c.lost {
+			t.Errorf("%s, while it is lost: got %v, want %s", name, s, c.lost)
+		}
+		s.Lost = nil
+		if s.pass(100); s.String() != c.later {
+			t.Errorf("%s, after its return: got %v, want %s", name, s, c.later)
+		}
+	}
+}
+
 func TestFixedCutoffIsExact(t *testing.T) {
 	const journal = "z1:x z2:x z3:x z4:x z5:x z6:x z7:x z8:x"
 	for n := range 9 {

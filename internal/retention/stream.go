@@ -61,13 +61,13 @@ func (p *plan) surveyStreams(ctx context.Context, r *segment.Reader) error {
 	})
 }
 
-// expireTombstones keeps a tombstone for as long as an ancestor may serve a value of its key.
+// expireTombstones keeps a tombstone for as long as an ancestor or a lost segment may serve a value of its key.
 func (p *plan) expireTombstones() {
 	for key, m := range p.messages {
 		if !m.expired {
 			continue
 		}
-		if _, inherited := p.messages[messageKey{key.hash, true}]; inherited {
+		if _, inherited := p.messages[messageKey{key.hash, true}]; inherited || p.afterLoss(m.at.Index) {
 			m.expired = false
 			p.messages[key] = m
 		} else {

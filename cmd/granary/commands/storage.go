@@ -14,7 +14,7 @@ func (a *app) storageCommand() *cobra.Command {
 	t := &target{}
 	cmd := &cobra.Command{Use: "storage", Short: "Inspect and compact stored history", Example: "  granary storage status"}
 	t.addTo(cmd)
-	return a.group(cmd, a.storageStatusCommand(t), a.storageCompactCommand(t))
+	return a.group(cmd, a.storageStatusCommand(t), a.storageCompactCommand(t), a.storageAbandonCommand(t))
 }
 
 func (a *app) storageStatusCommand(t *target) *cobra.Command {
@@ -23,9 +23,10 @@ func (a *app) storageStatusCommand(t *target) *cobra.Command {
 		Short: "Show floors and sizes",
 		Long: `Shows the storage of each shard and node. History up to a shard's floor is in segments, either in the
 data directories (LOCAL) or in the shared archive. ERASURES counts deleted grains whose records are still stored, up
-to 10,000. Exits 1 if a node has a storage problem or does not respond.
+to 10,000. Exits 1 if a segment is lost, or if a node has a storage problem or does not respond.
 
-JSON output: shards (shard, floor, appliedIndex, logBytes, segments, localBytes, archiveBytes, pendingErasures) and
+JSON output: shards (shard, floor, appliedIndex, logBytes, segments, localBytes, archiveBytes, pendingErasures,
+deferredErasures, lostSegments, abandonedSegments) and
 nodes (node, archive, storeBytes, segmentBytes, missingSegments, problem, compaction).`,
 		Example: "  granary storage status",
 		Args:    noArguments,
@@ -47,6 +48,10 @@ type shardStorageJSON struct {
 	LocalBytes      uint64 `json:"localBytes"`
 	ArchiveBytes    uint64 `json:"archiveBytes"`
 	PendingErasures uint64 `json:"pendingErasures"`
+
+	DeferredErasures  uint64            `json:"deferredErasures,omitempty"`
+	LostSegments      []lostSegmentJSON `json:"lostSegments,omitempty"`
+	AbandonedSegments []lostSegmentJSON `json:"abandonedSegments,omitempty"`
 }
 
 type nodeStorageJSON struct {
@@ -81,6 +86,11 @@ func (a *app) storageStatus(ctx context.Context, t *target) error {
 			err = &failure{exit: ExitFailed, problem: n.Problem, told: true}
 		}
 	}
+	for _, s := range r.Shards {
+		if err == nil && len(s.LostSegments) > 0 {
+			err = &failure{exit: ExitFailed, problem: "a segment is lost", told: true}
+		}
+	}
 	return err
 }
 
@@ -88,7 +98,8 @@ func storageOf(r *granaryv1.GetStorageResponse) storageJSON {
 	out := storageJSON{Shards: []shardStorageJSON{}}
 	for _, s := range r.Shards {
 		out.Shards = append(out.Shards, shardStorageJSON{s.Shard, s.Floor, s.AppliedIndex, s.LogBytes, s.Segments,
-			s.LocalBytes, s.ArchiveBytes, s.PendingErasures})
+			s.LocalBytes, s.ArchiveBytes, s.PendingErasures, s.DeferredErasures, lostSegmentsOf(s.LostSegments),
+			lostSegmentsOf(s.AbandonedSegments)})
 	}
 	for _, n := range r.Nodes {
 		out.Nodes = append(out.Nodes, nodeStorageJSON{n.Node, n.Archive, n.StoreBytes, n.SegmentBytes,
@@ -110,5 +121,12 @@ func (a *app) printStorage(r *granaryv1.GetStorageResponse) (err error) {
 		err = cmp.Or(err, nodes.row(fmt.Sprint(n.Node), bytesText(n.StoreBytes), bytesText(n.SegmentBytes),
 			count(n.MissingSegments), cmp.Or(n.Archive, "-"), cmp.Or(n.Problem, n.Compaction, "ok")))
 	}
-	return cmp.Or(err, nodes.flush())
+	err = cmp.Or(err, nodes.flush())
+	for _, s := range r.Shards {
+		for _, gap := range s.AbandonedSegments {
+			fmt.Fprintf(a.Out, "abandoned: shard %d, %s\n", s.Shard, segmentRange(gap))
+		}
+	}
+	printLostSegments(a.Out, r)
+	return err
 }

@@ -3,6 +3,7 @@ package commands
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -26,7 +27,7 @@ compacts the store of every node. Nodes do this by themselves over time; force i
 disk space. The cluster keeps serving.
 
 With --wait, success means that every node has finished. The wait fails once a node has been down or failing for a
-minute.
+minute. It skips lost segments, and fails at the end if a corrupt one may still hold deleted grains.
 
 JSON output: id, done, shards, shardsDone.`,
 		Example: "  granary storage compact --wait",
@@ -57,7 +58,27 @@ func (a *app) compactStorage(ctx context.Context, t *target, wait bool) error {
 	default:
 		_, err = fmt.Fprintln(a.Out, "compaction started; follow it with granary storage status")
 	}
+	if err == nil && r.Done {
+		err = a.reportSkipped(ctx, conn)
+	}
 	return err
+}
+
+// reportSkipped names the lost segments, which a compaction leaves as they are.
+func (a *app) reportSkipped(ctx context.Context, conn *nodeConn) error {
+	ctx, cancel := conn.call(ctx)
+	defer cancel()
+	r, err := granaryv1.NewStorageServiceClient(conn).GetStorage(ctx, &granaryv1.GetStorageRequest{})
+	if err != nil {
+		return conn.callFailure("storage compact", err)
+	}
+	printLostSegments(a.Err, r)
+	for _, s := range r.Shards {
+		if s.DeferredErasures > 0 && slices.ContainsFunc(s.LostSegments, (*granaryv1.LostSegment).GetCorrupt) {
+			return failed("", "storage compact: a corrupt segment of shard %d may still hold deleted grains", s.Shard)
+		}
+	}
+	return nil
 }
 
 func (n *nodeConn) compact(ctx context.Context, id uint64) (*granaryv1.CompactStorageResponse, error) {

@@ -19,6 +19,23 @@ func (s storage) Storage(ctx context.Context) *granaryv1.GetStorageResponse {
 	return s.engine.Archiver.Storage(ctx)
 }
 
+func (s storage) Abandon(ctx context.Context, req *granaryv1.AbandonSegmentRequest,
+) (*granaryv1.AbandonSegmentResponse, error) {
+	response, err := s.engine.Archiver.Abandon(ctx, req)
+	switch {
+	case err == nil:
+		return response, nil
+	case errors.Is(err, archiver.ErrDisabled):
+		return nil, refuse(codes.FailedPrecondition, answer.UpgradePending,
+			"abandoning a segment needs cluster version 5: upgrade every node first")
+	case errors.Is(err, archiver.ErrUnknownSegment):
+		return nil, refuse(codes.NotFound, answer.UnknownSegment, "%v", err)
+	case errors.Is(err, archiver.ErrNotLost):
+		return nil, refuse(codes.FailedPrecondition, answer.SegmentNotLost, "%v", err)
+	}
+	return nil, retryable(refuse(codes.Unavailable, answer.ShardUnavailable, "%v; repeat the request", err))
+}
+
 func (s storage) Compact(ctx context.Context, id uint64) (*granaryv1.CompactStorageResponse, error) {
 	response, err := s.engine.Archiver.Compact(ctx, id)
 	switch {

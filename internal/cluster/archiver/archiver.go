@@ -18,9 +18,11 @@ import (
 	"github.com/granary-dev/granary/internal/archive/layout"
 	"github.com/granary-dev/granary/internal/cluster/directory"
 	"github.com/granary-dev/granary/internal/cluster/replica"
+	"github.com/granary-dev/granary/internal/problem"
 	"github.com/granary-dev/granary/internal/retention"
 	"github.com/granary-dev/granary/internal/segment"
 	"github.com/granary-dev/granary/persistence"
+	"github.com/granary-dev/granary/persistence/entry"
 	peerv1 "github.com/granary-dev/granary/proto/granary/peer/v1"
 )
 
@@ -63,6 +65,7 @@ type Config struct {
 	Directory *directory.Directory
 	Catalog   *grains.Catalog
 	Logger    *slog.Logger
+	Problems  *problem.Board // may be nil
 	// Local is in the data directory. Shared is nil without a shared archive.
 	Local, Shared archive.Store
 	// Sealers is how many shards may be sealed at once; 1 by default.
@@ -89,6 +92,8 @@ type Config struct {
 	Forward    func(ctx context.Context, shard uint64, due []retention.Erasure) error
 	// Messaging returns the rules for topics and subscriptions. It may be nil.
 	Messaging func(ctx context.Context, shard uint64) (retention.Policies, map[string]retention.Filter, error)
+	// Topics returns the topics whose messages the grains, named as "kind/key", hold. It may be nil.
+	Topics func(ctx context.Context, grains []string) []string
 }
 
 // Archiver is safe for concurrent use.
@@ -102,9 +107,11 @@ type Archiver struct {
 
 	mu         sync.Mutex
 	copies     map[string]copyState // by segment name
+	lost       map[string]loss      // by segment name; their copies are missing
 	failures   map[string]failure   // by job
 	gates      map[uint64]gate      // by shard
 	slow       map[uint64]slowness  // by node
+	skipped    map[uint64]skipped   // by shard
 	released   bool
 	compaction compaction
 }
@@ -118,7 +125,8 @@ func New(cfg Config) *Archiver {
 	}
 	return &Archiver{cfg: cfg, tiers: layout.Tiers{Local: cfg.Local, Shared: cfg.Shared},
 		copies: map[string]copyState{}, failures: map[string]failure{}, gates: map[uint64]gate{},
-		slow: map[uint64]slowness{}, compaction: compaction{shards: map[uint64]uint64{}}}
+		slow: map[uint64]slowness{}, lost: map[string]loss{}, skipped: map[uint64]skipped{},
+		compaction: compaction{shards: map[uint64]uint64{}}}
 }
 
 // Task does one step of work and reports whether more is due soon. Different tasks may run concurrently.
@@ -154,6 +162,14 @@ func (a *Archiver) histories() (all []replica.History) {
 		if h, ok := r.History(); ok {
 			all = append(all, h)
 		}
+	}
+	return all
+}
+
+// segments returns the segments of the local replicas. The halves of a split may repeat one.
+func (a *Archiver) segments() (all []entry.Segment) {
+	for _, h := range a.histories() {
+		all = append(all, h.Segments...)
 	}
 	return all
 }

@@ -62,7 +62,8 @@ func (a *Archiver) renewClaim(ctx context.Context) error {
 }
 
 // checkSameArchive keeps a mistyped URL or an unmounted directory from splitting the history over two archives.
-func (a *Archiver) checkSameArchive(ctx context.Context) (missing error) {
+func (a *Archiver) checkSameArchive(ctx context.Context) error {
+	var missing string
 	for _, h := range a.histories() {
 		for _, s := range slices.Backward(h.Segments) {
 			if layout.IsLocal(s.Name) {
@@ -71,9 +72,24 @@ func (a *Archiver) checkSameArchive(ctx context.Context) (missing error) {
 			if _, err := a.cfg.Shared.Stat(ctx, s.Name); !errors.Is(err, archive.ErrNotFound) {
 				return err
 			}
-			missing = fmt.Errorf("%v lacks this cluster's segments, such as %s: correct --archive", a.cfg.Shared, s.Name)
+			missing = s.Name
 			break
 		}
 	}
-	return missing
+	if missing == "" {
+		return nil
+	}
+	return a.checkUsedArchive(ctx, missing)
+}
+
+// checkUsedArchive fails unless the archive that lacks a segment has any other object of the cluster.
+func (a *Archiver) checkUsedArchive(ctx context.Context, missing string) error {
+	n, _ := layout.Parse(missing)
+	for _, prefix := range []string{a.namespace() + "/claims/", n.Namespace + "/"} {
+		if found, err := a.cfg.Shared.List(ctx, prefix); err != nil || len(found) > 0 {
+			return err
+		}
+	}
+	return fmt.Errorf("%v lacks this cluster's segments, such as %s: correct --archive, or create an empty object "+
+		"%s/emptied if all of them are gone for good", a.cfg.Shared, missing, n.Namespace)
 }

@@ -11,6 +11,8 @@ import (
 
 	"github.com/granary-dev/granary/internal/archive"
 	"github.com/granary-dev/granary/internal/archive/layout"
+	"github.com/granary-dev/granary/internal/segment"
+	"github.com/granary-dev/granary/persistence/entry"
 	peerv1 "github.com/granary-dev/granary/proto/granary/peer/v1"
 )
 
@@ -129,17 +131,16 @@ func (c *collector) removePartial(s archive.Store) error {
 	return nil
 }
 
-// delete spares the orphans next to a missing segment. If the store was rolled back, one of them is its replacement.
+// delete spares an orphan that replaced a missing segment before the store was rolled back.
 func (c *collector) delete(ctx context.Context, names []string) (spared error) {
-	incomplete := map[string]bool{}
-	for name := range c.listed() {
-		if c.copyOf(name) == missing {
-			incomplete[path.Dir(name)] = true
-		}
-	}
+	absent := slices.DeleteFunc(c.segments(), func(s entry.Segment) bool { return c.copyOf(s.Name) != missing })
 	for _, name := range names {
-		if incomplete[path.Dir(name)] {
-			spared = errWaiting
+		if old, ok, err := c.replaced(ctx, name, absent); err != nil {
+			return err
+		} else if ok {
+			if !c.isLost(old) { // it may still be repaired
+				spared = errWaiting
+			}
 			continue
 		}
 		if err := c.tiers.Delete(ctx, name); err != nil {
@@ -149,6 +150,28 @@ func (c *collector) delete(ctx context.Context, names []string) (spared error) {
 		c.Collected.Add(1)
 	}
 	return spared
+}
+
+// replaced returns the segment, if any, of which an orphan is a later version.
+func (c *collector) replaced(ctx context.Context, orphan string, segments []entry.Segment) (entry.Segment, bool, error) {
+	name, _ := layout.Parse(orphan)
+	segments = slices.DeleteFunc(slices.Clone(segments), func(s entry.Segment) bool {
+		n, _ := layout.Parse(s.Name)
+		return path.Dir(s.Name) != path.Dir(orphan) || n.Version >= name.Version
+	})
+	if len(segments) == 0 {
+		return entry.Segment{}, false, nil
+	}
+	info, err := segment.Describe(ctx, c.tiers, orphan)
+	if err != nil && !errors.Is(err, entry.ErrCorrupt) && !errors.Is(err, archive.ErrNotFound) {
+		return entry.Segment{}, false, err
+	}
+	for _, s := range segments {
+		if info.First <= s.Last && s.First <= info.Last {
+			return s, true, nil
+		}
+	}
+	return entry.Segment{}, false, nil
 }
 
 // purge removes the bytes of erased grains and of deleted replicas from the store's files.
@@ -164,8 +187,8 @@ func (c *collector) purge(ctx context.Context, forced bool) error {
 	for _, r := range c.cfg.Replicas.All() {
 		through, known := before[r.Shard]
 		switch h, ok := r.History(); {
-		case ok && h.Truncated >= h.ErasedThrough:
-			if after[r.Shard] = h.ErasedThrough; h.ErasedThrough > through {
+		case ok && h.Truncated >= h.ErasedIntact():
+			if after[r.Shard] = h.ErasedIntact(); after[r.Shard] > through {
 				shards = append(shards, r.Shard)
 			}
 		case known && r.Status().ID == 0:

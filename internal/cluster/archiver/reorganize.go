@@ -2,6 +2,7 @@ package archiver
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/granary-dev/granary/internal/segment"
@@ -15,10 +16,9 @@ const mergeAge = 7
 // reorganize moves a segment into this cluster's part of the shared archive, or merges small ones. It reports
 // whether there was anything to do.
 func (l *leader) reorganize(ctx context.Context) (found bool, err error) {
-	segments := l.Segments
-	for len(segments) > 0 && segments[len(segments)-1].Last > l.Floor {
-		segments = segments[:len(segments)-1]
-	}
+	segments := slices.DeleteFunc(slices.Clone(l.Segments), func(s entry.Segment) bool {
+		return s.Last > l.Floor || l.isLost(s)
+	})
 	home := l.namespace() + "/"
 	for _, s := range segments {
 		if l.cfg.Shared != nil && !strings.HasPrefix(s.Name, home) {

@@ -36,7 +36,9 @@ func (a *Archiver) copyOf(name string) copyState {
 func (a *Archiver) setCopy(name string, state copyState) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.copies[name] = state
+	if a.copies[name] = state; state == held || state == unknown {
+		delete(a.lost, name)
+	}
 }
 
 func (a *Archiver) suspect(name string) {
@@ -51,25 +53,27 @@ func (a *Archiver) suspect(name string) {
 type repairer struct {
 	*Archiver
 	surveyedAt, scrubbedAt int64
+	recheckedAt            int64
 	scrubbed               uint64
 	waitingSince           map[uint64]int64 // for followers, by shard
 }
 
 func (r *repairer) step(ctx context.Context) (busy bool) {
-	var all []entry.Segment
-	for _, h := range r.histories() {
-		all = append(all, h.Segments...)
-	}
+	all := r.segments()
 	r.attempt(ctx, "list segments", func() error { return r.survey(ctx, all) })
 	r.scrub(all)
 	r.attempt(ctx, "restore a segment", func() (err error) {
 		start := r.now()
 		for _, s := range all {
 			state := r.copyOf(s.Name)
-			if state != suspected && state != missing {
+			if state != suspected && state != missing || r.isLost(s) {
 				continue
 			}
 			failed := r.repair(ctx, segment.Info(s), state)
+			// After one inconclusive check, others would most likely fail for the same reason.
+			if failed != nil && err == nil && r.copyOf(s.Name) == missing && r.ConfirmLost(ctx, s) == nil {
+				continue
+			}
 			if err = cmp.Or(err, failed); failed == nil && r.elapsed(start, Interval) {
 				busy = true // truncation must not wait for a long transfer
 				break
@@ -77,6 +81,8 @@ func (r *repairer) step(ctx context.Context) (busy bool) {
 		}
 		return err
 	})
+	r.recheckLost(ctx, all)
+	r.reportLost()
 	r.truncate()
 	return busy || r.compacting() != 0
 }

@@ -29,6 +29,8 @@ type pass struct {
 	policies   retention.Policies
 	loadedAt   int64
 	filters    map[string]retention.Filter
+	lost       []entry.Segment // are skipped
+	after      uint64          // the erasures up to here wait only for them
 	// floor must be reached before planning. The erasures up to eraseThrough are carried out.
 	floor, eraseThrough uint64
 	due                 []retention.Erasure
@@ -38,11 +40,13 @@ type pass struct {
 
 // maintain starts a pass when one is due, and takes its next step.
 func (l *leader) maintain(ctx context.Context) error {
-	p, forced := l.pass, l.forced(l.Shard)
+	p, forced, lost := l.pass, l.forced(l.Shard), l.lostAmong(l.Segments)
+	resumable := l.ErasedIntact() > l.ErasedThrough && !l.hasSkipped(lost)
 	switch {
-	case p == nil && forced == 0 && !l.elapsed(l.maintainedAt, l.cfg.RewriteInterval):
+	case p == nil && forced == 0 && !resumable && !l.elapsed(l.maintainedAt, l.cfg.RewriteInterval):
 		return nil
-	case p == nil || forced > p.compaction || p.child != l.Child || l.policiesChanged(ctx, p):
+	case p == nil || forced > p.compaction || p.child != l.Child || !slices.Equal(lost, p.lost) ||
+		l.policiesChanged(ctx, p):
 		return l.beginPass(ctx, forced)
 	case l.rewritable() < p.floor:
 		return nil
@@ -50,10 +54,14 @@ func (l *leader) maintain(ctx context.Context) error {
 		return l.plan(ctx, p)
 	case len(p.rewrites) > 0:
 		return l.rewrite(ctx, p)
-	case l.ErasedThrough < p.eraseThrough:
-		l.propose(entry.ManifestChange{ErasedThrough: nextErased(p.due, l.ErasedThrough)}, func() {})
+	case len(erasuresAfter(p.completable(), l.ErasedThrough)) > 0:
+		l.propose(entry.ManifestChange{ErasedThrough: nextErased(p.completable(), l.ErasedThrough)}, func() {})
+		return nil
+	case l.ErasedIntact() < p.eraseThrough:
+		l.propose(l.DeferErasures(p.eraseThrough), func() {})
 		return nil
 	}
+	l.setSkipped(p.lost)
 	if found, err := l.reorganize(ctx); found {
 		if err != nil && p.compaction == 0 && l.elapsed(l.maintainedAt, 2*l.cfg.RewriteInterval) {
 			l.pass, l.maintainedAt = nil, l.now()-l.cfg.RewriteInterval.Microseconds() // retention must go on
@@ -74,10 +82,22 @@ func (l *leader) deleteIdle(ctx context.Context) (err error) {
 	return err
 }
 
+// completable returns the due erasures that precede every lost segment.
+func (p *pass) completable() []retention.Erasure {
+	if len(p.lost) == 0 {
+		return p.due
+	}
+	return p.due[:len(p.due)-len(erasuresAfter(p.due, p.lost[0].First-1))]
+}
+
+func erasuresAfter(all []retention.Erasure, index uint64) []retention.Erasure {
+	return all[sort.Search(len(all), func(i int) bool { return all[i].At > index }):]
+}
+
 // nextErased returns the index that completes the next batch of erasures.
 func nextErased(due []retention.Erasure, done uint64) uint64 {
-	first := sort.Search(len(due), func(i int) bool { return due[i].At > done })
-	return due[min(first+erasureBatch, len(due))-1].At
+	due = erasuresAfter(due, done)
+	return due[min(erasureBatch, len(due))-1].At
 }
 
 // policiesChanged keeps a pass that an outage has delayed from applying a policy that was withdrawn since.
@@ -105,7 +125,10 @@ func (l *leader) rewritable() uint64 {
 }
 
 func (l *leader) beginPass(ctx context.Context, forced uint64) (err error) {
-	p := &pass{compaction: forced, child: l.Child, loadedAt: l.now()}
+	p := &pass{compaction: forced, child: l.Child, loadedAt: l.now(), lost: l.lostAmong(l.Segments)}
+	if len(p.lost) > 0 && l.hasSkipped(p.lost) {
+		p.after = l.ErasedIntact()
+	}
 	if l.cfg.Policies != nil {
 		p.policies, err = l.cfg.Policies(ctx)
 	}
@@ -126,11 +149,12 @@ func (l *leader) beginPass(ctx context.Context, forced uint64) (err error) {
 	if err != nil {
 		return err
 	}
-	if forced != 0 {
+	if due = erasuresAfter(due, p.after); forced != 0 {
 		// This always takes a commit, so a deposed leader cannot finish the pass.
 		p.floor = l.cfg.Replicas.Get(l.Shard).Status().Applied
 	} else {
-		due = retention.Due(due, l.now(), l.cfg.EraseDelay)
+		fresh := erasuresAfter(due, l.ErasedIntact())
+		due = due[:len(due)-len(fresh)+len(retention.Due(fresh, l.now(), l.cfg.EraseDelay))]
 	}
 	if len(due) > 0 {
 		p.due, p.eraseThrough = due, due[len(due)-1].At
@@ -141,16 +165,17 @@ func (l *leader) beginPass(ctx context.Context, forced uint64) (err error) {
 
 func (l *leader) plan(ctx context.Context, p *pass) (err error) {
 	if p.eraseThrough != 0 && l.cfg.Forward != nil {
-		if err := l.cfg.Forward(ctx, l.Shard, p.due); err != nil {
+		if err := l.cfg.Forward(ctx, l.Shard, erasuresAfter(p.due, l.ErasedIntact())); err != nil {
 			return fmt.Errorf("passing deletions to the other halves of splits: %w", err)
 		}
 	}
 	in := retention.Input{Now: l.now(), Policies: p.policies, Catalog: l.cfg.Catalog, Open: l.open,
-		Manifest: l.Manifest, Floor: l.Floor, Filters: p.filters,
+		Manifest: l.Manifest, Lost: p.lost, Floor: l.Floor, Filters: p.filters,
 		EraseThrough: p.eraseThrough, FirstHash: l.FirstHash, LastHash: l.LastHash, SplitIndex: l.SplitIndex}
 	if in.Pending, err = l.cfg.Store.Erasures(l.Shard, math.MaxInt); err != nil {
 		return err
 	}
+	in.Pending = erasuresAfter(in.Pending, p.after)
 	p.rewrites, err = retention.Plan(ctx, in)
 	p.planned = err == nil
 	return err

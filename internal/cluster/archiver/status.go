@@ -16,6 +16,7 @@ func (a *Archiver) Storage(ctx context.Context) *granaryv1.GetStorageResponse {
 	c, out := a.census(ctx, nil), &granaryv1.GetStorageResponse{}
 	for shard := range c.last {
 		if r := c.shards[shard+1]; r != nil {
+			r.Storage.LostSegments = c.lostSegments(r)
 			out.Shards = append(out.Shards, r.Storage)
 		}
 	}
@@ -69,9 +70,16 @@ func (a *Archiver) LocalBytes(shard uint64) uint64 {
 }
 
 func (a *Archiver) shardStorage(h replica.History) *granaryv1.ShardStorage {
-	pending, _ := a.cfg.Store.Erasures(h.Shard, maxCountedErasures) // retention reports the error
 	out := &granaryv1.ShardStorage{Shard: h.Shard, Floor: h.Floor, AppliedIndex: h.Applied, LogBytes: h.UnsealedBytes,
-		Segments: uint64(len(h.Segments)), PendingErasures: uint64(len(pending))}
+		Segments: uint64(len(h.Segments))}
+	// Retention reports the error.
+	out.DeferredErasures, out.PendingErasures, _ = a.cfg.Store.CountErasures(h.Shard, h.ErasedIntact(), maxCountedErasures)
+	for _, s := range a.lostAmong(h.Segments) {
+		out.LostSegments = append(out.LostSegments, a.describeLost(s))
+	}
+	for _, s := range h.Abandoned() {
+		out.AbandonedSegments = append(out.AbandonedSegments, a.describeLost(s))
+	}
 	out.LocalBytes, out.ArchiveBytes = sizes(h)
 	return out
 }

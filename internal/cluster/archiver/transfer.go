@@ -29,8 +29,20 @@ func (a *Archiver) Serve(ctx context.Context, from uint64, q *peerv1.ArchiveRequ
 		return a.hold(ctx, from, segment.Info{Name: q.Hold.Name, Size: q.Hold.Size, Checksum: q.Hold.Checksum})
 	case q.Read != nil:
 		return a.read(ctx, q.Read)
+	case q.Check != nil:
+		return a.check(ctx, segment.Info{Name: q.Check.Name, Size: q.Check.Size, Checksum: q.Check.Checksum})
+	case q.Abandon != nil:
+		return a.abandon(ctx, q.Abandon.Shard, q.Abandon.GetRequest())
 	}
 	return nil, errors.New("unknown archive operation")
+}
+
+// call is Config.Call for any member, including this one.
+func (a *Archiver) call(ctx context.Context, node uint64, q *peerv1.ArchiveRequest) (*peerv1.ArchiveResponse, error) {
+	if node == a.cfg.Node {
+		return a.Serve(ctx, node, q)
+	}
+	return a.cfg.Call(ctx, node, q)
 }
 
 func holdRequest(s segment.Info) *peerv1.ArchiveRequest {
@@ -153,6 +165,9 @@ func (s readerStore) Suspect(name string) { s.archiver.suspect(name) }
 func (s readerStore) Get(ctx context.Context, name string, offset, length int64) (io.ReadCloser, error) {
 	a := s.archiver
 	own, err := s.Tiers.Get(ctx, name, offset, length)
+	if errors.Is(err, archive.ErrNotFound) {
+		a.suspect(name)
+	}
 	if state := a.copyOf(name); !layout.IsLocal(name) || err == nil && state != suspected && state != missing {
 		return own, err
 	}

@@ -28,11 +28,13 @@ func (r *repairer) truncate() {
 	r.waitingSince = waiting
 }
 
-// heldThrough returns how far the log is redundant on this node.
+// heldThrough returns how far the log is redundant on this node. It was of no use for a lost segment.
 func (r *repairer) heldThrough(h replica.History) uint64 {
 	for _, s := range h.Segments {
 		if s.Last > h.Truncated && r.copyOf(s.Name) != held {
-			return min(h.Floor, s.First-1)
+			if !r.isLost(s) {
+				return min(h.Floor, s.First-1)
+			}
 		}
 	}
 	return h.Floor

@@ -33,7 +33,7 @@ const (
 func (e *Engine) OpenArchiver(cfg archiver.Config, router routing.Router) {
 	cfg.Node, cfg.Store, cfg.Replicas, cfg.Directory, cfg.Logger = e.Node, e.Store, e.Set, e.Directory, e.Logger
 	cfg.Random, cfg.Sealers = rand.Uint64, runtime.GOMAXPROCS(0)/cpusPerSealer
-	cfg.WithTimeout = context.WithTimeout
+	cfg.WithTimeout, cfg.Problems = context.WithTimeout, &e.Problems
 	cfg.Post = func(shard uint64, input any) { e.Get(shard).Post(input) }
 	cfg.Admit = func(ctx context.Context, urgent bool, bytes int) error {
 		if urgent {
@@ -61,6 +61,11 @@ func (e *Engine) OpenArchiver(cfg archiver.Config, router routing.Router) {
 		ctx, cancel := context.WithTimeout(ctx, policyTimeout)
 		defer cancel()
 		return broker.New(cfg.Catalog, router, broker.SystemClock{}).Retention(ctx, shard)
+	}
+	cfg.Topics = func(ctx context.Context, grains []string) []string {
+		ctx, cancel := context.WithTimeout(ctx, policyTimeout)
+		defer cancel()
+		return broker.New(cfg.Catalog, router, broker.SystemClock{}).TopicsOf(ctx, grains)
 	}
 	e.Archiver = archiver.New(cfg)
 	e.Store.SetArchive(e.Archiver.Store(), segment.NewCache(segmentCacheBytes))

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/grpc/codes"
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
@@ -69,6 +70,8 @@ func (x Exporter) withReplica(ctx context.Context, shard, applied uint64, read f
 		return nil
 	case ctx.Err() != nil:
 		return answer.Routing(ctx.Err())
+	case errors.As(err, new(*answer.Refusal)):
+		return err
 	case errors.Is(err, errRewritten):
 		return answer.Outcome(actors.OutOfRange, err.Error())
 	case errors.Is(err, entry.ErrCorrupt), errors.Is(err, archive.ErrNotFound):
@@ -154,7 +157,7 @@ func (x Exporter) readLog(shard, after, last uint64, fn func(*raftpb.Entry) erro
 // readSealed reads from the one segment that has the entry after an index.
 func (x Exporter) readSealed(ctx context.Context, shard, after, last uint64, fn func(*raftpb.Entry) error) error {
 	covers := func(s entry.Segment) bool { return s.First <= after+1 && after < s.Last }
-	return x.withSegment(shard, covers, func(info segment.Info) error {
+	return x.withSegment(ctx, shard, covers, func(info segment.Info) error {
 		r, err := segment.Open(ctx, x.Segments, info, nil)
 		if err != nil {
 			return err
@@ -173,16 +176,26 @@ func (x Exporter) readSealed(ctx context.Context, shard, after, last uint64, fn 
 }
 
 // withSegment reads a segment of the current manifest, so that a caller cannot name any other object.
-func (x Exporter) withSegment(shard uint64, match func(entry.Segment) bool, read func(segment.Info) error) error {
+func (x Exporter) withSegment(ctx context.Context, shard uint64, match func(entry.Segment) bool,
+	read func(segment.Info) error,
+) error {
 	m, err := x.Engine.Store.Manifest(shard)
 	i := slices.IndexFunc(m.Segments, match)
 	if err != nil || i < 0 {
 		return cmp.Or(err, errRewritten)
 	}
-	if err = read(segment.Info(m.Segments[i])); err != nil {
-		if now, _ := x.Engine.Store.Manifest(shard); !slices.Contains(now.Segments, m.Segments[i]) {
-			return errRewritten
-		}
+	s := m.Segments[i]
+	if err = read(segment.Info(s)); err == nil {
+		return nil
+	}
+	if now, _ := x.Engine.Store.Manifest(shard); !slices.Contains(now.Segments, s) {
+		return errRewritten
+	}
+	damaged := errors.Is(err, entry.ErrCorrupt) || errors.Is(err, archive.ErrNotFound) || errors.Is(err, io.EOF) ||
+		errors.Is(err, io.ErrUnexpectedEOF)
+	if damaged && x.Engine.Archiver.ConfirmLost(ctx, s) == nil {
+		return &answer.Refusal{Code: codes.DataLoss, Reason: answer.SegmentLost, Message: fmt.Sprintf(
+			"segment %s is lost: put it back, or run granary storage abandon %[1]s", s.Name)}
 	}
 	return err
 }
@@ -194,7 +207,7 @@ func (x Exporter) Segment(ctx context.Context, req *v1.ExportSegmentRequest, sen
 		return answer.Invalid(answer.MalformedRequest, "segment", "must be a value from ExportCheckpoint")
 	}
 	return x.withReplica(ctx, req.GetShard(), 1, func() error {
-		return x.withSegment(req.GetShard(), func(s entry.Segment) bool { return s == want },
+		return x.withSegment(ctx, req.GetShard(), func(s entry.Segment) bool { return s == want },
 			func(info segment.Info) error { return x.sendSegment(ctx, info, send) })
 	})
 }

@@ -20,7 +20,7 @@ func (n *Network) CallArchiver(ctx context.Context, node uint64, q *peerv1.Archi
 		return nil, transport.ErrUnlinked
 	}
 	timeout := CallTimeout
-	if q.Hold != nil {
+	if q.Hold != nil || q.Check != nil || q.Abandon != nil {
 		timeout = segmentTimeout
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)

@@ -9,6 +9,7 @@ package granaryv1
 import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
@@ -130,10 +131,16 @@ type ShardStorage struct {
 	LocalBytes uint64 `protobuf:"varint,6,opt,name=local_bytes,json=localBytes,proto3" json:"local_bytes,omitempty"`
 	// Size of the segments in the shared archive.
 	ArchiveBytes uint64 `protobuf:"varint,7,opt,name=archive_bytes,json=archiveBytes,proto3" json:"archive_bytes,omitempty"`
-	// Number of deleted grains whose records are not yet erased.
+	// Number of deleted grains whose records are not yet erased from the intact segments.
 	PendingErasures uint64 `protobuf:"varint,8,opt,name=pending_erasures,json=pendingErasures,proto3" json:"pending_erasures,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Segments without an intact copy, ordered by index.
+	LostSegments []*LostSegment `protobuf:"bytes,9,rep,name=lost_segments,json=lostSegments,proto3" json:"lost_segments,omitempty"`
+	// Number of deleted grains that are erased except from the lost segments. Their records there are never served.
+	DeferredErasures uint64 `protobuf:"varint,10,opt,name=deferred_erasures,json=deferredErasures,proto3" json:"deferred_erasures,omitempty"`
+	// Ranges of the journal that were abandoned, ordered by index. They have no name.
+	AbandonedSegments []*LostSegment `protobuf:"bytes,11,rep,name=abandoned_segments,json=abandonedSegments,proto3" json:"abandoned_segments,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *ShardStorage) Reset() {
@@ -222,6 +229,118 @@ func (x *ShardStorage) GetPendingErasures() uint64 {
 	return 0
 }
 
+func (x *ShardStorage) GetLostSegments() []*LostSegment {
+	if x != nil {
+		return x.LostSegments
+	}
+	return nil
+}
+
+func (x *ShardStorage) GetDeferredErasures() uint64 {
+	if x != nil {
+		return x.DeferredErasures
+	}
+	return 0
+}
+
+func (x *ShardStorage) GetAbandonedSegments() []*LostSegment {
+	if x != nil {
+		return x.AbandonedSegments
+	}
+	return nil
+}
+
+// LostSegment describes a segment of which no intact copy exists.
+type LostSegment struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Object name.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// First log index.
+	FirstIndex uint64 `protobuf:"varint,2,opt,name=first_index,json=firstIndex,proto3" json:"first_index,omitempty"`
+	// Last log index.
+	LastIndex uint64 `protobuf:"varint,3,opt,name=last_index,json=lastIndex,proto3" json:"last_index,omitempty"`
+	// Journal time of the first record. Unset without records.
+	FirstTime *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=first_time,json=firstTime,proto3" json:"first_time,omitempty"`
+	// Journal time of the last record. Unset without records.
+	LastTime *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=last_time,json=lastTime,proto3" json:"last_time,omitempty"`
+	// True if a corrupt copy remains.
+	Corrupt       bool `protobuf:"varint,6,opt,name=corrupt,proto3" json:"corrupt,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LostSegment) Reset() {
+	*x = LostSegment{}
+	mi := &file_granary_v1_storage_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LostSegment) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LostSegment) ProtoMessage() {}
+
+func (x *LostSegment) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_v1_storage_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LostSegment.ProtoReflect.Descriptor instead.
+func (*LostSegment) Descriptor() ([]byte, []int) {
+	return file_granary_v1_storage_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *LostSegment) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *LostSegment) GetFirstIndex() uint64 {
+	if x != nil {
+		return x.FirstIndex
+	}
+	return 0
+}
+
+func (x *LostSegment) GetLastIndex() uint64 {
+	if x != nil {
+		return x.LastIndex
+	}
+	return 0
+}
+
+func (x *LostSegment) GetFirstTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.FirstTime
+	}
+	return nil
+}
+
+func (x *LostSegment) GetLastTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.LastTime
+	}
+	return nil
+}
+
+func (x *LostSegment) GetCorrupt() bool {
+	if x != nil {
+		return x.Corrupt
+	}
+	return false
+}
+
 // NodeStorage describes the storage of a node.
 type NodeStorage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -245,7 +364,7 @@ type NodeStorage struct {
 
 func (x *NodeStorage) Reset() {
 	*x = NodeStorage{}
-	mi := &file_granary_v1_storage_proto_msgTypes[3]
+	mi := &file_granary_v1_storage_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -257,7 +376,7 @@ func (x *NodeStorage) String() string {
 func (*NodeStorage) ProtoMessage() {}
 
 func (x *NodeStorage) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_storage_proto_msgTypes[3]
+	mi := &file_granary_v1_storage_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -270,7 +389,7 @@ func (x *NodeStorage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStorage.ProtoReflect.Descriptor instead.
 func (*NodeStorage) Descriptor() ([]byte, []int) {
-	return file_granary_v1_storage_proto_rawDescGZIP(), []int{3}
+	return file_granary_v1_storage_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *NodeStorage) GetNode() uint64 {
@@ -333,7 +452,7 @@ type CompactStorageRequest struct {
 
 func (x *CompactStorageRequest) Reset() {
 	*x = CompactStorageRequest{}
-	mi := &file_granary_v1_storage_proto_msgTypes[4]
+	mi := &file_granary_v1_storage_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -345,7 +464,7 @@ func (x *CompactStorageRequest) String() string {
 func (*CompactStorageRequest) ProtoMessage() {}
 
 func (x *CompactStorageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_storage_proto_msgTypes[4]
+	mi := &file_granary_v1_storage_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -358,7 +477,7 @@ func (x *CompactStorageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompactStorageRequest.ProtoReflect.Descriptor instead.
 func (*CompactStorageRequest) Descriptor() ([]byte, []int) {
-	return file_granary_v1_storage_proto_rawDescGZIP(), []int{4}
+	return file_granary_v1_storage_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *CompactStorageRequest) GetId() uint64 {
@@ -387,7 +506,7 @@ type CompactStorageResponse struct {
 
 func (x *CompactStorageResponse) Reset() {
 	*x = CompactStorageResponse{}
-	mi := &file_granary_v1_storage_proto_msgTypes[5]
+	mi := &file_granary_v1_storage_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -399,7 +518,7 @@ func (x *CompactStorageResponse) String() string {
 func (*CompactStorageResponse) ProtoMessage() {}
 
 func (x *CompactStorageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_storage_proto_msgTypes[5]
+	mi := &file_granary_v1_storage_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -412,7 +531,7 @@ func (x *CompactStorageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompactStorageResponse.ProtoReflect.Descriptor instead.
 func (*CompactStorageResponse) Descriptor() ([]byte, []int) {
-	return file_granary_v1_storage_proto_rawDescGZIP(), []int{5}
+	return file_granary_v1_storage_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *CompactStorageResponse) GetId() uint64 {
@@ -450,16 +569,172 @@ func (x *CompactStorageResponse) GetPending() []*NodeStorage {
 	return nil
 }
 
+// AbandonSegmentRequest names a lost segment.
+type AbandonSegmentRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in LostSegment.
+	Segment string `protobuf:"bytes,1,opt,name=segment,proto3" json:"segment,omitempty"`
+	// If false, the segment is only described.
+	Confirm       bool `protobuf:"varint,2,opt,name=confirm,proto3" json:"confirm,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AbandonSegmentRequest) Reset() {
+	*x = AbandonSegmentRequest{}
+	mi := &file_granary_v1_storage_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AbandonSegmentRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AbandonSegmentRequest) ProtoMessage() {}
+
+func (x *AbandonSegmentRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_v1_storage_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AbandonSegmentRequest.ProtoReflect.Descriptor instead.
+func (*AbandonSegmentRequest) Descriptor() ([]byte, []int) {
+	return file_granary_v1_storage_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *AbandonSegmentRequest) GetSegment() string {
+	if x != nil {
+		return x.Segment
+	}
+	return ""
+}
+
+func (x *AbandonSegmentRequest) GetConfirm() bool {
+	if x != nil {
+		return x.Confirm
+	}
+	return false
+}
+
+// AbandonSegmentResponse says what is lost. No current state depends on a segment. The contents are inferred from the
+// remaining history, so they may be incomplete.
+type AbandonSegmentResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The segment.
+	Segment *LostSegment `protobuf:"bytes,1,opt,name=segment,proto3" json:"segment,omitempty"`
+	// Shards that list it: more than one after a split.
+	Shards []uint64 `protobuf:"varint,2,rep,packed,name=shards,proto3" json:"shards,omitempty"`
+	// Kinds of the grains with records in it, sorted.
+	Kinds []string `protobuf:"bytes,3,rep,name=kinds,proto3" json:"kinds,omitempty"`
+	// Topics with messages in it, and streams that these kinds may publish to, sorted.
+	Streams []string `protobuf:"bytes,4,rep,name=streams,proto3" json:"streams,omitempty"`
+	// Number of the grains.
+	GrainCount uint64 `protobuf:"varint,5,opt,name=grain_count,json=grainCount,proto3" json:"grain_count,omitempty"`
+	// Up to 100 of the grains, as "kind/key", sorted.
+	Grains []string `protobuf:"bytes,6,rep,name=grains,proto3" json:"grains,omitempty"`
+	// True if the segment was removed.
+	Abandoned     bool `protobuf:"varint,7,opt,name=abandoned,proto3" json:"abandoned,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AbandonSegmentResponse) Reset() {
+	*x = AbandonSegmentResponse{}
+	mi := &file_granary_v1_storage_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AbandonSegmentResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AbandonSegmentResponse) ProtoMessage() {}
+
+func (x *AbandonSegmentResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_v1_storage_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AbandonSegmentResponse.ProtoReflect.Descriptor instead.
+func (*AbandonSegmentResponse) Descriptor() ([]byte, []int) {
+	return file_granary_v1_storage_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *AbandonSegmentResponse) GetSegment() *LostSegment {
+	if x != nil {
+		return x.Segment
+	}
+	return nil
+}
+
+func (x *AbandonSegmentResponse) GetShards() []uint64 {
+	if x != nil {
+		return x.Shards
+	}
+	return nil
+}
+
+func (x *AbandonSegmentResponse) GetKinds() []string {
+	if x != nil {
+		return x.Kinds
+	}
+	return nil
+}
+
+func (x *AbandonSegmentResponse) GetStreams() []string {
+	if x != nil {
+		return x.Streams
+	}
+	return nil
+}
+
+func (x *AbandonSegmentResponse) GetGrainCount() uint64 {
+	if x != nil {
+		return x.GrainCount
+	}
+	return 0
+}
+
+func (x *AbandonSegmentResponse) GetGrains() []string {
+	if x != nil {
+		return x.Grains
+	}
+	return nil
+}
+
+func (x *AbandonSegmentResponse) GetAbandoned() bool {
+	if x != nil {
+		return x.Abandoned
+	}
+	return false
+}
+
 var File_granary_v1_storage_proto protoreflect.FileDescriptor
 
 const file_granary_v1_storage_proto_rawDesc = "" +
 	"\n" +
 	"\x18granary/v1/storage.proto\x12\n" +
-	"granary.v1\"\x13\n" +
+	"granary.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x13\n" +
 	"\x11GetStorageRequest\"u\n" +
 	"\x12GetStorageResponse\x120\n" +
 	"\x06shards\x18\x01 \x03(\v2\x18.granary.v1.ShardStorageR\x06shards\x12-\n" +
-	"\x05nodes\x18\x02 \x03(\v2\x17.granary.v1.NodeStorageR\x05nodes\"\x89\x02\n" +
+	"\x05nodes\x18\x02 \x03(\v2\x17.granary.v1.NodeStorageR\x05nodes\"\xbc\x03\n" +
 	"\fShardStorage\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x14\n" +
 	"\x05floor\x18\x02 \x01(\x04R\x05floor\x12#\n" +
@@ -469,7 +744,21 @@ const file_granary_v1_storage_proto_rawDesc = "" +
 	"\vlocal_bytes\x18\x06 \x01(\x04R\n" +
 	"localBytes\x12#\n" +
 	"\rarchive_bytes\x18\a \x01(\x04R\farchiveBytes\x12)\n" +
-	"\x10pending_erasures\x18\b \x01(\x04R\x0fpendingErasures\"\xe6\x01\n" +
+	"\x10pending_erasures\x18\b \x01(\x04R\x0fpendingErasures\x12<\n" +
+	"\rlost_segments\x18\t \x03(\v2\x17.granary.v1.LostSegmentR\flostSegments\x12+\n" +
+	"\x11deferred_erasures\x18\n" +
+	" \x01(\x04R\x10deferredErasures\x12F\n" +
+	"\x12abandoned_segments\x18\v \x03(\v2\x17.granary.v1.LostSegmentR\x11abandonedSegments\"\xef\x01\n" +
+	"\vLostSegment\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1f\n" +
+	"\vfirst_index\x18\x02 \x01(\x04R\n" +
+	"firstIndex\x12\x1d\n" +
+	"\n" +
+	"last_index\x18\x03 \x01(\x04R\tlastIndex\x129\n" +
+	"\n" +
+	"first_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\tfirstTime\x127\n" +
+	"\tlast_time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\blastTime\x12\x18\n" +
+	"\acorrupt\x18\x06 \x01(\bR\acorrupt\"\xe6\x01\n" +
 	"\vNodeStorage\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x04R\x04node\x12\x18\n" +
 	"\aarchive\x18\x02 \x01(\tR\aarchive\x12\x1f\n" +
@@ -489,11 +778,24 @@ const file_granary_v1_storage_proto_rawDesc = "" +
 	"\x06shards\x18\x03 \x01(\rR\x06shards\x12\x1f\n" +
 	"\vshards_done\x18\x04 \x01(\rR\n" +
 	"shardsDone\x121\n" +
-	"\apending\x18\x05 \x03(\v2\x17.granary.v1.NodeStorageR\apending2\xb6\x01\n" +
+	"\apending\x18\x05 \x03(\v2\x17.granary.v1.NodeStorageR\apending\"K\n" +
+	"\x15AbandonSegmentRequest\x12\x18\n" +
+	"\asegment\x18\x01 \x01(\tR\asegment\x12\x18\n" +
+	"\aconfirm\x18\x02 \x01(\bR\aconfirm\"\xea\x01\n" +
+	"\x16AbandonSegmentResponse\x121\n" +
+	"\asegment\x18\x01 \x01(\v2\x17.granary.v1.LostSegmentR\asegment\x12\x16\n" +
+	"\x06shards\x18\x02 \x03(\x04R\x06shards\x12\x14\n" +
+	"\x05kinds\x18\x03 \x03(\tR\x05kinds\x12\x18\n" +
+	"\astreams\x18\x04 \x03(\tR\astreams\x12\x1f\n" +
+	"\vgrain_count\x18\x05 \x01(\x04R\n" +
+	"grainCount\x12\x16\n" +
+	"\x06grains\x18\x06 \x03(\tR\x06grains\x12\x1c\n" +
+	"\tabandoned\x18\a \x01(\bR\tabandoned2\x8f\x02\n" +
 	"\x0eStorageService\x12K\n" +
 	"\n" +
 	"GetStorage\x12\x1d.granary.v1.GetStorageRequest\x1a\x1e.granary.v1.GetStorageResponse\x12W\n" +
-	"\x0eCompactStorage\x12!.granary.v1.CompactStorageRequest\x1a\".granary.v1.CompactStorageResponseB;Z9github.com/granary-dev/granary/proto/granary/v1;granaryv1b\x06proto3"
+	"\x0eCompactStorage\x12!.granary.v1.CompactStorageRequest\x1a\".granary.v1.CompactStorageResponse\x12W\n" +
+	"\x0eAbandonSegment\x12!.granary.v1.AbandonSegmentRequest\x1a\".granary.v1.AbandonSegmentResponseB;Z9github.com/granary-dev/granary/proto/granary/v1;granaryv1b\x06proto3"
 
 var (
 	file_granary_v1_storage_proto_rawDescOnce sync.Once
@@ -507,28 +809,39 @@ func file_granary_v1_storage_proto_rawDescGZIP() []byte {
 	return file_granary_v1_storage_proto_rawDescData
 }
 
-var file_granary_v1_storage_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_granary_v1_storage_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_granary_v1_storage_proto_goTypes = []any{
 	(*GetStorageRequest)(nil),      // 0: granary.v1.GetStorageRequest
 	(*GetStorageResponse)(nil),     // 1: granary.v1.GetStorageResponse
 	(*ShardStorage)(nil),           // 2: granary.v1.ShardStorage
-	(*NodeStorage)(nil),            // 3: granary.v1.NodeStorage
-	(*CompactStorageRequest)(nil),  // 4: granary.v1.CompactStorageRequest
-	(*CompactStorageResponse)(nil), // 5: granary.v1.CompactStorageResponse
+	(*LostSegment)(nil),            // 3: granary.v1.LostSegment
+	(*NodeStorage)(nil),            // 4: granary.v1.NodeStorage
+	(*CompactStorageRequest)(nil),  // 5: granary.v1.CompactStorageRequest
+	(*CompactStorageResponse)(nil), // 6: granary.v1.CompactStorageResponse
+	(*AbandonSegmentRequest)(nil),  // 7: granary.v1.AbandonSegmentRequest
+	(*AbandonSegmentResponse)(nil), // 8: granary.v1.AbandonSegmentResponse
+	(*timestamppb.Timestamp)(nil),  // 9: google.protobuf.Timestamp
 }
 var file_granary_v1_storage_proto_depIdxs = []int32{
-	2, // 0: granary.v1.GetStorageResponse.shards:type_name -> granary.v1.ShardStorage
-	3, // 1: granary.v1.GetStorageResponse.nodes:type_name -> granary.v1.NodeStorage
-	3, // 2: granary.v1.CompactStorageResponse.pending:type_name -> granary.v1.NodeStorage
-	0, // 3: granary.v1.StorageService.GetStorage:input_type -> granary.v1.GetStorageRequest
-	4, // 4: granary.v1.StorageService.CompactStorage:input_type -> granary.v1.CompactStorageRequest
-	1, // 5: granary.v1.StorageService.GetStorage:output_type -> granary.v1.GetStorageResponse
-	5, // 6: granary.v1.StorageService.CompactStorage:output_type -> granary.v1.CompactStorageResponse
-	5, // [5:7] is the sub-list for method output_type
-	3, // [3:5] is the sub-list for method input_type
-	3, // [3:3] is the sub-list for extension type_name
-	3, // [3:3] is the sub-list for extension extendee
-	0, // [0:3] is the sub-list for field type_name
+	2,  // 0: granary.v1.GetStorageResponse.shards:type_name -> granary.v1.ShardStorage
+	4,  // 1: granary.v1.GetStorageResponse.nodes:type_name -> granary.v1.NodeStorage
+	3,  // 2: granary.v1.ShardStorage.lost_segments:type_name -> granary.v1.LostSegment
+	3,  // 3: granary.v1.ShardStorage.abandoned_segments:type_name -> granary.v1.LostSegment
+	9,  // 4: granary.v1.LostSegment.first_time:type_name -> google.protobuf.Timestamp
+	9,  // 5: granary.v1.LostSegment.last_time:type_name -> google.protobuf.Timestamp
+	4,  // 6: granary.v1.CompactStorageResponse.pending:type_name -> granary.v1.NodeStorage
+	3,  // 7: granary.v1.AbandonSegmentResponse.segment:type_name -> granary.v1.LostSegment
+	0,  // 8: granary.v1.StorageService.GetStorage:input_type -> granary.v1.GetStorageRequest
+	5,  // 9: granary.v1.StorageService.CompactStorage:input_type -> granary.v1.CompactStorageRequest
+	7,  // 10: granary.v1.StorageService.AbandonSegment:input_type -> granary.v1.AbandonSegmentRequest
+	1,  // 11: granary.v1.StorageService.GetStorage:output_type -> granary.v1.GetStorageResponse
+	6,  // 12: granary.v1.StorageService.CompactStorage:output_type -> granary.v1.CompactStorageResponse
+	8,  // 13: granary.v1.StorageService.AbandonSegment:output_type -> granary.v1.AbandonSegmentResponse
+	11, // [11:14] is the sub-list for method output_type
+	8,  // [8:11] is the sub-list for method input_type
+	8,  // [8:8] is the sub-list for extension type_name
+	8,  // [8:8] is the sub-list for extension extendee
+	0,  // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_granary_v1_storage_proto_init() }
@@ -542,7 +855,7 @@ func file_granary_v1_storage_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_v1_storage_proto_rawDesc), len(file_granary_v1_storage_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   6,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -21,6 +21,7 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	StorageService_GetStorage_FullMethodName     = "/granary.v1.StorageService/GetStorage"
 	StorageService_CompactStorage_FullMethodName = "/granary.v1.StorageService/CompactStorage"
+	StorageService_AbandonSegment_FullMethodName = "/granary.v1.StorageService/AbandonSegment"
 )
 
 // StorageServiceClient is the client API for StorageService service.
@@ -34,6 +35,9 @@ type StorageServiceClient interface {
 	// CompactStorage seals the log, applies retention and deletions, deletes unused segments and compacts every node's
 	// store. It returns immediately; repeat it with the returned id to follow progress.
 	CompactStorage(ctx context.Context, in *CompactStorageRequest, opts ...grpc.CallOption) (*CompactStorageResponse, error)
+	// AbandonSegment describes a lost segment and, if confirmed, removes it from every shard that lists it. Its records
+	// then count as expired. It fails with SEGMENT_NOT_LOST unless the cluster can establish that no intact copy exists.
+	AbandonSegment(ctx context.Context, in *AbandonSegmentRequest, opts ...grpc.CallOption) (*AbandonSegmentResponse, error)
 }
 
 type storageServiceClient struct {
@@ -64,6 +68,16 @@ func (c *storageServiceClient) CompactStorage(ctx context.Context, in *CompactSt
 	return out, nil
 }
 
+func (c *storageServiceClient) AbandonSegment(ctx context.Context, in *AbandonSegmentRequest, opts ...grpc.CallOption) (*AbandonSegmentResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(AbandonSegmentResponse)
+	err := c.cc.Invoke(ctx, StorageService_AbandonSegment_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // StorageServiceServer is the server API for StorageService service.
 // All implementations must embed UnimplementedStorageServiceServer
 // for forward compatibility.
@@ -75,6 +89,9 @@ type StorageServiceServer interface {
 	// CompactStorage seals the log, applies retention and deletions, deletes unused segments and compacts every node's
 	// store. It returns immediately; repeat it with the returned id to follow progress.
 	CompactStorage(context.Context, *CompactStorageRequest) (*CompactStorageResponse, error)
+	// AbandonSegment describes a lost segment and, if confirmed, removes it from every shard that lists it. Its records
+	// then count as expired. It fails with SEGMENT_NOT_LOST unless the cluster can establish that no intact copy exists.
+	AbandonSegment(context.Context, *AbandonSegmentRequest) (*AbandonSegmentResponse, error)
 	mustEmbedUnimplementedStorageServiceServer()
 }
 
@@ -90,6 +107,9 @@ func (UnimplementedStorageServiceServer) GetStorage(context.Context, *GetStorage
 }
 func (UnimplementedStorageServiceServer) CompactStorage(context.Context, *CompactStorageRequest) (*CompactStorageResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CompactStorage not implemented")
+}
+func (UnimplementedStorageServiceServer) AbandonSegment(context.Context, *AbandonSegmentRequest) (*AbandonSegmentResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method AbandonSegment not implemented")
 }
 func (UnimplementedStorageServiceServer) mustEmbedUnimplementedStorageServiceServer() {}
 func (UnimplementedStorageServiceServer) testEmbeddedByValue()                        {}
@@ -148,6 +168,24 @@ func _StorageService_CompactStorage_Handler(srv interface{}, ctx context.Context
 	return interceptor(ctx, in, info, handler)
 }
 
+func _StorageService_AbandonSegment_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(AbandonSegmentRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StorageServiceServer).AbandonSegment(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: StorageService_AbandonSegment_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StorageServiceServer).AbandonSegment(ctx, req.(*AbandonSegmentRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // StorageService_ServiceDesc is the grpc.ServiceDesc for StorageService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -162,6 +200,10 @@ var StorageService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "CompactStorage",
 			Handler:    _StorageService_CompactStorage_Handler,
+		},
+		{
+			MethodName: "AbandonSegment",
+			Handler:    _StorageService_AbandonSegment_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -22,7 +22,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// ArchiveRequest has exactly one of inventory, hold and read.
+// ArchiveRequest has exactly one operation.
 type ArchiveRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Identity of the caller.
@@ -32,7 +32,11 @@ type ArchiveRequest struct {
 	// Asks the node to copy a new local segment from the caller, or to find a new segment in its shared archive.
 	Hold *SegmentObject `protobuf:"bytes,3,opt,name=hold,proto3" json:"hold,omitempty"`
 	// Asks for bytes of a local segment.
-	Read          *SegmentRange `protobuf:"bytes,4,opt,name=read,proto3" json:"read,omitempty"`
+	Read *SegmentRange `protobuf:"bytes,4,opt,name=read,proto3" json:"read,omitempty"`
+	// Asks the node to verify its copy of a segment, or that in its shared archive.
+	Check *SegmentObject `protobuf:"bytes,5,opt,name=check,proto3" json:"check,omitempty"`
+	// Asks the leader of a shard to describe or abandon a lost segment.
+	Abandon       *Abandonment `protobuf:"bytes,6,opt,name=abandon,proto3" json:"abandon,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -95,6 +99,75 @@ func (x *ArchiveRequest) GetRead() *SegmentRange {
 	return nil
 }
 
+func (x *ArchiveRequest) GetCheck() *SegmentObject {
+	if x != nil {
+		return x.Check
+	}
+	return nil
+}
+
+func (x *ArchiveRequest) GetAbandon() *Abandonment {
+	if x != nil {
+		return x.Abandon
+	}
+	return nil
+}
+
+// Abandonment is one shard's part of a request.
+type Abandonment struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Shard id.
+	Shard uint64 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
+	// The client's request.
+	Request       *v1.AbandonSegmentRequest `protobuf:"bytes,2,opt,name=request,proto3" json:"request,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Abandonment) Reset() {
+	*x = Abandonment{}
+	mi := &file_granary_peer_v1_archive_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Abandonment) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Abandonment) ProtoMessage() {}
+
+func (x *Abandonment) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_peer_v1_archive_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Abandonment.ProtoReflect.Descriptor instead.
+func (*Abandonment) Descriptor() ([]byte, []int) {
+	return file_granary_peer_v1_archive_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Abandonment) GetShard() uint64 {
+	if x != nil {
+		return x.Shard
+	}
+	return 0
+}
+
+func (x *Abandonment) GetRequest() *v1.AbandonSegmentRequest {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
 // ArchiveResponse is the result of an operation.
 type ArchiveResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -102,15 +175,21 @@ type ArchiveResponse struct {
 	Inventory *Inventory `protobuf:"bytes,1,opt,name=inventory,proto3" json:"inventory,omitempty"`
 	// Result of read.
 	Data []byte `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`
-	// Set if the object of a hold or read does not exist for this node.
-	NotFound      bool `protobuf:"varint,3,opt,name=not_found,json=notFound,proto3" json:"not_found,omitempty"`
+	// Set if the object of a hold, read or check does not exist for this node.
+	NotFound bool `protobuf:"varint,3,opt,name=not_found,json=notFound,proto3" json:"not_found,omitempty"`
+	// Set if check found a corrupt copy.
+	Corrupt bool `protobuf:"varint,4,opt,name=corrupt,proto3" json:"corrupt,omitempty"`
+	// Result of abandon. Unset if the node does not lead the shard, or with not_lost.
+	Abandoned *v1.AbandonSegmentResponse `protobuf:"bytes,5,opt,name=abandoned,proto3" json:"abandoned,omitempty"`
+	// Why the segment to abandon is not known to be lost.
+	NotLost       string `protobuf:"bytes,6,opt,name=not_lost,json=notLost,proto3" json:"not_lost,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ArchiveResponse) Reset() {
 	*x = ArchiveResponse{}
-	mi := &file_granary_peer_v1_archive_proto_msgTypes[1]
+	mi := &file_granary_peer_v1_archive_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -122,7 +201,7 @@ func (x *ArchiveResponse) String() string {
 func (*ArchiveResponse) ProtoMessage() {}
 
 func (x *ArchiveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_peer_v1_archive_proto_msgTypes[1]
+	mi := &file_granary_peer_v1_archive_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -135,7 +214,7 @@ func (x *ArchiveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchiveResponse.ProtoReflect.Descriptor instead.
 func (*ArchiveResponse) Descriptor() ([]byte, []int) {
-	return file_granary_peer_v1_archive_proto_rawDescGZIP(), []int{1}
+	return file_granary_peer_v1_archive_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *ArchiveResponse) GetInventory() *Inventory {
@@ -159,6 +238,27 @@ func (x *ArchiveResponse) GetNotFound() bool {
 	return false
 }
 
+func (x *ArchiveResponse) GetCorrupt() bool {
+	if x != nil {
+		return x.Corrupt
+	}
+	return false
+}
+
+func (x *ArchiveResponse) GetAbandoned() *v1.AbandonSegmentResponse {
+	if x != nil {
+		return x.Abandoned
+	}
+	return nil
+}
+
+func (x *ArchiveResponse) GetNotLost() string {
+	if x != nil {
+		return x.NotLost
+	}
+	return ""
+}
+
 // SegmentObject identifies the content of a segment.
 type SegmentObject struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -174,7 +274,7 @@ type SegmentObject struct {
 
 func (x *SegmentObject) Reset() {
 	*x = SegmentObject{}
-	mi := &file_granary_peer_v1_archive_proto_msgTypes[2]
+	mi := &file_granary_peer_v1_archive_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -186,7 +286,7 @@ func (x *SegmentObject) String() string {
 func (*SegmentObject) ProtoMessage() {}
 
 func (x *SegmentObject) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_peer_v1_archive_proto_msgTypes[2]
+	mi := &file_granary_peer_v1_archive_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -199,7 +299,7 @@ func (x *SegmentObject) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SegmentObject.ProtoReflect.Descriptor instead.
 func (*SegmentObject) Descriptor() ([]byte, []int) {
-	return file_granary_peer_v1_archive_proto_rawDescGZIP(), []int{2}
+	return file_granary_peer_v1_archive_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *SegmentObject) GetName() string {
@@ -238,7 +338,7 @@ type SegmentRange struct {
 
 func (x *SegmentRange) Reset() {
 	*x = SegmentRange{}
-	mi := &file_granary_peer_v1_archive_proto_msgTypes[3]
+	mi := &file_granary_peer_v1_archive_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -250,7 +350,7 @@ func (x *SegmentRange) String() string {
 func (*SegmentRange) ProtoMessage() {}
 
 func (x *SegmentRange) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_peer_v1_archive_proto_msgTypes[3]
+	mi := &file_granary_peer_v1_archive_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -263,7 +363,7 @@ func (x *SegmentRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SegmentRange.ProtoReflect.Descriptor instead.
 func (*SegmentRange) Descriptor() ([]byte, []int) {
-	return file_granary_peer_v1_archive_proto_rawDescGZIP(), []int{3}
+	return file_granary_peer_v1_archive_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *SegmentRange) GetName() string {
@@ -300,7 +400,7 @@ type InventoryQuery struct {
 
 func (x *InventoryQuery) Reset() {
 	*x = InventoryQuery{}
-	mi := &file_granary_peer_v1_archive_proto_msgTypes[4]
+	mi := &file_granary_peer_v1_archive_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -312,7 +412,7 @@ func (x *InventoryQuery) String() string {
 func (*InventoryQuery) ProtoMessage() {}
 
 func (x *InventoryQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_peer_v1_archive_proto_msgTypes[4]
+	mi := &file_granary_peer_v1_archive_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -325,7 +425,7 @@ func (x *InventoryQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InventoryQuery.ProtoReflect.Descriptor instead.
 func (*InventoryQuery) Descriptor() ([]byte, []int) {
-	return file_granary_peer_v1_archive_proto_rawDescGZIP(), []int{4}
+	return file_granary_peer_v1_archive_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *InventoryQuery) GetNames() []string {
@@ -361,7 +461,7 @@ type Inventory struct {
 
 func (x *Inventory) Reset() {
 	*x = Inventory{}
-	mi := &file_granary_peer_v1_archive_proto_msgTypes[5]
+	mi := &file_granary_peer_v1_archive_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -373,7 +473,7 @@ func (x *Inventory) String() string {
 func (*Inventory) ProtoMessage() {}
 
 func (x *Inventory) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_peer_v1_archive_proto_msgTypes[5]
+	mi := &file_granary_peer_v1_archive_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -386,7 +486,7 @@ func (x *Inventory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inventory.ProtoReflect.Descriptor instead.
 func (*Inventory) Descriptor() ([]byte, []int) {
-	return file_granary_peer_v1_archive_proto_rawDescGZIP(), []int{5}
+	return file_granary_peer_v1_archive_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Inventory) GetStorage() *v1.NodeStorage {
@@ -445,7 +545,7 @@ type ReplicaInventory struct {
 
 func (x *ReplicaInventory) Reset() {
 	*x = ReplicaInventory{}
-	mi := &file_granary_peer_v1_archive_proto_msgTypes[6]
+	mi := &file_granary_peer_v1_archive_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -457,7 +557,7 @@ func (x *ReplicaInventory) String() string {
 func (*ReplicaInventory) ProtoMessage() {}
 
 func (x *ReplicaInventory) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_peer_v1_archive_proto_msgTypes[6]
+	mi := &file_granary_peer_v1_archive_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -470,7 +570,7 @@ func (x *ReplicaInventory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaInventory.ProtoReflect.Descriptor instead.
 func (*ReplicaInventory) Descriptor() ([]byte, []int) {
-	return file_granary_peer_v1_archive_proto_rawDescGZIP(), []int{6}
+	return file_granary_peer_v1_archive_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ReplicaInventory) GetStorage() *v1.ShardStorage {
@@ -519,16 +619,24 @@ var File_granary_peer_v1_archive_proto protoreflect.FileDescriptor
 
 const file_granary_peer_v1_archive_proto_rawDesc = "" +
 	"\n" +
-	"\x1dgranary/peer/v1/archive.proto\x12\x0fgranary.peer.v1\x1a\x1agranary/peer/v1/peer.proto\x1a\x18granary/v1/storage.proto\"\xe4\x01\n" +
+	"\x1dgranary/peer/v1/archive.proto\x12\x0fgranary.peer.v1\x1a\x1agranary/peer/v1/peer.proto\x1a\x18granary/v1/storage.proto\"\xd2\x02\n" +
 	"\x0eArchiveRequest\x12,\n" +
 	"\x05hello\x18\x01 \x01(\v2\x16.granary.peer.v1.HelloR\x05hello\x12=\n" +
 	"\tinventory\x18\x02 \x01(\v2\x1f.granary.peer.v1.InventoryQueryR\tinventory\x122\n" +
 	"\x04hold\x18\x03 \x01(\v2\x1e.granary.peer.v1.SegmentObjectR\x04hold\x121\n" +
-	"\x04read\x18\x04 \x01(\v2\x1d.granary.peer.v1.SegmentRangeR\x04read\"|\n" +
+	"\x04read\x18\x04 \x01(\v2\x1d.granary.peer.v1.SegmentRangeR\x04read\x124\n" +
+	"\x05check\x18\x05 \x01(\v2\x1e.granary.peer.v1.SegmentObjectR\x05check\x126\n" +
+	"\aabandon\x18\x06 \x01(\v2\x1c.granary.peer.v1.AbandonmentR\aabandon\"`\n" +
+	"\vAbandonment\x12\x14\n" +
+	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12;\n" +
+	"\arequest\x18\x02 \x01(\v2!.granary.v1.AbandonSegmentRequestR\arequest\"\xf3\x01\n" +
 	"\x0fArchiveResponse\x128\n" +
 	"\tinventory\x18\x01 \x01(\v2\x1a.granary.peer.v1.InventoryR\tinventory\x12\x12\n" +
 	"\x04data\x18\x02 \x01(\fR\x04data\x12\x1b\n" +
-	"\tnot_found\x18\x03 \x01(\bR\bnotFound\"S\n" +
+	"\tnot_found\x18\x03 \x01(\bR\bnotFound\x12\x18\n" +
+	"\acorrupt\x18\x04 \x01(\bR\acorrupt\x12@\n" +
+	"\tabandoned\x18\x05 \x01(\v2\".granary.v1.AbandonSegmentResponseR\tabandoned\x12\x19\n" +
+	"\bnot_lost\x18\x06 \x01(\tR\anotLost\"S\n" +
 	"\rSegmentObject\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x03R\x04size\x12\x1a\n" +
@@ -572,35 +680,42 @@ func file_granary_peer_v1_archive_proto_rawDescGZIP() []byte {
 	return file_granary_peer_v1_archive_proto_rawDescData
 }
 
-var file_granary_peer_v1_archive_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_granary_peer_v1_archive_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 var file_granary_peer_v1_archive_proto_goTypes = []any{
-	(*ArchiveRequest)(nil),   // 0: granary.peer.v1.ArchiveRequest
-	(*ArchiveResponse)(nil),  // 1: granary.peer.v1.ArchiveResponse
-	(*SegmentObject)(nil),    // 2: granary.peer.v1.SegmentObject
-	(*SegmentRange)(nil),     // 3: granary.peer.v1.SegmentRange
-	(*InventoryQuery)(nil),   // 4: granary.peer.v1.InventoryQuery
-	(*Inventory)(nil),        // 5: granary.peer.v1.Inventory
-	(*ReplicaInventory)(nil), // 6: granary.peer.v1.ReplicaInventory
-	(*Hello)(nil),            // 7: granary.peer.v1.Hello
-	(*v1.NodeStorage)(nil),   // 8: granary.v1.NodeStorage
-	(*v1.ShardStorage)(nil),  // 9: granary.v1.ShardStorage
+	(*ArchiveRequest)(nil),            // 0: granary.peer.v1.ArchiveRequest
+	(*Abandonment)(nil),               // 1: granary.peer.v1.Abandonment
+	(*ArchiveResponse)(nil),           // 2: granary.peer.v1.ArchiveResponse
+	(*SegmentObject)(nil),             // 3: granary.peer.v1.SegmentObject
+	(*SegmentRange)(nil),              // 4: granary.peer.v1.SegmentRange
+	(*InventoryQuery)(nil),            // 5: granary.peer.v1.InventoryQuery
+	(*Inventory)(nil),                 // 6: granary.peer.v1.Inventory
+	(*ReplicaInventory)(nil),          // 7: granary.peer.v1.ReplicaInventory
+	(*Hello)(nil),                     // 8: granary.peer.v1.Hello
+	(*v1.AbandonSegmentRequest)(nil),  // 9: granary.v1.AbandonSegmentRequest
+	(*v1.AbandonSegmentResponse)(nil), // 10: granary.v1.AbandonSegmentResponse
+	(*v1.NodeStorage)(nil),            // 11: granary.v1.NodeStorage
+	(*v1.ShardStorage)(nil),           // 12: granary.v1.ShardStorage
 }
 var file_granary_peer_v1_archive_proto_depIdxs = []int32{
-	7, // 0: granary.peer.v1.ArchiveRequest.hello:type_name -> granary.peer.v1.Hello
-	4, // 1: granary.peer.v1.ArchiveRequest.inventory:type_name -> granary.peer.v1.InventoryQuery
-	2, // 2: granary.peer.v1.ArchiveRequest.hold:type_name -> granary.peer.v1.SegmentObject
-	3, // 3: granary.peer.v1.ArchiveRequest.read:type_name -> granary.peer.v1.SegmentRange
-	5, // 4: granary.peer.v1.ArchiveResponse.inventory:type_name -> granary.peer.v1.Inventory
-	8, // 5: granary.peer.v1.Inventory.storage:type_name -> granary.v1.NodeStorage
-	6, // 6: granary.peer.v1.Inventory.replicas:type_name -> granary.peer.v1.ReplicaInventory
-	9, // 7: granary.peer.v1.ReplicaInventory.storage:type_name -> granary.v1.ShardStorage
-	0, // 8: granary.peer.v1.ArchiveService.Archive:input_type -> granary.peer.v1.ArchiveRequest
-	1, // 9: granary.peer.v1.ArchiveService.Archive:output_type -> granary.peer.v1.ArchiveResponse
-	9, // [9:10] is the sub-list for method output_type
-	8, // [8:9] is the sub-list for method input_type
-	8, // [8:8] is the sub-list for extension type_name
-	8, // [8:8] is the sub-list for extension extendee
-	0, // [0:8] is the sub-list for field type_name
+	8,  // 0: granary.peer.v1.ArchiveRequest.hello:type_name -> granary.peer.v1.Hello
+	5,  // 1: granary.peer.v1.ArchiveRequest.inventory:type_name -> granary.peer.v1.InventoryQuery
+	3,  // 2: granary.peer.v1.ArchiveRequest.hold:type_name -> granary.peer.v1.SegmentObject
+	4,  // 3: granary.peer.v1.ArchiveRequest.read:type_name -> granary.peer.v1.SegmentRange
+	3,  // 4: granary.peer.v1.ArchiveRequest.check:type_name -> granary.peer.v1.SegmentObject
+	1,  // 5: granary.peer.v1.ArchiveRequest.abandon:type_name -> granary.peer.v1.Abandonment
+	9,  // 6: granary.peer.v1.Abandonment.request:type_name -> granary.v1.AbandonSegmentRequest
+	6,  // 7: granary.peer.v1.ArchiveResponse.inventory:type_name -> granary.peer.v1.Inventory
+	10, // 8: granary.peer.v1.ArchiveResponse.abandoned:type_name -> granary.v1.AbandonSegmentResponse
+	11, // 9: granary.peer.v1.Inventory.storage:type_name -> granary.v1.NodeStorage
+	7,  // 10: granary.peer.v1.Inventory.replicas:type_name -> granary.peer.v1.ReplicaInventory
+	12, // 11: granary.peer.v1.ReplicaInventory.storage:type_name -> granary.v1.ShardStorage
+	0,  // 12: granary.peer.v1.ArchiveService.Archive:input_type -> granary.peer.v1.ArchiveRequest
+	2,  // 13: granary.peer.v1.ArchiveService.Archive:output_type -> granary.peer.v1.ArchiveResponse
+	13, // [13:14] is the sub-list for method output_type
+	12, // [12:13] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_granary_peer_v1_archive_proto_init() }
@@ -615,7 +730,7 @@ func file_granary_peer_v1_archive_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_peer_v1_archive_proto_rawDesc), len(file_granary_peer_v1_archive_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   7,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -39,6 +39,9 @@ const (
 	// StorageServiceCompactStorageProcedure is the fully-qualified name of the StorageService's
 	// CompactStorage RPC.
 	StorageServiceCompactStorageProcedure = "/granary.v1.StorageService/CompactStorage"
+	// StorageServiceAbandonSegmentProcedure is the fully-qualified name of the StorageService's
+	// AbandonSegment RPC.
+	StorageServiceAbandonSegmentProcedure = "/granary.v1.StorageService/AbandonSegment"
 )
 
 // StorageServiceClient is a client for the granary.v1.StorageService service.
@@ -48,6 +51,9 @@ type StorageServiceClient interface {
 	// CompactStorage seals the log, applies retention and deletions, deletes unused segments and compacts every node's
 	// store. It returns immediately; repeat it with the returned id to follow progress.
 	CompactStorage(context.Context, *connect.Request[v1.CompactStorageRequest]) (*connect.Response[v1.CompactStorageResponse], error)
+	// AbandonSegment describes a lost segment and, if confirmed, removes it from every shard that lists it. Its records
+	// then count as expired. It fails with SEGMENT_NOT_LOST unless the cluster can establish that no intact copy exists.
+	AbandonSegment(context.Context, *connect.Request[v1.AbandonSegmentRequest]) (*connect.Response[v1.AbandonSegmentResponse], error)
 }
 
 // NewStorageServiceClient constructs a client for the granary.v1.StorageService service. By
@@ -73,6 +79,12 @@ func NewStorageServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 			connect.WithSchema(storageServiceMethods.ByName("CompactStorage")),
 			connect.WithClientOptions(opts...),
 		),
+		abandonSegment: connect.NewClient[v1.AbandonSegmentRequest, v1.AbandonSegmentResponse](
+			httpClient,
+			baseURL+StorageServiceAbandonSegmentProcedure,
+			connect.WithSchema(storageServiceMethods.ByName("AbandonSegment")),
+			connect.WithClientOptions(opts...),
+		),
 	}
 }
 
@@ -80,6 +92,7 @@ func NewStorageServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 type storageServiceClient struct {
 	getStorage     *connect.Client[v1.GetStorageRequest, v1.GetStorageResponse]
 	compactStorage *connect.Client[v1.CompactStorageRequest, v1.CompactStorageResponse]
+	abandonSegment *connect.Client[v1.AbandonSegmentRequest, v1.AbandonSegmentResponse]
 }
 
 // GetStorage calls granary.v1.StorageService.GetStorage.
@@ -92,6 +105,11 @@ func (c *storageServiceClient) CompactStorage(ctx context.Context, req *connect.
 	return c.compactStorage.CallUnary(ctx, req)
 }
 
+// AbandonSegment calls granary.v1.StorageService.AbandonSegment.
+func (c *storageServiceClient) AbandonSegment(ctx context.Context, req *connect.Request[v1.AbandonSegmentRequest]) (*connect.Response[v1.AbandonSegmentResponse], error) {
+	return c.abandonSegment.CallUnary(ctx, req)
+}
+
 // StorageServiceHandler is an implementation of the granary.v1.StorageService service.
 type StorageServiceHandler interface {
 	// GetStorage collects floors and sizes from all nodes. It is not paginated.
@@ -99,6 +117,9 @@ type StorageServiceHandler interface {
 	// CompactStorage seals the log, applies retention and deletions, deletes unused segments and compacts every node's
 	// store. It returns immediately; repeat it with the returned id to follow progress.
 	CompactStorage(context.Context, *connect.Request[v1.CompactStorageRequest]) (*connect.Response[v1.CompactStorageResponse], error)
+	// AbandonSegment describes a lost segment and, if confirmed, removes it from every shard that lists it. Its records
+	// then count as expired. It fails with SEGMENT_NOT_LOST unless the cluster can establish that no intact copy exists.
+	AbandonSegment(context.Context, *connect.Request[v1.AbandonSegmentRequest]) (*connect.Response[v1.AbandonSegmentResponse], error)
 }
 
 // NewStorageServiceHandler builds an HTTP handler from the service implementation. It returns the
@@ -120,12 +141,20 @@ func NewStorageServiceHandler(svc StorageServiceHandler, opts ...connect.Handler
 		connect.WithSchema(storageServiceMethods.ByName("CompactStorage")),
 		connect.WithHandlerOptions(opts...),
 	)
+	storageServiceAbandonSegmentHandler := connect.NewUnaryHandler(
+		StorageServiceAbandonSegmentProcedure,
+		svc.AbandonSegment,
+		connect.WithSchema(storageServiceMethods.ByName("AbandonSegment")),
+		connect.WithHandlerOptions(opts...),
+	)
 	return "/granary.v1.StorageService/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case StorageServiceGetStorageProcedure:
 			storageServiceGetStorageHandler.ServeHTTP(w, r)
 		case StorageServiceCompactStorageProcedure:
 			storageServiceCompactStorageHandler.ServeHTTP(w, r)
+		case StorageServiceAbandonSegmentProcedure:
+			storageServiceAbandonSegmentHandler.ServeHTTP(w, r)
 		default:
 			http.NotFound(w, r)
 		}
@@ -141,4 +170,8 @@ func (UnimplementedStorageServiceHandler) GetStorage(context.Context, *connect.R
 
 func (UnimplementedStorageServiceHandler) CompactStorage(context.Context, *connect.Request[v1.CompactStorageRequest]) (*connect.Response[v1.CompactStorageResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("granary.v1.StorageService.CompactStorage is not implemented"))
+}
+
+func (UnimplementedStorageServiceHandler) AbandonSegment(context.Context, *connect.Request[v1.AbandonSegmentRequest]) (*connect.Response[v1.AbandonSegmentResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("granary.v1.StorageService.AbandonSegment is not implemented"))
 }
