@@ -78,6 +78,12 @@ oidc:
   # Claim that lists a token's roles as granary:ROLE. Dots lead into nested objects.
   roles_claim: roles
 
+  # Roles by a token's subject, as SUBJECT=ROLE,ROLE entries separated by spaces or line breaks.
+  subject_roles: ""
+
+  # Comma-separated client ids, besides oidc.audience, whose access tokens need no aud claim (Cognito).
+  client_ids: ""
+
 # Allow non-loopback listen addresses without TLS, and gossip without a key. Without TLS, anyone who
 # can reach a port can read and write all data.
 insecure: false
@@ -110,8 +116,8 @@ storage:
   max_compactions: auto
 
 archive:
-  # Shared archive for sealed history, the same on all nodes: file:///PATH or s3://BUCKET/PREFIX.
-  # Without it, every replica keeps the segments in its data directory.
+  # Shared archive for sealed history, the same on all nodes: a path, file:///PATH or
+  # s3://BUCKET/PREFIX. Without it, every replica keeps the segments in its data directory.
   url: ""
 
   # Amount of a shard's log that is sealed into one segment, 64KiB to 1GiB.
