@@ -8,7 +8,6 @@ import (
 	"math"
 	"slices"
 
-	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/internal/archive"
 	"github.com/granary-dev/granary/internal/archive/layout"
 	"github.com/granary-dev/granary/internal/segment"
@@ -86,9 +85,6 @@ func (a *Archiver) read(ctx context.Context, q *peerv1.SegmentRange) (*peerv1.Ar
 
 // fetch copies a segment from a peer. Only an intact copy is stored.
 func (a *Archiver) fetch(ctx context.Context, node uint64, info segment.Info) error {
-	if a.cfg.Store.Full() {
-		return routing.ErrDiskFull
-	}
 	src, err := a.readPeer(ctx, node, info.Name, 0, -1)
 	if err != nil {
 		return err
@@ -96,7 +92,7 @@ func (a *Archiver) fetch(ctx context.Context, node uint64, info segment.Info) er
 	if err := a.cfg.Admit(ctx, true, int(info.Size)); err != nil {
 		return err
 	}
-	if err := a.cfg.Local.Put(ctx, info.Name, segment.Checked(src, info), info.Size); err != nil {
+	if err := a.store(ctx, info, segment.Checked(src, info)); err != nil {
 		return err
 	}
 	a.setCopy(info.Name, held)
