@@ -122,16 +122,16 @@ func (s *floorStep) pinFrom(base SnapshotPointer, g *passedGrain) error {
 		if r := &records[0]; r.Stateless() { // the event is not needed, even if the kind gets a state later
 			*r = entry.Record{Type: entry.Snapshot, Ordinal: r.Ordinal, Kind: r.Kind, Key: r.Key, Seq: r.Seq,
 				Time: r.Time, Snapshot: entry.SnapshotMeta{Chunk: 1, Chunks: 1, Digest: xxhash.Sum64(nil)}}
-		}
-		s.pin(pinKey(s.x.shard, g.name, pinState, index), index, records...)
-		if index == base.Index && len(records[0].Payload) > inlineBytes {
+		} else if index == base.Index {
 			s.dropStoredState(g, base.Seq)
 		}
+		s.pin(pinKey(s.x.shard, g.name, pinState, index), index, records...)
 	}
 	return nil
 }
 
-// dropStoredState removes a state key that a pinned snapshot makes redundant, so that a large state is stored once.
+// dropStoredState removes a state key that a pinned snapshot makes redundant. A large state is then stored once, and
+// does not stay behind when the grain's later states are small enough for its head.
 func (s *floorStep) dropStoredState(g *passedGrain, upto uint64) {
 	k := append(key(s.x.shard, keyState), g.name...)
 	v, _ := s.x.store.getFront(k, binary.MaxVarintLen64) // it is only a cache
