@@ -51,7 +51,8 @@ func (b *Broker) Retention(ctx context.Context, shard uint64) (retention.Policie
 		{Kind: queue.ViewKind, MaxAge: age},
 	}
 	filter := retention.Filter{Applies: e.applies, Drop: e.drops, Tombstone: isTombstone}
-	return policies, map[string]retention.Filter{queue.TopicKind: filter}, nil
+	filters, err := b.withRemovals(ctx, registry, e, filter)
+	return policies, filters, err
 }
 
 // TopicsOf returns the topics whose messages some grains hold, or none if the registry cannot be read.
@@ -79,6 +80,7 @@ type rule struct {
 	before    int64  // journal time
 	through   uint64 // index
 	compacted bool
+	removed   bool // the topic
 }
 
 type expiry struct {
@@ -91,7 +93,7 @@ func (e expiry) ruleOf(grainKey string) rule {
 	prefix, _, _ := strings.Cut(grainKey, "/")
 	id, err := strconv.ParseUint(prefix, 10, 64)
 	r, exists := e.rules[id]
-	if deleted := err == nil && !exists && id <= e.lastID; deleted {
+	if r.removed = err == nil && !exists && id <= e.lastID; r.removed {
 		r.through = math.MaxUint64
 	}
 	return r

@@ -76,15 +76,17 @@ func (p *plan) surveyGrains(ctx context.Context, r *segment.Reader) error {
 		if err != nil {
 			return err
 		}
-		kind, _ := persistence.CutGrain(g.Name)
+		kind, key := persistence.CutGrain(g.Name)
 		// Until a deleted grain is erased, its seqs are also those of its successor.
 		if _, deleted := p.erasures[g.Name]; deleted || !p.limits(kind, r.Info()) && !p.awaitsBase[g.Name] {
 			continue
 		}
 		h, policy, needsBase := p.histories[g.Name], p.kinds[kind], p.needsBase(kind, g.Name)
 		h.aged = max(h.aged, p.agedSeqs[g.Name])
+		closed := p.Filters[kind].Closed != nil && p.Filters[kind].Closed(key)
 		for _, run := range g.Runs {
-			h.add(run, p.agedAt(policy, r.Info(), r.Blocks()[run.Block].Last), policy.GetLatestPerKey(), needsBase)
+			aged := closed || p.agedAt(policy, r.Info(), r.Blocks()[run.Block].Last)
+			h.add(run, aged, policy.GetLatestPerKey(), needsBase)
 		}
 		if p.histories[g.Name] = h; h.through < h.aged && h.aged == h.last {
 			p.awaitsBase[g.Name] = true
@@ -115,27 +117,34 @@ func (p *plan) needsBase(kind, grain string) bool {
 	return !known || !k.Stateless()
 }
 
-// Filter expires the records of a stateless kind by rules of its own.
+// Filter removes the records of a kind by rules of its own. Each function may be nil.
 type Filter struct {
+	// Closed selects the grains whose whole history expires. They keep their states.
+	Closed func(key string) bool
+	// Orphaned selects the grains to delete. Their keys must start with an owner and a slash, and only the owner counts.
+	Orphaned func(key string) bool
+
 	// Applies reports whether Drop may hold for a record of the grain in a segment. It saves reading the segment.
 	Applies func(key string, s segment.Info) bool
-	// Drop must select a prefix of each grain's records. latest is true for the newest sealed one.
+	// Drop must select a prefix of a stateless grain's records. latest is true for the newest sealed one.
 	Drop func(index uint64, r *entry.Record, latest bool) bool
 	// Tombstone, if set, selects the records that must stay while a lost segment may return with an earlier value.
 	Tombstone func(r *entry.Record) bool
 }
 
 func (p *plan) filters(index uint64, r *entry.Record) bool {
-	f, ok := p.Filters[r.Kind]
-	if !ok || !r.Type.Numbered() {
+	f := p.Filters[r.Kind]
+	if f.Drop == nil || !r.Type.Numbered() || r.Type == entry.Tombstone {
 		return false
 	}
-	h, surveyed := p.histories[string(persistence.AppendGrain(nil, r.Tenant, r.Kind, r.Key))]
+	name := string(persistence.AppendGrain(nil, r.Tenant, r.Kind, r.Key))
+	h, surveyed := p.histories[name]
+	_, deleted := p.erasures[name] // a removed topic frees its space before the erasure is due
 	latest := r.Seq >= h.last
 	if latest && p.afterLoss(index) && f.Tombstone != nil && f.Tombstone(r) {
 		return false
 	}
-	return surveyed && f.Drop(index, r, latest)
+	return (surveyed || deleted) && f.Drop(index, r, latest)
 }
 
 // eachRecord visits the records of a segment from an index on, until visit returns false.

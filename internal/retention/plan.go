@@ -181,7 +181,7 @@ func (p *plan) needsRewrite(ctx context.Context, r *segment.Reader) (bool, error
 			return true, nil
 		}
 		kind, key := persistence.CutGrain(g.Name)
-		if f, ok := p.Filters[kind]; ok && !read {
+		if f := p.Filters[kind]; f.Applies != nil && !read {
 			read = f.Applies(key, s)
 		}
 	}

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"errors"
 	"math"
 	"math/rand/v2"
 	"runtime"
@@ -58,9 +59,12 @@ func (e *Engine) OpenArchiver(cfg archiver.Config, router routing.Router) {
 		return enforce.Forward(ctx, router, shard, due)
 	}
 	cfg.Messaging = func(ctx context.Context, shard uint64) (retention.Policies, map[string]retention.Filter, error) {
-		ctx, cancel := context.WithTimeout(ctx, policyTimeout)
+		readCtx, cancelRead := context.WithTimeout(ctx, policyTimeout)
+		defer cancelRead()
+		policies, filters, err := broker.New(cfg.Catalog, router, broker.SystemClock{}).Retention(readCtx, shard)
+		ctx, cancel := context.WithTimeout(ctx, enforceTimeout)
 		defer cancel()
-		return broker.New(cfg.Catalog, router, broker.SystemClock{}).Retention(ctx, shard)
+		return policies, filters, errors.Join(err, enforce.DeleteOrphans(ctx, router, shard, filters))
 	}
 	cfg.Topics = func(ctx context.Context, grains []string) []string {
 		ctx, cancel := context.WithTimeout(ctx, policyTimeout)
