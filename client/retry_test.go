@@ -19,6 +19,7 @@ var notIdempotent = []string{
 	"granary.messaging.v1.SubscriptionService.Pull",
 	"granary.messaging.v1.SubscriptionService.Nack",
 	"granary.sql.v1.ViewService.DeleteView",
+	"granary.sql.v1.ViewService.SkipViewRows",
 	"granary.v1.StorageService.AbandonSegment",
 	"granary.v1.AuthService.CreateKey",
 	"granary.v1.ClusterService.SplitShard",

@@ -37,7 +37,7 @@ var permitted = map[string]string{
 	// Opening the stream grants nothing. TestMultiplexedCallsAreAdmittedOneByOne checks its calls.
 	"admin admin:account admin:user publish publish:account publish:user": "MultiplexService/Multiplex",
 	"admin ": `TopicService/CreateTopic TopicService/DeleteTopic
-		SubscriptionService/CreateSubscription ViewService/CreateView ViewService/DeleteView`,
+		SubscriptionService/CreateSubscription ViewService/CreateView ViewService/DeleteView ViewService/SkipViewRows`,
 	"admin admin:account admin:user": "SubscriptionService/Seek SubscriptionService/DeleteSubscription " +
 		"SubscriptionService/Resume",
 	"admin admin:account admin:user read read:account read:user read:stream/fraud.alerts": `SubscriptionService/Pull

@@ -14,7 +14,6 @@ import (
 	"github.com/granary-dev/granary/internal/broker"
 	"github.com/granary-dev/granary/internal/broker/queue"
 	"github.com/granary-dev/granary/internal/problem"
-	"github.com/granary-dev/granary/internal/view"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
 
@@ -34,7 +33,7 @@ func (g *Gateway) startBroker(all *grains.Catalog) {
 	if source, ok := g.opts.Cluster.(interface{ Problems() *problem.Board }); ok {
 		g.broker.Problems = source.Problems()
 	}
-	g.views = &view.Service{Broker: g.broker, Scanner: g.scanner, Catalog: g.sqlCatalog, Limits: g.sql.limits}
+	g.startViews()
 	lag := &broker.LagMonitor{Broker: g.broker, Selects: g.leadsSubscription}
 	failures := newFeedFailures()
 	if g.opts.Metrics != nil {

@@ -75,7 +75,7 @@ func startQueues(t testing.TB, s *pb.Subscription) *queues {
 
 func (q *queues) start() {
 	q.process = orPanic(clusternode.Serve(context.Background(),
-		clusternode.ProcessOptions{Options: q.options, Limits: q.limits, Listen: "127.0.0.1:0"}))
+		clusternode.ProcessOptions{Options: q.options, Limits: q.limits, Listen: "127.0.0.1:0", Metrics: true}))
 	q.conn = orPanic(grpc.NewClient(q.process.Addr(), grpc.WithTransportCredentials(insecure.NewCredentials())))
 	q.TopicServiceClient = pb.NewTopicServiceClient(q.conn)
 	q.SubscriptionServiceClient = pb.NewSubscriptionServiceClient(q.conn)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/auth"
+	"github.com/granary-dev/granary/internal/clusterversion"
 	"github.com/granary-dev/granary/internal/sql"
 	"github.com/granary-dev/granary/internal/view"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
@@ -31,7 +32,18 @@ var viewMethods = []method{
 	unary(sqlv1.ViewService_CreateView_FullMethodName, "CreateView", (*Gateway).createView).needs(adminView),
 	unary(sqlv1.ViewService_ListViews_FullMethodName, "ListViews", (*Gateway).listViews).needs(readTables),
 	unary(sqlv1.ViewService_GetView_FullMethodName, "GetView", (*Gateway).getView).needs(readView),
+	unary(sqlv1.ViewService_SkipViewRows_FullMethodName, "SkipViewRows", (*Gateway).skipViewRows).needs(adminView),
 	unary(sqlv1.ViewService_DeleteView_FullMethodName, "DeleteView", (*Gateway).deleteView).needs(adminView),
+}
+
+func (g *Gateway) startViews() {
+	g.views = &view.Service{Broker: g.broker, Scanner: g.scanner, Catalog: g.sqlCatalog, Limits: g.sql.limits,
+		Upgraded: func() bool {
+			return g.opts.Cluster == nil || g.opts.Cluster.View().ClusterVersion >= clusterversion.RowSegments
+		}}
+	if g.opts.Metrics != nil {
+		g.opts.Metrics.MustRegister(g.views.Metrics())
+	}
 }
 
 // viewTarget is the topic of a view.
@@ -115,6 +127,16 @@ func (g *Gateway) getView(ctx context.Context, req *sqlv1.GetViewRequest) (*sqlv
 	}
 	v, err := g.views.Describe(ctx, d)
 	return &sqlv1.GetViewResponse{View: v}, err
+}
+
+func (g *Gateway) skipViewRows(
+	ctx context.Context, req *sqlv1.SkipViewRowsRequest,
+) (*sqlv1.SkipViewRowsResponse, error) {
+	if !g.gate.enter() {
+		return nil, answer.Stopping()
+	}
+	defer g.gate.leave()
+	return &sqlv1.SkipViewRowsResponse{}, g.views.Skip(ctx, req)
 }
 
 func (g *Gateway) deleteView(ctx context.Context, req *sqlv1.DeleteViewRequest) (*sqlv1.DeleteViewResponse, error) {

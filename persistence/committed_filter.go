@@ -43,7 +43,7 @@ func (f Filter) expiredIn(m Manifest) uint64 {
 	case f.Stream != "":
 		return m.Marks["stream/"+f.Stream]
 	}
-	return m.Marks["kind/"+f.Kind]
+	return max(m.Marks["kind/"+f.Kind], m.Marks["kind/"+f.Kind+"/"+f.Prefix]) // topics expire separately
 }
 
 func (f Filter) isZero() bool { return f == Filter{} }

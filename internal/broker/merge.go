@@ -29,8 +29,10 @@ type Merge struct {
 
 	// Time is the journal time up to which all shards have been read.
 	Time int64
-	// Gaps counts the ranges of history that expired after reading began. Topics do not report theirs.
+	// Gaps counts the ranges of history from which retention removed unread messages.
 	Gaps uint64
+	// Superseded is the second result of [Broker.MergeStart].
+	Superseded []uint64
 }
 
 // head is the unread part of a shard, up to its end at the start of the round.
@@ -38,6 +40,8 @@ type head struct {
 	shard        uint64
 	end, pageEnd *brokerv1.Point
 	page         []*entry.Reader
+	// superseded is the last unread entry that latest-per-key retention has changed, or 0.
+	superseded uint64
 }
 
 // Visitor receives a record, which is valid until it returns, and reports whether to continue. Repeated marks a record
@@ -62,11 +66,14 @@ func (m *Merge) Repeating() bool {
 // Read visits a bounded amount of records, and reports whether it has reached the end of every shard. It may be called
 // again after an error, unless that came from a corrupt entry or from visit.
 func (m *Merge) Read(ctx context.Context, visit Visitor) (caughtUp bool, _ error) {
+	prepare := m.findSuperseded
 	if len(m.heads) == 0 {
-		if err := m.startRound(ctx); err != nil {
-			return false, err
-		}
+		prepare = m.startRound
 	}
+	if err := prepare(ctx); err != nil {
+		return false, err
+	}
+	defer m.countSuperseded(m.heads)
 	ctx = routing.WithFilter(ctx, m.source.filter(m.notBefore))
 	for budget := scanBytes; budget > 0; {
 		var next *head
@@ -98,16 +105,18 @@ func (m *Merge) startRound(ctx context.Context) error {
 	}
 	m.cursors, m.resumed = withSplits(m.cursors, m.table), withSplits(m.resumed, m.table)
 	shards := m.source.shards(m.table)
-	ends, err := m.broker.ends(ctx, shards)
+	tails, err := m.broker.tails(ctx, shards, m.source.supersededFilter())
 	if err != nil {
 		return err
 	}
 	heads := make([]*head, len(shards))
 	for i, shard := range shards {
-		if m.resumed[shard-1].Index > ends[i].Index {
+		end := tails[i].Place
+		if m.resumed[shard-1].Index > end.Index {
 			return errRolledBack(shard)
 		}
-		heads[i] = &head{shard: shard, end: ends[i]}
+		heads[i] = &head{shard: shard, end: &brokerv1.Point{Index: end.Index, Data: end.Data}}
+		m.noteSuperseded(heads[i], tails[i].Expired)
 	}
 	m.heads = heads
 	return nil
@@ -147,7 +156,7 @@ func (m *Merge) load(ctx context.Context, h *head) error {
 		if err != nil {
 			return err
 		}
-		if h.page, h.pageEnd = p.entries, p.end; p.expired && max(at.Index, resumed) > 0 {
+		if h.page, h.pageEnd = p.entries, p.end; p.expired && p.end.Index > resumed {
 			m.Gaps++
 		}
 	}

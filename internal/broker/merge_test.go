@@ -7,6 +7,7 @@ import (
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/persistence/entry"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
+	viewv1 "github.com/granary-dev/granary/proto/granary/view/v1"
 )
 
 // journals has, for each shard, the journal time of the only record of each entry. Zero is an entry without data.
@@ -70,5 +71,19 @@ func TestMergeStopsRepeatingAtThePointOfResumption(t *testing.T) {
 	}
 	if m.Repeating() {
 		t.Error("still repeating")
+	}
+}
+
+func TestViewHoldsBothHalvesOfASplit(t *testing.T) {
+	table := routing.NewTable(1).Split(1, routing.Half{Shard: 2, Middle: 1 << 63, Index: 50})
+	d := &viewv1.Definition{Start: &brokerv1.Seek{Points: []*brokerv1.Point{{Index: 10}}}}
+	if got := oldestOfView(d, &viewv1.State{}, table, 2); got != 10 {
+		t.Errorf("before the first commit: got %d, want 10", got)
+	}
+	for oldest, want := range map[uint64]uint64{20: 20, 60: 50} {
+		c := &viewv1.Checkpoint{Oldest: []*brokerv1.Point{{Index: oldest}}}
+		if got := oldestOfView(d, &viewv1.State{Checkpoint: c}, table, 2); got != want {
+			t.Errorf("with a window after entry %d of the parent: got %d, want %d", oldest, got, want)
+		}
 	}
 }

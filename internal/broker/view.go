@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
@@ -98,16 +99,19 @@ func (b *Broker) ViewState(ctx context.Context, d *viewv1.Definition) (*viewv1.S
 	return s, s.UnmarshalVT(get.State)
 }
 
-// CommitView stores a checkpoint and publishes messages, or does neither. It continues from the state's version, which
-// it advances. Hops is the most of any record that the messages came from.
+// CheckResult returns an error if a view's topic would refuse a message, which must not be delayed.
+func CheckResult(topic *pb.Topic, m *pb.TopicMessage) error {
+	if refusal := checkMessage(topic, m, m.SizeVT(), time.Time{}); refusal != nil {
+		return refusal.In("result row: ")
+	}
+	return nil
+}
+
+// CommitView stores a checkpoint and publishes messages that passed [CheckResult], or does neither. It continues from
+// the state's version, which it advances. Hops is the most of any record that the messages came from.
 func (b *Broker) CommitView(ctx context.Context, d *viewv1.Definition, s *viewv1.State,
 	next *viewv1.Checkpoint, messages []*pb.TopicMessage, hops uint64,
 ) error {
-	for _, m := range messages {
-		if refusal := checkMessage(d.Output, m, m.SizeVT(), b.clock.Now()); refusal != nil {
-			return refusal.In("result row: ")
-		}
-	}
 	if err := b.CheckTopic(ctx, d.Output); err != nil {
 		return err
 	}

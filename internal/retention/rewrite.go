@@ -19,16 +19,6 @@ func (p *plan) newRewrite(s segment.Info) *Rewrite {
 	return &Rewrite{Segment: s, plan: p, marks: map[string]uint64{}}
 }
 
-// Marks returns the last index at which [Rewrite.Edit] expired something by age, for each kind and stream. They belong
-// in the manifest change, so that a subscriber that missed the data is told.
-func (w *Rewrite) Marks() map[string]uint64 { return w.marks }
-
-func (w *Rewrite) mark(name string, index uint64) {
-	if index > w.plan.Manifest.Marks[name] {
-		w.marks[name] = index
-	}
-}
-
 // Edit decides about one record, for [segment.Rewrite].
 func (w *Rewrite) Edit(index uint64, r *entry.Record) segment.Action {
 	if len(r.Key) == 0 {
@@ -63,10 +53,16 @@ func (w *Rewrite) expires(index uint64, r *entry.Record) bool {
 		return h.through > 0 && r.Seq <= h.through && p.limits(r.Kind, w.Segment)
 	}
 	if !h.expires(r) {
-		return p.filters(index, r)
+		dropped := p.filters(index, r)
+		if dropped {
+			w.markFiltered(index, r)
+		}
+		return dropped
 	}
 	if aged && r.Type.Numbered() {
 		w.mark("kind/"+r.Kind, index)
+	} else if r.Type.Numbered() && p.kinds[r.Kind].GetLatestPerKey() {
+		w.mark(supersededMark+"kind/"+r.Kind, index)
 	}
 	return true
 }
@@ -80,6 +76,7 @@ func (w *Rewrite) editMessages(index uint64, r *entry.Record) (kept, dropped int
 		case stream == "":
 			continue
 		case w.plan.obsolete(index, r, i):
+			w.mark(supersededMark+"stream/"+stream, index)
 		case w.plan.agedAt(w.plan.streams[stream], w.Segment, index):
 			w.mark("stream/"+stream, index)
 		default:

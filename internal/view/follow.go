@@ -25,14 +25,14 @@ func (s *Service) Follow(
 		return err
 	}
 	defer q.statement.Close()
-	start, err := s.Broker.ResolveStart(ctx, req.Start)
-	if err != nil {
+	d := &viewv1.Definition{}
+	if d.Start, d.Superseded, err = s.Broker.MergeStart(ctx, q.source, req.Start); err != nil {
 		return err
 	}
 	if err := send(&sqlv1.FollowResponse{Columns: q.statement.Columns}); err != nil {
 		return err
 	}
-	return q.run(ctx, start, nil, &follower{send: send})
+	return q.run(ctx, d, firstCheckpoint(d), &follower{send: send})
 }
 
 // follower is the sink of a client's query.
@@ -52,6 +52,13 @@ func (f *follower) row(_ *window, row *sqlv1.Row) (size int, err error) {
 	}
 	f.rows, f.size = append(f.rows, row), f.size+size
 	return size, err
+}
+
+// discard is never needed: a client's query skips no bad rows.
+func (f *follower) discard(int, int) {}
+
+func (f *follower) trial() sink {
+	return &follower{send: func(*sqlv1.FollowResponse) error { return nil }}
 }
 
 func (f *follower) flush(_ context.Context, c *viewv1.Checkpoint, _ bool) error {

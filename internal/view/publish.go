@@ -39,6 +39,8 @@ type publisher struct {
 	definition *viewv1.Definition
 	state      *viewv1.State
 	committed  time.Time
+	// observe is told each checkpoint, and whether it is at the end of the source.
+	observe func(c *viewv1.Checkpoint, caughtUp bool)
 
 	columns []*sqlv1.Column
 	names   []string
@@ -75,17 +77,26 @@ func (p *publisher) row(w *window, row *sqlv1.Row) (int, error) {
 			m.Key = fmt.Sprint(key)
 		}
 	}
+	if err := broker.CheckResult(p.definition.Output, m); err != nil {
+		return 0, err
+	}
 	size := len(m.Data) + len(m.Key) + rowBytes
 	if p.definition.Output.GetRetention() == pb.Retention_RETENTION_LATEST_PER_KEY {
 		size += envelopeBytes - rowBytes
 	}
-	if p.size += size; p.size > maxResultBytes {
+	if p.size+size > maxResultBytes {
 		return 0, &answer.Refusal{Code: codes.ResourceExhausted, Reason: WindowTooLarge,
 			Message: fmt.Sprintf("the result exceeds %d MiB; select less, or shorten the window", maxResultBytes>>20)}
 	}
-	p.messages, p.hops = append(p.messages, m), max(p.hops, w.hops)
+	p.messages, p.size, p.hops = append(p.messages, m), p.size+size, max(p.hops, w.hops)
 	return size, nil
 }
+
+func (p *publisher) discard(rows, size int) {
+	p.messages, p.size = p.messages[:len(p.messages)-rows], p.size-size
+}
+
+func (p *publisher) trial() sink { return newPublisher(nil, p.definition, nil, p.columns) }
 
 // encode returns a JSON object with the members in the order of the columns.
 func (p *publisher) encode(values []*sqlv1.Value) ([]byte, error) {
@@ -105,13 +116,15 @@ func (p *publisher) encode(values []*sqlv1.Value) ([]byte, error) {
 }
 
 func (p *publisher) flush(ctx context.Context, c *viewv1.Checkpoint, caughtUp bool) error {
-	recovered := caughtUp && p.state.Error != ""
-	if len(p.messages) == 0 && !recovered && (time.Since(p.committed) < commitInterval || !p.advanced(c)) {
-		return nil
+	recovered := caughtUp && p.state.Error != "" || c.Skip != p.state.Checkpoint.GetSkip()
+	if len(p.messages) > 0 || recovered || time.Since(p.committed) >= commitInterval && p.advanced(c) {
+		if err := p.broker.CommitView(ctx, p.definition, p.state, c, p.messages, p.hops); err != nil {
+			return err
+		}
+		p.messages, p.size, p.hops, p.committed = nil, 0, 0, time.Now()
 	}
-	err := p.broker.CommitView(ctx, p.definition, p.state, c, p.messages, p.hops)
-	p.messages, p.size, p.hops, p.committed = nil, 0, 0, time.Now()
-	return err
+	p.observe(c, caughtUp)
+	return nil
 }
 
 func (p *publisher) advanced(c *viewv1.Checkpoint) bool {

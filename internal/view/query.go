@@ -18,6 +18,7 @@ import (
 	"github.com/granary-dev/granary/internal/sql"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
+	viewv1 "github.com/granary-dev/granary/proto/granary/view/v1"
 )
 
 const (
@@ -141,20 +142,33 @@ func (q *query) parameters(w *window) []*sqlv1.Parameter {
 	return append(slices.Clip(q.settings.Parameters), timestamp(startParameter, w.start), timestamp(endParameter, w.end))
 }
 
-// evaluate runs the statement with a window's rows as the source table.
-func (q *query) evaluate(ctx context.Context, w *window, yield func(*sqlv1.Row) error) error {
-	return q.statement.Run(ctx, sql.Input{Scanner: overlay{q, &w.rows}, Parameters: q.parameters(w)}, yield)
+// evaluate runs the statement for a window, with the given rows as the source table.
+func (q *query) evaluate(ctx context.Context, w *window, yield func(*sqlv1.Row) error, rows ...*scan.Buffer) error {
+	return q.statement.Run(ctx, sql.Input{Scanner: overlay{q, rows}, Parameters: q.parameters(w)}, yield)
 }
 
 // overlay serves a query's source from memory, and other tables from the cluster.
 type overlay struct {
 	*query
-	rows *scan.Buffer
+	rows []*scan.Buffer
 }
 
 func (o overlay) Scan(ctx context.Context, r scan.Request) iter.Seq2[[]scan.Row, error] {
-	if r.Source == o.request.Source && r.Name == o.request.Name && slices.Equal(r.Types, o.request.Types) {
-		return o.rows.Scan(ctx, r)
+	if r.Source != o.request.Source || r.Name != o.request.Name || !slices.Equal(r.Types, o.request.Types) {
+		return o.Scanner.Scan(ctx, r)
 	}
-	return o.Scanner.Scan(ctx, r)
+	return func(yield func([]scan.Row, error) bool) {
+		for _, buffer := range o.rows {
+			for rows, err := range buffer.Scan(ctx, r) {
+				if !yield(rows, err) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// firstCheckpoint is where a query starts.
+func firstCheckpoint(d *viewv1.Definition) *viewv1.Checkpoint {
+	return &viewv1.Checkpoint{Cursors: d.Start.Points, Oldest: d.Start.Points, Progress: &sqlv1.Progress{}}
 }

@@ -3,6 +3,7 @@ package view
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -43,6 +44,10 @@ const (
 type sink interface {
 	// row takes a row that was computed from a window, and returns its size.
 	row(w *window, row *sqlv1.Row) (int, error)
+	// discard drops the last rows, which have not been flushed.
+	discard(rows, size int)
+	// trial returns a sink that refuses the same rows, and whose rows go nowhere.
+	trial() sink
 	// flush ends a step. The rows so far belong to complete windows, and the checkpoint is after them.
 	flush(ctx context.Context, c *viewv1.Checkpoint, caughtUp bool) error
 }
@@ -53,6 +58,9 @@ type runner struct {
 	sink     sink
 	journal  *broker.Merge
 	progress *sqlv1.Progress
+	skip     viewv1.Skip
+	// unrestored counts the rows of open windows that have not been read again after a restart.
+	unrestored uint64
 
 	windows *windows // nil if the query has none
 	batch   window   // holds the rows in that case
@@ -72,15 +80,14 @@ type mark struct {
 }
 
 // run continues from a checkpoint until an error occurs. It restores the open windows by reading their rows again.
-func (q *query) run(ctx context.Context, start *brokerv1.Seek, from *viewv1.Checkpoint, to sink) error {
-	if from == nil {
-		from = &viewv1.Checkpoint{Cursors: start.Points, Oldest: start.Points, Progress: &sqlv1.Progress{}}
-	}
-	r := &runner{query: q, sink: to, progress: proto.CloneOf(from.Progress),
-		journal: q.Broker.Merge(q.source, start.NotBefore, from.Oldest, from.Cursors)}
-	r.journal.Gaps, r.progress.Pending = r.progress.Gaps, 0
+// Of the definition it uses only the starting point.
+func (q *query) run(ctx context.Context, d *viewv1.Definition, from *viewv1.Checkpoint, to sink) error {
+	r := &runner{query: q, sink: to, progress: proto.CloneOf(from.Progress), skip: from.Skip,
+		journal: q.Broker.Merge(q.source, d.Start.NotBefore, from.Oldest, from.Cursors)}
+	r.journal.Superseded = d.Superseded
+	r.journal.Gaps, r.unrestored, r.progress.Pending = r.progress.Gaps, r.progress.Pending, 0
 	if q.settings.Window != nil {
-		r.windows = newWindows(q.settings, r.progress.Watermark.AsTime().UnixNano())
+		r.windows = newWindows(q.settings, from)
 	}
 	defer func() { q.buffered.Add(int64(-r.charged)) }()
 	for pause, succeeded := minPause, time.Now(); ctx.Err() == nil; {
@@ -94,6 +101,12 @@ func (q *query) run(ctx context.Context, start *brokerv1.Seek, from *viewv1.Chec
 			continue
 		}
 		if !r.journal.Repeating() {
+			if r.unrestored > 0 {
+				r.progress.Missed, r.journal.Gaps, r.unrestored = r.progress.Missed+r.unrestored, r.journal.Gaps+1, 0
+			}
+			if caughtUp && r.skip == viewv1.Skip_SKIP_BACKLOG {
+				r.skip = viewv1.Skip_SKIP_UNSPECIFIED
+			}
 			if err := to.flush(ctx, r.checkpoint(), caughtUp); err != nil {
 				return err
 			}
@@ -123,18 +136,41 @@ func (r *runner) step(ctx context.Context) (caughtUp bool, err error) {
 		if w == nil || closed == stepWindows || output >= stepBytes {
 			return caughtUp && w == nil, nil
 		}
-		rows := uint64(0)
-		err := r.evaluate(ctx, w, func(row *sqlv1.Row) error {
-			size, err := r.sink.row(w, row)
-			r.partial, rows, output = true, rows+1, output+size
-			return err
-		})
+		size, err := r.emit(ctx, w)
 		if err != nil {
 			return false, r.inWindow(w, err)
 		}
-		r.partial, r.progress.Rows = false, r.progress.Rows+rows
+		output += size
 		r.close(w)
 	}
+}
+
+// emit passes the result of a window to the sink, and returns its size.
+func (r *runner) emit(ctx context.Context, w *window) (size int, err error) {
+	rows := 0
+	yield := func(row *sqlv1.Row) error {
+		n, err := r.sink.row(w, row)
+		if r.partial = true; err == nil {
+			rows, size = rows+1, size+n
+		}
+		return err
+	}
+	if err = r.evaluate(ctx, w, yield, &w.rows); mayBeBadRow(err) {
+		s := &sieve{runner: r, window: w}
+		if err = s.separate(ctx, err); err == nil {
+			r.sink.discard(rows, size)
+			if rows, size = 0, 0; len(s.kept) > 0 {
+				err = r.evaluate(ctx, w, yield, s.kept...)
+			}
+			if err == nil {
+				r.progress.Bad, r.progress.LastBad = r.progress.Bad+s.bad, s.lastBad
+			}
+		}
+	}
+	if err == nil {
+		r.partial, r.progress.Rows = false, r.progress.Rows+uint64(rows)
+	}
+	return size, err
 }
 
 func (r *runner) read(ctx context.Context) (caughtUp bool, err error) {
@@ -148,7 +184,9 @@ func (r *runner) read(ctx context.Context) (caughtUp bool, err error) {
 			if w := r.admit(&r.extracted[i], record.Hops, repeated); w != nil {
 				r.bytes += w.rows.Add(&r.extracted[i])
 				w.hops, m.end = max(w.hops, record.Hops), max(m.end, w.end)
-				r.progress.Pending++
+				if r.progress.Pending++; repeated && r.unrestored > 0 {
+					r.unrestored--
+				}
 			}
 		}
 		rows += len(r.extracted)
@@ -207,8 +245,9 @@ func (r *runner) close(w *window) {
 		return
 	}
 	r.bytes -= w.rows.Size() + windowBytes
-	r.windows.closeOldest()
-	r.progress.Watermark = timestamppb.New(time.Unix(0, w.end))
+	if r.windows.closeOldest(r.Upgraded()); r.windows.watermark > 0 {
+		r.progress.Watermark = timestamppb.New(time.Unix(0, r.windows.watermark))
+	}
 	for len(r.marks) > 0 && r.marks[0].end <= w.end {
 		r.marks = r.marks[1:]
 	}
@@ -237,7 +276,10 @@ func (r *runner) inWindow(w *window, err error) error {
 }
 
 func (r *runner) checkpoint() *viewv1.Checkpoint {
-	c := &viewv1.Checkpoint{Cursors: r.journal.Cursors(), Progress: proto.CloneOf(r.progress)}
+	c := &viewv1.Checkpoint{Cursors: r.journal.Cursors(), Progress: proto.CloneOf(r.progress), Skip: r.skip}
+	if r.windows != nil {
+		c.ClosedAhead = slices.Clone(r.windows.closedAhead)
+	}
 	if c.Oldest = c.Cursors; len(r.marks) > 0 {
 		c.Oldest = r.marks[0].cursors
 	}

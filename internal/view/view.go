@@ -5,8 +5,10 @@
 package view
 
 import (
+	"cmp"
 	"context"
 	"slices"
+	"sync"
 	"sync/atomic"
 
 	"google.golang.org/grpc/codes"
@@ -23,6 +25,7 @@ import (
 const (
 	InvalidView    = "INVALID_VIEW"
 	WindowTooLarge = "WINDOW_TOO_LARGE"
+	NotFailing     = "VIEW_NOT_FAILING"
 )
 
 // maxQueryBytes is small because every node polls the definitions.
@@ -39,8 +42,11 @@ type Service struct {
 	Catalog func(context.Context) (*sql.Catalog, error)
 	// Limits apply to each run of a statement.
 	Limits sql.Limits
+	// Upgraded reports whether every node understands closed_ahead and skip in a checkpoint.
+	Upgraded func() bool
 
 	buffered atomic.Int64 // bytes in open windows
+	running  sync.Map     // from view name to *sample
 }
 
 // Create implements ViewService.CreateView.
@@ -64,7 +70,7 @@ func (s *Service) Create(ctx context.Context, req *sqlv1.CreateViewRequest, allo
 	if d.Query, d.Input = q.settings, q.topic; q.topic != nil && q.topic.Name == d.Name {
 		return nil, answer.Invalid(InvalidView, "view", "must differ from the topic that the view follows")
 	}
-	if d.Start, err = s.Broker.ResolveStart(ctx, req.Start); err != nil {
+	if d.Start, d.Superseded, err = s.Broker.MergeStart(ctx, q.source, req.Start); err != nil {
 		return nil, err
 	}
 	return s.Broker.CreateView(ctx, d)
@@ -75,6 +81,7 @@ func (s *Service) Describe(ctx context.Context, d *viewv1.Definition) (*sqlv1.Vi
 	state, err := s.Broker.ViewState(ctx, d)
 	return &sqlv1.View{
 		Name: d.Name, Query: d.Query, Progress: state.GetCheckpoint().GetProgress(), Error: state.GetError(),
+		SkipsBadRows: state.GetCheckpoint().GetSkip() == viewv1.Skip_SKIP_ALWAYS,
 	}, err
 }
 
@@ -88,6 +95,12 @@ func (s *Service) Run(ctx context.Context, d *viewv1.Definition) error {
 		return err
 	}
 	refusal := answer.Of(err)
+	if refusal.Code == codes.Aborted { // that is no failure if it was caused by Skip
+		now, err := s.Broker.ViewState(ctx, d)
+		if err == nil && now.Checkpoint.GetSkip() > state.Checkpoint.GetSkip() {
+			return s.Run(ctx, d)
+		}
+	}
 	if text := answer.Text(refusal.Message, 1024); refusal.Code != codes.Aborted && text != state.Error {
 		_ = s.Broker.FailView(ctx, d, state.Version, text) // the caller logs the error anyway
 	}
@@ -95,6 +108,8 @@ func (s *Service) Run(ctx context.Context, d *viewv1.Definition) error {
 }
 
 func (s *Service) resume(ctx context.Context, d *viewv1.Definition, state *viewv1.State) error {
+	from, sample := cmp.Or(state.Checkpoint, firstCheckpoint(d)), s.sampleOf(ctx, d)
+	sample.observe(from, false)
 	if err := s.Broker.DrainView(ctx, d, state.Hops, uint64(len(state.Outbox))); err != nil {
 		return err
 	}
@@ -113,5 +128,7 @@ func (s *Service) resume(ctx context.Context, d *viewv1.Definition, state *viewv
 	if err := s.Broker.CheckTopic(ctx, d.Input); err != nil {
 		return err
 	}
-	return q.run(ctx, d.Start, state.Checkpoint, newPublisher(s.Broker, d, state, q.statement.Columns))
+	p := newPublisher(s.Broker, d, state, q.statement.Columns)
+	p.observe = sample.observe
+	return q.run(ctx, d, from, p)
 }

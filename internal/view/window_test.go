@@ -30,6 +30,17 @@ func TestWhenWindowsClose(t *testing.T) {
 		"journal times":            {script: "101@101 114= 115=100"},
 		"fast publisher clock":     {script: "100@101 400@102 108= 107@109 110@111 116=100 300=110 414= 415=400"},
 		"full memory":              {full: true, script: "1@100 100= 10@100 100=0"},
+
+		"an outlier closes nothing": {script: "1@900 2@900 899@900 910= 3@910 11@910 915=0"},
+		"an untimed outlier":        {script: "1@900 2@900 900@900 930= 3@930"},
+		"an outlier with lateness":  {lateness: 20, script: "1@900 15@900 899@900 25@900 910= 2@910"},
+		"an outlier after silence":  {script: "1@900 899@900 960=0,890 2@970:late 895@970:late 11@970 21@970 975=10"},
+		"an outlier comes first":    {script: "900@900 915=900 1@920 11@920 925=0"},
+		"a burst of outliers":       {script: "1@900 898@900 899@900 2@901 910= 3@910"},
+		"a backlog ends":            {script: "1@900 889@900 899@900 905=0,880 11@906:late"},
+		"a sparse backlog":          {script: "1@9000 5000@9000 8000@9000 8900@9000 9005=0,5000"},
+		"a sparse live source":      {script: "100@101 101@102 900@901 906=100"},
+		"full with an outlier":      {full: true, script: "1@900 899@900 900="},
 	} {
 		ws := &windows{size: 10, lateness: c.lateness, settle: 5, idle: 60}
 		for step := range strings.FieldsSeq(c.script) {
@@ -44,7 +55,7 @@ func TestWhenWindowsClose(t *testing.T) {
 			var closed []string
 			for w := ws.due(now, c.full); w != nil; w = ws.due(now, c.full) {
 				closed = append(closed, fmt.Sprint(w.start))
-				ws.closeOldest()
+				ws.closeOldest(true)
 			}
 			if got := fmt.Sprint(now, "=", strings.Join(closed, ",")); got != step {
 				t.Errorf("%s: got %s, want %s", name, got, step)

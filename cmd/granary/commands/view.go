@@ -19,27 +19,32 @@ var (
 )
 
 const viewFields = `name, sql, parameters, source, window, lateness, settle, idle,
-messages, rows, pending, late, outOfRange, looped, gaps, watermark, lastMessage, error`
+messages, rows, pending, late, outOfRange, looped, gaps, missed, bad, lastBad, skipsBadRows, watermark, lastMessage,
+error`
 
 type viewStatus struct {
-	Name        string         `json:"name"`
-	SQL         string         `json:"sql"`
-	Parameters  map[string]any `json:"parameters,omitempty"`
-	Source      string         `json:"source"`
-	Window      string         `json:"window,omitempty"`
-	Lateness    string         `json:"lateness,omitempty"`
-	Settle      string         `json:"settle,omitempty"`
-	Idle        string         `json:"idle,omitempty"`
-	Messages    uint64         `json:"messages"`
-	Rows        uint64         `json:"rows"`
-	Pending     uint64         `json:"pending"`
-	Late        uint64         `json:"late"`
-	OutOfRange  uint64         `json:"outOfRange"`
-	Looped      uint64         `json:"looped"`
-	Gaps        uint64         `json:"gaps"`
-	Watermark   string         `json:"watermark,omitempty"`
-	LastMessage string         `json:"lastMessage,omitempty"`
-	Error       string         `json:"error,omitempty"`
+	Name         string         `json:"name"`
+	SQL          string         `json:"sql"`
+	Parameters   map[string]any `json:"parameters,omitempty"`
+	Source       string         `json:"source"`
+	Window       string         `json:"window,omitempty"`
+	Lateness     string         `json:"lateness,omitempty"`
+	Settle       string         `json:"settle,omitempty"`
+	Idle         string         `json:"idle,omitempty"`
+	Messages     uint64         `json:"messages"`
+	Rows         uint64         `json:"rows"`
+	Pending      uint64         `json:"pending"`
+	Late         uint64         `json:"late"`
+	OutOfRange   uint64         `json:"outOfRange"`
+	Looped       uint64         `json:"looped"`
+	Gaps         uint64         `json:"gaps"`
+	Missed       uint64         `json:"missed"`
+	Bad          uint64         `json:"bad"`
+	LastBad      string         `json:"lastBad,omitempty"`
+	SkipsBadRows bool           `json:"skipsBadRows,omitempty"`
+	Watermark    string         `json:"watermark,omitempty"`
+	LastMessage  string         `json:"lastMessage,omitempty"`
+	Error        string         `json:"error,omitempty"`
 }
 
 func statusOfView(v *sqlv1.View) viewStatus {
@@ -56,6 +61,7 @@ func statusOfView(v *sqlv1.View) viewStatus {
 		Lateness: optionalDuration(q.Lateness), Settle: optionalDuration(q.Settle), Idle: optionalDuration(q.Idle),
 		Messages: p.Messages, Rows: p.Rows, Pending: p.Pending, Late: p.Late, OutOfRange: p.OutOfRange, Looped: p.Looped,
 		Gaps: p.Gaps, Watermark: jsonTime(p.Watermark), LastMessage: jsonTime(p.LastMessageTime), Error: v.GetError(),
+		Missed: p.Missed, Bad: p.Bad, LastBad: p.LastBad, SkipsBadRows: v.GetSkipsBadRows(),
 	}
 }
 
@@ -70,6 +76,8 @@ func skippedText(p *sqlv1.Progress) string {
 	add(p.GetLate(), "late message", "")
 	add(p.GetOutOfRange(), "message", " with an event time out of range")
 	add(p.GetLooped(), "message", " in a feedback loop")
+	add(p.GetBad(), "bad message", "")
+	add(p.GetMissed(), "message", " lost to retention or deletion")
 	add(p.GetGaps(), "range", " of expired history")
 	return strings.Join(parts, ", ")
 }
@@ -81,7 +89,7 @@ func (a *app) viewCommand() *cobra.Command {
 		Short: "Manage continuous queries that publish to topics",
 		Example: `  granary view create rate 'SELECT :window_start AS minute, count(*) AS n FROM orders' --window 1m
   granary tail rate`,
-	}, a.viewCreateCommand(t), a.viewListCommand(t), a.viewShowCommand(t), a.viewRemoveCommand(t))
+	}, a.viewCreateCommand(t), a.viewListCommand(t), a.viewShowCommand(t), a.viewSkipCommand(t), a.viewRemoveCommand(t))
 	t.addTo(cmd)
 	return cmd
 }
@@ -140,7 +148,8 @@ JSON output, one object per line: ` + viewFields + ".",
 		Example: "  granary view ls",
 		Args:    noArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			table := a.newTable("NAME", "SOURCE", "WINDOW", ">MESSAGES", ">PENDING", ">SKIPPED", ">ROWS", "?ERROR")
+			table := a.newTable("NAME", "SOURCE", "WINDOW", ">MESSAGES", ">PENDING", ">SKIPPED", ">ROWS", ">?GAPS",
+				"?ERROR")
 			return a.pages(table, 0, "view", func(uint32, string) (int, string, error) {
 				r, err := callService(cmd, t, newViewClient, viewClient.ListViews, &sqlv1.ListViewsRequest{})
 				for i := 0; i < len(r.GetViews()) && err == nil; i++ {
@@ -148,7 +157,8 @@ JSON output, one object per line: ` + viewFields + ".",
 						err = a.printJSONLine(v)
 					} else {
 						err = table.row(v.Name, v.Source, cmp.Or(v.Window, "-"), count(v.Messages), count(v.Pending),
-							count(v.Late+v.OutOfRange+v.Looped), count(v.Rows), clip(cmp.Or(v.Error, "-"), 40))
+							count(v.Late+v.OutOfRange+v.Looped+v.Bad+v.Missed), count(v.Rows), countOrDash(v.Gaps),
+							clip(cmp.Or(v.Error, "-"), 40))
 					}
 				}
 				return len(r.GetViews()), "", err
@@ -157,11 +167,20 @@ JSON output, one object per line: ` + viewFields + ".",
 	}
 }
 
+func countOrDash(n uint64) string {
+	if n == 0 {
+		return "-"
+	}
+	return count(n)
+}
+
 func (a *app) viewShowCommand(t *target) *cobra.Command {
 	return &cobra.Command{
-		Use:     "show NAME",
-		Short:   "Show a view's statement, progress and error",
-		Long:    "Shows a view. A failing view is retried and skips nothing.\n\nJSON output: " + viewFields + ".",
+		Use:   "show NAME",
+		Short: "Show a view's statement, progress and error",
+		Long: `Shows a view. A failing view is retried, and skips nothing until you run "granary view skip".
+
+JSON output: ` + viewFields + ".",
 		Example: "  granary view show rate",
 		Args:    oneView,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -201,9 +220,36 @@ func (v viewStatus) text(skipped string) string {
 	field("messages", count(v.Messages))
 	field("last message", v.LastMessage)
 	field("skipped", skipped)
+	field("last bad row", v.LastBad)
+	if v.SkipsBadRows {
+		field("bad rows", "always skipped")
+	}
 	field("rows", count(v.Rows))
 	field("error", v.Error)
 	return out.String()
+}
+
+func (a *app) viewSkipCommand(t *target) *cobra.Command {
+	req := &sqlv1.SkipViewRowsRequest{}
+	cmd := &cobra.Command{
+		Use:   "skip NAME",
+		Short: "Skip the rows that make a view fail",
+		Long: `Lets a failing view go on without the rows that its statement fails on, until it has caught up. All other rows
+count, also those of the same window. The view resumes within 15 s, and "granary view show" counts the bad rows.
+
+JSON output: name.`,
+		Example: "  granary view skip rate",
+		Args:    oneView,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			req.View = args[0]
+			if _, err := callService(cmd, t, newViewClient, viewClient.SkipViewRows, req); err != nil {
+				return err
+			}
+			return a.printResult(map[string]string{"name": args[0]}, "view "+args[0]+" will skip bad rows")
+		},
+	}
+	cmd.Flags().BoolVar(&req.Always, "always", false, "also skip all future bad rows")
+	return cmd
 }
 
 func (a *app) viewRemoveCommand(t *target) *cobra.Command {

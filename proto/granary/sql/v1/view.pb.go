@@ -133,20 +133,26 @@ type Progress struct {
 	Rows uint64 `protobuf:"varint,2,opt,name=rows,proto3" json:"rows,omitempty"`
 	// Messages in open windows.
 	Pending uint64 `protobuf:"varint,3,opt,name=pending,proto3" json:"pending,omitempty"`
-	// Messages skipped because their event time was before the watermark.
+	// Messages skipped because their window had closed.
 	Late uint64 `protobuf:"varint,4,opt,name=late,proto3" json:"late,omitempty"`
 	// Messages skipped because their event time was before 1970 or over 10 minutes ahead.
 	OutOfRange uint64 `protobuf:"varint,5,opt,name=out_of_range,json=outOfRange,proto3" json:"out_of_range,omitempty"`
 	// Messages skipped to end a feedback loop.
 	Looped uint64 `protobuf:"varint,6,opt,name=looped,proto3" json:"looped,omitempty"`
-	// Ranges of a shard's history that expired before they were read.
+	// Ranges of a shard's history from which retention removed messages that were needed.
 	Gaps uint64 `protobuf:"varint,7,opt,name=gaps,proto3" json:"gaps,omitempty"`
-	// End of the last closed window.
+	// All windows up to this time are closed.
 	Watermark *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=watermark,proto3" json:"watermark,omitempty"`
 	// Journal time of the last message read.
 	LastMessageTime *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=last_message_time,json=lastMessageTime,proto3" json:"last_message_time,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Messages known to have expired, or to have been removed from an open window. Gaps may hide more.
+	Missed uint64 `protobuf:"varint,10,opt,name=missed,proto3" json:"missed,omitempty"`
+	// Messages skipped after SkipViewRows, because the statement failed on them.
+	Bad uint64 `protobuf:"varint,11,opt,name=bad,proto3" json:"bad,omitempty"`
+	// Names the last of them, with its error.
+	LastBad       string `protobuf:"bytes,12,opt,name=last_bad,json=lastBad,proto3" json:"last_bad,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Progress) Reset() {
@@ -242,6 +248,27 @@ func (x *Progress) GetLastMessageTime() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *Progress) GetMissed() uint64 {
+	if x != nil {
+		return x.Missed
+	}
+	return 0
+}
+
+func (x *Progress) GetBad() uint64 {
+	if x != nil {
+		return x.Bad
+	}
+	return 0
+}
+
+func (x *Progress) GetLastBad() string {
+	if x != nil {
+		return x.LastBad
+	}
+	return ""
+}
+
 // View is a durable continuous query.
 type View struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -252,7 +279,9 @@ type View struct {
 	// Committed progress.
 	Progress *Progress `protobuf:"bytes,3,opt,name=progress,proto3" json:"progress,omitempty"`
 	// Why the view is failing, or empty. The cluster keeps retrying.
-	Error         string `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
+	Error string `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
+	// True if the view skips every row that makes its statement fail.
+	SkipsBadRows  bool `protobuf:"varint,5,opt,name=skips_bad_rows,json=skipsBadRows,proto3" json:"skips_bad_rows,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -313,6 +342,13 @@ func (x *View) GetError() string {
 		return x.Error
 	}
 	return ""
+}
+
+func (x *View) GetSkipsBadRows() bool {
+	if x != nil {
+		return x.SkipsBadRows
+	}
+	return false
 }
 
 // FollowRequest starts a continuous query.
@@ -728,6 +764,98 @@ func (x *GetViewResponse) GetView() *View {
 	return nil
 }
 
+// SkipViewRowsRequest names a view.
+type SkipViewRowsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// View name.
+	View string `protobuf:"bytes,1,opt,name=view,proto3" json:"view,omitempty"`
+	// Also skips future bad rows. Otherwise the view must be failing, and skips only until it has caught up.
+	Always        bool `protobuf:"varint,2,opt,name=always,proto3" json:"always,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SkipViewRowsRequest) Reset() {
+	*x = SkipViewRowsRequest{}
+	mi := &file_granary_sql_v1_view_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SkipViewRowsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SkipViewRowsRequest) ProtoMessage() {}
+
+func (x *SkipViewRowsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_sql_v1_view_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SkipViewRowsRequest.ProtoReflect.Descriptor instead.
+func (*SkipViewRowsRequest) Descriptor() ([]byte, []int) {
+	return file_granary_sql_v1_view_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *SkipViewRowsRequest) GetView() string {
+	if x != nil {
+		return x.View
+	}
+	return ""
+}
+
+func (x *SkipViewRowsRequest) GetAlways() bool {
+	if x != nil {
+		return x.Always
+	}
+	return false
+}
+
+// SkipViewRowsResponse is empty.
+type SkipViewRowsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SkipViewRowsResponse) Reset() {
+	*x = SkipViewRowsResponse{}
+	mi := &file_granary_sql_v1_view_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SkipViewRowsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SkipViewRowsResponse) ProtoMessage() {}
+
+func (x *SkipViewRowsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_sql_v1_view_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SkipViewRowsResponse.ProtoReflect.Descriptor instead.
+func (*SkipViewRowsResponse) Descriptor() ([]byte, []int) {
+	return file_granary_sql_v1_view_proto_rawDescGZIP(), []int{12}
+}
+
 // DeleteViewRequest names a view.
 type DeleteViewRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -739,7 +867,7 @@ type DeleteViewRequest struct {
 
 func (x *DeleteViewRequest) Reset() {
 	*x = DeleteViewRequest{}
-	mi := &file_granary_sql_v1_view_proto_msgTypes[11]
+	mi := &file_granary_sql_v1_view_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -751,7 +879,7 @@ func (x *DeleteViewRequest) String() string {
 func (*DeleteViewRequest) ProtoMessage() {}
 
 func (x *DeleteViewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_sql_v1_view_proto_msgTypes[11]
+	mi := &file_granary_sql_v1_view_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -764,7 +892,7 @@ func (x *DeleteViewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteViewRequest.ProtoReflect.Descriptor instead.
 func (*DeleteViewRequest) Descriptor() ([]byte, []int) {
-	return file_granary_sql_v1_view_proto_rawDescGZIP(), []int{11}
+	return file_granary_sql_v1_view_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *DeleteViewRequest) GetView() string {
@@ -783,7 +911,7 @@ type DeleteViewResponse struct {
 
 func (x *DeleteViewResponse) Reset() {
 	*x = DeleteViewResponse{}
-	mi := &file_granary_sql_v1_view_proto_msgTypes[12]
+	mi := &file_granary_sql_v1_view_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -795,7 +923,7 @@ func (x *DeleteViewResponse) String() string {
 func (*DeleteViewResponse) ProtoMessage() {}
 
 func (x *DeleteViewResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_sql_v1_view_proto_msgTypes[12]
+	mi := &file_granary_sql_v1_view_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -808,7 +936,7 @@ func (x *DeleteViewResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteViewResponse.ProtoReflect.Descriptor instead.
 func (*DeleteViewResponse) Descriptor() ([]byte, []int) {
-	return file_granary_sql_v1_view_proto_rawDescGZIP(), []int{12}
+	return file_granary_sql_v1_view_proto_rawDescGZIP(), []int{14}
 }
 
 var File_granary_sql_v1_view_proto protoreflect.FileDescriptor
@@ -825,7 +953,7 @@ const file_granary_sql_v1_view_proto_rawDesc = "" +
 	"\x06window\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\x06window\x125\n" +
 	"\blateness\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\blateness\x121\n" +
 	"\x06settle\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\x06settle\x12-\n" +
-	"\x04idle\x18\a \x01(\v2\x19.google.protobuf.DurationR\x04idle\"\xb8\x02\n" +
+	"\x04idle\x18\a \x01(\v2\x19.google.protobuf.DurationR\x04idle\"\xfd\x02\n" +
 	"\bProgress\x12\x1a\n" +
 	"\bmessages\x18\x01 \x01(\x04R\bmessages\x12\x12\n" +
 	"\x04rows\x18\x02 \x01(\x04R\x04rows\x12\x18\n" +
@@ -836,12 +964,17 @@ const file_granary_sql_v1_view_proto_rawDesc = "" +
 	"\x06looped\x18\x06 \x01(\x04R\x06looped\x12\x12\n" +
 	"\x04gaps\x18\a \x01(\x04R\x04gaps\x128\n" +
 	"\twatermark\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\twatermark\x12F\n" +
-	"\x11last_message_time\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\x0flastMessageTime\"\x9d\x01\n" +
+	"\x11last_message_time\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\x0flastMessageTime\x12\x16\n" +
+	"\x06missed\x18\n" +
+	" \x01(\x04R\x06missed\x12\x10\n" +
+	"\x03bad\x18\v \x01(\x04R\x03bad\x12\x19\n" +
+	"\blast_bad\x18\f \x01(\tR\alastBad\"\xc3\x01\n" +
 	"\x04View\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x125\n" +
 	"\x05query\x18\x02 \x01(\v2\x1f.granary.sql.v1.ContinuousQueryR\x05query\x124\n" +
 	"\bprogress\x18\x03 \x01(\v2\x18.granary.sql.v1.ProgressR\bprogress\x12\x14\n" +
-	"\x05error\x18\x04 \x01(\tR\x05error\"y\n" +
+	"\x05error\x18\x04 \x01(\tR\x05error\x12$\n" +
+	"\x0eskips_bad_rows\x18\x05 \x01(\bR\fskipsBadRows\"y\n" +
 	"\rFollowRequest\x125\n" +
 	"\x05query\x18\x01 \x01(\v2\x1f.granary.sql.v1.ContinuousQueryR\x05query\x121\n" +
 	"\x05start\x18\x02 \x01(\v2\x1b.granary.messaging.v1.StartR\x05start\"\xa1\x01\n" +
@@ -862,16 +995,21 @@ const file_granary_sql_v1_view_proto_rawDesc = "" +
 	"\x0eGetViewRequest\x12\x12\n" +
 	"\x04view\x18\x01 \x01(\tR\x04view\";\n" +
 	"\x0fGetViewResponse\x12(\n" +
-	"\x04view\x18\x01 \x01(\v2\x14.granary.sql.v1.ViewR\x04view\"'\n" +
+	"\x04view\x18\x01 \x01(\v2\x14.granary.sql.v1.ViewR\x04view\"A\n" +
+	"\x13SkipViewRowsRequest\x12\x12\n" +
+	"\x04view\x18\x01 \x01(\tR\x04view\x12\x16\n" +
+	"\x06always\x18\x02 \x01(\bR\x06always\"\x16\n" +
+	"\x14SkipViewRowsResponse\"'\n" +
 	"\x11DeleteViewRequest\x12\x12\n" +
 	"\x04view\x18\x01 \x01(\tR\x04view\"\x14\n" +
-	"\x12DeleteViewResponse2\xa0\x03\n" +
+	"\x12DeleteViewResponse2\xfb\x03\n" +
 	"\vViewService\x12I\n" +
 	"\x06Follow\x12\x1d.granary.sql.v1.FollowRequest\x1a\x1e.granary.sql.v1.FollowResponse0\x01\x12S\n" +
 	"\n" +
 	"CreateView\x12!.granary.sql.v1.CreateViewRequest\x1a\".granary.sql.v1.CreateViewResponse\x12P\n" +
 	"\tListViews\x12 .granary.sql.v1.ListViewsRequest\x1a!.granary.sql.v1.ListViewsResponse\x12J\n" +
-	"\aGetView\x12\x1e.granary.sql.v1.GetViewRequest\x1a\x1f.granary.sql.v1.GetViewResponse\x12S\n" +
+	"\aGetView\x12\x1e.granary.sql.v1.GetViewRequest\x1a\x1f.granary.sql.v1.GetViewResponse\x12Y\n" +
+	"\fSkipViewRows\x12#.granary.sql.v1.SkipViewRowsRequest\x1a$.granary.sql.v1.SkipViewRowsResponse\x12S\n" +
 	"\n" +
 	"DeleteView\x12!.granary.sql.v1.DeleteViewRequest\x1a\".granary.sql.v1.DeleteViewResponseB;Z9github.com/granary-dev/granary/proto/granary/sql/v1;sqlv1b\x06proto3"
 
@@ -887,7 +1025,7 @@ func file_granary_sql_v1_view_proto_rawDescGZIP() []byte {
 	return file_granary_sql_v1_view_proto_rawDescData
 }
 
-var file_granary_sql_v1_view_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
+var file_granary_sql_v1_view_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_granary_sql_v1_view_proto_goTypes = []any{
 	(*ContinuousQuery)(nil),       // 0: granary.sql.v1.ContinuousQuery
 	(*Progress)(nil),              // 1: granary.sql.v1.Progress
@@ -900,46 +1038,50 @@ var file_granary_sql_v1_view_proto_goTypes = []any{
 	(*ListViewsResponse)(nil),     // 8: granary.sql.v1.ListViewsResponse
 	(*GetViewRequest)(nil),        // 9: granary.sql.v1.GetViewRequest
 	(*GetViewResponse)(nil),       // 10: granary.sql.v1.GetViewResponse
-	(*DeleteViewRequest)(nil),     // 11: granary.sql.v1.DeleteViewRequest
-	(*DeleteViewResponse)(nil),    // 12: granary.sql.v1.DeleteViewResponse
-	(*Parameter)(nil),             // 13: granary.sql.v1.Parameter
-	(*durationpb.Duration)(nil),   // 14: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 15: google.protobuf.Timestamp
-	(*v1.Start)(nil),              // 16: granary.messaging.v1.Start
-	(*Column)(nil),                // 17: granary.sql.v1.Column
-	(*Row)(nil),                   // 18: granary.sql.v1.Row
+	(*SkipViewRowsRequest)(nil),   // 11: granary.sql.v1.SkipViewRowsRequest
+	(*SkipViewRowsResponse)(nil),  // 12: granary.sql.v1.SkipViewRowsResponse
+	(*DeleteViewRequest)(nil),     // 13: granary.sql.v1.DeleteViewRequest
+	(*DeleteViewResponse)(nil),    // 14: granary.sql.v1.DeleteViewResponse
+	(*Parameter)(nil),             // 15: granary.sql.v1.Parameter
+	(*durationpb.Duration)(nil),   // 16: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 17: google.protobuf.Timestamp
+	(*v1.Start)(nil),              // 18: granary.messaging.v1.Start
+	(*Column)(nil),                // 19: granary.sql.v1.Column
+	(*Row)(nil),                   // 20: granary.sql.v1.Row
 }
 var file_granary_sql_v1_view_proto_depIdxs = []int32{
-	13, // 0: granary.sql.v1.ContinuousQuery.parameters:type_name -> granary.sql.v1.Parameter
-	14, // 1: granary.sql.v1.ContinuousQuery.window:type_name -> google.protobuf.Duration
-	14, // 2: granary.sql.v1.ContinuousQuery.lateness:type_name -> google.protobuf.Duration
-	14, // 3: granary.sql.v1.ContinuousQuery.settle:type_name -> google.protobuf.Duration
-	14, // 4: granary.sql.v1.ContinuousQuery.idle:type_name -> google.protobuf.Duration
-	15, // 5: granary.sql.v1.Progress.watermark:type_name -> google.protobuf.Timestamp
-	15, // 6: granary.sql.v1.Progress.last_message_time:type_name -> google.protobuf.Timestamp
+	15, // 0: granary.sql.v1.ContinuousQuery.parameters:type_name -> granary.sql.v1.Parameter
+	16, // 1: granary.sql.v1.ContinuousQuery.window:type_name -> google.protobuf.Duration
+	16, // 2: granary.sql.v1.ContinuousQuery.lateness:type_name -> google.protobuf.Duration
+	16, // 3: granary.sql.v1.ContinuousQuery.settle:type_name -> google.protobuf.Duration
+	16, // 4: granary.sql.v1.ContinuousQuery.idle:type_name -> google.protobuf.Duration
+	17, // 5: granary.sql.v1.Progress.watermark:type_name -> google.protobuf.Timestamp
+	17, // 6: granary.sql.v1.Progress.last_message_time:type_name -> google.protobuf.Timestamp
 	0,  // 7: granary.sql.v1.View.query:type_name -> granary.sql.v1.ContinuousQuery
 	1,  // 8: granary.sql.v1.View.progress:type_name -> granary.sql.v1.Progress
 	0,  // 9: granary.sql.v1.FollowRequest.query:type_name -> granary.sql.v1.ContinuousQuery
-	16, // 10: granary.sql.v1.FollowRequest.start:type_name -> granary.messaging.v1.Start
-	17, // 11: granary.sql.v1.FollowResponse.columns:type_name -> granary.sql.v1.Column
-	18, // 12: granary.sql.v1.FollowResponse.rows:type_name -> granary.sql.v1.Row
+	18, // 10: granary.sql.v1.FollowRequest.start:type_name -> granary.messaging.v1.Start
+	19, // 11: granary.sql.v1.FollowResponse.columns:type_name -> granary.sql.v1.Column
+	20, // 12: granary.sql.v1.FollowResponse.rows:type_name -> granary.sql.v1.Row
 	1,  // 13: granary.sql.v1.FollowResponse.progress:type_name -> granary.sql.v1.Progress
 	0,  // 14: granary.sql.v1.CreateViewRequest.query:type_name -> granary.sql.v1.ContinuousQuery
-	16, // 15: granary.sql.v1.CreateViewRequest.start:type_name -> granary.messaging.v1.Start
+	18, // 15: granary.sql.v1.CreateViewRequest.start:type_name -> granary.messaging.v1.Start
 	2,  // 16: granary.sql.v1.ListViewsResponse.views:type_name -> granary.sql.v1.View
 	2,  // 17: granary.sql.v1.GetViewResponse.view:type_name -> granary.sql.v1.View
 	3,  // 18: granary.sql.v1.ViewService.Follow:input_type -> granary.sql.v1.FollowRequest
 	5,  // 19: granary.sql.v1.ViewService.CreateView:input_type -> granary.sql.v1.CreateViewRequest
 	7,  // 20: granary.sql.v1.ViewService.ListViews:input_type -> granary.sql.v1.ListViewsRequest
 	9,  // 21: granary.sql.v1.ViewService.GetView:input_type -> granary.sql.v1.GetViewRequest
-	11, // 22: granary.sql.v1.ViewService.DeleteView:input_type -> granary.sql.v1.DeleteViewRequest
-	4,  // 23: granary.sql.v1.ViewService.Follow:output_type -> granary.sql.v1.FollowResponse
-	6,  // 24: granary.sql.v1.ViewService.CreateView:output_type -> granary.sql.v1.CreateViewResponse
-	8,  // 25: granary.sql.v1.ViewService.ListViews:output_type -> granary.sql.v1.ListViewsResponse
-	10, // 26: granary.sql.v1.ViewService.GetView:output_type -> granary.sql.v1.GetViewResponse
-	12, // 27: granary.sql.v1.ViewService.DeleteView:output_type -> granary.sql.v1.DeleteViewResponse
-	23, // [23:28] is the sub-list for method output_type
-	18, // [18:23] is the sub-list for method input_type
+	11, // 22: granary.sql.v1.ViewService.SkipViewRows:input_type -> granary.sql.v1.SkipViewRowsRequest
+	13, // 23: granary.sql.v1.ViewService.DeleteView:input_type -> granary.sql.v1.DeleteViewRequest
+	4,  // 24: granary.sql.v1.ViewService.Follow:output_type -> granary.sql.v1.FollowResponse
+	6,  // 25: granary.sql.v1.ViewService.CreateView:output_type -> granary.sql.v1.CreateViewResponse
+	8,  // 26: granary.sql.v1.ViewService.ListViews:output_type -> granary.sql.v1.ListViewsResponse
+	10, // 27: granary.sql.v1.ViewService.GetView:output_type -> granary.sql.v1.GetViewResponse
+	12, // 28: granary.sql.v1.ViewService.SkipViewRows:output_type -> granary.sql.v1.SkipViewRowsResponse
+	14, // 29: granary.sql.v1.ViewService.DeleteView:output_type -> granary.sql.v1.DeleteViewResponse
+	24, // [24:30] is the sub-list for method output_type
+	18, // [18:24] is the sub-list for method input_type
 	18, // [18:18] is the sub-list for extension type_name
 	18, // [18:18] is the sub-list for extension extendee
 	0,  // [0:18] is the sub-list for field type_name
@@ -957,7 +1099,7 @@ func file_granary_sql_v1_view_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_sql_v1_view_proto_rawDesc), len(file_granary_sql_v1_view_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   13,
+			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

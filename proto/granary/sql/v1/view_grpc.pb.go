@@ -19,11 +19,12 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	ViewService_Follow_FullMethodName     = "/granary.sql.v1.ViewService/Follow"
-	ViewService_CreateView_FullMethodName = "/granary.sql.v1.ViewService/CreateView"
-	ViewService_ListViews_FullMethodName  = "/granary.sql.v1.ViewService/ListViews"
-	ViewService_GetView_FullMethodName    = "/granary.sql.v1.ViewService/GetView"
-	ViewService_DeleteView_FullMethodName = "/granary.sql.v1.ViewService/DeleteView"
+	ViewService_Follow_FullMethodName       = "/granary.sql.v1.ViewService/Follow"
+	ViewService_CreateView_FullMethodName   = "/granary.sql.v1.ViewService/CreateView"
+	ViewService_ListViews_FullMethodName    = "/granary.sql.v1.ViewService/ListViews"
+	ViewService_GetView_FullMethodName      = "/granary.sql.v1.ViewService/GetView"
+	ViewService_SkipViewRows_FullMethodName = "/granary.sql.v1.ViewService/SkipViewRows"
+	ViewService_DeleteView_FullMethodName   = "/granary.sql.v1.ViewService/DeleteView"
 )
 
 // ViewServiceClient is the client API for ViewService service.
@@ -40,6 +41,8 @@ type ViewServiceClient interface {
 	ListViews(ctx context.Context, in *ListViewsRequest, opts ...grpc.CallOption) (*ListViewsResponse, error)
 	// GetView returns one view.
 	GetView(ctx context.Context, in *GetViewRequest, opts ...grpc.CallOption) (*GetViewResponse, error)
+	// SkipViewRows lets a view go on without the rows that make its statement fail.
+	SkipViewRows(ctx context.Context, in *SkipViewRowsRequest, opts ...grpc.CallOption) (*SkipViewRowsResponse, error)
 	// DeleteView stops a view. Its topic stays.
 	DeleteView(ctx context.Context, in *DeleteViewRequest, opts ...grpc.CallOption) (*DeleteViewResponse, error)
 }
@@ -101,6 +104,16 @@ func (c *viewServiceClient) GetView(ctx context.Context, in *GetViewRequest, opt
 	return out, nil
 }
 
+func (c *viewServiceClient) SkipViewRows(ctx context.Context, in *SkipViewRowsRequest, opts ...grpc.CallOption) (*SkipViewRowsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SkipViewRowsResponse)
+	err := c.cc.Invoke(ctx, ViewService_SkipViewRows_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *viewServiceClient) DeleteView(ctx context.Context, in *DeleteViewRequest, opts ...grpc.CallOption) (*DeleteViewResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(DeleteViewResponse)
@@ -125,6 +138,8 @@ type ViewServiceServer interface {
 	ListViews(context.Context, *ListViewsRequest) (*ListViewsResponse, error)
 	// GetView returns one view.
 	GetView(context.Context, *GetViewRequest) (*GetViewResponse, error)
+	// SkipViewRows lets a view go on without the rows that make its statement fail.
+	SkipViewRows(context.Context, *SkipViewRowsRequest) (*SkipViewRowsResponse, error)
 	// DeleteView stops a view. Its topic stays.
 	DeleteView(context.Context, *DeleteViewRequest) (*DeleteViewResponse, error)
 	mustEmbedUnimplementedViewServiceServer()
@@ -148,6 +163,9 @@ func (UnimplementedViewServiceServer) ListViews(context.Context, *ListViewsReque
 }
 func (UnimplementedViewServiceServer) GetView(context.Context, *GetViewRequest) (*GetViewResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetView not implemented")
+}
+func (UnimplementedViewServiceServer) SkipViewRows(context.Context, *SkipViewRowsRequest) (*SkipViewRowsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SkipViewRows not implemented")
 }
 func (UnimplementedViewServiceServer) DeleteView(context.Context, *DeleteViewRequest) (*DeleteViewResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DeleteView not implemented")
@@ -238,6 +256,24 @@ func _ViewService_GetView_Handler(srv interface{}, ctx context.Context, dec func
 	return interceptor(ctx, in, info, handler)
 }
 
+func _ViewService_SkipViewRows_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SkipViewRowsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ViewServiceServer).SkipViewRows(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ViewService_SkipViewRows_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ViewServiceServer).SkipViewRows(ctx, req.(*SkipViewRowsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _ViewService_DeleteView_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(DeleteViewRequest)
 	if err := dec(in); err != nil {
@@ -274,6 +310,10 @@ var ViewService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "GetView",
 			Handler:    _ViewService_GetView_Handler,
+		},
+		{
+			MethodName: "SkipViewRows",
+			Handler:    _ViewService_SkipViewRows_Handler,
 		},
 		{
 			MethodName: "DeleteView",

@@ -24,6 +24,59 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// Skip says whether a view skips the rows that make its statement fail.
+type Skip int32
+
+const (
+	// The view stops at them.
+	Skip_SKIP_UNSPECIFIED Skip = 0
+	// Until the view has caught up.
+	Skip_SKIP_BACKLOG Skip = 1
+	// From now on.
+	Skip_SKIP_ALWAYS Skip = 2
+)
+
+// Enum value maps for Skip.
+var (
+	Skip_name = map[int32]string{
+		0: "SKIP_UNSPECIFIED",
+		1: "SKIP_BACKLOG",
+		2: "SKIP_ALWAYS",
+	}
+	Skip_value = map[string]int32{
+		"SKIP_UNSPECIFIED": 0,
+		"SKIP_BACKLOG":     1,
+		"SKIP_ALWAYS":      2,
+	}
+)
+
+func (x Skip) Enum() *Skip {
+	p := new(Skip)
+	*p = x
+	return p
+}
+
+func (x Skip) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Skip) Descriptor() protoreflect.EnumDescriptor {
+	return file_granary_view_v1_view_proto_enumTypes[0].Descriptor()
+}
+
+func (Skip) Type() protoreflect.EnumType {
+	return &file_granary_view_v1_view_proto_enumTypes[0]
+}
+
+func (x Skip) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Skip.Descriptor instead.
+func (Skip) EnumDescriptor() ([]byte, []int) {
+	return file_granary_view_v1_view_proto_rawDescGZIP(), []int{0}
+}
+
 // Registry is the state of the grain that holds all definitions.
 type Registry struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -95,7 +148,9 @@ type Definition struct {
 	// Receives the rows.
 	Output *v11.Topic `protobuf:"bytes,6,opt,name=output,proto3" json:"output,omitempty"`
 	// Starting point.
-	Start         *v12.Seek `protobuf:"bytes,7,opt,name=start,proto3" json:"start,omitempty"`
+	Start *v12.Seek `protobuf:"bytes,7,opt,name=start,proto3" json:"start,omitempty"`
+	// For each shard, the last entry from which latest-per-key retention had removed messages at the creation.
+	Superseded    []uint64 `protobuf:"varint,8,rep,packed,name=superseded,proto3" json:"superseded,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -175,6 +230,13 @@ func (x *Definition) GetOutput() *v11.Topic {
 func (x *Definition) GetStart() *v12.Seek {
 	if x != nil {
 		return x.Start
+	}
+	return nil
+}
+
+func (x *Definition) GetSuperseded() []uint64 {
+	if x != nil {
+		return x.Superseded
 	}
 	return nil
 }
@@ -287,7 +349,11 @@ type Checkpoint struct {
 	// For each shard, a position before all messages of open windows.
 	Oldest []*v12.Point `protobuf:"bytes,2,rep,name=oldest,proto3" json:"oldest,omitempty"`
 	// Counters and the watermark.
-	Progress      *v1.Progress `protobuf:"bytes,3,opt,name=progress,proto3" json:"progress,omitempty"`
+	Progress *v1.Progress `protobuf:"bytes,3,opt,name=progress,proto3" json:"progress,omitempty"`
+	// Starts of the closed windows after the watermark, in Unix nanoseconds. Needs cluster version 5.
+	ClosedAhead []int64 `protobuf:"varint,4,rep,packed,name=closed_ahead,json=closedAhead,proto3" json:"closed_ahead,omitempty"`
+	// Needs cluster version 5.
+	Skip          Skip `protobuf:"varint,5,opt,name=skip,proto3,enum=granary.view.v1.Skip" json:"skip,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -341,6 +407,20 @@ func (x *Checkpoint) GetProgress() *v1.Progress {
 		return x.Progress
 	}
 	return nil
+}
+
+func (x *Checkpoint) GetClosedAhead() []int64 {
+	if x != nil {
+		return x.ClosedAhead
+	}
+	return nil
+}
+
+func (x *Checkpoint) GetSkip() Skip {
+	if x != nil {
+		return x.Skip
+	}
+	return Skip_SKIP_UNSPECIFIED
 }
 
 // Stage uploads rows that do not fit their commit.
@@ -671,7 +751,7 @@ const file_granary_view_v1_view_proto_rawDesc = "" +
 	"\x1agranary/view/v1/view.proto\x12\x0fgranary.view.v1\x1a\x1egranary/broker/v1/broker.proto\x1a granary/messaging/v1/topic.proto\x1a\x18granary/sql/v1/sql.proto\x1a\x19granary/sql/v1/view.proto\"V\n" +
 	"\bRegistry\x121\n" +
 	"\x05views\x18\x01 \x03(\v2\x1b.granary.view.v1.DefinitionR\x05views\x12\x17\n" +
-	"\alast_id\x18\x02 \x01(\x04R\x06lastId\"\xad\x02\n" +
+	"\alast_id\x18\x02 \x01(\x04R\x06lastId\"\xcd\x02\n" +
 	"\n" +
 	"Definition\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
@@ -680,7 +760,10 @@ const file_granary_view_v1_view_proto_rawDesc = "" +
 	"\x06tables\x18\x04 \x03(\v2\x15.granary.sql.v1.TableR\x06tables\x121\n" +
 	"\x05input\x18\x05 \x01(\v2\x1b.granary.messaging.v1.TopicR\x05input\x123\n" +
 	"\x06output\x18\x06 \x01(\v2\x1b.granary.messaging.v1.TopicR\x06output\x12-\n" +
-	"\x05start\x18\a \x01(\v2\x17.granary.broker.v1.SeekR\x05start\"\x8c\x02\n" +
+	"\x05start\x18\a \x01(\v2\x17.granary.broker.v1.SeekR\x05start\x12\x1e\n" +
+	"\n" +
+	"superseded\x18\b \x03(\x04R\n" +
+	"superseded\"\x8c\x02\n" +
 	"\x05State\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12;\n" +
 	"\n" +
@@ -690,12 +773,14 @@ const file_granary_view_v1_view_proto_rawDesc = "" +
 	"\x06outbox\x18\x04 \x03(\v2\x1b.granary.broker.v1.EnvelopeR\x06outbox\x12\x12\n" +
 	"\x04hops\x18\x05 \x01(\x04R\x04hops\x12\x14\n" +
 	"\x05error\x18\x06 \x01(\tR\x05error\x12\x18\n" +
-	"\astopped\x18\a \x01(\bR\astopped\"\xa8\x01\n" +
+	"\astopped\x18\a \x01(\bR\astopped\"\xf6\x01\n" +
 	"\n" +
 	"Checkpoint\x122\n" +
 	"\acursors\x18\x01 \x03(\v2\x18.granary.broker.v1.PointR\acursors\x120\n" +
 	"\x06oldest\x18\x02 \x03(\v2\x18.granary.broker.v1.PointR\x06oldest\x124\n" +
-	"\bprogress\x18\x03 \x01(\v2\x18.granary.sql.v1.ProgressR\bprogress\"z\n" +
+	"\bprogress\x18\x03 \x01(\v2\x18.granary.sql.v1.ProgressR\bprogress\x12!\n" +
+	"\fclosed_ahead\x18\x04 \x03(\x03R\vclosedAhead\x12)\n" +
+	"\x04skip\x18\x05 \x01(\x0e2\x15.granary.view.v1.SkipR\x04skip\"z\n" +
 	"\x05Stage\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x129\n" +
 	"\tenvelopes\x18\x02 \x03(\v2\x1b.granary.broker.v1.EnvelopeR\tenvelopes\x12\x1c\n" +
@@ -714,7 +799,11 @@ const file_granary_view_v1_view_proto_rawDesc = "" +
 	"\x04Stop\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\tR\x05token\"\x1c\n" +
 	"\x06Delete\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04nameB=Z;github.com/granary-dev/granary/proto/granary/view/v1;viewv1b\x06proto3"
+	"\x04name\x18\x01 \x01(\tR\x04name*?\n" +
+	"\x04Skip\x12\x14\n" +
+	"\x10SKIP_UNSPECIFIED\x10\x00\x12\x10\n" +
+	"\fSKIP_BACKLOG\x10\x01\x12\x0f\n" +
+	"\vSKIP_ALWAYS\x10\x02B=Z;github.com/granary-dev/granary/proto/granary/view/v1;viewv1b\x06proto3"
 
 var (
 	file_granary_view_v1_view_proto_rawDescOnce sync.Once
@@ -728,47 +817,50 @@ func file_granary_view_v1_view_proto_rawDescGZIP() []byte {
 	return file_granary_view_v1_view_proto_rawDescData
 }
 
+var file_granary_view_v1_view_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
 var file_granary_view_v1_view_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_granary_view_v1_view_proto_goTypes = []any{
-	(*Registry)(nil),           // 0: granary.view.v1.Registry
-	(*Definition)(nil),         // 1: granary.view.v1.Definition
-	(*State)(nil),              // 2: granary.view.v1.State
-	(*Checkpoint)(nil),         // 3: granary.view.v1.Checkpoint
-	(*Stage)(nil),              // 4: granary.view.v1.Stage
-	(*Commit)(nil),             // 5: granary.view.v1.Commit
-	(*Drain)(nil),              // 6: granary.view.v1.Drain
-	(*Fail)(nil),               // 7: granary.view.v1.Fail
-	(*Stop)(nil),               // 8: granary.view.v1.Stop
-	(*Delete)(nil),             // 9: granary.view.v1.Delete
-	(*v1.ContinuousQuery)(nil), // 10: granary.sql.v1.ContinuousQuery
-	(*v1.Table)(nil),           // 11: granary.sql.v1.Table
-	(*v11.Topic)(nil),          // 12: granary.messaging.v1.Topic
-	(*v12.Seek)(nil),           // 13: granary.broker.v1.Seek
-	(*v12.Envelope)(nil),       // 14: granary.broker.v1.Envelope
-	(*v12.Point)(nil),          // 15: granary.broker.v1.Point
-	(*v1.Progress)(nil),        // 16: granary.sql.v1.Progress
+	(Skip)(0),                  // 0: granary.view.v1.Skip
+	(*Registry)(nil),           // 1: granary.view.v1.Registry
+	(*Definition)(nil),         // 2: granary.view.v1.Definition
+	(*State)(nil),              // 3: granary.view.v1.State
+	(*Checkpoint)(nil),         // 4: granary.view.v1.Checkpoint
+	(*Stage)(nil),              // 5: granary.view.v1.Stage
+	(*Commit)(nil),             // 6: granary.view.v1.Commit
+	(*Drain)(nil),              // 7: granary.view.v1.Drain
+	(*Fail)(nil),               // 8: granary.view.v1.Fail
+	(*Stop)(nil),               // 9: granary.view.v1.Stop
+	(*Delete)(nil),             // 10: granary.view.v1.Delete
+	(*v1.ContinuousQuery)(nil), // 11: granary.sql.v1.ContinuousQuery
+	(*v1.Table)(nil),           // 12: granary.sql.v1.Table
+	(*v11.Topic)(nil),          // 13: granary.messaging.v1.Topic
+	(*v12.Seek)(nil),           // 14: granary.broker.v1.Seek
+	(*v12.Envelope)(nil),       // 15: granary.broker.v1.Envelope
+	(*v12.Point)(nil),          // 16: granary.broker.v1.Point
+	(*v1.Progress)(nil),        // 17: granary.sql.v1.Progress
 }
 var file_granary_view_v1_view_proto_depIdxs = []int32{
-	1,  // 0: granary.view.v1.Registry.views:type_name -> granary.view.v1.Definition
-	10, // 1: granary.view.v1.Definition.query:type_name -> granary.sql.v1.ContinuousQuery
-	11, // 2: granary.view.v1.Definition.tables:type_name -> granary.sql.v1.Table
-	12, // 3: granary.view.v1.Definition.input:type_name -> granary.messaging.v1.Topic
-	12, // 4: granary.view.v1.Definition.output:type_name -> granary.messaging.v1.Topic
-	13, // 5: granary.view.v1.Definition.start:type_name -> granary.broker.v1.Seek
-	3,  // 6: granary.view.v1.State.checkpoint:type_name -> granary.view.v1.Checkpoint
-	14, // 7: granary.view.v1.State.staged:type_name -> granary.broker.v1.Envelope
-	14, // 8: granary.view.v1.State.outbox:type_name -> granary.broker.v1.Envelope
-	15, // 9: granary.view.v1.Checkpoint.cursors:type_name -> granary.broker.v1.Point
-	15, // 10: granary.view.v1.Checkpoint.oldest:type_name -> granary.broker.v1.Point
-	16, // 11: granary.view.v1.Checkpoint.progress:type_name -> granary.sql.v1.Progress
-	14, // 12: granary.view.v1.Stage.envelopes:type_name -> granary.broker.v1.Envelope
-	4,  // 13: granary.view.v1.Commit.stage:type_name -> granary.view.v1.Stage
-	3,  // 14: granary.view.v1.Commit.checkpoint:type_name -> granary.view.v1.Checkpoint
-	15, // [15:15] is the sub-list for method output_type
-	15, // [15:15] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	2,  // 0: granary.view.v1.Registry.views:type_name -> granary.view.v1.Definition
+	11, // 1: granary.view.v1.Definition.query:type_name -> granary.sql.v1.ContinuousQuery
+	12, // 2: granary.view.v1.Definition.tables:type_name -> granary.sql.v1.Table
+	13, // 3: granary.view.v1.Definition.input:type_name -> granary.messaging.v1.Topic
+	13, // 4: granary.view.v1.Definition.output:type_name -> granary.messaging.v1.Topic
+	14, // 5: granary.view.v1.Definition.start:type_name -> granary.broker.v1.Seek
+	4,  // 6: granary.view.v1.State.checkpoint:type_name -> granary.view.v1.Checkpoint
+	15, // 7: granary.view.v1.State.staged:type_name -> granary.broker.v1.Envelope
+	15, // 8: granary.view.v1.State.outbox:type_name -> granary.broker.v1.Envelope
+	16, // 9: granary.view.v1.Checkpoint.cursors:type_name -> granary.broker.v1.Point
+	16, // 10: granary.view.v1.Checkpoint.oldest:type_name -> granary.broker.v1.Point
+	17, // 11: granary.view.v1.Checkpoint.progress:type_name -> granary.sql.v1.Progress
+	0,  // 12: granary.view.v1.Checkpoint.skip:type_name -> granary.view.v1.Skip
+	15, // 13: granary.view.v1.Stage.envelopes:type_name -> granary.broker.v1.Envelope
+	5,  // 14: granary.view.v1.Commit.stage:type_name -> granary.view.v1.Stage
+	4,  // 15: granary.view.v1.Commit.checkpoint:type_name -> granary.view.v1.Checkpoint
+	16, // [16:16] is the sub-list for method output_type
+	16, // [16:16] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_granary_view_v1_view_proto_init() }
@@ -781,13 +873,14 @@ func file_granary_view_v1_view_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_view_v1_view_proto_rawDesc), len(file_granary_view_v1_view_proto_rawDesc)),
-			NumEnums:      0,
+			NumEnums:      1,
 			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
 		GoTypes:           file_granary_view_v1_view_proto_goTypes,
 		DependencyIndexes: file_granary_view_v1_view_proto_depIdxs,
+		EnumInfos:         file_granary_view_v1_view_proto_enumTypes,
 		MessageInfos:      file_granary_view_v1_view_proto_msgTypes,
 	}.Build()
 	File_granary_view_v1_view_proto = out.File

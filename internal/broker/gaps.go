@@ -1,0 +1,85 @@
+package broker
+
+import (
+	"context"
+
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/cluster/routing"
+	"github.com/granary-dev/granary/internal/retention"
+	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
+	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
+)
+
+// tails returns the ends of the shards' journals, and how far their history has expired for a filter.
+func (b *Broker) tails(ctx context.Context, shards []uint64, filter routing.Filter) ([]actors.Tail, error) {
+	tails, waits := make([]actors.Tail, len(shards)), make([]func() error, len(shards))
+	for i, shard := range shards {
+		tails[i].Filter = filter
+		waits[i] = b.startRead(ctx, shard, &actors.Read{Tail: &tails[i]})
+	}
+	for _, wait := range waits {
+		if err := wait(); err != nil {
+			return nil, err
+		}
+	}
+	return tails, nil
+}
+
+func (s Source) supersededFilter() routing.Filter { return retention.Superseded(s.filter(0)) }
+
+// MergeStart returns a starting point after the history that has expired, and for each shard the last entry from which
+// messages were superseded. Only what retention removes later is a gap.
+func (b *Broker) MergeStart(ctx context.Context, s Source, start *pb.Start) (*brokerv1.Seek, []uint64, error) {
+	seek, err := b.ResolveStart(ctx, start)
+	if err != nil {
+		return nil, nil, err
+	}
+	shards := Source{}.shards(b.router.Table())[:len(seek.Points)]
+	expired, err := b.tails(ctx, shards, s.filter(0))
+	if err != nil {
+		return nil, nil, err
+	}
+	tails, err := b.tails(ctx, shards, s.supersededFilter())
+	superseded := make([]uint64, len(tails))
+	for i := range tails {
+		if superseded[i] = tails[i].Expired; seek.Points[i].Index < expired[i].Expired {
+			seek.Points[i] = &brokerv1.Point{Index: expired[i].Expired, Data: routing.AnyData}
+		}
+	}
+	return seek, superseded, err
+}
+
+// findSuperseded repeats the check of startRound, because a round may last longer than a retention pass.
+func (m *Merge) findSuperseded(ctx context.Context) error {
+	if m.source.Kind+m.source.Stream == "" || m.source.topic != nil && !compacted(m.source.topic) {
+		return nil
+	}
+	tails, err := m.broker.tails(ctx, m.source.shards(m.table), m.source.supersededFilter())
+	for i := range tails {
+		m.noteSuperseded(m.heads[i], tails[i].Expired)
+	}
+	return err
+}
+
+// noteSuperseded ignores an entry that was read before it changed, or that changed before the start.
+func (m *Merge) noteSuperseded(h *head, index uint64) {
+	known := max(m.cursors[h.shard-1].Index, m.resumed[h.shard-1].Index, h.pageEnd.GetIndex())
+	for shard := h.shard; shard != 0; shard, _, _ = m.table.Parent(shard) {
+		if shard <= uint64(len(m.Superseded)) {
+			known = max(known, m.Superseded[shard-1])
+			break
+		}
+	}
+	if index > known {
+		h.superseded = index
+	}
+}
+
+// countSuperseded counts a gap when the cursor has passed it, so that it counts once whatever the restarts.
+func (m *Merge) countSuperseded(heads []*head) {
+	for _, h := range heads {
+		if h.superseded != 0 && m.cursors[h.shard-1].Index >= h.superseded {
+			m.Gaps, h.superseded = m.Gaps+1, 0
+		}
+	}
+}
