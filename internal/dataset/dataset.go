@@ -9,6 +9,7 @@ import (
 	"io"
 	"iter"
 	"slices"
+	"sort"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -33,8 +34,12 @@ type Options struct {
 	tabular.Options
 	// AmountUnit is "major" or "minor". The default is major, unless the column's name says otherwise.
 	AmountUnit string
-	// Charges is the sign of a charge: "positive" or "negative".
+	// Charges is the sign or side of a charge: "positive", "negative", "debit" or "credit".
 	Charges string
+	// RefundIf has conditions as in Where. A transaction that meets all of them is a refund.
+	RefundIf []string
+	// Totals asks for Summary.Totals.
+	Totals bool
 	// Round allows amounts with fractions of the minor unit.
 	Round bool
 	// Scale is the highest rating. The default is 5.
@@ -48,16 +53,24 @@ type Options struct {
 type Set[T any] struct {
 	Summary
 	sorted extsort.Sorter
-	decode func(position, extsort.Record) T
+	format format[T]
 }
 
 // Summary describes a Set.
 type Summary struct {
 	Table *tabular.Table
-	// Len counts the rows in the set, Duplicates the repeats that were left out, and Bad the rejected rows.
-	Len, Duplicates, Bad int
-	// Skipped counts the rows left out on request.
-	Skipped int
+	// Rows counts the rows in the file, and Len the entries of the set. A row with a refunded amount has two.
+	Rows, Len int
+	// Duplicates counts the repeats that were left out, and Bad the rejected rows.
+	Duplicates, Bad int
+	// Skipped counts the rows left out for a missing value, and Filtered those left out by Options.Where.
+	Skipped, Filtered int
+	// Unpaid counts the failed and pending payments that were left out, by a reason such as "Status=failed".
+	Unpaid map[string]int
+	// Preview has the first entries in file order.
+	Preview []Preview
+	// Totals has the charges and refunds of each currency.
+	Totals []Total
 	// First and Last are the earliest and latest time. They are zero if the rows have no times.
 	First, Last time.Time
 }
@@ -72,6 +85,8 @@ type position struct {
 	line       int
 	time       time.Time
 	occurrence int64
+	// derived marks the second entry of a row.
+	derived bool
 }
 
 // parsed is a row in the form that is sorted.
@@ -81,6 +96,8 @@ type parsed struct {
 	id, body extsort.Record
 	// labels follow the body, but do not tell rows without an id apart.
 	labels extsort.Record
+	// unpaid is the reason why a skipped row is no payment.
+	unpaid string
 }
 
 // format is what differs between the types of rows.
@@ -90,6 +107,9 @@ type format[T any] struct {
 	// parse appends to an empty p. It returns false to skip the row.
 	parse  func(r *tabular.Row, p *parsed) bool
 	decode func(position, extsort.Record) T
+	// derive, if set, returns the time of a row's second entry. It gets what decode gets.
+	derive  func(extsort.Record) (time.Time, bool)
+	preview func(T) []Value
 }
 
 // All yields the rows. Iterations may be repeated and nested.
@@ -98,8 +118,8 @@ func (s *Set[T]) All() iter.Seq2[T, error] {
 		for data, err := range s.sorted.All() {
 			var row T
 			if r := extsort.Record(data); err == nil {
-				at, line, occurrence := r.NextInt(), r.NextInt(), r.NextInt()
-				row = s.decode(position{int(line), time.UnixMicro(at).UTC(), occurrence}, r)
+				at, line, derived, occurrence := r.NextInt(), r.NextInt(), r.NextBool(), r.NextInt()
+				row = s.format.decode(position{int(line), time.UnixMicro(at).UTC(), occurrence, derived}, r)
 			}
 			if !yield(row, err) {
 				return
@@ -129,7 +149,7 @@ func FromStream[T any](name string, in io.Reader, read Reader[T]) (set *Set[T], 
 
 // read sorts the rows twice: by id to find repeats, then by time.
 func read[T any](ctx context.Context, t *tabular.Table, o Options, f format[T]) (*Set[T], error) {
-	s := &Set[T]{Summary: Summary{Table: t}, decode: f.decode}
+	s := &Set[T]{Summary: Summary{Table: t, Unpaid: map[string]int{}}, format: f}
 	reject := func(e *tabular.RowError) error {
 		if s.Bad++; o.Reject == nil || e.NeedsOption {
 			return e
@@ -138,7 +158,7 @@ func read[T any](ctx context.Context, t *tabular.Table, o Options, f format[T]) 
 	}
 	var byID extsort.Sorter
 	defer byID.Close()
-	if err := s.parseAll(f, &byID, reject); err != nil {
+	if err := s.parseAll(&byID, reject); err != nil {
 		return nil, err
 	}
 	if err := s.addDistinct(ctx, &byID, f.idName, reject); err != nil {
@@ -148,7 +168,7 @@ func read[T any](ctx context.Context, t *tabular.Table, o Options, f format[T]) 
 	return s, nil
 }
 
-func (s *Set[T]) parseAll(f format[T], byID *extsort.Sorter, reject func(*tabular.RowError) error) error {
+func (s *Set[T]) parseAll(byID *extsort.Sorter, reject func(*tabular.RowError) error) error {
 	var p parsed
 	var record extsort.Record
 	for r, err := range s.Table.Rows() {
@@ -156,8 +176,12 @@ func (s *Set[T]) parseAll(f format[T], byID *extsort.Sorter, reject func(*tabula
 			return err
 		}
 		p = parsed{id: p.id[:0], body: p.body[:0], labels: p.labels[:0]}
-		if keep := r.Err == nil && f.parse(r, &p); r.Err != nil {
+		if s.Rows++; r.Err == nil && !s.Table.Where.Matches(r) {
+			s.Filtered++
+		} else if keep := r.Err == nil && s.format.parse(r, &p); r.Err != nil {
 			err = reject(r.Err)
+		} else if p.unpaid != "" {
+			s.Unpaid[p.unpaid]++
 		} else if !keep {
 			s.Skipped++
 		} else {
@@ -195,7 +219,7 @@ func (s *Set[T]) addDistinct(
 		case ctx.Err() != nil:
 			err = ctx.Err()
 		case occurrence == 0 || !hasID:
-			err = s.add(line, occurrence, r)
+			err = s.addRow(line, occurrence, r)
 		case bytes.Equal(r, first):
 			s.Duplicates++
 		default:
@@ -209,17 +233,30 @@ func (s *Set[T]) addDistinct(
 	return nil
 }
 
-func (s *Set[T]) add(line, occurrence int64, r extsort.Record) error {
-	micros := r.NextInt()
-	at := time.UnixMicro(micros).UTC()
-	if s.Len++; s.Len == 1 || at.Before(s.First) {
-		s.First = at
+func (s *Set[T]) addRow(line, occurrence int64, r extsort.Record) error {
+	at := position{line: int(line), time: time.UnixMicro(r.NextInt()).UTC(), occurrence: occurrence}
+	if err := s.add(at, r); err != nil || s.format.derive == nil {
+		return err
 	}
-	if at.After(s.Last) {
-		s.Last = at
+	if at.time, at.derived = s.format.derive(r); at.derived {
+		return s.add(at, r)
 	}
-	record := make(extsort.Record, 0, 256).Int(micros)
-	return s.sorted.Add(append(record.Int(line).Int(occurrence), r...))
+	return nil
+}
+
+func (s *Set[T]) add(at position, r extsort.Record) error {
+	if s.Len++; s.Len == 1 || at.time.Before(s.First) {
+		s.First = at.time
+	}
+	if at.time.After(s.Last) {
+		s.Last = at.time
+	}
+	if i := sort.Search(len(s.Preview), func(i int) bool { return s.Preview[i].Line > at.line }); i < previewRows {
+		s.Preview = slices.Insert(s.Preview, i, Preview{at.line, s.format.preview(s.format.decode(at, r))})
+		s.Preview = s.Preview[:min(len(s.Preview), previewRows)]
+	}
+	record := make(extsort.Record, 0, 256).Int(at.time.UnixMicro()).Int(int64(at.line)).Bool(at.derived)
+	return s.sorted.Add(append(record.Int(at.occurrence), r...))
 }
 
 // eventTime parses a time that the gateway will accept.

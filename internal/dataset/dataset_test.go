@@ -160,10 +160,12 @@ func TestEventFields(t *testing.T) {
 func FuzzRead(f *testing.F) {
 	f.Add("id;time;account;merchant;amount;key\n", "1;3/14/23 2:30 PM +02;\"a\";1.0;(1.234,50 €);k\n2;1684333800;a;m;1;")
 	f.Add("", `{"id":1,"time":"17 May 2023","account":"a","merchant":"m","amount":1e2,"key":1,"effects":[{}],"seq":2}`)
+	f.Add("id,time,tz,account,merchant,debit,credit,type,status,amount refunded\n",
+		"1,2023-05-17,PDT,a,m,2,,sale,paid,1\n2,2023-05-17,CET,a,m,,3 CR,refund,failed,")
 	schema := Schema{Message: new(granaryv1.HistoryRecord).ProtoReflect().Descriptor()}
 	f.Fuzz(func(t *testing.T, header, rows string) {
 		var rejects tabular.Rejects
-		o := Options{Reject: rejects.Add, Round: true}
+		o := Options{Reject: rejects.Add, Round: true, Totals: true}
 		s, err := ReadTransactions(t.Context(), strings.NewReader(header+rows), o)
 		describe(t, schema.Read, header+rows, o, func(Event) string { return "" })
 		if err != nil {

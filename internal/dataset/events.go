@@ -2,12 +2,14 @@ package dataset
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"maps"
 	"slices"
 	"time"
 
+	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/dynamicpb"
@@ -88,7 +90,7 @@ func (s *Schema) Read(ctx context.Context, in io.ReaderAt, o Options) (*Set[Even
 	c := t.Columns[len(fields):]
 	p := eventParser{Schema: s, fields: fields, key: c[0], time: c[1], id: c[2]}
 	return read(ctx, t, o, format[Event]{
-		idName: "key and id", parse: p.parse,
+		idName: "key and id", parse: p.parse, preview: p.preview,
 		decode: func(at position, r extsort.Record) Event {
 			return Event{at.line, at.time, r.NextText(), r.NextText(), []byte(r.NextText()), at.occurrence}
 		},
@@ -142,6 +144,20 @@ func (e eventParser) parse(r *tabular.Row, p *parsed) bool {
 	}
 	p.body = p.body.Text(key).Text(id).Text(string(payload))
 	return true
+}
+
+func (e eventParser) preview(event Event) (values []Value) {
+	if e.time.Present() {
+		values = append(values, Value{"time", event.Time})
+	}
+	if values = append(values, Value{"key", event.Key}); e.id.Present() {
+		values = append(values, Value{"id", event.ID})
+	}
+	var payload json.RawMessage // null if it cannot be shown, as with an Any of an unknown type
+	if m := dynamicpb.NewMessage(e.Message); proto.Unmarshal(event.Payload, m) == nil {
+		payload, _ = protojson.Marshal(m)
+	}
+	return append(values, Value{"payload", payload})
 }
 
 // firstMissing returns a column whose missing value would otherwise be taken for zero.

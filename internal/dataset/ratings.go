@@ -28,7 +28,7 @@ func (r Rating) Event() *granaryv1.Event {
 }
 
 var ratingFields = []tabular.Field{
-	{Name: "user", Aliases: []string{"userid", "customer", "customerid", "reviewerid"}},
+	{Name: "user", Key: true, Aliases: []string{"userid", "customer", "customerid", "reviewerid"}},
 	{Name: "product", Aliases: []string{"productid", "item", "itemid", "movie", "movieid", "bookid", "sku", "asin"}},
 	{Name: "rating", Aliases: []string{"stars", "starrating", "score"}},
 	{Name: "time", Aliases: append([]string{"ratedat"}, timeAliases...), Time: true},
@@ -51,6 +51,9 @@ func ReadRatings(ctx context.Context, in io.ReaderAt, o Options) (*Set[Rating], 
 		},
 		decode: func(at position, r extsort.Record) Rating {
 			return Rating{at.line, at.time, r.NextText(), r.NextText(), uint32(r.NextInt())}
+		},
+		preview: func(r Rating) []Value {
+			return []Value{{"time", r.Time}, {"user", r.User}, {"product", r.Product}, {"rating", float64(r.HalfStars) / 2}}
 		},
 	})
 }

@@ -20,6 +20,10 @@ type Field struct {
 	Optional, Omittable bool
 	// Time makes the field combine separate date, time and time zone columns.
 	Time bool
+	// Pairs are columns that are joined if no single column matches.
+	Pairs [][2]string
+	// Key makes the grain's key the last resort in a table from "granary export".
+	Key bool
 	// Explicit fields get a column only from Options.Map.
 	Explicit bool
 
@@ -35,8 +39,9 @@ type Column struct {
 
 	indexes []int
 	// These are inferred from the whole column when a value first needs them.
-	decimal, dateOrder *string
-	floatIDs           *bool
+	decimal, dateOrder   *string
+	floatIDs, unixMillis *bool
+	zone                 *zoneSource
 }
 
 // Present reports whether the field has a column or a constant.
@@ -52,11 +57,25 @@ func Normalize(name string) string {
 	}, name)
 }
 
+// Words splits a name at punctuation and at capitals, as in "amountRefunded", and returns the words in lower case.
+func Words(name string) []string {
+	var spaced strings.Builder
+	previous := ' '
+	for _, r := range name {
+		if unicode.IsUpper(r) && unicode.IsLower(previous) {
+			spaced.WriteByte(' ')
+		}
+		spaced.WriteRune(unicode.ToLower(r))
+		previous = r
+	}
+	return strings.FieldsFunc(spaced.String(), func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) })
+}
+
 // configure applies Map and Set to a copy of the fields.
 func configure(fields []Field, o Options) ([]Field, error) {
 	fields = slices.Clone(fields)
 	for _, name := range slices.Concat(slices.Sorted(maps.Keys(o.Map)), slices.Sorted(maps.Keys(o.Set))) {
-		found := findName(fieldNames(fields), name)
+		found := indexNames(fieldNames(fields)).find(name)
 		if len(found) == 0 {
 			return nil, fmt.Errorf("unknown field %q in --map or --set; the fields are %s",
 				excerpt.Of(name), List(fieldNames(fields)))
@@ -81,65 +100,114 @@ func fieldNames(fields []Field) (names []string) {
 // List joins names for a message.
 func List(names []string) string { return excerpt.Message(strings.Join(names, ", "), 600) }
 
-// findName returns the columns that best match one of the names.
-func findName(header []string, names ...string) (found []int) {
-	exact := func(s string) string { return s }
-	withoutUnit := func(s string) string {
-		s, _, _ = strings.Cut(s, "(")
-		return Normalize(s)
-	}
-	for _, form := range []func(string) string{exact, Normalize, withoutUnit} {
-		for i, column := range header {
-			if column = form(column); column != "" &&
-				slices.ContainsFunc(names, func(name string) bool { return name == column || Normalize(name) == column }) {
-				found = append(found, i)
-			}
-		}
-		if len(found) > 0 {
-			break
-		}
-	}
-	return found
-}
+// maxNameBytes limits the names that are matched loosely, because any line may be tried as the header.
+const maxNameBytes = 256
 
-// find returns the candidate columns of a field. If join is true, they are parts of one value.
-func (f Field) find(header []string) (found []int, join bool) {
-	if f.Explicit {
-		if found = findName(header, f.mapped); len(found) > 0 {
-			return found, false
+// nameIndex finds columns by their exact name, their normalized name, and that without a remark in brackets.
+type nameIndex [3]map[string][]int
+
+func indexNames(header []string) nameIndex {
+	x := nameIndex{{}, {}, {}}
+	for i, name := range header {
+		forms := [3]string{name}
+		if len(name) <= maxNameBytes {
+			bare, _, _ := strings.Cut(strings.Replace(name, " [", "(", 1), "(")
+			forms[1], forms[2] = Normalize(name), Normalize(bare)
 		}
-		return findParts(header, strings.Split(f.mapped, "+")...)
-	}
-	if f.Time {
-		for _, prefix := range []string{"", "transaction", "tx"} {
-			if found, join = findParts(header, prefix+"date", prefix+"time"); join {
-				return append(found, findName(header, prefix+"timezone")...), true
+		for level, form := range forms {
+			if form != "" {
+				x[level][form] = append(x[level][form], i)
 			}
 		}
 	}
-	if found = findName(header, f.Name); len(found) > 0 {
-		return found, false
-	}
-	for _, alias := range f.Aliases {
-		found = append(found, findName(header, alias)...)
-	}
-	slices.Sort(found)
-	return slices.Compact(found), false
+	return x
 }
 
-func findParts(header []string, names ...string) (found []int, ok bool) {
+// find returns the columns that best match a name.
+func (x nameIndex) find(name string) []int {
+	for _, level := range x {
+		if found := slices.Concat(level[name], level[Normalize(name)]); len(found) > 0 {
+			slices.Sort(found)
+			return slices.Compact(found)
+		}
+	}
+	return nil
+}
+
+// findParts returns one column for each name, or nothing.
+func (x nameIndex) findParts(names ...string) (found []int, ok bool) {
 	for i, name := range names {
-		if found = append(found, findName(header, name)...); len(found) != i+1 {
+		if found = append(found, x.find(name)...); len(found) != i+1 {
 			return nil, false
 		}
 	}
 	return found, true
 }
 
-func (t *Table) bind(fields []Field) error {
+// find returns the candidate columns of a field. If join is true, they are parts of one value.
+func (f Field) find(header nameIndex) (found []int, join bool) {
+	if f.Explicit {
+		if found = header.find(f.mapped); len(found) > 0 {
+			return found, false
+		}
+		return header.findParts(strings.Split(f.mapped, "+")...)
+	}
+	_, exported := header.findParts("key", "seq", "event_time")
+	if f.Time && exported { // where "time" is that of the journal
+		return header.find("event_time"), false
+	}
+	if f.Time {
+		for _, prefix := range []string{"", "transaction", "tx"} {
+			if found, join = header.findParts(prefix+"date", prefix+"time"); join {
+				return found, true
+			}
+		}
+	}
+	if found = header.find(f.Name); len(found) > 0 {
+		return found, false
+	}
+	for _, alias := range f.Aliases {
+		found = append(found, header.find(alias)...)
+	}
+	for _, pair := range f.Pairs {
+		if parts, ok := header.findParts(pair[:]...); ok && len(found) == 0 {
+			return parts, true
+		}
+	}
+	if f.Key && exported && len(found) == 0 {
+		return header.find("key"), false
+	}
+	slices.Sort(found)
+	return slices.Compact(found), false
+}
+
+// bind matches the fields to the header, which completes the table.
+func (t *Table) bind() (*Table, error) {
+	t.usable = slices.Clone(t.Header)
+	all := indexNames(t.Header)
+	for _, name := range t.options.Ignore {
+		if len(all.find(name)) == 0 {
+			return nil, fmt.Errorf("no column %q for --ignore; found: %s", excerpt.Of(name), List(t.Header))
+		}
+		for _, i := range all.find(name) {
+			t.usable[i] = ""
+		}
+	}
+	if err := t.bindFields(t.fields, indexNames(t.usable)); err != nil {
+		return nil, err
+	}
+	for i, c := range t.Columns {
+		if t.fields[i].Time && t.zoneOf(c).column != nil {
+			c.Name += "+" + c.zone.column.Name
+		}
+	}
+	return t, nil
+}
+
+func (t *Table) bindFields(fields []Field, header nameIndex) error {
 	var missing []Field
 	for _, f := range fields {
-		found, join := f.find(t.Header)
+		found, join := f.find(header)
 		var names []string
 		for _, i := range found {
 			names = append(names, t.Header[i])
@@ -171,13 +239,53 @@ func (t *Table) bind(fields []Field) error {
 		List(fieldNames(missing)), List(t.Header), List(fieldNames(fields)), hint)
 }
 
-// Ignored returns the columns that no field uses.
+// Ignored returns the columns that neither a field nor Where uses.
 func (t *Table) Ignored() []string {
 	names := []string{}
 	for i, name := range t.Header {
-		if name != "" && !slices.ContainsFunc(t.Columns, func(c *Column) bool { return slices.Contains(c.indexes, i) }) {
+		c := t.column(i)
+		isZone := func(of *Column) bool { return of.zone != nil && of.zone.column != nil && of.zone.column.Is(c) }
+		if name != "" && !t.isBound(i) && !slices.ContainsFunc(t.Columns, isZone) && !t.Where.Reads(c) {
 			names = append(names, name)
 		}
 	}
 	return names
+}
+
+// Spare returns the columns that have no field and that the user has not chosen to ignore. To use one, set its Field
+// and add it to Columns.
+func (t *Table) Spare() (spare []*Column) {
+	for i, name := range t.usable {
+		if name != "" && len(name) <= maxNameBytes && !t.isBound(i) {
+			spare = append(spare, t.column(i))
+		}
+	}
+	return spare
+}
+
+// Given reports whether Options.Map or Options.Set names a field.
+func (t *Table) Given(field string) bool {
+	return slices.ContainsFunc(t.fields, func(f Field) bool { return f.Name == field && f.Explicit })
+}
+
+// Parts returns the columns that c joins.
+func (t *Table) Parts(c *Column) (parts []*Column) {
+	for _, i := range c.indexes {
+		parts = append(parts, &Column{Field: c.Field, Name: t.Header[i], indexes: []int{i}})
+	}
+	return parts
+}
+
+// Join adds another column to c.
+func (c *Column) Join(other *Column) {
+	c.Name, c.indexes = c.Name+"+"+other.Name, slices.Concat(c.indexes, other.indexes)
+}
+
+// Is reports whether both read the same cells.
+func (c *Column) Is(other *Column) bool { return slices.Equal(c.indexes, other.indexes) }
+
+func (t *Table) column(i int) *Column { return &Column{Name: t.Header[i], indexes: []int{i}} }
+
+func (t *Table) isBound(i int) bool {
+	return slices.ContainsFunc(t.Columns, func(c *Column) bool { return slices.Contains(c.indexes, i) })
 }

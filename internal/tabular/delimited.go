@@ -13,6 +13,7 @@ import (
 var (
 	errOpenQuote  = errors.New("a quote is not closed")
 	errAfterQuote = errors.New(`text follows a closing quote; write a quote inside quotes as ""`)
+	errTooWide    = errors.New("more than 16,384 columns; remove unused ones, or check --delimiter")
 
 	// decoration matches the rules and row counts of SQL shells.
 	decoration = regexp.MustCompile(`^(?:[-+|,;:\s]*---[-+|,;:\s]*|\(\d+ rows?( affected)?\)|` +
@@ -23,7 +24,7 @@ var (
 // a stray one swallow the following rows. It also has no limit on the size of a row.
 type splitter struct {
 	delimiter string
-	// more returns the next line, for a quoted cell that continues there.
+	// more returns the next line, after the line break before it, for a quoted cell that continues there.
 	more func() (string, bool)
 	size int
 }
@@ -31,6 +32,9 @@ type splitter struct {
 func (s *splitter) split(cells []string, text string) ([]string, error) {
 	s.size = len(text)
 	for found := true; found; {
+		if len(cells) == maxColumns {
+			return cells, errTooWide
+		}
 		var cell string
 		if quoted, ok := strings.CutPrefix(strings.TrimLeft(text, " "), `"`); ok && s.startsCell(text) {
 			var err error
@@ -59,10 +63,10 @@ func (s *splitter) unquote(text string) (cell, rest string, err error) {
 		switch {
 		case !found:
 			text, found = s.more()
-			if s.size += len(text) + 1; !found || s.size > maxRowBytes {
+			if s.size += len(text); !found || s.size > maxRowBytes {
 				return "", "", errOpenQuote
 			}
-			b.WriteString(before + "\n")
+			b.WriteString(before)
 		case strings.HasPrefix(after, `"`):
 			b.WriteString(before + `"`)
 			text = after[1:]
@@ -73,42 +77,54 @@ func (s *splitter) unquote(text string) (cell, rest string, err error) {
 }
 
 // findHeader picks the first line with all required fields, or else the one with the most fields, then columns.
-func (t *Table) findHeader(head []string, fields []Field) {
+func (t *Table) findHeader(head []string) error {
 	delimiters := []string{",", ";", "\t", "|"}
 	if t.options.Delimiter != "" {
 		delimiters = []string{t.options.Delimiter}
 	}
 	t.delimiter = delimiters[0]
 	var best []int
+	tooWide := math.MaxInt
 	for i, text := range head {
+		if slices.Equal(best, completeHeader) {
+			break
+		}
 		for _, delimiter := range delimiters {
 			end := i + 1
 			s := splitter{delimiter: delimiter, more: func() (string, bool) {
 				end++
-				return head[min(end, len(head))-1], end <= len(head)
+				return "\n" + head[min(end, len(head))-1], end <= len(head)
 			}}
 			cells, err := s.split(nil, text)
-			if err != nil || len(cells) > maxColumns {
+			if errors.Is(err, errTooWide) {
+				tooWide = min(tooWide, i+1)
+			}
+			if err != nil {
 				continue
 			}
-			if score := t.scoreHeader(cells, fields); slices.Compare(score, best) > 0 {
+			if score := t.scoreHeader(cells); slices.Compare(score, best) > 0 {
 				best, t.Header, t.delimiter, t.headerLine = score, cells, delimiter, end
 			}
 		}
 	}
 	if len(t.options.Columns) > 0 {
 		t.Header, t.headerLine = t.options.Columns, 0
+	} else if tooWide <= max(t.headerLine, 1) && !slices.Equal(best, completeHeader) {
+		return fmt.Errorf("line %d has %w", tooWide, errTooWide)
 	}
+	return nil
 }
 
-func (t *Table) scoreHeader(cells []string, fields []Field) []int {
+var completeHeader = []int{math.MaxInt}
+
+func (t *Table) scoreHeader(cells []string) []int {
 	width := len(trimEmpty(cells))
 	if n := len(t.options.Columns); n > 0 {
 		return []int{-max(n-width, width-n)}
 	}
-	matched, complete := 0, true
-	for _, f := range fields {
-		if found, _ := f.find(cells); len(found) > 0 {
+	matched, complete, names := 0, true, indexNames(cells)
+	for _, f := range t.fields {
+		if found, _ := f.find(names); len(found) > 0 {
 			matched++
 		} else if !f.Optional && f.constant == "" {
 			complete = false
@@ -116,7 +132,7 @@ func (t *Table) scoreHeader(cells []string, fields []Field) []int {
 	}
 	// A later and wider header, as in concatenated files, must not turn the rows above it into titles.
 	if complete && matched > 1 {
-		return []int{math.MaxInt}
+		return completeHeader
 	}
 	return []int{matched, width}
 }
@@ -128,8 +144,12 @@ func trimEmpty(cells []string) []string {
 	return cells
 }
 
-func (t *Table) delimitedRows(l *lineReader, yield func(*Row) bool) error {
-	s := splitter{delimiter: t.delimiter, more: l.next}
+func (t *Table) delimitedRows(text source, yield func(*Row) bool) error {
+	l, err := t.lines(text)
+	if err != nil {
+		return err
+	}
+	s := splitter{delimiter: t.delimiter, more: l.continuation}
 	r := &Row{table: t}
 	firstWidth := 0
 	for text, ok := l.next(); ok; text, ok = l.next() {

@@ -3,7 +3,7 @@ package tabular
 import (
 	"bytes"
 	"encoding/json"
-	"fmt"
+	"errors"
 	"maps"
 	"regexp"
 	"slices"
@@ -11,10 +11,7 @@ import (
 	"unicode/utf8"
 )
 
-const (
-	maxColumns = 16384
-	maxDepth   = 4
-)
+const maxDepth = 4
 
 var (
 	jsonObject  = regexp.MustCompile(`^\{\s*("|\}|$)`)
@@ -45,44 +42,61 @@ func flatten(object []byte, prefix string, depth int, visit func(name string, va
 	return nil
 }
 
-// collectKeys reads the whole file, because a sparse member such as a fraud label may first appear on any line.
-func (t *Table) collectKeys() error {
-	l, err := t.lines()
-	if err != nil {
-		return err
-	}
-	keys := map[string]bool{}
-	for text, ok := l.next(); ok; text, ok = l.next() {
-		// jsonRows reports invalid lines.
-		_ = flatten([]byte(text), "", 1, func(name string, _ []byte) { keys[name] = true })
-		if len(keys) > maxColumns {
-			return fmt.Errorf("line %d: more than %d distinct member names; remove unused ones", l.line, maxColumns)
+// objects makes one pass over the JSON text of each row.
+type objects func(yield func(line int, text []byte) bool) error
+
+// openObjects reads the whole file, because a sparse member such as a fraud label may first appear on any line.
+func (t Table) openObjects(all objects) (*Table, error) {
+	keys, rows := map[string]bool{}, 0
+	err := all(func(line int, text []byte) bool {
+		if rows++; rows%progressRows == 0 {
+			t.progress(line)
 		}
+		// jsonRows reports invalid objects.
+		_ = flatten(text, "", 1, func(name string, _ []byte) { keys[name] = true })
+		return len(keys) <= maxColumns
+	})
+	switch {
+	case err != nil:
+		return nil, err
+	case len(keys) > maxColumns:
+		return nil, errors.New("more than 16,384 distinct member names; remove unused ones")
+	case rows == 0:
+		return nil, errEmpty
+	case len(keys) == 0:
+		return nil, errors.New("no row is a valid JSON object with members; check the file with jq")
 	}
-	if t.Header = slices.Sorted(maps.Keys(keys)); len(keys) == 0 && l.err == nil {
-		return fmt.Errorf("no line is a complete JSON object; convert the file with: jq -c '.'")
-	}
-	return l.err
+	t.Header = slices.Sorted(maps.Keys(keys))
+	t.read = func(yield func(*Row) bool) error { return t.jsonRows(all, yield) }
+	return t.bind()
 }
 
-func (t *Table) jsonRows(l *lineReader, yield func(*Row) bool) error {
-	r := &Row{table: t, Cells: make([]string, len(t.Header)), typed: make([]bool, len(t.Header))}
-	for text, ok := l.next(); ok; text, ok = l.next() {
-		if text = strings.TrimSpace(text); isBlankOrComment(text) {
-			continue
+func (t *Table) jsonLines(text source) objects {
+	return func(yield func(int, []byte) bool) error {
+		l, err := t.lines(text)
+		if err != nil {
+			return err
 		}
-		r.Line, r.Err = l.line, nil
-		clear(r.Cells)
+		for line, ok := l.next(); ok; line, ok = l.next() {
+			if line = strings.TrimSpace(line); !isBlankOrComment(line) && !yield(l.line, []byte(line)) {
+				return nil
+			}
+		}
+		return l.err
+	}
+}
+
+func (t *Table) jsonRows(all objects, yield func(*Row) bool) error {
+	r := t.newTypedRow()
+	return all(func(line int, text []byte) bool {
+		r.reset(line)
 		if text[0] != '{' {
 			r.Fail(nil, "not a JSON object")
-		} else if err := flatten([]byte(text), "", 1, r.setMember); err != nil {
+		} else if err := flatten(text, "", 1, r.setMember); err != nil {
 			r.Fail(nil, "invalid JSON: %v", err)
 		}
-		if !yield(r) {
-			return nil
-		}
-	}
-	return l.err
+		return yield(r)
+	})
 }
 
 func (r *Row) setMember(name string, value []byte) {

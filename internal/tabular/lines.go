@@ -3,11 +3,8 @@ package tabular
 import (
 	"bufio"
 	"bytes"
-	"compress/gzip"
 	"errors"
 	"fmt"
-	"io"
-	"math"
 	"strings"
 
 	"golang.org/x/text/encoding"
@@ -16,15 +13,12 @@ import (
 	"golang.org/x/text/transform"
 )
 
-const (
-	maxRowBytes = 1 << 20
-	headLines   = 100
-)
+const headLines = 100
 
 var unsupported = map[string]string{
-	"PK\x03\x04":       "an Excel workbook or ZIP archive",
-	"\xd0\xcf\x11\xe0": "an Excel workbook",
-	"PAR1\x15":         "Parquet",
+	"\xd0\xcf\x11\xe0": "an old (.xls) or encrypted Excel workbook",
+	"PK\x03\x04":       "a ZIP archive within another",
+	"\x1f\x8b":         "compressed twice",
 	"%PDF":             "a PDF",
 	"SQLite format":    "an SQLite database",
 	"\x28\xb5\x2f\xfd": "compressed with zstd",
@@ -33,38 +27,79 @@ var unsupported = map[string]string{
 	"\xff\xfe\x00\x00": "UTF-32",
 }
 
-// lineReader is one pass over the decoded lines of a file.
-type lineReader struct {
-	table   *Table
-	scanner *bufio.Scanner
-	line    int
-	err     error
+// openText opens delimited text or JSON.
+func (t Table) openText(text source) (*Table, error) {
+	in, err := t.decode(text)
+	if err != nil {
+		return nil, err
+	}
+	start, _ := in.Peek(in.Size()) // a read error recurs in the next pass
+	first := firstLine(strings.Split(strings.ReplaceAll(string(start), "\r", "\n"), "\n"))
+	switch {
+	case strings.Contains(first, "\x00"):
+		return nil, errors.New("the file is not text; save it as CSV or JSON")
+	case jsonArray.MatchString(first):
+		return t.openObjects(t.jsonDocument(text, ""))
+	case jsonObject.MatchString(first):
+		return t.openJSON(text)
+	}
+	head, err := t.head(text)
+	if err != nil {
+		return nil, err
+	} else if firstLine(head) == "" {
+		return nil, errEmpty
+	}
+	if err := t.findHeader(head); err != nil {
+		return nil, err
+	}
+	t.read = func(yield func(*Row) bool) error { return t.delimitedRows(text, yield) }
+	return t.bind()
 }
 
-func (t *Table) lines() (*lineReader, error) {
-	in := bufio.NewReaderSize(io.NewSectionReader(t.in, 0, math.MaxInt64), 1<<16)
-	if magic, _ := in.Peek(2); string(magic) == "\x1f\x8b" {
-		unzipped, err := gzip.NewReader(in)
-		if err != nil {
-			return nil, fmt.Errorf("corrupt gzip data: %w", err)
-		}
-		in = bufio.NewReader(unzipped)
+// decode starts a pass over a file as UTF-8, without its byte order mark.
+func (t *Table) decode(text source) (*bufio.Reader, error) {
+	raw, err := text()
+	if err != nil {
+		return nil, err
 	}
-	start, _ := in.Peek(16) // a read error recurs in the scanner
+	in := bufio.NewReaderSize(cancelable{t.ctx, raw}, 1<<16)
+	start, _ := in.Peek(16) // a read error recurs
 	enc, err := detectEncoding(start, t.options.Encoding)
 	if err != nil {
 		return nil, err
 	}
-	scanner := bufio.NewScanner(transform.NewReader(in, enc.NewDecoder()))
+	if enc != encoding.Nop {
+		in = bufio.NewReaderSize(transform.NewReader(in, enc.NewDecoder()), 1<<16)
+	} else if bytes.HasPrefix(start, []byte("\ufeff")) {
+		_, _ = in.Discard(len("\ufeff"))
+	}
+	return in, nil
+}
+
+// lineReader is one pass over the decoded lines of a file.
+type lineReader struct {
+	scanner *bufio.Scanner
+	line    int
+	// lineBreak ended the latest line.
+	lineBreak string
+	err       error
+}
+
+func (t *Table) lines(text source) (*lineReader, error) {
+	in, err := t.decode(text)
+	if err != nil {
+		return nil, err
+	}
+	scanner := bufio.NewScanner(in)
 	scanner.Buffer(nil, maxRowBytes)
 	scanner.Split(splitLines)
-	return &lineReader{table: t, scanner: scanner}, nil
+	return &lineReader{scanner: scanner}, nil
 }
 
 func detectEncoding(start []byte, label string) (encoding.Encoding, error) {
 	for magic, format := range unsupported {
 		if bytes.HasPrefix(start, []byte(magic)) {
-			return nil, fmt.Errorf("the file is %s; save it as CSV or JSON Lines in UTF-8, plain or gzip", format)
+			return nil, fmt.Errorf("the file is %s; extract it or save it as CSV, JSON, xlsx or Parquet", format)
 		}
 	}
 	switch {
@@ -85,7 +120,7 @@ func detectEncoding(start []byte, label string) (encoding.Encoding, error) {
 	return encoding.Nop, nil
 }
 
-// splitLines splits at LF, CRLF and CR.
+// splitLines splits after LF, CRLF and CR.
 func splitLines(data []byte, atEOF bool) (int, []byte, error) {
 	switch i := bytes.IndexAny(data, "\r\n"); {
 	case i < 0 && atEOF && len(data) > 0:
@@ -93,35 +128,38 @@ func splitLines(data []byte, atEOF bool) (int, []byte, error) {
 	case i < 0, i == len(data)-1 && !atEOF:
 		return 0, nil, nil
 	case bytes.HasPrefix(data[i:], []byte("\r\n")):
-		return i + 2, data[:i], nil
+		return i + 2, data[:i+2], nil
 	default:
-		return i + 1, data[:i], nil
+		return i + 1, data[:i+1], nil
 	}
 }
 
 func (l *lineReader) next() (string, bool) {
-	if l.line++; l.line%16384 == 0 {
-		if l.err = l.table.ctx.Err(); l.err != nil {
-			return "", false
-		}
-		if progress := l.table.options.Progress; progress != nil {
-			progress(l.line)
-		}
-	}
+	l.line++
 	ok := l.scanner.Scan()
 	switch err := l.scanner.Err(); {
 	case errors.Is(err, bufio.ErrTooLong):
 		l.err = fmt.Errorf("line %d is longer than 1 MiB; expected one row per line", l.line)
 	case err != nil:
-		l.err = fmt.Errorf("the file is truncated or unreadable after line %d: %w", l.line-1, err)
+		l.err = unreadable(l.line-1, err)
 	}
+	line := l.scanner.Text()
+	text := strings.TrimRight(line, "\r\n")
+	l.lineBreak = line[len(text):]
 	// Concatenated files have a BOM on later lines too, and DOS tools end a file with Ctrl-Z.
-	return strings.TrimSuffix(strings.TrimPrefix(l.scanner.Text(), "\ufeff"), "\x1a"), ok && l.err == nil
+	return strings.TrimSuffix(strings.TrimPrefix(text, "\ufeff"), "\x1a"), ok && l.err == nil
+}
+
+// continuation is like next, with the line break that precedes the line.
+func (l *lineReader) continuation() (string, bool) {
+	lineBreak := l.lineBreak
+	text, ok := l.next()
+	return lineBreak + text, ok
 }
 
 // head returns the lines in which the header is searched.
-func (t *Table) head() (head []string, err error) {
-	l, err := t.lines()
+func (t *Table) head(text source) (head []string, err error) {
+	l, err := t.lines(text)
 	if err != nil {
 		return nil, err
 	}

@@ -3,6 +3,7 @@ package tabular
 import (
 	"cmp"
 	"regexp"
+	"strconv"
 	"strings"
 	"unicode"
 
@@ -14,6 +15,9 @@ var (
 	pointNumber = regexp.MustCompile(
 		`^((\d+|[1-9]\d{0,2}((,\d{3})+|( \d{3})+)|[1-9]\d?(,\d\d)+,\d{3})(\.\d*)?|\.\d+)([eE][-+]?\d{1,3})?$`)
 	currencyMark = regexp.MustCompile(`^([A-Z]{3}|[A-Z]{0,2}\p{Sc}|kr|zł|Kč)$`)
+	// Excel's accounting format shows zero as a dash beside the currency.
+	accountingZero = regexp.MustCompile(`^(?:(\D+?) *[-–]|[-–] *(\D+))$`)
+	sideMark       = regexp.MustCompile(`(?i)^(?:(dr|db|cr)\.? *([^a-z].*)|(.*[^a-z])(dr|db|cr)\.?)$`)
 
 	plainMarks = strings.NewReplacer("\u00a0", " ", "\u202f", " ", "\u2009", " ", "'", " ", "’", " ", "−", "-")
 	swapMarks  = strings.NewReplacer(".", ",", ",", ".")
@@ -22,7 +26,10 @@ var (
 )
 
 // number holds the readings of a cell under each decimal mark, in Go syntax. An impossible reading is empty.
-type number struct{ point, comma, currency string }
+type number struct {
+	point, comma, currency string
+	side                   Side
+}
 
 func parseNumber(text string) (n number) {
 	if whole, fraction, found := strings.Cut(text, "."); isDigits(whole) { // the usual forms, quickly
@@ -33,6 +40,14 @@ func parseNumber(text string) (n number) {
 		}
 	}
 	text = plainMarks.Replace(width.Fold.String(text))
+	if m := accountingZero.FindStringSubmatch(text); m != nil && currencyMark.MatchString(m[1]+m[2]) {
+		return number{point: "0", comma: "0", currency: m[1] + m[2]}
+	}
+	if m := sideMark.FindStringSubmatch(text); m != nil {
+		if text, n.side = m[2]+m[3], Debit; strings.EqualFold(m[1]+m[4], "cr") {
+			n.side = Credit
+		}
+	}
 	start, end := strings.IndexAny(text, "0123456789.,"), strings.LastIndexAny(text, "0123456789.,")+1
 	if start < 0 {
 		return n
@@ -74,24 +89,77 @@ func (r *Row) Number(c *Column) string {
 	if r.table.delimiter == "," && !strings.Contains(r.cell(c), ",") {
 		fallback = "point"
 	}
-	value, _ := r.number(c, fallback)
-	return value
+	n := parseNumber(r.Text(c))
+	if n.side != NoSide {
+		n = number{}
+	}
+	return r.number(c, n, fallback, "")
 }
 
-// Amount is like Number, and also returns the currency code or symbol in the cell.
-func (r *Row) Amount(c *Column) (value, currency string) { return r.number(c, "") }
+// Side is the side of an account on which an amount is booked.
+type Side int
 
-func (r *Row) number(c *Column, fallback string) (value, currency string) {
-	n, mark := parseNumber(r.Text(c)), r.table.options.Decimal
+// The sides. A plain number has none.
+const (
+	NoSide Side = iota
+	Debit
+	Credit
+)
+
+// Amount is a cell such as "€12.50 DR".
+type Amount struct {
+	// Value is as from [Row.Number].
+	Value string
+	// Currency is the code or symbol in the cell.
+	Currency string
+	Side     Side
+}
+
+// Amount parses an amount of money. decimals returns those of the currency, given the cell's code or symbol. They
+// settle a value such as 1,500 if the rest of the column does not.
+func (r *Row) Amount(c *Column, decimals func(symbol string) int) Amount {
+	text := r.Text(c)
+	n := parseNumber(text)
+	var fallback, hint string
+	if digits := decimals(n.currency); n.isAmbiguous() {
+		asDecimal, asGroup := "point", "comma"
+		if strings.Contains(text, ",") {
+			asDecimal, asGroup = asGroup, asDecimal
+		}
+		switch {
+		case digits == 0 && (asGroup == "point" || !strings.HasSuffix(n.point, ".000")):
+			fallback = asGroup
+		case digits == 3 && asDecimal == "point" && r.table.delimiter != ";":
+			fallback = asDecimal
+		case digits == 3:
+			hint = " (the currency has three decimals, which suggests " + asDecimal + ")"
+		}
+	}
+	return Amount{r.number(c, n, fallback, hint), n.currency, n.side}
+}
+
+// Sign returns the sign of an amount, which is 0 for a bad cell too, and its side. It never fails the row.
+func (r *Row) Sign(c *Column) (int, Side) {
+	n := parseNumber(r.cell(c))
+	value, _ := strconv.ParseFloat(cmp.Or(n.point, n.comma), 64)
+	return cmp.Compare(value, 0), n.side
+}
+
+func (n number) isAmbiguous() bool { return n.point != "" && n.comma != "" && n.point != n.comma }
+
+func (r *Row) number(c *Column, n number, fallback, hint string) (value string) {
+	mark := r.table.options.Decimal
 	if r.isTyped(c) || c.Constant != "" {
 		mark = "point"
 	}
-	if mark == "" && n.point != "" && n.comma != "" && n.point != n.comma {
+	if mark == "" && n.isAmbiguous() {
 		if mark = cmp.Or(r.table.decimalMark(c), fallback); mark == "" || mark == "both" {
-			r.NeedOption(c, "could be %s or %s; pass --decimal point or --decimal comma", n.point, n.comma)
+			r.NeedOption(c, "could be %s or %s; pass --decimal point or --decimal comma%s", n.point, n.comma, hint)
 		}
 	}
 	switch value = cmp.Or(n.point, n.comma); {
+	case value == "" && r.isComposite(c):
+		r.failComposite(c)
 	case value == "":
 		r.Fail(c, "is not a number")
 	case mark == "point":
@@ -102,7 +170,7 @@ func (r *Row) number(c *Column, fallback string) (value, currency string) {
 	if value == "" {
 		r.Fail(c, "is not a number with a decimal %s", mark)
 	}
-	return cmp.Or(value, "0"), n.currency
+	return cmp.Or(value, "0")
 }
 
 // decimalMark returns what the unambiguous values of a column use: "point", "comma", "both" or "".
@@ -124,5 +192,5 @@ func (t *Table) decimalMark(c *Column) string {
 // IsNumber reports whether text is a number under either decimal mark.
 func IsNumber(text string) bool {
 	n := parseNumber(text)
-	return n.point != "" || n.comma != ""
+	return n.side == NoSide && (n.point != "" || n.comma != "")
 }

@@ -26,13 +26,23 @@ const notUTF8 = "is not UTF-8; pass the file's encoding, such as --encoding wind
 
 // Row is one data row. Its methods parse cells and record the first problem in Err.
 type Row struct {
-	// Line is where the row starts, from 1.
+	// Line is where the row starts, from 1. It increases with each row, so it counts rows where they share a line.
 	Line  int
 	Cells []string
 	Err   *RowError
 
 	table *Table
-	typed []bool // JSON values other than strings
+	typed []bool // values that the format marks as other than text
+}
+
+func (t *Table) newTypedRow() *Row {
+	return &Row{table: t, Cells: make([]string, len(t.Header)), typed: make([]bool, len(t.Header))}
+}
+
+func (r *Row) reset(line int) {
+	r.Line, r.Err = line, nil
+	clear(r.Cells)
+	clear(r.typed)
 }
 
 // Fail marks the row as bad. With a column, the message continues a sentence that starts with the cell's value.
@@ -117,13 +127,8 @@ func (r *Row) Name(c *Column) string {
 		return text
 	}
 	if c.floatIDs == nil {
-		c.floatIDs = new(true)
-		for v := range r.table.values(c) {
-			if isDigits(v[:1]) && !isDigits(v) && !isFloatID(v) {
-				*c.floatIDs = false
-				break
-			}
-		}
+		isOtherNumber := func(v string) bool { return isDigits(v[:1]) && !isDigits(v) && !isFloatID(v) }
+		c.floatIDs = new(!r.table.anyValue(c, isOtherNumber))
 	}
 	if *c.floatIDs {
 		return text[:len(text)-2]
@@ -143,8 +148,8 @@ func (r *Row) ID(c *Column, maxBytes int) string {
 		r.Fail(c, "contains a control character")
 	case slices.Contains(formulaErrors, id):
 		r.Fail(c, "is a spreadsheet error")
-	case r.isTyped(c) && (id[0] == '{' || id[0] == '['):
-		r.Fail(c, "is not a single value; select a member with --map %s=%s.NAME", c.Field, c.Name)
+	case r.isComposite(c):
+		r.failComposite(c)
 	case strings.Contains(id, "+") && roundedID.MatchString(id):
 		r.Fail(c, "is an id that a spreadsheet has rounded; export the column as text")
 	}
@@ -165,6 +170,14 @@ func (r *Row) Bool(c *Column) bool {
 
 func (r *Row) isTyped(c *Column) bool {
 	return r.typed != nil && len(c.indexes) == 1 && r.typed[c.indexes[0]]
+}
+
+func (r *Row) isComposite(c *Column) bool {
+	return r.isTyped(c) && strings.IndexAny(r.cell(c), "{[") == 0
+}
+
+func (r *Row) failComposite(c *Column) {
+	r.Fail(c, "is not a single value; select a member with --map %s=%s.NAME", c.Field, c.Name)
 }
 
 func isFloatID(s string) bool {

@@ -19,8 +19,10 @@ func asID(r *Row, c *Column) string   { return r.ID(c, 16) }
 func asTime(r *Row, c *Column) string { return r.Time(c).Format("2006-01-02 15:04:05.999999") }
 
 func asAmount(r *Row, c *Column) string {
-	value, currency := r.Amount(c)
-	return value + currency
+	a := r.Amount(c, func(symbol string) int {
+		return map[string]int{"": 2, "€": 2, "EUR": 2, "$": 2, "JPY": 0, "KWD": 3}[symbol]
+	})
+	return a.Value + a.Currency + []string{"", " debit", " credit"}[a.Side]
 }
 
 // check reads the field v. It wants its values joined by "|", or after "!" a part of the first error.
@@ -69,7 +71,7 @@ func TestLayouts(t *testing.T) {
 		check(t, file, Options{}, asID, "007|é")
 	}
 	for file, want := range map[string]string{
-		"": "empty", "PK\x03\x04": "Excel", `[{"k":1}]`: "JSON array", zipped.String()[:zipped.Len()-4]: "truncated",
+		"": "empty", "PK\x03\x04": "truncated", "\xd0\xcf\x11\xe0": ".xls", zipped.String()[:zipped.Len()-4]: "truncated",
 		"k,w\n": "found: k, w; wanted: k, v", "k,v,v\n": "several columns", "1,2\n": "--columns",
 		"k,v\n1,12,50\n": "line 2: the header has 2", "k,v,x\n1,2\n": "line 2: the header has 3",
 		plain + "k,v,x\n1,2,3\n": "line 4", "k,v\n1,\"a\n2,b\n": "line 2: a quote", "k,v\n1,\xe9": "--encoding",
@@ -80,6 +82,17 @@ func TestLayouts(t *testing.T) {
 	check(t, "k;H\xe4ndler\n1;a", Options{Map: map[string]string{"v": "Händler"}}, asID, "!--encoding")
 	check(t, "1;\xe9", Options{Encoding: "latin1", Columns: []string{"k", "v"}}, asID, "é")
 	check(t, `{"k":1,"a":{"b":9007199254740993}}`, Options{Map: map[string]string{"v": "a.b"}}, asID, "9007199254740993")
+}
+
+func TestLineBreaksInCells(t *testing.T) {
+	check(t, "k,v\r\n1,\"a\r\nb\"\r\n2,\"c\nd\re\"\r\n", Options{}, (*Row).Text, "a\r\nb|c\nd\re")
+}
+
+func TestColumnLimit(t *testing.T) {
+	header := "k,v" + strings.Repeat(",c", maxColumns-2)
+	check(t, header+"\n1,x"+strings.Repeat(",", maxColumns-2), Options{}, asID, "x")
+	check(t, header+",c\n1,x", Options{}, asID, "!line 1 has more than 16,384 columns")
+	check(t, "k,v\n1,x"+strings.Repeat(",", maxColumns), Options{}, asID, "!line 2: more than 16,384 columns")
 }
 
 func TestIDs(t *testing.T) {
@@ -97,12 +110,16 @@ func TestAmounts(t *testing.T) {
 		"1,234.5|1.234,5|1\u00a0234,5|1'234.5": "1234.5|1234.5|1234.5|1234.5", "1,23,456.00": "123456.00",
 		"($5.00)|5-|−5|-€5|EUR 5": "-5.00$|-5|-5|-5€|5EUR", "1.200|3,5": "1200|3.5", "1.200|3.5": "1.200|3.5",
 		"1.200": "!--decimal", "1,200|3.5|3,5": "!--decimal", "0,125": "0.125", "1.5E+3": "1.5E+3",
+		" $-   |- €": "0$|0€", "12.50 DR|20Cr.|CR $3": "12.50 debit|20 credit|3$ credit", "5 IDR|SCR 5": "5IDR|5SCR",
+		"1,500 JPY|1.500 JPY": "1500JPY|1500JPY", "500.000 JPY": "!--decimal", "1,250 KWD": "!suggests comma",
 	} {
 		check(t, column(values), Options{}, asAmount, want)
 	}
-	for _, bad := range []string{"1,2,3", "1 2", "5k", "5%", "5 CR", "--5", "12,-", "0x10", "NaN", "1-2"} {
+	for _, bad := range []string{"1,2,3", "1 2", "5k", "5%", "5 CR DR", "-", "--5", "12,-", "0x10", "NaN", "1-2"} {
 		check(t, column(bad), Options{}, asAmount, "!not a number")
 	}
+	check(t, "k,v\n1,1.250 KWD", Options{}, asAmount, "1.250KWD")
+	check(t, `{"k":1,"v":{"a":1}}`, Options{}, asAmount, "!--map v=v.NAME")
 	check(t, column("1.200"), Options{Decimal: "comma"}, asAmount, "1200")
 	check(t, column("1.25"), Options{Decimal: "comma"}, asAmount, "!decimal comma")
 	check(t, `{"k":1,"v":1.200}`, Options{}, asAmount, "1.200")
@@ -134,7 +151,11 @@ func TestTimes(t *testing.T) {
 	check(t, column("23-05-17 14:30"), Options{DateOrder: "ymd"}, asTime, want)
 	check(t, column("45063,6041666667"), Options{TimeUnit: "excel"}, asTime, want)
 	check(t, "k,Date,Time,TimeZone\n1,2023-05-17,16:30,+02:00", Options{}, asTime, want)
-	check(t, "k,Date,Time,TimeZone\n1,2023-05-17,07:30,PDT", Options{}, asTime, "!--timezone")
+	check(t, "k,Date,Time,TimeZone\n1,2023-05-17,07:30,PDT", Options{}, asTime, want)
+	check(t, column("230517143000"), Options{}, asTime, "!--time-unit ms or yymmdd")
+	check(t, column("230517143000"), Options{TimeUnit: "yymmdd"}, asTime, want)
+	check(t, column("900101000000|964982703000"), Options{}, asTime, "1998-07-10 20:03:20|2000-07-30 18:45:03")
+	check(t, "key,seq,k,time,event_time\na,1,1,2024-01-01,"+want, Options{}, asTime, want)
 	check(t, "k,Date\n1,45063.6041666667", Options{Map: map[string]string{"v": "Date"}}, asTime, want)
 	paris, _ := time.LoadLocation("Europe/Paris")
 	for text, want := range map[string]string{
@@ -150,11 +171,12 @@ func FuzzCell(f *testing.F) {
 	for _, seed := range []string{"(1.234,5 €)", "1e-3", "Wed, 17 May 23 2:30:00.5 PM +02", "20230517T1430Z", "45063.6"} {
 		f.Add(seed)
 	}
-	c := &Column{indexes: []int{0}}
 	f.Fuzz(func(t *testing.T, text string) {
-		for _, unit := range []string{"", "excel"} {
+		for _, unit := range []string{"", "excel", "yymmdd"} {
 			o := Options{Decimal: "comma", DateOrder: "dmy", TimeUnit: unit, Location: time.FixedZone("X", 3600)}
-			r := &Row{Cells: []string{text}, table: &Table{options: o, zones: map[string]*time.Location{}}}
+			table := &Table{Header: []string{text}, options: o, zones: map[string]*time.Location{}}
+			table.read = func(func(*Row) bool) error { return nil }
+			r, c := &Row{Cells: []string{text}, table: table}, table.column(0)
 			if _, ok := new(big.Rat).SetString(r.Number(c)); !ok {
 				t.Errorf("%q became %q", text, r.Number(c))
 			}
@@ -172,10 +194,10 @@ func FuzzSplit(f *testing.F) {
 		rest := file.String()
 		s := splitter{delimiter: ",", more: func() (line string, ok bool) {
 			line, rest, ok = strings.Cut(rest, "\n")
-			return line, ok
+			return "\n" + line, ok
 		}}
 		line, _ := s.more()
-		got, err := s.split(nil, line)
+		got, err := s.split(nil, line[1:])
 		if err != nil || len(got) != 2 || got[0] != strings.TrimSpace(a) || got[1] != strings.TrimSpace(b) {
 			t.Errorf("%q: got %q, %v", file.String(), got, err)
 		}

@@ -20,9 +20,7 @@ var (
 		`(?i)^(.*?)(?:T|,? +(?:at )?|[_:])(\d\d?):(\d\d)(?::(\d\d)(?:[.,](\d{1,9}))?)? *(?:([ap])\.?m\b\.?)? *(.*)$`)
 	// Oracle, Db2 and Nordic spreadsheets write 09.15.00.
 	dottedClock  = regexp.MustCompile(`^(\S{6,})[ -](\d\d?)\.(\d\d)(?:\.(\d\d))?(.*)$`)
-	zoneName     = regexp.MustCompile(`^[A-Z]\w+(/[A-Z][-+\w]+)+$`)
 	trailingYear = regexp.MustCompile(`(^| )\d{4}$`)
-	zoneOffset   = regexp.MustCompile(`^(?:UTC|GMT)?([-+])([01]?\d)(?::?([0-5]\d))?(?: [A-Z]+| \(.*\)|\[.*\])?$`)
 
 	timeUnits = map[string]time.Duration{
 		"s": time.Second, "ms": time.Millisecond, "us": time.Microsecond, "ns": 1, "excel": 24 * time.Hour,
@@ -83,54 +81,43 @@ func splitTime(text string) (date string, clock time.Duration, zone string) {
 	return strings.TrimSpace(m[1] + " " + year), clock, strings.TrimSuffix(m[7], year)
 }
 
-// inZone interprets a wall-clock time, which is passed as UTC.
-func (r *Row) inZone(c *Column, wall time.Time, zone string) time.Time {
-	location := r.table.options.Location
-	if zone == "" && location == time.UTC || strings.EqualFold(zone, "Z") || zone == "UTC" || zone == "GMT" {
-		return wall
-	}
-	if m := zoneOffset.FindStringSubmatch(zone); m != nil {
-		return wall.Add(-time.Duration(atoi(m[1]+m[2])*60+atoi(m[1]+m[3])) * time.Minute)
-	}
-	if named := r.table.namedZone(zone); named != nil {
-		location, zone = named, ""
-	}
-	// Try the offsets before and after a clock change. A repeated hour gets the first, unless the zone is named.
-	for _, days := range []int{-1, 1} {
-		_, offset := wall.AddDate(0, 0, days).In(location).Zone()
-		at := wall.Add(-time.Duration(offset) * time.Second)
-		if name, actual := at.In(location).Zone(); actual == offset && (zone == "" || zone == name) {
-			return at
-		}
-	}
-	if zone == "" {
-		r.Fail(c, "does not exist in %s, where the clocks went forward; check --timezone", location)
-	}
-	r.Fail(c, "has an unknown time zone; pass the place that uses it, such as --timezone America/New_York")
-	return wall
+// shortDate parses 240314091500, and the same without seconds or without the time of day.
+func shortDate(text string) (time.Time, bool) {
+	const layout = "060102150405"
+	wall, err := time.Parse(layout[:min(len(text), len(layout))], text)
+	return wall, err == nil && len(text) >= len("060102") && isDigits(text)
 }
 
-// namedZone returns a zone such as Europe/Paris, or nil.
-func (t *Table) namedZone(name string) *time.Location {
-	if t.zones[name] == nil && zoneName.MatchString(name) {
-		if location, err := time.LoadLocation(name); err == nil {
-			t.zones[name] = location
-		}
+// mayBeShortDates reports whether all values of a column that look like Unix milliseconds are valid dates too.
+func (t *Table) mayBeShortDates(c *Column) bool {
+	if c.unixMillis == nil {
+		c.unixMillis = new(t.anyValue(c, func(text string) bool {
+			_, ok := shortDate(text)
+			return !ok && isDigits(text)
+		}))
 	}
-	return t.zones[name]
+	return !*c.unixMillis
 }
 
 func (r *Row) numericTime(c *Column, text string) time.Time {
 	whole, _, _ := strings.Cut(text, ".")
 	unit := cmp.Or(r.table.options.TimeUnit, unitByDigits[len(whole)])
 	switch serial := atoi(whole) >= firstSerial && atoi(whole) <= lastSerial; {
+	case unit == "yymmdd":
+		wall, ok := shortDate(text)
+		if !ok {
+			r.Fail(c, "does not fit --time-unit yymmdd")
+		}
+		return r.inZone(c, wall, "")
+	case r.table.options.TimeUnit == "" && len(text) == 12 && unit == "ms" && r.table.mayBeShortDates(c):
+		r.NeedOption(c, "could be Unix milliseconds or a date with a two-digit year; pass --time-unit ms or yymmdd")
 	case unit != "":
 	case serial && strings.Contains(Normalize(c.Name), "date"): // a column called "time" may count seconds
 		unit = "excel"
-	case !serial && atoi(whole) < 1e8 && Normalize(c.Name) == "timestamp":
+	case !serial && atoi(whole) < 1e8 && Normalize(r.table.title(c)) == "timestamp":
 		unit = "s"
 	default:
-		r.Fail(c, "could be a Unix time or a spreadsheet date; pass --time-unit s, ms, us, ns or excel")
+		r.Fail(c, "could be a Unix time or a spreadsheet date; pass --time-unit s, ms, us, ns, excel or yymmdd")
 		return time.Time{}
 	}
 	n, _ := new(big.Rat).SetString(text)

@@ -65,6 +65,9 @@ func (f *File) Next() (Transaction, error) {
 	if err != nil || strconv.FormatUint(id, 10) != t.ID || t.Cents < 0 {
 		id = 1<<idBits | uint64(t.Line)
 	}
+	if t.Derived { // its charge may be numbered by the same line
+		id |= 1 << (idBits - 1)
+	}
 	return Transaction{
 		ID: id, Time: t.Time, Customer: keys.Number(t.Account), Terminal: keys.Number(t.Merchant), Cents: t.Cents,
 		Fraud: t.Fraud, Scenario: t.Scenario, Currency: t.Currency,

@@ -14,16 +14,17 @@ import (
 
 const importHelp = `
 
-FILE is CSV, TSV or JSON Lines, plain or gzip; - is standard input. The whole file is checked before anything is
-sent, in time order. Rows that the cluster has already imported are skipped, so it is safe to run the command again.
+FILE is CSV, TSV, JSON, JSON Lines, xlsx or Parquet, plain, gzip or ZIP; - is standard input. The whole file is
+checked before anything is sent, in time order. Rows that the cluster has already imported are skipped, so it is safe
+to run the command again.
 
-JSON output: file, dryRun, columns, ignoredColumns, first, last; in rows: rows, duplicates, invalid, skipped; in
-events: published, alreadyImported, refused.`
+JSON output: file, part, otherParts, dryRun, columns, ignoredColumns, first, last, firstRows, totals; in rows: rows,
+duplicates, invalid, skipped, filtered, unpaid, unpaidBy; in events: published, alreadyImported, refused.`
 
 func (a *app) importCommand() *cobra.Command {
 	return a.group(&cobra.Command{
 		Use:     "import",
-		Short:   "Import a CSV, TSV or JSON Lines file",
+		Short:   "Import a CSV, JSON, Excel or Parquet file",
 		Example: "  granary import transactions payments.csv --dry-run",
 	}, a.importTransactionsCommand(), a.importRatingsCommand(), a.importEventsCommand())
 }
@@ -35,7 +36,8 @@ func (a *app) importTransactionsCommand() *cobra.Command {
 		Use:   "transactions FILE",
 		Short: "Import card transactions and fraud labels",
 		Long: `Imports transactions into accounts. The fields are id, time, account, merchant, amount, and optionally
-currency and fraud. A negative amount is a refund.`,
+currency, fraud, amountRefunded and refundTime. Negative amounts, credits and rows of a type such as "refund" are
+refunds. Failed and pending payments are left out.`,
 		Example: `  granary import transactions payments.csv --map account=card`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return runImport(cmd.Context(), r, args[0], dataset.ReadTransactions,
@@ -43,6 +45,7 @@ currency and fraud. A negative amount is a refund.`,
 		},
 	})
 	r.input.addTransactionFlags(cmd)
+	r.input.Totals = true
 	cmd.Flags().Var((*dayDuration)(&delay), "label-delay", "time from a charge to its fraud label")
 	return cmd
 }

@@ -25,13 +25,17 @@ func (in *inputFlags) addFileFlags(cmd *cobra.Command) {
 	f.Func("map", "read a field from a column, as `field=column`; repeatable", in.setMap)
 	f.Func("set", "give a field one value for all rows, as `field=value`; repeatable",
 		func(text string) error { return assignField(in.Set, text) })
+	f.StringArrayVar(&in.Where, "where", nil, "read only rows that meet a `condition`, as in Status=Paid; repeatable")
+	f.StringArrayVar(&in.Ignore, "ignore", nil, "do not use this `column`, even if it changes a row's meaning; repeatable")
+	f.StringVar(&in.Sheet, "sheet", "", "`name` of the sheet in a workbook (default: the only one that fits)")
+	f.StringVar(&in.Member, "member", "", "`name` of the file in a ZIP archive, or of the array in a JSON object")
 	f.StringSliceVar(&in.Columns, "columns", nil, "column `names` of a file without a header")
 	f.StringSliceVar(&in.Null, "null", nil, "`words` that mark a missing value (default: NULL, NaN and similar)")
 	f.Func("delimiter", "cell `separator`, or tab (default: detected)", in.setDelimiter)
 	f.StringVar(&in.Encoding, "encoding", "", "character `set` other than UTF-8 or UTF-16, such as windows-1252")
 	choiceFlag(cmd, &in.Decimal, "decimal", "decimal `mark`", "point", "comma")
 	choiceFlag(cmd, &in.DateOrder, "date-order", "`order` of dates such as 03/04/2024", "dmy", "mdy", "ymd")
-	choiceFlag(cmd, &in.TimeUnit, "time-unit", "`unit` of numeric times", "s", "ms", "us", "ns", "excel")
+	choiceFlag(cmd, &in.TimeUnit, "time-unit", "`unit` of numeric times", "s", "ms", "us", "ns", "excel", "yymmdd")
 	f.Func("timezone", "`zone` of times without an offset, such as Europe/Paris (default UTC)", in.setTimezone)
 	f.StringVar(&in.rejects, "rejects", "", "skip bad rows and write them to this CSV `file`")
 }
@@ -39,7 +43,8 @@ func (in *inputFlags) addFileFlags(cmd *cobra.Command) {
 func (in *inputFlags) addTransactionFlags(cmd *cobra.Command) {
 	in.addFileFlags(cmd)
 	choiceFlag(cmd, &in.AmountUnit, "amount-unit", "`unit` of amounts, as in dollars or cents", "major", "minor")
-	choiceFlag(cmd, &in.Charges, "charges", "`sign` of purchases", "positive", "negative")
+	choiceFlag(cmd, &in.Charges, "charges", "`sign` or side of purchases", "positive", "negative", "debit", "credit")
+	cmd.Flags().StringArrayVar(&in.RefundIf, "refund-if", nil, "`condition` that marks a refund, as for --where")
 	cmd.Flags().BoolVar(&in.Round, "round", false, "round amounts to the currency's minor unit")
 }
 

@@ -42,10 +42,19 @@ func readFile[T any](
 	}
 	defer in.close()
 	set, err := readSet(ctx, in, read)
-	if err == nil && set.Bad > 0 && a.format != formatJSON {
+	if err != nil || a.format == formatJSON {
+		return set, err
+	}
+	if set.Bad > 0 {
 		fmt.Fprintf(a.Err, "skipped %s; see %s\n", several(set.Bad, "bad row"), plain(flags.rejects))
 	}
-	return set, err
+	if set.Filtered > 0 {
+		fmt.Fprintf(a.Err, "--where left out %s\n", several(set.Filtered, "row"))
+	}
+	if len(set.Unpaid) > 0 {
+		fmt.Fprintf(a.Err, "left out as unpaid: %s\n", unpaidText(set.Unpaid))
+	}
+	return set, nil
 }
 
 func (a *app) openInput(path string, flags *inputFlags) (in *inputFile, err error) {
@@ -57,7 +66,7 @@ func (a *app) openInput(path string, flags *inputFlags) (in *inputFile, err erro
 		in.file, err = tabular.OpenFile(path)
 	}
 	if err != nil {
-		return nil, failed("pass a readable CSV, TSV or JSON Lines file", "%w", err)
+		return nil, failed("pass a readable CSV, JSON, xlsx or Parquet file", "%w", err)
 	}
 	source, _ := in.file.Stat()
 	if rejects, err := os.Stat(flags.rejects); err == nil && os.SameFile(source, rejects) {

@@ -62,11 +62,28 @@ func TestImportAndLoadFiles(t *testing.T) {
 		run("load run transactions --labels --from - --map account=card", file+"1", ExitDone, "refused 0", forwarded)
 	}
 
+	// A refunded charge is two events on one line, and a later refund leaves its charge alone.
+	const (
+		export = "id,time,account,merchant,amount,currency,status,amount refunded\n" +
+			"a,2023-05-17,sam,m,99.00,usd,Failed,0\nb,2023-05-18,\x1b,m,1.00,usd,Paid,0\n" +
+			"c,2023-05-18,sam,m,10.00,usd,Paid,0\nd,2023-05-19,sam,m,40.00,usd,Paid,"
+		filtered = "import transactions - --where account=sam"
+	)
+	run(filtered, export+"0", ExitDone, "rows 4,", "filtered 1 row unpaid, left out 1 row with status=failed",
+		"USD charges 2, total 50.00, median 25.00 published 2 events", "4 2023-05-18T00:00:00Z charge c sam m 10.00 USD 1000")
+	run(filtered+" --dry-run -o json", export+"15", ExitDone, `"filtered": 1, "unpaid": 1`, `"published": 1`,
+		`"type": "refund", "count": 1, "total": "15.00", "median": "15.00", "totalCents": 1500`, `"cents": 4000`)
+	run(filtered, export+"15", ExitDone, "published 1 event already imported 2")
+	run(filtered, export+"15", ExitDone, "published 0 events already imported 3")
+	run(filtered, export+"20", ExitFailed, "line 5: was imported before")
+	run("load run transactions --from - --where account=sam", export+"15", ExitDone, "left out 1 row", "verified")
+
 	const ratings = "user,product,time,rating\nann,tea,2023-05-17,"
 	run("import ratings -", ratings+"2", ExitDone, "published 1")
 	run("import ratings - -o json", ratings+"4.5", ExitDone, `"published": 1`)
 	run("grain get user/ann -o json", "", ExitDone, `"count": "1"`, `"halfStars": "9"`)
 	run("load run ratings --from -", ratings+"3", ExitDone, "verified")
-	run("import events - --kind user --type Viewed --key user", ratings, ExitDone, "published 1")
+	run("import events - --kind user --type Viewed --key user", ratings, ExitDone, "published 1",
+		`2 2023-05-17T00:00:00Z ann {"product":"tea"}`)
 	run("import events - --kind user --type Seen --key-value ann", ratings, ExitFailed, "Viewed")
 }

@@ -1,0 +1,69 @@
+package tabular
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func textRow(cells ...string) string {
+	row := "<row>"
+	for _, cell := range cells {
+		row += `<c t="inlineStr"><is><t>` + cell + "</t></is></c>"
+	}
+	return row + "</row>"
+}
+
+// workbookOf returns a workbook with the sheets S1, S2 and so on. A sheet whose rows start with a space is hidden.
+func workbookOf(properties string, sheets ...string) string {
+	var list, relations string
+	files := []string{
+		"xl/sharedStrings.xml", `<sst><si><t>007</t></si><si><r><t>a&amp;</t></r> <r><t>b_x000A_c</t></r>` +
+			`<rPh><t>phonetic</t></rPh></si></sst>`,
+		"xl/styles.xml", `<styleSheet><numFmts><numFmt numFmtId="164" formatCode="dd\.mm\.yyyy\ hh:mm"/>` +
+			`<numFmt numFmtId="165" formatCode="[$¥-411]#,##0;[Red]\-0"/><numFmt numFmtId="166" formatCode="0000"/>` +
+			`<numFmt numFmtId="167" formatCode="0.0&quot; days&quot;"/></numFmts>` +
+			`<cellStyleXfs><xf numFmtId="14"/></cellStyleXfs><cellXfs><xf numFmtId="0"/><xf numFmtId="14"/>` +
+			`<xf numFmtId="164"/><xf numFmtId="165"/><xf numFmtId="166"/><xf numFmtId="167"/></cellXfs></styleSheet>`,
+	}
+	for i, rows := range sheets {
+		state := map[bool]string{true: "hidden", false: "visible"}[strings.HasPrefix(rows, " ")]
+		list += fmt.Sprintf(`<sheet name="S%d" state=%q r:id="r%[1]d"/>`, i+1, state)
+		relations += fmt.Sprintf(`<Relationship Id="r%d" Target="/xl/worksheets/%[1]d.xml"/>`, i+1)
+		files = append(files, fmt.Sprintf("xl/worksheets/%d.xml", i+1), "<x:worksheet>"+rows+"</x:worksheet>")
+	}
+	return zipOf(append(files, workbookPart, "<workbook><workbookPr "+properties+"/>"+list+"</workbook>",
+		"xl/_rels/workbook.xml.rels", "<Relationships>"+relations+"</Relationships>")...)
+}
+
+func cellSheet(cell string) string {
+	return textRow("Report") + textRow("k", "", "v") + `<row r="4"/><row r="7"><c r="C7" ` + cell + "</c></row>"
+}
+
+func TestWorkbookCells(t *testing.T) {
+	for cell, want := range map[string]string{
+		`t="s"><v>0</v>`: "7:007", `t="s"><v>1</v>`: "7:a&b\nc", `t="s"><v>2</v>`: "!lacks the shared string",
+		`><f>A1+1</f><v>57.159999999999997</v>`: "7:57.16", `t="str"><f>A1</f><v>x</v>`: "7:x", `><v>1E-3</v>`: "7:0.001",
+		`t="b"><v>1</v>`: "7:true", `t="e"><v>#REF!</v>`: "7:#REF!", `><v>9007199254740993</v>`: "7:9007199254740993",
+		`s="1"><v>45063</v>`: "7:2023-05-17", `s="2"><v>45063.604166666664</v>`: "7:2023-05-17 14:30:00",
+		`s="2"><v>0.5</v>`: "7:12:00:00", `s="3"><v>1500</v>`: "7:1500 ¥", `s="4"><v>123</v>`: "7:0123",
+		`s="5"><v>2</v>`: "7:2", `><v>` + strings.Repeat("1", 3<<20) + `</v>`: "!longer than 1 MiB",
+		`/><c r="XFE7">`: "!more than 16,384 columns", `><v>1</v><`: "!truncated",
+	} {
+		check(t, workbookOf("", cellSheet(cell)), Options{}, withLine, want)
+	}
+	check(t, workbookOf(`date1904="1"`, cellSheet(`s="1"><v>43601</v>`)), Options{}, asTime, "2023-05-17 00:00:00")
+	check(t, workbookOf("", cellSheet(`><v>4111111111111110</v>`)), Options{}, func(r *Row, c *Column) string {
+		return r.ID(c, 32)
+	}, "!rounded")
+	check(t, workbookOf("", cellSheet(`><v>1.234</v>`)), Options{Decimal: "comma"}, asAmount, "1.234")
+}
+
+func TestSheetChoice(t *testing.T) {
+	a, b := textRow("k", "v")+textRow("1", "a"), textRow("v", "k")+textRow("b", "1")
+	check(t, workbookOf("", "", textRow("Notes"), a, " "+b), Options{}, asID, "a")
+	check(t, workbookOf("", a, " "+b), Options{Sheet: "s2"}, asID, "b")
+	check(t, workbookOf("", a, b), Options{}, asID, "!choose one with --sheet: S1, S2")
+	check(t, workbookOf("", a, b), Options{Sheet: "S3"}, asID, "!found: S1, S2")
+	check(t, workbookOf("", "", textRow("k")), Options{}, asID, `!"S2": no column for v`)
+}
