@@ -67,3 +67,23 @@ func TestParquetLimits(t *testing.T) {
 		check(t, file, Options{}, asID, "!"+want)
 	}
 }
+
+// A corrupt file may give other values, because few writers add checksums, but it must not crash or hang the reader.
+func TestParquetWithAnyByteCorrupt(t *testing.T) {
+	file, failures := parquetOf(typedRows[:1]), 0
+	for i := range 2 * len(file) {
+		corrupt := []byte(file)
+		corrupt[i/2] ^= []byte{0x02, 0xf0}[i%2]
+		table, err := Open(t.Context(), bytes.NewReader(corrupt), nil, Options{})
+		if err == nil {
+			for _, err = range table.Rows() {
+			}
+		}
+		if err != nil {
+			failures++
+		}
+	}
+	if failures < len(file)/2 {
+		t.Errorf("only %d of %d corruptions were reported", failures, 2*len(file))
+	}
+}
