@@ -67,8 +67,9 @@ func (m *Merge) Repeating() bool {
 // again after an error, unless that came from a corrupt entry or from visit.
 func (m *Merge) Read(ctx context.Context, visit Visitor) (caughtUp bool, _ error) {
 	prepare := m.findSuperseded
-	if len(m.heads) == 0 {
-		prepare = m.startRound
+	// A split ends the round, because only the half that owns a grain hides its records once it is deleted.
+	if len(m.heads) == 0 || m.broker.router.Table().Len() > m.table.Len() && !m.Repeating() {
+		m.heads, prepare = nil, m.startRound
 	}
 	if err := prepare(ctx); err != nil {
 		return false, err

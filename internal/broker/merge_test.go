@@ -4,6 +4,7 @@ import (
 	"context"
 	"testing"
 
+	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/persistence/entry"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
@@ -14,6 +15,16 @@ import (
 type journals struct {
 	routing.Router
 	times [][]int64
+	table routing.Table
+}
+
+func (j journals) Table() routing.Table { return j.table }
+
+func (j journals) Read(shard uint64, r *actors.Read) error {
+	end := uint64(len(j.times[shard-1]))
+	r.Tail.Place = routing.Place{Index: end, Data: end}
+	r.Done(r)
+	return nil
 }
 
 func (j journals) Entries(_ context.Context, shard uint64, after routing.Place, upto uint64, _ int,
@@ -52,6 +63,25 @@ func TestMergeTimeStaysWithinTheRound(t *testing.T) {
 	caughtUp, err := m.Read(t.Context(), func(*entry.Header, *entry.Record, bool) (bool, error) { return true, nil })
 	if !caughtUp || err != nil || m.Time != 100 {
 		t.Errorf("read up to time %d, want 100; caught up: %v, error: %v", m.Time, caughtUp, err)
+	}
+}
+
+func TestMergeReadsFromTheNewOwnerAfterASplit(t *testing.T) {
+	backlog := []int64{10, 20}
+	router := &journals{times: [][]int64{backlog, backlog}, table: routing.NewTable(1)}
+	m := New(nil, router, SystemClock{}).Merge(Source{}, 0, []*brokerv1.Point{{}}, []*brokerv1.Point{{}})
+	for i, want := range backlog {
+		shard, visited := uint64(i+1), false
+		_, err := m.Read(t.Context(), func(h *entry.Header, r *entry.Record, _ bool) (bool, error) {
+			if visited = true; r.Time != want || h.Lineage != shard {
+				t.Errorf("got time %d from shard %d, want %d from shard %d", r.Time, h.Lineage, want, shard)
+			}
+			return false, nil
+		})
+		if err != nil || !visited {
+			t.Fatalf("visited: %v, error: %v", visited, err)
+		}
+		router.table = routing.NewTable(1).Split(1, routing.Half{Shard: 2, Middle: routing.Hash("k", []byte("a")), Index: 2})
 	}
 }
 

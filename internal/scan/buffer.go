@@ -38,6 +38,25 @@ func (b *Buffer) seal() {
 	}
 }
 
+// DeleteFunc removes the rows that del selects.
+func (b *Buffer) DeleteFunc(del func(*Row) bool) error {
+	b.seal()
+	var kept Buffer
+	for _, page := range b.pages {
+		rows, err := decodeRows(page)
+		if err != nil {
+			return err
+		}
+		for i := range rows {
+			if !del(&rows[i]) {
+				kept.Add(&rows[i])
+			}
+		}
+	}
+	*b = kept
+	return nil
+}
+
 // Len returns the number of rows.
 func (b *Buffer) Len() int { return b.rows }
 

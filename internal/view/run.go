@@ -65,6 +65,7 @@ type runner struct {
 	windows *windows // nil if the query has none
 	batch   window   // holds the rows in that case
 	marks   []mark
+	deleted deletions
 
 	bytes, charged int // in open windows: now, and as the service knows
 	extracted      []scan.Row
@@ -147,6 +148,9 @@ func (r *runner) step(ctx context.Context) (caughtUp bool, err error) {
 
 // emit passes the result of a window to the sink, and returns its size.
 func (r *runner) emit(ctx context.Context, w *window) (size int, err error) {
+	if err := r.dropDeleted(w); err != nil || w.rows.Len() == 0 {
+		return 0, err
+	}
 	rows := 0
 	yield := func(row *sqlv1.Row) error {
 		n, err := r.sink.row(w, row)
@@ -179,10 +183,14 @@ func (r *runner) read(ctx context.Context) (caughtUp bool, err error) {
 	}
 	m, rows, limit := mark{cursors: r.journal.Cursors()}, 0, r.bytes+stepBytes
 	caughtUp, err = r.journal.Read(ctx, func(h *entry.Header, record *entry.Record, repeated bool) (_ bool, err error) {
+		if record.Type == entry.Tombstone {
+			return true, r.noteTombstone(h.Index, record)
+		}
 		r.extracted, err = scan.Extract(&r.request, h.Lineage, h.Index, record, r.extracted[:0])
 		for i := range r.extracted {
 			if w := r.admit(&r.extracted[i], record.Hops, repeated); w != nil {
 				r.bytes += w.rows.Add(&r.extracted[i])
+				r.deleted.noteRow(w, &r.extracted[i])
 				w.hops, m.end = max(w.hops, record.Hops), max(m.end, w.end)
 				if r.progress.Pending++; repeated && r.unrestored > 0 {
 					r.unrestored--
@@ -244,7 +252,7 @@ func (r *runner) close(w *window) {
 		r.batch, r.bytes = window{}, 0
 		return
 	}
-	r.bytes -= w.rows.Size() + windowBytes
+	r.bytes -= w.size()
 	if r.windows.closeOldest(r.Upgraded()); r.windows.watermark > 0 {
 		r.progress.Watermark = timestamppb.New(time.Unix(0, r.windows.watermark))
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/internal/scan"
+	"github.com/granary-dev/granary/persistence/entry"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 	viewv1 "github.com/granary-dev/granary/proto/granary/view/v1"
 )
@@ -18,6 +19,16 @@ type window struct {
 	hops       uint64
 	// touched is the journal time of the last row, or at which event time passed the window if that was later.
 	touched int64
+	// final has the turns that deleted their grain. Their messages stay.
+	final map[entry.Position]bool
+}
+
+// size is what a window counts toward the limits on memory.
+func (w *window) size() int {
+	if w.rows.Len() == 0 {
+		return 0
+	}
+	return w.rows.Size() + windowBytes
 }
 
 const (
