@@ -32,3 +32,9 @@ func (s *Shard) advance(now, sender int64) int64 {
 
 // Ahead returns how far journal time was ahead of the node's clock at the last step, in microseconds.
 func (s *Shard) Ahead() int64 { return s.journal.time - s.journal.wall }
+
+// LastTime returns the journal time of the last applied record, or 0.
+func (s *Shard) LastTime() int64 { return s.index.LastTime() }
+
+// Now returns the node's clock in Unix microseconds.
+func (w Writer) Now() int64 { return w.now }

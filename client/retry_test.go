@@ -28,6 +28,7 @@ var notIdempotent = []string{
 	"granary.v1.DeadLetterService.Drop",
 	"granary.v1.RepairService.Repair",
 	"granary.v1.RetentionService.SetPolicy",
+	"granary.v1.RetentionService.ResumeRetention",
 	"granary.v1.RetentionService.DeleteGrain",
 }
 

@@ -32,6 +32,7 @@ type Subscription struct {
 	ctx        context.Context
 	client     granaryv1.StreamServiceClient
 	request    *granaryv1.SubscribeRequest
+	expired    uint64
 	call       grpc.ServerStreamingClient[granaryv1.SubscribeResponse]
 	cancel     context.CancelFunc
 	position   string
@@ -54,6 +55,7 @@ func (s *Subscription) Next() (*granaryv1.SubscribeResponse, error) {
 		response, err := s.receive()
 		if err == nil {
 			s.position, s.failures = response.GetPosition(), 0
+			s.expired += response.GetExpired()
 			return response, nil
 		}
 		s.leave()
@@ -93,6 +95,9 @@ func (s *Subscription) Position() string { return s.position }
 
 // Reconnects is how often the subscription had to connect again.
 func (s *Subscription) Reconnects() uint64 { return s.reconnects }
+
+// Expired returns how many messages the server has skipped because they passed their maximum age before it sent them.
+func (s *Subscription) Expired() uint64 { return s.expired }
 
 // Close ends the subscription. It may be called again.
 func (s *Subscription) Close() {

@@ -57,6 +57,7 @@ var permitted = map[string]string{
 	"admin": `/debug/pprof/ ClusterService/DrainNode ClusterService/SplitShard ClusterService/MoveShard
 		BackupService/ListJournals BackupService/ExportCheckpoint BackupService/ExportJournal BackupService/ExportSegment
 		AuthService/CreateKey AuthService/ListKeys AuthService/RevokeKey AuthService/RevokeCertificate
+		RetentionService/ResumeRetention
 		AuthService/ListRevokedCertificates StorageService/CompactStorage StorageService/AbandonSegment`,
 }
 

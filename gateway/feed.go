@@ -29,7 +29,8 @@ const (
 // startBroker serves messaging, and runs push subscriptions, sources and views until the gateway stops.
 func (g *Gateway) startBroker(all *grains.Catalog) {
 	g.broker = broker.New(all, g.router, broker.SystemClock{})
-	g.broker.Admit = g.admitSource
+	g.broker.Admit, g.broker.Now = g.admitSource, g.opts.Now
+	g.scanner.ExpiredBefore = g.broker.ExpiredBefore
 	if source, ok := g.opts.Cluster.(interface{ Problems() *problem.Board }); ok {
 		g.broker.Problems = source.Problems()
 	}

@@ -38,6 +38,8 @@ var methods = []method{
 
 	unary(v1.RetentionService_SetPolicy_FullMethodName, "SetRetention", (*Gateway).setPolicy).needs(adminPolicy),
 	unary(v1.RetentionService_ListPolicies_FullMethodName, "ListRetention", (*Gateway).listPolicies).needs(anyRole),
+	unary(v1.RetentionService_ResumeRetention_FullMethodName, "ResumeRetention", (*Gateway).resumeRetention).
+		needs(adminCluster),
 	shardWrite(v1.RetentionService_DeleteGrain_FullMethodName, "DeleteGrain", (*Gateway).deleteGrain, deleteIn).
 		needs(adminGrain),
 

@@ -9,7 +9,6 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/retention"
-	retentionv1 "github.com/granary-dev/granary/proto/granary/retention/v1"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -55,18 +54,31 @@ func (g *Gateway) storePolicy(ctx context.Context, p *retention.Policy) (*retent
 	if g.policies.kind == nil {
 		return nil, answer.Outcome(actors.LogicMissing, g.policies.missing())
 	}
+	if retention.LimitsAge(p) {
+		if err := g.broker.StartClock(ctx); err != nil {
+			return nil, err
+		}
+	}
+	defer g.broker.ForgetLimits()
 	previous := &retention.Policy{}
 	return previous, g.policies.ask(ctx, p, previous)
 }
 
 // listPolicies is RetentionService.ListPolicies.
 func (g *Gateway) listPolicies(ctx context.Context, _ *v1.ListPoliciesRequest) (*v1.ListPoliciesResponse, error) {
-	state := &retentionv1.Registry{}
-	wire, err := g.policies.read(ctx)
-	if err == nil {
-		err = state.UnmarshalVT(wire)
+	limits, err := g.broker.Limits(ctx)
+	if err != nil {
+		return nil, err
 	}
-	return &v1.ListPoliciesResponse{Policies: state.GetPolicies()}, err
+	return &v1.ListPoliciesResponse{Policies: limits.Policies, Pause: limits.Pause()}, nil
+}
+
+// resumeRetention is RetentionService.ResumeRetention.
+func (g *Gateway) resumeRetention(
+	ctx context.Context, _ *v1.ResumeRetentionRequest,
+) (*v1.ResumeRetentionResponse, error) {
+	ended, err := g.broker.ResumeRetention(ctx)
+	return &v1.ResumeRetentionResponse{Ended: ended}, err
 }
 
 func policyTarget(req any) target {

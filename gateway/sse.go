@@ -159,6 +159,9 @@ func (s *eventStream) SendMsg(m any) error {
 	if len(out) == 0 {
 		out = fmt.Appendf(out, "event: position\ndata: {\"live\":%t}\n", res.GetLive())
 	}
+	if n := res.GetExpired(); n > 0 {
+		out = append(fmt.Appendf(nil, "event: expired\ndata: {\"messages\":%d}\n\n", n), out...)
+	}
 	return s.write(fmt.Appendf(out, "id: %s\n\n", res.GetPosition()))
 }
 

@@ -68,9 +68,9 @@ func (g *Gateway) subscribe(req *granaryv1.SubscribeRequest, srv grpc.ServerStre
 	if refusal != nil {
 		return refusal
 	}
-	if topic != nil {
+	if srv = g.hideExpired(req, srv, topic); topic != nil {
 		topic.configure(cfg)
-		srv = topic
+		topic.ServerStream, srv = srv, topic
 	}
 	machine, refusal := g.subscription(srv.Context(), cfg)
 	if refusal != nil {

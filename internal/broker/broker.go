@@ -71,6 +71,8 @@ type Broker struct {
 	Admit func(ctx context.Context, producer string, messages, bytes int) (done func(), err error)
 	// Problems is the board for the workers that use this broker. It may be nil.
 	Problems *problem.Board
+	// Now may be replaced by the cluster's clock before the first use. Ages are measured with it.
+	Now func() time.Time
 
 	catalog *grains.Catalog
 	router  routing.Router
@@ -78,6 +80,7 @@ type Broker struct {
 	intake  func() *intake.Intake
 
 	registry atomic.Pointer[cachedRegistry]
+	limits   atomic.Pointer[cachedLimits]
 
 	mu      sync.Mutex
 	readers map[uint64]*reader // by subscription id
@@ -86,7 +89,7 @@ type Broker struct {
 // New returns a broker. Its calls fail unless the catalog has [queue.Kinds].
 func New(catalog *grains.Catalog, router routing.Router, clock Clock) *Broker {
 	return &Broker{
-		catalog: catalog, router: router, clock: clock, readers: map[uint64]*reader{},
+		catalog: catalog, router: router, clock: clock, Now: clock.Now, readers: map[uint64]*reader{},
 		intake: sync.OnceValue(func() *intake.Intake { return intake.New(catalog, router.Table) }),
 	}
 }

@@ -34,6 +34,7 @@ func (b *Broker) MergeStart(ctx context.Context, s Source, start *pb.Start) (*br
 	if err != nil {
 		return nil, nil, err
 	}
+	b.StartUnexpired(ctx, s, seek)
 	shards := Source{}.shards(b.router.Table())[:len(seek.Points)]
 	expired, err := b.tails(ctx, shards, s.filter(0))
 	if err != nil {

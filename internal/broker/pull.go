@@ -65,6 +65,7 @@ type pull struct {
 	initial []*brokerv1.Cursor // read before any commit index
 	state   *snapshot
 	shards  []uint64
+	before  int64 // earlier messages have expired
 	next    int64 // as in queue.Plan
 	failed  error // why the last round may have missed messages
 
@@ -131,7 +132,7 @@ func (p *pull) round(ctx context.Context, last bool) (_ *batch, again bool, _ er
 	// The outcome is awaited even if the caller leaves, so that its lease can be released.
 	result, err := p.call(context.WithoutCancel(ctx), subscriptionGrain(p.req.Subscription), &brokerv1.Claim{
 		Epoch: p.state.Epoch, Shards: uint64(p.state.table.Len()), Splits: p.state.splits, Scans: found.scans,
-		Consumer: p.req.Consumer, MinMessages: least, MaxMessages: uint32(p.limit),
+		Consumer: p.req.Consumer, MinMessages: least, MaxMessages: uint32(p.limit), ExpiredBefore: p.before,
 	})
 	p.endTurn()
 	p.read, p.progress = 0, false
@@ -169,6 +170,8 @@ func (p *pull) plan(ctx context.Context, last bool) (plan queue.Plan, _ error) {
 		}
 		p.shards, p.emptyUntil = p.source.shards(s.table), map[uint64]*brokerv1.Point{}
 	}
+	p.before = p.ExpiredBefore(ctx, p.source)
+	queue.DropExpired(s.Subscription, s.now, p.before)
 	plan = queue.NewPlan(s.Subscription, s.now, p.req.Consumer, p.limit)
 	plan.Scans = slices.DeleteFunc(plan.Scans, func(scan *brokerv1.Scan) bool {
 		return len(scan.Only) == 0 && !slices.Contains(p.shards, scan.Shard)

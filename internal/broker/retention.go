@@ -23,8 +23,11 @@ const (
 	bookkeepingAge = time.Hour
 )
 
-// Retention returns the rules that remove messages and bookkeeping from a shard. They stay valid as time passes.
-func (b *Broker) Retention(ctx context.Context, shard uint64) (retention.Policies, map[string]retention.Filter, error) {
+// Retention returns the rules that remove messages and bookkeeping from a shard at a retention time. They stay
+// valid as time passes.
+func (b *Broker) Retention(
+	ctx context.Context, shard uint64, now int64,
+) (retention.Policies, map[string]retention.Filter, error) {
 	if !b.Available() {
 		return nil, nil, nil
 	}
@@ -32,7 +35,7 @@ func (b *Broker) Retention(ctx context.Context, shard uint64) (retention.Policie
 	if err != nil || registry.LastId == 0 {
 		return nil, nil, err
 	}
-	e := expiry{now: b.clock.Now().UnixMicro(), lastID: registry.LastId, rules: map[uint64]rule{}}
+	e := expiry{now: now, lastID: registry.LastId, rules: map[uint64]rule{}}
 	for _, topic := range registry.Topics {
 		r := rule{compacted: compacted(topic)}
 		if topic.MaxAge != nil {

@@ -18,6 +18,8 @@ const (
 	scanBytes = 8 << 20
 	// readAhead is the least that a scan looks for, so that small pulls seldom scan.
 	readAhead = 256
+	// expiredBytes is what an expired message adds to a Claim, at most.
+	expiredBytes = 64
 	// Progress without messages is journaled only from these distances. Otherwise an idle subscription would keep
 	// recording that it has read its own records.
 	idleBytes   = 256 << 10
@@ -143,6 +145,10 @@ func (s *scanner) collect(scan *brokerv1.Scan, p *brokerv1.Point, r *record, wan
 		if span.Sizes = append(span.Sizes, uint32(size)); key != 0 {
 			span.Keys = append(span.Keys, key)
 		}
-		s.wanted, s.bytes = s.wanted-1, s.bytes+size
+		if r.time < s.before { // the claim only counts it
+			s.bytes += expiredBytes
+		} else {
+			s.wanted, s.bytes = s.wanted-1, s.bytes+size
+		}
 	}
 }

@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"cmp"
 	"context"
 	"math"
 	"slices"
@@ -55,9 +54,11 @@ func (b *Broker) status(ctx context.Context, name string, budget int) (*pb.Subsc
 	if err != nil {
 		return nil, err
 	}
+	before := b.ExpiredBefore(ctx, NewSource(s.Config.Settings.Stream, s.Config.Topic))
+	queue.DropExpired(s.Subscription, s.now, before)
 	status := &pb.SubscriptionStatus{
 		Subscription: proto.CloneOf(s.Config.Settings), Acked: s.Acked, DeadLettered: s.DeadLettered, LastError: s.LastError,
-		Paused: s.Paused,
+		Paused: s.Paused, Expired: s.Expired,
 	}
 	for _, l := range s.Leases {
 		if l.Expires <= s.now {
@@ -74,7 +75,14 @@ func (b *Broker) status(ctx context.Context, name string, budget int) (*pb.Subsc
 	for _, span := range s.Window {
 		count(len(span.Sizes), span.Time)
 	}
-	if status.LagTruncated, err = b.countBacklog(ctx, s, budget, count); status.Lag > 0 {
+	status.LagTruncated, err = b.countBacklog(ctx, s, budget, func(n int, at int64) {
+		if at < before {
+			status.Expired += uint64(n)
+		} else if n > 0 {
+			count(n, at)
+		}
+	})
+	if status.Lag > 0 {
 		status.OldestTime = timestamppb.New(time.UnixMicro(oldest))
 	}
 	if err != nil { // the window is still worth showing during an outage
@@ -102,12 +110,7 @@ func (b *Broker) countBacklog(
 		w := &walk{source: r.source, shard: shard, at: queue.Oldest(c), upto: ends[i].Index, budget: &budget,
 			selects: s.owned(shard), notBefore: s.NotBefore}
 		w.visit = func(p *brokerv1.Point, found *record) bool {
-			for _, m := range found.items {
-				if m != nil && !queue.Before(p, cmp.Or(c.Parked[r.keyHash(m)], c.Point)) && r.matches(m) {
-					count(1, found.time)
-				}
-				p.Item++
-			}
+			count(r.unread(c, p, found), found.time)
 			return true
 		}
 		if err := b.walk(ctx, w); err != nil {

@@ -79,6 +79,7 @@ func (b *Broker) CreateSubscription(
 	if err != nil {
 		return nil, err
 	}
+	b.StartUnexpired(ctx, source, start)
 	event := &brokerv1.Register{Settings: proto.CloneOf(s), FromTopic: source.topic != nil, Start: start}
 	result, err := b.call(ctx, registryGrain, event)
 	return &pb.CreateSubscriptionResponse{Subscription: s, Existed: result.GetExisted()}, err
@@ -119,7 +120,15 @@ func (b *Broker) Seek(ctx context.Context, req *pb.SeekRequest) (*pb.SeekRespons
 		return nil, answer.Invalid(answer.InvalidSubscription, "start", "is required; an empty value means now")
 	}
 	seek, err := b.ResolveStart(ctx, req.Start)
-	return &pb.SeekResponse{}, b.update(ctx, req.Subscription, seek, err)
+	if err != nil {
+		return nil, err
+	}
+	s, err := b.snapshot(ctx, req.Subscription)
+	if err != nil {
+		return nil, err
+	}
+	b.StartUnexpired(ctx, NewSource(s.Config.Settings.Stream, s.Config.Topic), seek)
+	return &pb.SeekResponse{}, b.update(ctx, req.Subscription, seek)
 }
 
 // Settings returns a subscription's settings.

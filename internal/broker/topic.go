@@ -39,6 +39,11 @@ func (b *Broker) CreateTopic(ctx context.Context, req *pb.CreateTopicRequest) (*
 	case topic.Partitions > maxPartitions:
 		return nil, answer.Invalid(InvalidTopic, "topic.partitions", "must be from 1 to %d", maxPartitions)
 	}
+	if limitsAge(topic) {
+		if err := b.StartClock(ctx); err != nil {
+			return nil, err
+		}
+	}
 	result, err := b.call(ctx, registryGrain, proto.CloneOf(topic))
 	if err != nil {
 		return nil, err

@@ -21,13 +21,30 @@ const (
 // Every shard leader reads all policies before each pass.
 const maxPolicies = 10_000
 
-// Kind stores the policies. It is part of every binary made by granary.Main, and the gateway hides it. Its only event
-// is a [Policy], and the reply is the policy that it replaced.
+// ClockVersion is the version of [Kind] from which it stores [Clock.Confirmed].
+const ClockVersion = 2
+
+// Kind stores the policies and the confirmed time. It is part of every binary made by granary.Main, and the gateway
+// hides it. The reply to a [Policy] is the policy that it replaced.
 var Kind = grains.Kind[*retentionv1.Registry]{
 	Name:     kindName,
-	Version:  1,
+	Version:  ClockVersion,
 	Doc:      "retention policies",
-	Handlers: grains.Handlers[*retentionv1.Registry]{grains.On(setPolicy)},
+	Handlers: grains.Handlers[*retentionv1.Registry]{grains.On(setPolicy), grains.On(confirm)},
+	Earlier: []grains.Logic[*retentionv1.Registry]{
+		{Version: 1, Handlers: grains.Handlers[*retentionv1.Registry]{grains.On(setPolicy)}},
+	},
+}
+
+// confirm ignores the turn's time, because journal time stays ahead after a wrong clock was corrected.
+func confirm(t *grains.Turn, r *retentionv1.Registry, e *retentionv1.Confirm) error {
+	if _, sent := t.Sender(); sent {
+		return grains.Reject("retention can be resumed only through RetentionService")
+	}
+	if r.Confirmed == e.From {
+		r.Confirmed = e.To
+	}
+	return nil
 }
 
 func setPolicy(t *grains.Turn, r *retentionv1.Registry, p *Policy) error {

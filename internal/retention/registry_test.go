@@ -43,3 +43,17 @@ func TestRegistry(t *testing.T) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
+
+func TestConfirm(t *testing.T) {
+	c := grainstest.NewCluster(t, Kind.MustDefine())
+	for _, step := range []struct {
+		sender         string
+		from, to, want int64
+	}{{"", 0, 5, 5}, {"", 0, 3, 5}, {"account", 5, 9, 5}, {"", 5, 2, 2}} {
+		e := &retentionv1.Confirm{From: step.from, To: step.to}
+		_, err := c.Publish(Grain, grainstest.Event{Message: e, From: grains.Ref{Kind: step.sender}})
+		if got := c.State(Grain).(*retentionv1.Registry).Confirmed; got != step.want || (err != nil) != (step.sender != "") {
+			t.Errorf("%+v: got %d, %v", step, got, err)
+		}
+	}
+}

@@ -66,6 +66,14 @@ func TombstoneAge(p *Policy) time.Duration {
 	return cmp.Or(p.GetTombstoneAge().AsDuration(), DefaultTombstoneAge)
 }
 
+// LimitsAge reports whether the passing of time makes a policy remove data.
+func LimitsAge(p *Policy) bool {
+	return p.GetMaxAge() != nil || p.GetIdleTtl() != nil || p.GetStream() != "" && p.GetLatestPerKey()
+}
+
+// ExpiredBefore returns the journal time before which a policy, which may be nil, expires data, or 0.
+func ExpiredBefore(p *Policy, now int64) int64 { return cutoff(p, now) }
+
 // cutoff returns the journal time before which data has expired by age, or 0.
 func cutoff(p *Policy, now int64) (t int64) {
 	if age := p.GetMaxAge(); age != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/broker"
 	"github.com/granary-dev/granary/persistence"
 	scanv1 "github.com/granary-dev/granary/proto/granary/scan/v1"
 )
@@ -36,6 +37,8 @@ type Cluster struct {
 	Now     func() time.Time
 	// RetryFor is how long a shard may be unavailable before a scan fails. The default is 10 s.
 	RetryFor time.Duration
+	// ExpiredBefore is [broker.Broker.ExpiredBefore]. It may be nil.
+	ExpiredBefore func(context.Context, broker.Source) int64
 }
 
 type batch struct {
@@ -46,6 +49,9 @@ type batch struct {
 // Scan implements [Scanner].
 func (c *Cluster) Scan(ctx context.Context, r Request) iter.Seq2[[]Row, error] {
 	return func(yield func([]Row, error) bool) {
+		if r.Source == Messages && c.ExpiredBefore != nil {
+			r.Time.From = max(r.Time.From, c.ExpiredBefore(ctx, r.messageSource()))
+		}
 		switch {
 		case r.At > c.Now().Add(clockSkew).UnixMicro():
 			yield(nil, answer.Invalid(answer.InvalidTime, "at", "must not be in the future"))

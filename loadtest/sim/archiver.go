@@ -25,8 +25,8 @@ func (n *node) startArchiver() {
 		Local:    faultyStore{Store: layout.LocalDir(n.disk, dataDir), node: n},
 		Enabled:  func() bool { return s.enabled },
 		Policies: func(context.Context) (retention.Policies, error) { return w.notes.policies(), nil },
-		DeleteIdle: func(ctx context.Context, shard uint64, p retention.Policies) error {
-			_, err := enforce.DeleteIdle(ctx, waitingRouter{n.requests, w}, shard, p)
+		DeleteIdle: func(ctx context.Context, shard uint64, p retention.Policies, now int64) error {
+			_, err := enforce.DeleteIdle(ctx, waitingRouter{n.requests, w}, shard, p, now)
 			return err
 		},
 		Forward: func(ctx context.Context, shard uint64, due []retention.Erasure) error {

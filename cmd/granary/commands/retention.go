@@ -30,7 +30,7 @@ func (a *app) retentionCommand() *cobra.Command {
 		Use:     "retention",
 		Short:   "Limit how long history, messages and idle grains are kept",
 		Example: "  granary retention set --kind account --max-age 90d\n  granary retention ls",
-	}, a.retentionSetCommand(t), a.retentionListCommand(t))
+	}, a.retentionSetCommand(t), a.retentionListCommand(t), a.retentionResumeCommand(t))
 	t.addTo(cmd)
 	return cmd
 }
@@ -114,6 +114,9 @@ JSON output, one object per line: ` + retentionFields,
 			if err != nil {
 				return err
 			}
+			if pause := r.GetPause(); pause != nil {
+				fmt.Fprintf(a.Err, "warning: %s; see granary retention resume --help\n", plain(retention.PauseText(pause)))
+			}
 			if len(r.GetPolicies()) == 0 && a.format != formatJSON {
 				_, err = fmt.Fprintln(a.Out, "no retention policies: everything is kept forever")
 				return err
@@ -129,6 +132,56 @@ JSON output, one object per line: ` + retentionFields,
 			return cmp.Or(err, table.flush())
 		},
 	}
+}
+
+func (a *app) retentionResumeCommand(t *target) *cobra.Command {
+	var yes bool
+	cmd := &cobra.Command{
+		Use:   "resume",
+		Short: "Let data expire again after a gap in time",
+		Long: `Retention pauses after a gap of more than an hour, such as a restore, an outage or a clock jump. This command
+ends the pause. Everything that is too old by the cluster's clock then expires, and cannot be brought back.
+
+If the clock is wrong, correct it first. To keep data that aged during the gap, first raise its limit with
+"granary retention set". Without --yes, the command only describes the pause.
+
+JSON output: resumed, and after a pause since, now, affected.`,
+		Example: "  granary retention resume --yes",
+		Args:    authArgs(0, "no arguments"),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if yes {
+				r, err := callRetention(cmd, t, retentionClient.ResumeRetention, &granaryv1.ResumeRetentionRequest{})
+				if err != nil {
+					return err
+				}
+				return a.printResumed(r.GetEnded())
+			}
+			r, err := callRetention(cmd, t, retentionClient.ListPolicies, &granaryv1.ListPoliciesRequest{})
+			switch {
+			case err != nil:
+				return err
+			case r.GetPause() == nil:
+				return a.printResumed(nil)
+			}
+			return usageFailure(cmd, "%s; check the clock, then add --yes to confirm",
+				plain(retention.PauseText(r.GetPause())))
+		},
+	}
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "confirm that data may expire")
+	return cmd
+}
+
+func (a *app) printResumed(ended *granaryv1.RetentionPause) error {
+	view, text := map[string]any{"resumed": ended != nil}, "retention is not paused"
+	if ended != nil {
+		view["since"], view["now"], view["affected"] = jsonTime(ended.Since), jsonTime(ended.Now), ended.Affected
+		text = "retention resumed; it was paused since " + timeText(ended.Since)
+	}
+	if a.format == formatJSON {
+		return a.printJSON(view)
+	}
+	_, err := fmt.Fprintln(a.Out, text)
+	return err
 }
 
 type retentionView struct {

@@ -42,6 +42,7 @@ type subscriptionStatusView struct {
 	Leased       uint64   `json:"leased"`
 	Acked        uint64   `json:"acked"`
 	DeadLettered uint64   `json:"deadLettered"`
+	Expired      uint64   `json:"expired"`
 	Consumers    []string `json:"consumers,omitempty"`
 	LastError    string   `json:"lastError,omitempty"`
 	Paused       string   `json:"paused,omitempty"`
@@ -54,14 +55,15 @@ func (a *app) subscriptionListCommand(t *target) *cobra.Command {
 		Aliases: []string{"list"},
 		Short:   "List subscriptions and their lag",
 		Long: `Lists subscriptions by name. LAG counts unacknowledged messages; a trailing + marks a lower bound.
+EXPIRED counts those that a maximum age removed before they were acknowledged.
 
 JSON output, one object per line: ` + subscriptionFields + `,
-lag, lagTruncated, oldest, leased, acked, deadLettered, consumers, lastError, paused.`,
+lag, lagTruncated, oldest, leased, acked, deadLettered, expired, consumers, lastError, paused.`,
 		Example: "  granary subscription ls --stream orders",
 		Args:    noArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			table := a.newTable("NAME", "STREAM", "MODE", ">LAG", ">OLDEST", ">LEASED", ">ACKED", ">DEAD",
-				"?LAST ERROR", "?PUSH")
+				">?EXPIRED", "?LAST ERROR", "?PUSH")
 			return a.pages(table, 0, "subscription", func(uint32, string) (int, string, error) {
 				r, err := callService(cmd, t, newSubscriptionClient, subscriptionClient.ListSubscriptions, &req)
 				for i := 0; i < len(r.GetSubscriptions()) && err == nil; i++ {
@@ -79,7 +81,7 @@ func (a *app) printSubscription(t *table, s *messagingv1.SubscriptionStatus) err
 	v := subscriptionStatusView{subscriptionView: viewOfSubscription(s.GetSubscription()),
 		Lag: s.GetLag(), LagTruncated: s.GetLagTruncated(), Oldest: jsonTime(s.GetOldestTime()), Leased: s.GetLeased(),
 		Acked: s.GetAcked(), DeadLettered: s.GetDeadLettered(), Consumers: s.GetConsumers(), LastError: s.GetLastError(),
-		Paused: s.GetPaused()}
+		Paused: s.GetPaused(), Expired: s.GetExpired()}
 	if a.format == formatJSON {
 		return a.printJSONLine(v)
 	}
@@ -94,5 +96,5 @@ func (a *app) printSubscription(t *table, s *messagingv1.SubscriptionStatus) err
 		oldest = max(time.Since(s.GetOldestTime().AsTime()), 0).Round(time.Second).String()
 	}
 	return t.row(v.Name, v.Stream, v.Mode, lag, oldest, count(v.Leased), count(v.Acked), count(v.DeadLettered),
-		clip(cmp.Or(v.LastError, "-"), 40), cmp.Or(v.Push, "-"))
+		count(v.Expired), clip(cmp.Or(v.LastError, "-"), 40), cmp.Or(v.Push, "-"))
 }

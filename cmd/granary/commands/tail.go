@@ -179,6 +179,9 @@ type tailOutput struct {
 
 // response shows what came, at once.
 func (o *tailOutput) response(r *granaryv1.SubscribeResponse) error {
+	if n := r.GetExpired(); n > 0 {
+		fmt.Fprintf(o.a.Err, "warning: skipped %s past the stream's maximum age\n", several(n, "message"))
+	}
 	for _, item := range r.GetItems() {
 		if o.a.format == formatJSON {
 			o.json(itemOf(item))

@@ -13,7 +13,7 @@ import (
 var subscriptionKind = grains.Kind[*brokerv1.Subscription]{
 	Name: SubscriptionKind, Version: 2, Doc: "the cursors and leases of a durable subscription",
 	SnapshotEvery: 256,
-	Handlers:      append(subscriptionV1(), on(state.pause), on(state.resume)),
+	Handlers:      append(subscriptionV1(), on(state.pause), on(state.resume), on(state.expire)),
 	Earlier:       []grains.Logic[*brokerv1.Subscription]{{Version: 1, Handlers: subscriptionV1()}},
 }
 
@@ -76,9 +76,11 @@ func (s state) claim(t *grains.Turn, e *brokerv1.Claim) *brokerv1.Result {
 	if e.Epoch != s.Epoch {
 		return nil
 	}
+	s.dropExpired(e.ExpiredBefore) // makes room in the window
 	// A gateway with another shard table assigns other grains to the same shard.
 	if ApplySplits(s.Subscription, e.Splits); e.Shards == uint64(len(s.Cursors)) && len(e.Scans) > 0 {
 		s.admit(e.Scans)
+		s.dropExpired(e.ExpiredBefore)
 	}
 	if s.standby(e.Consumer) {
 		return nil

@@ -86,12 +86,16 @@ type Config struct {
 	// Admit, if set, throttles I/O. Urgent work restores redundancy.
 	Admit func(ctx context.Context, urgent bool, bytes int) error
 
+	// Time returns the retention time, from which ages are measured. If it is nil, they follow the clock.
+	Time func(context.Context) (int64, error)
 	// These are the functions of package retention/enforce. Each may be nil.
 	Policies   func(context.Context) (retention.Policies, error)
-	DeleteIdle func(ctx context.Context, shard uint64, p retention.Policies) error
+	DeleteIdle func(ctx context.Context, shard uint64, p retention.Policies, now int64) error
 	Forward    func(ctx context.Context, shard uint64, due []retention.Erasure) error
-	// Messaging returns the rules for topics and subscriptions. It may be nil.
-	Messaging func(ctx context.Context, shard uint64) (retention.Policies, map[string]retention.Filter, error)
+	// Messaging prepares subscriptions for the expiry, and returns the rules for them and for topics. It may be nil.
+	Messaging func(
+		ctx context.Context, shard uint64, p retention.Policies, now int64,
+	) (retention.Policies, map[string]retention.Filter, error)
 	// Topics returns the topics whose messages the grains, named as "kind/key", hold. It may be nil.
 	Topics func(ctx context.Context, grains []string) []string
 }

@@ -28,6 +28,7 @@ type pass struct {
 	child      uint64 // a split invalidates the plan
 	policies   retention.Policies
 	loadedAt   int64
+	now        int64 // retention time
 	filters    map[string]retention.Filter
 	lost       []entry.Segment // are skipped
 	after      uint64          // the erasures up to here wait only for them
@@ -124,23 +125,34 @@ func (l *leader) rewritable() uint64 {
 	return l.Floor
 }
 
-func (l *leader) beginPass(ctx context.Context, forced uint64) (err error) {
+// loadRules also deletes idle grains. After an error, the pass has no policies.
+func (l *leader) loadRules(ctx context.Context, p *pass) (err error) {
+	now := l.now()
+	if l.cfg.Time != nil { // first, because an operator may raise a limit and then resume
+		now, err = l.cfg.Time(ctx)
+	}
+	var policies, builtin retention.Policies
+	if err == nil && l.cfg.Policies != nil {
+		policies, err = l.cfg.Policies(ctx)
+	}
+	if err == nil && l.cfg.DeleteIdle != nil {
+		err = l.cfg.DeleteIdle(ctx, l.Shard, policies, now)
+	}
+	if err == nil && l.cfg.Messaging != nil {
+		builtin, p.filters, err = l.cfg.Messaging(ctx, l.Shard, policies, now)
+	}
+	if err == nil {
+		p.policies, p.now = append(builtin, policies...), now
+	}
+	return err
+}
+
+func (l *leader) beginPass(ctx context.Context, forced uint64) error {
 	p := &pass{compaction: forced, child: l.Child, loadedAt: l.now(), lost: l.lostAmong(l.Segments)}
 	if len(p.lost) > 0 && l.hasSkipped(p.lost) {
 		p.after = l.ErasedIntact()
 	}
-	if l.cfg.Policies != nil {
-		p.policies, err = l.cfg.Policies(ctx)
-	}
-	if err == nil && l.cfg.DeleteIdle != nil {
-		err = l.cfg.DeleteIdle(ctx, l.Shard, p.policies)
-	}
-	if err == nil && l.cfg.Messaging != nil {
-		var builtin retention.Policies
-		builtin, p.filters, err = l.cfg.Messaging(ctx, l.Shard)
-		p.policies = append(builtin, p.policies...)
-	}
-	if err != nil && forced != 0 {
+	if err := l.loadRules(ctx, p); err != nil && forced != 0 {
 		return err
 	} else if err != nil && ctx.Err() == nil {
 		l.cfg.Logger.Warn("cannot apply retention policies in this pass", "shard", l.Shard, "error", err)
@@ -154,7 +166,8 @@ func (l *leader) beginPass(ctx context.Context, forced uint64) (err error) {
 		p.floor = l.cfg.Replicas.Get(l.Shard).Status().Applied
 	} else {
 		fresh := erasuresAfter(due, l.ErasedIntact())
-		due = due[:len(due)-len(fresh)+len(retention.Due(fresh, l.now(), l.cfg.EraseDelay))]
+		journalTime := l.now() + l.cfg.Replicas.Get(l.Shard).Status().Ahead
+		due = due[:len(due)-len(fresh)+len(retention.Due(fresh, journalTime, l.cfg.EraseDelay))]
 	}
 	if len(due) > 0 {
 		p.due, p.eraseThrough = due, due[len(due)-1].At
@@ -169,7 +182,7 @@ func (l *leader) plan(ctx context.Context, p *pass) (err error) {
 			return fmt.Errorf("passing deletions to the other halves of splits: %w", err)
 		}
 	}
-	in := retention.Input{Now: l.now(), Policies: p.policies, Catalog: l.cfg.Catalog, Open: l.open,
+	in := retention.Input{Now: p.now, Policies: p.policies, Catalog: l.cfg.Catalog, Open: l.open,
 		Manifest: l.Manifest, Lost: p.lost, Floor: l.Floor, Filters: p.filters,
 		EraseThrough: p.eraseThrough, FirstHash: l.FirstHash, LastHash: l.LastHash, SplitIndex: l.SplitIndex}
 	if in.Pending, err = l.cfg.Store.Erasures(l.Shard, math.MaxInt); err != nil {

@@ -42,15 +42,28 @@ func (e *Engine) OpenArchiver(cfg archiver.Config, router routing.Router) {
 		}
 		return e.Admission.Wait(ctx, admission.Maintenance, archiver.Discount(bytes, e.SealingDebt()))
 	}
+	b := broker.New(cfg.Catalog, router, broker.SystemClock{})
+	b.Now, b.Problems = func() time.Time { return time.UnixMicro(e.Directory.Now()) }, &e.Problems
+	e.timekeeper = e.newTimekeeper(b)
+	cfg.Time = func(ctx context.Context) (int64, error) {
+		ctx, cancel := context.WithTimeout(ctx, policyTimeout)
+		defer cancel()
+		limits, err := b.Limits(ctx)
+		if err != nil {
+			return 0, err
+		}
+		return limits.Time(), nil
+	}
 	cfg.Policies = func(ctx context.Context) (retention.Policies, error) {
 		ctx, cancel := context.WithTimeout(ctx, policyTimeout)
 		defer cancel()
-		return enforce.Load(ctx, router, cfg.Catalog)
+		registry, err := enforce.Registry(ctx, router, cfg.Catalog)
+		return registry.GetPolicies(), err
 	}
-	cfg.DeleteIdle = func(ctx context.Context, shard uint64, p retention.Policies) error {
+	cfg.DeleteIdle = func(ctx context.Context, shard uint64, p retention.Policies, now int64) error {
 		ctx, cancel := context.WithTimeout(ctx, enforceTimeout)
 		defer cancel()
-		_, err := enforce.DeleteIdle(ctx, router, shard, p)
+		_, err := enforce.DeleteIdle(ctx, router, shard, p, now)
 		return err
 	}
 	cfg.Forward = func(ctx context.Context, shard uint64, due []retention.Erasure) error {
@@ -58,10 +71,17 @@ func (e *Engine) OpenArchiver(cfg archiver.Config, router routing.Router) {
 		defer cancel()
 		return enforce.Forward(ctx, router, shard, due)
 	}
-	cfg.Messaging = func(ctx context.Context, shard uint64) (retention.Policies, map[string]retention.Filter, error) {
+	cfg.Messaging = func(
+		ctx context.Context, shard uint64, p retention.Policies, now int64,
+	) (retention.Policies, map[string]retention.Filter, error) {
+		counting, stop := context.WithTimeout(ctx, enforceTimeout)
+		defer stop()
+		if err := b.SkipExpired(counting, shard, p, now); err != nil {
+			return nil, nil, err
+		}
 		readCtx, cancelRead := context.WithTimeout(ctx, policyTimeout)
 		defer cancelRead()
-		policies, filters, err := broker.New(cfg.Catalog, router, broker.SystemClock{}).Retention(readCtx, shard)
+		policies, filters, err := b.Retention(readCtx, shard, now)
 		ctx, cancel := context.WithTimeout(ctx, enforceTimeout)
 		defer cancel()
 		return policies, filters, errors.Join(err, enforce.DeleteOrphans(ctx, router, shard, filters))
@@ -69,13 +89,14 @@ func (e *Engine) OpenArchiver(cfg archiver.Config, router routing.Router) {
 	cfg.Topics = func(ctx context.Context, grains []string) []string {
 		ctx, cancel := context.WithTimeout(ctx, policyTimeout)
 		defer cancel()
-		return broker.New(cfg.Catalog, router, broker.SystemClock{}).TopicsOf(ctx, grains)
+		return b.TopicsOf(ctx, grains)
 	}
 	e.Archiver = archiver.New(cfg)
 	e.Store.SetArchive(e.Archiver.Store(), segment.NewCache(segmentCacheBytes))
 }
 
 func (e *Engine) startArchiver() {
+	e.Tasks.Go(e.keepTime)
 	for _, task := range e.Archiver.Tasks() {
 		e.Tasks.Go(func(ctx context.Context) {
 			for pause := archiver.BusyInterval; tasks.Sleep(ctx, pause); {

@@ -14,6 +14,7 @@ import (
 	"github.com/granary-dev/granary/cluster/replication"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/cluster/slots"
+	"github.com/granary-dev/granary/internal/broker"
 	"github.com/granary-dev/granary/internal/cluster/admission"
 	"github.com/granary-dev/granary/internal/cluster/archiver"
 	"github.com/granary-dev/granary/internal/cluster/directory"
@@ -76,6 +77,8 @@ type Engine struct {
 	BatchSize atomic.Int64
 	// Problems is shared by all parts of the node.
 	Problems problem.Board
+
+	timekeeper *broker.Timekeeper
 
 	peers    Peers
 	queue    raftQueue

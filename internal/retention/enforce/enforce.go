@@ -14,8 +14,8 @@ import (
 	retentionv1 "github.com/granary-dev/granary/proto/granary/retention/v1"
 )
 
-// Load reads the current policies. They are never cached, because a stale one could expire data that is wanted again.
-func Load(ctx context.Context, router Router, catalog *grains.Catalog) (retention.Policies, error) {
+// Registry reads the current policies. A pass never caches them, because a stale one could expire wanted data.
+func Registry(ctx context.Context, router Router, catalog *grains.Catalog) (*retentionv1.Registry, error) {
 	kind, ok := catalog.Kind(retention.Kind.Name)
 	if !ok {
 		return nil, nil
@@ -28,12 +28,14 @@ func Load(ctx context.Context, router Router, catalog *grains.Catalog) (retentio
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the retention policies: %w", err)
 	}
-	return state.GetPolicies(), nil
+	return state, nil
 }
 
 type idleRequest struct {
 	Kind, After string
 	TTL         time.Duration
+	// Now is the retention time. An earlier release sends none, and means the leader's clock.
+	Now int64
 }
 
 type idleResponse struct {
@@ -41,17 +43,24 @@ type idleResponse struct {
 	Next    string
 }
 
+// maxLag keeps the sum with a time to live within a [time.Duration].
+const maxLag = 190 * 365 * 24 * time.Hour
+
 var deleteIdle = register("retention.DeleteIdle", func(w actors.Writer, q idleRequest) (r idleResponse, err error) {
+	if q.Now != 0 {
+		q.TTL += time.Duration(min(max(w.Now()-q.Now, 0), maxLag.Microseconds())) * time.Microsecond
+	}
 	r.Deleted, r.Next, err = w.DeleteIdle(q.Kind, q.After, q.TTL)
 	return r, err
 })
 
-// DeleteIdle deletes the grains of a shard that have outlived their idle time to live.
-func DeleteIdle(ctx context.Context, router Router, shard uint64, policies retention.Policies) (int, error) {
+// DeleteIdle deletes the grains of a shard that have outlived their idle time to live at a retention time, which
+// is 0 if it is unknown.
+func DeleteIdle(ctx context.Context, router Router, shard uint64, policies retention.Policies, now int64) (int, error) {
 	deleted := 0
 	for _, p := range policies {
-		q := idleRequest{Kind: p.GetKind(), TTL: p.GetIdleTtl().AsDuration()}
-		for more := q.TTL > 0; more; more = q.After != "" {
+		q := idleRequest{Kind: p.GetKind(), TTL: p.GetIdleTtl().AsDuration(), Now: now}
+		for more := q.TTL > 0 && now != 0; more; more = q.After != "" {
 			r, err := deleteIdle.call(ctx, router, shard, q)
 			if err != nil {
 				return deleted, fmt.Errorf("cannot delete idle grains of kind %q: %w", q.Kind, err)

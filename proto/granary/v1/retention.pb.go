@@ -257,7 +257,9 @@ func (*ListPoliciesRequest) Descriptor() ([]byte, []int) {
 type ListPoliciesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Kinds, then streams, each ordered by name.
-	Policies      []*RetentionPolicy `protobuf:"bytes,1,rep,name=policies,proto3" json:"policies,omitempty"`
+	Policies []*RetentionPolicy `protobuf:"bytes,1,rep,name=policies,proto3" json:"policies,omitempty"`
+	// Unset unless retention is paused.
+	Pause         *RetentionPause `protobuf:"bytes,2,opt,name=pause,proto3" json:"pause,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -299,6 +301,161 @@ func (x *ListPoliciesResponse) GetPolicies() []*RetentionPolicy {
 	return nil
 }
 
+func (x *ListPoliciesResponse) GetPause() *RetentionPause {
+	if x != nil {
+		return x.Pause
+	}
+	return nil
+}
+
+// RetentionPause describes a gap in time, such as a restore, a long outage or a clock jump. Ages stand still until
+// ResumeRetention is called or the clock is corrected.
+type RetentionPause struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Time at which ages stopped.
+	Since *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=since,proto3" json:"since,omitempty"`
+	// The cluster's clock.
+	Now *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=now,proto3" json:"now,omitempty"`
+	// What has a limit by age, each as "kind NAME", "stream NAME" or "topic NAME".
+	Affected      []string `protobuf:"bytes,3,rep,name=affected,proto3" json:"affected,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RetentionPause) Reset() {
+	*x = RetentionPause{}
+	mi := &file_granary_v1_retention_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RetentionPause) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RetentionPause) ProtoMessage() {}
+
+func (x *RetentionPause) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_v1_retention_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RetentionPause.ProtoReflect.Descriptor instead.
+func (*RetentionPause) Descriptor() ([]byte, []int) {
+	return file_granary_v1_retention_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *RetentionPause) GetSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Since
+	}
+	return nil
+}
+
+func (x *RetentionPause) GetNow() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Now
+	}
+	return nil
+}
+
+func (x *RetentionPause) GetAffected() []string {
+	if x != nil {
+		return x.Affected
+	}
+	return nil
+}
+
+// ResumeRetentionRequest has no parameters.
+type ResumeRetentionRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResumeRetentionRequest) Reset() {
+	*x = ResumeRetentionRequest{}
+	mi := &file_granary_v1_retention_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResumeRetentionRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResumeRetentionRequest) ProtoMessage() {}
+
+func (x *ResumeRetentionRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_v1_retention_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResumeRetentionRequest.ProtoReflect.Descriptor instead.
+func (*ResumeRetentionRequest) Descriptor() ([]byte, []int) {
+	return file_granary_v1_retention_proto_rawDescGZIP(), []int{6}
+}
+
+// ResumeRetentionResponse confirms that retention runs.
+type ResumeRetentionResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The pause that ended; unset if there was none.
+	Ended         *RetentionPause `protobuf:"bytes,1,opt,name=ended,proto3" json:"ended,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResumeRetentionResponse) Reset() {
+	*x = ResumeRetentionResponse{}
+	mi := &file_granary_v1_retention_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResumeRetentionResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResumeRetentionResponse) ProtoMessage() {}
+
+func (x *ResumeRetentionResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_v1_retention_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResumeRetentionResponse.ProtoReflect.Descriptor instead.
+func (*ResumeRetentionResponse) Descriptor() ([]byte, []int) {
+	return file_granary_v1_retention_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *ResumeRetentionResponse) GetEnded() *RetentionPause {
+	if x != nil {
+		return x.Ended
+	}
+	return nil
+}
+
 // DeleteGrainRequest names the grain to delete.
 type DeleteGrainRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -312,7 +469,7 @@ type DeleteGrainRequest struct {
 
 func (x *DeleteGrainRequest) Reset() {
 	*x = DeleteGrainRequest{}
-	mi := &file_granary_v1_retention_proto_msgTypes[5]
+	mi := &file_granary_v1_retention_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -324,7 +481,7 @@ func (x *DeleteGrainRequest) String() string {
 func (*DeleteGrainRequest) ProtoMessage() {}
 
 func (x *DeleteGrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_retention_proto_msgTypes[5]
+	mi := &file_granary_v1_retention_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -337,7 +494,7 @@ func (x *DeleteGrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGrainRequest.ProtoReflect.Descriptor instead.
 func (*DeleteGrainRequest) Descriptor() ([]byte, []int) {
-	return file_granary_v1_retention_proto_rawDescGZIP(), []int{5}
+	return file_granary_v1_retention_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *DeleteGrainRequest) GetTenant() string {
@@ -367,7 +524,7 @@ type DeleteGrainResponse struct {
 
 func (x *DeleteGrainResponse) Reset() {
 	*x = DeleteGrainResponse{}
-	mi := &file_granary_v1_retention_proto_msgTypes[6]
+	mi := &file_granary_v1_retention_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -379,7 +536,7 @@ func (x *DeleteGrainResponse) String() string {
 func (*DeleteGrainResponse) ProtoMessage() {}
 
 func (x *DeleteGrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_retention_proto_msgTypes[6]
+	mi := &file_granary_v1_retention_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -392,7 +549,7 @@ func (x *DeleteGrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGrainResponse.ProtoReflect.Descriptor instead.
 func (*DeleteGrainResponse) Descriptor() ([]byte, []int) {
-	return file_granary_v1_retention_proto_rawDescGZIP(), []int{6}
+	return file_granary_v1_retention_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *DeleteGrainResponse) GetRecords() uint64 {
@@ -427,18 +584,27 @@ const file_granary_v1_retention_proto_rawDesc = "" +
 	"\x06policy\x18\x01 \x01(\v2\x1b.granary.v1.RetentionPolicyR\x06policy\"L\n" +
 	"\x11SetPolicyResponse\x127\n" +
 	"\bprevious\x18\x01 \x01(\v2\x1b.granary.v1.RetentionPolicyR\bprevious\"\x15\n" +
-	"\x13ListPoliciesRequest\"O\n" +
+	"\x13ListPoliciesRequest\"\x81\x01\n" +
 	"\x14ListPoliciesResponse\x127\n" +
-	"\bpolicies\x18\x01 \x03(\v2\x1b.granary.v1.RetentionPolicyR\bpolicies\"B\n" +
+	"\bpolicies\x18\x01 \x03(\v2\x1b.granary.v1.RetentionPolicyR\bpolicies\x120\n" +
+	"\x05pause\x18\x02 \x01(\v2\x1a.granary.v1.RetentionPauseR\x05pause\"\x8c\x01\n" +
+	"\x0eRetentionPause\x120\n" +
+	"\x05since\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12,\n" +
+	"\x03now\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x03now\x12\x1a\n" +
+	"\baffected\x18\x03 \x03(\tR\baffected\"\x18\n" +
+	"\x16ResumeRetentionRequest\"K\n" +
+	"\x17ResumeRetentionResponse\x120\n" +
+	"\x05ended\x18\x01 \x01(\v2\x1a.granary.v1.RetentionPauseR\x05ended\"B\n" +
 	"\x12DeleteGrainRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
 	"\x05grain\x18\x02 \x01(\tR\x05grain\"K\n" +
 	"\x13DeleteGrainResponse\x12\x18\n" +
 	"\arecords\x18\x01 \x01(\x04R\arecords\x12\x1a\n" +
-	"\bposition\x18\x02 \x01(\tR\bposition2\xff\x01\n" +
+	"\bposition\x18\x02 \x01(\tR\bposition2\xdb\x02\n" +
 	"\x10RetentionService\x12H\n" +
 	"\tSetPolicy\x12\x1c.granary.v1.SetPolicyRequest\x1a\x1d.granary.v1.SetPolicyResponse\x12Q\n" +
-	"\fListPolicies\x12\x1f.granary.v1.ListPoliciesRequest\x1a .granary.v1.ListPoliciesResponse\x12N\n" +
+	"\fListPolicies\x12\x1f.granary.v1.ListPoliciesRequest\x1a .granary.v1.ListPoliciesResponse\x12Z\n" +
+	"\x0fResumeRetention\x12\".granary.v1.ResumeRetentionRequest\x1a#.granary.v1.ResumeRetentionResponse\x12N\n" +
 	"\vDeleteGrain\x12\x1e.granary.v1.DeleteGrainRequest\x1a\x1f.granary.v1.DeleteGrainResponseB;Z9github.com/granary-dev/granary/proto/granary/v1;granaryv1b\x06proto3"
 
 var (
@@ -453,37 +619,46 @@ func file_granary_v1_retention_proto_rawDescGZIP() []byte {
 	return file_granary_v1_retention_proto_rawDescData
 }
 
-var file_granary_v1_retention_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_granary_v1_retention_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_granary_v1_retention_proto_goTypes = []any{
-	(*RetentionPolicy)(nil),       // 0: granary.v1.RetentionPolicy
-	(*SetPolicyRequest)(nil),      // 1: granary.v1.SetPolicyRequest
-	(*SetPolicyResponse)(nil),     // 2: granary.v1.SetPolicyResponse
-	(*ListPoliciesRequest)(nil),   // 3: granary.v1.ListPoliciesRequest
-	(*ListPoliciesResponse)(nil),  // 4: granary.v1.ListPoliciesResponse
-	(*DeleteGrainRequest)(nil),    // 5: granary.v1.DeleteGrainRequest
-	(*DeleteGrainResponse)(nil),   // 6: granary.v1.DeleteGrainResponse
-	(*durationpb.Duration)(nil),   // 7: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 8: google.protobuf.Timestamp
+	(*RetentionPolicy)(nil),         // 0: granary.v1.RetentionPolicy
+	(*SetPolicyRequest)(nil),        // 1: granary.v1.SetPolicyRequest
+	(*SetPolicyResponse)(nil),       // 2: granary.v1.SetPolicyResponse
+	(*ListPoliciesRequest)(nil),     // 3: granary.v1.ListPoliciesRequest
+	(*ListPoliciesResponse)(nil),    // 4: granary.v1.ListPoliciesResponse
+	(*RetentionPause)(nil),          // 5: granary.v1.RetentionPause
+	(*ResumeRetentionRequest)(nil),  // 6: granary.v1.ResumeRetentionRequest
+	(*ResumeRetentionResponse)(nil), // 7: granary.v1.ResumeRetentionResponse
+	(*DeleteGrainRequest)(nil),      // 8: granary.v1.DeleteGrainRequest
+	(*DeleteGrainResponse)(nil),     // 9: granary.v1.DeleteGrainResponse
+	(*durationpb.Duration)(nil),     // 10: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),   // 11: google.protobuf.Timestamp
 }
 var file_granary_v1_retention_proto_depIdxs = []int32{
-	7,  // 0: granary.v1.RetentionPolicy.max_age:type_name -> google.protobuf.Duration
-	7,  // 1: granary.v1.RetentionPolicy.tombstone_age:type_name -> google.protobuf.Duration
-	7,  // 2: granary.v1.RetentionPolicy.idle_ttl:type_name -> google.protobuf.Duration
-	8,  // 3: granary.v1.RetentionPolicy.expire_before:type_name -> google.protobuf.Timestamp
+	10, // 0: granary.v1.RetentionPolicy.max_age:type_name -> google.protobuf.Duration
+	10, // 1: granary.v1.RetentionPolicy.tombstone_age:type_name -> google.protobuf.Duration
+	10, // 2: granary.v1.RetentionPolicy.idle_ttl:type_name -> google.protobuf.Duration
+	11, // 3: granary.v1.RetentionPolicy.expire_before:type_name -> google.protobuf.Timestamp
 	0,  // 4: granary.v1.SetPolicyRequest.policy:type_name -> granary.v1.RetentionPolicy
 	0,  // 5: granary.v1.SetPolicyResponse.previous:type_name -> granary.v1.RetentionPolicy
 	0,  // 6: granary.v1.ListPoliciesResponse.policies:type_name -> granary.v1.RetentionPolicy
-	1,  // 7: granary.v1.RetentionService.SetPolicy:input_type -> granary.v1.SetPolicyRequest
-	3,  // 8: granary.v1.RetentionService.ListPolicies:input_type -> granary.v1.ListPoliciesRequest
-	5,  // 9: granary.v1.RetentionService.DeleteGrain:input_type -> granary.v1.DeleteGrainRequest
-	2,  // 10: granary.v1.RetentionService.SetPolicy:output_type -> granary.v1.SetPolicyResponse
-	4,  // 11: granary.v1.RetentionService.ListPolicies:output_type -> granary.v1.ListPoliciesResponse
-	6,  // 12: granary.v1.RetentionService.DeleteGrain:output_type -> granary.v1.DeleteGrainResponse
-	10, // [10:13] is the sub-list for method output_type
-	7,  // [7:10] is the sub-list for method input_type
-	7,  // [7:7] is the sub-list for extension type_name
-	7,  // [7:7] is the sub-list for extension extendee
-	0,  // [0:7] is the sub-list for field type_name
+	5,  // 7: granary.v1.ListPoliciesResponse.pause:type_name -> granary.v1.RetentionPause
+	11, // 8: granary.v1.RetentionPause.since:type_name -> google.protobuf.Timestamp
+	11, // 9: granary.v1.RetentionPause.now:type_name -> google.protobuf.Timestamp
+	5,  // 10: granary.v1.ResumeRetentionResponse.ended:type_name -> granary.v1.RetentionPause
+	1,  // 11: granary.v1.RetentionService.SetPolicy:input_type -> granary.v1.SetPolicyRequest
+	3,  // 12: granary.v1.RetentionService.ListPolicies:input_type -> granary.v1.ListPoliciesRequest
+	6,  // 13: granary.v1.RetentionService.ResumeRetention:input_type -> granary.v1.ResumeRetentionRequest
+	8,  // 14: granary.v1.RetentionService.DeleteGrain:input_type -> granary.v1.DeleteGrainRequest
+	2,  // 15: granary.v1.RetentionService.SetPolicy:output_type -> granary.v1.SetPolicyResponse
+	4,  // 16: granary.v1.RetentionService.ListPolicies:output_type -> granary.v1.ListPoliciesResponse
+	7,  // 17: granary.v1.RetentionService.ResumeRetention:output_type -> granary.v1.ResumeRetentionResponse
+	9,  // 18: granary.v1.RetentionService.DeleteGrain:output_type -> granary.v1.DeleteGrainResponse
+	15, // [15:19] is the sub-list for method output_type
+	11, // [11:15] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_granary_v1_retention_proto_init() }
@@ -497,7 +672,7 @@ func file_granary_v1_retention_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_v1_retention_proto_rawDesc), len(file_granary_v1_retention_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   7,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

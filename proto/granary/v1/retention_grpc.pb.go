@@ -19,9 +19,10 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	RetentionService_SetPolicy_FullMethodName    = "/granary.v1.RetentionService/SetPolicy"
-	RetentionService_ListPolicies_FullMethodName = "/granary.v1.RetentionService/ListPolicies"
-	RetentionService_DeleteGrain_FullMethodName  = "/granary.v1.RetentionService/DeleteGrain"
+	RetentionService_SetPolicy_FullMethodName       = "/granary.v1.RetentionService/SetPolicy"
+	RetentionService_ListPolicies_FullMethodName    = "/granary.v1.RetentionService/ListPolicies"
+	RetentionService_ResumeRetention_FullMethodName = "/granary.v1.RetentionService/ResumeRetention"
+	RetentionService_DeleteGrain_FullMethodName     = "/granary.v1.RetentionService/DeleteGrain"
 )
 
 // RetentionServiceClient is the client API for RetentionService service.
@@ -34,6 +35,8 @@ type RetentionServiceClient interface {
 	SetPolicy(ctx context.Context, in *SetPolicyRequest, opts ...grpc.CallOption) (*SetPolicyResponse, error)
 	// ListPolicies returns the policies that have a limit: kinds, then streams, each by name. It is not paginated.
 	ListPolicies(ctx context.Context, in *ListPoliciesRequest, opts ...grpc.CallOption) (*ListPoliciesResponse, error)
+	// ResumeRetention ends a pause, after which everything that is too old by the cluster's clock expires.
+	ResumeRetention(ctx context.Context, in *ResumeRetentionRequest, opts ...grpc.CallOption) (*ResumeRetentionResponse, error)
 	// DeleteGrain deletes a grain's state, history, reminders and dead letters. Their bytes are erased in the background.
 	// A later event for the same key starts a new grain at seq 1, which a repeated call would delete too.
 	DeleteGrain(ctx context.Context, in *DeleteGrainRequest, opts ...grpc.CallOption) (*DeleteGrainResponse, error)
@@ -67,6 +70,16 @@ func (c *retentionServiceClient) ListPolicies(ctx context.Context, in *ListPolic
 	return out, nil
 }
 
+func (c *retentionServiceClient) ResumeRetention(ctx context.Context, in *ResumeRetentionRequest, opts ...grpc.CallOption) (*ResumeRetentionResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ResumeRetentionResponse)
+	err := c.cc.Invoke(ctx, RetentionService_ResumeRetention_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *retentionServiceClient) DeleteGrain(ctx context.Context, in *DeleteGrainRequest, opts ...grpc.CallOption) (*DeleteGrainResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(DeleteGrainResponse)
@@ -87,6 +100,8 @@ type RetentionServiceServer interface {
 	SetPolicy(context.Context, *SetPolicyRequest) (*SetPolicyResponse, error)
 	// ListPolicies returns the policies that have a limit: kinds, then streams, each by name. It is not paginated.
 	ListPolicies(context.Context, *ListPoliciesRequest) (*ListPoliciesResponse, error)
+	// ResumeRetention ends a pause, after which everything that is too old by the cluster's clock expires.
+	ResumeRetention(context.Context, *ResumeRetentionRequest) (*ResumeRetentionResponse, error)
 	// DeleteGrain deletes a grain's state, history, reminders and dead letters. Their bytes are erased in the background.
 	// A later event for the same key starts a new grain at seq 1, which a repeated call would delete too.
 	DeleteGrain(context.Context, *DeleteGrainRequest) (*DeleteGrainResponse, error)
@@ -105,6 +120,9 @@ func (UnimplementedRetentionServiceServer) SetPolicy(context.Context, *SetPolicy
 }
 func (UnimplementedRetentionServiceServer) ListPolicies(context.Context, *ListPoliciesRequest) (*ListPoliciesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListPolicies not implemented")
+}
+func (UnimplementedRetentionServiceServer) ResumeRetention(context.Context, *ResumeRetentionRequest) (*ResumeRetentionResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ResumeRetention not implemented")
 }
 func (UnimplementedRetentionServiceServer) DeleteGrain(context.Context, *DeleteGrainRequest) (*DeleteGrainResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DeleteGrain not implemented")
@@ -166,6 +184,24 @@ func _RetentionService_ListPolicies_Handler(srv interface{}, ctx context.Context
 	return interceptor(ctx, in, info, handler)
 }
 
+func _RetentionService_ResumeRetention_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ResumeRetentionRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(RetentionServiceServer).ResumeRetention(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: RetentionService_ResumeRetention_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(RetentionServiceServer).ResumeRetention(ctx, req.(*ResumeRetentionRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _RetentionService_DeleteGrain_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(DeleteGrainRequest)
 	if err := dec(in); err != nil {
@@ -198,6 +234,10 @@ var RetentionService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ListPolicies",
 			Handler:    _RetentionService_ListPolicies_Handler,
+		},
+		{
+			MethodName: "ResumeRetention",
+			Handler:    _RetentionService_ResumeRetention_Handler,
 		},
 		{
 			MethodName: "DeleteGrain",

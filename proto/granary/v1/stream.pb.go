@@ -259,7 +259,9 @@ type SubscribeResponse struct {
 	// Opaque position after all items sent so far. Pass it to Subscribe to resume.
 	Position string `protobuf:"bytes,2,opt,name=position,proto3" json:"position,omitempty"`
 	// True once everything that was committed when the call began has been sent. It then stays true.
-	Live          bool `protobuf:"varint,3,opt,name=live,proto3" json:"live,omitempty"`
+	Live bool `protobuf:"varint,3,opt,name=live,proto3" json:"live,omitempty"`
+	// Messages that were left out of this response because they expired before they could be sent.
+	Expired       uint64 `protobuf:"varint,4,opt,name=expired,proto3" json:"expired,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -313,6 +315,13 @@ func (x *SubscribeResponse) GetLive() bool {
 		return x.Live
 	}
 	return false
+}
+
+func (x *SubscribeResponse) GetExpired() uint64 {
+	if x != nil {
+		return x.Expired
+	}
+	return 0
 }
 
 // SubscribeItem is one record, or one message of a stream.
@@ -694,11 +703,12 @@ const file_granary_v1_stream_proto_rawDesc = "" +
 	"\n" +
 	"until_live\x18\b \x01(\bR\tuntilLiveB\b\n" +
 	"\x06sourceB\x06\n" +
-	"\x04from\"t\n" +
+	"\x04from\"\x8e\x01\n" +
 	"\x11SubscribeResponse\x12/\n" +
 	"\x05items\x18\x01 \x03(\v2\x19.granary.v1.SubscribeItemR\x05items\x12\x1a\n" +
 	"\bposition\x18\x02 \x01(\tR\bposition\x12\x12\n" +
-	"\x04live\x18\x03 \x01(\bR\x04live\"\x99\x01\n" +
+	"\x04live\x18\x03 \x01(\bR\x04live\x12\x18\n" +
+	"\aexpired\x18\x04 \x01(\x04R\aexpired\"\x99\x01\n" +
 	"\rSubscribeItem\x12\x14\n" +
 	"\x05grain\x18\x01 \x01(\tR\x05grain\x123\n" +
 	"\x06record\x18\x02 \x01(\v2\x19.granary.v1.HistoryRecordH\x00R\x06record\x125\n" +

@@ -924,7 +924,9 @@ type Subscription struct {
 	// Reason of the latest failed attempt.
 	LastError string `protobuf:"bytes,11,opt,name=last_error,json=lastError,proto3" json:"last_error,omitempty"`
 	// If set, no leases are granted, for this reason.
-	Paused        string `protobuf:"bytes,12,opt,name=paused,proto3" json:"paused,omitempty"`
+	Paused string `protobuf:"bytes,12,opt,name=paused,proto3" json:"paused,omitempty"`
+	// Count since creation.
+	Expired       uint64 `protobuf:"varint,13,opt,name=expired,proto3" json:"expired,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1041,6 +1043,13 @@ func (x *Subscription) GetPaused() string {
 		return x.Paused
 	}
 	return ""
+}
+
+func (x *Subscription) GetExpired() uint64 {
+	if x != nil {
+		return x.Expired
+	}
+	return 0
 }
 
 // Seek resets the cursors.
@@ -1269,7 +1278,9 @@ type Claim struct {
 	// No lease is granted for fewer messages, unless a limit is reached.
 	MinMessages uint32 `protobuf:"varint,6,opt,name=min_messages,json=minMessages,proto3" json:"min_messages,omitempty"`
 	// Batch size.
-	MaxMessages   uint32 `protobuf:"varint,7,opt,name=max_messages,json=maxMessages,proto3" json:"max_messages,omitempty"`
+	MaxMessages uint32 `protobuf:"varint,7,opt,name=max_messages,json=maxMessages,proto3" json:"max_messages,omitempty"`
+	// If set, earlier messages that are not leased are dropped and counted as expired.
+	ExpiredBefore int64 `protobuf:"varint,8,opt,name=expired_before,json=expiredBefore,proto3" json:"expired_before,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1353,6 +1364,122 @@ func (x *Claim) GetMaxMessages() uint32 {
 	return 0
 }
 
+func (x *Claim) GetExpiredBefore() int64 {
+	if x != nil {
+		return x.ExpiredBefore
+	}
+	return 0
+}
+
+// Expire moves a cursor past expired messages.
+type Expire struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in Claim.
+	Epoch uint64 `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	// As in Claim.
+	Shards uint64 `protobuf:"varint,2,opt,name=shards,proto3" json:"shards,omitempty"`
+	// As in Claim.
+	Splits []*Split `protobuf:"bytes,3,rep,name=splits,proto3" json:"splits,omitempty"`
+	// As Claim.expired_before.
+	Before int64 `protobuf:"varint,4,opt,name=before,proto3" json:"before,omitempty"`
+	// Shard id.
+	Shard uint64 `protobuf:"varint,5,opt,name=shard,proto3" json:"shard,omitempty"`
+	// The cursor that the gateway saw, cut off at the new position. If it has changed, it is not moved.
+	From *Cursor `protobuf:"bytes,6,opt,name=from,proto3" json:"from,omitempty"`
+	// The new position.
+	To *Point `protobuf:"bytes,7,opt,name=to,proto3" json:"to,omitempty"`
+	// Number of messages in between.
+	Messages      uint64 `protobuf:"varint,8,opt,name=messages,proto3" json:"messages,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Expire) Reset() {
+	*x = Expire{}
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Expire) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Expire) ProtoMessage() {}
+
+func (x *Expire) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Expire.ProtoReflect.Descriptor instead.
+func (*Expire) Descriptor() ([]byte, []int) {
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *Expire) GetEpoch() uint64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *Expire) GetShards() uint64 {
+	if x != nil {
+		return x.Shards
+	}
+	return 0
+}
+
+func (x *Expire) GetSplits() []*Split {
+	if x != nil {
+		return x.Splits
+	}
+	return nil
+}
+
+func (x *Expire) GetBefore() int64 {
+	if x != nil {
+		return x.Before
+	}
+	return 0
+}
+
+func (x *Expire) GetShard() uint64 {
+	if x != nil {
+		return x.Shard
+	}
+	return 0
+}
+
+func (x *Expire) GetFrom() *Cursor {
+	if x != nil {
+		return x.From
+	}
+	return nil
+}
+
+func (x *Expire) GetTo() *Point {
+	if x != nil {
+		return x.To
+	}
+	return nil
+}
+
+func (x *Expire) GetMessages() uint64 {
+	if x != nil {
+		return x.Messages
+	}
+	return 0
+}
+
 // Ack removes messages from the window.
 type Ack struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1366,7 +1493,7 @@ type Ack struct {
 
 func (x *Ack) Reset() {
 	*x = Ack{}
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[17]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1378,7 +1505,7 @@ func (x *Ack) String() string {
 func (*Ack) ProtoMessage() {}
 
 func (x *Ack) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[17]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1391,7 +1518,7 @@ func (x *Ack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ack.ProtoReflect.Descriptor instead.
 func (*Ack) Descriptor() ([]byte, []int) {
-	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{17}
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Ack) GetLease() uint64 {
@@ -1427,7 +1554,7 @@ type Nack struct {
 
 func (x *Nack) Reset() {
 	*x = Nack{}
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[18]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1439,7 +1566,7 @@ func (x *Nack) String() string {
 func (*Nack) ProtoMessage() {}
 
 func (x *Nack) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[18]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1452,7 +1579,7 @@ func (x *Nack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Nack.ProtoReflect.Descriptor instead.
 func (*Nack) Descriptor() ([]byte, []int) {
-	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{18}
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Nack) GetLease() uint64 {
@@ -1503,7 +1630,7 @@ type Extend struct {
 
 func (x *Extend) Reset() {
 	*x = Extend{}
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[19]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1515,7 +1642,7 @@ func (x *Extend) String() string {
 func (*Extend) ProtoMessage() {}
 
 func (x *Extend) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[19]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1528,7 +1655,7 @@ func (x *Extend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Extend.ProtoReflect.Descriptor instead.
 func (*Extend) Descriptor() ([]byte, []int) {
-	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{19}
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Extend) GetLease() uint64 {
@@ -1560,7 +1687,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[20]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1572,7 +1699,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[20]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1585,7 +1712,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{20}
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Release) GetConsumer() string {
@@ -1624,7 +1751,7 @@ type Pause struct {
 
 func (x *Pause) Reset() {
 	*x = Pause{}
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[21]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1636,7 +1763,7 @@ func (x *Pause) String() string {
 func (*Pause) ProtoMessage() {}
 
 func (x *Pause) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[21]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1649,7 +1776,7 @@ func (x *Pause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pause.ProtoReflect.Descriptor instead.
 func (*Pause) Descriptor() ([]byte, []int) {
-	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{21}
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Pause) GetLease() uint64 {
@@ -1682,7 +1809,7 @@ type Resume struct {
 
 func (x *Resume) Reset() {
 	*x = Resume{}
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[22]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1694,7 +1821,7 @@ func (x *Resume) String() string {
 func (*Resume) ProtoMessage() {}
 
 func (x *Resume) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[22]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1707,7 +1834,7 @@ func (x *Resume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resume.ProtoReflect.Descriptor instead.
 func (*Resume) Descriptor() ([]byte, []int) {
-	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{22}
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{23}
 }
 
 // Envelope is an encoded event with its destination.
@@ -1725,7 +1852,7 @@ type Envelope struct {
 
 func (x *Envelope) Reset() {
 	*x = Envelope{}
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[23]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1737,7 +1864,7 @@ func (x *Envelope) String() string {
 func (*Envelope) ProtoMessage() {}
 
 func (x *Envelope) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[23]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1750,7 +1877,7 @@ func (x *Envelope) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Envelope.ProtoReflect.Descriptor instead.
 func (*Envelope) Descriptor() ([]byte, []int) {
-	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{23}
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Envelope) GetGrain() string {
@@ -1787,7 +1914,7 @@ type Producer struct {
 
 func (x *Producer) Reset() {
 	*x = Producer{}
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[24]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1799,7 +1926,7 @@ func (x *Producer) String() string {
 func (*Producer) ProtoMessage() {}
 
 func (x *Producer) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[24]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1812,7 +1939,7 @@ func (x *Producer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Producer.ProtoReflect.Descriptor instead.
 func (*Producer) Descriptor() ([]byte, []int) {
-	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{24}
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Producer) GetLastSequence() uint64 {
@@ -1848,7 +1975,7 @@ type Checkpoint struct {
 
 func (x *Checkpoint) Reset() {
 	*x = Checkpoint{}
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[25]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1860,7 +1987,7 @@ func (x *Checkpoint) String() string {
 func (*Checkpoint) ProtoMessage() {}
 
 func (x *Checkpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[25]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1873,7 +2000,7 @@ func (x *Checkpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Checkpoint.ProtoReflect.Descriptor instead.
 func (*Checkpoint) Descriptor() ([]byte, []int) {
-	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{25}
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Checkpoint) GetTopicId() []byte {
@@ -1926,7 +2053,7 @@ type Advance struct {
 
 func (x *Advance) Reset() {
 	*x = Advance{}
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[26]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1938,7 +2065,7 @@ func (x *Advance) String() string {
 func (*Advance) ProtoMessage() {}
 
 func (x *Advance) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[26]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1951,7 +2078,7 @@ func (x *Advance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Advance.ProtoReflect.Descriptor instead.
 func (*Advance) Descriptor() ([]byte, []int) {
-	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{26}
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Advance) GetProduce() *Produce {
@@ -1988,7 +2115,7 @@ type Produce struct {
 
 func (x *Produce) Reset() {
 	*x = Produce{}
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[27]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2000,7 +2127,7 @@ func (x *Produce) String() string {
 func (*Produce) ProtoMessage() {}
 
 func (x *Produce) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[27]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2013,7 +2140,7 @@ func (x *Produce) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Produce.ProtoReflect.Descriptor instead.
 func (*Produce) Descriptor() ([]byte, []int) {
-	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{27}
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Produce) GetEnvelopes() []*Envelope {
@@ -2049,7 +2176,7 @@ type Forward struct {
 
 func (x *Forward) Reset() {
 	*x = Forward{}
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[28]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2061,7 +2188,7 @@ func (x *Forward) String() string {
 func (*Forward) ProtoMessage() {}
 
 func (x *Forward) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[28]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2074,7 +2201,7 @@ func (x *Forward) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forward.ProtoReflect.Descriptor instead.
 func (*Forward) Descriptor() ([]byte, []int) {
-	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{28}
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Forward) GetLease() uint64 {
@@ -2183,7 +2310,7 @@ const file_granary_broker_v1_broker_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x1a\n" +
 	"\bconsumer\x18\x02 \x01(\tR\bconsumer\x12\x18\n" +
 	"\aexpires\x18\x03 \x01(\x03R\aexpires\x12\x1a\n" +
-	"\bmessages\x18\x04 \x01(\rR\bmessages\"\xd2\x03\n" +
+	"\bmessages\x18\x04 \x01(\rR\bmessages\"\xec\x03\n" +
 	"\fSubscription\x121\n" +
 	"\x06config\x18\x01 \x01(\v2\x19.granary.broker.v1.ConfigR\x06config\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x1d\n" +
@@ -2199,7 +2326,8 @@ const file_granary_broker_v1_broker_proto_rawDesc = "" +
 	" \x01(\x04R\fdeadLettered\x12\x1d\n" +
 	"\n" +
 	"last_error\x18\v \x01(\tR\tlastError\x12\x16\n" +
-	"\x06paused\x18\f \x01(\tR\x06paused\"W\n" +
+	"\x06paused\x18\f \x01(\tR\x06paused\x12\x18\n" +
+	"\aexpired\x18\r \x01(\x04R\aexpired\"W\n" +
 	"\x04Seek\x120\n" +
 	"\x06points\x18\x01 \x03(\v2\x18.granary.broker.v1.PointR\x06points\x12\x1d\n" +
 	"\n" +
@@ -2214,7 +2342,7 @@ const file_granary_broker_v1_broker_proto_rawDesc = "" +
 	"\x02to\x18\x03 \x01(\v2\x18.granary.broker.v1.PointR\x02to\x12-\n" +
 	"\x05spans\x18\x04 \x03(\v2\x17.granary.broker.v1.SpanR\x05spans\x12\x12\n" +
 	"\x04only\x18\x05 \x03(\aR\x04only\x12\x18\n" +
-	"\askipped\x18\x06 \x03(\aR\askipped\"\xf8\x01\n" +
+	"\askipped\x18\x06 \x03(\aR\askipped\"\x9f\x02\n" +
 	"\x05Claim\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x16\n" +
 	"\x06shards\x18\x02 \x01(\x04R\x06shards\x120\n" +
@@ -2222,7 +2350,17 @@ const file_granary_broker_v1_broker_proto_rawDesc = "" +
 	"\x05scans\x18\x04 \x03(\v2\x17.granary.broker.v1.ScanR\x05scans\x12\x1a\n" +
 	"\bconsumer\x18\x05 \x01(\tR\bconsumer\x12!\n" +
 	"\fmin_messages\x18\x06 \x01(\rR\vminMessages\x12!\n" +
-	"\fmax_messages\x18\a \x01(\rR\vmaxMessages\"3\n" +
+	"\fmax_messages\x18\a \x01(\rR\vmaxMessages\x12%\n" +
+	"\x0eexpired_before\x18\b \x01(\x03R\rexpiredBefore\"\x8b\x02\n" +
+	"\x06Expire\x12\x14\n" +
+	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x16\n" +
+	"\x06shards\x18\x02 \x01(\x04R\x06shards\x120\n" +
+	"\x06splits\x18\x03 \x03(\v2\x18.granary.broker.v1.SplitR\x06splits\x12\x16\n" +
+	"\x06before\x18\x04 \x01(\x03R\x06before\x12\x14\n" +
+	"\x05shard\x18\x05 \x01(\x04R\x05shard\x12-\n" +
+	"\x04from\x18\x06 \x01(\v2\x19.granary.broker.v1.CursorR\x04from\x12(\n" +
+	"\x02to\x18\a \x01(\v2\x18.granary.broker.v1.PointR\x02to\x12\x1a\n" +
+	"\bmessages\x18\b \x01(\x04R\bmessages\"3\n" +
 	"\x03Ack\x12\x14\n" +
 	"\x05lease\x18\x01 \x01(\x04R\x05lease\x12\x16\n" +
 	"\x06ranges\x18\x02 \x03(\x04R\x06ranges\"\x92\x01\n" +
@@ -2291,7 +2429,7 @@ func file_granary_broker_v1_broker_proto_rawDescGZIP() []byte {
 	return file_granary_broker_v1_broker_proto_rawDescData
 }
 
-var file_granary_broker_v1_broker_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
+var file_granary_broker_v1_broker_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
 var file_granary_broker_v1_broker_proto_goTypes = []any{
 	(*Registry)(nil),        // 0: granary.broker.v1.Registry
 	(*Registration)(nil),    // 1: granary.broker.v1.Registration
@@ -2310,36 +2448,37 @@ var file_granary_broker_v1_broker_proto_goTypes = []any{
 	(*Split)(nil),           // 14: granary.broker.v1.Split
 	(*Scan)(nil),            // 15: granary.broker.v1.Scan
 	(*Claim)(nil),           // 16: granary.broker.v1.Claim
-	(*Ack)(nil),             // 17: granary.broker.v1.Ack
-	(*Nack)(nil),            // 18: granary.broker.v1.Nack
-	(*Extend)(nil),          // 19: granary.broker.v1.Extend
-	(*Release)(nil),         // 20: granary.broker.v1.Release
-	(*Pause)(nil),           // 21: granary.broker.v1.Pause
-	(*Resume)(nil),          // 22: granary.broker.v1.Resume
-	(*Envelope)(nil),        // 23: granary.broker.v1.Envelope
-	(*Producer)(nil),        // 24: granary.broker.v1.Producer
-	(*Checkpoint)(nil),      // 25: granary.broker.v1.Checkpoint
-	(*Advance)(nil),         // 26: granary.broker.v1.Advance
-	(*Produce)(nil),         // 27: granary.broker.v1.Produce
-	(*Forward)(nil),         // 28: granary.broker.v1.Forward
-	nil,                     // 29: granary.broker.v1.Cursor.ParkedEntry
-	(*v1.Topic)(nil),        // 30: granary.messaging.v1.Topic
-	(*v1.Subscription)(nil), // 31: granary.messaging.v1.Subscription
+	(*Expire)(nil),          // 17: granary.broker.v1.Expire
+	(*Ack)(nil),             // 18: granary.broker.v1.Ack
+	(*Nack)(nil),            // 19: granary.broker.v1.Nack
+	(*Extend)(nil),          // 20: granary.broker.v1.Extend
+	(*Release)(nil),         // 21: granary.broker.v1.Release
+	(*Pause)(nil),           // 22: granary.broker.v1.Pause
+	(*Resume)(nil),          // 23: granary.broker.v1.Resume
+	(*Envelope)(nil),        // 24: granary.broker.v1.Envelope
+	(*Producer)(nil),        // 25: granary.broker.v1.Producer
+	(*Checkpoint)(nil),      // 26: granary.broker.v1.Checkpoint
+	(*Advance)(nil),         // 27: granary.broker.v1.Advance
+	(*Produce)(nil),         // 28: granary.broker.v1.Produce
+	(*Forward)(nil),         // 29: granary.broker.v1.Forward
+	nil,                     // 30: granary.broker.v1.Cursor.ParkedEntry
+	(*v1.Topic)(nil),        // 31: granary.messaging.v1.Topic
+	(*v1.Subscription)(nil), // 32: granary.messaging.v1.Subscription
 }
 var file_granary_broker_v1_broker_proto_depIdxs = []int32{
-	30, // 0: granary.broker.v1.Registry.topics:type_name -> granary.messaging.v1.Topic
+	31, // 0: granary.broker.v1.Registry.topics:type_name -> granary.messaging.v1.Topic
 	1,  // 1: granary.broker.v1.Registry.subscriptions:type_name -> granary.broker.v1.Registration
-	31, // 2: granary.broker.v1.Register.settings:type_name -> granary.messaging.v1.Subscription
+	32, // 2: granary.broker.v1.Register.settings:type_name -> granary.messaging.v1.Subscription
 	13, // 3: granary.broker.v1.Register.start:type_name -> granary.broker.v1.Seek
-	31, // 4: granary.broker.v1.Config.settings:type_name -> granary.messaging.v1.Subscription
-	30, // 5: granary.broker.v1.Config.topic:type_name -> granary.messaging.v1.Topic
-	30, // 6: granary.broker.v1.Config.dead_letters:type_name -> granary.messaging.v1.Topic
+	32, // 4: granary.broker.v1.Config.settings:type_name -> granary.messaging.v1.Subscription
+	31, // 5: granary.broker.v1.Config.topic:type_name -> granary.messaging.v1.Topic
+	31, // 6: granary.broker.v1.Config.dead_letters:type_name -> granary.messaging.v1.Topic
 	3,  // 7: granary.broker.v1.Configure.config:type_name -> granary.broker.v1.Config
 	13, // 8: granary.broker.v1.Configure.start:type_name -> granary.broker.v1.Seek
 	10, // 9: granary.broker.v1.Result.spans:type_name -> granary.broker.v1.Span
 	6,  // 10: granary.broker.v1.Schedule.append:type_name -> granary.broker.v1.Append
 	8,  // 11: granary.broker.v1.Cursor.point:type_name -> granary.broker.v1.Point
-	29, // 12: granary.broker.v1.Cursor.parked:type_name -> granary.broker.v1.Cursor.ParkedEntry
+	30, // 12: granary.broker.v1.Cursor.parked:type_name -> granary.broker.v1.Cursor.ParkedEntry
 	8,  // 13: granary.broker.v1.Span.point:type_name -> granary.broker.v1.Point
 	3,  // 14: granary.broker.v1.Subscription.config:type_name -> granary.broker.v1.Config
 	9,  // 15: granary.broker.v1.Subscription.cursors:type_name -> granary.broker.v1.Cursor
@@ -2352,17 +2491,20 @@ var file_granary_broker_v1_broker_proto_depIdxs = []int32{
 	10, // 22: granary.broker.v1.Scan.spans:type_name -> granary.broker.v1.Span
 	14, // 23: granary.broker.v1.Claim.splits:type_name -> granary.broker.v1.Split
 	15, // 24: granary.broker.v1.Claim.scans:type_name -> granary.broker.v1.Scan
-	25, // 25: granary.broker.v1.Producer.checkpoint:type_name -> granary.broker.v1.Checkpoint
-	27, // 26: granary.broker.v1.Advance.produce:type_name -> granary.broker.v1.Produce
-	25, // 27: granary.broker.v1.Advance.checkpoint:type_name -> granary.broker.v1.Checkpoint
-	23, // 28: granary.broker.v1.Produce.envelopes:type_name -> granary.broker.v1.Envelope
-	23, // 29: granary.broker.v1.Forward.envelope:type_name -> granary.broker.v1.Envelope
-	8,  // 30: granary.broker.v1.Cursor.ParkedEntry.value:type_name -> granary.broker.v1.Point
-	31, // [31:31] is the sub-list for method output_type
-	31, // [31:31] is the sub-list for method input_type
-	31, // [31:31] is the sub-list for extension type_name
-	31, // [31:31] is the sub-list for extension extendee
-	0,  // [0:31] is the sub-list for field type_name
+	14, // 25: granary.broker.v1.Expire.splits:type_name -> granary.broker.v1.Split
+	9,  // 26: granary.broker.v1.Expire.from:type_name -> granary.broker.v1.Cursor
+	8,  // 27: granary.broker.v1.Expire.to:type_name -> granary.broker.v1.Point
+	26, // 28: granary.broker.v1.Producer.checkpoint:type_name -> granary.broker.v1.Checkpoint
+	28, // 29: granary.broker.v1.Advance.produce:type_name -> granary.broker.v1.Produce
+	26, // 30: granary.broker.v1.Advance.checkpoint:type_name -> granary.broker.v1.Checkpoint
+	24, // 31: granary.broker.v1.Produce.envelopes:type_name -> granary.broker.v1.Envelope
+	24, // 32: granary.broker.v1.Forward.envelope:type_name -> granary.broker.v1.Envelope
+	8,  // 33: granary.broker.v1.Cursor.ParkedEntry.value:type_name -> granary.broker.v1.Point
+	34, // [34:34] is the sub-list for method output_type
+	34, // [34:34] is the sub-list for method input_type
+	34, // [34:34] is the sub-list for extension type_name
+	34, // [34:34] is the sub-list for extension extendee
+	0,  // [0:34] is the sub-list for field type_name
 }
 
 func init() { file_granary_broker_v1_broker_proto_init() }
@@ -2370,14 +2512,14 @@ func file_granary_broker_v1_broker_proto_init() {
 	if File_granary_broker_v1_broker_proto != nil {
 		return
 	}
-	file_granary_broker_v1_broker_proto_msgTypes[18].OneofWrappers = []any{}
+	file_granary_broker_v1_broker_proto_msgTypes[19].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_broker_v1_broker_proto_rawDesc), len(file_granary_broker_v1_broker_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   30,
+			NumMessages:   31,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -407,7 +407,9 @@ type SubscriptionStatus struct {
 	// Reason of the latest failed attempt.
 	LastError string `protobuf:"bytes,9,opt,name=last_error,json=lastError,proto3" json:"last_error,omitempty"`
 	// If set, nothing is delivered until Resume is called, for this reason.
-	Paused        string `protobuf:"bytes,10,opt,name=paused,proto3" json:"paused,omitempty"`
+	Paused string `protobuf:"bytes,10,opt,name=paused,proto3" json:"paused,omitempty"`
+	// Messages that expired by age before they were acknowledged, since creation. They are not part of lag.
+	Expired       uint64 `protobuf:"varint,11,opt,name=expired,proto3" json:"expired,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -510,6 +512,13 @@ func (x *SubscriptionStatus) GetPaused() string {
 		return x.Paused
 	}
 	return ""
+}
+
+func (x *SubscriptionStatus) GetExpired() uint64 {
+	if x != nil {
+		return x.Expired
+	}
+	return 0
 }
 
 // CreateSubscriptionRequest describes a new subscription.
@@ -1915,7 +1924,7 @@ const file_granary_messaging_v1_subscription_proto_rawDesc = "" +
 	"\x03key\x18\x03 \x01(\tR\x03key\"U\n" +
 	"\x05Start\x12\x1c\n" +
 	"\tbeginning\x18\x01 \x01(\bR\tbeginning\x12.\n" +
-	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\xf8\x02\n" +
+	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\x92\x03\n" +
 	"\x12SubscriptionStatus\x12F\n" +
 	"\fsubscription\x18\x01 \x01(\v2\".granary.messaging.v1.SubscriptionR\fsubscription\x12\x10\n" +
 	"\x03lag\x18\x02 \x01(\x04R\x03lag\x12#\n" +
@@ -1929,7 +1938,8 @@ const file_granary_messaging_v1_subscription_proto_rawDesc = "" +
 	"\n" +
 	"last_error\x18\t \x01(\tR\tlastError\x12\x16\n" +
 	"\x06paused\x18\n" +
-	" \x01(\tR\x06paused\"\x96\x01\n" +
+	" \x01(\tR\x06paused\x12\x18\n" +
+	"\aexpired\x18\v \x01(\x04R\aexpired\"\x96\x01\n" +
 	"\x19CreateSubscriptionRequest\x12F\n" +
 	"\fsubscription\x18\x01 \x01(\v2\".granary.messaging.v1.SubscriptionR\fsubscription\x121\n" +
 	"\x05start\x18\x02 \x01(\v2\x1b.granary.messaging.v1.StartR\x05start\"~\n" +

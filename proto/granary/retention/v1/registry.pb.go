@@ -28,7 +28,9 @@ const (
 type Registry struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Kinds, then streams, each ordered by name.
-	Policies      []*v1.RetentionPolicy `protobuf:"bytes,1,rep,name=policies,proto3" json:"policies,omitempty"`
+	Policies []*v1.RetentionPolicy `protobuf:"bytes,1,rep,name=policies,proto3" json:"policies,omitempty"`
+	// The last time at which retention was known to run, in Unix microseconds, or 0.
+	Confirmed     int64 `protobuf:"varint,2,opt,name=confirmed,proto3" json:"confirmed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -70,13 +72,79 @@ func (x *Registry) GetPolicies() []*v1.RetentionPolicy {
 	return nil
 }
 
+func (x *Registry) GetConfirmed() int64 {
+	if x != nil {
+		return x.Confirmed
+	}
+	return 0
+}
+
+// Confirm replaces Registry.confirmed.
+type Confirm struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The event has no effect unless this is the current value.
+	From int64 `protobuf:"varint,1,opt,name=from,proto3" json:"from,omitempty"`
+	// The new value.
+	To            int64 `protobuf:"varint,2,opt,name=to,proto3" json:"to,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Confirm) Reset() {
+	*x = Confirm{}
+	mi := &file_granary_retention_v1_registry_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Confirm) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Confirm) ProtoMessage() {}
+
+func (x *Confirm) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_retention_v1_registry_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Confirm.ProtoReflect.Descriptor instead.
+func (*Confirm) Descriptor() ([]byte, []int) {
+	return file_granary_retention_v1_registry_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Confirm) GetFrom() int64 {
+	if x != nil {
+		return x.From
+	}
+	return 0
+}
+
+func (x *Confirm) GetTo() int64 {
+	if x != nil {
+		return x.To
+	}
+	return 0
+}
+
 var File_granary_retention_v1_registry_proto protoreflect.FileDescriptor
 
 const file_granary_retention_v1_registry_proto_rawDesc = "" +
 	"\n" +
-	"#granary/retention/v1/registry.proto\x12\x14granary.retention.v1\x1a\x1agranary/v1/retention.proto\"C\n" +
+	"#granary/retention/v1/registry.proto\x12\x14granary.retention.v1\x1a\x1agranary/v1/retention.proto\"a\n" +
 	"\bRegistry\x127\n" +
-	"\bpolicies\x18\x01 \x03(\v2\x1b.granary.v1.RetentionPolicyR\bpoliciesBGZEgithub.com/granary-dev/granary/proto/granary/retention/v1;retentionv1b\x06proto3"
+	"\bpolicies\x18\x01 \x03(\v2\x1b.granary.v1.RetentionPolicyR\bpolicies\x12\x1c\n" +
+	"\tconfirmed\x18\x02 \x01(\x03R\tconfirmed\"-\n" +
+	"\aConfirm\x12\x12\n" +
+	"\x04from\x18\x01 \x01(\x03R\x04from\x12\x0e\n" +
+	"\x02to\x18\x02 \x01(\x03R\x02toBGZEgithub.com/granary-dev/granary/proto/granary/retention/v1;retentionv1b\x06proto3"
 
 var (
 	file_granary_retention_v1_registry_proto_rawDescOnce sync.Once
@@ -90,13 +158,14 @@ func file_granary_retention_v1_registry_proto_rawDescGZIP() []byte {
 	return file_granary_retention_v1_registry_proto_rawDescData
 }
 
-var file_granary_retention_v1_registry_proto_msgTypes = make([]protoimpl.MessageInfo, 1)
+var file_granary_retention_v1_registry_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
 var file_granary_retention_v1_registry_proto_goTypes = []any{
 	(*Registry)(nil),           // 0: granary.retention.v1.Registry
-	(*v1.RetentionPolicy)(nil), // 1: granary.v1.RetentionPolicy
+	(*Confirm)(nil),            // 1: granary.retention.v1.Confirm
+	(*v1.RetentionPolicy)(nil), // 2: granary.v1.RetentionPolicy
 }
 var file_granary_retention_v1_registry_proto_depIdxs = []int32{
-	1, // 0: granary.retention.v1.Registry.policies:type_name -> granary.v1.RetentionPolicy
+	2, // 0: granary.retention.v1.Registry.policies:type_name -> granary.v1.RetentionPolicy
 	1, // [1:1] is the sub-list for method output_type
 	1, // [1:1] is the sub-list for method input_type
 	1, // [1:1] is the sub-list for extension type_name
@@ -115,7 +184,7 @@ func file_granary_retention_v1_registry_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_retention_v1_registry_proto_rawDesc), len(file_granary_retention_v1_registry_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   1,
+			NumMessages:   2,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -39,6 +39,9 @@ const (
 	// RetentionServiceListPoliciesProcedure is the fully-qualified name of the RetentionService's
 	// ListPolicies RPC.
 	RetentionServiceListPoliciesProcedure = "/granary.v1.RetentionService/ListPolicies"
+	// RetentionServiceResumeRetentionProcedure is the fully-qualified name of the RetentionService's
+	// ResumeRetention RPC.
+	RetentionServiceResumeRetentionProcedure = "/granary.v1.RetentionService/ResumeRetention"
 	// RetentionServiceDeleteGrainProcedure is the fully-qualified name of the RetentionService's
 	// DeleteGrain RPC.
 	RetentionServiceDeleteGrainProcedure = "/granary.v1.RetentionService/DeleteGrain"
@@ -50,6 +53,8 @@ type RetentionServiceClient interface {
 	SetPolicy(context.Context, *connect.Request[v1.SetPolicyRequest]) (*connect.Response[v1.SetPolicyResponse], error)
 	// ListPolicies returns the policies that have a limit: kinds, then streams, each by name. It is not paginated.
 	ListPolicies(context.Context, *connect.Request[v1.ListPoliciesRequest]) (*connect.Response[v1.ListPoliciesResponse], error)
+	// ResumeRetention ends a pause, after which everything that is too old by the cluster's clock expires.
+	ResumeRetention(context.Context, *connect.Request[v1.ResumeRetentionRequest]) (*connect.Response[v1.ResumeRetentionResponse], error)
 	// DeleteGrain deletes a grain's state, history, reminders and dead letters. Their bytes are erased in the background.
 	// A later event for the same key starts a new grain at seq 1, which a repeated call would delete too.
 	DeleteGrain(context.Context, *connect.Request[v1.DeleteGrainRequest]) (*connect.Response[v1.DeleteGrainResponse], error)
@@ -78,6 +83,12 @@ func NewRetentionServiceClient(httpClient connect.HTTPClient, baseURL string, op
 			connect.WithSchema(retentionServiceMethods.ByName("ListPolicies")),
 			connect.WithClientOptions(opts...),
 		),
+		resumeRetention: connect.NewClient[v1.ResumeRetentionRequest, v1.ResumeRetentionResponse](
+			httpClient,
+			baseURL+RetentionServiceResumeRetentionProcedure,
+			connect.WithSchema(retentionServiceMethods.ByName("ResumeRetention")),
+			connect.WithClientOptions(opts...),
+		),
 		deleteGrain: connect.NewClient[v1.DeleteGrainRequest, v1.DeleteGrainResponse](
 			httpClient,
 			baseURL+RetentionServiceDeleteGrainProcedure,
@@ -89,9 +100,10 @@ func NewRetentionServiceClient(httpClient connect.HTTPClient, baseURL string, op
 
 // retentionServiceClient implements RetentionServiceClient.
 type retentionServiceClient struct {
-	setPolicy    *connect.Client[v1.SetPolicyRequest, v1.SetPolicyResponse]
-	listPolicies *connect.Client[v1.ListPoliciesRequest, v1.ListPoliciesResponse]
-	deleteGrain  *connect.Client[v1.DeleteGrainRequest, v1.DeleteGrainResponse]
+	setPolicy       *connect.Client[v1.SetPolicyRequest, v1.SetPolicyResponse]
+	listPolicies    *connect.Client[v1.ListPoliciesRequest, v1.ListPoliciesResponse]
+	resumeRetention *connect.Client[v1.ResumeRetentionRequest, v1.ResumeRetentionResponse]
+	deleteGrain     *connect.Client[v1.DeleteGrainRequest, v1.DeleteGrainResponse]
 }
 
 // SetPolicy calls granary.v1.RetentionService.SetPolicy.
@@ -102,6 +114,11 @@ func (c *retentionServiceClient) SetPolicy(ctx context.Context, req *connect.Req
 // ListPolicies calls granary.v1.RetentionService.ListPolicies.
 func (c *retentionServiceClient) ListPolicies(ctx context.Context, req *connect.Request[v1.ListPoliciesRequest]) (*connect.Response[v1.ListPoliciesResponse], error) {
 	return c.listPolicies.CallUnary(ctx, req)
+}
+
+// ResumeRetention calls granary.v1.RetentionService.ResumeRetention.
+func (c *retentionServiceClient) ResumeRetention(ctx context.Context, req *connect.Request[v1.ResumeRetentionRequest]) (*connect.Response[v1.ResumeRetentionResponse], error) {
+	return c.resumeRetention.CallUnary(ctx, req)
 }
 
 // DeleteGrain calls granary.v1.RetentionService.DeleteGrain.
@@ -115,6 +132,8 @@ type RetentionServiceHandler interface {
 	SetPolicy(context.Context, *connect.Request[v1.SetPolicyRequest]) (*connect.Response[v1.SetPolicyResponse], error)
 	// ListPolicies returns the policies that have a limit: kinds, then streams, each by name. It is not paginated.
 	ListPolicies(context.Context, *connect.Request[v1.ListPoliciesRequest]) (*connect.Response[v1.ListPoliciesResponse], error)
+	// ResumeRetention ends a pause, after which everything that is too old by the cluster's clock expires.
+	ResumeRetention(context.Context, *connect.Request[v1.ResumeRetentionRequest]) (*connect.Response[v1.ResumeRetentionResponse], error)
 	// DeleteGrain deletes a grain's state, history, reminders and dead letters. Their bytes are erased in the background.
 	// A later event for the same key starts a new grain at seq 1, which a repeated call would delete too.
 	DeleteGrain(context.Context, *connect.Request[v1.DeleteGrainRequest]) (*connect.Response[v1.DeleteGrainResponse], error)
@@ -139,6 +158,12 @@ func NewRetentionServiceHandler(svc RetentionServiceHandler, opts ...connect.Han
 		connect.WithSchema(retentionServiceMethods.ByName("ListPolicies")),
 		connect.WithHandlerOptions(opts...),
 	)
+	retentionServiceResumeRetentionHandler := connect.NewUnaryHandler(
+		RetentionServiceResumeRetentionProcedure,
+		svc.ResumeRetention,
+		connect.WithSchema(retentionServiceMethods.ByName("ResumeRetention")),
+		connect.WithHandlerOptions(opts...),
+	)
 	retentionServiceDeleteGrainHandler := connect.NewUnaryHandler(
 		RetentionServiceDeleteGrainProcedure,
 		svc.DeleteGrain,
@@ -151,6 +176,8 @@ func NewRetentionServiceHandler(svc RetentionServiceHandler, opts ...connect.Han
 			retentionServiceSetPolicyHandler.ServeHTTP(w, r)
 		case RetentionServiceListPoliciesProcedure:
 			retentionServiceListPoliciesHandler.ServeHTTP(w, r)
+		case RetentionServiceResumeRetentionProcedure:
+			retentionServiceResumeRetentionHandler.ServeHTTP(w, r)
 		case RetentionServiceDeleteGrainProcedure:
 			retentionServiceDeleteGrainHandler.ServeHTTP(w, r)
 		default:
@@ -168,6 +195,10 @@ func (UnimplementedRetentionServiceHandler) SetPolicy(context.Context, *connect.
 
 func (UnimplementedRetentionServiceHandler) ListPolicies(context.Context, *connect.Request[v1.ListPoliciesRequest]) (*connect.Response[v1.ListPoliciesResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("granary.v1.RetentionService.ListPolicies is not implemented"))
+}
+
+func (UnimplementedRetentionServiceHandler) ResumeRetention(context.Context, *connect.Request[v1.ResumeRetentionRequest]) (*connect.Response[v1.ResumeRetentionResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("granary.v1.RetentionService.ResumeRetention is not implemented"))
 }
 
 func (UnimplementedRetentionServiceHandler) DeleteGrain(context.Context, *connect.Request[v1.DeleteGrainRequest]) (*connect.Response[v1.DeleteGrainResponse], error) {

@@ -1,0 +1,97 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/broker/queue"
+	"github.com/granary-dev/granary/internal/retention"
+	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
+)
+
+// SkipExpired moves all subscriptions past the messages of a shard that have expired at a retention time. It must
+// succeed before they are removed, because they cannot be counted afterwards.
+func (b *Broker) SkipExpired(ctx context.Context, shard uint64, policies retention.Policies, now int64) error {
+	if !b.hasClock() || !b.Available() {
+		return nil
+	}
+	registry, err := b.Registry(ctx)
+	if err != nil {
+		return err
+	}
+	byName := messagePolicies(&Limits{Policies: policies, topics: registry.Topics})
+	for _, r := range registry.Subscriptions {
+		source := NewSource(r.Stream, queue.Find(registry.Topics, r.Stream))
+		before := retention.ExpiredBefore(byName[cmp.Or(source.Stream, source.Prefix)], now)
+		for more := before > 0; more; {
+			more, err = b.skipSome(ctx, r, shard, before)
+			if err != nil && answer.Of(err).Reason != queue.UnknownSubscription {
+				return fmt.Errorf("cannot count the expired messages of subscription %q: %w", r.Name, err)
+			}
+		}
+	}
+	return nil
+}
+
+// skipSome reports whether to call it again, which also repeats a step that lost a race with a pull.
+func (b *Broker) skipSome(
+	ctx context.Context, registered *brokerv1.Registration, shard uint64, before int64,
+) (more bool, _ error) {
+	s, err := b.snapshot(ctx, registered.Name)
+	if err != nil || s.Config.Id != registered.Id {
+		return false, err
+	}
+	r, err := b.readerOf(s.Config)
+	switch {
+	case err != nil:
+		return false, err
+	case shard > uint64(len(s.Cursors)):
+		return false, errSplit()
+	case !slices.Contains(r.source.shards(s.table), shard):
+		return false, nil
+	}
+	ends, err := b.ends(ctx, []uint64{shard})
+	if err != nil {
+		return false, err
+	}
+	c, budget := s.Cursors[shard-1], scanBytes
+	e := &brokerv1.Expire{Epoch: s.Epoch, Shards: uint64(s.table.Len()), Splits: s.splits, Shard: shard, Before: before}
+	w := &walk{source: r.source, shard: shard, at: queue.Oldest(c), upto: ends[0].Index, budget: &budget,
+		selects: s.owned(shard), notBefore: s.NotBefore}
+	w.visit = func(p *brokerv1.Point, found *record) bool {
+		if found.time >= before {
+			e.To = proto.CloneOf(p)
+			return false
+		}
+		e.Messages += uint64(r.unread(c, p, found))
+		return true
+	}
+	// A lost segment ends the count, because it must not hold up retention and erasure.
+	if err := b.walk(ctx, w); err != nil && answer.Of(err).Code != codes.DataLoss {
+		return false, err
+	}
+	e.To = cmp.Or(e.To, w.at)
+	e.From = queue.CursorBefore(c, e.To)
+	found := e.Messages > 0 || queue.DropExpired(s.Subscription, s.now, before) > 0
+	if !found && scanBytes-budget < idleBytes {
+		return false, nil
+	}
+	return found || budget <= 0, b.update(ctx, registered.Name, e)
+}
+
+// unread counts the messages of a record at p that are after a cursor and match the filter.
+func (r *reader) unread(c *brokerv1.Cursor, p *brokerv1.Point, found *record) (n int) {
+	for _, m := range found.items {
+		if m != nil && !queue.Before(p, cmp.Or(c.Parked[r.keyHash(m)], c.Point)) && r.matches(m) {
+			n++
+		}
+		p.Item++
+	}
+	return n
+}
