@@ -21,3 +21,17 @@ func TestPauseCountsNoAttemptAndGrantsNoLease(t *testing.T) {
 		t.Errorf("got %v, want two messages without failures", spans)
 	}
 }
+
+func TestAdvanceIgnoresAnEarlierPosition(t *testing.T) {
+	p := &brokerv1.Producer{}
+	for i, c := range []struct {
+		sequence, wantSequence uint64
+		wantEpoch              int32
+	}{{5, 5, 0}, {4, 5, 0}, {5, 5, 2}, {9, 9, 3}} {
+		result := advance(nil, p, &brokerv1.Advance{Produce: &brokerv1.Produce{}, Sequence: c.sequence,
+			Checkpoint: &brokerv1.Checkpoint{LeaderEpoch: int32(i)}})
+		if result.Id != c.wantSequence || p.LastSequence != c.wantSequence || p.Checkpoint.LeaderEpoch != c.wantEpoch {
+			t.Errorf("step %d: got %v with %v", i, result, p)
+		}
+	}
+}
