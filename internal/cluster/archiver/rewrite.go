@@ -44,7 +44,7 @@ func (l *leader) maintain(ctx context.Context) error {
 	p, forced, lost := l.pass, l.forced(l.Shard), l.lostAmong(l.Segments)
 	resumable := l.ErasedIntact() > l.ErasedThrough && !l.hasSkipped(lost)
 	switch {
-	case p == nil && forced == 0 && !resumable && !l.elapsed(l.maintainedAt, l.cfg.RewriteInterval):
+	case p == nil && forced == 0 && !resumable && !l.due(l.maintainedAt, l.cfg.RewriteInterval):
 		return nil
 	case p == nil || forced > p.compaction || p.child != l.Child || !slices.Equal(lost, p.lost) ||
 		l.policiesChanged(ctx, p):
