@@ -49,15 +49,16 @@ type backupJSON struct {
 	Shards    int       `json:"shards"`
 	Bytes     uint64    `json:"bytes"`
 	Uploaded  uint64    `json:"uploadedBytes"`
+	Lost      []string  `json:"lostSegments,omitempty"`
 }
 
 func backupOf(m *backup.Manifest) backupJSON {
-	return backupJSON{m.ID, m.Time, m.ClusterID, len(m.Shards), uint64(m.Size()), uint64(m.Uploaded)}
+	return backupJSON{m.ID, m.Time, m.ClusterID, len(m.Shards), uint64(m.Size()), uint64(m.Uploaded), m.Lost()}
 }
 
 func (a *app) backupCreateCommand() *cobra.Command {
 	var t target
-	var full bool
+	var full, allowLost bool
 	cmd := &cobra.Command{
 		Use:   "create URL",
 		Short: "Back up a running cluster",
@@ -65,16 +66,17 @@ func (a *app) backupCreateCommand() *cobra.Command {
 before the command started, and is consistent across shards. Only objects that the location lacks are uploaded, so
 repeating the command also resumes an interrupted backup. With TLS it needs the admin role.
 
-JSON output: id, time, clusterId, shards, bytes, uploadedBytes.`,
+JSON output: id, time, clusterId, shards, bytes, uploadedBytes, lostSegments.`,
 		Example: "  granary backup create s3://backups/prod",
 		Args:    namedArguments("URL"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			m, err := inRepository(a, cmd, args[0], func(r *backup.Repository) (*backup.Manifest, error) {
-				return createBackup(cmd.Context(), &t, r, full)
+				return createBackup(cmd.Context(), &t, r, full, allowLost)
 			})
 			if err != nil {
 				return err
 			}
+			a.warnIncomplete(m)
 			b := backupOf(m)
 			if a.format == formatJSON {
 				return a.printJSON(b)
@@ -86,10 +88,19 @@ JSON output: id, time, clusterId, shards, bytes, uploadedBytes.`,
 	}
 	t.addTo(cmd)
 	cmd.Flags().BoolVar(&full, "full", false, "upload every object again, which replaces damaged ones")
+	cmd.Flags().BoolVar(&allowLost, "allow-lost", false, "leave out lost segments instead of failing, and record them")
 	return cmd
 }
 
-func createBackup(ctx context.Context, t *target, r *backup.Repository, full bool) (*backup.Manifest, error) {
+func (a *app) warnIncomplete(m *backup.Manifest) {
+	if lost := m.Lost(); len(lost) > 0 {
+		fmt.Fprintf(a.Err, "warning: backup %s lacks %s: %s\n", m.ID, several(len(lost), "lost segment"),
+			plain(strings.Join(lost, ", ")))
+	}
+}
+
+func createBackup(ctx context.Context, t *target, r *backup.Repository, full, allowLost bool,
+) (*backup.Manifest, error) {
 	conn, err := t.dial()
 	if err != nil {
 		return nil, err
@@ -101,9 +112,14 @@ func createBackup(ctx context.Context, t *target, r *backup.Repository, full boo
 	dial := func(address string) (backup.Conn, error) {
 		return (&target{address: hostPorts{hostPort(address)}, credentials: t.credentials}).dial()
 	}
-	m, err := r.Create(ctx, backup.Cluster{Conn: conn, Dial: dial, Timeout: t.timeout, RetryFor: 3 * t.timeout}, full)
+	source := backup.Cluster{Conn: conn, Dial: dial, Timeout: t.timeout, RetryFor: 3 * t.timeout, AllowLost: allowLost}
+	m, err := r.Create(ctx, source, full)
 	if err != nil {
-		return nil, conn.callFailure("backup create", err)
+		f := conn.callFailure("backup create", err)
+		if f.reason == "SEGMENT_LOST" {
+			f.next = "granary storage status, or add --allow-lost to back up everything else"
+		}
+		return nil, f
 	}
 	return m, nil
 }
@@ -115,7 +131,7 @@ func (a *app) backupListCommand() *cobra.Command {
 		Short:   "List backups",
 		Long: `Lists complete backups, oldest first. SIZE includes the objects shared with other backups.
 
-JSON output, one backup per line: id, time, clusterId, shards, bytes, uploadedBytes.`,
+JSON output, one backup per line: id, time, clusterId, shards, bytes, uploadedBytes, lostSegments.`,
 		Example: "  granary backup ls s3://backups/prod",
 		Args:    namedArguments("URL"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -141,6 +157,7 @@ func (a *app) showBackups(backups []*backup.Manifest) (err error) {
 	}
 	t := a.newTable("ID", "TIME", "?CLUSTER", ">?SHARDS", ">SIZE", ">UPLOADED")
 	for _, m := range backups {
+		a.warnIncomplete(m)
 		if b := backupOf(m); a.format == formatJSON {
 			err = a.printJSONLine(b)
 		} else {

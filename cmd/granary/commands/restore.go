@@ -47,6 +47,10 @@ JSON output: dir, backup, shards, lastRecord.`,
 			if err != nil {
 				return err
 			}
+			if r.LostSegments > 0 {
+				fmt.Fprintf(a.Err, "warning: the backup lacks %s; granary storage status will name the remedy\n",
+					several(r.LostSegments, "lost segment"))
+			}
 			if a.format == formatJSON {
 				return a.printJSON(r)
 			}

@@ -153,7 +153,8 @@ func (c *collector) delete(ctx context.Context, names []string) (spared error) {
 }
 
 // replaced returns the segment, if any, of which an orphan is a later version.
-func (c *collector) replaced(ctx context.Context, orphan string, segments []entry.Segment) (entry.Segment, bool, error) {
+func (c *collector) replaced(ctx context.Context, orphan string, segments []entry.Segment,
+) (entry.Segment, bool, error) {
 	name, _ := layout.Parse(orphan)
 	segments = slices.DeleteFunc(slices.Clone(segments), func(s entry.Segment) bool {
 		n, _ := layout.Parse(s.Name)

@@ -146,7 +146,7 @@ func (a *Archiver) putBack(ctx context.Context, info segment.Info, data []byte) 
 		err = a.renewClaim(ctx)
 	}
 	if err == nil {
-		err = archive.PutBytes(ctx, a.tiers, info.Name, data)
+		err = a.store(ctx, info, bytes.NewReader(data))
 	}
 	if err == nil {
 		a.setCopy(info.Name, held)
