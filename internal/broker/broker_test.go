@@ -64,7 +64,8 @@ func (rolledBack) Entries(
 
 func TestScanReportsARollback(t *testing.T) {
 	for _, index := range []uint64{5, 15} {
-		b, cursors := New(nil, rolledBack{}, nil), []*brokerv1.Cursor{{Point: &brokerv1.Point{Index: index, Data: index}}}
+		b := New(nil, rolledBack{}, SystemClock{})
+		cursors := []*brokerv1.Cursor{{Point: &brokerv1.Point{Index: index, Data: index}}}
 		p := &pull{Broker: b, reader: &reader{}, watcher: b.newWatcher(), initial: cursors,
 			state: &snapshot{Subscription: &brokerv1.Subscription{Cursors: cursors}}}
 		p.watcher.done(1, routing.Place{Index: 10, Data: 10}, nil)

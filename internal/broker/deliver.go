@@ -3,6 +3,7 @@ package broker
 import (
 	"cmp"
 	"context"
+	"errors"
 	"math"
 	"slices"
 
@@ -37,8 +38,11 @@ func (p *pull) deliver(ctx context.Context, lease *brokerv1.Result, scanned map[
 			_ = p.update(context.WithoutCancel(ctx), p.req.Subscription, release)
 		}
 	}()
-	all, err := p.fetch(ctx, lease.Spans, scanned)
-	if err != nil {
+	start := p.clock.Now()
+	all, err := p.fetchInTime(ctx, lease.Spans, scanned)
+	if failed, ok := errors.AsType[*unreadableSpans](err); ok {
+		return nil, p.postpone(ctx, lease.Id, failed, start)
+	} else if err != nil {
 		return nil, err
 	}
 	leased := &batch{reader: p.reader, lease: lease.Id, deliveries: all[:0]}
@@ -72,6 +76,7 @@ func (p *pull) deliver(ctx context.Context, lease *brokerv1.Result, scanned map[
 
 // slot is where the messages of a span go.
 type slot struct {
+	shard uint64
 	point *brokerv1.Point
 	into  []delivery
 }
@@ -103,7 +108,7 @@ func (p *pull) fetch(ctx context.Context, spans []*brokerv1.Span, scanned map[ad
 	all, missing := make([]delivery, count), make([][]slot, table.Len()+1)
 	rest := all
 	for _, span := range spans {
-		s := slot{span.Point, rest[:len(span.Sizes)]}
+		s := slot{span.Shard, span.Point, rest[:len(span.Sizes)]}
 		rest = rest[len(span.Sizes):]
 		switch r := scanned[addressOf(span.Shard, span.Point)]; {
 		case r != nil:
@@ -125,17 +130,26 @@ func (p *pull) fetch(ctx context.Context, spans []*brokerv1.Span, scanned map[ad
 			}
 		}
 		if err := p.fetchFrom(ctx, table, shard, missing[shard], &budget); err != nil {
-			return nil, err
+			return nil, unreadableAmong(table, shard, missing[shard], err)
 		}
 	}
 	return all, nil
+}
+
+// unreadableAmong names the spans that need a shard: its own, or else those that it inherited.
+func unreadableAmong(table routing.Table, shard uint64, slots []slot, err error) *unreadableSpans {
+	if slices.ContainsFunc(slots, func(s slot) bool { return s.shard == shard }) {
+		return &unreadableSpans{err, shard, math.MaxUint64}
+	}
+	_, half, _ := table.Parent(shard)
+	return &unreadableSpans{err, slots[0].shard, half.Index}
 }
 
 func (p *pull) fetchFrom(ctx context.Context, table routing.Table, shard uint64, slots []slot, budget *int) error {
 	slices.SortFunc(slots, func(a, b slot) int { return cmp.Compare(a.point.Index, b.point.Index) })
 	for len(slots) > 0 {
 		first, wanted := slots[0].point, map[address][]slot{}
-		w := &walk{source: p.source, shard: shard, budget: budget,
+		w := &walk{source: p.source, shard: shard, budget: budget, skips: p.reportGap,
 			at: &brokerv1.Point{Index: first.Index, Data: first.Data}, upto: first.Index}
 		for ; len(slots) > 0 && slots[0].point.Index <= w.upto+nearbyEntries; slots = slots[1:] {
 			a := addressOf(shard, slots[0].point)

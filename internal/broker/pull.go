@@ -98,8 +98,8 @@ func (b *Broker) lease(ctx context.Context, req *pb.PullRequest, permit func(*pb
 		case late >= overtime, !again && p.failed != nil && answer.Of(p.failed).RetryAfter == 0:
 			return nil, p.failed
 		case again:
-		case late >= 0 && p.failed == nil:
-			return nil, nil
+		case late >= 0 && (p.failed == nil || p.outage() != nil):
+			return nil, cmp.Or(p.failed, p.outage())
 		default:
 			p.sleep(ctx, idle)
 			idle = min(idle+time.Millisecond, maxPause)

@@ -32,6 +32,7 @@ type reader struct {
 	turn chan struct{}
 	// rotation spreads scans over the shards.
 	rotation atomic.Uint64
+	outages  outages
 }
 
 func newReader(c *brokerv1.Config) (*reader, error) {
@@ -99,6 +100,8 @@ type walk struct {
 	selects func(index uint64, r *entry.Record) bool
 	// visit receives a record with messages and a point that it may change. It returns whether to continue.
 	visit func(*brokerv1.Point, *record) bool
+	// skips, if set, is called before the walk passes over history that is gone.
+	skips func(ctx context.Context, shard, through uint64) error
 }
 
 // walk passes over history that has expired.
@@ -106,6 +109,9 @@ func (b *Broker) walk(ctx context.Context, w *walk) error {
 	ctx = routing.WithFilter(ctx, w.source.filter(w.notBefore))
 	for w.at.Index < w.upto && *w.budget > 0 {
 		p, err := b.page(ctx, w.shard, w.at, w.upto)
+		if err == nil && p.expired && w.skips != nil {
+			err = w.skips(ctx, w.shard, p.end.Index)
+		}
 		if err != nil {
 			return err
 		}

@@ -53,7 +53,7 @@ func (p *pull) scan(ctx context.Context, plan queue.Plan) *scanner {
 			break
 		}
 		scan := plan.Scans[(first+i)%uint64(len(plan.Scans))]
-		if err := s.fill(ctx, scan); err != nil {
+		if err := s.tryFill(ctx, scan); err != nil {
 			p.failed = err
 		} else if queue.Before(scan.From, scan.To) {
 			s.scans = append(s.scans, scan)
@@ -74,7 +74,7 @@ func (s *scanner) fill(ctx context.Context, scan *brokerv1.Scan) error {
 	parked, limit, skipped := s.state.Cursors[scan.Shard-1].Parked, scan.To, map[uint32]bool{}
 	tail := s.watcher.end(scan.Shard)
 	w := &walk{source: s.source, shard: scan.Shard, at: scan.From, upto: tail.Index, notBefore: s.state.NotBefore,
-		budget: &s.budget, selects: s.state.owned(scan.Shard)}
+		budget: &s.budget, selects: s.state.owned(scan.Shard), skips: s.reportGap}
 	wants := func(p *brokerv1.Point, key uint32) bool {
 		if parked[key] != nil {
 			skipped[key] = true

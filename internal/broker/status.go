@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"errors"
 	"math"
 	"slices"
 	"time"
@@ -38,8 +39,9 @@ func (b *Broker) ListSubscriptions(
 	listed := slices.DeleteFunc(slices.Clone(registry.Subscriptions), func(r *brokerv1.Registration) bool {
 		return !selects(r.Stream, r.Push)
 	})
+	down := map[uint64]error{} // finding a shard down takes seconds
 	for _, r := range listed {
-		switch status, err := b.status(ctx, r.Name, lagBytes/len(listed)); {
+		switch status, err := b.statusWith(ctx, r.Name, lagBytes/len(listed), down); {
 		case err == nil && selects(status.Subscription.Stream, status.Subscription.Push != nil):
 			res.Subscriptions = append(res.Subscriptions, status)
 		case err != nil && answer.Of(err).Reason != queue.UnknownSubscription:
@@ -50,6 +52,12 @@ func (b *Broker) ListSubscriptions(
 }
 
 func (b *Broker) status(ctx context.Context, name string, budget int) (*pb.SubscriptionStatus, error) {
+	return b.statusWith(ctx, name, budget, map[uint64]error{})
+}
+
+func (b *Broker) statusWith(
+	ctx context.Context, name string, budget int, down map[uint64]error,
+) (*pb.SubscriptionStatus, error) {
 	s, err := b.snapshot(ctx, name)
 	if err != nil {
 		return nil, err
@@ -58,7 +66,7 @@ func (b *Broker) status(ctx context.Context, name string, budget int) (*pb.Subsc
 	queue.DropExpired(s.Subscription, s.now, before)
 	status := &pb.SubscriptionStatus{
 		Subscription: proto.CloneOf(s.Config.Settings), Acked: s.Acked, DeadLettered: s.DeadLettered, LastError: s.LastError,
-		Paused: s.Paused, Expired: s.Expired,
+		Paused: s.Paused, Expired: s.Expired, Gaps: s.Gaps,
 	}
 	for _, l := range s.Leases {
 		if l.Expires <= s.now {
@@ -75,7 +83,7 @@ func (b *Broker) status(ctx context.Context, name string, budget int) (*pb.Subsc
 	for _, span := range s.Window {
 		count(len(span.Sizes), span.Time)
 	}
-	status.LagTruncated, err = b.countBacklog(ctx, s, budget, func(n int, at int64) {
+	status.LagTruncated, status.Stalled, err = b.countBacklog(ctx, s, budget, down, func(n int, at int64) {
 		if at < before {
 			status.Expired += uint64(n)
 		} else if n > 0 {
@@ -85,6 +93,9 @@ func (b *Broker) status(ctx context.Context, name string, budget int) (*pb.Subsc
 	if status.Lag > 0 {
 		status.OldestTime = timestamppb.New(time.UnixMicro(oldest))
 	}
+	if len(status.Stalled) > 0 {
+		err = errors.New(status.Stalled[0].Reason)
+	}
 	if err != nil { // the window is still worth showing during an outage
 		status.LagTruncated, status.LastError = true, "cannot count the backlog: "+answer.Text(err.Error(), maxReasonBytes)
 	}
@@ -93,30 +104,34 @@ func (b *Broker) status(ctx context.Context, name string, budget int) (*pb.Subsc
 
 // countBacklog counts the messages after the cursors. Every shard gets part of the budget, to find its oldest one.
 func (b *Broker) countBacklog(
-	ctx context.Context, s *snapshot, budget int, count func(n int, at int64),
-) (truncated bool, _ error) {
+	ctx context.Context, s *snapshot, budget int, down map[uint64]error, count func(n int, at int64),
+) (truncated bool, stalled []*pb.StalledShard, _ error) {
 	r, err := b.readerOf(s.Config)
 	if err != nil {
-		return false, err
+		return false, nil, err
 	}
 	shards := r.source.shards(s.table)
-	ends, err := b.ends(ctx, shards)
-	if err != nil {
-		return false, err
-	}
+	ends := b.reachableEnds(ctx, shards, down)
 	for i, shard := range shards {
 		c := s.Cursors[shard-1]
 		budget = max(budget, 1)
-		w := &walk{source: r.source, shard: shard, at: queue.Oldest(c), upto: ends[i].Index, budget: &budget,
+		w := &walk{source: r.source, shard: shard, at: queue.Oldest(c), upto: ends[i], budget: &budget,
 			selects: s.owned(shard), notBefore: s.NotBefore}
 		w.visit = func(p *brokerv1.Point, found *record) bool {
 			count(r.unread(c, p, found), found.time)
 			return true
 		}
-		if err := b.walk(ctx, w); err != nil {
-			return false, err
+		err := down[shard]
+		if err == nil {
+			err = b.checkWindow(ctx, s, r.source, shard)
+		}
+		if err == nil {
+			err = b.walk(ctx, w)
+		}
+		if err != nil {
+			stalled = append(stalled, stalledShard(shard, err))
 		}
 		truncated = truncated || w.at.Index < w.upto
 	}
-	return truncated, nil
+	return truncated, stalled, nil
 }

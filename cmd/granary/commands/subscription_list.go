@@ -2,6 +2,8 @@ package commands
 
 import (
 	"cmp"
+	"fmt"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -46,6 +48,14 @@ type subscriptionStatusView struct {
 	Consumers    []string `json:"consumers,omitempty"`
 	LastError    string   `json:"lastError,omitempty"`
 	Paused       string   `json:"paused,omitempty"`
+	Gaps         uint64   `json:"gaps,omitempty"`
+
+	Stalled []stalledShardView `json:"stalled,omitempty"`
+}
+
+type stalledShardView struct {
+	Shard  uint64 `json:"shard"`
+	Reason string `json:"reason"`
 }
 
 func (a *app) subscriptionListCommand(t *target) *cobra.Command {
@@ -58,7 +68,8 @@ func (a *app) subscriptionListCommand(t *target) *cobra.Command {
 EXPIRED counts those that a maximum age removed before they were acknowledged.
 
 JSON output, one object per line: ` + subscriptionFields + `,
-lag, lagTruncated, oldest, leased, acked, deadLettered, expired, consumers, lastError, paused.`,
+lag, lagTruncated, oldest, leased, acked, deadLettered, expired, consumers, lastError, paused, gaps,
+stalled (shard, reason).`,
 		Example: "  granary subscription ls --stream orders",
 		Args:    noArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -81,7 +92,12 @@ func (a *app) printSubscription(t *table, s *messagingv1.SubscriptionStatus) err
 	v := subscriptionStatusView{subscriptionView: viewOfSubscription(s.GetSubscription()),
 		Lag: s.GetLag(), LagTruncated: s.GetLagTruncated(), Oldest: jsonTime(s.GetOldestTime()), Leased: s.GetLeased(),
 		Acked: s.GetAcked(), DeadLettered: s.GetDeadLettered(), Consumers: s.GetConsumers(), LastError: s.GetLastError(),
-		Paused: s.GetPaused(), Expired: s.GetExpired()}
+		Paused: s.GetPaused(), Expired: s.GetExpired(), Gaps: s.GetGaps()}
+	var stalled []string
+	for _, shard := range s.GetStalled() {
+		v.Stalled = append(v.Stalled, stalledShardView{shard.GetShard(), shard.GetReason()})
+		stalled = append(stalled, fmt.Sprint(shard.GetShard()))
+	}
 	if a.format == formatJSON {
 		return a.printJSONLine(v)
 	}
@@ -89,8 +105,13 @@ func (a *app) printSubscription(t *table, s *messagingv1.SubscriptionStatus) err
 	if v.LagTruncated {
 		lag += "+"
 	}
-	if v.Paused != "" {
+	switch {
+	case v.Paused != "":
 		v.LastError = "paused: " + v.Paused
+	case len(stalled) > 0:
+		v.LastError = fmt.Sprintf("stalled on shard %s: %s", strings.Join(stalled, ", "), v.Stalled[0].Reason)
+	case v.Gaps > 0:
+		v.LastError = strings.TrimSuffix("skipped "+several(v.Gaps, "abandoned segment")+"; "+v.LastError, "; ")
 	}
 	if s.GetOldestTime() != nil {
 		oldest = max(time.Since(s.GetOldestTime().AsTime()), 0).Round(time.Second).String()

@@ -13,8 +13,9 @@ import (
 var subscriptionKind = grains.Kind[*brokerv1.Subscription]{
 	Name: SubscriptionKind, Version: 2, Doc: "the cursors and leases of a durable subscription",
 	SnapshotEvery: 256,
-	Handlers:      append(subscriptionV1(), on(state.pause), on(state.resume), on(state.expire)),
-	Earlier:       []grains.Logic[*brokerv1.Subscription]{{Version: 1, Handlers: subscriptionV1()}},
+	Handlers: append(subscriptionV1(), on(state.pause), on(state.resume), on(state.expire),
+		on(state.postpone), on(state.gap)),
+	Earlier: []grains.Logic[*brokerv1.Subscription]{{Version: 1, Handlers: subscriptionV1()}},
 }
 
 func subscriptionV1() grains.Handlers[*brokerv1.Subscription] {

@@ -926,7 +926,11 @@ type Subscription struct {
 	// If set, no leases are granted, for this reason.
 	Paused string `protobuf:"bytes,12,opt,name=paused,proto3" json:"paused,omitempty"`
 	// Count since creation.
-	Expired       uint64 `protobuf:"varint,13,opt,name=expired,proto3" json:"expired,omitempty"`
+	Expired uint64 `protobuf:"varint,13,opt,name=expired,proto3" json:"expired,omitempty"`
+	// Abandoned segments that were skipped, since creation.
+	Gaps uint64 `protobuf:"varint,14,opt,name=gaps,proto3" json:"gaps,omitempty"`
+	// Last index of the latest such segment, by shard.
+	LastGap       map[uint64]uint64 `protobuf:"bytes,15,rep,name=last_gap,json=lastGap,proto3" json:"last_gap,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1050,6 +1054,20 @@ func (x *Subscription) GetExpired() uint64 {
 		return x.Expired
 	}
 	return 0
+}
+
+func (x *Subscription) GetGaps() uint64 {
+	if x != nil {
+		return x.Gaps
+	}
+	return 0
+}
+
+func (x *Subscription) GetLastGap() map[uint64]uint64 {
+	if x != nil {
+		return x.LastGap
+	}
+	return nil
 }
 
 // Seek resets the cursors.
@@ -1800,6 +1818,134 @@ func (x *Pause) GetReason() string {
 	return ""
 }
 
+// Postpone ends a lease without counting an attempt, and holds back the messages of a shard that cannot be read.
+type Postpone struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Lease id.
+	Lease uint64 `protobuf:"varint,1,opt,name=lease,proto3" json:"lease,omitempty"`
+	// As in Span.
+	Shard uint64 `protobuf:"varint,2,opt,name=shard,proto3" json:"shard,omitempty"`
+	// Only messages at points with a lower index are held back.
+	Before uint64 `protobuf:"varint,3,opt,name=before,proto3" json:"before,omitempty"`
+	// For how long.
+	Delay         int64 `protobuf:"varint,4,opt,name=delay,proto3" json:"delay,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Postpone) Reset() {
+	*x = Postpone{}
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Postpone) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Postpone) ProtoMessage() {}
+
+func (x *Postpone) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Postpone.ProtoReflect.Descriptor instead.
+func (*Postpone) Descriptor() ([]byte, []int) {
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *Postpone) GetLease() uint64 {
+	if x != nil {
+		return x.Lease
+	}
+	return 0
+}
+
+func (x *Postpone) GetShard() uint64 {
+	if x != nil {
+		return x.Shard
+	}
+	return 0
+}
+
+func (x *Postpone) GetBefore() uint64 {
+	if x != nil {
+		return x.Before
+	}
+	return 0
+}
+
+func (x *Postpone) GetDelay() int64 {
+	if x != nil {
+		return x.Delay
+	}
+	return 0
+}
+
+// Gap reports that the subscription skips an abandoned segment.
+type Gap struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Shard id.
+	Shard uint64 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
+	// Last index of the segment.
+	Through       uint64 `protobuf:"varint,2,opt,name=through,proto3" json:"through,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Gap) Reset() {
+	*x = Gap{}
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Gap) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Gap) ProtoMessage() {}
+
+func (x *Gap) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Gap.ProtoReflect.Descriptor instead.
+func (*Gap) Descriptor() ([]byte, []int) {
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *Gap) GetShard() uint64 {
+	if x != nil {
+		return x.Shard
+	}
+	return 0
+}
+
+func (x *Gap) GetThrough() uint64 {
+	if x != nil {
+		return x.Through
+	}
+	return 0
+}
+
 // Resume ends a pause.
 type Resume struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1809,7 +1955,7 @@ type Resume struct {
 
 func (x *Resume) Reset() {
 	*x = Resume{}
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[23]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1821,7 +1967,7 @@ func (x *Resume) String() string {
 func (*Resume) ProtoMessage() {}
 
 func (x *Resume) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[23]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1834,7 +1980,7 @@ func (x *Resume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resume.ProtoReflect.Descriptor instead.
 func (*Resume) Descriptor() ([]byte, []int) {
-	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{23}
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{25}
 }
 
 // Envelope is an encoded event with its destination.
@@ -1852,7 +1998,7 @@ type Envelope struct {
 
 func (x *Envelope) Reset() {
 	*x = Envelope{}
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[24]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1864,7 +2010,7 @@ func (x *Envelope) String() string {
 func (*Envelope) ProtoMessage() {}
 
 func (x *Envelope) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[24]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1877,7 +2023,7 @@ func (x *Envelope) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Envelope.ProtoReflect.Descriptor instead.
 func (*Envelope) Descriptor() ([]byte, []int) {
-	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{24}
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Envelope) GetGrain() string {
@@ -1914,7 +2060,7 @@ type Producer struct {
 
 func (x *Producer) Reset() {
 	*x = Producer{}
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[25]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1926,7 +2072,7 @@ func (x *Producer) String() string {
 func (*Producer) ProtoMessage() {}
 
 func (x *Producer) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[25]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1939,7 +2085,7 @@ func (x *Producer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Producer.ProtoReflect.Descriptor instead.
 func (*Producer) Descriptor() ([]byte, []int) {
-	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{25}
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Producer) GetLastSequence() uint64 {
@@ -1975,7 +2121,7 @@ type Checkpoint struct {
 
 func (x *Checkpoint) Reset() {
 	*x = Checkpoint{}
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[26]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1987,7 +2133,7 @@ func (x *Checkpoint) String() string {
 func (*Checkpoint) ProtoMessage() {}
 
 func (x *Checkpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[26]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2000,7 +2146,7 @@ func (x *Checkpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Checkpoint.ProtoReflect.Descriptor instead.
 func (*Checkpoint) Descriptor() ([]byte, []int) {
-	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{26}
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Checkpoint) GetTopicId() []byte {
@@ -2053,7 +2199,7 @@ type Advance struct {
 
 func (x *Advance) Reset() {
 	*x = Advance{}
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[27]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2065,7 +2211,7 @@ func (x *Advance) String() string {
 func (*Advance) ProtoMessage() {}
 
 func (x *Advance) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[27]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2078,7 +2224,7 @@ func (x *Advance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Advance.ProtoReflect.Descriptor instead.
 func (*Advance) Descriptor() ([]byte, []int) {
-	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{27}
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Advance) GetProduce() *Produce {
@@ -2115,7 +2261,7 @@ type Produce struct {
 
 func (x *Produce) Reset() {
 	*x = Produce{}
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[28]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2127,7 +2273,7 @@ func (x *Produce) String() string {
 func (*Produce) ProtoMessage() {}
 
 func (x *Produce) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[28]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2140,7 +2286,7 @@ func (x *Produce) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Produce.ProtoReflect.Descriptor instead.
 func (*Produce) Descriptor() ([]byte, []int) {
-	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{28}
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Produce) GetEnvelopes() []*Envelope {
@@ -2176,7 +2322,7 @@ type Forward struct {
 
 func (x *Forward) Reset() {
 	*x = Forward{}
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[29]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2188,7 +2334,7 @@ func (x *Forward) String() string {
 func (*Forward) ProtoMessage() {}
 
 func (x *Forward) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[29]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2201,7 +2347,7 @@ func (x *Forward) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forward.ProtoReflect.Descriptor instead.
 func (*Forward) Descriptor() ([]byte, []int) {
-	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{29}
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Forward) GetLease() uint64 {
@@ -2310,7 +2456,7 @@ const file_granary_broker_v1_broker_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x1a\n" +
 	"\bconsumer\x18\x02 \x01(\tR\bconsumer\x12\x18\n" +
 	"\aexpires\x18\x03 \x01(\x03R\aexpires\x12\x1a\n" +
-	"\bmessages\x18\x04 \x01(\rR\bmessages\"\xec\x03\n" +
+	"\bmessages\x18\x04 \x01(\rR\bmessages\"\x85\x05\n" +
 	"\fSubscription\x121\n" +
 	"\x06config\x18\x01 \x01(\v2\x19.granary.broker.v1.ConfigR\x06config\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x1d\n" +
@@ -2327,7 +2473,12 @@ const file_granary_broker_v1_broker_proto_rawDesc = "" +
 	"\n" +
 	"last_error\x18\v \x01(\tR\tlastError\x12\x16\n" +
 	"\x06paused\x18\f \x01(\tR\x06paused\x12\x18\n" +
-	"\aexpired\x18\r \x01(\x04R\aexpired\"W\n" +
+	"\aexpired\x18\r \x01(\x04R\aexpired\x12\x12\n" +
+	"\x04gaps\x18\x0e \x01(\x04R\x04gaps\x12G\n" +
+	"\blast_gap\x18\x0f \x03(\v2,.granary.broker.v1.Subscription.LastGapEntryR\alastGap\x1a:\n" +
+	"\fLastGapEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\x04R\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"W\n" +
 	"\x04Seek\x120\n" +
 	"\x06points\x18\x01 \x03(\v2\x18.granary.broker.v1.PointR\x06points\x12\x1d\n" +
 	"\n" +
@@ -2382,7 +2533,15 @@ const file_granary_broker_v1_broker_proto_rawDesc = "" +
 	"\x05Pause\x12\x14\n" +
 	"\x05lease\x18\x01 \x01(\x04R\x05lease\x12\x16\n" +
 	"\x06ranges\x18\x02 \x03(\x04R\x06ranges\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\"\b\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\"d\n" +
+	"\bPostpone\x12\x14\n" +
+	"\x05lease\x18\x01 \x01(\x04R\x05lease\x12\x14\n" +
+	"\x05shard\x18\x02 \x01(\x04R\x05shard\x12\x16\n" +
+	"\x06before\x18\x03 \x01(\x04R\x06before\x12\x14\n" +
+	"\x05delay\x18\x04 \x01(\x03R\x05delay\"5\n" +
+	"\x03Gap\x12\x14\n" +
+	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x18\n" +
+	"\athrough\x18\x02 \x01(\x04R\athrough\"\b\n" +
 	"\x06Resume\"N\n" +
 	"\bEnvelope\x12\x14\n" +
 	"\x05grain\x18\x01 \x01(\tR\x05grain\x12\x12\n" +
@@ -2429,7 +2588,7 @@ func file_granary_broker_v1_broker_proto_rawDescGZIP() []byte {
 	return file_granary_broker_v1_broker_proto_rawDescData
 }
 
-var file_granary_broker_v1_broker_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
+var file_granary_broker_v1_broker_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
 var file_granary_broker_v1_broker_proto_goTypes = []any{
 	(*Registry)(nil),        // 0: granary.broker.v1.Registry
 	(*Registration)(nil),    // 1: granary.broker.v1.Registration
@@ -2454,57 +2613,61 @@ var file_granary_broker_v1_broker_proto_goTypes = []any{
 	(*Extend)(nil),          // 20: granary.broker.v1.Extend
 	(*Release)(nil),         // 21: granary.broker.v1.Release
 	(*Pause)(nil),           // 22: granary.broker.v1.Pause
-	(*Resume)(nil),          // 23: granary.broker.v1.Resume
-	(*Envelope)(nil),        // 24: granary.broker.v1.Envelope
-	(*Producer)(nil),        // 25: granary.broker.v1.Producer
-	(*Checkpoint)(nil),      // 26: granary.broker.v1.Checkpoint
-	(*Advance)(nil),         // 27: granary.broker.v1.Advance
-	(*Produce)(nil),         // 28: granary.broker.v1.Produce
-	(*Forward)(nil),         // 29: granary.broker.v1.Forward
-	nil,                     // 30: granary.broker.v1.Cursor.ParkedEntry
-	(*v1.Topic)(nil),        // 31: granary.messaging.v1.Topic
-	(*v1.Subscription)(nil), // 32: granary.messaging.v1.Subscription
+	(*Postpone)(nil),        // 23: granary.broker.v1.Postpone
+	(*Gap)(nil),             // 24: granary.broker.v1.Gap
+	(*Resume)(nil),          // 25: granary.broker.v1.Resume
+	(*Envelope)(nil),        // 26: granary.broker.v1.Envelope
+	(*Producer)(nil),        // 27: granary.broker.v1.Producer
+	(*Checkpoint)(nil),      // 28: granary.broker.v1.Checkpoint
+	(*Advance)(nil),         // 29: granary.broker.v1.Advance
+	(*Produce)(nil),         // 30: granary.broker.v1.Produce
+	(*Forward)(nil),         // 31: granary.broker.v1.Forward
+	nil,                     // 32: granary.broker.v1.Cursor.ParkedEntry
+	nil,                     // 33: granary.broker.v1.Subscription.LastGapEntry
+	(*v1.Topic)(nil),        // 34: granary.messaging.v1.Topic
+	(*v1.Subscription)(nil), // 35: granary.messaging.v1.Subscription
 }
 var file_granary_broker_v1_broker_proto_depIdxs = []int32{
-	31, // 0: granary.broker.v1.Registry.topics:type_name -> granary.messaging.v1.Topic
+	34, // 0: granary.broker.v1.Registry.topics:type_name -> granary.messaging.v1.Topic
 	1,  // 1: granary.broker.v1.Registry.subscriptions:type_name -> granary.broker.v1.Registration
-	32, // 2: granary.broker.v1.Register.settings:type_name -> granary.messaging.v1.Subscription
+	35, // 2: granary.broker.v1.Register.settings:type_name -> granary.messaging.v1.Subscription
 	13, // 3: granary.broker.v1.Register.start:type_name -> granary.broker.v1.Seek
-	32, // 4: granary.broker.v1.Config.settings:type_name -> granary.messaging.v1.Subscription
-	31, // 5: granary.broker.v1.Config.topic:type_name -> granary.messaging.v1.Topic
-	31, // 6: granary.broker.v1.Config.dead_letters:type_name -> granary.messaging.v1.Topic
+	35, // 4: granary.broker.v1.Config.settings:type_name -> granary.messaging.v1.Subscription
+	34, // 5: granary.broker.v1.Config.topic:type_name -> granary.messaging.v1.Topic
+	34, // 6: granary.broker.v1.Config.dead_letters:type_name -> granary.messaging.v1.Topic
 	3,  // 7: granary.broker.v1.Configure.config:type_name -> granary.broker.v1.Config
 	13, // 8: granary.broker.v1.Configure.start:type_name -> granary.broker.v1.Seek
 	10, // 9: granary.broker.v1.Result.spans:type_name -> granary.broker.v1.Span
 	6,  // 10: granary.broker.v1.Schedule.append:type_name -> granary.broker.v1.Append
 	8,  // 11: granary.broker.v1.Cursor.point:type_name -> granary.broker.v1.Point
-	30, // 12: granary.broker.v1.Cursor.parked:type_name -> granary.broker.v1.Cursor.ParkedEntry
+	32, // 12: granary.broker.v1.Cursor.parked:type_name -> granary.broker.v1.Cursor.ParkedEntry
 	8,  // 13: granary.broker.v1.Span.point:type_name -> granary.broker.v1.Point
 	3,  // 14: granary.broker.v1.Subscription.config:type_name -> granary.broker.v1.Config
 	9,  // 15: granary.broker.v1.Subscription.cursors:type_name -> granary.broker.v1.Cursor
 	10, // 16: granary.broker.v1.Subscription.window:type_name -> granary.broker.v1.Span
 	11, // 17: granary.broker.v1.Subscription.leases:type_name -> granary.broker.v1.Lease
 	11, // 18: granary.broker.v1.Subscription.active:type_name -> granary.broker.v1.Lease
-	8,  // 19: granary.broker.v1.Seek.points:type_name -> granary.broker.v1.Point
-	8,  // 20: granary.broker.v1.Scan.from:type_name -> granary.broker.v1.Point
-	8,  // 21: granary.broker.v1.Scan.to:type_name -> granary.broker.v1.Point
-	10, // 22: granary.broker.v1.Scan.spans:type_name -> granary.broker.v1.Span
-	14, // 23: granary.broker.v1.Claim.splits:type_name -> granary.broker.v1.Split
-	15, // 24: granary.broker.v1.Claim.scans:type_name -> granary.broker.v1.Scan
-	14, // 25: granary.broker.v1.Expire.splits:type_name -> granary.broker.v1.Split
-	9,  // 26: granary.broker.v1.Expire.from:type_name -> granary.broker.v1.Cursor
-	8,  // 27: granary.broker.v1.Expire.to:type_name -> granary.broker.v1.Point
-	26, // 28: granary.broker.v1.Producer.checkpoint:type_name -> granary.broker.v1.Checkpoint
-	28, // 29: granary.broker.v1.Advance.produce:type_name -> granary.broker.v1.Produce
-	26, // 30: granary.broker.v1.Advance.checkpoint:type_name -> granary.broker.v1.Checkpoint
-	24, // 31: granary.broker.v1.Produce.envelopes:type_name -> granary.broker.v1.Envelope
-	24, // 32: granary.broker.v1.Forward.envelope:type_name -> granary.broker.v1.Envelope
-	8,  // 33: granary.broker.v1.Cursor.ParkedEntry.value:type_name -> granary.broker.v1.Point
-	34, // [34:34] is the sub-list for method output_type
-	34, // [34:34] is the sub-list for method input_type
-	34, // [34:34] is the sub-list for extension type_name
-	34, // [34:34] is the sub-list for extension extendee
-	0,  // [0:34] is the sub-list for field type_name
+	33, // 19: granary.broker.v1.Subscription.last_gap:type_name -> granary.broker.v1.Subscription.LastGapEntry
+	8,  // 20: granary.broker.v1.Seek.points:type_name -> granary.broker.v1.Point
+	8,  // 21: granary.broker.v1.Scan.from:type_name -> granary.broker.v1.Point
+	8,  // 22: granary.broker.v1.Scan.to:type_name -> granary.broker.v1.Point
+	10, // 23: granary.broker.v1.Scan.spans:type_name -> granary.broker.v1.Span
+	14, // 24: granary.broker.v1.Claim.splits:type_name -> granary.broker.v1.Split
+	15, // 25: granary.broker.v1.Claim.scans:type_name -> granary.broker.v1.Scan
+	14, // 26: granary.broker.v1.Expire.splits:type_name -> granary.broker.v1.Split
+	9,  // 27: granary.broker.v1.Expire.from:type_name -> granary.broker.v1.Cursor
+	8,  // 28: granary.broker.v1.Expire.to:type_name -> granary.broker.v1.Point
+	28, // 29: granary.broker.v1.Producer.checkpoint:type_name -> granary.broker.v1.Checkpoint
+	30, // 30: granary.broker.v1.Advance.produce:type_name -> granary.broker.v1.Produce
+	28, // 31: granary.broker.v1.Advance.checkpoint:type_name -> granary.broker.v1.Checkpoint
+	26, // 32: granary.broker.v1.Produce.envelopes:type_name -> granary.broker.v1.Envelope
+	26, // 33: granary.broker.v1.Forward.envelope:type_name -> granary.broker.v1.Envelope
+	8,  // 34: granary.broker.v1.Cursor.ParkedEntry.value:type_name -> granary.broker.v1.Point
+	35, // [35:35] is the sub-list for method output_type
+	35, // [35:35] is the sub-list for method input_type
+	35, // [35:35] is the sub-list for extension type_name
+	35, // [35:35] is the sub-list for extension extendee
+	0,  // [0:35] is the sub-list for field type_name
 }
 
 func init() { file_granary_broker_v1_broker_proto_init() }
@@ -2519,7 +2682,7 @@ func file_granary_broker_v1_broker_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_broker_v1_broker_proto_rawDesc), len(file_granary_broker_v1_broker_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   31,
+			NumMessages:   34,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

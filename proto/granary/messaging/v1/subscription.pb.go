@@ -409,7 +409,11 @@ type SubscriptionStatus struct {
 	// If set, nothing is delivered until Resume is called, for this reason.
 	Paused string `protobuf:"bytes,10,opt,name=paused,proto3" json:"paused,omitempty"`
 	// Messages that expired by age before they were acknowledged, since creation. They are not part of lag.
-	Expired       uint64 `protobuf:"varint,11,opt,name=expired,proto3" json:"expired,omitempty"`
+	Expired uint64 `protobuf:"varint,11,opt,name=expired,proto3" json:"expired,omitempty"`
+	// Shards whose next messages cannot be read now. Their keys wait, and all others are delivered.
+	Stalled []*StalledShard `protobuf:"bytes,12,rep,name=stalled,proto3" json:"stalled,omitempty"`
+	// Abandoned segments that were skipped since creation. They may have held messages.
+	Gaps          uint64 `protobuf:"varint,13,opt,name=gaps,proto3" json:"gaps,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -521,6 +525,75 @@ func (x *SubscriptionStatus) GetExpired() uint64 {
 	return 0
 }
 
+func (x *SubscriptionStatus) GetStalled() []*StalledShard {
+	if x != nil {
+		return x.Stalled
+	}
+	return nil
+}
+
+func (x *SubscriptionStatus) GetGaps() uint64 {
+	if x != nil {
+		return x.Gaps
+	}
+	return 0
+}
+
+// StalledShard is a shard that a subscription cannot read.
+type StalledShard struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Shard id.
+	Shard uint64 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
+	// Error message.
+	Reason        string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StalledShard) Reset() {
+	*x = StalledShard{}
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StalledShard) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StalledShard) ProtoMessage() {}
+
+func (x *StalledShard) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StalledShard.ProtoReflect.Descriptor instead.
+func (*StalledShard) Descriptor() ([]byte, []int) {
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *StalledShard) GetShard() uint64 {
+	if x != nil {
+		return x.Shard
+	}
+	return 0
+}
+
+func (x *StalledShard) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
 // CreateSubscriptionRequest describes a new subscription.
 type CreateSubscriptionRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -534,7 +607,7 @@ type CreateSubscriptionRequest struct {
 
 func (x *CreateSubscriptionRequest) Reset() {
 	*x = CreateSubscriptionRequest{}
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[4]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -546,7 +619,7 @@ func (x *CreateSubscriptionRequest) String() string {
 func (*CreateSubscriptionRequest) ProtoMessage() {}
 
 func (x *CreateSubscriptionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[4]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -559,7 +632,7 @@ func (x *CreateSubscriptionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSubscriptionRequest.ProtoReflect.Descriptor instead.
 func (*CreateSubscriptionRequest) Descriptor() ([]byte, []int) {
-	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{4}
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *CreateSubscriptionRequest) GetSubscription() *Subscription {
@@ -589,7 +662,7 @@ type CreateSubscriptionResponse struct {
 
 func (x *CreateSubscriptionResponse) Reset() {
 	*x = CreateSubscriptionResponse{}
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[5]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -601,7 +674,7 @@ func (x *CreateSubscriptionResponse) String() string {
 func (*CreateSubscriptionResponse) ProtoMessage() {}
 
 func (x *CreateSubscriptionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[5]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -614,7 +687,7 @@ func (x *CreateSubscriptionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSubscriptionResponse.ProtoReflect.Descriptor instead.
 func (*CreateSubscriptionResponse) Descriptor() ([]byte, []int) {
-	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{5}
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *CreateSubscriptionResponse) GetSubscription() *Subscription {
@@ -642,7 +715,7 @@ type GetSubscriptionRequest struct {
 
 func (x *GetSubscriptionRequest) Reset() {
 	*x = GetSubscriptionRequest{}
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[6]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -654,7 +727,7 @@ func (x *GetSubscriptionRequest) String() string {
 func (*GetSubscriptionRequest) ProtoMessage() {}
 
 func (x *GetSubscriptionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[6]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -667,7 +740,7 @@ func (x *GetSubscriptionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSubscriptionRequest.ProtoReflect.Descriptor instead.
 func (*GetSubscriptionRequest) Descriptor() ([]byte, []int) {
-	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{6}
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *GetSubscriptionRequest) GetSubscription() string {
@@ -688,7 +761,7 @@ type GetSubscriptionResponse struct {
 
 func (x *GetSubscriptionResponse) Reset() {
 	*x = GetSubscriptionResponse{}
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[7]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -700,7 +773,7 @@ func (x *GetSubscriptionResponse) String() string {
 func (*GetSubscriptionResponse) ProtoMessage() {}
 
 func (x *GetSubscriptionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[7]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -713,7 +786,7 @@ func (x *GetSubscriptionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSubscriptionResponse.ProtoReflect.Descriptor instead.
 func (*GetSubscriptionResponse) Descriptor() ([]byte, []int) {
-	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{7}
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *GetSubscriptionResponse) GetStatus() *SubscriptionStatus {
@@ -734,7 +807,7 @@ type ListSubscriptionsRequest struct {
 
 func (x *ListSubscriptionsRequest) Reset() {
 	*x = ListSubscriptionsRequest{}
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[8]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -746,7 +819,7 @@ func (x *ListSubscriptionsRequest) String() string {
 func (*ListSubscriptionsRequest) ProtoMessage() {}
 
 func (x *ListSubscriptionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[8]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -759,7 +832,7 @@ func (x *ListSubscriptionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSubscriptionsRequest.ProtoReflect.Descriptor instead.
 func (*ListSubscriptionsRequest) Descriptor() ([]byte, []int) {
-	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{8}
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ListSubscriptionsRequest) GetStream() string {
@@ -780,7 +853,7 @@ type ListSubscriptionsResponse struct {
 
 func (x *ListSubscriptionsResponse) Reset() {
 	*x = ListSubscriptionsResponse{}
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[9]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -792,7 +865,7 @@ func (x *ListSubscriptionsResponse) String() string {
 func (*ListSubscriptionsResponse) ProtoMessage() {}
 
 func (x *ListSubscriptionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[9]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -805,7 +878,7 @@ func (x *ListSubscriptionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSubscriptionsResponse.ProtoReflect.Descriptor instead.
 func (*ListSubscriptionsResponse) Descriptor() ([]byte, []int) {
-	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{9}
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ListSubscriptionsResponse) GetSubscriptions() []*SubscriptionStatus {
@@ -826,7 +899,7 @@ type DeleteSubscriptionRequest struct {
 
 func (x *DeleteSubscriptionRequest) Reset() {
 	*x = DeleteSubscriptionRequest{}
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[10]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -838,7 +911,7 @@ func (x *DeleteSubscriptionRequest) String() string {
 func (*DeleteSubscriptionRequest) ProtoMessage() {}
 
 func (x *DeleteSubscriptionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[10]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -851,7 +924,7 @@ func (x *DeleteSubscriptionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSubscriptionRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSubscriptionRequest) Descriptor() ([]byte, []int) {
-	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{10}
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *DeleteSubscriptionRequest) GetSubscription() string {
@@ -870,7 +943,7 @@ type DeleteSubscriptionResponse struct {
 
 func (x *DeleteSubscriptionResponse) Reset() {
 	*x = DeleteSubscriptionResponse{}
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[11]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -882,7 +955,7 @@ func (x *DeleteSubscriptionResponse) String() string {
 func (*DeleteSubscriptionResponse) ProtoMessage() {}
 
 func (x *DeleteSubscriptionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[11]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -895,7 +968,7 @@ func (x *DeleteSubscriptionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSubscriptionResponse.ProtoReflect.Descriptor instead.
 func (*DeleteSubscriptionResponse) Descriptor() ([]byte, []int) {
-	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{11}
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{12}
 }
 
 // SeekRequest moves a subscription.
@@ -911,7 +984,7 @@ type SeekRequest struct {
 
 func (x *SeekRequest) Reset() {
 	*x = SeekRequest{}
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[12]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -923,7 +996,7 @@ func (x *SeekRequest) String() string {
 func (*SeekRequest) ProtoMessage() {}
 
 func (x *SeekRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[12]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -936,7 +1009,7 @@ func (x *SeekRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeekRequest.ProtoReflect.Descriptor instead.
 func (*SeekRequest) Descriptor() ([]byte, []int) {
-	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{12}
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *SeekRequest) GetSubscription() string {
@@ -962,7 +1035,7 @@ type SeekResponse struct {
 
 func (x *SeekResponse) Reset() {
 	*x = SeekResponse{}
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[13]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -974,7 +1047,7 @@ func (x *SeekResponse) String() string {
 func (*SeekResponse) ProtoMessage() {}
 
 func (x *SeekResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[13]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -987,7 +1060,7 @@ func (x *SeekResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeekResponse.ProtoReflect.Descriptor instead.
 func (*SeekResponse) Descriptor() ([]byte, []int) {
-	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{13}
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{14}
 }
 
 // ResumeRequest names a subscription.
@@ -1001,7 +1074,7 @@ type ResumeRequest struct {
 
 func (x *ResumeRequest) Reset() {
 	*x = ResumeRequest{}
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[14]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1013,7 +1086,7 @@ func (x *ResumeRequest) String() string {
 func (*ResumeRequest) ProtoMessage() {}
 
 func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[14]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1026,7 +1099,7 @@ func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeRequest.ProtoReflect.Descriptor instead.
 func (*ResumeRequest) Descriptor() ([]byte, []int) {
-	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{14}
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ResumeRequest) GetSubscription() string {
@@ -1047,7 +1120,7 @@ type ResumeResponse struct {
 
 func (x *ResumeResponse) Reset() {
 	*x = ResumeResponse{}
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[15]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1059,7 +1132,7 @@ func (x *ResumeResponse) String() string {
 func (*ResumeResponse) ProtoMessage() {}
 
 func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[15]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1072,7 +1145,7 @@ func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeResponse.ProtoReflect.Descriptor instead.
 func (*ResumeResponse) Descriptor() ([]byte, []int) {
-	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{15}
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ResumeResponse) GetWasPaused() bool {
@@ -1103,7 +1176,7 @@ type PullRequest struct {
 
 func (x *PullRequest) Reset() {
 	*x = PullRequest{}
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[16]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1115,7 +1188,7 @@ func (x *PullRequest) String() string {
 func (*PullRequest) ProtoMessage() {}
 
 func (x *PullRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[16]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1128,7 +1201,7 @@ func (x *PullRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PullRequest.ProtoReflect.Descriptor instead.
 func (*PullRequest) Descriptor() ([]byte, []int) {
-	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{16}
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *PullRequest) GetSubscription() string {
@@ -1190,7 +1263,7 @@ type PullResponse struct {
 
 func (x *PullResponse) Reset() {
 	*x = PullResponse{}
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[17]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1202,7 +1275,7 @@ func (x *PullResponse) String() string {
 func (*PullResponse) ProtoMessage() {}
 
 func (x *PullResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[17]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1215,7 +1288,7 @@ func (x *PullResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PullResponse.ProtoReflect.Descriptor instead.
 func (*PullResponse) Descriptor() ([]byte, []int) {
-	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{17}
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *PullResponse) GetMessages() []*Message {
@@ -1277,7 +1350,7 @@ type Message struct {
 
 func (x *Message) Reset() {
 	*x = Message{}
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[18]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1289,7 +1362,7 @@ func (x *Message) String() string {
 func (*Message) ProtoMessage() {}
 
 func (x *Message) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[18]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1302,7 +1375,7 @@ func (x *Message) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Message.ProtoReflect.Descriptor instead.
 func (*Message) Descriptor() ([]byte, []int) {
-	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{18}
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Message) GetId() string {
@@ -1397,7 +1470,7 @@ type AckRequest struct {
 
 func (x *AckRequest) Reset() {
 	*x = AckRequest{}
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[19]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1409,7 +1482,7 @@ func (x *AckRequest) String() string {
 func (*AckRequest) ProtoMessage() {}
 
 func (x *AckRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[19]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1422,7 +1495,7 @@ func (x *AckRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AckRequest.ProtoReflect.Descriptor instead.
 func (*AckRequest) Descriptor() ([]byte, []int) {
-	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{19}
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *AckRequest) GetSubscription() string {
@@ -1455,7 +1528,7 @@ type AckResponse struct {
 
 func (x *AckResponse) Reset() {
 	*x = AckResponse{}
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[20]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1467,7 +1540,7 @@ func (x *AckResponse) String() string {
 func (*AckResponse) ProtoMessage() {}
 
 func (x *AckResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[20]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1480,7 +1553,7 @@ func (x *AckResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AckResponse.ProtoReflect.Descriptor instead.
 func (*AckResponse) Descriptor() ([]byte, []int) {
-	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{20}
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{21}
 }
 
 // NackRequest reports failed attempts.
@@ -1504,7 +1577,7 @@ type NackRequest struct {
 
 func (x *NackRequest) Reset() {
 	*x = NackRequest{}
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[21]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1516,7 +1589,7 @@ func (x *NackRequest) String() string {
 func (*NackRequest) ProtoMessage() {}
 
 func (x *NackRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[21]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1529,7 +1602,7 @@ func (x *NackRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NackRequest.ProtoReflect.Descriptor instead.
 func (*NackRequest) Descriptor() ([]byte, []int) {
-	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{21}
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *NackRequest) GetSubscription() string {
@@ -1583,7 +1656,7 @@ type NackResponse struct {
 
 func (x *NackResponse) Reset() {
 	*x = NackResponse{}
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[22]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1595,7 +1668,7 @@ func (x *NackResponse) String() string {
 func (*NackResponse) ProtoMessage() {}
 
 func (x *NackResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[22]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1608,7 +1681,7 @@ func (x *NackResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NackResponse.ProtoReflect.Descriptor instead.
 func (*NackResponse) Descriptor() ([]byte, []int) {
-	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{22}
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{23}
 }
 
 // ExtendRequest renews a lease.
@@ -1626,7 +1699,7 @@ type ExtendRequest struct {
 
 func (x *ExtendRequest) Reset() {
 	*x = ExtendRequest{}
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[23]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1638,7 +1711,7 @@ func (x *ExtendRequest) String() string {
 func (*ExtendRequest) ProtoMessage() {}
 
 func (x *ExtendRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[23]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1651,7 +1724,7 @@ func (x *ExtendRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendRequest.ProtoReflect.Descriptor instead.
 func (*ExtendRequest) Descriptor() ([]byte, []int) {
-	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{23}
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ExtendRequest) GetSubscription() string {
@@ -1684,7 +1757,7 @@ type ExtendResponse struct {
 
 func (x *ExtendResponse) Reset() {
 	*x = ExtendResponse{}
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[24]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1696,7 +1769,7 @@ func (x *ExtendResponse) String() string {
 func (*ExtendResponse) ProtoMessage() {}
 
 func (x *ExtendResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[24]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1709,7 +1782,7 @@ func (x *ExtendResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendResponse.ProtoReflect.Descriptor instead.
 func (*ExtendResponse) Descriptor() ([]byte, []int) {
-	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{24}
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{25}
 }
 
 // ReleaseRequest names a consumer.
@@ -1725,7 +1798,7 @@ type ReleaseRequest struct {
 
 func (x *ReleaseRequest) Reset() {
 	*x = ReleaseRequest{}
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[25]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1737,7 +1810,7 @@ func (x *ReleaseRequest) String() string {
 func (*ReleaseRequest) ProtoMessage() {}
 
 func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[25]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1750,7 +1823,7 @@ func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{25}
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ReleaseRequest) GetSubscription() string {
@@ -1776,7 +1849,7 @@ type ReleaseResponse struct {
 
 func (x *ReleaseResponse) Reset() {
 	*x = ReleaseResponse{}
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[26]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1788,7 +1861,7 @@ func (x *ReleaseResponse) String() string {
 func (*ReleaseResponse) ProtoMessage() {}
 
 func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[26]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1801,7 +1874,7 @@ func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{26}
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{27}
 }
 
 // AttachRequest names a consumer.
@@ -1817,7 +1890,7 @@ type AttachRequest struct {
 
 func (x *AttachRequest) Reset() {
 	*x = AttachRequest{}
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[27]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1829,7 +1902,7 @@ func (x *AttachRequest) String() string {
 func (*AttachRequest) ProtoMessage() {}
 
 func (x *AttachRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[27]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1842,7 +1915,7 @@ func (x *AttachRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachRequest.ProtoReflect.Descriptor instead.
 func (*AttachRequest) Descriptor() ([]byte, []int) {
-	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{27}
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *AttachRequest) GetSubscription() string {
@@ -1868,7 +1941,7 @@ type AttachResponse struct {
 
 func (x *AttachResponse) Reset() {
 	*x = AttachResponse{}
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[28]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1880,7 +1953,7 @@ func (x *AttachResponse) String() string {
 func (*AttachResponse) ProtoMessage() {}
 
 func (x *AttachResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[28]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1893,7 +1966,7 @@ func (x *AttachResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachResponse.ProtoReflect.Descriptor instead.
 func (*AttachResponse) Descriptor() ([]byte, []int) {
-	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{28}
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{29}
 }
 
 var File_granary_messaging_v1_subscription_proto protoreflect.FileDescriptor
@@ -1924,7 +1997,7 @@ const file_granary_messaging_v1_subscription_proto_rawDesc = "" +
 	"\x03key\x18\x03 \x01(\tR\x03key\"U\n" +
 	"\x05Start\x12\x1c\n" +
 	"\tbeginning\x18\x01 \x01(\bR\tbeginning\x12.\n" +
-	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\x92\x03\n" +
+	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\xe4\x03\n" +
 	"\x12SubscriptionStatus\x12F\n" +
 	"\fsubscription\x18\x01 \x01(\v2\".granary.messaging.v1.SubscriptionR\fsubscription\x12\x10\n" +
 	"\x03lag\x18\x02 \x01(\x04R\x03lag\x12#\n" +
@@ -1939,7 +2012,12 @@ const file_granary_messaging_v1_subscription_proto_rawDesc = "" +
 	"last_error\x18\t \x01(\tR\tlastError\x12\x16\n" +
 	"\x06paused\x18\n" +
 	" \x01(\tR\x06paused\x12\x18\n" +
-	"\aexpired\x18\v \x01(\x04R\aexpired\"\x96\x01\n" +
+	"\aexpired\x18\v \x01(\x04R\aexpired\x12<\n" +
+	"\astalled\x18\f \x03(\v2\".granary.messaging.v1.StalledShardR\astalled\x12\x12\n" +
+	"\x04gaps\x18\r \x01(\x04R\x04gaps\"<\n" +
+	"\fStalledShard\x12\x14\n" +
+	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\"\x96\x01\n" +
 	"\x19CreateSubscriptionRequest\x12F\n" +
 	"\fsubscription\x18\x01 \x01(\v2\".granary.messaging.v1.SubscriptionR\fsubscription\x121\n" +
 	"\x05start\x18\x02 \x01(\v2\x1b.granary.messaging.v1.StartR\x05start\"~\n" +
@@ -2054,99 +2132,101 @@ func file_granary_messaging_v1_subscription_proto_rawDescGZIP() []byte {
 }
 
 var file_granary_messaging_v1_subscription_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_granary_messaging_v1_subscription_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
+var file_granary_messaging_v1_subscription_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
 var file_granary_messaging_v1_subscription_proto_goTypes = []any{
 	(Mode)(0),                          // 0: granary.messaging.v1.Mode
 	(*Subscription)(nil),               // 1: granary.messaging.v1.Subscription
 	(*KindSink)(nil),                   // 2: granary.messaging.v1.KindSink
 	(*Start)(nil),                      // 3: granary.messaging.v1.Start
 	(*SubscriptionStatus)(nil),         // 4: granary.messaging.v1.SubscriptionStatus
-	(*CreateSubscriptionRequest)(nil),  // 5: granary.messaging.v1.CreateSubscriptionRequest
-	(*CreateSubscriptionResponse)(nil), // 6: granary.messaging.v1.CreateSubscriptionResponse
-	(*GetSubscriptionRequest)(nil),     // 7: granary.messaging.v1.GetSubscriptionRequest
-	(*GetSubscriptionResponse)(nil),    // 8: granary.messaging.v1.GetSubscriptionResponse
-	(*ListSubscriptionsRequest)(nil),   // 9: granary.messaging.v1.ListSubscriptionsRequest
-	(*ListSubscriptionsResponse)(nil),  // 10: granary.messaging.v1.ListSubscriptionsResponse
-	(*DeleteSubscriptionRequest)(nil),  // 11: granary.messaging.v1.DeleteSubscriptionRequest
-	(*DeleteSubscriptionResponse)(nil), // 12: granary.messaging.v1.DeleteSubscriptionResponse
-	(*SeekRequest)(nil),                // 13: granary.messaging.v1.SeekRequest
-	(*SeekResponse)(nil),               // 14: granary.messaging.v1.SeekResponse
-	(*ResumeRequest)(nil),              // 15: granary.messaging.v1.ResumeRequest
-	(*ResumeResponse)(nil),             // 16: granary.messaging.v1.ResumeResponse
-	(*PullRequest)(nil),                // 17: granary.messaging.v1.PullRequest
-	(*PullResponse)(nil),               // 18: granary.messaging.v1.PullResponse
-	(*Message)(nil),                    // 19: granary.messaging.v1.Message
-	(*AckRequest)(nil),                 // 20: granary.messaging.v1.AckRequest
-	(*AckResponse)(nil),                // 21: granary.messaging.v1.AckResponse
-	(*NackRequest)(nil),                // 22: granary.messaging.v1.NackRequest
-	(*NackResponse)(nil),               // 23: granary.messaging.v1.NackResponse
-	(*ExtendRequest)(nil),              // 24: granary.messaging.v1.ExtendRequest
-	(*ExtendResponse)(nil),             // 25: granary.messaging.v1.ExtendResponse
-	(*ReleaseRequest)(nil),             // 26: granary.messaging.v1.ReleaseRequest
-	(*ReleaseResponse)(nil),            // 27: granary.messaging.v1.ReleaseResponse
-	(*AttachRequest)(nil),              // 28: granary.messaging.v1.AttachRequest
-	(*AttachResponse)(nil),             // 29: granary.messaging.v1.AttachResponse
-	nil,                                // 30: granary.messaging.v1.Message.HeadersEntry
-	(*durationpb.Duration)(nil),        // 31: google.protobuf.Duration
-	(*Webhook)(nil),                    // 32: granary.messaging.v1.Webhook
-	(*KafkaSink)(nil),                  // 33: granary.messaging.v1.KafkaSink
-	(*timestamppb.Timestamp)(nil),      // 34: google.protobuf.Timestamp
-	(*structpb.Value)(nil),             // 35: google.protobuf.Value
+	(*StalledShard)(nil),               // 5: granary.messaging.v1.StalledShard
+	(*CreateSubscriptionRequest)(nil),  // 6: granary.messaging.v1.CreateSubscriptionRequest
+	(*CreateSubscriptionResponse)(nil), // 7: granary.messaging.v1.CreateSubscriptionResponse
+	(*GetSubscriptionRequest)(nil),     // 8: granary.messaging.v1.GetSubscriptionRequest
+	(*GetSubscriptionResponse)(nil),    // 9: granary.messaging.v1.GetSubscriptionResponse
+	(*ListSubscriptionsRequest)(nil),   // 10: granary.messaging.v1.ListSubscriptionsRequest
+	(*ListSubscriptionsResponse)(nil),  // 11: granary.messaging.v1.ListSubscriptionsResponse
+	(*DeleteSubscriptionRequest)(nil),  // 12: granary.messaging.v1.DeleteSubscriptionRequest
+	(*DeleteSubscriptionResponse)(nil), // 13: granary.messaging.v1.DeleteSubscriptionResponse
+	(*SeekRequest)(nil),                // 14: granary.messaging.v1.SeekRequest
+	(*SeekResponse)(nil),               // 15: granary.messaging.v1.SeekResponse
+	(*ResumeRequest)(nil),              // 16: granary.messaging.v1.ResumeRequest
+	(*ResumeResponse)(nil),             // 17: granary.messaging.v1.ResumeResponse
+	(*PullRequest)(nil),                // 18: granary.messaging.v1.PullRequest
+	(*PullResponse)(nil),               // 19: granary.messaging.v1.PullResponse
+	(*Message)(nil),                    // 20: granary.messaging.v1.Message
+	(*AckRequest)(nil),                 // 21: granary.messaging.v1.AckRequest
+	(*AckResponse)(nil),                // 22: granary.messaging.v1.AckResponse
+	(*NackRequest)(nil),                // 23: granary.messaging.v1.NackRequest
+	(*NackResponse)(nil),               // 24: granary.messaging.v1.NackResponse
+	(*ExtendRequest)(nil),              // 25: granary.messaging.v1.ExtendRequest
+	(*ExtendResponse)(nil),             // 26: granary.messaging.v1.ExtendResponse
+	(*ReleaseRequest)(nil),             // 27: granary.messaging.v1.ReleaseRequest
+	(*ReleaseResponse)(nil),            // 28: granary.messaging.v1.ReleaseResponse
+	(*AttachRequest)(nil),              // 29: granary.messaging.v1.AttachRequest
+	(*AttachResponse)(nil),             // 30: granary.messaging.v1.AttachResponse
+	nil,                                // 31: granary.messaging.v1.Message.HeadersEntry
+	(*durationpb.Duration)(nil),        // 32: google.protobuf.Duration
+	(*Webhook)(nil),                    // 33: granary.messaging.v1.Webhook
+	(*KafkaSink)(nil),                  // 34: granary.messaging.v1.KafkaSink
+	(*timestamppb.Timestamp)(nil),      // 35: google.protobuf.Timestamp
+	(*structpb.Value)(nil),             // 36: google.protobuf.Value
 }
 var file_granary_messaging_v1_subscription_proto_depIdxs = []int32{
 	0,  // 0: granary.messaging.v1.Subscription.mode:type_name -> granary.messaging.v1.Mode
-	31, // 1: granary.messaging.v1.Subscription.lease_duration:type_name -> google.protobuf.Duration
-	31, // 2: granary.messaging.v1.Subscription.min_backoff:type_name -> google.protobuf.Duration
-	31, // 3: granary.messaging.v1.Subscription.max_backoff:type_name -> google.protobuf.Duration
+	32, // 1: granary.messaging.v1.Subscription.lease_duration:type_name -> google.protobuf.Duration
+	32, // 2: granary.messaging.v1.Subscription.min_backoff:type_name -> google.protobuf.Duration
+	32, // 3: granary.messaging.v1.Subscription.max_backoff:type_name -> google.protobuf.Duration
 	2,  // 4: granary.messaging.v1.Subscription.kind:type_name -> granary.messaging.v1.KindSink
-	32, // 5: granary.messaging.v1.Subscription.webhook:type_name -> granary.messaging.v1.Webhook
-	33, // 6: granary.messaging.v1.Subscription.kafka:type_name -> granary.messaging.v1.KafkaSink
-	34, // 7: granary.messaging.v1.Start.time:type_name -> google.protobuf.Timestamp
+	33, // 5: granary.messaging.v1.Subscription.webhook:type_name -> granary.messaging.v1.Webhook
+	34, // 6: granary.messaging.v1.Subscription.kafka:type_name -> granary.messaging.v1.KafkaSink
+	35, // 7: granary.messaging.v1.Start.time:type_name -> google.protobuf.Timestamp
 	1,  // 8: granary.messaging.v1.SubscriptionStatus.subscription:type_name -> granary.messaging.v1.Subscription
-	34, // 9: granary.messaging.v1.SubscriptionStatus.oldest_time:type_name -> google.protobuf.Timestamp
-	1,  // 10: granary.messaging.v1.CreateSubscriptionRequest.subscription:type_name -> granary.messaging.v1.Subscription
-	3,  // 11: granary.messaging.v1.CreateSubscriptionRequest.start:type_name -> granary.messaging.v1.Start
-	1,  // 12: granary.messaging.v1.CreateSubscriptionResponse.subscription:type_name -> granary.messaging.v1.Subscription
-	4,  // 13: granary.messaging.v1.GetSubscriptionResponse.status:type_name -> granary.messaging.v1.SubscriptionStatus
-	4,  // 14: granary.messaging.v1.ListSubscriptionsResponse.subscriptions:type_name -> granary.messaging.v1.SubscriptionStatus
-	3,  // 15: granary.messaging.v1.SeekRequest.start:type_name -> granary.messaging.v1.Start
-	31, // 16: granary.messaging.v1.PullRequest.wait:type_name -> google.protobuf.Duration
-	19, // 17: granary.messaging.v1.PullResponse.messages:type_name -> granary.messaging.v1.Message
-	31, // 18: granary.messaging.v1.PullResponse.lease_duration:type_name -> google.protobuf.Duration
-	30, // 19: granary.messaging.v1.Message.headers:type_name -> granary.messaging.v1.Message.HeadersEntry
-	34, // 20: granary.messaging.v1.Message.time:type_name -> google.protobuf.Timestamp
-	35, // 21: granary.messaging.v1.Message.json:type_name -> google.protobuf.Value
-	31, // 22: granary.messaging.v1.NackRequest.delay:type_name -> google.protobuf.Duration
-	31, // 23: granary.messaging.v1.ExtendRequest.lease_duration:type_name -> google.protobuf.Duration
-	5,  // 24: granary.messaging.v1.SubscriptionService.CreateSubscription:input_type -> granary.messaging.v1.CreateSubscriptionRequest
-	7,  // 25: granary.messaging.v1.SubscriptionService.GetSubscription:input_type -> granary.messaging.v1.GetSubscriptionRequest
-	9,  // 26: granary.messaging.v1.SubscriptionService.ListSubscriptions:input_type -> granary.messaging.v1.ListSubscriptionsRequest
-	11, // 27: granary.messaging.v1.SubscriptionService.DeleteSubscription:input_type -> granary.messaging.v1.DeleteSubscriptionRequest
-	13, // 28: granary.messaging.v1.SubscriptionService.Seek:input_type -> granary.messaging.v1.SeekRequest
-	15, // 29: granary.messaging.v1.SubscriptionService.Resume:input_type -> granary.messaging.v1.ResumeRequest
-	17, // 30: granary.messaging.v1.SubscriptionService.Pull:input_type -> granary.messaging.v1.PullRequest
-	20, // 31: granary.messaging.v1.SubscriptionService.Ack:input_type -> granary.messaging.v1.AckRequest
-	22, // 32: granary.messaging.v1.SubscriptionService.Nack:input_type -> granary.messaging.v1.NackRequest
-	24, // 33: granary.messaging.v1.SubscriptionService.Extend:input_type -> granary.messaging.v1.ExtendRequest
-	26, // 34: granary.messaging.v1.SubscriptionService.Release:input_type -> granary.messaging.v1.ReleaseRequest
-	28, // 35: granary.messaging.v1.SubscriptionService.Attach:input_type -> granary.messaging.v1.AttachRequest
-	6,  // 36: granary.messaging.v1.SubscriptionService.CreateSubscription:output_type -> granary.messaging.v1.CreateSubscriptionResponse
-	8,  // 37: granary.messaging.v1.SubscriptionService.GetSubscription:output_type -> granary.messaging.v1.GetSubscriptionResponse
-	10, // 38: granary.messaging.v1.SubscriptionService.ListSubscriptions:output_type -> granary.messaging.v1.ListSubscriptionsResponse
-	12, // 39: granary.messaging.v1.SubscriptionService.DeleteSubscription:output_type -> granary.messaging.v1.DeleteSubscriptionResponse
-	14, // 40: granary.messaging.v1.SubscriptionService.Seek:output_type -> granary.messaging.v1.SeekResponse
-	16, // 41: granary.messaging.v1.SubscriptionService.Resume:output_type -> granary.messaging.v1.ResumeResponse
-	18, // 42: granary.messaging.v1.SubscriptionService.Pull:output_type -> granary.messaging.v1.PullResponse
-	21, // 43: granary.messaging.v1.SubscriptionService.Ack:output_type -> granary.messaging.v1.AckResponse
-	23, // 44: granary.messaging.v1.SubscriptionService.Nack:output_type -> granary.messaging.v1.NackResponse
-	25, // 45: granary.messaging.v1.SubscriptionService.Extend:output_type -> granary.messaging.v1.ExtendResponse
-	27, // 46: granary.messaging.v1.SubscriptionService.Release:output_type -> granary.messaging.v1.ReleaseResponse
-	29, // 47: granary.messaging.v1.SubscriptionService.Attach:output_type -> granary.messaging.v1.AttachResponse
-	36, // [36:48] is the sub-list for method output_type
-	24, // [24:36] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	35, // 9: granary.messaging.v1.SubscriptionStatus.oldest_time:type_name -> google.protobuf.Timestamp
+	5,  // 10: granary.messaging.v1.SubscriptionStatus.stalled:type_name -> granary.messaging.v1.StalledShard
+	1,  // 11: granary.messaging.v1.CreateSubscriptionRequest.subscription:type_name -> granary.messaging.v1.Subscription
+	3,  // 12: granary.messaging.v1.CreateSubscriptionRequest.start:type_name -> granary.messaging.v1.Start
+	1,  // 13: granary.messaging.v1.CreateSubscriptionResponse.subscription:type_name -> granary.messaging.v1.Subscription
+	4,  // 14: granary.messaging.v1.GetSubscriptionResponse.status:type_name -> granary.messaging.v1.SubscriptionStatus
+	4,  // 15: granary.messaging.v1.ListSubscriptionsResponse.subscriptions:type_name -> granary.messaging.v1.SubscriptionStatus
+	3,  // 16: granary.messaging.v1.SeekRequest.start:type_name -> granary.messaging.v1.Start
+	32, // 17: granary.messaging.v1.PullRequest.wait:type_name -> google.protobuf.Duration
+	20, // 18: granary.messaging.v1.PullResponse.messages:type_name -> granary.messaging.v1.Message
+	32, // 19: granary.messaging.v1.PullResponse.lease_duration:type_name -> google.protobuf.Duration
+	31, // 20: granary.messaging.v1.Message.headers:type_name -> granary.messaging.v1.Message.HeadersEntry
+	35, // 21: granary.messaging.v1.Message.time:type_name -> google.protobuf.Timestamp
+	36, // 22: granary.messaging.v1.Message.json:type_name -> google.protobuf.Value
+	32, // 23: granary.messaging.v1.NackRequest.delay:type_name -> google.protobuf.Duration
+	32, // 24: granary.messaging.v1.ExtendRequest.lease_duration:type_name -> google.protobuf.Duration
+	6,  // 25: granary.messaging.v1.SubscriptionService.CreateSubscription:input_type -> granary.messaging.v1.CreateSubscriptionRequest
+	8,  // 26: granary.messaging.v1.SubscriptionService.GetSubscription:input_type -> granary.messaging.v1.GetSubscriptionRequest
+	10, // 27: granary.messaging.v1.SubscriptionService.ListSubscriptions:input_type -> granary.messaging.v1.ListSubscriptionsRequest
+	12, // 28: granary.messaging.v1.SubscriptionService.DeleteSubscription:input_type -> granary.messaging.v1.DeleteSubscriptionRequest
+	14, // 29: granary.messaging.v1.SubscriptionService.Seek:input_type -> granary.messaging.v1.SeekRequest
+	16, // 30: granary.messaging.v1.SubscriptionService.Resume:input_type -> granary.messaging.v1.ResumeRequest
+	18, // 31: granary.messaging.v1.SubscriptionService.Pull:input_type -> granary.messaging.v1.PullRequest
+	21, // 32: granary.messaging.v1.SubscriptionService.Ack:input_type -> granary.messaging.v1.AckRequest
+	23, // 33: granary.messaging.v1.SubscriptionService.Nack:input_type -> granary.messaging.v1.NackRequest
+	25, // 34: granary.messaging.v1.SubscriptionService.Extend:input_type -> granary.messaging.v1.ExtendRequest
+	27, // 35: granary.messaging.v1.SubscriptionService.Release:input_type -> granary.messaging.v1.ReleaseRequest
+	29, // 36: granary.messaging.v1.SubscriptionService.Attach:input_type -> granary.messaging.v1.AttachRequest
+	7,  // 37: granary.messaging.v1.SubscriptionService.CreateSubscription:output_type -> granary.messaging.v1.CreateSubscriptionResponse
+	9,  // 38: granary.messaging.v1.SubscriptionService.GetSubscription:output_type -> granary.messaging.v1.GetSubscriptionResponse
+	11, // 39: granary.messaging.v1.SubscriptionService.ListSubscriptions:output_type -> granary.messaging.v1.ListSubscriptionsResponse
+	13, // 40: granary.messaging.v1.SubscriptionService.DeleteSubscription:output_type -> granary.messaging.v1.DeleteSubscriptionResponse
+	15, // 41: granary.messaging.v1.SubscriptionService.Seek:output_type -> granary.messaging.v1.SeekResponse
+	17, // 42: granary.messaging.v1.SubscriptionService.Resume:output_type -> granary.messaging.v1.ResumeResponse
+	19, // 43: granary.messaging.v1.SubscriptionService.Pull:output_type -> granary.messaging.v1.PullResponse
+	22, // 44: granary.messaging.v1.SubscriptionService.Ack:output_type -> granary.messaging.v1.AckResponse
+	24, // 45: granary.messaging.v1.SubscriptionService.Nack:output_type -> granary.messaging.v1.NackResponse
+	26, // 46: granary.messaging.v1.SubscriptionService.Extend:output_type -> granary.messaging.v1.ExtendResponse
+	28, // 47: granary.messaging.v1.SubscriptionService.Release:output_type -> granary.messaging.v1.ReleaseResponse
+	30, // 48: granary.messaging.v1.SubscriptionService.Attach:output_type -> granary.messaging.v1.AttachResponse
+	37, // [37:49] is the sub-list for method output_type
+	25, // [25:37] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_granary_messaging_v1_subscription_proto_init() }
@@ -2166,7 +2246,7 @@ func file_granary_messaging_v1_subscription_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_messaging_v1_subscription_proto_rawDesc), len(file_granary_messaging_v1_subscription_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   30,
+			NumMessages:   31,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
