@@ -10,6 +10,8 @@ import (
 
 	"github.com/granary-dev/granary/internal/broker"
 	"github.com/granary-dev/granary/internal/retention"
+	"github.com/granary-dev/granary/persistence/entry"
+	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
 	messagingv1 "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 )
@@ -130,6 +132,7 @@ func TestExpiryCountsTheBacklogOfABlockedKey(t *testing.T) {
 	c.publishTo("orders", &messagingv1.TopicMessage{Key: "a"})
 	leased := c.pull("billing", 1)
 	c.expect(c.pullKeys("billing"), "a") // this parks the hot key
+	c.split(0, 1)
 	c.pass(ageStep)
 	c.publishTo("orders", hot[0])
 	c.pass(ageStep)
@@ -160,4 +163,20 @@ func TestContinuousQuerySkipsExpiredMessages(t *testing.T) {
 		c.must(err)
 	}
 	c.expect(fmt.Sprint(r.Rows[0].Values[0].GetText(), " ", r.Progress.GetGaps()), "new 0")
+
+	// A reader that began before the expiry has missed a message.
+	n := c.procs[0].node
+	b := broker.New(n.opts.Catalog, n.Router(), broker.SystemClock{})
+	b.Now = c.now
+	source, err := b.Source(t.Context(), "orders")
+	c.must(err)
+	start, read := []*brokerv1.Point{{}}, 0
+	merge := b.Merge(source, 0, start, start)
+	_, err = merge.Read(t.Context(), func(_ *entry.Header, r *entry.Record, _ bool) (bool, error) {
+		messages, err := source.Messages(0, 0, r)
+		read += len(messages)
+		return true, err
+	})
+	c.must(err)
+	c.expect(fmt.Sprint(read, merge.Gaps), "1 1")
 }

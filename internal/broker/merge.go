@@ -26,6 +26,9 @@ type Merge struct {
 	cursors, resumed []*brokerv1.Point
 	heads            []*head // the shards with unread entries in this round
 	roundStart       int64
+	// Messages before expiredBefore are skipped. inGap is set until an unexpired record follows them.
+	expiredBefore int64
+	inGap         bool
 
 	// Time is the journal time up to which all shards have been read.
 	Time int64
@@ -75,6 +78,7 @@ func (m *Merge) Read(ctx context.Context, visit Visitor) (caughtUp bool, _ error
 		return false, err
 	}
 	defer m.countSuperseded(m.heads)
+	m.expiredBefore = m.broker.ExpiredBefore(ctx, m.source)
 	ctx = routing.WithFilter(ctx, m.source.filter(m.notBefore))
 	for budget := scanBytes; budget > 0; {
 		var next *head
@@ -180,7 +184,11 @@ func (m *Merge) readEntry(h *head, visit Visitor) (more bool, _ error) {
 		}
 		// A shard that reported its end late has records from after the other shards' ends.
 		m.Time = max(m.Time, min(r.Time, m.roundStart))
-		if more, err := visit(&e.Header, &r, queue.Before(at, m.resumed[h.shard-1])); !more || err != nil {
+		repeated := queue.Before(at, m.resumed[h.shard-1])
+		if !repeated && m.skipsExpired(&r) { // a repeated record was read in time, and an open window needs it
+			continue
+		}
+		if more, err := visit(&e.Header, &r, repeated); !more || err != nil {
 			at.Ordinal++
 			m.cursors[h.shard-1] = at
 			return false, err
@@ -188,4 +196,16 @@ func (m *Merge) readEntry(h *head, visit Visitor) (more bool, _ error) {
 	}
 	m.cursors[h.shard-1], h.page = &brokerv1.Point{Index: e.Header.Index, Data: e.Header.Index}, h.page[1:]
 	return true, nil
+}
+
+// skipsExpired counts a gap for each run of expired messages.
+func (m *Merge) skipsExpired(r *entry.Record) bool {
+	if r.Time >= m.expiredBefore {
+		m.inGap = false
+		return false
+	}
+	if found, _ := m.source.decode(0, 0, r); found != nil && !m.inGap {
+		m.Gaps, m.inGap = m.Gaps+1, true
+	}
+	return true
 }
