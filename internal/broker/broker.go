@@ -89,7 +89,8 @@ type Broker struct {
 // New returns a broker. Its calls fail unless the catalog has [queue.Kinds].
 func New(catalog *grains.Catalog, router routing.Router, clock Clock) *Broker {
 	return &Broker{
-		catalog: catalog, router: router, clock: clock, Now: clock.Now, readers: map[uint64]*reader{},
+		catalog: catalog, router: router, clock: clock, readers: map[uint64]*reader{},
+		Now:    func() time.Time { return clock.Now() },
 		intake: sync.OnceValue(func() *intake.Intake { return intake.New(catalog, router.Table) }),
 	}
 }

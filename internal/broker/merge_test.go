@@ -6,6 +6,7 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing"
+	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/persistence/entry"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
 	viewv1 "github.com/granary-dev/granary/proto/granary/view/v1"
@@ -48,7 +49,7 @@ func (j journals) Entries(_ context.Context, shard uint64, after routing.Place, 
 
 // mergeRound returns a merge of two shards, in a round that started at time 100 and covers all entries.
 func mergeRound(resumed []*brokerv1.Point, times ...[]int64) *Merge {
-	m := New(nil, journals{times: times}, nil).Merge(Source{}, 0, []*brokerv1.Point{{}, {}}, resumed)
+	m := New(&grains.Catalog{}, journals{times: times}, nil).Merge(Source{}, 0, []*brokerv1.Point{{}, {}}, resumed)
 	m.table, m.roundStart = routing.NewTable(2), 100
 	for i, shard := range times {
 		end := uint64(len(shard))
@@ -69,7 +70,7 @@ func TestMergeTimeStaysWithinTheRound(t *testing.T) {
 func TestMergeReadsFromTheNewOwnerAfterASplit(t *testing.T) {
 	backlog := []int64{10, 20}
 	router := &journals{times: [][]int64{backlog, backlog}, table: routing.NewTable(1)}
-	m := New(nil, router, SystemClock{}).Merge(Source{}, 0, []*brokerv1.Point{{}}, []*brokerv1.Point{{}})
+	m := New(&grains.Catalog{}, router, SystemClock{}).Merge(Source{}, 0, []*brokerv1.Point{{}}, []*brokerv1.Point{{}})
 	for i, want := range backlog {
 		shard, visited := uint64(i+1), false
 		_, err := m.Read(t.Context(), func(h *entry.Header, r *entry.Record, _ bool) (bool, error) {
