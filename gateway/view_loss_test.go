@@ -11,10 +11,16 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/broker/queue"
+	"github.com/granary-dev/granary/internal/retention"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
+	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -221,5 +227,63 @@ func TestSkippingBadRowsKeepsTheOthers(t *testing.T) {
 	v = n.await("keyed", func(v *sqlv1.View) bool { return v.Progress.Messages == 44 })
 	if p := v.Progress; p.Bad != 4 || p.Rows != 40 || !strings.Contains(p.LastBad, "is required") || !v.SkipsBadRows {
 		t.Errorf("got %v", v)
+	}
+}
+
+func TestViewAndSeekReportMessagesPastTheirAge(t *testing.T) {
+	n := startViews(t)
+	n.stop()
+	n.options.Catalog = orPanic(grains.NewCatalog(append(queue.Kinds(), loopKind.MustDefine(),
+		retention.Kind.MustDefine())...))
+	n.start()
+	n.want("", n.create("stuck", &sqlv1.ContinuousQuery{Sql: `SELECT json(key) AS n FROM loop_out`}))
+	payload := &granaryv1.Event_Protobuf{Protobuf: orPanic(proto.Marshal(&probev1.Append{Amount: 1}))}
+	orPanic(granaryv1.NewEventServiceClient(n.conn).Publish(t.Context(),
+		&granaryv1.PublishRequest{Events: []*granaryv1.Event{{Grain: "loop/x", Type: "Append", Payload: payload}}}))
+	n.await("stuck", func(v *sqlv1.View) bool { return v.Error != "" })
+	n.want("", n.subscribe(&pb.Subscription{Name: "out", Stream: "loop.out"}))
+	seek := &pb.SeekRequest{Subscription: "out", Start: &pb.Start{Beginning: true}}
+	complete := !orPanic(n.Seek(t.Context(), seek)).Incomplete
+	orPanic(granaryv1.NewRetentionServiceClient(n.conn).SetPolicy(t.Context(), &granaryv1.SetPolicyRequest{
+		Policy: &granaryv1.RetentionPolicy{Stream: "loop.out", MaxAge: durationpb.New(time.Second)}}))
+	n.await("stuck", func(v *sqlv1.View) bool { return v.Progress.GetGaps() == 1 && v.Error == "" })
+	if !complete || !orPanic(n.Seek(t.Context(), seek)).Incomplete {
+		t.Errorf("only the second seek should report a gap; the first is complete: %v", complete)
+	}
+}
+
+func TestSeekReportsRemovedMessages(t *testing.T) {
+	n := startViews(t)
+	n.recreate(pb.Retention_RETENTION_UNTIL_ACKED)
+	before := timestamppb.Now()
+	n.sendEach(0)
+	n.drain(10)
+	n.compact()
+	after := timestamppb.Now()
+	for start, want := range map[*pb.Start]bool{{Beginning: true}: true, {Time: before}: true, {Time: after}: false} {
+		if got := orPanic(n.Seek(t.Context(), &pb.SeekRequest{Subscription: "s", Start: start})).Incomplete; got != want {
+			t.Errorf("a seek to %v is incomplete: %v", start, got)
+		}
+	}
+}
+
+func TestFilterFailuresAreCountedOnce(t *testing.T) {
+	n := viewNode{startQueues(t, &pb.Subscription{Filter: "data.price * data.qty > 100"})}
+	for range 3 {
+		var messages []*pb.TopicMessage
+		for text := range strings.FieldsSeq(`{"price":19.99,"qty":10} {"qty":1} {"qty":2} {"price":1,"qty":1} {"qty":3}`) {
+			messages = append(messages, &pb.TopicMessage{Key: "a", Text: text})
+		}
+		n.want("", n.send(messages...))
+		if got := n.drain(1) + n.drain(0); got != 1 {
+			t.Errorf("got %d messages", got)
+		}
+	}
+	n.want("", n.send(&pb.TopicMessage{Text: `{"price":1}`}))
+	n.drain(0)
+	n.stop()
+	n.start()
+	if s := n.status(); s.FilterFailures != 10 || s.LastError != "filter: no such key: qty" {
+		t.Errorf("status: %v", s)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/internal/retention"
+	"github.com/granary-dev/granary/persistence/entry"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
@@ -48,6 +49,30 @@ func (b *Broker) MergeStart(ctx context.Context, s Source, start *pb.Start) (*br
 		}
 	}
 	return seek, superseded, err
+}
+
+// expiredSince reports whether messages from a journal time on have expired or were removed after their
+// acknowledgement. Unreadable history is no error, so that a seek can still move past it.
+func (b *Broker) expiredSince(ctx context.Context, s Source, since int64) (found bool, _ error) {
+	shards, before := Source{}.shards(b.router.Table()), b.ExpiredBefore(ctx, s)
+	tails, err := b.tails(ctx, shards, s.filter(0))
+	for i := 0; i < len(tails) && !found; i++ {
+		if last := tails[i].Expired; last > 0 {
+			p, err := b.page(ctx, shards[i], &brokerv1.Point{Index: last - 1, Data: routing.AnyData}, last)
+			if err != nil || len(p.entries) == 0 || p.entries[0].Header.TimeBase >= since {
+				return true, nil
+			}
+		}
+		if budget := scanBytes; since < before { // expired messages may still be stored
+			_ = b.walk(ctx, &walk{source: s, shard: shards[i], at: &brokerv1.Point{}, upto: tails[i].Place.Index,
+				notBefore: since, budget: &budget, selects: func(_ uint64, r *entry.Record) bool { return r.Time >= since },
+				visit: func(_ *brokerv1.Point, r *record) bool {
+					found = r.time < before
+					return false
+				}})
+		}
+	}
+	return found, err
 }
 
 // findSuperseded repeats the check of startRound, because a round may last longer than a retention pass.

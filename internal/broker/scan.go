@@ -108,7 +108,7 @@ func (s *scanner) fill(ctx context.Context, scan *brokerv1.Scan) error {
 	}
 	if scan.Skipped = slices.Sorted(maps.Keys(skipped)); len(skipped) > 0 {
 		s.urgent = true
-	} else if limit == nil && len(scan.Spans) == 0 {
+	} else if limit == nil && len(scan.Spans)+len(scan.Failed) == 0 {
 		s.emptyUntil[scan.Shard] = scan.To
 	}
 	return nil
@@ -131,7 +131,7 @@ func (s *scanner) collect(scan *brokerv1.Scan, p *brokerv1.Point, r *record, wan
 			continue
 		}
 		key := s.keyHash(m)
-		if p.Item = uint32(i); !wants(p, key) || !s.matches(m) {
+		if p.Item = uint32(i); !s.passes(scan, p, m, wants(p, key)) {
 			span, s.progress = nil, true
 			continue
 		}

@@ -68,6 +68,10 @@ func (b *Broker) statusWith(
 		Subscription: proto.CloneOf(s.Config.Settings), Acked: s.Acked, DeadLettered: s.DeadLettered, LastError: s.LastError,
 		Paused: s.Paused, Expired: s.Expired, Gaps: s.Gaps,
 	}
+	status.FilterFailures, status.FilterError = s.FilterFailures, s.FilterError
+	if s.LastError == "" && s.FilterError != "" {
+		status.LastError = "filter: " + s.FilterError
+	}
 	for _, l := range s.Leases {
 		if l.Expires <= s.now {
 			continue

@@ -127,8 +127,14 @@ func (b *Broker) Seek(ctx context.Context, req *pb.SeekRequest) (*pb.SeekRespons
 	if err != nil {
 		return nil, err
 	}
-	b.StartUnexpired(ctx, NewSource(s.Config.Settings.Stream, s.Config.Topic), seek)
-	return &pb.SeekResponse{}, b.update(ctx, req.Subscription, seek)
+	res, source := &pb.SeekResponse{}, NewSource(s.Config.Settings.Stream, s.Config.Topic)
+	if req.Start.Beginning || req.Start.Time != nil {
+		if res.Incomplete, err = b.expiredSince(ctx, source, seek.NotBefore); err != nil {
+			return nil, err
+		}
+	}
+	b.StartUnexpired(ctx, source, seek)
+	return res, b.update(ctx, req.Subscription, seek)
 }
 
 // Settings returns a subscription's settings.

@@ -2,6 +2,7 @@ package commands
 
 import (
 	"cmp"
+	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -64,8 +65,11 @@ JSON output: name, to.`,
 				return err
 			}
 			req := &messagingv1.SeekRequest{Subscription: args[0], Start: start}
-			if _, err := callService(cmd, t, newSubscriptionClient, subscriptionClient.Seek, req); err != nil {
+			r, err := callService(cmd, t, newSubscriptionClient, subscriptionClient.Seek, req)
+			if err != nil {
 				return err
+			} else if r.Incomplete {
+				fmt.Fprintln(a.Err, "warning: retention has removed messages after that position; they are not delivered")
 			}
 			to = cmp.Or(jsonTime(start.GetTime()), to)
 			return a.printResult(map[string]string{"name": args[0], "to": to}, "moved subscription "+args[0]+" to "+to)

@@ -38,17 +38,19 @@ func viewOfSubscription(s *messagingv1.Subscription) subscriptionView {
 
 type subscriptionStatusView struct {
 	subscriptionView
-	Lag          uint64   `json:"lag"`
-	LagTruncated bool     `json:"lagTruncated"`
-	Oldest       string   `json:"oldest,omitempty"`
-	Leased       uint64   `json:"leased"`
-	Acked        uint64   `json:"acked"`
-	DeadLettered uint64   `json:"deadLettered"`
-	Expired      uint64   `json:"expired"`
-	Consumers    []string `json:"consumers,omitempty"`
-	LastError    string   `json:"lastError,omitempty"`
-	Paused       string   `json:"paused,omitempty"`
-	Gaps         uint64   `json:"gaps,omitempty"`
+	Lag            uint64   `json:"lag"`
+	LagTruncated   bool     `json:"lagTruncated"`
+	Oldest         string   `json:"oldest,omitempty"`
+	Leased         uint64   `json:"leased"`
+	Acked          uint64   `json:"acked"`
+	DeadLettered   uint64   `json:"deadLettered"`
+	Expired        uint64   `json:"expired"`
+	FilterFailures uint64   `json:"filterFailures,omitempty"`
+	FilterError    string   `json:"filterError,omitempty"`
+	Consumers      []string `json:"consumers,omitempty"`
+	LastError      string   `json:"lastError,omitempty"`
+	Paused         string   `json:"paused,omitempty"`
+	Gaps           uint64   `json:"gaps,omitempty"`
 
 	Stalled []stalledShardView `json:"stalled,omitempty"`
 }
@@ -66,15 +68,16 @@ func (a *app) subscriptionListCommand(t *target) *cobra.Command {
 		Short:   "List subscriptions and their lag",
 		Long: `Lists subscriptions by name. LAG counts unacknowledged messages; a trailing + marks a lower bound.
 EXPIRED counts those that a maximum age removed before they were acknowledged.
+FILTER ERRORS counts those that were skipped because the filter failed on them.
 
 JSON output, one object per line: ` + subscriptionFields + `,
 lag, lagTruncated, oldest, leased, acked, deadLettered, expired, consumers, lastError, paused, gaps,
-stalled (shard, reason).`,
+stalled (shard, reason), filterFailures, filterError.`,
 		Example: "  granary subscription ls --stream orders",
 		Args:    noArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			table := a.newTable("NAME", "STREAM", "MODE", ">LAG", ">OLDEST", ">LEASED", ">ACKED", ">DEAD",
-				">?EXPIRED", "?LAST ERROR", "?PUSH")
+				">?EXPIRED", ">?FILTER ERRORS", "?LAST ERROR", "?PUSH")
 			return a.pages(table, 0, "subscription", func(uint32, string) (int, string, error) {
 				r, err := callService(cmd, t, newSubscriptionClient, subscriptionClient.ListSubscriptions, &req)
 				for i := 0; i < len(r.GetSubscriptions()) && err == nil; i++ {
@@ -92,7 +95,8 @@ func (a *app) printSubscription(t *table, s *messagingv1.SubscriptionStatus) err
 	v := subscriptionStatusView{subscriptionView: viewOfSubscription(s.GetSubscription()),
 		Lag: s.GetLag(), LagTruncated: s.GetLagTruncated(), Oldest: jsonTime(s.GetOldestTime()), Leased: s.GetLeased(),
 		Acked: s.GetAcked(), DeadLettered: s.GetDeadLettered(), Consumers: s.GetConsumers(), LastError: s.GetLastError(),
-		Paused: s.GetPaused(), Expired: s.GetExpired(), Gaps: s.GetGaps()}
+		Paused: s.GetPaused(), Expired: s.GetExpired(), FilterFailures: s.GetFilterFailures(),
+		FilterError: s.GetFilterError(), Gaps: s.GetGaps()}
 	var stalled []string
 	for _, shard := range s.GetStalled() {
 		v.Stalled = append(v.Stalled, stalledShardView{shard.GetShard(), shard.GetReason()})
@@ -117,5 +121,5 @@ func (a *app) printSubscription(t *table, s *messagingv1.SubscriptionStatus) err
 		oldest = max(time.Since(s.GetOldestTime().AsTime()), 0).Round(time.Second).String()
 	}
 	return t.row(v.Name, v.Stream, v.Mode, lag, oldest, count(v.Leased), count(v.Acked), count(v.DeadLettered),
-		count(v.Expired), clip(cmp.Or(v.LastError, "-"), 40), cmp.Or(v.Push, "-"))
+		count(v.Expired), countOrDash(v.FilterFailures), clip(cmp.Or(v.LastError, "-"), 40), cmp.Or(v.Push, "-"))
 }

@@ -80,7 +80,7 @@ func (s state) claim(t *grains.Turn, e *brokerv1.Claim) *brokerv1.Result {
 	s.dropExpired(e.ExpiredBefore) // makes room in the window
 	// A gateway with another shard table assigns other grains to the same shard.
 	if ApplySplits(s.Subscription, e.Splits); e.Shards == uint64(len(s.Cursors)) && len(e.Scans) > 0 {
-		s.admit(e.Scans)
+		s.admitCounting(e.Scans)
 		s.dropExpired(e.ExpiredBefore)
 	}
 	if s.standby(e.Consumer) {

@@ -930,7 +930,11 @@ type Subscription struct {
 	// Abandoned segments that were skipped, since creation.
 	Gaps uint64 `protobuf:"varint,14,opt,name=gaps,proto3" json:"gaps,omitempty"`
 	// Last index of the latest such segment, by shard.
-	LastGap       map[uint64]uint64 `protobuf:"bytes,15,rep,name=last_gap,json=lastGap,proto3" json:"last_gap,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	LastGap map[uint64]uint64 `protobuf:"bytes,15,rep,name=last_gap,json=lastGap,proto3" json:"last_gap,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// Messages skipped since creation because the filter failed.
+	FilterFailures uint64 `protobuf:"varint,16,opt,name=filter_failures,json=filterFailures,proto3" json:"filter_failures,omitempty"`
+	// The latest such failure.
+	FilterError   string `protobuf:"bytes,17,opt,name=filter_error,json=filterError,proto3" json:"filter_error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1070,6 +1074,20 @@ func (x *Subscription) GetLastGap() map[uint64]uint64 {
 	return nil
 }
 
+func (x *Subscription) GetFilterFailures() uint64 {
+	if x != nil {
+		return x.FilterFailures
+	}
+	return 0
+}
+
+func (x *Subscription) GetFilterError() string {
+	if x != nil {
+		return x.FilterError
+	}
+	return ""
+}
+
 // Seek resets the cursors.
 type Seek struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1203,7 +1221,11 @@ type Scan struct {
 	// If set, the scan covers only these parked keys.
 	Only []uint32 `protobuf:"fixed32,5,rep,packed,name=only,proto3" json:"only,omitempty"`
 	// Parked keys whose messages were omitted.
-	Skipped       []uint32 `protobuf:"fixed32,6,rep,packed,name=skipped,proto3" json:"skipped,omitempty"`
+	Skipped []uint32 `protobuf:"fixed32,6,rep,packed,name=skipped,proto3" json:"skipped,omitempty"`
+	// Consecutive messages on which the filter failed, with their number as failures. Needs kind version 2.
+	Failed []*Span `protobuf:"bytes,7,rep,name=failed,proto3" json:"failed,omitempty"`
+	// The error of the last of them.
+	FilterError   string `protobuf:"bytes,8,opt,name=filter_error,json=filterError,proto3" json:"filter_error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1278,6 +1300,20 @@ func (x *Scan) GetSkipped() []uint32 {
 		return x.Skipped
 	}
 	return nil
+}
+
+func (x *Scan) GetFailed() []*Span {
+	if x != nil {
+		return x.Failed
+	}
+	return nil
+}
+
+func (x *Scan) GetFilterError() string {
+	if x != nil {
+		return x.FilterError
+	}
+	return ""
 }
 
 // Claim adds scanned messages to the window and leases a batch.
@@ -2456,7 +2492,7 @@ const file_granary_broker_v1_broker_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x1a\n" +
 	"\bconsumer\x18\x02 \x01(\tR\bconsumer\x12\x18\n" +
 	"\aexpires\x18\x03 \x01(\x03R\aexpires\x12\x1a\n" +
-	"\bmessages\x18\x04 \x01(\rR\bmessages\"\x85\x05\n" +
+	"\bmessages\x18\x04 \x01(\rR\bmessages\"\xd1\x05\n" +
 	"\fSubscription\x121\n" +
 	"\x06config\x18\x01 \x01(\v2\x19.granary.broker.v1.ConfigR\x06config\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x1d\n" +
@@ -2475,7 +2511,9 @@ const file_granary_broker_v1_broker_proto_rawDesc = "" +
 	"\x06paused\x18\f \x01(\tR\x06paused\x12\x18\n" +
 	"\aexpired\x18\r \x01(\x04R\aexpired\x12\x12\n" +
 	"\x04gaps\x18\x0e \x01(\x04R\x04gaps\x12G\n" +
-	"\blast_gap\x18\x0f \x03(\v2,.granary.broker.v1.Subscription.LastGapEntryR\alastGap\x1a:\n" +
+	"\blast_gap\x18\x0f \x03(\v2,.granary.broker.v1.Subscription.LastGapEntryR\alastGap\x12'\n" +
+	"\x0ffilter_failures\x18\x10 \x01(\x04R\x0efilterFailures\x12!\n" +
+	"\ffilter_error\x18\x11 \x01(\tR\vfilterError\x1a:\n" +
 	"\fLastGapEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x04R\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"W\n" +
@@ -2486,14 +2524,16 @@ const file_granary_broker_v1_broker_proto_rawDesc = "" +
 	"\x05Split\x12\x16\n" +
 	"\x06parent\x18\x01 \x01(\x04R\x06parent\x12\x14\n" +
 	"\x05shard\x18\x02 \x01(\x04R\x05shard\x12\x14\n" +
-	"\x05index\x18\x03 \x01(\x04R\x05index\"\xd1\x01\n" +
+	"\x05index\x18\x03 \x01(\x04R\x05index\"\xa5\x02\n" +
 	"\x04Scan\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12,\n" +
 	"\x04from\x18\x02 \x01(\v2\x18.granary.broker.v1.PointR\x04from\x12(\n" +
 	"\x02to\x18\x03 \x01(\v2\x18.granary.broker.v1.PointR\x02to\x12-\n" +
 	"\x05spans\x18\x04 \x03(\v2\x17.granary.broker.v1.SpanR\x05spans\x12\x12\n" +
 	"\x04only\x18\x05 \x03(\aR\x04only\x12\x18\n" +
-	"\askipped\x18\x06 \x03(\aR\askipped\"\x9f\x02\n" +
+	"\askipped\x18\x06 \x03(\aR\askipped\x12/\n" +
+	"\x06failed\x18\a \x03(\v2\x17.granary.broker.v1.SpanR\x06failed\x12!\n" +
+	"\ffilter_error\x18\b \x01(\tR\vfilterError\"\x9f\x02\n" +
 	"\x05Claim\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x16\n" +
 	"\x06shards\x18\x02 \x01(\x04R\x06shards\x120\n" +
@@ -2652,22 +2692,23 @@ var file_granary_broker_v1_broker_proto_depIdxs = []int32{
 	8,  // 21: granary.broker.v1.Scan.from:type_name -> granary.broker.v1.Point
 	8,  // 22: granary.broker.v1.Scan.to:type_name -> granary.broker.v1.Point
 	10, // 23: granary.broker.v1.Scan.spans:type_name -> granary.broker.v1.Span
-	14, // 24: granary.broker.v1.Claim.splits:type_name -> granary.broker.v1.Split
-	15, // 25: granary.broker.v1.Claim.scans:type_name -> granary.broker.v1.Scan
-	14, // 26: granary.broker.v1.Expire.splits:type_name -> granary.broker.v1.Split
-	9,  // 27: granary.broker.v1.Expire.from:type_name -> granary.broker.v1.Cursor
-	8,  // 28: granary.broker.v1.Expire.to:type_name -> granary.broker.v1.Point
-	28, // 29: granary.broker.v1.Producer.checkpoint:type_name -> granary.broker.v1.Checkpoint
-	30, // 30: granary.broker.v1.Advance.produce:type_name -> granary.broker.v1.Produce
-	28, // 31: granary.broker.v1.Advance.checkpoint:type_name -> granary.broker.v1.Checkpoint
-	26, // 32: granary.broker.v1.Produce.envelopes:type_name -> granary.broker.v1.Envelope
-	26, // 33: granary.broker.v1.Forward.envelope:type_name -> granary.broker.v1.Envelope
-	8,  // 34: granary.broker.v1.Cursor.ParkedEntry.value:type_name -> granary.broker.v1.Point
-	35, // [35:35] is the sub-list for method output_type
-	35, // [35:35] is the sub-list for method input_type
-	35, // [35:35] is the sub-list for extension type_name
-	35, // [35:35] is the sub-list for extension extendee
-	0,  // [0:35] is the sub-list for field type_name
+	10, // 24: granary.broker.v1.Scan.failed:type_name -> granary.broker.v1.Span
+	14, // 25: granary.broker.v1.Claim.splits:type_name -> granary.broker.v1.Split
+	15, // 26: granary.broker.v1.Claim.scans:type_name -> granary.broker.v1.Scan
+	14, // 27: granary.broker.v1.Expire.splits:type_name -> granary.broker.v1.Split
+	9,  // 28: granary.broker.v1.Expire.from:type_name -> granary.broker.v1.Cursor
+	8,  // 29: granary.broker.v1.Expire.to:type_name -> granary.broker.v1.Point
+	28, // 30: granary.broker.v1.Producer.checkpoint:type_name -> granary.broker.v1.Checkpoint
+	30, // 31: granary.broker.v1.Advance.produce:type_name -> granary.broker.v1.Produce
+	28, // 32: granary.broker.v1.Advance.checkpoint:type_name -> granary.broker.v1.Checkpoint
+	26, // 33: granary.broker.v1.Produce.envelopes:type_name -> granary.broker.v1.Envelope
+	26, // 34: granary.broker.v1.Forward.envelope:type_name -> granary.broker.v1.Envelope
+	8,  // 35: granary.broker.v1.Cursor.ParkedEntry.value:type_name -> granary.broker.v1.Point
+	36, // [36:36] is the sub-list for method output_type
+	36, // [36:36] is the sub-list for method input_type
+	36, // [36:36] is the sub-list for extension type_name
+	36, // [36:36] is the sub-list for extension extendee
+	0,  // [0:36] is the sub-list for field type_name
 }
 
 func init() { file_granary_broker_v1_broker_proto_init() }

@@ -413,7 +413,11 @@ type SubscriptionStatus struct {
 	// Shards whose next messages cannot be read now. Their keys wait, and all others are delivered.
 	Stalled []*StalledShard `protobuf:"bytes,12,rep,name=stalled,proto3" json:"stalled,omitempty"`
 	// Abandoned segments that were skipped since creation. They may have held messages.
-	Gaps          uint64 `protobuf:"varint,13,opt,name=gaps,proto3" json:"gaps,omitempty"`
+	Gaps uint64 `protobuf:"varint,13,opt,name=gaps,proto3" json:"gaps,omitempty"`
+	// Messages that were skipped since creation because the filter failed on them, such as on a missing field.
+	FilterFailures uint64 `protobuf:"varint,14,opt,name=filter_failures,json=filterFailures,proto3" json:"filter_failures,omitempty"`
+	// The latest such error. It is also the last_error if no attempt has failed.
+	FilterError   string `protobuf:"bytes,15,opt,name=filter_error,json=filterError,proto3" json:"filter_error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -537,6 +541,20 @@ func (x *SubscriptionStatus) GetGaps() uint64 {
 		return x.Gaps
 	}
 	return 0
+}
+
+func (x *SubscriptionStatus) GetFilterFailures() uint64 {
+	if x != nil {
+		return x.FilterFailures
+	}
+	return 0
+}
+
+func (x *SubscriptionStatus) GetFilterError() string {
+	if x != nil {
+		return x.FilterError
+	}
+	return ""
 }
 
 // StalledShard is a shard that a subscription cannot read.
@@ -1026,9 +1044,11 @@ func (x *SeekRequest) GetStart() *Start {
 	return nil
 }
 
-// SeekResponse is empty.
+// SeekResponse confirms a seek.
 type SeekResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// True if retention has removed or expired messages from after the new position.
+	Incomplete    bool `protobuf:"varint,1,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1061,6 +1081,13 @@ func (x *SeekResponse) ProtoReflect() protoreflect.Message {
 // Deprecated: Use SeekResponse.ProtoReflect.Descriptor instead.
 func (*SeekResponse) Descriptor() ([]byte, []int) {
 	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *SeekResponse) GetIncomplete() bool {
+	if x != nil {
+		return x.Incomplete
+	}
+	return false
 }
 
 // ResumeRequest names a subscription.
@@ -1997,7 +2024,7 @@ const file_granary_messaging_v1_subscription_proto_rawDesc = "" +
 	"\x03key\x18\x03 \x01(\tR\x03key\"U\n" +
 	"\x05Start\x12\x1c\n" +
 	"\tbeginning\x18\x01 \x01(\bR\tbeginning\x12.\n" +
-	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\xe4\x03\n" +
+	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\xb0\x04\n" +
 	"\x12SubscriptionStatus\x12F\n" +
 	"\fsubscription\x18\x01 \x01(\v2\".granary.messaging.v1.SubscriptionR\fsubscription\x12\x10\n" +
 	"\x03lag\x18\x02 \x01(\x04R\x03lag\x12#\n" +
@@ -2014,7 +2041,9 @@ const file_granary_messaging_v1_subscription_proto_rawDesc = "" +
 	" \x01(\tR\x06paused\x12\x18\n" +
 	"\aexpired\x18\v \x01(\x04R\aexpired\x12<\n" +
 	"\astalled\x18\f \x03(\v2\".granary.messaging.v1.StalledShardR\astalled\x12\x12\n" +
-	"\x04gaps\x18\r \x01(\x04R\x04gaps\"<\n" +
+	"\x04gaps\x18\r \x01(\x04R\x04gaps\x12'\n" +
+	"\x0ffilter_failures\x18\x0e \x01(\x04R\x0efilterFailures\x12!\n" +
+	"\ffilter_error\x18\x0f \x01(\tR\vfilterError\"<\n" +
 	"\fStalledShard\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\"\x96\x01\n" +
@@ -2037,8 +2066,11 @@ const file_granary_messaging_v1_subscription_proto_rawDesc = "" +
 	"\x1aDeleteSubscriptionResponse\"d\n" +
 	"\vSeekRequest\x12\"\n" +
 	"\fsubscription\x18\x01 \x01(\tR\fsubscription\x121\n" +
-	"\x05start\x18\x02 \x01(\v2\x1b.granary.messaging.v1.StartR\x05start\"\x0e\n" +
-	"\fSeekResponse\"3\n" +
+	"\x05start\x18\x02 \x01(\v2\x1b.granary.messaging.v1.StartR\x05start\".\n" +
+	"\fSeekResponse\x12\x1e\n" +
+	"\n" +
+	"incomplete\x18\x01 \x01(\bR\n" +
+	"incomplete\"3\n" +
 	"\rResumeRequest\x12\"\n" +
 	"\fsubscription\x18\x01 \x01(\tR\fsubscription\"/\n" +
 	"\x0eResumeResponse\x12\x1d\n" +

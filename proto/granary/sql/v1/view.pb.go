@@ -145,7 +145,7 @@ type Progress struct {
 	Watermark *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=watermark,proto3" json:"watermark,omitempty"`
 	// Journal time of the last message read.
 	LastMessageTime *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=last_message_time,json=lastMessageTime,proto3" json:"last_message_time,omitempty"`
-	// Messages known to have expired, or to have been removed from an open window. Gaps may hide more.
+	// Messages of open windows that had been removed when the view restarted. Gaps may hide more.
 	Missed uint64 `protobuf:"varint,10,opt,name=missed,proto3" json:"missed,omitempty"`
 	// Messages skipped after SkipViewRows, because the statement failed on them.
 	Bad uint64 `protobuf:"varint,11,opt,name=bad,proto3" json:"bad,omitempty"`
