@@ -41,7 +41,7 @@ func (c *collector) step(ctx context.Context) (busy bool) {
 }
 
 func (c *collector) periodically(ctx context.Context, last *int64, job string, run func(context.Context, bool) error) {
-	if c.elapsed(*last, c.cfg.CollectInterval) && c.attempt(ctx, job, func() error { return run(ctx, false) }) {
+	if c.due(*last, c.cfg.CollectInterval) && c.attempt(ctx, job, func() error { return run(ctx, false) }) {
 		*last = c.now()
 	}
 }
