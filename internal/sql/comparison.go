@@ -178,6 +178,9 @@ var malformedTime = regexp.MustCompile(`^'\d{4}(-\d\d-\d\dt\d|\d{4}t\d|-w\d\d|-\
 // within an operand, so that any other must be made explicit.
 func (c *collator) comparison(left []*token, operator, right *token, own string, spreads bool) {
 	operand := operandBefore(left)
+	for operand.is("(") && len(operand.inner) == 1 { // redundant parentheses
+		operand = operand.inner[0]
+	}
 	if operand.is("(") && !operand.isQuery() && len(operand.items()) > 1 {
 		for _, item := range operand.items() { // a row value takes no collation
 			c.comparison(item, operator, &token{}, own, spreads)

@@ -1,6 +1,7 @@
 package sql
 
 import (
+	"math/rand/v2"
 	"strings"
 	"testing"
 
@@ -93,27 +94,54 @@ func TestOtherComparisonsKeepTheirCollation(t *testing.T) {
 	}
 }
 
-func FuzzCollatedStatementCompiles(f *testing.F) {
-	for _, s := range []string{
-		"SELECT max(time) < '2024-03-01', x'00' = .5e+1, ?2 NOT IN (1, :a::b) FROM account_charged a",
-		"WITH q(a, b) AS (VALUES ('2024-03-01', 2)) SELECT (a, b) IS (SELECT * FROM q), CASE a WHEN b THEN 1 END FROM q",
-		"SELECT (VALUES (1, 2)) = (:a, :b), :a NOT NULL = :b, EXISTS (SELECT 1) > :c, min(1, :a) /* open",
-	} {
-		f.Add(s)
+// checkCompiles reports whether SQLite accepts a statement, and then expects that it also accepts the collated one.
+func checkCompiles(t *testing.T, text string) bool {
+	s := &Statement{catalog: builtin, opts: Options{Limits: Limits{Memory: MinMemory}}, times: timeTexts{}}
+	s.files = newTempFiles(DefaultTempBytes, s.fail)
+	defer s.Close()
+	if err := s.connect(t.Context()); err != nil {
+		t.Fatal(err)
 	}
-	f.Fuzz(func(t *testing.T, text string) {
-		s := &Statement{catalog: builtin, opts: Options{Limits: Limits{Memory: MinMemory}}, times: timeTexts{}}
-		s.files = newTempFiles(DefaultTempBytes, s.fail)
-		defer s.Close()
-		if err := s.connect(t.Context()); err != nil {
-			t.Fatal(err)
+	if stmt, tail, err := s.conn.Prepare(text); stmt == nil || err != nil || tail != "" {
+		return false
+	}
+	collated, _ := collateTimes(text, s.Tables)
+	if _, _, err := s.conn.Prepare(collated); err != nil {
+		t.Fatalf("%s\nbecame %s: %v", text, collated, err)
+	}
+	return true
+}
+
+func TestCollatedStatementsCompile(t *testing.T) {
+	forms := strings.Split(`# < #|# = #|# IS NOT #|# IS DISTINCT FROM #|# NOT IN (#, #)|# IN (SELECT #)|# IN ()|NOT #|(#)|
+		# NOT BETWEEN # AND #|# AND #|(#, #) > (#, #)|((#, #)) < (#, #)|(SELECT #, #) = (#, #)|(#, #) IN (VALUES (#, #))|
+		CASE (#, #) WHEN (#, #) THEN # END|CASE # WHEN # THEN # ELSE # END|max(#, #)|nullif(#, #)|coalesce(#, #)|
+		CAST(# AS TEXT)|# ISNULL|# NOT NULL|# LIKE #|# COLLATE nocase|- #|# ->> #|EXISTS (SELECT # x)|(SELECT DISTINCT #)|
+		(SELECT # AS key FROM account ORDER BY # DESC LIMIT 1)|(WITH q(key) AS (VALUES (#)) SELECT # FROM q)`, "|")
+	leaves, r := strings.Fields("key a.time :p 1 '2024-03-01T01:00Z' 'x' NULL"), rand.New(rand.NewPCG(1, 2))
+	var expression func(depth int) string
+	expression = func(depth int) string {
+		if depth == 0 || r.IntN(4) == 0 {
+			return leaves[r.IntN(len(leaves))]
 		}
-		if stmt, tail, err := s.conn.Prepare(text); stmt == nil || err != nil || tail != "" || len(text) > 1000 {
-			return
+		form := forms[r.IntN(len(forms))]
+		for strings.Contains(form, "#") {
+			form = strings.Replace(form, "#", expression(depth-1), 1)
 		}
-		collated, _ := collateTimes(text, s.Tables)
-		if _, _, err := s.conn.Prepare(collated); err != nil {
-			t.Errorf("%s\nbecame %s: %v", text, collated, err)
+		return form
+	}
+	valid := 0
+	for range *queries {
+		if checkCompiles(t, "SELECT "+expression(2)+" FROM account_charged a WHERE "+expression(3)) {
+			valid++
 		}
-	})
+	}
+	if valid < *queries/4 {
+		t.Errorf("only %d statements are valid", valid)
+	}
+}
+
+func FuzzCollatedStatementCompiles(f *testing.F) {
+	f.Add("SELECT max(time) < '2024-03-01', x'00' = .5e+1, ?2 NOT IN (1, :a::b) FROM account_charged a /* open")
+	f.Fuzz(func(t *testing.T, text string) { checkCompiles(t, text[:min(len(text), 1000)]) })
 }
