@@ -72,6 +72,13 @@ func (complete completion) apply(t *grains.Turn, s *fraudv1.ActivePolicy, e *fra
 
 // CompletePolicy checks a policy and returns a copy with defaults filled in and lists sorted.
 func CompletePolicy(e *fraudv1.Policy) (*fraudv1.Policy, error) {
+	var conditions []string
+	for _, r := range e.GetRules() {
+		conditions = append(conditions, r.GetWhen())
+	}
+	if err := rule.CheckTotal(conditions); err != nil {
+		return nil, err
+	}
 	for i, r := range e.GetRules() {
 		if err := rule.CheckNesting(r.GetWhen()); err != nil {
 			return nil, fmt.Errorf("rule %d (%.64q): %w", i+1, r.GetName(), err)
@@ -80,7 +87,7 @@ func CompletePolicy(e *fraudv1.Policy) (*fraudv1.Policy, error) {
 	return completePolicyV1(e)
 }
 
-// completePolicyV1 does not limit nesting.
+// completePolicyV1 does not limit the rules' nesting or total size.
 func completePolicyV1(e *fraudv1.Policy) (*fraudv1.Policy, error) {
 	p := proto.CloneOf(e)
 	p.DeclineThreshold = cmp.Or(p.DeclineThreshold, new(max(*defaultPolicy.DeclineThreshold, e.GetReviewThreshold())))

@@ -3,6 +3,7 @@ package fraud_test
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"testing"
 
@@ -45,7 +46,10 @@ func TestPolicyDecides(t *testing.T) {
 	b.want("threshold over a review rule", "OUTCOME_DECLINE", b.ask("a", "m", 100_000_001, 0).Outcome)
 }
 
-var nested = strings.Repeat("(", 33) + "true" + strings.Repeat(")", 33)
+var (
+	nested = strings.Repeat("(", 33) + "true" + strings.Repeat(")", 33)
+	wide   = "hour in [" + strings.Repeat("1,", 1000) + "1]"
+)
 
 func TestBadPolicyIsRefused(t *testing.T) {
 	b := newBank(t)
@@ -57,6 +61,7 @@ func TestBadPolicyIsRefused(t *testing.T) {
 		"timestamps":                                  reviewWhen(`timestamp(0).getHours("Local") > 1`),
 		"invalid matches argument":                    reviewWhen(`merchant.matches("(")`),
 		"nested more than 32":                         reviewWhen("true", nested),
+		"symbols in all":                              reviewWhen(slices.Repeat([]string{wide}, 30)...),
 		"outcome must be":                             {Rules: []*fraudv1.Rule{{Name: "r", When: "true"}}},
 		"review <= decline":                           {ReviewThreshold: new(0.9), DeclineThreshold: new(0.5)},
 		"without the kind":                            {BlockedAccounts: []string{"account/a"}},
@@ -73,7 +78,7 @@ func TestJournaledDeepPolicyStillApplies(t *testing.T) {
 	kinds[0], _ = kinds[0].At(1)
 	kinds = append(kinds, account.Kind.MustDefine(), merchant.Kind.MustDefine())
 	b := &bank{T: t, Cluster: grainstest.NewCluster(t, kinds...)}
-	b.send(fraud.PolicyGrain, 0, reviewWhen(nested))
+	b.send(fraud.PolicyGrain, 0, reviewWhen(append([]string{nested}, slices.Repeat([]string{wide}, 30)...)...))
 	b.want("rule", "r1", b.ask("a", "m", 1, 0).Rule)
 }
 

@@ -25,6 +25,9 @@ func ReadPolicy(r io.Reader) (_ *fraudv1.Policy, warnings []string, _ error) {
 	if err != nil {
 		return nil, nil, err
 	}
+	if err := rule.CheckTotal(conditionsOf(document)); err != nil { // before readMessage compiles them
+		return nil, nil, err
+	}
 	policy := &fraudv1.Policy{Rules: fraud.DefaultRules()}
 	if err := readMessage(document.Content[0], policy.ProtoReflect()); err != nil {
 		return nil, nil, err
@@ -33,6 +36,15 @@ func ReadPolicy(r io.Reader) (_ *fraudv1.Policy, warnings []string, _ error) {
 		return nil, nil, err
 	}
 	return policy, warningsOf(document, ""), nil
+}
+
+func conditionsOf(document *yaml.Node) (conditions []string) {
+	var policy struct{ Rules []struct{ When string } }
+	_ = document.Decode(&policy) // readMessage reports the faults
+	for _, r := range policy.Rules {
+		conditions = append(conditions, r.When)
+	}
+	return conditions
 }
 
 func parsePolicy(r io.Reader) (*yaml.Node, error) {

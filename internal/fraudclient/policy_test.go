@@ -142,3 +142,10 @@ func FuzzPolicyRoundTrip(f *testing.F) {
 		}
 	})
 }
+
+func TestOversizedRulesAreRefusedBeforeTheyAreCompiled(t *testing.T) {
+	text := "rules:\n" + strings.Repeat("- when: misspelled in ["+strings.Repeat("1,", 1000)+"1]\n", 30)
+	if _, _, err := ReadPolicy(strings.NewReader(text)); err == nil || !strings.Contains(err.Error(), "symbols in all") {
+		t.Error(err)
+	}
+}

@@ -20,6 +20,16 @@ func TestCheckNesting(t *testing.T) {
 	}
 }
 
+func TestTokens(t *testing.T) {
+	for condition, want := range map[string]int{
+		`hour in [-1, 20] // a b`: 8, `br'\' + "a b"`: 3, `1 + "\"\" (`: 3, strings.Repeat(`"\`, 1<<19): 0,
+	} {
+		if got := tokens(condition); len(got) != want {
+			t.Errorf("%.40s: got %q, want %d tokens", condition, got, want)
+		}
+	}
+}
+
 // FuzzCheckNesting checks that no text hides nested lists from CheckNesting, and that Warnings does not panic.
 func FuzzCheckNesting(f *testing.F) {
 	f.Add(`r'\' + `, ` + ''`)
