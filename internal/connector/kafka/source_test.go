@@ -139,6 +139,28 @@ func TestReleasedPositionsContinue(t *testing.T) {
 	}
 }
 
+func TestReleasedPositionIsAlreadyTruncated(t *testing.T) {
+	t.Parallel()
+	for _, elected := range []bool{true, false} {
+		t.Run(fmt.Sprint("elected=", elected), func(t *testing.T) {
+			t.Parallel()
+			l, want := newFakeLog(t), []string{"b", "c"}
+			l.change(func() { l.epoch = 0 })
+			if elected {
+				l.rewrite(0, values("a", 30)...)
+				l.rewrite(25, want...)
+			} else { // a recreated topic
+				l.rewrite(0, want...)
+			}
+			f := newFixture(t, l.addresses)
+			f.topics.producers["t/0/"+(&reader{Source: f.source}).producer(nil, 0)] = &brokerv1.Producer{LastSequence: 30}
+			f.run()
+			f.wantProblem("was truncated")
+			f.wantStored(want)
+		})
+	}
+}
+
 func TestTruncation(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {

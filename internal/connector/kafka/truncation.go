@@ -65,6 +65,9 @@ func (r *reader) start(ctx context.Context, p *partition, b bounds) error {
 		if !exact {
 			remedy += "; some records may be stored twice, with the same kafka-origin header"
 		}
+		if !exact && p.lastSample() < 0 && next > b.start {
+			remedy += "; the offset is that of the latest election, so also check for missing records before it"
+		}
 		r.reportGap("truncated", fmt.Sprintf("partition %d of %s was truncated; reading continues at offset %d instead of %d",
 			p.id, r.From, next, stored), remedy)
 	} else if deleted {
@@ -85,8 +88,8 @@ func (r *reader) reportGap(reason, what, remedy string) {
 	r.notify("kafka_source_gap", fmt.Sprintf("Kafka source %s: %s", r.Name(), what), remedy)
 }
 
-// locate returns the first offset at which the log differs from what is stored, or the stored offset. If the result
-// is not exact, it is too low: records are then stored twice, but none is skipped.
+// locate returns the first offset at which the log differs from what is stored, or the stored offset. A result that
+// is not exact is too low, so records are stored twice but none is skipped. Only without samples may it be too high.
 func (r *reader) locate(ctx context.Context, p *partition, b bounds) (_ int64, exact bool, _ error) {
 	c, stored := p.checkpoint, p.next.Load()
 	if b.end < stored {
@@ -123,6 +126,12 @@ func (r *reader) locate(ctx context.Context, p *partition, b bounds) (_ int64, e
 	}
 	if high == stored {
 		return stored, true, nil
+	}
+	// A position from a release without checkpoints has no samples. A truncation comes with an election, so the
+	// latest one is the best estimate. Without one, the topic was probably recreated.
+	if p.lastSample() < 0 {
+		end, err := r.probe.epochEnd(ctx, p.id, r.probe.leader(p.id).epoch-1)
+		return min(max(end, 0), high), false, err
 	}
 	return low, false, nil
 }
