@@ -16,21 +16,24 @@ var (
 )
 
 // terminalWriter escapes control characters on their way to a terminal, so that no command can let users' text move
-// the cursor, set the title or write to the clipboard. It passes line ends and the program's own text styles.
+// the cursor, set the title or write to the clipboard. It passes line ends and, if styled, the codes of [paint].
+// Users' text may contain those too, so a style ends with its line.
 type terminalWriter struct {
-	to io.Writer
+	to     io.Writer
+	styled paint
 
 	mu      sync.Mutex
 	pending string // an incomplete character or code
+	open    bool   // a style is in effect
 }
 
 // guardTerminals puts a terminalWriter before each terminal. Pipes and files get the exact bytes.
 func (a *app) guardTerminals() {
 	if a.screen.outTerminal {
-		a.Out = &terminalWriter{to: a.Out}
+		a.Out = &terminalWriter{to: a.Out, styled: a.screen.out}
 	}
 	if a.screen.errTerminal {
-		a.Err = &terminalWriter{to: a.Err}
+		a.Err = &terminalWriter{to: a.Err, styled: a.screen.err}
 	}
 }
 
@@ -52,7 +55,7 @@ func (t *terminalWriter) Write(p []byte) (int, error) {
 	done := 0
 	for _, code := range layoutCode.FindAllStringIndex(text, -1) {
 		b.WriteString(plain(text[done:code[0]]))
-		b.WriteString(text[code[0]:code[1]])
+		b.WriteString(t.layout(text[code[0]:code[1]]))
 		done = code[1]
 	}
 	b.WriteString(plain(text[done:]))
@@ -60,6 +63,22 @@ func (t *terminalWriter) Write(p []byte) (int, error) {
 		return 0, err
 	}
 	return len(p), nil
+}
+
+// layout returns what to write for a match of layoutCode.
+func (t *terminalWriter) layout(code string) string {
+	const reset = "\x1b[0m"
+	switch {
+	case code == "\n" && t.open:
+		t.open = false
+		return reset + code
+	case code == "\n":
+		return code
+	case !bool(t.styled):
+		return plain(code)
+	}
+	t.open = code != reset
+	return code
 }
 
 // completePrefix returns the length of text without a character or code that a buffered writer has cut in two.

@@ -18,7 +18,7 @@ func TestTerminalWriter(t *testing.T) {
 	want := styled + `\u001b]0;title\u0007\u001b[2J\u000d\u009b` + "\ufffd" + `\u202e\u001b[8m` + "\n"
 	for size := 1; size <= len(text); size++ {
 		var out bytes.Buffer
-		w := &terminalWriter{to: &out}
+		w := &terminalWriter{to: &out, styled: p}
 		for part := range slices.Chunk([]byte(text), size) {
 			if n, err := w.Write(part); n != len(part) || err != nil {
 				t.Fatal(n, err)
@@ -26,6 +26,16 @@ func TestTerminalWriter(t *testing.T) {
 		}
 		if out.String() != want {
 			t.Fatalf("in parts of %d bytes: got %q, want %q", size, &out, want)
+		}
+	}
+}
+
+func TestUsersStylesEndWithTheirLine(t *testing.T) {
+	for styled, want := range map[paint]string{true: "\x1b[32ma\x1b[0m\nb\n", false: `\u001b[32ma` + "\nb\n"} {
+		var out bytes.Buffer
+		w := &terminalWriter{to: &out, styled: styled}
+		if _, err := w.Write([]byte("\x1b[32ma\nb\n")); err != nil || out.String() != want {
+			t.Errorf("styled %v: got %q, %v", styled, &out, err)
 		}
 	}
 }
