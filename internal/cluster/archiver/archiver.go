@@ -115,7 +115,6 @@ type Archiver struct {
 	failures   map[string]failure   // by job
 	gates      map[uint64]gate      // by shard
 	slow       map[uint64]slowness  // by node
-	skipped    map[uint64]skipped   // by shard
 	released   bool
 	compaction compaction
 }
@@ -129,7 +128,7 @@ func New(cfg Config) *Archiver {
 	}
 	return &Archiver{cfg: cfg, tiers: layout.Tiers{Local: cfg.Local, Shared: cfg.Shared},
 		copies: map[string]copyState{}, failures: map[string]failure{}, gates: map[uint64]gate{},
-		slow: map[uint64]slowness{}, lost: map[string]loss{}, skipped: map[uint64]skipped{},
+		slow: map[uint64]slowness{}, lost: map[string]loss{},
 		compaction: compaction{shards: map[uint64]uint64{}}}
 }
 

@@ -26,26 +26,6 @@ import (
 // loss marks a segment of which no intact copy exists. Maintenance skips it, but stays prepared for its return.
 type loss struct{ corrupt bool }
 
-// skipped has the segments that were lost when a leader last finished its erasures.
-type skipped struct {
-	term uint64
-	lost []entry.Segment
-}
-
-func (l *leader) setSkipped(lost []entry.Segment) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.skipped[l.Shard] = skipped{l.Term, lost}
-}
-
-// hasSkipped reports whether the deferred erasures are known to wait for exactly these segments.
-func (l *leader) hasSkipped(lost []entry.Segment) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	last := l.skipped[l.Shard]
-	return last.term == l.Term && slices.Equal(last.lost, lost)
-}
-
 func (a *Archiver) isLost(s entry.Segment) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -42,7 +42,7 @@ type pass struct {
 // maintain starts a pass when one is due, and takes its next step.
 func (l *leader) maintain(ctx context.Context) error {
 	p, forced, lost := l.pass, l.forced(l.Shard), l.lostAmong(l.Segments)
-	resumable := l.ErasedIntact() > l.ErasedThrough && !l.hasSkipped(lost)
+	resumable := l.ErasedIntact() > l.ErasedThrough && !slices.Equal(lost, l.skipped)
 	switch {
 	case p == nil && forced == 0 && !resumable && !l.due(l.maintainedAt, l.cfg.RewriteInterval):
 		return nil
@@ -62,7 +62,7 @@ func (l *leader) maintain(ctx context.Context) error {
 		l.propose(l.DeferErasures(p.eraseThrough), func() {})
 		return nil
 	}
-	l.setSkipped(p.lost)
+	l.skipped = p.lost
 	if found, err := l.reorganize(ctx); found {
 		if err != nil && p.compaction == 0 && l.elapsed(l.maintainedAt, 2*l.cfg.RewriteInterval) {
 			l.pass, l.maintainedAt = nil, l.now()-l.cfg.RewriteInterval.Microseconds() // retention must go on
@@ -149,7 +149,7 @@ func (l *leader) loadRules(ctx context.Context, p *pass) (err error) {
 
 func (l *leader) beginPass(ctx context.Context, forced uint64) error {
 	p := &pass{compaction: forced, child: l.Child, loadedAt: l.now(), lost: l.lostAmong(l.Segments)}
-	if len(p.lost) > 0 && l.hasSkipped(p.lost) {
+	if len(p.lost) > 0 && slices.Equal(p.lost, l.skipped) {
 		p.after = l.ErasedIntact()
 	}
 	if err := l.loadRules(ctx, p); err != nil && forced != 0 {

@@ -30,6 +30,7 @@ type leader struct {
 	justSealed             bool
 	proposal               *proposal
 	pass                   *pass
+	skipped                []entry.Segment // were lost when a pass last finished its erasures
 }
 
 func (s *sealer) step(ctx context.Context) (busy bool) {
