@@ -45,10 +45,12 @@ func checkParquet(ctx context.Context, in io.ReaderAt, size, stored int64) error
 		return errors.New("the file has more than 16,384 columns; remove unused ones")
 	}
 	var expanded uint64
+	pages := pageChecker{ctx: ctx, in: in}
+	defer pages.close()
 	for _, group := range footer.RowGroups {
 		var open int64
 		for _, chunk := range group.Columns {
-			total, held, err := checkChunk(in, &chunk.MetaData)
+			total, held, err := checkChunk(in, &chunk.MetaData, nil)
 			if err = cmp.Or(err, ctx.Err()); err != nil {
 				return err
 			}
@@ -60,6 +62,13 @@ func checkParquet(ctx context.Context, in io.ReaderAt, size, stored int64) error
 		// Run-length encoding makes rows free, so they count too.
 		if expanded += uint64(max(group.NumRows, 0)); expandsTooMuch(expanded, uint64(stored)) {
 			return errExpands
+		}
+		// The library uses the codec of a column's first chunk for all of them.
+		for i, first := range footer.RowGroups[0].Columns[:min(len(footer.RowGroups[0].Columns), len(group.Columns))] {
+			pages.codec = first.MetaData.Codec
+			if _, _, err := checkChunk(in, &group.Columns[i].MetaData, pages.check); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
@@ -89,7 +98,10 @@ func countLeaves(schema []format.SchemaElement) (leaves int, ok bool) {
 }
 
 // checkChunk returns the decompressed size of a column's pages in one row group, and how much of it is held at once.
-func checkChunk(in io.ReaderAt, chunk *format.ColumnMetaData) (total, held int64, err error) {
+// It calls visit, if set, with each page and the offset of its end.
+func checkChunk(
+	in io.ReaderAt, chunk *format.ColumnMetaData, visit func(*format.PageHeader, int64) error,
+) (total, held int64, err error) {
 	at := cmp.Or(chunk.DictionaryPageOffset, chunk.DataPageOffset)
 	var dictionary, largest int64
 	for end := at + chunk.TotalCompressedSize; at < end; {
@@ -108,6 +120,11 @@ func checkChunk(in io.ReaderAt, chunk *format.ColumnMetaData) (total, held int64
 		}
 		if values > maxPageValues {
 			return 0, 0, fmt.Errorf("a Parquet page has %d values; write the file with smaller pages", values)
+		}
+		if visit != nil {
+			if err := visit(&h, at); err != nil {
+				return 0, 0, err
+			}
 		}
 		if total += size; h.Type == format.DictionaryPage {
 			dictionary += size

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/parquet-go/parquet-go"
+	"github.com/parquet-go/parquet-go/compress"
 	"github.com/parquet-go/parquet-go/deprecated"
 )
 
@@ -65,6 +66,35 @@ func TestParquetLimits(t *testing.T) {
 		withFooter(strings.Repeat("\x1c", 1<<20)):                 "corrupt", // nested structs
 	} {
 		check(t, file, Options{}, asID, "!"+want)
+	}
+}
+
+// paddingCodec compresses more than the page that the writer declares.
+type paddingCodec struct{ compress.Codec }
+
+func (c paddingCodec) Encode(dst, src []byte) ([]byte, error) {
+	return c.Codec.Encode(dst, append(bytes.Clone(src), make([]byte, 1<<16)...))
+}
+
+func TestParquetPageLargerThanDeclared(t *testing.T) {
+	type row struct {
+		K     string `parquet:",dict"`
+		V     *string
+		Empty *string `parquet:",dict"`
+	}
+	codecs := []compress.Codec{&parquet.Snappy, &parquet.Gzip, &parquet.Brotli, &parquet.Zstd, &parquet.Lz4Raw}
+	for _, codec := range codecs {
+		for version := 1; version <= 2; version++ {
+			for want, codec := range map[string]compress.Codec{"a": codec, "!larger than its header": paddingCodec{codec}} {
+				var file bytes.Buffer
+				err := parquet.Write(&file, []row{{K: "1", V: new("a")}}, parquet.Compression(codec),
+					parquet.DataPageVersion(version))
+				if err != nil {
+					t.Fatal(err)
+				}
+				check(t, file.String(), Options{}, asID, want)
+			}
+		}
 	}
 }
 
