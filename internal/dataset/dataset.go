@@ -197,6 +197,9 @@ func (s *Set[T]) parseAll(byID *extsort.Sorter, reject func(*tabular.RowError) e
 			return err
 		}
 	}
+	if s.Rows > 0 && s.Filtered == s.Rows {
+		return fmt.Errorf("no row meets --where; check its values against the file, which has %s", s.Table.Examples())
+	}
 	return nil
 }
 

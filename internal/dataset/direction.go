@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"iter"
 	"regexp"
 	"slices"
 	"strings"
@@ -15,7 +16,10 @@ import (
 type entryType int
 
 const (
-	plainEntry entryType = iota
+	// An unknownEntry has no known word, and a plainEntry is empty or names a channel such as "online".
+	unknownEntry entryType = iota
+	plainEntry
+	chargeEntry
 	debitEntry
 	creditEntry
 	// An outflow, such as a fee, is no refund, and an inflow, such as a deposit, is no charge.
@@ -29,12 +33,17 @@ const (
 
 var (
 	entryWords = vocabulary(map[entryType]string{
+		plainEntry: "online web ecommerce mobile app pos card chip swipe contactless instore retail recurring transaction",
+		chargeEntry: "charge charges payment payments purchase purchases sale sales order checkout subscription " +
+			"donation paid settled captured authorised authorized authorisation authorization zahlung kartenzahlung " +
+			"kauf lastschrift paiement achat pago compra venta pagamento",
 		outflow: "fee fees transfer withdrawal adjustment",
 		inflow:  "deposit topup salary income cashin",
-		refundEntry: "refund refunds refunded return returned reversal reversed chargeback dispute " +
-			"rückerstattung erstattung rückzahlung gutschrift remboursement reembolso devolución estorno",
-		unclearEntry: "payout conversion hold reserve sentforsettle sentforrefund received capture cancellation",
-		unpaidEntry:  "failed failure refused declined denied rejected canceled cancelled void voided expired error memo",
+		refundEntry: "refund refunds refunded return returned reversal reversed chargeback dispute creditnote " +
+			"creditmemo rückerstattung erstattung rückzahlung gutschrift remboursement reembolso devolución estorno",
+		unclearEntry: "payout conversion hold reserve sentforsettle sentforrefund received capture cancellation " +
+			"generalauthorization",
+		unpaidEntry: "failed failure refused declined denied rejected canceled cancelled void voided expired error memo",
 	})
 	// sideWords must be a whole value, because "credit card" is no side.
 	sideWords = vocabulary(map[entryType]string{
@@ -48,6 +57,8 @@ var (
 	sideColumn = regexp.MustCompile(`^(transaction|tx|txn)?(direction|debit(or)?credit|credit(or)?debit|drcr|crdr|dc|cd|` +
 		`cdtdbt|inout|sollhaben|afbij)(ind|indicator|flag|code|type)?$`)
 	refundColumn = regexp.MustCompile(`^(is)?(refund|return|reversal)(flag)?$`)
+	// A balanceColumn marks the statement of an account.
+	balanceColumn = regexp.MustCompile(`^(running|closing|account|available|ledger)?(bal|balance|saldo|solde)([a-z]{3})?$`)
 
 	// sidePairs name a column of debits and one of credits.
 	sidePairs = [][2]string{
@@ -63,7 +74,7 @@ func classifySide(text string) entryType {
 
 func classifyEntry(text string) (class entryType) {
 	whole, refundWords := tabular.Normalize(text), 0
-	if class = cmp.Or(sideWords[whole], entryWords[whole]); class != plainEntry {
+	if class = cmp.Or(sideWords[whole], entryWords[whole]); class != unknownEntry {
 		return class
 	}
 	if len(whole) <= 2 && strings.Trim(whole, "0123456789") != "" {
@@ -121,10 +132,16 @@ type direction struct {
 	// These count the rows that a side or sign decided.
 	bySide, bySign signs
 	marked         bool
+	// hasBalance means that the file has a balanceColumn.
+	hasBalance bool
+	// refunders has the first merchants with a refund that only its sign marks.
+	refunders map[string]bool
 }
 
+const maxRefunders = 1000
+
 func newDirection(t *tabular.Table, amount *tabular.Column, o Options) (d *direction, err error) {
-	d = &direction{table: t, amount: amount, charges: o.Charges}
+	d = &direction{table: t, amount: amount, charges: o.Charges, refunders: map[string]bool{}}
 	if d.refundIf, err = t.NewFilter("--refund-if", o.RefundIf); err != nil {
 		return nil, err
 	}
@@ -140,6 +157,7 @@ func newDirection(t *tabular.Table, amount *tabular.Column, o Options) (d *direc
 		case refundColumn.MatchString(name):
 			reader.classify = memo(classifyRefundFlag)
 		default:
+			d.hasBalance = d.hasBalance || balanceColumn.MatchString(name)
 			continue
 		}
 		// PayPal's amounts have signs, and its sides are the merchant's.
@@ -239,7 +257,7 @@ func (d *direction) signs() *[3]signs {
 }
 
 // read returns a row's amount, which is negative for a refund.
-func (d *direction) read(r *tabular.Row, m *money) (cents int64, currency string) {
+func (d *direction) read(r *tabular.Row, m *money, merchant string) (cents int64, currency string) {
 	c, side := d.locate(r)
 	cents, currency, mark := m.read(r, c)
 	other := d.debits
@@ -255,7 +273,7 @@ func (d *direction) read(r *tabular.Row, m *money) (cents int64, currency string
 	for _, t := range d.types {
 		class := t.classify(r.Text(t.column))
 		isRefund = isRefund || class == refundEntry
-		if !t.chosen && (class == unclearEntry || t.strict && class == plainEntry && !r.Missing(t.column)) {
+		if !t.chosen && (class == unclearEntry || t.strict && class == unknownEntry && !r.Missing(t.column)) {
 			d.ask(r, t.column, "may be neither a charge nor a refund")
 		}
 	}
@@ -271,10 +289,19 @@ func (d *direction) read(r *tabular.Row, m *money) (cents int64, currency string
 		return -cents, currency
 	}
 	d.bySign.add(cmp.Or(cents, 1))
+	if cents < 0 && len(d.refunders) < maxRefunders {
+		d.refunders[strings.Clone(merchant)] = true
+	}
 	for _, t := range d.types {
-		class := t.classify(r.Text(t.column))
-		if !t.chosen && (class == outflow && cents < 0 || class == inflow && cents > 0) {
+		switch class := t.classify(r.Text(t.column)); {
+		case t.chosen || r.Missing(t.column):
+		case class == outflow && cents < 0, class == inflow && cents > 0:
 			d.ask(r, t.column, "would be a "+transactionType(cents < 0)+" (in a bank statement, pass --charges negative)")
+		case d.charges != "":
+		case class == unknownEntry:
+			d.ask(r, t.column, "is not a known type (if signs mark the refunds, pass --charges positive or negative)")
+		case class == chargeEntry && cents < 0:
+			d.ask(r, t.column, "has a negative amount (pass --charges negative for a purchase, or positive for a refund)")
 		}
 	}
 	return cents, currency
@@ -313,13 +340,12 @@ func (d *direction) applySide(cents int64, side, mark tabular.Side) (int64, bool
 	return cents, true
 }
 
-// check asks for Options.Charges where the default has made too many refunds to be right.
-func (d *direction) check() error {
+// check asks for Options.Charges where the default has made implausible refunds.
+func (d *direction) check(all iter.Seq2[Transaction, error]) error {
 	switch {
 	case d.charges != "":
 	case d.bySign.negative >= max(d.bySign.positive, 2):
-		return fmt.Errorf("%d of %d amounts are negative; pass --charges negative if they are purchases, "+
-			"or --charges positive if they are refunds", d.bySign.negative, d.bySign.total())
+		return d.askForSign("")
 	case d.bySide.negative > max(d.bySide.positive+d.bySign.positive, 1):
 		return fmt.Errorf("%d of %d amounts are credits; pass --charges credit if they are purchases, as in a "+
 			"merchant's export, or --charges debit if they are refunds; --ignore COLUMN ignores a column of card types",
@@ -327,6 +353,29 @@ func (d *direction) check() error {
 	case d.marked && d.census[tabular.Credit].total() == 0 && d.census[tabular.NoSide].positive > 0:
 		return errors.New("some amounts are marked DR and others not at all; pass --charges negative if those are " +
 			"refunds, or --charges positive if they are purchases")
+	case d.bySign.negative > 0 && d.hasBalance:
+		return d.askForSign(", and the file has balances like a bank statement")
+	case d.bySign.negative > 1:
+		return d.checkRefunders(all)
 	}
 	return nil
+}
+
+// checkRefunders recognizes a statement with more deposits than purchases: its payers are not its shops.
+func (d *direction) checkRefunders(all iter.Seq2[Transaction, error]) error {
+	half := len(d.refunders) / 2
+	for t, err := range all {
+		if t.Cents >= 0 {
+			delete(d.refunders, t.Merchant)
+		}
+		if err != nil || len(d.refunders) <= half {
+			return err
+		}
+	}
+	return d.askForSign(", and most of their merchants have no positive amount")
+}
+
+func (d *direction) askForSign(evidence string) error {
+	return fmt.Errorf("%d of %d amounts are negative%s; pass --charges negative if they are purchases, "+
+		"or --charges positive if they are refunds", d.bySign.negative, d.bySign.total(), evidence)
 }

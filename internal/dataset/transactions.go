@@ -28,6 +28,8 @@ type Transaction struct {
 	Cents int64
 	// Derived marks a refund that comes from the refunded amount of the charge on the same line.
 	Derived bool
+	// RowTime is Time, or for a derived refund the time of its charge.
+	RowTime time.Time
 	// Labelled reports whether Fraud is known. It is false for a refund.
 	Labelled, Fraud bool
 	// Scenario is the Fraud Detection Handbook's type of fraud, or 0.
@@ -88,7 +90,7 @@ func ReadTransactions(ctx context.Context, in io.ReaderAt, o Options) (*Set[Tran
 	if err != nil {
 		return nil, err
 	}
-	if err = cmp.Or(p.money.check(), p.direction.check(), p.checkRefunds()); err == nil && o.Totals {
+	if err = cmp.Or(p.money.check(), p.direction.check(s.All()), p.checkRefunds()); err == nil && o.Totals {
 		s.Totals, err = totals(ctx, s)
 	}
 	if err != nil {
@@ -152,7 +154,7 @@ func (t *transactionParser) parse(r *tabular.Row, p *parsed) bool {
 	}
 	p.time = eventTime(r, t.time)
 	account, merchant := r.ID(t.account, maxKeyBytes), r.ID(t.merchant, maxKeyBytes)
-	cents, currency := t.direction.read(r, t.money)
+	cents, currency := t.direction.read(r, t.money, merchant)
 	var id string
 	if t.id.Present() {
 		id = r.ID(t.id, maxIDBytes)
@@ -167,7 +169,7 @@ func (t *transactionParser) parse(r *tabular.Row, p *parsed) bool {
 	}
 	p.labels = append(p.labels.Bool(labelled).Bool(labelled && isFraud(r, t.fraud)), byte(scenario))
 	if refunded, at := t.refund(r, cents, p.time); refunded > 0 {
-		p.labels = p.labels.Int(refunded).Int(at.UnixMicro())
+		p.labels = p.labels.Int(refunded).Int(at.UnixMicro()).Int(p.time.UnixMicro())
 	}
 	return true
 }
@@ -236,11 +238,13 @@ const labelBytes = 3
 func decodeTransaction(at position, r extsort.Record) Transaction {
 	t := Transaction{
 		Line: at.line, Time: at.time, ID: r.NextText(), Account: r.NextText(), Merchant: r.NextText(),
-		Currency: r.NextText(), Cents: r.NextInt(), Derived: at.derived,
+		Currency: r.NextText(), Cents: r.NextInt(), Derived: at.derived, RowTime: at.time,
 	}
 	if at.derived {
 		r = r[labelBytes:]
 		t.Cents = -r.NextInt()
+		r.NextInt() // at.time
+		t.RowTime = time.UnixMicro(r.NextInt()).UTC()
 	} else {
 		t.Labelled, t.Fraud = r.NextBool(), r.NextBool()
 		t.Scenario = r[0]

@@ -89,6 +89,7 @@ func TestAmountsOfAPIs(t *testing.T) {
 }
 
 func TestDirection(t *testing.T) {
+	merchantFromShop := Options{Options: tabular.Options{Map: map[string]string{"merchant": "shop"}}}
 	checkPayments(t, []payments{
 		{"amount", "-15|-4|2000|0.1", "--charges negative", Options{}},
 		{"amount", "1 DR|2 CR|3", "[100 -200 300]", Options{}},
@@ -117,6 +118,19 @@ func TestDirection(t *testing.T) {
 		{"amount,type", "1,Chargeback Reversal", "--ignore type", Options{}},
 		{"amount,Record Type", "1,Received|1,Settled|2,Refused", "--where", Options{}},
 		{"amount,Record Type", "1,Received|1,Settled|2,Refused", "[100]", where("Record Type!=Received")},
+		{"amount,type", "1,Sale|2,Retoure", "not a known type", Options{}},
+		{"amount,type", "1,1|2,20", "not a known type", Options{}},
+		{"amount,type", "1,Sale|2,Retoure", "[100 -200]", Options{RefundIf: []string{"type=Retoure"}}},
+		{"amount,type", "1,Sale|2,Retoure", `some have "Retoure"`, Options{RefundIf: []string{"type=Retour"}}},
+		{"amount,type", "1,Sale|-2,Retoure", "[100 -200]", Options{Charges: "positive"}},
+		{"amount,type", "1,Sale|2,|3,Credit Note", "[100 200 -300]", Options{}},
+		{"amount,type", "1,Payment|2,Payment|-3,Bill Payment", "has a negative amount", Options{}},
+		{"amount,type", "1,General Authorization|1,Payment", "neither", Options{}},
+		{"amount,type", "1,Sale|2,Refund", "which has type=Sale|Refund", where("type=Purchase")},
+		{"amount,Balance (EUR)", "9,9|9,18|-1,17", "bank statement", Options{}},
+		{"amount,Balance", "9,9|9,18|-1,17", "[900 900 -100]", Options{Charges: "positive"}},
+		{"amount,shop", "9,x|9,x|9,y|-1,z|-2,w", "no positive amount", merchantFromShop},
+		{"amount,shop", "9,x|9,x|9,y|-1,z|-2,y", "[900 900 900 -100 -200]", merchantFromShop},
 		{"amount,type", "1,P|2,R", "--refund-if", Options{}},
 		{"amount,type", "1,P|2,R", "[100 -200]", Options{RefundIf: []string{"type=R"}}},
 		{"amount,S/H", "1,S|2,H", "[100 -200]", Options{RefundIf: []string{"S/H=H"}}},

@@ -67,7 +67,15 @@ func TestRerunCountsNothingTwice(t *testing.T) {
 	const two, timed = "id,value a,1 b,2", "time,value 2023-01-01,1 2023-01-01,1 "
 	long := "value" + strings.Repeat(" 1", batchEvents+5)
 	conn := startNode(t)
-	t.Run("label of an edited row", func(t *testing.T) { checkLabelOfEditedRow(t, conn) })
+	// Without an id column an edit changes the derived id, so the label would mark a second transaction.
+	t.Run("label of an edited row", func(t *testing.T) {
+		checkEdit(t, conn, "fraud,amount\n2023-01-01,a,m,1,", "1", "2", Report{Refused: 2})
+	})
+	// A refunded amount includes the earlier refunds.
+	t.Run("second refund of a charge", func(t *testing.T) {
+		checkEdit(t, conn, "amount,amount refunded,refund date\n2023-01-01,b,m,9,", "1,2023-01-02", "3,2023-01-05",
+			Report{AlreadyImported: 1, Refused: 1})
+	})
 	for name, attempts := range map[string][]attempt{
 		"same rows": {
 			{two, "dry", Report{2, 0, 0}, nil, 0},
@@ -106,14 +114,14 @@ func TestRerunCountsNothingTwice(t *testing.T) {
 	}
 }
 
-// Without an id column an edit changes the derived id, so the label would mark a second transaction.
-func checkLabelOfEditedRow(t *testing.T, conn grpc.ClientConnInterface) {
+// checkEdit imports a file of two events without ids, and then the same with another ending.
+func checkEdit(t *testing.T, conn grpc.ClientConnInterface, start, before, after string, edited Report) {
 	o := Options{
 		Conn: conn, Kind: "account", IDWindow: time.Hour, RetryFor: time.Minute, Timeout: time.Minute,
 		Reject: func(*tabular.RowError) error { return nil }, Progress: func(string, int, int) {},
 	}
-	for i, want := range []Report{{Published: 2}, {Refused: 2}} {
-		file := fmt.Sprint("time,account,merchant,fraud,amount\n2023-01-01,a,m,1,", i+1)
+	for i, want := range []Report{{Published: 2}, edited} {
+		file := "time,account,merchant," + start + []string{before, after}[i]
 		set, err := dataset.ReadTransactions(t.Context(), strings.NewReader(file),
 			dataset.Options{Options: tabular.Options{Map: map[string]string{"id": ""}}})
 		if err != nil {

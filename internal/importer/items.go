@@ -51,7 +51,7 @@ func Transactions(s *dataset.Set[dataset.Transaction], labelDelay time.Duration)
 		if hasID || t.Label {
 			identity = identity.Text(t.ID)
 		} else {
-			identity = identity.Int(t.Time.UnixMicro())
+			identity = identity.Int(t.RowTime.UnixMicro())
 		}
 		content := record().Text(t.ID).Int(t.Time.UnixMicro()).Text(t.Merchant).Text(t.Currency).Int(t.Cents)
 		if t.Label {

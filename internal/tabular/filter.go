@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/granary-dev/granary/internal/excerpt"
 )
@@ -20,6 +21,7 @@ var (
 	operandParts   = regexp.MustCompile(`(?s)^\s*(?:"([^"]*)"|'([^']*)'|((?:[^|"'=<>][^|"=<>]*?)??))\s*(\||$)`)
 	plainNumber    = regexp.MustCompile(`^-?\d+(\.\d+)?$`)
 	isoDate        = regexp.MustCompile(`^\d{4}-\d\d-\d\d`)
+	wordValue      = regexp.MustCompile(`^\pL[\pL _-]{3,}$`)
 	shellSafe      = regexp.MustCompile(`^[\w=+.,:/@-]+$`)
 
 	errCondition = errors.New("want COLUMN=VALUE, with =, !=, ~, !~, <, <=, > or >=; separate alternatives with |, " +
@@ -45,6 +47,9 @@ type condition struct {
 func (t *Table) NewFilter(flag string, conditions []string) (f Filter, err error) {
 	for _, text := range conditions {
 		c, err := t.parseCondition(text)
+		if err == nil {
+			err = t.checkSpelling(c)
+		}
 		if err != nil {
 			return nil, fmt.Errorf("%s %q: %w", flag, excerpt.Of(text), err)
 		}
@@ -84,6 +89,71 @@ func (t *Table) parseCondition(text string) (c condition, err error) {
 		}
 	}
 	return c, fmt.Errorf("%s needs a number such as 12.50 or a time such as 2024-03-04 09:15", c.operator)
+}
+
+// checkSpelling refuses a word that no row has if a row has nearly that word. Other absent values are allowed, so that
+// one command suits each day's export.
+func (t *Table) checkSpelling(c condition) error {
+	if c.operator != "=" && c.operator != "!=" {
+		return nil
+	}
+	listed, absent := map[string]bool{}, map[string]string{}
+	for _, v := range c.values {
+		if listed[strings.ToLower(v)] = true; wordValue.MatchString(v) {
+			absent[strings.ToLower(v)] = ""
+		}
+	}
+	for text := range t.values(c.column) {
+		lower := strings.ToLower(text)
+		if delete(absent, lower); len(absent) == 0 {
+			break
+		}
+		for v, near := range absent {
+			if near == "" && !listed[lower] && isTypo(v, lower) {
+				absent[v] = strings.Clone(text)
+			}
+		}
+	}
+	for _, v := range c.values {
+		if near := absent[strings.ToLower(v)]; near != "" {
+			return fmt.Errorf("no row has %q, but some have %q; correct or remove the value", v, excerpt.Of(near))
+		}
+	}
+	return nil
+}
+
+// isTypo reports whether two different texts differ by one character, or by two that are swapped.
+func isTypo(a, b string) bool {
+	if max(len(a)-len(b), len(b)-len(a)) > utf8.UTFMax {
+		return false
+	}
+	x, y := []rune(a), []rune(b)
+	for len(x) > 0 && len(y) > 0 && x[0] == y[0] {
+		x, y = x[1:], y[1:]
+	}
+	for len(x) > 0 && len(y) > 0 && x[len(x)-1] == y[len(y)-1] {
+		x, y = x[:len(x)-1], y[:len(y)-1]
+	}
+	return max(len(x), len(y)) == 1 || len(x) == 2 && len(y) == 2 && x[0] == y[1] && x[1] == y[0]
+}
+
+// Examples lists the first values of the columns in Where, for a message.
+func (t *Table) Examples() string {
+	const perColumn = 5
+	var all []string
+	for _, c := range t.Where.Columns() {
+		var found []string
+		for text := range t.values(c) {
+			if !slices.Contains(found, text) {
+				found = append(found, strings.Clone(text))
+			}
+			if len(found) == perColumn {
+				break
+			}
+		}
+		all = append(all, cmp.Or(c.Name, c.Field)+"="+strings.Join(found, "|"))
+	}
+	return List(slices.Compact(all))
 }
 
 // findColumn returns the column with a name, or else the column of the field with that name.

@@ -34,6 +34,8 @@ func TestFilter(t *testing.T) {
 		"k>1": `"a" is not a number`, "k>1;k!=a": "[007 7]", "Total=1": `0 columns match "Total"`, "k": "want COLUMN=VALUE",
 		"Amount>ten": "needs a number", `k == "a" && Amount > 1`: "want COLUMN", "k=a || k=7": "want COLUMN",
 		"k=a and Amount>1": "want COLUMN", strings.Repeat("(", 2000) + "k=a" + strings.Repeat(")", 2000): "want COLUMN",
+		"Pay Status=Paid|Fialed": `some have "failed"`, "Pay Status!=Payd": `some have "Paid"`,
+		"Pay Status=Paid|Pai d|Refunded": "[a]", "Pay Status!=Unpaid": "[a 007 7]", "k=7|8": "[7]",
 		strings.Repeat("(", 1<<20): "at most 4096 bytes",
 	} {
 		if got := selected(t, strings.Split(conditions, ";")...); !strings.Contains(got, want) {
