@@ -9,6 +9,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"os/exec"
 	"regexp"
 	"slices"
 	"strings"
@@ -32,12 +33,23 @@ func TestMonitoringMatchesLiveMetrics(t *testing.T) {
 	must(t, err)
 	config.Certificates = []tls.Certificate{pair}
 
+	s.run(`export GRANARY_CERTS_DIR=certs
+until granary topic create t; do sleep 0.2; done
+granary subscription create s --stream t
+granary view create v "SELECT hex(zeroblob(2000000)) FROM t"
+echo x | granary topic publish t`)
+
 	var live string
 	waitUntil(t, "shard metrics", func() bool {
 		_, live = httpGet(config, "https://"+p.address+"/metrics")
-		return strings.Contains(live, "\ngranary_shard_turns_per_second{")
+		return !slices.ContainsFunc([]string{"shard_turns_per_second{", `problem{condition="view_failing",subject="v"} 1`,
+			`subscription_lag_messages{subscription="s"} 1`, `worker_failures_total{name="v",type="view"}`,
+		}, func(series string) bool { return !strings.Contains(live, "\ngranary_"+series) })
 	})
 	live += "up 1\n" // added by Prometheus
+	for _, condition := range documentedProblems(t) {
+		live += `granary_problem{condition="` + condition + `",subject="x"} 1` + "\n"
+	}
 	for _, q := range monitoringQueries(t) {
 		if err := q.check(live); err != nil {
 			t.Errorf("%s: %v", q.Expr, err)
@@ -56,6 +68,22 @@ func TestMonitoringMatchesLiveMetrics(t *testing.T) {
 			t.Errorf("the check accepts %v", wrong)
 		}
 	}
+}
+
+// documentedProblems returns the conditions in the manual, and checks that the source has each of them.
+func documentedProblems(t *testing.T) (conditions []string) {
+	page, err := os.ReadFile("../docs/monitoring.md")
+	must(t, err)
+	_, table, _ := strings.Cut(string(page), "| `condition` |")
+	table, _, _ = strings.Cut(table, "\n\n")
+	for _, m := range regexp.MustCompile("`(\\w+)`").FindAllStringSubmatch(table, -1) {
+		conditions = append(conditions, m[1])
+		grep := exec.Command("git", "grep", "-qF", `"`+m[1]+`"`, "--", "../*.go", ":!../*_test.go")
+		if err := grep.Run(); err != nil {
+			t.Errorf("no code reports the problem %s: %v", m[1], err)
+		}
+	}
+	return conditions
 }
 
 // promQuery is a PromQL expression and the text that refers to its labels.

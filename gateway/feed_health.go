@@ -20,7 +20,7 @@ const (
 	feedOutage = 30 * time.Second
 )
 
-// feedType is a metric label, and the start of a problem's condition.
+// feedType is a metric label.
 type feedType string
 
 const (
@@ -28,6 +28,10 @@ const (
 	pushFeed   feedType = "push"
 	sourceFeed feedType = "source"
 )
+
+var feedConditions = map[feedType]string{
+	viewFeed: "view_failing", pushFeed: "push_failing", sourceFeed: "source_failing",
+}
 
 // failing describes a feeder's failure. Only a source's error is quoted: the others may contain payloads.
 func (f feed) failing(err error) problem.Problem {
@@ -46,7 +50,7 @@ func (f feed) failing(err error) problem.Problem {
 	return p
 }
 
-func (f feed) condition() string { return string(f.typ) + "_failing" }
+func (f feed) condition() string { return feedConditions[f.typ] }
 
 // feedHealth reports the failures of one feeder.
 type feedHealth struct {

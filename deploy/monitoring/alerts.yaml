@@ -56,7 +56,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} refuses events because its disk is full."
-          description: Add disk space.
+          description: Add disk space, or free some as granary status describes.
       - alert: GranaryDiskLow
         expr: granary_disk_headroom_ratio < 0.2
         for: 10m
@@ -160,4 +160,65 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} cannot refresh API keys and revocations."
+          description: Run granary status.
+      - alert: GranarySegmentLost
+        expr: max by (job, subject) (max_over_time(granary_problem{condition="segment_lost"}[2m]))
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "A segment has no intact copy: {{ $labels.subject }}."
+          description: Run granary storage status.
+      - alert: GranaryRetentionPaused
+        expr: max by (job) (max_over_time(granary_problem{condition="retention_paused"}[2m]))
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Retention is paused after a gap in time."
+          description: Check the clocks, then run granary retention resume.
+      - alert: GranaryViewFailing
+        expr: max by (job, subject) (max_over_time(granary_problem{condition="view_failing"}[2m]))
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "View {{ $labels.subject }} is failing."
+          description: Read the error with granary view show.
+      - alert: GranaryViewSkipping
+        expr: |
+          sum by (job, view) (increase(granary_view_skipped_messages_total[15m])) > 0
+            or sum by (job, view) (increase(granary_view_gaps_total[15m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "View {{ $labels.view }} has skipped messages in the last 15 minutes."
+          description: Find the cause with granary view show.
+      - alert: GranarySubscriptionLag
+        expr: max by (job, subscription) (granary_subscription_lag_seconds) > 600
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Subscription {{ $labels.subscription }} is over 10 minutes behind."
+          description: Check its consumers with granary subscription ls.
+      - alert: GranaryDeliveriesFailing
+        expr: |
+          max by (job, subject) (max_over_time(
+            granary_problem{condition=~"push_failing|deliveries_failing|webhook_paused"}[2m]))
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Push subscription {{ $labels.subject }} is failing or paused."
+          description: Run granary status and granary subscription ls.
+      - alert: GranarySourceStalled
+        expr: |
+          max by (job, subject) (max_over_time(granary_problem{condition=~"source_failing|kafka_source_stalled"}[2m]))
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Source {{ $labels.subject }} makes no progress."
+          description: Run granary status.
+      - alert: GranarySourceSkipping
+        expr: |
+          max by (job, subject) (max_over_time(
+            granary_problem{condition=~"kafka_source_gap|kafka_source_dead_letters"}[2m]))
+        labels: {severity: warning}
+        annotations:
+          summary: "Source {{ $labels.subject }} has missed records or could not decode some."
           description: Run granary status.

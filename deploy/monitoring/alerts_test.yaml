@@ -23,6 +23,15 @@ tests:
       - {series: 'granary_dead_letters_total{job="granary"}', values: 0+0x20 1+1x20}
       - {series: 'granary_certificate_expiry_timestamp_seconds{job="granary"}', values: 1300000+0x20 1200000+0x20}
       - {series: 'granary_auth_cache_age_seconds{job="granary"}', values: 1+0x20 40+0x20}
+      - {series: 'granary_problem{job="granary",condition="segment_lost",subject="x"}', values: _x21 1+0x20}
+      - {series: 'granary_problem{job="granary",condition="retention_paused",subject="x"}', values: _x21 1+0x20}
+      - {series: 'granary_problem{job="granary",condition="view_failing",subject="x"}', values: _x21 1+0x20}
+      - {series: 'granary_problem{job="granary",condition="webhook_paused",subject="x"}', values: _x21 1+0x20}
+      - {series: 'granary_problem{job="granary",condition="kafka_source_stalled",subject="x"}', values: _x21 1+0x20}
+      - {series: 'granary_problem{job="granary",condition="kafka_source_gap",subject="x"}', values: _x21 1+0x20}
+      - {series: 'granary_view_skipped_messages_total{job="granary",view="v"}', values: 3+0x20 4+1x20}
+      - {series: 'granary_view_gaps_total{job="granary",view="w"}', values: 0+0x20 1+1x20}
+      - {series: 'granary_subscription_lag_seconds{job="granary",subscription="s"}', values: 500+0x20 700+0x20}
       - {series: 'granary_gateway_calls_total{job="granary",code="NotFound"}', values: 0+100x41}
       - {series: 'granary_gateway_calls_total{job="granary",code="Unavailable"}', values: 0+0x20 5+5x20}
       - {series: 'granary_turns_total{job="granary",instance="a"}', values: 0+1x20 stale}
@@ -53,6 +62,14 @@ tests:
           - {labels: '{alertname="GranaryDeadLetters"}', value: 1}
           - {labels: '{alertname="GranaryCertificateExpiring"}', value: 1}
           - {labels: '{alertname="GranaryCredentialsStale"}', value: 1}
+          - {labels: '{alertname="GranarySegmentLost"}', value: 1}
+          - {labels: '{alertname="GranaryRetentionPaused"}', value: 1}
+          - {labels: '{alertname="GranaryViewFailing"}', value: 1}
+          - {labels: '{alertname="GranaryViewSkipping"}', value: 2}
+          - {labels: '{alertname="GranarySubscriptionLag"}', value: 1}
+          - {labels: '{alertname="GranaryDeliveriesFailing"}', value: 1}
+          - {labels: '{alertname="GranarySourceStalled"}', value: 1}
+          - {labels: '{alertname="GranarySourceSkipping"}', value: 1}
       - eval_time: 50m
         expr: count by (alertname) (ALERTS{alertstate="firing",alertname=~".*Down"})
         exp_samples:
