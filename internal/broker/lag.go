@@ -89,7 +89,7 @@ func (m *LagMonitor) age(s *pb.SubscriptionStatus) time.Duration {
 	if s.GetOldestTime() == nil {
 		return 0
 	}
-	return max(0, m.Broker.clock.Now().Sub(s.OldestTime.AsTime()))
+	return max(0, m.Broker.Now().Sub(s.OldestTime.AsTime()))
 }
 
 // Describe implements [prometheus.Collector].

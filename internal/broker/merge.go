@@ -104,7 +104,7 @@ func (m *Merge) Read(ctx context.Context, visit Visitor) (caughtUp bool, _ error
 
 // startRound fixes how far each shard is read. Shards change only here, when no page is loaded.
 func (m *Merge) startRound(ctx context.Context) error {
-	m.roundStart, m.table = m.broker.clock.Now().UnixMicro(), m.broker.router.Table()
+	m.roundStart, m.table = m.broker.Now().UnixMicro(), m.broker.router.Table()
 	if max(len(m.cursors), len(m.resumed)) > m.table.Len() {
 		return errSplit()
 	}
