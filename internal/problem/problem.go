@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-
-	"github.com/granary-dev/granary/internal/excerpt"
 )
 
 // maxTextBytes bounds a node's report to its peers.
@@ -47,7 +45,13 @@ func (b *Board) Set(p Problem) {
 	b.problems[key{p.Condition, p.Subject}] = p
 }
 
-func text(s string) string { return strings.ToValidUTF8(excerpt.Message(s, maxTextBytes), "?") }
+// text keeps both ends of a long message, because an error's cause comes last.
+func text(s string) string {
+	if len(s) > maxTextBytes {
+		s = s[:maxTextBytes/2] + "…" + s[len(s)-maxTextBytes/2:]
+	}
+	return strings.ToValidUTF8(s, "?")
+}
 
 // Clear removes a problem, if it exists.
 func (b *Board) Clear(condition, subject string) {
