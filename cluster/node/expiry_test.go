@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"testing"
@@ -145,6 +146,26 @@ func TestExpiryCountsTheBacklogOfABlockedKey(t *testing.T) {
 	c.expect(c.pullKeys("billing"), "hot")
 	c.expect(c.backlog("billing"), "lag 2, acked 1, expired 9999")
 	c.stopAndVerify()
+}
+
+// aheadClock is that of a node whose clock the cluster does not follow.
+type aheadClock struct{ broker.SystemClock }
+
+func (aheadClock) Now() time.Time { return time.Now().Add(365 * oneDay) }
+
+func TestExpiryEndsWhenOnlyTheLocalClockEndsALease(t *testing.T) {
+	c := newAging(t, 1, retention.Kind.MustDefine())
+	c.createTopic(&messagingv1.Topic{Name: "orders", MaxAge: durationpb.New(messageAge)})
+	c.subscribe("billing", "orders", "")
+	c.publishTo("orders", &messagingv1.TopicMessage{Key: "a"})
+	c.expect(c.pullKeys("billing"), "a")
+
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	defer cancel()
+	n := c.procs[0].node
+	b := broker.New(n.opts.Catalog, n.Router(), aheadClock{})
+	c.must(b.SkipExpired(ctx, 1, nil, c.now().Add(2*messageAge).UnixMicro()))
+	c.expect(c.backlog("billing"), "lag 1, acked 0, expired 0")
 }
 
 func TestContinuousQuerySkipsExpiredMessages(t *testing.T) {

@@ -82,7 +82,8 @@ func (b *Broker) skipSome(
 	if !found && scanBytes-budget < idleBytes {
 		return false, nil
 	}
-	return found || budget <= 0, b.update(ctx, registered.Name, e)
+	// The window is no reason to repeat: a lease that has ended by this node's clock may still hold its messages.
+	return e.Messages > 0 || budget <= 0, b.update(ctx, registered.Name, e)
 }
 
 // unread counts the messages of a record at p that are after a cursor and match the filter.
