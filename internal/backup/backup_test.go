@@ -32,6 +32,22 @@ func example(n int, cluster string) *Manifest {
 			Segments: []Segment{{Name: "local/1/1-0000000000000001.seg", Size: 1}}}}}
 }
 
+func TestRestoreDoubtsABackupFromTheFuture(t *testing.T) {
+	ctx, r := t.Context(), &Repository{Store: archive.NewDir(vfs.NewMem(), "b")}
+	present, future := example(1, "c"), example(400, "c")
+	for _, m := range []*Manifest{present, future} {
+		data, _ := m.encode()
+		must(t, archive.PutBytes(ctx, r.Store, manifestObject(m.ID), data))
+	}
+	if _, err := r.upTo(ctx, RestoreOptions{Now: day(2)}); err == nil {
+		t.Error("chose the backup from the future")
+	}
+	for _, o := range []RestoreOptions{{Now: day(2), Backup: future.ID}, {Now: day(2), At: day(1)}, {Now: day(400)}} {
+		_, err := r.upTo(ctx, o)
+		must(t, err)
+	}
+}
+
 func TestPruneSelection(t *testing.T) {
 	for _, c := range []struct {
 		options PruneOptions
@@ -42,6 +58,10 @@ func TestPruneSelection(t *testing.T) {
 		{PruneOptions{Keep: 1, DryRun: true}, []int{1, 2, 3, 4}},
 		{PruneOptions{Before: day(9)}, []int{1, 4}},
 		{PruneOptions{Keep: 1, Before: day(3)}, []int{1, 3, 4}},
+		{PruneOptions{Age: 36 * time.Hour, Now: day(4)}, []int{1, 3, 4}},
+		{PruneOptions{Age: 48 * time.Hour, Now: day(5)}, []int{1, 4}},
+		{PruneOptions{Age: 72 * time.Hour, Now: day(400)}, []int{1, 3, 4}}, // the clock is ahead
+		{PruneOptions{Keep: 1, Now: day(3)}, []int{1, 3, 4}},               // it was ahead for the last backup
 		{PruneOptions{Backups: []string{example(1, "").ID}}, []int{2, 3, 4}},
 	} {
 		ctx, r := t.Context(), &Repository{Store: archive.NewDir(vfs.NewMem(), "b")}

@@ -16,6 +16,11 @@ type PruneOptions struct {
 	// if neither spares it, and never if it is its cluster's newest. One that lacks an object does not count as newer.
 	Keep   int
 	Before time.Time
+	// Age, if positive, replaces Before and needs Now. A break between backups counts for at most half of it, so that
+	// a gap in time does not delete them all.
+	Age time.Duration
+	// Now, unless zero, spares the backups that are dated in the future. They do not count as newer.
+	Now time.Time
 	// Backups are ids to delete in any case.
 	Backups []string
 	DryRun  bool
@@ -86,6 +91,9 @@ func (r *Repository) planPrune(ctx context.Context, o PruneOptions) (p *Pruned, 
 	}
 	unused := maps.Clone(stored)
 	newer := map[string]int{} // kept, complete backups by cluster
+	if o.Age > 0 {
+		o.Before = o.ageCutoff(backups)
+	}
 	for _, m := range slices.Backward(backups) {
 		if o.selects(m, newer[m.ClusterID]) {
 			p.Deleted = append(p.Deleted, m.ID)
@@ -97,7 +105,7 @@ func (r *Repository) planPrune(ctx context.Context, o PruneOptions) (p *Pruned, 
 			delete(unused, name)
 			complete = complete && stored[name] > 0
 		}
-		if complete {
+		if complete && !m.inFuture(o.Now) {
 			newer[m.ClusterID]++
 		}
 	}
@@ -115,6 +123,24 @@ func (r *Repository) planPrune(ctx context.Context, o PruneOptions) (p *Pruned, 
 	}
 	return p, slices.AppendSeq(names, maps.Keys(unused)), nil
 }
+
+// ageCutoff returns the time before which backups are older than Age.
+func (o PruneOptions) ageCutoff(backups []*Manifest) time.Time {
+	at, left := o.Now, o.Age
+	for _, m := range slices.Backward(backups) {
+		if m.Time.After(at) {
+			continue
+		}
+		if left -= min(at.Sub(m.Time), o.Age-o.Age/2); left <= 0 {
+			return m.Time.Add(time.Nanosecond)
+		}
+		at = m.Time
+	}
+	return at
+}
+
+// inFuture reports whether a backup was dated by a clock that was ahead. It is false if now is zero.
+func (m *Manifest) inFuture(now time.Time) bool { return !now.IsZero() && m.Time.Sub(now) > time.Hour }
 
 func (o PruneOptions) selects(m *Manifest, newer int) bool {
 	switch {

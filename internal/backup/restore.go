@@ -31,6 +31,8 @@ type RestoreOptions struct {
 	Backup string
 	// At, unless zero, leaves out records with a later journal time.
 	At time.Time
+	// Now, unless zero, keeps a backup that is dated in the future from passing for the newest.
+	Now time.Time
 	// Archive, if set, is the new cluster's shared archive. It receives the segments in place of Dir.
 	Archive archive.Store
 }
@@ -180,6 +182,10 @@ func (r *Repository) upTo(ctx context.Context, o RestoreOptions) ([]*Manifest, e
 	}
 	if i < 0 {
 		return nil, r.noBackup(o.Backup)
+	}
+	if m := backups[i]; o.Backup == "" && o.At.IsZero() && i > 0 && m.inFuture(o.Now) {
+		return nil, fmt.Errorf("backup %s is dated in the future and may not be the newest: check this machine's clock, "+
+			"or choose one with --backup", m.ID)
 	}
 	return backups[:i+1], nil
 }

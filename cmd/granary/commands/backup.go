@@ -231,6 +231,10 @@ JSON output: deleted, kept, objects, bytes, dryRun, and versioned if the bucket 
 			if o.Before, err = timeFlag(cmd, "older-than", before); err != nil {
 				return err
 			}
+			if age, err := parseAge(before); err == nil {
+				o.Age = age.Abs()
+			}
+			o.Now = time.Now()
 			p, err := inRepository(a, cmd, args[0], func(r *backup.Repository) (*backup.Pruned, error) {
 				return r.Prune(cmd.Context(), o)
 			})

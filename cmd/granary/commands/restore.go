@@ -36,6 +36,7 @@ JSON output: dir, backup, shards, lastRecord.`,
 			if o.At, err = timeFlag(cmd, "at", at); err != nil {
 				return err
 			}
+			o.Now = time.Now()
 			if shared != "" {
 				if o.Archive, err = location.Open(shared); err != nil {
 					return usageFailure(cmd, "--archive: %w", err)
