@@ -14,7 +14,7 @@ import (
 type collator struct {
 	// columns has the collation of each name that can only mean a column of a table, or an alias with a COLLATE.
 	columns map[string]string
-	added   map[int]string // collations by offset in the statement
+	added   map[int]string // collations by offset in the statement, and finally the texts to insert
 	err     error
 }
 
@@ -35,13 +35,38 @@ func collateTimes(statement string, tables []*Table) (string, error) {
 	}
 	c.findAliases(tokens)
 	c.group(tokens, true)
+	for offset, collation := range c.added {
+		c.added[offset] = " COLLATE " + collation + " "
+	}
+	c.keepNames(statement, tokens)
 	var out strings.Builder
 	done := 0
 	for _, offset := range slices.Sorted(maps.Keys(c.added)) {
-		out.WriteString(statement[done:offset] + " COLLATE " + c.added[offset] + " ")
+		out.WriteString(statement[done:offset] + c.added[offset])
 		done = offset
 	}
 	return out.String() + statement[done:], c.err
+}
+
+// keepNames gives each changed result of a subquery its original text as an alias, because that text is its name.
+func (c *collator) keepNames(statement string, tokens []*token) {
+	for _, t := range tokens {
+		c.keepNames(statement, t.inner)
+		for _, result := range t.results() {
+			if start, end := result[0].start, last(result).end; !hasAlias(result) && c.changes(start, end) {
+				c.added[end] += ` AS "` + strings.ReplaceAll(statement[start:end], `"`, `""`) + `" `
+			}
+		}
+	}
+}
+
+func (c *collator) changes(start, end int) bool {
+	for offset := end; offset > start; offset-- {
+		if c.added[offset] != "" {
+			return true
+		}
+	}
+	return false
 }
 
 // findAliases forgets the columns whose names the statement also gives to something else.
@@ -56,14 +81,18 @@ func (c *collator) findAliases(tokens []*token) {
 	}
 	for clause, term := range terms(tokens) {
 		n := len(term) - 1
-		if clause != "select" || !at(term, n-1).endsOperand() || term[n].is("(", "case") {
+		if clause != "select" || !hasAlias(term) {
 			continue
 		}
 		alias, value := term[n].name(), term[:n]
 		if last(value).is("as") {
 			value = value[:n-1]
 		}
-		if own := ownCollation(value); own != "" || operandBefore(value).name() != alias {
+		_, taken := c.columns[alias]
+		switch own, column := ownCollation(value), operandBefore(value); {
+		case own == "" && !taken && c.collationOf(column) == "binary" && !slices.ContainsFunc(value, (*token).compares):
+			c.columns[alias] = "binary" // a text column under another name
+		case own != "" || column.name() != alias:
 			c.columns[alias] = own
 		}
 	}
@@ -149,7 +178,7 @@ func (c *collator) group(tokens []*token, passes bool) {
 		}
 		spreads, own := len(c.added) > before, ownCollation(term)
 		for i, t := range term {
-			if !t.compares() {
+			if !t.compares() || startsFrame(term, i) {
 				continue
 			}
 			if left := term[:i]; last(left).is("not") {
@@ -163,16 +192,31 @@ func (c *collator) group(tokens []*token, passes bool) {
 
 // nested collates a group, and the comparisons that a function or CASE makes with its first operand.
 func (c *collator) nested(before, t *token) {
+	added := len(c.added)
 	c.group(t.inner, t.isQuery() || !before.endsOperand() && !before.is("in") ||
 		before.is("coalesce", "ifnull", "iif", "if"))
 	first := t.inner[:max(0, slices.IndexFunc(t.inner, func(t *token) bool { return t.is(",", "when") }))]
 	if len(first) > 0 && (t.is("case") || before.is("min", "max", "nullif")) {
 		c.comparison(first, t, &token{}, ownCollation(t.inner), true)
 	}
+	// The collation of a condition would replace the one that a result names.
+	if len(c.added) > added && (t.is("case") || before.is("iif", "if")) {
+		if own := ownCollation(t.inner); own != "" {
+			c.added[t.end] = own
+		}
+	}
 }
 
 // malformedTime matches texts that are meant as ISO 8601 times, if [parseTime] refuses them.
 var malformedTime = regexp.MustCompile(`^'\d{4}(-\d\d-\d\dt\d|\d{4}t\d|-w\d\d|-\d{3}')`)
+
+// endsInTime reports whether the last operand is a timestamp column, or its minimum or maximum.
+func (c *collator) endsInTime(tokens []*token) bool {
+	if last(tokens).is("(") && at(tokens, len(tokens)-2).is("min", "max") {
+		tokens = last(tokens).inner
+	}
+	return c.collationOf(operandBefore(tokens)) == timeCollation
+}
 
 // comparison collates the left operand, whose collation takes precedence. Spreads means that a collation was added
 // within an operand, so that any other must be made explicit.
@@ -191,7 +235,9 @@ func (c *collator) comparison(left []*token, operator, right *token, own string,
 	if !operator.is("between") {
 		collation = cmp.Or(collation, c.collationOf(right))
 	}
-	if cmp.Or(collation, timeCollation) == timeCollation && !operator.is("=", "==", "!=", "<>", "is") {
+	// Other expressions may yield text of these forms, such as a week from strftime or an invoice number.
+	withTime := collation == timeCollation || collation == "" && c.endsInTime(left)
+	if withTime && !operator.is("=", "==", "!=", "<>", "is") {
 		for _, t := range []*token{operand, right} {
 			if malformedTime.MatchString(t.text) && !t.isTime() {
 				c.err = invalid("cannot compare with %.40s: want a time such as '2024-03-01T09:30:00Z', "+

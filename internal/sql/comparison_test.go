@@ -117,6 +117,8 @@ func TestCollatedStatementsCompile(t *testing.T) {
 		# NOT BETWEEN # AND #|# AND #|(#, #) > (#, #)|((#, #)) < (#, #)|(SELECT #, #) = (#, #)|(#, #) IN (VALUES (#, #))|
 		CASE (#, #) WHEN (#, #) THEN # END|CASE # WHEN # THEN # ELSE # END|max(#, #)|nullif(#, #)|coalesce(#, #)|
 		CAST(# AS TEXT)|# ISNULL|# NOT NULL|# LIKE #|# COLLATE nocase|- #|# ->> #|EXISTS (SELECT # x)|(SELECT DISTINCT #)|
+		(SELECT max(#) OVER (PARTITION BY # ORDER BY # DESC ROWS BETWEEN 1 PRECEDING AND CURRENT ROW))|iif(#, #, #)|
+		(SELECT count(*) FILTER (WHERE #) FROM (SELECT #, # UNION ALL SELECT ALL #, # y))|
 		(SELECT # AS key FROM account ORDER BY # DESC LIMIT 1)|(WITH q(key) AS (VALUES (#)) SELECT # FROM q)`, "|")
 	leaves, r := strings.Fields("key a.time :p 1 '2024-03-01T01:00Z' 'x' NULL"), rand.New(rand.NewPCG(1, 2))
 	var expression func(depth int) string
@@ -138,6 +140,38 @@ func TestCollatedStatementsCompile(t *testing.T) {
 	}
 	if valid < *queries/4 {
 		t.Errorf("only %d statements are valid", valid)
+	}
+}
+
+func TestCollationLeavesOtherStatementsAlone(t *testing.T) {
+	keys := []string{"2024-03-01", "2024-03-01T00:00:00Z", "a"}
+	m := charges(3, func(i int) string { return keys[i%3] })
+	in := Input{Scanner: m, Parameters: []*sqlv1.Parameter{parameter("a", "a")}}
+	for _, frame := range []string{
+		"ORDER BY seq ROWS BETWEEN 2 PRECEDING AND CURRENT ROW", "ROWS BETWEEN UNBOUNDED PRECEDING AND 1 FOLLOWING",
+		"ORDER BY seq DESC RANGE BETWEEN CURRENT ROW AND 2 FOLLOWING", "GROUPS BETWEEN CURRENT ROW AND CURRENT ROW",
+	} {
+		expect(t, builtin, in, "SELECT max(n) FROM (SELECT count(*) OVER ("+frame+") n FROM account_charged)", "3")
+		expect(t, builtin, in, "SELECT max(n) FROM (SELECT count(*) OVER w n FROM account_charged WINDOW w AS ("+frame+"))",
+			"3")
+	}
+	for _, query := range []string{
+		"SELECT rows BETWEEN '2024-03-01T11:00Z' AND '2024-03-02' FROM (SELECT max(time) rows FROM account_charged)",
+		"SELECT strftime('%Y-W%W', time) >= '2024-W09' FROM account_charged LIMIT 1",
+		"SELECT '{\"invoice\": \"2024-002\"}' ->> 'invoice' > '2024-001'",
+		`SELECT "max(seq) > Min(""seq"")" FROM (SELECT DISTINCT max(seq) > Min("seq") FROM account_charged)`,
+		`SELECT ":a = :a OR 0" FROM (SELECT 1, :a = :a OR 0, :a IS DISTINCT FROM :a x, :a < :a WINDOW w AS ())`,
+		"SELECT count(*) FROM (SELECT key AS card FROM account_charged) WHERE card = '2024-03-01'",
+		`WITH q(n, x, y) AS (VALUES ('B', 2, 1), ('a', 2, 1))
+			SELECT n = 'a' FROM q ORDER BY CASE WHEN x > y THEN n COLLATE nocase END LIMIT 1`,
+	} {
+		expect(t, builtin, in, query, "1")
+	}
+
+	m.requests = nil
+	expect(t, builtin, in, "SELECT key AS card FROM account_charged WHERE card >= :a", "'a'")
+	if len(m.requests) != 1 || m.requests[0].Keys.From != "a" {
+		t.Errorf("an alias prevented the range scan: %+v", m.requests)
 	}
 }
 

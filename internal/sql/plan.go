@@ -82,6 +82,9 @@ func (v *virtualTable) BestIndex(info *sqlite3.IndexInfo) error {
 		_, err := info.RHSValue(i)
 		column, collation := v.table.columns[c.Column], strings.ToLower(info.Collation(i))
 		asTime := collation == timeCollation || collation == hiddenTimeCollation
+		if asTime && column.numeric() { // no collation applies to numbers
+			collation, asTime = "binary", false
+		}
 		t := term{c.Column, c.Op, err == nil, column.declared == typeTimestamp && asTime, false}
 		t.exceptTimes = asTime && !t.time && t.op == opEQ
 		// SQLite replaces a column that equals a parameter with that parameter, which then has the column's affinity.

@@ -16,9 +16,9 @@ var tokenPattern = regexp.MustCompile(`(?s)^(?:([\s\x{FEFF}]+|--[^\n]*|/\*.*?(?:
 // token is a token of a statement, or a group of them in parentheses or from CASE to END.
 type token struct {
 	// text is in lower case. A group has its first token's.
-	text  string
-	end   int // offset in the statement
-	inner []*token
+	text       string
+	start, end int // offsets in the statement
+	inner      []*token
 }
 
 // tokenize groups the tokens of a statement that SQLite has accepted.
@@ -27,7 +27,7 @@ func tokenize(statement string) []*token {
 	for end := 0; end < len(statement); {
 		match := tokenPattern.FindStringSubmatch(statement[end:])
 		end += len(match[0])
-		t := &token{text: strings.ToLower(match[0]), end: end}
+		t := &token{text: strings.ToLower(match[0]), start: end - len(match[0]), end: end}
 		switch group := open[len(open)-1]; {
 		case match[1] != "" || t.text == ";":
 		case t.text == ")" && len(open) > 1,
@@ -88,6 +88,17 @@ func (t *token) endsOperand() bool {
 		!t.is("", ".", "not", "distinct", "all", "by", "like", "glob", "regexp", "escape", "over")
 }
 
+// hasAlias reports whether a term of a select list ends in an alias.
+func hasAlias(term []*token) bool {
+	return at(term, len(term)-2).endsOperand() && !last(term).is("(", "case")
+}
+
+// startsFrame reports whether the token at i is the BETWEEN of a window frame. A column may also be named rows.
+func startsFrame(term []*token, i int) bool {
+	return term[i].is("between") && at(term, i-1).is("rows", "range", "groups") &&
+		slices.ContainsFunc(term[i:], func(t *token) bool { return t.is("preceding", "following", "row") })
+}
+
 // name returns an identifier or string without its quotes.
 func (t *token) name() string { return strings.Trim(t.text, "\"`[]'") }
 
@@ -102,6 +113,23 @@ func (t *token) items() [][]*token {
 		}
 	}
 	return items
+}
+
+// results returns the items of a subquery's select lists.
+func (t *token) results() (all [][]*token) {
+	start := -1
+	for i, next := range append(slices.Clip(t.inner), &token{}) {
+		switch {
+		case next.is("select"), next.is("distinct", "all") && i == start:
+			start = i + 1
+		case start < 0, next.is("from") && t.inner[i-1].is("distinct"):
+		case next.is(",", "") || next.startsClause() || next.is("window") && at(t.inner, i+2).is("as"):
+			if all, start = append(all, t.inner[start:i]), -1; next.is(",") {
+				start = i + 1
+			}
+		}
+	}
+	return all
 }
 
 func (t *token) isQuery() bool { return at(t.inner, 0).is("select", "values", "with") }
