@@ -62,6 +62,11 @@ func mixedArithmetic(i interpreter.InterpretableV2) (interpreter.InterpretableV2
 const maxExactDouble = 1 << 53
 
 func calculate(name string, a, b ref.Val) ref.Val {
+	if x, ok := a.(types.Double); ok {
+		if y, ok := b.(types.Double); ok { // either may be NaN
+			return types.Double(operations[name].fraction(float64(x), float64(y)))
+		}
+	}
 	x, y := numberOf(a), numberOf(b)
 	if x == nil || y == nil {
 		if adder, ok := a.(interface{ Add(ref.Val) ref.Val }); ok && name == operators.Add {
@@ -77,7 +82,7 @@ func calculate(name string, a, b ref.Val) ref.Val {
 		result := operations[name].fraction(fx, fy)
 		// A whole number that is written as 1.0 must not round a large integer.
 		rounds := max(math.Abs(fx), math.Abs(fy), math.Abs(result)) >= maxExactDouble
-		if !rounds || a.Type() == b.Type() || !x.IsInt() || !y.IsInt() || name == operators.Divide {
+		if !rounds || !x.IsInt() || !y.IsInt() || name == operators.Divide {
 			return types.Double(result)
 		} else if exact := calculateWhole(name, x, y, false); !types.IsError(exact) {
 			return exact

@@ -30,6 +30,7 @@ func TestArithmeticMixesNumbers(t *testing.T) {
 		"data.id + 0.5":                   "9.007199254740992e+15",
 		"data.hash - 1":                   "18446744073709551614",
 		"data.hash % 10":                  "5",
+		"0.0 / 0.0 * data.price != 1.0":   "true",
 		"data.name + 'b'":                 "ab",
 		"duration('3s') - duration('1s')": "2s",
 		"data.hash + 1":                   "integer overflow",
