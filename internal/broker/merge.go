@@ -198,9 +198,11 @@ func (m *Merge) readEntry(h *head, visit Visitor) (more bool, _ error) {
 	return true, nil
 }
 
-// skipsExpired counts a gap for each run of expired messages.
+// skipsExpired counts a gap for each run of expired messages. It spares tombstones, which open windows need.
 func (m *Merge) skipsExpired(r *entry.Record) bool {
-	if r.Time >= m.expiredBefore {
+	if r.Type == entry.Tombstone {
+		return false
+	} else if r.Time >= m.expiredBefore {
 		m.inGap = false
 		return false
 	}

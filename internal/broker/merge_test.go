@@ -118,3 +118,10 @@ func TestViewHoldsBothHalvesOfASplit(t *testing.T) {
 		}
 	}
 }
+
+func TestMergeKeepsExpiredTombstones(t *testing.T) {
+	m := &Merge{expiredBefore: 2}
+	if m.skipsExpired(&entry.Record{Type: entry.Tombstone, Time: 1}) {
+		t.Error("an open window would keep the rows of the deleted grain")
+	}
+}
