@@ -75,6 +75,8 @@ type feed struct {
 	subject string
 	// run, the feeder, returns when its context ends or an error occurs.
 	run func(ctx context.Context, b *broker.Broker, name string) error
+	// recovered, if set, reports whether a running feeder is past its last failure.
+	recovered func(context.Context) bool
 }
 
 // feeds returns the cluster's push subscriptions and sources by name.
@@ -82,11 +84,11 @@ func (g *Gateway) feeds(ctx context.Context) (map[string]feed, error) {
 	all := map[string]feed{}
 	pushed, err := g.broker.Pushed(ctx)
 	for _, s := range pushed {
-		all[s.Name] = feed{pushFeed, s.Name, g.push}
+		all[s.Name] = feed{pushFeed, s.Name, g.push, nil}
 	}
 	if c := g.opts.Connectors; c != nil {
 		for _, name := range c.Sources() {
-			all[name] = feed{sourceFeed, name, c.RunSource}
+			all[name] = feed{sourceFeed, name, c.RunSource, nil}
 		}
 	}
 	return all, err
@@ -101,7 +103,11 @@ func (g *Gateway) viewFeeds(ctx context.Context) (map[string]feed, error) {
 	views, err := g.broker.Views(ctx)
 	for _, d := range views {
 		run := func(ctx context.Context, _ *broker.Broker, _ string) error { return g.runView(ctx, d) }
-		all[fmt.Sprintf("view %s (%d)", d.Name, d.Id)] = feed{viewFeed, d.Name, run}
+		recovered := func(ctx context.Context) bool { // a statement may run for minutes before it fails again
+			state, err := g.broker.ViewState(ctx, d)
+			return err == nil && state.Error == ""
+		}
+		all[fmt.Sprintf("view %s (%d)", d.Name, d.Id)] = feed{viewFeed, d.Name, run, recovered}
 	}
 	return all, err
 }

@@ -3,6 +3,7 @@ package gateway
 import (
 	"context"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -18,6 +19,8 @@ const (
 	feedRecovery = 10 * time.Second
 	// feedOutage is how long retryable errors, such as those of a leader election, may last before they are reported.
 	feedOutage = 30 * time.Second
+	// maxFailingAttempt is how long an attempt may last within one outage. A view retries on its own for a minute.
+	maxFailingAttempt = 2 * time.Minute
 )
 
 // feedType is a metric label.
@@ -60,23 +63,39 @@ type feedHealth struct {
 	since    time.Time // of the first of consecutive failures
 }
 
-// attempt runs the feeder once. A healthy feeder never returns, so only time can show that it has recovered.
+// attempt runs the feeder once.
 func (h *feedHealth) attempt(ctx context.Context, b *broker.Broker, name string) error {
 	start := time.Now()
-	recovered := time.AfterFunc(feedRecovery, h.clear)
+	running, stop := context.WithCancel(ctx)
+	var watcher sync.WaitGroup
+	watcher.Go(func() { h.clearOnRecovery(running, feedRecovery) })
 	err := h.run(ctx, b, name)
-	recovered.Stop()
-	if ctx.Err() != nil {
-		return err
-	}
-	h.failures.Inc()
-	if h.since.IsZero() || time.Since(start) > 2*feedOutage {
-		h.since = time.Now()
-	}
-	if !transient(err) || time.Since(h.since) >= feedOutage {
-		h.board.Set(h.failing(err))
+	stop()
+	if watcher.Wait(); ctx.Err() == nil {
+		h.failed(err, start, time.Now())
 	}
 	return err
+}
+
+// clearOnRecovery relies on time unless the feed can tell, because a healthy feeder never returns.
+func (h *feedHealth) clearOnRecovery(ctx context.Context, interval time.Duration) {
+	for ctx.Err() == nil {
+		broker.SystemClock{}.Wait(ctx, nil, interval)
+		if ctx.Err() == nil && (h.recovered == nil || h.recovered(ctx)) {
+			h.clear()
+			return
+		}
+	}
+}
+
+func (h *feedHealth) failed(err error, start, now time.Time) {
+	h.failures.Inc()
+	if h.since.IsZero() || now.Sub(start) > maxFailingAttempt {
+		h.since = now
+	}
+	if !transient(err) || now.Sub(h.since) >= feedOutage {
+		h.board.Set(h.failing(err))
+	}
 }
 
 func (h *feedHealth) clear() { h.board.Clear(h.condition(), h.subject) }
