@@ -42,7 +42,7 @@ type pass struct {
 // maintain starts a pass when one is due, and takes its next step.
 func (l *leader) maintain(ctx context.Context) error {
 	p, forced, lost := l.pass, l.forced(l.Shard), l.lostAmong(l.Segments)
-	resumable := l.ErasedIntact() > l.ErasedThrough && !slices.Equal(lost, l.skipped)
+	resumable := l.ErasedIntact() > l.ErasedThrough && (!l.skippedKnown || !slices.Equal(lost, l.skipped))
 	switch {
 	case p == nil && forced == 0 && !resumable && !l.due(l.maintainedAt, l.cfg.RewriteInterval):
 		return nil
@@ -62,7 +62,7 @@ func (l *leader) maintain(ctx context.Context) error {
 		l.propose(l.DeferErasures(p.eraseThrough), func() {})
 		return nil
 	}
-	l.skipped = p.lost
+	l.skipped, l.skippedKnown = p.lost, true
 	if found, err := l.reorganize(ctx); found {
 		if err != nil && p.compaction == 0 && l.elapsed(l.maintainedAt, 2*l.cfg.RewriteInterval) {
 			l.pass, l.maintainedAt = nil, l.now()-l.cfg.RewriteInterval.Microseconds() // retention must go on

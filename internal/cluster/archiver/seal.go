@@ -31,6 +31,7 @@ type leader struct {
 	proposal               *proposal
 	pass                   *pass
 	skipped                []entry.Segment // were lost when a pass last finished its erasures
+	skippedKnown           bool            // a new leader does not know what deferred erasures wait for
 }
 
 func (s *sealer) step(ctx context.Context) (busy bool) {
