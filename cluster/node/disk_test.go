@@ -329,6 +329,14 @@ func TestFullDiskAdmitsWhatFreesSpace(t *testing.T) {
 		return s.Status.Leased == 0
 	})
 
+	// Consumers cannot use up what deletions and settings need.
+	c.leave(volumeReserve * 31 / 64)
+	wantErrorWith(t, errorOf(c.Nack(ctx, &pb.NackRequest{Subscription: "workers", Lease: 1, AckIds: []uint64{1}})),
+		"kept for deletions")
+	c.must(errorOf(c.DeleteSubscription(ctx, &pb.DeleteSubscriptionRequest{Subscription: "hook"})))
+	c.setPolicy(&retention.Policy{Kind: "note"})
+	c.delete("failed")
+
 	c.leave(volumeReserve / 4)
 	_, err = client.NewConsumer(c.conn, "workers", client.ConsumerOptions{GiveUp: 10 * time.Second}).
 		Pull(ctx, client.PullOptions{})

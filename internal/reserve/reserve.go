@@ -34,6 +34,30 @@ func Admits(write any) bool {
 	return false
 }
 
+// Withholds reports whether a write must leave the rest of a disk's reserve to deletions and settings. Consumers and
+// retries can write without end and free nothing, so they get only the first half.
+func Withholds(write any, free, reserve uint64) bool {
+	if free >= reserve/2 {
+		return false
+	}
+	switch w := write.(type) {
+	case *actors.Batch:
+		return slices.ContainsFunc(w.Events, consumes)
+	case *actors.Settle:
+		return w.Retry
+	}
+	return false
+}
+
+func consumes(e actors.Event) bool {
+	switch e.Message.(type) {
+	case *brokerv1.Claim, *brokerv1.Ack, *brokerv1.Nack, *brokerv1.Extend, *brokerv1.Release, *brokerv1.Forward,
+		*brokerv1.Postpone:
+		return true
+	}
+	return false
+}
+
 func addsData(e actors.Event) bool {
 	if kind := e.Kind.Name; !queue.IsKind(kind) && kind != retention.Kind.Name && kind != auth.Kind.Name {
 		return true

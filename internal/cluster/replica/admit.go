@@ -19,14 +19,30 @@ func (r *Replica) admit(write any) error {
 	case store.Exhausted():
 		return fmt.Errorf("%w on the disk of %s, and too little of the reserve is left even to acknowledge or "+
 			"delete; %s", routing.ErrDiskFull, r.cfg.DataDir, reserve.ExhaustedAdvice)
-	case !store.Full() && follower == 0, reserve.Admits(write):
+	case !store.Full() && follower == 0:
 		return nil
+	case reserve.Admits(write):
+		return r.admitToReserve(write, follower)
 	case store.Full():
 		return fmt.Errorf("%w on the disk of %s; %s", routing.ErrDiskFull, r.cfg.DataDir, reserve.Advice)
 	default:
 		return fmt.Errorf("%w on node %d, which shard %d needs for a quorum; %s", routing.ErrDiskFull, follower, r.Shard,
 			reserve.Advice)
 	}
+}
+
+// admitToReserve applies [reserve.Withholds] to this node's disk, and to that of a needed follower unless it is 0.
+func (r *Replica) admitToReserve(write any, follower uint64) error {
+	node := r.cfg.Node
+	if free, _, size := r.cfg.Store.Space(); !r.cfg.Store.Full() || !reserve.Withholds(write, free, size) {
+		load, _ := r.cfg.Directory.NodeLoad(follower)
+		if !reserve.Withholds(write, load.GetDiskFreeBytes(), load.GetDiskReserveBytes()) {
+			return nil
+		}
+		node = follower
+	}
+	return fmt.Errorf("%w on node %d, and the rest of the reserve is kept for deletions; enlarge the disk, or delete "+
+		"data or shorten retention and then run granary storage compact", routing.ErrDiskFull, node)
 }
 
 // idle says which of its own writes the state machine must put off.
