@@ -1,6 +1,7 @@
 package node
 
 import (
+	"fmt"
 	"io"
 	"math"
 	"os"
@@ -8,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"google.golang.org/grpc/codes"
@@ -17,9 +19,13 @@ import (
 	"github.com/granary-dev/granary/internal/archive"
 	"github.com/granary-dev/granary/internal/archive/layout"
 	"github.com/granary-dev/granary/internal/backup"
+	"github.com/granary-dev/granary/internal/broker"
+	"github.com/granary-dev/granary/internal/scan"
 	"github.com/granary-dev/granary/internal/segment"
 	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/entry"
+	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
+	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -93,6 +99,27 @@ func TestLostSegmentDefersOnlyItsOwnErasure(t *testing.T) {
 	}
 }
 
+func TestNewLeaderFinishesDeferredErasures(t *testing.T) {
+	c := newRetaining(t, 1, true, false)
+	c.sealed(func() { c.write("b", keptText) })
+	path := filepath.Join(c.urls[0], c.sealed(func() { c.write("a", erasedText) }).Name)
+	c.sealed(func() { c.write("b", "later") })
+	c.await("no log has the segment", func(n *Node) bool {
+		h, _ := n.engine.Get(1).History()
+		return h.Truncated >= h.Segments[len(h.Segments)-1].First
+	})
+	intact, err := os.ReadFile(path)
+	c.must(err)
+	c.must(os.Remove(path))
+	c.delete("a")
+	c.compact()
+	c.awaitStorage(1, 1)
+	c.kill(0)
+	c.must(os.WriteFile(path, intact, 0o600))
+	c.start(0)
+	c.awaitStorage(0, 0)
+}
+
 func TestUnreachableArchiveLosesNoSegment(t *testing.T) {
 	c := newRetaining(t, 1, true, false)
 	s := c.sealed(func() { c.write("a", keptText) })
@@ -107,6 +134,69 @@ func TestUnreachableArchiveLosesNoSegment(t *testing.T) {
 	namespace, _, _ := strings.Cut(s.Name, "/")
 	c.must(archive.PutBytes(t.Context(), archive.NewDir(vfs.Default, c.urls[0]), namespace+"/emptied", nil))
 	c.abandon(s.Name, true, codes.OK)
+}
+
+func TestAbandonSharedSegmentNeedsEveryMember(t *testing.T) {
+	c := newRetaining(t, 3, true, false)
+	c.sealed(func() { c.write("a", "1") })
+	lost := c.sealed(func() { c.write("a", "2") })
+	c.await("no log has the segment", func(n *Node) bool {
+		h, _ := n.engine.Get(1).History()
+		return h.Truncated >= lost.Last
+	})
+	c.kill(2)
+	c.must(os.Remove(filepath.Join(c.urls[0], lost.Name)))
+	c.abandon(lost.Name, true, codes.FailedPrecondition)
+	c.start(2)
+	c.settled(3)
+	c.abandon(lost.Name, true, codes.OK)
+}
+
+func TestReadersNoticeAnAbandonedSegment(t *testing.T) {
+	c := newTallies(t, 1)
+	c.sealed(func() { c.send("a", "early") })
+	lost := c.sealed(func() { c.send("b", "early", "late", "only") })
+	c.sealed(func() { c.send("c", "early", "late") })
+	c.must(os.Remove(filepath.Join(c.dirs[0], "segments", lost.Name)))
+	c.abandon(lost.Name, true, codes.OK)
+	c.upgrade()
+
+	for _, from := range []string{"note_events", "note_replies", "notes", "note_events WHERE key = 'early'",
+		"note_events WHERE key = 'late'", "note_events WHERE key = 'only'"} {
+		_, err := sqlv1.NewSQLServiceClient(c.conn).Query(t.Context(),
+			&sqlv1.QueryRequest{Sql: "SELECT count(*) FROM " + from})
+		wantErrorWith(t, err, "abandoned segment")
+	}
+	for _, keys := range []scan.KeyRange{scan.Prefix("e"), scan.Key("early")} {
+		for want, times := range map[string]scan.Interval{"a": {To: lost.MinTime}, "c": {From: lost.MaxTime + 1}} {
+			c.expectRows(scan.Request{Source: scan.Events, Name: "note", Keys: keys, Time: times}, nil, want, "early")
+		}
+	}
+
+	last, err := c.rebuild(t.Context(), 0, "", func(*granaryv1.RebuildKindResponse) {})
+	if wantErrorWith(t, err, "was abandoned"); last != nil {
+		t.Errorf("the rebuild began: %v", last)
+	}
+
+	h, _ := c.procs[0].node.engine.Get(1).History()
+	page, err := granaryv1.NewReplayServiceClient(c.conn).ReadRecords(t.Context(), &granaryv1.ReadRecordsRequest{
+		Kind: "note", Range: &granaryv1.JournalRange{Shard: 1, LastHash: math.MaxUint64, LastIndex: h.Sealed}})
+	if c.must(err); !page.Expired {
+		t.Error("a replay does not learn of the gap")
+	}
+
+	n := c.procs[0].node
+	b, start, read := broker.New(n.opts.Catalog, n.Router(), broker.SystemClock{}), []*brokerv1.Point{{}}, ""
+	merge := b.Merge(broker.Source{Kind: "note"}, 0, start, start) // the reader of views
+	_, err = merge.Read(t.Context(), func(_ *entry.Header, r *entry.Record, _ bool) (bool, error) {
+		if r.Type == entry.Input && r.Kind == "note" {
+			read += fmt.Sprint(string(r.Key), r.Seq, " ")
+		}
+		return true, nil
+	})
+	if c.must(err); read != "early1 early3 late2 " || merge.Gaps != 1 {
+		t.Errorf("a view reads %q and counts %d gaps", read, merge.Gaps)
+	}
 }
 
 func TestAbandonSegmentOfSplitShards(t *testing.T) {
@@ -185,6 +275,7 @@ func TestBackupWithALostSegment(t *testing.T) {
 	b := standaloneBank(t, t.TempDir(), ArchiveOptions{})
 	b.sealed(func() { b.transfer(0, bankRound) })
 	lost := b.sealed(func() { b.transfer(bankRound, bankRound) })
+	at := time.Now()
 	b.transfer(2*bankRound, bankRound)
 	b.must(os.Remove(filepath.Join(b.dirs[0], "segments", lost.Name)))
 	_, err := r.Create(ctx, b.source(), false)
@@ -196,15 +287,23 @@ func TestBackupWithALostSegment(t *testing.T) {
 	if b.must(err); !slices.Equal(m.Lost(), []string{lost.Name}) {
 		t.Errorf("the backup records %v as lost", m.Lost())
 	}
+	refusesReplay := func(m *backup.Manifest) {
+		t.Helper()
+		_, err := r.Restore(ctx, backup.RestoreOptions{Dir: t.TempDir(), Backup: m.ID, At: at})
+		wantErrorWith(t, err, "cannot replay up to")
+		wantErrorWith(t, r.History(ctx, m.Shards[0], func(*entry.Reader) error { return nil }), "has removed history")
+	}
+	refusesReplay(m)
 	restored := standaloneBank(t, b.restore(r, backup.RestoreOptions{}), ArchiveOptions{})
 	restored.abandon(lost.Name, true, codes.OK)
 	restored.stopAndVerify()
 
 	b.abandon(lost.Name, true, codes.OK)
 	b.compact()
-	if m := b.backUp(r); len(m.Lost()) > 0 {
+	if m = b.backUp(r); len(m.Lost()) > 0 {
 		t.Errorf("after the segment was abandoned, the backup lacks %v", m.Lost())
 	}
+	refusesReplay(m)
 	b.stopAndVerify()
 	restored = standaloneBank(t, b.restore(r, backup.RestoreOptions{}), ArchiveOptions{})
 	restored.transfer(3*bankRound, bankRound)

@@ -119,6 +119,12 @@ func (r *Rebuild) checkHistory(ctx context.Context) error {
 		if tail.Expired != 0 {
 			return Expired(r.Kind.Name, fmt.Sprintf("retention has removed records from shard %d", shard+1))
 		}
+		if err := r.Cluster.CheckGaps(ctx, scan.Request{Name: r.Kind.Name}, first); err != nil {
+			if answer.Of(err).Reason == answer.HistoryExpired {
+				return Expired(r.Kind.Name, fmt.Sprintf("a segment of shard %d was abandoned", shard+1))
+			}
+			return err
+		}
 	}
 	return nil
 }

@@ -155,11 +155,22 @@ func (c *Cluster) scanHistory(ctx context.Context, r *Request, yield func([]Row,
 		return
 	}
 	for from := uint64(0); ; {
-		var h *actors.History
+		var read *actors.Read
 		err := c.Read(ctx, hash, func(*answer.Refusal) *actors.Read {
-			h = &actors.History{Kind: kind, Key: r.Keys.From, From: from, Limit: 1000}
-			return &actors.Read{History: h}
+			read = &actors.Read{History: &actors.History{Kind: kind, Key: r.Keys.From, From: from, Limit: 1000}}
+			return read
 		})
+		if read == nil || err != nil && (answer.Of(err).Reason != answer.HistoryExpired || read.Oldest <= from) {
+			yield(nil, err)
+			return
+		}
+		h := read.History
+		if err != nil { // history continues after missing records
+			from, h = read.Oldest, &actors.History{More: true}
+		}
+		if len(h.Records) == 0 || from == 0 && h.Records[0].Seq > 1 {
+			err = c.CheckGaps(ctx, *r, hash)
+		}
 		var rows []Row
 		for i := 0; err == nil && i < len(h.Records); i++ {
 			record := &h.Records[i]

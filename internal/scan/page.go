@@ -128,6 +128,11 @@ func (p *page) full() bool { return p.done || p.rows.Len() >= pageRows || p.rows
 
 func (p *page) readJournal(ctx context.Context, store *persistence.Store, shard uint64) error {
 	c, filter := p.cursor, p.filter()
+	if c.Index == 0 { // to fail before any rows are sent
+		if err := p.checkGaps(store, shard); err != nil {
+			return err
+		}
+	}
 	for n := 0; n < pageReads && c.Index < c.End && p.read < pageReadBytes && !p.full(); n++ {
 		after := persistence.Place{Lineage: shard, Index: c.Index, Data: c.Data}
 		entries, end, err := store.ReadCommitted(ctx, shard, after, c.End, readBytes, filter)
@@ -144,7 +149,9 @@ func (p *page) readJournal(ctx context.Context, store *persistence.Store, shard 
 		}
 		c.Index, c.Data = end.Index, end.Data
 	}
-	p.done = p.done || c.Index >= c.End
+	if p.done = p.done || c.Index >= c.End; p.done { // a segment may have been abandoned meanwhile
+		return p.checkGaps(store, shard)
+	}
 	return nil
 }
 

@@ -96,7 +96,8 @@ func (a *Archiver) abandon(ctx context.Context, shard uint64, req *granaryv1.Aba
 		return &peerv1.ArchiveResponse{}, nil
 	}
 	s := h.Segments[i]
-	if err := a.ConfirmLost(ctx, s); err != nil {
+	// A member that cannot check a shared segment may still have its entries in the log.
+	if err := a.confirmLost(ctx, s, every); err != nil {
 		return &peerv1.ArchiveResponse{NotLost: oneLine(err)}, nil
 	}
 	response := &peerv1.ArchiveResponse{Abandoned: a.contents(ctx, h, s)}

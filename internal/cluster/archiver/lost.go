@@ -48,6 +48,15 @@ func (a *Archiver) lostAmong(segments []entry.Segment) (lost []entry.Segment) {
 // why the segment is not known to be lost. Any member may have a local segment, so all must respond; for a shared one,
 // most must have reached the archive.
 func (a *Archiver) ConfirmLost(ctx context.Context, s entry.Segment) error {
+	if layout.IsLocal(s.Name) {
+		return a.confirmLost(ctx, s, every)
+	}
+	return a.confirmLost(ctx, s, quorum)
+}
+
+// confirmLost is ConfirmLost, given which members must have found no intact copy.
+func (a *Archiver) confirmLost(ctx context.Context, s entry.Segment, enough func([]uint64, func(uint64) bool) bool,
+) error {
 	if len(a.census(ctx, []string{s.Name}).users[s.Name]) == 0 {
 		return errors.New("it has been replaced")
 	}
@@ -63,7 +72,7 @@ func (a *Archiver) ConfirmLost(ctx context.Context, s entry.Segment) error {
 		}
 		absent[node], found.corrupt = err == nil, found.corrupt || response.GetCorrupt()
 	}
-	if unsure != nil && (layout.IsLocal(s.Name) || !quorum(members, func(node uint64) bool { return absent[node] })) {
+	if unsure != nil && !enough(members, func(node uint64) bool { return absent[node] }) {
 		return unsure
 	}
 	a.mu.Lock()
