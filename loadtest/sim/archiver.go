@@ -2,8 +2,11 @@ package sim
 
 import (
 	"context"
+	"fmt"
 	"iter"
 	"log/slog"
+	"runtime"
+	"runtime/debug"
 	"testing/synctest"
 	"time"
 
@@ -63,7 +66,11 @@ func (n *node) spawn(fn func()) {
 	w := n.world
 	next, stop := iter.Pull(func(yield func(time.Duration) bool) {
 		defer func() {
-			if p := recover(); p != nil && p != (killed{}) {
+			switch p := recover(); p.(type) {
+			case nil, killed:
+			case runtime.Error: // iter.Pull would drop the coroutine's stack
+				panic(fmt.Sprintf("%v\n%s", p, debug.Stack()))
+			default:
 				panic(p)
 			}
 		}()

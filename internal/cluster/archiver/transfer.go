@@ -28,6 +28,8 @@ func (a *Archiver) Serve(ctx context.Context, from uint64, q *peerv1.ArchiveRequ
 		return a.hold(ctx, from, segment.Info{Name: q.Hold.Name, Size: q.Hold.Size, Checksum: q.Hold.Checksum})
 	case q.Read != nil:
 		return a.read(ctx, q.Read)
+	case (q.Check != nil || q.Abandon != nil) && len(a.members()) == 0:
+		return nil, errors.New("the node has not received the placement yet")
 	case q.Check != nil:
 		return a.check(ctx, segment.Info{Name: q.Check.Name, Size: q.Check.Size, Checksum: q.Check.Checksum})
 	case q.Abandon != nil:
