@@ -124,7 +124,7 @@ printf 'first\ngone\nlast\n' | granary topic publish t --key k
 touch restored && granary subscription resume s && granary subscription resume s
 until granary subscription ls -o json | grep '"lag":0,'; do sleep 0.2; done
 while (granary status || true) | grep paused; do sleep 0.2; done`),
-		"paused: HTTP 410 Gone", "resumed subscription s", "s is not paused", `"acked":3,"deadLettered":0}`)
+		"paused: HTTP 410 Gone", "resumed subscription s", "s is not paused", `"acked":3,"deadLettered":0,`)
 	if want := `"first""gone""gone""last"`; got.String() != want {
 		t.Errorf("got %s, want %s", &got, want)
 	}

@@ -235,6 +235,9 @@ func TestScanSelects(t *testing.T) {
 			}
 		}
 	}
+	// The node reads the policies in the background, which must not count as an activation.
+	policies := granaryv1.NewRetentionServiceClient(c.conn)
+	c.must(errorOf(policies.ListPolicies(t.Context(), &granaryv1.ListPoliciesRequest{})))
 	before := c.procs[0].node.Stats()
 	check()
 	if after := c.procs[0].node.Stats(); after.Activations != before.Activations || before.Passivations == 0 ||
