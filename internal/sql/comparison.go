@@ -88,7 +88,8 @@ func (c *collator) findAliases(tokens []*token) {
 		if last(value).is("as") {
 			value = value[:n-1]
 		}
-		_, taken := c.columns[alias]
+		known, taken := c.columns[alias]
+		taken = taken && known != "binary"
 		switch own, column := ownCollation(value), operandBefore(value); {
 		case own == "" && !taken && c.collationOf(column) == "binary" && !slices.ContainsFunc(value, (*token).compares):
 			c.columns[alias] = "binary" // a text column under another name

@@ -77,6 +77,8 @@ func TestOtherComparisonsKeepTheirCollation(t *testing.T) {
 		expect(t, builtin, in,
 			"SELECT count(*) FROM (SELECT key, key COLLATE nocase AS folded FROM account_charged) WHERE "+where, "1")
 	}
+	const cards = "(SELECT key AS card FROM account_charged)"
+	expect(t, builtin, in, "SELECT count(*) FROM "+cards+" a JOIN "+cards+" b ON a.card = b.card", "3")
 
 	m.requests = nil
 	expect(t, builtin, in, "SELECT seq FROM (SELECT seq, key AS card FROM account_charged) WHERE card = :a", "3")
