@@ -11,7 +11,9 @@ import (
 
 func TestJoiningNodeCannotConfirmALoss(t *testing.T) {
 	a := New(Config{Node: 4, Directory: directory.New(func() int64 { return 0 }),
-		Call: func(context.Context, uint64, *peerv1.ArchiveRequest) (*peerv1.ArchiveResponse, error) { return nil, nil }})
+		Call: func(context.Context, uint64, *peerv1.ArchiveRequest) (*peerv1.ArchiveResponse, error) {
+			return nil, nil
+		}})
 	for _, q := range []*peerv1.ArchiveRequest{{Check: &peerv1.SegmentObject{Name: object}}, {Abandon: &peerv1.Abandonment{}}} {
 		if _, err := a.Serve(t.Context(), 1, q); err == nil || !strings.Contains(err.Error(), "placement") {
 			t.Errorf("%v: got %v", q, err)
