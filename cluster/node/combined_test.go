@@ -194,7 +194,8 @@ func (c *combined) consumeAny() { c.consume([]string{"notes", "orders", "jobs"}[
 
 // consume drains a subscription, which must deliver exactly the unacknowledged messages.
 func (c *combined) consume(stream string) {
-	want, subscriptions := c.texts(stream, func(it item) bool { return !it.acked }), pb.NewSubscriptionServiceClient(c.conn)
+	want := c.texts(stream, func(it item) bool { return !it.acked })
+	subscriptions := pb.NewSubscriptionServiceClient(c.conn)
 	var got []string
 	for {
 		req, res := &pb.PullRequest{Subscription: stream, Json: stream == "notes"}, &pb.PullResponse{}

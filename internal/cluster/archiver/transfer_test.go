@@ -14,7 +14,8 @@ func TestJoiningNodeCannotConfirmALoss(t *testing.T) {
 		Call: func(context.Context, uint64, *peerv1.ArchiveRequest) (*peerv1.ArchiveResponse, error) {
 			return nil, nil
 		}})
-	for _, q := range []*peerv1.ArchiveRequest{{Check: &peerv1.SegmentObject{Name: object}}, {Abandon: &peerv1.Abandonment{}}} {
+	requests := []*peerv1.ArchiveRequest{{Check: &peerv1.SegmentObject{Name: object}}, {Abandon: &peerv1.Abandonment{}}}
+	for _, q := range requests {
 		if _, err := a.Serve(t.Context(), 1, q); err == nil || !strings.Contains(err.Error(), "placement") {
 			t.Errorf("%v: got %v", q, err)
 		}
