@@ -28,7 +28,6 @@ const methodConfig = `"methodConfig": [{
       {"service": "granary.messaging.v1.SubscriptionService", "method": "Ack"},
       {"service": "granary.messaging.v1.SubscriptionService", "method": "Extend"},
       {"service": "granary.messaging.v1.SubscriptionService", "method": "Release"},
-      {"service": "granary.messaging.v1.SubscriptionService", "method": "Resume"},
       {"service": "granary.sql.v1.SQLService", "method": "Query"},
       {"service": "granary.sql.v1.SQLService", "method": "ListTables"},
       {"service": "granary.sql.v1.ViewService", "method": "CreateView"},

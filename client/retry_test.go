@@ -18,6 +18,7 @@ var notIdempotent = []string{
 	"granary.messaging.v1.SubscriptionService.Seek",
 	"granary.messaging.v1.SubscriptionService.Pull",
 	"granary.messaging.v1.SubscriptionService.Nack",
+	"granary.messaging.v1.SubscriptionService.Resume",
 	"granary.sql.v1.ViewService.DeleteView",
 	"granary.sql.v1.ViewService.SkipViewRows",
 	"granary.v1.StorageService.AbandonSegment",
