@@ -1,6 +1,7 @@
 package gateway_test
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"math"
@@ -134,7 +135,7 @@ func TestTailReportsRemovedTopicMessages(t *testing.T) {
 		stream := orPanic(granaryv1.NewStreamServiceClient(n.conn).Subscribe(t.Context(), req))
 		for {
 			res, err := stream.Recv()
-			if err == io.EOF {
+			if errors.Is(err, io.EOF) {
 				return position, items, nil
 			} else if err != nil {
 				return position, items, err

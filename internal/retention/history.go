@@ -137,9 +137,9 @@ func (p *plan) filters(index uint64, r *entry.Record) bool {
 	if f.Drop == nil || !r.Type.Numbered() || r.Type == entry.Tombstone {
 		return false
 	}
-	name := string(persistence.AppendGrain(nil, r.Tenant, r.Kind, r.Key))
-	h, surveyed := p.histories[name]
-	_, deleted := p.erasures[name] // a removed topic frees its space before the erasure is due
+	name := persistence.AppendGrain(nil, r.Tenant, r.Kind, r.Key)
+	h, surveyed := p.histories[string(name)]
+	_, deleted := p.erasures[string(name)] // a removed topic frees its space before the erasure is due
 	latest := r.Seq >= h.last
 	if latest && p.afterLoss(index) && f.Tombstone != nil && f.Tombstone(r) {
 		return false
