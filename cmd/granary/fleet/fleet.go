@@ -13,7 +13,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -218,33 +217,4 @@ func (f *Fleet) signal(send func(*os.Process) error) {
 	for _, n := range f.nodes {
 		n.signal(send)
 	}
-}
-
-// freePorts finds addresses of this machine that are free for TCP and UDP. Somebody else may take one before it is used;
-// then the node says so.
-func freePorts(ctx context.Context, n int) (all []string, err error) {
-	var open []interface{ Close() error }
-	defer func() {
-		for _, o := range open {
-			err = errors.Join(err, o.Close())
-		}
-	}()
-	var lc net.ListenConfig
-	for end := time.Now().Add(5 * time.Second); len(all) < n; {
-		l, err := lc.Listen(ctx, "tcp", "127.0.0.1:0")
-		if err != nil {
-			return nil, err
-		}
-		open = append(open, l) // as long as it is, nobody is given it again
-		p, err := lc.ListenPacket(ctx, "udp", l.Addr().String())
-		if err != nil {
-			if time.Now().After(end) {
-				return nil, err
-			}
-			continue
-		}
-		open = append(open, p)
-		all = append(all, l.Addr().String())
-	}
-	return all, nil
 }
