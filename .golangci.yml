@@ -31,8 +31,8 @@ linters:
           files: ["**/client/**", "!$test"]
           allow:
             - github.com/granary-dev/granary/client
-            - github.com/granary-dev/granary/internal/certs
-            - github.com/granary-dev/granary/internal/excerpt
+            - github.com/granary-dev/granary/internal/base/certs
+            - github.com/granary-dev/granary/internal/base/excerpt
             - github.com/granary-dev/granary/proto
           deny:
             - {pkg: github.com/granary-dev/granary, desc: the client sees only proto}
@@ -41,8 +41,8 @@ linters:
           files: ["**/grains/**", "!$test"]
           allow:
             - github.com/granary-dev/granary/grains
-            - github.com/granary-dev/granary/internal/fraud
-            - github.com/granary-dev/granary/internal/recommend
+            - github.com/granary-dev/granary/internal/kinds/fraud
+            - github.com/granary-dev/granary/internal/kinds/recommend
             - github.com/granary-dev/granary/proto
           deny:
             - {pkg: github.com/granary-dev/granary, desc: "kinds see only grains and proto; effects go through the turn"}
@@ -51,8 +51,8 @@ linters:
           files: ["**/persistence/**", "!**/persistence/verify/**", "!$test"]
           allow:
             - github.com/granary-dev/granary/internal/archive$
-            - github.com/granary-dev/granary/internal/datadir
-            - github.com/granary-dev/granary/internal/fdlimit
+            - github.com/granary-dev/granary/internal/storage/datadir
+            - github.com/granary-dev/granary/internal/base/fdlimit
             - github.com/granary-dev/granary/internal/segment
             - github.com/granary-dev/granary/persistence
             - github.com/granary-dev/granary/proto
@@ -64,8 +64,8 @@ linters:
           allow:
             - github.com/granary-dev/granary/actors
             - github.com/granary-dev/granary/grains$
-            - github.com/granary-dev/granary/internal/clusterversion
-            - github.com/granary-dev/granary/internal/rerun
+            - github.com/granary-dev/granary/internal/base/clusterversion
+            - github.com/granary-dev/granary/internal/kinds/rerun
             - github.com/granary-dev/granary/persistence
             - github.com/granary-dev/granary/proto
           deny:
@@ -139,7 +139,7 @@ linters:
     presets: [std-error-handling]
     rules:
       # Only the pure packages are held to it; `go` statements in them are found by architecture_test.go.
-      - path-except: ^(actors|client/session|cluster/agreement|cluster/placement|cluster/replication|cluster/routing|cluster/transport/frame|gateway/session|gateway/subscription|grains|internal/broker/queue|internal/cluster/archiver|internal/cluster/directory|internal/cluster/leadership|internal/cluster/multiraft|internal/cluster/reconciler|internal/cluster/replica|internal/cluster/split|internal/cluster/tuning|internal/flow|internal/fraud|internal/recommend|internal/rerun|internal/retention|loadtest/judge|loadtest/workload|persistence/entry)/
+      - path-except: ^(actors|client/session|cluster/agreement|cluster/placement|cluster/replication|cluster/routing|cluster/transport/frame|gateway/session|gateway/subscription|grains|internal/kinds/queue|internal/cluster/archiver|internal/cluster/directory|internal/cluster/leadership|internal/cluster/multiraft|internal/cluster/reconciler|internal/cluster/replica|internal/cluster/split|internal/cluster/tuning|internal/cluster/flow|internal/kinds/fraud|internal/kinds/recommend|internal/kinds/rerun|internal/storage/retention|loadtest/judge|loadtest/workload|persistence/entry)/
         linters: [forbidigo]
       - path: _test\.go$
         linters: [forbidigo]

@@ -70,14 +70,14 @@ test-s3: ## Test the archive and backups against a local S3 server (needs curl a
 	PATH="$$PATH:$(CURDIR)/build/s3-tools/bin" $(go_test) -tags s3 -count=1 -run '^TestS3' ./e2e
 
 .PHONY: console
-console: console/node_modules ## Build the web console into internal/console/assets (needs npm)
+console: console/node_modules ## Build the web console into internal/api/console/assets (needs npm)
 	cd console && npm run --silent build
 
 .PHONY: check-console
 check-console: console/node_modules ## Lint and type-check the console, and check its assets (needs npm)
 	cd console && npm run --silent lint && npm run --silent typecheck
 	cd console && npm run --silent build -- --logLevel warn --outDir ../build/console/assets
-	@diff -rq build/console/assets internal/console/assets || { echo "the assets are stale; run make console"; exit 1; }
+	@diff -rq build/console/assets internal/api/console/assets || { echo "the assets are stale; run make console"; exit 1; }
 
 .PHONY: test-console
 test-console: console/node_modules ## Test the console of GRANARY_BINARY (a new build) in a browser (needs npm, chromium, curl)
@@ -104,7 +104,7 @@ test-dist: ## Build and test the archive and Debian package for this machine (ne
 
 .PHONY: compat
 compat: build/proto ## Test data directories, rolling upgrades and APIs against earlier releases (needs the git history)
-	$(go_test) -tags compat -count=1 -parallel=2 -v ./internal/compat
+	$(go_test) -tags compat -count=1 -parallel=2 -v ./internal/testkit/compat
 
 .PHONY: walkthrough
 walkthrough: ## Follow docs/kinds.md in an empty directory (downloads Go modules)
@@ -124,7 +124,7 @@ race_test = CGO_ENABLED=1 $(go_test) -race -timeout=60m $(if $(all_packages),$(1
 # To fit in CI, `make race` tests whole nodes, their network and the client, with one long test for each way that
 # replicas start, move and stop.
 race_packages := ./cluster/node ./gateway ./client ./cluster/membership ./cluster/transport ./internal/auth \
-  ./internal/cluster/admission ./internal/connector/...
+  ./internal/cluster/admission ./internal/broker/connector/...
 race_long := TestDrain TestHangingTurnOfADeposedLeader TestMend TestPublishWhileClosing TestReadWhileClosing TestSplitShard
 other_long = $(shell grep '^Test' scripts/long-tests.txt | grep -vx $(addprefix -e ,$(race_long)) | paste -sd '|' -)
 

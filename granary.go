@@ -24,11 +24,11 @@ import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/archive/location"
 	"github.com/granary-dev/granary/internal/auth"
-	"github.com/granary-dev/granary/internal/broker/queue"
-	"github.com/granary-dev/granary/internal/connector"
-	"github.com/granary-dev/granary/internal/importlog"
-	"github.com/granary-dev/granary/internal/resources"
-	"github.com/granary-dev/granary/internal/retention"
+	"github.com/granary-dev/granary/internal/base/resources"
+	"github.com/granary-dev/granary/internal/broker/connector"
+	"github.com/granary-dev/granary/internal/kinds/importlog"
+	"github.com/granary-dev/granary/internal/kinds/queue"
+	"github.com/granary-dev/granary/internal/storage/retention"
 	"github.com/granary-dev/granary/persistence/verify"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/granary-dev/granary/cluster/node"
 	"github.com/granary-dev/granary/cmd/granary/commands"
-	"github.com/granary-dev/granary/internal/tracing"
+	"github.com/granary-dev/granary/internal/cluster/tracing"
 )
 
 // serveTraced starts a node, and installs the tracing hooks only if a collector is configured.

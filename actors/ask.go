@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/anypb"
 
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/rerun"
+	"github.com/granary-dev/granary/internal/kinds/rerun"
 	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/entry"
 )

@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"fmt"
 
-	"github.com/granary-dev/granary/internal/clusterversion"
-	"github.com/granary-dev/granary/internal/rerun"
+	"github.com/granary-dev/granary/internal/base/clusterversion"
+	"github.com/granary-dev/granary/internal/kinds/rerun"
 )
 
 // maxCatchUp is how many newer records a shard applies to a rebuilt state. That many also end a call, during which

@@ -2,7 +2,7 @@ package actors
 
 import (
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/clusterversion"
+	"github.com/granary-dev/granary/internal/base/clusterversion"
 	"github.com/granary-dev/granary/persistence/entry"
 )
 

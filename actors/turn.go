@@ -7,8 +7,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/clusterversion"
-	"github.com/granary-dev/granary/internal/rerun"
+	"github.com/granary-dev/granary/internal/base/clusterversion"
+	"github.com/granary-dev/granary/internal/kinds/rerun"
 	"github.com/granary-dev/granary/persistence/entry"
 )
 

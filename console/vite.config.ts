@@ -9,7 +9,7 @@ export default defineConfig(({ command }) => ({
   plugins: [svelte()],
   server: { proxy: { '/granary.': node, '/v1/': node } },
   build: {
-    outDir: '../internal/console/assets',
+    outDir: '../internal/api/console/assets',
     emptyOutDir: true,
     target: ['chrome123', 'firefox124', 'safari17.5'],
     modulePreload: false,

@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
-	"github.com/granary-dev/granary/internal/certs"
+	"github.com/granary-dev/granary/internal/base/certs"
 )
 
 // startKafka starts a broker with TLS, and a node that copies In to the topic t, and that to Out.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/granary-dev/granary/internal/fraud/feature"
+	"github.com/granary-dev/granary/internal/kinds/fraud/feature"
 )
 
 const sqlPage = "docs/sql.md"

@@ -14,7 +14,7 @@ import (
 	"github.com/granary-dev/granary/gateway/intake"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/auth"
-	"github.com/granary-dev/granary/internal/importlog"
+	"github.com/granary-dev/granary/internal/kinds/importlog"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 

@@ -15,7 +15,7 @@ import (
 
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/intake"
-	"github.com/granary-dev/granary/internal/excerpt"
+	"github.com/granary-dev/granary/internal/base/excerpt"
 )
 
 // canonicalContentType reduces Content-Type to the bare media type. Connect selects a codec by the whole header, and

@@ -11,9 +11,9 @@ import (
 
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/base/problem"
 	"github.com/granary-dev/granary/internal/broker"
-	"github.com/granary-dev/granary/internal/broker/queue"
-	"github.com/granary-dev/granary/internal/problem"
+	"github.com/granary-dev/granary/internal/kinds/queue"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
 

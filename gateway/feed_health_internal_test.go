@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/internal/problem"
+	"github.com/granary-dev/granary/internal/base/problem"
 )
 
 func TestSlowlyFailingViewStaysReported(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/intake"
-	"github.com/granary-dev/granary/internal/flow"
+	"github.com/granary-dev/granary/internal/cluster/flow"
 )
 
 const (

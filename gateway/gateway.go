@@ -48,9 +48,9 @@ import (
 	"github.com/granary-dev/granary/gateway/session"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/broker"
-	"github.com/granary-dev/granary/internal/flow"
-	"github.com/granary-dev/granary/internal/scan"
-	"github.com/granary-dev/granary/internal/view"
+	"github.com/granary-dev/granary/internal/cluster/flow"
+	"github.com/granary-dev/granary/internal/query/scan"
+	"github.com/granary-dev/granary/internal/query/view"
 )
 
 // Options of a gateway.

@@ -11,8 +11,8 @@ import (
 	"github.com/granary-dev/granary/gateway/intake"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/auth"
-	"github.com/granary-dev/granary/internal/broker/queue"
-	"github.com/granary-dev/granary/internal/retention"
+	"github.com/granary-dev/granary/internal/kinds/queue"
+	"github.com/granary-dev/granary/internal/storage/retention"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/granary-dev/granary/internal/excerpt"
+	"github.com/granary-dev/granary/internal/base/excerpt"
 )
 
 // Limit is one of the [Limits] as an operator sees it.

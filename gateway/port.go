@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/granary-dev/granary/internal/fdlimit"
+	"github.com/granary-dev/granary/internal/base/fdlimit"
 )
 
 // preface is what every HTTP/2 connection opens with (RFC 9113, 3.4). No request of HTTP/1.1 can begin like that.

@@ -22,7 +22,7 @@ import (
 
 	"github.com/granary-dev/granary/client"
 	"github.com/granary-dev/granary/gateway"
-	"github.com/granary-dev/granary/internal/certs"
+	"github.com/granary-dev/granary/internal/base/certs"
 	"github.com/granary-dev/granary/internal/nodetls"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )

@@ -13,7 +13,7 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/lru"
+	"github.com/granary-dev/granary/internal/base/lru"
 )
 
 // Bounds of the state cache, in bytes.

@@ -12,8 +12,8 @@ import (
 
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/recompute"
-	"github.com/granary-dev/granary/internal/rerun"
+	"github.com/granary-dev/granary/internal/kinds/rerun"
+	"github.com/granary-dev/granary/internal/query/rebuild"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -38,7 +38,7 @@ func (g *Gateway) rebuildKind(req *v1.RebuildKindRequest, s grpc.ServerStream) (
 			Message: "this node is running too many rebuilds; one whose handler hangs counts until the node restarts"}
 	}
 	var progress atomic.Pointer[v1.RebuildKindResponse]
-	rebuild := &recompute.Rebuild{Cluster: g.scanner, Kind: kind,
+	rebuild := &rebuild.Rebuild{Cluster: g.scanner, Kind: kind,
 		Report: func(p *v1.RebuildKindResponse) { progress.Store(proto.CloneOf(p)) }}
 	done := make(chan error, 1)
 	go func() { // a handler that hangs must not keep the node from stopping
@@ -90,7 +90,7 @@ func (g *Gateway) rebuildable(ctx context.Context, name string) (*grains.Definit
 	policies, err := g.listPolicies(ctx, &v1.ListPoliciesRequest{})
 	for _, p := range policies.GetPolicies() {
 		if p.GetKind() == name && p.GetLatestPerKey() {
-			return nil, recompute.Expired(name, "its retention policy keeps only the latest records")
+			return nil, rebuild.Expired(name, "its retention policy keeps only the latest records")
 		}
 	}
 	return newest, err

@@ -30,11 +30,11 @@ import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/catalog"
 	"github.com/granary-dev/granary/internal/auth"
-	"github.com/granary-dev/granary/internal/broker/queue"
-	"github.com/granary-dev/granary/internal/certs"
-	"github.com/granary-dev/granary/internal/importlog"
+	"github.com/granary-dev/granary/internal/base/certs"
+	"github.com/granary-dev/granary/internal/kinds/importlog"
+	"github.com/granary-dev/granary/internal/kinds/queue"
 	"github.com/granary-dev/granary/internal/nodetls"
-	"github.com/granary-dev/granary/internal/retention"
+	"github.com/granary-dev/granary/internal/storage/retention"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 

@@ -14,7 +14,7 @@ import (
 
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/auth"
-	"github.com/granary-dev/granary/internal/sql"
+	"github.com/granary-dev/granary/internal/query/sql"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 )
 

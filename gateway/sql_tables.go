@@ -11,8 +11,8 @@ import (
 
 	"github.com/granary-dev/granary/internal/auth"
 	"github.com/granary-dev/granary/internal/broker"
-	"github.com/granary-dev/granary/internal/scan"
-	"github.com/granary-dev/granary/internal/sql"
+	"github.com/granary-dev/granary/internal/query/scan"
+	"github.com/granary-dev/granary/internal/query/sql"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"

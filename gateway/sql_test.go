@@ -15,8 +15,8 @@ import (
 
 	"github.com/granary-dev/granary/gateway"
 	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/internal/sql"
-	"github.com/granary-dev/granary/internal/sqlvalue"
+	"github.com/granary-dev/granary/internal/base/sqlvalue"
+	"github.com/granary-dev/granary/internal/query/sql"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"

@@ -10,8 +10,8 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/intake"
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/retention"
-	"github.com/granary-dev/granary/internal/scan"
+	"github.com/granary-dev/granary/internal/query/scan"
+	"github.com/granary-dev/granary/internal/storage/retention"
 )
 
 // retryStarting is the retry delay that a starting node suggests.

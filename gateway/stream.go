@@ -16,7 +16,7 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/intake"
 	"github.com/granary-dev/granary/gateway/session"
-	"github.com/granary-dev/granary/internal/flow"
+	"github.com/granary-dev/granary/internal/cluster/flow"
 )
 
 // stream drives the session of one PublishStream.

@@ -23,7 +23,7 @@ import (
 	"github.com/granary-dev/granary/gateway/overview"
 	"github.com/granary-dev/granary/gateway/subscription"
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/clusterversion"
+	"github.com/granary-dev/granary/internal/base/clusterversion"
 	"github.com/granary-dev/granary/persistence/entry"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )

@@ -10,9 +10,9 @@ import (
 
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/auth"
-	"github.com/granary-dev/granary/internal/clusterversion"
-	"github.com/granary-dev/granary/internal/sql"
-	"github.com/granary-dev/granary/internal/view"
+	"github.com/granary-dev/granary/internal/base/clusterversion"
+	"github.com/granary-dev/granary/internal/query/sql"
+	"github.com/granary-dev/granary/internal/query/view"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 	viewv1 "github.com/granary-dev/granary/proto/granary/view/v1"
 )

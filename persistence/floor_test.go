@@ -13,7 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"go.etcd.io/raft/v3"
 
-	"github.com/granary-dev/granary/internal/datadir"
+	"github.com/granary-dev/granary/internal/storage/datadir"
 	"github.com/granary-dev/granary/persistence/entry"
 )
 

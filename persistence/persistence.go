@@ -18,8 +18,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable/block"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/granary-dev/granary/internal/datadir"
-	"github.com/granary-dev/granary/internal/fdlimit"
+	"github.com/granary-dev/granary/internal/base/fdlimit"
+	"github.com/granary-dev/granary/internal/storage/datadir"
 	"github.com/granary-dev/granary/persistence/entry"
 )
 

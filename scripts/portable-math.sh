@@ -2,7 +2,7 @@
 # Fails if a kind could compute different results on different CPUs. It reads the arm64 assembly, where the compiler
 # fuses x*y + z. Arguments are package patterns; the default is all built-in kinds.
 set -eu
-[ $# -gt 0 ] || set -- ./grains/... ./internal/fraud/... ./internal/recommend
+[ $# -gt 0 ] || set -- ./grains/... ./internal/kinds/fraud/... ./internal/kinds/recommend
 
 assembly=$(mktemp)
 trap 'rm -f "$assembly"' EXIT

@@ -37,7 +37,7 @@ import (
 	"google.golang.org/protobuf/types/known/structpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/granary-dev/granary/internal/excerpt"
+	"github.com/granary-dev/granary/internal/base/excerpt"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 

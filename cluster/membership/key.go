@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/granary-dev/granary/internal/certs"
+	"github.com/granary-dev/granary/internal/base/certs"
 )
 
 const (

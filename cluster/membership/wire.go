@@ -11,7 +11,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"github.com/granary-dev/granary/internal/fdlimit"
+	"github.com/granary-dev/granary/internal/base/fdlimit"
 )
 
 // maxStreams bounds the connections that others have open here. Each lasts for pace.stream at most.

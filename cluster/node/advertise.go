@@ -3,7 +3,7 @@ package node
 import (
 	"cmp"
 
-	"github.com/granary-dev/granary/internal/netaddr"
+	"github.com/granary-dev/granary/internal/base/netaddr"
 )
 
 // advertised returns the address that the node announces for a port: the configured one, or else the bound one, and

@@ -5,8 +5,8 @@ import (
 
 	"github.com/granary-dev/granary/internal/archive"
 	"github.com/granary-dev/granary/internal/archive/layout"
+	"github.com/granary-dev/granary/internal/base/clusterversion"
 	"github.com/granary-dev/granary/internal/cluster/archiver"
-	"github.com/granary-dev/granary/internal/clusterversion"
 )
 
 // ArchiveOptions say where and when history is sealed. By default, segments stay in the data directory.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/cluster/placement"
+	"github.com/granary-dev/granary/internal/base/clusterversion"
 	"github.com/granary-dev/granary/internal/cluster/admin"
 	"github.com/granary-dev/granary/internal/cluster/bootstrap"
 	"github.com/granary-dev/granary/internal/cluster/controller"
@@ -13,7 +14,6 @@ import (
 	"github.com/granary-dev/granary/internal/cluster/peer"
 	"github.com/granary-dev/granary/internal/cluster/tasks"
 	"github.com/granary-dev/granary/internal/cluster/versions"
-	"github.com/granary-dev/granary/internal/clusterversion"
 )
 
 // See [controller.Config]. Tests shorten these.

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/granary-dev/granary/internal/broker"
-	"github.com/granary-dev/granary/internal/retention"
+	"github.com/granary-dev/granary/internal/storage/retention"
 	"github.com/granary-dev/granary/persistence/entry"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
 	messagingv1 "github.com/granary-dev/granary/proto/granary/messaging/v1"

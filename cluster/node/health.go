@@ -8,10 +8,10 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing"
+	"github.com/granary-dev/granary/internal/base/problem"
 	"github.com/granary-dev/granary/internal/cluster/replica"
+	"github.com/granary-dev/granary/internal/cluster/reserve"
 	"github.com/granary-dev/granary/internal/cluster/tasks"
-	"github.com/granary-dev/granary/internal/problem"
-	"github.com/granary-dev/granary/internal/reserve"
 )
 
 // Ready returns why the node should receive no traffic, or nil. A node is ready while it reaches the leader of at

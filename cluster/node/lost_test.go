@@ -20,7 +20,7 @@ import (
 	"github.com/granary-dev/granary/internal/archive/layout"
 	"github.com/granary-dev/granary/internal/backup"
 	"github.com/granary-dev/granary/internal/broker"
-	"github.com/granary-dev/granary/internal/scan"
+	"github.com/granary-dev/granary/internal/query/scan"
 	"github.com/granary-dev/granary/internal/segment"
 	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/entry"

@@ -19,6 +19,7 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/agreement"
 	"github.com/granary-dev/granary/gateway"
+	"github.com/granary-dev/granary/internal/base/clusterversion"
 	"github.com/granary-dev/granary/internal/cluster/admin"
 	"github.com/granary-dev/granary/internal/cluster/admission"
 	"github.com/granary-dev/granary/internal/cluster/bootstrap"
@@ -28,7 +29,6 @@ import (
 	"github.com/granary-dev/granary/internal/cluster/replica"
 	"github.com/granary-dev/granary/internal/cluster/tasks"
 	"github.com/granary-dev/granary/internal/cluster/tuner"
-	"github.com/granary-dev/granary/internal/clusterversion"
 	"github.com/granary-dev/granary/persistence"
 )
 

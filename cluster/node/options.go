@@ -13,11 +13,11 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/membership"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/base/clusterclock"
+	"github.com/granary-dev/granary/internal/base/resources"
 	"github.com/granary-dev/granary/internal/cluster/bootstrap"
 	"github.com/granary-dev/granary/internal/cluster/peer"
 	"github.com/granary-dev/granary/internal/cluster/tuning"
-	"github.com/granary-dev/granary/internal/clusterclock"
-	"github.com/granary-dev/granary/internal/resources"
 	"github.com/granary-dev/granary/persistence"
 )
 

@@ -19,9 +19,9 @@ import (
 
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway"
+	"github.com/granary-dev/granary/internal/base/fdlimit"
 	"github.com/granary-dev/granary/internal/cluster/admin"
 	"github.com/granary-dev/granary/internal/cluster/exporter"
-	"github.com/granary-dev/granary/internal/fdlimit"
 )
 
 // For this long after the port opens, API calls wait for the node instead of failing, so that they survive a restart by

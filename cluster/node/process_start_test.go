@@ -11,7 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/granary-dev/granary/grains/catalog"
-	"github.com/granary-dev/granary/internal/netaddr"
+	"github.com/granary-dev/granary/internal/base/netaddr"
 )
 
 func loopbackProcess() ProcessOptions {

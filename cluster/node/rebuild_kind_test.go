@@ -19,9 +19,9 @@ import (
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/cluster/routing/remote"
 	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/internal/recompute"
-	"github.com/granary-dev/granary/internal/retention"
-	"github.com/granary-dev/granary/internal/scan"
+	"github.com/granary-dev/granary/internal/query/rebuild"
+	"github.com/granary-dev/granary/internal/query/scan"
+	"github.com/granary-dev/granary/internal/storage/retention"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -40,7 +40,7 @@ func (c *tallies) upgrade() {
 func (c *tallies) rebuild(ctx context.Context, memory int64, resume string, during func(*granaryv1.RebuildKindResponse),
 ) (last *granaryv1.RebuildKindResponse, _ error) {
 	kind, _ := c.options(0).Catalog.Kind("note")
-	r := &recompute.Rebuild{Cluster: c.scanner(), Kind: kind, Memory: memory,
+	r := &rebuild.Rebuild{Cluster: c.scanner(), Kind: kind, Memory: memory,
 		Report: func(p *granaryv1.RebuildKindResponse) {
 			last = proto.CloneOf(p)
 			during(last)
@@ -194,7 +194,7 @@ func TestRebuildKindContinuesAfterAHugeState(t *testing.T) {
 	c.upgrade()
 	kind, _ := c.options(0).Catalog.Kind("note")
 	var p *granaryv1.RebuildKindResponse
-	r := &recompute.Rebuild{Cluster: c.scanner(), Kind: kind,
+	r := &rebuild.Rebuild{Cluster: c.scanner(), Kind: kind,
 		Report: func(last *granaryv1.RebuildKindResponse) { p = proto.CloneOf(last) }}
 	r.Cluster.Router = limitedRouter{r.Cluster.Router}
 	c.must(r.Run(t.Context(), ""))

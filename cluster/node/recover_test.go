@@ -9,16 +9,16 @@ import (
 
 	"github.com/granary-dev/granary/grains/catalog"
 	"github.com/granary-dev/granary/internal/backup"
-	"github.com/granary-dev/granary/internal/rebuild"
+	"github.com/granary-dev/granary/internal/backup/offline"
 	"github.com/granary-dev/granary/persistence"
 )
 
 // recoverDirectory interrupts a recovery once and repeats it. It returns the first plan.
-func (c *three) recoverDirectory(dir string, others ...string) *rebuild.Plan {
+func (c *three) recoverDirectory(dir string, others ...string) *offline.Plan {
 	c.t.Helper()
 	ctx, interrupt := context.WithCancel(c.t.Context())
 	defer interrupt()
-	first, err := rebuild.Inspect(ctx, dir, others...)
+	first, err := offline.Inspect(ctx, dir, others...)
 	c.must(err)
 	steps := 0
 	wantErrorWith(c.t, first.Apply(ctx, func(uint64) {
@@ -30,16 +30,16 @@ func (c *three) recoverDirectory(dir string, others ...string) *rebuild.Plan {
 	_, err = Start(c.t.Context(), Options{DataDir: dir, Catalog: catalog.Builtin()})
 	wantErrorWith(c.t, err, "recover has not finished")
 	for _, other := range others {
-		_, err = rebuild.Inspect(c.t.Context(), other, dir)
+		_, err = offline.Inspect(c.t.Context(), other, dir)
 		wantErrorWith(c.t, err, "partly recovered")
 	}
 
-	plan, err := rebuild.Inspect(c.t.Context(), dir, others...)
+	plan, err := offline.Inspect(c.t.Context(), dir, others...)
 	c.must(err)
 	c.must(plan.Apply(c.t.Context(), func(uint64) {}))
 	c.must(plan.Close())
 	for _, other := range others {
-		_, err = rebuild.Inspect(c.t.Context(), other)
+		_, err = offline.Inspect(c.t.Context(), other)
 		wantErrorWith(c.t, err, "already recovered")
 	}
 	return first

@@ -14,8 +14,8 @@ import (
 
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/retention"
-	"github.com/granary-dev/granary/internal/scan"
+	"github.com/granary-dev/granary/internal/query/scan"
+	"github.com/granary-dev/granary/internal/storage/retention"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )

@@ -11,7 +11,7 @@ import (
 	"github.com/granary-dev/granary/cluster/transport"
 	"github.com/granary-dev/granary/gateway/overview"
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/legacykinds"
+	"github.com/granary-dev/granary/internal/kinds/legacy"
 	peerv1 "github.com/granary-dev/granary/proto/granary/peer/v1"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
@@ -91,7 +91,7 @@ func TestKindVersionWaitsForEveryMember(t *testing.T) {
 	check("v1 counts 2")
 	says(t, fmt.Sprint(publishAdded()), "becomes active when every node has it")
 	says(t, healthOf(c.procs[0].node).Sentence, "inactive until every node is upgraded: added version 1, probe version 2")
-	var inferred legacykinds.Versions
+	var inferred legacy.Versions
 	inferred.Ask(t.Context(), []string{c.procs[0].Addr()}, insecure.NewCredentials())
 	if kinds := versionedCatalog(t, 2).Kinds(); inferred.Version(kinds[0]) != 0 || inferred.Version(kinds[1]) != 1 {
 		t.Error("the kind list shows versions that are not active")

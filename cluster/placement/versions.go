@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/granary-dev/granary/internal/clusterversion"
+	"github.com/granary-dev/granary/internal/base/clusterversion"
 	metav1 "github.com/granary-dev/granary/proto/granary/meta/v1"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/granary-dev/granary/internal/clusterclock"
+	"github.com/granary-dev/granary/internal/base/clusterclock"
 	peerv1 "github.com/granary-dev/granary/proto/granary/peer/v1"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/granary-dev/granary/internal/flow"
+	"github.com/granary-dev/granary/internal/cluster/flow"
 )
 
 func TestWarningsKeepTheClusterHealthy(t *testing.T) {

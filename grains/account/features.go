@@ -3,8 +3,8 @@ package account
 import (
 	"slices"
 
-	"github.com/granary-dev/granary/internal/fraud"
-	"github.com/granary-dev/granary/internal/fraud/feature"
+	"github.com/granary-dev/granary/internal/kinds/fraud"
+	"github.com/granary-dev/granary/internal/kinds/fraud/feature"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 )
 

@@ -4,8 +4,8 @@ import (
 	"sort"
 
 	"github.com/granary-dev/granary/grains/window"
-	"github.com/granary-dev/granary/internal/fraud"
-	"github.com/granary-dev/granary/internal/fraud/feature"
+	"github.com/granary-dev/granary/internal/kinds/fraud"
+	"github.com/granary-dev/granary/internal/kinds/fraud/feature"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 	merchantv1 "github.com/granary-dev/granary/proto/granary/merchant/v1"
 )

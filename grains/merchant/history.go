@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"slices"
 
-	"github.com/granary-dev/granary/internal/fraud"
-	"github.com/granary-dev/granary/internal/fraud/feature"
+	"github.com/granary-dev/granary/internal/kinds/fraud"
+	"github.com/granary-dev/granary/internal/kinds/fraud/feature"
 	merchantv1 "github.com/granary-dev/granary/proto/granary/merchant/v1"
 )
 

@@ -6,8 +6,8 @@ import (
 
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/window"
-	"github.com/granary-dev/granary/internal/fraud"
-	"github.com/granary-dev/granary/internal/fraud/feature"
+	"github.com/granary-dev/granary/internal/kinds/fraud"
+	"github.com/granary-dev/granary/internal/kinds/fraud/feature"
 	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
 	merchantv1 "github.com/granary-dev/granary/proto/granary/merchant/v1"
 )

@@ -7,7 +7,7 @@ package merchant
 import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/window"
-	"github.com/granary-dev/granary/internal/fraud"
+	"github.com/granary-dev/granary/internal/kinds/fraud"
 	merchantv1 "github.com/granary-dev/granary/proto/granary/merchant/v1"
 )
 

@@ -10,7 +10,7 @@ package product
 import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/window"
-	"github.com/granary-dev/granary/internal/recommend"
+	"github.com/granary-dev/granary/internal/kinds/recommend"
 	productv1 "github.com/granary-dev/granary/proto/granary/product/v1"
 )
 

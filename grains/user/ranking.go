@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"github.com/granary-dev/granary/grains/portable"
-	"github.com/granary-dev/granary/internal/recommend"
+	"github.com/granary-dev/granary/internal/kinds/recommend"
 	productv1 "github.com/granary-dev/granary/proto/granary/product/v1"
 	userv1 "github.com/granary-dev/granary/proto/granary/user/v1"
 )

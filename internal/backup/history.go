@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/granary-dev/granary/internal/clusterversion"
+	"github.com/granary-dev/granary/internal/base/clusterversion"
 	"github.com/granary-dev/granary/internal/segment"
 	"github.com/granary-dev/granary/persistence/entry"
 )

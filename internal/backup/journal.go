@@ -8,7 +8,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/granary-dev/granary/internal/rebuild"
+	"github.com/granary-dev/granary/internal/backup/offline"
 	"github.com/granary-dev/granary/internal/segment"
 	"github.com/granary-dev/granary/persistence/entry"
 )
@@ -102,12 +102,12 @@ func (p *replay) entries(ctx context.Context, shard uint64, fn func(*entry.Reade
 func (r *Repository) entriesAfter(ctx context.Context, s *Shard, from Place, intactUntil int64,
 	fn func(*entry.Reader) error,
 ) error {
-	chain := rebuild.Chain(from.Data)
+	chain := offline.Chain(from.Data)
 	err := r.scan(ctx, s, from.Index, func(e segment.Entry) error {
 		typ := raftpb.EntryType(e.Type)
 		r, err := chain.Next(&raftpb.Entry{Index: &e.Index, Term: &e.Term, Type: &typ, Data: e.Data})
 		switch {
-		case rebuild.MarksLoss(typ, e.Data): // other shards may depend on the lost entries
+		case offline.MarksLoss(typ, e.Data): // other shards may depend on the lost entries
 			return fmt.Errorf("%w before index %d", errHistoryGone, e.Index)
 		case r == nil:
 			return err

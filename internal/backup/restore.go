@@ -15,10 +15,10 @@ import (
 
 	"github.com/granary-dev/granary/internal/archive"
 	"github.com/granary-dev/granary/internal/archive/layout"
-	"github.com/granary-dev/granary/internal/clusterversion"
-	"github.com/granary-dev/granary/internal/datadir"
-	"github.com/granary-dev/granary/internal/rebuild"
+	"github.com/granary-dev/granary/internal/backup/offline"
+	"github.com/granary-dev/granary/internal/base/clusterversion"
 	"github.com/granary-dev/granary/internal/segment"
+	"github.com/granary-dev/granary/internal/storage/datadir"
 	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/entry"
 )
@@ -65,7 +65,7 @@ func (r *Repository) Restore(ctx context.Context, o RestoreOptions) (*Restored, 
 		return nil, err
 	}
 	store, err := persistence.Open(persistence.Options{Dir: o.Dir, Shards: p.target.initialShards(),
-		StoreID: rebuild.NewStoreID()})
+		StoreID: offline.NewStoreID()})
 	if err != nil {
 		return nil, err
 	}
@@ -241,7 +241,7 @@ func (w *restoration) run(ctx context.Context, ends cut) (lastRecord int64, err 
 		w.advance(1, 0)
 	}
 	w.begin("finding undelivered sends", 0)
-	return lastRecord, rebuild.Finish(ctx, w.store, shards, w.store.Identity().StoreID)
+	return lastRecord, offline.Finish(ctx, w.store, shards, w.store.Identity().StoreID)
 }
 
 func (w *restoration) load(ctx context.Context, s *Shard) error {
@@ -292,7 +292,7 @@ func (w *restoration) apply(ctx context.Context, x persistence.Rebuild, end entr
 			keep = int(end.Ordinal)
 		}
 		if keep > 0 {
-			e, err := rebuild.Trim(r, keep, entry.Manifest, entry.Floor, entry.Prune)
+			e, err := offline.Trim(r, keep, entry.Manifest, entry.Floor, entry.Prune)
 			if err == nil {
 				err = x.Append(e)
 			}

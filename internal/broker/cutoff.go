@@ -5,7 +5,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/granary-dev/granary/internal/retention"
+	"github.com/granary-dev/granary/internal/storage/retention"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
 )
 

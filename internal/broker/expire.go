@@ -10,8 +10,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/internal/broker/queue"
-	"github.com/granary-dev/granary/internal/retention"
+	"github.com/granary-dev/granary/internal/kinds/queue"
+	"github.com/granary-dev/granary/internal/storage/retention"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
 )
 

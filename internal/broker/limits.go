@@ -7,7 +7,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/granary-dev/granary/internal/retention"
+	"github.com/granary-dev/granary/internal/storage/retention"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	retentionv1 "github.com/granary-dev/granary/proto/granary/retention/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"

@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
-	"github.com/granary-dev/granary/internal/broker/queue"
-	"github.com/granary-dev/granary/internal/retention"
+	"github.com/granary-dev/granary/internal/kinds/queue"
+	"github.com/granary-dev/granary/internal/storage/retention"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
 	viewv1 "github.com/granary-dev/granary/proto/granary/view/v1"
 )

@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/internal/broker/queue"
+	"github.com/granary-dev/granary/internal/kinds/queue"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )

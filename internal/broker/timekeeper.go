@@ -5,8 +5,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/granary-dev/granary/internal/problem"
-	"github.com/granary-dev/granary/internal/retention"
+	"github.com/granary-dev/granary/internal/base/problem"
+	"github.com/granary-dev/granary/internal/storage/retention"
 )
 
 const (

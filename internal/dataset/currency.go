@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/text/currency"
 
-	"github.com/granary-dev/granary/internal/tabular"
+	"github.com/granary-dev/granary/internal/dataset/tabular"
 )
 
 // numericCodes has each ISO 4217 number before its code.

@@ -15,8 +15,8 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/granary-dev/granary/internal/extsort"
-	"github.com/granary-dev/granary/internal/tabular"
+	"github.com/granary-dev/granary/internal/base/extsort"
+	"github.com/granary-dev/granary/internal/dataset/tabular"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 

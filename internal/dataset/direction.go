@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/granary-dev/granary/internal/tabular"
+	"github.com/granary-dev/granary/internal/dataset/tabular"
 )
 
 // entryType is what a column such as "Type" says about a row. A value with words of several classes has the last.

@@ -12,7 +12,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/granary-dev/granary/internal/tabular"
+	"github.com/granary-dev/granary/internal/dataset/tabular"
 )
 
 // field converts the cells of a column to a protobuf field. It goes by way of JSON, so that protojson checks types

@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/granary-dev/granary/internal/tabular"
+	"github.com/granary-dev/granary/internal/dataset/tabular"
 )
 
 const maxCents = 1e12

@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/granary-dev/granary/internal/extsort"
-	"github.com/granary-dev/granary/internal/tabular"
+	"github.com/granary-dev/granary/internal/base/extsort"
+	"github.com/granary-dev/granary/internal/dataset/tabular"
 	userv1 "github.com/granary-dev/granary/proto/granary/user/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/granary-dev/granary/internal/tabular"
+	"github.com/granary-dev/granary/internal/dataset/tabular"
 )
 
 type status int

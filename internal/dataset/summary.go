@@ -5,7 +5,7 @@ import (
 	"context"
 	"math/big"
 
-	"github.com/granary-dev/granary/internal/extsort"
+	"github.com/granary-dev/granary/internal/base/extsort"
 )
 
 const previewRows = 5

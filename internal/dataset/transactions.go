@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/granary-dev/granary/internal/extsort"
-	"github.com/granary-dev/granary/internal/tabular"
+	"github.com/granary-dev/granary/internal/base/extsort"
+	"github.com/granary-dev/granary/internal/dataset/tabular"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )

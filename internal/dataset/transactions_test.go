@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/granary-dev/granary/internal/tabular"
+	"github.com/granary-dev/granary/internal/dataset/tabular"
 )
 
 // payments is a file with more columns. want is its amounts in brackets, or a part of the error.

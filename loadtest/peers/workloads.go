@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/granary-dev/granary/internal/resources"
+	"github.com/granary-dev/granary/internal/base/resources"
 	"github.com/granary-dev/granary/loadtest/measurements"
 	"github.com/granary-dev/granary/loadtest/transactions"
 )

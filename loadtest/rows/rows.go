@@ -11,7 +11,7 @@ import (
 	"os"
 	"strconv"
 
-	"github.com/granary-dev/granary/internal/tabular"
+	"github.com/granary-dev/granary/internal/dataset/tabular"
 )
 
 // File is an open file.

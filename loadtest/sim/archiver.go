@@ -14,9 +14,9 @@ import (
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/internal/archive/layout"
 	"github.com/granary-dev/granary/internal/cluster/archiver"
-	"github.com/granary-dev/granary/internal/retention"
-	"github.com/granary-dev/granary/internal/retention/enforce"
+	"github.com/granary-dev/granary/internal/cluster/expiry"
 	"github.com/granary-dev/granary/internal/segment"
+	"github.com/granary-dev/granary/internal/storage/retention"
 	peerv1 "github.com/granary-dev/granary/proto/granary/peer/v1"
 )
 
@@ -29,11 +29,11 @@ func (n *node) startArchiver() {
 		Enabled:  func() bool { return s.enabled },
 		Policies: func(context.Context) (retention.Policies, error) { return w.notes.policies(), nil },
 		DeleteIdle: func(ctx context.Context, shard uint64, p retention.Policies, now int64) error {
-			_, err := enforce.DeleteIdle(ctx, waitingRouter{n.requests, w}, shard, p, now)
+			_, err := expiry.DeleteIdle(ctx, waitingRouter{n.requests, w}, shard, p, now)
 			return err
 		},
 		Forward: func(ctx context.Context, shard uint64, due []retention.Erasure) error {
-			return enforce.Forward(ctx, waitingRouter{n.requests, w}, shard, due)
+			return expiry.Forward(ctx, waitingRouter{n.requests, w}, shard, due)
 		}}
 	cfg.Messaging = n.topicRetention
 	s.upgrade.configure(&cfg, n.id)

@@ -12,7 +12,7 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/broker"
-	brokerkinds "github.com/granary-dev/granary/internal/broker/queue"
+	brokerkinds "github.com/granary-dev/granary/internal/kinds/queue"
 	"github.com/granary-dev/granary/loadtest/judge"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/grains"
-	brokerkinds "github.com/granary-dev/granary/internal/broker/queue"
+	brokerkinds "github.com/granary-dev/granary/internal/kinds/queue"
 )
 
 // TestMessaging runs producers and consumers through the faults. Every fourth seed has one node.

@@ -12,9 +12,9 @@ import (
 	"github.com/granary-dev/granary/gateway/intake"
 	"github.com/granary-dev/granary/internal/cluster/archiver"
 	"github.com/granary-dev/granary/internal/cluster/directory"
+	"github.com/granary-dev/granary/internal/cluster/flow"
 	"github.com/granary-dev/granary/internal/cluster/multiraft"
 	"github.com/granary-dev/granary/internal/cluster/replica"
-	"github.com/granary-dev/granary/internal/flow"
 	"github.com/granary-dev/granary/persistence"
 )
 

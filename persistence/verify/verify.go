@@ -46,7 +46,7 @@ import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/archive"
 	"github.com/granary-dev/granary/internal/archive/layout"
-	"github.com/granary-dev/granary/internal/datadir"
+	"github.com/granary-dev/granary/internal/storage/datadir"
 )
 
 // Options of a run. The zero value of a field means its default.

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/granary-dev/granary/internal/auth"
-	"github.com/granary-dev/granary/internal/certs"
+	"github.com/granary-dev/granary/internal/base/certs"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 

@@ -13,10 +13,10 @@ import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/catalog"
 	"github.com/granary-dev/granary/internal/auth"
-	"github.com/granary-dev/granary/internal/certs"
-	"github.com/granary-dev/granary/internal/importlog"
+	"github.com/granary-dev/granary/internal/base/certs"
+	"github.com/granary-dev/granary/internal/kinds/importlog"
 	"github.com/granary-dev/granary/internal/nodetls"
-	"github.com/granary-dev/granary/internal/retention"
+	"github.com/granary-dev/granary/internal/storage/retention"
 )
 
 func TestCommandsWithLeastPrivilege(t *testing.T) {

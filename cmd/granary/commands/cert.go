@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/granary-dev/granary/internal/auth"
-	"github.com/granary-dev/granary/internal/certs"
+	"github.com/granary-dev/granary/internal/base/certs"
 )
 
 const hostsUsage = "DNS `names` and IP addresses that clients dial, comma-separated; loopback is always included"

@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/granary-dev/granary/internal/certs"
+	"github.com/granary-dev/granary/internal/base/certs"
 )
 
 type certificateJSON struct {

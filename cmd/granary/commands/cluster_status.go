@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/granary-dev/granary/internal/clusterversion"
+	"github.com/granary-dev/granary/internal/base/clusterversion"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 

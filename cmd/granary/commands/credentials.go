@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/granary-dev/granary/client"
-	"github.com/granary-dev/granary/internal/userpath"
+	"github.com/granary-dev/granary/internal/base/userpath"
 )
 
 // envAnnotation marks a flag that defaults to an environment variable, and holds the variable's name.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/granary-dev/granary/cmd/granary/config"
 	"github.com/granary-dev/granary/cmd/granary/fleet"
-	apps "github.com/granary-dev/granary/internal/demo"
+	apps "github.com/granary-dev/granary/internal/cli/demo"
 )
 
 // Bounds of a demo.

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
-	apps "github.com/granary-dev/granary/internal/demo"
+	apps "github.com/granary-dev/granary/internal/cli/demo"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/granary-dev/granary/cmd/granary/config"
-	"github.com/granary-dev/granary/internal/eval"
+	"github.com/granary-dev/granary/internal/cli/eval"
 )
 
 // Every shard adds to the cost of waiting for a batch, and ratings are mostly replayed one at a time.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/granary-dev/granary/internal/eval"
+	"github.com/granary-dev/granary/internal/cli/eval"
 )
 
 // evalFlags are the flags that all evaluations share.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/granary-dev/granary/internal/cli/eval"
 	"github.com/granary-dev/granary/internal/dataset"
-	"github.com/granary-dev/granary/internal/eval"
 	"github.com/granary-dev/granary/loadtest/transactions"
 	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
 )

@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/granary-dev/granary/internal/export"
+	"github.com/granary-dev/granary/internal/dataset/export"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 
-	"github.com/granary-dev/granary/internal/export"
+	"github.com/granary-dev/granary/internal/dataset/export"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 )
 

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/granary-dev/granary/internal/fraud"
+	"github.com/granary-dev/granary/internal/kinds/fraud"
 	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )

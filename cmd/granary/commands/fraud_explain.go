@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/granary-dev/granary/internal/fraudclient"
+	"github.com/granary-dev/granary/internal/cli/fraudclient"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 )
 

@@ -9,9 +9,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/granary-dev/granary/client"
-	"github.com/granary-dev/granary/internal/fraud"
-	"github.com/granary-dev/granary/internal/fraud/feature"
-	"github.com/granary-dev/granary/internal/fraudclient"
+	"github.com/granary-dev/granary/internal/cli/fraudclient"
+	"github.com/granary-dev/granary/internal/kinds/fraud"
+	"github.com/granary-dev/granary/internal/kinds/fraud/feature"
 	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/granary-dev/granary/internal/dataset"
-	"github.com/granary-dev/granary/internal/importer"
+	"github.com/granary-dev/granary/internal/dataset/importer"
 )
 
 const importHelp = `

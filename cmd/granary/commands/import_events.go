@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/types/descriptorpb"
 
 	"github.com/granary-dev/granary/internal/dataset"
-	"github.com/granary-dev/granary/internal/importer"
+	"github.com/granary-dev/granary/internal/dataset/importer"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/granary-dev/granary/internal/dataset"
-	"github.com/granary-dev/granary/internal/tabular"
+	"github.com/granary-dev/granary/internal/dataset/tabular"
 )
 
 const maxListedRows = 10

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/internal/dataset"
-	"github.com/granary-dev/granary/internal/importer"
-	"github.com/granary-dev/granary/internal/tabular"
+	"github.com/granary-dev/granary/internal/dataset/importer"
+	"github.com/granary-dev/granary/internal/dataset/tabular"
 )
 
 type importJSON struct {

@@ -13,8 +13,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/granary-dev/granary/internal/dataset"
-	"github.com/granary-dev/granary/internal/importer"
-	"github.com/granary-dev/granary/internal/importlog"
+	"github.com/granary-dev/granary/internal/dataset/importer"
+	"github.com/granary-dev/granary/internal/kinds/importlog"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/granary-dev/granary/cluster/node"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/catalog"
-	"github.com/granary-dev/granary/internal/importlog"
+	"github.com/granary-dev/granary/internal/kinds/importlog"
 )
 
 func TestImportAndLoadFiles(t *testing.T) {

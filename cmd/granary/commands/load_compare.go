@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/granary-dev/granary/internal/loadreport"
+	"github.com/granary-dev/granary/internal/cli/loadreport"
 )
 
 // maxResultBytes holds the timeline of about a week at the default interval.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/granary-dev/granary/internal/loadreport"
+	"github.com/granary-dev/granary/internal/cli/loadreport"
 	"github.com/granary-dev/granary/loadtest/driver"
 	"github.com/granary-dev/granary/loadtest/ledger"
 )

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/granary-dev/granary/internal/loadreport"
+	"github.com/granary-dev/granary/internal/cli/loadreport"
 )
 
 // checkReportFile finds out before a run whether its report can be written. It leaves an earlier report intact.

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/granary-dev/granary/internal/loadreport"
+	"github.com/granary-dev/granary/internal/cli/loadreport"
 	"github.com/granary-dev/granary/loadtest/driver"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
 
-	"github.com/granary-dev/granary/internal/loadtemplate"
+	"github.com/granary-dev/granary/internal/cli/loadtemplate"
 	"github.com/granary-dev/granary/loadtest/ledger"
 )
 

@@ -15,8 +15,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/granary-dev/granary/cmd/granary/config"
-	"github.com/granary-dev/granary/internal/certs"
-	"github.com/granary-dev/granary/internal/netaddr"
+	"github.com/granary-dev/granary/internal/base/certs"
+	"github.com/granary-dev/granary/internal/base/netaddr"
 	"github.com/granary-dev/granary/persistence/entry"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )

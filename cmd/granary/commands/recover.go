@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/granary-dev/granary/internal/rebuild"
+	"github.com/granary-dev/granary/internal/backup/offline"
 )
 
 type recoverFlags struct {
@@ -38,7 +38,7 @@ lastIndex, lastRecord, lostEntries, quarantined).`,
 			if f.dir == "" {
 				return usageFailure(cmd, "%s requires --data-dir DIR", cmd.CommandPath())
 			}
-			plan, err := rebuild.Inspect(cmd.Context(), f.dir, f.from...)
+			plan, err := offline.Inspect(cmd.Context(), f.dir, f.from...)
 			if err != nil {
 				return err
 			}
@@ -54,11 +54,11 @@ lastIndex, lastRecord, lostEntries, quarantined).`,
 	return cmd
 }
 
-func (a *app) recoverCluster(ctx context.Context, plan *rebuild.Plan, f recoverFlags) error {
+func (a *app) recoverCluster(ctx context.Context, plan *offline.Plan, f recoverFlags) error {
 	if err := a.showRecovery(plan); err != nil {
 		return err
 	}
-	if !f.discardMissing && slices.ContainsFunc(plan.Shards, func(s rebuild.ShardPlan) bool { return s.Source == "" }) {
+	if !f.discardMissing && slices.ContainsFunc(plan.Shards, func(s offline.ShardPlan) bool { return s.Source == "" }) {
 		return failed("add other members' directories with --from, restore a backup, or pass --discard-missing-shards",
 			"recover: some shards have no replica here; nothing was changed")
 	}
@@ -77,7 +77,7 @@ func (a *app) recoverCluster(ctx context.Context, plan *rebuild.Plan, f recoverF
 	return err
 }
 
-func (a *app) showRecovery(plan *rebuild.Plan) error {
+func (a *app) showRecovery(plan *offline.Plan) error {
 	if a.format == formatJSON {
 		return a.printJSON(plan)
 	}
@@ -105,7 +105,7 @@ shards may remain, and sends from that period may be lost or repeated.
 	return err
 }
 
-func knownLoss(s rebuild.ShardPlan) string {
+func knownLoss(s offline.ShardPlan) string {
 	switch {
 	case s.Source == "":
 		return "ALL GRAINS"

@@ -12,10 +12,10 @@ import (
 
 	"github.com/granary-dev/granary/internal/archive/location"
 	"github.com/granary-dev/granary/internal/backup"
-	"github.com/granary-dev/granary/internal/fraud"
-	"github.com/granary-dev/granary/internal/replay"
-	"github.com/granary-dev/granary/internal/rerun"
-	"github.com/granary-dev/granary/internal/retry"
+	"github.com/granary-dev/granary/internal/base/retry"
+	"github.com/granary-dev/granary/internal/cli/replay"
+	"github.com/granary-dev/granary/internal/kinds/fraud"
+	"github.com/granary-dev/granary/internal/kinds/rerun"
 )
 
 const maxReplayExamples = 1000

@@ -8,7 +8,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/structpb"
 
-	"github.com/granary-dev/granary/internal/replay"
+	"github.com/granary-dev/granary/internal/cli/replay"
 )
 
 // Fields that an example lists, as text and as JSON.

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/granary-dev/granary/internal/retention"
+	"github.com/granary-dev/granary/internal/storage/retention"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 

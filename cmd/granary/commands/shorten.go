@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/granary-dev/granary/internal/excerpt"
+	"github.com/granary-dev/granary/internal/base/excerpt"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/granary-dev/granary/internal/sqlvalue"
+	"github.com/granary-dev/granary/internal/base/sqlvalue"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 )
 

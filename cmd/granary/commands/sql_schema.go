@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/granary-dev/granary/internal/export"
+	"github.com/granary-dev/granary/internal/dataset/export"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 )
 

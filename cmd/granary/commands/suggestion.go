@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/granary-dev/granary/cmd/granary/nearest"
-	"github.com/granary-dev/granary/internal/excerpt"
+	"github.com/granary-dev/granary/internal/base/excerpt"
 )
 
 // unknownCommand reports a mistyped command. Cobra parses flags first, and would blame one of them or show the help.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/granary-dev/granary/internal/sqlvalue"
+	"github.com/granary-dev/granary/internal/base/sqlvalue"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 )
 

@@ -19,8 +19,8 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/internal/auth"
+	"github.com/granary-dev/granary/internal/base/excerpt"
 	"github.com/granary-dev/granary/internal/cluster/tuning"
-	"github.com/granary-dev/granary/internal/excerpt"
 )
 
 // Config is all that can be set. The doc of each field is that of its key, see [Keys].

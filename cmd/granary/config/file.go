@@ -13,7 +13,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/granary-dev/granary/cmd/granary/nearest"
-	"github.com/granary-dev/granary/internal/yamlsize"
+	"github.com/granary-dev/granary/internal/base/yamlsize"
 )
 
 // maxFile is the most bytes that a file has. What is larger is something else.

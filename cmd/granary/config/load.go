@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/granary-dev/granary/cmd/granary/nearest"
-	"github.com/granary-dev/granary/internal/excerpt"
-	"github.com/granary-dev/granary/internal/resources"
+	"github.com/granary-dev/granary/internal/base/excerpt"
+	"github.com/granary-dev/granary/internal/base/resources"
 )
 
 // Form says what a configuration is for.

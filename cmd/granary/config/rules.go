@@ -7,8 +7,8 @@ import (
 	"sort"
 	"strings"
 
-	"github.com/granary-dev/granary/internal/certs"
-	"github.com/granary-dev/granary/internal/netaddr"
+	"github.com/granary-dev/granary/internal/base/certs"
+	"github.com/granary-dev/granary/internal/base/netaddr"
 )
 
 // check holds the values to the rules that are between them.

@@ -5,7 +5,7 @@ import (
 	"io/fs"
 	"path/filepath"
 
-	"github.com/granary-dev/granary/internal/certs"
+	"github.com/granary-dev/granary/internal/base/certs"
 )
 
 const (

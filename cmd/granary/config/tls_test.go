@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/client"
-	"github.com/granary-dev/granary/internal/certs"
+	"github.com/granary-dev/granary/internal/base/certs"
 )
 
 func TestCredentialFilesFromWindows(t *testing.T) {

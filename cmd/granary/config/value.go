@@ -10,9 +10,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/granary-dev/granary/internal/excerpt"
-	"github.com/granary-dev/granary/internal/netaddr"
-	"github.com/granary-dev/granary/internal/userpath"
+	"github.com/granary-dev/granary/internal/base/excerpt"
+	"github.com/granary-dev/granary/internal/base/netaddr"
+	"github.com/granary-dev/granary/internal/base/userpath"
 )
 
 // Value is one value of a configuration, as text: what a flag is to pflag. Set says what it wants when it is given

@@ -14,7 +14,7 @@ import (
 
 	"github.com/granary-dev/granary/internal/archive"
 	"github.com/granary-dev/granary/internal/archive/s3"
-	"github.com/granary-dev/granary/internal/userpath"
+	"github.com/granary-dev/granary/internal/base/userpath"
 )
 
 // mistypedURL matches what must not become a local directory by accident: gs://b, s3:/b, host:path and b/p?region=r.

@@ -12,7 +12,7 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"github.com/granary-dev/granary/internal/archive"
-	"github.com/granary-dev/granary/internal/extsort"
+	"github.com/granary-dev/granary/internal/base/extsort"
 )
 
 const (

@@ -14,14 +14,14 @@ import (
 	"github.com/granary-dev/granary/cluster/placement"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/base/problem"
 	"github.com/granary-dev/granary/internal/cluster/directory"
 	"github.com/granary-dev/granary/internal/cluster/engine"
+	"github.com/granary-dev/granary/internal/cluster/flow"
 	"github.com/granary-dev/granary/internal/cluster/leadership"
 	"github.com/granary-dev/granary/internal/cluster/metrics"
 	"github.com/granary-dev/granary/internal/cluster/peer"
 	"github.com/granary-dev/granary/internal/cluster/versions"
-	"github.com/granary-dev/granary/internal/flow"
-	"github.com/granary-dev/granary/internal/problem"
 	metav1 "github.com/granary-dev/granary/proto/granary/meta/v1"
 )
 

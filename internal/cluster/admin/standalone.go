@@ -15,12 +15,12 @@ import (
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/overview"
+	"github.com/granary-dev/granary/internal/base/clusterversion"
+	"github.com/granary-dev/granary/internal/base/problem"
 	"github.com/granary-dev/granary/internal/cluster/engine"
+	"github.com/granary-dev/granary/internal/cluster/flow"
 	"github.com/granary-dev/granary/internal/cluster/metrics"
 	"github.com/granary-dev/granary/internal/cluster/split"
-	"github.com/granary-dev/granary/internal/clusterversion"
-	"github.com/granary-dev/granary/internal/flow"
-	"github.com/granary-dev/granary/internal/problem"
 	"github.com/granary-dev/granary/persistence/entry"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/internal/archive/layout"
-	"github.com/granary-dev/granary/internal/retention"
+	"github.com/granary-dev/granary/internal/storage/retention"
 	"github.com/granary-dev/granary/persistence/entry"
 	peerv1 "github.com/granary-dev/granary/proto/granary/peer/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"

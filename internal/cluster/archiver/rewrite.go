@@ -10,8 +10,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/granary-dev/granary/internal/retention"
 	"github.com/granary-dev/granary/internal/segment"
+	"github.com/granary-dev/granary/internal/storage/retention"
 	"github.com/granary-dev/granary/persistence/entry"
 )
 

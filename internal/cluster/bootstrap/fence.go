@@ -11,7 +11,7 @@ import (
 
 	"github.com/granary-dev/granary/cluster/membership"
 	"github.com/granary-dev/granary/internal/cluster/peer"
-	"github.com/granary-dev/granary/internal/datadir"
+	"github.com/granary-dev/granary/internal/storage/datadir"
 )
 
 // randomBits of a recovered cluster's id are random. The others are derived from the id of the cluster that it

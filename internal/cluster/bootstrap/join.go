@@ -10,10 +10,10 @@ import (
 
 	"github.com/granary-dev/granary/cluster/placement"
 	"github.com/granary-dev/granary/cluster/transport"
+	"github.com/granary-dev/granary/internal/base/clusterversion"
 	"github.com/granary-dev/granary/internal/cluster/peer"
 	"github.com/granary-dev/granary/internal/cluster/tasks"
 	"github.com/granary-dev/granary/internal/cluster/versions"
-	"github.com/granary-dev/granary/internal/clusterversion"
 	metav1 "github.com/granary-dev/granary/proto/granary/meta/v1"
 	peerv1 "github.com/granary-dev/granary/proto/granary/peer/v1"
 )

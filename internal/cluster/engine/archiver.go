@@ -13,10 +13,10 @@ import (
 	"github.com/granary-dev/granary/internal/broker"
 	"github.com/granary-dev/granary/internal/cluster/admission"
 	"github.com/granary-dev/granary/internal/cluster/archiver"
+	"github.com/granary-dev/granary/internal/cluster/expiry"
 	"github.com/granary-dev/granary/internal/cluster/tasks"
-	"github.com/granary-dev/granary/internal/retention"
-	"github.com/granary-dev/granary/internal/retention/enforce"
 	"github.com/granary-dev/granary/internal/segment"
+	"github.com/granary-dev/granary/internal/storage/retention"
 )
 
 const (
@@ -57,19 +57,19 @@ func (e *Engine) OpenArchiver(cfg archiver.Config, router routing.Router) {
 	cfg.Policies = func(ctx context.Context) (retention.Policies, error) {
 		ctx, cancel := context.WithTimeout(ctx, policyTimeout)
 		defer cancel()
-		registry, err := enforce.Registry(ctx, router, cfg.Catalog)
+		registry, err := expiry.Registry(ctx, router, cfg.Catalog)
 		return registry.GetPolicies(), err
 	}
 	cfg.DeleteIdle = func(ctx context.Context, shard uint64, p retention.Policies, now int64) error {
 		ctx, cancel := context.WithTimeout(ctx, enforceTimeout)
 		defer cancel()
-		_, err := enforce.DeleteIdle(ctx, router, shard, p, now)
+		_, err := expiry.DeleteIdle(ctx, router, shard, p, now)
 		return err
 	}
 	cfg.Forward = func(ctx context.Context, shard uint64, due []retention.Erasure) error {
 		ctx, cancel := context.WithTimeout(ctx, enforceTimeout)
 		defer cancel()
-		return enforce.Forward(ctx, router, shard, due)
+		return expiry.Forward(ctx, router, shard, due)
 	}
 	cfg.Messaging = func(
 		ctx context.Context, shard uint64, p retention.Policies, now int64,
@@ -84,7 +84,7 @@ func (e *Engine) OpenArchiver(cfg archiver.Config, router routing.Router) {
 		policies, filters, err := b.Retention(readCtx, shard, now)
 		ctx, cancel := context.WithTimeout(ctx, enforceTimeout)
 		defer cancel()
-		return policies, filters, errors.Join(err, enforce.DeleteOrphans(ctx, router, shard, filters))
+		return policies, filters, errors.Join(err, expiry.DeleteOrphans(ctx, router, shard, filters))
 	}
 	cfg.Topics = func(ctx context.Context, grains []string) []string {
 		ctx, cancel := context.WithTimeout(ctx, policyTimeout)

@@ -6,7 +6,7 @@ import (
 
 	"github.com/granary-dev/granary/internal/broker"
 	"github.com/granary-dev/granary/internal/cluster/tasks"
-	"github.com/granary-dev/granary/internal/retention"
+	"github.com/granary-dev/granary/internal/storage/retention"
 )
 
 // newTimekeeper must be called before the shards start, because new records would hide a gap.

@@ -19,10 +19,10 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/archive"
+	"github.com/granary-dev/granary/internal/backup/offline"
 	"github.com/granary-dev/granary/internal/cluster/admission"
 	"github.com/granary-dev/granary/internal/cluster/engine"
 	"github.com/granary-dev/granary/internal/cluster/tasks"
-	"github.com/granary-dev/granary/internal/rebuild"
 	"github.com/granary-dev/granary/internal/segment"
 	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/entry"
@@ -119,7 +119,7 @@ func (x Exporter) Checkpoint(ctx context.Context, req *v1.ExportCheckpointReques
 // Journal serves BackupService.ExportJournal. Unlike a subscription, it must not hide the records of deleted grains.
 func (x Exporter) Journal(ctx context.Context, req *v1.ExportJournalRequest, send func(any) error) error {
 	shard, after, last := req.GetShard(), req.GetAfterIndex(), req.GetLastIndex()
-	chain, m, size := rebuild.Chain(req.GetAfterDataIndex()), &v1.ExportJournalResponse{}, 0
+	chain, m, size := offline.Chain(req.GetAfterDataIndex()), &v1.ExportJournalResponse{}, 0
 	add := func(e *raftpb.Entry) error {
 		r, err := chain.Next(e)
 		if r != nil {

@@ -3,7 +3,7 @@ package metrics
 import (
 	"time"
 
-	"github.com/granary-dev/granary/internal/flow"
+	"github.com/granary-dev/granary/internal/cluster/flow"
 )
 
 func newFlow() (c *flow.Controller) {

@@ -10,10 +10,10 @@ import (
 	"github.com/granary-dev/granary/actors/heat"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway/overview"
+	"github.com/granary-dev/granary/internal/base/resources"
 	"github.com/granary-dev/granary/internal/cluster/engine"
+	"github.com/granary-dev/granary/internal/cluster/flow"
 	"github.com/granary-dev/granary/internal/cluster/replica"
-	"github.com/granary-dev/granary/internal/flow"
-	"github.com/granary-dev/granary/internal/resources"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/overview"
+	"github.com/granary-dev/granary/internal/cluster/flow"
 	"github.com/granary-dev/granary/internal/cluster/replica"
-	"github.com/granary-dev/granary/internal/flow"
 )
 
 type figure struct {

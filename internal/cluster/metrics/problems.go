@@ -7,7 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/granary-dev/granary/gateway/overview"
-	"github.com/granary-dev/granary/internal/problem"
+	"github.com/granary-dev/granary/internal/base/problem"
 )
 
 // maxReported is how many problems of one condition a node reports to its peers. The metric has all of them.

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/gateway/overview"
-	"github.com/granary-dev/granary/internal/problem"
+	"github.com/granary-dev/granary/internal/base/problem"
 )
 
 func TestProblemsReachOtherNodes(t *testing.T) {

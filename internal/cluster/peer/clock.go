@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/cluster/transport"
+	"github.com/granary-dev/granary/internal/base/clusterclock"
 	"github.com/granary-dev/granary/internal/cluster/tasks"
-	"github.com/granary-dev/granary/internal/clusterclock"
 )
 
 const clockRetry = 50 * time.Millisecond

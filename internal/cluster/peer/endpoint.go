@@ -12,9 +12,9 @@ import (
 	"github.com/granary-dev/granary/cluster/transport"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/cluster/engine"
+	"github.com/granary-dev/granary/internal/cluster/flow"
 	"github.com/granary-dev/granary/internal/cluster/multiraft"
 	"github.com/granary-dev/granary/internal/cluster/tasks"
-	"github.com/granary-dev/granary/internal/flow"
 )
 
 const (

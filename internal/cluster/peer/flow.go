@@ -3,7 +3,7 @@ package peer
 import (
 	"time"
 
-	"github.com/granary-dev/granary/internal/flow"
+	"github.com/granary-dev/granary/internal/cluster/flow"
 )
 
 // Flow reports travel as inputs for a shard that cannot exist, which older releases drop silently. The values are part

@@ -6,7 +6,7 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/placement"
 	"github.com/granary-dev/granary/cluster/routing"
-	"github.com/granary-dev/granary/internal/reserve"
+	"github.com/granary-dev/granary/internal/cluster/reserve"
 )
 
 // admit returns why the shard refuses an *actors.Batch or *actors.Settle, or nil.

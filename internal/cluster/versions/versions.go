@@ -13,10 +13,10 @@ import (
 	"github.com/granary-dev/granary/cluster/placement"
 	"github.com/granary-dev/granary/cluster/transport"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/base/clusterversion"
 	"github.com/granary-dev/granary/internal/cluster/directory"
 	"github.com/granary-dev/granary/internal/cluster/peer"
-	"github.com/granary-dev/granary/internal/clusterversion"
-	"github.com/granary-dev/granary/internal/legacykinds"
+	"github.com/granary-dev/granary/internal/kinds/legacy"
 	"github.com/granary-dev/granary/persistence"
 	metav1 "github.com/granary-dev/granary/proto/granary/meta/v1"
 )
@@ -26,7 +26,7 @@ type Tracker struct {
 	catalog  *grains.Catalog
 	dir      *directory.Directory
 	net      *peer.Network
-	inferred legacykinds.Versions
+	inferred legacy.Versions
 
 	mu      sync.Mutex
 	reports map[uint64]report // by node, on the meta leader

@@ -21,7 +21,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// PageRequest asks a shard's leader for the next rows of a scan. Package internal/scan describes the selection.
+// PageRequest asks a shard's leader for the next rows of a scan. Package internal/query/scan describes the selection.
 type PageRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// What to read.

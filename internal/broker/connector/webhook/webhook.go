@@ -1,0 +1,147 @@
+// Package webhook posts messages as CloudEvents, signed as Standard Webhooks, to URLs that the operator allows.
+package webhook
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/granary-dev/granary/internal/broker/connector/push"
+	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
+)
+
+const (
+	batchSize      = 16
+	defaultTimeout = 15 * time.Second
+	maxResponse    = 64 << 10
+)
+
+var errGone = errors.New("HTTP 410 Gone")
+
+// Config is the webhooks section of the connectors file. The zero value allows no URL.
+type Config struct {
+	Allow      []string      `yaml:"allow"`
+	SecretsDir string        `yaml:"secrets_dir"`
+	Timeout    time.Duration `yaml:"timeout"`
+	TLS        push.TLS      `yaml:",inline"`
+}
+
+// Sender delivers the webhooks of a node.
+type Sender struct {
+	config  Config
+	allowed []destination
+	// A bare transport follows no redirects, and this one uses no proxy.
+	transport *http.Transport
+}
+
+// New validates a configuration.
+func New(c Config) (*Sender, error) {
+	if c.Timeout = cmp.Or(c.Timeout, defaultTimeout); c.Timeout < 0 {
+		return nil, errors.New("timeout must be positive")
+	}
+	if len(c.Allow) > 0 && c.SecretsDir == "" {
+		return nil, errors.New("secrets_dir is required")
+	}
+	tls, err := c.TLS.Config()
+	if err != nil {
+		return nil, err
+	}
+	s := &Sender{config: c, transport: &http.Transport{TLSClientConfig: tls, TLSHandshakeTimeout: c.Timeout,
+		MaxIdleConnsPerHost: 64, IdleConnTimeout: 30 * time.Second, MaxResponseHeaderBytes: maxResponse}}
+	for i, text := range c.Allow {
+		d, err := parseDestination(text)
+		if err != nil {
+			return nil, fmt.Errorf("allow[%d]: %w", i, err)
+		}
+		s.allowed = append(s.allowed, d)
+	}
+	return s, nil
+}
+
+// Check returns an error if this node may not or cannot call a webhook. It makes no connection.
+func (s *Sender) Check(w *pb.Webhook) error {
+	_, err := s.authorize(w)
+	return err
+}
+
+func (s *Sender) authorize(w *pb.Webhook) (keys [][]byte, err error) {
+	d, err := parseDestination(w.GetUrl())
+	if err != nil {
+		return nil, err
+	}
+	if !slices.ContainsFunc(s.allowed, d.within) {
+		return nil, errors.New("the URL is not on the allow list; add it to webhooks.allow in the nodes' --connectors file")
+	}
+	return readSecrets(s.config.SecretsDir, w.GetSecretName())
+}
+
+// Run delivers a subscription's messages until ctx ends or the queue fails.
+func (s *Sender) Run(ctx context.Context, q push.Queue, sub *pb.Subscription, monitor push.Monitor) error {
+	defer s.transport.CloseIdleConnections()
+	deliver := func(ctx context.Context, messages []*pb.Message) map[int]push.Failure {
+		for i, m := range messages {
+			if delay, err := s.post(ctx, sub, m); err != nil {
+				return map[int]push.Failure{i: {Reason: err.Error(), RetryAfter: delay, Gone: errors.Is(err, errGone)}}
+			}
+		}
+		return nil
+	}
+	return push.Run(ctx, q, sub, push.Sink{BatchSize: batchSize, PerKey: true, Deliver: deliver}, monitor)
+}
+
+func (s *Sender) post(ctx context.Context, sub *pb.Subscription, m *pb.Message) (delay time.Duration, err error) {
+	keys, err := s.authorize(sub.GetWebhook()) // the policy and the secrets may have changed since creation
+	if err != nil {
+		return 0, err
+	}
+	body, err := encodeEvent(sub.GetStream(), m)
+	if err != nil {
+		return 0, err
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, s.config.Timeout, fmt.Errorf("no response within %v", s.config.Timeout))
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, sub.GetWebhook().GetUrl(), bytes.NewReader(body))
+	if err != nil {
+		return 0, err
+	}
+	req.Header.Set("Content-Type", "application/cloudevents+json")
+	req.Header.Set("User-Agent", "granary")
+	req.Header["Idempotency-Key"] = nil // not sent; lets net/http retry when an idle connection was closed
+	if err := sign(req.Header, keys, m.GetId(), body); err != nil {
+		return 0, err
+	}
+	res, err := s.transport.RoundTrip(req)
+	if err != nil {
+		return 0, err
+	}
+	defer res.Body.Close()
+	if res.StatusCode != http.StatusSwitchingProtocols { // whose body ignores the timeout
+		_, _ = io.CopyN(io.Discard, res.Body, maxResponse) // so that the connection can be reused
+	}
+	switch {
+	case res.StatusCode/100 == 2:
+		return 0, nil
+	case res.StatusCode/100 == 3:
+		return 0, fmt.Errorf("HTTP %d: redirects are not followed", res.StatusCode)
+	case res.StatusCode == http.StatusGone:
+		return 0, errGone
+	}
+	return retryAfter(res.Header.Get("Retry-After"), time.Now()),
+		fmt.Errorf("HTTP %d %s", res.StatusCode, http.StatusText(res.StatusCode))
+}
+
+// retryAfter returns 0 unless the header asks for a delay.
+func retryAfter(header string, now time.Time) time.Duration {
+	if at, err := http.ParseTime(header); err == nil {
+		return max(at.Sub(now), 0)
+	}
+	seconds, _ := strconv.ParseUint(header, 10, 32) // 0 if malformed, the maximum if too large
+	return time.Duration(seconds) * time.Second
+}

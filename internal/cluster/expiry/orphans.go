@@ -1,0 +1,60 @@
+package expiry
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/internal/storage/retention"
+)
+
+// listPage is how many keys one read returns.
+const listPage = 256
+
+type prefixRequest struct{ Kind, Prefix, After string }
+
+var deletePrefix = register("retention.DeletePrefix", func(w actors.Writer, q prefixRequest) (string, error) {
+	return w.DeletePrefix(q.Kind, q.Prefix, q.After)
+})
+
+// DeleteOrphans deletes the grains of a shard that [retention.Filter.Orphaned] selects. It works from what is stored,
+// so the next call finds what a crash or a late write has left.
+func DeleteOrphans(ctx context.Context, router Router, shard uint64, filters map[string]retention.Filter) error {
+	for _, kind := range slices.Sorted(maps.Keys(filters)) {
+		if orphaned := filters[kind].Orphaned; orphaned != nil {
+			if err := deleteOrphans(ctx, router, shard, kind, orphaned); err != nil {
+				return fmt.Errorf("cannot delete orphaned grains of kind %q: %w", kind, err)
+			}
+		}
+	}
+	return nil
+}
+
+func deleteOrphans(ctx context.Context, router Router, shard uint64, kind string, orphaned func(string) bool) error {
+	for after := ""; ; {
+		page := &actors.List{Kind: kind, After: after, Limit: listPage}
+		if err := read(ctx, router, shard, &actors.Read{List: page}); err != nil {
+			return err
+		}
+		for _, g := range page.Grains {
+			if g.Key <= after {
+				continue
+			}
+			owner, _, _ := strings.Cut(g.Key, "/")
+			after = owner + "0" // '0' follows '/', so this skips the owner's other grains
+			q := prefixRequest{Kind: kind, Prefix: owner + "/"}
+			for more := orphaned(g.Key); more; more = q.After != "" {
+				var err error
+				if q.After, err = deletePrefix.call(ctx, router, shard, q); err != nil {
+					return err
+				}
+			}
+		}
+		if len(page.Grains) < listPage {
+			return nil
+		}
+	}
+}

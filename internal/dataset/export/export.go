@@ -1,0 +1,151 @@
+// Package export writes SQL results as Parquet.
+//
+// A SQLite column may hold a different type in every row, and a Parquet column has one type. Rows are therefore spooled
+// to disk, and each column gets a type that holds all of its values exactly, except that timestamps are
+// microseconds by default.
+package export
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/parquet-go/parquet-go"
+	"google.golang.org/protobuf/encoding/protodelim"
+
+	"github.com/granary-dev/granary/internal/base/extsort"
+	"github.com/granary-dev/granary/internal/base/sqlvalue"
+	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
+)
+
+// The writer holds one row group in memory. A group ends at the first of these limits.
+const (
+	groupRows  = 128 << 10
+	groupBytes = 32 << 20
+)
+
+// Spool collects the rows of one result.
+type Spool struct {
+	columns []*column
+	file    *os.File
+	buffer  *bufio.Writer
+	rows    int64
+}
+
+// NewSpool returns an empty spool. The columns named in types must have that type. Timestamps are truncated to
+// microseconds, the finest unit that Spark reads, unless nanoseconds is set.
+func NewSpool(columns []*sqlv1.Column, types map[string]sqlv1.ColumnType, nanoseconds bool) (*Spool, error) {
+	names := sqlvalue.UniqueNames(columns)
+	for name := range types {
+		if !slices.Contains(names, name) {
+			return nil, fmt.Errorf("the result has no column %q; it has %s", name, strings.Join(names, ", "))
+		}
+	}
+	file, err := extsort.TempFile()
+	if err != nil {
+		return nil, err
+	}
+	s := &Spool{file: file, buffer: bufio.NewWriterSize(file, 64<<10)}
+	for i, name := range names {
+		s.columns = append(s.columns, newColumn(name, columns[i].GetType(), types[name], nanoseconds))
+	}
+	return s, nil
+}
+
+// Add appends a row with one value per column. It fails as soon as no type holds all values of a column.
+func (s *Spool) Add(row *sqlv1.Row) error {
+	s.rows++
+	for i, c := range s.columns {
+		if err := c.observe(row.Values[i]); err != nil {
+			return fmt.Errorf("column %q, row %d: %w", c.name, s.rows, err)
+		}
+	}
+	_, err := protodelim.MarshalTo(s.buffer, row)
+	return err
+}
+
+// Rows returns the number of rows added.
+func (s *Spool) Rows() int64 { return s.rows }
+
+// Columns returns the names and types that the file will have.
+func (s *Spool) Columns() (all []*sqlv1.Column) {
+	for _, c := range s.columns {
+		all = append(all, &sqlv1.Column{Name: c.name, Type: c.encoding().logical})
+	}
+	return all
+}
+
+// Truncated returns how many timestamps lose digits, by column name.
+func (s *Spool) Truncated() map[string]int64 {
+	counts := map[string]int64{}
+	for _, c := range s.columns {
+		if c.truncated > 0 {
+			counts[c.name] = c.truncated
+		}
+	}
+	return counts
+}
+
+// WriteParquet writes all rows, and reports how many are done from time to time.
+func (s *Spool) WriteParquet(ctx context.Context, out io.Writer, progress func(rows int64)) error {
+	if err := s.buffer.Flush(); err != nil {
+		return err
+	}
+	if _, err := s.file.Seek(0, io.SeekStart); err != nil {
+		return err
+	}
+	// More readers support version 1 pages and plain strings than the library's defaults.
+	w := parquet.NewWriter(out, s.schema(), parquet.Compression(&parquet.Zstd), parquet.MaxRowsPerRowGroup(groupRows),
+		parquet.DataPageVersion(1), parquet.DefaultEncodingFor(parquet.ByteArray, &parquet.Plain))
+	in, values, buffered := bufio.NewReaderSize(s.file, 64<<10), make(parquet.Row, len(s.columns)), 0
+	for n := range s.rows {
+		if n%(16<<10) == 0 {
+			progress(n)
+		}
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		var row sqlv1.Row
+		if err := (protodelim.UnmarshalOptions{MaxSize: -1}).UnmarshalFrom(in, &row); err != nil {
+			return err
+		}
+		for i, c := range s.columns {
+			values[i] = c.encode(row.Values[i], i)
+		}
+		if _, err := w.WriteRows([]parquet.Row{values}); err != nil {
+			return err
+		}
+		if buffered += row.SizeVT(); buffered >= groupBytes {
+			buffered = 0
+			if err := w.Flush(); err != nil {
+				return err
+			}
+		}
+	}
+	return w.Close()
+}
+
+// Close discards the rows.
+func (s *Spool) Close() error { return s.file.Close() }
+
+func (s *Spool) schema() *parquet.Schema {
+	root := orderedGroup{Group: parquet.Group{}}
+	for _, c := range s.columns {
+		node := parquet.Optional(c.encoding().node)
+		root.Group[c.name] = node
+		root.fields = append(root.fields, parquet.Group{c.name: node}.Fields()...)
+	}
+	return parquet.NewSchema("granary", root)
+}
+
+// orderedGroup keeps the order of its fields, which [parquet.Group] sorts by name.
+type orderedGroup struct {
+	parquet.Group
+	fields []parquet.Field
+}
+
+func (g orderedGroup) Fields() []parquet.Field { return g.fields }

@@ -1,0 +1,90 @@
+package importer
+
+import (
+	"iter"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/granary-dev/granary/internal/base/extsort"
+	"github.com/granary-dev/granary/internal/dataset"
+	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+)
+
+// Input is the events of a file, in the order of publication.
+type Input struct {
+	Summary *dataset.Summary
+	items   iter.Seq2[item, error]
+}
+
+// item is one event. Its hashes are stored in clusters, so what goes into them must never change.
+type item struct {
+	line int
+	// time is the row's, also for a label.
+	time time.Time
+	// identity survives an edit of the row's values, and content does not.
+	identity, content int64
+	// revisable events replace an earlier version of themselves instead of adding to it.
+	revisable bool
+	event     func() *granaryv1.Event
+}
+
+func hash(r extsort.Record) int64 { return int64(xxhash.Sum64(r)) }
+
+func record() extsort.Record { return make(extsort.Record, 0, 128) }
+
+func newInput[T any](s *dataset.Summary, rows iter.Seq2[T, error], convert func(T) item) Input {
+	return Input{s, func(yield func(item, error) bool) {
+		for row, err := range rows {
+			if !yield(convert(row), err) {
+				return
+			}
+		}
+	}}
+}
+
+// Transactions are charges, refunds and, after the delay, labels.
+func Transactions(s *dataset.Set[dataset.Transaction], labelDelay time.Duration) Input {
+	hasID := s.Has("id")
+	return newInput(&s.Summary, dataset.Timeline(s, labelDelay, time.Now()), func(t dataset.Step) item {
+		identity := record().Text("transaction").Text(t.Account).Bool(t.Label)
+		if hasID || t.Label {
+			identity = identity.Text(t.ID)
+		} else {
+			identity = identity.Int(t.RowTime.UnixMicro())
+		}
+		content := record().Text(t.ID).Int(t.Time.UnixMicro()).Text(t.Merchant).Text(t.Currency).Int(t.Cents)
+		if t.Label {
+			content = record().Bool(t.Fraud)
+		}
+		return item{t.Line, t.Time, hash(identity.Bool(t.Cents < 0)), hash(content), t.Label, t.Event}
+	})
+}
+
+// Ratings are identified by user, product and time.
+func Ratings(s *dataset.Set[dataset.Rating]) Input {
+	return newInput(&s.Summary, s.All(), func(r dataset.Rating) item {
+		identity := record().Text("rating").Text(r.User).Text(r.Product).Int(r.Time.UnixMicro())
+		return item{r.Line, r.Time, hash(identity), int64(r.HalfStars), true, r.Event}
+	})
+}
+
+// Events are identified by type, key, and id or time.
+func Events(s *dataset.Set[dataset.Event], schema *dataset.Schema) Input {
+	// One file can yield several events of a type per row, in runs with different constants.
+	scope := record().Text(string(schema.Message.FullName()))
+	for _, c := range s.Table.Columns {
+		if c.Constant != "" && c.Field[0] != '@' {
+			scope = scope.Text(c.Field).Text(c.Constant)
+		}
+	}
+	return newInput(&s.Summary, s.All(), func(e dataset.Event) item {
+		identity := append(record(), scope...).Text(e.Key).Text(e.ID)
+		if e.ID == "" {
+			identity = identity.Int(e.Time.UnixMicro())
+		}
+		content := append(record().Int(e.Time.UnixMicro()).Int(e.Occurrence), e.Payload...)
+		event := func() *granaryv1.Event { return schema.Event(e) }
+		return item{e.Line, e.Time, hash(identity), hash(content), false, event}
+	})
+}

@@ -1,0 +1,79 @@
+package importer
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/granary-dev/granary/client"
+	"github.com/granary-dev/granary/internal/kinds/importlog"
+	importlogv1 "github.com/granary-dev/granary/proto/granary/importlog/v1"
+	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+)
+
+// timeMargin widens the search for earlier batches, to find rows whose time was edited or read in another zone or
+// date order.
+const timeMargin = 366 * 24 * time.Hour
+
+// scope starts the keys of the batches that an import is compared with.
+func (o Options) scope() string { return fmt.Sprintf("%s:%x:", o.Kind, xxhash.Sum64String(o.Source)) }
+
+// newBatchGrain puts the rows' time range in the key, so that a listing is enough to pass over unrelated batches.
+func (o Options) newBatchGrain(first, last time.Time) string {
+	return fmt.Sprintf("%s/%s%d:%d:%s", importlog.Kind.Name, o.scope(), first.Unix(), last.Unix(), rand.Text())
+}
+
+func (o Options) overlaps(grain string, first, last time.Time) bool {
+	var from, to int64
+	_, span, _ := strings.Cut(grain, o.scope())
+	if _, err := fmt.Sscanf(span, "%d:%d:", &from, &to); err != nil {
+		return false
+	}
+	untimed := from < 0 || first.IsZero()
+	return untimed || from <= last.Add(timeMargin).Unix() && to >= first.Add(-timeMargin).Unix()
+}
+
+// readLog visits the batches that may hold rows of a time range.
+func (o Options) readLog(ctx context.Context, first, last time.Time, visit func(*importlogv1.Record) error) error {
+	request := &granaryv1.ListRequest{Kind: importlog.Kind.Name, Prefix: o.scope(), PageSize: 1000}
+	for {
+		call, cancel := context.WithTimeout(ctx, o.RetryFor)
+		page, err := granaryv1.NewGrainServiceClient(o.Conn).List(call, request)
+		if cancel(); err != nil {
+			return err
+		}
+		for _, g := range page.GetGrains() {
+			if !o.overlaps(g.GetGrain(), first, last) {
+				continue
+			}
+			if err := o.readBatch(ctx, g.GetGrain(), visit); err != nil {
+				return err
+			}
+		}
+		if request.PageToken = page.GetNextPageToken(); request.PageToken == "" {
+			return nil
+		}
+	}
+}
+
+func (o Options) readBatch(ctx context.Context, grain string, visit func(*importlogv1.Record) error) error {
+	ctx, cancel := context.WithTimeout(ctx, o.RetryFor)
+	defer cancel()
+	var r importlogv1.Record
+	if _, err := client.Query(ctx, o.Conn, grain, &importlogv1.Read{}, &r); err != nil {
+		return err
+	}
+	return visit(&r)
+}
+
+func (o Options) writeLog(ctx context.Context, grain string, event proto.Message) error {
+	ctx, cancel := context.WithTimeout(ctx, o.RetryFor)
+	defer cancel()
+	_, err := client.Ask(ctx, o.Conn, grain, event, nil)
+	return err
+}

@@ -1,0 +1,130 @@
+package importer
+
+import (
+	"cmp"
+	"context"
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/granary-dev/granary/internal/base/extsort"
+	importlogv1 "github.com/granary-dev/granary/proto/granary/importlog/v1"
+)
+
+type action int64
+
+const (
+	publish action = iota
+	skip
+	refuseChanged
+	refuseUncertain
+)
+
+// decision is what to do with an event. The revision goes into its id, so that the cluster does not answer a
+// correction or a retry with the outcome of an earlier attempt.
+type decision struct {
+	action   action
+	revision int64
+}
+
+// plan joins the file's events with the cluster's log, by sorting both on identity and content.
+type plan struct {
+	joined extsort.Sorter
+	// decisions has one record for each event, in order. If it is empty, the fallback applies to all.
+	decisions extsort.Sorter
+	fallback  decision
+
+	events, logged int
+	// expired counts the events last imported before the id window, and importedAt is the latest of those imports.
+	expired    int
+	importedAt time.Time
+}
+
+func (p *plan) close() {
+	p.joined.Close()
+	p.decisions.Close()
+}
+
+func (p *plan) repeatsExpiredImport() bool { return p.events > 0 && p.expired == p.events }
+
+func makePlan(ctx context.Context, in Input, o Options) (*plan, error) {
+	p := &plan{}
+	err := o.readLog(ctx, in.Summary.First, in.Summary.Last, func(r *importlogv1.Record) error {
+		o.Progress("reading earlier imports", p.logged, 0)
+		return p.addBatch(r, o.IDWindow)
+	})
+	if err != nil {
+		return p, err
+	}
+	for it, err := range in.items {
+		if err == nil && p.logged > 0 {
+			err = p.add(entry{it.identity, it.content, int64(p.events), inFile, it.revisable})
+		}
+		if err = cmp.Or(err, ctx.Err()); err != nil {
+			return p, err
+		}
+		if p.events++; p.events%(10*batchEvents) == 0 {
+			o.Progress("preparing", p.events, 0)
+		}
+	}
+	return p, p.decide(ctx)
+}
+
+func (p *plan) add(e entry) error { return p.joined.Add(e.append(record())) }
+
+func (p *plan) addBatch(r *importlogv1.Record, window time.Duration) error {
+	b, outcome := r.GetBatch(), applied
+	if b.GetFinished() == nil {
+		outcome, window = pending, window/10*9 // the resend has to arrive within the window
+	}
+	expired := r.GetAgeMicros() > window.Microseconds()
+	for i, identity := range b.GetStarted().GetIdentities() {
+		e := entry{identity, b.GetStarted().GetContents()[i], b.GetStartedAtMicros(), outcome, expired}
+		if _, found := slices.BinarySearch(b.GetFinished().GetRefused(), uint32(i)); found {
+			e.origin = refused
+		}
+		if err := p.add(e); err != nil {
+			return err
+		}
+		p.logged++
+	}
+	return nil
+}
+
+func (p *plan) decide(ctx context.Context) error {
+	// An identity can have any number of versions, so a second pass looks ahead instead of buffering them.
+	next, stop := iter.Pull2(versions(&p.joined))
+	defer stop()
+	ahead, aheadErr, more := next()
+	var rivalAt int64
+	for v, err := range versions(&p.joined) {
+		if more && ahead.identity == v.identity {
+			rivalAt = 0
+		}
+		for ; more && aheadErr == nil && ahead.identity == v.identity; ahead, aheadErr, more = next() {
+			if len(ahead.indexes) == 0 {
+				rivalAt = max(rivalAt, ahead.appliedAt, ahead.pendingAt)
+			}
+		}
+		if err = cmp.Or(err, aheadErr, ctx.Err()); err != nil {
+			return err
+		}
+		if err := p.note(v, v.decide(rivalAt)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (p *plan) note(v version, d decision) error {
+	for _, index := range v.indexes {
+		if d.action == skip && v.appliedExpired {
+			p.expired++
+			p.importedAt = time.UnixMicro(max(p.importedAt.UnixMicro(), v.appliedAt)).UTC()
+		}
+		if err := p.decisions.Add(record().Int(index).Int(int64(d.action)).Int(d.revision)); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,153 @@
+package fraud
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/kinds/fraud/rule"
+	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
+)
+
+const (
+	maxPolicyBytes  = 768 << 10
+	maxRules        = 256
+	maxMaturityDays = 120
+)
+
+// defaultPolicy has rules for extremes that a model may never have seen in training.
+var defaultPolicy = &fraudv1.Policy{
+	ReviewThreshold: new(0.15), DeclineThreshold: new(0.8), MaturityDays: new(uint32(14)),
+	Rules: []*fraudv1.Rule{
+		{Name: "card-testing", When: "attempts_10m >= 10", Outcome: decline},
+		{Name: "extreme-amount", When: "amount_ratio >= 50 && largest_amount", Outcome: review},
+		{Name: "compromised-card", When: "frauds_30d >= 3 && frauds_30d >= charges_30d", Outcome: review},
+		{Name: "compromised-merchant", When: "merchant_risk >= 500 && merchant_fraud_days in [1, 2, 3]", Outcome: review},
+	},
+}
+
+// DefaultRules returns the rules of the default policy.
+func DefaultRules() []*fraudv1.Rule { return proto.CloneOf(defaultPolicy).Rules }
+
+var policy = grains.Kind[*fraudv1.ActivePolicy]{
+	Name:     policyKind,
+	Version:  2,
+	Doc:      "helper: the thresholds, lists and rules of fraud decisions",
+	Handlers: policyHandlers(CompletePolicy),
+	Earlier:  []grains.Logic[*fraudv1.ActivePolicy]{{Version: 1, Handlers: policyHandlers(completePolicyV1)}},
+}
+
+type completion func(*fraudv1.Policy) (*fraudv1.Policy, error)
+
+func policyHandlers(complete completion) grains.Handlers[*fraudv1.ActivePolicy] {
+	return grains.Handlers[*fraudv1.ActivePolicy]{grains.On(complete.apply), grains.Query(getPolicy)}
+}
+
+func policyOf(active *fraudv1.ActivePolicy) *fraudv1.Policy {
+	return cmp.Or(active.GetPolicy(), defaultPolicy)
+}
+
+func getPolicy(_ *grains.View, s *fraudv1.ActivePolicy, _ *fraudv1.GetPolicy) (*fraudv1.ActivePolicy, error) {
+	return &fraudv1.ActivePolicy{Version: s.Version, Policy: proto.CloneOf(policyOf(s))}, nil
+}
+
+func (complete completion) apply(t *grains.Turn, s *fraudv1.ActivePolicy, e *fraudv1.Policy) error {
+	if t.Grain().String() != PolicyGrain {
+		return grains.Rejectf("send the policy to %s", PolicyGrain)
+	}
+	p, err := complete(e)
+	if err != nil {
+		return grains.Reject(err.Error())
+	}
+	s.Version, s.Policy = s.Version+1, p
+	t.Send(TrainerGrain, &fraudv1.MaturityChanged{Days: *p.MaturityDays})
+	t.Send(scorers[0], &fraudv1.PolicyChanged{Active: s, Token: t.Defer()})
+	return nil
+}
+
+// CompletePolicy checks a policy and returns a copy with defaults filled in and lists sorted.
+func CompletePolicy(e *fraudv1.Policy) (*fraudv1.Policy, error) {
+	var conditions []string
+	for _, r := range e.GetRules() {
+		conditions = append(conditions, r.GetWhen())
+	}
+	if err := rule.CheckTotal(conditions); err != nil {
+		return nil, err
+	}
+	for i, r := range e.GetRules() {
+		if err := rule.CheckNesting(r.GetWhen()); err != nil {
+			return nil, fmt.Errorf("rule %d (%.64q): %w", i+1, r.GetName(), err)
+		}
+	}
+	return completePolicyV1(e)
+}
+
+// completePolicyV1 does not limit the rules' nesting or total size.
+func completePolicyV1(e *fraudv1.Policy) (*fraudv1.Policy, error) {
+	p := proto.CloneOf(e)
+	p.DeclineThreshold = cmp.Or(p.DeclineThreshold, new(max(*defaultPolicy.DeclineThreshold, e.GetReviewThreshold())))
+	p.ReviewThreshold = cmp.Or(p.ReviewThreshold, new(min(*defaultPolicy.ReviewThreshold, *p.DeclineThreshold)))
+	p.MaturityDays = cmp.Or(p.MaturityDays, new(*defaultPolicy.MaturityDays))
+	if err := checkLimits(p); err != nil {
+		return nil, err
+	}
+	if err := cmp.Or(
+		sortKeys("blocked_accounts", &p.BlockedAccounts), sortKeys("blocked_merchants", &p.BlockedMerchants),
+		sortKeys("allowed_accounts", &p.AllowedAccounts), sortKeys("allowed_merchants", &p.AllowedMerchants),
+	); err != nil {
+		return nil, err
+	}
+	for i, r := range p.Rules {
+		if err := checkRule(r, p.Rules[:i]); err != nil {
+			return nil, fmt.Errorf("rule %d (%.64q): %w", i+1, r.Name, err)
+		}
+	}
+	return p, nil
+}
+
+func checkLimits(p *fraudv1.Policy) error {
+	switch low, high := *p.ReviewThreshold, *p.DeclineThreshold; {
+	case !(0 < low && low <= high && high <= 1):
+		return fmt.Errorf("review_threshold is %v and decline_threshold is %v; want 0 < review <= decline <= 1", low, high)
+	case *p.MaturityDays > maxMaturityDays:
+		return fmt.Errorf("maturity_days is %d; at most %d are allowed", *p.MaturityDays, maxMaturityDays)
+	case len(p.Rules) > maxRules:
+		return fmt.Errorf("the policy has %d rules; at most %d are allowed", len(p.Rules), maxRules)
+	case p.SizeVT() > maxPolicyBytes:
+		return fmt.Errorf("the policy has %d bytes; at most %d are allowed", p.SizeVT(), maxPolicyBytes)
+	}
+	return nil
+}
+
+// sortKeys checks a list and prepares it for binary search.
+func sortKeys(field string, keys *[]string) error {
+	for i, key := range *keys {
+		if err := grains.CheckKey(key); err != nil {
+			return fmt.Errorf("%s, entry %d: %w", field, i+1, err)
+		}
+		if kind, rest, ok := strings.Cut(key, "/"); ok && strings.HasSuffix(field, "_"+kind+"s") {
+			return fmt.Errorf("%s, entry %d: write the key without the kind: %q", field, i+1, rest)
+		}
+	}
+	slices.Sort(*keys)
+	*keys = slices.Compact(*keys)
+	return nil
+}
+
+func checkRule(r *fraudv1.Rule, earlier []*fraudv1.Rule) error {
+	switch {
+	case grains.CheckKey(r.Name) != nil:
+		return fmt.Errorf("the name must be 1 to %d bytes without control characters", grains.MaxKeyBytes)
+	case slices.ContainsFunc(earlier, func(other *fraudv1.Rule) bool { return other.Name == r.Name }):
+		return errors.New("an earlier rule has the same name")
+	case r.Outcome < approve || r.Outcome > decline:
+		return errors.New("the outcome must be approve, review or decline")
+	}
+	_, err := rule.Compile(r.When)
+	return err
+}

@@ -1,0 +1,159 @@
+package sql
+
+import (
+	"cmp"
+	"context"
+	"iter"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/query/scan"
+	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
+)
+
+// Table is a table of a [Catalog]. It must not be changed.
+type Table struct {
+	Name        string
+	Description string
+	Type        sqlv1.TableType
+	// Scan selects all rows of the table, by Source, Name, Topic and Types. It is zero for a system table. A table with
+	// Types omits rejected and dead-lettered events.
+	Scan scan.Request
+
+	columns []column
+	list    Lister
+}
+
+// Lister yields the rows of a system table. It gets the context of [Statement.Run].
+type Lister func(context.Context) iter.Seq2[proto.Message, error]
+
+// SystemTable returns a table with a column for each field of row. The fields of the inline fields become columns too.
+func SystemTable(name, description string, row proto.Message, list Lister, inline ...protoreflect.Name) *Table {
+	t := &Table{Name: name, Description: description, Type: sqlv1.TableType_TABLE_TYPE_SYSTEM, list: list}
+	t.addFields(row.ProtoReflect().Type(), inline...)
+	return t
+}
+
+// Describe returns the table as the API lists it, without its hidden columns.
+func (t *Table) Describe() *sqlv1.Table {
+	out := &sqlv1.Table{Name: t.Name, Type: t.Type, Source: t.Scan.Name, Description: t.Description}
+	for _, c := range t.columns {
+		if !c.hidden {
+			out.Columns = append(out.Columns, &sqlv1.Column{Name: c.name, Type: declaredTypes[c.declared]})
+		}
+	}
+	return out
+}
+
+func (t *Table) declaration() string {
+	columns := make([]string, len(t.columns))
+	for i, c := range t.columns {
+		if columns[i] = `"` + c.name + `" ` + c.declared; c.hidden {
+			columns[i] += " HIDDEN"
+		}
+		if c.declared == typeTimestamp {
+			columns[i] += " COLLATE " + timeCollation
+		}
+	}
+	return "CREATE TABLE x(" + strings.Join(columns, ", ") + ")"
+}
+
+// Catalog is an immutable set of tables.
+type Catalog struct {
+	tables []*Table
+	byName map[string]*Table
+	types  *messageTypes
+}
+
+// NewCatalog returns the system tables and those of the kinds and their streams. If two tables want the same short
+// name, the one added first gets it.
+func NewCatalog(kinds *grains.Catalog, system ...*Table) *Catalog {
+	c := &Catalog{byName: map[string]*Table{}, types: &messageTypes{kinds: kinds}}
+	for _, t := range system {
+		c.add(t, t.Name)
+	}
+	var streams []string
+	for _, k := range kinds.Kinds() {
+		streams = append(streams, k.Streams()...)
+		if !k.Stateless() {
+			c.add(stateTable(k), "state:"+k.Name, k.Name)
+		}
+	}
+	slices.Sort(streams)
+	for _, name := range slices.Compact(streams) {
+		c.add(c.streamTable(name), "stream:"+name, name)
+	}
+	for _, k := range kinds.Kinds() {
+		c.addEvents(k)
+		c.add(c.journalTable(k), "events:"+k.Name, k.Name+"_events")
+		c.add(c.replyTable(k), "replies:"+k.Name, k.Name+"_replies")
+	}
+	return c
+}
+
+// Topic has the Name and Topic of a [scan.Request].
+type Topic struct{ Name, Prefix string }
+
+// WithTopics returns a catalog that also has a table for each topic. Pass the oldest first, so that a new topic takes
+// no name from another.
+func (c *Catalog) WithTopics(topics ...Topic) *Catalog {
+	out := &Catalog{tables: slices.Clone(c.tables), byName: maps.Clone(c.byName), types: c.types}
+	for _, t := range topics {
+		out.add(c.topicTable(t), "topic:"+t.Name, t.Name)
+	}
+	return out
+}
+
+// addEvents includes the events that only earlier versions handle, because the journal may hold them.
+func (c *Catalog) addEvents(k *grains.Definition) {
+	seen := map[string]bool{}
+	for _, version := range append([]*grains.Definition{k}, k.Earlier()...) {
+		for _, e := range version.Events() {
+			if seen[e.Name] {
+				continue
+			}
+			seen[e.Name] = true
+			var names []string
+			for _, name := range e.Names() {
+				short := string(protoreflect.FullName(name).Name())
+				names = append(names, k.Name+"_"+wordBoundary.ReplaceAllString(short, "${1}${3}_${2}${4}"))
+			}
+			c.add(eventTable(k, e), "event:"+k.Name+"/"+e.Name, names...)
+		}
+	}
+}
+
+var (
+	wordBoundary = regexp.MustCompile(`([a-z0-9])([A-Z])|([A-Z])([A-Z][a-z])`)
+	// builtIn matches the names that SQLite uses.
+	builtIn = regexp.MustCompile(`^(sqlite_|pragma_|jsonb?_(each|tree)$|generate_series$)`)
+
+	identifier = strings.NewReplacer(".", "_", "-", "_")
+)
+
+// add registers a table under its qualified name, and under those of its short names that are free.
+func (c *Catalog) add(t *Table, qualified string, short ...string) {
+	for _, name := range short {
+		for _, name := range []string{identifier.Replace(name), name} {
+			if name = strings.ToLower(name); c.byName[name] == nil && !builtIn.MatchString(name) {
+				c.byName[name], t.Name = t, cmp.Or(t.Name, name)
+			}
+		}
+	}
+	c.byName[strings.ToLower(qualified)], t.Name = t, cmp.Or(t.Name, qualified)
+	c.tables = append(c.tables, t)
+}
+
+// Tables returns the tables ordered by name.
+func (c *Catalog) Tables() []*Table {
+	return slices.SortedFunc(slices.Values(c.tables), func(a, b *Table) int { return cmp.Compare(a.Name, b.Name) })
+}
+
+// Table returns the table with any of its names, or nil.
+func (c *Catalog) Table(name string) *Table { return c.byName[strings.ToLower(name)] }

@@ -1,0 +1,298 @@
+package sql
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"hash/maphash"
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/ncruces/go-sqlite3"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/granary-dev/granary/internal/query/scan"
+)
+
+// The size of a table is unknown, so a loop that has looked up minSeeks keys in the cluster also starts to copy the
+// table, and gives the copy copyShare times the time of its lookups. That costs at most a few times as much as the
+// better of the two would alone. After maxSeeks keys it completes the copy.
+const minSeeks, maxSeeks, copyShare = 4, 1024, 3
+
+// listDone is SQLITE_DONE, which ends an IN list.
+const listDone sqlite3.ErrorCode = 101
+
+// rows is what a cursor iterates over.
+type rows interface {
+	next() (bool, error)
+	column(index int) (value, error)
+	id() int64
+	close()
+}
+
+// loop is the state of a plan during one run. SQLite reads an inner table again for each outer row, so the first read
+// streams from the cluster and later ones use an indexed copy.
+type loop struct {
+	reads int
+	// common has the arguments that were the same in every read. They narrow the copy.
+	common []argument
+	copy   *tableCopy
+	// seeking and copying are the times spent on lookups in the cluster and on the copy.
+	seeking, copying time.Duration
+}
+
+// observe records the arguments of a read, and drops the copy if it may lack rows for them.
+func (l *loop) observe(p *plan, arguments []argument) {
+	if l.reads++; l.reads == 1 {
+		for _, a := range arguments {
+			a.bytes = bytes.Clone(a.bytes)
+			l.common = append(l.common, a)
+		}
+	}
+	for i, a := range arguments {
+		if c := &l.common[i]; !c.ignored && !c.equal(a.value) {
+			if c.ignored = true; p.table.columns[p.terms[i].column].dimension != 0 {
+				l.copy.stop()
+				l.copy = nil
+			}
+		}
+	}
+}
+
+type cursor struct {
+	s         *Statement
+	plan      *plan
+	arguments []argument
+	// list has the values that the last argument has yet to take.
+	list []value
+	rows rows
+	more bool
+}
+
+func (v *virtualTable) Open() (sqlite3.VTabCursor, error) { return &cursor{s: v.s}, nil }
+
+func (c *cursor) Filter(index int, _ string, values ...sqlite3.Value) (err error) {
+	_ = c.Close()
+	c.plan, c.arguments, c.list = c.s.plans[index], c.arguments[:0], nil
+	for i, v := range values {
+		t := c.plan.terms[i]
+		a := argument{value: c.plan.operand(t, borrow(v)), bound: v.FromBind()}
+		a.ignored = t.exceptTimes && mayBeTime(a.bytes)
+		if c.plan.list && i == len(values)-1 {
+			a = argument{}
+			if c.list, a.ignored = c.listValues(v); a.ignored {
+				c.list = []value{{}}
+			}
+		} else if a.class == 0 {
+			return nil // no comparison with NULL is true
+		} else if t.time && (t.literal || a.bound) && !isTime(a.value) {
+			return c.s.fail(notATime(c.plan.table.columns[t.column].name, a.value))
+		} else if c.plan.list {
+			a.bytes = bytes.Clone(a.bytes) // used after Filter returns
+		}
+		c.arguments = append(c.arguments, a)
+	}
+	if !c.plan.list {
+		if c.rows, err = c.s.run.read(c.plan, c.arguments); err != nil {
+			return c.s.fail(err)
+		}
+	}
+	return c.Next()
+}
+
+// listValues returns the values of an IN, or reports that one read without them is better than a read for each.
+func (c *cursor) listValues(list sqlite3.Value) (values []value, ignore bool) {
+	p, first := c.plan, c.s.run.loops[c.plan] == nil
+	t := p.terms[len(p.terms)-1]
+	seeks := p.table.seekable() && p.table.columns[t.column].dimension == byKey
+	next, err := list.InFirst()
+	for ; err == nil; next, err = list.InNext() {
+		switch v := p.operand(t, borrow(next)); {
+		case v.class == 0:
+		case len(values) == maxSeeks, first && (!seeks || v.class != sqlite3.TEXT), t.exceptTimes && mayBeTime(v.bytes),
+			len(values) > 0 && v.class != values[0].class: // values of two types may find the same row
+			return nil, true
+		default:
+			v.bytes = bytes.Clone(v.bytes)
+			values = append(values, v)
+		}
+	}
+	return values, !errors.Is(err, listDone)
+}
+
+func (r *run) read(p *plan, arguments []argument) (_ rows, err error) {
+	l := r.loops[p]
+	if l == nil {
+		l = &loop{}
+		r.loops[p] = l
+	}
+	if l.observe(p, arguments); l.copy.complete() {
+		return l.copy.find(arguments)
+	}
+	request := p.request(arguments)
+	seek := l.reads <= maxSeeks && p.table.seekable() && request.Keys == scan.Key(request.Keys.From)
+	if l.reads > minSeeks || l.reads > 1 && !seek {
+		if l.copy == nil {
+			if l.copy, err = r.startCopy(p, p.request(l.common)); err != nil {
+				return nil, err
+			}
+		}
+		start := time.Now()
+		err = l.copy.fill(func() bool { return !seek || l.copying+time.Since(start) < copyShare*l.seeking })
+		if l.copying += time.Since(start); err != nil {
+			return nil, err
+		}
+	}
+	if l.copy.complete() {
+		return l.copy.find(arguments)
+	}
+	found := r.scan(p.table, request)
+	found.waited = &l.seeking
+	return found, nil
+}
+
+func (c *cursor) Next() (err error) {
+	for {
+		if c.rows != nil {
+			if c.more, err = c.rows.next(); err != nil {
+				return c.s.fail(err)
+			}
+		}
+		if c.more || len(c.list) == 0 {
+			return nil
+		}
+		_ = c.Close()
+		c.arguments[len(c.arguments)-1].value, c.list = c.list[0], c.list[1:]
+		if c.rows, err = c.s.run.read(c.plan, c.arguments); err != nil {
+			return c.s.fail(err)
+		}
+	}
+}
+
+func (c *cursor) EOF() bool { return !c.more }
+
+func (c *cursor) Column(ctx sqlite3.Context, index int) error {
+	v, err := c.rows.column(index)
+	if err != nil {
+		return c.s.fail(err)
+	}
+	v.result(ctx)
+	return nil
+}
+
+func (c *cursor) RowID() (int64, error) { return c.rows.id(), nil }
+
+func (c *cursor) Close() error {
+	if c.rows != nil {
+		c.rows.close()
+	}
+	c.rows, c.more = nil, false
+	return nil
+}
+
+// scanRows streams a table from the cluster.
+type scanRows struct {
+	run   *run
+	table *Table
+	pull  func() ([]scan.Row, error, bool)
+	stop  func()
+	batch []scan.Row
+	row   *scan.Row
+	cells []cell
+	count uint64
+	// waited, if set, adds up the time spent in the scanner.
+	waited *time.Duration
+}
+
+// cell keeps a column's value for the current row, because SQLite asks again for each mention of the column.
+type cell struct {
+	row    uint64
+	value  value
+	buffer []byte
+}
+
+func (r *run) scan(t *Table, request scan.Request) *scanRows {
+	ctx, cancel := context.WithCancel(r.ctx)
+	batches := func(func([]scan.Row, error) bool) {}
+	if t.list != nil {
+		batches = listRows(ctx, t.list)
+	} else if keys := request.Keys; keys.To == "" || keys.From < keys.To {
+		batches = r.Scanner.Scan(ctx, request)
+	}
+	pull, stop := iter.Pull2(batches)
+	return &scanRows{run: r, table: t, pull: pull, stop: func() { cancel(); stop() }, cells: make([]cell, len(t.columns))}
+}
+
+func listRows(ctx context.Context, list Lister) iter.Seq2[[]scan.Row, error] {
+	return func(yield func([]scan.Row, error) bool) {
+		var seq uint64
+		for m, err := range list(ctx) {
+			var data []byte
+			if seq++; err == nil {
+				data, err = proto.Marshal(m)
+			}
+			if !yield([]scan.Row{{Seq: seq, Data: data}}, err) {
+				return
+			}
+		}
+	}
+}
+
+func (s *scanRows) next() (bool, error) {
+	for {
+		for len(s.batch) == 0 {
+			start := time.Now()
+			batch, err, more := s.pull()
+			if s.waited != nil {
+				*s.waited += time.Since(start)
+			}
+			if err == nil {
+				err = context.Cause(s.run.ctx)
+			}
+			if err != nil || !more {
+				return false, err
+			}
+			s.batch = batch
+			s.run.Scanned.Add(uint64(len(batch)))
+		}
+		s.row, s.batch = &s.batch[0], s.batch[1:]
+		s.count++
+		types, outcome := s.table.Scan.Types, s.row.Outcome
+		if types == nil || outcome != scan.Rejected && outcome != scan.DeadLettered && slices.Contains(types, s.row.Type) {
+			return true, nil
+		}
+	}
+}
+
+func (s *scanRows) column(index int) (_ value, err error) {
+	c := &s.cells[index]
+	if c.row != s.count {
+		column := &s.table.columns[index]
+		if c.value, err = column.get(s.row, &c.buffer); err != nil {
+			return value{}, fmt.Errorf("cannot decode %s.%s of key %q at seq %d: %w",
+				s.table.Name, column.name, s.row.Key, s.row.Seq, err)
+		}
+		c.row = s.count
+	}
+	return c.value, nil
+}
+
+var idSeed = maphash.MakeSeed()
+
+// id is the same in every scan. SQLite uses it to match rows in RIGHT JOIN and to merge the branches of an OR.
+func (s *scanRows) id() int64 {
+	r := s.row
+	identity := [6]uint64{maphash.Bytes(idSeed, r.Key)}
+	if source := s.table.Scan.Source; source != scan.States {
+		identity[1], identity[2], identity[3], identity[4] = r.Seq, r.Position.Lineage, r.Position.Index,
+			uint64(r.Position.Ordinal)
+		if source == scan.Messages {
+			identity[5] = maphash.Bytes(idSeed, r.ID)
+		}
+	}
+	return int64(maphash.Comparable(idSeed, identity))
+}
+
+func (s *scanRows) close() { s.stop() }
