@@ -12,6 +12,7 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/base/clusterversion"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -33,14 +34,13 @@ func noExporter() error {
 }
 
 // listJournals is BackupService.ListJournals.
-func (g *Gateway) listJournals(ctx context.Context, _ *v1.ListJournalsRequest, call shardCall[v1.ListJournalsResponse],
-) (*v1.ListJournalsResponse, error) {
+func (g *Gateway) listJournals(ctx context.Context, req *v1.ListJournalsRequest) (*v1.ListJournalsResponse, error) {
 	if g.exporter == nil {
 		return nil, noExporter()
 	}
 	out := &v1.ListJournalsResponse{ClusterId: g.exporter.ClusterID(), Goarch: runtime.GOARCH,
 		Version: clusterversion.Latest, Time: timestamppb.New(g.opts.Now())}
-	for part, err := range call.onAll(ctx) {
+	for part, err := range journalEnds.OnAll(ctx, g.shards, g.router.Table(), req) {
 		if err != nil {
 			return nil, err
 		}
@@ -72,3 +72,5 @@ func export[Req any](route, name string, f func(Exporter, context.Context, *Req,
 		return err
 	})
 }
+
+var journalEnds = shardcall.NewRead(v1.BackupService_ListJournals_FullMethodName, shardcall.Status, journalOf)

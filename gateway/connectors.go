@@ -8,6 +8,7 @@ import (
 
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/broker"
+	"github.com/granary-dev/granary/internal/broker/feed"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
 
@@ -24,16 +25,12 @@ type Connectors interface {
 	RunSource(ctx context.Context, b *broker.Broker, name string) error
 }
 
-func noConnectors() error {
-	return answer.Invalid(answer.InvalidSubscription, "push", "this binary has no connectors; build it with granary.Main")
-}
-
 func (g *Gateway) checkConnector(s *pb.Subscription) error {
 	if s.GetWebhook() == nil && s.GetKafka() == nil {
 		return nil
 	}
 	if g.opts.Connectors == nil {
-		return noConnectors()
+		return feed.NoConnectors()
 	}
 	err := g.opts.Connectors.Check(s)
 	if err == nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/auth"
 	"github.com/granary-dev/granary/internal/broker"
+	"github.com/granary-dev/granary/internal/cluster/tasks"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
 
@@ -110,6 +111,6 @@ func (g *Gateway) disconnect(req *pb.AttachRequest) {
 		if err == nil || answer.Of(err).RetryAfter == 0 || ctx.Err() != nil {
 			return
 		}
-		broker.SystemClock{}.Wait(ctx, nil, answer.Of(err).RetryAfter)
+		tasks.Sleep(ctx, answer.Of(err).RetryAfter)
 	}
 }

@@ -47,7 +47,7 @@ func (g *Gateway) getDeadLetter(ctx context.Context, req *granaryv1.DeadLetterSe
 		return nil, err
 	}
 	l := &actors.DeadLetter{Kind: ref.Kind, Key: ref.Key, Seq: req.GetSeq()}
-	if err := g.read(ctx, shard, &actors.Read{DeadLetter: l}); err != nil {
+	if err := g.shards.Fetch(ctx, shard, &actors.Read{DeadLetter: l}); err != nil {
 		return nil, err
 	}
 	h, format := &actors.History{Lineage: l.Lineage}, granaryv1.StateFormat_STATE_FORMAT_PROTOBUF
@@ -96,20 +96,7 @@ func (g *Gateway) awaitSettle(ctx context.Context, shard uint64, in *actors.Sett
 		return answer.Stopping()
 	}
 	defer g.gate.leave()
-	done := make(chan struct{})
-	in.Done = func(*actors.Settle) { close(done) }
-	if err := g.router.Settle(shard, in); err != nil {
-		return answer.Routing(err)
-	}
-	select {
-	case <-done:
-	case <-ctx.Done():
-		return answer.Routing(context.Cause(ctx))
-	}
-	if r := answer.Settle(in); r != nil {
-		return r
-	}
-	return nil
+	return g.shards.Write(ctx, shard, in)
 }
 
 // listDeadLetters is DeadLetterService.List: the shards are asked for keys, and those that have some of the page for what
@@ -154,10 +141,9 @@ func (g *Gateway) listDeadLetters(ctx context.Context, req *granaryv1.DeadLetter
 
 // findDeadLetters asks all shards at once and merges what they have.
 func (g *Gateway) findDeadLetters(ctx context.Context, want actors.DeadLetters) ([]actors.DeadLetterAt, error) {
-	shards := g.router.Table().Len()
 	read := func(uint64) *actors.Read { return &actors.Read{DeadLetters: new(want)} }
 	var all []actors.DeadLetterAt
-	for r, err := range g.scatter(ctx, shards, read) {
+	for r, err := range g.shards.Scatter(ctx, g.router.Table(), read) {
 		if err != nil {
 			return nil, err
 		}
@@ -166,7 +152,7 @@ func (g *Gateway) findDeadLetters(ctx context.Context, want actors.DeadLetters) 
 	slices.SortFunc(all, func(a, b actors.DeadLetterAt) int {
 		return cmp.Or(strings.Compare(a.Kind, b.Kind), strings.Compare(a.Key, b.Key), cmp.Compare(a.Seq, b.Seq))
 	})
-	return all[:min(len(all), want.Limit)], g.undivided(shards)
+	return all[:min(len(all), want.Limit)], nil
 }
 
 // readDeadLetters reads what dead letters say, each from its shard.
@@ -179,7 +165,7 @@ func (g *Gateway) readDeadLetters(ctx context.Context, found []actors.DeadLetter
 		}
 		asked[shard].DeadLetters.Read = append(asked[shard].DeadLetters.Read, at)
 	}
-	for _, err := range g.scatter(ctx, table.Len(), func(shard uint64) *actors.Read { return asked[shard] }) {
+	for _, err := range g.shards.Scatter(ctx, table, func(shard uint64) *actors.Read { return asked[shard] }) {
 		if err != nil {
 			return nil, err
 		}

@@ -22,7 +22,7 @@ const AppliedPath = "/test.ShardService/Applied"
 
 // applied is all the code of a new RPC, which returns the applied index of a grain's shard.
 var applied = shardRead(AppliedPath, "Applied",
-	func(_ *Gateway, ctx context.Context, req *v1.GetRequest, call shardCall[v1.GetResponse]) (*v1.GetResponse, error) {
+	func(_ *Gateway, ctx context.Context, req *v1.GetRequest, call shardCall[v1.GetRequest, v1.GetResponse]) (*v1.GetResponse, error) {
 		return call.onGrain(ctx, req.GetGrain())
 	},
 	func(s *actors.Shard, req *v1.GetRequest) (*v1.GetResponse, error) {

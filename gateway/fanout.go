@@ -31,9 +31,7 @@ func (g *Gateway) source(ctx context.Context, req *granaryv1.QueryRequest, own *
 			return func() (proto.Message, int, error) { return nil, 0, g.authorize(ctx, auth.Read, t) }
 		}
 		r := &stateRead{Get: actors.Get{Kind: kind, Key: ref.Key, AtTime: at}, shared: own.shared}
-		if err := r.start(g, req.GetStale()); err != nil {
-			return failedRead(whileReading(ref, err))
-		}
+		r.start(g, req.GetStale())
 		return func() (proto.Message, int, error) {
 			if err := r.wait(ctx); err != nil {
 				return nil, 0, whileReading(ref, err)

@@ -49,6 +49,7 @@ import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/broker"
 	"github.com/granary-dev/granary/internal/cluster/flow"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/query/scan"
 	"github.com/granary-dev/granary/internal/query/view"
 )
@@ -199,6 +200,7 @@ type Gateway struct {
 	opts    Options
 	log     *slog.Logger
 	router  routing.Router
+	shards  shardcall.Caller
 	intake  *intake.Intake
 	kinds   *kindTable
 	outputs *streamTable

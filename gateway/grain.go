@@ -3,7 +3,6 @@ package gateway
 import (
 	"context"
 	"encoding/binary"
-	"iter"
 	"strings"
 	"time"
 
@@ -22,57 +21,6 @@ import (
 
 // typeURL is what precedes the name of a message in an Any.
 const typeURL = "type.googleapis.com/"
-
-// read asks one shard and waits.
-func (g *Gateway) read(ctx context.Context, shard uint64, r *actors.Read) error {
-	done, err := g.ask(shard, r)
-	if err != nil {
-		return answer.Routing(err)
-	}
-	return finished(ctx, r, done)
-}
-
-// ask hands a read to its shard. The channel is closed when it is answered.
-func (g *Gateway) ask(shard uint64, r *actors.Read) (<-chan struct{}, error) {
-	done := make(chan struct{})
-	r.Done = func(*actors.Read) { close(done) }
-	return done, g.router.Read(shard, r)
-}
-
-func finished(ctx context.Context, r *actors.Read, done <-chan struct{}) error {
-	select {
-	case <-done:
-	case <-ctx.Done():
-		return answer.Routing(ctx.Err())
-	}
-	if refusal := answer.Read(r); refusal != nil {
-		return refusal
-	}
-	return nil
-}
-
-// scatter sends reads to shards 1 to n at once, and yields them in that order as they finish. It skips the shards for
-// which readOf returns nil.
-func (g *Gateway) scatter(ctx context.Context, n int, readOf func(uint64) *actors.Read) iter.Seq2[*actors.Read, error] {
-	return func(yield func(*actors.Read, error) bool) {
-		reads, done := make([]*actors.Read, n), make([]<-chan struct{}, n)
-		for i := range reads {
-			if reads[i] = readOf(uint64(i + 1)); reads[i] == nil {
-				continue
-			}
-			var err error
-			if done[i], err = g.ask(uint64(i+1), reads[i]); err != nil {
-				yield(nil, answer.Routing(err))
-				return
-			}
-		}
-		for i, r := range reads {
-			if r != nil && !yield(r, finished(ctx, r, done[i])) {
-				return
-			}
-		}
-	}
-}
 
 // named checks the grain of a read, and finds its shard.
 func (g *Gateway) named(grain string) (kind *grains.Definition, key string, shard uint64, err error) {
@@ -114,7 +62,7 @@ func (g *Gateway) get(ctx context.Context, req *granaryv1.GetRequest) (*granaryv
 			return nil, err
 		}
 	}
-	if err := g.read(ctx, shard, &actors.Read{Stale: req.GetStale(), Get: get}); err != nil {
+	if err := g.shards.Fetch(ctx, shard, &actors.Read{Stale: req.GetStale(), Get: get}); err != nil {
 		return nil, err
 	}
 	return stateResponse(get, req.GetFormat())
@@ -192,7 +140,7 @@ func (g *Gateway) history(ctx context.Context, req *granaryv1.HistoryRequest) (*
 		return nil, err
 	}
 	h.Limit = page.limit
-	if err := g.read(ctx, shard, &actors.Read{History: h}); err != nil {
+	if err := g.shards.Fetch(ctx, shard, &actors.Read{History: h}); err != nil {
 		return nil, err
 	}
 	return g.historyResponse(h, page, req.GetFormat()), nil
@@ -308,9 +256,9 @@ func (g *Gateway) list(ctx context.Context, req *granaryv1.ListRequest) (*granar
 	limit := page.limit
 	// One more than wanted, from each: then what is left over tells whether there is another page.
 	want := actors.List{Kind: kind.Name, Prefix: req.GetPrefix(), After: after, Limit: limit + 1}
-	shards := g.router.Table().Len()
+	read := func(uint64) *actors.Read { return &actors.Read{List: new(want)} }
 	var lists [][]actors.ListedGrain
-	for r, err := range g.scatter(ctx, shards, func(uint64) *actors.Read { return &actors.Read{List: new(want)} }) {
+	for r, err := range g.shards.Scatter(ctx, g.router.Table(), read) {
 		if err != nil {
 			return nil, err
 		}
@@ -324,15 +272,7 @@ func (g *Gateway) list(ctx context.Context, req *granaryv1.ListRequest) (*granar
 	if len(merged) > limit {
 		out.NextPageToken = page.token([]byte(merged[limit-1].Key))
 	}
-	return out, g.undivided(shards)
-}
-
-// undivided refuses what all shards were asked for if one was split meanwhile: half of its grains may be in none of the answers.
-func (g *Gateway) undivided(shards int) error {
-	if g.router.Table().Len() == shards {
-		return nil
-	}
-	return answer.Outcome(actors.Moved, "a shard was split during the listing")
+	return out, nil
 }
 
 // merge returns the first n of several ordered lists. No grain is in two of them.

@@ -57,7 +57,7 @@ func (h *hiddenGrain) read(ctx context.Context) ([]byte, error) {
 		return nil, nil
 	}
 	get := &actors.Get{Kind: h.kind, Key: h.ref.Key}
-	if err := h.g.read(ctx, h.g.router.Table().Shard("", h.ref.Kind, get.Key), &actors.Read{Get: get}); err != nil {
+	if err := h.g.shards.Fetch(ctx, h.g.router.Table().Shard("", h.ref.Kind, get.Key), &actors.Read{Get: get}); err != nil {
 		return nil, err
 	}
 	return get.State, nil

@@ -76,8 +76,7 @@ var methods = []method{
 	unary(v1.ReplayService_ReadRecords_FullMethodName, "ReadRecords", (*Gateway).readRecords).needs(readKind),
 	unary(v1.ReplayService_ReadStates_FullMethodName, "ReadStates", (*Gateway).readStates).needs(readKind),
 
-	shardRead(v1.BackupService_ListJournals_FullMethodName, "ListJournals", (*Gateway).listJournals, journalOf).
-		needs(adminBackup),
+	unary(v1.BackupService_ListJournals_FullMethodName, "ListJournals", (*Gateway).listJournals).needs(adminBackup),
 	export(v1.BackupService_ExportCheckpoint_FullMethodName, "ExportCheckpoint", Exporter.Checkpoint).needs(adminBackup),
 	export(v1.BackupService_ExportJournal_FullMethodName, "ExportJournal", Exporter.Journal).needs(adminBackup),
 	export(v1.BackupService_ExportSegment_FullMethodName, "ExportSegment", Exporter.Segment).needs(adminBackup),

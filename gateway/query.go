@@ -108,9 +108,7 @@ func (g *Gateway) readOwn(ctx context.Context, r *stateRead, req *granaryv1.Quer
 			return now, err
 		}
 	}
-	if err := r.start(g, req.GetStale()); err != nil {
-		return now, err
-	}
+	r.start(g, req.GetStale())
 	if err := r.wait(ctx); err != nil {
 		return now, err
 	}

@@ -11,9 +11,9 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/granary-dev/granary/actors"
-	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/base/lru"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
 )
 
 // Bounds of the state cache, in bytes.
@@ -53,15 +53,15 @@ type cachedState struct {
 // stateRead is a query's read of one grain.
 type stateRead struct {
 	actors.Get
-	read   actors.Read
-	done   <-chan struct{}
-	shared bool
-	cache  *stateCache // nil for a past state
-	cached *cachedState
+	read    actors.Read
+	pending shardcall.Pending
+	shared  bool
+	cache   *stateCache // nil for a past state
+	cached  *cachedState
 }
 
 // start sends the read to its shard.
-func (r *stateRead) start(g *Gateway, stale bool) (err error) {
+func (r *stateRead) start(g *Gateway, stale bool) {
 	if r.AtSeq == 0 && r.AtTime == 0 {
 		r.cache = g.states
 		r.cached = r.cache.Get(r.cacheKey())
@@ -72,13 +72,10 @@ func (r *stateRead) start(g *Gateway, stale bool) (err error) {
 		r.Key = strings.Clone(r.Key) // the cache and the shard keep it, and it may be part of another grain's state
 	}
 	r.read = actors.Read{Stale: stale, Get: &r.Get}
-	if r.done, err = g.ask(g.router.Table().Shard("", r.Kind.Name, r.Key), &r.read); err != nil {
-		return answer.Routing(err)
-	}
-	return nil
+	r.pending = g.shards.Start(g.router.Table().Shard("", r.Kind.Name, r.Key), &r.read)
 }
 
-func (r *stateRead) wait(ctx context.Context) error { return finished(ctx, &r.read, r.done) }
+func (r *stateRead) wait(ctx context.Context) error { return r.pending.Wait(ctx) }
 
 func (r *stateRead) cacheKey() stateKey {
 	return stateKey{grains.Ref{Kind: r.Kind.Name, Key: r.Key}, r.shared}

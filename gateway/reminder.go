@@ -79,14 +79,14 @@ func (g *Gateway) pendingReminders(ctx context.Context, want actors.Reminders) (
 		return &actors.Read{Reminders: new(want)}
 	}
 	var lists []*actors.Reminders
-	for r, err := range g.scatter(ctx, table.Len(), read) {
+	for r, err := range g.shards.Scatter(ctx, table, read) {
 		if err != nil {
 			return nil, false, err
 		}
 		lists = append(lists, r.Reminders)
 	}
 	found, more = mergeReminders(lists, want.Limit)
-	return found, more, g.undivided(table.Len())
+	return found, more, nil
 }
 
 // mergeReminders returns the first n of the reminders that shards answered, and whether there are more. What lies behind

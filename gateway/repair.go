@@ -14,7 +14,7 @@ import (
 
 // repair is RepairService.Repair.
 func (g *Gateway) repair(
-	ctx context.Context, req *granaryv1.RepairRequest, call shardCall[granaryv1.RepairResponse],
+	ctx context.Context, req *granaryv1.RepairRequest, call shardCall[granaryv1.RepairRequest, granaryv1.RepairResponse],
 ) (*granaryv1.RepairResponse, error) {
 	if _, _, refusal := g.intake.Grain("grain", req.GetGrain()); refusal != nil {
 		return nil, refusal
@@ -44,7 +44,7 @@ func repairIn(w actors.Writer, req *granaryv1.RepairRequest) (*granaryv1.RepairR
 
 // listSuspended is RepairService.ListSuspended.
 func (g *Gateway) listSuspended(
-	ctx context.Context, req *granaryv1.ListSuspendedRequest, call shardCall[granaryv1.ListSuspendedResponse],
+	ctx context.Context, req *granaryv1.ListSuspendedRequest, call shardCall[granaryv1.ListSuspendedRequest, granaryv1.ListSuspendedResponse],
 ) (*granaryv1.ListSuspendedResponse, error) {
 	if req.GetKind() != "" {
 		if _, refusal := g.intake.Kind("kind", req.GetKind()); refusal != nil {

@@ -18,8 +18,7 @@ func (g *Gateway) listRanges(ctx context.Context, req *v1.ListRangesRequest) (*v
 		return nil, refusal
 	}
 	table := g.router.Table()
-	call := actors.Call{Method: v1.BackupService_ListJournals_FullMethodName}
-	ends, err := g.listJournals(ctx, nil, shardCall[v1.ListJournalsResponse]{g: g, call: call})
+	ends, err := g.listJournals(ctx, &v1.ListJournalsRequest{})
 	if err != nil {
 		return nil, err
 	}
@@ -29,7 +28,7 @@ func (g *Gateway) listRanges(ctx context.Context, req *v1.ListRangesRequest) (*v
 		r.FirstHash, r.LastHash = table.Range(r.Shard)
 		out.Ranges = append(out.Ranges, r)
 	}
-	return out, g.undivided(table.Len())
+	return out, g.shards.CheckNoSplit(table.Len())
 }
 
 // readRecords is ReplayService.ReadRecords.
@@ -37,11 +36,11 @@ func (g *Gateway) readRecords(ctx context.Context, req *v1.ReadRecordsRequest) (
 	if _, refusal := g.intake.Kind("kind", req.GetKind()); refusal != nil {
 		return nil, refusal
 	}
-	shard, out := req.GetRange().GetShard(), &v1.ReadRecordsResponse{}
+	shard := req.GetRange().GetShard()
 	if shard == 0 || shard > uint64(g.router.Table().Len()) {
 		return nil, answer.Invalid(answer.InvalidPage, "range", "must come from ListRanges: there is no shard %d", shard)
 	}
-	return out, g.runJob(ctx, shard, v1.ReplayService_ReadRecords_FullMethodName, req, out)
+	return recordsPage.OnShard(ctx, g.shards, shard, req)
 }
 
 // readStates is ReplayService.ReadStates.
@@ -59,8 +58,8 @@ func (g *Gateway) readStates(ctx context.Context, req *v1.ReadStatesRequest) (*v
 		}
 	}
 	shardOf := func(s *v1.GrainState) uint64 { return g.router.Table().Shard("", kind.Name, s.GetKey()) }
-	out := &v1.ReadStatesResponse{}
-	if err := g.runJob(ctx, shardOf(req.Grains[0]), v1.ReplayService_ReadStates_FullMethodName, req, out); err != nil {
+	out, err := statesPage.OnShard(ctx, g.shards, shardOf(req.Grains[0]), req)
+	if err != nil {
 		return nil, err
 	}
 	// The job misses few grains, such as those that a split has moved.
@@ -70,7 +69,7 @@ func (g *Gateway) readStates(ctx context.Context, req *v1.ReadStatesRequest) (*v
 			continue
 		}
 		get := &actors.Get{Kind: kind, Key: s.Key, AtSeq: s.Seq}
-		if err := g.read(ctx, shardOf(s), &actors.Read{Get: get}); err == nil {
+		if err := g.shards.Fetch(ctx, shardOf(s), &actors.Read{Get: get}); err == nil {
 			s.State = append([]byte{}, get.State...)
 		} else if why := answer.Of(err).Reason; why != answer.LogicMissing && why != answer.SeqOutOfRange &&
 			why != answer.HistoryExpired {
@@ -81,18 +80,4 @@ func (g *Gateway) readStates(ctx context.Context, req *v1.ReadStatesRequest) (*v
 		}
 	}
 	return out, nil
-}
-
-func (g *Gateway) runJob(ctx context.Context, shard uint64, method string,
-	req interface{ MarshalVT() ([]byte, error) }, res interface{ UnmarshalVTUnsafe([]byte) error },
-) error {
-	data, err := req.MarshalVT()
-	if err != nil {
-		return malformed(err)
-	}
-	call := &actors.Call{Method: method, Request: data}
-	if err := g.read(ctx, shard, &actors.Read{Call: call}); err != nil {
-		return err
-	}
-	return res.UnmarshalVTUnsafe(call.Response)
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/persistence/entry"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -24,35 +25,26 @@ const (
 )
 
 // The jobs of ReplayService run on shard leaders. Gateways have validated their requests.
-func init() {
-	actors.RegisterJob(v1.ReplayService_ReadRecords_FullMethodName, func(request []byte) actors.Job {
-		j := &recordsJob{}
-		return unlessMalformed(j.req.UnmarshalVT(request), j.step)
-	})
-	actors.RegisterJob(v1.ReplayService_ReadStates_FullMethodName, func(request []byte) actors.Job {
-		j := &statesJob{}
-		return unlessMalformed(j.req.UnmarshalVT(request), j.step)
-	})
-}
-
-func unlessMalformed(err error, job actors.Job) actors.Job {
-	if err == nil {
-		return job
-	}
-	return func(*actors.Shard) ([]byte, *actors.Background, error) {
-		return nil, nil, actors.Fail(actors.LogicMissing, "the leader cannot decode the request: %w", err)
-	}
-}
+var (
+	recordsPage = shardcall.NewJob(v1.ReplayService_ReadRecords_FullMethodName,
+		func(req *v1.ReadRecordsRequest) shardcall.Step[v1.ReadRecordsResponse] {
+			return (&recordsJob{req: req}).step
+		})
+	statesPage = shardcall.NewJob(v1.ReplayService_ReadStates_FullMethodName,
+		func(req *v1.ReadStatesRequest) shardcall.Step[v1.ReadStatesResponse] {
+			return (&statesJob{req: req}).step
+		})
+)
 
 // recordsJob reads one page of records.
 type recordsJob struct {
-	req        v1.ReadRecordsRequest
+	req        *v1.ReadRecordsRequest
 	res        v1.ReadRecordsResponse
 	begun      bool
 	read, size int
 }
 
-func (j *recordsJob) step(s *actors.Shard) ([]byte, *actors.Background, error) {
+func (j *recordsJob) step(s *actors.Shard) (*v1.ReadRecordsResponse, *actors.Background, error) {
 	switch {
 	case !j.begun:
 		extent, err := s.Extent()
@@ -68,8 +60,7 @@ func (j *recordsJob) step(s *actors.Shard) ([]byte, *actors.Background, error) {
 		defer func() { j.read = 0 }()
 		return nil, &actors.Background{Cost: j.read / replayDiscount}, nil
 	}
-	response, err := j.res.MarshalVT()
-	return response, nil, err
+	return &j.res, nil, nil
 }
 
 func (j *recordsJob) readPage(ctx context.Context, extent actors.Extent) error {
@@ -119,13 +110,13 @@ func (j *recordsJob) selectRecords(b *entry.Builder, r *entry.Reader) error {
 
 // statesJob reads one page of states without activating their grains. It leaves a state unset after any error.
 type statesJob struct {
-	req  v1.ReadStatesRequest
+	req  *v1.ReadStatesRequest
 	res  v1.ReadStatesResponse
 	scan *actors.StateScan // of the next grain
 	size int
 }
 
-func (j *statesJob) step(s *actors.Shard) ([]byte, *actors.Background, error) {
+func (j *statesJob) step(s *actors.Shard) (*v1.ReadStatesResponse, *actors.Background, error) {
 	cost := 0
 	for len(j.res.Grains) < len(j.req.Grains) && j.size < replayPageBytes && cost < replayStepCost {
 		g := j.req.Grains[len(j.res.Grains)]
@@ -147,6 +138,5 @@ func (j *statesJob) step(s *actors.Shard) ([]byte, *actors.Background, error) {
 	if cost > 0 {
 		return nil, &actors.Background{Cost: cost}, nil
 	}
-	response, err := j.res.MarshalVT()
-	return response, nil, err
+	return &j.res, nil, nil
 }

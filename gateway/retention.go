@@ -87,9 +87,9 @@ func policyTarget(req any) target {
 
 // deleteGrain is RetentionService.DeleteGrain. It also reaches the grains of kinds that this binary no longer has.
 func (g *Gateway) deleteGrain(
-	ctx context.Context, req *v1.DeleteGrainRequest, call shardCall[v1.DeleteGrainResponse],
+	ctx context.Context, req *v1.DeleteGrainRequest, call shardCall[v1.DeleteGrainRequest, v1.DeleteGrainResponse],
 ) (*v1.DeleteGrainResponse, error) {
-	ref, shard, err := g.anyGrain(req.GetGrain())
+	ref, _, err := g.anyGrain(req.GetGrain())
 	if err != nil {
 		return nil, err
 	}
@@ -97,7 +97,7 @@ func (g *Gateway) deleteGrain(
 	if unknown == nil && kind.Reserved() {
 		return nil, reservedKind("grain", kind.Name)
 	}
-	res, err := call.onShard(ctx, shard, ref.Kind, ref.Key)
+	res, err := call.onRef(ctx, ref)
 	if err == nil && unknown != nil && res.GetRecords() == 0 {
 		return nil, unknown
 	}

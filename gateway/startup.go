@@ -10,6 +10,7 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/intake"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/query/scan"
 	"github.com/granary-dev/granary/internal/storage/retention"
 )
@@ -32,6 +33,7 @@ func (g *Gateway) Attach(all *grains.Catalog, router routing.Router, cluster Clu
 	catalog := publicCatalog(all)
 	g.opts.Catalog, g.opts.Router, g.opts.Cluster = catalog, router, cluster
 	g.router, g.intake = router, intake.New(catalog, router.Table)
+	g.shards = shardcall.Caller{Router: router}
 	g.kinds, g.outputs = describeKinds(catalog), listStreams(catalog)
 	g.scanner = &scan.Cluster{Catalog: all, Router: router, Now: g.opts.Now}
 	g.policies = g.hiddenGrain(all, retention.Kind.Name, retention.RegistryKey)

@@ -258,7 +258,7 @@ func (s *subscriber) run(ctx context.Context) error {
 			return answer.Stopping()
 		default:
 		}
-		if err := s.g.undivided(len(s.reads)); err != nil {
+		if err := s.g.shards.CheckNoSplit(len(s.reads)); err != nil {
 			return err // the next one reads the new shard too, from the same place on
 		}
 		a := s.machine.Next()
@@ -369,14 +369,7 @@ func (s *subscriber) ask(shard uint64) error {
 // read reads entries for the machine.
 func (s *subscriber) read(ctx context.Context, a subscription.Action) error {
 	ctx = routing.WithFilter(ctx, s.machine.Filter())
-	entries, behind, err := s.g.router.Entries(ctx, a.Read, a.After, a.Upto, subscription.PageBytes)
-	if errors.Is(err, routing.ErrSegmentMissing) {
-		// A deposed leader may list a segment that has been replaced. Only a confirmed leader can report data loss.
-		if err := s.g.read(ctx, a.Read, &actors.Read{Tail: &actors.Tail{}}); err != nil {
-			return err
-		}
-		entries, behind, err = s.g.router.Entries(ctx, a.Read, a.After, a.Upto, subscription.PageBytes)
-	}
+	entries, behind, err := s.g.shards.ReadJournal(ctx, a.Read, a.After, a.Upto, subscription.PageBytes)
 	var damaged *routing.EntryError
 	switch {
 	case errors.As(err, &damaged):

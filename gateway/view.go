@@ -2,7 +2,6 @@ package gateway
 
 import (
 	"context"
-	"runtime/debug"
 	"time"
 
 	"google.golang.org/grpc"
@@ -14,7 +13,6 @@ import (
 	"github.com/granary-dev/granary/internal/query/sql"
 	"github.com/granary-dev/granary/internal/query/view"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
-	viewv1 "github.com/granary-dev/granary/proto/granary/view/v1"
 )
 
 // maxFollows is low because each holds a SQLite instance.
@@ -52,7 +50,7 @@ func viewTarget(req any) target { return target{stream: req.(interface{ GetView(
 func (g *Gateway) follow(req *sqlv1.FollowRequest, srv grpc.ServerStream) error {
 	defer g.follows.Add(-1)
 	if g.follows.Add(1) > maxFollows {
-		return &answer.Refusal{Code: codes.ResourceExhausted, Reason: answer.QueriesOverloaded, RetryAfter: feedInterval,
+		return &answer.Refusal{Code: codes.ResourceExhausted, Reason: answer.QueriesOverloaded, RetryAfter: time.Second,
 			Message: "the node is at its limit of continuous queries; retry on another node"}
 	}
 	ctx, cancel := g.untilStopping(srv.Context())
@@ -78,17 +76,6 @@ func (g *Gateway) sendInTime(ctx context.Context, srv grpc.ServerStream, res any
 
 func (g *Gateway) allowTables(ctx context.Context) view.Allow {
 	return func(t *sql.Table) error { return g.mayQuery(ctx, t) }
-}
-
-// runView turns a panic into an error, because the view would go on to crash each node that takes it over.
-func (g *Gateway) runView(ctx context.Context, d *viewv1.Definition) (err error) {
-	defer func() {
-		if p := recover(); p != nil {
-			g.log.Error("bug: a view panicked", "view", d.Name, "panic", p, "stack", string(debug.Stack()))
-			err = bug()
-		}
-	}()
-	return g.views.Run(ctx, d)
 }
 
 func (g *Gateway) createView(ctx context.Context, req *sqlv1.CreateViewRequest) (*sqlv1.CreateViewResponse, error) {

@@ -6,7 +6,9 @@ import (
 	"github.com/granary-dev/granary/internal/archive"
 	"github.com/granary-dev/granary/internal/archive/layout"
 	"github.com/granary-dev/granary/internal/base/clusterversion"
+	"github.com/granary-dev/granary/internal/broker"
 	"github.com/granary-dev/granary/internal/cluster/archiver"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
 )
 
 // ArchiveOptions say where and when history is sealed. By default, segments stay in the data directory.
@@ -16,7 +18,7 @@ type ArchiveOptions struct {
 	archiver.Policy
 }
 
-func (n *Node) openArchiver() {
+func (n *Node) openArchiver(b *broker.Broker) {
 	local := layout.LocalDir(n.opts.FS, n.opts.DataDir)
 	_ = local.RemovePartial(time.Now()) // collection tries again and reports the error
 	cfg := archiver.Config{Policy: n.opts.Archive.Policy, Catalog: n.opts.Catalog, Local: local,
@@ -26,5 +28,6 @@ func (n *Node) openArchiver() {
 		cfg.Enabled = func() bool { return c.versions.Cluster() >= clusterversion.Storage && !c.net.Left.Load() }
 		cfg.Upgraded = func() bool { return c.versions.Cluster() >= clusterversion.RowSegments }
 	}
-	n.engine.OpenArchiver(cfg, n.Router())
+	connectRetention(&cfg, b, shardcall.Caller{Router: n.Router()})
+	n.engine.OpenArchiver(cfg)
 }

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/granary-dev/granary/internal/broker"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/storage/retention"
 	"github.com/granary-dev/granary/persistence/entry"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
@@ -149,7 +150,7 @@ func TestExpiryCountsTheBacklogOfABlockedKey(t *testing.T) {
 }
 
 // aheadClock is that of a node whose clock the cluster does not follow.
-type aheadClock struct{ broker.SystemClock }
+type aheadClock struct{ shardcall.SystemClock }
 
 func (aheadClock) Now() time.Time { return time.Now().Add(365 * oneDay) }
 
@@ -187,7 +188,7 @@ func TestContinuousQuerySkipsExpiredMessages(t *testing.T) {
 
 	// A reader that began before the expiry has missed a message.
 	n := c.procs[0].node
-	b := broker.New(n.opts.Catalog, n.Router(), broker.SystemClock{})
+	b := broker.New(n.opts.Catalog, n.Router(), shardcall.SystemClock{})
 	b.Now = c.now
 	source, err := b.Source(t.Context(), "orders")
 	c.must(err)

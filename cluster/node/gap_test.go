@@ -14,6 +14,7 @@ import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/backup"
 	"github.com/granary-dev/granary/internal/cluster/expiry"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/queue"
 	"github.com/granary-dev/granary/internal/storage/retention"
 	messagingv1 "github.com/granary-dev/granary/proto/granary/messaging/v1"
@@ -225,7 +226,7 @@ func TestRunningAndShortOutagesAreNoGap(t *testing.T) {
 		c.expect(c.state("1", 0, codes.OK), "a")
 		elapse(time.Hour)
 		c.await("the time is confirmed", func(n *Node) bool {
-			r, err := expiry.Registry(t.Context(), n.Router(), n.opts.Catalog)
+			r, err := expiry.Registry(t.Context(), shardcall.Caller{Router: n.Router()}, n.opts.Catalog)
 			return err == nil && c.now().Sub(time.UnixMicro(r.Confirmed)) < retention.ConfirmInterval
 		})
 	}
@@ -259,7 +260,7 @@ func TestGapBeforeAnUpgrade(t *testing.T) {
 			c.restartAfter(outage)
 			c.write("new", "xx")
 			c.await("the time is confirmed", func(n *Node) bool {
-				r, err := expiry.Registry(t.Context(), n.Router(), n.opts.Catalog)
+				r, err := expiry.Registry(t.Context(), shardcall.Caller{Router: n.Router()}, n.opts.Catalog)
 				return err == nil && r.Confirmed != 0
 			})
 			c.restartAfter(0)

@@ -20,6 +20,7 @@ import (
 	"github.com/granary-dev/granary/internal/archive/layout"
 	"github.com/granary-dev/granary/internal/backup"
 	"github.com/granary-dev/granary/internal/broker"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/query/scan"
 	"github.com/granary-dev/granary/internal/segment"
 	"github.com/granary-dev/granary/persistence"
@@ -186,7 +187,7 @@ func TestReadersNoticeAnAbandonedSegment(t *testing.T) {
 	}
 
 	n := c.procs[0].node
-	b, start, read := broker.New(n.opts.Catalog, n.Router(), broker.SystemClock{}), []*brokerv1.Point{{}}, ""
+	b, start, read := broker.New(n.opts.Catalog, n.Router(), shardcall.SystemClock{}), []*brokerv1.Point{{}}, ""
 	merge := b.Merge(broker.Source{Kind: "note"}, 0, start, start) // the reader of views
 	_, err = merge.Read(t.Context(), func(_ *entry.Header, r *entry.Record, _ bool) (bool, error) {
 		if r.Type == entry.Input && r.Kind == "note" {

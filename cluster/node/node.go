@@ -9,7 +9,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"sync"
 	"time"
@@ -19,7 +18,9 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/agreement"
 	"github.com/granary-dev/granary/gateway"
+	"github.com/granary-dev/granary/internal/base/actorsystem"
 	"github.com/granary-dev/granary/internal/base/clusterversion"
+	"github.com/granary-dev/granary/internal/broker"
 	"github.com/granary-dev/granary/internal/cluster/admin"
 	"github.com/granary-dev/granary/internal/cluster/admission"
 	"github.com/granary-dev/granary/internal/cluster/bootstrap"
@@ -27,6 +28,7 @@ import (
 	"github.com/granary-dev/granary/internal/cluster/engine"
 	"github.com/granary-dev/granary/internal/cluster/metrics"
 	"github.com/granary-dev/granary/internal/cluster/replica"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/cluster/tasks"
 	"github.com/granary-dev/granary/internal/cluster/tuner"
 	"github.com/granary-dev/granary/persistence"
@@ -81,10 +83,7 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 func newNode(o Options, store *persistence.Store) *Node {
 	n := &Node{opts: o, store: store, tasks: tasks.NewGroup(), pool: actors.NewPool(o.MemoryBudget)}
 	n.dir = directory.New(func() int64 { return o.Now().UnixMicro() })
-	n.system = actor.NewActorSystemWithConfig(actor.Configure(
-		actor.WithLoggerFactory(func(*actor.ActorSystem) *slog.Logger { return slog.New(slog.DiscardHandler) }),
-		actor.WithDeadLetterRequestLogging(false), actor.WithDeadLetterThrottleCount(0)))
-	thinOut(n.system.ProcessRegistry.LocalPIDs)
+	n.system = actorsystem.New()
 	cfg := engine.Config{Store: store, Directory: n.dir, Tasks: n.tasks, Logger: o.Logger, DataDir: o.DataDir,
 		Admission: admission.New(admission.Sampler(store.Metrics)), RecordTurns: o.FS == nil, TurnLimit: o.TurnLimit,
 		Machine: n.machineConfig}
@@ -133,9 +132,13 @@ func (n *Node) startStandalone(ctx context.Context) error {
 }
 
 func (n *Node) run() {
-	n.openArchiver()
+	b := broker.New(n.opts.Catalog, n.Router(), shardcall.SystemClock{})
+	b.Now, b.Problems = func() time.Time { return time.UnixMicro(n.dir.Now()) }, &n.engine.Problems
+	timekeeper := n.newTimekeeper(b)
+	n.openArchiver(b)
 	n.checkSpace()
 	n.engine.Start()
+	n.tasks.Go(func(ctx context.Context) { n.keepTime(ctx, timekeeper) })
 	n.tasks.Go(n.engine.Admission.Run)
 	if n.tuner != nil {
 		n.tasks.Go(n.tuner.Run)

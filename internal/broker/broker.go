@@ -2,7 +2,7 @@
 // the grains of package queue decide what is delivered to whom.
 //
 // Invariant: a Broker holds only caches, so any node can serve any call. It starts no goroutines and waits only
-// through its [Clock] and router, so the simulator runs it unchanged. Callers authorize requests.
+// through its clock and router, so the simulator runs it unchanged. Callers authorize requests.
 package broker
 
 import (
@@ -20,6 +20,7 @@ import (
 	"github.com/granary-dev/granary/gateway/intake"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/base/problem"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/queue"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
 )
@@ -37,33 +38,8 @@ const (
 	// MaxBatch limits the messages of one request or response.
 	MaxBatch = 10_000
 
-	shardTimeout  = 30 * time.Second
 	registryGrain = queue.RegistryKind + "/" + queue.RegistryKey
 )
-
-// Clock is real or simulated time.
-type Clock interface {
-	Now() time.Time
-	// Wait receives from c, which may be nil. It returns false if ctx ends or the timeout passes first.
-	Wait(ctx context.Context, c <-chan struct{}, timeout time.Duration) bool
-}
-
-// SystemClock is real time.
-type SystemClock struct{}
-
-// Now implements [Clock].
-func (SystemClock) Now() time.Time { return time.Now() }
-
-// Wait implements [Clock].
-func (SystemClock) Wait(ctx context.Context, c <-chan struct{}, timeout time.Duration) bool {
-	select {
-	case <-c:
-		return true
-	case <-ctx.Done():
-	case <-time.After(timeout):
-	}
-	return false
-}
 
 // Broker is safe for concurrent use.
 type Broker struct {
@@ -75,8 +51,8 @@ type Broker struct {
 	Now func() time.Time
 
 	catalog *grains.Catalog
-	router  routing.Router
-	clock   Clock
+	router  shardcall.Caller
+	clock   shardcall.Clock
 	intake  func() *intake.Intake
 
 	registry atomic.Pointer[cachedRegistry]
@@ -87,11 +63,12 @@ type Broker struct {
 }
 
 // New returns a broker. Its calls fail unless the catalog has [queue.Kinds].
-func New(catalog *grains.Catalog, router routing.Router, clock Clock) *Broker {
+func New(catalog *grains.Catalog, router routing.Router, clock shardcall.Clock) *Broker {
 	return &Broker{
-		catalog: catalog, router: router, clock: clock, readers: map[uint64]*reader{},
-		Now:    func() time.Time { return clock.Now() },
-		intake: sync.OnceValue(func() *intake.Intake { return intake.New(catalog, router.Table) }),
+		catalog: catalog, router: shardcall.Caller{Router: router, Clock: clock}, clock: clock,
+		readers: map[uint64]*reader{},
+		Now:     func() time.Time { return clock.Now() },
+		intake:  sync.OnceValue(func() *intake.Intake { return intake.New(catalog, router.Table) }),
 	}
 }
 

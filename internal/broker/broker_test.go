@@ -8,6 +8,7 @@ import (
 
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/queue"
 	"github.com/granary-dev/granary/internal/segment"
 	"github.com/granary-dev/granary/persistence/entry"
@@ -64,7 +65,7 @@ func (rolledBack) Entries(
 
 func TestScanReportsARollback(t *testing.T) {
 	for _, index := range []uint64{5, 15} {
-		b := New(nil, rolledBack{}, SystemClock{})
+		b := New(nil, rolledBack{}, shardcall.SystemClock{})
 		cursors := []*brokerv1.Cursor{{Point: &brokerv1.Point{Index: index, Data: index}}}
 		p := &pull{Broker: b, reader: &reader{}, watcher: b.newWatcher(), initial: cursors,
 			state: &snapshot{Subscription: &brokerv1.Subscription{Cursors: cursors}}}

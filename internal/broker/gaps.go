@@ -5,6 +5,7 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/storage/retention"
 	"github.com/granary-dev/granary/persistence/entry"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
@@ -13,13 +14,13 @@ import (
 
 // tails returns the ends of the shards' journals, and how far their history has expired for a filter.
 func (b *Broker) tails(ctx context.Context, shards []uint64, filter routing.Filter) ([]actors.Tail, error) {
-	tails, waits := make([]actors.Tail, len(shards)), make([]func() error, len(shards))
+	tails, reads := make([]actors.Tail, len(shards)), make([]shardcall.Pending, len(shards))
 	for i, shard := range shards {
 		tails[i].Filter = filter
-		waits[i] = b.startRead(ctx, shard, &actors.Read{Tail: &tails[i]})
+		reads[i] = b.router.Start(shard, &actors.Read{Tail: &tails[i]})
 	}
-	for _, wait := range waits {
-		if err := wait(); err != nil {
+	for _, read := range reads {
+		if err := read.Wait(ctx); err != nil {
 			return nil, err
 		}
 	}

@@ -50,35 +50,6 @@ func (b *Broker) Available() bool {
 	return err == nil
 }
 
-func (b *Broker) await(ctx context.Context, done <-chan struct{}) error {
-	switch {
-	case b.clock.Wait(ctx, done, shardTimeout):
-		return nil
-	case ctx.Err() != nil:
-		return answer.Routing(context.Cause(ctx))
-	}
-	return answer.Outcome(actors.Unavailable, "a shard did not respond in time; the request may still take effect")
-}
-
-// startRead returns a function that waits for the read.
-func (b *Broker) startRead(ctx context.Context, shard uint64, r *actors.Read) func() error {
-	done := make(chan struct{})
-	r.Done = func(*actors.Read) { close(done) }
-	err := b.router.Read(shard, r)
-	return func() error {
-		if err != nil {
-			return answer.Routing(err)
-		}
-		if err := b.await(ctx, done); err != nil {
-			return err
-		}
-		if refusal := answer.Read(r); refusal != nil {
-			return refusal
-		}
-		return nil
-	}
-}
-
 // startGet returns a function that waits for a grain's state.
 func (b *Broker) startGet(ctx context.Context, grain string) func() (*actors.Get, error) {
 	name, key, _ := strings.Cut(grain, "/")
@@ -87,8 +58,8 @@ func (b *Broker) startGet(ctx context.Context, grain string) func() (*actors.Get
 		return func() (*actors.Get, error) { return nil, err }
 	}
 	get := &actors.Get{Kind: kind, Key: key}
-	wait := b.startRead(ctx, b.router.Table().Shard("", name, key), &actors.Read{Get: get})
-	return func() (*actors.Get, error) { return get, wait() }
+	read := b.router.Start(b.router.Table().Shard("", name, key), &actors.Read{Get: get})
+	return func() (*actors.Get, error) { return get, read.Wait(ctx) }
 }
 
 // event takes ownership of msg.
@@ -170,7 +141,7 @@ func (b *Broker) submit(ctx context.Context, batches []*actors.Batch, started bo
 		if batch == nil {
 			continue
 		}
-		if err := b.await(ctx, done); err != nil {
+		if err := b.router.Await(ctx, done); err != nil {
 			if batch.Ask {
 				b.router.GiveUp(uint64(shard), batch)
 			}

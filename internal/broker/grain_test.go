@@ -9,6 +9,7 @@ import (
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/queue"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
@@ -62,7 +63,7 @@ func TestRefusedPublishHasNoEffect(t *testing.T) {
 	} {
 		for forwarded, want := range map[bool]string{false: c.local, true: c.forwarded} {
 			shards, got := &refusingShards{outcomes: c.outcomes, forwarded: forwarded}, ""
-			if _, err := New(catalog, shards, SystemClock{}).PublishTo(t.Context(), topic, req); err != nil {
+			if _, err := New(catalog, shards, shardcall.SystemClock{}).PublishTo(t.Context(), topic, req); err != nil {
 				got = answer.Of(err).Reason
 			}
 			if got != want || got == "" && shards.stored != messages ||
@@ -71,7 +72,7 @@ func TestRefusedPublishHasNoEffect(t *testing.T) {
 			}
 		}
 	}
-	b := New(catalog, &refusingShards{}, SystemClock{})
+	b := New(catalog, &refusingShards{}, shardcall.SystemClock{})
 	b.registry.Store(&cachedRegistry{state: &brokerv1.Registry{Topics: []*pb.Topic{topic}}})
 	if _, err := b.Publish(t.Context(), req); err == nil || answer.Of(err).Reason != answer.ShardUnavailable {
 		t.Errorf("stored, but the topic could not be confirmed: %v", err)

@@ -7,6 +7,7 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/persistence/entry"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
 	viewv1 "github.com/granary-dev/granary/proto/granary/view/v1"
@@ -70,7 +71,7 @@ func TestMergeTimeStaysWithinTheRound(t *testing.T) {
 func TestMergeReadsFromTheNewOwnerAfterASplit(t *testing.T) {
 	backlog := []int64{10, 20}
 	router := &journals{times: [][]int64{backlog, backlog}, table: routing.NewTable(1)}
-	m := New(&grains.Catalog{}, router, SystemClock{}).Merge(Source{}, 0, []*brokerv1.Point{{}}, []*brokerv1.Point{{}})
+	m := New(&grains.Catalog{}, router, shardcall.SystemClock{}).Merge(Source{}, 0, []*brokerv1.Point{{}}, []*brokerv1.Point{{}})
 	for i, want := range backlog {
 		shard, visited := uint64(i+1), false
 		_, err := m.Read(t.Context(), func(h *entry.Header, r *entry.Record, _ bool) (bool, error) {

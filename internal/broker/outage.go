@@ -12,6 +12,7 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/queue"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
@@ -109,7 +110,7 @@ type unreadableSpans struct {
 func (p *pull) fetchInTime(
 	ctx context.Context, spans []*brokerv1.Span, scanned map[address]*record,
 ) ([]delivery, error) {
-	if _, ok := p.clock.(SystemClock); ok {
+	if _, ok := p.clock.(shardcall.SystemClock); ok {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeoutCause(ctx, p.config.Settings.LeaseDuration.AsDuration()/2, errSlowRead)
 		defer cancel()
@@ -141,7 +142,7 @@ func (p *pull) reportGap(ctx context.Context, shard, through uint64) error {
 		return nil
 	}
 	tail := &actors.Tail{Filter: p.source.filter(0)}
-	if err := p.startRead(ctx, shard, &actors.Read{Tail: tail})(); err != nil || through <= tail.Expired {
+	if err := p.router.Fetch(ctx, shard, &actors.Read{Tail: tail}); err != nil || through <= tail.Expired {
 		return err
 	}
 	return p.update(ctx, p.req.Subscription, &brokerv1.Gap{Shard: shard, Through: through})
@@ -150,18 +151,18 @@ func (p *pull) reportGap(ctx context.Context, shard, through uint64) error {
 // reachableEnds returns the last index of each shard that responds. It adds the others to down, and does not ask
 // those that are there already.
 func (b *Broker) reachableEnds(ctx context.Context, shards []uint64, down map[uint64]error) []uint64 {
-	tails, waits := make([]actors.Tail, len(shards)), make([]func() error, len(shards))
+	tails, reads := make([]actors.Tail, len(shards)), make([]shardcall.Pending, len(shards))
 	for i, shard := range shards {
 		if down[shard] == nil {
-			waits[i] = b.startRead(ctx, shard, &actors.Read{Tail: &tails[i]})
+			reads[i] = b.router.Start(shard, &actors.Read{Tail: &tails[i]})
 		}
 	}
 	ends := make([]uint64, len(shards))
-	for i, wait := range waits {
-		if wait == nil {
+	for i, read := range reads {
+		if down[shards[i]] != nil {
 			continue
 		}
-		if down[shards[i]] = wait(); down[shards[i]] == nil {
+		if down[shards[i]] = read.Wait(ctx); down[shards[i]] == nil {
 			ends[i] = tails[i].Place.Index
 		}
 	}

@@ -140,14 +140,7 @@ func (b *Broker) page(ctx context.Context, shard uint64, at *brokerv1.Point, upt
 		return page{}, answer.Routing(context.Cause(ctx))
 	}
 	after := routing.Place{Lineage: shard, Index: at.Index, Data: at.Data}
-	entries, end, err := b.router.Entries(ctx, shard, after, upto, pageBytes)
-	if errors.Is(err, routing.ErrSegmentMissing) {
-		// A deposed leader may list a segment that has been replaced. Only a confirmed leader can report data loss.
-		if _, err := b.ends(ctx, []uint64{shard}); err != nil {
-			return page{}, err
-		}
-		entries, end, err = b.router.Entries(ctx, shard, after, upto, pageBytes)
-	}
+	entries, end, err := b.router.ReadJournal(ctx, shard, after, upto, pageBytes)
 	gap, expired := errors.AsType[*routing.ExpiredError](err)
 	if expired {
 		end = routing.Place{Index: gap.Through, Data: routing.AnyData}

@@ -7,6 +7,7 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/persistence/entry"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
 )
@@ -37,7 +38,7 @@ func TestOnlyAConfirmedLeaderReportsAMissingSegment(t *testing.T) {
 	for want, shard := range map[string]*staleManifest{
 		"": {}, answer.NoLeader: {read: actors.NoLeader}, answer.JournalCorrupt: {lost: true},
 	} {
-		_, err := New(nil, shard, SystemClock{}).page(t.Context(), 1, &brokerv1.Point{}, 5)
+		_, err := New(nil, shard, shardcall.SystemClock{}).page(t.Context(), 1, &brokerv1.Point{}, 5)
 		if (err == nil) != (want == "") || err != nil && answer.Of(err).Reason != want {
 			t.Errorf("got %v, want %q", err, want)
 		}

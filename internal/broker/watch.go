@@ -15,18 +15,12 @@ import (
 
 // ends returns the current ends of the shards' journals.
 func (b *Broker) ends(ctx context.Context, shards []uint64) ([]*brokerv1.Point, error) {
-	tails, waits := make([]actors.Tail, len(shards)), make([]func() error, len(shards))
-	for i, shard := range shards {
-		waits[i] = b.startRead(ctx, shard, &actors.Read{Tail: &tails[i]})
+	tails, err := b.tails(ctx, shards, routing.Filter{})
+	var points []*brokerv1.Point
+	for _, tail := range tails {
+		points = append(points, &brokerv1.Point{Index: tail.Place.Index, Data: tail.Place.Data})
 	}
-	points := make([]*brokerv1.Point, len(shards))
-	for i, wait := range waits {
-		if err := wait(); err != nil {
-			return nil, err
-		}
-		points[i] = &brokerv1.Point{Index: tails[i].Place.Index, Data: tails[i].Place.Data}
-	}
-	return points, nil
+	return points, err
 }
 
 // watcher follows the commit indexes of shards for one pull.

@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/actors"
-	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/internal/archive/layout"
 	"github.com/granary-dev/granary/internal/cluster/archiver"
 	"github.com/granary-dev/granary/internal/cluster/expiry"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/segment"
 	"github.com/granary-dev/granary/internal/storage/retention"
 	peerv1 "github.com/granary-dev/granary/proto/granary/peer/v1"
@@ -23,17 +23,18 @@ import (
 // startArchiver runs the production archiver. Its tasks are coroutines, so the world moves on during their I/O.
 func (n *node) startArchiver() {
 	w, s := n.world, n.world.storage
+	shards := shardcall.Caller{Router: n.requests, Clock: archiverClock{brokerHost{node: n}}}
 	cfg := archiver.Config{Policy: s.policy, Node: n.self, Store: n.store, Replicas: n.replicas, Directory: n.dir,
 		Catalog: w.catalog, Logger: slog.New(slog.DiscardHandler), Random: w.rnd.Uint64, Post: n.postLate,
 		Local:    faultyStore{Store: layout.LocalDir(n.disk, dataDir), node: n},
 		Enabled:  func() bool { return s.enabled },
 		Policies: func(context.Context) (retention.Policies, error) { return w.notes.policies(), nil },
 		DeleteIdle: func(ctx context.Context, shard uint64, p retention.Policies, now int64) error {
-			_, err := expiry.DeleteIdle(ctx, waitingRouter{n.requests, w}, shard, p, now)
+			_, err := expiry.DeleteIdle(ctx, shards, shard, p, now)
 			return err
 		},
 		Forward: func(ctx context.Context, shard uint64, due []retention.Erasure) error {
-			return expiry.Forward(ctx, waitingRouter{n.requests, w}, shard, due)
+			return expiry.Forward(ctx, shards, shard, due)
 		}}
 	cfg.Messaging = n.topicRetention
 	s.upgrade.configure(&cfg, n.id)
@@ -142,25 +143,4 @@ func (n *node) postLate(shard uint64, input any) {
 	if w.healed || !w.chance(w.o.Faults.Drop) {
 		n.after(w.archiveDelay(), func() { n.replicas.Get(shard).Post(input) })
 	}
-}
-
-// waitingRouter completes a write before it returns, because a coroutine must not block on a channel.
-type waitingRouter struct {
-	routing.Router
-	world *world
-}
-
-// Settle implements [routing.Router].
-func (r waitingRouter) Settle(shard uint64, in *actors.Settle) error {
-	done, finished := in.Done, false
-	in.Done = func(in *actors.Settle) { finished = true; done(in) }
-	if err := r.Router.Settle(shard, in); err != nil {
-		return err
-	}
-	for deadline := r.world.now + patience; !finished; r.world.sleep(10 * time.Millisecond) {
-		if r.world.now > deadline {
-			return context.DeadlineExceeded
-		}
-	}
-	return nil
 }

@@ -78,10 +78,10 @@ type brokerHost struct {
 	tasks *coroutines
 }
 
-// Now implements [broker.Clock].
+// Now implements [shardcall.Clock].
 func (h brokerHost) Now() time.Time { return time.UnixMicro(h.node.clock()) }
 
-// Wait implements [broker.Clock].
+// Wait implements [shardcall.Clock].
 func (h brokerHost) Wait(_ context.Context, c <-chan struct{}, timeout time.Duration) (received bool) {
 	w := h.node.world
 	end := w.now + timeout
@@ -155,7 +155,7 @@ func (h brokerHost) Entries(
 // archiverClock waits on one of the archiver's coroutines.
 type archiverClock struct{ brokerHost }
 
-// Wait implements [broker.Clock].
+// Wait implements [shardcall.Clock].
 func (a archiverClock) Wait(_ context.Context, c <-chan struct{}, _ time.Duration) bool {
 	w := a.node.world
 	for end := w.now + patience; w.now < end; w.sleep(10 * time.Millisecond) {

@@ -15,7 +15,6 @@ import (
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/cluster/slots"
 	"github.com/granary-dev/granary/internal/base/problem"
-	"github.com/granary-dev/granary/internal/broker"
 	"github.com/granary-dev/granary/internal/cluster/admission"
 	"github.com/granary-dev/granary/internal/cluster/archiver"
 	"github.com/granary-dev/granary/internal/cluster/directory"
@@ -77,8 +76,6 @@ type Engine struct {
 	BatchSize atomic.Int64
 	// Problems is shared by all parts of the node.
 	Problems problem.Board
-
-	timekeeper *broker.Timekeeper
 
 	peers    Peers
 	queue    raftQueue

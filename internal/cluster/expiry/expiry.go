@@ -9,19 +9,41 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/storage/retention"
 	"github.com/granary-dev/granary/persistence"
 	retentionv1 "github.com/granary-dev/granary/proto/granary/retention/v1"
 )
 
+// call runs a method. Its request and response travel as JSON, so their field names are part of the peer protocol.
+func call[Req, Res any](
+	ctx context.Context, m shardcall.Method[Req, Res], c shardcall.Caller, shard uint64, req Req,
+) (res Res, err error) {
+	if shard > uint64(c.Table().Len()) {
+		return res, fmt.Errorf("shard %d: not in this node's routing table yet", shard)
+	}
+	response, err := m.OnShard(ctx, c, shard, &req)
+	if err != nil {
+		return res, fmt.Errorf("shard %d: %w", shard, err)
+	}
+	return *response, nil
+}
+
+func register[Req, Res any](name string, run func(actors.Writer, Req) (Res, error)) shardcall.Method[Req, Res] {
+	return shardcall.NewWrite(name, shardcall.JSON, func(w actors.Writer, req *Req) (*Res, error) {
+		res, err := run(w, *req)
+		return &res, err
+	})
+}
+
 // Registry reads the current policies. A pass never caches them, because a stale one could expire wanted data.
-func Registry(ctx context.Context, router Router, catalog *grains.Catalog) (*retentionv1.Registry, error) {
+func Registry(ctx context.Context, c shardcall.Caller, catalog *grains.Catalog) (*retentionv1.Registry, error) {
 	kind, ok := catalog.Kind(retention.Kind.Name)
 	if !ok {
 		return nil, nil
 	}
 	get, state := &actors.Get{Kind: kind, Key: retention.RegistryKey}, &retentionv1.Registry{}
-	err := read(ctx, router, router.Table().Shard("", kind.Name, get.Key), &actors.Read{Get: get})
+	err := c.Fetch(ctx, c.Table().Shard("", kind.Name, get.Key), &actors.Read{Get: get})
 	if err == nil {
 		err = state.UnmarshalVT(get.State)
 	}
@@ -56,12 +78,12 @@ var deleteIdle = register("retention.DeleteIdle", func(w actors.Writer, q idleRe
 
 // DeleteIdle deletes the grains of a shard that have outlived their idle time to live at a retention time, which
 // is 0 if it is unknown.
-func DeleteIdle(ctx context.Context, router Router, shard uint64, policies retention.Policies, now int64) (int, error) {
+func DeleteIdle(ctx context.Context, c shardcall.Caller, shard uint64, all retention.Policies, now int64) (int, error) {
 	deleted := 0
-	for _, p := range policies {
+	for _, p := range all {
 		q := idleRequest{Kind: p.GetKind(), TTL: p.GetIdleTtl().AsDuration(), Now: now}
 		for more := q.TTL > 0 && now != 0; more; more = q.After != "" {
-			r, err := deleteIdle.call(ctx, router, shard, q)
+			r, err := call(ctx, deleteIdle, c, shard, q)
 			if err != nil {
 				return deleted, fmt.Errorf("cannot delete idle grains of kind %q: %w", q.Kind, err)
 			}
@@ -90,11 +112,11 @@ var (
 
 // Forward passes the erasures of a shard's own grains to every shard that shares history with it. It must succeed
 // before the shard forgets them.
-func Forward(ctx context.Context, router Router, shard uint64, due []retention.Erasure) error {
+func Forward(ctx context.Context, c shardcall.Caller, shard uint64, due []retention.Erasure) error {
 	if len(due) == 0 {
 		return nil
 	}
-	own, err := ancestry.call(ctx, router, shard, struct{}{})
+	own, err := call(ctx, ancestry, c, shard, struct{}{})
 	if err != nil || own.Root == shard && own.Gave == 0 {
 		return err
 	}
@@ -108,7 +130,7 @@ func Forward(ctx context.Context, router Router, shard uint64, due []retention.E
 			if to == shard {
 				continue
 			}
-			gave, err := erase.call(ctx, router, to, eraseRequest{own.Root, batch})
+			gave, err := call(ctx, erase, c, to, eraseRequest{own.Root, batch})
 			if err != nil {
 				return fmt.Errorf("cannot forward erasures: %w", err)
 			}

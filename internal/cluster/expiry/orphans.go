@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/storage/retention"
 )
 
@@ -22,10 +23,10 @@ var deletePrefix = register("retention.DeletePrefix", func(w actors.Writer, q pr
 
 // DeleteOrphans deletes the grains of a shard that [retention.Filter.Orphaned] selects. It works from what is stored,
 // so the next call finds what a crash or a late write has left.
-func DeleteOrphans(ctx context.Context, router Router, shard uint64, filters map[string]retention.Filter) error {
+func DeleteOrphans(ctx context.Context, c shardcall.Caller, shard uint64, filters map[string]retention.Filter) error {
 	for _, kind := range slices.Sorted(maps.Keys(filters)) {
 		if orphaned := filters[kind].Orphaned; orphaned != nil {
-			if err := deleteOrphans(ctx, router, shard, kind, orphaned); err != nil {
+			if err := deleteOrphans(ctx, c, shard, kind, orphaned); err != nil {
 				return fmt.Errorf("cannot delete orphaned grains of kind %q: %w", kind, err)
 			}
 		}
@@ -33,10 +34,12 @@ func DeleteOrphans(ctx context.Context, router Router, shard uint64, filters map
 	return nil
 }
 
-func deleteOrphans(ctx context.Context, router Router, shard uint64, kind string, orphaned func(string) bool) error {
+func deleteOrphans(
+	ctx context.Context, c shardcall.Caller, shard uint64, kind string, orphaned func(string) bool,
+) error {
 	for after := ""; ; {
 		page := &actors.List{Kind: kind, After: after, Limit: listPage}
-		if err := read(ctx, router, shard, &actors.Read{List: page}); err != nil {
+		if err := c.Fetch(ctx, shard, &actors.Read{List: page}); err != nil {
 			return err
 		}
 		for _, g := range page.Grains {
@@ -48,7 +51,7 @@ func deleteOrphans(ctx context.Context, router Router, shard uint64, kind string
 			q := prefixRequest{Kind: kind, Prefix: owner + "/"}
 			for more := orphaned(g.Key); more; more = q.After != "" {
 				var err error
-				if q.After, err = deletePrefix.call(ctx, router, shard, q); err != nil {
+				if q.After, err = call(ctx, deletePrefix, c, shard, q); err != nil {
 					return err
 				}
 			}

@@ -10,7 +10,6 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/internal/auth"
 	"github.com/granary-dev/granary/internal/kinds/queue"
-	"github.com/granary-dev/granary/internal/query/rebuild"
 	"github.com/granary-dev/granary/internal/storage/retention"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
 	viewv1 "github.com/granary-dev/granary/proto/granary/view/v1"
@@ -23,13 +22,16 @@ const (
 	ExhaustedAdvice = "enlarge the disk or remove other files from it"
 )
 
+// RebuildMethod is the write method that stores rebuilt states, which it does in bulk.
+const RebuildMethod = "granary.scan.v1/Replace"
+
 // Admits reports whether an *actors.Batch or *actors.Settle may use the reserve.
 func Admits(write any) bool {
 	switch w := write.(type) {
 	case *actors.Batch:
 		return !slices.ContainsFunc(w.Events, addsData)
 	case *actors.Settle:
-		return w.Call == nil || w.Call.Method != rebuild.ReplaceMethod
+		return w.Call == nil || w.Call.Method != RebuildMethod
 	}
 	return false
 }

@@ -110,7 +110,7 @@ func (r *Rebuild) checkHistory(ctx context.Context) error {
 	for shard := range uint64(table.Len()) {
 		first, _ := table.Range(shard + 1)
 		var tail *actors.Tail
-		if err := r.Cluster.Read(ctx, first, func(*answer.Refusal) *actors.Read {
+		if err := r.Cluster.Read(ctx, first, func() *actors.Read {
 			tail = &actors.Tail{Filter: routing.Filter{Kind: r.Kind.Name}}
 			return &actors.Read{Tail: tail}
 		}); err != nil {

@@ -10,35 +10,31 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/cluster/reserve"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	scanv1 "github.com/granary-dev/granary/proto/granary/scan/v1"
 )
 
 const (
-	// ReplaceMethod is the write method on shard leaders that stores rebuilt states.
-	ReplaceMethod = "granary.scan.v1/Replace"
 	// A batch is small, because the shard runs no turn while it loads and compares the live states.
 	batchStates = 32
 	batchBytes  = 512 << 10
 )
 
-func init() { actors.RegisterWrite(ReplaceMethod, replace) }
+var replaceMethod = shardcall.NewWrite(reserve.RebuildMethod, shardcall.Bare, replace)
 
-func replace(w actors.Writer, data []byte) []byte {
-	var request scanv1.ReplaceRequest
-	var response scanv1.ReplaceResponse
-	if request.UnmarshalVT(data) == nil {
-		var states []actors.Rebuilt
-		for _, s := range request.States {
-			states = append(states, actors.Rebuilt{Kind: request.Kind, Key: s.Key, Version: request.Version, Seq: s.Seq,
-				Index: s.Index, State: s.State})
-		}
-		for _, result := range w.Rebuild(states...) {
-			response.Results = append(response.Results,
-				&scanv1.ReplaceResult{Outcome: uint32(result.Outcome), Reason: result.Reason, Changed: result.Seq != 0})
-		}
+func replace(w actors.Writer, request *scanv1.ReplaceRequest) (*scanv1.ReplaceResponse, error) {
+	var states []actors.Rebuilt
+	for _, s := range request.States {
+		states = append(states, actors.Rebuilt{Kind: request.Kind, Key: s.Key, Version: request.Version, Seq: s.Seq,
+			Index: s.Index, State: s.State})
 	}
-	data, _ = response.MarshalVT() // it cannot fail
-	return data
+	response := &scanv1.ReplaceResponse{}
+	for _, result := range w.Rebuild(states...) {
+		response.Results = append(response.Results,
+			&scanv1.ReplaceResult{Outcome: uint32(result.Outcome), Reason: result.Reason, Changed: result.Seq != 0})
+	}
+	return response, nil
 }
 
 // store gives the states to the shard. The grains that need more history stay in r.grains.
@@ -104,36 +100,19 @@ func (r *Rebuild) count(states []*scanv1.RebuiltState, results []*scanv1.Replace
 // send returns the results of at least the first state.
 // It may repeat a request whose outcome is unknown: the second one finds the states already right.
 func (r *Rebuild) send(ctx context.Context, states []*scanv1.RebuiltState) ([]*scanv1.ReplaceResult, error) {
-	request, _ := (&scanv1.ReplaceRequest{Kind: r.Kind.Name, Version: r.Kind.Version, States: states}).MarshalVT()
-	var call *actors.Call
-	var tooLarge string
-	err := r.Cluster.Retry(ctx, r.first, func(shard uint64) *answer.Refusal {
-		call = &actors.Call{Method: ReplaceMethod, Request: request}
-		done := make(chan struct{})
-		write := &actors.Settle{Call: call, Done: func(*actors.Settle) { close(done) }}
-		if err := r.Cluster.Router.Settle(shard, write); errors.Is(err, routing.ErrTooLarge) {
-			tooLarge = fmt.Sprintf("its state of %d bytes is too large to forward; target the leader of shard %d",
-				len(states[0].State), shard)
-			return nil
-		} else if err != nil {
-			return answer.Routing(err)
+	request := &scanv1.ReplaceRequest{Kind: r.Kind.Name, Version: r.Kind.Version, States: states}
+	var results []*scanv1.ReplaceResult
+	err := r.Cluster.Retry(ctx, r.first, func(shards shardcall.Caller, shard uint64) error {
+		response, err := replaceMethod.OnShard(ctx, shards, shard, request)
+		if results = response.GetResults(); !errors.Is(err, routing.ErrTooLarge) {
+			return err
 		}
-		select {
-		case <-done:
-			return answer.Settle(write)
-		case <-ctx.Done():
-			return answer.Routing(ctx.Err())
-		}
+		results = []*scanv1.ReplaceResult{{Outcome: uint32(actors.LogicMissing), Reason: fmt.Sprintf(
+			"its state of %d bytes is too large to forward; target the leader of shard %d", len(states[0].State), shard)}}
+		return nil
 	})
-	if err != nil {
-		return nil, err
+	if err == nil && (len(results) == 0 || len(results) > len(states)) {
+		err = fmt.Errorf("the shard leader returned %d results for %d states", len(results), len(states))
 	}
-	if tooLarge != "" {
-		return []*scanv1.ReplaceResult{{Outcome: uint32(actors.LogicMissing), Reason: tooLarge}}, nil
-	}
-	var response scanv1.ReplaceResponse
-	if response.UnmarshalVT(call.Response) != nil || len(response.Results) == 0 || len(response.Results) > len(states) {
-		return nil, fmt.Errorf("cannot decode the response of the shard leader (%d bytes)", len(call.Response))
-	}
-	return response.Results, nil
+	return results, err
 }

@@ -3,9 +3,7 @@ package scan
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"iter"
-	"strings"
 	"sync"
 	"time"
 
@@ -16,6 +14,7 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/broker"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/persistence"
 	scanv1 "github.com/granary-dev/granary/proto/granary/scan/v1"
 )
@@ -129,21 +128,16 @@ func (c *Cluster) scanRange(
 	}
 }
 
-func (c *Cluster) page(ctx context.Context, request *scanv1.PageRequest) (*scanv1.Page, error) {
-	var call *actors.Call
-	err := c.Read(ctx, request.Cursor.FirstHash, func(previous *answer.Refusal) *actors.Read {
-		if previous != nil && request.At != 0 { // past states may have taken too long
+func (c *Cluster) page(ctx context.Context, request *scanv1.PageRequest) (page *scanv1.Page, err error) {
+	err = c.Retry(ctx, request.Cursor.FirstHash, func(shards shardcall.Caller, shard uint64) (err error) {
+		if page, err = pageMethod.OnShard(ctx, shards, shard, request); err == nil {
+			page.Next = cmp.Or(page.Next, &scanv1.Cursor{})
+		} else if request.At != 0 { // past states may have taken too long
 			request.Limit = max(1, request.Limit/8)
 		}
-		data, _ := request.MarshalVT() // it cannot fail
-		call = &actors.Call{Method: pageMethod, Request: data}
-		return &actors.Read{Call: call}
+		return err
 	})
-	if err != nil {
-		return nil, err
-	}
-	page := &scanv1.Page{Next: &scanv1.Cursor{}}
-	return page, page.UnmarshalVTUnsafe(call.Response)
+	return page, err
 }
 
 // scanHistory reads one grain's events by their back pointers.
@@ -156,7 +150,7 @@ func (c *Cluster) scanHistory(ctx context.Context, r *Request, yield func([]Row,
 	}
 	for from := uint64(0); ; {
 		var read *actors.Read
-		err := c.Read(ctx, hash, func(*answer.Refusal) *actors.Read {
+		err := c.Read(ctx, hash, func() *actors.Read {
 			read = &actors.Read{History: &actors.History{Kind: kind, Key: r.Keys.From, From: from, Limit: 1000}}
 			return read
 		})
@@ -183,47 +177,17 @@ func (c *Cluster) scanHistory(ctx context.Context, r *Request, yield func([]Row,
 	}
 }
 
-// Read runs a read on the shard that has a hash. next makes each attempt, and receives the error of the previous one.
-func (c *Cluster) Read(ctx context.Context, hash uint64, next func(previous *answer.Refusal) *actors.Read) error {
-	var previous *answer.Refusal
-	return c.Retry(ctx, hash, func(shard uint64) *answer.Refusal {
-		read, done := next(previous), make(chan struct{})
-		read.Done = func(*actors.Read) { close(done) }
-		if err := c.Router.Read(shard, read); err != nil {
-			return answer.Routing(err)
-		}
-		select {
-		case <-done:
-			previous = answer.Read(read)
-			return previous
-		case <-ctx.Done():
-			return answer.Routing(ctx.Err())
-		}
+// Read runs a read on the shard that has a hash. next makes each attempt.
+func (c *Cluster) Read(ctx context.Context, hash uint64, next func() *actors.Read) error {
+	return c.Retry(ctx, hash, func(shards shardcall.Caller, shard uint64) error {
+		return shards.Fetch(ctx, shard, next())
 	})
 }
 
 // Retry calls attempt with the shard that has a hash, until it succeeds or the shard stays unavailable.
-func (c *Cluster) Retry(ctx context.Context, hash uint64, attempt func(shard uint64) *answer.Refusal) error {
-	for deadline := (time.Time{}); ctx.Err() == nil; {
-		shard := c.Router.Table().Of(hash)
-		refusal := attempt(shard)
-		if refusal == nil {
-			return nil
-		}
-		if deadline.IsZero() {
-			deadline = time.Now().Add(cmp.Or(c.RetryFor, defaultRetry))
-		}
-		if refusal.RetryAfter == 0 || time.Now().After(deadline) {
-			named := *refusal
-			if !strings.Contains(named.Message, fmt.Sprint("shard ", shard)) {
-				named.Message = fmt.Sprintf("shard %d: %s", shard, named.Message)
-			}
-			return &named
-		}
-		select {
-		case <-time.After(min(refusal.RetryAfter, time.Second)):
-		case <-ctx.Done():
-		}
-	}
-	return answer.Routing(ctx.Err())
+func (c *Cluster) Retry(ctx context.Context, hash uint64, attempt func(shardcall.Caller, uint64) error) error {
+	shards := shardcall.Caller{Router: c.Router}
+	return shards.Retry(ctx, hash, cmp.Or(c.RetryFor, defaultRetry), func(shard uint64) error {
+		return attempt(shards, shard)
+	})
 }

@@ -7,14 +7,13 @@ import (
 	"slices"
 
 	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/entry"
 	scanv1 "github.com/granary-dev/granary/proto/granary/scan/v1"
 )
 
 const (
-	pageMethod = "granary.scan.v1/Page"
-
 	// A page of the journal ends at the first of these.
 	pageRows      = 8192
 	pageBytes     = 1 << 20
@@ -26,19 +25,11 @@ const (
 	readDiscount = 8
 )
 
-func init() {
-	actors.RegisterJob(pageMethod, func(request []byte) actors.Job {
-		var m scanv1.PageRequest
-		if err := m.UnmarshalVT(request); err != nil || m.Cursor == nil {
-			return func(*actors.Shard) ([]byte, *actors.Background, error) {
-				return nil, nil, actors.Fail(actors.LogicMissing, "the leader cannot decode the scan request")
-			}
-		}
-		p := &page{Request: requestOf(&m), cursor: m.Cursor, limit: max(1, int(m.Limit)), version: m.Version}
-		p.rows.Reset(0)
-		return p.step
-	})
-}
+var pageMethod = shardcall.NewJob("granary.scan.v1/Page", func(m *scanv1.PageRequest) shardcall.Step[scanv1.Page] {
+	p := &page{Request: requestOf(m), cursor: m.Cursor, limit: max(1, int(m.Limit)), version: m.Version}
+	p.rows.Reset(0)
+	return p.step
+})
 
 // page builds one response on a shard's leader.
 type page struct {
@@ -58,7 +49,10 @@ type page struct {
 	projected []byte
 }
 
-func (p *page) step(s *actors.Shard) ([]byte, *actors.Background, error) {
+func (p *page) step(s *actors.Shard) (*scanv1.Page, *actors.Background, error) {
+	if p.cursor == nil {
+		return nil, nil, actors.Fail(actors.LogicMissing, "the scan request has no cursor")
+	}
 	extent, err := s.Extent()
 	if err == nil && p.version != 0 {
 		err = s.RequireVersion(p.Name, p.version)
@@ -87,8 +81,7 @@ func (p *page) step(s *actors.Shard) ([]byte, *actors.Background, error) {
 		defer func() { p.read = 0 }()
 		return nil, &actors.Background{Cost: p.read / readDiscount}, nil
 	}
-	response, err := (&scanv1.Page{Rows: p.rows.Close(entry.Header{}), Next: c, Done: p.done}).MarshalVT()
-	return response, nil, err
+	return &scanv1.Page{Rows: p.rows.Close(entry.Header{}), Next: c, Done: p.done}, nil, nil
 }
 
 func (p *page) scanStates(s *actors.Shard) (*actors.Background, error) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/broker"
+	"github.com/granary-dev/granary/internal/cluster/tasks"
 	"github.com/granary-dev/granary/internal/query/scan"
 	"github.com/granary-dev/granary/persistence/entry"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
@@ -98,7 +99,7 @@ func (q *query) run(ctx context.Context, d *viewv1.Definition, from *viewv1.Chec
 			if answer.Of(err).RetryAfter == 0 || r.partial || time.Since(succeeded) > retryFor {
 				return err
 			}
-			broker.SystemClock{}.Wait(ctx, nil, maxPause)
+			tasks.Sleep(ctx, maxPause)
 			continue
 		}
 		if !r.journal.Repeating() {
@@ -116,7 +117,7 @@ func (q *query) run(ctx context.Context, d *viewv1.Definition, from *viewv1.Chec
 			pause = minPause
 		}
 		if caughtUp {
-			broker.SystemClock{}.Wait(ctx, nil, pause)
+			tasks.Sleep(ctx, pause)
 		}
 	}
 	return answer.Routing(context.Cause(ctx))

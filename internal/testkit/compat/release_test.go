@@ -36,7 +36,7 @@ func (r *release) seals() bool { return r.clusterVersion >= clusterversion.Stora
 
 func TestMain(m *testing.M) {
 	var err error
-	if current.source, err = filepath.Abs("../.."); err != nil {
+	if current.source, err = filepath.Abs("../../.."); err != nil {
 		log.Fatal(err)
 	}
 	// A fixed path lets Go's build cache recognize the releases' packages.

@@ -1,4 +1,4 @@
-package gateway
+package feed
 
 import (
 	"context"
@@ -17,8 +17,8 @@ func TestSlowlyFailingViewStaysReported(t *testing.T) {
 		}
 		return polls == 3
 	}
-	h := &feedHealth{feed: feed{typ: viewFeed, subject: "v", recovered: recovered}, board: board,
-		failures: newFeedFailures().WithLabelValues("view", "v")}
+	h := &health{feed: feed{typ: viewFeed, subject: "v", recovered: recovered}, board: board,
+		failures: newFailures().WithLabelValues("view", "v")}
 	const attempt = 65 * time.Second
 	for i := range 2 {
 		start := time.Unix(0, 0).Add(time.Duration(i) * attempt)

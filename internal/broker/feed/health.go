@@ -1,4 +1,4 @@
-package gateway
+package feed
 
 import (
 	"context"
@@ -10,15 +10,15 @@ import (
 
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/base/problem"
-	"github.com/granary-dev/granary/internal/broker"
+	"github.com/granary-dev/granary/internal/cluster/tasks"
 	"github.com/granary-dev/granary/internal/kinds/queue"
 )
 
 const (
-	// feedRecovery is how long a feeder must run without an error to count as healthy again.
-	feedRecovery = 10 * time.Second
-	// feedOutage is how long retryable errors, such as those of a leader election, may last before they are reported.
-	feedOutage = 30 * time.Second
+	// recoveryTime is how long a worker must run without an error to count as healthy again.
+	recoveryTime = 10 * time.Second
+	// outageTime is how long retryable errors, such as those of a leader election, may last before they are reported.
+	outageTime = 30 * time.Second
 	// maxFailingAttempt is how long an attempt may last within one outage. A view retries on its own for a minute.
 	maxFailingAttempt = 2 * time.Minute
 )
@@ -32,11 +32,11 @@ const (
 	sourceFeed feedType = "source"
 )
 
-var feedConditions = map[feedType]string{
+var conditions = map[feedType]string{
 	viewFeed: "view_failing", pushFeed: "push_failing", sourceFeed: "source_failing",
 }
 
-// failing describes a feeder's failure. Only a source's error is quoted: the others may contain payloads.
+// failing describes a worker's failure. Only a source's error is quoted: the others may contain payloads.
 func (f feed) failing(err error) problem.Problem {
 	p := problem.Problem{Condition: f.condition(), Subject: f.subject}
 	switch f.typ {
@@ -53,23 +53,23 @@ func (f feed) failing(err error) problem.Problem {
 	return p
 }
 
-func (f feed) condition() string { return feedConditions[f.typ] }
+func (f feed) condition() string { return conditions[f.typ] }
 
-// feedHealth reports the failures of one feeder.
-type feedHealth struct {
+// health reports the failures of one worker.
+type health struct {
 	feed
 	board    *problem.Board
 	failures prometheus.Counter
 	since    time.Time // of the first of consecutive failures
 }
 
-// attempt runs the feeder once.
-func (h *feedHealth) attempt(ctx context.Context, b *broker.Broker, name string) error {
+// attempt runs the worker once.
+func (h *health) attempt(ctx context.Context, run func(context.Context) error) error {
 	start := time.Now()
 	running, stop := context.WithCancel(ctx)
 	var watcher sync.WaitGroup
-	watcher.Go(func() { h.clearOnRecovery(running, feedRecovery) })
-	err := h.run(ctx, b, name)
+	watcher.Go(func() { h.clearOnRecovery(running, recoveryTime) })
+	err := run(ctx)
 	stop()
 	if watcher.Wait(); ctx.Err() == nil {
 		h.failed(err, start, time.Now())
@@ -77,28 +77,27 @@ func (h *feedHealth) attempt(ctx context.Context, b *broker.Broker, name string)
 	return err
 }
 
-// clearOnRecovery relies on time unless the feed can tell, because a healthy feeder never returns.
-func (h *feedHealth) clearOnRecovery(ctx context.Context, interval time.Duration) {
-	for ctx.Err() == nil {
-		broker.SystemClock{}.Wait(ctx, nil, interval)
-		if ctx.Err() == nil && (h.recovered == nil || h.recovered(ctx)) {
+// clearOnRecovery relies on time unless the feed can tell, because a healthy worker never returns.
+func (h *health) clearOnRecovery(ctx context.Context, interval time.Duration) {
+	for tasks.Sleep(ctx, interval) {
+		if h.recovered == nil || h.recovered(ctx) {
 			h.clear()
 			return
 		}
 	}
 }
 
-func (h *feedHealth) failed(err error, start, now time.Time) {
+func (h *health) failed(err error, start, now time.Time) {
 	h.failures.Inc()
 	if h.since.IsZero() || now.Sub(start) > maxFailingAttempt {
 		h.since = now
 	}
-	if !transient(err) || now.Sub(h.since) >= feedOutage {
+	if !transient(err) || now.Sub(h.since) >= outageTime {
 		h.board.Set(h.failing(err))
 	}
 }
 
-func (h *feedHealth) clear() { h.board.Clear(h.condition(), h.subject) }
+func (h *health) clear() { h.board.Clear(h.condition(), h.subject) }
 
 // transient reports whether an error is expected during a leader change or the deletion of a subscription.
 func transient(err error) bool {
@@ -106,7 +105,7 @@ func transient(err error) bool {
 	return r.RetryAfter > 0 || r.Reason == queue.UnknownSubscription
 }
 
-func newFeedFailures() *prometheus.CounterVec {
+func newFailures() *prometheus.CounterVec {
 	return prometheus.NewCounterVec(prometheus.CounterOpts{Name: "granary_worker_failures_total",
 		Help: "Restarts of a view, push subscription or source after an error."}, []string{"type", "name"})
 }

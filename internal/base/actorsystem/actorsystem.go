@@ -1,10 +1,21 @@
-package node
+// Package actorsystem creates protoactor-go systems.
+package actorsystem
 
 import (
+	"log/slog"
 	"slices"
 
 	"github.com/asynkron/protoactor-go/actor"
 )
+
+// New returns a system that logs nothing: its users report their own failures.
+func New() *actor.ActorSystem {
+	system := actor.NewActorSystemWithConfig(actor.Configure(
+		actor.WithLoggerFactory(func(*actor.ActorSystem) *slog.Logger { return slog.New(slog.DiscardHandler) }),
+		actor.WithDeadLetterRequestLogging(false), actor.WithDeadLetterThrottleCount(0)))
+	thinOut(system.ProcessRegistry.LocalPIDs)
+	return system
+}
 
 // keptBuckets of the 1,024 that the actors' registry has, each with 32 maps of its own. They are there against callers who wait
 // for each other's locks, which those of a node's shards hardly do, and the garbage collector looks at all of them each time:

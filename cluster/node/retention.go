@@ -1,0 +1,93 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/granary-dev/granary/internal/broker"
+	"github.com/granary-dev/granary/internal/cluster/archiver"
+	"github.com/granary-dev/granary/internal/cluster/expiry"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
+	"github.com/granary-dev/granary/internal/cluster/tasks"
+	"github.com/granary-dev/granary/internal/storage/retention"
+)
+
+const (
+	// policyTimeout keeps the shard that stores the retention policies from holding up the others.
+	policyTimeout = 5 * time.Second
+	// enforceTimeout limits the deletions that one pass makes or forwards. The next attempt continues them.
+	enforceTimeout = 5 * time.Minute
+)
+
+// connectRetention lets the archiver reach the policies and topics, which other shards may store.
+func connectRetention(cfg *archiver.Config, b *broker.Broker, shards shardcall.Caller) {
+	cfg.Time = func(ctx context.Context) (int64, error) {
+		ctx, cancel := context.WithTimeout(ctx, policyTimeout)
+		defer cancel()
+		limits, err := b.Limits(ctx)
+		if err != nil {
+			return 0, err
+		}
+		return limits.Time(), nil
+	}
+	cfg.Policies = func(ctx context.Context) (retention.Policies, error) {
+		ctx, cancel := context.WithTimeout(ctx, policyTimeout)
+		defer cancel()
+		registry, err := expiry.Registry(ctx, shards, cfg.Catalog)
+		return registry.GetPolicies(), err
+	}
+	cfg.DeleteIdle = func(ctx context.Context, shard uint64, p retention.Policies, now int64) error {
+		ctx, cancel := context.WithTimeout(ctx, enforceTimeout)
+		defer cancel()
+		_, err := expiry.DeleteIdle(ctx, shards, shard, p, now)
+		return err
+	}
+	cfg.Forward = func(ctx context.Context, shard uint64, due []retention.Erasure) error {
+		ctx, cancel := context.WithTimeout(ctx, enforceTimeout)
+		defer cancel()
+		return expiry.Forward(ctx, shards, shard, due)
+	}
+	cfg.Messaging = func(
+		ctx context.Context, shard uint64, p retention.Policies, now int64,
+	) (retention.Policies, map[string]retention.Filter, error) {
+		counting, stop := context.WithTimeout(ctx, enforceTimeout)
+		defer stop()
+		if err := b.SkipExpired(counting, shard, p, now); err != nil {
+			return nil, nil, err
+		}
+		readCtx, cancelRead := context.WithTimeout(ctx, policyTimeout)
+		defer cancelRead()
+		policies, filters, err := b.Retention(readCtx, shard, now)
+		ctx, cancel := context.WithTimeout(ctx, enforceTimeout)
+		defer cancel()
+		return policies, filters, errors.Join(err, expiry.DeleteOrphans(ctx, shards, shard, filters))
+	}
+	cfg.Topics = func(ctx context.Context, grains []string) []string {
+		ctx, cancel := context.WithTimeout(ctx, policyTimeout)
+		defer cancel()
+		return b.TopicsOf(ctx, grains)
+	}
+}
+
+// newTimekeeper must be called before the shards start, because new records would hide a gap.
+func (n *Node) newTimekeeper(b *broker.Broker) *broker.Timekeeper {
+	k := &broker.Timekeeper{Broker: b}
+	for _, r := range n.engine.All() {
+		if m := r.Machine(); m != nil {
+			k.Seen = max(k.Seen, m.LastTime())
+		}
+	}
+	return k
+}
+
+func (n *Node) keepTime(ctx context.Context, k *broker.Timekeeper) {
+	for failing := false; tasks.Sleep(ctx, time.Second); {
+		r := n.engine.Get(n.engine.Table().Shard("", retention.Kind.Name, retention.RegistryKey))
+		err := k.Step(ctx, r != nil && r.Status().Leading)
+		if err != nil && !failing && ctx.Err() == nil {
+			n.opts.Logger.Warn("cannot confirm the retention time; retention pauses if this lasts for an hour", "error", err)
+		}
+		failing = err != nil
+	}
+}
