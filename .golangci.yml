@@ -1,5 +1,4 @@
-# Linters of `make lint`. The layer picture stands in ARCHITECTURE.md and is held by architecture_test.go; depguard
-# repeats its coarse lines, so that an editor shows a wrong import as it is typed.
+# Linters of `make lint`. architecture_test.go checks the layers.
 version: "2"
 
 linters:
@@ -20,76 +19,6 @@ linters:
   settings:
     depguard:
       rules:
-        proto:
-          list-mode: lax
-          files: ["**/proto/**", "!$test"]
-          allow: [github.com/granary-dev/granary/proto]
-          deny:
-            - {pkg: github.com/granary-dev/granary, desc: proto is the bottom layer}
-        client:
-          list-mode: lax
-          files: ["**/client/**", "!$test"]
-          allow:
-            - github.com/granary-dev/granary/client
-            - github.com/granary-dev/granary/internal/base/certs
-            - github.com/granary-dev/granary/internal/base/excerpt
-            - github.com/granary-dev/granary/proto
-          deny:
-            - {pkg: github.com/granary-dev/granary, desc: the client sees only proto}
-        grains:
-          list-mode: lax
-          files: ["**/grains/**", "!$test"]
-          allow:
-            - github.com/granary-dev/granary/grains
-            - github.com/granary-dev/granary/internal/kinds/fraud
-            - github.com/granary-dev/granary/internal/kinds/recommend
-            - github.com/granary-dev/granary/proto
-          deny:
-            - {pkg: github.com/granary-dev/granary, desc: "kinds see only grains and proto; effects go through the turn"}
-        persistence:
-          list-mode: lax
-          files: ["**/persistence/**", "!**/persistence/verify/**", "!$test"]
-          allow:
-            - github.com/granary-dev/granary/internal/archive$
-            - github.com/granary-dev/granary/internal/storage/datadir
-            - github.com/granary-dev/granary/internal/base/fdlimit
-            - github.com/granary-dev/granary/internal/segment
-            - github.com/granary-dev/granary/persistence
-            - github.com/granary-dev/granary/proto
-          deny:
-            - {pkg: github.com/granary-dev/granary, desc: "persistence stores bytes: it knows no grains, actors or gateway"}
-        actors:
-          list-mode: lax
-          files: ["**/actors/**", "!$test"]
-          allow:
-            - github.com/granary-dev/granary/actors
-            - github.com/granary-dev/granary/grains$
-            - github.com/granary-dev/granary/internal/base/clusterversion
-            - github.com/granary-dev/granary/internal/kinds/rerun
-            - github.com/granary-dev/granary/persistence
-            - github.com/granary-dev/granary/proto
-          deny:
-            - {pkg: github.com/granary-dev/granary, desc: "actors run any kind: take it from a grains.Catalog"}
-        cluster:
-          list-mode: lax
-          files: ["**/cluster/**", "!**/cluster/node/**", "!**/cluster/admin/**", "!**/cluster/exporter/**",
-                  "!**/cluster/metrics/**", "!$test"]
-          deny:
-            - {pkg: github.com/granary-dev/granary/cmd, desc: imports point down}
-            - {pkg: github.com/granary-dev/granary/gateway, desc: imports point down}
-            - {pkg: github.com/granary-dev/granary/client, desc: "nodes speak by cluster/transport"}
-            - {pkg: github.com/granary-dev/granary/loadtest, desc: imports point down}
-            - {pkg: github.com/granary-dev/granary/grains/, desc: "nothing under cluster/ knows a kind: take it from a grains.Catalog"}
-        gateway:
-          list-mode: lax
-          files: ["**/gateway/**", "!$test"]
-          deny:
-            - {pkg: github.com/granary-dev/granary/cmd, desc: imports point down}
-            - {pkg: github.com/granary-dev/granary/cluster/node, desc: imports point down}
-            - {pkg: github.com/granary-dev/granary/client$, desc: "the gateway serves what the client calls"}
-            - {pkg: github.com/granary-dev/granary/client/session, desc: "the gateway serves what the client calls"}
-            - {pkg: github.com/granary-dev/granary/loadtest, desc: imports point down}
-            - {pkg: github.com/granary-dev/granary/grains/, desc: "the gateway knows no kind: take it from a grains.Catalog"}
         everywhere:
           list-mode: lax
           deny:
@@ -139,7 +68,7 @@ linters:
     presets: [std-error-handling]
     rules:
       # Only the pure packages are held to it; `go` statements in them are found by architecture_test.go.
-      - path-except: ^(actors|client/session|cluster/agreement|cluster/placement|cluster/replication|cluster/routing|cluster/transport/frame|gateway/session|gateway/subscription|grains|internal/kinds/queue|internal/cluster/archiver|internal/cluster/directory|internal/cluster/leadership|internal/cluster/multiraft|internal/cluster/reconciler|internal/cluster/replica|internal/cluster/split|internal/cluster/tuning|internal/cluster/flow|internal/kinds/fraud|internal/kinds/recommend|internal/kinds/rerun|internal/storage/retention|loadtest/judge|loadtest/workload|persistence/entry)/
+      - path-except: ^(actors|client/session|cluster/agreement|cluster/placement|cluster/replication|cluster/routing|cluster/transport/frame|gateway/session|gateway/subscription|grains|internal/cluster/archiver|internal/cluster/directory|internal/cluster/expiry|internal/cluster/flow|internal/cluster/leadership|internal/cluster/multiraft|internal/cluster/reconciler|internal/cluster/replica|internal/cluster/split|internal/cluster/tuning|internal/kinds|internal/storage/retention|loadtest/judge|loadtest/workload|persistence/entry)/
         linters: [forbidigo]
       - path: _test\.go$
         linters: [forbidigo]

@@ -112,7 +112,7 @@ walkthrough: ## Follow docs/kinds.md in an empty directory (downloads Go modules
 
 # `make race-long` omits what has no races to find: the pure packages of ARCHITECTURE.md and the simulation, which start
 # no goroutines, and the chaos and documentation tests, which drive other processes.
-pure = $(shell awk '/^```pure/ { p = 1; next } /^```/ { p = 0 } p { sub("/[.][.][.]$$", ""); print }' ARCHITECTURE.md | paste -sd '|' -)
+pure = $(shell awk '/^```pure/ { p = 1; next } /^```/ { p = 0 } p' ARCHITECTURE.md | xargs | tr ' ' '|')
 concurrent = ./cluster/node $$(go list ./... | grep -vE '/loadtest/(chaos|sim)$$|/granary/($(pure))(/|$$)')
 
 # These test data volume or follow the manual, which the race detector makes very slow. Other targets run them.

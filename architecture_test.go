@@ -12,6 +12,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"path"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -83,165 +84,106 @@ func block(t *testing.T, word string) []string {
 	return strings.Split(body, "\n")
 }
 
-// A part is one line of the import picture: a package, or a set of packages, and what it may import. The name is a
-// folder; "x/*" stands for every folder directly in x that has no line of its own, each apart from the others;
-// "x/..." for x and all below it, taken as one.
-type part struct {
-	name    string
-	imports []string
-}
+// within reports whether a package is a directory or below it.
+func within(pkg, dir string) bool { return pkg == dir || strings.HasPrefix(pkg, dir+"/") }
 
-// covers says how well the part fits a package: 0 not at all, then the longer the better, an exact name best.
-func (p part) covers(path string) int {
-	if p.name == path {
-		return 1 << 20
-	}
-	if root, ok := strings.CutSuffix(p.name, "/..."); ok && (path == root || strings.HasPrefix(path, root+"/")) {
-		return 2 * len(root)
-	}
-	if root, ok := strings.CutSuffix(p.name, "/*"); ok {
-		if rest, ok := strings.CutPrefix(path, root+"/"); ok && !strings.Contains(rest, "/") {
-			return 2*len(root) + 1
+// layers maps directories to their layer in ARCHITECTURE.md.
+type layers map[string]int
+
+func readLayers(t *testing.T) layers {
+	l := layers{}
+	for _, line := range block(t, "layers") {
+		fields := strings.Fields(line) // number, name, directories
+		for _, dir := range fields[2:] {
+			l[dir] = int(fields[0][0] - '0')
 		}
 	}
-	return 0
+	return l
 }
 
-// picture is all parts, highest layer first.
-type picture []part
+// of returns the layer of a package's longest listed directory, or 0.
+func (l layers) of(pkg string) int {
+	for l[pkg] == 0 && strings.Contains(pkg, "/") {
+		pkg = path.Dir(pkg)
+	}
+	return l[pkg]
+}
 
-func parsePicture(lines []string) (picture, error) {
-	var pic picture
-	for _, line := range lines {
-		if strings.TrimSpace(line) == "" {
+// builtinKind reports whether a package holds the logic of a built-in application.
+func builtinKind(pkg string) bool {
+	return strings.HasPrefix(pkg, "grains/") || within(pkg, "internal/kinds/fraud") || pkg == "internal/kinds/recommend"
+}
+
+// confined lists all that some packages may import from this module, besides themselves.
+var confined = map[string][]string{
+	// The checkers must not share the engine's mistakes.
+	"loadtest/judge": {"loadtest/workload"},
+	"persistence/verify": {"grains", "internal/archive", "internal/base", "internal/segment",
+		"internal/storage/datadir"},
+	// Users' programs link these.
+	"client": {"internal/base", "proto"},
+	"grains": {"internal/kinds/fraud", "internal/kinds/recommend", "proto"},
+	"proto":  {},
+}
+
+func (l layers) violations(p goPackage) (found []string) {
+	from := p.path()
+	if l.of(from) == 0 {
+		return []string{from + " is in no layer: add it to a group in ARCHITECTURE.md"}
+	}
+	for _, imported := range p.Imports {
+		to := modulePath(imported)
+		if to == "" {
 			continue
 		}
-		name, imports, ok := strings.Cut(line, "->")
-		if !ok {
-			return nil, fmt.Errorf("no arrow in %q", line)
+		if l.of(to) > l.of(from) {
+			found = append(found, fmt.Sprintf("%s (layer %d) imports %s (layer %d)", from, l.of(from), to, l.of(to)))
 		}
-		p := part{name: strings.TrimSpace(name)}
-		for _, to := range strings.Split(imports, ",") {
-			if to = strings.TrimSpace(to); to != "" {
-				p.imports = append(p.imports, to)
-			}
+		if builtinKind(to) && l.of(from) >= 3 && l.of(from) <= 7 {
+			found = append(found, fmt.Sprintf("%s imports the built-in kind %s: take it from a grains.Catalog", from, to))
 		}
-		pic = append(pic, p)
-	}
-	for i, p := range pic {
-		for _, to := range p.imports {
-			down := func(below part) bool { return below.name == to }
-			if !slices.ContainsFunc(pic[i+1:], down) {
-				return nil, fmt.Errorf("%s -> %s does not point to a line further down", p.name, to)
+		for dir, allowed := range confined {
+			covers := func(dir string) bool { return within(to, dir) }
+			if within(from, dir) && !covers(dir) && !slices.ContainsFunc(allowed, covers) {
+				found = append(found, fmt.Sprintf("%s imports %s, but may import only %v", from, to, allowed))
 			}
 		}
 	}
-	return pic, nil
+	return found
 }
 
-// partOf finds the part that a package belongs to.
-func (pic picture) partOf(path string) (part, bool) {
-	best, fit := part{}, 0
-	for _, p := range pic {
-		if f := p.covers(path); f > fit {
-			best, fit = p, f
+func TestLayers(t *testing.T) {
+	l := readLayers(t)
+	for dir := range l {
+		if _, err := os.Stat(dir); err != nil {
+			t.Errorf("ARCHITECTURE.md lists a missing directory: %v", err)
 		}
 	}
-	return best, fit > 0
-}
-
-// complaints are the places where picture and code differ: packages that no line covers, imports that no arrow allows,
-// and arrows that no import stands for although both ends have code.
-func (pic picture) complaints(packages []goPackage) []string {
-	var wrong []string
-	exists, used := map[string]bool{}, map[string]bool{}
-	for _, p := range packages {
-		if p.path() == "" || len(p.GoFiles) == 0 {
-			continue
+	for _, p := range listPackages(t, "./...") {
+		for _, violation := range l.violations(p) {
+			t.Error(violation)
 		}
-		from, ok := pic.partOf(p.path())
-		if !ok {
-			wrong = append(wrong, fmt.Sprintf("%s is in no line of the picture", p.path()))
-			continue
-		}
-		exists[from.name] = true
-		for _, imported := range p.Imports {
-			path := modulePath(imported)
-			if path == "" {
-				continue
-			}
-			to, _ := pic.partOf(path)
-			if to.name == from.name && strings.HasSuffix(to.name, "/...") {
-				continue
-			}
-			used[from.name+" -> "+to.name] = true
-			if !slices.Contains(from.imports, to.name) {
-				wrong = append(wrong, fmt.Sprintf("%s imports %s: no arrow %s -> %s", p.path(), path, from.name, to.name))
-			}
-		}
-	}
-	for _, p := range pic {
-		for _, to := range p.imports {
-			if arrow := p.name + " -> " + to; exists[p.name] && exists[to] && !used[arrow] {
-				wrong = append(wrong, fmt.Sprintf("%s: no import stands for this arrow", arrow))
-			}
-		}
-	}
-	return wrong
-}
-
-// TestImportPicture holds the code to the picture, and the picture to the code.
-func TestImportPicture(t *testing.T) {
-	pic, err := parsePicture(block(t, "imports"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, complaint := range pic.complaints(listPackages(t, "./...")) {
-		t.Error(complaint)
 	}
 }
 
-// TestImportPictureBites shows that each way to leave the picture is noticed.
-func TestImportPictureBites(t *testing.T) {
-	lines := []string{"top -> kinds/*, mid", "kinds/* -> low/...", "mid -> low/...", "low/... ->"}
-	pkg := func(path string, imports ...string) goPackage {
-		p := goPackage{ImportPath: module + "/" + path, GoFiles: []string{"x.go"}, Imports: []string{"fmt"}}
-		for _, i := range imports {
-			p.Imports = append(p.Imports, module+"/"+i)
-		}
-		return p
-	}
-	right := []goPackage{
-		pkg("top", "mid", "kinds/a"), pkg("kinds/a", "low"), pkg("mid", "low/x"), pkg("low/x", "low"), pkg("low"),
-	}
-	for _, test := range []struct {
-		name   string
-		change func([]goPackage) []goPackage
-		want   string
-	}{
-		{"as drawn", func(p []goPackage) []goPackage { return p }, ""},
-		{"new package", func(p []goPackage) []goPackage { return append(p, pkg("attic")) },
-			"attic is in no line of the picture"},
-		{"upwards", func(p []goPackage) []goPackage { p[4] = pkg("low", "mid"); return p },
-			"low imports mid: no arrow low/... -> mid"},
-		{"skips a layer", func(p []goPackage) []goPackage { p[0] = pkg("top", "mid", "kinds/a", "low"); return p },
-			"top imports low: no arrow top -> low/..."},
-		{"kind to kind", func(p []goPackage) []goPackage { return append(p, pkg("kinds/b", "kinds/a")) },
-			"kinds/b imports kinds/a: no arrow kinds/* -> kinds/*"},
-		{"arrow out of use", func(p []goPackage) []goPackage { p[0] = pkg("top", "mid"); return p },
-			"top -> kinds/*: no import stands for this arrow"},
-		{"end not written yet", func(p []goPackage) []goPackage { p[0] = pkg("top", "mid"); return append(p[:1], p[2:]...) }, ""},
+func TestLayersFindViolations(t *testing.T) {
+	l := readLayers(t)
+	for _, c := range []struct{ from, to, want string }{
+		{"gateway", "internal/broker", ""},
+		{"cluster/routing", "gateway/answer", ""},
+		{"internal/cli/load", "grains/account", ""},
+		{"internal/attic", "proto", "is in no layer"},
+		{"internal/cluster/engine", "internal/broker", "(layer 5) imports internal/broker (layer 6)"},
+		{"cluster/routing", "cluster/node", "(layer 5) imports cluster/node (layer 7)"},
+		{"actors", "grains/account", "imports the built-in kind"},
+		{"internal/api/grain", "internal/kinds/fraud/rule", "imports the built-in kind"},
+		{"persistence/verify", "persistence/entry", "may import only"},
+		{"loadtest/judge", "actors", "may import only"},
 	} {
-		pic, err := parsePicture(lines)
-		if err != nil {
-			t.Fatal(err)
+		p := goPackage{ImportPath: module + "/" + c.from, Imports: []string{"fmt", module + "/" + c.to}}
+		if got := strings.Join(l.violations(p), "; "); !strings.Contains(got, c.want) || c.want == "" && got != "" {
+			t.Errorf("%s -> %s: got %q, want %q", c.from, c.to, got, c.want)
 		}
-		if got := strings.Join(pic.complaints(test.change(slices.Clone(right))), "; "); got != test.want {
-			t.Errorf("%s: got %q, want %q", test.name, got, test.want)
-		}
-	}
-	if _, err := parsePicture([]string{"low ->", "top -> low"}); err == nil {
-		t.Error("an arrow that points up was taken")
 	}
 }
 
@@ -275,12 +217,7 @@ func TestPackageNames(t *testing.T) {
 // TestPurePackages: what a simulation must be able to repeat starts no goroutine. The linter (forbidigo) keeps clocks
 // and randomness out of the same packages.
 func TestPurePackages(t *testing.T) {
-	var pure picture
-	var folders []string
-	for _, line := range block(t, "pure") {
-		pure = append(pure, part{name: line})
-		folders = append(folders, strings.TrimSuffix(line, "/..."))
-	}
+	folders := strings.Fields(strings.Join(block(t, "pure"), " "))
 	config, err := os.ReadFile(".golangci.yml")
 	if err != nil {
 		t.Fatal(err)
@@ -289,7 +226,7 @@ func TestPurePackages(t *testing.T) {
 		t.Errorf("the linter is to look at the same packages: .golangci.yml needs %s", rule)
 	}
 	for _, p := range listPackages(t, "./...") {
-		if _, ok := pure.partOf(p.path()); !ok {
+		if !slices.ContainsFunc(folders, func(dir string) bool { return within(p.path(), dir) }) {
 			continue
 		}
 		for _, file := range p.GoFiles {
