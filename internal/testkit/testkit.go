@@ -1,0 +1,36 @@
+// Package testkit lets tests wait for a condition. It imports only the standard library, so any test can use it.
+package testkit
+
+import (
+	"errors"
+	"testing"
+	"time"
+)
+
+// Timeout is how long a test waits for anything. It detects hangs, so it is long enough for an overloaded machine.
+const Timeout = 2 * time.Minute
+
+// Eventually polls until done returns true, and fails the test after [Timeout].
+func Eventually(t testing.TB, what string, done func() bool) {
+	t.Helper()
+	pending := errors.New("still waiting for: " + what)
+	SucceedsSoon(t, func() error {
+		if done() {
+			return nil
+		}
+		return pending
+	})
+}
+
+// SucceedsSoon polls until check returns nil, and fails the test with its last error after [Timeout].
+func SucceedsSoon(t testing.TB, check func() error) {
+	t.Helper()
+	start := time.Now()
+	for err := check(); err != nil; err = check() {
+		waited := time.Since(start)
+		if waited > Timeout {
+			t.Fatalf("timed out after %v: %v", Timeout, err)
+		}
+		time.Sleep(min(time.Millisecond+waited/8, 50*time.Millisecond)) // short waits end promptly, long ones are cheap
+	}
+}
