@@ -4,6 +4,12 @@
 SHELL := /bin/bash
 export CGO_ENABLED := 0
 
+# The demo, the tests and the programs that tests build share one set of compiled packages. Leaving out the profile and
+# the debug information saves about a quarter of the compile time. Releases and benchmarks use the caller's flags.
+caller_goflags := $(shell go env GOFLAGS)
+export GOFLAGS := $(caller_goflags) -pgo=off -gcflags=all=-dwarf=false -ldflags=-s
+build dist bench profile: export GOFLAGS := $(caller_goflags)
+
 SEEDS    ?= 1000
 SEED     ?= 1
 TIME     ?= 60s
@@ -21,9 +27,8 @@ long_packages = $(sort $(dir $(shell git grep --untracked -lE '^func ($(long_tes
 
 all_packages := $(filter ./...,$(PKG))
 
-# `make lint` vets; without a profile, what tests share with cmd/granary is compiled once; one package more than there are
-# cores, as some tests wait for most of their time.
-go_test  := go test -vet=off -pgo=off -p $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 1)))
+# `make lint` vets. One package more than there are cores runs, because some tests mostly wait.
+go_test  := go test -vet=off -p $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 1)))
 
 buf      := go tool -modfile=tools/buf.mod buf
 golangci := go tool -modfile=tools/lint.mod golangci-lint
@@ -33,15 +38,19 @@ help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 .PHONY: build
-build: ## Build bin/granary
+build: ## Build bin/granary with profile-guided optimization, as for a release
+	go build -o bin/granary ./cmd/granary
+
+.PHONY: quick-build
+quick-build: ## Build bin/granary from the same compiled packages as the tests
 	go build -o bin/granary ./cmd/granary
 
 .PHONY: demo
-demo: build ## Show a declined payment, an alert, a recommendation and crash recovery
+demo: quick-build ## Show a declined payment, an alert, a recommendation and crash recovery
 	scripts/demo.sh
 
 .PHONY: demo-cluster
-demo-cluster: build ## Run three nodes with sample traffic until Ctrl-C
+demo-cluster: quick-build ## Run three nodes with sample traffic until Ctrl-C
 	bin/granary demo --nodes 3
 
 # The slowest package is named first, so that it runs alongside the others.
@@ -81,7 +90,7 @@ check-console: console/node_modules ## Lint and type-check the console, and chec
 
 .PHONY: test-console
 test-console: console/node_modules ## Test the console of GRANARY_BINARY (a new build) in a browser (needs npm, chromium, curl)
-	$(if $(GRANARY_BINARY),,go build -pgo=off -o build/console/granary ./cmd/granary)
+	$(if $(GRANARY_BINARY),,go build -o build/console/granary ./cmd/granary)
 	cd console && GRANARY_BINARY="$(abspath $(GRANARY_BINARY))" npm run --silent test
 
 console/node_modules: console/package-lock.json
@@ -99,7 +108,7 @@ dist: ## Build archives, Debian packages and checksums for PLATFORMS (Linux, mac
 
 .PHONY: test-dist
 test-dist: ## Build and test the archive and Debian package for this machine (needs Linux and dpkg-deb)
-	GOFLAGS="$$(go env GOFLAGS) -pgo=off" scripts/dist.sh build/dist linux/$$(go env GOARCH)
+	scripts/dist.sh build/dist linux/$$(go env GOARCH)
 	$(go_test) -tags dist -count=1 -run '^TestDist' ./e2e
 
 .PHONY: compat
@@ -121,16 +130,20 @@ no_race := $(no_race)|TestQuarantine|TestQuickStart|Test.*Page
 
 race_test = CGO_ENABLED=1 $(go_test) -race -timeout=60m $(if $(all_packages),$(1),$(PKG))
 
-# To fit in CI, `make race` tests whole nodes, their network and the client, with one long test for each way that
-# replicas start, move and stop.
+# To fit in CI, `make race` tests whole nodes, their network, storage, queries and the client, with one long test for
+# each way that replicas start, move and stop.
 race_packages := ./cluster/node ./gateway ./client ./cluster/membership ./cluster/transport ./internal/auth \
-  ./internal/cluster/admission ./internal/broker/connector/...
+  ./internal/cluster/admission ./internal/broker/... ./persistence ./internal/query/... ./internal/cli/replay
 race_long := TestDrain TestHangingTurnOfADeposedLeader TestMend TestPublishWhileClosing TestReadWhileClosing TestSplitShard
 other_long = $(shell grep '^Test' scripts/long-tests.txt | grep -vx $(addprefix -e ,$(race_long)) | paste -sd '|' -)
 
 .PHONY: race
-race: ## Test nodes and the client with the race detector (needs a C compiler)
+race: ## Test nodes, storage, SQL and the client with the race detector (needs a C compiler)
 	$(call race_test,$(race_packages)) -skip '^($(no_race)|$(other_long))$$'
+
+.PHONY: race-compile
+race-compile:
+	CGO_ENABLED=1 go list -race -export -deps -test $(race_packages) >/dev/null
 
 .PHONY: race-long
 race-long: ## Like race, with all concurrent packages and all long tests
@@ -211,7 +224,7 @@ bench-peers: build build/peers ## Compare with Redis, PostgreSQL and the bare pi
 
 .PHONY: test-peers
 test-peers: build/peers ## Test the benchmark, with short runs against the real servers (needs the same)
-	go build -pgo=off -o build/peers-granary ./cmd/granary
+	go build -o build/peers-granary ./cmd/granary
 	cd loadtest/peers && $(go_test) .
 	build/peers -granary build/peers-granary -workloads streams,callers,cards,priority,working-set -rounds 1 \
 	  -for 100ms -warm-up 0s -keys 500 -out build/test-peers

@@ -16,7 +16,13 @@ plugins:
     out: proto
     opt: [paths=source_relative, features=marshal+unmarshal+unmarshal_unsafe+size]
     strategy: all
-    exclude_types: [granary.stateless.v1] # the SDK imports it, and depends only on protobuf
+    # This code is four times the size of protoc-gen-go's. List a new package only if it is on a hot path.
+    types: [granary.account.v1, granary.auth.v1, granary.baseline.v1, granary.broker.v1, granary.demand.v1,
+      granary.feed.v1, granary.fraud.v1, granary.gossip.v1, granary.heartbeat.v1, granary.importlog.v1,
+      granary.inbox.v1, granary.instrument.v1, granary.job.v1, granary.lane.v1, granary.merchant.v1,
+      granary.messaging.v1, granary.meta.v1, granary.monitor.v1, granary.peer.v1, granary.portfolio.v1,
+      granary.probe.v1, granary.product.v1, granary.remote.v1, granary.retention.v1, granary.scan.v1,
+      granary.shipment.v1, granary.sql.v1, granary.user.v1, granary.v1, granary.view.v1, granary.window.v1]
   - local: [go, tool, -modfile=tools/gen.mod, protoc-gen-connect-go]
     out: proto
     opt: paths=source_relative
