@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -19,13 +20,13 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// TestMonitoringMatchesLiveMetrics checks the metrics, labels and label values in the dashboard and the alert rules.
+// TestMonitoringMatchesLiveMetrics checks the metrics of the manual, the dashboard and the alert rules.
 func TestMonitoringMatchesLiveMetrics(t *testing.T) {
 	t.Parallel()
 	s := newShell(t)
 	s.run(`"$TEST_BINARY" cert init certs --hosts localhost`)
 	certs := s.dir + "/certs"
-	p := prepareNode(t, "start", "--data-dir", t.TempDir(), "--certs-dir", certs,
+	p := prepareNode(t, "start", "--data-dir", t.TempDir(), "--certs-dir", certs, "--latency-goal", "20ms",
 		"--listen", s.prefix+"080", "--listen-peer", s.prefix+"081", "--listen-gossip", s.prefix+"082")
 	p.start(t)
 	config := trustCA(t, certs)
@@ -46,6 +47,7 @@ echo x | granary topic publish t`)
 			`subscription_lag_messages{subscription="s"} 1`, `worker_failures_total{name="v",type="view"}`,
 		}, func(series string) bool { return !strings.Contains(live, "\ngranary_"+series) })
 	})
+	checkDocumentedMetrics(t, live)
 	live += "up 1\n" // added by Prometheus
 	for _, condition := range documentedProblems(t) {
 		live += `granary_problem{condition="` + condition + `",subject="x"} 1` + "\n"
@@ -70,12 +72,106 @@ echo x | granary topic publish t`)
 	}
 }
 
-// documentedProblems returns the conditions in the manual, and checks that the source has each of them.
-func documentedProblems(t *testing.T) (conditions []string) {
+func monitoringPage(t *testing.T) string {
 	page, err := os.ReadFile("../docs/monitoring.md")
 	must(t, err)
-	_, table, _ := strings.Cut(string(page), "| `condition` |")
+	return string(page)
+}
+
+// monitoringTable returns the manual's table whose first column has the heading.
+func monitoringTable(t *testing.T, heading string) string {
+	_, table, found := strings.Cut(monitoringPage(t), "| "+heading+" |")
+	if !found {
+		t.Fatalf("docs/monitoring.md has no table with the heading %s", heading)
+	}
 	table, _, _ = strings.Cut(table, "\n\n")
+	return table
+}
+
+// metricName also matches the manual's patterns, such as granary_flow_*.
+var metricName = regexp.MustCompile(`granary_[a-z0-9_]+\*?`)
+
+// servedMetrics returns the names of the metrics in a scrape that match any of the patterns.
+func servedMetrics(scrape string, patterns ...string) (names []string) {
+	for _, m := range regexp.MustCompile(`(?m)^# TYPE (\w+) `).FindAllStringSubmatch(scrape, -1) {
+		if slices.ContainsFunc(patterns, func(p string) bool { ok, _ := path.Match(p, m[1]); return ok }) {
+			names = append(names, m[1])
+		}
+	}
+	return names
+}
+
+// scrapeNode starts a node without optional features, and returns its metrics once it leads a shard.
+func scrapeNode(t *testing.T, flags ...string) (scrape string) {
+	p := prepareNode(t, append([]string{"start", "--data-dir", t.TempDir(), "--listen", "127.0.0.1:0"}, flags...)...)
+	p.start(t)
+	waitUntil(t, "shard metrics", func() bool {
+		_, scrape = httpGet(nil, "http://"+p.address+"/metrics")
+		return strings.Contains(scrape, "\ngranary_shard_turns_per_second{")
+	})
+	return scrape
+}
+
+// checkDocumentedMetrics compares the manual with a standalone node, a cluster member, and the scrape of a member that
+// uses the optional features.
+func checkDocumentedMetrics(t *testing.T, withFeatures string) {
+	standalone := scrapeNode(t)
+	member := scrapeNode(t, "--insecure", "--listen-peer", "127.0.0.1:0", "--listen-gossip", "127.0.0.1:0")
+	for _, name := range metricName.FindAllString(monitoringPage(t), -1) {
+		if servedMetrics(withFeatures, name) == nil {
+			t.Errorf("docs/monitoring.md names %s, which no node serves", name)
+		}
+	}
+	for _, table := range []struct{ heading, with, without string }{
+		{"Metric", standalone, ""},
+		{"Metric of cluster members", member, standalone},
+		{"Metric of a feature", withFeatures, member},
+	} {
+		listed := metricName.FindAllString(monitoringTable(t, table.heading), -1)
+		for _, name := range listed {
+			if servedMetrics(table.with, name) == nil || servedMetrics(table.without, name) != nil {
+				t.Errorf("%s does not belong in the table %q", name, table.heading)
+			}
+		}
+		if table.without == "" { // the first table is a selection
+			continue
+		}
+		explained := append(servedMetrics(table.with, listed...), servedMetrics(table.without, "*")...)
+		for _, name := range servedMetrics(table.with, "granary_*") {
+			if !slices.Contains(explained, name) {
+				t.Errorf("the table %q lacks %s", table.heading, name)
+			}
+		}
+	}
+}
+
+// TestAutoscaling checks that the manual's examples are valid YAML, scale by load and never scale in.
+func TestAutoscaling(t *testing.T) {
+	_, section, _ := strings.Cut(monitoringPage(t), "\n## Autoscaling\n")
+	var kinds []string
+	for _, block := range regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(section, -1) {
+		var example struct {
+			APIVersion string `yaml:"apiVersion"`
+			Kind       string
+			Metadata   struct{ Name string }
+			Spec       map[string]any
+		}
+		must(t, yaml.Unmarshal([]byte(block[1]), &example))
+		kinds = append(kinds, example.APIVersion+" "+example.Kind)
+		if example.Metadata.Name == "" || example.Spec["scaleTargetRef"] == nil {
+			t.Errorf("the %s lacks a name or a target", example.Kind)
+		}
+		wantOutput(t, block[1], "granary_load_ratio", "scaleDown: {selectPolicy: Disabled}")
+	}
+	want := []string{"keda.sh/v1alpha1 ScaledObject", "autoscaling/v2 HorizontalPodAutoscaler"}
+	if !slices.Equal(kinds, want) {
+		t.Errorf("the examples are %v, want %v", kinds, want)
+	}
+}
+
+// documentedProblems returns the conditions in the manual, and checks that the source has each of them.
+func documentedProblems(t *testing.T) (conditions []string) {
+	table := monitoringTable(t, "`condition`")
 	for _, m := range regexp.MustCompile("`(\\w+)`").FindAllStringSubmatch(table, -1) {
 		conditions = append(conditions, m[1])
 		grep := exec.Command("git", "grep", "-qF", `"`+m[1]+`"`, "--", "../*.go", ":!../*_test.go")

@@ -31,7 +31,7 @@ await() { until granary status --target 127.0.0.1:7${1}80 "${@:2}" &>/dev/null; 
 `
 )
 
-// TestTLSPage follows the page under load, then kills a node and restarts it with only the new CA and gossip key.
+// TestTLSPage follows security.md under load, then kills a node and restarts it with only the new CA and gossip key.
 func TestTLSPage(t *testing.T) {
 	t.Parallel()
 	const renew = "granary cert renew certs\n"
@@ -49,7 +49,7 @@ wait $victim || true
 sleep 2
 launch 2 --certs-dir new
 await 2 --certs-dir new`+checkLoad+stopNodes,
-	).Replace(shellBlocks(t, "docs/tls.md"))
+	).Replace(shellBlocks(t, "docs/security.md"))
 	wantOutput(t, newPageShell(t).run(nodeFunctions+script), cleanLedger, "the node rejected this client",
 		"lacks the role publish:account")
 }
