@@ -193,31 +193,28 @@ func recordOf(r *granaryv1.HistoryRecord) recordJSON {
 	return out
 }
 
+// outcomeName names an outcome in JSON output. It derives the name from the enum, so that none can be left out.
 func outcomeName(o granaryv1.RecordOutcome) string {
-	switch o {
-	case granaryv1.RecordOutcome_RECORD_OUTCOME_FOLDED:
-		return "folded"
-	case granaryv1.RecordOutcome_RECORD_OUTCOME_REJECTED:
-		return "rejected"
-	case granaryv1.RecordOutcome_RECORD_OUTCOME_DEAD_LETTERED:
-		return "dead-lettered"
-	case granaryv1.RecordOutcome_RECORD_OUTCOME_STATE_REPLACED:
-		return "state-replaced"
+	name, known := granaryv1.RecordOutcome_name[int32(o)]
+	if !known || o == granaryv1.RecordOutcome_RECORD_OUTCOME_UNSPECIFIED {
+		return "unknown"
 	}
-	return "unknown"
+	return strings.ReplaceAll(enumName(name, "RECORD_OUTCOME_"), "_", "-")
+}
+
+// describeRecord returns a record's type, outcome and payload as every command prints them. Only events have a type.
+func describeRecord(r *granaryv1.HistoryRecord, maxReason int) (typ, outcome, payload string) {
+	outcome = outcomeText(outcomeName(r.GetOutcome()))
+	if r.GetReason() != "" {
+		outcome += ": " + clip(r.GetReason(), maxReason)
+	}
+	return dash(lastPart(r.GetType())), outcome, string(payloadOf(r.GetPayload()))
 }
 
 // recordRow is a record as a row of the table: types by their last part, and long texts clipped.
 func recordRow(r *granaryv1.HistoryRecord) []string {
 	const most = 60
-	outcome := outcomeText(outcomeName(r.GetOutcome()))
-	if r.GetReason() != "" {
-		outcome += ": " + r.GetReason()
-	}
-	payload := ""
-	if r.GetPayload() != nil {
-		payload = string(object(r.GetPayload()))
-	}
+	typ, outcome, payload := describeRecord(r, most)
 	var sent []string
 	for _, e := range r.GetEffects() {
 		sent = append(sent, effectText(e))
@@ -226,7 +223,7 @@ func recordRow(r *granaryv1.HistoryRecord) []string {
 		sent = append(sent, "reply "+lastPart(reply.GetType()))
 	}
 	return []string{
-		fmt.Sprint(r.GetSeq()), timeText(r.GetTime()), cmp.Or(lastPart(r.GetType()), "-"), clip(outcome, most),
+		fmt.Sprint(r.GetSeq()), timeText(r.GetTime()), typ, clip(outcome, most),
 		clip(cameFrom(r), most),
 		clip(cmp.Or(r.GetId(), "-"), most), clip(cmp.Or(strings.Join(sent, ", "), "-"), most), clip(payload, most),
 	}

@@ -277,13 +277,7 @@ func itemLine(i *granaryv1.SubscribeItem) string {
 		return plain(fmt.Sprintf("%s  %s #%d  %s  %s", timeText(m.GetTime()), i.GetGrain(), m.GetSeq(), lastPart(m.GetType()), clip(payload, most)))
 	}
 	r := i.GetRecord()
-	outcome := outcomeText(outcomeName(r.GetOutcome()))
-	if r.GetReason() != "" {
-		outcome += ": " + clip(r.GetReason(), most)
-	}
-	payload := ""
-	if r.GetPayload() != nil {
-		payload = string(object(r.GetPayload()))
-	}
-	return plain(fmt.Sprintf("%s  %s #%d  %s  %s  %s", timeText(r.GetTime()), i.GetGrain(), r.GetSeq(), lastPart(r.GetType()), outcome, clip(payload, most)))
+	typ, outcome, payload := describeRecord(r, most)
+	return plain(fmt.Sprintf("%s  %s #%d  %s  %s  %s", timeText(r.GetTime()), i.GetGrain(), r.GetSeq(), typ, outcome,
+		clip(payload, most)))
 }

@@ -144,3 +144,25 @@ func TestTailOutlivesTheNode(t *testing.T) {
 		t.Errorf("exit %d\n%s\n%s", code, out, errs)
 	}
 }
+
+func TestEveryOutcomeIsNamed(t *testing.T) {
+	// The name in JSON, then the name in text.
+	names := [][2]string{{"unknown", "unknown"}, {"folded", "applied"}, {"rejected", "rejected"},
+		{"dead-lettered", "dead-lettered"}, {"state-replaced", "state-replaced"}, {"deleted", "deleted"}}
+	if len(names) != len(granaryv1.RecordOutcome_name) {
+		t.Fatal("add the new RecordOutcome to this test and to the help of grain history")
+	}
+	fake := startFake(t)
+	s := &session{t: t, target: fake.address, dir: "none"}
+	for outcome, name := range append(names, names[0]) { // the last is an outcome of a newer node
+		fake.mu.Lock()
+		fake.grains["account/42"] = []*granaryv1.HistoryRecord{
+			{Seq: 1, Outcome: granaryv1.RecordOutcome(outcome), Reason: "why"}}
+		fake.mu.Unlock()
+		const tail, history = "tail account --from beginning --until-live", "grain history account/42"
+		s.expect(tail, "", "#1  -  "+name[1]+": why")
+		s.expect(history, "", "  "+name[1]+": why")
+		s.expect(tail+" -o json", "", `"outcome":"`+name[0]+`"`)
+		s.expect(history+" -o json", "", `"outcome":"`+name[0]+`"`)
+	}
+}
