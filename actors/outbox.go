@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/granary-dev/granary/internal/storage/journal"
 	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/entry"
 )
@@ -117,20 +118,18 @@ func (o *outbox) read(s *Shard, index uint64, again bool) error {
 	if err != nil {
 		return fmt.Errorf("outbox: shard %d index %d: %w", s.cfg.Shard, index, err)
 	}
-	if r.Header.Index != index || r.Header.Term != term {
-		return nil // fenced off: it has no effect
+	// The read starts at a send, where the previous data entry is not known.
+	slot := journal.Slot{Lineage: s.index.LineageOf(index), Index: index, Term: term, Previous: journal.AnyData}
+	if !slot.Fits(&r.Header) {
+		return nil
 	}
-	for {
-		var rec entry.Record
-		more, err := r.Next(&rec)
+	for rec, err := range journal.Records(r) {
 		if err != nil {
 			return fmt.Errorf("outbox: shard %d index %d: %w", s.cfg.Shard, index, err)
 		}
-		if !more {
-			return nil
-		}
-		o.takeFor(s, index, &rec, again)
+		o.takeFor(s, index, rec, again)
 	}
+	return nil
 }
 
 // early hands over the sends of the entry that is proposed next, where there is one log, and tells whether it did. The sends of a

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/persistence/entry"
 )
 
 // sender is a world whose shard 1 sent n events to shard 2, whose messages are still on their way.
@@ -260,4 +261,22 @@ func TestLateAcksDoNotHoldClientsUp(t *testing.T) {
 	if n := target.model.seq("deaf/x@2"); n != 1000 {
 		t.Errorf("the target took %d sends in", n)
 	}
+}
+
+// TestFencedEntrySendsNothing checks the log read of a new leader against what the replicas applied.
+func TestFencedEntrySendsNothing(t *testing.T) {
+	r := newRig(t, cart(1), actors.Config{})
+	r.tell(actors.Folded, "a", "send b")
+	sent, err := entry.Open(r.entries[1].GetData())
+	r.must(err)
+	var b entry.Builder
+	b.Reset(sent.Header.TimeBase)
+	var rec entry.Record
+	_, err = sent.Next(&rec)
+	r.must(err)
+	b.Append(&rec)
+	last := uint64(len(r.entries))
+	r.commit(b.Close(entry.Header{Lineage: 2, Term: 1, Index: last + 1, Previous: last}))
+	r.restart(cart(1))
+	r.wantCount("b", 0, 1)
 }

@@ -6,12 +6,12 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"math"
 
 	"github.com/cockroachdb/pebble/v2"
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/granary-dev/granary/internal/segment"
+	"github.com/granary-dev/granary/internal/storage/journal"
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
@@ -20,13 +20,7 @@ import (
 type Place struct{ Lineage, Index, Data uint64 }
 
 // AnyData is the Data of a place that a reader does not know. The next data entry is taken to follow it.
-const AnyData = math.MaxUint64
-
-// fits tells whether the entry behind a place was made for it. One that was not is fenced off: it has no effect and is
-// shown to nobody.
-func (p Place) fits(h *entry.Header, index, term uint64) bool {
-	return h.Term == term && h.Index == index && h.Previous == p.Data && h.Lineage == p.Lineage
-}
+const AnyData = journal.AnyData
 
 // EntryError tells which entry of the log could not be read.
 type EntryError struct {
@@ -91,7 +85,7 @@ func (s *Store) readCommitted(ctx context.Context, shard uint64, after Place, up
 		if after.Index == start.Index && start.Index > 0 {
 			after.Data = start.Data
 		}
-		behind, err = s.scanLog(db, shard, after, upto, maxBytes, func(_ uint64, _ []byte, r *entry.Reader) error {
+		behind, err = s.scanLog(db, shard, after, upto, maxBytes, func(_ segment.Entry, r *entry.Reader) error {
 			if r == nil {
 				return nil
 			}
@@ -119,7 +113,7 @@ func (s *Store) scanArchive(ctx context.Context, db pebble.Reader, shard uint64,
 	if through := filter.expiredIn(m); after.Index < through {
 		return nil, after, &ExpiredError{Through: through}
 	}
-	lineageOf, err := s.lineages(shard, after)
+	lineageOf, err := s.Lineages(shard, after)
 	if err != nil {
 		return nil, after, err
 	}
@@ -144,12 +138,7 @@ func (s *Store) scanArchive(ctx context.Context, db pebble.Reader, shard uint64,
 // WriteSegment adds the entries of the local log after a place to a segment, up to the committed index upto. It stops
 // after maxBytes and returns the place that it reached. It may be called from any goroutine.
 func (s *Store) WriteSegment(w *segment.Writer, shard uint64, after Place, upto uint64, maxBytes int) (Place, error) {
-	behind, err := s.scanLog(s.db, shard, after, upto, maxBytes, func(index uint64, frame []byte, r *entry.Reader) error {
-		term, typ, data, err := entry.Frame(shard, index, frame)
-		if err != nil {
-			return err
-		}
-		e := segment.Entry{Index: index, Term: term, Type: typ, Data: data}
+	behind, err := s.scanLog(s.db, shard, after, upto, maxBytes, func(e segment.Entry, r *entry.Reader) error {
 		if e.HasRecords() && r == nil {
 			e.Data = nil // fenced
 		}
@@ -164,7 +153,7 @@ func (s *Store) WriteSegment(w *segment.Writer, shard uint64, after Place, upto 
 // scanLog visits committed entries of the local log. The reader is nil for an entry without effect. Its data is
 // valid only during the visit.
 func (s *Store) scanLog(db pebble.Reader, shard uint64, after Place, upto uint64, maxBytes int,
-	visit func(index uint64, frame []byte, r *entry.Reader) error,
+	visit func(segment.Entry, *entry.Reader) error,
 ) (Place, error) {
 	if after.Index >= upto {
 		return after, nil
@@ -176,10 +165,11 @@ func (s *Store) scanLog(db pebble.Reader, shard uint64, after Place, upto uint64
 		return after, damage(err)
 	}
 	defer it.Close()
-	lineageOf, err := s.lineages(shard, after)
+	lineageOf, err := s.Lineages(shard, after)
 	if err != nil {
 		return after, err
 	}
+	chain := journal.Chain{Data: after.Data, LineageOf: lineageOf}
 	for ok := it.First(); ok && maxBytes > 0; ok = it.Next() {
 		index := after.Index + 1
 		if binary.BigEndian.Uint64(it.Key()[9:]) != index {
@@ -191,17 +181,18 @@ func (s *Store) scanLog(db pebble.Reader, shard uint64, after Place, upto uint64
 		}
 		maxBytes -= len(v)
 		after.Lineage = lineageOf(index)
-		r, err := committed(after, shard, index, v)
+		term, typ, data, err := entry.Frame(shard, index, v)
 		if err != nil {
 			return after, err
 		}
-		if err := visit(index, v, r); err != nil {
+		r, err := chain.Open(index, term, raftpb.EntryType(typ), data)
+		if err == nil {
+			err = visit(segment.Entry{Index: index, Term: term, Type: typ, Data: data}, r)
+		}
+		if err != nil {
 			return after, err
 		}
-		if r != nil {
-			after.Data = index
-		}
-		after.Index, after.Lineage = index, lineageOf(index+1)
+		after = Place{Lineage: lineageOf(index + 1), Index: index, Data: chain.Data}
 	}
 	if err := it.Error(); err != nil {
 		return after, damage(err)
@@ -212,41 +203,12 @@ func (s *Store) scanLog(db pebble.Reader, shard uint64, after Place, upto uint64
 	return after, nil
 }
 
-// lineages returns the lineage of each index of a shard.
-func (s *Store) lineages(shard uint64, known Place) (func(index uint64) uint64, error) {
+// Lineages returns the lineage of each index of a shard. A shard without a parent has that of the known place.
+func (s *Store) Lineages(shard uint64, known Place) (func(index uint64) uint64, error) {
 	from, err := s.loadDescent(shard)
 	newest := known.Lineage
 	if len(from.before) > 0 {
 		newest = shard
 	}
 	return func(index uint64) uint64 { return from.lineageOf(index, newest) }, err
-}
-
-// committed opens the entry behind a place; nil where it has no effect. The reader aliases value.
-func committed(after Place, shard, index uint64, value []byte) (*entry.Reader, error) {
-	term, typ, data, err := entry.Frame(shard, index, value)
-	if err != nil {
-		return nil, err
-	}
-	switch t := raftpb.EntryType(typ); t {
-	case raftpb.EntryNormal:
-	case raftpb.EntryConfChange, raftpb.EntryConfChangeV2:
-		return nil, nil
-	default:
-		return nil, fmt.Errorf("unknown Raft entry type %v: %w", t, entry.ErrTooNew)
-	}
-	if len(data) == 0 {
-		return nil, nil
-	}
-	r, err := entry.Open(data)
-	if err != nil {
-		return nil, err
-	}
-	if after.Data == AnyData {
-		after.Data = r.Header.Previous
-	}
-	if !after.fits(&r.Header, index, term) {
-		return nil, nil
-	}
-	return r, nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/granary-dev/granary/internal/storage/journal"
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
@@ -98,7 +99,7 @@ func (l logScan) advance(at Boundary, to uint64, visit func(*entry.Reader) error
 		if err := r.Reset(bytes.Clone(data)); err != nil {
 			return err
 		}
-		if !(Place{Lineage: l.lineage(at.Index), Data: at.Data}).fits(&r.Header, at.Index, term) {
+		if !(journal.Slot{Lineage: l.lineage(at.Index), Index: at.Index, Term: term, Previous: at.Data}).Fits(&r.Header) {
 			return nil
 		}
 		if at.Data, at.Digest = at.Index, ChainDigest(at.Digest, data); visit != nil {

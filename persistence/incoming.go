@@ -14,6 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable/block"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/granary-dev/granary/internal/storage/journal"
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
@@ -537,7 +538,8 @@ func (c *inspector) log(k, v []byte) error {
 	if err := c.reader.Reset(data); err != nil {
 		return fmt.Errorf("index %d: %w", index, err)
 	}
-	if (Place{Lineage: c.from.lineageOf(index, c.want.lineage), Index: index - 1, Data: c.lastData}).fits(&c.reader.Header, index, term) {
+	slot := journal.Slot{Lineage: c.from.lineageOf(index, c.want.lineage), Index: index, Term: term, Previous: c.lastData}
+	if slot.Fits(&c.reader.Header) {
 		c.lastData, c.digest = index, ChainDigest(c.digest, data)
 	}
 	return nil

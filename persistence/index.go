@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/granary-dev/granary/internal/storage/journal"
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
@@ -217,7 +218,7 @@ func (x *Index) Apply(e *raftpb.Entry, visit func(*entry.Record)) error {
 		return fmt.Errorf("shard %d index %d: %w", x.shard, e.GetIndex(), err)
 	}
 	h := &x.reader.Header
-	if !x.Place().fits(h, e.GetIndex(), e.GetTerm()) {
+	if !x.slot(e).Fits(h) {
 		x.at.index, x.at.term = e.GetIndex(), e.GetTerm()
 		return ErrFenced
 	}
@@ -241,6 +242,11 @@ func (x *Index) Apply(e *raftpb.Entry, visit func(*entry.Record)) error {
 	x.bytes += len(data)
 	x.local.unsealed += uint64(len(data))
 	return x.finishEntry()
+}
+
+// slot returns the slot of the next entry to apply.
+func (x *Index) slot(e *raftpb.Entry) journal.Slot {
+	return journal.Slot{Lineage: x.at.lineage, Index: e.GetIndex(), Term: e.GetTerm(), Previous: x.at.lastData}
 }
 
 // ChainDigest returns the digest behind a data entry, given the digest before it.

@@ -7,8 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"go.etcd.io/raft/v3/raftpb"
-
+	"github.com/granary-dev/granary/internal/storage/journal"
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
@@ -125,38 +124,26 @@ func (x *Index) learnLogic() error {
 // reread calls fn for each record of the log up to the applied index that is not fenced off. An entry that cannot be read
 // is passed over: it is told of when its records are asked for, and must not keep the rest of the shard from them.
 func (x *Index) reread(fn func(index uint64, rec *entry.Record) error) error {
-	lastData := x.floor.Data
-	known := true // lastData is
+	chain := journal.Chain{Data: x.floor.Data, LineageOf: x.LineageOf}
 	for index := x.floor.Index + 1; index <= x.at.index; index++ {
 		term, typ, data, err := x.frame(index)
-		if err == nil && (len(data) == 0 || typ != raftpb.EntryNormal) {
-			continue
-		}
-		var r entry.Reader
+		var r *entry.Reader
 		if err == nil {
-			err = r.Reset(data)
+			r, err = chain.Open(index, term, typ, data)
 		}
 		if errors.Is(err, entry.ErrCorrupt) {
-			known = false
-			continue
-		}
-		if err != nil {
+			chain.Data = journal.AnyData
+		} else if err != nil {
 			return fmt.Errorf("index %d: %w", index, err)
 		}
-		if h := &r.Header; h.Term != term || h.Index != index || known && h.Previous != lastData || h.Lineage != x.descent.lineageOf(index, x.at.lineage) {
-			continue // fenced off
+		if r == nil {
+			continue
 		}
-		lastData, known = index, true
-		for {
-			var rec entry.Record
-			more, err := r.Next(&rec)
+		for rec, err := range journal.Records(r) {
 			if err != nil {
 				return fmt.Errorf("index %d: %w", index, err)
 			}
-			if !more {
-				break
-			}
-			if err := fn(index, &rec); err != nil {
+			if err := fn(index, rec); err != nil {
 				return err
 			}
 		}

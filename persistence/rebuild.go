@@ -55,7 +55,7 @@ func (r Rebuild) Append(e *raftpb.Entry) error {
 
 func (r Rebuild) clone(child uint64, split *raftpb.Entry) error {
 	reader, err := entry.Open(split.GetData())
-	if err != nil || !r.Place().fits(&reader.Header, split.GetIndex(), split.GetTerm()) {
+	if err != nil || !r.slot(split).Fits(&reader.Header) {
 		return err
 	}
 	if at, err := r.store.loadApplied(child); err != nil || at.index > 0 && at.lineage == child {

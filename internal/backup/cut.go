@@ -3,8 +3,8 @@ package backup
 import (
 	"slices"
 
-	"github.com/granary-dev/granary/internal/backup/offline"
 	"github.com/granary-dev/granary/internal/kinds/queue"
+	"github.com/granary-dev/granary/internal/storage/journal"
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
@@ -62,7 +62,7 @@ func (c cut) hasAll(sends map[uint64]entry.Position) bool {
 
 // admit notes the records that an entry depends on, or ends the shard at the first record that must stay out.
 func (c cut) admit(shard uint64, r *entry.Reader, until int64, needs map[uint64]entry.Position) error {
-	for rec, err := range offline.Records(r) {
+	for rec, err := range journal.Records(r) {
 		if err != nil {
 			return err
 		}

@@ -40,6 +40,6 @@ func (r *Repository) Division(ctx context.Context, s *Shard) (d entry.Division, 
 }
 
 // History calls fn with all data entries of a shard, including those from before its split.
-func (r *Repository) History(ctx context.Context, s *Shard, fn func(*entry.Reader) error) error {
-	return r.entriesAfter(ctx, s, Place{}, math.MinInt64, fn)
+func (r *Repository) History(ctx context.Context, m *Manifest, shard uint64, fn func(*entry.Reader) error) error {
+	return r.entriesAfter(ctx, m, shard, Place{}, math.MinInt64, fn)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/granary-dev/granary/internal/backup/offline"
 	"github.com/granary-dev/granary/internal/segment"
+	"github.com/granary-dev/granary/internal/storage/journal"
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
@@ -71,6 +72,17 @@ func (r *Repository) scan(ctx context.Context, s *Shard, after uint64, fn func(s
 	return nil
 }
 
+// chain reads a shard's journal after a data entry. The entries up to a split have the parent's lineage.
+func (m *Manifest) chain(shard, data uint64) journal.Chain {
+	return journal.Chain{Data: data, LineageOf: func(index uint64) uint64 {
+		s := m.shard(shard)
+		for s.Parent != 0 && index <= s.SplitIndex {
+			s = m.shard(s.Parent)
+		}
+		return s.ID
+	}}
+}
+
 // replay is the part of the journals between the checkpoints of base, which may be nil, and the end of target.
 type replay struct {
 	*Repository
@@ -81,31 +93,31 @@ type replay struct {
 // entries calls fn with the data entries of a shard, until it returns errStop.
 func (p *replay) entries(ctx context.Context, shard uint64, fn func(*entry.Reader) error) error {
 	target := p.target.shard(shard)
-	from, sources := Place{target.SplitIndex, target.SplitIndex}, []*Shard{target}
+	from, sources := Place{target.SplitIndex, target.SplitIndex}, []*Manifest{p.target}
 	if base := p.base.shard(shard); base != nil {
-		from, sources = base.Checkpoint, []*Shard{base, target}
+		from, sources = base.Checkpoint, []*Manifest{p.base, p.target}
 	}
-	for _, s := range sources {
-		err := p.entriesAfter(ctx, s, from, p.until, fn)
+	for _, m := range sources {
+		err := p.entriesAfter(ctx, m, shard, from, p.until, fn)
 		if errors.Is(err, errStop) {
 			return nil
 		}
 		if err != nil {
 			return fmt.Errorf("shard %d: %w", shard, err)
 		}
-		from = s.End
+		from = m.shard(shard).End
 	}
 	return nil
 }
 
 // entriesAfter calls fn with a shard's data entries after a place. Those up to a journal time must not be rewritten.
-func (r *Repository) entriesAfter(ctx context.Context, s *Shard, from Place, intactUntil int64,
+func (r *Repository) entriesAfter(ctx context.Context, m *Manifest, shard uint64, from Place, intactUntil int64,
 	fn func(*entry.Reader) error,
 ) error {
-	chain := offline.Chain(from.Data)
+	s, chain := m.shard(shard), m.chain(shard, from.Data)
 	err := r.scan(ctx, s, from.Index, func(e segment.Entry) error {
 		typ := raftpb.EntryType(e.Type)
-		r, err := chain.Next(&raftpb.Entry{Index: &e.Index, Term: &e.Term, Type: &typ, Data: e.Data})
+		r, err := chain.Open(e.Index, e.Term, typ, e.Data)
 		switch {
 		case offline.MarksLoss(typ, e.Data): // other shards may depend on the lost entries
 			return fmt.Errorf("%w before index %d", errHistoryGone, e.Index)
@@ -116,8 +128,8 @@ func (r *Repository) entriesAfter(ctx context.Context, s *Shard, from Place, int
 		}
 		return fn(r)
 	})
-	if err == nil && uint64(chain) != s.End.Data {
-		err = fmt.Errorf("%w: the journal ends at entry %d instead of %d", entry.ErrCorrupt, chain, s.End.Data)
+	if err == nil && chain.Data != s.End.Data {
+		err = fmt.Errorf("%w: the journal ends at entry %d instead of %d", entry.ErrCorrupt, chain.Data, s.End.Data)
 	}
 	return err
 }
@@ -129,11 +141,11 @@ func (r *Repository) continues(ctx context.Context, later, earlier *Manifest) (b
 		return false, nil
 	}
 	for i, s := range earlier.Shards {
-		want, err := r.lastEntry(ctx, s, s.End)
+		want, err := r.lastEntry(ctx, earlier, s.ID, s.End)
 		if err != nil {
 			return false, err
 		}
-		got, err := r.lastEntry(ctx, later.Shards[i], s.End)
+		got, err := r.lastEntry(ctx, later, s.ID, s.End)
 		if errors.Is(err, errHistoryGone) && later.ClusterID == earlier.ClusterID {
 			continue
 		}
@@ -155,17 +167,20 @@ type entryID struct {
 }
 
 // lastEntry identifies the last data entry between end.Data and end.Index.
-func (r *Repository) lastEntry(ctx context.Context, s *Shard, end Place) (id entryID, err error) {
-	err = r.scan(ctx, s, max(end.Data, 1)-1, func(e segment.Entry) error {
+func (r *Repository) lastEntry(ctx context.Context, m *Manifest, shard uint64, end Place) (id entryID, err error) {
+	chain := m.chain(shard, 0)
+	if end.Data != 0 {
+		chain.Data = journal.AnyData
+	}
+	err = r.scan(ctx, m.shard(shard), max(end.Data, 1)-1, func(e segment.Entry) error {
 		if e.Index > end.Index {
 			return errStop
 		}
-		if reader, err := entry.Open(e.Data); err == nil {
-			if h := reader.Header; h.Index == e.Index && h.Term == e.Term && (h.Index == end.Data || h.Previous == id.index) {
-				id = entryID{h.Index, h.Term, h.TimeBase, reader.Count}
-			}
+		reader, err := chain.Open(e.Index, e.Term, raftpb.EntryType(e.Type), e.Data)
+		if reader != nil {
+			id = entryID{e.Index, e.Term, reader.Header.TimeBase, reader.Count}
 		}
-		return nil
+		return err
 	})
 	if errors.Is(err, errStop) {
 		err = nil

@@ -11,6 +11,7 @@ import (
 	"fmt"
 
 	"github.com/granary-dev/granary/cluster/routing"
+	"github.com/granary-dev/granary/internal/storage/journal"
 	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/entry"
 )
@@ -47,9 +48,9 @@ func Finish(ctx context.Context, store *persistence.Store, shards []persistence.
 func deliveredThrough(ctx context.Context, store *persistence.Store, s persistence.Rebuild,
 	shards []persistence.Rebuild, table routing.Table,
 ) (uint64, error) {
-	through, chain := s.Floor().Index, Chain(s.Floor().Data)
+	through, chain := s.Floor().Index, journal.Chain{Data: s.Floor().Data, LineageOf: s.LineageOf}
 	if parent, split, ok := s.Parent(); ok && split >= through {
-		if through, chain = split, Chain(split); shards[parent-1].Outbox() < split {
+		if through, chain.Data = split, split; shards[parent-1].Outbox() < split {
 			return split, nil // makes the shard wait for its parent's earlier sends
 		}
 	}

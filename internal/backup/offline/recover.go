@@ -11,6 +11,7 @@ import (
 
 	"github.com/granary-dev/granary/internal/segment"
 	"github.com/granary-dev/granary/internal/storage/datadir"
+	"github.com/granary-dev/granary/internal/storage/journal"
 	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/entry"
 )
@@ -126,7 +127,7 @@ func (p *Plan) replayTail(ctx context.Context, x persistence.Rebuild, shard uint
 	if r == nil {
 		return nil
 	}
-	chain := Chain(x.LastData())
+	chain := journal.Chain{Data: x.LastData(), LineageOf: x.LineageOf}
 	for e, err := range r.store.LogEntries(shard, r.checkpoint.Index) {
 		if err := cmp.Or(err, ctx.Err()); err != nil {
 			return err
@@ -156,7 +157,7 @@ func (p *Plan) superseded(shard uint64, e *raftpb.Entry, effective bool) bool {
 
 // addsMissingSegment finds a manifest change that is better left out, because the history is still here without it.
 func (p *Plan) addsMissingSegment(ctx context.Context, r *entry.Reader) bool {
-	for rec, err := range Records(r) {
+	for rec, err := range journal.Records(r) {
 		if err != nil || rec.Type != entry.Manifest {
 			break
 		}

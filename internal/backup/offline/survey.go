@@ -14,6 +14,7 @@ import (
 	"github.com/granary-dev/granary/internal/archive"
 	"github.com/granary-dev/granary/internal/archive/layout"
 	"github.com/granary-dev/granary/internal/storage/datadir"
+	"github.com/granary-dev/granary/internal/storage/journal"
 	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/entry"
 )
@@ -89,7 +90,7 @@ func (s *survivor) survey(ctx context.Context, shard uint64) (*replica, error) {
 		first, _ := x.Range()
 		r.noteSplit(parent, shard, first, index)
 	}
-	chain := Chain(x.LastData())
+	chain := journal.Chain{Data: x.LastData(), LineageOf: x.LineageOf}
 	for e, err := range s.store.LogEntries(shard, r.last) {
 		if err := cmp.Or(err, ctx.Err()); err != nil {
 			return nil, err

@@ -38,5 +38,5 @@ func (b Backup) Ranges(ctx context.Context, within Hashes) (ranges []Range, _ er
 
 // Read implements [Source].
 func (b Backup) Read(ctx context.Context, r Range, fn func(*entry.Reader) error) (Coverage, error) {
-	return Coverage{}, b.Repository.History(ctx, b.Manifest.Shards[r.Shard-1], fn)
+	return Coverage{}, b.Repository.History(ctx, b.Manifest, r.Shard, fn)
 }

@@ -19,11 +19,11 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/archive"
-	"github.com/granary-dev/granary/internal/backup/offline"
 	"github.com/granary-dev/granary/internal/cluster/admission"
 	"github.com/granary-dev/granary/internal/cluster/engine"
 	"github.com/granary-dev/granary/internal/cluster/tasks"
 	"github.com/granary-dev/granary/internal/segment"
+	"github.com/granary-dev/granary/internal/storage/journal"
 	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/entry"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
@@ -119,7 +119,7 @@ func (x Exporter) Checkpoint(ctx context.Context, req *v1.ExportCheckpointReques
 // Journal serves BackupService.ExportJournal. Unlike a subscription, it must not hide the records of deleted grains.
 func (x Exporter) Journal(ctx context.Context, req *v1.ExportJournalRequest, send func(any) error) error {
 	shard, after, last := req.GetShard(), req.GetAfterIndex(), req.GetLastIndex()
-	chain, m, size := offline.Chain(req.GetAfterDataIndex()), &v1.ExportJournalResponse{}, 0
+	chain, m, size := journal.Chain{Data: req.GetAfterDataIndex()}, &v1.ExportJournalResponse{}, 0
 	add := func(e *raftpb.Entry) error {
 		r, err := chain.Next(e)
 		if r != nil {
@@ -132,6 +132,7 @@ func (x Exporter) Journal(ctx context.Context, req *v1.ExportJournalRequest, sen
 		return err
 	}
 	return x.withReplica(ctx, shard, last, func() (err error) {
+		chain.LineageOf, err = x.Engine.Store.Lineages(shard, persistence.Place{Lineage: shard})
 		for after < last && err == nil {
 			from := after
 			if err = x.readLog(shard, after, last, add); err == nil && after == from {
