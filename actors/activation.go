@@ -65,16 +65,11 @@ func (s *Shard) activate(kind *grains.Definition, key string) (*activation, erro
 		}
 		return a, nil
 	}
-	name := grains.Ref{Kind: kind.Name, Key: key}
-	if cause := s.suspended[name]; cause != nil {
-		return nil, s.suspend(name, cause)
+	a, err := s.peek(kind, key)
+	if err == nil {
+		s.admit(a)
 	}
-	a, err := s.load(kind, key, nil)
-	if err != nil {
-		return nil, s.suspend(name, err)
-	}
-	s.admit(a)
-	return a, nil
+	return a, err
 }
 
 // admit puts an activation into memory.

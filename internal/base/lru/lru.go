@@ -85,6 +85,24 @@ func (c *Cache[K, V]) Delete(key K) {
 	c.evict(c.items[key])
 }
 
+// DeleteFunc removes the values of all matching keys.
+func (c *Cache[K, V]) DeleteFunc(match func(K) bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for key, e := range c.items {
+		if match(key) {
+			c.evict(e)
+		}
+	}
+}
+
+// Free returns the unused capacity.
+func (c *Cache[K, V]) Free() int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.free
+}
+
 func (c *Cache[K, V]) evict(e *list.Element) {
 	if e != nil {
 		evicted := c.recency.Remove(e).(*item[K, V])
