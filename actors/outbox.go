@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/storage/journal"
 	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/entry"
@@ -275,7 +276,7 @@ func (o *outbox) ack(s *Shard, a *Ack, now int64) {
 func (o *outbox) back(t *target, to persistence.Mark, now int64) {
 	t.flying, t.count, t.bytes = nil, 0, 0
 	t.sent, t.link = to, persistence.Mark{}
-	t.pause = min(max(2*t.pause, retryAfter), retryMost)
+	t.pause = retry.Next(t.pause, retryAfter, retryMost)
 	t.retry = now + t.pause
 	o.set(t, true, true)
 }

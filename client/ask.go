@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/granary-dev/granary/internal/base/retry"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -111,23 +111,13 @@ func Query(ctx context.Context, conn grpc.ClientConnInterface, grain string, que
 
 // persist calls until there is an answer, or an error that trying again does not change, or ctx ends.
 func persist(ctx context.Context, call func() error) error {
-	for pause := firstPause; ; pause = min(2*pause, longestPause) {
+	for pause := firstPause; ; pause = retry.Next(pause, firstPause, longestPause) {
 		err := call()
-		if err == nil || ctx.Err() != nil {
-			return err
-		}
-		st := status.Convert(err)
-		switch st.Code() {
-		case codes.Unavailable, codes.ResourceExhausted, codes.DeadlineExceeded, codes.Aborted:
-		default:
-			return err
+		if err == nil {
+			return nil
 		}
 		asked, _ := pauseAsked(err)
-		t := time.NewTimer(max(asked, pause/2) + mathrand.N(pause/2+1))
-		select {
-		case <-t.C:
-		case <-ctx.Done():
-			t.Stop()
+		if !retry.Allowed(status.Code(err)) || !retry.Sleep(ctx, max(asked, pause/2)+mathrand.N(pause/2+1)) {
 			return err
 		}
 	}

@@ -8,6 +8,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/granary-dev/granary/internal/base/retry"
 )
 
 const attemptTimeout = 30 * time.Second
@@ -16,7 +18,7 @@ const attemptTimeout = 30 * time.Second
 // pause that the node asks for. It returns the last error.
 func retryFor(ctx context.Context, giveUp time.Duration, attempt func() error) error {
 	var since time.Time
-	for pause := minPause; ; pause = min(2*pause, time.Second) {
+	for pause := minPause; ; pause = retry.Next(pause, minPause, time.Second) {
 		err := attempt()
 		if err == nil {
 			return nil
@@ -26,9 +28,7 @@ func retryFor(ctx context.Context, giveUp time.Duration, attempt func() error) e
 		if !again && status.Code(err) != codes.DeadlineExceeded || time.Since(since) >= giveUp-asked {
 			return err
 		}
-		select {
-		case <-time.After(max(pause/2+rand.N(pause/2), asked)):
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, max(retry.Jitter(pause, rand.Float64()), asked)) {
 			return err
 		}
 	}

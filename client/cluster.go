@@ -21,6 +21,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/granary-dev/granary/internal/base/retry"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -188,17 +189,10 @@ func (c *Cluster) mayAskHome(err error, args any) bool {
 // waitAsAsked waits as long as a node asked to.
 func waitAsAsked(ctx context.Context, err error) error {
 	pause, _ := pauseAsked(err)
-	if pause <= 0 || lostLeader(reasonOf(err)) {
+	if pause <= 0 || lostLeader(reasonOf(err)) || retry.Sleep(ctx, pause+rand.N(pause/4+1)) {
 		return nil
 	}
-	t := time.NewTimer(pause + rand.N(pause/4+1))
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	return ctx.Err()
 }
 
 // lostLeader tells whether a call failed because a shard is led elsewhere, or nowhere. Then nothing was taken.

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/granary-dev/granary/internal/base/retry"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -139,20 +140,13 @@ func (s *Subscription) retry(err error) error {
 	if !again {
 		return err
 	}
-	pause := min(minPause<<min(s.failures, 10), maxPause)
+	pause := max(retry.Jitter(retry.Nth(s.failures, minPause, maxPause), rand.Float64()), asked)
 	s.failures++
-	pause = max(pause/2+time.Duration(rand.Int64N(int64(pause/2))), asked)
 	if s.Retrying != nil {
 		s.Retrying(err, pause)
 	}
-	t := time.NewTimer(pause)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-s.ctx.Done():
-		return s.ctx.Err()
-	}
+	retry.Sleep(s.ctx, pause)
+	return s.ctx.Err()
 }
 
 // pauseAsked tells whether another attempt may help, and after how long the server wants it. RESOURCE_EXHAUSTED of gRPC
@@ -163,8 +157,8 @@ func pauseAsked(err error) (pause time.Duration, again bool) {
 	}
 	st := status.Convert(err)
 	for _, d := range st.Details() {
-		if retry, ok := d.(*errdetails.RetryInfo); ok {
-			pause, again = retry.GetRetryDelay().AsDuration(), true
+		if info, ok := d.(*errdetails.RetryInfo); ok {
+			pause, again = info.GetRetryDelay().AsDuration(), true
 		}
 	}
 	return pause, again || st.Code() == codes.Unavailable

@@ -37,6 +37,9 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/grpc/status"
+
+	"github.com/granary-dev/granary/internal/base/retry"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -517,13 +520,9 @@ func (s *Session) pause(now time.Time, err error) {
 	if s.oldestUnanswered() != s.oldest {
 		s.attempts = 0
 	}
-	wait := s.cfg.MaxBackoff
-	if s.attempts < 30 {
-		wait = min(wait, s.cfg.MinBackoff<<s.attempts)
-	}
+	wait := retry.Jitter(retry.Nth(s.attempts, s.cfg.MinBackoff, s.cfg.MaxBackoff), s.cfg.Jitter())
 	s.attempts++
-	wait = wait/2 + time.Duration(s.cfg.Jitter()*float64(wait/2))
-	s.retryAt = now.Add(max(wait, retryDelay(err)))
+	s.retryAt = now.Add(max(wait, retry.Delay(status.Convert(err).Proto())))
 }
 
 // watch notices progress, and the lack of it.

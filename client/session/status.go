@@ -4,12 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"time"
 
-	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
 var (
@@ -83,18 +83,4 @@ func reason(st *status.Status) string {
 		}
 	}
 	return ""
-}
-
-// retryDelay is how long the server asked to wait, or 0.
-func retryDelay(err error) time.Duration {
-	st, ok := status.FromError(err)
-	if !ok {
-		return 0
-	}
-	for _, d := range st.Details() {
-		if info, ok := d.(*errdetails.RetryInfo); ok {
-			return info.GetRetryDelay().AsDuration()
-		}
-	}
-	return 0
 }

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/granary-dev/granary/internal/base/retry"
 )
 
 // triesARound bounds how many others a round of rejoin tries, and how many addresses of one seed.
@@ -21,32 +23,22 @@ const triesARound = 8
 // are a second apart, then ever longer, up to five seconds while somebody is missed and thirty when nobody is.
 func (m *Membership) rejoin() {
 	p := m.o.pace
-	delay := p.rejoinSoon
-	for {
-		missed := m.round()
+	for delay := time.Duration(0); ; {
 		longest := p.rejoinIdle
-		if missed {
+		if m.round() {
 			longest = p.rejoinLost
 		}
-		delay = min(delay, longest)
-		wait := time.NewTimer(delay*3/4 + rand.N(delay/2)) // apart, so that not all come at once
+		delay = retry.Next(delay, p.rejoinSoon, longest)
 		select {
 		case <-m.ctx.Done():
-			wait.Stop()
 			return
 		case <-m.wake:
-			wait.Stop()
-			delay = p.rejoinSoon
+			delay = 0
 			// Whoever came may bring others along; and who is lost is not back at once.
-			pause := time.NewTimer(delay/2 + rand.N(delay/2))
-			select {
-			case <-m.ctx.Done():
-				pause.Stop()
+			if !retry.Sleep(m.ctx, retry.Jitter(p.rejoinSoon, rand.Float64())) {
 				return
-			case <-pause.C:
 			}
-		case <-wait.C:
-			delay *= 2
+		case <-time.After(delay*3/4 + rand.N(delay/2)): // apart, so that not all come at once
 		}
 	}
 }

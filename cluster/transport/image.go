@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/granary-dev/granary/internal/base/retry"
 	peerv1 "github.com/granary-dev/granary/proto/granary/peer/v1"
 )
 
@@ -156,17 +157,8 @@ func (w *imageWriter) Write(data []byte) (n int, err error) {
 
 func (w *imageWriter) wait(d time.Duration) error {
 	w.stall.Reset(w.t.limits.ImageStall + d)
-	if d <= 0 {
-		return context.Cause(w.ctx)
-	}
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-w.ctx.Done():
-		return context.Cause(w.ctx)
-	case <-timer.C:
-		return nil
-	}
+	retry.Sleep(w.ctx, d)
+	return context.Cause(w.ctx)
 }
 
 // send sends one message; its bytes are written before it returns or copied.

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 
 	"github.com/granary-dev/granary/cluster/transport/frame"
+	"github.com/granary-dev/granary/internal/base/retry"
 	peerv1 "github.com/granary-dev/granary/proto/granary/peer/v1"
 )
 
@@ -196,8 +197,8 @@ func (p *peer) run() {
 		if refused(err) { // at first it may only be that the other node has not heard of this one yet
 			longest = p.t.limits.BackoffRefused
 		}
-		pause = min(max(2*pause, p.t.limits.BackoffMin), longest)
-		p.sleep(pause/2+rand.N(pause/2+1), addr)
+		pause = retry.Next(pause, p.t.limits.BackoffMin, longest)
+		p.sleep(retry.Jitter(pause, rand.Float64()), addr)
 	}
 }
 

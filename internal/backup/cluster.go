@@ -36,16 +36,8 @@ type Conn interface {
 	io.Closer
 }
 
-func (c Cluster) retry(ctx context.Context, call func() error) error {
-	for backoff := (retry.Backoff{Within: c.RetryFor}); ; {
-		if err := call(); !retry.Allowed(status.Code(err)) || !backoff.Wait(ctx, 0) {
-			return err
-		}
-	}
-}
-
 func (c Cluster) journals(ctx context.Context) (res *granaryv1.ListJournalsResponse, err error) {
-	err = c.retry(ctx, func() error {
+	err = retry.Call(ctx, c.RetryFor, func() error {
 		ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 		defer cancel()
 		res, err = granaryv1.NewBackupServiceClient(c.Conn).ListJournals(ctx, &granaryv1.ListJournalsRequest{})
@@ -64,7 +56,7 @@ func (f export) on(ctx context.Context, conn grpc.ClientConnInterface) error {
 
 // onReplica runs an export on the first node that can serve it. With fresh, it tries the shard's leader first.
 func (c Cluster) onReplica(ctx context.Context, shard uint64, fresh bool, f export) error {
-	return c.retry(ctx, func() (err error) {
+	return retry.Call(ctx, c.RetryFor, func() (err error) {
 		if !fresh {
 			if err = f.on(ctx, c.Conn); !tryElsewhere(err) {
 				return err

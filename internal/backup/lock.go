@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/internal/archive"
+	"github.com/granary-dev/granary/internal/base/retry"
 )
 
 const (
@@ -41,14 +42,9 @@ func (r *Repository) lock(ctx context.Context, operation, excluded string) (*loc
 		return nil, err
 	}
 	l.running.Go(func() {
-		for {
-			select {
-			case <-ctx.Done():
-				return
-			case <-time.After(lockRefresh):
-				if l.check() == nil {
-					_ = l.refresh(ctx) // check reports a lasting failure
-				}
+		for retry.Sleep(ctx, lockRefresh) {
+			if l.check() == nil {
+				_ = l.refresh(ctx) // check reports a lasting failure
 			}
 		}
 	})

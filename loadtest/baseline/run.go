@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/protobuf/encoding/protowire"
 
+	"github.com/granary-dev/granary/internal/base/retry"
 	baselinev1 "github.com/granary-dev/granary/proto/granary/baseline/v1"
 )
 
@@ -201,9 +202,7 @@ type snapshot struct {
 
 // snapshot waits and then looks at all counters.
 func (l *load) snapshot(ctx context.Context, s *Server, at time.Time) (snap snapshot, err error) {
-	select {
-	case <-time.After(time.Until(at)):
-	case <-ctx.Done():
+	if !retry.Sleep(ctx, time.Until(at)) {
 		return snap, context.Cause(ctx)
 	}
 	snap.at, snap.answered, snap.client = time.Now(), l.answered.Load(), processorTime()

@@ -26,6 +26,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/loadtest/crowd"
 )
 
@@ -245,7 +246,7 @@ const (
 // trouble lets faults happen until the round is over, and leaves a node that is well.
 func (r *round) trouble(ctx context.Context, conn grpc.ClientConnInterface) error {
 	for until := r.begin.Add(r.length); len(r.report.Violations) == 0; {
-		if !sleep(ctx, r.between(200*time.Millisecond, 1200*time.Millisecond)) {
+		if !retry.Sleep(ctx, r.between(200*time.Millisecond, 1200*time.Millisecond)) {
 			return ctx.Err()
 		}
 		if ended, how := r.node.hasEnded(); ended {
@@ -300,14 +301,4 @@ func (r *round) finish(ctx context.Context, clients *crowd.Crowd) error {
 	}
 	r.tell(found.Story)
 	return r.keep(func(kept string) error { return os.CopyFS(kept, os.DirFS(r.node.dir)) })
-}
-
-// sleep is false if the context ended first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 
+	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/loadtest/crowd"
 )
 
@@ -147,7 +148,7 @@ const (
 
 // watch notes when everything stood still: a machine that was suspended, or processes that somebody stopped.
 func (f *failover) watch(ctx context.Context) {
-	for last := time.Now(); sleep(ctx, stallBeat); last = time.Now() {
+	for last := time.Now(); retry.Sleep(ctx, stallBeat); last = time.Now() {
 		if d := time.Since(last); d > stallNote {
 			f.stalled.Add(int64(d))
 			f.o.Log("everything stood still for %v", d.Round(time.Millisecond))
@@ -236,7 +237,7 @@ func (f *failover) underLoad(ctx context.Context, do func() error) error {
 		load.Go(func() error { return p.run(working) })
 	}
 	go f.watch(working)
-	sleep(ctx, time.Second)
+	retry.Sleep(ctx, time.Second)
 	err = do()
 	stop()
 	if err := errors.Join(err, load.Wait()); err != nil {
@@ -294,7 +295,7 @@ func (f *failover) trouble(ctx context.Context, what string, node *member, least
 		if time.Now().After(deadline) {
 			return fmt.Errorf("%s leads %d shards of %d, %v after all was well", node.name, len(led), f.o.Shards, healthyTime)
 		}
-		sleep(ctx, 50*time.Millisecond)
+		retry.Sleep(ctx, 50*time.Millisecond)
 	}
 	for _, p := range f.probers {
 		p.begin()
@@ -305,11 +306,11 @@ func (f *failover) trouble(ctx context.Context, what string, node *member, least
 		return err
 	}
 	for deadline := begin.Add(healthyTime); !f.goesOn(begin); {
-		if time.Now().After(deadline) || !sleep(ctx, 20*time.Millisecond) {
+		if time.Now().After(deadline) || !retry.Sleep(ctx, 20*time.Millisecond) {
 			break
 		}
 	}
-	sleep(ctx, time.Until(begin.Add(least)))
+	retry.Sleep(ctx, time.Until(begin.Add(least)))
 	t := Trouble{What: what, Node: node.name, During: f.gaps(led), Refusals: map[string]int{}}
 	for _, p := range f.probers {
 		p.mu.Lock()
@@ -327,7 +328,7 @@ func (f *failover) trouble(ctx context.Context, what string, node *member, least
 	if t.Healthy, err = f.fleet.healthy(ctx, healthyTime); err != nil {
 		return fmt.Errorf("behind %s of %s: %w", what, node.name, err)
 	}
-	sleep(ctx, 2*time.Second) // leaders go home
+	retry.Sleep(ctx, 2*time.Second) // leaders go home
 	t.End = f.gaps(led)
 	if f.stalled.Load() != stalled {
 		if f.again++; f.again > mostAgain {

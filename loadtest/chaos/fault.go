@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/status"
 
+	"github.com/granary-dev/granary/internal/base/retry"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -101,7 +102,7 @@ func stopped(ctx context.Context, r *round, _ grpc.ClientConnInterface) error {
 	if err := r.node.cmd.Process.Signal(syscall.SIGSTOP); err != nil {
 		return err
 	}
-	sleep(ctx, d)
+	retry.Sleep(ctx, d)
 	return r.node.cmd.Process.Signal(syscall.SIGCONT)
 }
 
@@ -141,7 +142,7 @@ func reserve(ctx context.Context, r *round, conn grpc.ClientConnInterface) error
 			r.violated("the disk is full, and a read is refused: %v", err)
 		}
 	}
-	sleep(ctx, r.between(0, time.Second))
+	retry.Sleep(ctx, r.between(0, time.Second))
 	if err := r.disk.room(ctx); err != nil {
 		return err
 	}
@@ -174,16 +175,10 @@ func (r *round) waitFor(ctx context.Context, conn grpc.ClientConnInterface, answ
 		if err == nil {
 			err = status.ErrorProto(res.GetResults()[0].GetStatus())
 		}
-		reason, retry := reasonOf(err), false
-		for _, d := range status.Convert(err).Details() {
-			if d, ok := d.(*errdetails.RetryInfo); ok {
-				retry = d.GetRetryDelay().AsDuration() > 0
-			}
-		}
-		if answer(reason, retry) {
+		if answer(reasonOf(err), retry.Delay(status.Convert(err).Proto()) > 0) {
 			return true
 		}
-		sleep(ctx, 50*time.Millisecond)
+		retry.Sleep(ctx, 50*time.Millisecond)
 	}
 	return false
 }

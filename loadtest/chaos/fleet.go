@@ -16,6 +16,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/loadtest/crowd"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -189,7 +190,7 @@ func (f *fleet) healthy(ctx context.Context, patience time.Duration) (time.Durat
 			return time.Since(begin), nil
 		case time.Since(begin) > patience:
 			return 0, fmt.Errorf("not healthy after %v: %s", patience, last)
-		case !sleep(ctx, 50*time.Millisecond):
+		case !retry.Sleep(ctx, 50*time.Millisecond):
 			return 0, ctx.Err()
 		}
 	}

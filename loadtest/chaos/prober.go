@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/granary-dev/granary/internal/base/retry"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -60,7 +61,7 @@ func (p *prober) key() string {
 // run probes until the context ends; the event that is on its way then gets its acknowledgement first.
 func (p *prober) run(ctx context.Context) error {
 	p.acked = time.Now()
-	sleep(ctx, rand.N(p.every)) // so that not all ask at once
+	retry.Sleep(ctx, rand.N(p.every)) // so that not all ask at once
 	beat := time.NewTicker(p.every)
 	defer beat.Stop()
 	for ctx.Err() == nil {

@@ -14,6 +14,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/loadtest/crowd"
 )
 
@@ -100,7 +101,7 @@ func (r *severalRound) well(ctx context.Context) bool {
 // trouble lets faults happen until the round is over.
 func (r *severalRound) trouble(ctx context.Context) error {
 	for until := time.Now().Add(r.length); len(r.report.Violations) == 0; {
-		if !sleep(ctx, r.between(200*time.Millisecond, 1500*time.Millisecond)) {
+		if !retry.Sleep(ctx, r.between(200*time.Millisecond, 1500*time.Millisecond)) {
 			return ctx.Err()
 		}
 		for _, m := range r.fleet.up() {

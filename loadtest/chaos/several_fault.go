@@ -9,6 +9,8 @@ import (
 	"os"
 	"syscall"
 	"time"
+
+	"github.com/granary-dev/granary/internal/base/retry"
 )
 
 // severalFaults befall a cluster. Fewer than half of its nodes are gone at a time, unless it is all of them.
@@ -67,7 +69,7 @@ func someKilled(ctx context.Context, r *severalRound) error {
 	if err := r.killAll(nodes); err != nil {
 		return err
 	}
-	sleep(ctx, d)
+	retry.Sleep(ctx, d)
 	return r.back(ctx, nodes)
 }
 
@@ -90,7 +92,7 @@ func someStopped(ctx context.Context, r *severalRound) error {
 	for _, m := range nodes {
 		err = errors.Join(err, m.cmd.Process.Signal(syscall.SIGSTOP))
 	}
-	sleep(ctx, d)
+	retry.Sleep(ctx, d)
 	for _, m := range nodes {
 		err = errors.Join(err, m.cmd.Process.Signal(syscall.SIGCONT))
 	}
@@ -118,7 +120,7 @@ func partitioned(ctx context.Context, r *severalRound) error {
 	nodes, silent, d := r.some(), r.rnd.IntN(2) == 0, r.between(500*time.Millisecond, 8*time.Second)
 	r.note("%s cut from the others for %v, in silence %v", names(nodes), d.Round(time.Millisecond), silent)
 	err := r.apart(ctx, nodes, true, true, silent)
-	sleep(ctx, d)
+	retry.Sleep(ctx, d)
 	return errors.Join(err, r.fleet.net.heal(ctx))
 }
 
@@ -130,7 +132,7 @@ func oneWay(ctx context.Context, r *severalRound) error {
 	}
 	r.note("%s %s for %v, in silence %v", names(nodes), way, d.Round(time.Millisecond), silent)
 	err := r.apart(ctx, nodes, out, !out, silent)
-	sleep(ctx, d)
+	retry.Sleep(ctx, d)
 	return errors.Join(err, r.fleet.net.heal(ctx))
 }
 
@@ -145,7 +147,7 @@ func bridge(ctx context.Context, r *severalRound) error {
 			err = errors.Join(err, r.fleet.net.cut(ctx, a, b, silent), r.fleet.net.cut(ctx, b, a, silent))
 		}
 	}
-	sleep(ctx, d)
+	retry.Sleep(ctx, d)
 	return errors.Join(err, r.fleet.net.heal(ctx))
 }
 
@@ -156,9 +158,9 @@ func loss(ctx context.Context, r *severalRound) error {
 	var err error
 	for end := time.Now().Add(d); time.Now().Before(end) && err == nil; {
 		err = r.apart(ctx, []*member{node}, r.rnd.IntN(4) > 0, r.rnd.IntN(4) > 0, true)
-		sleep(ctx, r.between(5*time.Millisecond, 250*time.Millisecond))
+		retry.Sleep(ctx, r.between(5*time.Millisecond, 250*time.Millisecond))
 		err = errors.Join(err, r.fleet.net.heal(ctx))
-		sleep(ctx, r.between(5*time.Millisecond, 250*time.Millisecond))
+		retry.Sleep(ctx, r.between(5*time.Millisecond, 250*time.Millisecond))
 	}
 	return errors.Join(err, r.fleet.net.heal(ctx))
 }
@@ -167,7 +169,7 @@ func narrow(ctx context.Context, r *severalRound) error {
 	node, kilobits, d := r.one(), 100<<r.rnd.IntN(5), r.between(2*time.Second, 6*time.Second)
 	r.note("the link of %s carries %d kbit/s for %v, and loses the rest", node.name, kilobits, d.Round(time.Millisecond))
 	err := r.fleet.net.narrow(ctx, node.number, kilobits)
-	sleep(ctx, d)
+	retry.Sleep(ctx, d)
 	return errors.Join(err, r.fleet.net.narrow(ctx, node.number, 0))
 }
 

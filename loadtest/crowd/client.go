@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/granary-dev/granary/client"
+	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/loadtest/workload"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
@@ -61,9 +62,8 @@ func (r *rhythm) rest(done bool) {
 		}
 		return
 	}
-	most := min(r.o.MaxBackoff, r.o.MinBackoff<<min(r.failures, 10))
+	time.Sleep(retry.Jitter(retry.Nth(r.failures, r.o.MinBackoff, r.o.MaxBackoff), r.random.Float64()))
 	r.failures++
-	time.Sleep(most/2 + r.some(most/2))
 }
 
 // some is a random part of a time.

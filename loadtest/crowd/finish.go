@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/loadtest/judge"
 	"github.com/granary-dev/granary/loadtest/workload"
 )
@@ -82,9 +83,7 @@ func (c *Crowd) settle(ctx context.Context) (judge.Final, error) {
 			return final, nil
 		}
 		before = final
-		select {
-		case <-time.After(c.o.MinBackoff):
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, c.o.MinBackoff) {
 			return nil, ctx.Err()
 		}
 	}

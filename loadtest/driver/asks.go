@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/client"
+	"github.com/granary-dev/granary/internal/base/retry"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 	"google.golang.org/grpc"
 )
@@ -53,9 +54,7 @@ func Ask(ctx context.Context, o AskOptions) (*AskReport, error) {
 	start, run := time.Now(), rand.Text()[:6] // an account recognizes the ids of an earlier run
 	for i := 0; ; i++ {
 		due := start.Add(time.Duration(float64(i) / o.Rate * float64(time.Second)))
-		select {
-		case <-time.After(time.Until(due)):
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, time.Until(due)) {
 			asking.Wait()
 			r.Latency = latencyOf(latency)
 			return r, nil

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/granary-dev/granary/internal/base/retry"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -60,7 +61,7 @@ func (r *run[T]) startReaders(ctx context.Context) (finish func()) {
 	for i := range readWorkers {
 		workers.Go(func() {
 			for next := range r.reads {
-				if sleepUntil(ctx, next.due) || time.Now().After(next.due) {
+				if retry.Sleep(ctx, time.Until(next.due)) || time.Now().After(next.due) {
 					r.get(calls, r.o.Conns[i%len(r.o.Conns)], next)
 				}
 				if next.due.IsZero() {

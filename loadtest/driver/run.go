@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/granary-dev/granary/client"
+	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/loadtest/ledger"
 )
 
@@ -184,7 +185,7 @@ func (l *lane[T]) send(ctx context.Context) error {
 
 func (l *lane[T]) publish(ctx context.Context, b batch[T]) error {
 	t := l.run.tally
-	if !sleepUntil(ctx, b.due) {
+	if !retry.Sleep(ctx, time.Until(b.due)) {
 		return ctx.Err()
 	}
 	if !b.unpaced {
@@ -228,22 +229,6 @@ func (l *lane[T]) publish(ctx context.Context, b batch[T]) error {
 		l.run.queueRead(ctx, next)
 	}
 	return nil
-}
-
-// sleepUntil is false if the context ended first.
-func sleepUntil(ctx context.Context, at time.Time) bool {
-	wait := time.Until(at)
-	if wait <= 0 {
-		return ctx.Err() == nil
-	}
-	timer := time.NewTimer(wait)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }
 
 // drain waits for answers, but not for ever. Running out of time is no error: it shows as unknown outcomes.

@@ -11,6 +11,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/loadtest/internal/keys"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -63,9 +64,7 @@ func (c *check) checkPartner(ctx context.Context, key string, deadline time.Time
 			break
 		}
 		// What owners send arrives a little later.
-		select {
-		case <-time.After(settlePause):
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, settlePause) {
 			return ctx.Err()
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 
+	"github.com/granary-dev/granary/internal/base/retry"
 	userv1 "github.com/granary-dev/granary/proto/granary/user/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -30,9 +31,7 @@ func Foretold(ctx context.Context, conn grpc.ClientConnInterface, users []uint32
 		if err != nil {
 			return nil, err
 		}
-		select {
-		case <-time.After(lookPause):
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, lookPause) {
 			return nil, ctx.Err()
 		}
 		before := next

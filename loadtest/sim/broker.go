@@ -11,6 +11,7 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing"
+	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/broker"
 	"github.com/granary-dev/granary/internal/storage/retention"
 	"github.com/granary-dev/granary/persistence/entry"
@@ -42,7 +43,7 @@ func (c *coroutines) spawn(f func()) {
 	poll = func(ready func() bool, pause time.Duration) {
 		c.world.after(c.world.between(pause/2, pause), func() {
 			if !ready() {
-				poll(ready, min(2*pause, 50*time.Millisecond))
+				poll(ready, retry.Next(pause, time.Millisecond, 50*time.Millisecond))
 			} else if ready, ok := next(); ok {
 				poll(ready, time.Millisecond)
 			}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing"
+	"github.com/granary-dev/granary/internal/base/retry"
 )
 
 // Limits of what is under way. They are bounds of memory and of waiting, not tuning knobs.
@@ -519,7 +520,7 @@ func (c *Calls) away(now time.Duration, call *Call, l *lane, why error, hint boo
 	if l == nil {
 		pause := time.Duration(0)
 		if !hint || call.tries > quickBounces {
-			pause = min(pauseLeast<<min(call.tries, 10), pauseMost)
+			pause = retry.Nth(call.tries, pauseLeast, pauseMost)
 		}
 		call.retry = now + pause
 	} else if !hint || first && l.bounces >= quickBounces {
@@ -535,7 +536,7 @@ func (l *lane) rest(now time.Duration) {
 	if l.retry > now {
 		return // it does
 	}
-	l.pause = min(max(2*l.pause, pauseLeast), pauseMost)
+	l.pause = retry.Next(l.pause, pauseLeast, pauseMost)
 	l.retry = now + l.pause
 }
 

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/minio/minio-go/v7"
+
+	"github.com/granary-dev/granary/internal/base/retry"
 )
 
 const (
@@ -21,7 +23,7 @@ const (
 // response bodies, and rewind a request body while the transport may still be reading it.
 func (s *store) retry(ctx context.Context, operation func() error) error {
 	var deadline time.Time
-	for attempt, delay := 1, firstDelay; ; attempt, delay = attempt+1, min(2*delay, maxDelay) {
+	for attempt, delay := 1, firstDelay; ; attempt, delay = attempt+1, retry.Next(delay, firstDelay, maxDelay) {
 		err := operation()
 		if err == nil || minio.ToErrorResponse(err).StatusCode != 0 {
 			s.reached.Store(true)
@@ -36,10 +38,8 @@ func (s *store) retry(ctx context.Context, operation func() error) error {
 		if attempt >= minAttempts && (!s.reached.Load() || time.Now().After(deadline)) {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, delay/2+rand.N(delay)) {
 			return ctx.Err()
-		case <-time.After(delay/2 + rand.N(delay)):
 		}
 	}
 }

@@ -1,4 +1,4 @@
-// Package retry decides whether and when a command resends events that have ids.
+// Package retry decides whether and when to repeat a failed call. Pure packages may use [Next], [Nth] and [Jitter].
 package retry
 
 import (
@@ -42,19 +42,20 @@ func (b *Backoff) Restart() { *b = Backoff{Within: b.Within} }
 
 // Wait sleeps before the next attempt. It returns false if there should be none.
 func (b *Backoff) Wait(ctx context.Context, atLeast time.Duration) bool {
-	const first, most = 20 * time.Millisecond, 2 * time.Second
 	if b.since.IsZero() {
-		b.since, b.delay = time.Now(), first
+		b.since = time.Now()
 	}
+	b.delay = Next(b.delay, 20*time.Millisecond, 2*time.Second)
 	delay := max(b.delay, atLeast)
-	if time.Since(b.since)+delay > b.Within {
-		return false
-	}
-	b.delay = min(2*b.delay, most)
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(delay):
-		return true
+	return time.Since(b.since)+delay <= b.Within && Sleep(ctx, delay)
+}
+
+// Call repeats an idempotent gRPC call after temporary errors, within a time limit. It returns the last error.
+func Call(ctx context.Context, within time.Duration, call func() error) error {
+	for backoff := (Backoff{Within: within}); ; {
+		err := call()
+		if st := status.Convert(err); !Allowed(st.Code()) || !backoff.Wait(ctx, Delay(st.Proto())) {
+			return err
+		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/granary-dev/granary/internal/base/retry"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -66,10 +67,7 @@ func WatchNodes(ctx context.Context, service granaryv1.ClusterServiceClient) (st
 	go func() {
 		defer close(done)
 		for ; again; again = poll() {
-			select {
-			case <-time.After(pollInterval):
-			case <-ctx.Done():
-			}
+			retry.Sleep(ctx, pollInterval)
 		}
 	}()
 	return func() *Cluster {

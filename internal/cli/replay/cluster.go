@@ -7,7 +7,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/status"
 
 	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/persistence/entry"
@@ -27,15 +26,14 @@ type Cluster struct {
 
 func call[Req, Res any](ctx context.Context, c Cluster,
 	method func(v1.ReplayServiceClient, context.Context, *Req, ...grpc.CallOption) (*Res, error), req *Req,
-) (*Res, error) {
-	for backoff := (retry.Backoff{Within: c.RetryFor}); ; {
-		attempt, cancel := context.WithTimeout(ctx, c.Timeout)
-		res, err := method(v1.NewReplayServiceClient(c.Conn), attempt, req)
-		cancel()
-		if !retry.Allowed(status.Code(err)) || !backoff.Wait(ctx, retry.Delay(status.Convert(err).Proto())) {
-			return res, err
-		}
-	}
+) (res *Res, err error) {
+	err = retry.Call(ctx, c.RetryFor, func() error {
+		ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+		defer cancel()
+		res, err = method(v1.NewReplayServiceClient(c.Conn), ctx, req)
+		return err
+	})
+	return res, err
 }
 
 // Ranges implements [Source].

@@ -11,8 +11,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/broker"
-	"github.com/granary-dev/granary/internal/cluster/tasks"
 	"github.com/granary-dev/granary/internal/query/scan"
 	"github.com/granary-dev/granary/persistence/entry"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
@@ -99,7 +99,7 @@ func (q *query) run(ctx context.Context, d *viewv1.Definition, from *viewv1.Chec
 			if answer.Of(err).RetryAfter == 0 || r.partial || time.Since(succeeded) > retryFor {
 				return err
 			}
-			tasks.Sleep(ctx, maxPause)
+			retry.Sleep(ctx, maxPause)
 			continue
 		}
 		if !r.journal.Repeating() {
@@ -113,11 +113,11 @@ func (q *query) run(ctx context.Context, d *viewv1.Definition, from *viewv1.Chec
 				return err
 			}
 		}
-		if pause, succeeded = min(2*pause, maxPause), time.Now(); r.progress.Messages != messages {
+		if pause, succeeded = retry.Next(pause, minPause, maxPause), time.Now(); r.progress.Messages != messages {
 			pause = minPause
 		}
 		if caughtUp {
-			tasks.Sleep(ctx, pause)
+			retry.Sleep(ctx, pause)
 		}
 	}
 	return answer.Routing(context.Cause(ctx))

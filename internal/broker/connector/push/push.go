@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/base/retry"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
 
@@ -114,10 +115,7 @@ func (p *pusher) process(ctx context.Context, batch *pb.PullResponse, parts map[
 	held, release := context.WithCancelCause(ctx)
 	keeper.Go(func() { release(p.keepAlive(held, batch)) })
 	if until := p.pausedUntil.Load(); until != nil {
-		select {
-		case <-time.After(time.Until(*until)):
-		case <-held.Done():
-		}
+		retry.Sleep(held, time.Until(*until))
 	}
 	for _, part := range parts {
 		deliveries.Go(func() error {
@@ -223,10 +221,8 @@ func (p *pusher) pause(ctx context.Context, req *pb.NackRequest) error {
 		if p.sawGone.Store(true); err == nil || answer.Of(err).Reason != answer.UpgradePending {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, time.Second) {
 			return ctx.Err()
-		case <-time.After(time.Second):
 		}
 	}
 }
