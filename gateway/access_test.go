@@ -27,7 +27,7 @@ const (
 		"publish publish:account publish:user monitor node"
 )
 
-// permitted restates the policy independently of methods.go: who may use which routes, for the kind account.
+// permitted restates the policy independently of the rows: who may use which routes, for the kind account.
 var permitted = map[string]string{
 	everyone: "/ui/ /healthz /readyz Health/Check Health/List Health/Watch",
 	everyRole: `/ KindService/List KindService/Describe StreamService/List TopicService/ListTopics ClusterService/Table
@@ -150,9 +150,10 @@ func TestEveryRouteChecksCredentials(t *testing.T) {
 }
 
 func TestUndeclaredRoutesAreDenied(t *testing.T) {
-	gateway.DeclareApplied(t)
+	t.Parallel()
 	s := startSecured(t)
 	s.prepare = func(g *gateway.Gateway) {
+		g.Register(&sample{})
 		server, mux := g.Servers()
 		service := healthpb.Health_ServiceDesc
 		service.ServiceName = "test.Extra"
@@ -160,10 +161,10 @@ func TestUndeclaredRoutesAreDenied(t *testing.T) {
 		mux.HandleFunc("/extra", func(http.ResponseWriter, *http.Request) {})
 	}
 	admin := s.serve().withCertificate(s.dir)
-	for _, path := range []string{gateway.AppliedPath, "/test.Extra/Check", "/test.Extra/Watch"} {
+	for _, path := range []string{appliedPath, "/test.Extra/Check", "/test.Extra/Watch"} {
 		admin.expect(denied, path, &emptypb.Empty{})
 	}
-	for _, path := range []string{gateway.AppliedPath, "/extra"} {
+	for _, path := range []string{appliedPath, "/v1/echo/a", "/extra"} {
 		if f := admin.fetch(path, "application/json", "{}"); f.reason != denied {
 			t.Errorf("%s: %+v", path, f)
 		}

@@ -3,8 +3,8 @@ package gateway
 import (
 	"context"
 	"errors"
-	"net/http"
 	"strconv"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -15,13 +15,15 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/intake"
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/api"
+	"github.com/granary-dev/granary/internal/api/render"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
-// How long an ask waits for its reply: by default, and at most.
+// How long an ask waits for its reply: by default.
 const (
 	defaultWait = 10 * time.Second
-	maxWait     = 5 * time.Minute
 	// lastWord is how long, behind that, the shard may take to say whether the event is journaled.
 	lastWord = 2 * time.Second
 	// lastWordLate is the same when the caller's own deadline has passed, or it has gone.
@@ -35,7 +37,8 @@ type askRequest struct {
 	format granaryv1.StateFormat
 }
 
-func (r *askRequest) fromProto(req *granaryv1.AskRequest) {
+func (r *askRequest) FromProto(m proto.Message) {
+	req := m.(*granaryv1.AskRequest)
 	var events []*granaryv1.Event
 	if req.GetEvent() != nil {
 		events = append(events, req.GetEvent())
@@ -44,18 +47,19 @@ func (r *askRequest) fromProto(req *granaryv1.AskRequest) {
 	r.wait, r.format = req.GetWait(), req.GetFormat()
 }
 
-func (r *askRequest) toProto(req *granaryv1.AskRequest) {
+func (r *askRequest) ToProto(m proto.Message) {
+	req := m.(*granaryv1.AskRequest)
 	req.Wait, req.Format = r.wait, r.format
 	if len(r.Events) > 0 {
 		req.Event = r.Events[0]
 	}
 }
 
-func (r *askRequest) decode(data []byte) {
+func (r *askRequest) Decode(data []byte) {
 	r.reset(len(data))
 	r.wait, r.format = nil, 0
 	count := 0
-	err := fields(data, func(number protowire.Number, typ protowire.Type, value []byte, n uint64) error {
+	err := api.Fields(data, func(number protowire.Number, typ protowire.Type, value []byte, n uint64) error {
 		if number <= 2 && typ != protowire.BytesType || number == 3 && typ != protowire.VarintType {
 			return errWireType(number)
 		}
@@ -83,18 +87,14 @@ func waitOf(d *durationpb.Duration) (time.Duration, *answer.Refusal) {
 	if d == nil {
 		return defaultWait, nil
 	}
-	if wait := d.AsDuration(); d.CheckValid() == nil && wait > 0 && wait <= maxWait {
+	if wait := d.AsDuration(); d.CheckValid() == nil && wait > 0 && wait <= api.MaxWait {
 		return wait, nil
 	}
-	return 0, answer.Invalid(answer.InvalidWait, "wait", "must be greater than 0s and at most %v", maxWait)
+	return 0, answer.Invalid(answer.InvalidWait, "wait", "must be greater than 0s and at most %v", api.MaxWait)
 }
 
 // askFor is EventService.Ask.
-func (g *Gateway) askFor(ctx context.Context, in *askRequest) (*granaryv1.AskResponse, error) {
-	if !g.gate.enter() {
-		return nil, answer.Stopping()
-	}
-	defer g.gate.leave()
+func (pub *publisher) askFor(ctx context.Context, in *askRequest) (*granaryv1.AskResponse, error) {
 	wait, r := waitOf(in.wait)
 	switch {
 	case r != nil:
@@ -102,22 +102,22 @@ func (g *Gateway) askFor(ctx context.Context, in *askRequest) (*granaryv1.AskRes
 	case len(in.Events) == 0:
 		return nil, answer.Invalid(answer.EmptyBatch, "event", "is required")
 	}
-	g.metrics.events.Inc()
+	pub.metrics.events.Inc()
 	cost := int64(in.Bytes + costOfEvent)
-	if !g.budget.TryAcquire(cost) {
+	if !pub.budget.TryAcquire(cost) {
 		return nil, answer.Overloaded()
 	}
-	defer g.budget.Release(cost)
+	defer pub.budget.Release(cost)
 
 	group := intake.NewGroup()
-	if r := g.take(ctx, &in.Request, group); r != nil {
+	if r := pub.take(ctx, &in.Request, group); r != nil {
 		group.Release()
 		return nil, r
 	}
 	if len(group.Refused) > 0 {
 		r := group.Refused[0].Refusal.In("event.")
 		group.Release()
-		g.metrics.exceptions.Inc()
+		pub.metrics.exceptions.Inc()
 		return nil, r
 	}
 	p := group.Parts[0]
@@ -128,18 +128,18 @@ func (g *Gateway) askFor(ctx context.Context, in *askRequest) (*granaryv1.AskRes
 		p.Batch.Ask = false
 		group.Release()
 	}
-	if err := g.router.Publish(ctx, p.Shard, &p.Batch, false); err != nil {
+	if err := pub.router.Publish(ctx, p.Shard, &p.Batch, false); err != nil {
 		release()
 		return nil, answer.Routing(err)
 	}
-	allowTime(ctx, wait)
-	without := g.await(ctx, p, done, wait)
-	out, r := g.askResponse(p, in.format, without)
+	api.AllowTime(ctx, wait)
+	without := pub.await(ctx, p, done, wait)
+	out, r := pub.askResponse(p, in.format, without)
 	if without == nil {
 		release()
 	} // else the shard may still come upon the batch: it is left to the garbage collector
 	if r != nil {
-		g.metrics.exceptions.Inc()
+		pub.metrics.exceptions.Inc()
 		return nil, r
 	}
 	return out, nil
@@ -153,7 +153,7 @@ type unanswered struct {
 }
 
 // await waits until the shard is done with an ask: nil if it has a reply, or needs none.
-func (g *Gateway) await(ctx context.Context, p *intake.Part, done <-chan struct{}, wait time.Duration) *unanswered {
+func (pub *publisher) await(ctx context.Context, p *intake.Part, done <-chan struct{}, wait time.Duration) *unanswered {
 	timer := time.NewTimer(wait)
 	defer timer.Stop()
 	out, last := &unanswered{}, lastWord
@@ -163,12 +163,12 @@ func (g *Gateway) await(ctx context.Context, p *intake.Part, done <-chan struct{
 	case <-timer.C:
 		out.why = &answer.Refusal{Code: codes.DeadlineExceeded, Reason: answer.DeadlineExceeded,
 			Message: "no reply after " + wait.String()}
-	case <-g.stopping:
+	case <-pub.life.Stopping:
 		out.why = answer.Stopping()
 	case <-ctx.Done():
 		out.why, last = answer.Routing(context.Cause(ctx)), lastWordLate
 	}
-	g.router.GiveUp(p.Shard, &p.Batch)
+	pub.router.GiveUp(p.Shard, &p.Batch)
 	late := time.NewTimer(last)
 	defer late.Stop()
 	select {
@@ -180,7 +180,7 @@ func (g *Gateway) await(ctx context.Context, p *intake.Part, done <-chan struct{
 }
 
 // askResponse is the answer to an ask; without says why it was not waited for to the end.
-func (g *Gateway) askResponse(p *intake.Part, format granaryv1.StateFormat, without *unanswered) (*granaryv1.AskResponse, *answer.Refusal) {
+func (pub *publisher) askResponse(p *intake.Part, format granaryv1.StateFormat, without *unanswered) (*granaryv1.AskResponse, *answer.Refusal) {
 	again := "ask again with the same id"
 	if p.Batch.Events[0].ID == "" {
 		again = "it has no id, so a retry would publish a second event"
@@ -203,12 +203,12 @@ func (g *Gateway) askResponse(p *intake.Part, format granaryv1.StateFormat, with
 		return nil, placed(&r, result)
 	}
 	out := &granaryv1.AskResponse{Result: answer.Result(result, false)}
-	reply := replyAny(result.Reply)
+	reply := render.ReplyAny(result.Reply)
 	if format != granaryv1.StateFormat_STATE_FORMAT_JSON {
 		out.Reply = reply
 	}
 	if reply != nil && format != granaryv1.StateFormat_STATE_FORMAT_PROTOBUF {
-		out.Json = messageJSON(string(reply.MessageName()), reply.GetValue())
+		out.Json = render.MessageJSON(string(reply.MessageName()), reply.GetValue())
 	}
 	return out, nil
 }
@@ -222,15 +222,36 @@ func placed(r *answer.Refusal, result *actors.Result) *answer.Refusal {
 		With("duplicate", strconv.FormatBool(result.Duplicate))
 }
 
-// controllerKey is the context's key of the connection that a call over HTTP/1.1 came by.
-type controllerKey struct{}
-
-// allowTime gives a call over HTTP/1.1, whose request was read, as long as it wants to wait.
-func allowTime(ctx context.Context, wait time.Duration) {
-	if w, ok := ctx.Value(controllerKey{}).(http.ResponseWriter); ok {
-		c := http.NewResponseController(w)
-		end := time.Now().Add(wait + 2*lastWord)
-		_ = c.SetReadDeadline(end) // net/http looks for the end of the connection meanwhile
-		_ = c.SetWriteDeadline(end)
+// askHidden bypasses the gateway's budget, so that a client that exhausts the budget can still be revoked.
+func (pub *publisher) askHidden(all *grains.Catalog) api.AskHidden {
+	in := intake.New(all, pub.router.Table)
+	return func(ctx context.Context, grain string, event, reply proto.Message) error {
+		kind, _, _ := strings.Cut(grain, "/")
+		if _, ok := all.Kind(kind); !ok {
+			return answer.Outcome(actors.LogicMissing, api.MissingKind(kind))
+		}
+		payload, err := proto.Marshal(event)
+		if err != nil {
+			return err
+		}
+		group := intake.NewGroup() // never released: the shard may outlive the call
+		req := &intake.Request{Events: []*granaryv1.Event{{Grain: grain,
+			Type: string(proto.MessageName(event)), Payload: &granaryv1.Event_Protobuf{Protobuf: payload}}}}
+		if refusal := in.Take(req, pub.now(), group); refusal != nil {
+			return refusal
+		}
+		if len(group.Refused) > 0 {
+			return group.Refused[0].Refusal
+		}
+		p, done := group.Parts[0], make(chan struct{}, 1)
+		p.Batch.Ask, group.OnDone = true, func(*intake.Part) { done <- struct{}{} }
+		if err := pub.router.Publish(ctx, p.Shard, &p.Batch, true); err != nil {
+			return answer.Routing(err)
+		}
+		res, refusal := pub.askResponse(p, granaryv1.StateFormat_STATE_FORMAT_PROTOBUF, pub.await(ctx, p, done, defaultWait))
+		if refusal != nil {
+			return refusal
+		}
+		return res.GetReply().UnmarshalTo(reply)
 	}
 }

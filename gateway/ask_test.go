@@ -22,6 +22,7 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/testkit"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -136,6 +137,7 @@ func body(t testing.TB, m proto.Message) string {
 
 // TestAsk: each way in which an ask can end, by gRPC and by JSON.
 func TestAsk(t *testing.T) {
+	t.Parallel()
 	n := start(t, withDesks)
 	for _, c := range []struct {
 		name, text string
@@ -220,7 +222,7 @@ func TestDeferredAsk(t *testing.T) {
 		}
 		answered <- res
 	}()
-	eventually(t, "an asker waits", func() bool { return n.asking() == 1 })
+	testkit.Eventually(t, "an asker waits", func() bool { return n.asking() == 1 })
 	n.reply("later")
 	var text wrapperspb.StringValue
 	if res := <-answered; res == nil || res.Reply.UnmarshalTo(&text) != nil || text.Value != "later" {
@@ -256,14 +258,14 @@ func TestDeferredAsk(t *testing.T) {
 		_ = res.Body.Close()
 		t.Error("answered")
 	}
-	eventually(t, "nobody waits", func() bool { return n.asking() == 0 })
+	testkit.Eventually(t, "nobody waits", func() bool { return n.asking() == 0 })
 }
 
 // TestLongAskByJSON: a caller by HTTP/1.1 may wait longer than a request may usually take.
 func TestLongAskByJSON(t *testing.T) {
 	n := start(t, withDesks, func(o *gateway.Options) { o.Limits.BodyTimeout = 100 * time.Millisecond })
 	go func() {
-		eventually(t, "an asker waits", func() bool { return n.asking() == 1 })
+		testkit.Eventually(t, "an asker waits", func() bool { return n.asking() == 1 })
 		time.Sleep(300 * time.Millisecond)
 		n.reply("late")
 	}()
@@ -281,7 +283,7 @@ func TestStopWhileAsking(t *testing.T) {
 		_, err := n.events.Ask(context.Background(), &granaryv1.AskRequest{Event: question("defer", "a"), Wait: durationpb.New(time.Minute)})
 		failed <- err
 	}()
-	eventually(t, "an asker waits", func() bool { return n.asking() == 1 })
+	testkit.Eventually(t, "an asker waits", func() bool { return n.asking() == 1 })
 	began := time.Now()
 	n.halt(t, time.Minute)
 	if took := time.Since(began); took > 30*time.Second {
@@ -294,6 +296,7 @@ func TestStopWhileAsking(t *testing.T) {
 
 // TestBadAsks: what is wrong with an ask, and in which field.
 func TestBadAsks(t *testing.T) {
+	t.Parallel()
 	n := start(t, withDesks)
 	for _, c := range []struct {
 		name   string

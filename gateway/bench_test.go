@@ -129,7 +129,7 @@ func BenchmarkStream(b *testing.B) {
 				s := &looped{messages: batchesOf(size, name == "producer"), last: uint64(b.N/size) + 1, producer: name == "producer"}
 				b.ReportAllocs()
 				b.ResetTimer()
-				if err := g.publishStream(s); err != nil {
+				if err := g.publisher.publishStream(s); err != nil {
 					b.Fatal(err)
 				}
 			})
@@ -140,6 +140,21 @@ func BenchmarkStream(b *testing.B) {
 // BenchmarkUnary is Publish of one event by gRPC over loopback, 64 callers, the client's share included. One op is one
 // event.
 func BenchmarkUnary(b *testing.B) {
+	benchmarkCall(b, func(c granaryv1.EventServiceClient, req *granaryv1.PublishRequest) error {
+		_, err := c.Publish(context.Background(), req)
+		return err
+	})
+}
+
+// BenchmarkAsk is BenchmarkUnary for Ask.
+func BenchmarkAsk(b *testing.B) {
+	benchmarkCall(b, func(c granaryv1.EventServiceClient, req *granaryv1.PublishRequest) error {
+		_, err := c.Ask(context.Background(), &granaryv1.AskRequest{Event: req.Events[0]})
+		return err
+	})
+}
+
+func benchmarkCall(b *testing.B, call func(granaryv1.EventServiceClient, *granaryv1.PublishRequest) error) {
 	g := New(Options{Catalog: catalog.Builtin(), Router: instant{routing.NewTable(64)}, Logger: quiet()})
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -174,7 +189,7 @@ func BenchmarkUnary(b *testing.B) {
 	b.RunParallel(func(pb *testing.PB) {
 		client := clients[next.Add(1)%int64(len(clients))]
 		for pb.Next() {
-			if _, err := client.Publish(context.Background(), message); err != nil {
+			if err := call(client, message); err != nil {
 				b.Error(err)
 				return
 			}

@@ -14,6 +14,7 @@ import (
 )
 
 func TestContentTypeNeverBypassesTheStrictCodec(t *testing.T) {
+	t.Parallel()
 	n := start(t)
 	good := publishBody(charged("box/1", "1", 5))
 	for _, contentType := range []string{
@@ -44,6 +45,7 @@ func TestContentTypeNeverBypassesTheStrictCodec(t *testing.T) {
 }
 
 func TestGzipOverGRPC(t *testing.T) {
+	t.Parallel()
 	n := start(t)
 	compressed := grpc.UseCompressor("gzip")
 	events := []*granaryv1.Event{charged("box/1", "", 5)}
@@ -82,6 +84,7 @@ func gzipped(text string) []byte {
 }
 
 func TestGzipOverHTTP(t *testing.T) {
+	t.Parallel()
 	n := start(t)
 	for _, c := range []struct{ path, contentType, body string }{
 		{publishPath, "application/json", publishBody(charged("box/1", "", 5))},
@@ -121,6 +124,7 @@ func (n *node) request(t *testing.T, method, path string, header http.Header, bo
 }
 
 func TestErrorsQuoteAnExcerpt(t *testing.T) {
+	t.Parallel()
 	n := start(t)
 	long := strings.Repeat("z", 10_000)
 	check := func(path string, header http.Header, body string) {

@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -10,7 +9,6 @@ import (
 
 	spb "google.golang.org/genproto/googleapis/rpc/status"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/protobuf/encoding/protojson"
 
 	"github.com/granary-dev/granary/client/cloudevents"
 	"github.com/granary-dev/granary/gateway/answer"
@@ -41,34 +39,22 @@ func (g *Gateway) cloudEvents(w http.ResponseWriter, r *http.Request) {
 		refuseContent(w, malformedCloudEvent(err))
 		return
 	}
-	e, in := g.endpoints[granaryv1.EventService_Publish_FullMethodName], &publishRequest{}
+	e, in := g.endpoints[granaryv1.EventService_Publish_FullMethodName], &publishRequest{mayBeEmpty: true}
 	in.Events, in.Bytes = events, len(body)
 	out := &granaryv1.PublishResponse{}
 	if len(events) > 0 || g.interceptor != nil { // an empty batch needs no node, but an interceptor may refuse it
-		out, err = serveUnary(g.callContext(r), e, g.interceptor, in, nil, (*Gateway).publishCloudEvents)
-	}
-	if err != nil {
-		refuse(w, inCloudEvents(answer.Of(err), batched))
-		return
+		res, err := e.serveUnary(g.callContext(r), in, nil)
+		if err != nil {
+			refuse(w, inCloudEvents(answer.Of(err), batched))
+			return
+		}
+		out = res.(*granaryv1.PublishResponse)
 	}
 	if failed := worst(out); failed != nil {
 		refuseStatus(w, failed)
 		return
 	}
-	text, err := protojson.Marshal(out)
-	if err != nil {
-		refuse(w, answer.Of(err))
-		return
-	}
-	w.Header().Set("Content-Type", "application/json")
-	_, _ = w.Write(text)
-}
-
-func (g *Gateway) publishCloudEvents(ctx context.Context, in *publishRequest) (*granaryv1.PublishResponse, error) {
-	if len(in.Events) == 0 { // unlike Publish, the JSON batch format allows an empty batch
-		return &granaryv1.PublishResponse{}, nil
-	}
-	return g.publish(ctx, in)
+	respond(w, out)
 }
 
 // refuseContent answers 415 for an unsupported media type or encoding, as senders of CloudEvents expect.

@@ -88,6 +88,7 @@ func TestCloudEvents(t *testing.T) {
 // TestCloudEventsRefused: a sender of CloudEvents looks at the status alone, so it is a success only if all is well, and one
 // that asks for a retry if a retry helps any of the events. Fields have their names in CloudEvents.
 func TestCloudEventsRefused(t *testing.T) {
+	t.Parallel()
 	n := start(t)
 	one, many := map[string]string{"Content-Type": oneEvent}, map[string]string{"Content-Type": manyEvents}
 	for _, test := range []struct {

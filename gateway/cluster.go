@@ -2,15 +2,13 @@ package gateway
 
 import (
 	"context"
-	"encoding/binary"
-	"fmt"
-	"time"
 
-	"google.golang.org/protobuf/types/known/timestamppb"
+	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/overview"
-	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+	"github.com/granary-dev/granary/internal/broker"
+	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
+	v1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
 // Cluster tells the gateway of the cluster that its node is part of; of a node on its own, of itself. The methods may be
@@ -36,171 +34,35 @@ type Cluster interface {
 	Plan() overview.Plan
 }
 
-// drainNode is ClusterService.DrainNode.
-func (g *Gateway) drainNode(ctx context.Context, req *granaryv1.DrainNodeRequest) (*granaryv1.DrainNodeResponse, error) {
-	if req.GetNode() == "" {
-		return nil, answer.Invalid(answer.UnknownNode, "node", "a node id or name is required")
-	}
-	if req.GetForce() && req.GetCancel() {
-		return nil, answer.Invalid(answer.MalformedRequest, "cancel", "cannot be combined with force")
-	}
-	d, err := g.opts.Cluster.Drain(ctx, req.GetNode(), req.GetForce(), req.GetCancel())
-	if err != nil {
-		return nil, err
-	}
-	return &granaryv1.DrainNodeResponse{Node: d.Node, Name: d.Name, State: granaryv1.DrainState(d.State), Replicas: uint32(d.Replicas), Leaders: uint32(d.Leaders), Changed: d.Changed}, nil
+// Storage is implemented by a [Cluster] that seals its history.
+type Storage interface {
+	// Storage describes all shards and nodes.
+	Storage(ctx context.Context) *v1.GetStorageResponse
+	// Compact starts a compaction if id is 0, and reports its progress. Its errors are of [answer.Refusal].
+	Compact(ctx context.Context, id uint64) (*v1.CompactStorageResponse, error)
 }
 
-// splitShard is ClusterService.SplitShard.
-func (g *Gateway) splitShard(ctx context.Context, req *granaryv1.SplitShardRequest) (*granaryv1.SplitShardResponse, error) {
-	made, err := g.opts.Cluster.Split(ctx, req.GetShard())
-	if err != nil {
-		return nil, err
-	}
-	return &granaryv1.SplitShardResponse{Shard: req.GetShard(), NewShard: made}, nil
+// Exporter reads this node's replicas for BackupService. Each method passes its responses to send.
+type Exporter interface {
+	// ClusterID is that of the store on a standalone node.
+	ClusterID() string
+	Checkpoint(ctx context.Context, req *v1.ExportCheckpointRequest, send func(any) error) error
+	Journal(ctx context.Context, req *v1.ExportJournalRequest, send func(any) error) error
+	Segment(ctx context.Context, req *v1.ExportSegmentRequest, send func(any) error) error
 }
 
-// clusterStatus is ClusterService.Status.
-func (g *Gateway) clusterStatus(context.Context, *granaryv1.StatusRequest) (*granaryv1.StatusResponse, error) {
-	v := g.opts.Cluster.View()
-	h := v.Health()
-	out := &granaryv1.StatusResponse{
-		Health: granaryv1.ClusterHealth_CLUSTER_HEALTH_HEALTHY, Sentence: h.Sentence, ClusterName: v.Name, NodeId: v.Self,
-		ReplicationFactor: uint32(v.ReplicationFactor), FailuresSurvived: uint32(h.Survives),
-		Nodes: uint32(len(v.Nodes)), NodesUp: uint32(h.Up), Shards: uint32(len(v.Shards)), ShardsLed: uint32(h.Led),
-		ShardsUnderReplicated: uint32(h.UnderReplicated), ShardsUnavailable: uint32(h.Unavailable), Moves: uint32(h.Moves), NodesDraining: uint32(h.Draining),
-		ClusterVersion: v.ClusterVersion, SuspendedGrains: v.SuspendedGrains(),
-		JournalAheadSeconds: v.JournalAhead().Seconds(), Warnings: v.Warnings(),
-	}
-	if h.Degraded {
-		out.Health = granaryv1.ClusterHealth_CLUSTER_HEALTH_DEGRADED
-	}
-	if v.ID != 0 {
-		out.ClusterId = fmt.Sprintf("%016x", v.ID)
-	}
-	for _, n := range v.Nodes {
-		if n.ID == v.Self {
-			out.NodeName, out.Version = n.Name, n.Version
-		}
-	}
-	return out, nil
-}
+// SetExporter enables BackupService. Call it before [Gateway.Attach].
+func (g *Gateway) SetExporter(e Exporter) { g.exporter = e }
 
-// listNodes is ClusterService.ListNodes.
-func (g *Gateway) listNodes(context.Context, *granaryv1.ListNodesRequest) (*granaryv1.ListNodesResponse, error) {
-	v := g.opts.Cluster.View()
-	held, led := map[uint64]uint32{}, map[uint64]uint32{}
-	for _, s := range v.Shards {
-		for _, r := range s.Replicas {
-			held[r.Node]++
-		}
-		led[s.Leader]++
-	}
-	out := &granaryv1.ListNodesResponse{}
-	for _, n := range v.Nodes {
-		node := &granaryv1.Node{
-			Id: n.ID, Name: n.Name, ApiAddress: n.API, PeerAddress: n.Peer, GossipAddress: n.Gossip, Zone: n.Zone, Version: n.Version, Goarch: n.GoArch,
-			Status: granaryv1.NodeStatus(n.Status), Since: timeOf(n.Since), BootEpoch: n.Epoch, ShardsHeld: held[n.ID], ShardsLed: led[n.ID], Drain: granaryv1.DrainState(n.Drain),
-			Load: n.Load.Message(),
-		}
-		out.Nodes = append(out.Nodes, node)
-	}
-	return out, nil
-}
-
-// listShards is ClusterService.ListShards.
-func (g *Gateway) listShards(_ context.Context, req *granaryv1.ListShardsRequest) (*granaryv1.ListShardsResponse, error) {
-	var after uint64
-	page, err := openPage(req, shardToken, numberScope(req.GetNode(), req.GetUnderReplicated()), numberCursor(&after, 1))
-	if err != nil {
-		return nil, err
-	}
-	v := g.opts.Cluster.View()
-	out := &granaryv1.ListShardsResponse{}
-	for i := range v.Shards {
-		s := &v.Shards[i]
-		under := v.UnderReplicated(s)
-		if s.ID <= after || req.GetUnderReplicated() && !under || req.GetNode() != 0 && !heldBy(s, req.GetNode()) {
-			continue
-		}
-		if len(out.Shards) == page.limit {
-			out.NextPageToken = page.token(binary.AppendUvarint(nil, out.Shards[page.limit-1].GetId()))
-			break
-		}
-		out.Shards = append(out.Shards, describeShard(s, under))
-	}
-	return out, nil
-}
-
-func heldBy(s *overview.Shard, node uint64) bool {
-	for _, r := range s.Replicas {
-		if r.Node == node {
-			return true
-		}
-	}
-	return false
-}
-
-func describeShard(s *overview.Shard, under bool) *granaryv1.Shard {
-	out := &granaryv1.Shard{
-		Id: s.ID, FirstHash: s.First, LastHash: s.Last, Version: s.Version, Leader: s.Leader, Term: s.Term, AppliedIndex: s.Applied,
-		WishedLeader: s.WishedLeader, Unavailable: s.Unavailable, UnderReplicated: under, Load: s.Load.Message(),
-	}
-	for _, r := range s.Replicas {
-		out.Replicas = append(out.Replicas, &granaryv1.Replica{Node: r.Node, Id: r.ID, Role: granaryv1.ReplicaRole(r.Role), Match: r.Match, Lag: r.Lag, LastHeard: timeOf(r.LastHeard)})
-	}
-	for _, w := range s.Wish {
-		out.Wish = append(out.Wish, &granaryv1.WishedReplica{Node: w.Node, Role: granaryv1.ReplicaRole(w.Role)})
-	}
-	for _, m := range s.Moves {
-		out.Moves = append(out.Moves, &granaryv1.Move{Node: m.Node, What: m.What, BytesDone: m.BytesDone, BytesTotal: m.BytesTotal})
-	}
-	return out
-}
-
-// table is ClusterService.Table.
-func (g *Gateway) table(_ context.Context, req *granaryv1.TableRequest) (*granaryv1.TableResponse, error) {
-	leaders := g.opts.Cluster.Leaders()
-	out := &granaryv1.TableResponse{Version: overview.Version(leaders)}
-	if req.GetKnown() == out.Version {
-		out.Unchanged = true
-		return out, nil
-	}
-	for _, l := range leaders {
-		out.Shards = append(out.Shards, &granaryv1.TableShard{Id: l.Shard, FirstHash: l.First, LastHash: l.Last, Leader: l.Node, LeaderAddress: l.API, Term: l.Term})
-	}
-	return out, nil
-}
-
-// maxHotGrains and defaultHotGrains are how many hot grains an answer holds.
-const (
-	maxHotGrains     = 100
-	defaultHotGrains = 10
-)
-
-// listHotGrains is ClusterService.ListHotGrains.
-func (g *Gateway) listHotGrains(ctx context.Context, req *granaryv1.ListHotGrainsRequest) (*granaryv1.ListHotGrainsResponse, error) {
-	limit := int(req.GetLimit())
-	if limit > maxHotGrains {
-		return nil, answer.Invalid(answer.InvalidPage, "limit", "must be at most %d, got %d", maxHotGrains, limit)
-	}
-	if limit == 0 {
-		limit = defaultHotGrains
-	}
-	hot, silent := g.opts.Cluster.HotGrains(ctx, limit)
-	out := &granaryv1.ListHotGrainsResponse{SilentNodes: silent}
-	for _, h := range hot {
-		if m := h.Message(); g.visible(ctx, grainTarget(m)) {
-			out.Grains = append(out.Grains, m)
-		}
-	}
-	return out, nil
-}
-
-// timeOf is a time on the wire; nothing if there is none.
-func timeOf(t time.Time) *timestamppb.Timestamp {
-	if t.IsZero() {
-		return nil
-	}
-	return timestamppb.New(t)
+// Connectors exchange messages with external systems. Only granary.Main provides an implementation, so that this
+// package imports none of their client libraries.
+type Connectors interface {
+	prometheus.Collector
+	// Check returns an error if the node may not deliver to a subscription's destination.
+	Check(*pb.Subscription) error
+	// Sources returns a unique name for each source.
+	Sources() []string
+	// RunSink and RunSource return when the context ends or an error occurs. The gateway restarts them.
+	RunSink(context.Context, *broker.Broker, *pb.Subscription) error
+	RunSource(ctx context.Context, b *broker.Broker, name string) error
 }

@@ -203,6 +203,7 @@ func TestListNodes(t *testing.T) {
 
 // TestListShards: pages of any size give each shard that is asked for once, in order.
 func TestListShards(t *testing.T) {
+	t.Parallel()
 	n, cluster := startTown(t)
 	for _, test := range []struct {
 		node  uint64

@@ -10,27 +10,14 @@ import (
 
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/intake"
+	"github.com/granary-dev/granary/internal/api"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
 // codec is the gateway's own "proto": the generated fast methods where a message has them. Requests decode themselves
-// ([incoming]) and keep what is wrong with them, so that the client gets INVALID_ARGUMENT with details; a codec that
+// ([api.Input]) and keep what is wrong with them, so that the client gets INVALID_ARGUMENT with details; a codec that
 // fails leads to a bare INTERNAL.
 type codec struct{}
-
-// incoming is a request that can be read from the wire. It may keep data, which is never used again.
-type incoming interface {
-	decode(data []byte)
-	refused() *answer.Refusal
-}
-
-// input is a request as its handler takes it. Req is the generated message, which JSON and interceptors use.
-type input[In, Req any] interface {
-	*In
-	incoming
-	fromProto(*Req)
-	toProto(*Req)
-}
 
 type fastMessage interface {
 	SizeVT() int
@@ -68,9 +55,9 @@ func (codec) Marshal(v any) (mem.BufferSlice, error) {
 
 // Unmarshal is of encoding.CodecV2.
 func (codec) Unmarshal(data mem.BufferSlice, v any) error {
-	if in, ok := v.(incoming); ok {
+	if in, ok := v.(api.Input); ok {
 		// A copy, because strings and payloads of events point into it for as long as they live. It goes with them.
-		in.decode(data.Materialize())
+		in.Decode(data.Materialize())
 		return nil
 	}
 	m, ok := v.(proto.Message)
@@ -82,34 +69,6 @@ func (codec) Unmarshal(data mem.BufferSlice, v any) error {
 	return proto.Unmarshal(b.ReadOnlyData(), m)
 }
 
-// request is a request of a method without events.
-type request[Req any] struct {
-	msg     *Req
-	decoded Req // saves msg an allocation
-	refusal *answer.Refusal
-}
-
-func (r *request[Req]) decode(data []byte) {
-	*r = request[Req]{msg: &r.decoded}
-	if err := any(r.msg).(interface{ UnmarshalVT([]byte) error }).UnmarshalVT(data); err != nil {
-		r.refusal = malformed(err)
-	}
-}
-
-// decoded is an input that holds its generated message.
-type decoded interface{ message() any }
-
-func (r *request[Req]) message() any             { return r.msg }
-func (r *request[Req]) refused() *answer.Refusal { return r.refusal }
-func (r *request[Req]) fromProto(req *Req)       { r.msg = req }
-func (r *request[Req]) toProto(req *Req)         { proto.Merge(asMessage(req), asMessage(r.msg)) }
-
-func asMessage(generated any) proto.Message { return generated.(proto.Message) }
-
-func malformed(err error) *answer.Refusal {
-	return answer.Invalid(answer.MalformedRequest, "request", "cannot be decoded: %v", err)
-}
-
 // eventBatch is the events of a request as they came.
 type eventBatch struct {
 	intake.Request
@@ -117,7 +76,7 @@ type eventBatch struct {
 	spare   []*granaryv1.Event // to decode into
 }
 
-func (b *eventBatch) refused() *answer.Refusal { return b.refusal }
+func (b *eventBatch) Refused() *answer.Refusal { return b.refusal }
 
 // setEvents takes the events of a generated message. A batch that was decoded here keeps its size on the wire.
 func (b *eventBatch) setEvents(events []*granaryv1.Event, req fastMessage) {
@@ -154,7 +113,7 @@ func (b *eventBatch) add(data []byte, count int) {
 		e = &granaryv1.Event{}
 	}
 	if err := e.UnmarshalVTUnsafe(data); err != nil {
-		b.refusal = malformed(fmt.Errorf("event %d: %w", count-1, err))
+		b.refusal = api.Malformed(fmt.Errorf("event %d: %w", count-1, err))
 		return
 	}
 	b.Events = append(b.Events, e)
@@ -164,7 +123,7 @@ func (b *eventBatch) end(count int, err error) {
 	switch {
 	case b.refusal != nil:
 	case err != nil:
-		b.refusal = malformed(err)
+		b.refusal = api.Malformed(err)
 	case count > intake.MaxEvents:
 		b.refusal = answer.Invalid(answer.TooManyEvents, "events", "the batch has %d events; at most %d are allowed",
 			count, intake.MaxEvents)
@@ -172,15 +131,24 @@ func (b *eventBatch) end(count int, err error) {
 }
 
 // publishRequest is a granary.v1.PublishRequest.
-type publishRequest struct{ eventBatch }
+type publishRequest struct {
+	eventBatch
+	mayBeEmpty bool // as a batch of CloudEvents may
+}
 
-func (r *publishRequest) fromProto(req *granaryv1.PublishRequest) { r.setEvents(req.GetEvents(), req) }
-func (r *publishRequest) toProto(req *granaryv1.PublishRequest)   { req.Events = slices.Clone(r.Events) }
+func (r *publishRequest) FromProto(m proto.Message) {
+	req := m.(*granaryv1.PublishRequest)
+	r.setEvents(req.GetEvents(), req)
+}
 
-func (r *publishRequest) decode(data []byte) {
+func (r *publishRequest) ToProto(m proto.Message) {
+	m.(*granaryv1.PublishRequest).Events = slices.Clone(r.Events)
+}
+
+func (r *publishRequest) Decode(data []byte) {
 	r.reset(len(data))
 	count := 0
-	err := fields(data, func(number protowire.Number, typ protowire.Type, value []byte, _ uint64) error {
+	err := api.Fields(data, func(number protowire.Number, typ protowire.Type, value []byte, _ uint64) error {
 		if number == 1 {
 			if typ != protowire.BytesType {
 				return errWireType(number)
@@ -201,20 +169,22 @@ type streamRequest struct {
 	batch    uint64
 }
 
-func (r *streamRequest) fromProto(req *granaryv1.PublishStreamRequest) {
+func (r *streamRequest) FromProto(m proto.Message) {
+	req := m.(*granaryv1.PublishStreamRequest)
 	r.setEvents(req.GetEvents(), req)
 	r.producer, r.batch, r.FirstSequence = req.GetProducer(), req.GetBatch(), req.GetFirstSequence()
 }
 
-func (r *streamRequest) toProto(req *granaryv1.PublishStreamRequest) {
+func (r *streamRequest) ToProto(m proto.Message) {
+	req := m.(*granaryv1.PublishStreamRequest)
 	req.Producer, req.Batch, req.FirstSequence, req.Events = r.producer, r.batch, r.FirstSequence, slices.Clone(r.Events)
 }
 
-func (r *streamRequest) decode(data []byte) {
+func (r *streamRequest) Decode(data []byte) {
 	r.reset(len(data))
 	r.producer, r.batch = nil, 0
 	count := 0
-	err := fields(data, func(number protowire.Number, typ protowire.Type, value []byte, v uint64) error {
+	err := api.Fields(data, func(number protowire.Number, typ protowire.Type, value []byte, v uint64) error {
 		want := protowire.BytesType
 		if number == 2 || number == 3 {
 			want = protowire.VarintType
@@ -242,32 +212,3 @@ func (r *streamRequest) decode(data []byte) {
 }
 
 func errWireType(n protowire.Number) error { return fmt.Errorf("field %d has the wrong wire type", n) }
-
-// fields calls f with each field of a message: the content of a length-delimited one, the number of a varint.
-func fields(data []byte, f func(n protowire.Number, t protowire.Type, value []byte, v uint64) error) error {
-	for len(data) > 0 {
-		number, typ, n := protowire.ConsumeTag(data)
-		if n < 0 {
-			return protowire.ParseError(n)
-		}
-		data = data[n:]
-		var value []byte
-		var v uint64
-		switch typ {
-		case protowire.BytesType:
-			value, n = protowire.ConsumeBytes(data)
-		case protowire.VarintType:
-			v, n = protowire.ConsumeVarint(data)
-		default:
-			n = protowire.ConsumeFieldValue(number, typ, data)
-		}
-		if n < 0 {
-			return protowire.ParseError(n)
-		}
-		data = data[n:]
-		if err := f(number, typ, value, v); err != nil {
-			return err
-		}
-	}
-	return nil
-}

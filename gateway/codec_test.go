@@ -7,7 +7,6 @@ import (
 	"slices"
 	"sync"
 	"testing"
-	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
@@ -17,6 +16,8 @@ import (
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains/catalog"
+	"github.com/granary-dev/granary/internal/api"
+	"github.com/granary-dev/granary/internal/testkit"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -36,7 +37,7 @@ func TestStreamRequestIsReadLikeTheGeneratedOne(t *testing.T) {
 			t.Fatal(err)
 		}
 		b = append(b, 15<<3|2, 1, 'x', 14<<3, 5) // what a later version may add
-		in.decode(b)
+		in.Decode(b)
 		got := &granaryv1.PublishStreamRequest{Producer: in.producer, Batch: in.batch, FirstSequence: in.FirstSequence, Events: in.Events}
 		if in.refusal != nil || !proto.Equal(got, m) || in.Bytes != len(b) || len(in.Deep) != 0 {
 			t.Errorf("%v is read as %v, %v", m, got, in.refusal)
@@ -55,7 +56,7 @@ func TestDeepJSONIsCutOutBeforeItIsDecoded(t *testing.T) {
 		t.Fatal(err)
 	}
 	var in streamRequest
-	in.decode(b)
+	in.Decode(b)
 	if !slices.Equal(in.Deep, []int32{1}) || in.Events[1].Payload != nil || in.Events[1].Id != "b" || len(in.Events) != 3 {
 		t.Errorf("%v: %v", in.Deep, in.Events)
 	}
@@ -75,7 +76,7 @@ func (s *scripted) RecvMsg(m any) error {
 	}
 	b, err := s.requests[0].MarshalVT()
 	s.requests = s.requests[1:]
-	m.(incoming).decode(b)
+	m.(api.Input).Decode(b)
 	return err
 }
 
@@ -101,16 +102,14 @@ func (r *breaking) Publish(ctx context.Context, shard uint64, b *actors.Batch, w
 	}
 	r.first.Refused, r.first.Results = actors.Gap, nil
 	r.first.Done(r.first)
-	for s := r.stream(); !s.halted.Load(); {
-		time.Sleep(time.Millisecond)
-	}
+	testkit.Eventually(r.t, "the stream halts", r.stream().halted.Load)
 	return r.instant.Publish(ctx, shard, b, wait)
 }
 
 func (r *breaking) stream() *stream {
-	r.gateway.mu.Lock()
-	defer r.gateway.mu.Unlock()
-	for s := range r.gateway.streams {
+	r.gateway.publisher.mu.Lock()
+	defer r.gateway.publisher.mu.Unlock()
+	for s := range r.gateway.publisher.streams {
 		return s
 	}
 	r.t.Fatal("there is no stream")
@@ -119,6 +118,7 @@ func (r *breaking) stream() *stream {
 
 // TestNothingIsHandedOutBehindABrokenChain, not even the rest of the batch that is being handed out.
 func TestNothingIsHandedOutBehindABrokenChain(t *testing.T) {
+	t.Parallel()
 	r := &breaking{instant: instant{routing.NewTable(8)}, t: t}
 	g := New(Options{Catalog: catalog.Builtin(), Router: r, Logger: quiet()})
 	defer g.Stop(context.Background())
@@ -127,7 +127,7 @@ func TestNothingIsHandedOutBehindABrokenChain(t *testing.T) {
 	for _, key := range []string{"a", "b", "c", "d", "e", "f", "g", "h", "i", "j"} {
 		events = append(events, &granaryv1.Event{Grain: "account/" + key, Type: "Charged", Payload: &granaryv1.Event_Protobuf{}})
 	}
-	err := g.publishStream(&scripted{requests: []*granaryv1.PublishStreamRequest{
+	err := g.publisher.publishStream(&scripted{requests: []*granaryv1.PublishStreamRequest{
 		{Producer: &granaryv1.Producer{Id: "p", Epoch: 1}, Batch: 1, FirstSequence: 1, Events: events[:1]},
 		{Batch: 2, FirstSequence: 2, Events: events},
 	}})

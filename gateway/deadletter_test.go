@@ -104,6 +104,7 @@ func (n *node) die(t *testing.T, grain string) {
 }
 
 func TestDeadLetters(t *testing.T) {
+	t.Parallel()
 	n := start(t)
 	letters := granaryv1.NewDeadLetterServiceClient(n.conn)
 	n.publish(t, charged("box/a", "", 1))

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/granary-dev/granary/internal/testkit"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
@@ -14,7 +15,7 @@ import (
 // awaitProblem waits until status lists a condition for exactly the given subjects.
 func (q *queues) awaitProblem(condition, subjects string) (status *granaryv1.StatusResponse) {
 	q.Helper()
-	q.await(condition+" of "+subjects, func() bool {
+	testkit.Eventually(q, condition+" of "+subjects, func() bool {
 		status = orPanic(granaryv1.NewClusterServiceClient(q.conn).Status(q.Context(), &granaryv1.StatusRequest{}))
 		var got []string
 		for _, w := range status.Warnings {

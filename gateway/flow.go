@@ -8,6 +8,7 @@ import (
 
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/intake"
+	"github.com/granary-dev/granary/internal/api"
 	"github.com/granary-dev/granary/internal/cluster/flow"
 )
 
@@ -22,42 +23,42 @@ const (
 type flowSource interface{ Flow() *flow.Controller }
 
 // noteCall makes bulk work yield to calls like this one.
-func (g *Gateway) noteCall() {
-	if g.flow != nil {
-		g.flow.Call(time.Now())
+func (pub *publisher) noteCall() {
+	if pub.flow != nil {
+		pub.flow.Call(time.Now())
 	}
 }
 
 // awaitTicket waits for admission. The ticket is nil if the work needs none.
-func (g *Gateway) awaitTicket(ctx context.Context, source flow.Source, cost, parts int, timeout <-chan time.Time,
+func (pub *publisher) awaitTicket(ctx context.Context, source flow.Source, cost, parts int, timeout <-chan time.Time,
 ) (_ *flow.Ticket, refusal *answer.Refusal) {
-	if g.flow == nil {
+	if pub.flow == nil {
 		return nil, nil
 	}
 	granted := make(chan struct{})
 	t := &flow.Ticket{Source: source, Cost: cost, Parts: parts, Grant: func() { close(granted) }}
-	g.flow.Request(time.Now(), t)
+	pub.flow.Request(time.Now(), t)
 	select {
 	case <-granted:
 		return t, nil
-	case <-g.stopping: // what was read from a stream is still answered
-		g.flow.Cancel(time.Now(), t)
+	case <-pub.life.Stopping: // what was read from a stream is still answered
+		pub.flow.Cancel(time.Now(), t)
 		return nil, nil
 	case <-ctx.Done():
 		refusal = answer.Routing(context.Cause(ctx))
 	case <-timeout:
-		g.flow.Refused.Add(1)
+		pub.flow.Refused.Add(1)
 		refusal = answer.Overloaded()
 		refusal.RetryAfter = time.Second
 	}
-	g.flow.Cancel(time.Now(), t)
+	pub.flow.Cancel(time.Now(), t)
 	return nil, refusal
 }
 
 // finish reports that one part of a ticket, which may be nil, has its outcome.
-func (g *Gateway) finish(t *flow.Ticket) {
+func (pub *publisher) finish(t *flow.Ticket) {
 	if t != nil {
-		g.flow.Done(time.Now(), t)
+		pub.flow.Done(time.Now(), t)
 	}
 }
 
@@ -74,20 +75,47 @@ func sourceOf(ctx context.Context, group *intake.Group) flow.Source {
 }
 
 // admitCall admits a unary publish. The caller passes the ticket to finish.
-func (g *Gateway) admitCall(ctx context.Context, source flow.Source, events int, cost int64,
+func (pub *publisher) admitCall(ctx context.Context, source flow.Source, events int, cost int64,
 ) (*flow.Ticket, *answer.Refusal) {
 	if events < bulkEvents {
-		g.noteCall()
+		pub.noteCall()
 		return nil, nil
 	}
-	return g.awaitTicket(ctx, source, int(cost), 1, time.After(maxBulkWait))
+	return pub.awaitTicket(ctx, source, int(cost), 1, time.After(maxBulkWait))
 }
 
 // admitSource admits a batch of a connector's source. Like a stream, it waits without a limit.
-func (g *Gateway) admitSource(ctx context.Context, producer string, messages, bytes int) (done func(), _ error) {
-	ticket, refusal := g.awaitTicket(ctx, producer, bytes+costOfEvent*messages, 1, nil)
+func (pub *publisher) admitSource(ctx context.Context, producer string, messages, bytes int) (done func(), _ error) {
+	ticket, refusal := pub.awaitTicket(ctx, producer, bytes+costOfEvent*messages, 1, nil)
 	if refusal != nil {
 		return nil, refusal
 	}
-	return func() { g.finish(ticket) }, nil
+	return func() { pub.finish(ticket) }, nil
+}
+
+// charge counts events against the caller's rate limit, and returns the time until it is within the limit again.
+func (pub *publisher) charge(ctx context.Context, events int) time.Duration {
+	if pub.guard == nil {
+		return 0
+	}
+	return pub.guard.Charge(api.CallerOf(ctx).Principal, events)
+}
+
+// throttle delays a batch of a stream until the rate limit allows it. It returns false if the stream has ended.
+func (pub *publisher) throttle(ctx context.Context, events int) bool {
+	if wait := pub.charge(ctx, events); wait > 0 {
+		select {
+		case <-time.After(wait):
+		case <-ctx.Done():
+			return false
+		}
+	}
+	return true
+}
+
+func (pub *publisher) producerNamespace(ctx context.Context) string {
+	if pub.guard == nil {
+		return ""
+	}
+	return api.CallerOf(ctx).Principal.Namespace()
 }

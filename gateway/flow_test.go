@@ -12,6 +12,7 @@ import (
 	"github.com/granary-dev/granary/gateway"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/cluster/flow"
+	"github.com/granary-dev/granary/internal/testkit"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -115,9 +116,7 @@ func TestBulkCallsWaitBehindOverdueOnes(t *testing.T) {
 		}
 		n.set(func(m *memory) { m.hold = true })
 		go func() { _, _ = n.events.Publish(t.Context(), bulk) }()
-		for held := 0; held == 0; time.Sleep(time.Millisecond) {
-			n.set(func(m *memory) { held = len(m.held) })
-		}
+		testkit.Eventually(t, "a shard holds the call", func() bool { return n.waiting() > 0 })
 		c.Tick(time.Now().Add(time.Hour))
 		n.set(func(m *memory) { m.hold = false })
 		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)

@@ -93,7 +93,7 @@ func FuzzStreamRequest(f *testing.F) {
 	in := intake.New(catalog.Builtin(), func() routing.Table { return table })
 	var req streamRequest
 	f.Fuzz(func(t *testing.T, data []byte) {
-		req.decode(append([]byte(nil), data...))
+		req.Decode(append([]byte(nil), data...))
 		if req.refusal != nil {
 			if req.refusal.Proto().Code == 0 {
 				t.Fatal("refused with OK")

@@ -1,7 +1,8 @@
 // Package gateway is the door of a node: clients publish events and look at grains through it, by gRPC and by JSON on one
 // port.
 //
-// Here live the port ([Gateway.Serve]), the calls of the public API, and the bounds on what clients can make a node do.
+// Here live the port ([Gateway.Serve]), publishing, subscribing, and the bounds on what clients can make a node do.
+// The other calls of the public API are the services under internal/api, which services.go wires.
 // What an event must look like is in intake, what is answered in answer, how a stream goes on in session; those are pure.
 // Here never live turns, storage or the placement of shards: the gateway hands batches and reads to a [routing.Router] and
 // waits.
@@ -47,11 +48,8 @@ import (
 	"github.com/granary-dev/granary/gateway/intake"
 	"github.com/granary-dev/granary/gateway/session"
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/broker"
+	"github.com/granary-dev/granary/internal/api"
 	"github.com/granary-dev/granary/internal/cluster/flow"
-	"github.com/granary-dev/granary/internal/cluster/shardcall"
-	"github.com/granary-dev/granary/internal/query/scan"
-	"github.com/granary-dev/granary/internal/query/view"
 )
 
 // Options of a gateway.
@@ -199,43 +197,26 @@ func def[T comparable](v *T, otherwise T) {
 type Gateway struct {
 	opts    Options
 	log     *slog.Logger
-	router  routing.Router
-	shards  shardcall.Caller
-	intake  *intake.Intake
-	kinds   *kindTable
-	outputs *streamTable
-	broker  *broker.Broker
-	sql     sqlService
-	views   *view.Service
-	scanner *scan.Cluster
 	metrics *metrics
-	budget  *semaphore.Weighted
-	flow    *flow.Controller // may be nil
 	gate    gate
-	// stopping is closed when Stop begins: who waits for a deferred reply goes, and subscriptions end, which have nothing
-	// outstanding.
-	stopping chan struct{}
-	queries  chan struct{} // has a value for each query that runs
-	states   *stateCache
-	rebuilds *semaphore.Weighted
+	// life.Stopping is closed when Stop begins: who waits for a deferred reply goes, and subscriptions end, which have
+	// nothing outstanding.
+	life api.Lifecycle
 
 	// attached is closed by Attach. Until holdUntil, calls wait for that instead of failing.
 	attached  chan struct{}
 	holdUntil time.Time
+	wiring    wiring
+	exporter  Exporter // may be nil
 
-	subscriptions atomic.Int64
-	follows       atomic.Int64
-	idleWorkers   atomic.Int64 // of all Multiplex streams
-	consumers     atomic.Int64 // Attach streams, which must not take the places of their own pulls
-	exporter      Exporter     // may be nil
+	publisher   *publisher
+	idleWorkers atomic.Int64 // of all Multiplex streams
 
-	endpoints   map[string]*endpoint        // by path
+	endpoints   map[string]*endpoint        // by path, and by the pattern of a plain route
 	interceptor grpc.UnaryServerInterceptor // nil if there is none
 
-	guard     *guard // nil without TLS
-	registry  *registry
-	policies  hiddenGrain
-	rpcAccess map[string]access // by path
+	guard     *api.Guard            // nil without TLS
+	rpcAccess map[string]api.Access // by path
 	routes    *routes
 
 	port   *port
@@ -243,10 +224,6 @@ type Gateway struct {
 	http   *http.Server
 	health *healthServer
 
-	mu      sync.Mutex
-	streams map[*stream]struct{}
-	// running goroutines of streams; Stop waits for them.
-	running sync.WaitGroup
 	serving atomic.Bool
 	stopped chan struct{}
 	stop    sync.Once
@@ -278,17 +255,19 @@ func newGateway(opts Options) *Gateway {
 	}
 	g := &Gateway{
 		opts: opts, log: opts.Logger, attached: make(chan struct{}),
-		metrics: newMetrics(opts.Metrics), budget: semaphore.NewWeighted(opts.Limits.InFlight),
-		stopping: make(chan struct{}), queries: make(chan struct{}, maxQueries), states: newStateCache(),
-		streams: map[*stream]struct{}{}, stopped: make(chan struct{}), rebuilds: semaphore.NewWeighted(maxRebuilds),
+		metrics: newMetrics(opts.Metrics), stopped: make(chan struct{}),
 		endpoints: map[string]*endpoint{}, interceptor: chain(opts.UnaryInterceptors),
 	}
-	g.gate.drained = make(chan struct{})
+	g.gate.drained, g.life.Stopping = make(chan struct{}), make(chan struct{})
 	g.port = newPort(opts.Limits, opts.Logger, g.metrics)
-	g.guard, g.routes = newGuard(opts), &routes{g: g, access: map[string]access{}}
-	g.routes.origins = newOriginPolicy(opts.TrustedOrigins)
+	g.publisher = &publisher{limits: opts.Limits, now: opts.Now, log: g.log, metrics: g.metrics, life: &g.life,
+		port: g.port, budget: semaphore.NewWeighted(opts.Limits.InFlight), streams: map[*stream]struct{}{}}
+	if opts.TLS != nil {
+		g.guard = api.NewGuard(opts.Auth, opts.Logger, opts.Metrics)
+	}
+	g.routes = &routes{g: g, access: map[string]api.Access{}, origins: newOriginPolicy(opts.TrustedOrigins)}
 	g.grpc, g.http = g.newGRPC(), g.newHTTP(g.routes)
-	g.register(g.grpc, g.routes)
+	g.register(g.wire())
 	g.health = registerHealth(g.grpc, g.ready)
 	reflection.Register(g.grpc)
 	g.port.useTLS(opts.TLS, opts.AllowPlaintext, g.http)
@@ -344,7 +323,7 @@ func (g *Gateway) Serve(l net.Listener) error {
 		<-g.stopped
 	}
 	servers.Wait()
-	g.running.Wait()
+	g.life.Wait()
 	return err
 }
 
@@ -356,13 +335,9 @@ func (g *Gateway) Stop(ctx context.Context) {
 	g.stop.Do(func() {
 		defer close(g.stopped)
 		g.health.Shutdown()
-		close(g.stopping)
+		close(g.life.Stopping)
 		g.gate.close()
-		g.mu.Lock()
-		for s := range g.streams {
-			s.stop()
-		}
-		g.mu.Unlock()
+		g.publisher.stopStreams()
 		select {
 		case <-g.gate.drained:
 			g.closeServers(ctx)
@@ -375,7 +350,7 @@ func (g *Gateway) Stop(ctx context.Context) {
 		g.port.close()
 	})
 	<-g.stopped
-	g.running.Wait()
+	g.life.Wait()
 }
 
 // closeServers lets connections end in peace. Clients that stay on without a call, watching health say, are not waited

@@ -5,10 +5,13 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/json"
+	"flag"
 	"io"
 	"log/slog"
 	"net"
 	"net/http"
+	"runtime"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -25,11 +28,16 @@ import (
 	"google.golang.org/protobuf/types/known/anypb"
 
 	"github.com/granary-dev/granary/gateway"
+	"github.com/granary-dev/granary/internal/api"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	// These tests mostly wait, so the default of one per CPU is too low. The command line overrides this.
+	_ = flag.Set("test.parallel", strconv.Itoa(max(8, runtime.GOMAXPROCS(0))))
+	goleak.VerifyTestMain(m)
+}
 
 // now is the time of all tests.
 var now = time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)
@@ -47,7 +55,10 @@ type node struct {
 	served  chan error
 }
 
-func start(t testing.TB, change ...func(*gateway.Options)) *node {
+func start(t testing.TB, change ...func(*gateway.Options)) *node { return startWith(t, nil, change...) }
+
+// startWith also serves an extra service, unless that is nil.
+func startWith(t testing.TB, extra api.Service, change ...func(*gateway.Options)) *node {
 	t.Helper()
 	n := &node{memory: newMemory(8), served: make(chan error, 1)}
 	opts := gateway.Options{
@@ -60,6 +71,9 @@ func start(t testing.TB, change ...func(*gateway.Options)) *node {
 		n.gateway = gateway.New(opts)
 	} else { // startSecured tests access control
 		n.gateway = gateway.NewWithoutAuth(opts)
+	}
+	if extra != nil {
+		n.gateway.Register(extra)
 	}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -19,6 +19,7 @@ import (
 )
 
 func TestGet(t *testing.T) {
+	t.Parallel()
 	n := start(t)
 	for i := range 5 {
 		n.publish(t, charged("box/1", fmt.Sprint(i), 10))
@@ -166,6 +167,7 @@ func (n *node) pages(t *testing.T, req *granaryv1.HistoryRequest) (records []*gr
 }
 
 func TestHistory(t *testing.T) {
+	t.Parallel()
 	n := start(t)
 	for i := range 25 {
 		e := event("box/1", "Charged", fmt.Sprint(i), &accountv1.Charged{TransactionId: "t", AmountCents: int64(i), Merchant: "m"})
@@ -256,6 +258,7 @@ func TestHistoryOfEarlierVersions(t *testing.T) {
 }
 
 func TestHistoryFitsIntoAMessage(t *testing.T) {
+	t.Parallel()
 	n := start(t)
 	for i := range 6 {
 		n.publish(t, event("box/1", "Charged", fmt.Sprint(i), &accountv1.Charged{TransactionId: strings.Repeat("x", 700<<10)}))
@@ -273,6 +276,7 @@ func TestHistoryFitsIntoAMessage(t *testing.T) {
 }
 
 func TestList(t *testing.T) {
+	t.Parallel()
 	n := start(t)
 	var events []*granaryv1.Event
 	var all []string

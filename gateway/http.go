@@ -21,6 +21,7 @@ import (
 
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/intake"
+	"github.com/granary-dev/granary/internal/api"
 	"github.com/granary-dev/granary/internal/api/console"
 	"github.com/granary-dev/granary/internal/base/excerpt"
 	"github.com/granary-dev/granary/internal/broker"
@@ -32,24 +33,21 @@ import (
 // deep to be told so.
 const maxBodyNesting = 4 * intake.MaxNesting
 
-var connectOptions = connect.WithHandlerOptions(
-	connect.WithCodec(jsonCodec{}), connect.WithCodec(protoCodec{}), connect.WithCompressMinBytes(1<<10))
-
 // newHTTP makes the server of everything that is not HTTP/2.
 func (g *Gateway) newHTTP(mux *routes) *http.Server {
 	l := g.opts.Limits
 	mux.handle(cloudEventsPath, publishEvents, http.HandlerFunc(g.cloudEvents))
 	mux.handle(tailPattern, readSource, http.HandlerFunc(g.tail))
 	if g.opts.MetricsHandler != nil {
-		mux.handle("GET /metrics", monitoring, g.opts.MetricsHandler)
+		mux.handle("GET /metrics", api.Monitoring, g.opts.MetricsHandler)
 	}
 	if g.opts.ProfileHandler != nil {
-		mux.handle("GET /debug/pprof/", adminCluster, g.opts.ProfileHandler)
+		mux.handle("GET /debug/pprof/", api.AdminCluster, g.opts.ProfileHandler)
 	}
 	mux.handle("GET /healthz", probes, http.HandlerFunc(healthz))
 	mux.handle("GET /readyz", probes, http.HandlerFunc(g.readyz))
 	mux.handle("GET "+console.Path, staticFiles, http.HandlerFunc(console.Serve))
-	mux.handle("/", anyRole, http.HandlerFunc(notFound))
+	mux.handle("/", api.AnyRole, http.HandlerFunc(notFound))
 	return &http.Server{
 		Handler: mux, ReadHeaderTimeout: l.HeaderTimeout, ReadTimeout: l.BodyTimeout, WriteTimeout: l.BodyTimeout,
 		IdleTimeout: l.IdleTimeout, MaxHeaderBytes: l.HeaderBytes, ErrorLog: slog.NewLogLogger(g.log.Handler(), slog.LevelDebug),
@@ -76,6 +74,17 @@ func connectStatus(s *spb.Status) *connect.Error {
 		}
 	}
 	return out
+}
+
+// respond answers an HTTP request with a message as JSON.
+func respond(w http.ResponseWriter, m proto.Message) {
+	text, err := protojson.Marshal(m)
+	if err != nil {
+		refuse(w, answer.Of(err))
+		return
+	}
+	w.Header().Set("Content-Type", "application/json")
+	_, _ = w.Write(text)
 }
 
 // refuse answers an HTTP request by Connect's rules where Connect itself has no say.
@@ -111,7 +120,7 @@ func (g *Gateway) front(next http.Handler) http.Handler {
 			refuse(w, refusal)
 			return
 		}
-		r = r.WithContext(context.WithValue(g.callContext(r), controllerKey{}, w))
+		r = r.WithContext(api.WithResponse(g.callContext(r), w))
 		r.Body, r.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
 		r.Header.Del("Content-Encoding")
 		d := &dresser{ResponseWriter: w}
@@ -204,44 +213,54 @@ var (
 	errManyEvents = errors.New("too many events")
 )
 
-// jsonCodec is Connect's JSON, but strict: a field that nobody knows is an error. A mistyped "id" would otherwise be
-// dropped in silence, and with it the deduplication of the event.
-type jsonCodec struct{}
+// connectCodec lets one instance of Connect's generic handler serve all methods: its request is a *proto.Message and
+// its response an *any.
+type connectCodec struct {
+	name       string
+	newRequest func() proto.Message
+	encode     func(proto.Message) ([]byte, error)
+	decode     func([]byte, proto.Message) error
+}
+
+func connectOptions(newRequest func() proto.Message) connect.HandlerOption {
+	return connect.WithHandlerOptions(connect.WithCompressMinBytes(1<<10),
+		connect.WithCodec(&connectCodec{"json", newRequest, protojson.Marshal, decodeJSON}),
+		connect.WithCodec(&connectCodec{"proto", newRequest, proto.Marshal, decodeProto}))
+}
 
 // Name is of connect.Codec.
-func (jsonCodec) Name() string { return "json" }
+func (c *connectCodec) Name() string { return c.name }
 
 // Marshal is of connect.Codec.
-func (jsonCodec) Marshal(v any) ([]byte, error) { return protojson.Marshal(asMessage(v)) }
+func (c *connectCodec) Marshal(v any) ([]byte, error) { return c.encode((*v.(*any)).(proto.Message)) }
 
 // Unmarshal is of connect.Codec.
-func (jsonCodec) Unmarshal(data []byte, v any) error {
+func (c *connectCodec) Unmarshal(data []byte, v any) error {
+	req := v.(*proto.Message)
+	*req = c.newRequest()
+	return c.decode(data, *req)
+}
+
+// decodeJSON is Connect's JSON, but strict: a field that nobody knows is an error. A mistyped "id" would otherwise be
+// dropped in silence, and with it the deduplication of the event.
+func decodeJSON(data []byte, v proto.Message) error {
 	if len(data) == 0 {
 		return errors.New("the body is empty; send a JSON object, such as {}")
 	}
 	if err := surveyJSON(data); err != nil {
 		return err
 	}
-	if err := (protojson.UnmarshalOptions{RecursionLimit: maxBodyNesting}).Unmarshal(data, asMessage(v)); err != nil {
+	if err := (protojson.UnmarshalOptions{RecursionLimit: maxBodyNesting}).Unmarshal(data, v); err != nil {
 		return errors.New(strings.TrimPrefix(strings.ReplaceAll(err.Error(), "\u00a0", " "), "proto: "))
 	}
 	return nil
 }
 
-// protoCodec is Connect's protobuf with the bounds that gRPC requests have here.
-type protoCodec struct{}
-
-// Name is of connect.Codec.
-func (protoCodec) Name() string { return "proto" }
-
-// Marshal is of connect.Codec.
-func (protoCodec) Marshal(v any) ([]byte, error) { return proto.Marshal(asMessage(v)) }
-
-// Unmarshal is of connect.Codec.
-func (protoCodec) Unmarshal(data []byte, v any) error {
+// decodeProto is Connect's protobuf with the bounds that gRPC requests have here.
+func decodeProto(data []byte, v proto.Message) error {
 	if p, ok := v.(*granaryv1.PublishRequest); ok {
 		var in publishRequest
-		in.decode(bytes.Clone(data)) // Connect uses data again, and events point into it
+		in.Decode(bytes.Clone(data)) // Connect uses data again, and events point into it
 		switch {
 		case in.refusal != nil && in.refusal.Reason == answer.TooManyEvents:
 			return errManyEvents
@@ -256,7 +275,7 @@ func (protoCodec) Unmarshal(data []byte, v any) error {
 	if _, ok := v.(*pb.PublishRequest); ok && countMessages(data) > broker.MaxBatch {
 		return errManyEvents
 	}
-	return proto.Unmarshal(data, asMessage(v))
+	return proto.Unmarshal(data, v)
 }
 
 // surveyJSON looks at a body before anything is made of it: how deep it nests, and how many objects stand where events

@@ -5,11 +5,15 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"reflect"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/granary-dev/granary/internal/api"
 )
 
 // chain combines interceptors, the first outermost. It returns nil for none.
@@ -48,62 +52,63 @@ func withCallInfo(r *http.Request) context.Context {
 }
 
 // wireStream reads a stream with the gateway's limits and decoders. Interceptors may wrap it.
-type wireStream[In, Req any, P input[In, Req]] struct {
+type wireStream struct {
 	grpc.ServerStream
-	ctx  context.Context
-	wire wire
-	bidi bool
-	last P // the input of the last generated message, with its size and refusal
+	ctx    context.Context
+	wire   wire
+	method *api.Method
+	last   api.Input // of the last generated message, with its size and refusal
 }
 
 type wireStreamKey struct{}
 
-func newWireStream[In, Req any, P input[In, Req]](s grpc.ServerStream, bidi bool) grpc.ServerStream {
-	w := &wireStream[In, Req, P]{ServerStream: s, wire: wireOf(s.Context()), bidi: bidi, last: new(In)}
+func newWireStream(s grpc.ServerStream, m *api.Method) grpc.ServerStream {
+	w := &wireStream{ServerStream: s, wire: wireOf(s.Context()), method: m, last: m.NewInput()}
 	w.ctx = context.WithValue(s.Context(), wireStreamKey{}, w)
 	return w
 }
 
-func (s *wireStream[In, Req, P]) Context() context.Context { return s.ctx }
+func (s *wireStream) Context() context.Context { return s.ctx }
 
 // RecvMsg takes an input from a handler, or a generated message from an interceptor.
-func (s *wireStream[In, Req, P]) RecvMsg(m any) error {
-	switch req, generated := m.(*Req); {
-	case generated:
-		s.last = new(In) // not reused: the interceptor may keep the message
+func (s *wireStream) RecvMsg(m any) error {
+	switch in, ok := m.(api.Input); {
+	case !ok:
+		s.last = s.method.NewInput() // not reused: the interceptor may keep the message
 		err := s.RecvMsg(s.last)
 		if err == nil {
-			s.last.toProto(req)
+			s.last.ToProto(m.(proto.Message))
 		}
 		return err
-	case !s.bidi:
-		return receiveRequest(s.ctx, m.(P), s.ServerStream.RecvMsg)
+	case !s.method.Bidi:
+		return receiveRequest(s.ctx, in, s.ServerStream.RecvMsg)
 	case s.wire == nil:
 		return s.ServerStream.RecvMsg(m)
+	default:
+		return receive(s.wire, in)
 	}
-	return receive(s.wire, m.(P))
 }
 
 // forHandler returns a stream whose RecvMsg takes an input.
-func forHandler[In, Req any, P input[In, Req]](s grpc.ServerStream) grpc.ServerStream {
-	if _, unwrapped := s.(*wireStream[In, Req, P]); unwrapped {
+func forHandler(s grpc.ServerStream) grpc.ServerStream {
+	if _, unwrapped := s.(*wireStream); unwrapped {
 		return s
 	}
-	return interceptedStream[In, Req, P]{s, s.Context().Value(wireStreamKey{}).(*wireStream[In, Req, P])}
+	return interceptedStream{s, s.Context().Value(wireStreamKey{}).(*wireStream)}
 }
 
 // interceptedStream passes each request through the interceptors' wrappers as a generated message.
-type interceptedStream[In, Req any, P input[In, Req]] struct {
+type interceptedStream struct {
 	grpc.ServerStream
-	inner *wireStream[In, Req, P]
+	inner *wireStream
 }
 
-func (s interceptedStream[In, Req, P]) RecvMsg(m any) error {
-	in, req := m.(P), new(Req)
+func (s interceptedStream) RecvMsg(m any) error {
+	req := s.inner.method.NewMessage()
 	if err := s.ServerStream.RecvMsg(req); err != nil {
 		return err
 	}
-	*in = *s.inner.last
-	in.fromProto(req)
+	reflect.ValueOf(m).Elem().Set(reflect.ValueOf(s.inner.last).Elem()) // the row knows the type
+	m.(api.Input).FromProto(req)
 	return nil
 }

@@ -17,6 +17,7 @@ import (
 )
 
 func TestKinds(t *testing.T) {
+	t.Parallel()
 	n := start(t)
 	res, err := n.kinds.List(t.Context(), &granaryv1.KindServiceListRequest{})
 	if err != nil || len(res.Kinds) != 2 || res.Kinds[0].Name != "box" || res.Kinds[1].Name != "shelf" {
@@ -52,6 +53,7 @@ func TestKinds(t *testing.T) {
 // TestDescribe: the descriptors stand alone, and the example of every event of the kinds that come with Granary sets every
 // field and is taken.
 func TestDescribe(t *testing.T) {
+	t.Parallel()
 	n := start(t, func(o *gateway.Options) { o.Catalog = catalog.Builtin() })
 	kinds, err := n.kinds.List(t.Context(), &granaryv1.KindServiceListRequest{})
 	if err != nil {

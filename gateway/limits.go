@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/internal/base/excerpt"
+	"github.com/granary-dev/granary/internal/query/sql"
 )
 
 // Limit is one of the [Limits] as an operator sees it.
@@ -115,4 +116,15 @@ func ParseLimits(values map[string]string) (Limits, error) {
 		return l, err
 	}
 	return l, nil
+}
+
+func (l *Limits) fillSQL() error {
+	def(&l.SQLQueries, 8)
+	def(&l.SQLTimeout, sql.DefaultTimeout)
+	def(&l.SQLMemory, sql.DefaultMemory)
+	def(&l.SQLTempSpace, sql.DefaultTempBytes)
+	if l.SQLMemory < sql.MinMemory || l.SQLMemory > sql.MaxMemory {
+		return fmt.Errorf("gateway: SQLMemory is %d bytes, but must be 16 MiB to 4 GiB", l.SQLMemory)
+	}
+	return nil
 }

@@ -9,15 +9,13 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	clusternode "github.com/granary-dev/granary/cluster/node"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/internal/archive"
+	"github.com/granary-dev/granary/internal/testkit"
 	"github.com/granary-dev/granary/persistence/entry"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
@@ -45,7 +43,7 @@ func words(suffix string) string {
 
 // drain pulls and acknowledges first attempts until done holds for what it has received.
 func (q *queues) drain(got []string, done func(got []string) bool) []string {
-	q.await("the messages", func() bool {
+	testkit.Eventually(q, "the messages", func() bool {
 		res, err := q.Pull(q.Context(), &pb.PullRequest{Subscription: "s", MaxMessages: 7})
 		if err != nil && status.Code(err) != codes.Unavailable {
 			q.Fatal(err)
@@ -64,19 +62,15 @@ func (q *queues) drain(got []string, done func(got []string) bool) []string {
 }
 
 func TestQueueFlowsAroundAnUnreadableShard(t *testing.T) {
+	t.Parallel()
 	for name, failure := range map[string]error{
 		"archive": routing.ErrArchiveUnavailable, "segment": routing.ErrSegmentMissing,
 	} {
 		t.Run(name, func(t *testing.T) {
 			q, cause := startQueues(t, &pb.Subscription{}), &atomic.Pointer[error]{}
 			q.stop()
-			q.process = orPanic(clusternode.Serve(context.Background(), clusternode.ProcessOptions{
-				Options: q.options, Listen: "127.0.0.1:0",
-				WrapRouter: func(r routing.Router) routing.Router { return brokenShard{r, cause} },
-			}))
-			q.conn = orPanic(grpc.NewClient(q.process.Addr(), grpc.WithTransportCredentials(insecure.NewCredentials())))
-			q.TopicServiceClient, q.SubscriptionServiceClient = pb.NewTopicServiceClient(q.conn),
-				pb.NewSubscriptionServiceClient(q.conn)
+			q.wrap = func(r routing.Router) routing.Router { return brokenShard{r, cause} }
+			q.start()
 			q.publish(words("1"))
 			q.expect("x", words("1"))
 			orPanic(q.Release(t.Context(), &pb.ReleaseRequest{Subscription: "s", Consumer: "x"}))

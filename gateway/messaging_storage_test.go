@@ -10,13 +10,14 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/granary-dev/granary/internal/archive"
+	"github.com/granary-dev/granary/internal/testkit"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
 func (q *queues) compact() {
 	res := &granaryv1.CompactStorageResponse{}
-	q.await("the compaction", func() bool {
+	testkit.Eventually(q, "the compaction", func() bool {
 		req := &granaryv1.CompactStorageRequest{Id: res.Id}
 		res = orPanic(granaryv1.NewStorageServiceClient(q.conn).CompactStorage(q.Context(), req))
 		return res.Done

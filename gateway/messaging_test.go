@@ -22,10 +22,13 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	clusternode "github.com/granary-dev/granary/cluster/node"
+	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/kinds/queue"
+	"github.com/granary-dev/granary/internal/testkit"
+	"github.com/granary-dev/granary/internal/testkit/testnode"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
@@ -51,7 +54,8 @@ type queues struct {
 	pb.SubscriptionServiceClient
 	options clusternode.Options
 	limits  gateway.Limits
-	process *clusternode.Process
+	wrap    func(routing.Router) routing.Router
+	process *testnode.Server
 	conn    *grpc.ClientConn
 }
 
@@ -67,15 +71,16 @@ func startQueues(t testing.TB, s *pb.Subscription) *queues {
 		q.options.DataDir, q.options.FS = t.TempDir(), nil
 	}
 	q.start()
-	t.Cleanup(q.stop)
+	t.Cleanup(func() { _ = q.conn.Close() })
 	orPanic(q.CreateTopic(t.Context(), &pb.CreateTopicRequest{Topic: &pb.Topic{Name: "t"}}))
 	q.want("", q.subscribe(s))
 	return q
 }
 
 func (q *queues) start() {
-	q.process = orPanic(clusternode.Serve(context.Background(),
-		clusternode.ProcessOptions{Options: q.options, Limits: q.limits, Listen: "127.0.0.1:0", Metrics: true}))
+	q.process = testnode.Serve(q.TB,
+		clusternode.ProcessOptions{Options: q.options, Limits: q.limits, WrapRouter: q.wrap, Metrics: true})
+	// Unlike the server's own connection, this one does not retry, so tests see every refusal.
 	q.conn = orPanic(grpc.NewClient(q.process.Addr(), grpc.WithTransportCredentials(insecure.NewCredentials())))
 	q.TopicServiceClient = pb.NewTopicServiceClient(q.conn)
 	q.SubscriptionServiceClient = pb.NewSubscriptionServiceClient(q.conn)
@@ -83,7 +88,7 @@ func (q *queues) start() {
 
 func (q *queues) stop() {
 	_ = q.conn.Close()
-	q.want("", q.process.Shutdown(context.Background()))
+	q.process.Stop()
 }
 
 func errorOnly[T any](_ T, err error) error { return err }
@@ -156,15 +161,6 @@ func (q *queues) status() *pb.SubscriptionStatus {
 func (q *queues) firstDeadLetter() *pb.Message {
 	q.want("", q.subscribe(&pb.Subscription{Name: "d", Stream: "s.dead"}))
 	return orPanic(q.Pull(q.Context(), &pb.PullRequest{Subscription: "d", Wait: durationpb.New(time.Minute)})).Messages[0]
-}
-
-func (q *queues) await(what string, done func() bool) {
-	q.Helper()
-	for end := time.Now().Add(2 * time.Minute); !done(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(end) {
-			q.Fatalf("timed out waiting for %s", what)
-		}
-	}
 }
 
 func (q *queues) loop(key string) *probev1.Probe {
@@ -315,14 +311,14 @@ func TestQueueFeedsKinds(t *testing.T) {
 	q.publish(`{"to":"a","value":1} {"to":"a","typo":2} {"to":"b","amount":1}`)
 	q.want("", q.send(&pb.TopicMessage{Key: "{", Text: `{"to":"a","value":3}`,
 		Headers: map[string]string{"event-time": "1970-01-01T00:01:00Z"}}))
-	q.await("the events", func() bool { return slices.Equal(q.loop("a").Values, []uint64{1, 3}) })
+	testkit.Eventually(q, "the events", func() bool { return slices.Equal(q.loop("a").Values, []uint64{1, 3}) })
 	if m := q.firstDeadLetter(); !strings.Contains(m.Headers["dead-letter-reason"], "typo") || q.loop("a").Last != 60 {
 		t.Errorf("dead letter %v, state %v", m, q.loop("a"))
 	}
 
 	q.want("", q.subscribe(&pb.Subscription{Name: "cycle", Stream: "loop.out", Filter: "data.amount > 0",
 		Push: &pb.Subscription_Kind{Kind: &pb.KindSink{Kind: "loop"}}}))
-	q.await("the hop limit", func() bool {
+	testkit.Eventually(q, "the hop limit", func() bool {
 		res := orPanic(granaryv1.NewGrainServiceClient(q.conn).Get(t.Context(), &granaryv1.GetRequest{Grain: "loop/b"}))
 		return res.Seq > 64
 	})

@@ -78,6 +78,7 @@ func apiMethods() map[string]protoreflect.MethodDescriptor {
 }
 
 func TestEveryMethodPassesTheInterceptors(t *testing.T) {
+	t.Parallel()
 	deny := inspecting(func(ctx context.Context, method string, req any) error {
 		if p, ok := peer.FromContext(ctx); !ok || !strings.HasPrefix(p.Addr.String(), "127.0.0.1:") ||
 			len(metadata.ValueFromIncomingContext(ctx, "user-agent")) != 1 {
@@ -90,7 +91,7 @@ func TestEveryMethodPassesTheInterceptors(t *testing.T) {
 	check := func(protocol, path string, f failure) {
 		want := fmt.Sprintf("%s %s", path, api[path].Input().FullName())
 		if f.code != codes.PermissionDenied || f.reason != "PERMISSION_DENIED" || f.message != want {
-			t.Errorf("%s over %s: %+v; check its row in methods.go", path, protocol, f)
+			t.Errorf("%s over %s: %+v; check its row", path, protocol, f)
 		}
 	}
 	for path, m := range api {

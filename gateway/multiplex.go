@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/api"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -31,18 +32,20 @@ var multiplexed = map[v1.CallMethod]string{
 }
 
 // multiplexRequest counts the calls before it decodes them: an empty one takes two bytes on the wire.
-type multiplexRequest struct{ request[v1.MultiplexRequest] }
+type multiplexRequest struct {
+	api.Request[v1.MultiplexRequest]
+}
 
-func (r *multiplexRequest) decode(data []byte) {
+func (r *multiplexRequest) Decode(data []byte) {
 	count := 0
 	// A syntax error is reported by the decoder below.
-	_ = fields(data, func(protowire.Number, protowire.Type, []byte, uint64) error { count++; return nil })
+	_ = api.Fields(data, func(protowire.Number, protowire.Type, []byte, uint64) error { count++; return nil })
 	if count <= maxCallsPerMessage {
-		r.request.decode(data)
+		r.Request.Decode(data)
 		return
 	}
-	r.request.decode(nil)
-	r.refusal = answer.Invalid(answer.MalformedRequest, "calls", "the message has %d calls; at most %d are allowed",
+	r.Request.Decode(nil)
+	r.Refusal = answer.Invalid(answer.MalformedRequest, "calls", "the message has %d calls; at most %d are allowed",
 		count, maxCallsPerMessage)
 }
 
@@ -85,16 +88,16 @@ func (g *Gateway) multiplex(srv grpc.ServerStream) error {
 	}
 	// gRPC cancels the context when the handler returns.
 	context.AfterFunc(srv.Context(), m.cancelAll)
-	g.running.Go(func() { m.close(ignoreEOF(m.receive(first))) })
+	g.life.Go(func() { m.close(ignoreEOF(m.receive(first))) })
 	// Only returning to gRPC interrupts a blocked send.
 	done, stalled := make(chan error, 1), time.NewTimer(g.opts.Limits.SendTimeout)
 	stalled.Stop()
-	g.running.Go(func() { done <- m.send(stalled) })
+	g.life.Go(func() { done <- m.send(stalled) })
 	select {
 	case err := <-done:
 		return err
 	case <-stalled.C:
-		return g.cutSlowReader(srv.Context(), "multiplex", "events with ids")
+		return g.port.cutSlowReader(srv.Context(), "multiplex", "events with ids")
 	}
 }
 
@@ -129,10 +132,10 @@ func (m *multiplexer) read() ([]*v1.Call, error) {
 	if err := m.srv.RecvMsg(&in); err != nil {
 		return nil, err
 	}
-	if in.refusal != nil {
-		return nil, in.refusal
+	if in.Refusal != nil {
+		return nil, in.Refusal
 	}
-	return in.msg.GetCalls(), nil
+	return in.Msg.GetCalls(), nil
 }
 
 // receive starts the given calls and all that follow.
@@ -166,7 +169,7 @@ func (m *multiplexer) start(c *v1.Call) error {
 		return answer.Invalid(answer.MalformedRequest, "calls", "at most %d calls may be unanswered", len(m.calls))
 	}
 	target, known := m.targets[c.GetMethod()]
-	if !known || !m.g.budget.TryAcquire(costOfCall) {
+	if !known || !m.g.publisher.budget.TryAcquire(costOfCall) {
 		r := answer.Overloaded()
 		if !known {
 			r = answer.InvalidCode(codes.Unimplemented, answer.UnknownMethod, "method", "%v is unknown", c.GetMethod())
@@ -180,7 +183,7 @@ func (m *multiplexer) start(c *v1.Call) error {
 	run := func() {
 		result := target.endpoint.runCall(ctx, c)
 		cancel()
-		m.g.budget.Release(costOfCall)
+		m.g.publisher.budget.Release(costOfCall)
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		m.queue(result)
@@ -188,7 +191,7 @@ func (m *multiplexer) start(c *v1.Call) error {
 	select {
 	case m.idle <- run:
 	default:
-		m.g.running.Go(func() { m.work(run) })
+		m.g.life.Go(func() { m.work(run) })
 	}
 	return nil
 }
@@ -226,9 +229,9 @@ func contextOf(ctx context.Context, c *v1.Call) (context.Context, context.Cancel
 
 func (e *endpoint) runCall(ctx context.Context, c *v1.Call) *v1.CallResult {
 	result := &v1.CallResult{Id: c.GetId()}
-	res, err := e.call(ctx, func(in incoming) error {
-		in.decode(c.GetRequest())
-		if r := in.refused(); r != nil {
+	res, err := e.call(ctx, func(in api.Input) error {
+		in.Decode(c.GetRequest())
+		if r := in.Refused(); r != nil {
 			return r
 		}
 		return nil
@@ -244,7 +247,7 @@ func (e *endpoint) runCall(ctx context.Context, c *v1.Call) *v1.CallResult {
 
 // send sends results until the stream is closed and every call is answered. stalled runs during each send.
 func (m *multiplexer) send(stalled *time.Timer) error {
-	for stopping := m.g.stopping; ; {
+	for stopping := m.g.life.Stopping; ; {
 		select {
 		case <-m.wake:
 		case <-stopping:

@@ -27,6 +27,7 @@ import (
 	"github.com/granary-dev/granary/client"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway"
+	"github.com/granary-dev/granary/internal/testkit"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -99,7 +100,7 @@ func TestMultiplexedCallsAreIndependent(t *testing.T) {
 		late)
 	s.expect(map[uint64]string{7: "CANCELED"}, &v1.Call{Id: 7, Method: v1.CallMethod_CALL_METHOD_CANCEL})
 	_ = s.CloseSend()
-	eventually(t, "the ask waits", func() bool { return n.asking() == 1 })
+	testkit.Eventually(t, "the ask waits", func() bool { return n.asking() == 1 })
 	n.reply("at last")
 	if r := orPanic(s.Recv()).Results[0]; r.Id != 1 || r.Status != nil {
 		t.Errorf("the deferred ask: %v", r)
@@ -119,7 +120,7 @@ func TestMultiplexLimits(t *testing.T) {
 	} {
 		s, started := openRaw(t.Context(), t, n.conn), (len(calls)-1)%1000
 		s.expect(nil, calls...)
-		eventually(t, "the asks wait", func() bool { return n.asking() == started })
+		testkit.Eventually(t, "the asks wait", func() bool { return n.asking() == started })
 		n.reply("")
 		for answered := 0; answered < started; {
 			answered += len(orPanic(s.Recv()).Results)
@@ -139,7 +140,8 @@ func TestMultiplexCutsSlowReader(t *testing.T) {
 	for id := range uint64(100) {
 		s.expect(nil, callOf(id, askCall, askDesk("", strings.Repeat("x", 16<<10))))
 	}
-	eventually(t, "the stream is cut", func() bool { return figure(t, figures, "granary_gateway_streams_cut_total") == 1 })
+	testkit.Eventually(t, "the stream is cut",
+		func() bool { return figure(t, figures, "granary_gateway_streams_cut_total") == 1 })
 	var err error
 	for err == nil {
 		_, err = s.Recv()
@@ -159,10 +161,10 @@ func TestMultiplexBoundsIdleWorkers(t *testing.T) {
 			s.expect(nil, callOf(id, askCall, askDesk("", "defer")))
 		}
 	}
-	eventually(t, "the asks wait", func() bool { return n.asking() == streams*limit })
+	testkit.Eventually(t, "the asks wait", func() bool { return n.asking() == streams*limit })
 	n.reply("")
 	stacks := make([]byte, 4<<20)
-	eventually(t, "the surplus workers end", func() bool {
+	testkit.Eventually(t, "the surplus workers end", func() bool {
 		workers := strings.Count(string(stacks[:runtime.Stack(stacks, true)]), "(*multiplexer).work(")
 		return workers > 0 && workers <= limit
 	})
@@ -173,16 +175,16 @@ func TestMultiplexedCallsEndWithTheirStreamOrNode(t *testing.T) {
 	n := start(t, withDesks)
 	ctx, cancel := context.WithCancel(t.Context())
 	openRaw(ctx, t, n.conn).expect(nil, callOf(1, askCall, askDesk("a", "defer")))
-	eventually(t, "the ask waits", func() bool { return n.asking() == 1 })
+	testkit.Eventually(t, "the ask waits", func() bool { return n.asking() == 1 })
 	cancel()
-	eventually(t, "it is canceled", func() bool { return n.asking() == 0 })
+	testkit.Eventually(t, "it is canceled", func() bool { return n.asking() == 0 })
 
 	s := openRaw(t.Context(), t, n.conn)
 	s.expect(nil, callOf(1, askCall, askDesk("b", "defer")))
-	eventually(t, "the ask waits", func() bool { return n.asking() == 1 })
+	testkit.Eventually(t, "the ask waits", func() bool { return n.asking() == 1 })
 	n.set(func(m *memory) { m.hold = true })
 	s.expect(nil, callOf(2, publishCall, batchOf(charged("box/1", "", 1))))
-	eventually(t, "the event is held", func() bool { return n.waiting() == 1 })
+	testkit.Eventually(t, "the event is held", func() bool { return n.waiting() == 1 })
 	go n.halt(t, time.Minute)
 	s.expect(map[uint64]string{1: "NODE_STOPPING"})
 	n.release()
@@ -226,7 +228,7 @@ func (l *callLog) install(o *gateway.Options) {
 // warmUp calls until the client uses a stream.
 func (l *callLog) warmUp(t *testing.T, events v1.EventServiceClient) {
 	t.Helper()
-	eventually(t, "a call is multiplexed", func() bool {
+	testkit.Eventually(t, "a call is multiplexed", func() bool {
 		_, _ = events.Publish(t.Context(), batchOf())
 		return l.multiplexed.Load()
 	})
@@ -273,20 +275,20 @@ func TestClientMultiplexes(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		failed := make(chan error)
 		go func() { _, err := events.Ask(ctx, askDesk("", "defer")); failed <- err }()
-		eventually(t, "the ask waits", func() bool { return n.asking() == 1 })
+		testkit.Eventually(t, "the ask waits", func() bool { return n.asking() == 1 })
 		orPanic(events.Ask(t.Context(), askDesk("", "meanwhile")))
 		cancel()
 		if err := <-failed; status.Code(err) != codes.Canceled {
 			t.Error(err)
 		}
 		orPanic(events.Ask(t.Context(), askDesk("", "afterwards")))
-		eventually(t, "it is canceled", func() bool { return n.asking() == 0 })
+		testkit.Eventually(t, "it is canceled", func() bool { return n.asking() == 0 })
 	})
 	t.Run("deadline and trace context", func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
 		ctx = metadata.AppendToOutgoingContext(ctx, "traceparent", "p", "tracestate", "s")
-		eventually(t, "a call is multiplexed", func() bool {
+		testkit.Eventually(t, "a call is multiplexed", func() bool {
 			orPanic(events.Ask(ctx, askDesk("", "traced")))
 			return log.multiplexed.Load()
 		})
@@ -333,7 +335,7 @@ func TestClientMultiplexes(t *testing.T) {
 		n.set(func(m *memory) { m.hold = true })
 		failed := make(chan error)
 		go func() { _, err := events.Publish(t.Context(), batchOf(charged("box/1", "", 1))); failed <- err }()
-		eventually(t, "the event is held", func() bool { return n.waiting() == 1 })
+		testkit.Eventually(t, "the event is held", func() bool { return n.waiting() == 1 })
 		n.halt(t, 0)
 		if err := <-failed; status.Code(err) != codes.Unavailable {
 			t.Error(err)
@@ -372,7 +374,7 @@ func TestMultiplexingClientFollowsItsTokenFile(t *testing.T) {
 	events := dialEvents(t, s.serve(log.install).addr, orPanic(credentials.DialOptions())...)
 	log.warmUp(t, events)
 	use("publish:probe")
-	eventually(t, "the stream has the new token", func() bool {
+	testkit.Eventually(t, "the stream has the new token", func() bool {
 		_, err := events.Publish(t.Context(), batchOf(appends(1)...))
 		return err == nil && log.multiplexed.Load()
 	})

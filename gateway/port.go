@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"context"
 	"crypto/tls"
 	"errors"
 	"log/slog"
@@ -11,6 +12,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/peer"
+
+	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/base/fdlimit"
 )
 
@@ -268,3 +273,16 @@ func (d *door) Close() error {
 
 // Addr is of net.Listener.
 func (d *door) Addr() net.Addr { return d.addr }
+
+// cutSlowReader records that a stream's client has stopped reading, and returns the stream's status.
+func (p *port) cutSlowReader(ctx context.Context, stream, items string) error {
+	p.metrics.cutStreams.Inc()
+	if client, ok := peer.FromContext(ctx); ok {
+		p.blame(client.Addr.String())
+	}
+	timeout := p.limits.SendTimeout
+	p.log.Warn("closed a "+stream+" stream: the client is not reading responses", "for", timeout)
+	return &answer.Refusal{Code: codes.ResourceExhausted, Reason: answer.SlowReader, RetryAfter: time.Second,
+		Message: "the client did not read this stream's responses for " + timeout.String() +
+			"; reconnect, resend unacknowledged " + items + ", and read responses as they arrive"}
+}

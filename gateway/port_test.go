@@ -19,6 +19,7 @@ import (
 	reflectionpb "google.golang.org/grpc/reflection/grpc_reflection_v1"
 
 	"github.com/granary-dev/granary/gateway"
+	"github.com/granary-dev/granary/internal/testkit"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -67,10 +68,12 @@ func TestHalfOpenConnectionsAreCut(t *testing.T) {
 			cutWithin(t, c, 5*time.Second)
 		})
 	}
-	eventually(t, "all are forgotten", func() bool { return figure(t, figures, "granary_gateway_connections") == 0 })
+	testkit.Eventually(t, "all are forgotten",
+		func() bool { return figure(t, figures, "granary_gateway_connections") == 0 })
 }
 
 func TestConnectionsBeyondTheLimitAreRefused(t *testing.T) {
+	t.Parallel()
 	figures := prometheus.NewRegistry()
 	n := start(t, func(o *gateway.Options) { o.Limits.Connections, o.Metrics = 10, figures })
 	var open []net.Conn
@@ -87,11 +90,13 @@ func TestConnectionsBeyondTheLimitAreRefused(t *testing.T) {
 		t.Errorf("%v refused", got)
 	}
 	_ = open[3].Close()
-	eventually(t, "there is room again", func() bool { return figure(t, figures, "granary_gateway_connections") == 9 })
+	testkit.Eventually(t, "there is room again",
+		func() bool { return figure(t, figures, "granary_gateway_connections") == 9 })
 	n.publish(t, charged("box/1", "", 1))
 }
 
 func TestWeb(t *testing.T) {
+	t.Parallel()
 	figures := prometheus.NewRegistry()
 	var notReady error
 	n := start(t, func(o *gateway.Options) {
@@ -121,7 +126,7 @@ func TestWeb(t *testing.T) {
 	if code, body := get("/readyz"); code != 503 || !strings.Contains(body, "3 of 8") {
 		t.Errorf("%d %q", code, body)
 	}
-	eventually(t, "the figures are right", func() bool {
+	testkit.Eventually(t, "the figures are right", func() bool {
 		_, body := get("/metrics")
 		for _, line := range []string{
 			`granary_gateway_calls_total{code="OK",method="Publish"} 1`,
@@ -142,6 +147,7 @@ func TestWeb(t *testing.T) {
 }
 
 func TestHealthAndReflection(t *testing.T) {
+	t.Parallel()
 	n := start(t)
 	health := healthpb.NewHealthClient(n.conn)
 	for _, service := range []string{"", "granary.v1.EventService", "granary.v1.GrainService", "granary.v1.KindService", "granary.v1.DeadLetterService"} {
@@ -196,7 +202,7 @@ func TestUnknownMethodsOfGRPC(t *testing.T) {
 
 func TestServeTwice(t *testing.T) {
 	n := start(t)
-	eventually(t, "it serves", func() bool { return n.post(t, publishPath, `{}`, nil).reason == "EMPTY_BATCH" })
+	testkit.Eventually(t, "it serves", func() bool { return n.post(t, publishPath, `{}`, nil).reason == "EMPTY_BATCH" })
 	if err := n.gateway.Serve(nil); err == nil {
 		t.Error("Serve can be called twice")
 	}

@@ -24,6 +24,7 @@ import (
 	"github.com/granary-dev/granary/gateway"
 	"github.com/granary-dev/granary/internal/base/certs"
 	"github.com/granary-dev/granary/internal/nodetls"
+	"github.com/granary-dev/granary/internal/testkit"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -86,6 +87,7 @@ func (n *tlsNode) caller(conn *grpc.ClientConn) (string, error) {
 }
 
 func TestTLSCredentials(t *testing.T) {
+	t.Parallel()
 	n := startTLSNode(t, func(o *gateway.Options) { o.AllowPlaintext = true })
 	for want, conn := range map[string]*grpc.ClientConn{
 		"admin":    n.connect("wrong.test:1,node.test:1", client.Credentials{CertsDir: n.dir}),
@@ -100,6 +102,7 @@ func TestTLSCredentials(t *testing.T) {
 }
 
 func TestTLSMisconfigurationIsFinal(t *testing.T) {
+	t.Parallel()
 	n, plain := startTLSNode(t), startTLSNode(t, func(o *gateway.Options) { o.TLS = nil })
 	for want, conn := range map[string]*grpc.ClientConn{
 		"requires TLS":      n.connect(n.addr, client.Credentials{}),
@@ -126,6 +129,7 @@ func TestTLSMisconfigurationIsFinal(t *testing.T) {
 }
 
 func TestTLSServesJSON(t *testing.T) {
+	t.Parallel()
 	n := startTLSNode(t)
 	roots, err := certs.Read(n.dir + "/ca.crt")
 	n.check(err)
@@ -164,9 +168,8 @@ func TestTLSIdleConnectionServesGRPC(t *testing.T) {
 	t.Parallel()
 	n := startTLSNode(t, func(o *gateway.Options) { o.Limits.SniffTimeout = 200 * time.Millisecond })
 	conn := n.connect(n.addr, client.Credentials{CertsDir: n.dir})
-	for conn.Connect(); conn.GetState() != connectivity.Ready; {
-		time.Sleep(time.Millisecond)
-	}
+	conn.Connect()
+	testkit.Eventually(t, "the connection is ready", func() bool { return conn.GetState() == connectivity.Ready })
 	time.Sleep(400 * time.Millisecond)
 	state := conn.GetState()
 	if _, err := n.caller(conn); err != nil || state != connectivity.Ready {
@@ -192,10 +195,10 @@ func TestTLSClientFilesRotate(t *testing.T) {
 		t.Fatalf("got %q, %v", got, err)
 	}
 	issue("new", time.Hour)
-	for i := 0; got != "newBearer new"; i++ {
-		time.Sleep(100 * time.Millisecond)
-		if got, err = n.caller(conn); err != nil && status.Code(err) != codes.Unavailable || i > 200 {
+	testkit.Eventually(t, "the new files are used", func() bool {
+		if got, err = n.caller(conn); err != nil && status.Code(err) != codes.Unavailable {
 			t.Fatalf("got %q, %v", got, err)
 		}
-	}
+		return got == "newBearer new"
+	})
 }

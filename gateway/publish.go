@@ -3,15 +3,69 @@ package gateway
 import (
 	"context"
 	"fmt"
+	"log/slog"
+	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
+	"golang.org/x/sync/semaphore"
 	spb "google.golang.org/genproto/googleapis/rpc/status"
+	"google.golang.org/protobuf/encoding/protowire"
 
+	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/intake"
+	"github.com/granary-dev/granary/internal/api"
+	"github.com/granary-dev/granary/internal/broker"
+	"github.com/granary-dev/granary/internal/cluster/flow"
+	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
+
+// publisher takes the events and messages of clients to their shards, within the in-flight budget and flow control.
+type publisher struct {
+	limits  Limits
+	now     func() time.Time
+	log     *slog.Logger
+	metrics *metrics
+	life    *api.Lifecycle
+	port    *port
+	budget  *semaphore.Weighted
+
+	// Attach sets these.
+	guard  *api.Guard
+	router routing.Router
+	intake *intake.Intake
+	broker *broker.Broker
+	flow   *flow.Controller // may be nil
+
+	mu      sync.Mutex
+	streams map[*stream]struct{}
+}
+
+// Methods implements [api.Service].
+func (pub *publisher) Methods() []api.Method {
+	return []api.Method{
+		api.CustomUnary[granaryv1.PublishRequest](granaryv1.EventService_Publish_FullMethodName, "Publish", pub.publish).
+			Needs(publishEvents).HoldsShutdown(),
+		api.CustomUnary[granaryv1.AskRequest](granaryv1.EventService_Ask_FullMethodName, "Ask", pub.askFor).
+			Needs(publishEvents).HoldsShutdown().LatencySensitive(),
+		api.BidiStream[granaryv1.PublishStreamRequest, streamRequest](
+			granaryv1.EventService_PublishStream_FullMethodName, "PublishStream", pub.publishStream).
+			Needs(streamEvents).HoldsShutdown().OverHTTP1("send batches to " + granaryv1.EventService_Publish_FullMethodName),
+		api.CustomUnary[pb.PublishRequest]("/granary.messaging.v1.TopicService/Publish", "PublishMessages",
+			pub.publishMessages).Needs(publishTopic).HoldsShutdown(),
+	}
+}
+
+// take is the only way for a client's events into a group.
+func (pub *publisher) take(ctx context.Context, req *intake.Request, group *intake.Group) *answer.Refusal {
+	if r := pub.intake.Take(req, pub.now(), group); r != nil {
+		return r
+	}
+	return pub.guard.AuthorizeEvents(ctx, group)
+}
 
 // call waits for the parts of one Publish.
 type call struct {
@@ -33,37 +87,36 @@ func (c *call) leave(n int) {
 }
 
 // publish is EventService.Publish.
-func (g *Gateway) publish(ctx context.Context, in *publishRequest) (*granaryv1.PublishResponse, error) {
-	if !g.gate.enter() {
-		return nil, answer.Stopping()
+func (pub *publisher) publish(ctx context.Context, in *publishRequest) (*granaryv1.PublishResponse, error) {
+	if in.mayBeEmpty && len(in.Events) == 0 {
+		return &granaryv1.PublishResponse{}, nil
 	}
-	defer g.gate.leave()
-	g.metrics.events.Add(float64(len(in.Events)))
+	pub.metrics.events.Add(float64(len(in.Events)))
 	cost := int64(in.Bytes + costOfEvent*len(in.Events))
-	if !g.budget.TryAcquire(cost) {
+	if !pub.budget.TryAcquire(cost) {
 		return nil, answer.Overloaded()
 	}
-	defer g.budget.Release(cost)
-	g.charge(ctx, len(in.Events)-1) // the call itself counted as one
+	defer pub.budget.Release(cost)
+	pub.charge(ctx, len(in.Events)-1) // the call itself counted as one
 
 	group := intake.NewGroup()
-	if r := g.take(ctx, &in.Request, group); r != nil {
+	if r := pub.take(ctx, &in.Request, group); r != nil {
 		group.Release()
 		return nil, r
 	}
 	if len(group.Refused) > 0 {
 		r := malformedEvents(group.Refused)
-		g.metrics.exceptions.Add(float64(len(group.Refused)))
+		pub.metrics.exceptions.Add(float64(len(group.Refused)))
 		group.Release()
 		return nil, r
 	}
 
-	ticket, r := g.admitCall(ctx, sourceOf(ctx, group), len(in.Events), cost)
+	ticket, r := pub.admitCall(ctx, sourceOf(ctx, group), len(in.Events), cost)
 	if r != nil {
 		group.Release()
 		return nil, r
 	}
-	defer g.finish(ticket)
+	defer pub.finish(ticket)
 
 	c := calls.Get().(*call)
 	c.pending.Store(int32(len(group.Parts)) + 1) // one more, so that it does not end while parts are handed out
@@ -71,7 +124,7 @@ func (g *Gateway) publish(ctx context.Context, in *publishRequest) (*granaryv1.P
 	parts := group.Parts
 	var refused []*answer.Refusal // by part
 	for i, p := range parts {
-		if err := g.router.Publish(ctx, p.Shard, &p.Batch, false); err != nil {
+		if err := pub.router.Publish(ctx, p.Shard, &p.Batch, false); err != nil {
 			if refused == nil {
 				refused = make([]*answer.Refusal, len(parts))
 			}
@@ -87,7 +140,7 @@ func (g *Gateway) publish(ctx context.Context, in *publishRequest) (*granaryv1.P
 		return nil, answer.Routing(context.Cause(ctx))
 	}
 	calls.Put(c)
-	out, err := g.results(group, refused)
+	out, err := pub.results(group, refused)
 	group.Release()
 	return out, err
 }
@@ -105,7 +158,7 @@ func malformedEvents(refused []intake.Refused) *answer.Refusal {
 }
 
 // results turns the outcomes of the parts into results, in the order of the events.
-func (g *Gateway) results(group *intake.Group, refused []*answer.Refusal) (*granaryv1.PublishResponse, error) {
+func (pub *publisher) results(group *intake.Group, refused []*answer.Refusal) (*granaryv1.PublishResponse, error) {
 	out := &granaryv1.PublishResponse{Results: make([]*granaryv1.Result, group.Len())}
 	var first *answer.Refusal
 	taken, exceptions := 0, 0
@@ -132,7 +185,7 @@ func (g *Gateway) results(group *intake.Group, refused []*answer.Refusal) (*gran
 			out.Results[at] = result
 		}
 	}
-	g.metrics.exceptions.Add(float64(exceptions))
+	pub.metrics.exceptions.Add(float64(exceptions))
 	if taken == 0 {
 		return nil, first
 	}
@@ -144,4 +197,48 @@ func refuseAll(out *granaryv1.PublishResponse, p *intake.Part, status *spb.Statu
 	for j, at := range p.Index {
 		out.Results[at] = &granaryv1.Result{Status: status, Deduplicated: p.Batch.Events[j].ID != ""}
 	}
+}
+
+// messagesRequest is a granary.messaging.v1.PublishRequest.
+type messagesRequest struct{ api.Request[pb.PublishRequest] }
+
+// Decode counts first, because an empty message takes two bytes on the wire and a hundred times as many in memory.
+func (r *messagesRequest) Decode(data []byte) {
+	r.Request.Decode(nil)
+	if count := countMessages(data); count > broker.MaxBatch {
+		r.Refusal = broker.TooManyMessages(count, broker.MaxBatch)
+	} else if err := r.Msg.UnmarshalVTUnsafe(data); err != nil {
+		r.Refusal = api.Malformed(err)
+	}
+}
+
+func countMessages(data []byte) (count int) {
+	err := api.Fields(data, func(number protowire.Number, _ protowire.Type, _ []byte, _ uint64) error {
+		if number == 2 {
+			count++
+		}
+		return nil
+	})
+	if err != nil {
+		return len(data) / 2 // the generated decoder may get further
+	}
+	return count
+}
+
+// publishMessages is TopicService.Publish.
+func (pub *publisher) publishMessages(ctx context.Context, in *messagesRequest) (*pb.PublishResponse, error) {
+	n := len(in.Msg.Messages)
+	cost := int64(in.Msg.SizeVT() + costOfEvent*min(n, broker.MaxBatch))
+	if !pub.budget.TryAcquire(cost) {
+		return nil, answer.Overloaded()
+	}
+	defer pub.budget.Release(cost)
+	pub.metrics.events.Add(float64(n))
+	pub.charge(ctx, max(0, n-1)) // the call itself counted as one
+	ticket, r := pub.admitCall(ctx, strings.Clone(in.Msg.Topic), n, cost)
+	if r != nil {
+		return nil, r
+	}
+	defer pub.finish(ticket)
+	return pub.broker.Publish(ctx, in.Msg)
 }

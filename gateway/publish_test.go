@@ -13,6 +13,7 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway"
+	"github.com/granary-dev/granary/internal/testkit"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -90,6 +91,7 @@ func TestPublishByJSON(t *testing.T) {
 }
 
 func TestShardsThatDoNotTakeEvents(t *testing.T) {
+	t.Parallel()
 	n := start(t)
 	var all []*granaryv1.Event
 	for i := range 64 {
@@ -168,7 +170,7 @@ func TestPublishCanceled(t *testing.T) {
 		_, err := n.events.Publish(ctx, &granaryv1.PublishRequest{Events: []*granaryv1.Event{charged("box/1", "a", 1), charged("box/2", "b", 1)}})
 		failed <- err
 	}()
-	eventually(t, "both shards have their part", func() bool { return n.waiting() == 2 })
+	testkit.Eventually(t, "both shards have their part", func() bool { return n.waiting() == 2 })
 	cancel()
 	if err := <-failed; status.Code(err) != codes.Canceled {
 		t.Errorf("%v", err)
@@ -194,6 +196,7 @@ func TestPublishDeadline(t *testing.T) {
 }
 
 func TestInFlightIsBounded(t *testing.T) {
+	t.Parallel()
 	n := start(t, func(o *gateway.Options) { o.Limits.InFlight = 16 << 20 })
 	n.set(func(m *memory) { m.hold = true })
 	large := event("box/1", "Charged", "", &accountv1.Charged{TransactionId: string(make([]byte, 4<<20-100))})
@@ -204,7 +207,7 @@ func TestInFlightIsBounded(t *testing.T) {
 			done <- err
 		}()
 	}
-	eventually(t, "three are in flight", func() bool { return n.waiting() == 3 })
+	testkit.Eventually(t, "three are in flight", func() bool { return n.waiting() == 3 })
 	for range 2 {
 		_, err := n.events.Publish(t.Context(), &granaryv1.PublishRequest{Events: []*granaryv1.Event{large}})
 		if f := grpcFailure(err); f.reason != "GATEWAY_OVERLOADED" || f.code != codes.ResourceExhausted || f.retry == 0 {
@@ -234,14 +237,4 @@ func TestTimes(t *testing.T) {
 			}
 		}
 	})
-}
-
-// eventually waits for what another goroutine is about to do.
-func eventually(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !ok(); time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("it never came about that %s", what)
-		}
-	}
 }

@@ -47,11 +47,11 @@ func previousAttempts(ctx context.Context) (attempts int) {
 // refuseRetry rejects automatic retries of a method that would take effect twice. Deployed clients have
 // retry policies that cover whole services.
 func (e *endpoint) refuseRetry(ctx context.Context) error {
-	if !e.noRetries || previousAttempts(ctx) == 0 {
+	if !e.NoRetries || previousAttempts(ctx) == 0 {
 		return nil
 	}
 	return &answer.Refusal{Code: codes.FailedPrecondition, Reason: answer.NotIdempotent,
-		Message: e.name + " must not be retried automatically: check whether the first attempt took effect, " +
+		Message: e.Name + " must not be retried automatically: check whether the first attempt took effect, " +
 			"and remove the method from the client's retry policy"}
 }
 

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
+	"github.com/granary-dev/granary/internal/testkit"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -90,6 +91,7 @@ func TestQuery(t *testing.T) {
 
 // TestBadQueries: what is wrong with a question, or goes wrong with it.
 func TestBadQueries(t *testing.T) {
+	t.Parallel()
 	n := start(t, withDesks)
 	n.publish(t, question("a", "a"))
 	with := func(typ string, m proto.Message) *granaryv1.QueryRequest {
@@ -177,7 +179,7 @@ func TestQueriesThatDoNotEnd(t *testing.T) {
 			done <- grpcFailure(err)
 		}()
 	}
-	eventually(t, "all hang", func() bool { return hanging.Load()-began == most-1 })
+	testkit.Eventually(t, "all hang", func() bool { return hanging.Load()-began == most-1 })
 	cancel()
 	for range most - 1 {
 		if f := <-done; f.code != codes.Canceled {
@@ -203,7 +205,7 @@ func TestQueriesThatDoNotEnd(t *testing.T) {
 	for range most {
 		asItGoes <- struct{}{}
 	}
-	eventually(t, "a query is answered", func() bool {
+	testkit.Eventually(t, "a query is answered", func() bool {
 		_, err := n.grains.Query(t.Context(), query(""))
 		return err == nil
 	})

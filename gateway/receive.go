@@ -15,6 +15,7 @@ import (
 
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/intake"
+	"github.com/granary-dev/granary/internal/api"
 )
 
 // wire is what grpc-go's stream of bytes offers to itself. Its own way of receiving answers a message beyond the limit
@@ -35,7 +36,7 @@ func wireOf(ctx context.Context) wire {
 
 // receive reads the next message. It fails with io.EOF at the end of the messages, and with a refusal where the message is
 // at fault. The size limit applies before and after decompression.
-func receive(w wire, in incoming) error {
+func receive(w wire, in api.Input) error {
 	var header [5]byte
 	if err := w.ReadMessageHeader(header[:]); err != nil {
 		return broken(err)
@@ -67,25 +68,25 @@ func receive(w wire, in incoming) error {
 			return unreadable("request", err)
 		}
 	}
-	in.decode(message)
+	in.Decode(message)
 	return nil
 }
 
 // receiveRequest reads the only request of a call. fallback is grpc-go's way to receive it.
-func receiveRequest(ctx context.Context, in incoming, fallback func(any) error) (err error) {
+func receiveRequest(ctx context.Context, in api.Input, fallback func(any) error) (err error) {
 	if w := wireOf(ctx); w != nil {
 		err = receiveOne(w, in)
 	} else {
 		err = fallback(in)
 	}
-	if err == nil && in.refused() != nil {
-		return in.refused()
+	if err == nil && in.Refused() != nil {
+		return in.Refused()
 	}
 	return err
 }
 
 // receiveOne reads the message of a unary call, and that there is no other.
-func receiveOne(w wire, in incoming) error {
+func receiveOne(w wire, in api.Input) error {
 	if err := receive(w, in); err != nil {
 		if errors.Is(err, io.EOF) {
 			return answer.Invalid(answer.MalformedRequest, "request", "the call has no request message")

@@ -182,6 +182,7 @@ var badEvents = []struct {
 }
 
 func TestBadEvents(t *testing.T) {
+	t.Parallel()
 	n := start(t)
 	check := func(t *testing.T, got failure, code codes.Code, reason string, fields []string) {
 		t.Helper()
@@ -226,6 +227,7 @@ func TestBadEvents(t *testing.T) {
 
 // TestLimitsAreInclusive: what is just within the limits is taken.
 func TestLimitsAreInclusive(t *testing.T) {
+	t.Parallel()
 	n := start(t)
 	full := charged("box/"+strings.Repeat("k", 512), strings.Repeat("i", 256), 1)
 	full.Source, full.Time = strings.Repeat("s", 256), timestamppb.New(now.Add(5*time.Minute))
@@ -267,6 +269,7 @@ func TestLimitsAreInclusive(t *testing.T) {
 
 // TestWireBombs: requests that would blow the stack or the memory of a decoder without bounds.
 func TestWireBombs(t *testing.T) {
+	t.Parallel()
 	n := start(t)
 	eventWith := func(field protowire.Number, content []byte) []byte {
 		e := protowire.AppendString(protowire.AppendTag(nil, 2, protowire.BytesType), "box/1")
@@ -308,6 +311,7 @@ func TestWireBombs(t *testing.T) {
 // TestOverlongMessage: however long a message is, by call or by stream, the client is told that it is too long, how long it
 // may be, and nothing else. What came before it on a stream is answered.
 func TestOverlongMessage(t *testing.T) {
+	t.Parallel()
 	n := start(t)
 	check := func(how string, size int, f failure) {
 		t.Helper()
@@ -365,6 +369,7 @@ func TestOverlongMessage(t *testing.T) {
 
 // TestBadBodies: what can be wrong with a request of HTTP/1.1 before it is one.
 func TestBadBodies(t *testing.T) {
+	t.Parallel()
 	n := start(t)
 	for _, c := range []struct {
 		name, path, contentType, body string

@@ -50,6 +50,7 @@ func (n *node) reminderPages(t *testing.T, req *granaryv1.ListRemindersRequest) 
 }
 
 func TestListReminders(t *testing.T) {
+	t.Parallel()
 	n := start(t)
 	event := charged("box/x", "", 5)
 	var want []string

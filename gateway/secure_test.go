@@ -15,7 +15,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/metadata"
@@ -35,6 +34,7 @@ import (
 	"github.com/granary-dev/granary/internal/kinds/queue"
 	"github.com/granary-dev/granary/internal/nodetls"
 	"github.com/granary-dev/granary/internal/storage/retention"
+	"github.com/granary-dev/granary/internal/testkit/testnode"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -88,14 +88,10 @@ func startSecured(t *testing.T, extra ...*grains.Definition) *secured {
 		append(catalog.Definitions(), importlog.Kind.MustDefine(), auth.Kind.MustDefine(),
 			retention.Kind.MustDefine())...))
 	s.catalog = orPanic(grains.NewCatalog(slices.Concat(queue.Kinds(), s.catalog.Kinds(), extra)...))
-	shards := orPanic(clusternode.Start(t.Context(), clusternode.Options{
-		DataDir: "data", FS: vfs.NewMem(), Catalog: s.catalog, Shards: 2, Logger: slog.New(slog.DiscardHandler),
-	}))
-	t.Cleanup(func() { _ = shards.Close() })
 	if err := certs.Init(s.dir, []string{"127.0.0.1"}, 100*time.Hour); err != nil {
 		t.Fatal(err)
 	}
-	s.Router = shards
+	s.Router = testnode.Start(t, clusternode.Options{Catalog: s.catalog, Logger: slog.New(slog.DiscardHandler)})
 	s.admin = s.serve().withCertificate(s.dir)
 	return s
 }

@@ -78,16 +78,13 @@ func tailRequest(r *http.Request) (*v1.SubscribeRequest, error) {
 func (e *endpoint) interceptTail(s grpc.ServerStream, interceptors []grpc.StreamServerInterceptor) error {
 	if len(interceptors) > 0 {
 		next := func(_ any, s grpc.ServerStream) error { return e.interceptTail(s, interceptors[1:]) }
-		return interceptors[0](e.g, s, &grpc.StreamServerInfo{FullMethod: e.path, IsServerStream: true}, next)
+		return interceptors[0](e.g, s, &grpc.StreamServerInfo{FullMethod: e.Path, IsServerStream: true}, next)
 	}
-	in := &request[v1.SubscribeRequest]{msg: &v1.SubscribeRequest{}}
-	if err := s.RecvMsg(in.msg); err != nil {
+	req := e.NewMessage()
+	if err := s.RecvMsg(req); err != nil {
 		return err
 	}
-	if err := e.authorize(s.Context(), in); err != nil {
-		return err
-	}
-	return e.g.subscribe(in.msg, s)
+	return e.respondTo(e.inputOf(req), s)
 }
 
 // watchTail sends keep-alives until the stream ends or its credential is no longer valid.
@@ -105,9 +102,7 @@ func (g *Gateway) watchTail(s *eventStream) (err error) {
 				err = s.write([]byte(":\n\n"))
 			}
 		case <-recheck:
-			if cause := g.guard.Check(callerOf(s.ctx).Principal, readSource.fallback); cause != nil {
-				err = g.guard.deny(callerOf(s.ctx), badCredential(cause))
-			}
+			err = g.guard.Recheck(s.ctx, readSource.Fallback)
 		}
 	}
 	return err
@@ -130,7 +125,7 @@ func (*eventStream) SendHeader(metadata.MD) error { return nil }
 func (*eventStream) SetTrailer(metadata.MD)       {}
 
 func (s *eventStream) RecvMsg(m any) error {
-	proto.Merge(asMessage(m), s.req)
+	proto.Merge(m.(proto.Message), s.req)
 	return nil
 }
 

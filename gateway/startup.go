@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -10,9 +11,11 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/intake"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/api"
+	"github.com/granary-dev/granary/internal/base/problem"
+	"github.com/granary-dev/granary/internal/broker"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/query/scan"
-	"github.com/granary-dev/granary/internal/storage/retention"
 )
 
 // retryStarting is the retry delay that a starting node suggests.
@@ -22,7 +25,7 @@ const retryStarting = 100 * time.Millisecond
 // from [Gateway.Attach] instead of the options. Until then API calls fail with UNAVAILABLE and the reason that
 // Options.Ready gives; for the time hold they first wait for Attach, so that a quick restart fails no call.
 func NewStarting(opts Options, hold time.Duration) *Gateway {
-	opts.Cluster = struct{ Cluster }{} // registers ClusterService; awaitNode keeps calls away until Attach replaces it
+	opts.Cluster = struct{ Cluster }{} // registers ClusterService; awaitNode keeps calls away until Attach
 	g := newGateway(opts)
 	g.holdUntil = time.Now().Add(hold)
 	return g
@@ -30,21 +33,26 @@ func NewStarting(opts Options, hold time.Duration) *Gateway {
 
 // Attach opens the API of a gateway from [NewStarting], also on existing connections. It must be called at most once.
 func (g *Gateway) Attach(all *grains.Catalog, router routing.Router, cluster Cluster) {
-	catalog := publicCatalog(all)
-	g.opts.Catalog, g.opts.Router, g.opts.Cluster = catalog, router, cluster
-	g.router, g.intake = router, intake.New(catalog, router.Table)
-	g.shards = shardcall.Caller{Router: router}
-	g.kinds, g.outputs = describeKinds(catalog), listStreams(catalog)
-	g.scanner = &scan.Cluster{Catalog: all, Router: router, Now: g.opts.Now}
-	g.policies = g.hiddenGrain(all, retention.Kind.Name, retention.RegistryKey)
-	if g.guard != nil {
-		g.watchRegistry(all)
-	}
+	b := &g.wiring.backend
+	*b = backend{all: all, catalog: publicCatalog(all), shards: shardcall.Caller{Router: router}, cluster: cluster,
+		broker: broker.New(all, router, shardcall.SystemClock{})}
+	b.intake = intake.New(b.catalog, router.Table)
+	b.scanner = &scan.Cluster{Catalog: all, Router: router, Now: g.opts.Now, ExpiredBefore: b.broker.ExpiredBefore}
+	pub := g.publisher
+	pub.guard, pub.router, pub.intake, pub.broker = g.guard, router, b.intake, b.broker
+	b.ask, b.broker.Admit, b.broker.Now = pub.askHidden(all), pub.admitSource, g.opts.Now
 	if source, ok := cluster.(flowSource); ok {
-		g.flow = source.Flow()
+		pub.flow = source.Flow()
 	}
-	g.startSQL()
-	g.startBroker(all)
+	if source, ok := cluster.(interface{ Problems() *problem.Board }); ok {
+		b.broker.Problems = source.Problems()
+	}
+	if g.guard != nil {
+		g.guard.Catalog = b.catalog
+	}
+	for _, start := range g.wiring.starts {
+		start()
+	}
 	close(g.attached)
 }
 
@@ -68,7 +76,7 @@ func (g *Gateway) awaitNode(ctx context.Context) error {
 	select {
 	case <-g.attached:
 		return nil
-	case <-g.stopping:
+	case <-g.life.Stopping:
 		return answer.Stopping()
 	case <-ctx.Done():
 		return answer.Routing(ctx.Err())
@@ -85,4 +93,16 @@ func (g *Gateway) starting() *answer.Refusal {
 	return &answer.Refusal{
 		Code: codes.Unavailable, Reason: answer.NodeStarting, Message: message, RetryAfter: retryStarting,
 	}
+}
+
+// publicCatalog omits the hidden kinds, so that no handler can expose them, with or without TLS.
+func publicCatalog(all *grains.Catalog) *grains.Catalog {
+	kinds := slices.DeleteFunc(slices.Clone(all.Kinds()), func(k *grains.Definition) bool {
+		return api.HiddenKind(k.Name)
+	})
+	public, _ := grains.NewCatalog(kinds...) // part of a valid catalog
+	return public.WithActive(func(name string) uint32 {
+		kind, _ := all.Kind(name)
+		return all.ActiveVersion(kind)
+	})
 }

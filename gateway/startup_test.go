@@ -39,6 +39,7 @@ func startDetached(t *testing.T, hold time.Duration, ready func() error) *node {
 }
 
 func TestProbesFollowReadiness(t *testing.T) {
+	t.Parallel()
 	var ready atomic.Bool
 	n := startDetached(t, 0, func() error {
 		if ready.Load() {
@@ -76,6 +77,7 @@ func TestProbesFollowReadiness(t *testing.T) {
 }
 
 func TestEveryMethodIsUnavailableWhileStarting(t *testing.T) {
+	t.Parallel()
 	n := startDetached(t, 0, nil)
 	check := func(name string, f failure) {
 		t.Helper()
@@ -110,6 +112,7 @@ func TestEveryMethodIsUnavailableWhileStarting(t *testing.T) {
 }
 
 func TestHoldEndsBeforeTheDeadline(t *testing.T) {
+	t.Parallel()
 	n := startDetached(t, time.Hour, nil)
 	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Second)
 	defer cancel()
@@ -119,6 +122,7 @@ func TestHoldEndsBeforeTheDeadline(t *testing.T) {
 }
 
 func TestCallsWaitForAQuickStart(t *testing.T) {
+	t.Parallel()
 	for want, end := range map[codes.Code]func(*node){
 		codes.OK:          func(n *node) { n.gateway.Attach(testCatalog(), n.memory, town{}) },
 		codes.Unavailable: func(n *node) { n.halt(t, 5*time.Second) },

@@ -11,7 +11,6 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/peer"
 
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/intake"
@@ -26,7 +25,7 @@ import (
 // from. The sender steps the machine with what the shards are done with and sends the responses. The handler's own
 // goroutine waits for the end, and cuts the stream when the sender does not get on.
 type stream struct {
-	g      *Gateway
+	pub    *publisher
 	srv    grpc.ServerStream
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -51,58 +50,64 @@ type stream struct {
 }
 
 // publishStream is EventService.PublishStream.
-func (g *Gateway) publishStream(srv grpc.ServerStream) error {
-	if !g.gate.enter() {
-		return answer.Stopping()
-	}
-	defer g.gate.leave()
-	l := g.opts.Limits
+func (pub *publisher) publishStream(srv grpc.ServerStream) error {
+	l := pub.limits
 	s := &stream{
-		g: g, srv: srv, wake: make(chan struct{}, 1), room: make(chan struct{}, 1), ended: make(chan struct{}),
+		pub: pub, srv: srv, wake: make(chan struct{}, 1), room: make(chan struct{}, 1), ended: make(chan struct{}),
 	}
 	s.ctx, s.cancel = context.WithCancel(srv.Context())
 	defer s.cancel()
 	s.machine = session.New(session.Config{Window: l.Window, MaxCost: l.StreamInFlight, Done: s.partDone,
-		Namespace: g.producerNamespace(s.ctx)})
-	g.metrics.streamOpened()
-	defer g.metrics.streamClosed()
-	g.enlist(s)
-	defer g.dismiss(s)
+		Namespace: pub.producerNamespace(s.ctx)})
+	pub.metrics.streamOpened()
+	defer pub.metrics.streamClosed()
+	pub.enlist(s)
+	defer pub.dismiss(s)
 
 	s.users.Store(2)
-	g.running.Add(2)
+	pub.life.Add(2)
 	go s.run(s.receive)
 	go s.run(s.send)
 	return s.wait()
 }
 
 // enlist makes the stream known to Stop.
-func (g *Gateway) enlist(s *stream) {
-	g.mu.Lock()
-	g.streams[s] = struct{}{}
-	g.mu.Unlock()
-	if g.gate.closed.Load() { // Stop may have gone through the streams before
+func (pub *publisher) enlist(s *stream) {
+	pub.mu.Lock()
+	pub.streams[s] = struct{}{}
+	pub.mu.Unlock()
+	select {
+	case <-pub.life.Stopping: // Stop may have gone through the streams before
+		s.stop()
+	default:
+	}
+}
+
+func (pub *publisher) stopStreams() {
+	pub.mu.Lock()
+	defer pub.mu.Unlock()
+	for s := range pub.streams {
 		s.stop()
 	}
 }
 
-func (g *Gateway) dismiss(s *stream) {
-	g.mu.Lock()
-	delete(g.streams, s)
-	g.mu.Unlock()
+func (pub *publisher) dismiss(s *stream) {
+	pub.mu.Lock()
+	delete(pub.streams, s)
+	pub.mu.Unlock()
 }
 
 // run is the life of one of the two goroutines. The last one out gives back what the stream held of the budget.
 func (s *stream) run(part func()) {
-	defer s.g.running.Done()
+	defer s.pub.life.Done()
 	defer func() {
 		if s.users.Add(-1) == 0 {
-			s.g.budget.Release(s.held.Swap(0))
+			s.pub.budget.Release(s.held.Swap(0))
 		}
 	}()
 	defer func() {
 		if p := recover(); p != nil {
-			s.g.log.Error("bug: publish stream panicked and was closed", "panic", p, "stack", string(debug.Stack()))
+			s.pub.log.Error("bug: publish stream panicked and was closed", "panic", p, "stack", string(debug.Stack()))
 			s.end(bug())
 		}
 	}()
@@ -127,7 +132,7 @@ func (s *stream) end(err error) {
 // not read.
 func (s *stream) wait() error {
 	const looks = 4
-	look := time.NewTicker(max(s.g.opts.Limits.SendTimeout/looks, time.Millisecond))
+	look := time.NewTicker(max(s.pub.limits.SendTimeout/looks, time.Millisecond))
 	defer look.Stop()
 	var last uint64
 	stuck := 0
@@ -144,23 +149,10 @@ func (s *stream) wait() error {
 				continue
 			}
 			if stuck++; stuck >= looks {
-				return s.g.cutSlowReader(s.ctx, "publish", "batches")
+				return s.pub.port.cutSlowReader(s.ctx, "publish", "batches")
 			}
 		}
 	}
-}
-
-// cutSlowReader records that a stream's client has stopped reading, and returns the stream's status.
-func (g *Gateway) cutSlowReader(ctx context.Context, stream, items string) error {
-	g.metrics.cutStreams.Inc()
-	if client, ok := peer.FromContext(ctx); ok {
-		g.port.blame(client.Addr.String())
-	}
-	timeout := g.opts.Limits.SendTimeout
-	g.log.Warn("closed a "+stream+" stream: the client is not reading responses", "for", timeout)
-	return &answer.Refusal{Code: codes.ResourceExhausted, Reason: answer.SlowReader, RetryAfter: time.Second,
-		Message: "the client did not read this stream's responses for " + timeout.String() +
-			"; reconnect, resend unacknowledged " + items + ", and read responses as they arrive"}
 }
 
 // stop lets the session end with what is outstanding.
@@ -173,7 +165,7 @@ func (s *stream) stop() {
 // step is the only way to the machine.
 func (s *stream) step(in session.Input, fx *session.Effects) {
 	s.mu.Lock()
-	s.machine.Step(s.g.opts.Now(), in, fx)
+	s.machine.Step(s.pub.now(), in, fx)
 	s.after(fx)
 	s.mu.Unlock()
 }
@@ -185,7 +177,7 @@ func (s *stream) after(fx *session.Effects) {
 	}
 	if fx.Released > 0 {
 		s.held.Add(-int64(fx.Released))
-		s.g.budget.Release(int64(fx.Released))
+		s.pub.budget.Release(int64(fx.Released))
 	}
 }
 
@@ -199,7 +191,7 @@ func poke(c chan struct{}) {
 
 // partDone is called by shards.
 func (s *stream) partDone(p *intake.Part) {
-	s.g.finish(p.Tag.(*flow.Ticket))
+	s.pub.finish(p.Tag.(*flow.Ticket))
 	s.doneMu.Lock()
 	s.done = append(s.done, p)
 	s.doneMu.Unlock()
@@ -222,7 +214,7 @@ func (s *stream) receive() {
 			return
 		}
 		cost := in.Bytes + costOfEvent*len(in.Events)
-		if !s.g.throttle(s.ctx, len(in.Events)) || s.g.budget.Acquire(s.ctx, int64(cost)) != nil {
+		if !s.pub.throttle(s.ctx, len(in.Events)) || s.pub.budget.Acquire(s.ctx, int64(cost)) != nil {
 			return // the handler is on its way out
 		}
 		s.held.Add(int64(cost))
@@ -239,10 +231,10 @@ func (s *stream) take(in *streamRequest, request *session.Request) {
 	if in.refusal != nil || len(in.Events) == 0 {
 		return
 	}
-	s.g.metrics.batches.Inc()
-	s.g.metrics.events.Add(float64(len(in.Events)))
+	s.pub.metrics.batches.Inc()
+	s.pub.metrics.events.Add(float64(len(in.Events)))
 	group := intake.NewGroup()
-	if r := s.g.take(s.ctx, &in.Request, group); r != nil {
+	if r := s.pub.take(s.ctx, &in.Request, group); r != nil {
 		group.Release()
 		request.Refusal = r
 		return
@@ -254,7 +246,7 @@ func (s *stream) take(in *streamRequest, request *session.Request) {
 func (s *stream) route(fx *session.Effects) {
 	for parts := fx.Route; len(parts) > 0; {
 		n, cost := flow.Slice(parts)
-		ticket, unadmitted := s.g.awaitTicket(s.ctx, s, cost, n, nil)
+		ticket, unadmitted := s.pub.awaitTicket(s.ctx, s, cost, n, nil)
 		for _, p := range parts[:n] {
 			p.Tag = ticket
 			refused := unadmitted
@@ -262,7 +254,7 @@ func (s *stream) route(fx *session.Effects) {
 				refused = s.dispatch(p)
 			}
 			if refused != nil {
-				s.g.finish(ticket)
+				s.pub.finish(ticket)
 				var none session.Effects
 				s.step(&session.Refused{Part: p, Reason: refused}, &none)
 			}
@@ -276,7 +268,7 @@ func (s *stream) dispatch(p *intake.Part) *answer.Refusal {
 		return &answer.Refusal{Code: codes.Unavailable, Reason: answer.ShardUnavailable,
 			Message: "the batch was not dispatched to its shards"}
 	}
-	if err := s.g.router.Publish(s.ctx, p.Shard, &p.Batch, true); err != nil {
+	if err := s.pub.router.Publish(s.ctx, p.Shard, &p.Batch, true); err != nil {
 		return answer.Routing(err)
 	}
 	return nil
@@ -350,7 +342,7 @@ func (s *stream) collect(empty []*intake.Part) []*intake.Part {
 func (s *stream) advance(done []*intake.Part, fx *session.Effects) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	now := s.g.opts.Now()
+	now := s.pub.now()
 	for _, p := range done {
 		s.machine.Step(now, session.Done{Part: p}, fx)
 	}
@@ -359,7 +351,7 @@ func (s *stream) advance(done []*intake.Part, fx *session.Effects) {
 }
 
 func (s *stream) observe(fx *session.Effects) {
-	m := s.g.metrics
+	m := s.pub.metrics
 	m.responses.Inc()
 	exceptions := 0
 	for i, b := range fx.Response.Batches {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway"
+	"github.com/granary-dev/granary/internal/testkit"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -48,7 +49,8 @@ func TestSlowReaderIsCut(t *testing.T) {
 		return s
 	}
 	s := flood()
-	eventually(t, "the stream is cut", func() bool { return figure(t, figures, "granary_gateway_streams_cut_total") == 1 })
+	testkit.Eventually(t, "the stream is cut",
+		func() bool { return figure(t, figures, "granary_gateway_streams_cut_total") == 1 })
 	answered := 0
 	for {
 		res, err := s.Recv()
@@ -66,7 +68,7 @@ func TestSlowReaderIsCut(t *testing.T) {
 	for range 7 {
 		flood()
 	}
-	eventually(t, "the connection is cut", func() bool { return figure(t, figures, "granary_gateway_connections_cut_total") == 1 })
+	testkit.Eventually(t, "the connection is cut", func() bool { return figure(t, figures, "granary_gateway_connections_cut_total") == 1 })
 	for range 8 {
 		<-senders
 	}
@@ -182,7 +184,7 @@ func TestStopEndsStreams(t *testing.T) {
 	for i := range uint64(5) {
 		w.batch(i+1, 0, charged("box/1", "", 1))
 	}
-	eventually(t, "all are on their way", func() bool { return n.waiting() == 5 })
+	testkit.Eventually(t, "all are on their way", func() bool { return n.waiting() == 5 })
 	stopped := make(chan struct{})
 	go func() {
 		defer close(stopped)
@@ -218,11 +220,12 @@ func TestStopEndsStreams(t *testing.T) {
 }
 
 func TestStopDoesNotWaitForEver(t *testing.T) {
+	t.Parallel()
 	n := start(t)
 	n.set(func(m *memory) { m.hold = true })
 	w := n.stream(t)
 	w.batch(1, 0, charged("box/1", "", 1))
-	eventually(t, "it is on its way", func() bool { return n.waiting() == 1 })
+	testkit.Eventually(t, "it is on its way", func() bool { return n.waiting() == 1 })
 	began := time.Now()
 	n.halt(t, 50*time.Millisecond)
 	if took := time.Since(began); took > 30*time.Second {
@@ -236,6 +239,7 @@ func TestStopDoesNotWaitForEver(t *testing.T) {
 // TestNothingIsLeftOfStreams: however a stream ends, it leaves no goroutine, no place among the streams, and nothing of
 // the budget that all share.
 func TestNothingIsLeftOfStreams(t *testing.T) {
+	t.Parallel()
 	figures := prometheus.NewRegistry()
 	n := start(t, func(o *gateway.Options) {
 		o.Limits.InFlight, o.Limits.Window, o.Metrics = 16<<20, 4, figures
@@ -281,9 +285,9 @@ func TestNothingIsLeftOfStreams(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		eventually(t, "the window is full", func() bool { return n.waiting() == 4 })
+		testkit.Eventually(t, "the window is full", func() bool { return n.waiting() == 4 })
 		cancel()
-		eventually(t, "the stream is gone", func() bool { return figure(t, figures, "granary_gateway_streams") == 0 })
+		testkit.Eventually(t, "the stream is gone", func() bool { return figure(t, figures, "granary_gateway_streams") == 0 })
 		n.release()
 	}
 	n.publish(t, large(100))

@@ -16,6 +16,7 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway"
+	"github.com/granary-dev/granary/internal/testkit"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -109,6 +110,7 @@ func (w *wire) exceptions(batch uint64) map[uint32]failure {
 }
 
 func TestStream(t *testing.T) {
+	t.Parallel()
 	n := start(t)
 	w := n.stream(t)
 	const batches, size = 500, 20
@@ -156,6 +158,7 @@ func TestStream(t *testing.T) {
 // TestStreamIsNotReadBeyondItsWindow: with no shard answering, a client can hand in what the window and the buffers on the
 // way hold, and no more.
 func TestStreamIsNotReadBeyondItsWindow(t *testing.T) {
+	t.Parallel()
 	n := start(t, func(o *gateway.Options) { o.Limits.Window = 10 })
 	n.set(func(m *memory) { m.hold = true })
 	w := n.stream(t)
@@ -167,7 +170,7 @@ func TestStreamIsNotReadBeyondItsWindow(t *testing.T) {
 			w.batch(uint64(1+i), 0, event("box/1", "Charged", fmt.Sprint(i), &accountv1.Charged{TransactionId: string(make([]byte, 64<<10))}))
 		}
 	}()
-	eventually(t, "the window is full", func() bool { return n.waiting() == 10 })
+	testkit.Eventually(t, "the window is full", func() bool { return n.waiting() == 10 })
 	time.Sleep(20 * time.Millisecond)
 	if got := n.waiting(); got != 10 {
 		t.Errorf("%d batches were read with a window of 10", got)
@@ -192,7 +195,7 @@ func TestStreamKeepsWhatIsOnItsWay(t *testing.T) {
 	for i := range 200 {
 		w.batch(uint64(1+i), 0, event(fmt.Sprintf("box/%d", i), "Charged", fmt.Sprintf("id%d", i), &accountv1.Charged{TransactionId: text(i), AmountCents: int64(i)}))
 	}
-	eventually(t, "all wait", func() bool { return n.waiting() == 200 })
+	testkit.Eventually(t, "all wait", func() bool { return n.waiting() == 200 })
 	n.release()
 	w.until(200)
 	n.set(func(m *memory) {
@@ -381,6 +384,7 @@ func TestInvalidEventLeavesNoHole(t *testing.T) {
 // TestBrokenChainClosesTheStream: when a shard does not take a part, nothing later goes there, what is known is told, and
 // the stream ends with the shard's reason.
 func TestBrokenChainClosesTheStream(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		name   string
 		refuse func(b *actors.Batch)
@@ -425,7 +429,7 @@ func TestBrokenChainClosesTheStream(t *testing.T) {
 				w.sequence(i+1, i+1)
 			}
 			if c.err == nil {
-				eventually(t, "some batches are on their way", func() bool { return n.waiting() > 0 })
+				testkit.Eventually(t, "some batches are on their way", func() bool { return n.waiting() > 0 })
 			}
 			n.release()
 			f := w.end()

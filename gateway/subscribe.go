@@ -3,14 +3,14 @@ package gateway
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
-	"unicode"
-	"unicode/utf8"
 
+	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -20,10 +20,16 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/gateway/intake"
 	"github.com/granary-dev/granary/gateway/overview"
 	"github.com/granary-dev/granary/gateway/subscription"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/api"
+	"github.com/granary-dev/granary/internal/api/grain"
+	"github.com/granary-dev/granary/internal/api/render"
 	"github.com/granary-dev/granary/internal/base/clusterversion"
+	"github.com/granary-dev/granary/internal/broker"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/persistence/entry"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -41,11 +47,34 @@ const (
 	unreachedAfter = 15 * time.Second // longer than a dead leader's last report counts
 )
 
+// subscriptions serves StreamService.Subscribe.
+type subscriptions struct {
+	catalog *grains.Catalog
+	intake  *intake.Intake
+	shards  shardcall.Caller
+	kinds   *grain.Kinds
+	broker  *broker.Broker
+	cluster Cluster // may be nil
+	ready   func() error
+	slots   *semaphore.Weighted
+	life    *api.Lifecycle
+	log     *slog.Logger
+	metrics *metrics
+}
+
+// Methods implements [api.Service].
+func (subs *subscriptions) Methods() []api.Method {
+	return []api.Method{
+		api.ServerStream(granaryv1.StreamService_Subscribe_FullMethodName, "Subscribe", subs.subscribe).Needs(readSource).
+			OverHTTP1("read one grain's records from " + granaryv1.GrainService_History_FullMethodName),
+	}
+}
+
 // subscriber drives the machine of one call of Subscribe, on the goroutine of its handler. Shards tell it on theirs what
 // they have committed; it reads entries and sends responses itself, one after the other, so that a client that does not
 // read costs a page of entries and a response, and no shard anything but a place in its list of who waits.
 type subscriber struct {
-	g       *Gateway
+	subs    *subscriptions
 	srv     grpc.ServerStream
 	machine *subscription.Subscription
 	reads   []*actors.Read // by shard id - 1; nil: none is out
@@ -59,53 +88,52 @@ type subscriber struct {
 }
 
 // subscribe is StreamService.Subscribe.
-func (g *Gateway) subscribe(req *granaryv1.SubscribeRequest, srv grpc.ServerStream) error {
-	topic, err := g.openTopic(req, srv)
+func (subs *subscriptions) subscribe(req *granaryv1.SubscribeRequest, srv grpc.ServerStream) error {
+	topic, err := subs.openTopic(req, srv)
 	if err != nil {
 		return err
 	}
-	cfg, refusal := g.subscriptionConfig(req, topic != nil)
+	cfg, refusal := subs.subscriptionConfig(req, topic != nil)
 	if refusal != nil {
 		return refusal
 	}
-	if srv = g.hideExpired(req, srv, topic); topic != nil {
+	if srv = subs.hideExpired(req, srv, topic); topic != nil {
 		topic.configure(cfg)
 		topic.ServerStream, srv = srv, topic
 	}
-	machine, refusal := g.subscription(srv.Context(), cfg)
+	machine, refusal := subs.subscription(srv.Context(), cfg)
 	if refusal != nil {
 		return refusal
 	}
-	if n := g.subscriptions.Add(1); n > int64(g.opts.Limits.Subscriptions) {
-		g.subscriptions.Add(-1)
+	if !subs.slots.TryAcquire(1) {
 		return &answer.Refusal{Code: codes.ResourceExhausted, Reason: answer.TooManySubscriptions, RetryAfter: time.Second,
 			Message: "the node is at its subscription limit; retry on another node"}
 	}
-	defer g.subscriptions.Add(-1)
-	g.metrics.subscriptions.Inc()
-	defer g.metrics.subscriptions.Dec()
-	s := &subscriber{g: g, srv: srv, machine: machine, reads: make([]*actors.Read, cfg.Shards), failed: make([]int, cfg.Shards),
+	defer subs.slots.Release(1)
+	subs.metrics.subscriptions.Inc()
+	defer subs.metrics.subscriptions.Dec()
+	s := &subscriber{subs: subs, srv: srv, machine: machine, reads: make([]*actors.Read, cfg.Shards), failed: make([]int, cfg.Shards),
 		since: make([]time.Time, cfg.Shards), later: map[uint64]time.Time{}, wake: make(chan struct{}, 1)}
 	defer s.giveUp()
 	return s.run(srv.Context())
 }
 
 // subscriptionConfig checks a request.
-func (g *Gateway) subscriptionConfig(
+func (subs *subscriptions) subscriptionConfig(
 	req *granaryv1.SubscribeRequest, topic bool,
 ) (*subscription.Config, *answer.Refusal) {
-	table := g.router.Table()
+	table := subs.shards.Table()
 	cfg := &subscription.Config{Shards: table.Len(), Table: table, Prefix: req.GetKeyPrefix(), UntilLive: req.GetUntilLive()}
-	cfg.Timelines = g.opts.Cluster != nil && g.opts.Cluster.View().ClusterVersion >= clusterversion.Storage
+	cfg.Timelines = subs.cluster != nil && subs.cluster.View().ClusterVersion >= clusterversion.Storage
 	var kind *grains.Definition
 	var refusal *answer.Refusal
 	switch from := req.GetSource().(type) {
 	case *granaryv1.SubscribeRequest_Stream:
 		if !topic {
-			cfg.Stream, refusal = from.Stream, g.outputs.check(from.Stream)
+			cfg.Stream, refusal = from.Stream, subs.kinds.CheckStream(from.Stream)
 		}
 	case *granaryv1.SubscribeRequest_Kind:
-		if kind, refusal = g.intake.Kind("kind", from.Kind); refusal == nil {
+		if kind, refusal = subs.intake.Kind("kind", from.Kind); refusal == nil {
 			cfg.Kind = kind.Name
 		}
 	default:
@@ -115,10 +143,10 @@ func (g *Gateway) subscriptionConfig(
 		return nil, refusal
 	}
 	format := req.GetFormat()
-	if _, known := granaryv1.StateFormat_name[int32(format)]; !known {
-		return nil, answer.Invalid(answer.InvalidFormat, "format", "unknown state format %d", format)
+	if refusal := render.CheckFormat(format); refusal != nil {
+		return nil, refusal
 	}
-	if refusal := validPrefix("key_prefix", cfg.Prefix); refusal != nil {
+	if refusal := api.CheckPrefix("key_prefix", cfg.Prefix); refusal != nil {
 		return nil, refusal
 	}
 	if cfg.Types, refusal = wantedTypes(kind, req.GetTypes()); refusal != nil {
@@ -140,13 +168,15 @@ func (g *Gateway) subscriptionConfig(
 	var one actors.HistoryRecord // used again: it is large
 	cfg.Record = func(lineage, index uint64, r *entry.Record) *granaryv1.HistoryRecord {
 		h.Lineage, one.Index, one.Record = lineage, index, *r
-		out := g.historyRecord(&h, &one, format)
-		if out.Payload != nil && len(out.PayloadProtobuf) > 0 && out.SizeVT() > maxPageBytes {
+		out := render.Record(subs.catalog, &h, &one, format)
+		if out.Payload != nil && len(out.PayloadProtobuf) > 0 && out.SizeVT() > api.MaxPageBytes {
 			out.Payload = nil // it is there as protobuf, which takes less
 		}
 		return out
 	}
-	cfg.Payload = func(name string, payload []byte) (*structpb.Struct, []byte) { return inFormat(name, payload, format) }
+	cfg.Payload = func(name string, payload []byte) (*structpb.Struct, []byte) {
+		return render.InFormat(name, payload, format)
+	}
 	return cfg, nil
 }
 
@@ -154,7 +184,7 @@ func (g *Gateway) subscriptionConfig(
 const splitPatience = 3 * time.Second
 
 // subscription makes the machine of a subscriber.
-func (g *Gateway) subscription(ctx context.Context, cfg *subscription.Config) (*subscription.Subscription, *answer.Refusal) {
+func (subs *subscriptions) subscription(ctx context.Context, cfg *subscription.Config) (*subscription.Subscription, *answer.Refusal) {
 	ctx, cancel := context.WithTimeout(ctx, splitPatience)
 	defer cancel()
 	for {
@@ -166,22 +196,13 @@ func (g *Gateway) subscription(ctx context.Context, cfg *subscription.Config) (*
 		case <-ctx.Done():
 			return nil, answer.Invalid(answer.InvalidPosition, "position",
 				"belongs to a cluster with more shards; use a position from a Subscribe response")
-		case <-g.stopping:
+		case <-subs.life.Stopping:
 			return nil, answer.Stopping()
 		case <-time.After(refusal.RetryAfter):
 		}
-		cfg.Table = g.router.Table()
+		cfg.Table = subs.shards.Table()
 		cfg.Shards = cfg.Table.Len()
 	}
-}
-
-// validPrefix refuses what no key can begin with.
-func validPrefix(field, p string) *answer.Refusal {
-	if len(p) > grains.MaxKeyBytes || !utf8.ValidString(p) || strings.IndexFunc(p, unicode.IsControl) >= 0 {
-		return answer.Invalid(answer.InvalidPrefix, field,
-			"must be at most %d bytes of UTF-8 without control characters", grains.MaxKeyBytes)
-	}
-	return nil
 }
 
 // wantedTypes are the full names of types of events of a kind, or of messages where there is none; nil for all.
@@ -254,17 +275,17 @@ func (s *subscriber) run(ctx context.Context) error {
 			return err
 		}
 		select {
-		case <-s.g.stopping:
+		case <-s.subs.life.Stopping:
 			return answer.Stopping()
 		default:
 		}
-		if err := s.g.shards.CheckNoSplit(len(s.reads)); err != nil {
+		if err := s.subs.shards.CheckNoSplit(len(s.reads)); err != nil {
 			return err // the next one reads the new shard too, from the same place on
 		}
 		a := s.machine.Next()
 		switch {
 		case a.Response != nil:
-			s.g.metrics.subscriptionItems.Add(float64(len(a.Response.Items)))
+			s.subs.metrics.subscriptionItems.Add(float64(len(a.Response.Items)))
 			if err := s.srv.SendMsg(a.Response); err != nil {
 				return answer.Routing(errors.Join(context.Canceled, err))
 			}
@@ -321,8 +342,8 @@ func (s *subscriber) listen() error {
 // cutOff reports whether the client should continue on another node. A shard without a leader anywhere does not end
 // the subscription, because the other shards still deliver.
 func (s *subscriber) cutOff(shard uint64) bool {
-	waited, cluster := time.Since(s.since[shard-1]), s.g.opts.Cluster
-	if waited >= isolatedAfter && s.g.opts.Ready() != nil {
+	waited, cluster := time.Since(s.since[shard-1]), s.subs.cluster
+	if waited >= isolatedAfter && s.subs.ready() != nil {
 		return true
 	}
 	return waited >= unreachedAfter && cluster != nil &&
@@ -359,7 +380,7 @@ func (s *subscriber) ask(shard uint64) error {
 		poke(s.wake)
 	}
 	s.reads[shard-1] = r
-	if err := s.g.router.Read(shard, r); err != nil {
+	if err := s.subs.shards.Read(shard, r); err != nil {
 		s.reads[shard-1] = nil
 		return answer.Routing(err)
 	}
@@ -369,13 +390,13 @@ func (s *subscriber) ask(shard uint64) error {
 // read reads entries for the machine.
 func (s *subscriber) read(ctx context.Context, a subscription.Action) error {
 	ctx = routing.WithFilter(ctx, s.machine.Filter())
-	entries, behind, err := s.g.shards.ReadJournal(ctx, a.Read, a.After, a.Upto, subscription.PageBytes)
+	entries, behind, err := s.subs.shards.ReadJournal(ctx, a.Read, a.After, a.Upto, subscription.PageBytes)
 	var damaged *routing.EntryError
 	switch {
 	case errors.As(err, &damaged):
 		refusal := s.machine.Unreadable(damaged)
 		if refusal.Code == codes.DataLoss {
-			s.g.log.Error("subscription failed to read a journal entry", "shard", damaged.Shard, "index", damaged.Index,
+			s.subs.log.Error("subscription failed to read a journal entry", "shard", damaged.Shard, "index", damaged.Index,
 				"error", damaged.Err)
 		}
 		s.machine.Took(a.Read, entries, behind, refusal)
@@ -406,7 +427,7 @@ func (s *subscriber) wait(ctx context.Context) error {
 	case <-again:
 	case <-ctx.Done():
 		return answer.Routing(ctx.Err())
-	case <-s.g.stopping:
+	case <-s.subs.life.Stopping:
 		return answer.Stopping()
 	}
 	return nil
@@ -416,7 +437,7 @@ func (s *subscriber) wait(ctx context.Context) error {
 func (s *subscriber) giveUp() {
 	for i, r := range s.reads {
 		if r != nil {
-			s.g.router.GiveUpRead(uint64(i)+1, r)
+			s.subs.shards.GiveUpRead(uint64(i)+1, r)
 		}
 	}
 }

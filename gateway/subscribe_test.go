@@ -23,6 +23,7 @@ import (
 	"github.com/granary-dev/granary/gateway"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/testkit"
 	"github.com/granary-dev/granary/persistence/entry"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
@@ -31,6 +32,7 @@ import (
 // journals is a router whose shards have journals of data entries, and take no events: the test appends.
 type journals struct {
 	*memory
+	missed  atomic.Bool // a read found no leader
 	mu      sync.Mutex
 	shards  []*journal
 	read    atomic.Int64   // entries that were read
@@ -96,6 +98,7 @@ func (j *journals) Read(shard uint64, r *actors.Read) error {
 	switch {
 	case j.absent:
 		j.mu.Unlock()
+		j.missed.Store(true)
 		r.Failed, r.Why = actors.Unavailable, "no leader"
 		r.Done(r)
 	case j.refuses != actors.Folded && shard == 3:
@@ -404,6 +407,7 @@ func TestSubscribeDamage(t *testing.T) {
 
 // TestSubscribeToWhatIsNotServed: a shard in quarantine, or one that lacks logic, ends the call and says why.
 func TestSubscribeToWhatIsNotServed(t *testing.T) {
+	t.Parallel()
 	for outcome, want := range map[actors.Outcome]failure{
 		actors.Corrupt:      {code: codes.DataLoss, reason: answer.JournalCorrupt},
 		actors.LogicMissing: {code: codes.FailedPrecondition, reason: answer.LogicMissing},
@@ -419,19 +423,21 @@ func TestSubscribeToWhatIsNotServed(t *testing.T) {
 			(f.retry > 0) != (outcome == actors.Overloaded) {
 			t.Errorf("%v: %+v", outcome, f)
 		}
-		await(t, "nobody waits", func() bool { return j.waiting() == 0 })
+		testkit.Eventually(t, "nobody waits", func() bool { return j.waiting() == 0 })
 	}
 }
 
 // TestSubscribeOutlivesLeaders: without a leader a subscription waits, and goes on where it was.
 func TestSubscribeOutlivesLeaders(t *testing.T) {
+	t.Parallel()
 	_, j, streams := startJournals(t)
 	j.lose()
 	call, err := streams.Subscribe(t.Context(), bells(beginning))
 	if err != nil {
 		t.Fatal(err)
 	}
-	time.Sleep(50 * time.Millisecond)
+	missed := func() bool { return j.missed.Swap(false) }
+	testkit.Eventually(t, "a read finds no leader", missed)
 	j.find()
 	next(t, call)
 	if r := next(t, call); !r.Live || len(r.Items) > 0 { // empty entries of the terms
@@ -440,7 +446,8 @@ func TestSubscribeOutlivesLeaders(t *testing.T) {
 	for i := range 3 {
 		j.lose()
 		j.append(2, rung("a", uint64(i)+1, fmt.Sprint(i)))
-		time.Sleep(30 * time.Millisecond)
+		j.missed.Store(false)
+		testkit.Eventually(t, "a read finds no leader", missed)
 		j.find()
 		if r := next(t, call); !slices.Equal(ids(r), []string{fmt.Sprint(i)}) {
 			t.Fatal(i, r)
@@ -457,9 +464,9 @@ func TestSubscribeHearsBehindNothing(t *testing.T) {
 	}
 	next(t, call)
 	for i := range 3 {
-		await(t, "all shards are asked", func() bool { return j.waiting() == 4 })
+		testkit.Eventually(t, "all shards are asked", func() bool { return j.waiting() == 4 })
 		j.append(1, rung("a", uint64(2*i)+1))
-		await(t, "all shards are asked again", func() bool { return j.waiting() == 4 })
+		testkit.Eventually(t, "all shards are asked again", func() bool { return j.waiting() == 4 })
 		j.append(1, rung("a", uint64(2*i)+2, fmt.Sprint(i)))
 		if r := next(t, call); !slices.Equal(ids(r), []string{fmt.Sprint(i)}) {
 			t.Fatal(i, r)
@@ -478,7 +485,7 @@ func TestSubscriptionsAreBounded(t *testing.T) {
 		}
 		next(t, call)
 	}
-	await(t, "the subscriptions wait", func() bool { return j.waiting() == 12 })
+	testkit.Eventually(t, "the subscriptions wait", func() bool { return j.waiting() == 12 })
 	call, err := streams.Subscribe(t.Context(), bells(fromNow))
 	if err == nil {
 		_, err = call.Recv()
@@ -487,7 +494,7 @@ func TestSubscriptionsAreBounded(t *testing.T) {
 		t.Errorf("%+v", f)
 	}
 	cancel()
-	await(t, "nobody waits", func() bool { return j.waiting() == 0 })
+	testkit.Eventually(t, "nobody waits", func() bool { return j.waiting() == 0 })
 	call, err = streams.Subscribe(t.Context(), bells(fromNow))
 	if err == nil {
 		_, err = call.Recv()
@@ -497,18 +504,10 @@ func TestSubscriptionsAreBounded(t *testing.T) {
 	}
 }
 
-func await(t testing.TB, what string, is func() bool) {
-	t.Helper()
-	for end := time.Now().Add(10 * time.Second); !is(); time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal("it never came that ", what)
-		}
-	}
-}
-
 // TestSlowSubscriber: a client that reads nothing costs a few pages and responses however long the journal is, holds
 // nobody up, is not cut, and gets everything once it reads.
 func TestSlowSubscriber(t *testing.T) {
+	t.Parallel()
 	n, j, _ := startJournals(t, func(o *gateway.Options) { o.Limits.SendTimeout = 100 * time.Millisecond })
 	payload := strings.Repeat("p", 10_000)
 	count := 0
@@ -558,6 +557,7 @@ func TestSlowSubscriber(t *testing.T) {
 
 // TestStopEndsSubscriptions: those that wait and those that are not read end at once, with a status that clients retry.
 func TestStopEndsSubscriptions(t *testing.T) {
+	t.Parallel()
 	n, j, streams := startJournals(t)
 	call, err := streams.Subscribe(t.Context(), bells(fromNow))
 	if err != nil {

@@ -20,6 +20,7 @@ import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/kinds/queue"
 	"github.com/granary-dev/granary/internal/storage/retention"
+	"github.com/granary-dev/granary/internal/testkit"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
@@ -58,7 +59,7 @@ func (n viewNode) skip(name string, always bool) error {
 
 func (n viewNode) awaitMetric(pattern string) {
 	n.Helper()
-	n.queues.await(pattern, func() bool {
+	testkit.Eventually(n, pattern, func() bool {
 		res := orPanic(http.Get("http://" + n.process.Addr() + "/metrics"))
 		defer res.Body.Close()
 		return regexp.MustCompile(pattern).Match(orPanic(io.ReadAll(res.Body)))

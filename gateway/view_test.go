@@ -26,6 +26,7 @@ import (
 	"github.com/granary-dev/granary/internal/kinds/queue"
 	"github.com/granary-dev/granary/internal/query/sql"
 	"github.com/granary-dev/granary/internal/storage/retention"
+	"github.com/granary-dev/granary/internal/testkit"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
@@ -46,14 +47,14 @@ func (n viewNode) create(name string, query *sqlv1.ContinuousQuery) error {
 
 func (n viewNode) await(name string, done func(*sqlv1.View) bool) *sqlv1.View {
 	n.Helper()
-	for deadline := time.Now().Add(2 * time.Minute); ; time.Sleep(20 * time.Millisecond) {
-		res, err := n.client().GetView(n.Context(), &sqlv1.GetViewRequest{View: name})
-		if err == nil && done(res.View) {
-			return res.View
-		} else if time.Now().After(deadline) {
-			n.Fatalf("timed out at %v, %v", res, err)
+	var res *sqlv1.GetViewResponse
+	testkit.SucceedsSoon(n, func() (err error) {
+		if res, err = n.client().GetView(n.Context(), &sqlv1.GetViewRequest{View: name}); err == nil && !done(res.View) {
+			return fmt.Errorf("the view is at %v", res)
 		}
-	}
+		return err
+	})
+	return res.View
 }
 
 func (n viewNode) awaitMessages(name string, count int) *sqlv1.Progress {

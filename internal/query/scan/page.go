@@ -21,8 +21,8 @@ const (
 	pageReads     = 64
 	readBytes     = 512 << 10
 
-	// readDiscount relates reading a byte to moving one, which is the unit of the background budget.
-	readDiscount = 8
+	// ReadDiscount relates reading a byte to moving one, which is the unit of the background budget.
+	ReadDiscount = 8
 )
 
 var pageMethod = shardcall.NewJob("granary.scan.v1/Page", func(m *scanv1.PageRequest) shardcall.Step[scanv1.Page] {
@@ -30,6 +30,38 @@ var pageMethod = shardcall.NewJob("granary.scan.v1/Page", func(m *scanv1.PageReq
 	p.rows.Reset(0)
 	return p.step
 })
+
+// JournalPage reads a bounded part of a shard's journal, in the background of a job.
+type JournalPage struct {
+	Store *persistence.Store
+	// Shard is read after At, up to the index End. Read advances At.
+	Shard, End uint64
+	At         persistence.Place
+	// Bytes counts what was read.
+	Bytes int
+	reads int
+}
+
+// Read passes entries to add until the range ends, the response is full or the page's bounds are reached.
+func (j *JournalPage) Read(
+	ctx context.Context, filter persistence.Filter, full func() bool, add func(*entry.Reader) error,
+) error {
+	for j.reads < pageReads && j.At.Index < j.End && j.Bytes < pageReadBytes && !full() {
+		j.reads++
+		entries, end, err := j.Store.ReadCommitted(ctx, j.Shard, j.At, j.End, readBytes, filter)
+		if err != nil {
+			return err
+		}
+		for _, e := range entries {
+			if err := add(e); err != nil {
+				return &persistence.EntryError{Shard: j.Shard, Index: e.Header.Index, Err: err}
+			}
+			j.Bytes += e.Size()
+		}
+		j.At = end
+	}
+	return nil
+}
 
 // page builds one response on a shard's leader.
 type page struct {
@@ -79,7 +111,7 @@ func (p *page) step(s *actors.Shard) (*scanv1.Page, *actors.Background, error) {
 		return nil, &actors.Background{Run: read}, nil
 	case p.read > readBytes:
 		defer func() { p.read = 0 }()
-		return nil, &actors.Background{Cost: p.read / readDiscount}, nil
+		return nil, &actors.Background{Cost: p.read / ReadDiscount}, nil
 	}
 	return &scanv1.Page{Rows: p.rows.Close(entry.Header{}), Next: c, Done: p.done}, nil, nil
 }
@@ -120,28 +152,21 @@ func (p *page) filter() persistence.Filter {
 func (p *page) full() bool { return p.done || p.rows.Len() >= pageRows || p.rows.Size() >= pageBytes }
 
 func (p *page) readJournal(ctx context.Context, store *persistence.Store, shard uint64) error {
-	c, filter := p.cursor, p.filter()
+	c := p.cursor
 	if c.Index == 0 { // to fail before any rows are sent
 		if err := p.checkGaps(store, shard); err != nil {
 			return err
 		}
 	}
-	for n := 0; n < pageReads && c.Index < c.End && p.read < pageReadBytes && !p.full(); n++ {
-		after := persistence.Place{Lineage: shard, Index: c.Index, Data: c.Data}
-		entries, end, err := store.ReadCommitted(ctx, shard, after, c.End, readBytes, filter)
-		if _, expired := errors.AsType[*persistence.ExpiredError](err); expired {
-			return actors.Fail(actors.Expired, "some history of %s has expired", p.Name)
-		} else if err != nil {
-			return err
-		}
-		for _, e := range entries {
-			if err := p.addEntry(e); err != nil {
-				return &persistence.EntryError{Shard: shard, Index: e.Header.Index, Err: err}
-			}
-			p.read += e.Size()
-		}
-		c.Index, c.Data = end.Index, end.Data
+	j := JournalPage{Store: store, Shard: shard, End: c.End,
+		At: persistence.Place{Lineage: shard, Index: c.Index, Data: c.Data}}
+	err := j.Read(ctx, p.filter(), p.full, p.addEntry)
+	if _, expired := errors.AsType[*persistence.ExpiredError](err); expired {
+		return actors.Fail(actors.Expired, "some history of %s has expired", p.Name)
+	} else if err != nil {
+		return err
 	}
+	c.Index, c.Data, p.read = j.At.Index, j.At.Data, j.Bytes
 	if p.done = p.done || c.Index >= c.End; p.done { // a segment may have been abandoned meanwhile
 		return p.checkGaps(store, shard)
 	}

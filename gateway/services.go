@@ -1,0 +1,129 @@
+package gateway
+
+import (
+	"golang.org/x/sync/semaphore"
+
+	"github.com/granary-dev/granary/gateway/intake"
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/api"
+	"github.com/granary-dev/granary/internal/api/admin"
+	"github.com/granary-dev/granary/internal/api/grain"
+	"github.com/granary-dev/granary/internal/api/history"
+	"github.com/granary-dev/granary/internal/api/messaging"
+	"github.com/granary-dev/granary/internal/api/sql"
+	"github.com/granary-dev/granary/internal/broker"
+	"github.com/granary-dev/granary/internal/broker/feed"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
+	"github.com/granary-dev/granary/internal/kinds/queue"
+	"github.com/granary-dev/granary/internal/query/scan"
+	sqlengine "github.com/granary-dev/granary/internal/query/sql"
+	"github.com/granary-dev/granary/internal/query/view"
+	v1 "github.com/granary-dev/granary/proto/granary/v1"
+)
+
+// wiring holds the services between the registration of their rows and [Gateway.Attach].
+type wiring struct {
+	backend backend
+	methods []api.Method
+	starts  []func()
+}
+
+// backend is what exists only once the node has started. Services get the parts that they need, never the whole.
+type backend struct {
+	// all has the hidden kinds, which catalog and intake lack.
+	all, catalog *grains.Catalog
+	intake       *intake.Intake
+	shards       shardcall.Caller
+	cluster      Cluster // may be nil
+	broker       *broker.Broker
+	scanner      *scan.Cluster
+	ask          api.AskHidden
+}
+
+// provide adds the rows of a service now. Attach builds and starts the services in the order of these calls.
+func provide[S any, P interface {
+	*S
+	api.Service
+}](w *wiring, build func() S) P {
+	s := P(new(S))
+	w.methods = append(w.methods, s.Methods()...)
+	w.starts = append(w.starts, func() {
+		*s = build()
+		if starter, ok := any(s).(interface{ Start() }); ok {
+			starter.Start()
+		}
+	})
+	return s
+}
+
+// wire lists the services of the public API, and returns their rows.
+func (g *Gateway) wire() []api.Method {
+	w, b, o, l := &g.wiring, &g.wiring.backend, &g.opts, &g.opts.Limits
+	w.methods = append(g.publisher.Methods(), api.BidiStream[v1.MultiplexRequest, multiplexRequest](
+		v1.MultiplexService_Multiplex_FullMethodName, "Multiplex", g.multiplex).Needs(carriesCalls))
+	readers := semaphore.NewWeighted(int64(l.Subscriptions)) // subscriptions and pulls share the limit
+
+	kinds := provide(w, func() grain.Kinds { return grain.Kinds{Catalog: b.catalog, Intake: b.intake} })
+	reads := provide(w, func() grain.Service {
+		return grain.Service{Catalog: b.catalog, Intake: b.intake, Shards: b.shards}
+	})
+	provide(w, func() grain.Queries {
+		return grain.Queries{Intake: b.intake, Shards: b.shards, Guard: g.guard, Now: o.Now, Log: g.log}
+	})
+	provide(w, func() grain.Retention {
+		return grain.Retention{Intake: b.intake, Shards: b.shards, Kinds: kinds, Broker: b.broker, Ask: b.ask, Now: o.Now}
+	})
+	provide(w, func() subscriptions {
+		return subscriptions{catalog: b.catalog, intake: b.intake, shards: b.shards, kinds: kinds, broker: b.broker,
+			cluster: b.cluster, ready: o.Ready, slots: readers, life: &g.life, log: g.log, metrics: g.metrics}
+	})
+	provide(w, func() history.Service {
+		return history.Service{Intake: b.intake, Shards: b.shards, Exporter: g.exporter, Now: o.Now}
+	})
+	provide(w, func() history.Rebuilds {
+		return history.Rebuilds{Catalog: b.catalog, Intake: b.intake, Scanner: b.scanner, Broker: b.broker,
+			Life: &g.life, TurnLimit: o.TurnLimit}
+	})
+	cluster := provide(w, func() admin.Service { return admin.Service{Cluster: b.cluster, Guard: g.guard} })
+	provide(w, func() admin.Credentials {
+		return admin.Credentials{All: b.all, Intake: b.intake, Shards: b.shards, Kinds: kinds, Broker: b.broker,
+			Ask: b.ask, Guard: g.guard, Life: &g.life}
+	})
+	queues := provide(w, func() messaging.Service {
+		return messaging.Service{Broker: b.broker, Guard: g.guard, Life: &g.life, Connectors: o.Connectors,
+			Pulls: readers, Consumers: semaphore.NewWeighted(int64(l.Subscriptions)),
+			Delivered: g.metrics.subscriptionItems, BodyTimeout: l.BodyTimeout}
+	})
+	tables := provide(w, func() sql.Service {
+		return sql.Service{Catalog: b.catalog, Scanner: b.scanner, Broker: b.broker, Guard: g.guard, Life: &g.life,
+			Grains: reads, Messaging: queues, Admin: cluster,
+			Limits:  sqlengine.Limits{Timeout: l.SQLTimeout, Memory: l.SQLMemory, TempBytes: l.SQLTempSpace},
+			Queries: l.SQLQueries, BodyTimeout: l.BodyTimeout, SendTimeout: l.SendTimeout}
+	})
+	w.starts = append(w.starts, func() { g.startWorkers(b, tables.Views) })
+	return w.methods
+}
+
+// startWorkers runs push subscriptions, sources and views until the gateway stops.
+func (g *Gateway) startWorkers(b *backend, views *view.Service) {
+	workers := feed.New(feed.Config{Broker: b.broker, Connectors: g.opts.Connectors, RunView: views.Run,
+		Leads: b.leadsSubscription, Logger: g.log})
+	if g.opts.Metrics != nil {
+		g.opts.Metrics.MustRegister(append(workers.Metrics(), views.Metrics())...)
+	}
+	if g.opts.Connectors != nil && g.opts.Metrics != nil {
+		g.opts.Metrics.MustRegister(g.opts.Connectors)
+	}
+	if _, ok := b.all.Kind(queue.RegistryKind); ok {
+		g.life.Run(workers.Run)
+	}
+}
+
+// leadsSubscription picks one node for the background work of a name. Two may overlap during a leader change.
+func (b *backend) leadsSubscription(name string) bool {
+	if b.cluster == nil {
+		return true
+	}
+	shard, leaders := b.shards.Table().Shard("", queue.SubscriptionKind, name), b.cluster.Leaders()
+	return shard <= uint64(len(leaders)) && leaders[shard-1].Node == b.cluster.View().Self
+}

@@ -1,0 +1,209 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+	"google.golang.org/grpc/codes"
+
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/gateway/intake"
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/auth"
+	"github.com/granary-dev/granary/internal/kinds/importlog"
+)
+
+// retryCredentials is the suggested delay while credentials cannot be checked.
+const retryCredentials = 100 * time.Millisecond
+
+var credentialReasons = map[error]string{
+	auth.ErrMissing: answer.CredentialMissing, auth.ErrInvalid: answer.CredentialInvalid,
+	auth.ErrExpired: answer.CredentialExpired, auth.ErrRevoked: answer.CredentialRevoked,
+}
+
+// Guard is the access control of a gateway with TLS. Without TLS it is nil; then Recheck, Authorize, AuthorizeEvents
+// and IsAdmin permit everything, and Visible hides only the hidden kinds.
+type Guard struct {
+	*auth.Authenticator
+	Audit *auth.Audit
+	// Anonymous counts the calls that were accepted without a credential.
+	Anonymous prometheus.Counter
+	// Catalog is set once the node has started.
+	Catalog *grains.Catalog
+}
+
+// NewGuard returns a guard whose cache of credentials is not loaded yet.
+func NewGuard(o auth.Options, log *slog.Logger, r prometheus.Registerer) *Guard {
+	a, metrics := auth.New(o, log), promauto.With(r)
+	g := &Guard{Authenticator: a, Audit: auth.NewAudit(log, r, a.Now)}
+	g.Anonymous = metrics.NewCounter(prometheus.CounterOpts{Name: "granary_auth_anonymous_calls_total",
+		Help: "Calls accepted without a credential during a migration to TLS."})
+	metrics.NewGaugeFunc(prometheus.GaugeOpts{Name: "granary_auth_cache_age_seconds",
+		Help: "Time since this node last read the API keys and revocations."},
+		func() float64 { return a.CacheAge().Seconds() })
+	for _, reason := range credentialReasons {
+		g.Audit.Expect(reason)
+	}
+	for _, reason := range []string{answer.PermissionDenied, answer.RateLimited, answer.AuthUnavailable} {
+		g.Audit.Expect(reason)
+	}
+	return g
+}
+
+type callerKey struct{}
+
+// WithCaller records the caller that was admitted.
+func WithCaller(ctx context.Context, c auth.Call) context.Context {
+	return context.WithValue(ctx, callerKey{}, c)
+}
+
+// CallerOf returns the caller that was admitted. It panics if there is none, which fails the call.
+func CallerOf(ctx context.Context) auth.Call { return ctx.Value(callerKey{}).(auth.Call) }
+
+// Deny audits a refusal and returns it.
+func (g *Guard) Deny(c auth.Call, r *answer.Refusal) *answer.Refusal {
+	g.Audit.Denial(c, r.Reason, r.Message)
+	return r
+}
+
+// BadCredential converts an error of the authenticator.
+func BadCredential(err error) *answer.Refusal {
+	for cause, reason := range credentialReasons {
+		if errors.Is(err, cause) {
+			return &answer.Refusal{Code: codes.Unauthenticated, Reason: reason, Message: err.Error()}
+		}
+	}
+	return &answer.Refusal{
+		Code: codes.Unavailable, Reason: answer.AuthUnavailable, Message: err.Error(), RetryAfter: retryCredentials,
+	}
+}
+
+// Recheck fails if the caller's credential has expired or was revoked since it was admitted.
+func (g *Guard) Recheck(ctx context.Context, f auth.Fallback) error {
+	if g == nil {
+		return nil
+	}
+	c := CallerOf(ctx)
+	if err := g.Check(c.Principal, f); err != nil {
+		return g.Deny(c, BadCredential(err))
+	}
+	return nil
+}
+
+// IsAdmin reports whether the caller has the unscoped admin role.
+func (g *Guard) IsAdmin(ctx context.Context) bool {
+	return g == nil || CallerOf(ctx).Principal.Roles.Allow(auth.Role{Action: auth.Admin})
+}
+
+// AuthDisabled refuses a call that manages credentials.
+func AuthDisabled(why string) *answer.Refusal {
+	return &answer.Refusal{Code: codes.FailedPrecondition, Reason: answer.AuthDisabled,
+		Message: "credentials cannot be managed: " + why}
+}
+
+// LacksRole refuses a caller that needs a role.
+func LacksRole(c auth.Call, need auth.Role) *answer.Refusal {
+	r := &answer.Refusal{Code: codes.PermissionDenied, Reason: answer.PermissionDenied}
+	switch role := answer.Text(need.String(), 160); {
+	case len(c.Principal.Roles) == 0:
+		r.Message = c.Principal.String() + " has no roles"
+	case need.Action == 0:
+		r.Message = "no role permits this call"
+	default:
+		r.Message, r.Metadata = c.Principal.String()+" lacks the role "+role, []string{"role", role}
+	}
+	return r
+}
+
+// importedKind returns the kind whose import a target records. Its publishers may read and write that record.
+func importedKind(t Target) (string, bool) {
+	if t.Kind != importlog.Kind.Name {
+		return "", false
+	}
+	kind, _, ok := strings.Cut(t.Prefix, ":")
+	return kind, ok
+}
+
+// mayRead also lets the readers of a kind read the reserved helper kinds that it requires.
+func (g *Guard) mayRead(roles auth.Roles, t Target) bool {
+	if roles.Allow(auth.Role{Action: auth.Read, Kind: t.Kind, Stream: t.Stream}) {
+		return true
+	}
+	if kind, ok := importedKind(t); ok {
+		return roles.Allow(auth.Role{Action: auth.Publish, Kind: kind})
+	}
+	isTarget := func(helper *grains.Definition) bool { return helper.Reserved() && helper.Name == t.Kind }
+	return slices.ContainsFunc(g.Catalog.Kinds(), func(k *grains.Definition) bool {
+		return slices.ContainsFunc(k.Requires(), isTarget) && roles.Allow(auth.Role{Action: auth.Read, Kind: k.Name})
+	})
+}
+
+// Visible reports whether the caller may read the target, without auditing a denial.
+func (g *Guard) Visible(ctx context.Context, t Target) bool {
+	return !HiddenKind(t.Kind) && (g == nil || g.mayRead(CallerOf(ctx).Principal.Roles, t))
+}
+
+// Authorize checks that the caller may act on a target.
+func (g *Guard) Authorize(ctx context.Context, action auth.Action, t Target) error {
+	if g == nil {
+		return nil
+	}
+	c, need := CallerOf(ctx), auth.Role{Action: action, Kind: t.Kind, Stream: t.Stream}
+	if c.Principal.Roles.Allow(need) || action == auth.Read && g.mayRead(c.Principal.Roles, t) {
+		return nil
+	}
+	if kind, ok := importedKind(t); ok && action == auth.Read {
+		need = auth.Role{Action: auth.Publish, Kind: kind}
+	}
+	return g.Deny(c, LacksRole(c, need))
+}
+
+// AdminOnly reports whether publishing an event needs the admin role.
+func AdminOnly(kind *grains.Definition, e *grains.EventType) bool {
+	return e.AdminOnly() || kind.Reserved() && kind.Name != importlog.Kind.Name
+}
+
+func roleFor(e *actors.Event) auth.Role {
+	if !e.Type.AdminOnly() && !e.Kind.Reserved() {
+		return auth.Role{Action: auth.Publish, Kind: e.Kind.Name}
+	}
+	if kind, ok := importedKind(Target{Kind: e.Kind.Name, Prefix: e.Key}); ok {
+		return auth.Role{Action: auth.Publish, Kind: kind}
+	}
+	return auth.Role{Action: auth.Admin, Kind: e.Kind.Name}
+}
+
+// AuthorizeEvents authorizes the resolved types, so aliases and external names make no difference. One forbidden event
+// refuses the whole batch.
+func (g *Guard) AuthorizeEvents(ctx context.Context, group *intake.Group) *answer.Refusal {
+	if g == nil {
+		return nil
+	}
+	c := CallerOf(ctx)
+	var privileged []string
+	for _, p := range group.Parts {
+		for i := range p.Batch.Events {
+			e := &p.Batch.Events[i]
+			need := roleFor(e)
+			if !c.Principal.Roles.Allow(need) {
+				r := LacksRole(c, need)
+				r.Message += ", which " + e.Type.Name + " needs"
+				return g.Deny(c, r)
+			}
+			if need.Action == auth.Admin {
+				privileged = append(privileged, e.Type.Name+" to "+e.Kind.Name+"/"+e.Key)
+			}
+		}
+	}
+	for _, event := range privileged {
+		g.Audit.Action(c, true, "ADMITTED", event)
+	}
+	return nil
+}

@@ -1,0 +1,176 @@
+// Package messaging serves the RPCs that manage topics and durable subscriptions, and that consume from them.
+package messaging
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/url"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"golang.org/x/sync/semaphore"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/api"
+	"github.com/granary-dev/granary/internal/auth"
+	"github.com/granary-dev/granary/internal/broker"
+	"github.com/granary-dev/granary/internal/broker/feed"
+	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
+)
+
+const (
+	topics        = "/granary.messaging.v1.TopicService/"
+	subscriptions = "/granary.messaging.v1.SubscriptionService/"
+)
+
+var (
+	adminStream = api.Access{Action: auth.Admin, Target: streamTarget}
+	// The scope of these is the subscription's stream, which the handler looks up.
+	consume           = api.Access{Action: auth.Read, PerEvent: true}
+	adminSubscription = api.Access{Action: auth.Admin, PerEvent: true}
+)
+
+// Service serves TopicService, except Publish, and SubscriptionService.
+type Service struct {
+	Broker *broker.Broker
+	Guard  *api.Guard
+	Life   *api.Lifecycle
+	// Connectors may be nil.
+	Connectors interface{ Check(*pb.Subscription) error }
+	// Pulls bounds waiting pulls. Attach streams have their own bound, so that they leave room for their pulls.
+	Pulls, Consumers *semaphore.Weighted
+	// Delivered counts pulled messages.
+	Delivered prometheus.Counter
+	// BodyTimeout is how long a response over HTTP/1.1 may take.
+	BodyTimeout time.Duration
+}
+
+// Methods implements [api.Service].
+func (s *Service) Methods() []api.Method {
+	return []api.Method{
+		onTopic(s, "CreateTopic", adminStream, (*broker.Broker).CreateTopic),
+		onTopic(s, "ListTopics", api.AnyRole, (*broker.Broker).ListTopics),
+		onTopic(s, "DeleteTopic", adminStream, (*broker.Broker).DeleteTopic),
+
+		api.Unary(subscriptions+"CreateSubscription", "CreateSubscription", s.createSubscription).
+			Needs(adminStream).HoldsShutdown().AuditedAs(redactWebhook),
+		api.Unary(subscriptions+"ListSubscriptions", "ListSubscriptions", s.ListSubscriptions).Needs(consume),
+		api.Unary(subscriptions+"Pull", "Pull", s.pull).Needs(consume).HoldsShutdown(),
+		api.ServerStream(subscriptions+"Attach", "Attach", s.attachConsumer).Needs(consume).
+			OverHTTP1("call Release before the consumer exits"),
+		onSubscription(s, "DeleteSubscription", adminSubscription, (*broker.Broker).DeleteSubscription),
+		onSubscription(s, "Seek", adminSubscription, (*broker.Broker).Seek).WithoutRetries(),
+		onSubscription(s, "Resume", adminSubscription, (*broker.Broker).Resume),
+		onSubscription(s, "GetSubscription", consume, (*broker.Broker).GetSubscription),
+		onSubscription(s, "Ack", consume, (*broker.Broker).Ack),
+		onSubscription(s, "Nack", consume, (*broker.Broker).Nack),
+		onSubscription(s, "Extend", consume, (*broker.Broker).Extend),
+		onSubscription(s, "Release", consume, (*broker.Broker).Release),
+	}
+}
+
+func streamTarget(req any) api.Target {
+	switch r := req.(type) {
+	case *pb.CreateTopicRequest:
+		return api.Target{Stream: r.Topic.GetName()}
+	case *pb.CreateSubscriptionRequest:
+		return api.Target{Stream: r.Subscription.GetStream()}
+	}
+	return api.Target{Stream: req.(interface{ GetTopic() string }).GetTopic()}
+}
+
+type brokerMethod[Req, Res any] = func(*broker.Broker, context.Context, *Req) (*Res, error)
+
+// onTopic declares a method of TopicService.
+func onTopic[Req, Res any](s *Service, name string, a api.Access, f brokerMethod[Req, Res]) api.Method {
+	return api.Unary(topics+name, name, func(ctx context.Context, req *Req) (*Res, error) {
+		return f(s.Broker, ctx, req)
+	}).Needs(a).HoldsShutdown()
+}
+
+// onSubscription declares a method whose request names a subscription.
+func onSubscription[Req, Res any](s *Service, name string, a api.Access, f brokerMethod[Req, Res]) api.Method {
+	return api.Unary(subscriptions+name, name, func(ctx context.Context, req *Req) (*Res, error) {
+		if !s.Guard.IsAdmin(ctx) {
+			r, err := s.Broker.Registration(ctx, any(req).(interface{ GetSubscription() string }).GetSubscription())
+			if err != nil {
+				return nil, err
+			}
+			if err := s.authorizeSubscription(ctx, a.Action, r.Stream, r.Push); err != nil {
+				return nil, err
+			}
+		}
+		return f(s.Broker, ctx, req)
+	}).Needs(a).HoldsShutdown()
+}
+
+// authorizeSubscription reserves push subscriptions for administrators: they act with the cluster's own authority, and
+// their URLs may be secret.
+func (s *Service) authorizeSubscription(ctx context.Context, action auth.Action, stream string, push bool) error {
+	if push {
+		action, stream = auth.Admin, ""
+	}
+	return s.Guard.Authorize(ctx, action, api.Target{Stream: stream})
+}
+
+func (s *Service) createSubscription(
+	ctx context.Context, req *pb.CreateSubscriptionRequest,
+) (*pb.CreateSubscriptionResponse, error) {
+	sub := broker.WithDefaults(req.Subscription)
+	// The row has checked the stream. The subscription also creates and fills its dead-letter topic.
+	topic := cmp.Or(sub.DeadLetterTopic, sub.Stream)
+	if err := s.authorizeSubscription(ctx, auth.Admin, topic, sub.Push != nil); err != nil {
+		return nil, err
+	}
+	if err := s.checkConnector(sub); err != nil {
+		return nil, err
+	}
+	return s.Broker.CreateSubscription(ctx, req)
+}
+
+// ListSubscriptions returns the subscriptions that the caller may see.
+func (s *Service) ListSubscriptions(
+	ctx context.Context, req *pb.ListSubscriptionsRequest,
+) (*pb.ListSubscriptionsResponse, error) {
+	if req.Stream != "" {
+		if _, err := s.Broker.Source(ctx, req.Stream); err != nil {
+			return nil, err
+		}
+	}
+	return s.Broker.ListSubscriptions(ctx, func(stream string, push bool) bool {
+		return cmp.Or(req.Stream, stream) == stream &&
+			(s.Guard.IsAdmin(ctx) || !push && s.Guard.Visible(ctx, api.Target{Stream: stream}))
+	})
+}
+
+func (s *Service) checkConnector(sub *pb.Subscription) error {
+	if sub.GetWebhook() == nil && sub.GetKafka() == nil {
+		return nil
+	}
+	if s.Connectors == nil {
+		return feed.NoConnectors()
+	}
+	err := s.Connectors.Check(sub)
+	if err == nil {
+		return nil
+	}
+	if sub.GetKafka() != nil {
+		return answer.Invalid(answer.InvalidSubscription, "kafka", "%v", err)
+	}
+	return answer.Invalid(answer.InvalidSubscription, "webhook", "%v", err)
+}
+
+// redactWebhook keeps only the origin of a request's webhook, since the rest may hold a credential.
+func redactWebhook(req, _ any) string {
+	r := proto.CloneOf(req.(*pb.CreateSubscriptionRequest))
+	if w := r.Subscription.GetWebhook(); w != nil {
+		origin := ""
+		if u, err := url.Parse(w.Url); err == nil && u.Host != "" {
+			origin = u.Scheme + "://" + u.Host
+		}
+		r.Subscription.Push = &pb.Subscription_Webhook{Webhook: &pb.Webhook{Url: origin}}
+	}
+	return fmt.Sprint(r)
+}

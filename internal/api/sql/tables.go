@@ -1,0 +1,160 @@
+package sql
+
+import (
+	"cmp"
+	"context"
+	"iter"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/granary-dev/granary/internal/api"
+	"github.com/granary-dev/granary/internal/auth"
+	"github.com/granary-dev/granary/internal/broker"
+	"github.com/granary-dev/granary/internal/query/scan"
+	"github.com/granary-dev/granary/internal/query/sql"
+	"github.com/granary-dev/granary/internal/query/view"
+	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
+	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
+	v1 "github.com/granary-dev/granary/proto/granary/v1"
+)
+
+const shardTable = "system_shards"
+
+// sqlCatalog returns all tables, including those of the current topics.
+func (s *Service) sqlCatalog(ctx context.Context) (*sql.Catalog, error) {
+	if !s.Broker.Available() {
+		return s.tables, nil
+	}
+	registry, err := s.Broker.Registry(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var tables []sql.Topic
+	oldestFirst := func(a, b *pb.Topic) int { return cmp.Compare(a.Id, b.Id) }
+	for _, t := range slices.SortedFunc(slices.Values(registry.Topics), oldestFirst) {
+		tables = append(tables, sql.Topic{Name: t.Name, Prefix: broker.KeyPrefix(t)})
+	}
+	return s.tables.WithTopics(tables...), nil
+}
+
+// roleForTable returns what the RPCs for the same data need. Most system tables filter their rows instead.
+func roleForTable(t *sql.Table) (auth.Action, api.Target) {
+	switch {
+	case t.Scan.Source == scan.Messages:
+		return auth.Read, api.Target{Stream: t.Scan.Name}
+	case t.Scan.Source != 0:
+		return auth.Read, api.Target{Kind: t.Scan.Name}
+	case t.Name == shardTable:
+		return auth.Monitor, api.Target{}
+	}
+	return auth.Discover, api.Target{}
+}
+
+// allowTables checks that the caller may read a table.
+func (s *Service) allowTables(ctx context.Context) view.Allow {
+	return func(t *sql.Table) error {
+		action, scope := roleForTable(t)
+		return s.Guard.Authorize(ctx, action, scope)
+	}
+}
+
+// listTables is SQLService.ListTables.
+func (s *Service) listTables(ctx context.Context, _ *sqlv1.ListTablesRequest) (*sqlv1.ListTablesResponse, error) {
+	catalog, err := s.sqlCatalog(ctx)
+	if err != nil {
+		return nil, err
+	}
+	out := &sqlv1.ListTablesResponse{}
+	for _, t := range catalog.Tables() {
+		if action, scope := roleForTable(t); action == auth.Discover || s.Guard.Visible(ctx, scope) {
+			out.Tables = append(out.Tables, t.Describe())
+		}
+	}
+	return out, nil
+}
+
+func (s *Service) systemTables() []*sql.Table {
+	tables := []*sql.Table{
+		sql.SystemTable("system_reminders", "Pending reminders", &v1.Reminder{}, s.reminderRows),
+		sql.SystemTable("system_dead_letters", "Open dead letters", &v1.DeadLetter{}, paged(s.deadLetterPage)),
+		sql.SystemTable("system_subscriptions", "Durable subscriptions and their lag", &pb.SubscriptionStatus{},
+			paged(s.subscriptionPage), "subscription"),
+	}
+	if s.Admin.Cluster == nil {
+		return tables
+	}
+	return append(tables,
+		sql.SystemTable("system_nodes", "Nodes of the cluster", &v1.Node{}, paged(s.nodePage)),
+		sql.SystemTable(shardTable, "Shards, their leaders and replicas", &v1.Shard{}, paged(s.shardPage)))
+}
+
+// paged lists all pages of a listing.
+func paged[M proto.Message](page func(ctx context.Context, token string) ([]M, string, error)) sql.Lister {
+	return func(ctx context.Context) iter.Seq2[proto.Message, error] {
+		return func(yield func(proto.Message, error) bool) {
+			for token := ""; ; {
+				rows, next, err := page(ctx, token)
+				if err != nil {
+					yield(nil, err)
+					return
+				}
+				for _, row := range rows {
+					if !yield(row, nil) {
+						return
+					}
+				}
+				if token = next; token == "" {
+					return
+				}
+			}
+		}
+	}
+}
+
+func (s *Service) nodePage(ctx context.Context, _ string) ([]*v1.Node, string, error) {
+	list, err := s.Admin.ListNodes(ctx, &v1.ListNodesRequest{})
+	return list.GetNodes(), "", err
+}
+
+func (s *Service) shardPage(ctx context.Context, token string) ([]*v1.Shard, string, error) {
+	list, err := s.Admin.ListShards(ctx, &v1.ListShardsRequest{PageSize: api.MaxPage, PageToken: token})
+	return list.GetShards(), list.GetNextPageToken(), err
+}
+
+func (s *Service) subscriptionPage(ctx context.Context, _ string) ([]*pb.SubscriptionStatus, string, error) {
+	if !s.Broker.Available() {
+		return nil, "", nil
+	}
+	list, err := s.Messaging.ListSubscriptions(ctx, &pb.ListSubscriptionsRequest{})
+	return list.GetSubscriptions(), "", err
+}
+
+func (s *Service) deadLetterPage(ctx context.Context, token string) ([]*v1.DeadLetter, string, error) {
+	list, err := s.Grains.ListDeadLetters(ctx, &v1.DeadLetterServiceListRequest{PageSize: api.MaxPage, PageToken: token})
+	return slices.DeleteFunc(list.GetDeadLetters(), func(l *v1.DeadLetter) bool {
+		kind, _, _ := strings.Cut(l.Grain, "/")
+		return !s.Guard.Visible(ctx, api.Target{Kind: kind})
+	}), list.GetNextPageToken(), err
+}
+
+func (s *Service) reminderRows(ctx context.Context) iter.Seq2[proto.Message, error] {
+	return func(yield func(proto.Message, error) bool) {
+		for _, kind := range s.Catalog.Kinds() {
+			if _, active := s.Catalog.Active(kind); !active || !s.Guard.Visible(ctx, api.Target{Kind: kind.Name}) {
+				continue
+			}
+			page := func(ctx context.Context, token string) ([]*v1.Reminder, string, error) {
+				req := &v1.ListRemindersRequest{Kind: kind.Name, PageSize: api.MaxPage, PageToken: token}
+				list, err := s.Grains.ListReminders(ctx, req)
+				return list.GetReminders(), list.GetNextPageToken(), err
+			}
+			for row, err := range paged(page)(ctx) {
+				if !yield(row, err) {
+					return
+				}
+			}
+		}
+	}
+}
