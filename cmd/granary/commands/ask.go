@@ -44,7 +44,7 @@ JSON output: grain, id, seq, position, duplicate and, if there is a reply, reply
 		Example: `  granary ask account/42 Authorize '{"transactionId":"tx-1","merchant":"7","amountCents":"1250"}'
   granary ask account/42 Authorize --id tx-2 --wait 1m - < payload.json`,
 		Args:              grainAndType,
-		ValidArgsFunction: a.completeGrain(t),
+		ValidArgsFunction: completeGrain(t),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if k.wait <= 0 || k.wait > 5*time.Minute {
 				return usageFailure(cmd, "%s: --wait must be greater than 0s and at most 5m", cmd.CommandPath())
@@ -150,7 +150,7 @@ func (a *app) ask(ctx context.Context, t *target, event *granaryv1.Event, wait t
 	}
 	r := got.GetResult()
 	r.Duplicate = r.Duplicate && !fresh
-	if a.format == formatJSON {
+	if a.json() {
 		out := askJSON{Grain: event.GetGrain(), ID: event.GetId(), Seq: r.GetSeq(), Position: r.GetPosition(), Duplicate: r.GetDuplicate()}
 		if got.GetReply() != nil {
 			out.ReplyType, out.Reply = typeName(got.GetReply().GetTypeUrl()), object(got.GetJson())
@@ -169,12 +169,7 @@ func (a *app) ask(ctx context.Context, t *target, event *granaryv1.Event, wait t
 // showReply shows a message to a person.
 func (a *app) showReply(what, typ string, msg *structpb.Struct) error {
 	fmt.Fprintf(a.Out, "%s  %s\n", a.screen.out.bold(what), plain(typ))
-	text, err := jsonText(object(msg), "  ")
-	if err != nil {
-		return err
-	}
-	_, err = fmt.Fprintln(a.Out, text)
-	return err
+	return a.printJSON(object(msg))
 }
 
 // askFailure says how to ask again without publishing again.
@@ -192,8 +187,7 @@ func (n *nodeConn) askFailure(event *granaryv1.Event, err error) error {
 		kind, _, _ := cutGrain(event.GetGrain())
 		f.next = "granary kind show " + shellQuote(kind)
 	}
-	switch f.code {
-	case codeName(int32(codes.DeadlineExceeded)), codeName(int32(codes.Unavailable)), codeName(int32(codes.ResourceExhausted)):
+	if f.hasCode(codes.DeadlineExceeded) || f.hasCode(codes.Unavailable) || f.hasCode(codes.ResourceExhausted) {
 		again := "retry with --id " + shellQuote(event.GetId()) + "; the event is applied at most once"
 		if f.exit == ExitUnreachable {
 			again = f.next + "; then " + again

@@ -7,14 +7,13 @@ import (
 
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/types/known/durationpb"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/granary-dev/granary/internal/auth"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
 func (a *app) authKeyCommand(t *target) *cobra.Command {
-	return a.group(&cobra.Command{
+	return group(&cobra.Command{
 		Use:     "key",
 		Short:   "Create, list and revoke API keys",
 		Example: "  granary auth key ls --certs-dir certs",
@@ -48,13 +47,6 @@ func viewOfKey(k *granaryv1.ApiKey) keyView {
 		Revoked: jsonTime(k.GetRevokeTime())}
 }
 
-func expiryText(t *timestamppb.Timestamp) string {
-	if t == nil {
-		return "never"
-	}
-	return t.AsTime().Format(time.RFC3339)
-}
-
 func (a *app) keyCreateCommand(t *target) *cobra.Command {
 	var req granaryv1.CreateKeyRequest
 	var expires string
@@ -83,12 +75,12 @@ JSON output: token, ` + keyFields + ".",
 				req.Ttl = durationpb.New(ttl)
 			}
 			req.Name = args[0]
-			r, err := callAuth(cmd, t, authClient.CreateKey, &req)
+			r, err := granaryv1.NewAuthServiceClient(t.callFor(cmd)).CreateKey(cmd.Context(), &req)
 			if err != nil {
 				return err
 			}
 			key := viewOfKey(r.GetKey())
-			if key.Token = r.GetToken(); a.format == formatJSON {
+			if key.Token = r.GetToken(); a.json() {
 				return a.printJSON(key)
 			}
 			fmt.Fprintf(a.Err, "created key %s for %s; its token is shown only once\n", key.ID, key.Name)
@@ -113,26 +105,19 @@ func (a *app) keyListCommand(t *target) *cobra.Command {
 		Args:    authArgs(0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			table := a.newTable("ID", "NAME", "STATUS", "EXPIRES", "RATE", "ROLES")
-			return a.pages(table, 0, "API key", func(uint32, string) (int, string, error) {
-				r, err := callAuth(cmd, t, authClient.ListKeys, &granaryv1.ListKeysRequest{})
-				for i := 0; i < len(r.GetKeys()) && err == nil; i++ {
-					err = a.printKey(table, r.GetKeys()[i])
+			r, err := granaryv1.NewAuthServiceClient(t.callFor(cmd)).ListKeys(cmd.Context(), &granaryv1.ListKeysRequest{})
+			if err != nil {
+				return err
+			}
+			return printList(table, "API key", r.GetKeys(), func(key *granaryv1.ApiKey) error {
+				k, rate := viewOfKey(key), "default"
+				if k.RateLimit > 0 {
+					rate = count(k.RateLimit) + "/s"
 				}
-				return len(r.GetKeys()), "", err
+				return table.item(k, k.ID, k.Name, k.Status, expiryText(key.GetExpireTime()), rate, strings.Join(k.Roles, ","))
 			})
 		},
 	}
-}
-
-func (a *app) printKey(t *table, key *granaryv1.ApiKey) error {
-	k, rate := viewOfKey(key), "default"
-	if a.format == formatJSON {
-		return a.printJSONLine(k)
-	}
-	if k.RateLimit > 0 {
-		rate = count(k.RateLimit) + "/s"
-	}
-	return t.row(k.ID, k.Name, k.Status, expiryText(key.GetExpireTime()), rate, strings.Join(k.Roles, ","))
 }
 
 func (a *app) keyRevokeCommand(t *target) *cobra.Command {
@@ -150,15 +135,11 @@ JSON output: ` + keyFields + ".",
 			if !isToken {
 				id = args[0]
 			}
-			r, err := callAuth(cmd, t, authClient.RevokeKey, &granaryv1.RevokeKeyRequest{Id: id})
+			r, err := granaryv1.NewAuthServiceClient(t.callFor(cmd)).RevokeKey(cmd.Context(), &granaryv1.RevokeKeyRequest{Id: id})
 			if err != nil {
 				return err
 			}
-			if a.format == formatJSON {
-				return a.printJSON(viewOfKey(r.GetKey()))
-			}
-			_, err = fmt.Fprintf(a.Out, "revoked key %s of %s\n", id, r.GetKey().GetName())
-			return err
+			return a.printResultf(viewOfKey(r.GetKey()), "revoked key %s of %s", id, r.GetKey().GetName())
 		},
 	}
 }

@@ -1,6 +1,7 @@
 package commands
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -12,8 +13,13 @@ import (
 	"github.com/granary-dev/granary/internal/backup"
 )
 
+// backupCommands returns the commands of this package.
+func backupCommands(a *app) []*cobra.Command {
+	return []*cobra.Command{a.backupCommand(), a.restoreCommand(), a.recoverCommand()}
+}
+
 func (a *app) backupCommand() *cobra.Command {
-	return a.group(&cobra.Command{
+	return group(&cobra.Command{
 		Use:   "backup",
 		Short: "Create, list, verify and prune backups",
 		Long: `A backup location is a path, file:///PATH or s3://BUCKET/PREFIX. These commands open it themselves, with the
@@ -78,12 +84,8 @@ JSON output: id, time, clusterId, shards, bytes, uploadedBytes, lostSegments.`,
 			}
 			a.warnIncomplete(m)
 			b := backupOf(m)
-			if a.format == formatJSON {
-				return a.printJSON(b)
-			}
-			_, err = fmt.Fprintf(a.Out, "created backup %s: %s, %s, %s uploaded\n", b.ID, several(b.Shards, "shard"),
+			return a.printResultf(b, "created backup %s: %s, %s, %s uploaded", b.ID, several(b.Shards, "shard"),
 				bytesText(b.Bytes), bytesText(b.Uploaded))
-			return err
 		},
 	}
 	t.addTo(cmd)
@@ -106,11 +108,11 @@ func createBackup(ctx context.Context, t *target, r *backup.Repository, full, al
 		return nil, err
 	}
 	defer conn.Close()
-	if _, err := conn.clusterStatus(ctx, "backup create"); err != nil { // a wrong target fails without retries
+	if _, err := fetchStatus(ctx, conn.call("backup create")); err != nil { // a wrong target fails without retries
 		return nil, err
 	}
 	dial := func(address string) (backup.Conn, error) {
-		return (&target{address: hostPorts{hostPort(address)}, credentials: t.credentials}).dial()
+		return (&target{address: []string{address}, credentials: t.credentials}).dial()
 	}
 	source := backup.Cluster{Conn: conn, Dial: dial, Timeout: t.timeout, RetryFor: 3 * t.timeout, AllowLost: allowLost}
 	m, err := r.Create(ctx, source, full)
@@ -152,22 +154,16 @@ JSON output, one backup per line: id, time, clusterId, shards, bytes, uploadedBy
 }
 
 func (a *app) showBackups(backups []*backup.Manifest) (err error) {
-	if len(backups) == 0 && a.format != formatJSON {
+	if len(backups) == 0 && !a.json() {
 		fmt.Fprintln(a.Err, "no backups")
 	}
 	t := a.newTable("ID", "TIME", "?CLUSTER", ">?SHARDS", ">SIZE", ">UPLOADED")
 	for _, m := range backups {
 		a.warnIncomplete(m)
-		if b := backupOf(m); a.format == formatJSON {
-			err = a.printJSONLine(b)
-		} else {
-			err = t.row(b.ID, b.Time.Format(tableTime), b.ClusterID, count(b.Shards), bytesText(b.Bytes), bytesText(b.Uploaded))
-		}
-		if err != nil {
-			return err
-		}
+		b := backupOf(m)
+		err = cmp.Or(err, t.item(b, b.ID, b.Time.Format(tableTime), b.ClusterID, count(b.Shards), bytesText(b.Bytes), bytesText(b.Uploaded)))
 	}
-	return t.flush()
+	return cmp.Or(err, t.flush())
 }
 
 func (a *app) backupVerifyCommand() *cobra.Command {
@@ -200,7 +196,7 @@ JSON output: backups, objects, bytes, damaged (object, problem, backups).`,
 }
 
 func (a *app) showBackupDamage(v *backup.Verified) error {
-	if a.format == formatJSON {
+	if a.json() {
 		return a.printJSON(v)
 	}
 	for _, d := range v.Damaged {
@@ -252,7 +248,7 @@ JSON output: deleted, kept, objects, bytes, dryRun, and versioned if the bucket 
 }
 
 func (a *app) showPruned(p *backup.Pruned) error {
-	if a.format == formatJSON {
+	if a.json() {
 		return a.printJSON(p)
 	}
 	verb := "deleted"
@@ -270,17 +266,63 @@ func (a *app) showPruned(p *backup.Pruned) error {
 	return err
 }
 
-// timeFlag returns the zero time only if the flag was not given.
-func timeFlag(cmd *cobra.Command, name, text string) (time.Time, error) {
-	if !cmd.Flags().Changed(name) {
-		return time.Time{}, nil
+func (a *app) restoreCommand() *cobra.Command {
+	var o backup.RestoreOptions
+	var at, shared string
+	cmd := &cobra.Command{
+		Use:   "restore URL --data-dir DIR",
+		Short: "Create a data directory from a backup",
+		Long: `Restores the newest backup, or an earlier moment, into an empty directory. A node started on it forms a new
+cluster, which empty nodes can join. Every send between grains takes effect exactly once. The new cluster needs
+neither the backup nor the old cluster's archive. If the command is interrupted, run it again.
+
+JSON output: dir, backup, shards, lastRecord.`,
+		Example: `  granary restore s3://backups/prod --data-dir ./data
+  granary restore s3://backups/prod --data-dir ./data --at 2026-03-01T12:00:00Z`,
+		Args: namedArguments("URL"),
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			if o.Dir == "" {
+				return usageFailure(cmd, "%s requires --data-dir DIR", cmd.CommandPath())
+			}
+			for _, name := range []string{"backup", "at"} { // an unset shell variable must not select the newest state
+				if f := cmd.Flag(name); f.Changed && f.Value.String() == "" {
+					return usageFailure(cmd, "--%s is empty; omit it to restore the newest backup", name)
+				}
+			}
+			if o.At, err = timeFlag(cmd, "at", at); err != nil {
+				return err
+			}
+			o.Now = time.Now()
+			if shared != "" {
+				if o.Archive, err = location.Open(shared); err != nil {
+					return usageFailure(cmd, "--archive: %w", err)
+				}
+			}
+			r, err := inRepository(a, cmd, args[0], func(r *backup.Repository) (*backup.Restored, error) {
+				return r.Restore(cmd.Context(), o)
+			})
+			if err != nil {
+				return err
+			}
+			if r.LostSegments > 0 {
+				fmt.Fprintf(a.Err, "warning: the backup lacks %s; granary storage status will name the remedy\n",
+					several(r.LostSegments, "lost segment"))
+			}
+			return a.printResultf(r, "restored %s from backup %s; last record: %s\nnext: start a node on %s",
+				several(r.Shards, "shard"), r.Backup, lastRecordText(r.LastRecord), plain(r.Dir))
+		},
 	}
-	t, err := parseMoment(text, time.Now())
-	if err != nil {
-		return t, usageFailure(cmd, "--%s: %w", name, err)
+	cmd.Flags().StringVar(&o.Dir, "data-dir", "", "new or empty `directory` to restore into")
+	cmd.Flags().StringVar(&o.Backup, "backup", "", "`id` of the backup; default: the newest, or the first after --at")
+	cmd.Flags().StringVar(&at, "at", "", "restore the records up to this journal `time` (UTC), or an age such as 2h")
+	cmd.Flags().StringVar(&shared, "archive", "", "put segments in the shared archive at this `URL` instead of DIR")
+	_ = cmd.MarkFlagDirname("data-dir")
+	return cmd
+}
+
+func lastRecordText(t time.Time) string {
+	if t.IsZero() {
+		return "none"
 	}
-	if t.Unix() <= 0 {
-		return t, usageFailure(cmd, "--%s must be after 1970", name)
-	}
-	return t, nil
+	return t.Format(tableTime)
 }

@@ -41,21 +41,21 @@ func TestCredentialVariables(t *testing.T) {
 	cmd := &cobra.Command{}
 	to.addTo(cmd)
 	cmd.PersistentFlags().VisitAll(func(f *pflag.Flag) {
-		if names := f.Annotations[envAnnotation]; names != nil && f.Name != "certs-dir" {
+		if names := f.Annotations["env"]; names != nil && f.Name != "certs-dir" {
 			s.env = append(s.env, names[0]+"=hunter2")
 		}
 	})
 	got := s.granary("start --data-dir DIR --print-config", "")
-	if !strings.HasSuffix(got, "exit 0\n") || strings.Contains(got, "hunter2") {
+	if len(s.env) == 0 || !strings.HasSuffix(got, "exit 0\n") || strings.Contains(got, "hunter2") {
 		t.Errorf("start does not ignore the variables of clients:\n%s", got)
 	}
 
 	env := map[string]string{"GRANARY_TARGET": "a:1", "GRANARY_TOKEN": "hunter2", "GRANARY_CA_FILE": "variable"}
-	a := &app{Environment: Environment{Getenv: func(name string) string { return env[name] }}}
+	a := &app{Getenv: func(name string) string { return env[name] }}
 	if err := errors.Join(cmd.ParseFlags([]string{"--ca-file", "flag"}), a.applyEnv(cmd)); err != nil {
 		t.Fatal(err)
 	}
-	if to.address.String() != "a:1" || to.credentials.Token != "hunter2" || to.credentials.CAFile != "flag" {
+	if strings.Join(to.address, ",") != "a:1" || to.credentials.Token != "hunter2" || to.credentials.CAFile != "flag" {
 		t.Errorf("got %v, %v", to.address, to.credentials)
 	}
 	if strings.Contains(flagList(cmd.Flags()), "hunter2") {

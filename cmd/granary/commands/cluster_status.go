@@ -3,14 +3,21 @@ package commands
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
-	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/granary-dev/granary/internal/base/clusterversion"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
+
+// adminCommands returns the commands of this package.
+func adminCommands(a *app, check verifyFunc) []*cobra.Command {
+	return []*cobra.Command{a.statusCommand(), a.topCommand(), a.nodeCommand(), a.shardCommand(),
+		a.planCommand(), a.storageCommand(), a.tuningCommand(), a.authCommand(), a.verifyCommand(check), a.salvageCommand()}
+}
 
 // statusCommand is `granary status`.
 func (a *app) statusCommand() *cobra.Command {
@@ -80,12 +87,7 @@ type warningJSON struct {
 }
 
 func (a *app) clusterStatus(ctx context.Context, t *target) error {
-	conn, err := t.dial()
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	s, err := conn.clusterStatus(ctx, "status")
+	s, err := fetchStatus(ctx, t.call("status"))
 	if err != nil {
 		return err
 	}
@@ -96,21 +98,6 @@ func (a *app) clusterStatus(ctx context.Context, t *target) error {
 		return &failure{exit: ExitFailed, problem: s.GetSentence(), told: true}
 	}
 	return nil
-}
-
-// clusterStatus asks a node how the cluster is.
-func (n *nodeConn) clusterStatus(ctx context.Context, asked string) (*granaryv1.StatusResponse, error) {
-	ctx, cancel := n.call(ctx)
-	defer cancel()
-	s, err := granaryv1.NewClusterServiceClient(n).Status(ctx, &granaryv1.StatusRequest{})
-	if err != nil {
-		return nil, n.callFailure(asked, err)
-	}
-	return s, nil
-}
-
-func healthy(s *granaryv1.StatusResponse) bool {
-	return s.GetHealth() == granaryv1.ClusterHealth_CLUSTER_HEALTH_HEALTHY
 }
 
 func statusOf(s *granaryv1.StatusResponse) statusJSON {
@@ -129,13 +116,10 @@ func statusOf(s *granaryv1.StatusResponse) statusJSON {
 }
 
 func (a *app) showStatus(s *granaryv1.StatusResponse) error {
-	if a.format == formatJSON {
+	if a.json() {
 		return a.printJSON(statusOf(s))
 	}
-	paint := a.screen.out.green
-	if !healthy(s) {
-		paint = a.screen.out.red
-	}
+	paint := healthColor(a.screen.out, s)
 	if _, err := fmt.Fprintln(a.Out, paint(plain(s.GetSentence()))); err != nil {
 		return err
 	}
@@ -184,5 +168,60 @@ func nodeCalled(id uint64, name string) string {
 	return fmt.Sprintf("%d (%s)", id, name)
 }
 
-// enumName is a value of an enum as people say it: "up" of NODE_STATUS_UP.
-func enumName(name, prefix string) string { return strings.ToLower(strings.TrimPrefix(name, prefix)) }
+// healthColor returns the color of a status line.
+func healthColor(p paint, s *granaryv1.StatusResponse) func(string) string {
+	if healthy(s) {
+		return p.green
+	}
+	return p.red
+}
+
+// statusEvery is how often `granary status --watch` asks.
+const statusEvery = time.Second
+
+// watchStatus tells how the cluster is whenever that changes. It ends when it is interrupted, or at once if no node answers
+// at the beginning.
+func (a *app) watchStatus(ctx context.Context, t *target) error {
+	w := newTopWatch(t)
+	w.brief = true
+	defer w.close()
+	var told, trouble string
+	for begun := false; ; begun = true {
+		f, moved, err := w.frame(ctx)
+		switch {
+		case ctx.Err() != nil:
+			return nil
+		case err != nil && !begun, accessDenied(err):
+			return err
+		case err != nil:
+			var problem *failure
+			if errors.As(err, &problem) && problem.problem != trouble {
+				trouble = problem.problem
+				fmt.Fprintln(a.Err, plain(trouble))
+			}
+		default:
+			trouble = ""
+			for _, why := range moved {
+				fmt.Fprintln(a.Err, plain(why+"; switched to "+f.by))
+			}
+			if s := f.status; s.GetSentence() != told {
+				told = s.GetSentence()
+				if err := a.tellStatus(f); err != nil {
+					return err
+				}
+			}
+		}
+		if !pause(ctx, statusEvery) {
+			return nil
+		}
+	}
+}
+
+func (a *app) tellStatus(f *topFrame) error {
+	if a.json() {
+		return a.printJSONLine(statusOf(f.status))
+	}
+	paint := healthColor(a.screen.out, f.status)
+	_, err := fmt.Fprintln(a.Out, f.at.Format("15:04:05"), paint(plain(f.status.GetSentence())))
+	return err
+}

@@ -15,9 +15,24 @@ func TestStatusShowsWarningsWithRemedies(t *testing.T) {
 		formatJSON:  `"condition": "thrashing", "nodeId": 2, "message": "node 2 is thrashing", "remedy": "add nodes"`,
 	} {
 		var out strings.Builder
-		a := &app{Environment: Environment{Out: &out}, format: f}
+		a := &app{Out: &out, format: f}
 		if err := a.showStatus(s); err != nil || !strings.Contains(strings.Join(strings.Fields(out.String()), " "), want) {
 			t.Errorf("got %v:\n%s", err, &out)
 		}
+	}
+}
+
+func TestAbandonmentText(t *testing.T) {
+	text := abandonmentText(&granaryv1.AbandonSegmentResponse{
+		Segment: &granaryv1.LostSegment{Name: "local/1/3.seg", FirstIndex: 16, LastIndex: 23}, Shards: []uint64{1, 2},
+		Kinds: []string{"cart"}, GrainCount: 25, Grains: strings.Fields(strings.Repeat("cart/\x1b[2J ", 25)),
+	})
+	for _, want := range []string{"shards   1 2\n", "indexes 16 to 23", "streams  none known", "at least 15 more"} {
+		if !strings.Contains(text, want) {
+			t.Errorf("%q lacks %q", text, want)
+		}
+	}
+	if strings.Contains(text, "\x1b") || strings.Contains(text, "abandoned the segment") {
+		t.Errorf("got %q", text)
 	}
 }

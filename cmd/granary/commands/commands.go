@@ -13,13 +13,13 @@ import (
 	"context"
 	"errors"
 	"io"
+	"log/slog"
+	"net"
 	"os"
-	"sync"
-	"sync/atomic"
-	"syscall"
 
 	"github.com/spf13/cobra"
 
+	"github.com/granary-dev/granary/cmd/granary/config"
 	"github.com/granary-dev/granary/cmd/granary/supervise"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/persistence/verify"
@@ -70,97 +70,48 @@ type Environment struct {
 	Verify func(context.Context, verify.Options) (*verify.Report, error)
 }
 
-// app is one run of the program.
-type app struct {
-	Environment
-	format  format
-	screen  screen
-	running bool // the arguments were understood
-	rawText bool // SQL rows are printed without shortening or spreadsheet guards
-
-	// interrupt, if set, handles SIGINT instead of ending the command.
-	interrupt atomic.Pointer[context.CancelFunc]
-
-	mu sync.Mutex
-	// last is run before the process ends at once.
-	last func()
-}
-
 // Run runs the command that the arguments name, and returns the exit code.
-func Run(ctx context.Context, env Environment) int {
-	a := &app{Environment: env, screen: newScreen(env)}
-	return a.run(ctx)
+func Run(ctx context.Context, env Environment) int { return execute(ctx, newApp(env), env) }
+
+func newApp(env Environment) *app {
+	a := &app{Args: env.Args, In: env.In, Out: env.Out, Err: env.Err, Getenv: env.Getenv, Environ: env.Environ,
+		Executable: env.Executable, Catalog: env.Catalog}
+	a.detectScreen()
+	return a
 }
 
-func (a *app) run(ctx context.Context) int {
-	ctx, stop := a.watchSignals(ctx)
+func execute(ctx context.Context, a *app, env Environment) int {
+	ctx, stop := a.watchSignals(ctx, env.Signals, env.Exit)
 	defer stop()
 	a.guardTerminals()
-	root := a.root()
+	root, running := newRoot(a, env), false
+	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error {
+		running = true
+		defer expandPathFlags(cmd.Flags())
+		return a.applyEnv(cmd)
+	}
 	root.SetArgs(a.Args)
 	root.SetIn(a.In)
 	root.SetOut(a.Out)
 	root.SetErr(a.Err)
-	cmd, err := root, a.unknownCommand()
+	cmd, err := root, unknownCommand(newRoot(a, env), a.Args) // a separate tree, because parsing changes it
 	if err == nil {
 		cmd, err = root.ExecuteContextC(ctx)
 	}
 	if err == nil {
 		return ExitDone
 	}
-	f := a.failureOf(cmd, err)
+	if !running && !errors.As(err, new(*failure)) { // cobra refused the arguments
+		err = usageFailure(cmd, "%v", err)
+	}
+	f := failureOf(cmd, err)
 	f.shorten(a.Args)
 	a.tell(f)
 	return f.exit
 }
 
-// watchSignals returns a context that the first signal cancels; the second ends the process.
-func (a *app) watchSignals(ctx context.Context) (context.Context, func()) {
-	ctx, cancel := context.WithCancel(ctx)
-	done := make(chan struct{})
-	go func() {
-		for stopping := false; ; {
-			select {
-			case <-done:
-				return
-			case s := <-a.Signals:
-				if interrupt := a.interrupt.Load(); interrupt != nil && s == syscall.SIGINT {
-					(*interrupt)()
-					continue
-				}
-				if stopping && s == syscall.SIGHUP { // a closed terminal may send several
-					continue
-				}
-			}
-			if !stopping {
-				stopping = true
-				cancel()
-				continue
-			}
-			a.mu.Lock()
-			if a.last != nil {
-				a.last()
-			}
-			a.mu.Unlock()
-			a.Exit(ExitFailed)
-			return
-		}
-	}()
-	return ctx, func() {
-		cancel()
-		close(done)
-	}
-}
-
-// beforeExit sets what is still done when the second signal ends the process.
-func (a *app) beforeExit(f func()) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.last = f
-}
-
-// root is the whole tree of commands.
-func (a *app) root() *cobra.Command {
+// newRoot builds the command tree. A command group is a package under internal/cli and one line here.
+func newRoot(a *app, env Environment) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "granary",
 		Short: "Durable virtual actors in one binary",
@@ -176,55 +127,65 @@ added.`,
   granary grain get account/42`,
 		SilenceErrors: true,
 		SilenceUsage:  true,
-		Args:          a.noSubcommand,
+		Args:          noSubcommand,
 		Version:       readBuild().Version,
 		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
-			a.running = true
-			defer expandPathFlags(cmd.Flags())
-			return a.applyEnv(cmd)
-		},
 	}
 	root.SetVersionTemplate("granary {{.Version}}\n")
 	root.PersistentFlags().VarP(&a.format, "output", "o", "output `format`: table or json")
-	_ = root.RegisterFlagCompletionFunc("output", cobra.FixedCompletions(formats, cobra.ShellCompDirectiveNoFileComp))
+	completeFlag(root, "output", formats...)
 	root.SetFlagErrorFunc(flagFailure)
-	root.SetHelpFunc(a.help)
+	root.SetHelpFunc(func(cmd *cobra.Command, _ []string) { a.help(cmd) })
 	root.SetHelpCommand(a.helpCommand())
-	addSection(root, "RUN NODES", a.devCommand(), a.startCommand(), a.demoCommand(), a.certCommand(), a.keyCommand())
-	addSection(root, "WORK WITH GRAINS", a.publishCommand(), a.importCommand(), a.askCommand(), a.grainCommand(),
-		a.kindCommand(), a.tailCommand(), a.reminderCommand(), a.deadLetterCommand(), a.retentionCommand())
-	addSection(root, "ANALYZE", a.sqlCommand(), a.viewCommand(), a.exportCommand(), a.replayCommand())
-	addSection(root, "MESSAGING", a.topicCommand(), a.subscriptionCommand(), a.consumeCommand())
-	addSection(root, "FRAUD AND RECOMMENDATIONS", a.fraudCommand(), a.evalCommand())
-	addSection(root, "OPERATE A CLUSTER", a.statusCommand(), a.topCommand(), a.nodeCommand(), a.shardCommand(),
-		a.planCommand(), a.storageCommand(), a.tuningCommand(), a.authCommand(), a.verifyCommand(), a.salvageCommand())
-	addSection(root, "BACK UP AND RECOVER", a.backupCommand(), a.restoreCommand(), a.recoverCommand())
+	host := &nodeHost{Version: root.Version, Supervised: env.Supervised, CheckLimits: env.CheckLimits,
+		Start: func(ctx context.Context, o nodeOptions) (runningNode, error) {
+			return env.StartNode(ctx, NodeOptions(o))
+		}}
+	for _, l := range env.Limits {
+		host.Limits = append(host.Limits, config.Limit(l))
+	}
+	addSection(root, "RUN NODES", runCommands(a, host))
+	addSection(root, "WORK WITH GRAINS", grainCommands(a))
+	addSection(root, "ANALYZE", sqlCommands(a))
+	addSection(root, "MESSAGING", topicCommands(a))
+	addSection(root, "FRAUD AND RECOMMENDATIONS", scoringCommands(a, host))
+	addSection(root, "OPERATE A CLUSTER", adminCommands(a, env.Verify))
+	addSection(root, "BACK UP AND RECOVER", backupCommands(a))
 	root.AddCommand(a.loadCommand(), a.protoCommand(), a.versionCommand())
 	a.addCompletion(root)
 	return root
 }
 
-// group is a command that only holds others.
-func (a *app) group(cmd *cobra.Command, commands ...*cobra.Command) *cobra.Command {
-	cmd.Args = a.noSubcommand
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		return usageFailure(cmd, "%s requires a subcommand: %s", cmd.CommandPath(), joinNames(cmd.Commands()))
-	}
-	cmd.AddCommand(commands...)
-	return cmd
+// NodeOptions say how a node is to run.
+type NodeOptions struct {
+	// Config as it is in force. The data folder is given; without a listener it listens at Listen.API.
+	config.Config
+	// Listener to serve instead, if another process has opened it; else nil.
+	Listener net.Listener
+	// Version of this binary.
+	Version string
+	// Catalog of the kinds it runs.
+	Catalog *grains.Catalog
+	// Logger takes what the node has to say.
+	Logger *slog.Logger
 }
 
-// failureOf makes a failure of whatever a command returned.
-func (a *app) failureOf(cmd *cobra.Command, err error) *failure {
-	var f *failure
-	switch {
-	case errors.As(err, &f):
-		return f
-	case !a.running: // cobra refused the arguments
-		return usageFailure(cmd, "%v", err)
-	case errors.Is(err, context.Canceled):
-		return &failure{exit: ExitFailed, problem: cmd.CommandPath() + ": interrupted", cause: err}
-	}
-	return &failure{exit: ExitFailed, problem: cmd.CommandPath() + ": " + err.Error(), cause: err}
+// Limit is something that a node lets clients have only so much of.
+type Limit struct {
+	// Name, Default value and what it is.
+	Name, Default, Doc string
 }
+
+// Node is a running node.
+type Node interface {
+	// Addr is the HOST:PORT it listens at.
+	Addr() string
+	// Shutdown refuses new events with a retryable error, commits those in flight, and returns when all is closed.
+	Shutdown(ctx context.Context) error
+	// Done yields the reason when the node ends by itself.
+	Done() <-chan error
+}
+
+// StartNode starts a node and returns when it takes calls. Its errors are one line that says why: a port in use, a
+// folder that another process holds, that is of a newer format or cannot be written.
+type StartNode func(ctx context.Context, o NodeOptions) (Node, error)

@@ -21,6 +21,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 	"go.uber.org/goleak"
 
+	"github.com/granary-dev/granary/internal/testkit"
 	"github.com/granary-dev/granary/persistence/verify"
 )
 
@@ -252,13 +253,12 @@ func (l *lockedBuffer) String() string {
 // await waits until the output holds a text.
 func (l *lockedBuffer) await(t *testing.T, text string) {
 	t.Helper()
-	for range 3000 { // half a minute: processes that start may have to wait for a processor
-		if strings.Contains(l.String(), text) {
-			return
+	testkit.SucceedsSoon(t, func() error {
+		if got := l.String(); !strings.Contains(got, text) {
+			return fmt.Errorf("no %q in:\n%s", text, got)
 		}
-		time.Sleep(10 * time.Millisecond)
-	}
-	t.Fatalf("no %q in:\n%s", text, l.String())
+		return nil
+	})
 }
 
 // devNode is the node of a fake, for dev.
@@ -306,9 +306,7 @@ func TestDevStopsInOrderWithItsTerminal(t *testing.T) {
 		for range 2 {
 			r.signals <- syscall.SIGHUP
 		}
-		for len(r.signals) > 0 {
-			time.Sleep(time.Millisecond)
-		}
+		testkit.Eventually(t, "the signals are received", func() bool { return len(r.signals) == 0 })
 		return nil
 	}}
 	r = startDev(n.starter())
@@ -339,7 +337,7 @@ Press Ctrl-C to stop.
 	if !regexp.MustCompile("^" + want + "$").MatchString(r.out.String()) {
 		t.Errorf("it says\n%s", r.out.String())
 	}
-	if o := n.options; o.Listen.API != defaultTarget || o.MemoryBudget != 0 || o.Shards != 0 || o.TurnLimit != 10*time.Second || !o.Metrics || o.Profiles || o.Logger == nil {
+	if o := n.options; o.Listen.API != "127.0.0.1:7080" || o.MemoryBudget != 0 || o.Shards != 0 || o.TurnLimit != 10*time.Second || !o.Metrics || o.Profiles || o.Logger == nil {
 		t.Errorf("the defaults are %+v", o)
 	}
 	r.signals <- syscall.SIGTERM
@@ -444,23 +442,54 @@ func TestOutputThatFailsIsAFailure(t *testing.T) {
 	}
 }
 
-// TestTableFitsTheScreen: where the screen is narrow, columns that may are left out, the last first.
-func TestTableFitsTheScreen(t *testing.T) {
-	for width, want := range map[int]string{
-		0:  "A    N  B      C\n1    2  three  four\n",
-		19: "A    N  B      C\n1    2  three  four\n",
-		18: "A    N  B\n1    2  three\n",
-		12: "A    N\n1    2\n",
-		3:  "A    N\n1    2\n",
+// runOn runs a command as if its streams were these terminals.
+func runOn(ctx context.Context, s screen, env Environment) int {
+	if env.Getenv == nil {
+		env.Getenv = func(string) string { return "" }
+	}
+	a := newApp(env)
+	a.screen = s
+	return execute(ctx, a, env)
+}
+
+func TestStartingNodeIsUnreachable(t *testing.T) {
+	fake := startFake(t)
+	fake.setMode("starting")
+	s := &session{t: t, target: fake.address, dir: "none"}
+	const event = `{"specversion":"1.0","id":"1","source":"/s","type":"Charged","subject":"account/1"}`
+	for _, line := range []string{
+		"status", "status --watch", "top", "node ls", "kind ls -o json", "grain get account/1", "tail account",
+		"ask account/1 Charged --wait 50ms", "publish --retry-for 50ms", "load run probe",
 	} {
-		var out bytes.Buffer
-		a := &app{Environment: Environment{Out: &out}, screen: screen{width: width}}
-		table := a.newTable("A", ">  N", "?B", "?C")
-		if err := errors.Join(table.row("1", "2", "three", "four"), table.flush()); err != nil {
-			t.Fatal(err)
+		got := s.granary(line+" --target", event)
+		for _, want := range []string{"NODE_STARTING", "waiting for 2 more nodes", "\nexit 3\n"} {
+			if !strings.Contains(got, want) {
+				t.Errorf("granary %s: want %q in:\n%s", line, want, got)
+			}
 		}
-		if got := out.String(); got != want {
-			t.Errorf("on %d columns:\n%s", width, got)
-		}
+	}
+}
+
+// TestStatusWatch tells each change once, and goes on with another node.
+func TestStatusWatch(t *testing.T) {
+	one, two := startFake(t), startFake(t)
+	var out, trouble lockedBuffer
+	ctx, cancel := context.WithCancel(t.Context())
+	code := make(chan int, 1)
+	go func() {
+		code <- Run(ctx, Environment{Args: []string{"status", "--watch", "--target", one.address + "," + two.address}, In: &bytes.Buffer{}, Out: &out, Err: &trouble,
+			Getenv: func(string) string { return "" }})
+	}()
+	out.await(t, "healthy: 3 nodes")
+	two.setMode("degraded")
+	one.server.Stop()
+	out.await(t, "degraded: node 2")
+	trouble.await(t, fmt.Sprintf("%s is not responding; switched to %s", one.address, two.address))
+	cancel()
+	if got := wait(t, code); got != ExitDone {
+		t.Errorf("exit %d", got)
+	}
+	if n := strings.Count(out.String(), "\n"); n != 2 {
+		t.Errorf("%d lines, want one for each change:\n%s", n, out.String())
 	}
 }

@@ -110,7 +110,7 @@ func (a *app) printAndAck(ctx context.Context, batch *client.Batch) error {
 }
 
 func (a *app) messageLine(v messageView) (string, error) {
-	if a.format == formatJSON {
+	if a.json() {
 		return jsonText(v, "")
 	}
 	line := string(v.Data) + string(v.JSON)

@@ -1,12 +1,14 @@
 package commands
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
 
 	"github.com/granary-dev/granary/grains"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
@@ -15,7 +17,7 @@ import (
 // deadLetterCommand is `granary deadletter`.
 func (a *app) deadLetterCommand() *cobra.Command {
 	t := &target{}
-	cmd := &cobra.Command{
+	return t.group(&cobra.Command{
 		Use:   "deadletter",
 		Short: "Inspect, retry and drop failed events",
 		Long: `An event becomes a dead letter when its handler panics or returns an error other than a rejection,
@@ -23,9 +25,7 @@ or when it is sent to a grain that does not handle it. The grain's state is unch
 until you retry or drop it. Usually you fix the handler, deploy it and retry.`,
 		Example: `  granary deadletter ls
   granary deadletter retry --all account`,
-	}
-	t.addTo(cmd)
-	return a.group(cmd, a.deadLetterListCommand(t), a.deadLetterShowCommand(t), a.deadLetterRetryCommand(t), a.deadLetterDropCommand(t))
+	}, a.deadLetterListCommand(t), a.deadLetterShowCommand(t), a.deadLetterRetryCommand(t), a.deadLetterDropCommand(t))
 }
 
 // letterName is a dead letter as the command line names it.
@@ -61,9 +61,9 @@ func letterArgs(cmd *cobra.Command, args []string) error {
 	return err
 }
 
-// letterFailure is [nodeConn.callFailure] with the next step for a dead letter.
-func (n *nodeConn) letterFailure(asked string, l letterName, err error) *failure {
-	f := n.callFailure(asked, err)
+// letterFailure adds the next step for a dead letter to the error of a call.
+func letterFailure(l letterName, err error) *failure {
+	f := asFailure(err)
 	kind, _, _ := cutGrain(l.grain)
 	switch f.reason {
 	case "NOT_OPEN":
@@ -82,19 +82,12 @@ func (n *nodeConn) letterFailure(asked string, l letterName, err error) *failure
 }
 
 // completeLetter offers the grains that have open dead letters, and behind a grain the numbers of those.
-func (a *app) completeLetter(t *target) cobra.CompletionFunc {
+func completeLetter(t *target) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, typed string) (names []cobra.Completion, _ cobra.ShellCompDirective) {
 		const none = cobra.ShellCompDirectiveNoFileComp
 		if len(args) > 1 {
 			return nil, none
 		}
-		conn, err := t.dial()
-		if err != nil {
-			return nil, none
-		}
-		defer conn.Close()
-		ctx, cancel := conn.call(cmd.Context())
-		defer cancel()
 		wanted := typed
 		if len(args) == 1 {
 			wanted = args[0]
@@ -103,10 +96,7 @@ func (a *app) completeLetter(t *target) cobra.CompletionFunc {
 		if kind, prefix, ok := cutGrain(wanted); ok {
 			req.Kind, req.Prefix = kind, prefix
 		}
-		page, err := granaryv1.NewDeadLetterServiceClient(conn).List(ctx, req)
-		if err != nil {
-			return nil, none
-		}
+		page, _ := granaryv1.NewDeadLetterServiceClient(t.callFor(cmd)).List(cmd.Context(), req) // a failure offers nothing
 		for _, d := range page.GetDeadLetters() {
 			name := d.GetGrain()
 			if len(args) == 1 {
@@ -121,4 +111,149 @@ func (a *app) completeLetter(t *target) cobra.CompletionFunc {
 		}
 		return names, none
 	}
+}
+
+func (a *app) deadLetterListCommand(t *target) *cobra.Command {
+	var limit uint64
+	cmd := &cobra.Command{
+		Use:   "ls [KIND[/PREFIX]]",
+		Short: "List open dead letters",
+		Long: `Lists open dead letters by grain and sequence number.
+
+JSON output, one object per line: grain, seq, position, time, type, reason, sender (if a grain sent it).`,
+		Example: `  granary deadletter ls
+  granary deadletter ls account/40 --limit 0 -o json`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) > 1 || len(args) == 1 && (args[0] == "" || strings.HasPrefix(args[0], "/")) {
+				return usageFailure(cmd, "%s takes an optional KIND or KIND/PREFIX, for example account or account/4",
+					cmd.CommandPath())
+			}
+			return nil
+		},
+		ValidArgsFunction: completeGrain(t),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return a.listDeadLetters(cmd.Context(), t, strings.Join(args, ""), limit)
+		},
+	}
+	cmd.Flags().Uint64Var(&limit, "limit", 1000, "maximum `number` of dead letters; 0 for all")
+	return cmd
+}
+
+// deadLetterJSON is the form of a listed dead letter under -o json.
+type deadLetterJSON struct {
+	Grain    string `json:"grain"`
+	Seq      uint64 `json:"seq"`
+	Position string `json:"position"`
+	Time     string `json:"time"`
+	Type     string `json:"type"`
+	Reason   string `json:"reason"`
+	Sender   string `json:"sender,omitempty"`
+}
+
+func (a *app) listDeadLetters(ctx context.Context, t *target, argument string, limit uint64) error {
+	conn, err := t.dial()
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	const most = 60
+	table := a.newTable("GRAIN", ">SEQ", "TIME", "TYPE", "FROM", "REASON")
+	pages := deadLetterPages(ctx, conn.call(strings.TrimSpace("deadletter ls "+argument)), argument)
+	return printPages(table, limit, "open dead letter", pages, func(d *granaryv1.DeadLetter) error {
+		view := deadLetterJSON{d.GetGrain(), d.GetSeq(), d.GetPosition(), jsonTime(d.GetTime()), d.GetType(), d.GetReason(), d.GetSender()}
+		return table.item(view, d.GetGrain(), fmt.Sprint(d.GetSeq()), timeText(d.GetTime()), lastPart(d.GetType()), dash(d.GetSender()), clip(d.GetReason(), most))
+	})
+}
+
+// deadLetterPages lists the open dead letters of KIND[/PREFIX], or all.
+func deadLetterPages(ctx context.Context, c grpc.ClientConnInterface, of string) pageFunc[*granaryv1.DeadLetter] {
+	kind, prefix, _ := cutGrain(of)
+	return func(size uint32, token string) ([]*granaryv1.DeadLetter, string, error) {
+		req := &granaryv1.DeadLetterServiceListRequest{Kind: kind, Prefix: prefix, PageSize: size, PageToken: token}
+		page, err := granaryv1.NewDeadLetterServiceClient(c).List(ctx, req)
+		return page.GetDeadLetters(), page.GetNextPageToken(), err
+	}
+}
+
+func (a *app) deadLetterShowCommand(t *target) *cobra.Command {
+	return &cobra.Command{
+		Use:   "show KIND/KEY SEQ",
+		Short: "Show a dead letter and why it failed",
+		Long: `Shows an open or resolved dead letter with its event, sender and failure. A payload of unknown type
+is shown only by its size.
+
+JSON output: grain, open, settled ("retried" or "dropped"; omitted if open or resolved long ago), retriedAs, and
+the fields of "granary grain history".`,
+		Example: `  # With a grain and seq from "granary deadletter ls":
+  granary deadletter show account/42 17`,
+		Args:              letterArgs,
+		ValidArgsFunction: completeLetter(t),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			l, err := oneLetter(cmd, args)
+			if err != nil {
+				return err
+			}
+			return a.showDeadLetter(cmd.Context(), t, l)
+		},
+	}
+}
+
+// shownLetterJSON is the form of a dead letter under -o json.
+type shownLetterJSON struct {
+	Grain     string `json:"grain"`
+	Open      bool   `json:"open"`
+	Settled   string `json:"settled,omitempty"`
+	RetriedAs uint64 `json:"retriedAs,omitempty"`
+	recordJSON
+}
+
+func (a *app) showDeadLetter(ctx context.Context, t *target, l letterName) error {
+	req := &granaryv1.DeadLetterServiceGetRequest{Grain: l.grain, Seq: l.seq}
+	got, err := granaryv1.NewDeadLetterServiceClient(t.call("deadletter show "+l.String())).Get(ctx, req)
+	if err != nil {
+		return letterFailure(l, err)
+	}
+	r := got.GetRecord()
+	if a.json() {
+		return a.printJSON(shownLetterJSON{got.GetGrain(), got.GetOpen(), got.GetSettled(), got.GetRetriedAs(), recordOf(r)})
+	}
+	line := func(name, value string) {
+		if value != "" {
+			fmt.Fprintf(a.Out, "%s  %s\n", a.screen.out.bold(fmt.Sprintf("%-8s", name)), plain(value))
+		}
+	}
+	line("grain", got.GetGrain())
+	line("seq", fmt.Sprint(r.GetSeq()))
+	line("time", timeText(r.GetTime()))
+	line("type", r.GetType())
+	line("from", cameFrom(r))
+	line("id", r.GetId())
+	line("version", logicText(r.GetLogicVersion()))
+	line("position", r.GetPosition())
+	line("reason", r.GetReason())
+	line("status", letterStatus(got))
+	if r.GetPayload() == nil {
+		line("payload", several(len(r.GetPayloadProtobuf()), "byte")+" of protobuf")
+		return nil
+	}
+	return a.printJSON(object(r.GetPayload()))
+}
+
+func logicText(version uint32) string {
+	if version == 0 {
+		return "" // no logic ran
+	}
+	return fmt.Sprint(version)
+}
+
+func letterStatus(got *granaryv1.DeadLetterServiceGetResponse) string {
+	switch {
+	case got.GetOpen():
+		return "open"
+	case got.GetRetriedAs() != 0:
+		return fmt.Sprintf("retried as #%d", got.GetRetriedAs())
+	case got.GetSettled() != "":
+		return got.GetSettled()
+	}
+	return "resolved (retried or dropped)"
 }

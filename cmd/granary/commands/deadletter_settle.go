@@ -17,11 +17,13 @@ import (
 type settling struct {
 	// verb is the name of its command, past what was done then, and goal what every event is to become.
 	verb, past, goal string
-	one              func(*nodeConn, context.Context, letterName) (settledJSON, error)
+	one              func(context.Context, granaryv1.DeadLetterServiceClient, letterName) (settledJSON, error)
 }
 
+func (s settling) asked(l letterName) string { return "deadletter " + s.verb + " " + l.String() }
+
 func (a *app) deadLetterRetryCommand(t *target) *cobra.Command {
-	return a.settleCommand(t, settling{"retry", "retried", "folded", (*nodeConn).retryLetter}, &cobra.Command{
+	return a.settleCommand(t, settling{"retry", "retried", "folded", retryLetter}, &cobra.Command{
 		Short: "Run a dead letter's event again",
 		Long: `Atomically resolves a dead letter and runs its event as a new record. Repeating the command reports
 the earlier outcome. If the handler fails again, the new record becomes a dead letter. Exits 1 unless every
@@ -36,7 +38,7 @@ JSON output, one object per line: grain, seq, outcome, retriedAs, reason. The ou
 }
 
 func (a *app) deadLetterDropCommand(t *target) *cobra.Command {
-	return a.settleCommand(t, settling{"drop", "dropped", "dropped", (*nodeConn).dropLetter}, &cobra.Command{
+	return a.settleCommand(t, settling{"drop", "dropped", "dropped", dropLetter}, &cobra.Command{
 		Short: "Resolve a dead letter without running it",
 		Long: `Resolves a dead letter without running its event. It stays in the grain's history but can no longer
 be retried. --all includes dead letters addressed to unknown kinds.
@@ -60,16 +62,16 @@ func (a *app) settleCommand(t *target, how settling, cmd *cobra.Command) *cobra.
 			return usageFailure(cmd,
 				"%s --all takes an optional KIND or KIND/PREFIX, for example account or account/4", cmd.CommandPath())
 		}
-		if a.format == formatJSON && !yes {
+		if a.json() && !yes {
 			return usageFailure(cmd, "%s: cannot prompt with -o json; add --yes to %s all", cmd.CommandPath(), how.verb)
 		}
 		return nil
 	}
 	cmd.ValidArgsFunction = func(cmd *cobra.Command, args []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		if all {
-			return a.completeGrain(t)(cmd, args, typed)
+			return completeGrain(t)(cmd, args, typed)
 		}
-		return a.completeLetter(t)(cmd, args, typed)
+		return completeLetter(t)(cmd, args, typed)
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if all {
@@ -96,7 +98,7 @@ type settledJSON struct {
 }
 
 func (a *app) tellSettled(s settledJSON) error {
-	if a.format == formatJSON {
+	if a.json() {
 		return a.printJSONLine(s)
 	}
 	text := fmt.Sprintf("%s #%d: %s", s.Grain, s.Seq, outcomeText(s.Outcome))
@@ -111,13 +113,11 @@ func (a *app) tellSettled(s settledJSON) error {
 }
 
 // retryLetter runs a dead letter again. It fails when nothing was run.
-func (n *nodeConn) retryLetter(ctx context.Context, l letterName) (settledJSON, error) {
-	ctx, cancel := n.call(ctx)
-	defer cancel()
+func retryLetter(ctx context.Context, c granaryv1.DeadLetterServiceClient, l letterName) (settledJSON, error) {
 	out := settledJSON{Grain: l.grain, Seq: l.seq, Outcome: "folded"}
-	got, err := granaryv1.NewDeadLetterServiceClient(n).Retry(ctx, &granaryv1.RetryRequest{Grain: l.grain, Seq: l.seq})
+	got, err := c.Retry(ctx, &granaryv1.RetryRequest{Grain: l.grain, Seq: l.seq})
 	if err != nil {
-		return out, n.letterFailure("deadletter retry "+l.String(), l, err)
+		return out, letterFailure(l, err)
 	}
 	out.RetriedAs = got.GetResult().GetSeq()
 	if st := got.GetResult().GetStatus(); st != nil {
@@ -131,23 +131,16 @@ func (n *nodeConn) retryLetter(ctx context.Context, l letterName) (settledJSON, 
 }
 
 // dropLetter settles a dead letter without running it.
-func (n *nodeConn) dropLetter(ctx context.Context, l letterName) (settledJSON, error) {
-	ctx, cancel := n.call(ctx)
-	defer cancel()
+func dropLetter(ctx context.Context, c granaryv1.DeadLetterServiceClient, l letterName) (settledJSON, error) {
 	out := settledJSON{Grain: l.grain, Seq: l.seq, Outcome: "dropped"}
-	if _, err := granaryv1.NewDeadLetterServiceClient(n).Drop(ctx, &granaryv1.DropRequest{Grain: l.grain, Seq: l.seq}); err != nil {
-		return out, n.letterFailure("deadletter drop "+l.String(), l, err)
+	if _, err := c.Drop(ctx, &granaryv1.DropRequest{Grain: l.grain, Seq: l.seq}); err != nil {
+		return out, letterFailure(l, err)
 	}
 	return out, nil
 }
 
 func (a *app) settleOne(ctx context.Context, t *target, how settling, l letterName) error {
-	conn, err := t.dial()
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	s, err := how.one(conn, ctx, l)
+	s, err := how.one(ctx, granaryv1.NewDeadLetterServiceClient(t.call(how.asked(l))), l)
 	if err != nil {
 		return err
 	}
@@ -206,38 +199,30 @@ func (a *app) settleAll(ctx context.Context, t *target, how settling, argument s
 	}
 	defer conn.Close()
 	asked := strings.TrimSpace("deadletter " + how.verb + " --all " + argument)
-	kind, prefix, _ := cutGrain(argument)
 	answers := bufio.NewReader(a.In)
 	tally := &settleTally{how: how}
-	_, _, err = allPages(0, func(size uint32, token string) (int, string, error) {
-		page, err := conn.deadLetters(ctx, asked, kind, prefix, 100, token)
-		if err != nil {
-			return 0, "", err
+	page := deadLetterPages(ctx, conn.call(asked), argument)
+	small := func(_ uint32, token string) ([]*granaryv1.DeadLetter, string, error) { return page(100, token) }
+	_, _, err = eachItem(0, small, func(d *granaryv1.DeadLetter) (err error) {
+		if d.GetGrain() != tally.grain {
+			tally.grain, tally.before = d.GetGrain(), map[uint64]bool{}
 		}
-		for _, d := range page.GetDeadLetters() {
-			if d.GetGrain() != tally.grain {
-				tally.grain, tally.before = d.GetGrain(), map[uint64]bool{}
+		if tally.before[d.GetSeq()] {
+			return nil
+		}
+		if !yes {
+			var meant bool
+			if meant, yes, err = a.askSettle(answers, how, d); err != nil {
+				return err
 			}
-			if tally.before[d.GetSeq()] {
-				continue
-			}
-			if !yes {
-				var meant bool
-				if meant, yes, err = a.askSettle(answers, how, d); err != nil {
-					return 0, "", err
-				}
-				if !meant {
-					tally.left++
-					continue
-				}
-			}
-			if err := a.settleNext(ctx, conn, letterName{d.GetGrain(), d.GetSeq()}, tally); err != nil {
-				return 0, "", err
+			if !meant {
+				tally.left++
+				return nil
 			}
 		}
-		return len(page.GetDeadLetters()), page.GetNextPageToken(), nil
+		return a.settleNext(ctx, conn, letterName{d.GetGrain(), d.GetSeq()}, tally)
 	})
-	if a.format != formatJSON {
+	if !a.json() {
 		fmt.Fprintln(a.Err, tally)
 	}
 	if err != nil && !errors.Is(err, errEnough) {
@@ -252,7 +237,7 @@ func (a *app) settleAll(ctx context.Context, t *target, how settling, argument s
 
 // settleNext settles one of many. It fails where the next one would fail as well.
 func (a *app) settleNext(ctx context.Context, conn *nodeConn, l letterName, tally *settleTally) error {
-	s, err := tally.how.one(conn, ctx, l)
+	s, err := tally.how.one(ctx, granaryv1.NewDeadLetterServiceClient(conn.call(tally.how.asked(l))), l)
 	var f *failure
 	switch {
 	case errors.As(err, &f) && (f.reason == "NOT_OPEN" || f.reason == "NO_DEAD_LETTER"):

@@ -38,7 +38,7 @@ type demo struct {
 }
 
 // demoCommand is `granary demo`.
-func (a *app) demoCommand() *cobra.Command {
+func (a *app) demoCommand(h *nodeHost) *cobra.Command {
 	d := &demo{}
 	var kind string
 	cmd := &cobra.Command{
@@ -80,7 +80,7 @@ on exit, acknowledged and messages.`,
 			// when whoever reads what it says is gone, it ends as by Ctrl-C, and leaves nothing behind
 			ctx, cancel := signal.NotifyContext(cmd.Context(), syscall.SIGPIPE)
 			defer cancel()
-			return a.demo(ctx, d)
+			return a.demo(ctx, h, d)
 		},
 	}
 	f := cmd.Flags()
@@ -89,17 +89,17 @@ on exit, acknowledged and messages.`,
 	f.DurationVar(&d.run, "for", 0, "how long to run (default: until Ctrl-C)")
 	f.BoolVar(&d.keep, "keep", false, "keep the nodes' data, configuration and logs")
 	f.StringVar(&kind, "app", "", "run the application of the kind with this `name`")
-	_ = cmd.RegisterFlagCompletionFunc("app", cobra.FixedCompletions(apps.Kinds(), cobra.ShellCompDirectiveNoFileComp))
+	completeFlag(cmd, "app", apps.Kinds()...)
 	return cmd
 }
 
-func (a *app) demo(ctx context.Context, d *demo) (err error) {
+func (a *app) demo(ctx context.Context, h *nodeHost, d *demo) (err error) {
 	if d.dir, err = os.MkdirTemp("", demoFolder); err != nil {
 		return failed("set TMPDIR to a writable directory with free space", "demo: %w", err)
 	}
 	defer a.endDemo(ctx, d)
 	gone := make(chan string, maxDemoNodes)
-	o := fleet.Options{Path: a.Executable, Environ: config.Without(a.Environ, a.configLimits()), Dir: d.dir, Nodes: d.nodes, Most: maxDemoNodes, Shards: demoShards, Patience: shutdownTime,
+	o := fleet.Options{Path: a.Executable, Environ: config.Without(a.Environ, h.Limits), Dir: d.dir, Nodes: d.nodes, Most: maxDemoNodes, Shards: demoShards, Patience: shutdownTime,
 		Gone: func(n *fleet.Node, how string) {
 			select {
 			case gone <- fmt.Sprintf("%s (PID %d) exited: %s; restart it with: granary node restart %s", n.Name,
@@ -154,7 +154,7 @@ func (d *demo) remove() {
 
 // targetOf is a node of the demo as commands call one.
 func targetOf(n *fleet.Node) *target {
-	return &target{address: hostPorts{hostPort(n.API)}, timeout: time.Second}
+	return &target{address: []string{n.API}, timeout: time.Second}
 }
 
 // awaitDemo waits until every node says that all is well with as many nodes as there are.
@@ -170,7 +170,7 @@ func (a *app) awaitDemo(ctx context.Context, d *demo) error {
 				return failed("see the node's log above", "demo: %s exited before the cluster was healthy: %s%s",
 					n.Name, how, a.lastWords(n))
 			}
-			s, err := a.askDemo(ctx, n)
+			s, err := fetchStatus(ctx, targetOf(n).call(n.Name))
 			switch {
 			case err != nil:
 				last = err.Error()
@@ -211,16 +211,6 @@ func (a *app) lastWords(n *fleet.Node) string {
 	return ""
 }
 
-// pause waits, and tells whether it was let.
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
-}
-
 // demoJSON is what a demo says under -o json when all is healthy.
 type demoJSON struct {
 	Dir   string        `json:"dir"`
@@ -230,7 +220,7 @@ type demoJSON struct {
 // announceDemo says what runs and what to try.
 func (a *app) announceDemo(d *demo) error {
 	nodes := d.fleet.Nodes()
-	if a.format == formatJSON {
+	if a.json() {
 		out := demoJSON{Dir: d.dir}
 		for _, n := range nodes {
 			out.Nodes = append(out.Nodes, n.State())

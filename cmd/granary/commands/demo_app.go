@@ -33,17 +33,6 @@ func (a *app) findApp(cmd *cobra.Command, kind string) (*apps.App, error) {
 	return found, a.requireKinds(cmd, found.Kinds...)
 }
 
-// requireKinds fails in a custom binary that was built without one of the kinds.
-func (a *app) requireKinds(cmd *cobra.Command, kinds ...string) error {
-	for _, kind := range kinds {
-		if _, ok := a.Catalog.Kind(kind); !ok {
-			return failed("use the stock granary binary, or register the kind",
-				"%s: this binary does not have the kind %s", cmd.CommandPath(), kind)
-		}
-	}
-	return nil
-}
-
 // appSuggestions returns the commands that show an application's output.
 func appSuggestions(application *apps.App, address string) string {
 	var b strings.Builder
@@ -51,10 +40,8 @@ func appSuggestions(application *apps.App, address string) string {
 		fmt.Fprintf(&b, "  granary tail %s --target %s\n", stream, address)
 	}
 	for _, q := range application.Queries {
-		var query queryTypeJSON
-		query.Name = string(proto.MessageName(q.Payload))
-		query.Example = json.RawMessage(protojson.MarshalOptions{}.Format(q.Payload))
-		fmt.Fprintf(&b, "  %s\n", queryExample(q.Grain, query, address))
+		name, example := proto.MessageName(q.Payload), protojson.MarshalOptions{}.Format(q.Payload)
+		fmt.Fprintf(&b, "  %s\n", queryExample(q.Grain, string(name), json.RawMessage(example), address))
 	}
 	return b.String()
 }
@@ -101,7 +88,7 @@ func (a *app) runApp(ctx context.Context, d *demo, gone <-chan string) error {
 		return failed("rerun with --keep to keep the node logs", "demo: %w", err)
 	}
 	r.showQueries(context.WithoutCancel(ctx))
-	if a.format == formatJSON {
+	if a.json() {
 		return a.printJSONLine(map[string]any{"acknowledged": r.acked.Load(), "messages": r.messages})
 	}
 	_, err = fmt.Fprintf(a.Out, "\n%s acknowledged, %s\n", several(r.acked.Load(), "event"),
@@ -126,7 +113,7 @@ func (r *appRun) watch(ctx context.Context, items <-chan *granaryv1.SubscribeIte
 		case item := <-items:
 			r.messages++
 			stream := item.GetMessage().GetStream()
-			if recent[stream]++; recent[stream] <= demoLines || r.format == formatJSON {
+			if recent[stream]++; recent[stream] <= demoLines || r.json() {
 				r.show(appLine{Stream: stream, Grain: item.GetGrain(), Payload: object(item.GetMessage().GetPayload())})
 			}
 		}
@@ -150,7 +137,7 @@ func (r *appRun) showQueries(ctx context.Context) {
 
 // show ignores write errors: a closed pipe ends the demo through SIGPIPE.
 func (r *appRun) show(l appLine) {
-	if r.format == formatJSON {
+	if r.json() {
 		_ = r.printJSONLine(l)
 		return
 	}

@@ -21,6 +21,8 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/granary-dev/granary/cmd/granary/config"
+	"github.com/granary-dev/granary/cmd/granary/fleet"
+	"github.com/granary-dev/granary/internal/testkit"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -49,6 +51,7 @@ func fakeNodeProcess(args []string) int {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT)
 	for <-signals; mode == "stubborn"; <-signals {
+		fmt.Fprintln(os.Stderr, "ignoring the signal")
 	}
 	return ExitDone
 }
@@ -97,6 +100,7 @@ func (n *fakeDemoNode) Status(context.Context, *granaryv1.StatusRequest) (*grana
 		}
 	}
 	if n.alone {
+		fmt.Fprintln(os.Stderr, "healthy alone")
 		nodes, up = 1, 1
 	}
 	s := &granaryv1.StatusResponse{NodeId: fakeID(n.c.NodeName), Nodes: uint32(nodes), NodesUp: uint32(up), Health: granaryv1.ClusterHealth_CLUSTER_HEALTH_HEALTHY, Sentence: "healthy: as it is"}
@@ -137,8 +141,14 @@ func startDemo(t *testing.T, mode string, args ...string) *runningDemo {
 	return r
 }
 
+// demoReport is the first line of a demo under -o json.
+type demoReport struct {
+	Dir   string
+	Nodes []fleet.State
+}
+
 // ready is what the demo said when all was healthy.
-func (r *runningDemo) ready(t *testing.T) (d demoJSON) {
+func (r *runningDemo) ready(t *testing.T) (d demoReport) {
 	t.Helper()
 	r.out.await(t, "}\n")
 	line, _, _ := bytes.Cut([]byte(r.out.String()), []byte("\n"))
@@ -146,6 +156,12 @@ func (r *runningDemo) ready(t *testing.T) (d demoJSON) {
 		t.Fatalf("%v in %s", err, line)
 	}
 	return d
+}
+
+// logged counts the occurrences of a text in a log, which may not exist yet.
+func logged(log, text string) int {
+	b, _ := os.ReadFile(log)
+	return bytes.Count(b, []byte(text))
 }
 
 func alive(pid int) bool { return syscall.Kill(pid, 0) == nil }
@@ -164,7 +180,7 @@ func TestDemoOfSeveral(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if len(c.Join) != 3 || c.BootstrapExpect != 3 || c.Shards != demoShards || c.DataDir != n.DataDir || c.GossipKeyFile == "" || c.Insecure || c.Supervise || n.Name != "demo-"+string(rune('a'+i)) || c.Listen.API != n.Listen {
+		if len(c.Join) != 3 || c.BootstrapExpect != 3 || c.Shards != 16 || c.DataDir != n.DataDir || c.GossipKeyFile == "" || c.Insecure || c.Supervise || n.Name != "demo-"+string(rune('a'+i)) || c.Listen.API != n.Listen {
 			t.Errorf("%s: %+v", n.Name, c.Config)
 		}
 		ports = append(ports, c.Listen.API, c.Listen.Peer, c.Listen.Gossip)
@@ -249,7 +265,11 @@ func TestDemoThatCannotStart(t *testing.T) {
 // TestDemoWaitsForAllNodes: nodes that are each healthy alone are no cluster, and the wait can be broken off.
 func TestDemoWaitsForAllNodes(t *testing.T) {
 	r := startDemo(t, "alone", "--nodes", "3", "--rate", "0")
-	time.Sleep(time.Second)
+	testkit.Eventually(t, "the demo asks each node again", func() bool {
+		logs, _ := filepath.Glob(filepath.Join(os.Getenv("TMPDIR"), "granary-demo-*", "demo-?.log"))
+		askedOnce := func(log string) bool { return logged(log, "healthy alone") < 2 }
+		return r.out.String() != "" || len(logs) == 3 && !slices.ContainsFunc(logs, askedOnce)
+	})
 	if said := r.out.String(); said != "" {
 		t.Errorf("it takes three clusters of one for one of three:\n%s", said)
 	}
@@ -264,7 +284,7 @@ func TestDemoEndsAtOnceAtTheSecondSignal(t *testing.T) {
 	r := startDemo(t, "stubborn", "--nodes", "2", "--rate", "0", "-o", "json")
 	d := r.ready(t)
 	r.signals <- syscall.SIGINT
-	time.Sleep(200 * time.Millisecond)
+	testkit.Eventually(t, "the node gets the signal", func() bool { return logged(d.Nodes[0].Log, "ignoring") > 0 })
 	if !alive(d.Nodes[0].PID) {
 		t.Error("a node that is asked once ended, though it was told not to")
 	}

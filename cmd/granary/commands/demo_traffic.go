@@ -17,18 +17,7 @@ import (
 	"github.com/granary-dev/granary/loadtest/driver"
 	"github.com/granary-dev/granary/loadtest/ledger"
 	"github.com/granary-dev/granary/loadtest/transactions"
-	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
-
-// askDemo asks a node how the cluster is.
-func (a *app) askDemo(ctx context.Context, n *fleet.Node) (*granaryv1.StatusResponse, error) {
-	conn, err := targetOf(n).dial()
-	if err != nil {
-		return nil, err
-	}
-	defer conn.Close()
-	return conn.clusterStatus(ctx, n.Name)
-}
 
 // traffic is the load of a demo, in a goroutine.
 type traffic struct {
@@ -197,7 +186,7 @@ func (a *app) watchDemo(ctx context.Context, d *demo, t *traffic, ended <-chan s
 // demoHealth is the sentence of the first node that says one.
 func (a *app) demoHealth(ctx context.Context, d *demo) string {
 	for _, n := range d.fleet.Nodes() {
-		if s, err := a.askDemo(ctx, n); err == nil {
+		if s, err := fetchStatus(ctx, targetOf(n).call(n.Name)); err == nil {
 			return s.GetSentence()
 		}
 	}
@@ -212,15 +201,15 @@ func (a *app) settleDemo(ctx context.Context, d *demo, t *traffic) error {
 	report := &loadreport.Result{Load: t.report}
 	checked := errors.New("no node is reachable")
 	for _, n := range d.fleet.Nodes() {
-		if _, err := a.askDemo(ctx, n); err != nil {
+		if _, err := fetchStatus(ctx, targetOf(n).call(n.Name)); err != nil {
 			continue
 		}
-		conn, err := (&target{address: hostPorts{hostPort(n.API)}, timeout: 10 * time.Second}).dialPatient()
+		conn, err := (&target{address: []string{n.API}, timeout: 10 * time.Second}).dialPatient()
 		if err != nil {
 			return err
 		}
 		defer conn.Close()
-		report.Ledger, checked = a.checkLedger(ctx, conn, t.report.Ledger, ledgerFull, ledger.Check)
+		report.Ledger, checked = a.checkLedger(ctx, conn, t.report.Ledger, false, ledger.Check)
 		break
 	}
 	if err := a.showLoad(report); err != nil {

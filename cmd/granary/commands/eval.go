@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
-	"log/slog"
 	"os"
 	"os/signal"
 	"strings"
@@ -14,22 +14,21 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/granary-dev/granary/cmd/granary/config"
 	"github.com/granary-dev/granary/internal/cli/eval"
 )
 
 // Every shard adds to the cost of waiting for a batch, and ratings are mostly replayed one at a time.
 const fraudShards, recommendShards = 4, 1
 
-func (a *app) evalCommand() *cobra.Command {
-	return a.group(&cobra.Command{
+func (a *app) evalCommand(h *nodeHost) *cobra.Command {
+	return group(&cobra.Command{
 		Use:   "eval",
 		Short: "Measure fraud detection or recommendations on your data",
 		Long: `Replays a file through a temporary local node and prints quality metrics beside simple baselines. No running
 cluster is needed or changed. Files are read as by "granary import".`,
 		Example: `  granary eval fraud transactions.csv --report fraud.html
   granary eval recommend ratings.csv`,
-	}, a.evalFraudCommand(), a.evalRecommendCommand())
+	}, a.evalFraudCommand(h), a.evalRecommendCommand(h))
 }
 
 // evalResult is also the JSON output.
@@ -39,10 +38,10 @@ type evalResult interface{ Report() eval.Report }
 type evalRun func(context.Context, *target, *nodeConn, eval.Progress) (evalResult, error)
 
 // evaluate runs an evaluation on a temporary node and shows the result.
-func (a *app) evaluate(ctx context.Context, shards int, reportPath string, run evalRun) error {
+func (a *app) evaluate(ctx context.Context, h *nodeHost, shards int, reportPath string, replay evalRun) error {
 	ctx, cancel := signal.NotifyContext(ctx, syscall.SIGPIPE) // a closed pipe must not skip the cleanup
 	defer cancel()
-	t, stop, err := a.startTemporaryNode(ctx, shards)
+	t, stop, err := a.startTemporaryNode(ctx, h, shards)
 	if err != nil {
 		return err
 	}
@@ -53,7 +52,7 @@ func (a *app) evaluate(ctx context.Context, shards int, reportPath string, run e
 	}
 	defer conn.Close()
 	live, start, shown := a.newLiveLine(), time.Now(), time.Now()
-	result, err := run(ctx, t, conn, func(done, total int) {
+	result, err := replay(ctx, t, conn, func(done, total int) {
 		if time.Since(shown) >= 200*time.Millisecond {
 			shown = time.Now()
 			live.show(fmt.Sprintf("%v: replayed %s of %s (%d%%)", time.Since(start).Round(time.Second), count(done),
@@ -67,35 +66,8 @@ func (a *app) evaluate(ctx context.Context, shards int, reportPath string, run e
 	return cmp.Or(a.showEvaluation(result), a.saveReport(reportPath, result.Report()))
 }
 
-// startTemporaryNode starts a node on loopback in this process. Stopping it removes its data.
-func (a *app) startTemporaryNode(ctx context.Context, shards int) (_ *target, stop func(), err error) {
-	const next = "set TMPDIR to a writable directory with free space"
-	c, err := config.Load(config.Sources{Form: config.Alone})
-	if err != nil {
-		return nil, nil, err
-	}
-	c.Listen.API, c.Shards, c.LogLevel = "127.0.0.1:0", shards, slog.LevelError
-	if c.DataDir, err = os.MkdirTemp("", "granary-eval-"); err != nil {
-		return nil, nil, failed(next, "eval: %w", err)
-	}
-	remove := func() { removeFolder(c.DataDir) }
-	a.beforeExit(remove)
-	node, err := a.StartNode(ctx,
-		NodeOptions{Config: c.Config, Version: readBuild().Version, Catalog: a.Catalog, Logger: a.logger(&c.Config)})
-	if err != nil {
-		remove()
-		return nil, nil, failed(next, "eval: cannot start a temporary node: %w", err)
-	}
-	return &target{address: hostPorts{hostPort(node.Addr())}, timeout: time.Minute}, func() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTime)
-		defer cancel()
-		_ = node.Shutdown(ctx) // its data is discarded
-		remove()
-	}, nil
-}
-
 func (a *app) showEvaluation(result evalResult) error {
-	if a.format == formatJSON {
+	if a.json() {
 		return a.printJSON(result)
 	}
 	report := result.Report()
@@ -133,8 +105,62 @@ func (a *app) saveReport(path string, report eval.Report) error {
 	if err := os.WriteFile(path, page.Bytes(), 0o666); err != nil {
 		return failed("pass a writable file to --report", "eval: %w", err)
 	}
-	if a.format != formatJSON {
+	if !a.json() {
 		fmt.Fprintf(a.Err, "wrote %s\n", plain(path))
 	}
 	return nil
+}
+
+// evalFlags are the flags that all evaluations share.
+type evalFlags struct {
+	input  inputFlags
+	period eval.Period
+	seed   uint64
+	report string
+}
+
+func (e *evalFlags) addTo(cmd *cobra.Command, defaultFrom string) {
+	f := cmd.Flags()
+	f.Func("test-from", "test the rows from this UTC `time` on (default: "+defaultFrom+")", setMoment(&e.period.From))
+	f.Func("test-until", "stop before this UTC `time`", setMoment(&e.period.Until))
+	f.Uint64Var(&e.seed, "seed", 0, "instead of a file, use simulated data from this `seed`")
+	f.StringVar(&e.report, "report", "", "also write an HTML report with curves to this `file`")
+	cmd.Args = func(cmd *cobra.Command, args []string) error {
+		switch {
+		case len(args) > 1 || (len(args) == 1) == f.Changed("seed"):
+			return usageFailure(cmd, "%s takes either one FILE or --seed", cmd.CommandPath())
+		case !e.period.Until.IsZero() && !e.period.From.Before(e.period.Until):
+			return usageFailure(cmd, "%s: --test-from must be before --test-until", cmd.CommandPath())
+		}
+		return nil
+	}
+}
+
+func setMoment(t *time.Time) func(string) error {
+	return func(text string) (err error) {
+		*t, err = parseMoment(text, time.Now())
+		return err
+	}
+}
+
+// checkReport fails before the replay if the report could not be written after it, or would replace an input.
+func (e *evalFlags) checkReport(inputs ...string) error {
+	if e.report == "" {
+		return nil
+	}
+	const next = "pass another file to --report"
+	existing, missing := os.Stat(e.report)
+	for _, path := range inputs {
+		if input, err := os.Stat(path); err == nil && os.SameFile(input, existing) {
+			return failed(next, "--report would overwrite the input %s", path)
+		}
+	}
+	f, err := os.OpenFile(e.report, os.O_WRONLY|os.O_CREATE, 0o666)
+	if err != nil {
+		return failed(next, "cannot write the report: %w", err)
+	}
+	if missing != nil {
+		return errors.Join(f.Close(), os.Remove(e.report))
+	}
+	return f.Close()
 }

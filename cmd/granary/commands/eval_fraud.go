@@ -20,7 +20,7 @@ type fraudEvaluation struct {
 	days                  int
 }
 
-func (a *app) evalFraudCommand() *cobra.Command {
+func (a *app) evalFraudCommand(h *nodeHost) *cobra.Command {
 	e := &fraudEvaluation{}
 	cmd := &cobra.Command{
 		Use:   "fraud [FILE|-]",
@@ -39,7 +39,7 @@ cardPrecisionAt100) and detections (method, flagged, caught, precision, recall).
 			if err != nil {
 				return err
 			}
-			return a.evalFraud(cmd.Context(), e, args)
+			return a.evalFraud(cmd.Context(), h, e, args)
 		},
 	}
 	e.addTo(cmd, "the last 20%")
@@ -68,7 +68,7 @@ func (e *fraudEvaluation) parse(cmd *cobra.Command) error {
 	return nil
 }
 
-func (a *app) evalFraud(ctx context.Context, e *fraudEvaluation, args []string) (err error) {
+func (a *app) evalFraud(ctx context.Context, h *nodeHost, e *fraudEvaluation, args []string) (err error) {
 	var policy *fraudv1.Policy
 	if e.policy != "" {
 		if policy, err = a.readPolicy(e.policy); err != nil {
@@ -91,7 +91,7 @@ func (a *app) evalFraud(ctx context.Context, e *fraudEvaluation, args []string) 
 	if err != nil {
 		return cmp.Or[error](ctx.Err(), failed("use more data, or change --test-from or --test-until", "eval fraud: %w", err))
 	}
-	return a.evaluate(ctx, fraudShards, e.report, func(ctx context.Context, t *target, conn *nodeConn,
+	return a.evaluate(ctx, h, fraudShards, e.report, func(ctx context.Context, t *target, conn *nodeConn,
 		progress eval.Progress) (evalResult, error) {
 		if policy != nil {
 			if _, err := t.applyPolicy(ctx, policy); err != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/granary-dev/granary/loadtest/ratings"
 )
 
-func (a *app) evalRecommendCommand() *cobra.Command {
+func (a *app) evalRecommendCommand(h *nodeHost) *cobra.Command {
 	var e evalFlags
 	var protocol eval.RecommendProtocol
 	cmd := &cobra.Command{
@@ -37,7 +37,7 @@ recallAt10, mrrAt10).`,
 				return err
 			}
 			protocol.Period = e.period
-			return a.evalRecommend(cmd.Context(), &e, protocol, args)
+			return a.evalRecommend(cmd.Context(), h, &e, protocol, args)
 		},
 	}
 	e.addTo(cmd, "the start")
@@ -48,7 +48,7 @@ recallAt10, mrrAt10).`,
 	return cmd
 }
 
-func (a *app) evalRecommend(ctx context.Context, e *evalFlags, protocol eval.RecommendProtocol, args []string) error {
+func (a *app) evalRecommend(ctx context.Context, h *nodeHost, e *evalFlags, protocol eval.RecommendProtocol, args []string) error {
 	var data eval.Data[dataset.Rating]
 	if len(args) == 0 {
 		data = eval.GenerateRatings(ratings.Parameters{Seed: e.seed})
@@ -65,7 +65,7 @@ func (a *app) evalRecommend(ctx context.Context, e *evalFlags, protocol eval.Rec
 		return cmp.Or[error](ctx.Err(),
 			failed("use more data, or change --min-rating, --test-from or --test-until", "eval recommend: %w", err))
 	}
-	return a.evaluate(ctx, recommendShards, e.report, func(ctx context.Context, _ *target, conn *nodeConn,
+	return a.evaluate(ctx, h, recommendShards, e.report, func(ctx context.Context, _ *target, conn *nodeConn,
 		progress eval.Progress) (evalResult, error) {
 		return plan.Run(ctx, conn, progress)
 	})

@@ -5,30 +5,31 @@ import (
 	"strings"
 )
 
-// exampleLine is a command that publishes an event's example to a grain.
-func exampleLine(grain string, e eventTypeJSON, address string) string {
-	line := eventLine(grain, e)
-	command := "granary publish"
-	if address != defaultTarget {
-		command += " --target " + address
-	}
-	return "echo " + shellQuote(line) + " | " + command
-}
-
-// eventLine is an event's example as a CloudEvent.
-func eventLine(grain string, e eventTypeJSON) string {
-	line, err := jsonText(struct {
+// exampleLine returns a command that publishes an example of an event type to a grain.
+func exampleLine(grain, eventType string, example json.RawMessage, address string) string {
+	line, _ := jsonText(struct {
 		Version string          `json:"specversion"`
 		ID      string          `json:"id"`
 		Source  string          `json:"source"`
 		Type    string          `json:"type"`
 		Subject string          `json:"subject"`
 		Data    json.RawMessage `json:"data"`
-	}{"1.0", "try-" + strings.ToLower(lastPart(e.Name)), "/try", lastPart(e.Name), grain, e.Example}, "")
-	if err != nil {
+	}{"1.0", "try-" + strings.ToLower(lastPart(eventType)), "/try", lastPart(eventType), grain, example}, "")
+	return "echo " + shellQuote(line) + " | granary publish" + targetFlag(address)
+}
+
+// queryExample returns a command that runs an example of a query type on a grain.
+func queryExample(grain, queryType string, example json.RawMessage, address string) string {
+	return "granary grain query" + targetFlag(address) + " " + shellQuote(grain) + " " + lastPart(queryType) + " " +
+		shellQuote(string(example))
+}
+
+// targetFlag returns the flag that a suggested command needs to reach an address, with a leading space.
+func targetFlag(address string) string {
+	if address == defaultTarget {
 		return ""
 	}
-	return line
+	return " --target " + address
 }
 
 // shellQuote quotes text for a POSIX shell, if it needs that.

@@ -154,10 +154,6 @@ func (a *app) reportExport(path string, size int64, spool *export.Spool) error {
 		}
 		columns = append(columns, map[string]string{"name": c.Name, "type": export.TypeName(c.Type)})
 	}
-	if a.format == formatJSON {
-		return a.printJSON(map[string]any{"file": path, "rows": spool.Rows(), "bytes": size, "columns": columns})
-	}
-	_, err := fmt.Fprintf(a.Out, "wrote %s and %s to %s (%s)\n",
+	return a.printResultf(map[string]any{"file": path, "rows": spool.Rows(), "bytes": size, "columns": columns}, "wrote %s and %s to %s (%s)",
 		several(spool.Rows(), "row"), several(len(columns), "column"), plain(path), bytesText(uint64(size)))
-	return err
 }

@@ -2,11 +2,19 @@ package commands
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"maps"
+	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+
+	"github.com/granary-dev/granary/internal/base/excerpt"
 )
 
 // failure is why a command did not do what it was asked: what happened and where, what is known of it, and what to type
@@ -70,7 +78,7 @@ func (a *app) tell(f *failure) {
 	if f.told {
 		return
 	}
-	if a.format == formatJSON {
+	if a.json() {
 		text, err := json.Marshal(map[string]failureJSON{"error": {
 			f.exit, f.problem, f.code, f.reason, f.values, f.fields, f.retryAfter, f.next,
 		}})
@@ -88,7 +96,7 @@ func (f *failure) text(p paint) string {
 	fmt.Fprintf(&b, "%s %s\n", p.red("error:"), plain(f.problem))
 	if f.reason != "" {
 		fmt.Fprintf(&b, "  reason: %s", plain(f.reason))
-		for _, name := range sortedNames(f.values) {
+		for _, name := range slices.Sorted(maps.Keys(f.values)) {
 			fmt.Fprintf(&b, " %s=%s", plain(name), plain(f.values[name]))
 		}
 		b.WriteString("\n")
@@ -106,4 +114,55 @@ func (f *failure) text(p paint) string {
 		fmt.Fprintf(&b, "%s %s\n", p.bold("next:"), f.next)
 	}
 	return b.String()
+}
+
+// failureOf makes a failure of whatever a command returned.
+func failureOf(cmd *cobra.Command, err error) *failure {
+	var f *failure
+	switch {
+	case errors.As(err, &f):
+		return f
+	case errors.Is(err, context.Canceled):
+		return &failure{exit: ExitFailed, problem: cmd.CommandPath() + ": interrupted", cause: err}
+	}
+	return &failure{exit: ExitFailed, problem: cmd.CommandPath() + ": " + err.Error(), cause: err}
+}
+
+// asFailure returns the failure in err, so that a command can set a better next step.
+func asFailure(err error) *failure {
+	if f, ok := errors.AsType[*failure](err); ok {
+		return f
+	}
+	return failed("", "%w", err)
+}
+
+// hasCode reports whether the node answered with this code.
+func (f *failure) hasCode(c codes.Code) bool { return f.code == codeName(c) }
+
+const (
+	// maxQuotedArgument leaves grain names and ordinary paths intact.
+	maxQuotedArgument = 400
+	// maxFailureLine leaves room for the longest message of a node.
+	maxFailureLine = 2000
+	// maxFailureFields keeps a wrong file from being listed line by line.
+	maxFailureFields = 20
+)
+
+// shorten bounds and redacts the input that a failure repeats. Libraries quote arguments in full.
+func (f *failure) shorten(args []string) {
+	var pairs []string
+	for _, arg := range args {
+		if _, value, ok := strings.Cut(arg, "="); ok && strings.HasPrefix(arg, "-") {
+			arg = value
+		}
+		if len(arg) > maxQuotedArgument {
+			pairs = append(pairs, strconv.Quote(arg), strconv.Quote(excerpt.Of(arg)), arg, excerpt.Of(arg))
+		}
+	}
+	r := strings.NewReplacer(pairs...)
+	f.problem = excerpt.Message(r.Replace(excerpt.Redact(f.problem)), maxFailureLine)
+	f.next = excerpt.Message(r.Replace(excerpt.Redact(f.next)), maxFailureLine)
+	if more := len(f.fields) - maxFailureFields; more > 1 {
+		f.fields = append(f.fields[:maxFailureFields], fieldProblem{"…", fmt.Sprintf("%d more problems", more)})
+	}
 }

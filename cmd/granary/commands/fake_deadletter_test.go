@@ -33,8 +33,8 @@ func (l *fakeLetters) List(_ context.Context, req *granaryv1.DeadLetterServiceLi
 	var all []*granaryv1.DeadLetter
 	for name, records := range l.node.grains {
 		for _, r := range records {
-			kind, key, _ := cutGrain(name)
-			if r.GetOutcome() == deadOutcome && l.settled[letterName{name, r.GetSeq()}.String()] == nil && (req.GetKind() == "" || kind == req.GetKind()) && strings.HasPrefix(key, req.GetPrefix()) {
+			kind, key, _ := strings.Cut(name, "/")
+			if r.GetOutcome() == deadOutcome && l.settled[letterKey(name, r.GetSeq())] == nil && (req.GetKind() == "" || kind == req.GetKind()) && strings.HasPrefix(key, req.GetPrefix()) {
 				all = append(all, &granaryv1.DeadLetter{Grain: name, Seq: r.GetSeq(), Position: r.GetPosition(), Time: r.GetTime(), Type: r.GetType(), Reason: r.GetReason(), Sender: r.GetSender()})
 			}
 		}
@@ -51,6 +51,8 @@ func (l *fakeLetters) List(_ context.Context, req *granaryv1.DeadLetterServiceLi
 	}
 	return out, nil
 }
+
+func letterKey(grain string, seq uint64) string { return fmt.Sprintf("%s #%d", grain, seq) }
 
 func placeOf(d *granaryv1.DeadLetter) string { return fmt.Sprintf("%s %08d", d.GetGrain(), d.GetSeq()) }
 
@@ -71,7 +73,7 @@ func (l *fakeLetters) Get(_ context.Context, req *granaryv1.DeadLetterServiceGet
 		return nil, err
 	}
 	out := &granaryv1.DeadLetterServiceGetResponse{Open: true}
-	if s := l.settled[letterName{req.GetGrain(), req.GetSeq()}.String()]; s != nil {
+	if s := l.settled[letterKey(req.GetGrain(), req.GetSeq())]; s != nil {
 		out = proto.CloneOf(s)
 	}
 	out.Grain, out.Record = req.GetGrain(), r
@@ -86,9 +88,13 @@ func (l *fakeLetters) settle(grain string, seq uint64, s *granaryv1.DeadLetterSe
 	if err != nil {
 		return nil, err
 	}
-	name := letterName{grain, seq}.String()
+	name := letterKey(grain, seq)
 	if s := l.settled[name]; s != nil {
-		return nil, refusal(codes.FailedPrecondition, "NOT_OPEN", name+" is settled: it was "+letterStatus(s), map[string]string{"settled": s.GetSettled()})
+		how := s.GetSettled()
+		if s.GetRetriedAs() != 0 {
+			how = fmt.Sprintf("retried as #%d", s.GetRetriedAs())
+		}
+		return nil, refusal(codes.FailedPrecondition, "NOT_OPEN", name+" is settled: it was "+how, map[string]string{"settled": s.GetSettled()})
 	}
 	if s.GetSettled() == "retried" && strings.HasPrefix(r.GetId(), "die-gone") {
 		return nil, refusal(codes.FailedPrecondition, "NOT_RUNNABLE", "this binary has no kind \"ghost\"; the dead letter stays open", nil)
@@ -107,7 +113,7 @@ func (l *fakeLetters) Retry(_ context.Context, req *granaryv1.RetryRequest) (*gr
 	}
 	id := cmp.Or(r.GetId(), r.GetHeaders()["first-id"]) // a retry has none
 	e := &granaryv1.Event{Grain: req.GetGrain(), Type: r.GetType(), Source: r.GetSource(), Payload: &granaryv1.Event_Json{Json: r.GetPayload()},
-		Headers: map[string]string{retryHeader: fmt.Sprint(req.GetSeq()), "first-id": id}}
+		Headers: map[string]string{"granary-retry-of": fmt.Sprint(req.GetSeq()), "first-id": id}}
 	out := &granaryv1.Result{}
 	switch {
 	case strings.HasPrefix(id, "die-again"):

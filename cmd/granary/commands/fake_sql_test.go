@@ -68,9 +68,9 @@ func fakeResult(columns string, values ...any) *sqlv1.StreamQueryResponse {
 		v := &sqlv1.Value{}
 		switch value := value.(type) {
 		case int:
-			v = sqlInteger(int64(value))
+			v.Kind = &sqlv1.Value_Integer{Integer: int64(value)}
 		case string:
-			v = sqlText(value)
+			v.Kind = &sqlv1.Value_Text{Text: value}
 		case float64:
 			v.Kind = &sqlv1.Value_Real{Real: value}
 		case []byte:

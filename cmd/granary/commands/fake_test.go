@@ -228,7 +228,7 @@ func fakeTime(seq uint64) *timestamppb.Timestamp {
 func (f *fakeNode) Get(_ context.Context, req *granaryv1.GetRequest) (*granaryv1.GetResponse, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	switch kind, key, _ := cutGrain(req.GetGrain()); {
+	switch kind, key, _ := strings.Cut(req.GetGrain(), "/"); {
 	case kind == "user" && key == "2": // rated before
 		return &granaryv1.GetResponse{Grain: req.GetGrain(), Seq: 3}, nil
 	case kind == "user":
@@ -293,7 +293,7 @@ func (f *fakeNode) ListReminders(_ context.Context, req *granaryv1.ListReminders
 	}
 	var names []string
 	for name := range f.grains {
-		if _, key, _ := cutGrain(name); strings.HasPrefix(key, req.GetPrefix()) && (req.GetKey() == "" || req.GetKey() == key) {
+		if _, key, _ := strings.Cut(name, "/"); strings.HasPrefix(key, req.GetPrefix()) && (req.GetKey() == "" || req.GetKey() == key) {
 			names = append(names, name)
 		}
 	}

@@ -30,14 +30,14 @@ undecided.`,
 		Example: `  granary fraud explain account/42 tx-1001
   granary fraud explain account/42 tx-1001 --all`,
 		Args:              namedArguments("account/KEY", "TRANSACTION"),
-		ValidArgsFunction: a.completeGrain(t),
+		ValidArgsFunction: completeGrain(t),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !strings.HasPrefix(args[0], "account/") {
 				return usageFailure(cmd, "%s: %q is not an account; write account/KEY", cmd.CommandPath(), args[0])
 			}
 			decisions, err := a.findDecisions(cmd.Context(), t, args[0], args[1])
 			for i, d := range decisions {
-				if a.format == formatJSON {
+				if a.json() {
 					err = cmp.Or(err, a.printJSONLine(pastDecisionJSON(args[0], d)))
 					continue
 				}

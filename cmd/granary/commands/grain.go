@@ -1,6 +1,10 @@
 package commands
 
 import (
+	"context"
+	"fmt"
+	"strings"
+
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc/codes"
 
@@ -8,18 +12,22 @@ import (
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
+// grainCommands returns the commands of this package.
+func grainCommands(a *app) []*cobra.Command {
+	return []*cobra.Command{a.publishCommand(), a.importCommand(), a.askCommand(), a.grainCommand(),
+		a.kindCommand(), a.tailCommand(), a.reminderCommand(), a.deadLetterCommand(), a.retentionCommand()}
+}
+
 // grainCommand is `granary grain`.
 func (a *app) grainCommand() *cobra.Command {
 	t := &target{}
-	cmd := &cobra.Command{
+	return t.group(&cobra.Command{
 		Use:   "grain",
 		Short: "Inspect, query, repair and delete grains",
 		Example: `  granary grain ls account
   granary grain get account/42
   granary grain history account/42`,
-	}
-	t.addTo(cmd)
-	return a.group(cmd, a.grainGetCommand(t), a.grainQueryCommand(t), a.grainHistoryCommand(t), a.grainListCommand(t),
+	}, a.grainGetCommand(t), a.grainQueryCommand(t), a.grainHistoryCommand(t), a.grainListCommand(t),
 		a.grainSuspendedCommand(t), a.grainRepairCommand(t), a.grainDeleteCommand(t))
 }
 
@@ -35,42 +43,106 @@ func oneGrain(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
-// grainFailure is [nodeConn.callFailure] with the next step for a grain.
-func (n *nodeConn) grainFailure(asked, grain string, err error) error {
-	f := n.callFailure(asked, err)
-	if f.code == codeName(int32(codes.OutOfRange)) {
+// grainFailure adds the next step for a grain to the error of a call.
+func grainFailure(grain string, err error) *failure {
+	f := asFailure(err)
+	if f.hasCode(codes.OutOfRange) {
 		f.next = "granary grain history " + shellQuote(grain) + " --newest --limit 1"
 	}
 	return f
 }
 
-// completeGrain offers the kinds, and behind a kind its keys.
-func (a *app) completeGrain(t *target) cobra.CompletionFunc {
-	return func(cmd *cobra.Command, args []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
-		const none = cobra.ShellCompDirectiveNoFileComp
-		if len(args) > 0 {
-			return nil, none
-		}
-		conn, err := t.dial()
-		if err != nil {
-			return nil, none
-		}
-		defer conn.Close()
-		ctx, cancel := conn.call(cmd.Context())
-		defer cancel()
-		kind, prefix, hasKey := cutGrain(typed)
-		if !hasKey {
-			return kindNames(ctx, conn, "/"), none | cobra.ShellCompDirectiveNoSpace
-		}
-		const most = 50
-		page, err := granaryv1.NewGrainServiceClient(conn).List(ctx, &granaryv1.ListRequest{Kind: kind, Prefix: prefix, PageSize: most})
-		if err != nil {
-			return nil, none
-		}
-		var names []cobra.Completion
-		for _, g := range page.GetGrains() {
-			names = append(names, g.GetGrain())
-		}
-		return names, none
+// kindAndPrefix accepts the argument KIND[/PREFIX].
+func kindAndPrefix(cmd *cobra.Command, args []string) error {
+	if len(args) != 1 || args[0] == "" || strings.HasPrefix(args[0], "/") {
+		return usageFailure(cmd, "%s takes a KIND or KIND/PREFIX, for example account or account/4", cmd.CommandPath())
 	}
+	return nil
+}
+
+func (a *app) grainListCommand(t *target) *cobra.Command {
+	var limit uint64
+	cmd := &cobra.Command{
+		Use:   "ls KIND[/PREFIX]",
+		Short: "List the grains of a kind",
+		Long: `Lists grains in key order without activating them.
+
+JSON output, one object per line: grain, and the seq and time of its last record.`,
+		Example: `  granary grain ls account
+  granary grain ls account/40 --limit 0 -o json`,
+		Args:              kindAndPrefix,
+		ValidArgsFunction: completeGrain(t),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return a.listGrains(cmd.Context(), t, args[0], limit)
+		},
+	}
+	cmd.Flags().Uint64Var(&limit, "limit", 1000, "maximum `number` of grains; 0 for all")
+	return cmd
+}
+
+// grainJSON is the form of a listed grain under -o json.
+type grainJSON struct {
+	Grain string `json:"grain"`
+	Seq   uint64 `json:"seq"`
+	Time  string `json:"time,omitempty"`
+}
+
+func (a *app) listGrains(ctx context.Context, t *target, argument string, limit uint64) error {
+	conn, err := t.dial()
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	client := granaryv1.NewGrainServiceClient(conn.call("grain ls " + argument))
+	table := a.newTable("GRAIN", ">SEQ", "TIME")
+	kind, prefix, _ := cutGrain(argument)
+	return printPages(table, limit, "grain", func(size uint32, token string) ([]*granaryv1.GrainSummary, string, error) {
+		page, err := client.List(ctx, &granaryv1.ListRequest{Kind: kind, Prefix: prefix, PageSize: size, PageToken: token})
+		return page.GetGrains(), page.GetNextPageToken(), err
+	}, func(g *granaryv1.GrainSummary) error {
+		view := grainJSON{g.GetGrain(), g.GetSeq(), jsonTime(g.GetTime())}
+		return table.item(view, g.GetGrain(), fmt.Sprint(g.GetSeq()), timeText(g.GetTime()))
+	})
+}
+
+// cutGrain cuts KIND/KEY, or KIND alone.
+func cutGrain(s string) (kind, key string, hasKey bool) { return strings.Cut(s, "/") }
+
+func (a *app) grainDeleteCommand(t *target) *cobra.Command {
+	var yes bool
+	cmd := &cobra.Command{
+		Use:     "delete KIND/KEY",
+		Aliases: []string{"rm"},
+		Short:   "Delete a grain and erase its history",
+		Long: `Deletes a grain's state, history, reminders and dead letters at once. This cannot be undone. The bytes leave
+every replica and the archive in the background; "granary storage compact --wait" erases them now.
+
+What the grain sent to other grains stays there, and existing backups keep their copy. A later event for the same key
+starts a new grain. Deleting a grain that does not exist is an error.
+
+JSON output: grain, records, position.`,
+		Example:           "  granary grain delete account/42 --yes",
+		Args:              oneGrain,
+		ValidArgsFunction: completeGrain(t),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			grain := args[0]
+			if !yes {
+				return usageFailure(cmd, "deleting %s cannot be undone; add --yes to confirm", plain(grain))
+			}
+			r, err := granaryv1.NewRetentionServiceClient(t.callFor(cmd)).DeleteGrain(cmd.Context(), &granaryv1.DeleteGrainRequest{Grain: grain})
+			switch kind, _, _ := cutGrain(grain); {
+			case err != nil:
+				return err
+			case r.GetRecords() == 0:
+				return failed("granary grain ls "+kind, "grain delete: %s does not exist", plain(grain))
+			case a.json():
+				return a.printJSON(map[string]any{"grain": grain, "records": r.GetRecords(), "position": r.GetPosition()})
+			}
+			_, err = fmt.Fprintf(a.Out, "deleted %s and its %s\nto erase the bytes now: granary storage compact --wait\n",
+				plain(grain), several(r.GetRecords(), "record"))
+			return err
+		},
+	}
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "confirm the deletion; required")
+	return cmd
 }

@@ -37,7 +37,7 @@ reminder, reply and, with --diff, changes (path, before, after). The outcome is 
 		Example: `  granary grain history account/42
   granary grain history account/42 --newest --limit 1 --diff`,
 		Args:              oneGrain,
-		ValidArgsFunction: a.completeGrain(t),
+		ValidArgsFunction: completeGrain(t),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.history(cmd.Context(), t, args[0], h)
 		},
@@ -55,42 +55,33 @@ func (a *app) history(ctx context.Context, t *target, grain string, h grainHisto
 		return err
 	}
 	defer conn.Close()
-	client := granaryv1.NewGrainServiceClient(conn)
-	past := &pastStates{grain: grain, client: client, conn: conn}
+	client := granaryv1.NewGrainServiceClient(conn.call("grain history " + grain))
+	past := &pastStates{grain: grain, client: granaryv1.NewGrainServiceClient(conn.call("grain history " + grain + " --diff"))}
 	table := a.newTable(">SEQ", "TIME", "TYPE", "OUTCOME", "FROM", "ID", "EFFECTS", "PAYLOAD")
-	return a.pages(table, h.limit, "record", func(size uint32, token string) (int, string, error) {
-		ctx, cancel := conn.call(ctx)
-		defer cancel()
+	return printPages(table, h.limit, "record", func(size uint32, token string) ([]*granaryv1.HistoryRecord, string, error) {
 		page, err := client.History(ctx, &granaryv1.HistoryRequest{
 			Grain: grain, PageSize: size, PageToken: token, NewestFirst: h.newest, FromSeq: h.fromSeq,
 		})
 		if err != nil {
-			return 0, "", conn.grainFailure("grain history "+grain, grain, err)
+			return nil, "", grainFailure(grain, err)
 		}
-		for _, r := range page.GetRecords() {
-			var changed []change
-			if h.diff {
-				if changed, err = past.changes(ctx, r.GetSeq()); err != nil {
-					return 0, "", err
-				}
-			}
-			switch {
-			case a.format == formatJSON:
-				line := recordOf(r)
-				if h.diff {
-					line.Changes = changesOf(changed)
-				}
-				err = a.printJSONLine(line)
-			case h.diff:
-				err = a.showChanges(r, changed)
-			default:
-				err = table.row(recordRow(r)...)
-			}
-			if err != nil {
-				return 0, "", err
+		return page.GetRecords(), page.GetNextPageToken(), nil
+	}, func(r *granaryv1.HistoryRecord) (err error) {
+		var changed []change
+		if h.diff {
+			if changed, err = past.changes(ctx, r.GetSeq()); err != nil {
+				return err
 			}
 		}
-		return len(page.GetRecords()), page.GetNextPageToken(), nil
+		switch {
+		case a.json():
+			line := recordOf(r)
+			line.Changes = changesOf(changed)
+			return a.printJSONLine(line)
+		case h.diff:
+			return a.showChanges(r, changed)
+		}
+		return table.row(recordRow(r)...)
 	})
 }
 
@@ -98,7 +89,6 @@ func (a *app) history(ctx context.Context, t *target, grain string, h grainHisto
 type pastStates struct {
 	grain  string
 	client granaryv1.GrainServiceClient
-	conn   *nodeConn
 	states map[uint64]*structpb.Struct
 }
 
@@ -114,11 +104,9 @@ func (p *pastStates) changes(ctx context.Context, seq uint64) ([]change, error) 
 		if req.At = (&granaryv1.GetRequest_AtSeq{AtSeq: at}); at == 0 {
 			req.At = &granaryv1.GetRequest_AtTime{AtTime: &timestamppb.Timestamp{}} // before everything
 		}
-		ctx, cancel := p.conn.call(ctx)
 		got, err := p.client.Get(ctx, req)
-		cancel()
 		if err != nil {
-			return nil, p.conn.grainFailure("grain history "+p.grain+" --diff", p.grain, err)
+			return nil, grainFailure(p.grain, err)
 		}
 		asked[at] = got.GetJson()
 	}
@@ -179,10 +167,7 @@ func recordOf(r *granaryv1.HistoryRecord) recordJSON {
 		Type: r.GetType(), ID: r.GetId(), Source: r.GetSource(), Producer: r.GetProducer(),
 		ProducerSequence: r.GetProducerSequence(), Sender: r.GetSender(), Cause: r.GetCause(), Hops: r.GetHops(),
 		Headers: r.GetHeaders(), Outcome: outcomeName(r.GetOutcome()), Reason: r.GetReason(), LogicVersion: r.GetLogicVersion(),
-		Reminder: r.GetReminder(),
-	}
-	if r.GetPayload() != nil {
-		out.Payload = object(r.GetPayload())
+		Reminder: r.GetReminder(), Payload: payloadOf(r.GetPayload()),
 	}
 	if reply := r.GetReply(); reply != nil {
 		out.Reply = &messageJSON{Type: reply.GetType(), Payload: payloadOf(reply.GetPayload())}
@@ -225,7 +210,7 @@ func recordRow(r *granaryv1.HistoryRecord) []string {
 	return []string{
 		fmt.Sprint(r.GetSeq()), timeText(r.GetTime()), typ, clip(outcome, most),
 		clip(cameFrom(r), most),
-		clip(cmp.Or(r.GetId(), "-"), most), clip(cmp.Or(strings.Join(sent, ", "), "-"), most), clip(payload, most),
+		clip(dash(r.GetId()), most), clip(cmp.Or(strings.Join(sent, ", "), "-"), most), clip(payload, most),
 	}
 }
 
@@ -249,5 +234,10 @@ func cameFrom(r *granaryv1.HistoryRecord) string {
 	return fmt.Sprintf("retry of #%s (%s)", of, from)
 }
 
-// lastPart is the name of a message without its package.
-func lastPart(name string) string { return name[strings.LastIndexByte(name, '.')+1:] }
+// outcomeText names an outcome in tables and messages. JSON output keeps the released value.
+func outcomeText(outcome string) string {
+	if outcome == "folded" {
+		return "applied"
+	}
+	return outcome
+}

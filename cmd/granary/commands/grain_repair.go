@@ -3,6 +3,7 @@ package commands
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -26,7 +27,7 @@ JSON output: grain, seq (0 for a dry run), baseSeq, replayed, skipped.`,
   granary grain repair account/42 --dry-run
   granary grain repair account/42`,
 		Args:              oneGrain,
-		ValidArgsFunction: a.completeGrain(t),
+		ValidArgsFunction: completeGrain(t),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req := &granaryv1.RepairRequest{Grain: args[0], DryRun: dryRun}
 			if reset {
@@ -49,17 +50,10 @@ type repairJSON struct {
 }
 
 func (a *app) repairGrain(ctx context.Context, t *target, req *granaryv1.RepairRequest) error {
-	conn, err := t.dial()
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	ctx, cancel := conn.call(ctx)
-	defer cancel()
 	grain := req.GetGrain()
-	r, err := granaryv1.NewRepairServiceClient(conn).Repair(ctx, req)
+	r, err := granaryv1.NewRepairServiceClient(t.call("grain repair "+grain)).Repair(ctx, req)
 	if err != nil {
-		f := conn.callFailure("grain repair "+grain, err)
+		f := asFailure(err)
 		switch f.reason {
 		case "NOT_SUSPENDED":
 			f.next = "granary grain suspended"
@@ -68,7 +62,7 @@ func (a *app) repairGrain(ctx context.Context, t *target, req *granaryv1.RepairR
 		}
 		return f
 	}
-	if a.format == formatJSON {
+	if a.json() {
 		return a.printJSON(repairJSON{grain, r.GetSeq(), r.GetBaseSeq(), r.GetReplayed(), r.GetSkipped()})
 	}
 	base := "the empty state"
@@ -83,4 +77,51 @@ func (a *app) repairGrain(ctx context.Context, t *target, req *granaryv1.RepairR
 	_, err = fmt.Fprintf(a.Out, "%s repaired at seq %d %s\nnext: granary deadletter ls %s\n",
 		plain(grain), r.GetSeq(), how, plain(shellQuote(grain)))
 	return err
+}
+
+func (a *app) grainSuspendedCommand(t *target) *cobra.Command {
+	var limit uint64
+	cmd := &cobra.Command{
+		Use:   "suspended [KIND]",
+		Short: "List suspended grains",
+		Long: `Lists the grains whose state this binary cannot restore from the journal. A shard's leader finds them when it
+loads them, so a grain that has not been used recently may be missing; granary verify checks every grain.
+
+JSON output, one object per line: grain, reason.`,
+		Example: `  granary grain suspended
+  granary grain suspended account -o json`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) > 1 {
+				return usageFailure(cmd, "%s takes at most one kind, for example account", cmd.CommandPath())
+			}
+			return nil
+		},
+		ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return a.listSuspended(cmd.Context(), t, strings.Join(args, ""), limit)
+		},
+	}
+	cmd.Flags().Uint64Var(&limit, "limit", 1000, "maximum `number` of grains; 0 for all")
+	return cmd
+}
+
+func (a *app) listSuspended(ctx context.Context, t *target, kind string, limit uint64) error {
+	conn, err := t.dial()
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	client := granaryv1.NewRepairServiceClient(conn.call("grain suspended"))
+	// The table stays empty, because it would clip the reasons to the width of the terminal.
+	table := a.newTable()
+	return printPages(table, limit, "suspended grain", func(size uint32, token string) ([]*granaryv1.SuspendedGrain, string, error) {
+		page, err := client.ListSuspended(ctx, &granaryv1.ListSuspendedRequest{Kind: kind, PageSize: size, PageToken: token})
+		return page.GetGrains(), page.GetNextPageToken(), err
+	}, func(g *granaryv1.SuspendedGrain) error {
+		if a.json() {
+			return a.printJSONLine(map[string]string{"grain": g.GetGrain(), "reason": g.GetReason()})
+		}
+		_, err := fmt.Fprintf(a.Out, "%s\n  %s\n", a.screen.out.bold(plain(g.GetGrain())), plain(g.GetReason()))
+		return err
+	})
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -20,7 +19,7 @@ const exits = `  0  success
 // help prints the help of a command in the order of a manual page. It is our own, because the help of cobra puts the
 // examples before the commands and has no exit codes, and that of charm.land/fang cuts examples that are wider than the
 // terminal, asks the terminal for its colours, and writes to os.Stdout whatever the command's output is.
-func (a *app) help(cmd *cobra.Command, _ []string) {
+func (a *app) help(cmd *cobra.Command) {
 	s := sections{paint: a.screen.out}
 	s.WriteString(reflow(cmp.Or(cmd.Long, cmd.Short)))
 	s.add("USAGE", "  "+usageLine(cmd))
@@ -48,9 +47,9 @@ func (a *app) helpCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			found, rest, err := cmd.Root().Find(args)
 			if err == nil && len(rest) > 0 && found.HasSubCommands() {
-				return a.noSubcommand(found, rest)
+				return noSubcommand(found, rest)
 			}
-			a.help(found, nil)
+			a.help(found)
 			return nil
 		},
 	}
@@ -77,7 +76,7 @@ func usageLine(cmd *cobra.Command) string {
 }
 
 // addSection adds commands that the parent's help lists under one title.
-func addSection(parent *cobra.Command, title string, commands ...*cobra.Command) {
+func addSection(parent *cobra.Command, title string, commands []*cobra.Command) {
 	parent.AddGroup(&cobra.Group{ID: title, Title: title})
 	for _, c := range commands {
 		c.GroupID = title
@@ -103,37 +102,20 @@ func flagList(flags *pflag.FlagSet) string {
 	return strings.TrimRight(flags.FlagUsagesWrapped(helpWidth), "\n")
 }
 
-// helpWidth is how wide help texts are at most, examples apart: those must stay as they are to be copied.
-const helpWidth = 80
-
-// reflow breaks the lines of paragraphs anew. Lines that begin with a space stay as they are.
-func reflow(text string) string {
-	var b strings.Builder
-	column := 0
-	end := func() {
-		if column > 0 {
-			b.WriteString("\n")
-		}
-		column = 0
-	}
-	for line := range strings.SplitSeq(strings.TrimSpace(text), "\n") {
-		if line == "" || line[0] == ' ' {
-			end()
-			b.WriteString(line + "\n")
+// addCompletion adds `granary completion`, which cobra writes, in the manner of the other commands.
+func (a *app) addCompletion(root *cobra.Command) {
+	root.InitDefaultCompletionCmd()
+	for _, cmd := range root.Commands() {
+		if cmd.Name() != "completion" {
 			continue
 		}
-		for word := range strings.FieldsSeq(line) {
-			if width := utf8.RuneCountInString(word); column > 0 && column+1+width > helpWidth {
-				end()
-			}
-			if column > 0 {
-				b.WriteString(" ")
-				column++
-			}
-			b.WriteString(word)
-			column += utf8.RuneCountInString(word)
+		cmd.Short = "Generate a shell completion script"
+		cmd.Long = "Prints a script that completes commands, flags, kinds and grains. " +
+			"See \"granary completion SHELL --help\" for how to install it."
+		cmd.Example = "  source <(granary completion bash)"
+		for _, shell := range cmd.Commands() {
+			shell.Short = "Generate the completion script for " + shell.Name()
 		}
+		group(cmd)
 	}
-	end()
-	return b.String()
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -54,14 +53,14 @@ func (r *importRun) show(in *inputFile, s *dataset.Summary, events *importer.Rep
 		}
 		report.FirstRows = append(report.FirstRows, values)
 	}
-	if r.app.format == formatJSON {
+	if r.app.json() {
 		return r.app.printJSON(report)
 	}
 	figures := append(report.fileFigures(), report.eventFigures()...)
 	if s.Bad > 0 || events != nil && events.Refused > 0 {
 		figures = append(figures, figure{"rejects", plain(r.input.rejects)})
 	}
-	if err := r.app.figures(slices.DeleteFunc(figures, func(f figure) bool { return f.value == "" })...); err != nil {
+	if err := r.app.figures(slices.DeleteFunc(figures, func(f figure) bool { return f[1] == "" })...); err != nil {
 		return err
 	}
 	return r.app.showPreview(s.Preview)
@@ -109,15 +108,6 @@ func previewText(v dataset.Value) string {
 		return clip(compact.String(), 100)
 	}
 	return clip(fmt.Sprint(v.Value), 32)
-}
-
-// unpaidText lists rows by reason, as in "2 rows with Status=failed".
-func unpaidText(unpaid map[string]int) string {
-	var parts []string
-	for _, reason := range slices.Sorted(maps.Keys(unpaid)) {
-		parts = append(parts, several(unpaid[reason], "row")+" with "+reason)
-	}
-	return plain(tabular.List(parts))
 }
 
 func (r importJSON) fileFigures() []figure {

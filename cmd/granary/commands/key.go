@@ -11,7 +11,7 @@ import (
 
 // keyCommand is `granary key`.
 func (a *app) keyCommand() *cobra.Command {
-	return a.group(&cobra.Command{
+	return group(&cobra.Command{
 		Use:     "key",
 		Short:   "Manage the gossip encryption key",
 		Example: "  granary key generate gossip.key",
@@ -41,7 +41,7 @@ JSON output: file.`,
 			case err != nil:
 				return failed("choose a file in a writable directory", "key generate: %w", err)
 			}
-			if a.format == formatJSON {
+			if a.json() {
 				return a.printJSON(struct {
 					File string `json:"file"`
 				}{args[0]})

@@ -1,6 +1,7 @@
 package commands
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -15,13 +16,11 @@ import (
 // kindCommand is `granary kind`.
 func (a *app) kindCommand() *cobra.Command {
 	t := &target{}
-	cmd := &cobra.Command{
+	return t.group(&cobra.Command{
 		Use:     "kind",
 		Short:   "Inspect grain kinds and rebuild their states",
 		Example: "  granary kind ls\n  granary kind show account",
-	}
-	t.addTo(cmd)
-	return a.group(cmd, a.kindListCommand(t), a.kindShowCommand(t), a.kindRebuildCommand(t))
+	}, a.kindListCommand(t), a.kindShowCommand(t), a.kindRebuildCommand(t))
 }
 
 // kindJSON is the form of a kind under -o json.
@@ -104,30 +103,12 @@ JSON output, one object per line: as for "granary kind show".`,
 }
 
 func (a *app) listKinds(ctx context.Context, t *target) error {
-	conn, err := t.dial()
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	ctx, cancel := conn.call(ctx)
-	defer cancel()
-	got, err := granaryv1.NewKindServiceClient(conn).List(ctx, &granaryv1.KindServiceListRequest{})
-	if err != nil {
-		return conn.callFailure("kind ls", err)
-	}
+	kinds, err := fetchKinds(ctx, t.call("kind ls"))
 	table := a.newTable("KIND", ">VERSION", "EVENTS", "DESCRIPTION")
-	for _, k := range got.GetKinds() {
-		if a.format == formatJSON {
-			if err := a.printJSONLine(kindOf(k)); err != nil {
-				return err
-			}
-			continue
-		}
-		if err := table.row(k.GetName(), fmt.Sprint(k.GetVersion()), eventNames(k), k.GetDescription()); err != nil {
-			return err
-		}
+	for _, k := range kinds {
+		err = cmp.Or(err, table.item(kindOf(k), k.GetName(), fmt.Sprint(k.GetVersion()), eventNames(k), k.GetDescription()))
 	}
-	return table.flush()
+	return cmp.Or(err, table.flush())
 }
 
 func eventNames(k *granaryv1.Kind) string {
@@ -147,21 +128,9 @@ func (a *app) kindShowCommand(t *target) *cobra.Command {
 JSON output: name, version, description, state, idWindow (the deduplication window), events (name, fields,
 example) and, if any, earlierVersions, queries (like events, plus reply) and streams.`,
 		Example: "  granary kind show account",
-		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) != 1 {
-				return usageFailure(cmd, "%s takes one kind, for example account", cmd.CommandPath())
-			}
-			return nil
-		},
+		Args:    authArgs(1, "one kind, for example account"),
 		ValidArgsFunction: func(cmd *cobra.Command, _ []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
-			conn, err := t.dial()
-			if err != nil {
-				return nil, cobra.ShellCompDirectiveNoFileComp
-			}
-			defer conn.Close()
-			ctx, cancel := conn.call(cmd.Context())
-			defer cancel()
-			return kindNames(ctx, conn, ""), cobra.ShellCompDirectiveNoFileComp
+			return kindNames(cmd.Context(), t.callFor(cmd), ""), cobra.ShellCompDirectiveNoFileComp
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.showKind(cmd.Context(), t, args[0])
@@ -170,23 +139,16 @@ example) and, if any, earlierVersions, queries (like events, plus reply) and str
 }
 
 func (a *app) showKind(ctx context.Context, t *target, name string) error {
-	conn, err := t.dial()
+	got, err := granaryv1.NewKindServiceClient(t.call("kind show "+name)).Describe(ctx, &granaryv1.DescribeRequest{Kind: name})
 	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	ctx, cancel := conn.call(ctx)
-	defer cancel()
-	got, err := granaryv1.NewKindServiceClient(conn).Describe(ctx, &granaryv1.DescribeRequest{Kind: name})
-	if err != nil {
-		f := conn.callFailure("kind show "+name, err)
-		if f.code == codeName(int32(codes.NotFound)) {
+		f := asFailure(err)
+		if f.hasCode(codes.NotFound) {
 			f.next = "granary kind ls"
 		}
 		return f
 	}
 	k := kindOf(got.GetKind())
-	if a.format == formatJSON {
+	if a.json() {
 		return a.printJSON(k)
 	}
 	return a.describeKind(k, t)
@@ -231,36 +193,15 @@ func (a *app) describeKind(k kindJSON, t *target) error {
 		}
 		fields(e.Fields)
 		if e.Example != nil {
-			fmt.Fprintf(a.Out, "  %s\n", exampleLine(k.Name+"/1", e, string(t.address[0])))
+			fmt.Fprintf(a.Out, "  %s\n", exampleLine(k.Name+"/1", e.Name, e.Example, t.address[0]))
 		}
 	}
 	for _, q := range k.Queries {
 		fmt.Fprintf(a.Out, "\n%s (query, returns %s)\n", bold(plain(q.Name)), plain(q.Reply))
 		fields(q.Fields)
 		if q.Example != nil {
-			fmt.Fprintf(a.Out, "  %s\n", queryExample(k.Name+"/1", q, string(t.address[0])))
+			fmt.Fprintf(a.Out, "  %s\n", queryExample(k.Name+"/1", q.Name, q.Example, t.address[0]))
 		}
-	}
-	return nil
-}
-
-// kindNames are the names of the kinds, each with a suffix; none if the node does not answer.
-func kindNames(ctx context.Context, conn *nodeConn, suffix string) []string {
-	got, err := granaryv1.NewKindServiceClient(conn).List(ctx, &granaryv1.KindServiceListRequest{})
-	if err != nil {
-		return nil
-	}
-	var names []string
-	for _, k := range got.GetKinds() {
-		names = append(names, k.GetName()+suffix)
-	}
-	return names
-}
-
-// noArguments is for commands without arguments.
-func noArguments(cmd *cobra.Command, args []string) error {
-	if len(args) > 0 {
-		return usageFailure(cmd, "%s takes no arguments; got %q", cmd.CommandPath(), args[0])
 	}
 	return nil
 }

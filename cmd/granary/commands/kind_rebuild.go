@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/granary-dev/granary/internal/base/retry"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -66,10 +67,7 @@ func (a *app) rebuildKind(ctx context.Context, t *target, req *granaryv1.Rebuild
 		case f.reason == "RESERVED_KIND" || f.reason == "NOT_RUNNABLE" && total.Version == 0:
 			f.next = ""
 		case total.Version != 0 && f.reason != "HISTORY_EXPIRED":
-			f.next = fmt.Sprintf("granary kind rebuild %s --yes --resume %s", req.Kind, plain(req.ResumeToken))
-			if conn.target != defaultTarget {
-				f.next += " --target " + conn.target
-			}
+			f.next = fmt.Sprintf("granary kind rebuild %s --yes --resume %s%s", req.Kind, plain(req.ResumeToken), targetFlag(conn.target))
 		}
 		return f
 	}
@@ -87,7 +85,7 @@ func (a *app) followRebuild(
 ) (*granaryv1.RebuildKindResponse, error) {
 	live, total := a.newLiveLine(), &granaryv1.RebuildKindResponse{}
 	defer live.clear()
-	for deadline := (time.Time{}); ; {
+	for backoff := (retry.Backoff{Within: retryFor}); ; {
 		events, replaced, unchanged := total.Events, total.Replaced, total.Unchanged
 		stream, err := granaryv1.NewRepairServiceClient(conn).RebuildKind(ctx, req)
 		for err == nil {
@@ -96,7 +94,7 @@ func (a *app) followRebuild(
 				break
 			}
 			if p.ResumeToken != req.ResumeToken {
-				deadline = time.Time{}
+				backoff.Restart()
 			}
 			total, req.ResumeToken = p, p.ResumeToken
 			p.Events, p.Replaced, p.Unchanged = p.Events+events, p.Replaced+replaced, p.Unchanged+unchanged
@@ -105,11 +103,7 @@ func (a *app) followRebuild(
 		if errors.Is(err, io.EOF) {
 			return total, nil
 		}
-		if deadline.IsZero() {
-			deadline = time.Now().Add(retryFor)
-		}
-		if status.Code(err) != codes.Unavailable || total.Version == 0 || time.Now().After(deadline) ||
-			!pause(ctx, time.Second) {
+		if status.Code(err) != codes.Unavailable || total.Version == 0 || !backoff.Wait(ctx, time.Second) {
 			return total, err
 		}
 	}
@@ -121,7 +115,7 @@ func rebuildText(p *granaryv1.RebuildKindResponse) string {
 }
 
 func (a *app) reportRebuild(kind string, p *granaryv1.RebuildKindResponse) error {
-	if a.format == formatJSON {
+	if a.json() {
 		failures := []map[string]string{}
 		for _, f := range p.Failures {
 			failures = append(failures, map[string]string{"grain": f.Grain, "reason": f.Reason})

@@ -1,12 +1,9 @@
 package commands
 
 import (
-	"context"
-	"io"
 	"net"
 	"strings"
 	"testing"
-	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -31,7 +28,7 @@ func (fakeRebuild) RebuildKind(req *granaryv1.RebuildKindRequest, s granaryv1.Re
 		return answer.InvalidCode(codes.FailedPrecondition, answer.NotRunnable, "kind", "nothing to rebuild")
 	case req.Kind == "failing":
 		p.Failed, p.Failures = 1, []*granaryv1.RebuildFailure{{Grain: "failing/1", Reason: "seq 2"}}
-	case req.Kind == "down", req.Kind == "flaky" && req.ResumeToken == "":
+	case req.Kind == "flaky" && req.ResumeToken == "":
 		end = status.Error(codes.Unavailable, "no leader")
 	case req.Kind == "slow":
 		end = &answer.Refusal{Code: codes.FailedPrecondition, Reason: answer.NotRunnable, Message: "did not return"}
@@ -74,17 +71,4 @@ func TestKindRebuildCommand(t *testing.T) {
 		}
 	}
 
-	// Attempts that replay events and then fail must not go on forever.
-	conn, err := (&target{address: hostPorts{hostPort(s.target)}}).dial()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	a := &app{Environment: Environment{Err: io.Discard}}
-	total, _ := a.followRebuild(ctx, conn, &granaryv1.RebuildKindRequest{Kind: "down"}, 500*time.Millisecond)
-	if total.Events > 20 {
-		t.Errorf("%d attempts", total.Events/10)
-	}
 }

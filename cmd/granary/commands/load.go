@@ -16,13 +16,13 @@ func (a *app) loadCommand() *cobra.Command {
 		Example: `  granary load run transactions --for 10s
   granary load baseline`,
 	}
-	run := a.group(&cobra.Command{
+	run := group(&cobra.Command{
 		Use:     "run",
 		Short:   "Run a workload against a cluster",
 		Example: "  granary load run transactions --for 10s",
 	}, a.loadTransactionsCommand(), a.loadRatingsCommand(), a.loadMeasurementsCommand(), a.loadProbeCommand(),
 		a.loadQueueCommand(), a.loadTemplateCommand())
-	return a.group(cmd, run, a.loadCompareCommand(), a.loadBaselineCommand(), a.loadBaselineServerCommand())
+	return group(cmd, run, a.loadCompareCommand(), a.loadBaselineCommand(), a.loadBaselineServerCommand())
 }
 
 // loadBaselineServerCommand is the process that the baseline measures. It is part of `load baseline` and not shown.
@@ -80,7 +80,7 @@ func (a *app) baseline(ctx context.Context, o baseline.Options) error {
 	if err != nil {
 		return failed("granary load baseline --help", "load baseline: %w", err)
 	}
-	if a.format == formatJSON {
+	if a.json() {
 		return a.printJSON(r)
 	}
 	return a.figures(

@@ -1,9 +1,14 @@
 package commands
 
 import (
+	"bytes"
 	"fmt"
+	"io"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/text/encoding"
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 
 	"github.com/granary-dev/granary/internal/cli/loadreport"
 )
@@ -47,7 +52,7 @@ JSON output: metrics (metric, unit, a, b, change_percent, direction) and warning
 }
 
 func (a *app) showComparison(c loadreport.Comparison) error {
-	if a.format == formatJSON {
+	if a.json() {
 		return a.printJSON(c)
 	}
 	t := a.newTable("METRIC", ">A", ">B", ">CHANGE", "")
@@ -70,4 +75,27 @@ func (a *app) showComparison(c loadreport.Comparison) error {
 		fmt.Fprintln(a.Err, "warning:", plain(warning))
 	}
 	return err
+}
+
+// readText reads a file, or standard input for "-". It decodes UTF-16 with a byte order mark, which is what a
+// redirection in Windows PowerShell writes.
+func (a *app) readText(file string, limit int64) ([]byte, error) {
+	in, err := a.open(file)
+	if err != nil {
+		return nil, err
+	}
+	defer in.Close()
+	decoded := transform.NewReader(in, unicode.BOMOverride(encoding.Nop.NewDecoder()))
+	text, err := io.ReadAll(io.LimitReader(decoded, limit+1))
+	switch {
+	case err != nil:
+		return nil, err
+	case int64(len(text)) > limit:
+		return nil, fmt.Errorf("%s is larger than %d MiB", file, limit>>20)
+	case len(bytes.TrimSpace(text)) == 0:
+		return nil, fmt.Errorf("%s is empty", file)
+	case bytes.IndexByte(text, 0) >= 0:
+		return nil, fmt.Errorf("%s is not UTF-8 text", file)
+	}
+	return text, nil
 }

@@ -1,8 +1,13 @@
 package commands
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/granary-dev/granary/internal/cli/loadreport"
 	"github.com/granary-dev/granary/loadtest/driver"
@@ -10,7 +15,7 @@ import (
 )
 
 func (a *app) showLoad(report *loadreport.Result) error {
-	if a.format == formatJSON {
+	if a.json() {
 		return a.printJSON(report)
 	}
 	r, figures := report.Load, loadFigures(report)
@@ -144,4 +149,60 @@ func (a *app) showFindings(l *ledger.Report) error {
 		return err
 	}
 	return nil
+}
+
+// checkReportFile finds out before a run whether its report can be written. It leaves an earlier report intact.
+func checkReportFile(file string) error {
+	if extension := strings.ToLower(filepath.Ext(file)); extension != ".html" && extension != ".htm" {
+		return errors.New("want a file name that ends in .html")
+	}
+	_, missing := os.Lstat(file)
+	f, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE, 0o666)
+	if err != nil {
+		return err
+	}
+	if err := f.Close(); err != nil || missing == nil {
+		return err
+	}
+	return os.Remove(file)
+}
+
+func writeReport(file string, r *loadreport.Result) error {
+	rows := func(figures []figure) (rows []loadreport.Row) {
+		for _, f := range figures {
+			if f[0] == "ledger" { // the section has this title
+				f[0] = "checked"
+			}
+			if f[0] != "" {
+				rows = append(rows, loadreport.Row{Name: f[0], Value: f[1]})
+			}
+		}
+		return rows
+	}
+	page := loadreport.Page{Result: r, Summary: rows(loadFigures(r)), Verification: rows(verificationFigures(r))}
+	var html bytes.Buffer
+	if err := page.Write(&html); err != nil {
+		return err
+	}
+	return os.WriteFile(file, html.Bytes(), 0o666)
+}
+
+// checkThresholds records the outcome of each threshold in the result, and returns a failure if any was crossed.
+func checkThresholds(what string, thresholds []loadreport.Threshold, r *loadreport.Result) error {
+	var crossed []string
+	for _, t := range thresholds {
+		c := t.Check(r)
+		if r.Checks = append(r.Checks, c); c.Failed {
+			crossed = append(crossed, c.Condition+" ("+c.Measured()+")")
+		}
+	}
+	if len(crossed) == 0 && len(thresholds) > 0 && r.Interrupted {
+		return failed("repeat the run", "%s: interrupted, so the thresholds cover only part of the run", what)
+	}
+	if len(crossed) == 0 {
+		return nil
+	}
+	f := failed("", "%s: %s crossed: %s", what, several(len(crossed), "threshold"), strings.Join(crossed, ", "))
+	f.exit = ExitThreshold
+	return f
 }

@@ -101,13 +101,11 @@ func (a *app) loadProbe(ctx context.Context, t *target, p probe) error {
 
 // hasProbe fails if the node does not run the kind.
 func hasProbe(ctx context.Context, conn *nodeConn) error {
-	ctx, cancel := conn.call(ctx)
-	defer cancel()
-	kinds, err := granaryv1.NewKindServiceClient(conn).List(ctx, &granaryv1.KindServiceListRequest{})
+	kinds, err := fetchKinds(ctx, conn.call(loadProbe))
 	if err != nil {
-		return conn.callFailure(loadProbe, err)
+		return err
 	}
-	if !slices.ContainsFunc(kinds.GetKinds(), func(k *granaryv1.Kind) bool { return k.GetName() == workload.Kind }) {
+	if !slices.ContainsFunc(kinds, func(k *granaryv1.Kind) bool { return k.GetName() == workload.Kind }) {
 		return failed("list the available kinds with: granary kind ls",
 			loadProbe+": the node at %s does not run the kind %s", conn.target, workload.Kind)
 	}
@@ -144,7 +142,7 @@ func (a *app) hearJudge(ctx context.Context, clients *crowd.Crowd) (*crowd.Repor
 }
 
 func (a *app) showProbe(r *crowd.Report) error {
-	if a.format == formatJSON {
+	if a.json() {
 		return a.printJSON(r)
 	}
 	figures := []figure{

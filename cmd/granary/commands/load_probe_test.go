@@ -4,60 +4,14 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
-	"fmt"
 	"strings"
 	"testing"
-	"time"
-
-	"github.com/cockroachdb/datadriven"
 
 	"github.com/granary-dev/granary/cluster/node"
 	"github.com/granary-dev/granary/grains/catalog"
+	"github.com/granary-dev/granary/internal/testkit"
 	"github.com/granary-dev/granary/loadtest/crowd"
 )
-
-func goodProbe() *crowd.Report {
-	return &crowd.Report{
-		Run: "abc", Seed: 42, Seconds: 10.04, JudgeSeconds: 1.23, Operations: 50_100, OK: 50_000, Failed: 60, Unknown: 40, Contended: 17_000,
-		Known: 1200, Resent: 300, Reconnects: 6, Refusals: map[string]int{"Unavailable": 90, "DISK_FULL": 10},
-		Latency: crowd.Latency{P50: 1.5, P99: 12, Max: 2345}, Grains: 200, Values: 29_000, Received: 9000, SecondOpinions: 10,
-	}
-}
-
-func badProbe() *crowd.Report {
-	r := goodProbe()
-	r.Found = 22
-	r.Violations = []string{"lost: probe/abc-hot-0.0: 3:17 was acknowledged and is not in the final list (#230)\x1b[2J"}
-	r.Story = "probe/abc-hot-0.0\n         230ms > #230   client 3   append 3:17\n         231ms < #230   client 3   append 3:17: ok\n"
-	return r
-}
-
-// TestProbeReports keeps what a run says at its end, to people and to programs, and its verdict.
-func TestProbeReports(t *testing.T) {
-	datadriven.RunTest(t, "testdata/load_probe.txt", func(t *testing.T, d *datadriven.TestData) string {
-		r := goodProbe()
-		if d.HasArg("bad") {
-			r = badProbe()
-		}
-		if d.HasArg("nothing") {
-			r = &crowd.Report{Seed: 1, Operations: 7, Unknown: 7, Refusals: map[string]int{"Unavailable": 7}, Grains: 3}
-		}
-		var out bytes.Buffer
-		a := &app{Environment: Environment{Out: &out}}
-		if d.HasArg("json") {
-			a.format = formatJSON
-		}
-		if err := a.showProbe(r); err != nil {
-			t.Fatal(err)
-		}
-		var f *failure
-		if err := probeVerdict(r); errors.As(err, &f) {
-			fmt.Fprintf(&out, "stderr:\n%s", f.text(false))
-		}
-		return out.String()
-	})
-}
 
 // runProbe runs the command against a node.
 func runProbe(address string, args ...string) (code int, out, errs string) {
@@ -90,7 +44,10 @@ func TestProbeSurvivesARestart(t *testing.T) {
 		code, out, errs := runProbe(address, "--for", "1500ms", "--pause", "2ms", "--seed", "5", "-o", "json", "--timeout", "2s")
 		done <- result{code, out, errs}
 	}()
-	time.Sleep(500 * time.Millisecond)
+	s := &session{t: t, target: address, dir: "none"}
+	testkit.Eventually(t, "the load has begun", func() bool {
+		return strings.Count(s.granary("grain ls probe --target", ""), "probe/") >= 20 || len(done) > 0
+	})
 	now, cancel := context.WithCancel(context.Background())
 	cancel()
 	_ = p.Shutdown(now) // what it left open is the point

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/status"
 
 	"github.com/granary-dev/granary/internal/cli/loadreport"
 	"github.com/granary-dev/granary/loadtest/driver"
@@ -69,7 +70,7 @@ func prove[T any](ctx context.Context, a *app, t *target, s loadShape, p proof[T
 	late := context.WithoutCancel(ctx)
 	var checkErr, judgeErr error
 	if s.ledger != ledgerOff && (!p.stopIfRefused || report.Load.Refused < report.Load.Sent) {
-		report.Ledger, checkErr = a.checkLedger(late, conns[0], report.Load.Ledger, s.ledger, p.check)
+		report.Ledger, checkErr = a.checkLedger(late, conns[0], report.Load.Ledger, s.ledger == ledgerSample, p.check)
 	}
 	if p.judge != nil && err == nil {
 		report.Quality, judgeErr = p.judge(late, conns[0])
@@ -102,7 +103,7 @@ func (a *app) finishLoad(what string, s loadShape, report *loadreport.Result, er
 			err = failed("pass another file to --report", "%s: write the report: %w", what, writeErr)
 		} else if writeErr != nil {
 			fmt.Fprintln(a.Err, "warning: write the report:", plain(writeErr.Error()))
-		} else if a.format != formatJSON {
+		} else if !a.json() {
 			fmt.Fprintln(a.Err, "wrote", plain(s.report))
 		}
 	}
@@ -124,40 +125,6 @@ func (p *proof[T]) ask(ctx context.Context, conns []grpc.ClientConnInterface, re
 	return func() {
 		cancel()
 		<-done
-	}
-}
-
-// dialSeveral makes connections for a load, after a call has shown that a node answers. Each begins with another target, and
-// goes on with another node when that one dies.
-func (t *target) dialSeveral(ctx context.Context, what string, n int, dial func(*target) (*nodeConn, error)) ([]*nodeConn, error) {
-	const most = 8
-	first, err := t.dial()
-	if err != nil {
-		return nil, err
-	}
-	defer first.Close()
-	ctx, cancel := first.call(ctx)
-	defer cancel()
-	if _, err := granaryv1.NewKindServiceClient(first).List(ctx, &granaryv1.KindServiceListRequest{}); err != nil {
-		return nil, first.callFailure(what, err)
-	}
-	var conns []*nodeConn
-	for i := range min(n, most) {
-		to := *t
-		to.first = i
-		conn, err := dial(&to)
-		if err != nil {
-			closeAll(conns)
-			return nil, err
-		}
-		conns = append(conns, conn)
-	}
-	return conns, nil
-}
-
-func closeAll(conns []*nodeConn) {
-	for _, c := range conns {
-		_ = c.Close() // nothing is in flight
 	}
 }
 
@@ -192,7 +159,7 @@ func (p *proof[T]) run(ctx context.Context, a *app, s loadShape) (*driver.Report
 }
 
 func (a *app) checkLedger(
-	ctx context.Context, conn grpc.ClientConnInterface, sent *ledger.Sent, mode ledgerMode,
+	ctx context.Context, conn grpc.ClientConnInterface, sent *ledger.Sent, sample bool,
 	check func(context.Context, grpc.ClientConnInterface, *ledger.Sent, ledger.Options) (*ledger.Report, error),
 ) (*ledger.Report, error) {
 	if sent == nil {
@@ -203,7 +170,7 @@ func (a *app) checkLedger(
 	o := ledger.Options{Progress: func(done, total int) {
 		live.show(fmt.Sprintf("verifying: %s of %s read", count(done), several(total, "grain")))
 	}}
-	if mode == ledgerSample {
+	if sample {
 		o.Sample = 0.1
 	}
 	return check(ctx, conn, sent, o)
@@ -228,4 +195,46 @@ func loadVerdict(what, kinds string, report *loadreport.Result) error {
 			"%s: no event was acknowledged%s", what, listed(r.Refusals))
 	}
 	return nil
+}
+
+// denialGuard cancels a load when its credentials are refused. A load counts other refusals and continues.
+type denialGuard struct {
+	grpc.ClientConnInterface
+	cancel context.CancelCauseFunc
+}
+
+func (g denialGuard) check(err error) error {
+	if accessDenied(err) {
+		g.cancel(err)
+	}
+	return err
+}
+
+func (g denialGuard) Invoke(ctx context.Context, method string, req, reply any, options ...grpc.CallOption) error {
+	return g.check(g.ClientConnInterface.Invoke(ctx, method, req, reply, options...))
+}
+
+func (g denialGuard) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, options ...grpc.CallOption,
+) (grpc.ClientStream, error) {
+	stream, err := g.ClientConnInterface.NewStream(ctx, desc, method, options...)
+	if err != nil {
+		return nil, g.check(err)
+	}
+	return guardedStream{stream, g}, nil
+}
+
+type guardedStream struct {
+	grpc.ClientStream
+	guard denialGuard
+}
+
+func (s guardedStream) RecvMsg(m any) error {
+	err := s.ClientStream.RecvMsg(m)
+	response, _ := m.(*granaryv1.PublishStreamResponse)
+	for _, batch := range response.GetBatches() {
+		if refused := batch.GetExceptions(); len(refused) > 0 { // a denial covers the whole batch
+			_ = s.guard.check(status.ErrorProto(refused[0].GetResult().GetStatus()))
+		}
+	}
+	return s.guard.check(err)
 }

@@ -48,7 +48,7 @@ p99_ms, found, violations.`,
 	f.IntVar(&o.Keys, "keys", 10_000, "`number` of keys")
 	f.IntVar(&o.Batch, "batch", 1000, "`number` of messages per call")
 	f.IntVar(&o.Size, "size", 128, "`number` of bytes per payload")
-	f.Var(enumFlag[messagingv1.Mode]{&o.Mode, subscriptionModes}, "mode", "`mode`: failover, shared or key-shared")
+	f.Var(newEnumFlag(&o.Mode, subscriptionModes), "mode", "`mode`: failover, shared or key-shared")
 	f.BoolVar(&o.Backlog, "backlog", false, "publish everything before consuming")
 	f.Float64Var(&o.Churn, "churn", 0, "`fraction` of batches in which a consumer nacks or disconnects")
 	return cmd
@@ -79,7 +79,7 @@ func (a *app) loadQueue(ctx context.Context, t *target, o queue.Options) error {
 }
 
 func (a *app) showQueue(r *queue.Report) error {
-	if a.format == formatJSON {
+	if a.json() {
 		return a.printJSON(r)
 	}
 	figures := []figure{

@@ -3,7 +3,6 @@ package commands
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -11,6 +10,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"github.com/granary-dev/granary/internal/cli/loadreport"
+	"github.com/granary-dev/granary/loadtest/crowd"
 	"github.com/granary-dev/granary/loadtest/driver"
 	"github.com/granary-dev/granary/loadtest/ledger"
 	"github.com/granary-dev/granary/loadtest/measurements"
@@ -59,7 +59,7 @@ func TestLoadReports(t *testing.T) {
 			report.Quality = &ratings.Quality{Users: 609, Hits: 47, PopularHits: 26, ByChance: 0.64, Empty: 5}
 		}
 		var out bytes.Buffer
-		a := &app{Environment: Environment{Out: &out}}
+		a := &app{Out: &out}
 		if d.HasArg("json") {
 			a.format = formatJSON
 		}
@@ -68,7 +68,9 @@ func TestLoadReports(t *testing.T) {
 		}
 		var f *failure
 		if err := loadVerdict("load run transactions", "account and merchant", report); errors.As(err, &f) {
-			fmt.Fprintf(&out, "stderr:\n%s", f.text(false))
+			out.WriteString("stderr:\n")
+			a.format, a.Err = formatTable, &out
+			a.tell(f)
 		}
 		return out.String()
 	})
@@ -90,7 +92,7 @@ func TestLoadFlags(t *testing.T) {
 	start := time.Date(2020, time.May, 1, 0, 0, 0, 0, time.UTC)
 	for _, access := range []accessMode{{text: "handbook"}, {text: "uniform", Access: transactions.Access{Even: true}}} {
 		l := load{access: access, parameters: transactions.Parameters{Customers: 100, Terminals: 100, Start: start}}
-		feed, _, err := l.open(t.Context(), nil)
+		feed, _, err := l.open(t.Context(), new(app))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -99,15 +101,75 @@ func TestLoadFlags(t *testing.T) {
 		}
 	}
 	l := load{loadShape: loadShape{from: "no-such-file.csv.gz"}}
-	if _, _, err := l.open(t.Context(), nil); err == nil || !strings.Contains(err.Error(), "no-such-file.csv.gz") {
+	if _, _, err := l.open(t.Context(), new(app)); err == nil || !strings.Contains(err.Error(), "no-such-file.csv.gz") {
 		t.Errorf("no file: %v", err)
 	}
 	for want, l := range map[string]loadRatings{
 		"no-such-file.csv.gz": {loadShape: loadShape{from: "no-such-file.csv.gz"}},
 		"negative":            {parameters: ratings.Parameters{Users: -1}},
 	} {
-		if _, err := l.ratings(t.Context(), nil); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := l.ratings(t.Context(), new(app)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want something with %q", err, want)
+		}
+	}
+}
+
+func goodProbe() *crowd.Report {
+	return &crowd.Report{
+		Run: "abc", Seed: 42, Seconds: 10.04, JudgeSeconds: 1.23, Operations: 50_100, OK: 50_000, Failed: 60, Unknown: 40, Contended: 17_000,
+		Known: 1200, Resent: 300, Reconnects: 6, Refusals: map[string]int{"Unavailable": 90, "DISK_FULL": 10},
+		Latency: crowd.Latency{P50: 1.5, P99: 12, Max: 2345}, Grains: 200, Values: 29_000, Received: 9000, SecondOpinions: 10,
+	}
+}
+
+func badProbe() *crowd.Report {
+	r := goodProbe()
+	r.Found = 22
+	r.Violations = []string{"lost: probe/abc-hot-0.0: 3:17 was acknowledged and is not in the final list (#230)\x1b[2J"}
+	r.Story = "probe/abc-hot-0.0\n         230ms > #230   client 3   append 3:17\n         231ms < #230   client 3   append 3:17: ok\n"
+	return r
+}
+
+// TestProbeReports keeps what a run says at its end, to people and to programs, and its verdict.
+func TestProbeReports(t *testing.T) {
+	datadriven.RunTest(t, "testdata/load_probe.txt", func(t *testing.T, d *datadriven.TestData) string {
+		r := goodProbe()
+		if d.HasArg("bad") {
+			r = badProbe()
+		}
+		if d.HasArg("nothing") {
+			r = &crowd.Report{Seed: 1, Operations: 7, Unknown: 7, Refusals: map[string]int{"Unavailable": 7}, Grains: 3}
+		}
+		var out bytes.Buffer
+		a := &app{Out: &out}
+		if d.HasArg("json") {
+			a.format = formatJSON
+		}
+		if err := a.showProbe(r); err != nil {
+			t.Fatal(err)
+		}
+		var f *failure
+		if err := probeVerdict(r); errors.As(err, &f) {
+			out.WriteString("stderr:\n")
+			a.format, a.Err = formatTable, &out
+			a.tell(f)
+		}
+		return out.String()
+	})
+}
+
+func TestInterruptedRunDoesNotPassThresholds(t *testing.T) {
+	threshold, err := loadreport.ParseThreshold("errors>0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, interrupted := range []bool{false, true} {
+		r := &loadreport.Result{Load: &driver.Report{Sent: 1, Acknowledged: 1}, Interrupted: interrupted}
+		if err := checkThresholds("load", []loadreport.Threshold{threshold}, r); (err != nil) != interrupted {
+			t.Errorf("interrupted %v: %v", interrupted, err)
+		}
+		if err := checkThresholds("load", nil, r); err != nil {
+			t.Errorf("without thresholds: %v", err)
 		}
 	}
 }

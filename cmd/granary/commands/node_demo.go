@@ -16,9 +16,6 @@ import (
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
-// demoFolder is the pattern of the folders that demos make.
-const demoFolder = "granary-demo-"
-
 // demoNode holds the flags of the commands that change which nodes of a demo run.
 type demoNode struct {
 	dir  string
@@ -29,20 +26,17 @@ type demoNode struct {
 // demoNodeHelp starts the help of every command that controls a demo.
 const demoNodeHelp = `Requires a local "granary demo" run by the same user. `
 
-func (a *app) demoNodeCommand(use, short, long string, do func(context.Context, *demoNode) error) *cobra.Command {
+// demoChange is a method of [fleet.Control] that takes the name of a node.
+type demoChange func(*fleet.Control, context.Context, string) (fleet.State, error)
+
+func (a *app) demoNodeCommand(use, short, long string, do demoChange) *cobra.Command {
 	d := &demoNode{}
 	_, takesNode, _ := strings.Cut(use, " ")
-	cmd := &cobra.Command{Use: use, Short: short, Long: demoNodeHelp + long,
-		Args: func(cmd *cobra.Command, args []string) error {
-			if takesNode == "" {
-				return noArguments(cmd, args)
-			}
-			if len(args) != 1 {
-				return usageFailure(cmd, "%s takes one argument, a node id or name; got %d", cmd.CommandPath(),
-					len(args))
-			}
-			return nil
-		},
+	check := oneNode
+	if takesNode == "" {
+		check = noArguments
+	}
+	cmd := &cobra.Command{Use: use, Short: short, Long: demoNodeHelp + long, Args: check,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if cmd.Flags().Changed("target") {
 				return usageFailure(cmd, "%s controls a local demo and does not accept --target; "+
@@ -51,7 +45,7 @@ func (a *app) demoNodeCommand(use, short, long string, do func(context.Context, 
 			if takesNode != "" {
 				d.node = args[0]
 			}
-			return do(cmd.Context(), d)
+			return a.changeDemo(cmd.Context(), cmd.Name(), d, do)
 		}}
 	cmd.Flags().StringVar(&d.dir, "demo", "", "the demo's `directory`, if several demos are running")
 	cmd.Flags().DurationVar(&d.wait, "patience", time.Minute, "how long to wait for the node to respond")
@@ -62,9 +56,8 @@ func (a *app) nodeAddCommand() *cobra.Command {
 	const long = `Starts a new node and waits until it has joined. The cluster then rebalances.
 
 JSON output: node (its id), name, pid, listen, config, dataDir, log.`
-	cmd := a.demoNodeCommand("add", "Add a node to the local demo", long, func(ctx context.Context, d *demoNode) error {
-		return a.changeDemo(ctx, "add", d, func(ctx context.Context, c *fleet.Control, _ string) (fleet.State, error) { return c.Add(ctx) })
-	})
+	cmd := a.demoNodeCommand("add", "Add a node to the local demo", long,
+		func(c *fleet.Control, ctx context.Context, _ string) (fleet.State, error) { return c.Add(ctx) })
 	cmd.Example = "  granary node add"
 	return cmd
 }
@@ -74,13 +67,7 @@ func (a *app) nodeRestartCommand() *cobra.Command {
 leadership and shuts down first.
 
 JSON output: as for "granary node add".`
-	cmd := a.demoNodeCommand("restart NODE", "Restart a node of the local demo", long,
-		func(ctx context.Context, d *demoNode) error {
-			return a.changeDemo(ctx, "restart", d,
-				func(ctx context.Context, c *fleet.Control, name string) (fleet.State, error) {
-					return c.Restart(ctx, name)
-				})
-		})
+	cmd := a.demoNodeCommand("restart NODE", "Restart a node of the local demo", long, (*fleet.Control).Restart)
 	cmd.Example = "  granary node restart demo-a"
 	return cmd
 }
@@ -89,13 +76,7 @@ func (a *app) nodeKillCommand() *cobra.Command {
 	const long = `Kills a node, given by id or name, to simulate a crash. It stays down until "granary node restart".
 
 JSON output: name, pid, listen, config, dataDir, log, ended (the exit status).`
-	cmd := a.demoNodeCommand("kill NODE", "Kill a node of the local demo", long,
-		func(ctx context.Context, d *demoNode) error {
-			return a.changeDemo(ctx, "kill", d,
-				func(ctx context.Context, c *fleet.Control, name string) (fleet.State, error) {
-					return c.Kill(ctx, name)
-				})
-		})
+	cmd := a.demoNodeCommand("kill NODE", "Kill a node of the local demo", long, (*fleet.Control).Kill)
 	cmd.Example = "  granary node kill demo-a"
 	return cmd
 }
@@ -107,7 +88,7 @@ type demoNodeJSON struct {
 }
 
 // changeDemo asks the demo for something, and waits for the node if it is to run then.
-func (a *app) changeDemo(ctx context.Context, verb string, d *demoNode, do func(context.Context, *fleet.Control, string) (fleet.State, error)) error {
+func (a *app) changeDemo(ctx context.Context, verb string, d *demoNode, do demoChange) error {
 	c, err := a.findDemo(ctx, verb, d)
 	if err != nil {
 		return err
@@ -118,7 +99,7 @@ func (a *app) changeDemo(ctx context.Context, verb string, d *demoNode, do func(
 			return err
 		}
 	}
-	s, err := do(ctx, c, name)
+	s, err := do(c, ctx, name)
 	if err != nil {
 		return failed("list the demo's nodes with: granary node ls --target HOST:PORT", "node %s: %w", verb, err)
 	}
@@ -130,11 +111,7 @@ func (a *app) changeDemo(ctx context.Context, verb string, d *demoNode, do func(
 		}
 		text = fmt.Sprintf("%s is node %d, listening on %s, PID %d", s.Name, out.Node, s.Listen, s.PID)
 	}
-	if a.format == formatJSON {
-		return a.printJSON(out)
-	}
-	_, err = fmt.Fprintln(a.Out, text)
-	return err
+	return a.printResult(out, text)
 }
 
 // findDemo finds the demo that is meant.
@@ -177,7 +154,7 @@ func (a *app) demoName(ctx context.Context, verb string, c *fleet.Control, node 
 		}
 		names = append(names, s.Name)
 		if s.Ended == "" {
-			t.address = append(t.address, hostPort(s.Listen))
+			t.address = append(t.address, s.Listen)
 		}
 	}
 	hint := "granary node " + verb + " " + names[0]
@@ -194,7 +171,7 @@ func (a *app) demoName(ctx context.Context, verb string, c *fleet.Control, node 
 		return "", err
 	}
 	defer conn.Close()
-	members, err := conn.nodes(ctx, "node "+verb)
+	members, err := fetchNodes(ctx, conn.call("node "+verb))
 	if err != nil {
 		return "", err
 	}
@@ -210,14 +187,9 @@ func (a *app) demoName(ctx context.Context, verb string, c *fleet.Control, node 
 func (a *app) awaitNode(ctx context.Context, verb string, c *fleet.Control, s fleet.State, patience time.Duration) (uint64, error) {
 	live := a.newLiveLine()
 	defer live.clear()
-	t := &target{address: hostPorts{hostPort(s.Listen)}, timeout: time.Second}
+	t := &target{address: []string{s.Listen}, timeout: time.Second}
 	for end := time.Now().Add(patience); ; {
-		conn, err := t.dial()
-		if err != nil {
-			return 0, err
-		}
-		status, err := conn.clusterStatus(ctx, "node "+verb)
-		_ = conn.Close()
+		status, err := fetchStatus(ctx, t.call("node "+verb))
 		if err == nil && status.GetHealth() != granaryv1.ClusterHealth_CLUSTER_HEALTH_UNSPECIFIED {
 			return status.GetNodeId(), nil
 		}

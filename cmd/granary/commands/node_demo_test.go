@@ -27,7 +27,11 @@ func inOtherTerminal(t *testing.T, args ...string) (code int, out, said string) 
 func TestDemoNodes(t *testing.T) {
 	r := startDemo(t, "well", "--nodes", "3", "--rate", "0", "-o", "json")
 	d := r.ready(t)
-	ask := func(args ...string) (n demoNodeJSON) {
+	type changed struct {
+		Node uint64
+		fleet.State
+	}
+	ask := func(args ...string) (n changed) {
 		t.Helper()
 		code, out, said := inOtherTerminal(t, append([]string{"node", "-o", "json"}, args...)...)
 		if err := json.Unmarshal([]byte(out), &n); code != ExitDone || err != nil {
@@ -62,7 +66,7 @@ func TestDemoNodes(t *testing.T) {
 	refused(ExitUsage, "takes one argument", "kill")
 	refused(ExitUsage, "does not accept --target", "add", "--target", "127.0.0.1:1")
 	refused(ExitFailed, "no demo is running in /elsewhere", "add", "--demo", "/elsewhere")
-	for len(ask("add").Name) > 0 && r.running(t, d.Dir) < maxDemoNodes {
+	for len(ask("add").Name) > 0 && r.running(t, d.Dir) < 9 {
 	}
 	refused(ExitFailed, "the maximum of 9 nodes is already running", "add")
 	if strings.Contains(r.err.String(), ") exited: ") {

@@ -34,9 +34,8 @@ JSON output: node, name, state (under_way, over, left, or none after --cancel), 
 		Example: `  # In a cluster of four or more nodes:
   granary node drain 4 --wait`,
 		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) != 1 {
-				return usageFailure(cmd, "%s takes one argument, a node id or name; got %d", cmd.CommandPath(),
-					len(args))
+			if err := oneNode(cmd, args); err != nil {
+				return err
 			}
 			if d.cancel && (d.force || d.wait) {
 				return usageFailure(cmd, "%s: --cancel cannot be combined with --force or --wait", cmd.CommandPath())
@@ -71,22 +70,16 @@ func (a *app) drainNode(ctx context.Context, t *target, d *drain) error {
 		return err
 	}
 	defer conn.Close()
-	call, cancel := conn.call(ctx)
-	defer cancel()
-	r, err := granaryv1.NewClusterServiceClient(conn).DrainNode(call, &granaryv1.DrainNodeRequest{Node: d.node, Force: d.force, Cancel: d.cancel})
+	r, err := granaryv1.NewClusterServiceClient(conn.call("node drain")).DrainNode(ctx, &granaryv1.DrainNodeRequest{Node: d.node, Force: d.force, Cancel: d.cancel})
 	if err != nil {
-		return conn.callFailure("node drain", err)
+		return err
 	}
 	if d.wait && r.GetState() != granaryv1.DrainState_DRAIN_STATE_LEFT {
 		if err := a.awaitDrain(ctx, t, conn, r); err != nil {
 			return err
 		}
 	}
-	if a.format == formatJSON {
-		return a.printJSON(drainJSON{r.GetNode(), r.GetName(), drainName(r.GetState()), r.GetReplicas(), r.GetLeaders(), r.GetChanged()})
-	}
-	_, err = fmt.Fprintln(a.Out, plain(drainText(r)))
-	return err
+	return a.printResult(drainJSON{r.GetNode(), r.GetName(), drainName(r.GetState()), r.GetReplicas(), r.GetLeaders(), r.GetChanged()}, plain(drainText(r)))
 }
 
 func drainName(s granaryv1.DrainState) string {
@@ -128,7 +121,7 @@ func (a *app) awaitDrain(ctx context.Context, t *target, conn *nodeConn, r *gran
 	asked := conn
 	others := &target{timeout: t.timeout, credentials: t.credentials}
 	for {
-		nodes, err := asked.nodes(ctx, "node drain")
+		nodes, err := fetchNodes(ctx, asked.call("node drain"))
 		switch {
 		case err == nil:
 			others.address = nil
@@ -138,7 +131,7 @@ func (a *app) awaitDrain(ctx context.Context, t *target, conn *nodeConn, r *gran
 					member = true
 					r.State, r.Replicas, r.Leaders = n.GetDrain(), n.GetShardsHeld(), n.GetShardsLed()
 				} else if n.GetStatus() == granaryv1.NodeStatus_NODE_STATUS_UP {
-					others.address = append(others.address, hostPort(n.GetApiAddress()))
+					others.address = append(others.address, n.GetApiAddress())
 				}
 			}
 			if !member {

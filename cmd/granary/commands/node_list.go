@@ -1,7 +1,6 @@
 package commands
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 
@@ -13,13 +12,11 @@ import (
 // nodeCommand is `granary node`.
 func (a *app) nodeCommand() *cobra.Command {
 	t := &target{}
-	cmd := &cobra.Command{
+	return t.group(&cobra.Command{
 		Use:     "node",
 		Short:   "List and drain nodes, and control demo nodes",
 		Example: "  granary node ls",
-	}
-	t.addTo(cmd)
-	return a.group(cmd, a.nodeListCommand(t), a.nodeDrainCommand(t), a.nodeAddCommand(), a.nodeKillCommand(), a.nodeRestartCommand())
+	}, a.nodeListCommand(t), a.nodeDrainCommand(t), a.nodeAddCommand(), a.nodeKillCommand(), a.nodeRestartCommand())
 }
 
 func (a *app) nodeListCommand(t *target) *cobra.Command {
@@ -71,24 +68,8 @@ func nodeOf(n *granaryv1.Node) nodeJSON {
 		n.GetGossipAddress(), n.GetZone(), n.GetVersion(), n.GetGoarch(), n.GetBootEpoch(), n.GetShardsHeld(), n.GetShardsLed(), drain, loadOf(n.GetLoad())}
 }
 
-// nodes asks for all nodes.
-func (n *nodeConn) nodes(ctx context.Context, asked string) ([]*granaryv1.Node, error) {
-	ctx, cancel := n.call(ctx)
-	defer cancel()
-	got, err := granaryv1.NewClusterServiceClient(n).ListNodes(ctx, &granaryv1.ListNodesRequest{})
-	if err != nil {
-		return nil, n.callFailure(asked, err)
-	}
-	return got.GetNodes(), nil
-}
-
 func (a *app) listNodes(ctx context.Context, t *target) error {
-	conn, err := t.dial()
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	nodes, err := conn.nodes(ctx, "node ls")
+	nodes, err := fetchNodes(ctx, t.call("node ls"))
 	if err != nil {
 		return err
 	}
@@ -102,16 +83,12 @@ func (a *app) listNodes(ctx context.Context, t *target) error {
 			}
 		}
 		status += map[granaryv1.DrainState]string{granaryv1.DrainState_DRAIN_STATE_UNDER_WAY: ", draining", granaryv1.DrainState_DRAIN_STATE_OVER: ", drained"}[n.GetDrain()]
-		if a.format == formatJSON {
-			err = a.printJSONLine(nodeOf(n))
-		} else {
-			since := "-"
-			if s := n.GetSince(); s != nil {
-				since = s.AsTime().UTC().Format("2006-01-02T15:04:05Z")
-			}
-			err = table.row(fmt.Sprint(n.GetId()), dash(n.GetName()), status, dash(n.GetApiAddress()), count(n.GetShardsHeld()), count(n.GetShardsLed()),
-				dash(n.GetZone()), since, dash(n.GetVersion()), dash(n.GetPeerAddress()), dash(n.GetGossipAddress()), disk)
+		since := "-"
+		if s := n.GetSince(); s != nil {
+			since = s.AsTime().UTC().Format("2006-01-02T15:04:05Z")
 		}
+		err = table.item(nodeOf(n), fmt.Sprint(n.GetId()), dash(n.GetName()), status, dash(n.GetApiAddress()), count(n.GetShardsHeld()), count(n.GetShardsLed()),
+			dash(n.GetZone()), since, dash(n.GetVersion()), dash(n.GetPeerAddress()), dash(n.GetGossipAddress()), disk)
 		if err != nil {
 			return err
 		}
@@ -119,18 +96,53 @@ func (a *app) listNodes(ctx context.Context, t *target) error {
 	return table.flush()
 }
 
-// dash is what stands in a table for nothing.
-func dash(s string) string { return cmp.Or(s, "-") }
-
-// bytesText is an amount of memory or disk for people.
-func bytesText(n uint64) string {
-	for _, u := range []struct {
-		bytes float64
-		name  string
-	}{{1 << 30, "GiB"}, {1 << 20, "MiB"}, {1 << 10, "KiB"}} {
-		if float64(n) >= u.bytes {
-			return digits(float64(n)/u.bytes) + " " + u.name
-		}
+func oneNode(cmd *cobra.Command, args []string) error {
+	if len(args) != 1 {
+		return usageFailure(cmd, "%s takes one argument, a node id or name; got %d", cmd.CommandPath(), len(args))
 	}
-	return fmt.Sprintf("%d B", n)
+	return nil
+}
+
+// loadJSON is what a node does and holds.
+type loadJSON struct {
+	Turns            uint64         `json:"turns"`
+	ResidentGrains   uint64         `json:"residentGrains"`
+	ResidentBytes    uint64         `json:"residentBytes"`
+	DiskBytes        uint64         `json:"diskBytes"`
+	RefusesEvents    bool           `json:"refusesEvents"`
+	Load             float64        `json:"load"`
+	CPU              float64        `json:"cpu"`
+	Queue            float64        `json:"queue"`
+	Work             *shardLoadJSON `json:"work,omitempty"`
+	MemoryBytes      uint64         `json:"memoryBytes,omitempty"`
+	MemoryLimitBytes uint64         `json:"memoryLimitBytes,omitempty"`
+	DiskFreeBytes    uint64         `json:"diskFreeBytes,omitempty"`
+	DiskTotalBytes   uint64         `json:"diskTotalBytes,omitempty"`
+	DiskReserveBytes uint64         `json:"diskReserveBytes,omitempty"`
+}
+
+// shardLoadJSON is what a shard, or several, did in the last seconds.
+type shardLoadJSON struct {
+	EventsPerSecond  float64 `json:"eventsPerSecond"`
+	TurnsPerSecond   float64 `json:"turnsPerSecond"`
+	BytesPerSecond   float64 `json:"bytesPerSecond"`
+	QueuedEvents     uint64  `json:"queuedEvents"`
+	QueuedBytes      uint64  `json:"queuedBytes"`
+	CommitSeconds    float64 `json:"commitSeconds"`
+	CommitP99Seconds float64 `json:"commitP99Seconds"`
+}
+
+func loadOf(l *granaryv1.NodeLoad) *loadJSON {
+	if l == nil {
+		return nil
+	}
+	return &loadJSON{l.GetTurns(), l.GetResidentGrains(), l.GetResidentBytes(), l.GetDiskBytes(), l.GetRefusesEvents(), l.GetLoad(), l.GetCpu(), l.GetQueue(), shardLoadOf(l.GetWork()),
+		l.GetMemoryBytes(), l.GetMemoryLimitBytes(), l.GetDiskFreeBytes(), l.GetDiskTotalBytes(), l.GetDiskReserveBytes()}
+}
+
+func shardLoadOf(l *granaryv1.ShardLoad) *shardLoadJSON {
+	if l == nil {
+		return nil
+	}
+	return &shardLoadJSON{l.GetEventsPerSecond(), l.GetTurnsPerSecond(), l.GetBytesPerSecond(), l.GetQueuedEvents(), l.GetQueuedBytes(), l.GetCommitSeconds(), l.GetCommitP99Seconds()}
 }

@@ -2,9 +2,11 @@ package commands
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"os"
 	"os/signal"
 	"path/filepath"
@@ -15,18 +17,52 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/granary-dev/granary/cmd/granary/config"
+	"github.com/granary-dev/granary/cmd/granary/supervise"
+	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/base/certs"
 	"github.com/granary-dev/granary/internal/base/netaddr"
 	"github.com/granary-dev/granary/persistence/entry"
-	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
+
+// runCommands returns the commands of this package.
+func runCommands(a *app, h *nodeHost) []*cobra.Command {
+	return []*cobra.Command{a.devCommand(h), a.startCommand(h), a.demoCommand(h), a.certCommand(), a.keyCommand()}
+}
 
 // shutdownTime is how long a node may take to commit what is in flight.
 const shutdownTime = 30 * time.Second
 
+// nodeHost is what this binary provides for running nodes.
+type nodeHost struct {
+	Version string
+	// Start starts a node in this process.
+	Start func(context.Context, nodeOptions) (runningNode, error)
+	// Supervised is set if another process supervises this one.
+	Supervised *supervise.Child
+	// Limits are the gateway's limits, and CheckLimits validates values for them.
+	Limits      []config.Limit
+	CheckLimits func(map[string]string) error
+}
+
+// nodeOptions converts to commands.NodeOptions, which documents the fields.
+type nodeOptions struct {
+	config.Config
+	Listener net.Listener
+	Version  string
+	Catalog  *grains.Catalog
+	Logger   *slog.Logger
+}
+
+// runningNode has the methods of commands.Node.
+type runningNode interface {
+	Addr() string
+	Shutdown(context.Context) error
+	Done() <-chan error
+}
+
 // nodeRun is a node that is started by a command.
 type nodeRun struct {
-	NodeOptions
+	nodeOptions
 	// command that starts it: dev or start.
 	command string
 }
@@ -35,14 +71,14 @@ type nodeRun struct {
 func bindConfiguration(cmd *cobra.Command, alone bool) {
 	f := cmd.Flags()
 	config.Bind(f, alone)
-	_ = cmd.RegisterFlagCompletionFunc("log-level", cobra.FixedCompletions([]string{"debug", "info", "warn", "error"}, cobra.ShellCompDirectiveNoFileComp))
-	_ = cmd.RegisterFlagCompletionFunc("log-format", cobra.FixedCompletions([]string{"text", "json"}, cobra.ShellCompDirectiveNoFileComp))
+	completeFlag(cmd, "log-level", "debug", "info", "warn", "error")
+	completeFlag(cmd, "log-format", "text", "json")
 	_ = cmd.MarkFlagDirname("data-dir")
 }
 
 // configuration is what flags and the other sources set together.
-func (a *app) configuration(cmd *cobra.Command, s config.Sources) (*config.Effective, error) {
-	s.Flags, s.CheckLimits, s.Limits = cmd.Flags(), a.CheckLimits, a.configLimits()
+func configuration(cmd *cobra.Command, h *nodeHost, s config.Sources) (*config.Effective, error) {
+	s.Flags, s.CheckLimits, s.Limits = cmd.Flags(), h.CheckLimits, h.Limits
 	c, err := config.Load(s)
 	var problems config.Problems
 	if !errors.As(err, &problems) {
@@ -53,36 +89,28 @@ func (a *app) configuration(cmd *cobra.Command, s config.Sources) (*config.Effec
 	for _, p := range problems[1:] {
 		what := p.String()
 		field, _, _ := strings.Cut(what, ": ")
-		f.fields = append(f.fields, fieldProblem{field, strings.TrimPrefix(what, field+": ")})
+		f.fields = append(f.fields, fieldProblem{Field: field, Problem: strings.TrimPrefix(what, field+": ")})
 	}
 	return nil, f
 }
 
-// configLimits are the limits that a configuration can set.
-func (a *app) configLimits() (all []config.Limit) {
-	for _, l := range a.Limits {
-		all = append(all, config.Limit(l))
-	}
-	return all
-}
-
 // runNode runs a node until a signal, or until it ends by itself.
-func (a *app) runNode(ctx context.Context, command string, c *config.Effective) error {
+func (a *app) runNode(ctx context.Context, h *nodeHost, command string, c *config.Effective) error {
 	signal.Ignore(syscall.SIGPIPE) // a node goes on when whoever reads its log is gone
-	n := &nodeRun{NodeOptions: NodeOptions{Config: c.Config, Version: readBuild().Version, Catalog: a.Catalog}, command: command}
-	if n.Supervise && a.Executable != "" && a.Supervised == nil {
-		return a.superviseNode(ctx, n)
+	n := &nodeRun{nodeOptions: nodeOptions{Config: c.Config, Version: h.Version, Catalog: a.Catalog}, command: command}
+	if n.Supervise && a.Executable != "" && h.Supervised == nil {
+		return a.superviseNode(ctx, h, n)
 	}
-	return a.node(ctx, n)
+	return a.node(ctx, h, n)
 }
 
-func (a *app) node(ctx context.Context, n *nodeRun) (err error) {
+func (a *app) node(ctx context.Context, h *nodeHost, n *nodeRun) (err error) {
 	temporary := n.DataDir == ""
-	if a.Supervised != nil {
-		n.Listener = a.Supervised.Listener
+	if h.Supervised != nil {
+		n.Listener = h.Supervised.Listener
 	}
-	if temporary && a.Supervised != nil {
-		n.DataDir = a.Supervised.Temporary // it outlives this process
+	if temporary && h.Supervised != nil {
+		n.DataDir = h.Supervised.Temporary // it outlives this process
 	} else if temporary {
 		if n.DataDir, err = temporaryFolder(); err != nil {
 			return err
@@ -92,7 +120,7 @@ func (a *app) node(ctx context.Context, n *nodeRun) (err error) {
 		a.beforeExit(remove)
 	}
 	n.Logger = a.logger(&n.Config)
-	node, err := a.StartNode(ctx, n.NodeOptions)
+	node, err := h.Start(ctx, n.nodeOptions)
 	if err != nil {
 		return startFailure(n, err)
 	}
@@ -110,21 +138,21 @@ func (a *app) node(ctx context.Context, n *nodeRun) (err error) {
 }
 
 // limitTable are the limits of a node, a line each.
-func (a *app) limitTable() string {
-	if len(a.Limits) == 0 {
+func limitTable(h *nodeHost) string {
+	if len(h.Limits) == 0 {
 		return ""
 	}
 	var s strings.Builder
 	s.WriteString("\nGateway limits (--limit NAME=VALUE) and their defaults:\n\n")
-	for _, l := range a.Limits {
+	for _, l := range h.Limits {
 		fmt.Fprintf(&s, "  %-16s %-10s %s\n", l.Name, l.Default, l.Doc)
 	}
 	return s.String()
 }
 
 // stop shuts the node down. Nothing acknowledged is lost however it ends.
-func (a *app) stop(ctx context.Context, command string, node Node) error {
-	if a.format != formatJSON {
+func (a *app) stop(ctx context.Context, command string, node runningNode) error {
+	if !a.json() {
 		fmt.Fprintln(a.Err, "stopping: committing in-flight events; signal again to exit immediately")
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTime)
@@ -173,7 +201,7 @@ type readyJSON struct {
 
 // announce says where the node is and what to try first, if anybody still reads it.
 func (a *app) announce(ctx context.Context, address string, c *config.Config, temporary bool) {
-	if a.format == formatJSON {
+	if a.json() {
 		_ = a.printJSONLine(readyJSON{address, c.DataDir, temporary})
 		return
 	}
@@ -206,33 +234,105 @@ func firstTryTLS(address, dir string) string {
 
 // firstTry are commands that work with this node: an event for one of its kinds, and two ways to look at the grain.
 func (a *app) firstTry(ctx context.Context, address string) string {
-	t := &target{address: hostPorts{hostPort(address)}, timeout: 2 * time.Second}
-	suffix := ""
-	if address != defaultTarget {
-		suffix = " --target " + address
-	}
-	fallback := "  granary kind ls" + suffix + "\n"
-	conn, err := t.dial()
-	if err != nil {
-		return fallback
-	}
-	defer conn.Close()
-	ctx, cancel := conn.call(ctx)
-	defer cancel()
-	got, err := granaryv1.NewKindServiceClient(conn).List(ctx, &granaryv1.KindServiceListRequest{})
-	if err != nil {
-		return fallback
-	}
-	for _, k := range got.GetKinds() {
-		for _, e := range kindOf(k).Events {
-			if e.Example == nil || strings.HasPrefix(k.GetName(), "granary.") {
+	t := &target{address: []string{address}, timeout: 2 * time.Second}
+	suffix := targetFlag(address)
+	kinds, _ := fetchKinds(ctx, t.call("dev")) // a suggestion does not need them
+	for _, k := range kinds {
+		for _, e := range k.GetEvents() {
+			if !json.Valid([]byte(e.GetExample())) || strings.HasPrefix(k.GetName(), "granary.") {
 				continue
 			}
 			grain := k.GetName() + "/42"
-			return "  " + exampleLine(grain, e, address) + "\n" +
+			return "  " + exampleLine(grain, e.GetName(), json.RawMessage(e.GetExample()), address) + "\n" +
 				"  granary grain get " + grain + suffix + "\n" +
 				"  curl -s http://" + address + "/granary.v1.GrainService/Get -H 'Content-Type: application/json' -d '{\"grain\":\"" + grain + "\"}'\n"
 		}
 	}
-	return fallback
+	return "  granary kind ls" + suffix + "\n"
+}
+
+// startTemporaryNode starts a node on loopback in this process. Stopping it removes its data.
+func (a *app) startTemporaryNode(ctx context.Context, h *nodeHost, shards int) (_ *target, stop func(), err error) {
+	const next = "set TMPDIR to a writable directory with free space"
+	c, err := config.Load(config.Sources{Form: config.Alone})
+	if err != nil {
+		return nil, nil, err
+	}
+	c.Listen.API, c.Shards, c.LogLevel = "127.0.0.1:0", shards, slog.LevelError
+	if c.DataDir, err = os.MkdirTemp("", "granary-eval-"); err != nil {
+		return nil, nil, failed(next, "eval: %w", err)
+	}
+	remove := func() { removeFolder(c.DataDir) }
+	a.beforeExit(remove)
+	node, err := h.Start(ctx,
+		nodeOptions{Config: c.Config, Version: h.Version, Catalog: a.Catalog, Logger: a.logger(&c.Config)})
+	if err != nil {
+		remove()
+		return nil, nil, failed(next, "eval: cannot start a temporary node: %w", err)
+	}
+	return &target{address: []string{node.Addr()}, timeout: time.Minute}, func() {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTime)
+		defer cancel()
+		_ = node.Shutdown(ctx) // its data is discarded
+		remove()
+	}, nil
+}
+
+// temporaryFolder makes the data folder of a node that has none.
+func temporaryFolder() (string, error) {
+	dir, err := os.MkdirTemp("", "granary-dev-")
+	if err != nil {
+		return "", failed("granary dev --data-dir DIR, with a writable directory",
+			"dev: cannot create a temporary directory: %w", err)
+	}
+	return dir, nil
+}
+
+// removeFolder removes a temporary folder; none if there is none. What is left is in the system's temporary folder.
+func removeFolder(dir string) {
+	if dir != "" {
+		_ = os.RemoveAll(dir)
+	}
+}
+
+// superviseNode runs a node in a process of its own, and watches over it. On platforms without supervision it runs
+// the node in this process.
+func (a *app) superviseNode(ctx context.Context, h *nodeHost, n *nodeRun) (err error) {
+	if !supervise.Supported {
+		return a.node(ctx, h, n)
+	}
+	o := supervise.Options{Path: a.Executable, Args: a.Args, Out: unguarded(a.Out), Err: unguarded(a.Err),
+		Say: supervise.Say(a.Err)}
+	if n.DataDir == "" {
+		if o.Temporary, err = temporaryFolder(); err != nil {
+			return err
+		}
+		defer removeFolder(o.Temporary)
+	}
+	alone := "granary " + n.command + " --supervise=false"
+	var lc net.ListenConfig
+	if o.Listener, err = lc.Listen(ctx, "tcp", n.Listen.API); err != nil {
+		n.DataDir += o.Temporary
+		return startFailure(n, err)
+	}
+	s, err := supervise.New(o)
+	if err != nil {
+		return failed(alone, "%s: cannot supervise the node process: %w", n.command, err)
+	}
+	a.beforeExit(func() {
+		s.Kill()
+		removeFolder(o.Temporary)
+	})
+	code, err := s.Run(ctx)
+	var gaveUp *supervise.GaveUp
+	switch {
+	case errors.As(err, &gaveUp):
+		return failed("see the log above for the cause; with --data-dir, acknowledged events are preserved",
+			"%s: %w; not restarting it", n.command, err)
+	case err != nil:
+		return failed(alone, "%s: %w", n.command, err)
+	case code != ExitDone:
+		return &failure{exit: code, problem: n.command + ": the node process exited", told: true}
+	}
+	return nil
 }

@@ -4,12 +4,9 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"strconv"
 	"strings"
-	"time"
 
 	"google.golang.org/protobuf/types/known/structpb"
-	"google.golang.org/protobuf/types/known/timestamppb"
 )
 
 // format is the form of the output.
@@ -42,6 +39,9 @@ func (f *format) Set(text string) error {
 	}
 	return fmt.Errorf("want %s", strings.Join(formats, " or "))
 }
+
+// json reports whether the output is JSON.
+func (a *app) json() bool { return a.format == formatJSON }
 
 // printJSON writes one value over several lines: the form of commands that answer one thing.
 func (a *app) printJSON(v any) error { return a.writeJSON(v, "  ") }
@@ -96,54 +96,37 @@ func object(s *structpb.Struct) json.RawMessage {
 	return json.RawMessage(text)
 }
 
-// tableTime is the form of times in tables: exact to the microsecond of the journal, so that it can be given to --at.
-const tableTime = "2006-01-02T15:04:05.000000Z"
-
-// timeText is a time for a table.
-func timeText(t *timestamppb.Timestamp) string {
-	if t == nil {
-		return "-"
+// printResult prints view as JSON on request, and otherwise text.
+func (a *app) printResult(view any, text string) error {
+	if a.json() {
+		return a.printJSON(view)
 	}
-	return t.AsTime().UTC().Format(tableTime)
+	_, err := fmt.Fprintln(a.Out, text)
+	return err
 }
 
-// jsonTime is a time for JSON: RFC 3339 in UTC, left out if there is none.
-func jsonTime(t *timestamppb.Timestamp) string {
-	if t == nil {
-		return ""
-	}
-	return t.AsTime().UTC().Format(time.RFC3339Nano)
+// printResultf is [App.Result] with a formatted text.
+func (a *app) printResultf(view any, format string, args ...any) error {
+	return a.printResult(view, fmt.Sprintf(format, args...))
 }
 
-// count is a number for people: 1,754,155.
-func count[N ~int | ~int64 | ~uint32 | ~uint64](n N) string {
-	text := strconv.FormatUint(uint64(max(n, 0)), 10)
-	for i := len(text) - 3; i > 0; i -= 3 {
-		text = text[:i] + "," + text[i:]
-	}
-	return text
-}
+// figure is a line of a summary: a name and a value. One without a name is an empty line.
+type figure [2]string
 
-// several is a number with its noun: "1 event", "1,200 events".
-func several[N ~int | ~int64 | ~uint32 | ~uint64](n N, noun string) string {
-	if n == 1 {
-		return "1 " + noun
+// figures prints a summary, the values under each other.
+func (a *app) figures(figures ...figure) error {
+	width := 0
+	for _, f := range figures {
+		width = max(width, len(f[0]))
 	}
-	return count(n) + " " + noun + "s"
-}
-
-// clip shortens text for a table.
-func clip(s string, most int) string {
-	if runes := []rune(s); len(runes) > most {
-		return string(runes[:most-1]) + "…"
+	for _, f := range figures {
+		line := ""
+		if f[0] != "" {
+			line = a.screen.out.bold(fmt.Sprintf("%-*s", width, f[0])) + "  " + f[1]
+		}
+		if _, err := fmt.Fprintln(a.Out, line); err != nil {
+			return err
+		}
 	}
-	return s
-}
-
-// outcomeText names an outcome in tables and messages. JSON output keeps the released value.
-func outcomeText(outcome string) string {
-	if outcome == "folded" {
-		return "applied"
-	}
-	return outcome
+	return nil
 }

@@ -51,18 +51,11 @@ type plannedJSON struct {
 }
 
 func (a *app) plan(ctx context.Context, t *target, limit int) error {
-	conn, err := t.dial()
+	p, err := granaryv1.NewClusterServiceClient(t.call("plan")).Plan(ctx, &granaryv1.PlanRequest{})
 	if err != nil {
 		return err
 	}
-	defer conn.Close()
-	call, cancel := conn.call(ctx)
-	defer cancel()
-	p, err := granaryv1.NewClusterServiceClient(conn).Plan(call, &granaryv1.PlanRequest{})
-	if err != nil {
-		return conn.callFailure("plan", err)
-	}
-	if a.format == formatJSON {
+	if a.json() {
 		return a.printJSON(planJSON{plannedOf(p.GetNext(), limit), append([]string{}, first(p.GetWaits(), limit)...), plannedOf(p.GetRecent(), limit)})
 	}
 	bold := a.screen.out.bold

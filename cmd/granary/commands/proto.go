@@ -10,7 +10,7 @@ import (
 )
 
 func (a *app) protoCommand() *cobra.Command {
-	return a.group(&cobra.Command{
+	return group(&cobra.Command{
 		Use:     "proto",
 		Short:   "Export protobuf definitions for clients",
 		Example: "  granary proto export proto",
@@ -44,7 +44,7 @@ JSON output: dir, files.`,
 				return failed("choose another directory, or add --force to overwrite", "proto export: %w", err)
 			case err != nil:
 				return err
-			case a.format == formatJSON:
+			case a.json():
 				return a.printJSON(map[string]any{"dir": args[0], "files": files})
 			}
 			_, err = fmt.Fprintf(a.Out, "wrote %d files to %s\n", len(files), args[0])

@@ -152,7 +152,7 @@ func (s *eventSender) send(ctx context.Context, batch []item) error {
 
 // call sends a batch once. again are the events that must be sent again: all of them if the call failed.
 func (s *eventSender) call(ctx context.Context, batch []item) (again []item, delay time.Duration, err error) {
-	ctx, cancel := s.conn.call(ctx)
+	ctx, cancel := s.conn.withTimeout(ctx)
 	defer cancel()
 	req := &granaryv1.PublishRequest{Events: make([]*granaryv1.Event, len(batch))}
 	for i := range batch {
@@ -206,16 +206,13 @@ func (s *eventSender) without(batch []item, err error) (rest []item, ok bool) {
 	rest = batch[:first:first]
 	for i := first + 1; i < len(batch); i++ {
 		if why := wrong[i]; why != "" {
-			s.tally.refused(batch[i], codeName(int32(codes.InvalidArgument)), "", why)
+			s.tally.refused(batch[i], codeName(codes.InvalidArgument), "", why)
 		} else {
 			rest = append(rest, batch[i])
 		}
 	}
 	return rest, true
 }
-
-// isDown tells whether an error means that nobody listens at the target.
-func (n *nodeConn) isDown(err error) bool { return n.unreachable(status.Convert(err), err) }
 
 // countingReader counts the bytes read, for the progress. The count may be read at any time.
 type countingReader struct {

@@ -60,7 +60,7 @@ type tally struct {
 func newTally(a *app, file string, size int64) *tally {
 	now := time.Now()
 	t := &tally{app: a, began: now, shown: now, report: publishJSON{Problems: []problemJSON{}}}
-	if a.screen.errTerminal && a.format != formatJSON && !(file == "-" && a.screen.inTerminal) {
+	if a.screen.errTerminal && !a.json() && !(file == "-" && a.screen.inTerminal) {
 		if size == 0 {
 			size = -1
 		}
@@ -112,7 +112,7 @@ func (t *tally) invalid(line int, err *cloudevents.Error) {
 	if err.Field != "" {
 		message = err.Field + ": " + message
 	}
-	t.problem(problemJSON{Line: line, Code: codeName(int32(codes.InvalidArgument)), Reason: "NOT_A_CLOUDEVENT", Message: message})
+	t.problem(problemJSON{Line: line, Code: codeName(codes.InvalidArgument), Reason: "NOT_A_CLOUDEVENT", Message: message})
 }
 
 // problem keeps and tells of an event that was not published.
@@ -146,7 +146,7 @@ func (t *tally) duplicate(i item) {
 
 // tell writes a line to standard error, above the progress.
 func (t *tally) tell(text string) {
-	if t.app.format == formatJSON {
+	if t.app.json() {
 		return
 	}
 	if t.bar != nil {
@@ -173,7 +173,7 @@ func (t *tally) progress(bytes int64) {
 		_ = t.bar.Set64(bytes) // as above
 		return
 	}
-	if t.app.format == formatJSON || time.Since(t.shown) < pause {
+	if t.app.json() || time.Since(t.shown) < pause {
 		return
 	}
 	t.shown = time.Now()
@@ -195,7 +195,7 @@ func (t *tally) finish() error {
 	r := &t.report
 	r.Seconds = time.Since(t.began).Seconds()
 	r.EventsPerSecond = float64(t.rate())
-	if t.app.format == formatJSON {
+	if t.app.json() {
 		return t.app.printJSON(r)
 	}
 	text := fmt.Sprintf("%s: %s published", several(r.Read, "event"), count(r.Published))
@@ -233,7 +233,7 @@ func (t *tally) failure() error {
 	default:
 		f.next = hint
 	}
-	if t.app.format == formatJSON {
+	if t.app.json() {
 		f.next = "see \"problems\" in the output"
 	}
 	return f

@@ -6,11 +6,13 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"strings"
 	"syscall"
 	"testing"
-	"time"
+
+	"github.com/granary-dev/granary/internal/testkit"
 )
 
 // eventLines are n events for a few grains, each with some bytes of filler.
@@ -45,9 +47,17 @@ func startPublishing(target string, in io.Reader, args ...string) *publishing {
 	return p
 }
 
-func (p *publishing) report(t *testing.T) publishJSON {
+type publishReport struct {
+	Read, Published, Duplicates, Refused, Invalid, Unanswered, ProblemsLeftOut int64
+	Problems                                                                   []struct {
+		Line    int
+		Message string
+	}
+}
+
+func (p *publishing) report(t *testing.T) publishReport {
 	t.Helper()
-	var r publishJSON
+	var r publishReport
 	if err := json.Unmarshal([]byte(p.out.String()), &r); err != nil {
 		t.Fatalf("%v in %q", err, p.out.String())
 	}
@@ -69,9 +79,9 @@ func TestPublishGoesOnWithoutWhatIsRefused(t *testing.T) {
 			t.Fatalf("exit %d: %s", code, p.err.String())
 		}
 		r := p.report(t)
-		want := publishJSON{Published: 8, Refused: 2}
+		want := publishReport{Published: 8, Refused: 2}
 		if !keepGoing {
-			want = publishJSON{Published: 3, Refused: 1} // those before it: what comes behind must not overtake it
+			want = publishReport{Published: 3, Refused: 1} // those before it: what comes behind must not overtake it
 		}
 		if r.Published != want.Published || r.Refused != want.Refused || r.Problems[0].Line != 4 || r.Problems[0].Message != "type: there is none" {
 			t.Errorf("keep going %t: %+v", keepGoing, r)
@@ -132,14 +142,23 @@ func TestPublishSurvivesARestart(t *testing.T) {
 		}
 	}
 	write(lines[:100])
-	awaitEvents(t, fake, 1)
+	awaitEvents(t, fake, 11) // so the first batch has been answered
 	fake.server.Stop()
+	down, err := net.Listen("tcp", fake.address)
+	if err != nil {
+		t.Fatal(err)
+	}
 	go func() {
-		time.Sleep(200 * time.Millisecond)
-		fake.start()
+		write(lines[100:])
+		feed.Close()
 	}()
-	write(lines[100:])
-	feed.Close()
+	attempt, err := down.Accept() // the node stays away until the command has tried to reconnect
+	if err != nil {
+		t.Fatal(err)
+	}
+	attempt.Close()
+	down.Close()
+	fake.start()
 	if code := wait(t, p.code); code != ExitDone {
 		t.Fatalf("exit %d: %s", code, p.err.String())
 	}
@@ -158,19 +177,15 @@ func TestPublishSurvivesARestart(t *testing.T) {
 // awaitEvents waits until the node has taken some events.
 func awaitEvents(t *testing.T, fake *fakeNode, n int) {
 	t.Helper()
-	for range 500 {
+	testkit.Eventually(t, "the node has the events", func() bool {
 		fake.mu.Lock()
+		defer fake.mu.Unlock()
 		total := 0
 		for _, records := range fake.grains {
 			total += len(records)
 		}
-		fake.mu.Unlock()
-		if total >= n {
-			return
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
-	t.Fatal("no event came")
+		return total >= n
+	})
 }
 
 // TestPublishSurvivesItsFirstCall: a node that is lost before it has answered anything was there, and may be back.
@@ -178,11 +193,11 @@ func TestPublishSurvivesItsFirstCall(t *testing.T) {
 	fake := startFake(t)
 	fake.setMode("slow")
 	p := startPublishing(fake.address, strings.NewReader(eventLines(1, 0)))
-	for came := 0; came == 0; time.Sleep(time.Millisecond) {
+	testkit.Eventually(t, "the first call arrives", func() bool {
 		fake.mu.Lock()
-		came = fake.slow
-		fake.mu.Unlock()
-	}
+		defer fake.mu.Unlock()
+		return fake.slow > 0
+	})
 	fake.server.Stop()
 	fake.setMode("")
 	fake.start()
@@ -219,27 +234,22 @@ func TestPublishGivesUpOnANodeThatStaysAway(t *testing.T) {
 	}
 }
 
-// TestPublishIsInterrupted stops it while it waits for input: it says how far it came. Where the answers were still on their way, it is
-// tried again.
+// TestPublishIsInterrupted stops it while it waits for input: it reports its progress.
 func TestPublishIsInterrupted(t *testing.T) {
-	for published := 0; published < 3; {
-		fake := startFake(t)
-		in, feed := io.Pipe()
-		p := startPublishing(fake.address, in)
-		if _, err := io.WriteString(feed, eventLines(3, 0)); err != nil {
-			t.Fatal(err)
-		}
-		awaitEvents(t, fake, 3)
-		time.Sleep(10 * time.Millisecond)
-		p.signals <- syscall.SIGINT
-		if code := wait(t, p.code); code != ExitFailed {
-			t.Errorf("exit %d", code)
-		}
-		r := p.report(t)
-		if published = int(r.Published); published+int(r.Unanswered) != 3 || !strings.Contains(p.err.String(), "publish: interrupted") {
-			t.Fatalf("%+v, %s", r, p.err.String())
-		}
-		feed.Close() // lets the goroutine that reads end, as the process would
+	in, feed := io.Pipe()
+	defer feed.Close() // lets the goroutine that reads end, as the process would
+	p := startPublishing(startFake(t).address, in, "-o", "table", "--keep-going")
+	if _, err := io.WriteString(feed, eventLines(3, 0)+"bad\n"); err != nil {
+		t.Fatal(err)
+	}
+	p.err.await(t, "line 4: ") // reported once the lines before it are answered
+	p.signals <- syscall.SIGINT
+	if code := wait(t, p.code); code != ExitFailed {
+		t.Errorf("exit %d", code)
+	}
+	if !strings.HasPrefix(p.out.String(), "4 events: 3 published, 1 invalid") ||
+		!strings.Contains(p.err.String(), "publish: interrupted") {
+		t.Errorf("%s%s", &p.out, &p.err)
 	}
 }
 
@@ -275,12 +285,10 @@ func TestOnATerminal(t *testing.T) {
 	fake := startFake(t)
 	run := func(no string, args ...string) (string, string) {
 		var out, errs bytes.Buffer
-		a := &app{Environment: Environment{
+		runOn(t.Context(), screen{errTerminal: true, out: no == "", err: no == ""}, Environment{
 			Args: append(args, "--target", fake.address), In: strings.NewReader(eventLines(20, 0) + "bad\n"), Out: &out, Err: &errs,
 			Getenv: func(string) string { return no },
-		}}
-		a.screen = screen{errTerminal: true, out: no == "", err: no == ""}
-		a.run(t.Context())
+		})
 		return out.String(), errs.String()
 	}
 	out, errs := run("", "publish", "--keep-going")
@@ -297,8 +305,8 @@ func TestOnATerminal(t *testing.T) {
 }
 
 func TestScreenRespectsTheEnvironment(t *testing.T) {
-	s := newScreen(Environment{In: strings.NewReader(""), Out: io.Discard, Err: os.Stderr, Getenv: func(string) string { return "" }})
-	if s.inTerminal || bool(s.out) {
+	a := newApp(Environment{In: strings.NewReader(""), Out: io.Discard, Err: os.Stderr, Getenv: func(string) string { return "" }})
+	if s := a.screen; s.inTerminal || bool(s.out) {
 		t.Errorf("a buffer was taken for a terminal: %+v", s)
 	}
 	if paint(false).red("x") != "x" || paint(true).red("x") == "x" {

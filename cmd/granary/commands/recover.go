@@ -70,7 +70,7 @@ func (a *app) recoverCluster(ctx context.Context, plan *offline.Plan, f recoverF
 	if line.clear(); err != nil {
 		return failed("repeat the command", "recover: %w", err)
 	}
-	if a.format != formatJSON {
+	if !a.json() {
 		_, err = fmt.Fprintf(a.Out, "\nrecovered %s\nnext: start this node, then join others with empty directories\n",
 			several(len(plan.Shards), "shard"))
 	}
@@ -78,12 +78,12 @@ func (a *app) recoverCluster(ctx context.Context, plan *offline.Plan, f recoverF
 }
 
 func (a *app) showRecovery(plan *offline.Plan) error {
-	if a.format == formatJSON {
+	if a.json() {
 		return a.printJSON(plan)
 	}
 	t := a.newTable(">SHARD", "?SOURCE", ">LAST INDEX", "LAST RECORD", "KNOWN LOSS")
 	for _, s := range plan.Shards {
-		err := t.row(count(s.Shard), cmp.Or(s.Source, "-"), count(s.LastIndex), lastRecordText(s.LastRecord), knownLoss(s))
+		err := t.row(count(s.Shard), dash(s.Source), count(s.LastIndex), lastRecordText(s.LastRecord), knownLoss(s))
 		if err != nil {
 			return err
 		}

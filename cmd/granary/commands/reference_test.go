@@ -20,7 +20,7 @@ const regenerate = "go test ./cmd/granary/commands -run Reference -rewrite"
 // TestReference checks that docs/cli.md matches the command tree.
 func TestReference(t *testing.T) {
 	const path = "../../../docs/cli.md"
-	want := reference(new(app).root())
+	want := reference(newRoot(new(app), Environment{}))
 	if flag.Lookup("rewrite").Value.String() == "true" { // defined by datadriven
 		if err := os.WriteFile(path, []byte(want), 0o600); err != nil {
 			t.Fatal(err)

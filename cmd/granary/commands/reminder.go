@@ -1,7 +1,6 @@
 package commands
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -16,13 +15,11 @@ import (
 // reminderCommand is `granary reminder`.
 func (a *app) reminderCommand() *cobra.Command {
 	t := &target{}
-	cmd := &cobra.Command{
+	return t.group(&cobra.Command{
 		Use:     "reminder",
 		Short:   "Inspect reminders (durable timers)",
 		Example: "  granary reminder ls account",
-	}
-	t.addTo(cmd)
-	return a.group(cmd, a.reminderListCommand(t))
+	}, a.reminderListCommand(t))
 }
 
 func (a *app) reminderListCommand(t *target) *cobra.Command {
@@ -39,18 +36,15 @@ JSON output, one object per line: grain, id (unique per grain), due, every (if p
 		Example: `  granary reminder ls account
   granary reminder ls account/42 --exact`,
 		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) != 1 || args[0] == "" || strings.HasPrefix(args[0], "/") {
-				return usageFailure(cmd, "%s takes a KIND or KIND/PREFIX, for example account or account/4",
-					cmd.CommandPath())
+			if err := kindAndPrefix(cmd, args); err != nil || !exact {
+				return err
 			}
-			if exact {
-				if _, err := grains.ParseRef(args[0]); err != nil {
-					return usageFailure(cmd, "%s --exact takes one KIND/KEY: %w", cmd.CommandPath(), err)
-				}
+			if _, err := grains.ParseRef(args[0]); err != nil {
+				return usageFailure(cmd, "%s --exact takes one KIND/KEY: %w", cmd.CommandPath(), err)
 			}
 			return nil
 		},
-		ValidArgsFunction: a.completeGrain(t),
+		ValidArgsFunction: completeGrain(t),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.listReminders(cmd.Context(), t, args[0], exact, limit)
 		},
@@ -76,39 +70,21 @@ func (a *app) listReminders(ctx context.Context, t *target, argument string, exa
 		return err
 	}
 	defer conn.Close()
-	client := granaryv1.NewGrainServiceClient(conn)
+	client := granaryv1.NewGrainServiceClient(conn.call("reminder ls " + argument))
 	table := a.newTable("GRAIN", ">ID", "DUE", "EVERY", "EVENT")
 	kind, key, _ := cutGrain(argument)
 	req := &granaryv1.ListRemindersRequest{Kind: kind, Prefix: key}
 	if exact {
 		req.Prefix, req.Key = "", key
 	}
-	return a.pages(table, limit, "reminder", func(size uint32, token string) (int, string, error) {
-		ctx, cancel := conn.call(ctx)
-		defer cancel()
+	return printPages(table, limit, "reminder", func(size uint32, token string) ([]*granaryv1.Reminder, string, error) {
 		req.PageSize, req.PageToken = size, token
 		page, err := client.ListReminders(ctx, req)
-		if err != nil {
-			return 0, "", conn.callFailure("reminder ls "+argument, err)
-		}
-		for _, r := range page.GetReminders() {
-			if err := a.printReminder(table, r); err != nil {
-				return 0, "", err
-			}
-		}
-		return len(page.GetReminders()), page.GetNextPageToken(), nil
+		return page.GetReminders(), page.GetNextPageToken(), err
+	}, func(r *granaryv1.Reminder) error {
+		every, payload := optionalDuration(r.GetEvery()), payloadOf(r.GetPayload())
+		return table.item(reminderJSON{r.GetGrain(), r.GetId(), jsonTime(r.GetDue()), every, r.GetType(), payload},
+			r.GetGrain(), fmt.Sprint(r.GetId()), timeText(r.GetDue()), dash(every),
+			clip(strings.TrimSpace(lastPart(r.GetType())+" "+string(payload)), 80))
 	})
-}
-
-func (a *app) printReminder(table *table, r *granaryv1.Reminder) error {
-	every := ""
-	if r.GetEvery() != nil {
-		every = r.GetEvery().AsDuration().String()
-	}
-	payload := payloadOf(r.GetPayload())
-	if a.format == formatJSON {
-		return a.printJSONLine(reminderJSON{r.GetGrain(), r.GetId(), jsonTime(r.GetDue()), every, r.GetType(), payload})
-	}
-	return table.row(r.GetGrain(), fmt.Sprint(r.GetId()), timeText(r.GetDue()), cmp.Or(every, "-"),
-		clip(strings.TrimSpace(lastPart(r.GetType())+" "+string(payload)), 80))
 }

@@ -175,7 +175,7 @@ func (f *replayFlags) fromCluster(cmd *cobra.Command) (_ *replay.Report, source 
 	defer conn.Close()
 	cluster := replay.Cluster{Conn: conn, Kind: f.Kind.Name, Timeout: f.timeout}
 	// A wrong target fails without retries.
-	if _, err := cluster.Ranges(cmd.Context(), replay.Hashes{}); conn.unreachable(status.Convert(err), err) {
+	if _, err := cluster.Ranges(cmd.Context(), replay.Hashes{}); conn.isDown(err) {
 		return nil, "", conn.callFailure("replay", err)
 	}
 	cluster.RetryFor = 3 * f.timeout

@@ -48,7 +48,7 @@ func withPayloadFields(effect *structpb.Struct) *structpb.Struct {
 }
 
 func (a *app) showReplay(r *replay.Report, source string, took time.Duration) error {
-	if a.format == formatJSON {
+	if a.json() {
 		out := replayJSON{r, source, took.Seconds(), []replayExampleJSON{}}
 		for _, e := range r.Examples {
 			changes, omitted := exampleChanges(e, maxExampleChanges)

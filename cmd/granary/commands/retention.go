@@ -2,14 +2,12 @@ package commands
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc"
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -17,22 +15,13 @@ import (
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
-type retentionClient = granaryv1.RetentionServiceClient
-
-func callRetention[Req, Res any](cmd *cobra.Command, t *target,
-	method func(retentionClient, context.Context, *Req, ...grpc.CallOption) (*Res, error), req *Req) (*Res, error) {
-	return callService(cmd, t, granaryv1.NewRetentionServiceClient, method, req)
-}
-
 func (a *app) retentionCommand() *cobra.Command {
 	t := &target{}
-	cmd := a.group(&cobra.Command{
+	return t.group(&cobra.Command{
 		Use:     "retention",
 		Short:   "Limit how long history, messages and idle grains are kept",
 		Example: "  granary retention set --kind account --max-age 90d\n  granary retention ls",
 	}, a.retentionSetCommand(t), a.retentionListCommand(t), a.retentionResumeCommand(t))
-	t.addTo(cmd)
-	return cmd
 }
 
 const retentionFields = "kind or stream, and those that are set of maxAgeSeconds, expireBefore,\n" +
@@ -60,11 +49,11 @@ JSON output: ` + retentionFields,
 				return usageFailure(cmd, "retention set takes either --forever, or any of --max-age, --before, "+
 					"--latest and --idle-ttl")
 			}
-			r, err := callRetention(cmd, t, retentionClient.SetPolicy, &granaryv1.SetPolicyRequest{Policy: p})
+			r, err := granaryv1.NewRetentionServiceClient(t.callFor(cmd)).SetPolicy(cmd.Context(), &granaryv1.SetPolicyRequest{Policy: p})
 			if err != nil {
 				return err
 			}
-			if a.format == formatJSON {
+			if a.json() {
 				return a.printJSON(viewOfRetention(p))
 			}
 			typ, name := retentionTarget(p)
@@ -110,24 +99,21 @@ JSON output, one object per line: ` + retentionFields,
 		Example: "  granary retention ls",
 		Args:    authArgs(0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			r, err := callRetention(cmd, t, retentionClient.ListPolicies, &granaryv1.ListPoliciesRequest{})
+			r, err := granaryv1.NewRetentionServiceClient(t.callFor(cmd)).ListPolicies(cmd.Context(), &granaryv1.ListPoliciesRequest{})
 			if err != nil {
 				return err
 			}
 			if pause := r.GetPause(); pause != nil {
 				fmt.Fprintf(a.Err, "warning: %s; see granary retention resume --help\n", plain(retention.PauseText(pause)))
 			}
-			if len(r.GetPolicies()) == 0 && a.format != formatJSON {
+			if len(r.GetPolicies()) == 0 && !a.json() {
 				_, err = fmt.Fprintln(a.Out, "no retention policies: everything is kept forever")
 				return err
 			}
 			table := a.newTable("TYPE", "NAME", "POLICY")
 			for _, p := range r.GetPolicies() {
-				if typ, name := retentionTarget(p); a.format == formatJSON {
-					err = cmp.Or(err, a.printJSONLine(viewOfRetention(p)))
-				} else {
-					err = cmp.Or(err, table.row(typ, name, retentionText(p)))
-				}
+				typ, name := retentionTarget(p)
+				err = cmp.Or(err, table.item(viewOfRetention(p), typ, name, retentionText(p)))
 			}
 			return cmp.Or(err, table.flush())
 		},
@@ -150,13 +136,13 @@ JSON output: resumed, and after a pause since, now, affected.`,
 		Args:    authArgs(0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if yes {
-				r, err := callRetention(cmd, t, retentionClient.ResumeRetention, &granaryv1.ResumeRetentionRequest{})
+				r, err := granaryv1.NewRetentionServiceClient(t.callFor(cmd)).ResumeRetention(cmd.Context(), &granaryv1.ResumeRetentionRequest{})
 				if err != nil {
 					return err
 				}
 				return a.printResumed(r.GetEnded())
 			}
-			r, err := callRetention(cmd, t, retentionClient.ListPolicies, &granaryv1.ListPoliciesRequest{})
+			r, err := granaryv1.NewRetentionServiceClient(t.callFor(cmd)).ListPolicies(cmd.Context(), &granaryv1.ListPoliciesRequest{})
 			switch {
 			case err != nil:
 				return err
@@ -177,11 +163,7 @@ func (a *app) printResumed(ended *granaryv1.RetentionPause) error {
 		view["since"], view["now"], view["affected"] = jsonTime(ended.Since), jsonTime(ended.Now), ended.Affected
 		text = "retention resumed; it was paused since " + timeText(ended.Since)
 	}
-	if a.format == formatJSON {
-		return a.printJSON(view)
-	}
-	_, err := fmt.Fprintln(a.Out, text)
-	return err
+	return a.printResult(view, text)
 }
 
 type retentionView struct {

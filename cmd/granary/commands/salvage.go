@@ -53,7 +53,7 @@ func (a *app) salvage(ctx context.Context, dir string, member bool) error {
 			"salvage: %s is a member of the cluster %q, which needs --unsafe-cluster-member", dir, id.ClusterName)
 	}
 	changes, err := recovery.Salvage(ctx)
-	if a.format == formatJSON {
+	if a.json() {
 		if err := a.printJSON(map[string]any{"dir": dir, "changes": append([]string{}, changes...)}); err != nil {
 			return err
 		}

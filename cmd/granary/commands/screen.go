@@ -1,7 +1,9 @@
 package commands
 
 import (
+	"fmt"
 	"os"
+	"time"
 	"unicode"
 
 	"golang.org/x/term"
@@ -17,16 +19,17 @@ type screen struct {
 	out, err paint
 }
 
-func newScreen(env Environment) screen {
-	colour := env.Getenv("NO_COLOR") == "" && env.Getenv("TERM") != "dumb"
-	errTerminal := isTerminal(env.Err)
-	return screen{
-		inTerminal:  isTerminal(env.In),
-		outTerminal: isTerminal(env.Out),
+// detectScreen finds out which standard streams are terminals.
+func (a *app) detectScreen() {
+	colour := a.Getenv("NO_COLOR") == "" && a.Getenv("TERM") != "dumb"
+	errTerminal := isTerminal(a.Err)
+	a.screen = screen{
+		inTerminal:  isTerminal(a.In),
+		outTerminal: isTerminal(a.Out),
 		errTerminal: errTerminal,
-		width:       widthOf(env.Out),
-		errWidth:    widthOf(env.Err),
-		out:         paint(colour && isTerminal(env.Out)),
+		width:       widthOf(a.Out),
+		errWidth:    widthOf(a.Err),
+		out:         paint(colour && isTerminal(a.Out)),
 		err:         paint(colour && errTerminal),
 	}
 }
@@ -68,4 +71,34 @@ func (p paint) with(code, s string) string {
 // and so could the marks that turn the direction of writing.
 func isPrintable(r rune) bool {
 	return unicode.IsPrint(r) || r == '\t'
+}
+
+// liveLine shows how a long command is going: one line that is written over on a terminal, else a line now and then.
+type liveLine struct {
+	app   *app
+	shown time.Time
+	drawn bool
+}
+
+func (a *app) newLiveLine() *liveLine { return &liveLine{app: a, shown: time.Now()} }
+
+func (l *liveLine) show(text string) {
+	const pause = 5 * time.Second
+	switch {
+	case l.app.json():
+	case l.app.screen.errTerminal:
+		fmt.Fprintf(unguarded(l.app.Err), "\r%s\x1b[K", plain(text)) // overwrites the previous line
+		l.drawn = true
+	case time.Since(l.shown) >= pause:
+		l.shown = time.Now()
+		fmt.Fprintln(l.app.Err, text)
+	}
+}
+
+// clear takes the line away.
+func (l *liveLine) clear() {
+	if l.drawn {
+		fmt.Fprint(unguarded(l.app.Err), "\r\x1b[K")
+		l.drawn = false
+	}
 }

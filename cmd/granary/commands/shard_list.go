@@ -3,9 +3,11 @@ package commands
 import (
 	"context"
 	"fmt"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
 
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -13,13 +15,11 @@ import (
 // shardCommand is `granary shard`.
 func (a *app) shardCommand() *cobra.Command {
 	t := &target{}
-	cmd := &cobra.Command{
+	return t.group(&cobra.Command{
 		Use:     "shard",
 		Short:   "List, move and split shards",
 		Example: "  granary shard ls",
-	}
-	t.addTo(cmd)
-	return a.group(cmd, a.shardListCommand(t), a.shardMoveCommand(t), a.shardSplitCommand(t))
+	}, a.shardListCommand(t), a.shardMoveCommand(t), a.shardSplitCommand(t))
 }
 
 func (a *app) shardListCommand(t *target) *cobra.Command {
@@ -97,30 +97,44 @@ func (a *app) listShards(ctx context.Context, t *target, want *granaryv1.ListSha
 	}
 	defer conn.Close()
 	table := a.newTable(">SHARD", ">LEADER", ">TERM", ">APPLIED", "REPLICAS", "NOTE")
-	return a.pages(table, limit, "shard", func(size uint32, token string) (int, string, error) {
-		want.PageSize, want.PageToken = size, token
-		ctx, cancel := conn.call(ctx)
-		defer cancel()
-		page, err := granaryv1.NewClusterServiceClient(conn).ListShards(ctx, want)
-		if err != nil {
-			return 0, "", conn.callFailure("shard ls", err)
-		}
-		for _, s := range page.GetShards() {
-			if a.format == formatJSON {
-				err = a.printJSONLine(shardOf(s))
-			} else {
-				leader := "none"
-				if s.GetLeader() != 0 {
-					leader = fmt.Sprint(s.GetLeader())
-				}
-				err = table.row(fmt.Sprint(s.GetId()), leader, fmt.Sprint(s.GetTerm()), count(s.GetAppliedIndex()), replicasText(s), shardNote(s))
-			}
-			if err != nil {
-				return 0, "", err
-			}
-		}
-		return len(page.GetShards()), page.GetNextPageToken(), nil
+	return printPages(table, limit, "shard", shardPages(ctx, conn.call("shard ls"), want), func(s *granaryv1.Shard) error {
+		return table.item(shardOf(s), fmt.Sprint(s.GetId()), leaderText(s), fmt.Sprint(s.GetTerm()), count(s.GetAppliedIndex()), replicasText(s), shardNote(s))
 	})
+}
+
+func shardPages(ctx context.Context, c grpc.ClientConnInterface, req *granaryv1.ListShardsRequest) pageFunc[*granaryv1.Shard] {
+	return func(size uint32, token string) ([]*granaryv1.Shard, string, error) {
+		req.PageSize, req.PageToken = size, token
+		page, err := granaryv1.NewClusterServiceClient(c).ListShards(ctx, req)
+		return page.GetShards(), page.GetNextPageToken(), err
+	}
+}
+
+func allShards(ctx context.Context, c grpc.ClientConnInterface) (all []*granaryv1.Shard, err error) {
+	_, _, err = eachItem(0, shardPages(ctx, c, &granaryv1.ListShardsRequest{}), func(s *granaryv1.Shard) error {
+		all = append(all, s)
+		return nil
+	})
+	return all, err
+}
+
+func leaderText(s *granaryv1.Shard) string {
+	if s.GetLeader() == 0 {
+		return "none"
+	}
+	return fmt.Sprint(s.GetLeader())
+}
+
+// parseShard reads the argument SHARD.
+func parseShard(cmd *cobra.Command, args []string) (uint64, error) {
+	if len(args) != 1 {
+		return 0, usageFailure(cmd, "%s takes one argument, a shard id; got %d", cmd.CommandPath(), len(args))
+	}
+	id, err := strconv.ParseUint(args[0], 10, 64)
+	if err != nil || id == 0 {
+		return 0, usageFailure(cmd, "%s: invalid shard id %q: want a positive integer", cmd.CommandPath(), args[0])
+	}
+	return id, nil
 }
 
 func shardOf(s *granaryv1.Shard) shardJSON {

@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
 
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -33,11 +33,8 @@ JSON output: shard, from, to, version, heldUntil, done.`,
 		Example: `  # If "granary shard ls" shows shard 3 on node 1 but not on node 4:
   granary shard move 3 --from 1 --to 4 --wait`,
 		Args: func(cmd *cobra.Command, args []string) (err error) {
-			if len(args) != 1 {
-				return usageFailure(cmd, "%s takes one argument, a shard id; got %d", cmd.CommandPath(), len(args))
-			}
-			if m.Shard, err = strconv.ParseUint(args[0], 10, 64); err != nil || m.Shard == 0 {
-				return usageFailure(cmd, "%s: invalid shard id %q: want a positive integer", cmd.CommandPath(), args[0])
+			if m.Shard, err = parseShard(cmd, args); err != nil {
+				return err
 			}
 			if m.From == "" || m.To == "" {
 				return usageFailure(cmd, "%s requires --from and --to", cmd.CommandPath())
@@ -71,18 +68,16 @@ func (a *app) moveShard(ctx context.Context, t *target, m *shardMove) error {
 		return err
 	}
 	defer conn.Close()
-	call, cancel := conn.call(ctx)
-	defer cancel()
-	r, err := granaryv1.NewClusterServiceClient(conn).MoveShard(call, &m.MoveShardRequest)
+	r, err := granaryv1.NewClusterServiceClient(conn.call("shard move")).MoveShard(ctx, &m.MoveShardRequest)
 	if err != nil {
-		return conn.callFailure("shard move", err)
+		return err
 	}
 	if m.wait {
 		if err := a.awaitMove(ctx, conn, r); err != nil {
 			return err
 		}
 	}
-	if a.format == formatJSON {
+	if a.json() {
 		return a.printJSON(shardMoveJSON{r.GetShard(), r.GetFrom(), r.GetTo(), r.GetVersion(), jsonTime(r.GetHeldUntil()), m.wait})
 	}
 	how := "is moving"
@@ -99,7 +94,7 @@ func (a *app) awaitMove(ctx context.Context, conn *nodeConn, r *granaryv1.MoveSh
 	live := a.newLiveLine()
 	defer live.clear()
 	for {
-		all, err := conn.shards(ctx, "shard move")
+		all, err := allShards(ctx, conn.call("shard move"))
 		if err != nil {
 			return err
 		}
@@ -123,4 +118,49 @@ func (a *app) awaitMove(ctx context.Context, conn *nodeConn, r *granaryv1.MoveSh
 			return failed("granary top", "shard move: interrupted; the move continues in the background")
 		}
 	}
+}
+
+func (a *app) shardSplitCommand(t *target) *cobra.Command {
+	var id uint64
+	return &cobra.Command{
+		Use:   "split SHARD",
+		Short: "Split a shard in two",
+		Long: `Moves the upper half of a shard's hash range to a new shard, online, and returns when the new shard
+accepts events. A shard uses one CPU at a time, so splitting a busy one adds throughput. Clusters also split hot
+shards automatically; see "granary plan".
+
+Grains keep their state, history, reminders and deduplication data. Every replica copies the shard's state and
+log; the halves share sealed history. A split cannot be undone.
+
+JSON output: shard, newShard.`,
+		Example: `  granary shard split 3`,
+		Args: func(cmd *cobra.Command, args []string) (err error) {
+			id, err = parseShard(cmd, args)
+			return err
+		},
+		RunE: func(cmd *cobra.Command, _ []string) error { return a.splitShard(cmd.Context(), t, id) },
+	}
+}
+
+func (a *app) splitShard(ctx context.Context, t *target, shard uint64) error {
+	r, err := granaryv1.NewClusterServiceClient(t.call("shard split")).SplitShard(ctx, &granaryv1.SplitShardRequest{Shard: shard})
+	if err != nil {
+		f := asFailure(err)
+		switch {
+		case f.hasCode(codes.NotFound):
+			f.next = "granary shard ls"
+		case f.hasCode(codes.DeadlineExceeded): // the copies take their time, and are not given up
+			f.next = "the split may still be running: check granary plan, and use a longer --timeout next time"
+		}
+		return f
+	}
+	if a.json() {
+		return a.printJSON(struct {
+			Shard    uint64 `json:"shard"`
+			NewShard uint64 `json:"newShard"`
+		}{r.GetShard(), r.GetNewShard()})
+	}
+	_, err = fmt.Fprintf(a.Out, "split shard %d: the upper half of its hash range is now shard %d\n", r.GetShard(),
+		r.GetNewShard())
+	return err
 }

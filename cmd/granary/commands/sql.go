@@ -4,17 +4,25 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc/status"
 
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 )
 
+// sqlCommands returns the commands of this package.
+func sqlCommands(a *app) []*cobra.Command {
+	return []*cobra.Command{a.sqlCommand(), a.viewCommand(), a.exportCommand(), a.replayCommand()}
+}
+
 func (a *app) sqlCommand() *cobra.Command {
 	t, in, follow := &target{}, &sqlInput{}, &followFlags{}
 	var history string
+	var raw bool
 	cmd := &cobra.Command{
 		Use:   "sql [STATEMENT]",
 		Short: "Query states, events and streams with SQL",
@@ -49,6 +57,7 @@ JSON output: one object per row. A repeated column name gets a suffix (key_2), a
 				return err
 			}
 			defer c.conn.Close()
+			c.rawText = raw
 			if follow.enabled {
 				return c.follow(cmd, follow, in, args)
 			}
@@ -68,8 +77,8 @@ JSON output: one object per row. A repeated column name gets a suffix (key_2), a
 	follow.addTo(cmd)
 	f := cmd.Flags()
 	f.VarP(rowFormat{&a.format}, "output", "o", "output `format`: table, json or csv")
-	_ = cmd.RegisterFlagCompletionFunc("output", cobra.FixedCompletions(rowFormats, cobra.ShellCompDirectiveNoFileComp))
-	f.BoolVar(&a.rawText, "raw", false, "add no apostrophes to CSV, and do not shorten long values on a terminal")
+	completeFlag(cmd, "output", rowFormats...)
+	f.BoolVar(&raw, "raw", false, "add no apostrophes to CSV, and do not shorten long values on a terminal")
 	f.StringVar(&history, "history", "~/.granary_sql_history", "`file` for the prompt's history; empty to save none")
 	return cmd
 }
@@ -116,7 +125,7 @@ func (c *sqlClient) execute(ctx context.Context, request *sqlv1.StreamQueryReque
 	if err := w.flush(); err != nil {
 		return err
 	}
-	if c.screen.errTerminal && c.format != formatJSON {
+	if c.screen.errTerminal && !c.json() {
 		fmt.Fprintln(c.Err, queryProgress(int64(rows), stats))
 	}
 	return nil
@@ -125,3 +134,61 @@ func (c *sqlClient) execute(ctx context.Context, request *sqlv1.StreamQueryReque
 func isDotCommand(text string) bool { return strings.HasPrefix(strings.TrimSpace(text), ".") }
 
 func dotWords(text string) []string { return strings.Fields(strings.TrimRight(text, "; \t\r\n")) }
+
+// sqlClient runs queries on a node.
+type sqlClient struct {
+	*app
+	conn *nodeConn
+	// limited applies the timeout to a whole query. The default is too short for that, so it covers only the start.
+	limited bool
+	rawText bool // rows are printed without shortening or spreadsheet guards
+}
+
+func (a *app) dialSQL(cmd *cobra.Command, t *target) (*sqlClient, error) {
+	conn, err := t.dial()
+	return &sqlClient{app: a, conn: conn, limited: cmd.Flags().Changed("timeout")}, err
+}
+
+// stream passes each response to receive. It returns nil only after a complete result, which starts with its columns.
+func (c *sqlClient) stream(ctx context.Context, request *sqlv1.StreamQueryRequest,
+	receive func(*sqlv1.StreamQueryResponse) error) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	timer := time.AfterFunc(c.conn.timeout, func() { cancel(context.DeadlineExceeded) })
+	defer timer.Stop()
+	fail := func(err error) error {
+		if cause := context.Cause(ctx); cause != nil {
+			err = status.FromContextError(cause).Err()
+		}
+		return c.conn.callFailure("query", err)
+	}
+	stream, err := sqlv1.NewSQLServiceClient(c.conn).StreamQuery(ctx, request)
+	if err != nil {
+		return fail(err)
+	}
+	for started := false; ; started = true {
+		r, err := stream.Recv()
+		if started && errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
+			return fail(err)
+		}
+		if !c.limited {
+			timer.Stop()
+		}
+		if err := receive(r); err != nil {
+			return err
+		}
+	}
+}
+
+func (c *sqlClient) listTables(ctx context.Context) ([]*sqlv1.Table, error) {
+	list, err := sqlv1.NewSQLServiceClient(c.conn.call("list tables")).ListTables(ctx, &sqlv1.ListTablesRequest{})
+	return list.GetTables(), err
+}
+
+func queryProgress(rows int64, stats *sqlv1.Stats) string {
+	return fmt.Sprintf("%s (%s scanned in %.2f s)",
+		several(rows, "row"), count(stats.GetRowsScanned()), stats.GetElapsed().AsDuration().Seconds())
+}

@@ -25,10 +25,10 @@ func (c *continuousFlags) addTo(cmd *cobra.Command) {
 	f, q := cmd.Flags(), &c.query
 	f.StringVar(&c.from, "from", "now", "where to start following: beginning, now, a `time`, or an age such as 2h")
 	f.StringVar(&q.Source, "source", "", "the `table` to follow, if the statement reads several streams")
-	f.Var(durationFlag{&q.Window}, "window", "length of the event-time windows")
-	f.Var(durationFlag{&q.Lateness}, "lateness", "keep a window open until event time is this far past its end")
-	f.Var(durationFlag{&q.Settle}, "settle", "then keep it open until it gets no message for this long (default 5s)")
-	f.Var(durationFlag{&q.Idle}, "idle", "close past windows when the source is silent for this long (default 1m)")
+	f.Var(newDurationFlag(&q.Window), "window", "length of the event-time windows")
+	f.Var(newDurationFlag(&q.Lateness), "lateness", "keep a window open until event time is this far past its end")
+	f.Var(newDurationFlag(&q.Settle), "settle", "then keep it open until it gets no message for this long (default 5s)")
+	f.Var(newDurationFlag(&q.Idle), "idle", "close past windows when the source is silent for this long (default 1m)")
 }
 
 func (a *app) readContinuous(cmd *cobra.Command, c *continuousFlags, in *sqlInput, args []string,
@@ -78,7 +78,7 @@ func (c *sqlClient) follow(cmd *cobra.Command, f *followFlags, in *sqlInput, arg
 	timer := time.AfterFunc(c.conn.timeout, func() { cancel(context.DeadlineExceeded) })
 	defer timer.Stop()
 	stream, err := sqlv1.NewViewServiceClient(c.conn).Follow(ctx, &sqlv1.FollowRequest{Query: query, Start: start})
-	p := &followPrinter{app: c.app, line: c.newLiveLine(), max: f.max}
+	p := &followPrinter{sqlClient: c, line: c.newLiveLine(), max: f.max}
 	defer p.line.clear()
 	for err == nil {
 		var r *sqlv1.FollowResponse
@@ -98,7 +98,7 @@ func (c *sqlClient) follow(cmd *cobra.Command, f *followFlags, in *sqlInput, arg
 }
 
 type followPrinter struct {
-	*app
+	*sqlClient
 	line      *liveLine
 	writer    rowWriter
 	rows, max uint64

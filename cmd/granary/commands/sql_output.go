@@ -36,9 +36,9 @@ type rowWriter interface {
 	flush() error
 }
 
-func (a *app) newRowWriter(columns []*sqlv1.Column) rowWriter {
-	out := rowOutput{a, columns, bufio.NewWriter(a.Out)}
-	switch a.format {
+func (c *sqlClient) newRowWriter(columns []*sqlv1.Column) rowWriter {
+	out := rowOutput{c.app, c.rawText, columns, bufio.NewWriter(c.Out)}
+	switch c.format {
 	case formatJSON:
 		return newJSONRows(out)
 	case formatCSV:
@@ -49,6 +49,7 @@ func (a *app) newRowWriter(columns []*sqlv1.Column) rowWriter {
 
 type rowOutput struct {
 	app     *app
+	rawText bool
 	columns []*sqlv1.Column
 	buffer  *bufio.Writer
 }
@@ -74,24 +75,22 @@ type tableRows struct {
 }
 
 func newTableRows(o rowOutput) *tableRows {
-	t := o.app.newTable(make([]string, len(o.columns))...) // a title would be searched for layout marks
-	for i, c := range o.columns {
-		t.header[i] = plain(c.Name)
+	var titles []string
+	for _, c := range o.columns {
+		titles = append(titles, c.Name)
 	}
-	t.measure(t.header)
-	t.out = o.buffer
-	return &tableRows{o, t}
+	return &tableRows{o, o.app.newPlainTable(o.buffer, titles)}
 }
 
 func (w *tableRows) row(values []*sqlv1.Value) error {
 	cells := make([]string, len(values))
 	for i, v := range values {
 		cell := sqlvalue.Typed(w.columns[i], v)
-		if _, number := cell.(json.Number); number && !w.table.begun {
-			w.table.right[i] = true
+		if _, number := cell.(json.Number); number {
+			w.table.alignRight(i)
 		}
 		cells[i] = strings.ReplaceAll(cellText(cell), "\t", `\u0009`)
-		if w.app.screen.outTerminal && !w.app.rawText && len(values) > 1 {
+		if w.app.screen.outTerminal && !w.rawText && len(values) > 1 {
 			cells[i] = clip(cells[i], maxCellWidth)
 		}
 	}
@@ -166,7 +165,7 @@ func (w *csvRows) row(values []*sqlv1.Value) error {
 }
 
 func (w *csvRows) quote(text string) string {
-	if !w.app.rawText && spreadsheetHazard.MatchString(text) {
+	if !w.rawText && spreadsheetHazard.MatchString(text) {
 		if !w.warned {
 			w.warned = true
 			fmt.Fprintf(w.app.Err, "note: text such as %.20q gets a leading ' for spreadsheets; --raw omits it\n", text)

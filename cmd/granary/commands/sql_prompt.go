@@ -46,7 +46,7 @@ func (c *sqlClient) openPrompt(cmd *cobra.Command, in *sqlInput, historyFile str
 				return ctx.Err()
 			}
 			if err != nil {
-				c.tell(c.failureOf(cmd, err))
+				c.tell(failureOf(cmd, err))
 				break
 			}
 		}
@@ -59,7 +59,7 @@ func (c *sqlClient) executeAtPrompt(ctx context.Context, request *sqlv1.StreamQu
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	c.interrupt.Store(&cancel) // it stays, so that a late Ctrl-C does not end the prompt
+	c.onInterrupt(cancel) // it stays, so that a late Ctrl-C does not end the prompt
 	return c.execute(ctx, request)
 }
 

@@ -42,37 +42,37 @@ func (c *sqlClient) describe(ctx context.Context, words []string) error {
 	return c.printSchema(tables, name)
 }
 
-func (a *app) printTables(tables []*sqlv1.Table, part string) error {
+func (c *sqlClient) printTables(tables []*sqlv1.Table, part string) error {
 	var rows [][]string
 	for _, t := range tables {
 		if strings.Contains(strings.ToLower(t.Name), strings.ToLower(part)) {
 			rows = append(rows, []string{t.Name, t.Description})
 		}
 	}
-	return a.printTextRows(rows, "table", "description")
+	return c.printTextRows(rows, "table", "description")
 }
 
-func (a *app) printSchema(tables []*sqlv1.Table, name string) error {
+func (c *sqlClient) printSchema(tables []*sqlv1.Table, name string) error {
 	var rows [][]string
 	for _, t := range tables {
 		if name == "" || strings.EqualFold(t.Name, name) {
-			for _, c := range t.Columns {
-				rows = append(rows, []string{t.Name, c.Name, export.TypeName(c.Type)})
+			for _, column := range t.Columns {
+				rows = append(rows, []string{t.Name, column.Name, export.TypeName(column.Type)})
 			}
 		}
 	}
 	if rows == nil && name != "" {
 		return failed(tablesHint, "unknown table %.80q", name)
 	}
-	return a.printTextRows(rows, "table", "column", "type")
+	return c.printTextRows(rows, "table", "column", "type")
 }
 
-func (a *app) printTextRows(rows [][]string, names ...string) error {
+func (c *sqlClient) printTextRows(rows [][]string, names ...string) error {
 	var columns []*sqlv1.Column
 	for _, name := range names {
 		columns = append(columns, &sqlv1.Column{Name: name})
 	}
-	w := a.newRowWriter(columns)
+	w := c.newRowWriter(columns)
 	for _, row := range rows {
 		var values []*sqlv1.Value
 		for _, text := range row {

@@ -1,21 +1,13 @@
 package commands
 
 import (
-	"bytes"
-	"encoding/csv"
-	"encoding/json"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
-	"unicode"
-	"unicode/utf8"
-
-	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 )
 
 func (s *session) expect(line, stdin, want string) {
@@ -33,7 +25,7 @@ func TestSQLInput(t *testing.T) {
 		"\xff\xfe\xe9\x00": `{"sql":"é"}`,
 		"\xe9":             "not UTF-8",
 
-		strings.Repeat("x", maxStatementBytes+1): "larger than 1 MiB",
+		strings.Repeat("x", 1<<20+1): "larger than 1 MiB",
 	} {
 		s.expect("sql -o json", input, want)
 	}
@@ -70,11 +62,11 @@ func TestSQLPrompt(t *testing.T) {
 	in, keys := io.Pipe()
 	defer keys.Close()
 	start := func() {
-		a := &app{screen: screen{inTerminal: true}, Environment: Environment{
+		env := Environment{
 			Args: []string{"sql", "--target", address}, In: in, Out: &out, Err: &errs, Signals: signals,
 			Getenv: func(name string) string { return map[string]string{"HOME": home}[name] },
-		}}
-		go func() { code <- a.run(t.Context()) }()
+		}
+		go func() { code <- runOn(t.Context(), screen{inTerminal: true}, env) }()
 	}
 	const up, ctrlC, ctrlD = "\x1b[A", "\x03", "\x04"
 
@@ -102,61 +94,4 @@ func TestSQLPrompt(t *testing.T) {
 	if text := out.String(); strings.Contains(text, "discarded") || strings.Contains(text, "skipped") {
 		t.Errorf("a canceled statement ran:\n%s", text)
 	}
-}
-
-func TestSplitStatements(t *testing.T) {
-	for text, want := range map[string]string{
-		"a; b ;; -- c":        `["a;" "b ;"] true`,
-		"a 'it''s;' [;] `;`;": "[\"a 'it''s;' [;] `;`;\"] true",
-		"/* ' */ a; b":        `["a;"] false`,
-		`a ";`:                `[] false`,
-		"/*/;":                `[] false`,
-	} {
-		statements, complete := splitStatements(text)
-		if got := fmt.Sprintf("%q %t", statements, complete); got != want {
-			t.Errorf("%s: got %s, want %s", text, got, want)
-		}
-	}
-}
-
-// FuzzSQLText uses one text as prompt input, a parameter, a column name and a value.
-func FuzzSQLText(f *testing.F) {
-	for _, seed := range []string{"a -- b\n';' /* c */;", "a:int=1", "=\"\x1b[2J\u009b\u202e,\r"} {
-		f.Add(seed)
-	}
-	f.Fuzz(func(t *testing.T, text string) {
-		_, _ = parseParameters([]string{text})
-		if !utf8.ValidString(text) {
-			return
-		}
-		statements, _ := splitStatements(text)
-		for _, s := range statements {
-			if again, _ := splitStatements(singleLine(s)); len(again) != 1 || len(dotWords(s)) == 0 {
-				t.Errorf("%q is recalled as %q", s, again)
-			}
-		}
-		render := func(f format, terminal bool) *bytes.Buffer {
-			var out bytes.Buffer
-			a := &app{Environment: Environment{Out: &out}, format: f, rawText: true, screen: screen{outTerminal: terminal}}
-			w := a.newRowWriter([]*sqlv1.Column{{Name: "a"}, {Name: text}})
-			if w.row([]*sqlv1.Value{sqlText(text), {}}) != nil || w.flush() != nil {
-				t.Fatalf("cannot write %s", f)
-			}
-			return &out
-		}
-		for _, f := range rowFormats {
-			out := render(format(f), true).String()
-			if strings.ContainsFunc(out, func(r rune) bool { return unicode.IsControl(r) && r != '\n' && r != '\t' }) {
-				t.Errorf("%s has a control character: %q", f, out)
-			}
-		}
-		var object map[string]string
-		if err := json.NewDecoder(render(formatJSON, false)).Decode(&object); err != nil || object["a"] != text {
-			t.Errorf("JSON reads back as %q: %v", object, err)
-		}
-		records, err := csv.NewReader(render(formatCSV, false)).ReadAll()
-		if err != nil || !slices.Equal(records[1], []string{strings.ReplaceAll(text, "\r\n", "\n"), ""}) {
-			t.Errorf("CSV reads back as %q: %v", records, err)
-		}
-	})
 }

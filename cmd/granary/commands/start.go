@@ -9,7 +9,7 @@ import (
 )
 
 // startCommand is `granary start`.
-func (a *app) startCommand() *cobra.Command {
+func (a *app) startCommand(h *nodeHost) *cobra.Command {
 	var file string
 	var show bool
 	cmd := &cobra.Command{
@@ -23,20 +23,20 @@ second signal exits immediately. Neither loses acknowledged events.
 
 A supervisor process restarts the node after a crash, unless it crashes too often. An event that crashes the node
 twice or exceeds --turn-limit becomes a dead letter.
-` + a.limitTable() + `
+` + limitTable(h) + `
 JSON output: as for "granary dev". With --print-config, one object per line: key, value, origin.`,
 		Example: `  granary start --data-dir ./data --print-config > granary.yaml
   granary start --config granary.yaml`,
 		Args: noArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := a.configuration(cmd, config.Sources{Form: config.Clustered, File: file, Environ: a.Environ})
+			c, err := configuration(cmd, h, config.Sources{Form: config.Clustered, File: file, Environ: a.Environ})
 			if err != nil {
 				return err
 			}
 			if show {
 				return a.printConfiguration(c)
 			}
-			return a.runNode(cmd.Context(), "start", c)
+			return a.runNode(cmd.Context(), h, "start", c)
 		},
 	}
 	f := cmd.Flags()
@@ -57,7 +57,7 @@ type settingJSON struct {
 }
 
 func (a *app) printConfiguration(c *config.Effective) error {
-	if a.format != formatJSON {
+	if !a.json() {
 		_, err := fmt.Fprint(a.Out, c.YAML())
 		return err
 	}
@@ -67,4 +67,28 @@ func (a *app) printConfiguration(c *config.Effective) error {
 		}
 	}
 	return nil
+}
+
+// devCommand is `granary dev`.
+func (a *app) devCommand(h *nodeHost) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "dev",
+		Short: "Start a single node for development",
+		Long: `Starts a single node that serves gRPC and JSON on one port. Without --data-dir, its data is removed
+on exit. "granary start --help" describes shutdown, supervision and the gateway limits.
+
+JSON output, each time the node becomes ready: listen, dataDir, temporary.`,
+		Example: `  granary dev
+  granary dev --data-dir ./data --listen 127.0.0.1:7180`,
+		Args: noArguments,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			c, err := configuration(cmd, h, config.Sources{Form: config.Alone})
+			if err != nil {
+				return err
+			}
+			return a.runNode(cmd.Context(), h, "dev", c)
+		},
+	}
+	bindConfiguration(cmd, true)
+	return cmd
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sort"
 	"strings"
 
 	"google.golang.org/genproto/googleapis/rpc/code"
@@ -132,7 +131,7 @@ func (n *nodeConn) callFailure(asked string, err error) *failure {
 // statusFailure takes a google.rpc.Status apart. Its problem is the status' own message.
 func statusFailure(st *spb.Status) *failure {
 	c := codes.Code(st.GetCode())
-	f := &failure{exit: ExitFailed, problem: st.GetMessage(), code: codeName(st.GetCode())}
+	f := &failure{exit: ExitFailed, problem: st.GetMessage(), code: codeName(c)}
 	for _, detail := range status.FromProto(st).Details() {
 		switch d := detail.(type) {
 		case *errdetails.ErrorInfo:
@@ -194,41 +193,19 @@ func (n *nodeConn) unreachableFailure(asked string, st *status.Status) *failure 
 	return &failure{
 		exit:    ExitUnreachable,
 		problem: fmt.Sprintf("%s: cannot reach a node at %s: %s", asked, n.target, why),
-		code:    codeName(int32(codes.Unavailable)),
+		code:    codeName(codes.Unavailable),
 		next:    next,
 		cause:   st.Err(),
 	}
 }
 
 // codeName is the name of a code as the API's documents write it: INVALID_ARGUMENT.
-func codeName(c int32) string {
-	if name, ok := code.Code_name[c]; ok {
+func codeName(c codes.Code) string {
+	if name, ok := code.Code_name[int32(c)]; ok {
 		return name
 	}
 	return fmt.Sprintf("CODE_%d", c)
 }
 
-func sortedNames[V any](m map[string]V) []string {
-	names := make([]string, 0, len(m))
-	for name := range m {
-		names = append(names, name)
-	}
-	sort.Strings(names)
-	return names
-}
-
-// plain makes text from elsewhere safe for a terminal: what is not printable is written as an escape.
-func plain(s string) string {
-	var b strings.Builder
-	for _, r := range s {
-		switch {
-		case isPrintable(r):
-			b.WriteRune(r)
-		case r > 0xffff:
-			fmt.Fprintf(&b, `\U%08x`, r)
-		default:
-			fmt.Fprintf(&b, `\u%04x`, r)
-		}
-	}
-	return b.String()
-}
+// isDown tells whether an error means that nobody listens at the target.
+func (n *nodeConn) isDown(err error) bool { return n.unreachable(status.Convert(err), err) }

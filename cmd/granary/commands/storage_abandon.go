@@ -91,18 +91,11 @@ func printLostSegments(w io.Writer, r *granaryv1.GetStorageResponse) {
 }
 
 func (a *app) abandonSegment(ctx context.Context, t *target, req *granaryv1.AbandonSegmentRequest) error {
-	conn, err := t.dial()
+	r, err := granaryv1.NewStorageServiceClient(t.call("storage abandon")).AbandonSegment(ctx, req)
 	if err != nil {
 		return err
 	}
-	defer conn.Close()
-	ctx, cancel := conn.call(ctx)
-	defer cancel()
-	r, err := granaryv1.NewStorageServiceClient(conn).AbandonSegment(ctx, req)
-	if err != nil {
-		return conn.callFailure("storage abandon", err)
-	}
-	if a.format == formatJSON {
+	if a.json() {
 		return a.printJSON(map[string]any{"segment": lostSegmentOf(r.Segment), "shards": r.Shards,
 			"kinds": append([]string{}, r.Kinds...), "streams": append([]string{}, r.Streams...),
 			"grainCount": r.GrainCount, "grains": append([]string{}, r.Grains...), "abandoned": r.Abandoned})

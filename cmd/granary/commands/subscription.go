@@ -3,45 +3,23 @@ package commands
 import (
 	"cmp"
 	"fmt"
-	"time"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	messagingv1 "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
 
-type subscriptionClient = messagingv1.SubscriptionServiceClient
-
-var (
-	newSubscriptionClient = messagingv1.NewSubscriptionServiceClient
-	subscriptionModes     = []string{"failover", "shared", "key-shared"}
-	oneSubscription       = authArgs(1, "one subscription name, for example billing")
-)
+var oneSubscription = authArgs(1, "one subscription name, for example billing")
 
 func (a *app) subscriptionCommand() *cobra.Command {
 	t := &target{}
-	cmd := a.group(&cobra.Command{
+	return t.group(&cobra.Command{
 		Use:   "subscription",
 		Short: "Manage durable subscriptions",
 		Example: `  granary subscription create billing --stream orders --from beginning
   granary subscription ls`,
 	}, a.subscriptionCreateCommand(t), a.subscriptionListCommand(t), a.seekCommand(t), a.resumeSubscriptionCommand(t),
 		a.subscriptionRemoveCommand(t))
-	t.addTo(cmd)
-	return cmd
-}
-
-func parseStart(cmd *cobra.Command, text string) (*messagingv1.Start, error) {
-	if text == "now" || text == "beginning" {
-		return &messagingv1.Start{Beginning: text == "beginning"}, nil
-	}
-	at, err := parseMoment(text, time.Now())
-	if err != nil || text == "0" { // an age of 0 means now, but a Kafka user means the beginning
-		return nil, usageFailure(cmd, "invalid starting point %q: "+
-			"want beginning, now, a time such as 2026-03-01T12:00:00Z, or an age such as 10m", text)
-	}
-	return &messagingv1.Start{Time: timestamppb.New(at)}, nil
 }
 
 func (a *app) seekCommand(t *target) *cobra.Command {
@@ -65,7 +43,7 @@ JSON output: name, to.`,
 				return err
 			}
 			req := &messagingv1.SeekRequest{Subscription: args[0], Start: start}
-			r, err := callService(cmd, t, newSubscriptionClient, subscriptionClient.Seek, req)
+			r, err := messagingv1.NewSubscriptionServiceClient(t.callFor(cmd)).Seek(cmd.Context(), req)
 			if err != nil {
 				return err
 			} else if r.Incomplete {
@@ -91,7 +69,7 @@ JSON output: name, wasPaused.`,
 		Args:    oneSubscription,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req := &messagingv1.ResumeRequest{Subscription: args[0]}
-			res, err := callService(cmd, t, newSubscriptionClient, subscriptionClient.Resume, req)
+			res, err := messagingv1.NewSubscriptionServiceClient(t.callFor(cmd)).Resume(cmd.Context(), req)
 			if err != nil {
 				return err
 			}
@@ -113,10 +91,95 @@ func (a *app) subscriptionRemoveCommand(t *target) *cobra.Command {
 		Args:    oneSubscription,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req := &messagingv1.DeleteSubscriptionRequest{Subscription: args[0]}
-			if _, err := callService(cmd, t, newSubscriptionClient, subscriptionClient.DeleteSubscription, req); err != nil {
+			if _, err := messagingv1.NewSubscriptionServiceClient(t.callFor(cmd)).DeleteSubscription(cmd.Context(), req); err != nil {
 				return err
 			}
 			return a.printResult(map[string]string{"name": args[0]}, "deleted subscription "+args[0])
 		},
 	}
+}
+
+func (a *app) subscriptionCreateCommand(t *target) *cobra.Command {
+	s := &messagingv1.Subscription{Mode: messagingv1.Mode_MODE_KEY_SHARED}
+	var from string
+	var push pushFlags
+	cmd := &cobra.Command{
+		Use:   "create NAME",
+		Short: "Create a subscription",
+		Long: `Subscribes to a topic or to a stream of a kind. In key-shared mode, consumers share the keys and each
+key stays in order. In failover mode, one consumer at a time receives everything. Shared mode keeps no order.
+With --kind, --webhook or --kafka-topic, the cluster delivers the messages itself.
+
+JSON output: ` + subscriptionFields + ".",
+		Example: `  granary subscription create billing --stream orders --from beginning
+  granary subscription create large --stream orders --filter 'data.total > 100' --max-attempts 5
+  granary subscription create pager --stream fraud.alerts --webhook https://hooks.example.com/fraud`,
+		Args: oneSubscription,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if s.Name = args[0]; s.GetStream() == "" {
+				return usageFailure(cmd, "--stream is required: a topic, or a stream such as fraud.alerts")
+			}
+			start, err := parseStart(cmd, from)
+			if err != nil {
+				return err
+			}
+			if err := push.apply(cmd, s); err != nil {
+				return err
+			}
+			req := &messagingv1.CreateSubscriptionRequest{Subscription: s, Start: start}
+			r, err := messagingv1.NewSubscriptionServiceClient(t.callFor(cmd)).CreateSubscription(cmd.Context(), req)
+			if err != nil {
+				return err
+			}
+			if r.GetExisted() && cmd.Flags().Changed("from") {
+				fmt.Fprintf(a.Err, "--from does not move an existing subscription; use: granary subscription seek %s --to %q\n",
+					args[0], from)
+			}
+			return a.printResult(viewOfSubscription(r.GetSubscription()), createdText("subscription "+args[0], r.GetExisted()))
+		},
+	}
+	f := cmd.Flags()
+	f.StringVar(&s.Stream, "stream", "", "`name` of the topic or stream; required")
+	f.StringVar(&from, "from", "now", "where to start: beginning, now, a `time`, or an age such as 2h")
+	f.Var(newEnumFlag(&s.Mode, subscriptionModes), "mode", "`mode`: failover, shared or key-shared")
+	f.StringVar(&s.Filter, "filter", "", "`CEL` condition over key, headers, text, data and message_type")
+	f.Var(newDurationFlag(&s.LeaseDuration), "lease", "time to acknowledge a message (default 30s)")
+	f.Var(newDurationFlag(&s.MinBackoff), "min-backoff", "delay after the first failed attempt (default 1s)")
+	f.Var(newDurationFlag(&s.MaxBackoff), "max-backoff", "longest delay between attempts (default 5m)")
+	f.Uint32Var(&s.MaxAttempts, "max-attempts", 0, "dead-letter a message after this `number` of attempts")
+	f.StringVar(&s.DeadLetterTopic, "dead-letter-topic", "", "`name` of the dead-letter topic (default NAME.dead)")
+	f.StringVar(&push.kind.Kind, "kind", "", "deliver to the grains of this `kind`, exactly once")
+	f.StringVar(&push.kind.Type, "type", "", "event `type` for --kind; required for a topic")
+	f.StringVar(&push.kind.Key, "key", "", "`CEL` expression for the grain's key (default: the message's key)")
+	f.StringVar(&push.webhook.Url, "webhook", "", "post the messages to this `URL`")
+	f.StringVar(&push.webhook.SecretName, "webhook-secret-name", "",
+		"`name` of the nodes' signing secret file (default \"default\")")
+	f.StringVar(&push.kafka.Topic, "kafka-topic", "", "write the messages to the Kafka topic of this `name`")
+	return cmd
+}
+
+// pushFlags select where the cluster delivers a subscription's messages.
+type pushFlags struct {
+	kind    messagingv1.KindSink
+	webhook messagingv1.Webhook
+	kafka   messagingv1.KafkaSink
+}
+
+func (p *pushFlags) apply(cmd *cobra.Command, s *messagingv1.Subscription) error {
+	given := cmd.Flags().Changed
+	switch kind, webhook, kafka := given("kind"), given("webhook"), given("kafka-topic"); {
+	case kind && webhook, kind && kafka, webhook && kafka:
+		return usageFailure(cmd, "use only one of --kind, --webhook and --kafka-topic")
+	case !kind && (given("type") || given("key")):
+		return usageFailure(cmd, "--type and --key need --kind; to select messages, use --filter")
+	case !webhook && given("webhook-secret-name"):
+		return usageFailure(cmd, "--webhook-secret-name needs --webhook")
+	case kind:
+		s.Push = &messagingv1.Subscription_Kind{Kind: &p.kind}
+	case webhook:
+		s.Push = &messagingv1.Subscription_Webhook{Webhook: &p.webhook}
+	case kafka:
+		s.Push = &messagingv1.Subscription_Kafka{Kafka: &p.kafka}
+	}
+	return nil
 }

@@ -1,7 +1,6 @@
 package commands
 
 import (
-	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -78,12 +77,12 @@ stalled (shard, reason), filterFailures, filterError.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			table := a.newTable("NAME", "STREAM", "MODE", ">LAG", ">OLDEST", ">LEASED", ">ACKED", ">DEAD",
 				">?EXPIRED", ">?FILTER ERRORS", "?LAST ERROR", "?PUSH")
-			return a.pages(table, 0, "subscription", func(uint32, string) (int, string, error) {
-				r, err := callService(cmd, t, newSubscriptionClient, subscriptionClient.ListSubscriptions, &req)
-				for i := 0; i < len(r.GetSubscriptions()) && err == nil; i++ {
-					err = a.printSubscription(table, r.GetSubscriptions()[i])
-				}
-				return len(r.GetSubscriptions()), "", err
+			r, err := messagingv1.NewSubscriptionServiceClient(t.callFor(cmd)).ListSubscriptions(cmd.Context(), &req)
+			if err != nil {
+				return err
+			}
+			return printList(table, "subscription", r.GetSubscriptions(), func(s *messagingv1.SubscriptionStatus) error {
+				return a.printSubscription(table, s)
 			})
 		},
 	}
@@ -102,7 +101,7 @@ func (a *app) printSubscription(t *table, s *messagingv1.SubscriptionStatus) err
 		v.Stalled = append(v.Stalled, stalledShardView{shard.GetShard(), shard.GetReason()})
 		stalled = append(stalled, fmt.Sprint(shard.GetShard()))
 	}
-	if a.format == formatJSON {
+	if a.json() {
 		return a.printJSONLine(v)
 	}
 	lag, oldest := count(v.Lag), "-"
@@ -121,5 +120,5 @@ func (a *app) printSubscription(t *table, s *messagingv1.SubscriptionStatus) err
 		oldest = max(time.Since(s.GetOldestTime().AsTime()), 0).Round(time.Second).String()
 	}
 	return t.row(v.Name, v.Stream, v.Mode, lag, oldest, count(v.Leased), count(v.Acked), count(v.DeadLettered),
-		count(v.Expired), countOrDash(v.FilterFailures), clip(cmp.Or(v.LastError, "-"), 40), cmp.Or(v.Push, "-"))
+		count(v.Expired), countOrDash(v.FilterFailures), clip(dash(v.LastError), 40), dash(v.Push))
 }

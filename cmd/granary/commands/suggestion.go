@@ -15,9 +15,8 @@ import (
 )
 
 // unknownCommand reports a mistyped command. Cobra parses flags first, and would blame one of them or show the help.
-func (a *app) unknownCommand() error {
-	root := a.root() // a separate tree, because parsing changes it
-	cmd, rest, _ := root.Find(a.Args)
+func unknownCommand(root *cobra.Command, line []string) error {
+	cmd, rest, _ := root.Find(line)
 	if !cmd.HasSubCommands() {
 		return nil
 	}
@@ -38,23 +37,7 @@ func (a *app) unknownCommand() error {
 			return nil
 		}
 	}
-	return a.noSubcommand(cmd, args)
-}
-
-// noSubcommand refuses arguments of a command that only holds others: they were meant to name one.
-func (a *app) noSubcommand(cmd *cobra.Command, args []string) error {
-	if len(args) == 0 {
-		return nil
-	}
-	f := usageFailure(cmd, "%s: unknown command %q", cmd.CommandPath(), args[0])
-	word := args[0]
-	if word == "list" { // too many edits away to be found
-		word = "ls"
-	}
-	if name := nearest.Name(word, commandNames(cmd.Commands())); name != "" {
-		f.next = "did you mean: " + cmd.CommandPath() + " " + name
-	}
-	return f
+	return noSubcommand(cmd, args)
 }
 
 // flagFailure is what is said about a flag that is unknown or has a wrong value.
@@ -97,15 +80,3 @@ func wanted(wrong *pflag.InvalidValueError) string {
 	}
 	return wrong.Unwrap().Error()
 }
-
-func commandNames(commands []*cobra.Command) []string {
-	var names []string
-	for _, c := range commands {
-		if c.IsAvailableCommand() {
-			names = append(names, c.Name())
-		}
-	}
-	return names
-}
-
-func joinNames(commands []*cobra.Command) string { return strings.Join(commandNames(commands), ", ") }

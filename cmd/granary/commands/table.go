@@ -5,29 +5,29 @@ import (
 	"io"
 	"strings"
 	"unicode/utf8"
+
+	"google.golang.org/grpc/codes"
 )
 
 // table prints rows in columns. Long lists are printed in parts, so that memory stays bounded: the columns of a later
 // part are at least as wide as those of an earlier one.
 type table struct {
+	app    *app
 	out    io.Writer
-	paint  paint
 	header []string
 	// right marks the columns of numbers, and optional those that are left out where the screen is narrow.
 	right    []bool
 	optional []bool
-	// screen is how wide it is, 0: no matter.
-	screen int
-	hidden []bool
-	widths []int
-	rows   [][]string
-	begun  bool
+	hidden   []bool
+	widths   []int
+	rows     [][]string
+	begun    bool
 }
 
 // newTable makes a table. A title that begins with ">" is of a column of numbers; one with "?", behind that, is of a column
 // that may be left out, of which the last goes first.
 func (a *app) newTable(titles ...string) *table {
-	t := &table{out: a.Out, paint: a.screen.out, widths: make([]int, len(titles)), hidden: make([]bool, len(titles)), screen: a.screen.width}
+	t := &table{app: a, out: a.Out, widths: make([]int, len(titles)), hidden: make([]bool, len(titles))}
 	for _, title := range titles {
 		name, number := strings.CutPrefix(title, ">")
 		name, optional := strings.CutPrefix(name, "?")
@@ -37,6 +37,28 @@ func (a *app) newTable(titles ...string) *table {
 	}
 	t.measure(t.header)
 	return t
+}
+
+// newPlainTable makes a table that writes to out. Its titles may be any text: they have no layout marks.
+func (a *app) newPlainTable(out io.Writer, titles []string) *table {
+	t := a.newTable(make([]string, len(titles))...)
+	for i, title := range titles {
+		t.header[i] = plain(title)
+	}
+	t.measure(t.header)
+	t.out = out
+	return t
+}
+
+// alignRight marks a column as one of numbers, unless rows have been printed.
+func (t *table) alignRight(column int) { t.right[column] = t.right[column] || !t.begun }
+
+// item prints view as a line of JSON under -o json, and otherwise adds a row.
+func (t *table) item(view any, cells ...string) error {
+	if t.app.json() {
+		return t.app.printJSONLine(view)
+	}
+	return t.row(cells...)
 }
 
 // row adds a row.
@@ -67,7 +89,7 @@ func (t *table) flush() error {
 	if !t.begun {
 		t.begun = true
 		t.fit()
-		if _, err := fmt.Fprintln(t.out, t.paint.bold(t.line(t.header))); err != nil {
+		if _, err := fmt.Fprintln(t.out, t.app.screen.out.bold(t.line(t.header))); err != nil {
 			return err
 		}
 	}
@@ -82,7 +104,7 @@ func (t *table) flush() error {
 
 // fit leaves columns out until the rest has room.
 func (t *table) fit() {
-	if t.screen == 0 {
+	if t.app.screen.width == 0 {
 		return
 	}
 	const gap = 2
@@ -90,7 +112,7 @@ func (t *table) fit() {
 	for _, w := range t.widths {
 		width += w + gap
 	}
-	for i := len(t.widths) - 1; i >= 0 && width > t.screen; i-- {
+	for i := len(t.widths) - 1; i >= 0 && width > t.app.screen.width; i-- {
 		if t.optional[i] {
 			t.hidden[i] = true
 			width -= t.widths[i] + gap
@@ -113,4 +135,62 @@ func (t *table) line(cells []string) string {
 		b.WriteString("  ")
 	}
 	return strings.TrimRight(b.String(), " ")
+}
+
+// maxPage is the most a node answers on one page, and takes in one call.
+const maxPage = 1000
+
+// pageFunc returns one page of a listing and the token of the next.
+type pageFunc[T any] func(size uint32, token string) (items []T, next string, err error)
+
+// printList is [PrintPages] for a listing that arrived in one response.
+func printList[T any](t *table, noun string, items []T, show func(T) error) error {
+	return printPages(t, 0, noun, func(uint32, string) ([]T, string, error) { return items, "", nil }, show)
+}
+
+// printPages shows up to limit items, or all for 0, and flushes the table. It reports an empty or truncated listing.
+func printPages[T any](t *table, limit uint64, noun string, page pageFunc[T], show func(T) error) error {
+	a := t.app
+	printed, more, err := eachItem(limit, page, show)
+	if flushed := t.flush(); err == nil {
+		err = flushed
+	}
+	if err != nil || a.json() {
+		return err
+	}
+	switch {
+	case printed == 0:
+		fmt.Fprintf(a.Err, "no %ss\n", noun)
+	case more:
+		fmt.Fprintf(a.Err, "showing the first %s; use --limit 0 to show all\n", several(printed, noun))
+	}
+	return nil
+}
+
+// eachItem visits up to limit items, or all for 0. It returns how many it visited and whether more exist.
+func eachItem[T any](limit uint64, page pageFunc[T], visit func(T) error) (printed uint64, more bool, err error) {
+	for token := ""; ; {
+		size := uint64(maxPage)
+		if limit > 0 {
+			size = min(size, limit-printed)
+		}
+		items, next, err := page(uint32(size), token)
+		for i := 0; i < len(items) && err == nil; i++ {
+			err = visit(items[i])
+		}
+		if err != nil {
+			return printed, false, err
+		}
+		printed += uint64(len(items))
+		switch {
+		case next == "":
+			return printed, false, nil
+		case limit > 0 && printed >= limit:
+			return printed, true, nil
+		case next == token:
+			return printed, false,
+				failed(hints[codes.Internal], "the node returned the same page token twice (%q)", next)
+		}
+		token = next
+	}
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
 
 	"github.com/granary-dev/granary/client"
 	messagingv1 "github.com/granary-dev/granary/proto/granary/messaging/v1"
@@ -52,15 +53,8 @@ printed so far, and live, which is true once the subscription has caught up.`,
 			return nil
 		},
 		ValidArgsFunction: func(cmd *cobra.Command, _ []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
-			conn, err := t.dial()
-			if err != nil {
-				return nil, cobra.ShellCompDirectiveNoFileComp
-			}
-			defer conn.Close()
-			ctx, cancel := conn.call(cmd.Context())
-			defer cancel()
-			streams, _ := streamNames(ctx, conn)
-			return append(streams, kindNames(ctx, conn, "")...), cobra.ShellCompDirectiveNoFileComp
+			streams, _ := streamNames(cmd.Context(), t.callFor(cmd))
+			return append(streams, kindNames(cmd.Context(), t.callFor(cmd), "")...), cobra.ShellCompDirectiveNoFileComp
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.tail(cmd.Context(), t, args[0], o)
@@ -74,14 +68,14 @@ printed so far, and live, which is true once the subscription has caught up.`,
 	return cmd
 }
 
-func streamNames(ctx context.Context, conn *nodeConn) ([]string, error) {
+func streamNames(ctx context.Context, conn grpc.ClientConnInterface) ([]string, error) {
 	got, err := granaryv1.NewStreamServiceClient(conn).List(ctx, &granaryv1.StreamServiceListRequest{})
 	var names []string
 	for _, s := range got.GetStreams() {
 		names = append(names, s.GetName())
 	}
 	if err == nil { // a node of the first release has no topics
-		topics, _ := newTopicClient(conn).ListTopics(ctx, &messagingv1.ListTopicsRequest{})
+		topics, _ := messagingv1.NewTopicServiceClient(conn).ListTopics(ctx, &messagingv1.ListTopicsRequest{})
 		for _, t := range topics.GetTopics() {
 			names = append(names, t.GetName())
 		}
@@ -116,7 +110,7 @@ func (a *app) tail(ctx context.Context, t *target, source string, o *tail) error
 		err = nil
 	}
 	if position := sub.Position(); position != "" && show.failed == nil {
-		if a.format == formatJSON {
+		if a.json() {
 			show.failed = show.position(position)
 		} else {
 			fmt.Fprintf(a.Err, "to resume: granary tail %s --from %s\n", plain(source), position)
@@ -137,15 +131,14 @@ func (a *app) tail(ctx context.Context, t *target, source string, o *tail) error
 
 // tailRequest asks the node whether the source is a stream or a kind.
 func (a *app) tailRequest(ctx context.Context, conn *nodeConn, source string, o *tail) (*granaryv1.SubscribeRequest, error) {
-	ctx, cancel := conn.call(ctx)
-	defer cancel()
+	call := conn.call("tail " + source)
 	name, prefix, _ := strings.Cut(source, "/")
-	streams, err := streamNames(ctx, conn)
+	streams, err := streamNames(ctx, call)
 	if err != nil {
-		return nil, conn.callFailure("tail "+source, err)
+		return nil, err
 	}
 	req := &granaryv1.SubscribeRequest{KeyPrefix: prefix, Types: o.types, UntilLive: o.untilLive, Format: granaryv1.StateFormat_STATE_FORMAT_JSON}
-	kinds := kindNames(ctx, conn, "")
+	kinds := kindNames(ctx, call, "")
 	switch {
 	case slices.Contains(streams, name):
 		req.Source = &granaryv1.SubscribeRequest_Stream{Stream: name}
@@ -183,7 +176,7 @@ func (o *tailOutput) response(r *granaryv1.SubscribeResponse) error {
 		fmt.Fprintf(o.a.Err, "warning: skipped %s past the stream's maximum age\n", several(n, "message"))
 	}
 	for _, item := range r.GetItems() {
-		if o.a.format == formatJSON {
+		if o.a.json() {
 			o.json(itemOf(item))
 		} else {
 			o.line(itemLine(item))
@@ -191,7 +184,7 @@ func (o *tailOutput) response(r *granaryv1.SubscribeResponse) error {
 	}
 	o.turned = o.turned || r.GetLive() != o.live
 	o.live = r.GetLive()
-	if o.a.format == formatJSON && (o.turned || time.Since(o.told) >= positionEvery) {
+	if o.a.json() && (o.turned || time.Since(o.told) >= positionEvery) {
 		return o.position(r.GetPosition())
 	}
 	return o.flush()

@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -110,11 +109,7 @@ func runTail(t *testing.T, until string, args ...string) (out, errs string, code
 		done <- Run(context.Background(), Environment{Args: append([]string{"tail"}, args...), In: strings.NewReader(""), Out: &o, Err: &e,
 			Getenv: func(string) string { return "" }, Signals: signals, Exit: func(int) { t.Error("ended at once") }})
 	}()
-	for end := time.Now().Add(10 * time.Second); !strings.Contains(o.String(), until); time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("never showed %q:\n%s\n%s", until, o.String(), e.String())
-		}
-	}
+	o.await(t, until)
 	signals <- syscall.SIGINT
 	code = wait(t, done)
 	return o.String(), e.String(), code

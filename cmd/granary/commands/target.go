@@ -3,7 +3,9 @@ package commands
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -20,7 +22,7 @@ const defaultTarget = "127.0.0.1:7080"
 
 // target holds the flags by which a client command finds its node.
 type target struct {
-	address     hostPorts
+	address     []string
 	first       int // which of them is called first
 	timeout     time.Duration
 	credentials client.Credentials
@@ -29,8 +31,8 @@ type target struct {
 
 // addTo gives a command, and those below it, the flags.
 func (t *target) addTo(cmd *cobra.Command) {
-	t.address = hostPorts{defaultTarget}
-	cmd.PersistentFlags().Var(&t.address, "target", "API address of a node, or a comma-separated list")
+	t.address = []string{defaultTarget}
+	cmd.PersistentFlags().Var((*hostPorts)(&t.address), "target", "API address of a node, or a comma-separated list")
 	t.timeout = 10 * time.Second
 	cmd.PersistentFlags().Var((*timeout)(&t.timeout), "timeout", "timeout for each request")
 	bindEnv(cmd.PersistentFlags(), "target")
@@ -101,7 +103,7 @@ func (t *target) dialCluster() (*nodeConn, error) {
 
 // connect prepares a connection by a way to make one.
 func (t *target) connect(dial func(to string, common []grpc.DialOption) (connection, error)) (*nodeConn, error) {
-	n := &nodeConn{target: t.address.from(t.first), timeout: t.timeout}
+	n := &nodeConn{target: (*hostPorts)(&t.address).from(t.first), timeout: t.timeout}
 	common, err := t.credentials.DialOptions()
 	if err != nil {
 		return nil, failed("check the credential flags and their GRANARY_ variables", "load credentials: %w", err)
@@ -136,7 +138,78 @@ func (n *nodeConn) lastDialError() error {
 
 func (n *nodeConn) connected() bool { return n.GetState() == connectivity.Ready }
 
-// call gives one call to the node its time.
-func (n *nodeConn) call(ctx context.Context) (context.Context, context.CancelFunc) {
+// withTimeout limits a call whose error the caller maps itself.
+func (n *nodeConn) withTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(ctx, n.timeout)
+}
+
+// dialSeveral makes connections for a load, after a call has shown that a node answers. Each begins with another target, and
+// goes on with another node when that one dies.
+func (t *target) dialSeveral(ctx context.Context, what string, n int, dial func(*target) (*nodeConn, error)) ([]*nodeConn, error) {
+	const most = 8
+	if _, err := fetchKinds(ctx, t.call(what)); err != nil {
+		return nil, err
+	}
+	var conns []*nodeConn
+	for i := range min(n, most) {
+		to := *t
+		to.first = i
+		conn, err := dial(&to)
+		if err != nil {
+			closeAll(conns)
+			return nil, err
+		}
+		conns = append(conns, conn)
+	}
+	return conns, nil
+}
+
+func closeAll(conns []*nodeConn) {
+	for _, c := range conns {
+		_ = c.Close() // nothing is in flight
+	}
+}
+
+// checkAddress returns an error unless text is HOST:PORT.
+func checkAddress(text string) error {
+	host, port, err := net.SplitHostPort(text)
+	if err != nil {
+		return fmt.Errorf("want HOST:PORT, for example %s", defaultTarget)
+	}
+	if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 || host == "" {
+		return fmt.Errorf("want a host and a port from 1 to 65535, for example %s", defaultTarget)
+	}
+	return nil
+}
+
+// hostPorts is the value of a flag that names places to call, of which any will do.
+type hostPorts []string
+
+// String is part of pflag.Value.
+func (h *hostPorts) String() string { return h.from(0) }
+
+// from is the list that begins with the i-th, counted round.
+func (h *hostPorts) from(i int) string {
+	var list []string
+	for n := range *h {
+		list = append(list, (*h)[(i+n)%len(*h)])
+	}
+	return strings.Join(list, ",")
+}
+
+// Type is part of pflag.Value.
+func (h *hostPorts) Type() string { return "HOST:PORT" }
+
+// Set is part of pflag.Value.
+func (h *hostPorts) Set(text string) error {
+	var list hostPorts
+	for one := range strings.SplitSeq(text, ",") {
+		one = strings.TrimSpace(one)
+		if err := checkAddress(one); err != nil {
+			return err
+		}
+		list = append(list, one)
+	}
+	*h = list
+	return nil
 }

@@ -44,11 +44,7 @@ type topWatch struct {
 }
 
 func newTopWatch(t *target) *topWatch {
-	w := &topWatch{target: t}
-	for _, a := range t.address {
-		w.addresses = append(w.addresses, string(a))
-	}
-	return w
+	return &topWatch{target: t, addresses: slices.Clone(t.address)}
 }
 
 // close waits for a frame that is under way: cancel its context before.
@@ -76,7 +72,7 @@ func (w *topWatch) frame(ctx context.Context) (f *topFrame, moved []string, err 
 	for range w.addresses {
 		address := w.addresses[w.at%len(w.addresses)]
 		if w.conn == nil {
-			one := &target{address: hostPorts{hostPort(address)}, timeout: min(w.target.timeout, topPatience),
+			one := &target{address: []string{address}, timeout: min(w.target.timeout, topPatience),
 				credentials: w.target.credentials}
 			if w.conn, err = one.dial(); err != nil {
 				return nil, moved, err
@@ -90,7 +86,7 @@ func (w *topWatch) frame(ctx context.Context) (f *topFrame, moved []string, err 
 		if ctx.Err() != nil {
 			return nil, moved, err
 		}
-		if code := status.Code(errCause(err)); code == codes.Unimplemented {
+		if status.Code(err) == codes.Unimplemented {
 			return nil, moved, err // the others are as old
 		}
 		moved = append(moved, fmt.Sprintf("%s is not responding", address))
@@ -100,19 +96,10 @@ func (w *topWatch) frame(ctx context.Context) (f *topFrame, moved []string, err 
 	return nil, moved, err
 }
 
-// errCause is what a failure of ours came from.
-func errCause(err error) error {
-	if f, ok := err.(*failure); ok && f.cause != nil { //nolint:errorlint // callFailure returns it as it is
-		return f.cause
-	}
-	return err
-}
-
 // learn takes the addresses of nodes in, behind those that are known.
 func (w *topWatch) learn(nodes []*granaryv1.Node) {
 	for _, n := range nodes {
-		var p hostPort
-		if p.Set(n.GetApiAddress()) == nil && !slices.Contains(w.addresses, n.GetApiAddress()) {
+		if checkAddress(n.GetApiAddress()) == nil && !slices.Contains(w.addresses, n.GetApiAddress()) {
 			w.addresses = append(w.addresses, n.GetApiAddress())
 		}
 	}
@@ -122,40 +109,22 @@ func (w *topWatch) learn(nodes []*granaryv1.Node) {
 func (n *nodeConn) topFrame(ctx context.Context, brief bool) (*topFrame, error) {
 	f := &topFrame{at: time.Now()}
 	var err error
-	if f.status, err = n.clusterStatus(ctx, "top"); err != nil {
+	if f.status, err = fetchStatus(ctx, n.call("top")); err != nil {
 		return nil, err
 	}
-	if f.nodes, err = n.nodes(ctx, "top"); err != nil {
+	if f.nodes, err = fetchNodes(ctx, n.call("top")); err != nil {
 		return nil, err
 	}
 	if brief {
 		return f, nil
 	}
-	if f.shards, err = n.shards(ctx, "top"); err != nil {
+	if f.shards, err = allShards(ctx, n.call("top")); err != nil {
 		return nil, err
 	}
-	call, cancel := n.call(ctx)
-	defer cancel()
-	hot, err := granaryv1.NewClusterServiceClient(n).ListHotGrains(call, &granaryv1.ListHotGrainsRequest{Limit: topHot})
+	hot, err := granaryv1.NewClusterServiceClient(n.call("top")).ListHotGrains(ctx, &granaryv1.ListHotGrainsRequest{Limit: topHot})
 	if err != nil {
-		return nil, n.callFailure("top", err)
+		return nil, err
 	}
 	f.hot, f.silent = hot.GetGrains(), hot.GetSilentNodes()
 	return f, nil
-}
-
-// shards of the cluster, all of them, for a command.
-func (n *nodeConn) shards(ctx context.Context, command string) (all []*granaryv1.Shard, err error) {
-	for token := ""; ; {
-		call, cancel := n.call(ctx)
-		page, err := granaryv1.NewClusterServiceClient(n).ListShards(call, &granaryv1.ListShardsRequest{PageSize: 1000, PageToken: token})
-		cancel()
-		if err != nil {
-			return nil, n.callFailure(command, err)
-		}
-		all = append(all, page.GetShards()...)
-		if token = page.GetNextPageToken(); token == "" {
-			return all, nil
-		}
-	}
 }

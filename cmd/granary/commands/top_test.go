@@ -3,15 +3,18 @@ package commands
 import (
 	"bytes"
 	"context"
-	"fmt"
 	"io"
+	"net"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 	"unicode/utf8"
 
 	tea "charm.land/bubbletea/v2"
+	"google.golang.org/grpc"
 
+	"github.com/granary-dev/granary/internal/testkit"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -19,11 +22,11 @@ import (
 func busyFrame() *topFrame {
 	f := &topFrame{at: time.Unix(0, 0), by: "a:1", status: &granaryv1.StatusResponse{Health: granaryv1.ClusterHealth_CLUSTER_HEALTH_DEGRADED, Sentence: "degraded: \x1b[2Jnode 2 is down"}}
 	for id := uint64(1); id <= 3; id++ {
-		f.nodes = append(f.nodes, &granaryv1.Node{Id: id, Name: "n\x1b[H", Status: granaryv1.NodeStatus_NODE_STATUS_UP, Load: &granaryv1.NodeLoad{Load: 0.5, Work: fakeLoad(id)}})
+		f.nodes = append(f.nodes, &granaryv1.Node{Id: id, Name: "n\x1b[H", Status: granaryv1.NodeStatus_NODE_STATUS_UP, Load: &granaryv1.NodeLoad{Load: 0.5, Work: shardLoad(id)}})
 	}
 	f.nodes[1].Load = nil
 	for id := uint64(1); id <= 64; id++ {
-		s := &granaryv1.Shard{Id: id, Leader: id%3 + 1, Load: fakeLoad(id % 40)}
+		s := &granaryv1.Shard{Id: id, Leader: id%3 + 1, Load: shardLoad(id % 40)}
 		if id%8 == 1 {
 			s.Moves = []*granaryv1.Move{{Node: 3, What: "gets an image", BytesDone: id << 20, BytesTotal: 64 << 20}}
 		}
@@ -86,28 +89,26 @@ func TestTopSorts(t *testing.T) {
 // TestTopOutlivesNodes: while it runs, the node that is asked dies; another one is asked and that is said. When none answers,
 // what is known stays, and that is said; when one is back, it goes on.
 func TestTopOutlivesNodes(t *testing.T) {
-	one, two := startFake(t), startFake(t)
-	w := newTopWatch(&target{address: hostPorts{hostPort(one.address), hostPort(two.address)}, timeout: time.Second})
+	one, two := startBusyNode(t), startBusyNode(t)
+	w := newTopWatch(&target{address: []string{one.address, two.address}, timeout: time.Second})
 	defer w.close()
 	m := &topModel{ctx: t.Context(), watch: w, every: time.Millisecond, asked: w.addresses[0], screen: topScreen{width: 200, height: 60, live: true}}
 	m.Update(m.ask())
 	if text := m.text(); !strings.Contains(text, "via "+one.address) || !strings.Contains(text, "account/42") {
 		t.Fatal(text)
 	}
-	w.addresses = w.addresses[:2] // what the fakes tell of the others leads nowhere
 	one.server.Stop()
 	m.Update(m.ask())
 	if text := m.text(); !strings.Contains(text, one.address+" is not responding; switched to "+two.address) {
 		t.Error(text)
 	}
-	w.addresses = w.addresses[:2]
 	two.server.Stop()
 	m.Update(m.ask())
 	if text := m.text(); !strings.Contains(text, "no node is reachable, showing stale data") ||
 		!strings.Contains(text, "account/42") {
 		t.Error(text)
 	}
-	one.start()
+	one.start(t)
 	m.Update(m.ask())
 	if text := m.text(); strings.Contains(text, "stale data") || !strings.Contains(text, "via "+one.address) {
 		t.Error(text)
@@ -116,19 +117,19 @@ func TestTopOutlivesNodes(t *testing.T) {
 
 // TestTopOnATerminal runs the whole program, with keys, and a screen that changes its size.
 func TestTopOnATerminal(t *testing.T) {
-	fake := startFake(t)
-	w := newTopWatch(&target{address: hostPorts{hostPort(fake.address)}, timeout: time.Second})
+	fake := startBusyNode(t)
+	w := newTopWatch(&target{address: []string{fake.address}, timeout: time.Second})
 	defer w.close()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	m := &topModel{ctx: ctx, watch: w, every: 10 * time.Millisecond, asked: w.addresses[0], screen: topScreen{live: true}}
 	in, keys := io.Pipe()
 	defer in.Close()
-	var out lockedBuffer
+	var out hotGrainWatcher
 	p := tea.NewProgram(m, tea.WithInput(in), tea.WithOutput(&out), tea.WithWindowSize(100, 40), tea.WithoutSignalHandler(), tea.WithEnvironment([]string{"TERM=xterm"}))
 	done := make(chan error, 1)
 	go func() { _, err := p.Run(); done <- err }()
-	out.await(t, "account/42")
+	testkit.Eventually(t, "a frame is drawn", out.seen.Load)
 	for _, key := range []string{"s", "r", "j", " ", " "} {
 		if _, err := io.WriteString(keys, key); err != nil {
 			t.Fatal(err)
@@ -151,26 +152,57 @@ func TestTopOnATerminal(t *testing.T) {
 	}
 }
 
-// TestStatusWatch tells each change once, and goes on with another node.
-func TestStatusWatch(t *testing.T) {
-	one, two := startFake(t), startFake(t)
-	var out, trouble lockedBuffer
-	ctx, cancel := context.WithCancel(t.Context())
-	code := make(chan int, 1)
-	go func() {
-		code <- Run(ctx, Environment{Args: []string{"status", "--watch", "--target", one.address + "," + two.address}, In: &bytes.Buffer{}, Out: &out, Err: &trouble,
-			Getenv: func(string) string { return "" }})
-	}()
-	out.await(t, "healthy: 3 nodes")
-	two.setMode("degraded")
-	one.server.Stop()
-	out.await(t, "degraded: node 2")
-	trouble.await(t, fmt.Sprintf("%s is not responding; switched to %s", one.address, two.address))
-	cancel()
-	if got := wait(t, code); got != ExitDone {
-		t.Errorf("exit %d", got)
+// hotGrainWatcher is a terminal that notices the hot grain of a busyNode.
+type hotGrainWatcher struct{ seen atomic.Bool }
+
+func (w *hotGrainWatcher) Write(p []byte) (int, error) {
+	w.seen.CompareAndSwap(false, bytes.Contains(p, []byte("account/42")))
+	return len(p), nil
+}
+
+// shardLoad rises with the id, while its queue and latency fall.
+func shardLoad(id uint64) *granaryv1.ShardLoad {
+	return &granaryv1.ShardLoad{EventsPerSecond: 1000 * float64(id), TurnsPerSecond: 2000 * float64(id),
+		BytesPerSecond: float64(id << 20), QueuedEvents: 40 - id, CommitP99Seconds: 0.012 / float64(id)}
+}
+
+// busyNode serves busyFrame, with one hot grain.
+type busyNode struct {
+	granaryv1.UnimplementedClusterServiceServer
+	server  *grpc.Server
+	address string
+}
+
+func startBusyNode(t *testing.T) *busyNode {
+	n := &busyNode{address: "127.0.0.1:0"}
+	n.start(t)
+	return n
+}
+
+func (n *busyNode) start(t *testing.T) {
+	l, err := net.Listen("tcp", n.address)
+	if err != nil {
+		t.Fatal(err)
 	}
-	if n := strings.Count(out.String(), "\n"); n != 2 {
-		t.Errorf("%d lines, want one for each change:\n%s", n, out.String())
-	}
+	n.server, n.address = grpc.NewServer(), l.Addr().String()
+	granaryv1.RegisterClusterServiceServer(n.server, n)
+	go func(s *grpc.Server) { _ = s.Serve(l) }(n.server)
+	t.Cleanup(n.server.Stop)
+}
+
+func (*busyNode) Status(context.Context, *granaryv1.StatusRequest) (*granaryv1.StatusResponse, error) {
+	return busyFrame().status, nil
+}
+
+func (*busyNode) ListNodes(context.Context, *granaryv1.ListNodesRequest) (*granaryv1.ListNodesResponse, error) {
+	return &granaryv1.ListNodesResponse{Nodes: busyFrame().nodes}, nil
+}
+
+func (*busyNode) ListShards(context.Context, *granaryv1.ListShardsRequest) (*granaryv1.ListShardsResponse, error) {
+	return &granaryv1.ListShardsResponse{Shards: busyFrame().shards}, nil
+}
+
+func (*busyNode) ListHotGrains(context.Context, *granaryv1.ListHotGrainsRequest,
+) (*granaryv1.ListHotGrainsResponse, error) {
+	return &granaryv1.ListHotGrainsResponse{Grains: []*granaryv1.HotGrain{{Grain: "account/42"}}}, nil
 }

@@ -65,10 +65,7 @@ type topScreen struct {
 // view is a frame as text, in lines that fit the screen.
 func (f *topFrame) view(s topScreen) string {
 	var head, foot []string
-	paint := s.paint.green
-	if !healthy(f.status) {
-		paint = s.paint.red
-	}
+	paint := healthColor(s.paint, f.status)
 	head = append(head, paint(s.cut(plain(f.status.GetSentence()))))
 	head = append(head, s.cut(f.summary()))
 	if s.trouble != "" {
@@ -133,7 +130,7 @@ func (s topScreen) cut(line string) string {
 // table makes lines of a table.
 func (s topScreen) table(rows [][]string, titles ...string) []string {
 	var out bytes.Buffer
-	t := (&app{Environment: Environment{Out: &out}, screen: screen{width: s.width}}).newTable(titles...)
+	t := (&app{Out: &out, screen: screen{width: s.width}}).newTable(titles...)
 	for _, row := range rows {
 		_ = t.row(row...) // a buffer takes everything
 	}
@@ -194,11 +191,7 @@ func (f *topFrame) moveLines(s topScreen) []string {
 func (f *topFrame) shardLines(s topScreen) []string {
 	var rows [][]string
 	for _, sh := range s.order.sorted(f.shards, s.backwards) {
-		leader := "none"
-		if sh.GetLeader() != 0 {
-			leader = fmt.Sprint(sh.GetLeader())
-		}
-		l := sh.GetLoad()
+		leader, l := leaderText(sh), sh.GetLoad()
 		if l == nil {
 			rows = append(rows, []string{fmt.Sprint(sh.GetId()), leader, "-", "-", "-", "-", "-", replicasText(sh), shardNote(sh)})
 			continue

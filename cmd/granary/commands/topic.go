@@ -1,18 +1,24 @@
 package commands
 
 import (
-	"cmp"
+	"context"
 	"fmt"
+	"io"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/granary-dev/granary/client"
 	messagingv1 "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
 
-type topicClient = messagingv1.TopicServiceClient
+// topicCommands returns the commands of this package.
+func topicCommands(a *app) []*cobra.Command {
+	return []*cobra.Command{a.topicCommand(), a.subscriptionCommand(), a.consumeCommand()}
+}
 
 var (
-	newTopicClient  = messagingv1.NewTopicServiceClient
 	topicRetentions = []string{"age", "latest-per-key", "until-acked"}
 	oneTopic        = authArgs(1, "one topic name, for example orders")
 )
@@ -33,14 +39,12 @@ func viewOfTopic(t *messagingv1.Topic) topicView {
 
 func (a *app) topicCommand() *cobra.Command {
 	t := &target{}
-	cmd := a.group(&cobra.Command{
+	return t.group(&cobra.Command{
 		Use:   "topic",
 		Short: "Manage topics and publish messages",
 		Example: `  granary topic create orders
   echo hello | granary topic publish orders`,
 	}, a.topicCreateCommand(t), a.topicListCommand(t), a.topicRemoveCommand(t), a.topicPublishCommand(t))
-	t.addTo(cmd)
-	return cmd
 }
 
 func (a *app) topicCreateCommand(t *target) *cobra.Command {
@@ -57,7 +61,7 @@ JSON output: ` + topicFields + ".",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			topic.Name = args[0]
 			req := &messagingv1.CreateTopicRequest{Topic: topic}
-			r, err := callService(cmd, t, newTopicClient, topicClient.CreateTopic, req)
+			r, err := messagingv1.NewTopicServiceClient(t.callFor(cmd)).CreateTopic(cmd.Context(), req)
 			if err != nil {
 				return err
 			}
@@ -65,9 +69,9 @@ JSON output: ` + topicFields + ".",
 		},
 	}
 	f := cmd.Flags()
-	f.Var(enumFlag[messagingv1.Retention]{&topic.Retention, topicRetentions}, "retention",
+	f.Var(newEnumFlag(&topic.Retention, topicRetentions), "retention",
 		"retention `policy`: age, latest-per-key or until-acked")
-	f.Var(durationFlag{&topic.MaxAge}, "max-age", "remove older messages, even unacknowledged ones")
+	f.Var(newDurationFlag(&topic.MaxAge), "max-age", "remove older messages, even unacknowledged ones")
 	f.Uint32Var(&topic.Partitions, "partitions", 0, "`number` of partitions, 1 to 256 (default 8)")
 	return cmd
 }
@@ -82,16 +86,13 @@ func (a *app) topicListCommand(t *target) *cobra.Command {
 		Args:    noArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			table := a.newTable("NAME", "RETENTION", "MAX AGE", ">PARTITIONS")
-			return a.pages(table, 0, "topic", func(uint32, string) (int, string, error) {
-				r, err := callService(cmd, t, newTopicClient, topicClient.ListTopics, &messagingv1.ListTopicsRequest{})
-				for i := 0; i < len(r.GetTopics()) && err == nil; i++ {
-					if v := viewOfTopic(r.GetTopics()[i]); a.format == formatJSON {
-						err = a.printJSONLine(v)
-					} else {
-						err = table.row(v.Name, v.Retention, cmp.Or(v.MaxAge, "-"), count(v.Partitions))
-					}
-				}
-				return len(r.GetTopics()), "", err
+			r, err := messagingv1.NewTopicServiceClient(t.callFor(cmd)).ListTopics(cmd.Context(), &messagingv1.ListTopicsRequest{})
+			if err != nil {
+				return err
+			}
+			return printList(table, "topic", r.GetTopics(), func(topic *messagingv1.Topic) error {
+				v := viewOfTopic(topic)
+				return table.item(v, v.Name, v.Retention, dash(v.MaxAge), count(v.Partitions))
 			})
 		},
 	}
@@ -106,7 +107,7 @@ func (a *app) topicRemoveCommand(t *target) *cobra.Command {
 		Args:    oneTopic,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req := &messagingv1.DeleteTopicRequest{Topic: args[0]}
-			if _, err := callService(cmd, t, newTopicClient, topicClient.DeleteTopic, req); err != nil {
+			if _, err := messagingv1.NewTopicServiceClient(t.callFor(cmd)).DeleteTopic(cmd.Context(), req); err != nil {
 				return err
 			}
 			return a.printResult(map[string]string{"name": args[0]}, "deleted topic "+args[0])
@@ -114,18 +115,106 @@ func (a *app) topicRemoveCommand(t *target) *cobra.Command {
 	}
 }
 
-func createdText(what string, existed bool) string {
-	if existed {
-		return what + " already exists with these settings"
+func (a *app) topicPublishCommand(t *target) *cobra.Command {
+	in, headers := &messageInput{headers: map[string]string{}}, []string{}
+	cmd := &cobra.Command{
+		Use:   "publish NAME",
+		Short: "Publish lines from standard input",
+		Long: `Publishes each non-empty line as one message of at most 1 MiB. Lines end in LF or CRLF, and UTF-16
+with a byte order mark becomes UTF-8. Messages with the same key stay in order. Retries never duplicate a message;
+--id-prefix also makes it safe to run the command again on the same input within 24 hours. With --delay, such a
+run stops at ID_CONFLICT, because the delivery time differs.
+
+With --format json, a line is an object with the optional fields key, headers and id, and one of text, json,
+data (base64) or tombstone. The output of "granary consume -o json" is accepted.
+
+JSON output: published, duplicates.`,
+		Example: `  echo hello | granary topic publish orders --key ada
+  granary topic publish orders --key-separator : --id-prefix monday < orders.txt
+  echo '{"key":"tea","tombstone":true}' | granary topic publish prices --format json`,
+		Args: authArgs(1, "one topic name, and reads the messages from standard input"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if in.format != "lines" && in.format != "json" {
+				return usageFailure(cmd, "--format: want lines or json")
+			}
+			if in.separator != "" && (in.key != "" || in.format == "json") {
+				return usageFailure(cmd, "--key-separator cannot be combined with --key or --format json")
+			}
+			in.separator = strings.ReplaceAll(in.separator, `\t`, "\t")
+			for _, header := range headers {
+				name, value, ok := strings.Cut(header, "=")
+				if !ok || name == "" {
+					return usageFailure(cmd, "--header: want NAME=VALUE")
+				}
+				in.headers[name] = value
+			}
+			if err := requireTopic(cmd, t, args[0]); err != nil {
+				return err
+			}
+			return a.publishLines(cmd.Context(), t, args[0], in)
+		},
 	}
-	return "created " + what
+	f := cmd.Flags()
+	f.StringVar(&in.format, "format", "lines", "input `format`: lines or json")
+	f.StringVar(&in.key, "key", "", "`key` of the messages")
+	f.StringVar(&in.separator, "key-separator", "", "split each line into key and payload at the first `separator`")
+	f.StringArrayVar(&headers, "header", nil, "add the header `NAME=VALUE`; may be repeated")
+	f.StringVar(&in.idPrefix, "id-prefix", "", "deduplicate messages by this `prefix` and their line number")
+	f.Var(newDurationFlag(&in.delay), "delay", "deliver the messages after this delay")
+	return cmd
 }
 
-// printResult prints view as JSON on request, and otherwise text.
-func (a *app) printResult(view any, text string) error {
-	if a.format == formatJSON {
-		return a.printJSON(view)
+// requireTopic reports a wrong name or address before the user types any input.
+func requireTopic(cmd *cobra.Command, t *target, name string) error {
+	r, err := messagingv1.NewTopicServiceClient(t.callFor(cmd)).ListTopics(cmd.Context(), &messagingv1.ListTopicsRequest{})
+	if err != nil || slices.ContainsFunc(r.GetTopics(), func(t *messagingv1.Topic) bool { return t.GetName() == name }) {
+		return err
 	}
-	_, err := fmt.Fprintln(a.Out, text)
-	return err
+	f := failed(reasonHints["UNKNOWN_TOPIC"], "topic publish: unknown topic %q", name)
+	f.code, f.reason = "NOT_FOUND", "UNKNOWN_TOPIC"
+	return f
+}
+
+func (a *app) publishLines(ctx context.Context, t *target, topic string, in *messageInput) error {
+	conn, err := t.dialCluster()
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	if a.screen.inTerminal {
+		fmt.Fprintln(a.Err, "type one message per line; Ctrl-D ends")
+	}
+	producer := client.NewTopicProducer(conn, topic, client.TopicProducerOptions{GiveUp: t.timeout})
+	live := a.newLiveLine()
+	err = in.read(interruptibleReader(ctx, a.In), func(batch []*messagingv1.TopicMessage) error {
+		if !a.screen.inTerminal {
+			live.show("published " + several(producer.Stats().Published, "message"))
+		}
+		return producer.Publish(ctx, batch...)
+	})
+	live.clear()
+	stats := producer.Stats()
+	text := "published " + several(stats.Published, "message") + " to " + topic
+	if err != nil {
+		if stats.Published == 0 {
+			return conn.callFailure("topic publish", err)
+		}
+		return conn.callFailure("topic publish (after "+several(stats.Published, "message")+")", err)
+	}
+	if stats.Duplicates > 0 {
+		text += " (" + count(stats.Duplicates) + " already stored)"
+	}
+	return a.printResult(map[string]uint64{"published": stats.Published, "duplicates": stats.Duplicates}, text)
+}
+
+// interruptibleReader returns a reader of r that fails when ctx ends, even if r is blocked.
+func interruptibleReader(ctx context.Context, r io.Reader) io.Reader {
+	out, w := io.Pipe()
+	context.AfterFunc(ctx, func() { w.CloseWithError(ctx.Err()) })
+	go func() {
+		// The struct hides os.File.WriteTo, whose small writes would mean small batches.
+		_, err := io.CopyBuffer(w, struct{ io.Reader }{r}, make([]byte, maxMessageBytes))
+		w.CloseWithError(err)
+	}()
+	return out
 }

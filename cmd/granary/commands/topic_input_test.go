@@ -82,3 +82,14 @@ func FuzzMessageInput(f *testing.F) {
 		}
 	})
 }
+
+// A terminal may report a width of 0, as under docker run -t.
+func TestConsumeEscapesOnlyForTerminals(t *testing.T) {
+	const text = "\x1b[1;31mred\x1b]0;title\a\n"
+	for terminal, want := range map[bool]string{true: `\u001b[1;31mred\u001b]0;title\u0007\u000a`, false: text} {
+		a := &app{screen: screen{outTerminal: terminal}}
+		if got, err := a.messageLine(messageView{Text: new(text)}); got != want || err != nil {
+			t.Errorf("terminal %v: got %q, %v", terminal, got, err)
+		}
+	}
+}

@@ -64,18 +64,11 @@ type chosenJSON struct {
 }
 
 func (a *app) tuning(ctx context.Context, t *target) error {
-	conn, err := t.dial()
+	r, err := v1.NewTuningServiceClient(t.call("tuning")).GetTuning(ctx, &v1.GetTuningRequest{})
 	if err != nil {
 		return err
 	}
-	defer conn.Close()
-	ctx, cancel := conn.call(ctx)
-	defer cancel()
-	r, err := v1.NewTuningServiceClient(conn).GetTuning(ctx, &v1.GetTuningRequest{})
-	if err != nil {
-		return conn.callFailure("tuning", err)
-	}
-	if a.format != formatJSON {
+	if !a.json() {
 		return a.printTuning(r.Nodes)
 	}
 	nodes := []nodeTuningJSON{}
@@ -118,7 +111,7 @@ func (a *app) printTuning(nodes []*v1.NodeTuning) (err error) {
 			settings.row(name, "batch size", bytesText(r.BatchSizeBytes), r.BatchSizeReason),
 			settings.row(name, "background budget", budget, r.BackgroundReason))
 	}
-	if err = cmp.Or(err, states.flush()); len(settings.rows) > 0 {
+	if err = cmp.Or(err, states.flush()); slices.ContainsFunc(nodes, func(n *v1.NodeTuning) bool { return n.Report != nil }) {
 		fmt.Fprintln(a.Out)
 	}
 	err = cmp.Or(err, settings.flush())
@@ -142,5 +135,5 @@ func tuningFigures(r *v1.TuningReport) []string {
 			goal += " (missed)"
 		}
 	}
-	return []string{goal, p99, turns, cpu, cmp.Or(r.GetTrial(), "-")}
+	return []string{goal, p99, turns, cpu, dash(r.GetTrial())}
 }

@@ -12,7 +12,10 @@ import (
 	"github.com/granary-dev/granary/persistence/verify"
 )
 
-func (a *app) verifyCommand() *cobra.Command {
+// verifyFunc checks a data directory, as [verify.Run] does.
+type verifyFunc = func(context.Context, verify.Options) (*verify.Report, error)
+
+func (a *app) verifyCommand(check verifyFunc) *cobra.Command {
 	var dir, archiveURL string
 	cmd := &cobra.Command{
 		Use:   "verify --data-dir DIR",
@@ -41,7 +44,7 @@ findingsTotal.`,
 					return usageFailure(cmd, "--archive: %v", err)
 				}
 			}
-			return a.verify(cmd.Context(), o)
+			return a.verify(cmd.Context(), check, o)
 		},
 	}
 	cmd.Flags().StringVar(&dir, "data-dir", "", "data `directory` to check")
@@ -50,7 +53,7 @@ findingsTotal.`,
 	return cmd
 }
 
-func (a *app) verify(ctx context.Context, o verify.Options) error {
+func (a *app) verify(ctx context.Context, check verifyFunc, o verify.Options) error {
 	dir, live := o.Dir, a.newLiveLine()
 	o.Progress = func(p verify.Progress) {
 		text := fmt.Sprintf("%s %d of %d, %s entries", p.Stage, p.Done, p.Of, count(p.Entries))
@@ -59,7 +62,7 @@ func (a *app) verify(ctx context.Context, o verify.Options) error {
 		}
 		live.show(text)
 	}
-	report, err := a.Verify(ctx, o)
+	report, err := check(ctx, o)
 	live.clear()
 	if errors.Is(err, verify.ErrArchive) {
 		return failed("pass the node's archive to --archive, with the same credentials", "verify: %w", err)
@@ -146,7 +149,7 @@ func verifiedOf(r *verify.Report) verifiedJSON {
 }
 
 func (a *app) showVerified(r *verify.Report) error {
-	if a.format == formatJSON {
+	if a.json() {
 		return a.printJSON(verifiedOf(r))
 	}
 	for _, f := range r.Findings {
@@ -203,16 +206,4 @@ func breakdown(by map[string]uint64) string {
 		sum += n
 	}
 	return count(sum) + listed(by)
-}
-
-// listed is " (10 input, 2 void)", or nothing.
-func listed(by map[string]uint64) string {
-	if len(by) == 0 {
-		return ""
-	}
-	text := ""
-	for _, name := range sortedNames(by) {
-		text += ", " + count(by[name]) + " " + plain(name)
-	}
-	return " (" + text[2:] + ")"
 }

@@ -51,7 +51,7 @@ clusterVersion).`,
 }
 
 func (a *app) showVersion(b buildJSON) error {
-	if a.format == formatJSON {
+	if a.json() {
 		return a.printJSON(b)
 	}
 	commit := b.Commit

@@ -11,12 +11,7 @@ import (
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 )
 
-type viewClient = sqlv1.ViewServiceClient
-
-var (
-	newViewClient = sqlv1.NewViewServiceClient
-	oneView       = authArgs(1, "one view name, for example totals")
-)
+var oneView = authArgs(1, "one view name, for example totals")
 
 const viewFields = `name, sql, parameters, source, window, lateness, settle, idle,
 messages, rows, pending, late, outOfRange, looped, gaps, missed, bad, lastBad, skipsBadRows, watermark, lastMessage,
@@ -84,14 +79,12 @@ func skippedText(p *sqlv1.Progress) string {
 
 func (a *app) viewCommand() *cobra.Command {
 	t := &target{}
-	cmd := a.group(&cobra.Command{
+	return t.group(&cobra.Command{
 		Use:   "view",
 		Short: "Manage continuous queries that publish to topics",
 		Example: `  granary view create rate 'SELECT :window_start AS minute, count(*) AS n FROM orders' --window 1m
   granary tail rate`,
 	}, a.viewCreateCommand(t), a.viewListCommand(t), a.viewShowCommand(t), a.viewSkipCommand(t), a.viewRemoveCommand(t))
-	t.addTo(cmd)
-	return cmd
 }
 
 func (a *app) viewCreateCommand(t *target) *cobra.Command {
@@ -120,7 +113,7 @@ JSON output: name, existed.`,
 				return err
 			}
 			req := &sqlv1.CreateViewRequest{View: args[0], Query: query, Start: start}
-			r, err := callService(cmd, t, newViewClient, viewClient.CreateView, req)
+			r, err := sqlv1.NewViewServiceClient(t.callFor(cmd)).CreateView(cmd.Context(), req)
 			switch {
 			case err != nil:
 				return err
@@ -150,28 +143,17 @@ JSON output, one object per line: ` + viewFields + ".",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			table := a.newTable("NAME", "SOURCE", "WINDOW", ">MESSAGES", ">PENDING", ">SKIPPED", ">ROWS", ">?GAPS",
 				"?ERROR")
-			return a.pages(table, 0, "view", func(uint32, string) (int, string, error) {
-				r, err := callService(cmd, t, newViewClient, viewClient.ListViews, &sqlv1.ListViewsRequest{})
-				for i := 0; i < len(r.GetViews()) && err == nil; i++ {
-					if v := statusOfView(r.Views[i]); a.format == formatJSON {
-						err = a.printJSONLine(v)
-					} else {
-						err = table.row(v.Name, v.Source, cmp.Or(v.Window, "-"), count(v.Messages), count(v.Pending),
-							count(v.Late+v.OutOfRange+v.Looped+v.Bad+v.Missed), count(v.Rows), countOrDash(v.Gaps),
-							clip(cmp.Or(v.Error, "-"), 40))
-					}
-				}
-				return len(r.GetViews()), "", err
+			r, err := sqlv1.NewViewServiceClient(t.callFor(cmd)).ListViews(cmd.Context(), &sqlv1.ListViewsRequest{})
+			if err != nil {
+				return err
+			}
+			return printList(table, "view", r.GetViews(), func(view *sqlv1.View) error {
+				v := statusOfView(view)
+				return table.item(v, v.Name, v.Source, dash(v.Window), count(v.Messages), count(v.Pending),
+					count(v.Late+v.OutOfRange+v.Looped+v.Bad+v.Missed), count(v.Rows), countOrDash(v.Gaps), clip(dash(v.Error), 40))
 			})
 		},
 	}
-}
-
-func countOrDash(n uint64) string {
-	if n == 0 {
-		return "-"
-	}
-	return count(n)
 }
 
 func (a *app) viewShowCommand(t *target) *cobra.Command {
@@ -184,13 +166,13 @@ JSON output: ` + viewFields + ".",
 		Example: "  granary view show rate",
 		Args:    oneView,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			r, err := callService(cmd, t, newViewClient, viewClient.GetView, &sqlv1.GetViewRequest{View: args[0]})
+			r, err := sqlv1.NewViewServiceClient(t.callFor(cmd)).GetView(cmd.Context(), &sqlv1.GetViewRequest{View: args[0]})
 			if err != nil {
 				return err
 			}
 			v := statusOfView(r.View)
-			if a.format == formatJSON {
-				return a.printResult(v, "")
+			if a.json() {
+				return a.printJSON(v)
 			}
 			_, err = fmt.Fprint(a.Out, v.text(skippedText(r.View.GetProgress())))
 			return err
@@ -242,7 +224,7 @@ JSON output: name.`,
 		Args:    oneView,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req.View = args[0]
-			if _, err := callService(cmd, t, newViewClient, viewClient.SkipViewRows, req); err != nil {
+			if _, err := sqlv1.NewViewServiceClient(t.callFor(cmd)).SkipViewRows(cmd.Context(), req); err != nil {
 				return err
 			}
 			return a.printResult(map[string]string{"name": args[0]}, "view "+args[0]+" will skip bad rows")
@@ -261,7 +243,7 @@ func (a *app) viewRemoveCommand(t *target) *cobra.Command {
 		Args:    oneView,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req := &sqlv1.DeleteViewRequest{View: args[0]}
-			if _, err := callService(cmd, t, newViewClient, viewClient.DeleteView, req); err != nil {
+			if _, err := sqlv1.NewViewServiceClient(t.callFor(cmd)).DeleteView(cmd.Context(), req); err != nil {
 				return err
 			}
 			return a.printResult(map[string]string{"name": args[0]}, "deleted view "+args[0])
