@@ -7,6 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/granary-dev/granary/internal/cli"
 )
 
 func TestCertCommands(t *testing.T) {
@@ -37,9 +39,9 @@ func TestCertCommands(t *testing.T) {
 
 func TestCredentialVariables(t *testing.T) {
 	s := &session{t: t, target: "none", dir: t.TempDir()}
-	var to target
+	var to cli.Target
 	cmd := &cobra.Command{}
-	to.addTo(cmd)
+	to.AddTo(cmd)
 	cmd.PersistentFlags().VisitAll(func(f *pflag.Flag) {
 		if names := f.Annotations["env"]; names != nil && f.Name != "certs-dir" {
 			s.env = append(s.env, names[0]+"=hunter2")
@@ -51,12 +53,12 @@ func TestCredentialVariables(t *testing.T) {
 	}
 
 	env := map[string]string{"GRANARY_TARGET": "a:1", "GRANARY_TOKEN": "hunter2", "GRANARY_CA_FILE": "variable"}
-	a := &app{Getenv: func(name string) string { return env[name] }}
-	if err := errors.Join(cmd.ParseFlags([]string{"--ca-file", "flag"}), a.applyEnv(cmd)); err != nil {
+	a := &cli.App{Getenv: func(name string) string { return env[name] }}
+	if err := errors.Join(cmd.ParseFlags([]string{"--ca-file", "flag"}), a.ApplyEnv(cmd)); err != nil {
 		t.Fatal(err)
 	}
-	if strings.Join(to.address, ",") != "a:1" || to.credentials.Token != "hunter2" || to.credentials.CAFile != "flag" {
-		t.Errorf("got %v, %v", to.address, to.credentials)
+	if strings.Join(to.Addresses, ",") != "a:1" || to.Credentials.Token != "hunter2" || to.Credentials.CAFile != "flag" {
+		t.Errorf("got %v, %v", to.Addresses, to.Credentials)
 	}
 	if strings.Contains(flagList(cmd.Flags()), "hunter2") {
 		t.Error("help shows the token")

@@ -1,12 +1,6 @@
-// Package commands is the command line of granary: one file for each command, and what they share.
-//
-// Here live flags, help texts, the forms of output, the wording of errors and the choice of an exit code. Here never
-// lives what a command does: that is asked of a node over the public API, or of the package that owns it. Nothing here
-// touches os.Args, os.Stdout or signals; all of that comes in with the [Environment], so that every command runs in a
-// test as it runs in a shell.
-//
-// Invariant: standard output carries results and nothing else, in a form that -o json keeps stable; what went wrong is
-// told on standard error, once, with what to type next; and the exit code is one of the four below.
+// Package commands is the command line of granary: [Run] and the command tree. The commands are in groups under
+// internal/cli. Nothing there touches os.Args, os.Stdout or signals; all of that comes in with the [Environment], so
+// that every command runs in a test as it runs in a shell.
 package commands
 
 import (
@@ -22,21 +16,30 @@ import (
 	"github.com/granary-dev/granary/cmd/granary/config"
 	"github.com/granary-dev/granary/cmd/granary/supervise"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/cli"
+	"github.com/granary-dev/granary/internal/cli/admin"
+	"github.com/granary-dev/granary/internal/cli/backup"
+	"github.com/granary-dev/granary/internal/cli/grain"
+	"github.com/granary-dev/granary/internal/cli/load"
+	"github.com/granary-dev/granary/internal/cli/run"
+	"github.com/granary-dev/granary/internal/cli/scoring"
+	"github.com/granary-dev/granary/internal/cli/sql"
+	"github.com/granary-dev/granary/internal/cli/topic"
 	"github.com/granary-dev/granary/persistence/verify"
 )
 
 // Exit codes of every command.
 const (
 	// ExitDone: the command did what it was asked.
-	ExitDone = 0
+	ExitDone = cli.ExitDone
 	// ExitFailed: it was understood and tried, but did not succeed, or found something wrong.
-	ExitFailed = 1
+	ExitFailed = cli.ExitFailed
 	// ExitUsage: it was not understood, so nothing was tried.
-	ExitUsage = 2
+	ExitUsage = cli.ExitUsage
 	// ExitUnreachable: no node answered at the target, or the node is still starting.
-	ExitUnreachable = 3
+	ExitUnreachable = cli.ExitUnreachable
 	// ExitThreshold means that a load test ran correctly, but crossed a --fail-if threshold.
-	ExitThreshold = 4
+	ExitThreshold = cli.ExitThreshold
 )
 
 // Environment is all that commands see of the process they run in.
@@ -73,22 +76,22 @@ type Environment struct {
 // Run runs the command that the arguments name, and returns the exit code.
 func Run(ctx context.Context, env Environment) int { return execute(ctx, newApp(env), env) }
 
-func newApp(env Environment) *app {
-	a := &app{Args: env.Args, In: env.In, Out: env.Out, Err: env.Err, Getenv: env.Getenv, Environ: env.Environ,
+func newApp(env Environment) *cli.App {
+	a := &cli.App{Args: env.Args, In: env.In, Out: env.Out, Err: env.Err, Getenv: env.Getenv, Environ: env.Environ,
 		Executable: env.Executable, Catalog: env.Catalog}
-	a.detectScreen()
+	a.DetectScreen()
 	return a
 }
 
-func execute(ctx context.Context, a *app, env Environment) int {
-	ctx, stop := a.watchSignals(ctx, env.Signals, env.Exit)
+func execute(ctx context.Context, a *cli.App, env Environment) int {
+	ctx, stop := a.WatchSignals(ctx, env.Signals, env.Exit)
 	defer stop()
-	a.guardTerminals()
+	a.GuardTerminals()
 	root, running := newRoot(a, env), false
 	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error {
 		running = true
-		defer expandPathFlags(cmd.Flags())
-		return a.applyEnv(cmd)
+		defer cli.ExpandPathFlags(cmd.Flags())
+		return a.ApplyEnv(cmd)
 	}
 	root.SetArgs(a.Args)
 	root.SetIn(a.In)
@@ -101,17 +104,17 @@ func execute(ctx context.Context, a *app, env Environment) int {
 	if err == nil {
 		return ExitDone
 	}
-	if !running && !errors.As(err, new(*failure)) { // cobra refused the arguments
-		err = usageFailure(cmd, "%v", err)
+	if !running && !errors.As(err, new(*cli.Failure)) { // cobra refused the arguments
+		err = cli.Usage(cmd, "%v", err)
 	}
-	f := failureOf(cmd, err)
-	f.shorten(a.Args)
-	a.tell(f)
-	return f.exit
+	f := cli.FailureOf(cmd, err)
+	f.Shorten(a.Args)
+	a.Report(f)
+	return f.Exit
 }
 
 // newRoot builds the command tree. A command group is a package under internal/cli and one line here.
-func newRoot(a *app, env Environment) *cobra.Command {
+func newRoot(a *cli.App, env Environment) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "granary",
 		Short: "Durable virtual actors in one binary",
@@ -127,32 +130,32 @@ added.`,
   granary grain get account/42`,
 		SilenceErrors: true,
 		SilenceUsage:  true,
-		Args:          noSubcommand,
+		Args:          cli.NoSubcommand,
 		Version:       readBuild().Version,
 		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	root.SetVersionTemplate("granary {{.Version}}\n")
-	root.PersistentFlags().VarP(&a.format, "output", "o", "output `format`: table or json")
-	completeFlag(root, "output", formats...)
+	root.PersistentFlags().VarP(&a.Format, "output", "o", "output `format`: table or json")
+	cli.CompleteFlag(root, "output", cli.Formats...)
 	root.SetFlagErrorFunc(flagFailure)
-	root.SetHelpFunc(func(cmd *cobra.Command, _ []string) { a.help(cmd) })
-	root.SetHelpCommand(a.helpCommand())
-	host := &nodeHost{Version: root.Version, Supervised: env.Supervised, CheckLimits: env.CheckLimits,
-		Start: func(ctx context.Context, o nodeOptions) (runningNode, error) {
+	root.SetHelpFunc(func(cmd *cobra.Command, _ []string) { printHelp(a, cmd) })
+	root.SetHelpCommand(helpCommand(a))
+	host := &run.Host{Version: root.Version, Supervised: env.Supervised, CheckLimits: env.CheckLimits,
+		Start: func(ctx context.Context, o run.NodeOptions) (run.Node, error) {
 			return env.StartNode(ctx, NodeOptions(o))
 		}}
 	for _, l := range env.Limits {
 		host.Limits = append(host.Limits, config.Limit(l))
 	}
-	addSection(root, "RUN NODES", runCommands(a, host))
-	addSection(root, "WORK WITH GRAINS", grainCommands(a))
-	addSection(root, "ANALYZE", sqlCommands(a))
-	addSection(root, "MESSAGING", topicCommands(a))
-	addSection(root, "FRAUD AND RECOMMENDATIONS", scoringCommands(a, host))
-	addSection(root, "OPERATE A CLUSTER", adminCommands(a, env.Verify))
-	addSection(root, "BACK UP AND RECOVER", backupCommands(a))
-	root.AddCommand(a.loadCommand(), a.protoCommand(), a.versionCommand())
-	a.addCompletion(root)
+	addSection(root, "RUN NODES", run.Commands(a, host))
+	addSection(root, "WORK WITH GRAINS", grain.Commands(a))
+	addSection(root, "ANALYZE", sql.Commands(a))
+	addSection(root, "MESSAGING", topic.Commands(a))
+	addSection(root, "FRAUD AND RECOMMENDATIONS", scoring.Commands(a, host))
+	addSection(root, "OPERATE A CLUSTER", admin.Commands(a, env.Verify))
+	addSection(root, "BACK UP AND RECOVER", backup.Commands(a))
+	root.AddCommand(load.Command(a), grain.ProtoCommand(a), versionCommand(a))
+	addCompletion(root)
 	return root
 }
 

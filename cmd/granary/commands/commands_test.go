@@ -21,6 +21,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 	"go.uber.org/goleak"
 
+	"github.com/granary-dev/granary/internal/cli"
 	"github.com/granary-dev/granary/internal/testkit"
 	"github.com/granary-dev/granary/persistence/verify"
 )
@@ -193,8 +194,10 @@ func fields(t *testing.T, line string) []string {
 func fakeVerify(_ context.Context, o verify.Options) (*verify.Report, error) {
 	o.Progress(verify.Progress{Stage: "shard", Done: 1, Of: 64, Entries: 1})
 	r := &verify.Report{
-		Dir: o.Dir, NodeID: 7, Shards: 64, Files: 3, Bytes: 5 << 20, Entries: 1200, Empty: 64, Records: map[string]uint64{"input": 50_000, "void": 2},
-		Grains: 7, Turns: 50_002, Unrun: map[string]uint64{}, Snapshots: 1, SendsMatched: 49_999, SendsPending: 1, Keys: 1, Seconds: 0.25,
+		Dir: o.Dir, NodeID: 7, Shards: 64, Files: 3, Bytes: 5 << 20, Entries: 1200, Empty: 64,
+		Records: map[string]uint64{"input": 50_000, "void": 2},
+		Grains:  7, Turns: 50_002, Unrun: map[string]uint64{}, Snapshots: 1, SendsMatched: 49_999, SendsPending: 1, Keys: 1,
+		Seconds: 0.25,
 	}
 	switch filepath.Base(o.Dir) {
 	case "locked":
@@ -207,7 +210,8 @@ func fakeVerify(_ context.Context, o verify.Options) (*verify.Report, error) {
 		}
 	case "changed":
 		r.Total, r.Differing = 1, 1
-		r.Findings = []verify.Finding{{Shard: 3, Index: 17, Ordinal: 2, Key: "account/1", What: "the reply of 4 bytes is not that of the turn run again, of 5"}}
+		r.Findings = []verify.Finding{{Shard: 3, Index: 17, Ordinal: 2, Key: "account/1",
+			What: "the reply of 4 bytes is not that of the turn run again, of 5"}}
 	}
 	return r, nil
 }
@@ -299,7 +303,8 @@ func wait(t *testing.T, code <-chan int) int {
 	}
 }
 
-// A terminal that is closed may say so twice: once by the shell, once by the system. The node stops in order all the same.
+// A terminal that is closed may say so twice: once by the shell, once by the system. The node stops in order all the
+// same.
 func TestDevStopsInOrderWithItsTerminal(t *testing.T) {
 	var r *runningDev
 	n := &devNode{address: startFake(t).address, shutdown: func(context.Context) error {
@@ -337,7 +342,8 @@ Press Ctrl-C to stop.
 	if !regexp.MustCompile("^" + want + "$").MatchString(r.out.String()) {
 		t.Errorf("it says\n%s", r.out.String())
 	}
-	if o := n.options; o.Listen.API != "127.0.0.1:7080" || o.MemoryBudget != 0 || o.Shards != 0 || o.TurnLimit != 10*time.Second || !o.Metrics || o.Profiles || o.Logger == nil {
+	if o := n.options; o.Listen.API != "127.0.0.1:7080" || o.MemoryBudget != 0 || o.Shards != 0 ||
+		o.TurnLimit != 10*time.Second || !o.Metrics || o.Profiles || o.Logger == nil {
 		t.Errorf("the defaults are %+v", o)
 	}
 	r.signals <- syscall.SIGTERM
@@ -369,13 +375,16 @@ func TestDevStopsAtOnceAtTheSecondSignal(t *testing.T) {
 func TestDevKeepsAFolderThatIsGiven(t *testing.T) {
 	dir := t.TempDir()
 	n := &devNode{address: "127.0.0.1:1"}
-	r := startDev(n.starter(), "-o", "json", "--data-dir", dir, "--listen", "127.0.0.1:0", "--memory", "1GiB", "--shards", "8",
+	r := startDev(n.starter(), "-o", "json", "--data-dir", dir, "--listen", "127.0.0.1:0", "--memory", "1GiB", "--shards",
+		"8",
 		"--metrics=false", "--profiles", "--log-level", "debug", "--log-format", "json")
 	r.out.await(t, "}\n")
-	if got, want := r.out.String(), fmt.Sprintf("{\"listen\":\"127.0.0.1:1\",\"dataDir\":%q,\"temporary\":false}\n", dir); got != want {
+	if got, want := r.out.String(), fmt.Sprintf("{\"listen\":\"127.0.0.1:1\",\"dataDir\":%q,\"temporary\":false}\n",
+		dir); got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
-	if o := n.options; o.Listen.API != "127.0.0.1:0" || o.MemoryBudget != 1<<30 || o.Shards != 8 || o.Metrics || !o.Profiles {
+	if o := n.options; o.Listen.API != "127.0.0.1:0" || o.MemoryBudget != 1<<30 || o.Shards != 8 || o.Metrics ||
+		!o.Profiles {
 		t.Errorf("the options are %+v", o)
 	}
 	n.options.Logger.Debug("hello")
@@ -409,7 +418,8 @@ next: granary dev --listen 127.0.0.1:0 picks a free port; or stop the process th
 	r = startDev(n.starter())
 	r.out.await(t, "Ctrl-C")
 	n.done <- errors.New("fsync failed")
-	if code := wait(t, r.code); code != ExitFailed || !strings.Contains(r.err.String(), "error: dev: the node at 127.0.0.1:1 stopped: fsync failed") {
+	if code := wait(t, r.code); code != ExitFailed ||
+		!strings.Contains(r.err.String(), "error: dev: the node at 127.0.0.1:1 stopped: fsync failed") {
 		t.Errorf("died by itself: exit %d, %s", code, r.err.String())
 	}
 
@@ -429,7 +439,8 @@ func (brokenPipe) Write([]byte) (int, error) { return 0, syscall.EPIPE }
 
 func TestOutputThatFailsIsAFailure(t *testing.T) {
 	fake := startFake(t)
-	for _, args := range [][]string{{"kind", "ls"}, {"kind", "ls", "-o", "json"}, {"kind", "show", "account", "-o", "json"}, {"grain", "get", "account/1"}, {"version"}} {
+	for _, args := range [][]string{{"kind", "ls"}, {"kind", "ls", "-o", "json"},
+		{"kind", "show", "account", "-o", "json"}, {"grain", "get", "account/1"}, {"version"}} {
 		if args[0] != "version" {
 			args = append(args, "--target", fake.address)
 		}
@@ -443,12 +454,12 @@ func TestOutputThatFailsIsAFailure(t *testing.T) {
 }
 
 // runOn runs a command as if its streams were these terminals.
-func runOn(ctx context.Context, s screen, env Environment) int {
+func runOn(ctx context.Context, s cli.Screen, env Environment) int {
 	if env.Getenv == nil {
 		env.Getenv = func(string) string { return "" }
 	}
 	a := newApp(env)
-	a.screen = s
+	a.Screen = s
 	return execute(ctx, a, env)
 }
 
@@ -477,7 +488,8 @@ func TestStatusWatch(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	code := make(chan int, 1)
 	go func() {
-		code <- Run(ctx, Environment{Args: []string{"status", "--watch", "--target", one.address + "," + two.address}, In: &bytes.Buffer{}, Out: &out, Err: &trouble,
+		code <- Run(ctx, Environment{Args: []string{"status", "--watch", "--target", one.address + "," + two.address},
+			In: &bytes.Buffer{}, Out: &out, Err: &trouble,
 			Getenv: func(string) string { return "" }})
 	}()
 	out.await(t, "healthy: 3 nodes")

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 
+	"github.com/granary-dev/granary/internal/cli"
 	"github.com/granary-dev/granary/internal/dataset/export"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 )
@@ -48,7 +49,7 @@ func (fakeSQL) StreamQuery(r *sqlv1.StreamQueryRequest, s sqlv1.SQLService_Strea
 	}
 	names, values := "sql", []any{r.Sql}
 	if r.At != nil {
-		names, values = names+" at", append(values, jsonTime(r.At))
+		names, values = names+" at", append(values, cli.JSONTime(r.At))
 	}
 	for _, p := range r.Parameters {
 		names, values = names+" $"+p.Name, append(values, p.Value)

@@ -22,6 +22,7 @@ import (
 	"google.golang.org/protobuf/types/known/structpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/granary-dev/granary/internal/cli"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -208,7 +209,8 @@ func (f *fakeNode) record(e *granaryv1.Event, outcome granaryv1.RecordOutcome, r
 	seq := uint64(len(f.grains[e.GetGrain()]) + 1)
 	r := &granaryv1.HistoryRecord{
 		Seq: seq, Position: fmt.Sprintf("pos-%d", seq), Time: fakeTime(seq), EventTime: e.GetTime(),
-		Type: "granary.account.v1." + lastPart(e.GetType()), Id: e.GetId(), Source: e.GetSource(), Headers: e.GetHeaders(),
+		Type: "granary.account.v1." + cli.LastPart(e.GetType()), Id: e.GetId(), Source: e.GetSource(),
+		Headers: e.GetHeaders(),
 		Outcome: outcome, Reason: reason, Payload: e.GetJson(), LogicVersion: 3,
 	}
 	if merchant := e.GetJson().GetFields()["merchant"].GetStringValue(); merchant != "" && reason == "" {

@@ -7,6 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/granary-dev/granary/internal/cli"
 )
 
 // exits is the last section of every help text.
@@ -16,12 +18,12 @@ const exits = `  0  success
   3  the target node is unreachable or still starting
   4  a load test crossed a --fail-if threshold`
 
-// help prints the help of a command in the order of a manual page. It is our own, because the help of cobra puts the
-// examples before the commands and has no exit codes, and that of charm.land/fang cuts examples that are wider than the
-// terminal, asks the terminal for its colours, and writes to os.Stdout whatever the command's output is.
-func (a *app) help(cmd *cobra.Command) {
-	s := sections{paint: a.screen.out}
-	s.WriteString(reflow(cmp.Or(cmd.Long, cmd.Short)))
+// printHelp prints the help of a command in the order of a manual page. It is our own, because the help of cobra puts
+// the examples before the commands and has no exit codes, and that of charm.land/fang cuts examples that are wider than
+// the terminal, asks the terminal for its colours, and writes to os.Stdout whatever the command's output is.
+func printHelp(a *cli.App, cmd *cobra.Command) {
+	s := sections{paint: a.Screen.Out}
+	s.WriteString(cli.Reflow(cmp.Or(cmd.Long, cmd.Short)))
 	s.add("USAGE", "  "+usageLine(cmd))
 	ungrouped := "COMMANDS"
 	for _, g := range cmd.Groups() {
@@ -39,7 +41,7 @@ func (a *app) help(cmd *cobra.Command) {
 }
 
 // helpCommand is `granary help COMMAND`, for those who ask that way.
-func (a *app) helpCommand() *cobra.Command {
+func helpCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:    "help [COMMAND]",
 		Short:  "Show help for a command",
@@ -47,9 +49,9 @@ func (a *app) helpCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			found, rest, err := cmd.Root().Find(args)
 			if err == nil && len(rest) > 0 && found.HasSubCommands() {
-				return noSubcommand(found, rest)
+				return cli.NoSubcommand(found, rest)
 			}
-			a.help(found)
+			printHelp(a, found)
 			return nil
 		},
 	}
@@ -58,12 +60,12 @@ func (a *app) helpCommand() *cobra.Command {
 // sections is a help text in the making.
 type sections struct {
 	strings.Builder
-	paint paint
+	paint cli.Paint
 }
 
 func (s *sections) add(title, body string) {
 	if body != "" {
-		s.WriteString("\n" + s.paint.bold(title) + "\n" + body + "\n")
+		s.WriteString("\n" + s.paint.Bold(title) + "\n" + body + "\n")
 	}
 }
 
@@ -99,11 +101,11 @@ func commandList(cmd *cobra.Command, group string) string {
 }
 
 func flagList(flags *pflag.FlagSet) string {
-	return strings.TrimRight(flags.FlagUsagesWrapped(helpWidth), "\n")
+	return strings.TrimRight(flags.FlagUsagesWrapped(cli.HelpWidth), "\n")
 }
 
 // addCompletion adds `granary completion`, which cobra writes, in the manner of the other commands.
-func (a *app) addCompletion(root *cobra.Command) {
+func addCompletion(root *cobra.Command) {
 	root.InitDefaultCompletionCmd()
 	for _, cmd := range root.Commands() {
 		if cmd.Name() != "completion" {
@@ -116,6 +118,6 @@ func (a *app) addCompletion(root *cobra.Command) {
 		for _, shell := range cmd.Commands() {
 			shell.Short = "Generate the completion script for " + shell.Name()
 		}
-		group(cmd)
+		cli.Group(cmd)
 	}
 }

@@ -10,6 +10,8 @@ import (
 	"github.com/cockroachdb/datadriven"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/granary-dev/granary/internal/cli"
 )
 
 // documented returns cmd and its visible descendants, except the per-shell completion commands that cobra writes.
@@ -26,7 +28,7 @@ func documented(cmd *cobra.Command) []*cobra.Command {
 // TestHelp pins the layout of help pages. TestReference pins the text of every command.
 func TestHelp(t *testing.T) {
 	s := &session{t: t, target: "none", dir: "none"}
-	for _, cmd := range documented(newRoot(new(app), Environment{})) {
+	for _, cmd := range documented(newRoot(new(cli.App), Environment{})) {
 		text := s.granary(strings.TrimPrefix(cmd.CommandPath(), "granary")+" --help", "")
 		if !strings.Contains(text, "\nEXAMPLES\n  ") || !strings.HasSuffix(text, "\nexit 0\n") {
 			t.Errorf("%s --help failed or has no example:\n%s", cmd.CommandPath(), text)
@@ -47,7 +49,7 @@ func TestFlagPlaceholders(t *testing.T) {
 		CEL I/N policy prefix column=type
 		node number position rate seed size source time type action column delay field=column field=factor field=value
 		key kind table mark names order rating separator set sign unit words zone URL audience claim fraction role condition`)
-	for _, cmd := range documented(newRoot(new(app), Environment{})) {
+	for _, cmd := range documented(newRoot(new(cli.App), Environment{})) {
 		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
 			name, _ := pflag.UnquoteUsage(f)
 			ok := slices.Contains(known, name)
@@ -63,13 +65,13 @@ func TestFlagPlaceholders(t *testing.T) {
 
 func TestExamplesParse(t *testing.T) {
 	invocation := regexp.MustCompile(`(?m)(?:^ +|\| |\()granary ((?:'[^']*'|[^'|<>)&#\n])+)`)
-	for _, cmd := range documented(newRoot(new(app), Environment{})) {
+	for _, cmd := range documented(newRoot(new(cli.App), Environment{})) {
 		examples := invocation.FindAllStringSubmatch(cmd.Example, -1)
 		if len(examples) == 0 {
 			t.Errorf("%s: no example runs granary", cmd.CommandPath())
 		}
 		for _, example := range examples {
-			found, args, err := newRoot(new(app), Environment{}).Find(fields(t, example[1]))
+			found, args, err := newRoot(new(cli.App), Environment{}).Find(fields(t, example[1]))
 			if err == nil {
 				err = found.ParseFlags(args)
 			}

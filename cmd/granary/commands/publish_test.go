@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/granary-dev/granary/internal/cli"
 	"github.com/granary-dev/granary/internal/testkit"
 )
 
@@ -285,7 +286,7 @@ func TestOnATerminal(t *testing.T) {
 	fake := startFake(t)
 	run := func(no string, args ...string) (string, string) {
 		var out, errs bytes.Buffer
-		runOn(t.Context(), screen{errTerminal: true, out: no == "", err: no == ""}, Environment{
+		runOn(t.Context(), cli.Screen{ErrTerminal: true, Out: no == "", Err: no == ""}, Environment{
 			Args: append(args, "--target", fake.address), In: strings.NewReader(eventLines(20, 0) + "bad\n"), Out: &out, Err: &errs,
 			Getenv: func(string) string { return no },
 		})
@@ -306,10 +307,10 @@ func TestOnATerminal(t *testing.T) {
 
 func TestScreenRespectsTheEnvironment(t *testing.T) {
 	a := newApp(Environment{In: strings.NewReader(""), Out: io.Discard, Err: os.Stderr, Getenv: func(string) string { return "" }})
-	if s := a.screen; s.inTerminal || bool(s.out) {
+	if s := a.Screen; s.InTerminal || bool(s.Out) {
 		t.Errorf("a buffer was taken for a terminal: %+v", s)
 	}
-	if paint(false).red("x") != "x" || paint(true).red("x") == "x" {
+	if cli.Paint(false).Red("x") != "x" || cli.Paint(true).Red("x") == "x" {
 		t.Error("paint")
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/granary-dev/granary/cmd/granary/config"
+	"github.com/granary-dev/granary/internal/cli"
 )
 
 const regenerate = "go test ./cmd/granary/commands -run Reference -rewrite"
@@ -20,7 +21,7 @@ const regenerate = "go test ./cmd/granary/commands -run Reference -rewrite"
 // TestReference checks that docs/cli.md matches the command tree.
 func TestReference(t *testing.T) {
 	const path = "../../../docs/cli.md"
-	want := reference(newRoot(new(app), Environment{}))
+	want := reference(newRoot(new(cli.App), Environment{}))
 	if flag.Lookup("rewrite").Value.String() == "true" { // defined by datadriven
 		if err := os.WriteFile(path, []byte(want), 0o600); err != nil {
 			t.Fatal(err)
@@ -46,7 +47,7 @@ func reference(root *cobra.Command) string {
 		}
 	}
 	client := &cobra.Command{}
-	new(target).addTo(client)
+	new(cli.Target).AddTo(client)
 	common := client.PersistentFlags()
 	common.AddFlagSet(root.PersistentFlags())
 	b.WriteString("\n## Common flags\n\nAll commands take `-o`. Those that call a node also take the others.\n")
@@ -74,7 +75,7 @@ func commandReference(b *strings.Builder, c *cobra.Command, common *pflag.FlagSe
 		}
 	})
 	if len(keys) > 0 {
-		b.WriteString("\n" + reflow("[Configuration flags](configuration.md#keys): "+strings.Join(keys, ", ")+"."))
+		b.WriteString("\n" + cli.Reflow("[Configuration flags](configuration.md#keys): "+strings.Join(keys, ", ")+"."))
 	}
 	fmt.Fprintf(b, "\n```text\n%s\n%s\nExamples:\n%s\n```\n", usageLine(c), own.FlagUsagesWrapped(110), c.Example)
 }

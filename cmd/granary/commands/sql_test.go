@@ -8,6 +8,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/granary-dev/granary/internal/cli"
 )
 
 func (s *session) expect(line, stdin, want string) {
@@ -66,7 +68,7 @@ func TestSQLPrompt(t *testing.T) {
 			Args: []string{"sql", "--target", address}, In: in, Out: &out, Err: &errs, Signals: signals,
 			Getenv: func(name string) string { return map[string]string{"HOME": home}[name] },
 		}
-		go func() { code <- runOn(t.Context(), screen{inTerminal: true}, env) }()
+		go func() { code <- runOn(t.Context(), cli.Screen{InTerminal: true}, env) }()
 	}
 	const up, ctrlC, ctrlD = "\x1b[A", "\x03", "\x04"
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/granary-dev/granary/cmd/granary/nearest"
 	"github.com/granary-dev/granary/internal/base/excerpt"
+	"github.com/granary-dev/granary/internal/cli"
 )
 
 // unknownCommand reports a mistyped command. Cobra parses flags first, and would blame one of them or show the help.
@@ -28,7 +29,7 @@ func unknownCommand(root *cobra.Command, line []string) error {
 		return nil
 	}
 	// Cobra adds its own commands later, and Find can take a valid command for the value of a misplaced flag.
-	valid := commandNames(cmd.Commands())
+	valid := cli.CommandNames(cmd.Commands())
 	if cmd == root {
 		valid = append(valid, "help", cobra.ShellCompRequestCmd, cobra.ShellCompNoDescRequestCmd)
 	}
@@ -37,24 +38,24 @@ func unknownCommand(root *cobra.Command, line []string) error {
 			return nil
 		}
 	}
-	return noSubcommand(cmd, args)
+	return cli.NoSubcommand(cmd, args)
 }
 
 // flagFailure is what is said about a flag that is unknown or has a wrong value.
 func flagFailure(cmd *cobra.Command, err error) error {
-	f := usageFailure(cmd, "%s: %w", cmd.CommandPath(), err)
+	f := cli.Usage(cmd, "%s: %w", cmd.CommandPath(), err)
 	var unknown *pflag.NotExistError
 	if errors.As(err, &unknown) {
 		var names []string
 		cmd.Flags().VisitAll(func(flag *pflag.Flag) { names = append(names, flag.Name) })
 		if name := nearest.Name(unknown.GetSpecifiedName(), names); name != "" {
-			f.next = "did you mean --" + name + "? See " + f.next
+			f.Next = "did you mean --" + name + "? See " + f.Next
 		}
 	}
 	var wrong *pflag.InvalidValueError
 	if errors.As(err, &wrong) {
 		value := strconv.Quote(excerpt.RedactValue(wrong.GetValue()))
-		f.problem = cmd.CommandPath() + ": --" + wrong.GetFlag().Name + " " + value + ": " + wanted(wrong)
+		f.Problem = cmd.CommandPath() + ": --" + wrong.GetFlag().Name + " " + value + ": " + wanted(wrong)
 	}
 	return f
 }

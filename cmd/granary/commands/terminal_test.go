@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/granary-dev/granary/grains/catalog"
+	"github.com/granary-dev/granary/internal/cli"
 )
 
 func TestCommandsDoNotWriteEscapesToTerminals(t *testing.T) {
@@ -15,7 +16,8 @@ func TestCommandsDoNotWriteEscapesToTerminals(t *testing.T) {
 		var out bytes.Buffer
 		env := Environment{Out: &out, Err: &out, Catalog: catalog.Builtin(),
 			Args: []string{"proto", "export", filepath.Join(t.TempDir(), "\x1b[2J")}}
-		if code := runOn(t.Context(), screen{outTerminal: terminal}, env); code != ExitDone || strings.Contains(out.String(), "\x1b") == terminal {
+		if code := runOn(t.Context(), cli.Screen{OutTerminal: terminal}, env); code != ExitDone ||
+			strings.Contains(out.String(), "\x1b") == terminal {
 			t.Errorf("terminal %v: exit %d, %q", terminal, code, &out)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/mod/module"
 
 	"github.com/granary-dev/granary/internal/base/clusterversion"
+	"github.com/granary-dev/granary/internal/cli"
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
@@ -33,7 +34,7 @@ type formatsJSON struct {
 	ClusterVersion uint32 `json:"clusterVersion"`
 }
 
-func (a *app) versionCommand() *cobra.Command {
+func versionCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "version",
 		Short: "Show the version, commit and storage formats of this binary",
@@ -43,16 +44,16 @@ supports. It also reads all earlier formats.
 JSON output: version, commit, commitTime, modified, go, platform, formats (api, frame, entry, featureLevel,
 clusterVersion).`,
 		Example: "  granary version",
-		Args:    noArguments,
+		Args:    cli.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
-			return a.showVersion(readBuild())
+			return showVersion(a, readBuild())
 		},
 	}
 }
 
-func (a *app) showVersion(b buildJSON) error {
-	if a.json() {
-		return a.printJSON(b)
+func showVersion(a *cli.App, b buildJSON) error {
+	if a.JSON() {
+		return a.PrintJSON(b)
 	}
 	commit := b.Commit
 	if commit == "" {
@@ -75,7 +76,8 @@ func (a *app) showVersion(b buildJSON) error {
 func readBuild() buildJSON {
 	b := buildJSON{
 		Version: "(devel)", Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH,
-		Formats: formatsJSON{API: "granary.v1", Frame: entry.FrameFormat, Entry: entry.Format, FeatureLevel: entry.MaxFeatureLevel,
+		Formats: formatsJSON{API: "granary.v1", Frame: entry.FrameFormat, Entry: entry.Format,
+			FeatureLevel:   entry.MaxFeatureLevel,
 			ClusterVersion: clusterversion.Latest},
 	}
 	if info, ok := debug.ReadBuildInfo(); ok {

@@ -1,0 +1,204 @@
+package grain
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/granary-dev/granary/internal/cli"
+	"github.com/granary-dev/granary/internal/cli/datafile"
+	"github.com/granary-dev/granary/internal/dataset"
+	"github.com/granary-dev/granary/internal/dataset/importer"
+	"github.com/granary-dev/granary/internal/kinds/importlog"
+	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+)
+
+const importHelp = `
+
+FILE is CSV, TSV, JSON, JSON Lines, xlsx or Parquet, plain, gzip or ZIP; - is standard input. The whole file is
+checked before anything is sent, in time order. Rows that the cluster has already imported are skipped, so it is safe
+to run the command again.
+
+JSON output: file, part, otherParts, dryRun, columns, ignoredColumns, first, last, firstRows, totals; in rows: rows,
+duplicates, invalid, skipped, filtered, unpaid, unpaidBy; in events: published, alreadyImported, refused.`
+
+func importCommand(a *cli.App) *cobra.Command {
+	return cli.Group(&cobra.Command{
+		Use:     "import",
+		Short:   "Import a CSV, JSON, Excel or Parquet file",
+		Example: "  granary import transactions payments.csv --dry-run",
+	}, importTransactionsCommand(a), importRatingsCommand(a), importEventsCommand(a))
+}
+
+func importTransactionsCommand(a *cli.App) *cobra.Command {
+	r := &importRun{app: a, options: importer.Options{Kind: "account"}}
+	delay := dataset.DefaultLabelDelay
+	cmd := r.command(&cobra.Command{
+		Use:   "transactions FILE",
+		Short: "Import card transactions and fraud labels",
+		Long: `Imports transactions into accounts. The fields are id, time, account, merchant, amount, and optionally
+currency, fraud, amountRefunded and refundTime. Negative amounts, credits and rows of a type such as "refund" are
+refunds. Failed and pending payments are left out.`,
+		Example: `  granary import transactions payments.csv --map account=card`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return runImport(cmd.Context(), r, args[0], dataset.ReadTransactions,
+				func(s *dataset.Set[dataset.Transaction]) importer.Input { return importer.Transactions(s, delay) })
+		},
+	})
+	r.input.AddTransactionFlags(cmd)
+	r.input.Totals = true
+	cmd.Flags().Var((*dayDuration)(&delay), "label-delay", "time from a charge to its fraud label")
+	return cmd
+}
+
+func importRatingsCommand(a *cli.App) *cobra.Command {
+	r := &importRun{app: a, options: importer.Options{Kind: "user"}}
+	cmd := r.command(&cobra.Command{
+		Use:     "ratings FILE",
+		Short:   "Import product ratings",
+		Long:    "Imports ratings into users. The fields are user, product, rating and time.",
+		Example: `  granary import ratings ratings.csv`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return runImport(cmd.Context(), r, args[0], dataset.ReadRatings, importer.Ratings)
+		},
+	})
+	r.input.AddRatingFlags(cmd)
+	return cmd
+}
+
+// dayDuration is a flag for a non-negative duration that may be given in days.
+type dayDuration time.Duration
+
+func (d *dayDuration) Type() string { return "delay" }
+
+func (d *dayDuration) String() string {
+	return strconv.FormatFloat(time.Duration(*d).Hours()/24, 'f', -1, 64) + "d"
+}
+
+func (d *dayDuration) Set(text string) error {
+	if days, err := strconv.ParseFloat(strings.TrimSuffix(text, "d"), 64); err == nil && strings.HasSuffix(text, "d") {
+		text = strconv.FormatFloat(24*days, 'f', -1, 64) + "h"
+	}
+	parsed, err := time.ParseDuration(text)
+	if err != nil || parsed < 0 {
+		return errors.New("want a duration such as 7d, 36h or 0")
+	}
+	*d = dayDuration(parsed)
+	return nil
+}
+
+// importRun is what the import commands share.
+type importRun struct {
+	app     *cli.App
+	target  cli.Target
+	input   datafile.Flags
+	options importer.Options
+	// useSchema is set if reading the file needs the kind's schema.
+	useSchema func(*granaryv1.DescribeResponse) error
+}
+
+func (r *importRun) command(cmd *cobra.Command) *cobra.Command {
+	cmd.Long += importHelp
+	cmd.Args = func(cmd *cobra.Command, args []string) error {
+		if len(args) != 1 {
+			return cli.Usage(cmd, "%s requires one file, or - for standard input", cmd.CommandPath())
+		}
+		if len(r.options.Source) > 200 || !utf8.ValidString(r.options.Source) {
+			return cli.Usage(cmd, "--source must be at most 200 bytes of UTF-8")
+		}
+		return nil
+	}
+	r.target.AddTo(cmd)
+	f := cmd.Flags()
+	f.BoolVar(&r.options.DryRun, "dry-run", false, "check the file and send nothing")
+	f.BoolVar(&r.options.Force, "force", false, "send what is refused because it may count twice")
+	f.StringVar(&r.options.Source, "source", "", "`name` that separates this data from other imports with the same ids")
+	r.options.RetryFor = time.Minute
+	f.Var((*cli.PositiveDuration)(&r.options.RetryFor), "retry-for", "how long to retry while the cluster is unavailable")
+	return cmd
+}
+
+func runImport[T any](
+	ctx context.Context, r *importRun, path string, read dataset.Reader[T],
+	events func(*dataset.Set[T]) importer.Input,
+) error {
+	in, err := datafile.Open(r.app, path, &r.input)
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	err = r.describe(ctx)
+	f, _ := errors.AsType[*cli.Failure](err)
+	offline := f != nil && f.Exit == cli.ExitUnreachable && r.options.DryRun && r.useSchema == nil
+	if err != nil && !offline {
+		return err
+	}
+	set, err := datafile.ReadSet(ctx, in, read)
+	if err != nil {
+		return err
+	}
+	defer set.Close()
+	if offline {
+		return r.show(in, &set.Summary, nil)
+	}
+	return r.send(ctx, in, events(set))
+}
+
+// describe checks the cluster before a large file is read.
+func (r *importRun) describe(ctx context.Context) error {
+	kinds := granaryv1.NewKindServiceClient(r.target.Call("import"))
+	kind, err := kinds.Describe(ctx, &granaryv1.DescribeRequest{Kind: r.options.Kind})
+	if err != nil {
+		return err
+	}
+	_, err = kinds.Describe(ctx, &granaryv1.DescribeRequest{Kind: importlog.Kind.Name})
+	if code := status.Code(err); code == codes.NotFound || code == codes.InvalidArgument {
+		return cli.Fail("upgrade every node, then run the command again",
+			"import: the cluster lacks the kind %s, which records imported rows", importlog.Kind.Name)
+	}
+	if r.options.IDWindow = kind.GetKind().GetIdWindow().AsDuration(); r.useSchema != nil {
+		return r.useSchema(kind)
+	}
+	return nil
+}
+
+func (r *importRun) send(ctx context.Context, in *datafile.File, events importer.Input) error {
+	conn, err := r.target.DialCluster()
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	o := r.options
+	o.Timeout, conn.Timeout = conn.Timeout, o.RetryFor
+	o.Conn, o.File, o.Reject, o.Progress = conn, in.Name, in.Rejects.Add, in.ShowProgress
+	report, err := importer.Run(ctx, events, o)
+	in.Line.Clear()
+	if errors.Is(err, importer.ErrAlreadyImported) {
+		return cli.Fail("pass --force to send its rows again; they may then count twice", "%s: %w", in.Name, err)
+	}
+	outputErr := r.show(in, events.Summary, &report)
+	if report.Refused > 0 {
+		outputErr = cmp.Or(in.SaveRejects(events.Summary.Table), outputErr)
+	}
+	switch {
+	case err != nil:
+		f := conn.Failure("import", err)
+		if !cli.AccessDenied(err) {
+			f.Next = "run the command again; rows that were already imported are skipped"
+		}
+		return f
+	case report.Refused > 0 && r.input.Rejects == "":
+		return in.RowFailure("the other rows are not affected", "pass --rejects FILE for a complete list")
+	case report.Refused > 0 && report.Published+report.AlreadyImported == 0:
+		return in.RowFailure("every event was refused", "see "+cli.ShellQuote(r.input.Rejects))
+	}
+	return outputErr
+}

@@ -1,0 +1,177 @@
+package grain
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/granary-dev/granary/internal/cli"
+	"github.com/granary-dev/granary/internal/cli/datafile"
+	"github.com/granary-dev/granary/internal/dataset"
+	"github.com/granary-dev/granary/internal/dataset/importer"
+	"github.com/granary-dev/granary/internal/dataset/tabular"
+)
+
+type importJSON struct {
+	File           string            `json:"file"`
+	Part           string            `json:"part,omitempty"`
+	OtherParts     []string          `json:"otherParts,omitempty"`
+	DryRun         bool              `json:"dryRun"`
+	Columns        []*tabular.Column `json:"columns"`
+	IgnoredColumns []string          `json:"ignoredColumns"`
+	First          time.Time         `json:"first,omitzero"`
+	Last           time.Time         `json:"last,omitzero"`
+	Rows           int               `json:"rows"`
+	Duplicates     int               `json:"duplicates"`
+	Invalid        int               `json:"invalid"`
+	Skipped        int               `json:"skipped"`
+	Filtered       int               `json:"filtered"`
+	Unpaid         int               `json:"unpaid"`
+	UnpaidBy       map[string]int    `json:"unpaidBy,omitempty"`
+	Totals         []dataset.Total   `json:"totals,omitempty"`
+	FirstRows      []map[string]any  `json:"firstRows"`
+	// Report is nil after a dry run without a node.
+	*importer.Report
+}
+
+func (r *importRun) show(in *datafile.File, s *dataset.Summary, events *importer.Report) error {
+	report := importJSON{
+		File: in.Name, DryRun: r.options.DryRun, Columns: s.Table.Columns, IgnoredColumns: s.Table.Ignored(),
+		First: s.First, Last: s.Last, Rows: s.Rows, Duplicates: s.Duplicates, Invalid: s.Bad, Skipped: s.Skipped,
+		Part: s.Table.Part, OtherParts: s.Table.OtherParts, Filtered: s.Filtered, UnpaidBy: s.Unpaid, Totals: s.Totals,
+		FirstRows: []map[string]any{}, Report: events,
+	}
+	for _, n := range s.Unpaid {
+		report.Unpaid += n
+	}
+	for _, row := range s.Preview {
+		values := map[string]any{"line": row.Line}
+		for _, v := range row.Values {
+			values[v.Name] = v.Value
+		}
+		report.FirstRows = append(report.FirstRows, values)
+	}
+	if r.app.JSON() {
+		return r.app.PrintJSON(report)
+	}
+	figures := append(report.fileFigures(), report.eventFigures()...)
+	if s.Bad > 0 || events != nil && events.Refused > 0 {
+		figures = append(figures, cli.Figure{"rejects", cli.Plain(r.input.Rejects)})
+	}
+	if err := r.app.PrintFigures(slices.DeleteFunc(figures,
+		func(f cli.Figure) bool { return f[1] == "" })...); err != nil {
+		return err
+	}
+	return showPreview(r.app, s.Preview)
+}
+
+// showPreview prints the first rows, without the columns that are empty in all of them.
+func showPreview(a *cli.App, rows []dataset.Preview) error {
+	if len(rows) == 0 {
+		return nil
+	}
+	titles, cells := []string{">LINE"}, make([][]string, len(rows))
+	for i, row := range rows {
+		cells[i] = []string{strconv.Itoa(row.Line)}
+	}
+	for column, v := range rows[0].Values {
+		if !slices.ContainsFunc(rows, func(row dataset.Preview) bool { return previewText(row.Values[column]) != "" }) {
+			continue
+		}
+		title := strings.ToUpper(v.Name)
+		if v.Name == "amount" || v.Name == "cents" {
+			title = ">" + title
+		}
+		titles = append(titles, title)
+		for i, row := range rows {
+			cells[i] = append(cells[i], previewText(row.Values[column]))
+		}
+	}
+	fmt.Fprintln(a.Out)
+	t := a.NewTable(titles...)
+	for _, row := range cells {
+		if err := t.Row(row...); err != nil {
+			return err
+		}
+	}
+	return t.Flush()
+}
+
+func previewText(v dataset.Value) string {
+	switch value := v.Value.(type) {
+	case time.Time:
+		return value.Format(time.RFC3339Nano)
+	case json.RawMessage:
+		var compact bytes.Buffer
+		_ = json.Compact(&compact, value) // leaves it empty if there is no payload
+		return cli.Clip(compact.String(), 100)
+	}
+	return cli.Clip(fmt.Sprint(v.Value), 32)
+}
+
+func (r importJSON) fileFigures() []cli.Figure {
+	var matched, unset []string
+	for _, c := range r.Columns {
+		switch {
+		case c.Constant != "":
+			matched = append(matched, fmt.Sprintf("%s=%q", c.Field, c.Constant))
+		case c.Present():
+			matched = append(matched, c.Field+"="+c.Name)
+		default:
+			unset = append(unset, c.Field)
+		}
+	}
+	rows := cli.Count(r.Rows)
+	if !r.First.IsZero() {
+		rows += fmt.Sprintf(", from %s to %s", r.First.Format(time.RFC3339), r.Last.Format(time.RFC3339))
+	}
+	part := r.Part
+	if len(r.OtherParts) > 0 {
+		part += " (not " + tabular.List(r.OtherParts) + ")"
+	}
+	figures := []cli.Figure{
+		{"read", cli.Plain(part)},
+		{"columns", cli.Plain(tabular.List(matched))},
+		{"ignored columns", cli.Plain(tabular.List(r.IgnoredColumns))},
+		{"unset fields", cli.Plain(tabular.List(unset))},
+		{"rows", rows},
+		{"duplicates", unlessZero(r.Duplicates, "repeated row")},
+		{"invalid", unlessZero(r.Invalid, "row")},
+		{"skipped", unlessZero(r.Skipped, "row")},
+		{"filtered", unlessZero(r.Filtered, "row")},
+		{"unpaid, left out", datafile.UnpaidText(r.UnpaidBy)},
+	}
+	for _, t := range r.Totals {
+		figures = append(figures, cli.Figure{
+			strings.TrimSpace(t.Currency + " " + t.Type + "s"),
+			fmt.Sprintf("%s, total %s, median %s", cli.Count(t.Count), t.Total, t.Median),
+		})
+	}
+	return figures
+}
+
+func (r importJSON) eventFigures() []cli.Figure {
+	if r.Report == nil {
+		return []cli.Figure{{"dry run", "no node answered, so the rows were not compared with earlier imports"}}
+	}
+	published := "published"
+	if r.DryRun {
+		published = "would publish"
+	}
+	return []cli.Figure{
+		{published, cli.Plural(r.Published, "event")},
+		{"already imported", unlessZero(r.AlreadyImported, "event")},
+		{"refused", unlessZero(r.Refused, "event")},
+	}
+}
+
+func unlessZero(n int, noun string) string {
+	if n == 0 {
+		return ""
+	}
+	return cli.Plural(n, noun)
+}

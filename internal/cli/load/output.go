@@ -1,0 +1,213 @@
+package load
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/granary-dev/granary/internal/cli"
+	"github.com/granary-dev/granary/internal/cli/loadreport"
+	"github.com/granary-dev/granary/loadtest/driver"
+	"github.com/granary-dev/granary/loadtest/ledger"
+)
+
+// PrintResult prints the result of a load test.
+func PrintResult(a *cli.App, report *loadreport.Result) error {
+	if a.JSON() {
+		return a.PrintJSON(report)
+	}
+	r, figures := report.Load, loadFigures(report)
+	for i, p := range r.Phases {
+		figures = append(figures, cli.Figure{fmt.Sprintf("phase %d", i+1), fmt.Sprintf(
+			"%s events/s (target %s); %s p50, %s p99", cli.Count(uint64(p.Rate)), p.Target,
+			cli.Millis(p.Latency.P50), cli.Millis(p.Latency.P99))})
+	}
+	if report.Cluster != nil {
+		for _, c := range report.Cluster.Changes {
+			if !c.Leadership {
+				figures = append(figures, cli.Figure{"node change",
+					cli.Plain(fmt.Sprintf("%s %s at %.1f s", c.Node, c.Change, c.Time.Sub(r.Started).Seconds()))})
+			}
+		}
+	}
+	for _, c := range report.Checks {
+		outcome := a.Screen.Out.Green("passed")
+		if c.Failed {
+			outcome = a.Screen.Out.Red("failed")
+		}
+		figures = append(figures, cli.Figure{"fail if",
+			fmt.Sprintf("%s: %s, %s", cli.Plain(c.Condition), outcome, c.Measured())})
+	}
+	if err := a.PrintFigures(slices.Concat(figures, verificationFigures(report))...); err != nil {
+		return err
+	}
+	return showFindings(a, report.Ledger)
+}
+
+// loadFigures are the totals of a run.
+func loadFigures(report *loadreport.Result) []cli.Figure {
+	r := report.Load
+	figures := []cli.Figure{
+		{"sent", cli.Count(r.Sent)},
+		{"acknowledged", cli.Count(r.Acknowledged)},
+		{"refused", cli.Count(r.Refused) + cli.Listed(r.Refusals)},
+		{"unknown", cli.Count(r.Unknown)},
+		{"rate", fmt.Sprintf("%s events/s over %.1f s", cli.Count(uint64(r.Rate)), r.Seconds)},
+		{"latency", latencyText(r.Latency)},
+	}
+	if r.FirstRefusal != "" {
+		figures = append(figures, cli.Figure{"first refusal", cli.Plain(r.FirstRefusal)})
+	}
+	if r.Late > 0 {
+		figures = append(figures, cli.Figure{"late", cli.Millis(r.Late) + " max behind schedule"})
+	}
+	if r.Reconnects > 0 {
+		figures = append(figures, cli.Figure{"reconnects",
+			fmt.Sprintf("%s, with %s", cli.Count(r.Reconnects), cli.Plural(r.Duplicates, "event")+" deduplicated")})
+	}
+	if x := r.Reads; x != nil {
+		figures = append(figures,
+			cli.Figure{"reads", fmt.Sprintf("%s answered, %s/s%s", cli.Count(x.Answered), cli.Count(uint64(x.Rate)),
+				cli.Listed(x.Failed))},
+			cli.Figure{"read latency", latencyText(x.Latency)})
+	}
+	if x := report.Asks; x != nil {
+		figures = append(figures, cli.Figure{"asks",
+			fmt.Sprintf("%s, %s answered%s; %s p50, %s p90, %s p99, %s max", cli.Count(x.Asked), cli.Count(x.Answered),
+				cli.Listed(x.Failed), cli.Millis(x.Latency.P50), cli.Millis(x.Latency.P90), cli.Millis(x.Latency.P99),
+				cli.Millis(x.Latency.Max))})
+	}
+	return figures
+}
+
+// verificationFigures describe what was read back after a run.
+func verificationFigures(report *loadreport.Result) (figures []cli.Figure) {
+	if l := report.Ledger; l != nil {
+		figures = append(figures, ledgerFigures(l)...)
+	}
+	if x := report.Recount; x != nil {
+		figures = append(figures, cli.Figure{"recount",
+			fmt.Sprintf("%s in %s", cli.Count(x.Measured), cli.Plural(x.Probes, "probe"))})
+	}
+	if q := report.Quality; q != nil {
+		figures = append(figures, qualityFigures(q)...)
+	}
+	return figures
+}
+
+func latencyText(l driver.Latency) string {
+	return fmt.Sprintf("%s p50, %s p90, %s p99, %s p99.9, %s max",
+		cli.Millis(l.P50), cli.Millis(l.P90), cli.Millis(l.P99), cli.Millis(l.P999), cli.Millis(l.Max))
+}
+
+// ledgerFigures are the ledger's lines. Those that should be zero and are not very likely otherwise show only then.
+func ledgerFigures(l *ledger.Report) []cli.Figure {
+	grains := cli.Plural(l.Accounts, "account") + " and " + cli.Plural(l.Merchants, "merchant")
+	if l.Users > 0 {
+		grains = cli.Plural(l.Users, "user") + " and " + cli.Plural(l.Products, "product")
+	}
+	if l.Grains > 0 {
+		grains = cli.Plural(l.Grains, "grain")
+	}
+	figures := []cli.Figure{
+		{"", ""},
+		{"ledger", fmt.Sprintf("%s of %s, read back in %.1f s", cli.Plural(l.Checked, "event"), grains, l.Seconds)},
+		{"applied", cli.Count(l.Folded)},
+		{"missing", cli.Count(l.Missing)},
+		{"duplicated", cli.Count(l.Twice)},
+	}
+	if l.Grains == 0 {
+		figures = append(figures, cli.Figure{"forwarded", fmt.Sprintf("%s, missing %s, duplicated %s", cli.Count(l.Passed),
+			cli.Count(l.PassedMissing), cli.Count(l.PassedTwice))})
+	}
+	for _, f := range []struct {
+		name string
+		n    uint64
+	}{
+		{"out of order", l.OutOfOrder}, {"altered", l.Altered}, {"unexpected", l.Uninvited},
+		{"wrong states", l.WrongStates}, {"bad histories", l.BrokenHistories}, {"other sources", l.Foreign},
+	} {
+		if f.n > 0 {
+			figures = append(figures, cli.Figure{f.name, cli.Count(f.n)})
+		}
+	}
+	return figures
+}
+
+func showFindings(a *cli.App, l *ledger.Report) error {
+	if l == nil {
+		return nil
+	}
+	for _, finding := range l.Findings {
+		fmt.Fprintf(a.Out, "  %s\n", cli.Plain(finding))
+	}
+	if l.OK() {
+		verdict := "verified: no events lost or duplicated"
+		if l.Grains == 0 {
+			verdict += "; counts and sums match"
+		}
+		_, err := fmt.Fprintln(a.Out, a.Screen.Out.Green(verdict))
+		return err
+	}
+	return nil
+}
+
+// checkReportFile finds out before a run whether its report can be written. It leaves an earlier report intact.
+func checkReportFile(file string) error {
+	if extension := strings.ToLower(filepath.Ext(file)); extension != ".html" && extension != ".htm" {
+		return errors.New("want a file name that ends in .html")
+	}
+	_, missing := os.Lstat(file)
+	f, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE, 0o666)
+	if err != nil {
+		return err
+	}
+	if err := f.Close(); err != nil || missing == nil {
+		return err
+	}
+	return os.Remove(file)
+}
+
+func writeReport(file string, r *loadreport.Result) error {
+	rows := func(figures []cli.Figure) (rows []loadreport.Row) {
+		for _, f := range figures {
+			if f[0] == "ledger" { // the section has this title
+				f[0] = "checked"
+			}
+			if f[0] != "" {
+				rows = append(rows, loadreport.Row{Name: f[0], Value: f[1]})
+			}
+		}
+		return rows
+	}
+	page := loadreport.Page{Result: r, Summary: rows(loadFigures(r)), Verification: rows(verificationFigures(r))}
+	var html bytes.Buffer
+	if err := page.Write(&html); err != nil {
+		return err
+	}
+	return os.WriteFile(file, html.Bytes(), 0o666)
+}
+
+// checkThresholds records the outcome of each threshold in the result, and returns a failure if any was crossed.
+func checkThresholds(what string, thresholds []loadreport.Threshold, r *loadreport.Result) error {
+	var crossed []string
+	for _, t := range thresholds {
+		c := t.Check(r)
+		if r.Checks = append(r.Checks, c); c.Failed {
+			crossed = append(crossed, c.Condition+" ("+c.Measured()+")")
+		}
+	}
+	if len(crossed) == 0 && len(thresholds) > 0 && r.Interrupted {
+		return cli.Fail("repeat the run", "%s: interrupted, so the thresholds cover only part of the run", what)
+	}
+	if len(crossed) == 0 {
+		return nil
+	}
+	f := cli.Fail("", "%s: %s crossed: %s", what, cli.Plural(len(crossed), "threshold"), strings.Join(crossed, ", "))
+	f.Exit = cli.ExitThreshold
+	return f
+}

@@ -1,0 +1,108 @@
+package scoring
+
+import (
+	"cmp"
+	"context"
+	"path/filepath"
+
+	"github.com/spf13/cobra"
+
+	"github.com/granary-dev/granary/internal/cli"
+	"github.com/granary-dev/granary/internal/cli/datafile"
+	"github.com/granary-dev/granary/internal/cli/eval"
+	"github.com/granary-dev/granary/internal/cli/fraudclient"
+	"github.com/granary-dev/granary/internal/cli/run"
+	"github.com/granary-dev/granary/internal/dataset"
+	"github.com/granary-dev/granary/loadtest/transactions"
+	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
+)
+
+type fraudEvaluation struct {
+	evalFlags
+	protocol              eval.FraudProtocol
+	delay, labels, policy string
+	days                  int
+}
+
+func evalFraudCommand(a *cli.App, h *run.Host) *cobra.Command {
+	e := &fraudEvaluation{}
+	cmd := &cobra.Command{
+		Use:   "fraud [FILE|-]",
+		Short: "Measure fraud decisions on labelled transactions",
+		Long: `Replays transactions in time order through a temporary node, and their fraud labels after a delay. Each
+tested charge is first sent as Authorize and ranked by the probability in the reply. No label reaches the node before
+a decision that precedes it. The file is read as by "granary import transactions" and needs the field fraud.
+
+JSON output: the protocol and counts (tested, frauds, ...), rankings (method, averagePrecision, auc,
+cardPrecisionAt100) and detections (method, flagged, caught, precision, recall).`,
+		Example: `  granary eval fraud transactions.csv --report fraud.html
+  granary eval fraud transactions.csv --labels frauds --policy policy.yaml
+  granary eval fraud --seed 1`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			err := cmp.Or(e.parse(cmd), a.RequireKinds(cmd, "account", "merchant"), e.checkReport(append(args, e.policy)...))
+			if err != nil {
+				return err
+			}
+			return evalFraud(cmd.Context(), a, h, e, args)
+		},
+	}
+	e.addTo(cmd, "the last 20%")
+	e.input.AddTransactionFlags(cmd)
+	f := cmd.Flags()
+	f.StringVar(&e.delay, "label-delay", "7d", "`duration` from a charge to its label")
+	f.StringVar(&e.labels, "labels", "all", "which labels the node gets; `mode` is all or frauds")
+	f.Func("exclude-known-from", "do not test accounts already known to have had a fraud since this `time`",
+		setMoment(&e.protocol.ExcludeKnownFrom))
+	f.StringVar(&e.policy, "policy", "", "apply this fraud policy `file` first")
+	f.IntVar(&e.days, "days", 40, "with --seed, the `number` of days to simulate from 2018-04-01")
+	return cmd
+}
+
+func (e *fraudEvaluation) parse(cmd *cobra.Command) error {
+	delay, err := cli.ParseAge(e.delay)
+	switch {
+	case err != nil || delay <= 0:
+		return cli.Usage(cmd, "%s: --label-delay must be a positive duration such as 7d or 12h", cmd.CommandPath())
+	case e.labels != "all" && e.labels != "frauds":
+		return cli.Usage(cmd, "%s: --labels must be all or frauds", cmd.CommandPath())
+	case e.days < 1 || e.days > 1000 || cmd.Flags().Changed("days") && !cmd.Flags().Changed("seed"):
+		return cli.Usage(cmd, "%s: --days must be from 1 to 1000, and needs --seed", cmd.CommandPath())
+	}
+	e.protocol.Period, e.protocol.LabelDelay, e.protocol.FraudsOnly = e.period, delay, e.labels == "frauds"
+	return nil
+}
+
+func evalFraud(ctx context.Context, a *cli.App, h *run.Host, e *fraudEvaluation, args []string) (err error) {
+	var policy *fraudv1.Policy
+	if e.policy != "" {
+		if policy, err = fraudclient.LoadPolicy(a, e.policy); err != nil {
+			return err
+		}
+	}
+	data := eval.GenerateTransactions(transactions.Parameters{Seed: e.seed, Days: e.days})
+	if len(args) == 1 {
+		set, err := datafile.ReadTransactions(ctx, a, args[0], &e.input)
+		if err != nil {
+			return err
+		}
+		defer set.Close()
+		if !set.Has("fraud") {
+			return cli.Fail("name their column with --map fraud=COLUMN", "%s has no fraud labels to measure against", args[0])
+		}
+		data = eval.Data[dataset.Transaction]{Name: filepath.Base(args[0]), Rows: set.All()}
+	}
+	plan, err := eval.PlanFraud(ctx, data, e.protocol)
+	if err != nil {
+		return cmp.Or[error](ctx.Err(), cli.Fail("use more data, or change --test-from or --test-until", "eval fraud: %w",
+			err))
+	}
+	return evaluate(ctx, a, h, fraudShards, e.report, func(ctx context.Context, t *cli.Target, conn *cli.Conn,
+		progress eval.Progress) (evalResult, error) {
+		if policy != nil {
+			if _, err := applyPolicy(ctx, t, policy); err != nil {
+				return nil, err
+			}
+		}
+		return plan.Run(ctx, conn, progress)
+	})
+}

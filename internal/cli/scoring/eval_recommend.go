@@ -1,0 +1,76 @@
+package scoring
+
+import (
+	"cmp"
+	"context"
+	"path/filepath"
+
+	"github.com/spf13/cobra"
+
+	"github.com/granary-dev/granary/internal/cli"
+	"github.com/granary-dev/granary/internal/cli/datafile"
+	"github.com/granary-dev/granary/internal/cli/eval"
+	"github.com/granary-dev/granary/internal/cli/run"
+	"github.com/granary-dev/granary/internal/dataset"
+	"github.com/granary-dev/granary/loadtest/ratings"
+)
+
+func evalRecommendCommand(a *cli.App, h *run.Host) *cobra.Command {
+	var e evalFlags
+	var protocol eval.RecommendProtocol
+	cmd := &cobra.Command{
+		Use:   "recommend [FILE|-]",
+		Short: "Measure recommendations on ratings",
+		Long: `Replays high ratings in time order through a temporary node. Before a rating is sent, the user's ten
+recommendations are checked for the rated product. A rating is tested if its user and product have both appeared
+before, but not together. The file is read as by "granary import ratings".
+
+JSON output: the protocol and counts (replayed, eligible, tested, ...) and rankings (method, recallAt1, recallAt5,
+recallAt10, mrrAt10).`,
+		Example: `  granary eval recommend ratings.csv --min-rating 5 --report recommend.html
+  granary eval recommend --seed 1`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			switch {
+			case !(protocol.MinRating >= 0 && protocol.MinRating <= 5):
+				return cli.Usage(cmd, "%s: --min-rating must be from 0 to 5 stars", cmd.CommandPath())
+			case protocol.Sample < 0:
+				return cli.Usage(cmd, "%s: --sample must not be negative", cmd.CommandPath())
+			}
+			if err := cmp.Or(a.RequireKinds(cmd, "user", "product"), e.checkReport(args...)); err != nil {
+				return err
+			}
+			protocol.Period = e.period
+			return evalRecommend(cmd.Context(), a, h, &e, protocol, args)
+		},
+	}
+	e.addTo(cmd, "the start")
+	e.input.AddRatingFlags(cmd)
+	f := cmd.Flags()
+	f.Float64Var(&protocol.MinRating, "min-rating", 4, "replay only ratings with at least this `number` of stars out of 5")
+	f.IntVar(&protocol.Sample, "sample", 10_000, "test at most this `number` of ratings, evenly spaced; 0 for all")
+	return cmd
+}
+
+func evalRecommend(ctx context.Context, a *cli.App, h *run.Host, e *evalFlags, protocol eval.RecommendProtocol,
+	args []string) error {
+	var data eval.Data[dataset.Rating]
+	if len(args) == 0 {
+		data = eval.GenerateRatings(ratings.Parameters{Seed: e.seed})
+	} else {
+		set, err := datafile.ReadRatings(ctx, a, args[0], &e.input)
+		if err != nil {
+			return err
+		}
+		defer set.Close()
+		data.Name, data.Rows = filepath.Base(args[0]), set.All()
+	}
+	plan, err := eval.PlanRecommend(ctx, data, protocol)
+	if err != nil {
+		return cmp.Or[error](ctx.Err(),
+			cli.Fail("use more data, or change --min-rating, --test-from or --test-until", "eval recommend: %w", err))
+	}
+	return evaluate(ctx, a, h, recommendShards, e.report, func(ctx context.Context, _ *cli.Target, conn *cli.Conn,
+		progress eval.Progress) (evalResult, error) {
+		return plan.Run(ctx, conn, progress)
+	})
+}

@@ -1,0 +1,187 @@
+package topic
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/granary-dev/granary/internal/cli"
+	messagingv1 "github.com/granary-dev/granary/proto/granary/messaging/v1"
+)
+
+var oneSubscription = cli.ExactArgs(1, "one subscription name, for example billing")
+
+func subscriptionCommand(a *cli.App) *cobra.Command {
+	t := &cli.Target{}
+	return t.Group(&cobra.Command{
+		Use:   "subscription",
+		Short: "Manage durable subscriptions",
+		Example: `  granary subscription create billing --stream orders --from beginning
+  granary subscription ls`,
+	}, subscriptionCreateCommand(a, t), subscriptionListCommand(a, t), seekCommand(a, t), resumeSubscriptionCommand(a, t),
+		subscriptionRemoveCommand(a, t))
+}
+
+func seekCommand(a *cli.App, t *cli.Target) *cobra.Command {
+	var to string
+	cmd := &cobra.Command{
+		Use:   "seek NAME",
+		Short: "Replay or skip a subscription's messages",
+		Long: `Moves a subscription and ends its leases. Every retained message from the new position on is
+delivered, even if it was acknowledged.
+
+JSON output: name, to.`,
+		Example: `  granary subscription seek billing --to beginning
+  granary subscription seek billing --to 2h`,
+		Args: cli.ExactArgs(1, "one subscription name and --to beginning, now or a time"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if to == "" {
+				return cli.Usage(cmd, "--to is required: beginning, now or a time")
+			}
+			start, err := cli.ParseStart(cmd, to)
+			if err != nil {
+				return err
+			}
+			req := &messagingv1.SeekRequest{Subscription: args[0], Start: start}
+			r, err := messagingv1.NewSubscriptionServiceClient(t.For(cmd)).Seek(cmd.Context(), req)
+			if err != nil {
+				return err
+			} else if r.Incomplete {
+				fmt.Fprintln(a.Err, "warning: retention has removed messages after that position; they are not delivered")
+			}
+			to = cmp.Or(cli.JSONTime(start.GetTime()), to)
+			return a.Result(map[string]string{"name": args[0], "to": to}, "moved subscription "+args[0]+" to "+to)
+		},
+	}
+	cmd.Flags().StringVar(&to, "to", "", "beginning, now, a `time`, or an age such as 2h; required")
+	cmd.Flags().StringVar(&to, "from", "", "the same `time` as --to")
+	return cmd
+}
+
+func resumeSubscriptionCommand(a *cli.App, t *cli.Target) *cobra.Command {
+	return &cobra.Command{
+		Use:   "resume NAME",
+		Short: "Resume a paused webhook",
+		Long: `Continues the deliveries of a webhook that was paused because its receiver answered 410 Gone.
+
+JSON output: name, wasPaused.`,
+		Example: "  granary subscription resume billing",
+		Args:    oneSubscription,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			req := &messagingv1.ResumeRequest{Subscription: args[0]}
+			res, err := messagingv1.NewSubscriptionServiceClient(t.For(cmd)).Resume(cmd.Context(), req)
+			if err != nil {
+				return err
+			}
+			text := "resumed subscription " + args[0]
+			if !res.GetWasPaused() {
+				text = "subscription " + args[0] + " is not paused"
+			}
+			return a.Result(map[string]any{"name": args[0], "wasPaused": res.GetWasPaused()}, text)
+		},
+	}
+}
+
+func subscriptionRemoveCommand(a *cli.App, t *cli.Target) *cobra.Command {
+	return &cobra.Command{
+		Use:     "rm NAME",
+		Short:   "Delete a subscription",
+		Long:    "Deletes a subscription and its position. Its dead-letter topic stays.\n\nJSON output: name.",
+		Example: "  granary subscription rm billing",
+		Args:    oneSubscription,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			req := &messagingv1.DeleteSubscriptionRequest{Subscription: args[0]}
+			if _, err := messagingv1.NewSubscriptionServiceClient(t.For(cmd)).
+				DeleteSubscription(cmd.Context(), req); err != nil {
+				return err
+			}
+			return a.Result(map[string]string{"name": args[0]}, "deleted subscription "+args[0])
+		},
+	}
+}
+
+func subscriptionCreateCommand(a *cli.App, t *cli.Target) *cobra.Command {
+	s := &messagingv1.Subscription{Mode: messagingv1.Mode_MODE_KEY_SHARED}
+	var from string
+	var push pushFlags
+	cmd := &cobra.Command{
+		Use:   "create NAME",
+		Short: "Create a subscription",
+		Long: `Subscribes to a topic or to a stream of a kind. In key-shared mode, consumers share the keys and each
+key stays in order. In failover mode, one consumer at a time receives everything. Shared mode keeps no order.
+With --kind, --webhook or --kafka-topic, the cluster delivers the messages itself.
+
+JSON output: ` + subscriptionFields + ".",
+		Example: `  granary subscription create billing --stream orders --from beginning
+  granary subscription create large --stream orders --filter 'data.total > 100' --max-attempts 5
+  granary subscription create pager --stream fraud.alerts --webhook https://hooks.example.com/fraud`,
+		Args: oneSubscription,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if s.Name = args[0]; s.GetStream() == "" {
+				return cli.Usage(cmd, "--stream is required: a topic, or a stream such as fraud.alerts")
+			}
+			start, err := cli.ParseStart(cmd, from)
+			if err != nil {
+				return err
+			}
+			if err := push.apply(cmd, s); err != nil {
+				return err
+			}
+			req := &messagingv1.CreateSubscriptionRequest{Subscription: s, Start: start}
+			r, err := messagingv1.NewSubscriptionServiceClient(t.For(cmd)).CreateSubscription(cmd.Context(), req)
+			if err != nil {
+				return err
+			}
+			if r.GetExisted() && cmd.Flags().Changed("from") {
+				fmt.Fprintf(a.Err, "--from does not move an existing subscription; use: granary subscription seek %s --to %q\n",
+					args[0], from)
+			}
+			return a.Result(viewOfSubscription(r.GetSubscription()), cli.CreatedText("subscription "+args[0], r.GetExisted()))
+		},
+	}
+	f := cmd.Flags()
+	f.StringVar(&s.Stream, "stream", "", "`name` of the topic or stream; required")
+	f.StringVar(&from, "from", "now", "where to start: beginning, now, a `time`, or an age such as 2h")
+	f.Var(cli.EnumFlag(&s.Mode, cli.SubscriptionModes), "mode", "`mode`: failover, shared or key-shared")
+	f.StringVar(&s.Filter, "filter", "", "`CEL` condition over key, headers, text, data and message_type")
+	f.Var(cli.DurationFlag(&s.LeaseDuration), "lease", "time to acknowledge a message (default 30s)")
+	f.Var(cli.DurationFlag(&s.MinBackoff), "min-backoff", "delay after the first failed attempt (default 1s)")
+	f.Var(cli.DurationFlag(&s.MaxBackoff), "max-backoff", "longest delay between attempts (default 5m)")
+	f.Uint32Var(&s.MaxAttempts, "max-attempts", 0, "dead-letter a message after this `number` of attempts")
+	f.StringVar(&s.DeadLetterTopic, "dead-letter-topic", "", "`name` of the dead-letter topic (default NAME.dead)")
+	f.StringVar(&push.kind.Kind, "kind", "", "deliver to the grains of this `kind`, exactly once")
+	f.StringVar(&push.kind.Type, "type", "", "event `type` for --kind; required for a topic")
+	f.StringVar(&push.kind.Key, "key", "", "`CEL` expression for the grain's key (default: the message's key)")
+	f.StringVar(&push.webhook.Url, "webhook", "", "post the messages to this `URL`")
+	f.StringVar(&push.webhook.SecretName, "webhook-secret-name", "",
+		"`name` of the nodes' signing secret file (default \"default\")")
+	f.StringVar(&push.kafka.Topic, "kafka-topic", "", "write the messages to the Kafka topic of this `name`")
+	return cmd
+}
+
+// pushFlags select where the cluster delivers a subscription's messages.
+type pushFlags struct {
+	kind    messagingv1.KindSink
+	webhook messagingv1.Webhook
+	kafka   messagingv1.KafkaSink
+}
+
+func (p *pushFlags) apply(cmd *cobra.Command, s *messagingv1.Subscription) error {
+	given := cmd.Flags().Changed
+	switch kind, webhook, kafka := given("kind"), given("webhook"), given("kafka-topic"); {
+	case kind && webhook, kind && kafka, webhook && kafka:
+		return cli.Usage(cmd, "use only one of --kind, --webhook and --kafka-topic")
+	case !kind && (given("type") || given("key")):
+		return cli.Usage(cmd, "--type and --key need --kind; to select messages, use --filter")
+	case !webhook && given("webhook-secret-name"):
+		return cli.Usage(cmd, "--webhook-secret-name needs --webhook")
+	case kind:
+		s.Push = &messagingv1.Subscription_Kind{Kind: &p.kind}
+	case webhook:
+		s.Push = &messagingv1.Subscription_Webhook{Webhook: &p.webhook}
+	case kafka:
+		s.Push = &messagingv1.Subscription_Kafka{Kafka: &p.kafka}
+	}
+	return nil
+}

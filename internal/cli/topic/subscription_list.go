@@ -1,0 +1,126 @@
+package topic
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/granary-dev/granary/internal/cli"
+	messagingv1 "github.com/granary-dev/granary/proto/granary/messaging/v1"
+)
+
+const subscriptionFields = "name, stream, mode, filter, lease, maxAttempts, deadLetterTopic, push"
+
+type subscriptionView struct {
+	Name            string `json:"name"`
+	Stream          string `json:"stream"`
+	Mode            string `json:"mode"`
+	Filter          string `json:"filter,omitempty"`
+	Lease           string `json:"lease"`
+	MaxAttempts     uint32 `json:"maxAttempts"`
+	DeadLetterTopic string `json:"deadLetterTopic,omitempty"`
+	Push            string `json:"push,omitempty"`
+}
+
+func viewOfSubscription(s *messagingv1.Subscription) subscriptionView {
+	push := s.GetWebhook().GetUrl()
+	if s.GetKind() != nil {
+		push = "kind:" + s.GetKind().GetKind()
+	} else if s.GetKafka() != nil {
+		push = "kafka:" + s.GetKafka().GetTopic()
+	}
+	return subscriptionView{Name: s.GetName(), Stream: s.GetStream(),
+		Mode:   cli.EnumText(s.GetMode(), cli.SubscriptionModes),
+		Filter: s.GetFilter(), Lease: cli.OptionalDuration(s.GetLeaseDuration()), MaxAttempts: s.GetMaxAttempts(),
+		DeadLetterTopic: s.GetDeadLetterTopic(), Push: push}
+}
+
+type subscriptionStatusView struct {
+	subscriptionView
+	Lag            uint64   `json:"lag"`
+	LagTruncated   bool     `json:"lagTruncated"`
+	Oldest         string   `json:"oldest,omitempty"`
+	Leased         uint64   `json:"leased"`
+	Acked          uint64   `json:"acked"`
+	DeadLettered   uint64   `json:"deadLettered"`
+	Expired        uint64   `json:"expired"`
+	FilterFailures uint64   `json:"filterFailures,omitempty"`
+	FilterError    string   `json:"filterError,omitempty"`
+	Consumers      []string `json:"consumers,omitempty"`
+	LastError      string   `json:"lastError,omitempty"`
+	Paused         string   `json:"paused,omitempty"`
+	Gaps           uint64   `json:"gaps,omitempty"`
+
+	Stalled []stalledShardView `json:"stalled,omitempty"`
+}
+
+type stalledShardView struct {
+	Shard  uint64 `json:"shard"`
+	Reason string `json:"reason"`
+}
+
+func subscriptionListCommand(a *cli.App, t *cli.Target) *cobra.Command {
+	var req messagingv1.ListSubscriptionsRequest
+	cmd := &cobra.Command{
+		Use:     "ls",
+		Aliases: []string{"list"},
+		Short:   "List subscriptions and their lag",
+		Long: `Lists subscriptions by name. LAG counts unacknowledged messages; a trailing + marks a lower bound.
+EXPIRED counts those that a maximum age removed before they were acknowledged.
+FILTER ERRORS counts those that were skipped because the filter failed on them.
+
+JSON output, one object per line: ` + subscriptionFields + `,
+lag, lagTruncated, oldest, leased, acked, deadLettered, expired, consumers, lastError, paused, gaps,
+stalled (shard, reason), filterFailures, filterError.`,
+		Example: "  granary subscription ls --stream orders",
+		Args:    cli.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			table := a.NewTable("NAME", "STREAM", "MODE", ">LAG", ">OLDEST", ">LEASED", ">ACKED", ">DEAD",
+				">?EXPIRED", ">?FILTER ERRORS", "?LAST ERROR", "?PUSH")
+			r, err := messagingv1.NewSubscriptionServiceClient(t.For(cmd)).ListSubscriptions(cmd.Context(), &req)
+			if err != nil {
+				return err
+			}
+			return cli.PrintList(table, "subscription", r.GetSubscriptions(), func(s *messagingv1.SubscriptionStatus) error {
+				return printSubscription(a, table, s)
+			})
+		},
+	}
+	cmd.Flags().StringVar(&req.Stream, "stream", "", "list only the subscriptions to the stream of this `name`")
+	return cmd
+}
+
+func printSubscription(a *cli.App, t *cli.Table, s *messagingv1.SubscriptionStatus) error {
+	v := subscriptionStatusView{subscriptionView: viewOfSubscription(s.GetSubscription()),
+		Lag: s.GetLag(), LagTruncated: s.GetLagTruncated(), Oldest: cli.JSONTime(s.GetOldestTime()), Leased: s.GetLeased(),
+		Acked: s.GetAcked(), DeadLettered: s.GetDeadLettered(), Consumers: s.GetConsumers(), LastError: s.GetLastError(),
+		Paused: s.GetPaused(), Expired: s.GetExpired(), FilterFailures: s.GetFilterFailures(),
+		FilterError: s.GetFilterError(), Gaps: s.GetGaps()}
+	var stalled []string
+	for _, shard := range s.GetStalled() {
+		v.Stalled = append(v.Stalled, stalledShardView{shard.GetShard(), shard.GetReason()})
+		stalled = append(stalled, fmt.Sprint(shard.GetShard()))
+	}
+	if a.JSON() {
+		return a.PrintJSONLine(v)
+	}
+	lag, oldest := cli.Count(v.Lag), "-"
+	if v.LagTruncated {
+		lag += "+"
+	}
+	switch {
+	case v.Paused != "":
+		v.LastError = "paused: " + v.Paused
+	case len(stalled) > 0:
+		v.LastError = fmt.Sprintf("stalled on shard %s: %s", strings.Join(stalled, ", "), v.Stalled[0].Reason)
+	case v.Gaps > 0:
+		v.LastError = strings.TrimSuffix("skipped "+cli.Plural(v.Gaps, "abandoned segment")+"; "+v.LastError, "; ")
+	}
+	if s.GetOldestTime() != nil {
+		oldest = max(time.Since(s.GetOldestTime().AsTime()), 0).Round(time.Second).String()
+	}
+	return t.Row(v.Name, v.Stream, v.Mode, lag, oldest, cli.Count(v.Leased), cli.Count(v.Acked), cli.Count(v.DeadLettered),
+		cli.Count(v.Expired), cli.CountOrDash(v.FilterFailures), cli.Clip(cli.Dash(v.LastError), 40), cli.Dash(v.Push))
+}
