@@ -292,7 +292,8 @@ func TestBackupWithALostSegment(t *testing.T) {
 		t.Helper()
 		_, err := r.Restore(ctx, backup.RestoreOptions{Dir: t.TempDir(), Backup: m.ID, At: at})
 		wantErrorWith(t, err, "cannot replay up to")
-		wantErrorWith(t, r.History(ctx, m.Shards[0], func(*entry.Reader) error { return nil }), "has removed history")
+		wantErrorWith(t, r.History(ctx, m, m.Shards[0].ID, func(*entry.Reader) error { return nil }),
+			"has removed history")
 	}
 	refusesReplay(m)
 	restored := standaloneBank(t, b.restore(r, backup.RestoreOptions{}), ArchiveOptions{})
