@@ -13,7 +13,6 @@ package sim
 import (
 	"errors"
 	"fmt"
-	"log/slog"
 	"maps"
 	"math"
 	"math/rand/v2"
@@ -24,11 +23,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/asynkron/protoactor-go/actor"
-
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/subscription"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/base/actorsystem"
 	"github.com/granary-dev/granary/loadtest/judge"
 	"github.com/granary-dev/granary/loadtest/workload"
 	"github.com/granary-dev/granary/persistence"
@@ -213,9 +211,7 @@ func Run(t *testing.T, o Options) *Report {
 // run is the life of the world.
 func (w *world) run() {
 	// one for all lives, as making it costs more than starting a node: nobody finds an actor in it but by what its shard holds
-	w.system = actor.NewActorSystemWithConfig(actor.Configure(
-		actor.WithLoggerFactory(func(*actor.ActorSystem) *slog.Logger { return slog.New(slog.DiscardHandler) }),
-		actor.WithDeadLetterRequestLogging(false), actor.WithDeadLetterThrottleCount(0)))
+	w.system = actorsystem.New()
 	defer w.system.Shutdown()
 	defer func() {
 		for _, n := range w.nodes {

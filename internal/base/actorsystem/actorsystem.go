@@ -26,9 +26,7 @@ const keptBuckets = 32
 // the number before.
 func thinOut(pids *actor.SliceMap) {
 	for i, bucket := range pids.LocalPIDs[keptBuckets:] {
-		for id, process := range bucket.Items() {
-			pids.LocalPIDs[i%keptBuckets].Set(id, process)
-		}
+		bucket.IterCb(pids.LocalPIDs[i%keptBuckets].Set) // Items would start 34 goroutines for each bucket
 	}
 	pids.LocalPIDs = slices.Clone(pids.LocalPIDs[:keptBuckets])
 }
