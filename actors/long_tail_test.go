@@ -1,10 +1,13 @@
 package actors_test
 
 import (
+	"errors"
 	"runtime"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/grains"
@@ -12,7 +15,10 @@ import (
 )
 
 // allocated returns the number and the bytes of a function's allocations.
-func allocated(f func()) (count, bytes uint64) {
+func (r *rig) allocated(f func()) (count, bytes uint64) {
+	// The counters cover the process, and the in-memory WAL grows in the background until it is synced.
+	b := r.w.store.NewBatch()
+	r.must(errors.Join(b.LogData(nil, nil), b.Commit(pebble.Sync)))
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	f()
@@ -51,7 +57,7 @@ func TestHistoryPageCopiesEachRecordOnce(t *testing.T) {
 	}
 	r.restart(rareSnapshots())
 	for _, newestFirst := range []bool{false, true} {
-		count, bytes := allocated(func() { r.wantRecords("a", records, newestFirst, records) })
+		count, bytes := r.allocated(func() { r.wantRecords("a", records, newestFirst, records) })
 		if count > 30*records || bytes > records*otherBytes/2 {
 			t.Errorf("newest first %v: %d allocations of %d bytes", newestFirst, count, bytes)
 		}
@@ -78,7 +84,7 @@ func TestRepairRarelyCopiesTheState(t *testing.T) {
 	r.cfg.MaxStateBytes = 1 << 20
 	r.restart(kind)
 	r.wantSuspended("a")
-	_, bytes := allocated(func() { r.repair(actors.Folded, "a", actors.Repair{Replayed: 1003, Skipped: 1}) })
+	_, bytes := r.allocated(func() { r.repair(actors.Folded, "a", actors.Repair{Replayed: 1003, Skipped: 1}) })
 	if r.wantCount("a", 0, 1000); bytes > 200*state {
 		t.Errorf("the repair allocated %d times the state", bytes/state)
 	}

@@ -40,7 +40,7 @@ func TestGrainFetchCopiesOnlyTheGrain(t *testing.T) {
 			Data: b.Close(entry.Header{Lineage: 1, Term: 1, Index: index, Previous: index - 1})}
 		batch := store.NewBatch()
 		must(log.Append(batch, []*raftpb.Entry{e}))
-		must(batch.Commit(pebble.NoSync))
+		must(batch.Commit(pebble.Sync)) // or the WAL would allocate during the measurement
 		must(x.Apply(e, nil))
 	}
 	must(x.Checkpoint(0, 0))
