@@ -40,7 +40,7 @@ func TestRun(t *testing.T) {
 		"process": {Server: []string{self, asServer}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			o.For, o.Dir, o.Accounts = 500*time.Millisecond, t.TempDir(), 1_000
+			o.For, o.Dir, o.Accounts = 200*time.Millisecond, t.TempDir(), 1_000
 			r, err := Run(t.Context(), o)
 			// A disk that others use too can take longer than that for one sync.
 			for ; err == nil && (r.Events == 0 || r.Commits == 0) && o.For < time.Minute; r, err = Run(t.Context(), o) {

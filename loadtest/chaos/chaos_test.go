@@ -9,7 +9,6 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -30,24 +29,14 @@ var (
 	only   = flag.String("faults", "", "faults to use, with commas between; all by default")
 )
 
-// binary is granary, built once for all tests.
-var binary string
-
-func TestMain(m *testing.M) {
-	flag.Parse()
-	dir, err := os.MkdirTemp("", "chaos-")
-	if err != nil {
-		panic(err)
+// build builds granary. The short tests of this package need no binary.
+func build(t *testing.T) string {
+	binary := filepath.Join(t.TempDir(), "granary")
+	cmd := exec.CommandContext(t.Context(), "go", "build", "-pgo=off", "-ldflags=-s", "-o", binary, "../../cmd/granary")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("build: %v\n%s", err, out)
 	}
-	binary = filepath.Join(dir, "granary")
-	code := 1
-	if out, err := exec.Command("go", "build", "-pgo=off", "-o", binary, "github.com/granary-dev/granary/cmd/granary").CombinedOutput(); err != nil {
-		fmt.Printf("build: %v\n%s", err, out)
-	} else {
-		code = m.Run()
-	}
-	_ = os.RemoveAll(dir)
-	os.Exit(code)
+	return binary
 }
 
 func theSeed() uint64 {
@@ -59,7 +48,7 @@ func theSeed() uint64 {
 
 // TestChaos: whatever befalls the process and its disk, what clients saw is what is there.
 func TestChaos(t *testing.T) {
-	o := Options{Binary: binary, Dir: t.TempDir(), Seed: theSeed(), For: *lasts, Round: *length, Nodes: *nodes}
+	o := Options{Binary: build(t), Dir: t.TempDir(), Seed: theSeed(), For: *lasts, Round: *length, Nodes: *nodes}
 	switch {
 	case *only != "":
 		o.Faults = strings.Split(*only, ",")
@@ -97,6 +86,7 @@ func TestChaos(t *testing.T) {
 
 // TestKillNine: `granary load run probe` goes on while its node is killed and started again, and finds nothing wrong.
 func TestKillNine(t *testing.T) {
+	binary := build(t)
 	s := theSeed()
 	rnd := rand.New(rand.NewPCG(s, 1))
 	dir := t.TempDir()

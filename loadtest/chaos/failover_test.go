@@ -19,7 +19,8 @@ var (
 // TestFailover: a node that leads is killed under load, and the wait of the clients of each shard is short; nothing is lost,
 // nothing is done twice.
 func TestFailover(t *testing.T) {
-	o := FailoverOptions{Binary: binary, Dir: t.TempDir(), Seed: theSeed(), Rounds: *rounds, Others: *rounds > 1, Every: *every}
+	o := FailoverOptions{Binary: build(t), Dir: t.TempDir(), Seed: theSeed(), Rounds: *rounds, Others: *rounds > 1,
+		Every: *every}
 	if *rounds == 1 {
 		o.Shards = 16 // which are sooner there
 	}

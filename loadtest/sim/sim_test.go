@@ -281,9 +281,13 @@ func firstDifference(a, b []string) string {
 
 // TestSegmentUpgrade runs worlds until enough have segments of both formats, alone and in a cluster.
 func TestSegmentUpgrade(t *testing.T) {
-	for nodes, wanted := range map[int]int{1: 1, 3: 2} {
-		for seed := uint64(1); wanted > 0; seed++ {
-			if seed > 30 {
+	for nodes, known := range map[int][]uint64{1: {6}, 3: {2, 6}} {
+		// The known seeds have both formats. The others follow in case a change to the simulation ends that.
+		for i, wanted := 0, len(known); wanted > 0; i++ {
+			seed := uint64(i + 6)
+			if i < len(known) {
+				seed = known[i]
+			} else if seed > 35 {
 				t.Fatalf("too few worlds of %d nodes have both formats", nodes)
 			}
 			s := run{seed: seed, nodes: nodes}
