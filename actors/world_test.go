@@ -2,7 +2,6 @@ package actors_test
 
 import (
 	"fmt"
-	"log/slog"
 	"strconv"
 	"strings"
 
@@ -14,6 +13,7 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/base/actorsystem"
 	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/entry"
 )
@@ -109,9 +109,7 @@ func newWorld(t failer, shards int, budget int64, snapshotEvery int, limits ...i
 	w := &world{t: t, fs: fs, store: store, catalog: testCatalog(snapshotEvery), budget: budget, now: 1_700_000_000_000_000,
 		batches: map[any]bool{}, reads: map[any]bool{}, settles: map[*actors.Settle]bool{}, lettersOf: map[*actors.DeadLetters]uint64{}, acked: map[string]uint64{}, listed: map[*actors.List]uint64{}, remindersOf: map[*actors.Reminders]uint64{}, orphans: map[*actors.Batch]func(){},
 		divisions: divisions{}, planned: map[uint64]entry.Division{}, at: map[any]uint64{}}
-	w.system = actor.NewActorSystemWithConfig(actor.Configure(
-		actor.WithLoggerFactory(func(*actor.ActorSystem) *slog.Logger { return slog.New(slog.DiscardHandler) }),
-		actor.WithDeadLetterRequestLogging(false), actor.WithDeadLetterThrottleCount(0)))
+	w.system = actorsystem.New()
 	if w.flights = 1; len(limits) > 0 {
 		w.checkpoint = limits[0]
 	}

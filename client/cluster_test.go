@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/granary-dev/granary/internal/testkit"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -175,7 +176,7 @@ func dialFakes(t *testing.T, targets ...string) *Cluster {
 // settled waits until calls about a grain go straight to an address.
 func settled(t *testing.T, c *Cluster, grain, address string) {
 	t.Helper()
-	eventually(t, grain+" is asked at its leader", func() bool {
+	testkit.Eventually(t, grain+" is asked at its leader", func() bool {
 		if a, ok := c.Leader(grain); !ok || a != address {
 			return false
 		}
@@ -241,7 +242,7 @@ func TestLeaderFails(t *testing.T) {
 			}
 			if test.home == 1 {
 				start := time.Now()
-				eventually(t, "the table is asked for again", func() bool { return nodes[0].tables.Load() > tables })
+				testkit.Eventually(t, "the table is asked for again", func() bool { return nodes[0].tables.Load() > tables })
 				if took := time.Since(start); took > refreshEvery/2 {
 					t.Errorf("the table was asked for after %v", took)
 				}
@@ -285,7 +286,7 @@ func TestFirstTargetIsHome(t *testing.T) {
 	for i := range 12 {
 		first := nodes[i%3].address
 		c := dialFakes(t, first, nodes[(i+1)%3].address)
-		eventually(t, "it knows three nodes", func() bool { return len(c.Nodes()) == 3 })
+		testkit.Eventually(t, "it knows three nodes", func() bool { return len(c.Nodes()) == 3 })
 		if got := c.Nodes(); got[0] != first {
 			t.Errorf("%s was given first; home is looked for in %v", first, got)
 		}
@@ -319,7 +320,7 @@ func TestHomeDies(t *testing.T) {
 		}
 	}
 	publish()
-	eventually(t, "it knows three nodes", func() bool { return len(c.Nodes()) == 3 })
+	testkit.Eventually(t, "it knows three nodes", func() bool { return len(c.Nodes()) == 3 })
 	start := time.Now()
 	nodes[0].server.Stop()
 	publish()
@@ -339,6 +340,7 @@ func TestHomeDies(t *testing.T) {
 
 // TestHomeReturns: a producer that lost its home goes back when that answers again, and nothing is cut off by that.
 func TestHomeReturns(t *testing.T) {
+	t.Parallel()
 	nodes := fakeNodes(t, 2)
 	c := dialFakes(t, nodes[0].address)
 	p, err := NewProducer(c, ProducerOptions{})
@@ -365,11 +367,11 @@ func TestHomeReturns(t *testing.T) {
 			return n.streams.Load() > before
 		}
 	}
-	eventually(t, "it publishes at home", at(nodes[0]))
+	testkit.Eventually(t, "it publishes at home", at(nodes[0]))
 	settled(t, c, grainIn(1), nodes[1].address)
 	away, back := at(nodes[1]), at(nodes[0])
 	nodes[0].server.Stop()
-	eventually(t, "it publishes elsewhere", away)
+	testkit.Eventually(t, "it publishes elsewhere", away)
 	flush := func() {
 		t.Helper()
 		if err := p.Flush(t.Context()); err != nil || failed.Load() > 0 {
@@ -381,7 +383,7 @@ func TestHomeReturns(t *testing.T) {
 	before := twice() // what was on its way when the node died
 	nodes[1].set(func() { nodes[1].slow = 30 * time.Millisecond })
 	nodes[0].start(t)
-	eventually(t, "it is back at home", back)
+	testkit.Eventually(t, "it is back at home", back)
 	flush()
 	if again := twice() - before; again != 0 {
 		t.Errorf("%d events came twice; want none: what was sent is answered", again)

@@ -7,14 +7,14 @@ import (
 	"net"
 	"sync"
 	"testing"
-	"time"
 
-	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	rpcstatus "google.golang.org/genproto/googleapis/rpc/status"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
 // fakeServer keeps the published protocol with a few shards in memory, and fails as told: it breaks streams, refuses for
@@ -207,14 +207,4 @@ func serve(t testing.TB, f granaryv1.EventServiceServer) *grpc.ClientConn {
 
 func grainEvent(grain, n int) *granaryv1.Event {
 	return &granaryv1.Event{Grain: fmt.Sprintf("account/%d", grain), Type: "Charged", Id: fmt.Sprintf("%d/%d", grain, n)}
-}
-
-// eventually waits for something that another goroutine does.
-func eventually(t *testing.T, what string, is func() bool) {
-	t.Helper()
-	for end := time.Now().Add(time.Minute); !is(); time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("never: %s", what)
-		}
-	}
 }

@@ -11,10 +11,12 @@ import (
 	"testing"
 	"time"
 
-	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 	"go.uber.org/goleak"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/granary-dev/granary/internal/testkit"
+	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -148,7 +150,7 @@ func TestFenced(t *testing.T) {
 	if err := publish(older); !errors.Is(err, ErrFenced) || !errors.Is(err, ErrUnknown) {
 		t.Errorf("got %v, want fenced and unknown", err)
 	}
-	eventually(t, "the older producer refuses", func() bool { return errors.Is(publish(older), ErrFenced) })
+	testkit.Eventually(t, "the older producer refuses", func() bool { return errors.Is(publish(older), ErrFenced) })
 	if err := older.Flush(t.Context()); !errors.Is(err, ErrFenced) {
 		t.Errorf("flush: %v", err)
 	}
@@ -193,7 +195,7 @@ func TestClose(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, "the server gets an event", func() bool { return silent.got.Load() > 0 })
+	testkit.Eventually(t, "the server gets an event", func() bool { return silent.got.Load() > 0 })
 	if err := p.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -251,7 +253,7 @@ func TestWaitingPublishEnds(t *testing.T) {
 	}
 	ended := make(chan error)
 	go func() { ended <- p.Publish(t.Context(), grainEvent(0, 1), nil) }()
-	eventually(t, "somebody waits", func() bool {
+	testkit.Eventually(t, "somebody waits", func() bool {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		return p.room != nil

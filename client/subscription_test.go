@@ -95,6 +95,7 @@ func count(c *counting) *granaryv1.SubscribeRequest {
 
 // TestSubscribe: over any number of lost calls, each item comes once and in order, and the request stays what it was.
 func TestSubscribe(t *testing.T) {
+	t.Parallel()
 	reconnects := uint64(0)
 	for seed := range uint64(5) {
 		c := &counting{last: 500, random: rand.New(rand.NewPCG(seed, 1))}

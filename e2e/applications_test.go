@@ -17,6 +17,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/granary-dev/granary/client"
+	"github.com/granary-dev/granary/internal/testkit"
 	demandv1 "github.com/granary-dev/granary/proto/granary/demand/v1"
 	heartbeatv1 "github.com/granary-dev/granary/proto/granary/heartbeat/v1"
 	inboxv1 "github.com/granary-dev/granary/proto/granary/inbox/v1"
@@ -100,7 +101,7 @@ func (a *applications) add(grain string, m proto.Message, valid bool) *granaryv1
 
 // expect rereads a stream into m until tally gives the wanted counts, because reminders may still be pending.
 func (a *applications) expect(stream string, m proto.Message, want counts, tally func(got counts, grain string)) {
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(200 * time.Millisecond) {
+	testkit.SucceedsSoon(a.t, func() error {
 		got, n := counts{}, 0
 		for item, err := range client.Subscribe(a.t.Context(), a.conn, &granaryv1.SubscribeRequest{
 			Source: &granaryv1.SubscribeRequest_Stream{Stream: stream}, UntilLive: true,
@@ -111,14 +112,12 @@ func (a *applications) expect(stream string, m proto.Message, want counts, tally
 			tally(got, item.Grain)
 			n++
 		}
-		if maps.Equal(got, want) {
-			a.t.Logf("%s: %d messages match", stream, n)
-			return
+		if !maps.Equal(got, want) {
+			return fmt.Errorf("%s: got %v, want %v", stream, got, want)
 		}
-		if time.Now().After(deadline) {
-			a.t.Fatalf("%s: got %v, want %v", stream, got, want)
-		}
-	}
+		a.t.Logf("%s: %d messages match", stream, n)
+		return nil
+	})
 }
 
 type counts map[string]int64

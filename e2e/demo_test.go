@@ -16,9 +16,9 @@ import (
 
 // TestDemo runs `granary demo` with one node as a user would: traffic flows, the ledger adds up, and nothing is left.
 func TestDemo(t *testing.T) {
-	t.Setenv("TMPDIR", t.TempDir())
+	t.Parallel()
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "demo", "--for", "2s", "--rate", "100", "-o", "json")
-	cmd.Env = append(os.Environ(), asNode+"=demo")
+	cmd.Env = append(os.Environ(), asNode+"=demo", "TMPDIR="+t.TempDir())
 	var out, said bytes.Buffer
 	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = &out, &said, 5*time.Second
 	if err := cmd.Run(); err != nil {

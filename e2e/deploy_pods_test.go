@@ -19,6 +19,8 @@ import (
 	"time"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/granary-dev/granary/internal/testkit"
 )
 
 // manifest is a decoded YAML value.
@@ -193,7 +195,7 @@ func (k *localPods) probe(name string, ordinal int) bool {
 func (k *localPods) await(probe string, ordinals ...int) {
 	k.t.Helper()
 	for _, i := range ordinals {
-		waitUntil(k.t, fmt.Sprint(probe, " of pod ", i), func() bool { return k.probe(probe, i) })
+		testkit.Eventually(k.t, fmt.Sprint(probe, " of pod ", i), func() bool { return k.probe(probe, i) })
 	}
 }
 

@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/granary-dev/granary/internal/testkit"
 )
 
 const chartDir = "../deploy/helm/granary"
@@ -42,7 +44,7 @@ func TestDeployLifecycle(t *testing.T) {
 	// A member that was drained or lost its directory has a new ID.
 	members := func(ids ...int) {
 		t.Helper()
-		waitUntil(t, fmt.Sprint("members ", ids), func() bool {
+		testkit.Eventually(t, fmt.Sprint("members ", ids), func() bool {
 			out, _ := k.admin("node ls -o json")
 			for _, id := range ids {
 				if !strings.Contains(out, fmt.Sprintf(`{"id":%d,`, id)) {
@@ -112,7 +114,7 @@ func TestDeployLifecycle(t *testing.T) {
 	k.start(0, 1, 2, 3)
 	k.await("readinessProbe", 0, 1, 2, 3)
 	members(1, 2, 3, 5)
-	waitUntil(t, "the first event", func() bool {
+	testkit.Eventually(t, "the first event", func() bool {
 		out, _ := k.admin("grain get probe/a -o json")
 		return strings.Contains(out, "424242")
 	})

@@ -3,17 +3,18 @@
 package e2e
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"runtime/debug"
 	"strings"
 	"testing"
-	"time"
 
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/granary-dev/granary"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/testkit"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -51,17 +52,14 @@ func TestFatalReplaySuspendsOnlyItsGrains(t *testing.T) {
 	p.start(t)
 	expect := func(command, want string) {
 		t.Helper()
-		for deadline := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) {
+		testkit.SucceedsSoon(t, func() error {
 			cmd := exec.Command(os.Args[0], append(strings.Fields(command), "--target", p.address)...)
 			cmd.Env = p.cmd.Env
-			out, _ := cmd.CombinedOutput()
-			if strings.Contains(string(out), want) {
-				return
+			if out, _ := cmd.CombinedOutput(); !strings.Contains(string(out), want) {
+				return fmt.Errorf("%s: got %q, want %q", command, out, want)
 			}
-			if time.Now().After(deadline) {
-				t.Fatalf("%s: got %q, want %q", command, out, want)
-			}
-		}
+			return nil
+		})
 	}
 	expect("status", "degraded: 2 grains")
 	if got := trapValue(t, p.dial(t), "trap/good"); got != 1 {

@@ -18,6 +18,8 @@ import (
 	"time"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/granary-dev/granary/internal/testkit"
 )
 
 // TestMonitoringMatchesLiveMetrics checks the metrics of the manual, the dashboard and the alert rules.
@@ -41,7 +43,7 @@ granary view create v "SELECT hex(zeroblob(2000000)) FROM t"
 echo x | granary topic publish t`)
 
 	var live string
-	waitUntil(t, "shard metrics", func() bool {
+	testkit.Eventually(t, "shard metrics", func() bool {
 		_, live = httpGet(config, "https://"+p.address+"/metrics")
 		return !slices.ContainsFunc([]string{"shard_turns_per_second{", `problem{condition="view_failing",subject="v"} 1`,
 			`subscription_lag_messages{subscription="s"} 1`, `worker_failures_total{name="v",type="view"}`,
@@ -105,7 +107,7 @@ func servedMetrics(scrape string, patterns ...string) (names []string) {
 func scrapeNode(t *testing.T, flags ...string) (scrape string) {
 	p := prepareNode(t, append([]string{"start", "--data-dir", t.TempDir(), "--listen", "127.0.0.1:0"}, flags...)...)
 	p.start(t)
-	waitUntil(t, "shard metrics", func() bool {
+	testkit.Eventually(t, "shard metrics", func() bool {
 		_, scrape = httpGet(nil, "http://"+p.address+"/metrics")
 		return strings.Contains(scrape, "\ngranary_shard_turns_per_second{")
 	})
@@ -284,15 +286,4 @@ func httpGet(config *tls.Config, url string) (status int, body string) {
 	defer res.Body.Close()
 	text, _ := io.ReadAll(res.Body)
 	return res.StatusCode, string(text)
-}
-
-func waitUntil(t *testing.T, what string, done func() bool) {
-	t.Helper()
-	start := time.Now()
-	for ; !done(); time.Sleep(100 * time.Millisecond) {
-		if time.Since(start) > time.Minute {
-			t.Fatal("timed out waiting for", what)
-		}
-	}
-	t.Logf("%s: %.1f s", what, time.Since(start).Seconds())
 }

@@ -15,7 +15,6 @@ import (
 	"runtime"
 	"runtime/debug"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -33,6 +32,7 @@ import (
 	"github.com/granary-dev/granary/cluster/slots"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/catalog"
+	"github.com/granary-dev/granary/internal/testkit"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -50,6 +50,7 @@ func TestMain(m *testing.M) {
 		debug.SetMaxStack(1 << 20) // so that an overflow does not take a gigabyte first
 		granary.Main(grains.Kind[*wrapperspb.Int64Value]{Name: "trap", Version: 1, Handlers: grains.Handlers[*wrapperspb.Int64Value]{grains.On(trapped)}}.MustDefine())
 	}
+	testkit.DefaultFlags(map[string]string{"test.parallel": "4"}) // the tests mostly wait for other processes
 	os.Exit(m.Run())
 }
 
@@ -151,28 +152,17 @@ func (p *program) ready(t *testing.T) {
 }
 
 // node is the process of the node, the child of the program.
-func (p *program) node(t *testing.T) int {
+func (p *program) node(t *testing.T) (child int) {
 	t.Helper()
-	pid := p.cmd.Process.Pid
-	for range 500 {
+	testkit.Eventually(t, "the program has a child", func() bool {
 		// a child is made by any of its threads
-		for _, file := range glob(fmt.Sprintf("/proc/%d/task/*/children", pid)) {
-			b, err := os.ReadFile(file)
-			if err != nil {
-				continue
-			}
-			if fields := strings.Fields(string(b)); len(fields) > 0 {
-				child, err := strconv.Atoi(fields[0])
-				if err != nil {
-					t.Fatal(err)
-				}
-				return child
-			}
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
-	t.Fatal("the program has no child")
-	return 0
+		return slices.ContainsFunc(glob(fmt.Sprintf("/proc/%d/task/*/children", p.cmd.Process.Pid)), func(file string) bool {
+			b, _ := os.ReadFile(file)
+			_, err := fmt.Sscan(string(b), &child)
+			return err == nil
+		})
+	})
+	return child
 }
 
 func glob(pattern string) []string {
@@ -315,6 +305,7 @@ func TestPoison(t *testing.T) {
 // TestChildIsKilled: kill -9 of the node's process is followed by a new one, on the same folder and at the same address,
 // and who connects between the two is served; the temporary folder goes with the program, and not before.
 func TestChildIsKilled(t *testing.T) {
+	t.Parallel()
 	if runtime.GOOS != "linux" {
 		t.Skip("it finds the child by /proc")
 	}
@@ -362,6 +353,7 @@ func TestChildIsKilled(t *testing.T) {
 // TestKilledDuringATurn: to be killed from outside during a turn, as by a system that is out of memory, is a death of that
 // turn's event, too; the client that publishes it until it has an answer gets one.
 func TestKilledDuringATurn(t *testing.T) {
+	t.Parallel()
 	if runtime.GOOS != "linux" {
 		t.Skip("it finds the child by /proc")
 	}
@@ -404,6 +396,7 @@ func TestKilledDuringATurn(t *testing.T) {
 
 // TestNoOrphan: kill -9 of the program ends the node.
 func TestNoOrphan(t *testing.T) {
+	t.Parallel()
 	if runtime.GOOS != "linux" {
 		t.Skip("it finds the child by /proc")
 	}
@@ -413,13 +406,10 @@ func TestNoOrphan(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.end(t)
-	for range 1000 {
-		if b, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", child)); err != nil || len(b) == 0 {
-			return
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
-	t.Error("the node is still there")
+	testkit.Eventually(t, "the node exits", func() bool {
+		b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", child))
+		return len(b) == 0
+	})
 }
 
 // TestSecondSignalEndsTheChild: at the second signal nobody waits for anything, and nobody is left.
@@ -453,6 +443,7 @@ func TestSecondSignalEndsTheChild(t *testing.T) {
 
 // TestGoesOnUnheard: a node does not end with whoever reads what it says, nor does it when it starts again after a crash.
 func TestGoesOnUnheard(t *testing.T) {
+	t.Parallel()
 	if runtime.GOOS != "linux" {
 		t.Skip("it finds the child by /proc")
 	}
@@ -470,10 +461,7 @@ func TestGoesOnUnheard(t *testing.T) {
 		t.Fatal(err)
 	}
 	child := killed
-	for child == killed {
-		time.Sleep(10 * time.Millisecond)
-		child = p.node(t)
-	}
+	testkit.Eventually(t, "the node restarts", func() bool { child = p.node(t); return child != killed })
 	trapValue(t, p.dial(t), "trap/a")
 	time.Sleep(time.Second) // in which it would say where it listens
 	trapValue(t, p.dial(t), "trap/a")
@@ -490,6 +478,7 @@ func TestGoesOnUnheard(t *testing.T) {
 
 // TestUnsupervised: with --supervise=false a crash is the end, as the runtime tells it.
 func TestUnsupervised(t *testing.T) {
+	t.Parallel()
 	p := startDev(t, "--supervise=false", "--data-dir", t.TempDir())
 	conn := p.dial(t)
 	_, err := granaryv1.NewEventServiceClient(conn).Publish(t.Context(), &granaryv1.PublishRequest{Events: []*granaryv1.Event{trapEvent("trap/a", "overflow")}})

@@ -21,6 +21,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/client"
+	"github.com/granary-dev/granary/internal/testkit"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -101,11 +102,12 @@ func (c *collector) paths() (all []string) {
 func (c *collector) await(steps ...string) {
 	c.t.Helper()
 	want := strings.Join(steps, " > ")
-	for start := time.Now(); !slices.Contains(c.paths(), want); time.Sleep(10 * time.Millisecond) {
-		if time.Since(start) > 30*time.Second {
-			c.t.Fatalf("no span %s in:\n%s", want, strings.Join(c.paths(), "\n"))
+	testkit.SucceedsSoon(c.t, func() error {
+		if paths := c.paths(); !slices.Contains(paths, want) {
+			return fmt.Errorf("no span %s in:\n%s", want, strings.Join(paths, "\n"))
 		}
-	}
+		return nil
+	})
 }
 
 // prepareNode returns a node that ignores the developer's own settings.

@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/granary-dev/granary/internal/testkit"
 )
 
 // TestWalkThrough does in an empty folder what docs/kinds.md says: each command of the page, in its order, and the files
@@ -135,14 +137,13 @@ func (w *walk) serve(line, address string) {
 			w.t.Errorf("%s: %v, %v\n%s", line, err, waited, &said)
 		}
 	})
-	for range 200 {
-		if conn, err := net.Dial("tcp", address); err == nil {
-			conn.Close()
-			return
+	testkit.SucceedsSoon(w.t, func() error {
+		conn, err := net.Dial("tcp", address)
+		if err != nil {
+			return err
 		}
-		time.Sleep(50 * time.Millisecond)
-	}
-	w.t.Fatalf("%s: nothing listens at %s", line, address)
+		return conn.Close()
+	})
 }
 
 // copy takes a file that the page links to.

@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/granary-dev/granary/internal/testkit"
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
@@ -80,7 +81,7 @@ func TestDamageStopsCompactions(t *testing.T) {
 	for range level0Compacts { // enough overlapping tables for a compaction, which has to read the corrupt one
 		must(t, addSublevel(s, "~a"))
 	}
-	awaitTrue(t, "a compaction meets the corruption", func() bool { return s.Damaged() != nil })
+	testkit.Eventually(t, "a compaction meets the corruption", func() bool { return s.Damaged() != nil })
 	if err := s.Damaged(); !strings.Contains(err.Error(), damaged) || strings.Contains(err.Error(), "\n") {
 		t.Errorf("the damage is in %s, told is: %v", damaged, err)
 	}
@@ -96,7 +97,7 @@ func TestDamageStopsCompactions(t *testing.T) {
 		}
 		done <- err
 	}()
-	awaitTrue(t, "the writes end", func() bool { return len(done) > 0 })
+	testkit.Eventually(t, "the writes end", func() bool { return len(done) > 0 })
 	defer s.Close() // not earlier: it would hang with the writes
 	must(t, <-done)
 	if n := s.Metrics().Compact.FailedCount; n != 1 {

@@ -10,21 +10,14 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/granary-dev/granary/internal/testkit"
 )
 
 func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
-	}
-}
-
-func awaitTrue(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(2 * time.Minute); !ok(); time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("timed out waiting until %s", what)
-		}
 	}
 }
 
@@ -110,7 +103,7 @@ func TestFlushesWaitForRunningCompaction(t *testing.T) {
 	for s.Metrics().Levels[0].Sublevels < level0Stalls {
 		must(t, addSublevel(s, "~a"))
 	}
-	awaitTrue(t, "a compaction runs", fs.started.Load)
+	testkit.Eventually(t, "a compaction runs", fs.started.Load)
 	done := make(chan error, 1)
 	go func() { done <- addSublevel(s, "~a") }()
 	select {

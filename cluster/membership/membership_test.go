@@ -19,6 +19,8 @@ import (
 
 	"github.com/hashicorp/memberlist"
 	"go.uber.org/goleak"
+
+	"github.com/granary-dev/granary/internal/testkit"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -31,12 +33,8 @@ var hurry = pace{
 	lookup: 300 * time.Millisecond,
 }
 
-// patience is how often a test looks for what should come about in a fraction of a second, with a pause in between. It is
-// not a time, as a machine may stand still for a minute.
-const (
-	patience = 5_000
-	pause    = 20 * time.Millisecond
-)
+// pause is the time between two checks that something does not happen.
+const pause = 20 * time.Millisecond
 
 var key1, key2 = bytes.Repeat([]byte{1}, 32), bytes.Repeat([]byte{2}, 16)
 
@@ -94,19 +92,15 @@ func start(t *testing.T, o Options) *Membership {
 	return m
 }
 
-// until waits for something to become true, looking again at each change of the view and in between.
+// until waits for a condition on the members that m sees.
 func until(t *testing.T, m *Membership, what string, is func([]Member) bool) {
 	t.Helper()
-	for range patience {
-		if is(m.Members()) {
-			return
+	testkit.SucceedsSoon(t, func() error {
+		if all := m.Members(); !is(all) {
+			return fmt.Errorf("%s: %s", what, show(all))
 		}
-		select {
-		case <-m.Changes():
-		case <-time.After(pause):
-		}
-	}
-	t.Fatalf("%s: not so within %d looks: %s", what, patience, show(m.Members()))
+		return nil
+	})
 }
 
 func show(all []Member) string {

@@ -17,6 +17,7 @@ import (
 	"github.com/granary-dev/granary/cluster/transport"
 	"github.com/granary-dev/granary/internal/cluster/multiraft"
 	"github.com/granary-dev/granary/internal/cluster/replica"
+	"github.com/granary-dev/granary/internal/testkit"
 	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/entry"
 )
@@ -90,10 +91,8 @@ func (c *three) rebuilt(node int, shard, old uint64) {
 func (c *three) same() {
 	c.t.Helper()
 	for shard := uint64(1); shard <= uint64(c.shards); shard++ {
-		var got []string
-		deadline := time.Now().Add(hang)
-		for {
-			got = nil
+		testkit.SucceedsSoon(c.t, func() error {
+			var got []string
 			for _, p := range c.procs {
 				p.node.engine.Get(shard).Inspect(c.t.Context(), func(s *actors.Shard) {
 					var none actors.Effects
@@ -103,14 +102,11 @@ func (c *three) same() {
 				})
 				got = append(got, p.node.sighted(c.t, shard))
 			}
-			if got[0] == got[1] && got[1] == got[2] {
-				break
+			if got[0] != got[1] || got[1] != got[2] {
+				return fmt.Errorf("shard %d: %q", shard, got)
 			}
-			if time.Now().After(deadline) {
-				c.t.Fatalf("shard %d: %q", shard, got)
-			}
-			time.Sleep(20 * time.Millisecond)
-		}
+			return nil
+		})
 	}
 }
 

@@ -3,8 +3,6 @@ package node_test
 import (
 	"context"
 	"fmt"
-	"io"
-	"log/slog"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -19,6 +17,7 @@ import (
 	"github.com/granary-dev/granary/client"
 	"github.com/granary-dev/granary/cluster/node"
 	"github.com/granary-dev/granary/grains/catalog"
+	"github.com/granary-dev/granary/internal/testkit/testnode"
 	"github.com/granary-dev/granary/persistence/entry"
 	"github.com/granary-dev/granary/persistence/verify"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
@@ -29,7 +28,7 @@ import (
 // question is an ask of a probe that leaves the reply to another.
 func question(t testing.TB, key, id, to string) actors.Event {
 	t.Helper()
-	kind, _ := catalog.Builtin().Kind("probe")
+	kind, _ := builtin.Kind("probe")
 	typ, _ := kind.Event("Question")
 	msg := &probev1.Question{Value: 7, To: to}
 	payload, err := typ.Append(nil, msg)
@@ -82,7 +81,7 @@ func TestAskAgainAfterACrash(t *testing.T) {
 	// on a busy machine one of the moments is rare: then it takes more rounds to meet it
 	for round := 0; round < 40 || round < 400 && len(cut) < 3; round++ {
 		fs := vfs.NewCrashableMem()
-		n := startWith(t, node.Options{FS: fs})
+		n := testnode.Start(t, node.Options{Shards: 4, FS: fs})
 		asker, replier := keyOn(n, "probe", 1), keyOn(n, "probe", 3)
 		e := question(t, asker, "id", replier)
 		start := time.Now()
@@ -102,7 +101,7 @@ func TestAskAgainAfterACrash(t *testing.T) {
 		crashed := fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 50, RNG: random})
 		n.Kill()
 
-		n = startWith(t, node.Options{FS: crashed})
+		n = testnode.Start(t, node.Options{Shards: 4, FS: crashed})
 		again := askOf(t, n, e)
 		reply := replyTo(t, again)
 		if reply == nil || reply.By != replier || reply.Count != 1 || again.Results[0].Seq != 1 {
@@ -147,7 +146,7 @@ func TestAskAgainAfterACrash(t *testing.T) {
 
 // TestCloseWhileAsking: those who wait for a reply do not keep a node from draining, and are told to ask again.
 func TestCloseWhileAsking(t *testing.T) {
-	n := startWith(t, node.Options{FS: vfs.NewMem()})
+	n := testnode.Start(t, node.Options{Shards: 4})
 	asker := keyOn(n, "probe", 1)
 	var all []*waiting
 	for i := range 50 {
@@ -168,15 +167,7 @@ func TestCloseWhileAsking(t *testing.T) {
 
 // TestAskThroughTheDoor: an account leaves the decision to a merchant, by the Go client and the whole stack.
 func TestAskThroughTheDoor(t *testing.T) {
-	p, err := node.Serve(t.Context(), node.ProcessOptions{Options: node.Options{DataDir: "data", FS: vfs.NewMem(), Shards: 8, Catalog: catalog.Builtin(),
-		Logger: slog.New(slog.NewTextHandler(io.Discard, nil))}, Listen: "127.0.0.1:0"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	conn, err := client.Dial(p.Addr())
-	if err != nil {
-		t.Fatal(err)
-	}
+	conn := testnode.Serve(t, node.ProcessOptions{Options: node.Options{Shards: 8}}).Conn
 	var wg sync.WaitGroup
 	for i := range 40 {
 		wg.Go(func() {
@@ -192,12 +183,6 @@ func TestAskThroughTheDoor(t *testing.T) {
 	if q, err := client.Query(t.Context(), conn, "account/a1", &accountv1.Profile{}, &profile); err != nil || q.GetSeq() != 8 || profile.Count != 0 {
 		t.Errorf("%v %v %v", q, &profile, err)
 	}
-	_ = conn.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
-	defer cancel()
-	if err := p.Shutdown(ctx); err != nil {
-		t.Error(err)
-	}
 }
 
 // BenchmarkAsk measures how long a decision takes that spans two grains, from the intended start of the call by the Go
@@ -209,15 +194,8 @@ func BenchmarkAsk(b *testing.B) {
 }
 
 func benchmarkAsk(b *testing.B, beside int) {
-	p, err := node.Serve(context.Background(), node.ProcessOptions{Options: node.Options{DataDir: b.TempDir(), Catalog: catalog.Builtin(),
-		Logger: slog.New(slog.NewTextHandler(io.Discard, nil))}, Listen: "127.0.0.1:0"})
-	if err != nil {
-		b.Fatal(err)
-	}
-	conn, err := client.Dial(p.Addr())
-	if err != nil {
-		b.Fatal(err)
-	}
+	o := node.Options{DataDir: b.TempDir(), Shards: node.DefaultShards}
+	conn := testnode.Serve(b, node.ProcessOptions{Options: o}).Conn
 	stop := make(chan struct{})
 	var others sync.WaitGroup
 	if beside > 0 {
@@ -251,10 +229,6 @@ func benchmarkAsk(b *testing.B, beside int) {
 	slices.Sort(took)
 	b.ReportMetric(float64(took[len(took)/2].Microseconds())/1000, "p50-ms")
 	b.ReportMetric(float64(took[len(took)*99/100].Microseconds())/1000, "p99-ms")
-	_ = conn.Close()
-	if err := p.Shutdown(context.Background()); err != nil {
-		b.Error(err)
-	}
 }
 
 // publishBeside publishes charges at a rate until it is stopped, in batches of 100.

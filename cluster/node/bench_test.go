@@ -10,19 +10,15 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/node"
-	"github.com/granary-dev/granary/grains/catalog"
+	"github.com/granary-dev/granary/internal/testkit/testnode"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 )
 
 // BenchmarkPublish measures what a node does with the events of 4 producers, without the gateway: batches of 100 charges
 // to 10,000 accounts and 10,000 merchants, so two turns an event.
 func BenchmarkPublish(b *testing.B) {
-	n, err := node.Start(context.Background(), node.Options{DataDir: b.TempDir(), Catalog: catalog.Builtin()})
-	if err != nil {
-		b.Fatal(err)
-	}
-	defer n.Close()
-	kind, _ := catalog.Builtin().Kind("account")
+	n := testnode.Start(b, node.Options{DataDir: b.TempDir(), Shards: node.DefaultShards})
+	kind, _ := builtin.Kind("account")
 	typ, _ := kind.Event("Charged")
 	const streams, batch, window = 4, 100, 64
 	var wg sync.WaitGroup
@@ -85,12 +81,8 @@ func BenchmarkPublish(b *testing.B) {
 // BenchmarkHistory measures reading the whole history of one account after the other, in a store of 200,000 events of
 // 5,000 accounts and 10,000 merchants.
 func BenchmarkHistory(b *testing.B) {
-	n, err := node.Start(context.Background(), node.Options{DataDir: b.TempDir(), Catalog: catalog.Builtin()})
-	if err != nil {
-		b.Fatal(err)
-	}
-	defer n.Close()
-	kind, _ := catalog.Builtin().Kind("account")
+	n := testnode.Start(b, node.Options{DataDir: b.TempDir(), Shards: node.DefaultShards})
+	kind, _ := builtin.Kind("account")
 	typ, _ := kind.Event("Charged")
 	rnd := rand.New(rand.NewPCG(1, 2))
 	var wg sync.WaitGroup

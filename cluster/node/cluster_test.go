@@ -2,12 +2,13 @@ package node
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"log/slog"
 	"net"
 	"os"
 	"runtime"
+	"runtime/debug"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -21,6 +22,7 @@ import (
 	"github.com/granary-dev/granary/cluster/placement"
 	"github.com/granary-dev/granary/grains/catalog"
 	"github.com/granary-dev/granary/internal/cluster/multiraft"
+	"github.com/granary-dev/granary/internal/testkit"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -28,16 +30,12 @@ import (
 // TestMain lets more tests run beside each other than there are cores, as clusters mostly wait, and nodes be in a hurry.
 func TestMain(m *testing.M) {
 	recoveryTime, rebalancePause = 500*time.Millisecond, 200*time.Millisecond
-	flag.Parse()
-	if f := flag.Lookup("test.parallel"); f.Value.String() == f.DefValue {
-		beside := "6"
-		if underRace {
-			beside = "4"
-		}
-		if err := f.Value.Set(beside); err != nil {
-			panic(err)
-		}
+	parallel := "4"
+	if !underRace {
+		parallel = "10"
+		debug.SetGCPercent(400) // as in the granary binary
 	}
+	testkit.DefaultFlags(map[string]string{"test.parallel": parallel})
 	os.Exit(m.Run())
 }
 
@@ -82,6 +80,9 @@ func newThree(t *testing.T, nodes, shards int) *three {
 		c.dirs = append(c.dirs, t.TempDir())
 	}
 	t.Cleanup(func() {
+		if t.Failed() {
+			c.dump()
+		}
 		for i := range c.procs {
 			c.kill(i)
 		}
@@ -154,26 +155,14 @@ func (c *three) kill(i int) {
 }
 
 // hang is when a test gives up waiting for what comes about in seconds where nothing else runs: no machine is as slow.
-const hang = 2 * time.Minute
+const hang = testkit.Timeout
 
 // await waits until something is so on all nodes that are up.
 func (c *three) await(what string, ok func(n *Node) bool) {
 	c.t.Helper()
-	deadline := time.Now().Add(hang)
-	for {
-		all := true
-		for _, p := range c.procs {
-			all = all && (p == nil || ok(p.node))
-		}
-		if all {
-			return
-		}
-		if time.Now().After(deadline) {
-			c.dump()
-			c.t.Fatalf("not so within %v: %s", hang, what)
-		}
-		time.Sleep(20 * time.Millisecond)
-	}
+	testkit.Eventually(c.t, what, func() bool {
+		return !slices.ContainsFunc(c.procs, func(p *Process) bool { return p != nil && !ok(p.node) })
+	})
 }
 
 // dump logs what the nodes know.
@@ -237,7 +226,6 @@ func (c *three) count(by, from, n int) {
 		}
 	}
 	if err := p.Flush(ctx); err != nil {
-		c.dump()
 		c.t.Fatal(err)
 	}
 	if err := p.Close(); err != nil {

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/granary-dev/granary/gateway/overview"
 	"github.com/granary-dev/granary/grains/catalog"
+	"github.com/granary-dev/granary/internal/testkit"
 )
 
 // TestViewOfOneNode: what a node on its own tells is what it is and does.
@@ -31,12 +31,8 @@ func TestViewOfOneNode(t *testing.T) {
 	}()
 	view := p.node.admin
 	var v *overview.View
-	for range 200 { // what a shard reports follows its first step as a leader
-		if v = view.View(); !v.Health().Degraded {
-			break
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
+	// what a shard reports follows its first step as a leader
+	testkit.Eventually(t, "the node is healthy", func() bool { v = view.View(); return !v.Health().Degraded })
 	if h := v.Health(); h.Degraded || h.Led != 8 || v.Name != "town" || v.Self == 0 {
 		t.Errorf("%s: %+v", h.Sentence, v)
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/granary-dev/granary/internal/backup"
 	"github.com/granary-dev/granary/internal/kinds/queue"
 	"github.com/granary-dev/granary/internal/storage/retention"
+	"github.com/granary-dev/granary/internal/testkit"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
@@ -317,10 +318,7 @@ func (c *combined) finish() {
 		total += n
 	}
 	const sum = "SELECT CAST(sum(data ->> 'total') AS TEXT) FROM daily"
-	for end := time.Now().Add(hang); c.value(sum) != strconv.Itoa(total) && time.Now().Before(end); {
-		time.Sleep(100 * time.Millisecond)
-	}
-	c.same("view", c.value(sum), strconv.Itoa(total))
+	testkit.Eventually(c.t, "the view has every payment", func() bool { return c.value(sum) == strconv.Itoa(total) })
 	c.await("acknowledged jobs are removed", func(*Node) bool {
 		c.consume("jobs")
 		c.compact()

@@ -21,6 +21,7 @@ import (
 	"github.com/granary-dev/granary/cluster/node"
 	"github.com/granary-dev/granary/gateway"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/testkit/testnode"
 	"github.com/granary-dev/granary/persistence/verify"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -63,10 +64,11 @@ type door struct {
 
 func openDoor(t *testing.T, fs vfs.FS, c *grains.Catalog) *door {
 	t.Helper()
-	n, err := node.Start(context.Background(), node.Options{DataDir: "data", FS: fs, Catalog: c, Shards: 4})
-	if err != nil {
-		t.Fatal(err)
-	}
+	return newDoor(t, testnode.Start(t, node.Options{FS: fs, Catalog: c, Shards: 4}), c)
+}
+
+// newDoor serves a node that the test can still kill.
+func newDoor(t *testing.T, n *node.Node, c *grains.Catalog) *door {
 	g := gateway.New(gateway.Options{Catalog: c, Router: n, Logger: slog.New(slog.DiscardHandler)})
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

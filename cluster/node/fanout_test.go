@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/client"
+	"github.com/granary-dev/granary/internal/testkit"
 	productv1 "github.com/granary-dev/granary/proto/granary/product/v1"
 	userv1 "github.com/granary-dev/granary/proto/granary/user/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
@@ -89,9 +90,7 @@ func TestQueriesSeeAcknowledgedChanges(t *testing.T) {
 	for _, product := range []string{"a", "b", "c"} {
 		ask("user/fan", &userv1.Rated{Product: product, HalfStars: 10})
 	}
-	for len(list(conns[0])) < 3 {
-		time.Sleep(5 * time.Millisecond)
-	}
+	testkit.Eventually(t, "the list has three products", func() bool { return len(list(conns[0])) >= 3 })
 	ask("user/new", &userv1.Hidden{Product: "a"})
 	expect("the user hid a", "b", "c")
 	_, err := granaryv1.NewRetentionServiceClient(conns[1]).DeleteGrain(ctx,

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/cluster/membership"
+	"github.com/granary-dev/granary/internal/testkit"
 	"github.com/granary-dev/granary/persistence"
 )
 
@@ -60,13 +61,7 @@ func TestStrangerAmongThePeers(t *testing.T) {
 		}
 		return false
 	}
-	deadline := time.Now().Add(hang)
-	for !seen() && time.Now().Before(deadline) {
-		time.Sleep(20 * time.Millisecond)
-	}
-	if !seen() {
-		t.Fatal("the two did not meet")
-	}
+	testkit.Eventually(t, "the two nodes meet", seen)
 	time.Sleep(time.Second)
 	c.start(second)
 	if err := <-started; err != nil {

@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/granary-dev/granary/client"
 	"github.com/granary-dev/granary/cluster/placement"
 	"github.com/granary-dev/granary/internal/cluster/multiraft"
+	"github.com/granary-dev/granary/internal/testkit"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -51,8 +51,7 @@ func (c *three) status(by int) *granaryv1.StatusResponse {
 // told waits until every node that is up says of the cluster what it should.
 func (c *three) told(survived uint32, want ...string) {
 	c.t.Helper()
-	deadline := time.Now().Add(hang)
-	for {
+	testkit.SucceedsSoon(c.t, func() error {
 		ok, said := true, []string{}
 		for by, p := range c.procs {
 			if p == nil {
@@ -65,14 +64,11 @@ func (c *three) told(survived uint32, want ...string) {
 				ok = ok && strings.Contains(s.GetSentence(), w)
 			}
 		}
-		if ok {
-			return
+		if !ok {
+			return fmt.Errorf("want %q everywhere, and fault tolerance %d: %q", want, survived, said)
 		}
-		if time.Now().After(deadline) {
-			c.t.Fatalf("want %q everywhere, and %d failures that are survived: %q", want, survived, said)
-		}
-		time.Sleep(50 * time.Millisecond)
-	}
+		return nil
+	})
 }
 
 // TestOneBecomesThree: a node that was born alone has data, two more join it while it takes events, and every shard gets

@@ -16,6 +16,7 @@ import (
 	"github.com/granary-dev/granary/cluster/transport"
 	"github.com/granary-dev/granary/grains/catalog"
 	"github.com/granary-dev/granary/internal/cluster/leadership"
+	"github.com/granary-dev/granary/internal/testkit"
 	"github.com/granary-dev/granary/persistence"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 	peerv1 "github.com/granary-dev/granary/proto/granary/peer/v1"
@@ -97,11 +98,9 @@ func sendsFollowTheLeader(t *testing.T, c *three) {
 	}
 	n.engine.Get(shard).ReceiveSends(&actors.Inbound{From: 2, To: shard, Lineage: 1 << 40, Sends: []actors.Sent{{Mark: persistence.Mark{Index: 1}, Kind: "probe", Key: []byte(key),
 		Event: "granary.probe.v1.Append", Payload: payload, SenderKind: "probe", SenderKey: []byte("source")}}})
-	for begun := time.Now(); c.seq(t.Context(), conn, leader, key) == before; time.Sleep(10 * time.Millisecond) {
-		if time.Since(begun) > hang {
-			t.Fatal("what came to a replica that follows does not arrive")
-		}
-	}
+	testkit.Eventually(t, "the send to a follower arrives", func() bool {
+		return c.seq(t.Context(), conn, leader, key) != before
+	})
 }
 
 // silentIsNotReady: nodes that are gone, and whose address is still known, are not taken to be ready to lead.
@@ -244,11 +243,7 @@ func handOverHoldsNothingUp(t *testing.T, c *three) {
 
 	takes := func() {
 		t.Helper()
-		for begun := time.Now(); !r.Accepting(); time.Sleep(time.Millisecond) {
-			if time.Since(begun) > hang {
-				t.Fatal("the shard takes nothing behind a hand-over that failed")
-			}
-		}
+		testkit.Eventually(t, "the shard accepts events after a failed transfer", r.Accepting)
 	}
 	if n.transfer(t.Context(), shard, replication.ReplicaID(9, 0)) {
 		t.Fatal("the shard was handed to a replica that is not there")
@@ -257,9 +252,7 @@ func handOverHoldsNothingUp(t *testing.T, c *three) {
 
 	handed := make(chan bool)
 	go func() { handed <- n.transfer(t.Context(), shard, replication.ReplicaID(9, 0)) }()
-	for !r.Status().Paused {
-		time.Sleep(time.Millisecond)
-	}
+	testkit.Eventually(t, "the shard pauses", func() bool { return r.Status().Paused })
 	conn, err := client.Dial(c.procs[0].Addr())
 	if err != nil {
 		t.Fatal(err)
@@ -284,18 +277,9 @@ func handOverHoldsNothingUp(t *testing.T, c *three) {
 		t.Fatal("the shard was handed to a replica that is not there")
 	}
 	takes()
-	for begun := time.Now(); ; time.Sleep(10 * time.Millisecond) {
-		g, err := granaryv1.NewGrainServiceClient(conn).Get(t.Context(), &granaryv1.GetRequest{Grain: "probe/target"})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if g.GetSeq() > 0 {
-			return
-		}
-		if time.Since(begun) > hang {
-			t.Fatal("what was sent during the hand-over does not arrive")
-		}
-	}
+	testkit.Eventually(t, "the send during the transfer arrives", func() bool {
+		return c.seq(t.Context(), conn, 0, "target") > 0
+	})
 }
 
 // uncommittedIsNotRead: a leader that has lost the others shows nothing of what it could not commit, to whoever heard elsewhere that
@@ -342,17 +326,15 @@ func alone(t *testing.T, c *three, e actors.Event) (stored bool) {
 	var leader int
 	var n *Node
 	tail := &actors.Tail{}
-	for begun := time.Now(); tail.Place.Index == 0; time.Sleep(50 * time.Millisecond) { // the shard may be on its way to another leader
-		if time.Since(begun) > hang {
-			t.Fatal("no entry is committed")
-		}
+	testkit.Eventually(t, "an entry is committed", func() bool { // the shard may be on its way to another leader
 		_, leader = c.follower(shard)
 		n = c.procs[leader].node
 		done := make(chan struct{})
 		if err := n.Read(shard, &actors.Read{Tail: tail, Done: func(*actors.Read) { close(done) }}); err == nil {
 			<-done
 		}
-	}
+		return tail.Place.Index > 0
+	})
 	var killed sync.WaitGroup
 	for i := range c.procs {
 		if i != leader {
@@ -395,9 +377,7 @@ func waitingImageCostsNothing(t *testing.T, c *three) {
 	for range 50 {
 		n.engine.Get(1).Post(replication.ImageWanted{Replica: c.replica(follower, 1)})
 	}
-	for !n.engine.Get(1).Quiet(t.Context()) {
-		time.Sleep(time.Millisecond)
-	}
+	testkit.Eventually(t, "the shard is idle", func() bool { return n.engine.Get(1).Quiet(t.Context()) })
 	n.engine.Get(1).Quiet(t.Context()) // the round that took them has told its numbers
 	if now := n.Stats().Checkpoints; now > before+10 {
 		t.Errorf("%d checkpoints were written for images that were not sent", now-before)

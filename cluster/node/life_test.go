@@ -23,9 +23,11 @@ import (
 	"github.com/granary-dev/granary/cluster/node"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/grains/catalog"
+	"github.com/granary-dev/granary/internal/testkit"
+	"github.com/granary-dev/granary/internal/testkit/testnode"
 )
 
-const patience = 2 * time.Minute
+const patience = testkit.Timeout
 
 // waiting is a batch on its way, and its answer.
 type waiting struct {
@@ -76,19 +78,6 @@ func syncs(op errorfs.Op) bool {
 	return strings.HasSuffix(op.Path, ".log") && (op.Kind == errorfs.OpFileSync || op.Kind == errorfs.OpFileSyncData || op.Kind == errorfs.OpFileSyncTo)
 }
 
-func startWith(t testing.TB, o node.Options) *node.Node {
-	t.Helper()
-	o.DataDir, o.Catalog = "data", catalog.Builtin()
-	if o.Shards == 0 {
-		o.Shards = 4
-	}
-	n, err := node.Start(context.Background(), o)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return n
-}
-
 // keyOn finds a key whose account lives on a shard.
 func keyOn(n *node.Node, kind string, shard uint64) string {
 	for i := 0; ; i++ {
@@ -106,7 +95,7 @@ func TestCloseAnswersEverybody(t *testing.T) {
 		t.Run(fmt.Sprintf("drain=%t", drain), func(t *testing.T) {
 			mem := vfs.NewMem()
 			fs := newSlow(mem)
-			n := startWith(t, node.Options{FS: fs})
+			n := testnode.Start(t, node.Options{Shards: 4, FS: fs})
 			var all []*waiting
 			var read []chan struct{}
 			if !drain {
@@ -120,7 +109,7 @@ func TestCloseAnswersEverybody(t *testing.T) {
 				all = append(all, w)
 				if i%10 == 0 {
 					done := make(chan struct{})
-					kind, _ := catalog.Builtin().Kind("account")
+					kind, _ := builtin.Kind("account")
 					if err := n.Read(1+uint64(i/10%4), &actors.Read{Get: &actors.Get{Kind: kind, Key: "x"}, Done: func(*actors.Read) { close(done) }}); err != nil {
 						t.Fatal(err)
 					}
@@ -163,7 +152,7 @@ func TestCloseAnswersEverybody(t *testing.T) {
 			if err := n.Read(1, &actors.Read{List: &actors.List{}, Done: func(*actors.Read) { t.Error("a closed node answers") }}); !errors.Is(err, routing.ErrStopping) {
 				t.Errorf("read when closed: %v", err)
 			}
-			n = startWith(t, node.Options{FS: mem})
+			n = testnode.Start(t, node.Options{Shards: 4, FS: mem})
 			defer n.Close()
 			var events []actors.Event
 			for i := range all {
@@ -187,7 +176,7 @@ func TestCloseAnswersEverybody(t *testing.T) {
 // error, or an answer.
 func TestPublishWhileClosing(t *testing.T) {
 	for round := range 20 {
-		n := startWith(t, node.Options{FS: vfs.NewMem()})
+		n := testnode.Start(t, node.Options{Shards: 4})
 		var wg sync.WaitGroup
 		for p := range 4 {
 			wg.Go(func() {
@@ -230,7 +219,7 @@ func TestReadWhileClosing(t *testing.T) {
 		if t.Failed() {
 			return
 		}
-		n := startWith(t, node.Options{FS: vfs.NewMem(), Shards: 1})
+		n := testnode.Start(t, node.Options{Shards: 1})
 		var wg sync.WaitGroup
 		for range 8 {
 			wg.Go(func() {
@@ -260,7 +249,7 @@ func TestReadWhileClosing(t *testing.T) {
 // TestDrainGivesUp: a drain that cannot end ends with its context.
 func TestDrainGivesUp(t *testing.T) {
 	fs := newSlow(vfs.NewMem())
-	n := startWith(t, node.Options{FS: fs})
+	n := testnode.Start(t, node.Options{Shards: 4, FS: fs})
 	fs.mu.Lock()
 	w, err := hand(n, true, charge(t, "a", "tx", "m", 1))
 	if err != nil {
@@ -288,7 +277,7 @@ func TestDrainGivesUp(t *testing.T) {
 // its context.
 func TestOverload(t *testing.T) {
 	fs := newSlow(vfs.NewMem())
-	n := startWith(t, node.Options{FS: fs})
+	n := testnode.Start(t, node.Options{Shards: 4, FS: fs})
 	defer n.Close()
 	// a field that the account does not know, of 100 kB
 	large := protowire.AppendBytes(protowire.AppendTag(nil, 9999, protowire.BytesType), make([]byte, 100_000))
@@ -352,13 +341,13 @@ func TestOverload(t *testing.T) {
 // TestReadsAreBounded: reads that wait are bounded as well.
 func TestReadsAreBounded(t *testing.T) {
 	fs := newSlow(vfs.NewMem())
-	n := startWith(t, node.Options{FS: fs})
+	n := testnode.Start(t, node.Options{Shards: 4, FS: fs})
 	defer n.Close()
 	fs.mu.Lock()
 	if _, err := hand(n, true, charge(t, keyOn(n, "account", 1), "tx", "m", 1)); err != nil {
 		t.Fatal(err)
 	}
-	kind, _ := catalog.Builtin().Kind("account")
+	kind, _ := builtin.Kind("account")
 	var wg sync.WaitGroup
 	var err error
 	taken := 0
@@ -419,7 +408,7 @@ func corrupt(t *testing.T, fs vfs.FS, shard uint64) {
 func TestQuarantine(t *testing.T) {
 	t.Parallel()
 	mem := vfs.NewMem()
-	n := startWith(t, node.Options{FS: mem})
+	n := testnode.Start(t, node.Options{Shards: 4, FS: mem})
 	var events []actors.Event
 	for i := range 100 {
 		events = append(events, charge(t, fmt.Sprint("a", i), fmt.Sprint("tx", i), fmt.Sprint("m", i), 1))
@@ -433,7 +422,7 @@ func TestQuarantine(t *testing.T) {
 	}
 	corrupt(t, mem, 2)
 
-	n = startWith(t, node.Options{FS: mem})
+	n = testnode.Start(t, node.Options{Shards: 4, FS: mem})
 	if q := n.Stats().Quarantined; q != 1 {
 		t.Fatalf("%d shards are in quarantine", q)
 	}
@@ -446,7 +435,7 @@ func TestQuarantine(t *testing.T) {
 	if w.Refused != actors.Corrupt || !strings.Contains(w.Why, "shard 2 index") {
 		t.Errorf("publish: %v %s", w.Refused, w.Why)
 	}
-	kind, _ := catalog.Builtin().Kind("account")
+	kind, _ := builtin.Kind("account")
 	done := make(chan struct{})
 	rd := &actors.Read{Stale: true, Get: &actors.Get{Kind: kind, Key: bad}, Done: func(*actors.Read) { close(done) }}
 	if err := n.Read(2, rd); err != nil {
@@ -483,7 +472,7 @@ func TestQuarantine(t *testing.T) {
 
 	// repaired: the sends are taken in, each once
 	corrupt(t, mem, 2) // the same bit
-	n = startWith(t, node.Options{FS: mem})
+	n = testnode.Start(t, node.Options{Shards: 4, FS: mem})
 	defer n.Close()
 	if q := n.Stats().Quarantined; q != 0 {
 		t.Fatalf("%d shards are in quarantine", q)
@@ -510,30 +499,27 @@ func (u *usage) GetDiskUsage(string) (vfs.DiskUsage, error) {
 
 // TestDiskFull: below the reserve events are refused and reads go on; when there is room again, so do events.
 func TestDiskFull(t *testing.T) {
+	t.Parallel()
 	fs := &usage{FS: vfs.NewMem()}
 	fs.free.Store(1<<30 - 1)
-	n := startWith(t, node.Options{FS: fs, ReserveBytes: 1 << 30})
+	n := testnode.Start(t, node.Options{Shards: 4, FS: fs, ReserveBytes: 1 << 30})
 	defer n.Close()
 	if _, err := hand(n, true, charge(t, "a", "tx", "m", 1)); !errors.Is(err, routing.ErrDiskFull) {
 		t.Errorf("%v", err)
 	}
 	get(t, n, "account", "a")
 	fs.free.Store(1 << 30)
-	for deadline := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
-		if _, err := hand(n, true, charge(t, "a", "tx", "m", 1)); err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatal("events are refused although there is room")
-		}
-	}
+	testkit.SucceedsSoon(t, func() error {
+		_, err := hand(n, true, charge(t, "a", "tx", "m", 1))
+		return err
+	})
 }
 
 // TestClockSetBack: journal time does not follow a clock that is set back.
 func TestClockSetBack(t *testing.T) {
 	var clock atomic.Int64
 	clock.Store(1_700_000_000_000_000)
-	n := startWith(t, node.Options{FS: vfs.NewMem(), Now: func() time.Time { return time.UnixMicro(clock.Load()) }})
+	n := testnode.Start(t, node.Options{Shards: 4, Now: func() time.Time { return time.UnixMicro(clock.Load()) }})
 	defer n.Close()
 	var last int64
 	for i := range 20 {
@@ -561,13 +547,18 @@ func TestFailedSyncStopsTheNode(t *testing.T) {
 		}
 		return nil
 	}))
-	n := startWith(t, node.Options{FS: fs, Fatal: func(msg string) {
+	fatal := func(msg string) {
 		select {
 		case stopped <- msg:
 		default:
 		}
 		runtime.Goexit()
-	}})
+	}
+	// Not testnode: this node cannot be closed.
+	n, err := node.Start(t.Context(), node.Options{DataDir: "data", FS: fs, Catalog: catalog.Builtin(), Fatal: fatal})
+	if err != nil {
+		t.Fatal(err)
+	}
 	publish(t, n, charge(t, "a", "before", "m", 1))
 	fails.Store(true)
 	w, err := hand(n, true, charge(t, "a", "after", "m", 1))
@@ -597,14 +588,14 @@ func TestNoGoroutineStays(t *testing.T) {
 		life func(t *testing.T, fs vfs.FS)
 	}{
 		{"closed", func(t *testing.T, fs vfs.FS) {
-			n := startWith(t, node.Options{FS: fs})
+			n := testnode.Start(t, node.Options{Shards: 4, FS: fs})
 			publish(t, n, charge(t, "a", "tx", "m", 1))
 			if err := errors.Join(n.Drain(context.Background()), n.Close(), n.Close()); err != nil {
 				t.Error(err)
 			}
 		}},
 		{"closed in the middle", func(t *testing.T, fs vfs.FS) {
-			n := startWith(t, node.Options{FS: fs})
+			n := testnode.Start(t, node.Options{Shards: 4, FS: fs})
 			for i := range 100 {
 				if _, err := hand(n, true, charge(t, "a", fmt.Sprint(i), "m", 1)); err != nil {
 					t.Error(err)
@@ -615,12 +606,12 @@ func TestNoGoroutineStays(t *testing.T) {
 			}
 		}},
 		{"killed", func(t *testing.T, fs vfs.FS) {
-			n := startWith(t, node.Options{FS: fs})
+			n := testnode.Start(t, node.Options{Shards: 4, FS: fs})
 			publish(t, n, charge(t, "a", "tx", "m", 1))
 			n.Kill()
 		}},
 		{"not started", func(t *testing.T, fs vfs.FS) {
-			n := startWith(t, node.Options{FS: fs})
+			n := testnode.Start(t, node.Options{Shards: 4, FS: fs})
 			defer n.Close()
 			if _, err := node.Start(context.Background(), node.Options{DataDir: "data", FS: fs, Catalog: catalog.Builtin()}); err == nil {
 				t.Error("two nodes on one folder")

@@ -12,6 +12,7 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/node"
+	"github.com/granary-dev/granary/internal/testkit"
 )
 
 // cluster starts nodes that form a cluster.
@@ -59,15 +60,13 @@ func TestHangingTurnInACluster(t *testing.T) {
 	p := newTrap(t)
 	defer close(p.release)
 	n := p.cluster(t, 1, 200*time.Millisecond)[0]
-	for end := time.Now().Add(patience); n.Stats().Entries == 0; time.Sleep(10 * time.Millisecond) {
-		w := batch(t, n, nil, p.event("a", "", "add"))
-		if w.wait(t); w.Refused != actors.Folded && time.Now().After(end) {
-			t.Fatalf("the shard does not lead: %v %s", w.Refused, w.Why)
-		}
-	}
+	testkit.Eventually(t, "the shard has a leader", func() bool {
+		batch(t, n, nil, p.event("a", "", "add")).wait(t)
+		return n.Stats().Entries > 0
+	})
 	was := p.value(t, n, "a")
 	hang := batch(t, n, nil, p.event("a", "", "hang"))
-	p.hangs()
+	p.hangs(t)
 	behind := batch(t, n, nil, p.event("a", "", "add"))
 	read := make(chan int64)
 	go func() { read <- p.value(t, n, "a") }()
@@ -90,20 +89,17 @@ func TestHangingTurnOfADeposedLeader(t *testing.T) {
 	all := p.cluster(t, 3, 8*time.Second) // longer than a hand-over waits for a shard that does not answer
 	var n *node.Node
 	var hang *waiting
-	for end := time.Now().Add(patience); n == nil; {
+	testkit.Eventually(t, "a leader has a successor", func() bool {
 		for _, o := range all {
 			w := batch(t, o, nil, p.event("a", "", "add"))
 			if w.wait(t); w.Refused == actors.Folded && o.HandsOver(1) {
 				n = o
 			}
 		}
-		if time.Now().After(end) {
-			t.Fatal("no node leads with others that could")
-		}
-		time.Sleep(50 * time.Millisecond)
-	}
+		return n != nil
+	})
 	hang = batch(t, n, nil, p.event("a", "", "hang"))
-	p.hangs()
+	p.hangs(t)
 	behind := batch(t, n, nil, p.event("a", "", "add"))
 	read := make(chan *actors.Read, 1)
 	if err := n.Read(1, &actors.Read{Get: &actors.Get{Kind: p.kind, Key: "a"}, Done: func(r *actors.Read) { read <- r }}); err != nil {

@@ -18,6 +18,8 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/node"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/testkit"
+	"github.com/granary-dev/granary/internal/testkit/testnode"
 	"github.com/granary-dev/granary/persistence/verify"
 )
 
@@ -82,15 +84,11 @@ func (p *trap) event(key, id, what string) actors.Event {
 
 func (p *trap) start(t testing.TB, fs vfs.FS, log *bytes.Buffer) *node.Node {
 	t.Helper()
-	o := node.Options{DataDir: "data", FS: fs, Catalog: p.catalog, Shards: 4, TurnLimit: 200 * time.Millisecond}
+	o := node.Options{FS: fs, Catalog: p.catalog, Shards: 4, TurnLimit: 200 * time.Millisecond}
 	if log != nil {
 		o.Logger = slog.New(slog.NewTextHandler(log, nil))
 	}
-	n, err := node.Start(context.Background(), o)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return n
+	return testnode.Start(t, o)
 }
 
 func (p *trap) value(t testing.TB, n *node.Node, key string) int64 {
@@ -117,10 +115,8 @@ func (p *trap) value(t testing.TB, n *node.Node, key string) int64 {
 }
 
 // hangs waits until a handler hangs.
-func (p *trap) hangs() {
-	for p.hanging.Load() == 0 {
-		time.Sleep(time.Millisecond)
-	}
+func (p *trap) hangs(t *testing.T) {
+	testkit.Eventually(t, "a handler hangs", func() bool { return p.hanging.Load() > 0 })
 }
 
 // batch hands events of one shard in, all in one batch.
@@ -162,7 +158,7 @@ func TestHangingTurn(t *testing.T) {
 		batch(t, n, nil, p.event(a, "", "add"), p.event(b, "", "add")).wait(t)
 	}
 	hang := batch(t, n, nil, p.event(a, "", "add"), p.event(a, "", "hang"), p.event(b, "", "add"), p.event(a, "", "reject"))
-	p.hangs()
+	p.hangs(t)
 	behind := batch(t, n, nil, p.event(b, "x", "add"))
 	if p.value(t, n, c) != 0 { // while the other shard hangs
 		t.Error("a grain that never had an event has a value")
@@ -204,9 +200,7 @@ func TestHangingTurn(t *testing.T) {
 		t.Errorf("the counters say %+v", s)
 	}
 	close(p.release)
-	for p.hanging.Load() > 0 {
-		time.Sleep(time.Millisecond)
-	}
+	testkit.Eventually(t, "the handlers return", func() bool { return p.hanging.Load() == 0 })
 	time.Sleep(50 * time.Millisecond) // for the late ones to do their harm
 	check()
 	if err := n.Drain(context.Background()); err != nil {
@@ -329,7 +323,7 @@ func TestCloseWhileATurnHangs(t *testing.T) {
 	a := p.keyOn(n, 1, "a")
 	batch(t, n, nil, p.event(a, "1", "add")).wait(t)
 	hang := batch(t, n, nil, p.event(a, "2", "hang"))
-	p.hangs()
+	p.hangs(t)
 	behind := batch(t, n, nil, p.event(a, "3", "add"))
 	closed := make(chan error)
 	go func() { closed <- n.Close() }()
@@ -408,10 +402,7 @@ func TestHangingTurnSpoilsItsState(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n, err := node.Start(context.Background(), node.Options{DataDir: "data", FS: vfs.NewMem(), Catalog: catalog, Shards: 1, TurnLimit: 100 * time.Millisecond})
-	if err != nil {
-		t.Fatal(err)
-	}
+	n := testnode.Start(t, node.Options{Catalog: catalog, Shards: 1, TurnLimit: 100 * time.Millisecond})
 	defer n.Close()
 	var events []actors.Event
 	for _, text := range []string{"one", "two", "hang"} {
@@ -450,11 +441,9 @@ func TestHangingTurnBehindAFlight(t *testing.T) {
 	batch(t, n, nil, p.event(a, "1", "add")).wait(t)
 	fs.mu.Lock() // nothing more is committed
 	flying := batch(t, n, nil, p.event(a, "2", "add"))
-	for n.Stats().Entries < 2 {
-		time.Sleep(time.Millisecond)
-	}
+	testkit.Eventually(t, "the entry is proposed", func() bool { return n.Stats().Entries >= 2 })
 	hang := batch(t, n, nil, p.event(a, "3", "hang"), p.event(a, "4", "add"))
-	p.hangs()
+	p.hangs(t)
 	fs.mu.Unlock()
 	hang.wait(t)
 	if r := hang.Results; hang.Refused != actors.Folded || r[0].Outcome != actors.DeadLettered || r[0].Seq != 3 || r[1].Outcome != actors.Folded || r[1].Seq != 4 {

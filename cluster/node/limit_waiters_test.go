@@ -8,6 +8,7 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/node"
+	"github.com/granary-dev/granary/internal/testkit"
 )
 
 // settling is a settlement on its way.
@@ -49,16 +50,10 @@ func TestRetryOfAHangingTurn(t *testing.T) {
 	a, b := p.keyOn(n, 1, "a"), p.keyOn(n, 1, "b")
 	batch(t, n, nil, p.event(a, "", "hang"), p.event(b, "", "hang 2")).wait(t)
 	batch(t, n, nil, p.event(a, "", "remind")).wait(t) // its firing hangs as well
-	for end := time.Now().Add(patience); n.Stats().OpenDeadLetters < 3; time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("the reminder that hangs is no dead letter: %+v", n.Stats())
-		}
-	}
+	testkit.Eventually(t, "the reminder is a dead letter", func() bool { return n.Stats().OpenDeadLetters >= 3 })
 	was := p.hanging.Load()
 	again := settle(t, n, a, 3, true)
-	for p.hanging.Load() == was {
-		time.Sleep(time.Millisecond)
-	}
+	testkit.Eventually(t, "the retry hangs", func() bool { return p.hanging.Load() != was })
 	drop := settle(t, n, b, 1, false) // while it hangs
 	again.wait(t)
 	drop.wait(t)
@@ -84,7 +79,7 @@ func TestGiveUpWhileATurnHangs(t *testing.T) {
 	n := p.start(t, vfs.NewMem(), nil)
 	a, b := p.keyOn(n, 1, "a"), p.keyOn(n, 1, "b")
 	hang := batch(t, n, nil, p.event(a, "", "hang"))
-	p.hangs()
+	p.hangs(t)
 	ask := &waiting{Batch: &actors.Batch{Ask: true, Events: []actors.Event{p.event(b, "x", "defer")}}, done: make(chan struct{})}
 	ask.Done = func(*actors.Batch) { close(ask.done) }
 	if err := n.Publish(t.Context(), 1, ask.Batch, true); err != nil {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/client"
+	"github.com/granary-dev/granary/internal/testkit"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -110,15 +111,12 @@ func TestLoadIsTold(t *testing.T) {
 // lacks none can take half a minute.
 func (c *three) soon(what string, ask func() string) {
 	c.t.Helper()
-	for end := time.Now().Add(hang); ; time.Sleep(200 * time.Millisecond) {
-		wrong := ask()
-		if wrong == "" {
-			return
+	testkit.SucceedsSoon(c.t, func() error {
+		if wrong := ask(); wrong != "" {
+			return fmt.Errorf("waited for %s: %s", what, wrong)
 		}
-		if time.Now().After(end) {
-			c.t.Fatalf("waited for %s: %s", what, wrong)
-		}
-	}
+		return nil
+	})
 }
 
 // heat publishes some 2,000 events a second until it is stopped: one of every so many to one grain, the others to 500.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"net"
 	"strings"
 	"sync"
 	"testing"
@@ -13,17 +12,16 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/node"
-	"github.com/granary-dev/granary/gateway"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/testkit"
+	"github.com/granary-dev/granary/internal/testkit/testnode"
 	"github.com/granary-dev/granary/persistence/verify"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -79,11 +77,7 @@ func TestCutWaits(t *testing.T) {
 	fs := &usage{FS: vfs.NewMem()}
 	fs.free.Store(1 << 40)
 	begin := func(c *grains.Catalog) *node.Node {
-		n, err := node.Start(context.Background(), node.Options{DataDir: "data", FS: fs, Catalog: c, Shards: 4})
-		if err != nil {
-			t.Fatal(err)
-		}
-		return n
+		return testnode.Start(t, node.Options{FS: fs, Catalog: c, Shards: 4})
 	}
 	c := sums(t, 1)
 	n := begin(c)
@@ -111,11 +105,7 @@ func TestCutWaits(t *testing.T) {
 		t.Errorf("%d grains were cut on a full disk", cut)
 	}
 	fs.free.Store(1 << 40)
-	for deadline := time.Now().Add(patience); n.Stats().Cut == 0; time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("there is room again, and nothing is cut")
-		}
-	}
+	testkit.Eventually(t, "the migration starts", func() bool { return n.Stats().Cut > 0 })
 	if err := n.Drain(context.Background()); err != nil {
 		t.Fatal(err)
 	}
@@ -136,11 +126,8 @@ func TestRaisedVersion(t *testing.T) {
 	var log said
 	begin := func(c *grains.Catalog) *node.Node {
 		log.Reset()
-		n, err := node.Start(context.Background(), node.Options{DataDir: "data", FS: fs, Catalog: c, Shards: 4, Logger: slog.New(slog.NewTextHandler(&log, nil))})
-		if err != nil {
-			t.Fatal(err)
-		}
-		return n
+		return testnode.Start(t, node.Options{FS: fs, Catalog: c, Shards: 4,
+			Logger: slog.New(slog.NewTextHandler(&log, nil))})
 	}
 	end := func(n *node.Node) {
 		t.Helper()
@@ -189,12 +176,9 @@ func TestRaisedVersion(t *testing.T) {
 	n = begin(c2)
 	add(n, c2, count/2, count+100)
 	// a node that is stopping cuts no more, so it is waited for first
-	for deadline := time.Now().Add(patience); strings.Count(log.String(),
-		"version migration complete") < 4; time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("%+v", n.Stats())
-		}
-	}
+	testkit.Eventually(t, "every shard has migrated", func() bool {
+		return strings.Count(log.String(), "version migration complete") >= 4
+	})
 	if err := n.Drain(context.Background()); err != nil {
 		t.Fatal(err)
 	}
@@ -224,27 +208,11 @@ func TestRaisedVersion(t *testing.T) {
 // publishTo publishes through the door of a node that lacks the logic.
 func publishTo(t *testing.T, n *node.Node, c *grains.Catalog) {
 	t.Helper()
-	g := gateway.New(gateway.Options{Catalog: c, Router: n, Logger: slog.New(slog.DiscardHandler)})
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	served := make(chan error)
-	go func() { served <- g.Serve(l) }()
-	defer func() {
-		g.Stop(context.Background())
-		if err := <-served; err != nil {
-			t.Error(err)
-		}
-	}()
-	conn, err := grpc.NewClient(l.Addr().String(), grpc.WithTransportCredentials(insecure.NewCredentials()))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
-	_, published := granaryv1.NewEventServiceClient(conn).Publish(context.Background(), &granaryv1.PublishRequest{Events: []*granaryv1.Event{{
+	d := newDoor(t, n, c)
+	defer d.close()
+	_, published := d.events.Publish(context.Background(), &granaryv1.PublishRequest{Events: []*granaryv1.Event{{
 		Grain: "sum/g1", Type: "Int64Value", Payload: &granaryv1.Event_Protobuf{Protobuf: []byte{8, 1}}}}})
-	_, got := granaryv1.NewGrainServiceClient(conn).Get(context.Background(), &granaryv1.GetRequest{Grain: "sum/g1"})
+	_, got := d.grains.Get(context.Background(), &granaryv1.GetRequest{Grain: "sum/g1"})
 	for _, err := range []error{published, got} {
 		s := status.Convert(err)
 		var info *errdetails.ErrorInfo

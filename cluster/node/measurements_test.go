@@ -6,13 +6,15 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/granary-dev/granary/cluster/node"
+	"github.com/granary-dev/granary/internal/testkit/testnode"
 	"github.com/granary-dev/granary/loadtest/driver"
 	"github.com/granary-dev/granary/loadtest/measurements"
 )
 
 // TestMeasurements streams to probes for a moment, and finds in them what was acknowledged.
 func TestMeasurements(t *testing.T) {
-	conn := serveInMemory(t)
+	conn := testnode.Serve(t, node.ProcessOptions{Options: node.Options{Shards: 4}}).Conn
 	feed := measurements.NewFeed(50, 1)
 	report, err := driver.Run(t.Context(), driver.Measurements(feed), driver.Options{
 		Conns: []grpc.ClientConnInterface{conn}, Batch: 20, For: 300 * time.Millisecond,

@@ -11,14 +11,18 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/node"
 	"github.com/granary-dev/granary/grains/catalog"
+	"github.com/granary-dev/granary/internal/testkit/testnode"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 	merchantv1 "github.com/granary-dev/granary/proto/granary/merchant/v1"
 )
 
+// builtin is shared because defining the kinds for each event would dominate the tests.
+var builtin = catalog.Builtin()
+
 // charge is an event for an account.
 func charge(t testing.TB, account, id, merchant string, cents int64) actors.Event {
 	t.Helper()
-	kind, _ := catalog.Builtin().Kind("account")
+	kind, _ := builtin.Kind("account")
 	typ, _ := kind.Event("Charged")
 	msg := &accountv1.Charged{TransactionId: id, Merchant: merchant, AmountCents: cents}
 	payload, err := typ.Append(nil, msg)
@@ -58,7 +62,7 @@ func publish(t testing.TB, n *node.Node, events ...actors.Event) []actors.Result
 
 func get(t testing.TB, n *node.Node, kindName, key string) *actors.Get {
 	t.Helper()
-	kind, _ := catalog.Builtin().Kind(kindName)
+	kind, _ := builtin.Kind(kindName)
 	g := &actors.Get{Kind: kind, Key: key}
 	done := make(chan struct{})
 	r := &actors.Read{Get: g, Done: func(*actors.Read) { close(done) }}
@@ -76,18 +80,10 @@ func get(t testing.TB, n *node.Node, kindName, key string) *actors.Get {
 	return g
 }
 
-func start(t testing.TB, fs vfs.FS) *node.Node {
-	t.Helper()
-	n, err := node.Start(context.Background(), node.Options{DataDir: "data", FS: fs, Catalog: catalog.Builtin()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return n
-}
-
 func TestEventsAreFoldedSentOnAndKept(t *testing.T) {
+	t.Parallel()
 	fs := vfs.NewMem()
-	n := start(t, fs)
+	n := testnode.Start(t, node.Options{FS: fs, Shards: 8})
 	var events []actors.Event
 	for i := range 1000 {
 		events = append(events, charge(t, fmt.Sprintf("a%d", i%50), fmt.Sprintf("tx%d", i), fmt.Sprintf("m%d", i%7), int64(100+i)))
@@ -127,7 +123,7 @@ func TestEventsAreFoldedSentOnAndKept(t *testing.T) {
 	check()
 	n.Kill()
 
-	n = start(t, fs)
+	n = testnode.Start(t, node.Options{FS: fs, Shards: 8})
 	for i, r := range publish(t, n, events[:100]...) {
 		if !r.Duplicate || r.Seq == 0 {
 			t.Fatalf("event %d published again: %+v", i, r)
@@ -140,7 +136,7 @@ func TestEventsAreFoldedSentOnAndKept(t *testing.T) {
 	if err := n.Close(); err != nil {
 		t.Fatal(err)
 	}
-	n = start(t, fs)
+	n = testnode.Start(t, node.Options{FS: fs, Shards: 8})
 	check()
 	if err := n.Close(); err != nil {
 		t.Fatal(err)

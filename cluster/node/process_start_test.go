@@ -2,16 +2,17 @@ package node
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"net/http"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/granary-dev/granary/grains/catalog"
 	"github.com/granary-dev/granary/internal/base/netaddr"
+	"github.com/granary-dev/granary/internal/testkit"
 )
 
 func loopbackProcess() ProcessOptions {
@@ -24,15 +25,12 @@ func loopbackProcess() ProcessOptions {
 
 func awaitReadyz(t *testing.T, address string, code int, text string) {
 	t.Helper()
-	for end := time.Now().Add(hang); ; time.Sleep(20 * time.Millisecond) {
-		got, body := fetch(t, "http://"+address+"/readyz")
-		if got == code && strings.Contains(body, text) {
-			return
+	testkit.SucceedsSoon(t, func() error {
+		if got, body := fetch(t, "http://"+address+"/readyz"); got != code || !strings.Contains(body, text) {
+			return fmt.Errorf("/readyz: %d %q, want %d %q", got, body, code, text)
 		}
-		if time.Now().After(end) {
-			t.Fatalf("/readyz: %d %q, want %d %q", got, body, code, text)
-		}
-	}
+		return nil
+	})
 }
 
 func TestProbesAnswerWhileWaitingForPeers(t *testing.T) {

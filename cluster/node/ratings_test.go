@@ -1,47 +1,22 @@
 package node_test
 
 import (
-	"context"
 	"testing"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
 	"google.golang.org/grpc"
 
-	"github.com/granary-dev/granary/client"
 	"github.com/granary-dev/granary/cluster/node"
-	"github.com/granary-dev/granary/grains/catalog"
+	"github.com/granary-dev/granary/internal/testkit/testnode"
 	"github.com/granary-dev/granary/loadtest/driver"
 	"github.com/granary-dev/granary/loadtest/ledger"
 	"github.com/granary-dev/granary/loadtest/ratings"
 )
 
-// serveInMemory runs a node whose disk is memory until the test ends, and returns a connection to it.
-func serveInMemory(t testing.TB) *grpc.ClientConn {
-	t.Helper()
-	p, err := node.Serve(t.Context(), node.ProcessOptions{
-		Options: node.Options{DataDir: "data", FS: vfs.NewMem(), Catalog: catalog.Builtin(), Shards: 4}, Listen: "127.0.0.1:0",
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := p.Shutdown(context.Background()); err != nil {
-			t.Error(err)
-		}
-	})
-	conn, err := client.Dial(p.Addr())
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = conn.Close() })
-	return conn
-}
-
 // TestRatings streams generated ratings through a whole node, twice: the second time every user has said it all before.
 // Counts and sums equal the recount, and what was held out is foretold far more often than by chance.
 func TestRatings(t *testing.T) {
 	t.Parallel()
-	conn := serveInMemory(t)
+	conn := testnode.Serve(t, node.ProcessOptions{Options: node.Options{Shards: 4}}).Conn
 	split := ratings.HoldOut(ratings.Generate(ratings.Parameters{Users: 100, Products: 1_000, Ratings: 5_000}))
 	for _, round := range []string{"first", "again"} {
 		user, records, err := ratings.Touched(t.Context(), conn, split.Users())

@@ -19,6 +19,7 @@ import (
 	"github.com/granary-dev/granary/client"
 	"github.com/granary-dev/granary/cluster/node"
 	"github.com/granary-dev/granary/grains/catalog"
+	"github.com/granary-dev/granary/internal/testkit/testnode"
 	"github.com/granary-dev/granary/loadtest/driver"
 	"github.com/granary-dev/granary/loadtest/ratings"
 	productv1 "github.com/granary-dev/granary/proto/granary/product/v1"
@@ -30,7 +31,9 @@ import (
 // the whole process, so it includes the client and the likes. "empty" is the cost of any call: a query that reads only
 // its own, empty grain. Run it with -benchtime 20000x.
 func BenchmarkRecommend(b *testing.B) {
-	b.Run("nodes=1", func(b *testing.B) { benchmarkRecommend(b, serveInMemory(b)) })
+	b.Run("nodes=1", func(b *testing.B) {
+		benchmarkRecommend(b, testnode.Serve(b, node.ProcessOptions{Options: node.Options{Shards: 4}}).Conn)
+	})
 	b.Run("nodes=3", func(b *testing.B) { benchmarkRecommend(b, serveThreeInMemory(b)) })
 }
 

@@ -17,13 +17,15 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/node"
 	"github.com/granary-dev/granary/grains/catalog"
+	"github.com/granary-dev/granary/internal/testkit"
+	"github.com/granary-dev/granary/internal/testkit/testnode"
 	"github.com/granary-dev/granary/persistence/verify"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 )
 
 func probeEvent(t testing.TB, key string, msg proto.Message) actors.Event {
 	t.Helper()
-	kind, _ := catalog.Builtin().Kind("probe")
+	kind, _ := builtin.Kind("probe")
 	typ, _ := kind.Event(string(msg.ProtoReflect().Descriptor().FullName()))
 	payload, err := typ.Append(nil, msg)
 	if err != nil {
@@ -43,17 +45,13 @@ func getProbe(t testing.TB, n *node.Node, key string) (*probev1.Probe, int64) {
 }
 
 // fired waits until so many reminders of a probe fired.
-func fired(t testing.TB, n *node.Node, key string, want int) (*probev1.Probe, int64) {
+func fired(t testing.TB, n *node.Node, key string, want int) (p *probev1.Probe, at int64) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); ; time.Sleep(5 * time.Millisecond) {
-		p, at := getProbe(t, n, key)
-		if len(p.Reminded) >= want {
-			return p, at
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("%d reminders fired within 20 s, want %d: %v", len(p.Reminded), want, p)
-		}
-	}
+	testkit.Eventually(t, fmt.Sprint(want, " reminders have fired"), func() bool {
+		p, at = getProbe(t, n, key)
+		return len(p.Reminded) >= want
+	})
+	return p, at
 }
 
 // TestReminderAcrossCrashes: a reminder that was acknowledged fires once although the power fails before it is due, and
@@ -62,13 +60,13 @@ func TestReminderAcrossCrashes(t *testing.T) {
 	t.Parallel()
 	random := rand.New(rand.NewPCG(3, 4))
 	fs := vfs.NewCrashableMem()
-	n := start(t, fs)
+	n := testnode.Start(t, node.Options{FS: fs, Shards: 8})
 	crash := func() {
 		t.Helper()
 		crashed := fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: random.IntN(101), RNG: random})
 		n.Kill()
 		fs = crashed
-		n = start(t, fs)
+		n = testnode.Start(t, node.Options{FS: fs, Shards: 8})
 	}
 	publish(t, n, probeEvent(t, "p", &probev1.Remind{Value: 7, AfterMicros: 300_000}))
 	publish(t, n, probeEvent(t, "p", &probev1.Remind{Value: 8, AfterMicros: 300_000}), probeEvent(t, "q", &probev1.Remind{Value: 9, EveryMicros: 1_000_000}))
@@ -103,7 +101,7 @@ func TestReminderAcrossCrashes(t *testing.T) {
 
 // TestReminderIsPunctual: on a node that has nothing else to do, a reminder is some tenths of a second late at most.
 func TestReminderIsPunctual(t *testing.T) {
-	n := start(t, vfs.NewMem())
+	n := testnode.Start(t, node.Options{Shards: 8})
 	defer n.Close()
 	best := time.Hour // of several: the machine of a test may be busy
 	for i := range 5 {
@@ -126,13 +124,11 @@ func TestRemindersWaitForDisk(t *testing.T) {
 	t.Parallel()
 	fs := &usage{FS: vfs.NewMem()}
 	fs.free.Store(1 << 40)
-	n := startWith(t, node.Options{FS: fs, ReserveBytes: 1 << 20})
+	n := testnode.Start(t, node.Options{Shards: 4, FS: fs, ReserveBytes: 1 << 20})
 	defer n.Close()
 	publish(t, n, probeEvent(t, "p", &probev1.Remind{Value: 7, AfterMicros: 1_500_000}))
 	fs.free.Store(1 << 10)
-	for !n.Store().Full() {
-		time.Sleep(10 * time.Millisecond)
-	}
+	testkit.Eventually(t, "the disk is full", n.Store().Full)
 	time.Sleep(1_800 * time.Millisecond)
 	if s, _ := getProbe(t, n, "p"); len(s.Reminded) != 0 {
 		t.Error("a reminder fired on a full disk")
@@ -148,6 +144,7 @@ func TestPendingRemindersAreOnDisk(t *testing.T) {
 	const each = 100
 	dir := t.TempDir()
 	open := func() *node.Node {
+		// Not testnode, whose cleanup would keep the first node on the heap.
 		n, err := node.Start(t.Context(), node.Options{DataDir: dir, Shards: 2, Catalog: catalog.Builtin(),
 			MemoryBudget: 128 << 10, CheckpointRecords: 512})
 		if err != nil {

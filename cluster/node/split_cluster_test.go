@@ -13,28 +13,26 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/grains/catalog"
 	"github.com/granary-dev/granary/internal/cluster/engine"
+	"github.com/granary-dev/granary/internal/testkit"
 	"github.com/granary-dev/granary/persistence/verify"
 	metav1 "github.com/granary-dev/granary/proto/granary/meta/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
 // split splits a shard by some node, and returns the new one.
-func (c *three) split(by int, shard uint64) uint64 {
+func (c *three) split(by int, shard uint64) (created uint64) {
 	c.t.Helper()
-	begun := time.Now()
-	for {
-		ctx, cancel := context.WithTimeout(c.t.Context(), hang)
+	ctx, cancel := context.WithTimeout(c.t.Context(), hang)
+	defer cancel()
+	testkit.SucceedsSoon(c.t, func() error {
 		r, err := c.cluster(by).SplitShard(ctx, &granaryv1.SplitShardRequest{Shard: shard})
-		cancel()
-		if err == nil {
-			c.t.Logf("shard %d gave half of its grains to shard %d within %v", shard, r.GetNewShard(), time.Since(begun))
-			return r.GetNewShard()
-		}
-		if status.Code(err) != codes.Aborted || time.Since(begun) > hang { // else this node has not heard yet that all is well
+		if err != nil && status.Code(err) != codes.Aborted { // else this node has not heard yet that all is well
 			c.t.Fatal(err)
 		}
-		time.Sleep(50 * time.Millisecond)
-	}
+		created = r.GetNewShard()
+		return err
+	})
+	return created
 }
 
 // TestSplitIsToldByOthers: that a shard was split is known to all, though its leader never tells it: it may have got the shard by an image

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/resolver/manual"
 
 	"github.com/granary-dev/granary/client"
+	"github.com/granary-dev/granary/internal/testkit"
 	"github.com/granary-dev/granary/persistence"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -111,17 +112,11 @@ func TestClientsSurviveANode(t *testing.T) {
 	}
 	defer aware.Close()
 
-	deadline := time.Now().Add(hang)
-	for led := 0; led < 8; time.Sleep(10 * time.Millisecond) {
-		led = 0
-		for i := range 8 {
-			if _, ok := aware.Leader(fmt.Sprint("probe/aware", i)); ok {
-				led++
-			}
-		}
-		if time.Now().After(deadline) {
-			t.Fatal("the leaders are not learnt of")
-		}
+	for i := range 8 {
+		testkit.Eventually(t, "the client knows the leader", func() bool {
+			_, ok := aware.Leader(fmt.Sprint("probe/aware", i))
+			return ok
+		})
 	}
 	keys := make([]string, 100)
 	for i := range keys {
@@ -139,11 +134,7 @@ func TestClientsSurviveANode(t *testing.T) {
 		}
 		return ""
 	}
-	for deadline = time.Now().Add(hang); astray() != ""; time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal(astray())
-		}
-	}
+	c.soon("the client to know every leader", astray)
 	// when every group has its voters, the node that formed the cluster may still lead all of them: what it is given it would
 	// forward to nobody
 	c.await("leaders are spread", func(n *Node) bool { return n.led() >= 2 && n.led() <= 4 })
@@ -180,14 +171,7 @@ func (c *three) named(node uint64, address string) bool {
 // no leader for a moment, so that they may be looked at again.
 func (c *three) shows(t *testing.T) {
 	t.Helper()
-	deadline := time.Now().Add(hang)
-	wrong := c.metrics(t)
-	for ; wrong != "" && time.Now().Before(deadline); wrong = c.metrics(t) {
-		time.Sleep(100 * time.Millisecond)
-	}
-	if wrong != "" {
-		t.Error(wrong)
-	}
+	c.soon("the metrics to add up", func() string { return c.metrics(t) })
 }
 
 // metrics says what the counts of the three nodes do not add up to; empty when they do.

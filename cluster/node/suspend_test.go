@@ -18,6 +18,7 @@ import (
 
 	"github.com/granary-dev/granary/client"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/testkit"
 	"github.com/granary-dev/granary/persistence/verify"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -64,17 +65,14 @@ func (c *notes) call(by int, f func(grpc.ClientConnInterface) error) {
 		c.t.Fatal(err)
 	}
 	defer conn.Close()
-	for begun := time.Now(); ; time.Sleep(20 * time.Millisecond) {
-		if err = f(conn); err == nil {
-			return
-		}
-		code := status.Code(err)
-		passing := code == codes.Unavailable || code == codes.ResourceExhausted ||
-			strings.Contains(err.Error(), "cluster version")
-		if !passing || time.Since(begun) > hang {
+	testkit.SucceedsSoon(c.t, func() error {
+		err := f(conn)
+		if code := status.Code(err); err != nil && code != codes.Unavailable && code != codes.ResourceExhausted &&
+			!strings.Contains(err.Error(), "cluster version") {
 			c.t.Fatal(err)
 		}
-	}
+		return err
+	})
 }
 
 func (c *notes) write(grain string, events ...string) {

@@ -3,7 +3,8 @@ package node
 import (
 	"fmt"
 	"testing"
-	"time"
+
+	"github.com/granary-dev/granary/internal/testkit"
 )
 
 // followersKnowWhatWasTakenIn: replicas that follow store how far the sends of their shard were taken in, so that they need not
@@ -29,22 +30,14 @@ func followersKnowWhatWasTakenIn(t *testing.T, c *three) {
 		t.Fatalf("replicas that follow: %v", began)
 	}
 	from := 0
-	deadline := time.Now().Add(hang)
-	for {
+	testkit.SucceedsSoon(t, func() error {
 		c.count(0, from, 600) // more than a checkpoint waits for in each shard
 		from += 600
-		lacks := ""
 		for name, index := range stored() {
 			if index <= began[name] {
-				lacks += fmt.Sprintf(" %s has %d,", name, index)
+				return fmt.Errorf("the cursor of %s is still at %d", name, index)
 			}
 		}
-		if lacks == "" {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("the cursor stands where they began:%s", lacks)
-		}
-		time.Sleep(200 * time.Millisecond)
-	}
+		return nil
+	})
 }

@@ -15,10 +15,10 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/node"
-	"github.com/granary-dev/granary/grains/catalog"
 	"github.com/granary-dev/granary/internal/cluster/metrics"
 	"github.com/granary-dev/granary/internal/cluster/tuner"
 	"github.com/granary-dev/granary/internal/cluster/tuning"
+	"github.com/granary-dev/granary/internal/testkit/testnode"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 )
 
@@ -36,7 +36,7 @@ type probeEvents struct {
 }
 
 func newProbeEvents(padding int) *probeEvents {
-	kind, _ := catalog.Builtin().Kind("probe")
+	kind, _ := builtin.Kind("probe")
 	typ, _ := kind.Event("Measured")
 	source := rand.NewChaCha8([32]byte{})
 	m := &probeEvents{random: rand.New(source)}
@@ -136,10 +136,7 @@ func BenchmarkTuning(b *testing.B) {
 		{CommitDelay: 2 * time.Millisecond, BatchSize: 64 << 10},
 		{CommitDelay: 5 * time.Millisecond, BatchSize: 64 << 10},
 		{CommitDelay: 5 * time.Millisecond, BatchSize: 256 << 10}}
-	n, err := node.Start(b.Context(), node.Options{DataDir: b.TempDir(), Catalog: catalog.Builtin(), Tuning: grid[1]})
-	if err != nil {
-		b.Fatal(err)
-	}
+	n := testnode.Start(b, node.Options{DataDir: b.TempDir(), Shards: node.DefaultShards, Tuning: grid[1]})
 	defer n.Kill()
 	events, learner := newProbeEvents(32), tuner.New(grid[0], n.Engine(), metrics.CPUTime)
 	measure := func(p phase, setting int, d time.Duration) figures {

@@ -13,6 +13,7 @@ import (
 	"github.com/granary-dev/granary/internal/cluster/admission"
 	"github.com/granary-dev/granary/internal/cluster/tasks"
 	"github.com/granary-dev/granary/internal/cluster/tuning"
+	"github.com/granary-dev/granary/internal/testkit/testnode"
 )
 
 var (
@@ -28,7 +29,7 @@ func TestTuningBatchSize(t *testing.T) {
 		flights, entries uint64 // entries are for about 900 KiB
 	}{{node.TuningOptions{}, 4, 15}, {lowestSettings, 16, 58}, {highestSettings, 1, 4}} {
 		fs := newSlow(vfs.NewMem())
-		n := startWith(t, node.Options{FS: fs, Shards: 1, Tuning: test.options})
+		n := testnode.Start(t, node.Options{FS: fs, Shards: 1, Tuning: test.options})
 		events := newProbeEvents(1000)
 		send := func(count int) *waiting {
 			w := &waiting{Batch: &actors.Batch{}, done: make(chan struct{})}
@@ -64,7 +65,7 @@ func TestTuningBatchSize(t *testing.T) {
 
 // The bounds are lower bounds, so a slow machine cannot break them.
 func TestTuningDelayAndBudget(t *testing.T) {
-	n := startWith(t, node.Options{FS: vfs.NewMem(), Tuning: highestSettings})
+	n := testnode.Start(t, node.Options{Shards: 4, Tuning: highestSettings})
 	defer n.Kill()
 	start := time.Now()
 	for range 30 {
@@ -81,9 +82,10 @@ func TestTuningDelayAndBudget(t *testing.T) {
 }
 
 func TestTuningKeepsAcknowledgedEvents(t *testing.T) {
+	t.Parallel()
 	for _, options := range []node.TuningOptions{lowestSettings, highestSettings} {
 		fs := vfs.NewCrashableMem()
-		n := startWith(t, node.Options{FS: fs, Tuning: options})
+		n := testnode.Start(t, node.Options{Shards: 4, FS: fs, Tuning: options})
 		const total = 4000
 		acknowledged := make(chan actors.Event, total)
 		var wg sync.WaitGroup
@@ -109,7 +111,7 @@ func TestTuningKeepsAcknowledgedEvents(t *testing.T) {
 		n.Kill()
 		wg.Wait()
 
-		n = startWith(t, node.Options{FS: crashed})
+		n = testnode.Start(t, node.Options{Shards: 4, FS: crashed})
 		for i, r := range publish(t, n, safe...) {
 			if !r.Duplicate {
 				t.Fatalf("%+v: acknowledged event %s was lost", options, safe[i].ID)

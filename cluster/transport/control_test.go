@@ -25,6 +25,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"github.com/granary-dev/granary/internal/testkit"
 	peerv1 "github.com/granary-dev/granary/proto/granary/peer/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -419,9 +420,7 @@ func TestCloseWaits(t *testing.T) {
 	t.Cleanup(release)
 	b.rec.onInput = func() { close(begun); <-busy }
 	linkUp(a, b)
-	for a.Input(2, 1, 1, nil) != nil {
-		time.Sleep(time.Millisecond)
-	}
+	testkit.SucceedsSoon(t, func() error { return a.Input(2, 1, 1, nil) })
 	<-begun
 	go func() { closed <- b.Close() }()
 	select {

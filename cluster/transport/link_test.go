@@ -19,11 +19,13 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/granary-dev/granary/cluster/transport/frame"
+	"github.com/granary-dev/granary/internal/testkit"
 	peerv1 "github.com/granary-dev/granary/proto/granary/peer/v1"
 )
 
 // TestRefusals: what does not belong together does not link, and both sides log the same line, once.
 func TestRefusals(t *testing.T) {
+	t.Parallel()
 	for _, test := range []struct {
 		name   string
 		change func(h *Hello)
@@ -169,6 +171,7 @@ func TestNewestStartWins(t *testing.T) {
 // TestSlowReader: what waits for a node that does not read is bounded. Raft is dropped and told, the rest refused, and the
 // link stands: the node is busy, not dead.
 func TestSlowReader(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	limits := Limits{MaxMessage: 1 << 20, MaxRaft: 1 << 20, RaftQueue: 2 << 20, InputQueue: 2 << 20, RequestQueue: 2 << 20, AnswerQueue: 2 << 20,
 		Window: 64 << 10, PingEvery: 200 * time.Millisecond}
@@ -228,6 +231,7 @@ func TestSlowReader(t *testing.T) {
 // TestBlackhole: a node that vanishes without a word is noticed by both sides in about two seconds, whichever way the
 // network is cut, and linked to again when it is back.
 func TestBlackhole(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	var pairs [3][2]*node
 	for i := range pairs {
@@ -266,8 +270,10 @@ func TestBlackhole(t *testing.T) {
 
 // TestNoIdlePings: who answers heartbeats is not asked whether it is there, but for its clock now and then; who only sends them is.
 func TestNoIdlePings(t *testing.T) {
+	t.Parallel()
 	for _, answers := range []bool{true, false} {
 		t.Run(fmt.Sprint("answers: ", answers), func(t *testing.T) {
+			t.Parallel()
 			w := newWorld(t)
 			a, b := w.start(hello(1, 1)), w.start(hello(2, 1))
 			b.rec.onRaft = func(uint64, []RaftMessage) {
@@ -312,6 +318,7 @@ func TestMoved(t *testing.T) {
 
 // TestHeartbeatsPassBigAnswers: over a slow line a heartbeat does not wait for the megabytes in front of it.
 func TestHeartbeatsPassBigAnswers(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	a, b := w.start(hello(1, 1)), w.start(hello(2, 1))
 	begun := make(chan time.Time, 1000)
@@ -354,6 +361,7 @@ func TestHeartbeatsPassBigAnswers(t *testing.T) {
 // TestNoSilentLoss: whatever happens to the connections, a request that was taken is answered, or Down of its node is
 // heard after it was taken; and nothing comes twice or out of order.
 func TestNoSilentLoss(t *testing.T) {
+	t.Parallel()
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 1))
@@ -467,9 +475,7 @@ func TestNoGapAtTheBeginning(t *testing.T) {
 		}
 	}
 	a.Connect(2)
-	for a.Request(2, 1, nil) != nil {
-		time.Sleep(time.Millisecond)
-	}
+	testkit.SucceedsSoon(t, func() error { return a.Request(2, 1, nil) })
 	a.rec.wait("the answer", func() bool { a.rec.mu.Lock(); defer a.rec.mu.Unlock(); return len(a.rec.answers) == 1 })
 }
 
@@ -514,9 +520,7 @@ func TestNothingOfAnOlderLink(t *testing.T) {
 		}
 	}
 	linkUp(a, b)
-	for a.Request(2, 0, make([]byte, long)) != nil {
-		time.Sleep(time.Millisecond)
-	}
+	testkit.SucceedsSoon(t, func() error { return a.Request(2, 0, make([]byte, long)) })
 	for id := range uint64(n) {
 		if err := a.Request(2, 1+id, make([]byte, long)); err != nil {
 			t.Fatal(err)
@@ -526,9 +530,7 @@ func TestNothingOfAnOlderLink(t *testing.T) {
 	w.each(1, 2, func(c *wire) { _ = c.Conn.Close() })
 	a.rec.wait("down", func() bool { return a.rec.count("down 2") == 1 })
 	release()
-	for a.Request(2, n+1, []byte{1}) != nil {
-		time.Sleep(time.Millisecond)
-	}
+	testkit.SucceedsSoon(t, func() error { return a.Request(2, n+1, []byte{1}) })
 	b.rec.wait("the last request", func() bool { b.rec.mu.Lock(); defer b.rec.mu.Unlock(); return slices.Contains(b.rec.requests, n+1) })
 	b.rec.mu.Lock()
 	defer b.rec.mu.Unlock()

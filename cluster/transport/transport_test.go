@@ -15,7 +15,14 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/goleak"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/granary-dev/granary/internal/testkit"
 )
+
+func TestMain(m *testing.M) {
+	testkit.DefaultFlags(map[string]string{"test.parallel": "8"}) // the parallel tests mostly wait
+	goleak.VerifyTestMain(m)
+}
 
 // world is the nodes of a test and the network between them.
 type world struct {
@@ -27,8 +34,6 @@ type world struct {
 }
 
 func newWorld(t *testing.T) *world {
-	// The first cleanup runs last, when all nodes are closed.
-	t.Cleanup(func() { goleak.VerifyNone(t) })
 	w := &world{t: t, addrs: map[uint64]string{}, conns: map[*wire]bool{}, dark: map[[2]uint64]bool{}}
 	t.Cleanup(func() {
 		for c := range w.conns {

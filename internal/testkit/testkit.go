@@ -1,8 +1,10 @@
-// Package testkit lets tests wait for a condition. It imports only the standard library, so any test can use it.
+// Package testkit has helpers for tests. It imports only the standard library, so any test can use it.
 package testkit
 
 import (
 	"errors"
+	"flag"
+	"maps"
 	"testing"
 	"time"
 )
@@ -32,5 +34,17 @@ func SucceedsSoon(t testing.TB, check func() error) {
 			t.Fatalf("timed out after %v: %v", Timeout, err)
 		}
 		time.Sleep(min(time.Millisecond+waited/8, 50*time.Millisecond)) // short waits end promptly, long ones are cheap
+	}
+}
+
+// DefaultFlags sets the flags that the command line did not. Call it from TestMain.
+func DefaultFlags(values map[string]string) {
+	flag.Parse()
+	values = maps.Clone(values)
+	flag.Visit(func(f *flag.Flag) { delete(values, f.Name) })
+	for name, value := range values {
+		if err := flag.Set(name, value); err != nil {
+			panic(err)
+		}
 	}
 }

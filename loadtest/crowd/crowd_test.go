@@ -2,24 +2,19 @@ package crowd
 
 import (
 	"context"
-	"log/slog"
-	"net"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
 	"go.uber.org/goleak"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
-	"google.golang.org/grpc/test/bufconn"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/cluster/node"
-	"github.com/granary-dev/granary/gateway"
-	"github.com/granary-dev/granary/grains/catalog"
+	"github.com/granary-dev/granary/internal/testkit/testnode"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -28,28 +23,11 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // startNode runs a whole node in memory and returns a connection to it.
 func startNode(t *testing.T) *grpc.ClientConn {
 	t.Helper()
-	n, err := node.Start(context.Background(), node.Options{DataDir: "data", FS: vfs.NewMem(), Catalog: catalog.Builtin(), Shards: 8})
+	conn, err := Dial(testnode.Serve(t, node.ProcessOptions{Options: node.Options{Shards: 8}}).Addr())
 	if err != nil {
 		t.Fatal(err)
 	}
-	g := gateway.New(gateway.Options{Catalog: catalog.Builtin(), Router: n, Logger: slog.New(slog.DiscardHandler)})
-	listener := bufconn.Listen(1 << 20)
-	served := make(chan error, 1)
-	go func() { served <- g.Serve(listener) }()
-	conn, err := Dial("passthrough:node", grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) }))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		_ = conn.Close()
-		g.Stop(context.Background())
-		if err := <-served; err != nil {
-			t.Error(err)
-		}
-		if err := n.Close(); err != nil {
-			t.Error(err)
-		}
-	})
+	t.Cleanup(func() { _ = conn.Close() })
 	return conn
 }
 

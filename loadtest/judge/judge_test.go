@@ -1,7 +1,6 @@
 package judge
 
 import (
-	"flag"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -11,19 +10,13 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/granary-dev/granary/internal/testkit"
 	"github.com/granary-dev/granary/loadtest/workload"
 )
 
 // TestMain gives the random tests a seed, so that a run can be repeated; -rapid.seed=N is another one.
 func TestMain(m *testing.M) {
-	flag.Parse()
-	for name, value := range map[string]string{"rapid.seed": "1", "rapid.nofailfile": "true"} {
-		if f := flag.Lookup(name); f.Value.String() == f.DefValue {
-			if err := flag.Set(name, value); err != nil {
-				panic(err)
-			}
-		}
-	}
+	testkit.DefaultFlags(map[string]string{"rapid.seed": "1", "rapid.nofailfile": "true"})
 	os.Exit(m.Run())
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/granary-dev/granary/cluster/node"
-	"github.com/granary-dev/granary/grains/catalog"
+	"github.com/granary-dev/granary/internal/testkit/testnode"
 	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/verify"
 )
@@ -21,10 +21,7 @@ func TestImagesOfANode(t *testing.T) {
 	fs := vfs.NewMem()
 	x := &traffic{t: t, random: rand.New(rand.NewPCG(3, 4)), epoch: 1}
 	run := func(fs *vfs.MemFS) *verify.Report {
-		n, err := node.Start(t.Context(), node.Options{DataDir: "data", FS: fs, Shards: 8, Catalog: catalog.Builtin(), MemoryBudget: 64 << 10})
-		if err != nil {
-			t.Fatal(err)
-		}
+		n := testnode.Start(t, node.Options{FS: fs, Shards: 8, MemoryBudget: 64 << 10})
 		x.n, x.link = n, map[uint64]uint64{}
 		for range 30 {
 			x.send(1 + x.random.IntN(60))

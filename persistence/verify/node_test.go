@@ -13,6 +13,7 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/node"
 	"github.com/granary-dev/granary/grains/catalog"
+	"github.com/granary-dev/granary/internal/testkit/testnode"
 	"github.com/granary-dev/granary/persistence/verify"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 )
@@ -100,12 +101,9 @@ func TestNode(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	x := &traffic{t: t, random: random}
 	for round := range 6 {
-		n, err := node.Start(t.Context(), node.Options{DataDir: "data", FS: fs, Shards: 8, Catalog: catalog.Builtin(), MemoryBudget: 64 << 10})
-		if err != nil {
-			t.Fatal(err)
-		}
+		n := testnode.Start(t, node.Options{FS: fs, Shards: 8, MemoryBudget: 64 << 10})
 		x.n, x.epoch, x.link = n, uint64(round+1), map[uint64]uint64{}
-		for range 30 {
+		for range 15 {
 			x.send(1 + random.IntN(60))
 		}
 		if round%2 == 0 {

@@ -17,6 +17,8 @@ import (
 	"github.com/granary-dev/granary/grains/catalog"
 	"github.com/granary-dev/granary/internal/archive"
 	"github.com/granary-dev/granary/internal/archive/layout"
+	"github.com/granary-dev/granary/internal/testkit"
+	"github.com/granary-dev/granary/internal/testkit/testnode"
 	"github.com/granary-dev/granary/persistence/verify"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 )
@@ -30,10 +32,9 @@ func must(t *testing.T, err error) {
 
 // sealedDirectory returns a store with one shard, all of whose events have left the log.
 func sealedDirectory(t *testing.T, shared archive.Store) vfs.FS {
-	o := node.Options{DataDir: "data", FS: vfs.NewMem(), Shards: 1, Catalog: catalog.Builtin()}
+	o := node.Options{FS: vfs.NewMem(), Shards: 1}
 	o.Archive.Shared, o.Archive.SealBytes, o.Archive.SealAge = shared, 8<<10, time.Millisecond
-	n, err := node.Start(t.Context(), o)
-	must(t, err)
+	n := testnode.Start(t, o)
 	x := &traffic{t: t, n: n, random: rand.New(rand.NewPCG(1, 2)), epoch: 1, link: map[uint64]uint64{}}
 	for range 10 {
 		x.send(15)
@@ -54,13 +55,11 @@ func awaitTruncation(t *testing.T, n *node.Node) {
 	must(t, n.Publish(t.Context(), 1, &actors.Batch{Done: func(b *actors.Batch) { done <- b },
 		Events: []actors.Event{{Kind: kind, Key: "last", Type: typ, Message: &probev1.Measured{}}}}, true))
 	index := (<-done).Results[0].Position.Index
-	for deadline := time.Now().Add(2 * time.Minute); ; time.Sleep(20 * time.Millisecond) {
-		if start, err := n.Store().Truncated(1); start.Index >= index {
-			return
-		} else if err != nil || time.Now().After(deadline) {
-			t.Fatal("the log is not truncated: ", err)
-		}
-	}
+	testkit.Eventually(t, "the log is truncated", func() bool {
+		start, err := n.Store().Truncated(1)
+		must(t, err)
+		return start.Index >= index
+	})
 }
 
 func TestDamagedSegmentIsNamed(t *testing.T) {

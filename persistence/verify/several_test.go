@@ -10,6 +10,7 @@ import (
 
 	"github.com/granary-dev/granary/cluster/node"
 	"github.com/granary-dev/granary/grains/catalog"
+	"github.com/granary-dev/granary/internal/testkit/testnode"
 	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/verify"
 )
@@ -20,10 +21,7 @@ func TestShardsOfOthers(t *testing.T) {
 	const held = 3 // of 8
 	fs := vfs.NewMem()
 	x := &traffic{t: t, random: rand.New(rand.NewPCG(5, 6)), epoch: 1, link: map[uint64]uint64{}}
-	n, err := node.Start(t.Context(), node.Options{DataDir: "data", FS: fs, Shards: 8, Catalog: catalog.Builtin()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	n := testnode.Start(t, node.Options{FS: fs, Shards: 8})
 	x.n = n
 	for range 10 {
 		x.send(60)

@@ -2,7 +2,6 @@ package verify_test
 
 import (
 	"fmt"
-	"log/slog"
 	"sync/atomic"
 	"testing"
 
@@ -11,6 +10,7 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/node"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/testkit/testnode"
 	"github.com/granary-dev/granary/persistence/verify"
 )
 
@@ -27,10 +27,7 @@ func TestStatelessKind(t *testing.T) {
 		kinds, err := grains.NewCatalog(n.kind)
 		n.must(err)
 		calls.Store(0)
-		n.Node, err = node.Start(t.Context(), node.Options{
-			DataDir: "data", FS: fs, Shards: 1, Catalog: kinds, Logger: slog.New(slog.DiscardHandler),
-		})
-		n.must(err)
+		n.Node = testnode.Start(t, node.Options{FS: fs, Shards: 1, Catalog: kinds})
 		total := uint64(round+1) * perRound
 		for key := range keys {
 			n.publish(fmt.Sprint(key), total)

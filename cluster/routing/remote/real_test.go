@@ -12,13 +12,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/node"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/cluster/routing/remote"
 	"github.com/granary-dev/granary/grains/catalog"
+	"github.com/granary-dev/granary/internal/testkit/testnode"
 	"github.com/granary-dev/granary/persistence/entry"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
@@ -106,10 +105,7 @@ type nowhere struct{ routing.Router }
 
 func newPair(t testing.TB) *pair {
 	t.Helper()
-	n, err := node.Start(t.Context(), node.Options{DataDir: "data", FS: vfs.NewMem(), Catalog: catalog.Builtin(), Shards: 4, Fatal: func(msg string) { panic(msg) }})
-	if err != nil {
-		t.Fatal(err)
-	}
+	n := testnode.Start(t, node.Options{Shards: 4})
 	p := &pair{node: n, wires: [2]*wire{newWire(1), newWire(2)}}
 	begun := time.Now()
 	options := func(self uint64, local routing.Router, link remote.Link) remote.Options {

@@ -7,6 +7,8 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/granary-dev/granary/cluster/node"
+	"github.com/granary-dev/granary/internal/testkit/testnode"
 	"github.com/granary-dev/granary/loadtest/measurements"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -35,7 +37,7 @@ func BenchmarkApps(b *testing.B) {
 }
 
 func turnRate(b *testing.B, events []*granaryv1.Event) float64 {
-	conn := startNode(b)
+	conn := testnode.Serve(b, node.ProcessOptions{Options: node.Options{DataDir: b.TempDir(), Shards: 8}}).Conn
 	start := time.Now()
 	publish(b, conn, events)
 	// Sends between grains continue after the last acknowledgement.

@@ -2,7 +2,6 @@ package demo
 
 import (
 	"context"
-	"log/slog"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -11,7 +10,7 @@ import (
 
 	"github.com/granary-dev/granary/client"
 	"github.com/granary-dev/granary/cluster/node"
-	"github.com/granary-dev/granary/grains/catalog"
+	"github.com/granary-dev/granary/internal/testkit/testnode"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -20,18 +19,6 @@ func check(t testing.TB, err error) {
 	if err != nil {
 		t.Fatal(err)
 	}
-}
-
-func startNode(t testing.TB) *grpc.ClientConn {
-	p, err := node.Serve(t.Context(), node.ProcessOptions{Listen: "127.0.0.1:0", Options: node.Options{
-		DataDir: t.TempDir(), Catalog: catalog.Builtin(), Shards: 8, Logger: slog.New(slog.DiscardHandler),
-	}})
-	check(t, err)
-	t.Cleanup(func() { check(t, p.Shutdown(context.WithoutCancel(t.Context()))) })
-	conn, err := client.Dial(p.Addr())
-	check(t, err)
-	t.Cleanup(func() { check(t, conn.Close()) })
-	return conn
 }
 
 // generate returns the application's history and about n events at the default rate, ending now.
@@ -55,7 +42,7 @@ func publish(t testing.TB, conn *grpc.ClientConn, events []*granaryv1.Event) {
 }
 
 func TestApps(t *testing.T) {
-	conn := startNode(t)
+	conn := testnode.Serve(t, node.ProcessOptions{Options: node.Options{Shards: 8}}).Conn
 	for _, kind := range Kinds() {
 		if app := Find(kind); kind == app.Kinds[0] {
 			t.Run(kind, func(t *testing.T) {

@@ -1,20 +1,16 @@
 package eval
 
 import (
-	"context"
 	"fmt"
-	"log/slog"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
 	"google.golang.org/grpc"
 
-	"github.com/granary-dev/granary/client"
 	"github.com/granary-dev/granary/cluster/node"
-	"github.com/granary-dev/granary/grains/catalog"
 	"github.com/granary-dev/granary/internal/dataset"
+	"github.com/granary-dev/granary/internal/testkit/testnode"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -35,18 +31,6 @@ func dataOf[T any](rows ...T) Data[T] {
 			}
 		}
 	}}
-}
-
-func startNode(t *testing.T) *grpc.ClientConn {
-	p, err := node.Serve(t.Context(), node.ProcessOptions{Listen: "127.0.0.1:0", Options: node.Options{
-		DataDir: "data", FS: vfs.NewMem(), Catalog: catalog.Builtin(), Shards: 4, Logger: slog.New(slog.DiscardHandler),
-	}})
-	check(t, err)
-	t.Cleanup(func() { check(t, p.Shutdown(context.WithoutCancel(t.Context()))) })
-	conn, err := client.Dial(p.Addr())
-	check(t, err)
-	t.Cleanup(func() { check(t, conn.Close()) })
-	return conn
 }
 
 func records(t *testing.T, conn *grpc.ClientConn, kind, event string) (all []*granaryv1.HistoryRecord) {
@@ -92,7 +76,7 @@ func TestReplayFraud(t *testing.T) {
 	}
 	rows[290].Merchant = ""
 	for fraudsOnly, labels := range map[bool][2]int{false: {82, 84}, true: {1, 1}} {
-		conn := startNode(t)
+		conn := testnode.Serve(t, node.ProcessOptions{}).Conn
 		p, err := PlanFraud(t.Context(), dataOf(rows...), FraudProtocol{LabelDelay: 3 * day, FraudsOnly: fraudsOnly})
 		check(t, err)
 		r, err := p.Run(t.Context(), conn, func(int, int) {})
@@ -147,7 +131,7 @@ func TestReplayRatings(t *testing.T) {
 	}
 	p, err := PlanRecommend(t.Context(), dataOf(rows...), RecommendProtocol{MinRating: 4, Sample: 10})
 	check(t, err)
-	r, err := p.Run(t.Context(), startNode(t), func(int, int) {})
+	r, err := p.Run(t.Context(), testnode.Serve(t, node.ProcessOptions{}).Conn, func(int, int) {})
 	check(t, err)
 	if r.Replayed != 100 || r.Eligible != 20 || r.Tested != 10 || r.Rankings[0].RecallAt1 != 1 {
 		t.Errorf("%+v", r)

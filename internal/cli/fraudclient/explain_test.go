@@ -1,7 +1,6 @@
 package fraudclient
 
 import (
-	"log/slog"
 	"testing"
 	"time"
 
@@ -15,6 +14,7 @@ import (
 	"github.com/granary-dev/granary/grains/account"
 	"github.com/granary-dev/granary/grains/catalog"
 	"github.com/granary-dev/granary/grains/merchant"
+	"github.com/granary-dev/granary/internal/testkit/testnode"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 )
 
@@ -26,15 +26,9 @@ func check(t *testing.T, err error) {
 }
 
 func withNode(t *testing.T, fs vfs.FS, kinds *grains.Catalog, use func(*grpc.ClientConn)) {
-	p, err := node.Serve(t.Context(), node.ProcessOptions{Listen: "127.0.0.1:0", Options: node.Options{
-		DataDir: "data", FS: fs, Catalog: kinds, Shards: 2, Logger: slog.New(slog.DiscardHandler),
-	}})
-	check(t, err)
-	defer func() { check(t, p.Shutdown(t.Context())) }()
-	conn, err := client.Dial(p.Addr())
-	check(t, err)
-	defer conn.Close()
-	use(conn)
+	s := testnode.Serve(t, node.ProcessOptions{Options: node.Options{FS: fs, Catalog: kinds}})
+	defer s.Stop()
+	use(s.Conn)
 }
 
 func TestExplainAcrossUpgrade(t *testing.T) {

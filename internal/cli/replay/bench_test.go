@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/grains/catalog"
+	"github.com/granary-dev/granary/internal/testkit"
 	"github.com/granary-dev/granary/loadtest/transactions"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -37,7 +38,7 @@ func BenchmarkReplay(b *testing.B) {
 	}
 	events, start, startCPU := transactions.Events("bench", happenings), time.Now(), cpuTime(b)
 	r.publish(events...)
-	await(b, "all transactions are scored", func() bool {
+	testkit.Eventually(b, "all transactions are scored", func() bool {
 		page, err := v1.NewGrainServiceClient(r.conn).List(b.Context(), &v1.ListRequest{Kind: "granary.scorer"})
 		check(b, err)
 		scored := 0

@@ -13,6 +13,7 @@ import (
 	"github.com/granary-dev/granary/grains/catalog"
 	"github.com/granary-dev/granary/internal/cli/demo"
 	"github.com/granary-dev/granary/internal/cli/replay"
+	"github.com/granary-dev/granary/internal/testkit"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
@@ -62,7 +63,7 @@ func TestBuiltinKindsDoNotDiffer(t *testing.T) {
 	r.publish(traffic(300)...)
 	r.seal()
 	r.publish(traffic(300)...)
-	await(t, "the model reports its error", func() bool {
+	testkit.Eventually(t, "the model reports its error", func() bool {
 		r.publish(traffic(20)...)
 		return r.replay("granary.monitor", "").Events > 0
 	})

@@ -11,6 +11,7 @@ import (
 	"github.com/granary-dev/granary/cluster/node"
 	"github.com/granary-dev/granary/cmd/granary/commands"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/testkit"
 )
 
 // three is a cluster in this process.
@@ -53,7 +54,10 @@ func (c *three) start(i int, catalog *grains.Catalog) {
 }
 
 func (c *three) awaitHealth() {
-	await(c.t, "the cluster is healthy", func() bool { _, _, exit := c.nodes[0].run("status", ""); return exit == 0 })
+	testkit.Eventually(c.t, "the cluster is healthy", func() bool {
+		_, _, exit := c.nodes[0].run("status", "")
+		return exit == 0
+	})
 }
 
 func TestWrongHandlerIsPreviewedAndRebuilt(t *testing.T) {
@@ -73,14 +77,16 @@ func TestWrongHandlerIsPreviewedAndRebuilt(t *testing.T) {
 		c.awaitHealth()
 	}
 	r := c.nodes[0]
-	await(t, "version 2 is active", func() bool {
+	testkit.Eventually(t, "version 2 is active", func() bool {
 		return strings.Contains(r.must("kind show till -o json"), `"version": 2`)
 	})
 	effects := func() string {
 		return r.must("tail till.large --from beginning --until-live -o json") + r.must("reminder ls till -o json")
 	}
 	lines := func(text string) int { return strings.Count(text, "\n") }
-	await(t, "every send is delivered", func() bool { return r.probeState("probe/sales").Measured == s.booked })
+	testkit.Eventually(t, "every send is delivered", func() bool {
+		return r.probeState("probe/sales").Measured == s.booked
+	})
 	before := lines(effects())
 	for till := range s.sales {
 		if wrong, _ := s.balances(till); r.probeState(till).Balance != wrong {
@@ -106,7 +112,7 @@ func TestWrongHandlerIsPreviewedAndRebuilt(t *testing.T) {
 		r.publish(event(till, &sale{Value: 1, Amount: 1}))
 	}
 	sends := s.booked + uint64(len(s.sales))
-	await(t, "the last sends are delivered", func() bool {
+	testkit.Eventually(t, "the last sends are delivered", func() bool {
 		return r.probeState("probe/sales").Sum >= s.takings+int64(len(s.sales))
 	})
 	got, after := r.probeState("probe/sales").Measured, lines(effects())

@@ -21,6 +21,7 @@ import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/archive"
 	"github.com/granary-dev/granary/internal/cli/replay"
+	"github.com/granary-dev/granary/internal/testkit"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 )
 
@@ -214,14 +215,14 @@ func TestRepairsRenamesAndExpiredMessages(t *testing.T) {
 	}
 	write("note/1", "a", "b", "c", "d")
 	write("note/2", "a", "b", "c", "d")
-	await(t, "the sends are delivered", func() bool { return r.replay("note", "").Events == 16 })
+	testkit.Eventually(t, "the sends are delivered", func() bool { return r.replay("note", "").Events == 16 })
 	broken.Store(true) // a failed turn restores the state by a replay, which suspends the grain
 	write("note/1", "fail")
 	write("note/2", "fail")
 	broken.Store(false)
 	r.must("grain repair note/1")
 	write("note/1", "e")
-	await(t, "the send is delivered", func() bool { return r.replay("note", "").Events == 18 })
+	testkit.Eventually(t, "the send is delivered", func() bool { return r.replay("note", "").Events == 18 })
 	counts := replay.Counts{Grains: 3, Events: 18}
 	expect(t, "repaired", r.replay("note", ""), counts, tally{})
 

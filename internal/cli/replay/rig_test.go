@@ -1,11 +1,9 @@
 package replay_test
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"strings"
 	"testing"
@@ -23,6 +21,7 @@ import (
 	"github.com/granary-dev/granary/internal/archive"
 	"github.com/granary-dev/granary/internal/cli/replay"
 	"github.com/granary-dev/granary/internal/storage/retention"
+	"github.com/granary-dev/granary/internal/testkit/testnode"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -31,15 +30,6 @@ func check(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
-	}
-}
-
-func await(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(2 * time.Minute); !ok(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("timed out waiting until", what)
-		}
 	}
 }
 
@@ -62,18 +52,8 @@ type rig struct {
 }
 
 func serve(t testing.TB, o node.ProcessOptions) *rig {
-	o.Listen, o.Logger = "127.0.0.1:0", slog.New(slog.DiscardHandler)
-	p, err := node.Serve(t.Context(), o)
-	check(t, err)
-	r := &rig{t: t, catalog: o.Catalog, addr: p.Addr()}
-	r.conn, err = client.Dial(r.addr)
-	check(t, err)
-	r.stop = func() {
-		r.stop = func() {}
-		check(t, errors.Join(r.conn.Close(), p.Shutdown(context.WithoutCancel(t.Context()))))
-	}
-	t.Cleanup(func() { r.stop() })
-	return r
+	s := testnode.Serve(t, o)
+	return &rig{t: t, catalog: o.Catalog, addr: s.Addr(), conn: s.Conn, stop: s.Stop}
 }
 
 // standalone starts a node with a shared archive.

@@ -14,7 +14,6 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
-	"github.com/granary-dev/granary/client"
 	"github.com/granary-dev/granary/cluster/node"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/account"
@@ -22,6 +21,7 @@ import (
 	"github.com/granary-dev/granary/internal/dataset"
 	"github.com/granary-dev/granary/internal/dataset/tabular"
 	"github.com/granary-dev/granary/internal/kinds/importlog"
+	"github.com/granary-dev/granary/internal/testkit/testnode"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -174,20 +174,7 @@ func (a attempt) run(t *testing.T, conn grpc.ClientConnInterface, key string) {
 func startNode(t *testing.T) grpc.ClientConnInterface {
 	kinds, _ := grains.NewCatalog(balance.MustDefine(), importlog.Kind.MustDefine(),
 		account.Kind.MustDefine(), merchant.Kind.MustDefine())
-	ctx := context.WithoutCancel(t.Context())
-	p, err := node.Serve(ctx, node.ProcessOptions{
-		Options: node.Options{DataDir: t.TempDir(), Catalog: kinds, Shards: 2}, Listen: "127.0.0.1:0",
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = p.Shutdown(ctx) })
-	conn, err := client.Dial(p.Addr())
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { conn.Close() })
-	return conn
+	return testnode.Serve(t, node.ProcessOptions{Options: node.Options{Catalog: kinds}}).Conn
 }
 
 // flakyGateway refuses any request with the event "bad", and asks once for a retry of the event "busy".

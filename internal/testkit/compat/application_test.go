@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/cmd/granary/fleet"
+	"github.com/granary-dev/granary/internal/testkit"
 )
 
 // application uses the fraud model, topics, subscriptions, views and SQL, with the CLI of an old release.
@@ -84,7 +85,7 @@ func (a *application) write(n *fleet.Node) {
 	const rows = `SELECT count(*), count(DISTINCT data), (SELECT total(data ->> 'orders') FROM daily) FROM large`
 	frauds := a.rounds * chargesPerRound / 5
 	want := fmt.Sprintf("\n%d,%d,%d", frauds, frauds, (a.rounds-1)*ordersPerRound)
-	a.eventually(func() error {
+	testkit.SucceedsSoon(a.t, func() error {
 		got := strings.TrimSuffix(a.cli(n, "sql", "-o=csv", rows), ".0")
 		return expect(strings.HasSuffix(got, want), "rows of the views: %s\nwant %s", got, want)
 	})
@@ -114,7 +115,7 @@ func (a *application) subscription(n *fleet.Node) object {
 // awaitModel waits until the model is trained and no further training is scheduled.
 func (a *application) awaitModel(n *fleet.Node) {
 	a.t.Helper()
-	a.eventually(func() error {
+	testkit.SucceedsSoon(a.t, func() error {
 		model := a.cli(n, "fraud", "model", "-o=json")
 		pending := a.retry(n, "GrainService/ListReminders", object{"kind": "granary.trainer"})["reminders"]
 		return expect(strings.Contains(model, `"trainedAtMicros"`) && pending == nil, "model: %s, %v", model, pending)

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/cmd/granary/fleet"
+	"github.com/granary-dev/granary/internal/testkit"
 )
 
 const (
@@ -105,7 +106,7 @@ func (c *cluster) stop(n *fleet.Node, signal syscall.Signal) {
 
 func (c *cluster) awaitExit(n *fleet.Node) (how string) {
 	c.t.Helper()
-	c.eventually(func() error {
+	testkit.SucceedsSoon(c.t, func() error {
 		var ended bool
 		how, ended = n.Ended()
 		return expect(ended, "%s is still running", n.Name)
@@ -124,7 +125,7 @@ func (c *cluster) replace(n *fleet.Node, r *release) {
 func (c *cluster) awaitHealthy() {
 	c.t.Helper()
 	for _, n := range c.nodes {
-		c.eventually(func() error {
+		testkit.SucceedsSoon(c.t, func() error {
 			s, err := call(n, "ClusterService/Status", object{})
 			return expect(s["health"] == "CLUSTER_HEALTH_HEALTHY" && s["nodesUp"] == float64(len(c.nodes)) &&
 				(len(c.nodes) == 1 || s["failuresSurvived"] == 1.0), "%s is not healthy: %v, %v", n.Name, s, err)
@@ -141,17 +142,6 @@ func (c *cluster) log(n *fleet.Node) string {
 	text, err := os.ReadFile(n.Log)
 	must(c.t, err)
 	return string(text)
-}
-
-func (c *cluster) eventually(check func() error) {
-	c.t.Helper()
-	deadline := time.Now().Add(timeout)
-	for err := check(); err != nil; err = check() {
-		if time.Now().After(deadline) {
-			c.t.Fatalf("after %v: %v", timeout, err)
-		}
-		time.Sleep(100 * time.Millisecond)
-	}
 }
 
 func expect(ok bool, format string, args ...any) error {
@@ -197,7 +187,7 @@ func call(n *fleet.Node, method string, request object) (response object, err er
 // retry repeats an idempotent call until it succeeds.
 func (c *cluster) retry(n *fleet.Node, method string, request object) (response object) {
 	c.t.Helper()
-	c.eventually(func() (err error) {
+	testkit.SucceedsSoon(c.t, func() (err error) {
 		response, err = call(n, method, request)
 		return err
 	})
@@ -211,7 +201,7 @@ func event(grain, typ string, id any, payload object) object {
 // publish repeats events until all are acknowledged.
 func (c *cluster) publish(n *fleet.Node, events ...object) {
 	c.t.Helper()
-	c.eventually(func() error {
+	testkit.SucceedsSoon(c.t, func() error {
 		for _, result := range c.retry(n, "EventService/Publish", object{"events": events})["results"].([]any) {
 			if status, _ := result.(object)["status"].(object); status["code"] != nil {
 				return fmt.Errorf("event refused: %v", status)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/cmd/granary/fleet"
+	"github.com/granary-dev/granary/internal/testkit"
 )
 
 func TestDataDirectory(t *testing.T) {
@@ -66,7 +67,7 @@ func testDataDirectory(c *cluster, old *release, split bool, signal syscall.Sign
 
 func (c *cluster) split(n *fleet.Node) {
 	run(c.t, "", c.running[n].binary, "shard", "split", "1", "--target", n.API)
-	c.eventually(func() error {
+	testkit.SucceedsSoon(c.t, func() error {
 		return expect(c.retry(n, "ClusterService/Status", object{})["shardsLed"] == shards+1.0, "no new shard")
 	})
 }
@@ -74,7 +75,7 @@ func (c *cluster) split(n *fleet.Node) {
 // settled repeats a dump until it stops changing, because sends may still be in transit.
 func (c *cluster) settled(dump func() object) object {
 	last := dump()
-	c.eventually(func() error {
+	testkit.SucceedsSoon(c.t, func() error {
 		previous := last
 		last = dump()
 		return compare(last, previous)

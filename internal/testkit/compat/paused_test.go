@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/granary-dev/granary/internal/testkit"
 )
 
 // An upgraded leader cannot seal until the cluster version is active. It must say so, and stay healthy.
@@ -21,7 +23,7 @@ func TestPausedSealingIsReported(t *testing.T) {
 		must(t, expect(strings.Count(status, "not sealing until cluster version") == 1, "storage status: %s", status))
 		_, err := output("", current.binary, "storage", "compact", "--wait", "--target", upgraded.API)
 		must(t, expect(strings.Contains(fmt.Sprint(err), "upgrade every node first"), "storage compact: %v", err))
-		c.eventually(func() error {
+		testkit.SucceedsSoon(c.t, func() error {
 			pending := fmt.Sprint(c.retry(other, "StorageService/CompactStorage", object{})["pending"])
 			return expect(strings.Contains(pending, "cannot compact before cluster version"), "pending: %s", pending)
 		})

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/granary-dev/granary/cmd/granary/fleet"
+	"github.com/granary-dev/granary/internal/testkit"
 )
 
 // erased is a grain that only the old release writes, and that is deleted after the upgrade.
@@ -109,7 +110,7 @@ func (a *application) createKeys(n *fleet.Node, certs string) func(*fleet.Node) 
 		for _, try := range []struct{ token, grain, refusal string }{
 			{reader, "account/0", ""}, {reader, "merchant/0", "read:merchant"}, {revoked, "account/0", "revoked"},
 		} {
-			a.eventually(func() error { // a revocation takes a moment
+			testkit.SucceedsSoon(a.t, func() error { // a revocation takes a moment
 				_, err := output("", a.old.binary, "grain", "get", try.grain,
 					"--target", n.API, "--ca-file", ca, "--token", try.token)
 				return expect((err == nil) == (try.refusal == "") && strings.Contains(fmt.Sprint(err), try.refusal),
@@ -155,13 +156,13 @@ func (u *sealedUpgrade) replace(n *fleet.Node, r *release) {
 	}
 	u.start(n, r)
 	u.awaitHealthy()
-	u.eventually(func() error {
+	testkit.SucceedsSoon(u.t, func() error {
 		return expect(u.retry(n, "ClusterService/Status", object{})["shardsLed"] != nil, "%s leads no shard", n.Name)
 	})
 	before := u.sealedEntries(other)
 	u.writeAndRead(n)
 	if u.running[other] == u.old {
-		u.eventually(func() error { return expect(u.sealedEntries(other) > before, "sealing has stopped") })
+		testkit.SucceedsSoon(u.t, func() error { return expect(u.sealedEntries(other) > before, "sealing has stopped") })
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/cmd/granary/fleet"
+	"github.com/granary-dev/granary/internal/testkit"
 	"github.com/granary-dev/granary/loadtest/crowd"
 )
 
@@ -45,8 +46,8 @@ func TestRollingUpgrade(t *testing.T) {
 
 		last := c.nodes[2]
 		replace(last, current)
-		c.eventually(func() error { return c.hasVersion(current.clusterVersion) })
-		c.eventually(func() error { return counters.query(2) })
+		testkit.SucceedsSoon(c.t, func() error { return c.hasVersion(current.clusterVersion) })
+		testkit.SucceedsSoon(c.t, func() error { return counters.query(2) })
 		c.compact(last)
 		afterUpgrade()
 		counters.check(2)
@@ -78,7 +79,7 @@ func TestUpgradeRecoversStalledShard(t *testing.T) {
 		events := []object{event("blob/a", "Append", 1, object{"value": size})}
 		_, err := call(c.nodes[0], "EventService/Publish", object{"events": events})
 		t.Log("large event before the upgrade:", err)
-		c.eventually(func() error {
+		testkit.SucceedsSoon(c.t, func() error {
 			logs := c.log(c.nodes[0]) + c.log(c.nodes[1]) + c.log(c.nodes[2])
 			return expect(strings.Contains(logs, "that a link takes"), "the shard did not stall")
 		})
@@ -89,7 +90,7 @@ func TestUpgradeRecoversStalledShard(t *testing.T) {
 		}
 		c.awaitHealthy()
 		c.publish(c.nodes[0], append(events, event("blob/a", "Append", 2, object{"value": size + 1}))...)
-		c.eventually(func() error { return counters.query(2) })
+		testkit.SucceedsSoon(c.t, func() error { return counters.query(2) })
 		counters.check(2)
 		for _, n := range c.nodes {
 			got := c.retry(n, "GrainService/Get", object{"grain": "blob/a", "format": "STATE_FORMAT_JSON"})
@@ -155,7 +156,7 @@ func (c *cluster) awaitConsistencyChecks() {
 		return total
 	}
 	before := checks()
-	c.eventually(func() error { return expect(checks() > before+shards, "replicas are not being compared") })
+	testkit.SucceedsSoon(c.t, func() error { return expect(checks() > before+shards, "replicas are not being compared") })
 }
 
 // expectRefused starts an outdated release, which must exit with an error that names the cause.

@@ -26,6 +26,7 @@ import (
 	"github.com/granary-dev/granary/internal/base/problem"
 	"github.com/granary-dev/granary/internal/broker"
 	"github.com/granary-dev/granary/internal/broker/connector/push"
+	"github.com/granary-dev/granary/internal/testkit"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
@@ -252,11 +253,12 @@ func (f *fixture) run() {
 
 func eventually(t *testing.T, want string, get func() string) {
 	t.Helper()
-	for deadline := time.Now().Add(time.Minute); get() != want; time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("got  %s\nwant %s", get(), want)
+	testkit.SucceedsSoon(t, func() error {
+		if got := get(); got != want {
+			return fmt.Errorf("got %q, want %q", got, want)
 		}
-	}
+		return nil
+	})
 }
 
 func (f *fixture) stored(topic string) (messages []*pb.TopicMessage) {
