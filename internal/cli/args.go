@@ -15,7 +15,7 @@ import (
 func Group(cmd *cobra.Command, commands ...*cobra.Command) *cobra.Command {
 	cmd.Args = NoSubcommand
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		return Usage(cmd, "%s requires a subcommand: %s", cmd.CommandPath(), strings.Join(CommandNames(cmd.Commands()), ", "))
+		return Usage(cmd, "%s requires a subcommand: %s", cmd.CommandPath(), strings.Join(subcommandNames(cmd), ", "))
 	}
 	cmd.AddCommand(commands...)
 	return cmd
@@ -33,20 +33,23 @@ func NoSubcommand(cmd *cobra.Command, args []string) error {
 		return nil
 	}
 	f := Usage(cmd, "%s: unknown command %q", cmd.CommandPath(), args[0])
-	word := args[0]
-	if word == "list" { // too many edits away to be found
-		word = "ls"
-	}
-	if name := nearest.Name(word, CommandNames(cmd.Commands())); name != "" {
+	if name := nearest.Name(args[0], SubcommandWords(cmd)); name != "" {
 		f.Next = "did you mean: " + cmd.CommandPath() + " " + name
 	}
 	return f
 }
 
-// CommandNames returns the names of the visible commands.
-func CommandNames(commands []*cobra.Command) []string {
-	var names []string
-	for _, c := range commands {
+// SubcommandWords returns the names of the visible subcommands, and then their aliases.
+func SubcommandWords(cmd *cobra.Command) []string {
+	words := subcommandNames(cmd)
+	for _, c := range cmd.Commands() {
+		words = append(words, c.Aliases...)
+	}
+	return words
+}
+
+func subcommandNames(cmd *cobra.Command) (names []string) {
+	for _, c := range cmd.Commands() {
 		if c.IsAvailableCommand() {
 			names = append(names, c.Name())
 		}

@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -120,14 +121,16 @@ func newRoot(a *cli.App, env Environment) *cobra.Command {
 		Short: "Durable virtual actors in one binary",
 		Long: `Granary runs event-sourced virtual actors, replicated with Raft. An actor is called a grain and is
 addressed as KIND/KEY, where the kind is its type. A grain handles one event at a time (a turn) and records it in
-a journal, so you can read its current state or any past state.
-
-Results go to standard output and errors to standard error. JSON output (-o json) is stable: fields are only ever
-added.`,
-		Example: `  granary dev
-  # In another terminal:
-  granary load run transactions --rate 1000 --for 5s
-  granary grain get account/42`,
+a journal, so you can read its current state or any past state.`,
+		Example: `  # Try the demo, a local cluster with sample traffic:
+  granary demo
+  # Or run a node of your own:
+  granary dev
+  # Send it an event, from another terminal:
+  granary ask account/42 Charged '{"merchant":"7","amountCents":"1250"}'
+  # Look at the grain:
+  granary grain get account/42
+  granary grain history account/42`,
 		SilenceErrors: true,
 		SilenceUsage:  true,
 		Args:          cli.NoSubcommand,
@@ -152,11 +155,26 @@ added.`,
 	addSection(root, "ANALYZE", sql.Commands(a))
 	addSection(root, "MESSAGING", topic.Commands(a))
 	addSection(root, "FRAUD AND RECOMMENDATIONS", scoring.Commands(a, host))
-	addSection(root, "OPERATE A CLUSTER", admin.Commands(a, env.Verify))
-	addSection(root, "BACK UP AND RECOVER", backup.Commands(a))
+	addSection(root, "OPERATE A CLUSTER", admin.Commands(a))
+	addSection(root, "BACK UP AND RECOVER", backup.Commands(a, env.Verify))
 	root.AddCommand(load.Command(a), grain.ProtoCommand(a), versionCommand(a))
 	addCompletion(root)
+	addAliases(root)
 	return root
+}
+
+// synonyms are the names that a command also answers to if it has one of them.
+var synonyms = [][]string{{"ls", "list"}, {"rm", "delete", "remove"}}
+
+func addAliases(cmd *cobra.Command) {
+	for _, names := range synonyms {
+		if i := slices.Index(names, cmd.Name()); i >= 0 {
+			cmd.Aliases = slices.Concat(cmd.Aliases, names[:i], names[i+1:])
+		}
+	}
+	for _, c := range cmd.Commands() {
+		addAliases(c)
+	}
 }
 
 // NodeOptions say how a node is to run.

@@ -11,6 +11,11 @@ import (
 	"github.com/granary-dev/granary/internal/cli"
 )
 
+// conventions is a section of the root's help.
+const conventions = `  Results go to standard output and errors to standard error.
+  JSON output (-o json) is stable: fields are only ever added.
+  ls and list are interchangeable, and so are rm, delete and remove.`
+
 // exits is the last section of every help text.
 const exits = `  0  success
   1  the command failed or found a problem
@@ -24,17 +29,26 @@ const exits = `  0  success
 func printHelp(a *cli.App, cmd *cobra.Command) {
 	s := sections{paint: a.Screen.Out}
 	s.WriteString(cli.Reflow(cmp.Or(cmd.Long, cmd.Short)))
+	if !cmd.HasParent() {
+		s.add("GET STARTED", cmd.Example)
+	}
 	s.add("USAGE", "  "+usageLine(cmd))
+	if len(cmd.Aliases) > 0 {
+		s.add("ALIASES", "  "+cmd.NameAndAliases())
+	}
 	ungrouped := "COMMANDS"
 	for _, g := range cmd.Groups() {
 		s.add(g.Title, commandList(cmd, g.ID))
 		ungrouped = "OTHER COMMANDS"
 	}
 	s.add(ungrouped, commandList(cmd, ""))
-	s.add("EXAMPLES", strings.Trim(cmd.Example, "\n"))
-	s.add("FLAGS", flagList(cmd.LocalFlags()))
 	if cmd.HasParent() {
+		s.add("EXAMPLES", strings.Trim(cmd.Example, "\n"))
+		s.add("FLAGS", flagList(cmd.LocalFlags()))
 		s.add("INHERITED FLAGS", flagList(cmd.InheritedFlags()))
+	} else {
+		s.add("FLAGS", flagList(cmd.LocalFlags()))
+		s.add("CONVENTIONS", conventions)
 	}
 	s.add("EXIT CODES", exits)
 	fmt.Fprint(a.Out, s.String())

@@ -30,7 +30,11 @@ func TestHelp(t *testing.T) {
 	s := &session{t: t, target: "none", dir: "none"}
 	for _, cmd := range documented(newRoot(new(cli.App), Environment{})) {
 		text := s.granary(strings.TrimPrefix(cmd.CommandPath(), "granary")+" --help", "")
-		if !strings.Contains(text, "\nEXAMPLES\n  ") || !strings.HasSuffix(text, "\nexit 0\n") {
+		title := "EXAMPLES"
+		if !cmd.HasParent() {
+			title = "GET STARTED"
+		}
+		if !strings.Contains(text, "\n"+title+"\n  ") || !strings.HasSuffix(text, "\nexit 0\n") {
 			t.Errorf("%s --help failed or has no example:\n%s", cmd.CommandPath(), text)
 		}
 	}
@@ -96,7 +100,8 @@ func TestMistypedCommand(t *testing.T) {
 		"statsu --target -o json":          `"next":"did you mean: granary status"`,
 		"cluster status --target":          `unknown command "cluster"`,
 		"grain histroy account/1 --newest": "did you mean: granary grain history\nexit 2",
-		"node list --target":               "did you mean: granary node ls\nexit 2",
+		"topic remvoe orders":              "did you mean: granary topic remove\nexit 2",
+		"grain --exact list account":       "unknown flag: --exact",
 		"load run prob --for 1s":           "did you mean: granary load run probe\nexit 2",
 		"grain --newest history account/1": "unknown flag: --newest",
 		"status --wacth":                   "did you mean --watch?",
@@ -105,6 +110,54 @@ func TestMistypedCommand(t *testing.T) {
 	} {
 		if got := s.granary(line, ""); !strings.Contains(got, want) {
 			t.Errorf("granary %s: want %q in:\n%s", line, want, got)
+		}
+	}
+}
+
+func TestAliasesAreConsistent(t *testing.T) {
+	s := &session{t: t, target: "none", dir: "none"}
+	for _, cmd := range documented(newRoot(new(cli.App), Environment{}))[1:] {
+		for verb, names := range map[string][]string{"List": {"ls", "list"}, "Delete a": {"rm", "delete", "remove"}} {
+			named := slices.ContainsFunc(names, func(name string) bool { return cmd.Name() == name || cmd.HasAlias(name) })
+			if !named {
+				if strings.HasPrefix(cmd.Short, verb+" ") && !cmd.HasSubCommands() && cmd.Name() != "suspended" {
+					t.Errorf("%s: name it one of %v", cmd.CommandPath(), names)
+				}
+				continue
+			}
+			for _, name := range names {
+				line := strings.TrimPrefix(cmd.Parent().CommandPath(), "granary") + " " + name + " --help"
+				want := "USAGE\n  " + cmd.CommandPath() + " "
+				if got := s.granary(line, ""); !strings.Contains(got, want) || !strings.Contains(got, "\nALIASES\n") {
+					t.Errorf("granary%s is not %s:\n%s", line, cmd.CommandPath(), got)
+				}
+			}
+		}
+	}
+	for _, args := range []string{"--help", "DIR", "DIR --data-dir DIR/data"} {
+		s.dir = t.TempDir()
+		alias := strings.ReplaceAll(s.granary("backup restore "+args, ""), "backup restore", "restore")
+		if want := s.granary("restore "+args, ""); alias != want {
+			t.Errorf("backup restore %s:\n%s\nwant:\n%s", args, alias, want)
+		}
+	}
+}
+
+// TestHelpTerms keeps one meaning for each term that has several in messaging and storage systems.
+func TestHelpTerms(t *testing.T) {
+	qualified := regexp.MustCompile(`(?i)(log|acknowledgement) floor|(event-time|sync) watermark|dead-letter.topic`)
+	for _, cmd := range documented(newRoot(new(cli.App), Environment{}))[1:] {
+		prose, _, _ := strings.Cut(cmd.Long, "JSON output") // field names are released
+		text := strings.Join(strings.Fields(cmd.Short+" "+prose+" "+cmd.LocalFlags().FlagUsages()), " ")
+		banned := `floor|watermark`
+		switch strings.Fields(cmd.CommandPath())[1] {
+		case "topic", "subscription", "consume":
+			banned += `|dead.letter`
+		case "tail":
+			banned, text = banned+`|subscription`, text+cmd.Long
+		}
+		if term := regexp.MustCompile(`(?i)` + banned).FindString(qualified.ReplaceAllString(text, "")); term != "" {
+			t.Errorf(`%s: qualify %q, as in "log floor" or "dead-letter topic"; tail is a "live feed"`, cmd.CommandPath(), term)
 		}
 	}
 }

@@ -29,7 +29,7 @@ func unknownCommand(root *cobra.Command, line []string) error {
 		return nil
 	}
 	// Cobra adds its own commands later, and Find can take a valid command for the value of a misplaced flag.
-	valid := cli.CommandNames(cmd.Commands())
+	valid := cli.SubcommandWords(cmd)
 	if cmd == root {
 		valid = append(valid, "help", cobra.ShellCompRequestCmd, cobra.ShellCompNoDescRequestCmd)
 	}

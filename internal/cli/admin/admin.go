@@ -16,9 +16,9 @@ import (
 )
 
 // Commands returns the top-level commands of this group.
-func Commands(a *cli.App, check verifyFunc) []*cobra.Command {
+func Commands(a *cli.App) []*cobra.Command {
 	return []*cobra.Command{statusCommand(a), topCommand(a), nodeCommand(a), shardCommand(a),
-		planCommand(a), storageCommand(a), tuningCommand(a), authCommand(a), verifyCommand(a, check), salvageCommand(a)}
+		planCommand(a), storageCommand(a), tuningCommand(a), authCommand(a)}
 }
 
 // statusCommand is `granary status`.

@@ -100,7 +100,6 @@ JSON output: fingerprint, revoked.`,
 func revokedListCommand(a *cli.App, t *cli.Target) *cobra.Command {
 	return &cobra.Command{
 		Use:     "ls",
-		Aliases: []string{"list"},
 		Short:   "List revoked certificates",
 		Long:    "Lists the revoked certificates, oldest first.\n\nJSON output, one object per line: fingerprint, revoked.",
 		Example: "  granary auth cert ls --certs-dir certs",

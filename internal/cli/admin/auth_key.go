@@ -99,7 +99,6 @@ JSON output: token, ` + keyFields + ".",
 func keyListCommand(a *cli.App, t *cli.Target) *cobra.Command {
 	return &cobra.Command{
 		Use:     "ls",
-		Aliases: []string{"list"},
 		Short:   "List API keys",
 		Long:    "Lists all keys, oldest first.\n\nJSON output, one object per line: " + keyFields + ".",
 		Example: "  granary auth key ls --certs-dir certs",

@@ -23,10 +23,10 @@ func storageCommand(a *cli.App) *cobra.Command {
 func storageStatusCommand(a *cli.App, t *cli.Target) *cobra.Command {
 	return &cobra.Command{
 		Use:   "status",
-		Short: "Show floors and sizes",
-		Long: `Shows the storage of each shard and node. History up to a shard's floor is in segments, either in the
-data directories (LOCAL) or in the shared archive. ERASURES counts deleted grains whose records are still stored, up
-to 10,000. Exits 1 if a segment is lost, or if a node has a storage problem or does not respond.
+		Short: "Show log floors and sizes",
+		Long: `Shows the storage of each shard and node. History up to a shard's log floor is in segments, either in
+the data directories (LOCAL) or in the shared archive. ERASURES counts deleted grains whose records are still stored,
+up to 10,000. Exits 1 if a segment is lost, or if a node has a storage problem or does not respond.
 
 JSON output: shards (shard, floor, appliedIndex, logBytes, segments, localBytes, archiveBytes, pendingErasures,
 deferredErasures, lostSegments, abandonedSegments) and

@@ -1,4 +1,4 @@
-// Package backup holds the commands that back up and recover data.
+// Package backup holds the commands that back up, check and recover data.
 package backup
 
 import (
@@ -16,18 +16,19 @@ import (
 )
 
 // Commands returns the top-level commands of this group.
-func Commands(a *cli.App) []*cobra.Command {
-	return []*cobra.Command{backupCommand(a), restoreCommand(a), recoverCommand(a)}
+func Commands(a *cli.App, check verifyFunc) []*cobra.Command {
+	return []*cobra.Command{backupCommand(a), restoreCommand(a), recoverCommand(a), verifyCommand(a, check),
+		salvageCommand(a)}
 }
 
 func backupCommand(a *cli.App) *cobra.Command {
 	return cli.Group(&cobra.Command{
 		Use:   "backup",
-		Short: "Create, list, verify and prune backups",
+		Short: "Create, list, verify, prune and restore backups",
 		Long: `A backup location is a path, file:///PATH or s3://BUCKET/PREFIX. These commands open it themselves, with the
-AWS_ variables of their own environment; nodes need no access to it. "granary restore" reads it back.`,
+AWS_ variables of their own environment; nodes need no access to it.`,
 		Example: "  granary backup create /backups/prod\n  granary backup ls /backups/prod",
-	}, backupCreateCommand(a), backupListCommand(a), backupVerifyCommand(a), backupPruneCommand(a))
+	}, backupCreateCommand(a), backupListCommand(a), backupVerifyCommand(a), backupPruneCommand(a), restoreCommand(a))
 }
 
 // inRepository runs an operation on a backup location and shows its progress.
@@ -131,9 +132,8 @@ func createBackup(ctx context.Context, t *cli.Target, r *backup.Repository, full
 
 func backupListCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use:     "ls URL",
-		Aliases: []string{"list"},
-		Short:   "List backups",
+		Use:   "ls URL",
+		Short: "List backups",
 		Long: `Lists complete backups, oldest first. SIZE includes the objects shared with other backups.
 
 JSON output, one backup per line: id, time, clusterId, shards, bytes, uploadedBytes, lostSegments.`,

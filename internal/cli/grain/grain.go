@@ -114,9 +114,8 @@ func cutGrain(s string) (kind, key string, hasKey bool) { return strings.Cut(s, 
 func grainDeleteCommand(a *cli.App, t *cli.Target) *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
-		Use:     "delete KIND/KEY",
-		Aliases: []string{"rm"},
-		Short:   "Delete a grain and erase its history",
+		Use:   "delete KIND/KEY",
+		Short: "Delete a grain and erase its history",
 		Long: `Deletes a grain's state, history, reminders and dead letters at once. This cannot be undone. The bytes leave
 every replica and the archive in the background; "granary storage compact --wait" erases them now.
 

@@ -92,9 +92,8 @@ JSON output: ` + retentionFields,
 
 func retentionListCommand(a *cli.App, t *cli.Target) *cobra.Command {
 	return &cobra.Command{
-		Use:     "ls",
-		Aliases: []string{"list"},
-		Short:   "List retention policies",
+		Use:   "ls",
+		Short: "List retention policies",
 		Long: `Lists all policies. Kinds and streams without one are kept forever.
 
 JSON output, one object per line: ` + retentionFields,

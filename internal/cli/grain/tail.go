@@ -36,14 +36,15 @@ func tailCommand(a *cli.App) *cobra.Command {
 	t, o := &cli.Target{}, &tail{}
 	cmd := &cobra.Command{
 		Use:   "tail STREAM|KIND[/PREFIX]",
-		Short: "Follow a stream or a kind's events",
+		Short: "Show a live feed of a stream or a kind's events",
 		Long: `Prints a stream's messages or a kind's records as they commit, each once and in order per grain.
 PREFIX filters by grain key. A stream takes precedence over a kind of the same name. The command reconnects
 automatically, and prints a resume position to standard error on exit.
 
 JSON output, one object per line: an item has grain and either record (as for "granary grain history") or message
 (stream, seq, position, effect, time, type, payload). A checkpoint has position, which resumes after the items
-printed so far, and live, which is true once the subscription has caught up.`,
+printed so far, and live, which is true once the live feed has caught up. A deleted grain appears as a record
+with the outcome "deleted".`,
 		Example: `  granary tail fraud.alerts
   granary tail account/4 --type Charged --from beginning --until-live`,
 		Args: func(cmd *cobra.Command, args []string) error {

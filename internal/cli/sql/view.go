@@ -135,9 +135,8 @@ JSON output: name, existed.`,
 
 func viewListCommand(a *cli.App, t *cli.Target) *cobra.Command {
 	return &cobra.Command{
-		Use:     "ls",
-		Aliases: []string{"list"},
-		Short:   "List views and their progress",
+		Use:   "ls",
+		Short: "List views and their progress",
 		Long: `Lists views by name. PENDING counts the messages in open windows.
 
 JSON output, one object per line: ` + viewFields + ".",
@@ -165,6 +164,7 @@ func viewShowCommand(a *cli.App, t *cli.Target) *cobra.Command {
 		Use:   "show NAME",
 		Short: "Show a view's statement, progress and error",
 		Long: `Shows a view. A failing view is retried, and skips nothing until you run "granary view skip".
+The event-time watermark is the time up to which windows are closed.
 
 JSON output: ` + viewFields + ".",
 		Example: "  granary view show rate",

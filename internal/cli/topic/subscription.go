@@ -148,7 +148,8 @@ JSON output: ` + subscriptionFields + ".",
 	f.Var(cli.DurationFlag(&s.LeaseDuration), "lease", "time to acknowledge a message (default 30s)")
 	f.Var(cli.DurationFlag(&s.MinBackoff), "min-backoff", "delay after the first failed attempt (default 1s)")
 	f.Var(cli.DurationFlag(&s.MaxBackoff), "max-backoff", "longest delay between attempts (default 5m)")
-	f.Uint32Var(&s.MaxAttempts, "max-attempts", 0, "dead-letter a message after this `number` of attempts")
+	f.Uint32Var(&s.MaxAttempts, "max-attempts", 0,
+		"move a message to the dead-letter topic after this `number` of attempts")
 	f.StringVar(&s.DeadLetterTopic, "dead-letter-topic", "", "`name` of the dead-letter topic (default NAME.dead)")
 	f.StringVar(&push.kind.Kind, "kind", "", "deliver to the grains of this `kind`, exactly once")
 	f.StringVar(&push.kind.Type, "type", "", "event `type` for --kind; required for a topic")

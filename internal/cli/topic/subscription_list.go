@@ -64,10 +64,10 @@ type stalledShardView struct {
 func subscriptionListCommand(a *cli.App, t *cli.Target) *cobra.Command {
 	var req messagingv1.ListSubscriptionsRequest
 	cmd := &cobra.Command{
-		Use:     "ls",
-		Aliases: []string{"list"},
-		Short:   "List subscriptions and their lag",
+		Use:   "ls",
+		Short: "List subscriptions and their lag",
 		Long: `Lists subscriptions by name. LAG counts unacknowledged messages; a trailing + marks a lower bound.
+DEAD counts those that were moved to the dead-letter topic.
 EXPIRED counts those that a maximum age removed before they were acknowledged.
 FILTER ERRORS counts those that were skipped because the filter failed on them.
 

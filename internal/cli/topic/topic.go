@@ -81,7 +81,6 @@ JSON output: ` + topicFields + ".",
 func topicListCommand(a *cli.App, t *cli.Target) *cobra.Command {
 	return &cobra.Command{
 		Use:     "ls",
-		Aliases: []string{"list"},
 		Short:   "List topics",
 		Long:    "Lists all topics by name.\n\nJSON output, one object per line: " + topicFields + ".",
 		Example: "  granary topic ls",
