@@ -40,7 +40,7 @@ func export(t *testing.T, kinds ...*grains.Definition) map[string][]byte {
 }
 
 func TestBuiltinFilesKeepComments(t *testing.T) {
-	const root = "../../../../proto/"
+	const root = "../../../proto/"
 	files := export(t, catalog.Definitions()...)
 	api, _ := filepath.Glob(root + "granary/v1/*.proto")
 	for _, name := range append(api, "granary/account/v1/account.proto", "google/rpc/error_details.proto") {
