@@ -127,7 +127,7 @@ a journal, so you can read its current state or any past state.`,
   # Or run a node of your own:
   granary dev
   # Send it an event, from another terminal:
-  granary ask account/42 Charged '{"merchant":"7","amountCents":"1250"}'
+  granary ask account/42 Charged '{"transactionId":"1","merchant":"7","amountCents":"1250"}'
   # Look at the grain:
   granary grain get account/42
   granary grain history account/42`,

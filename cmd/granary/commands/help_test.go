@@ -1,6 +1,7 @@
 package commands
 
 import (
+	"context"
 	"fmt"
 	"regexp"
 	"slices"
@@ -11,6 +12,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/granary-dev/granary/cluster/node"
+	"github.com/granary-dev/granary/grains/catalog"
 	"github.com/granary-dev/granary/internal/cli"
 )
 
@@ -160,4 +163,21 @@ func TestHelpTerms(t *testing.T) {
 			t.Errorf(`%s: qualify %q, as in "log floor" or "dead-letter topic"; tail is a "live feed"`, cmd.CommandPath(), term)
 		}
 	}
+}
+
+func TestGetStartedWorks(t *testing.T) {
+	p, err := node.Serve(t.Context(), node.ProcessOptions{Listen: "127.0.0.1:0",
+		Options: node.Options{DataDir: t.TempDir(), Catalog: catalog.Builtin(), Shards: 1}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = p.Shutdown(context.Background()) }()
+	s := &session{t: t, target: p.Addr(), dir: "none"}
+	_, steps, _ := strings.Cut(newRoot(new(cli.App), Environment{}).Example, "granary dev\n")
+	for line := range strings.Lines(steps) {
+		if command, ok := strings.CutPrefix(line, "  granary "); ok {
+			s.expect(command, "", "\nexit 0\n")
+		}
+	}
+	s.expect("grain get account/42", "", "1250")
 }
