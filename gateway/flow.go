@@ -9,6 +9,7 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/intake"
 	"github.com/granary-dev/granary/internal/api"
+	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/cluster/flow"
 )
 
@@ -103,14 +104,8 @@ func (pub *publisher) charge(ctx context.Context, events int) time.Duration {
 
 // throttle delays a batch of a stream until the rate limit allows it. It returns false if the stream has ended.
 func (pub *publisher) throttle(ctx context.Context, events int) bool {
-	if wait := pub.charge(ctx, events); wait > 0 {
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
-			return false
-		}
-	}
-	return true
+	wait := pub.charge(ctx, events)
+	return wait <= 0 || retry.Sleep(ctx, wait)
 }
 
 func (pub *publisher) producerNamespace(ctx context.Context) string {

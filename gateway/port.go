@@ -17,6 +17,7 @@ import (
 
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/base/fdlimit"
+	"github.com/granary-dev/granary/internal/base/retry"
 )
 
 // preface is what every HTTP/2 connection opens with (RFC 9113, 3.4). No request of HTTP/1.1 can begin like that.
@@ -71,7 +72,7 @@ func (p *port) accept(l net.Listener) error {
 				return nil
 			}
 			if temporary(err) { // out of file descriptors, mostly: those of others come back
-				pause = min(max(2*pause, 5*time.Millisecond), time.Second)
+				pause = retry.Next(pause, 5*time.Millisecond, time.Second)
 				p.log.Error("failed to accept a connection, retrying; check the open file limit (ulimit -n)", "err",
 					err, "in", pause)
 				time.Sleep(pause)

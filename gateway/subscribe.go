@@ -28,6 +28,7 @@ import (
 	"github.com/granary-dev/granary/internal/api/grain"
 	"github.com/granary-dev/granary/internal/api/render"
 	"github.com/granary-dev/granary/internal/base/clusterversion"
+	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/broker"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/persistence/entry"
@@ -331,7 +332,7 @@ func (s *subscriber) listen() error {
 				return answer.Outcome(r.Failed, r.Why).With("shard", strconv.FormatUint(shard, 10))
 			}
 			s.failed[shard-1]++
-			s.later[shard] = time.Now().Add(min(askAgain<<min(n, 10), askAgainMost))
+			s.later[shard] = time.Now().Add(retry.Nth(n, askAgain, askAgainMost))
 		default:
 			return answer.Outcome(r.Failed, r.Why).With("shard", strconv.FormatUint(shard, 10))
 		}

@@ -6,13 +6,13 @@ import (
 
 	"github.com/granary-dev/granary/cluster/placement"
 	"github.com/granary-dev/granary/internal/base/clusterversion"
+	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/cluster/admin"
 	"github.com/granary-dev/granary/internal/cluster/bootstrap"
 	"github.com/granary-dev/granary/internal/cluster/controller"
 	"github.com/granary-dev/granary/internal/cluster/directory"
 	"github.com/granary-dev/granary/internal/cluster/engine"
 	"github.com/granary-dev/granary/internal/cluster/peer"
-	"github.com/granary-dev/granary/internal/cluster/tasks"
 	"github.com/granary-dev/granary/internal/cluster/versions"
 )
 
@@ -104,7 +104,7 @@ func (c *cluster) run(e *engine.Engine) <-chan struct{} {
 		}
 		known := c.versions.Infer(ctx)
 		close(ready)
-		for !known && tasks.Sleep(ctx, directory.ReportInterval) {
+		for !known && retry.Sleep(ctx, directory.ReportInterval) {
 			known = c.versions.Infer(ctx)
 		}
 	})

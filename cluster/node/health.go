@@ -9,9 +9,9 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/internal/base/problem"
+	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/cluster/replica"
 	"github.com/granary-dev/granary/internal/cluster/reserve"
-	"github.com/granary-dev/granary/internal/cluster/tasks"
 )
 
 // Ready returns why the node should receive no traffic, or nil. A node is ready while it reaches the leader of at
@@ -77,7 +77,7 @@ func (n *Node) checkSpace() {
 
 // reclaimSpace has its own goroutine, because it waits for compactions.
 func (n *Node) reclaimSpace(ctx context.Context) {
-	for failing := false; tasks.Sleep(ctx, time.Second); {
+	for failing := false; retry.Sleep(ctx, time.Second); {
 		var err error
 		if n.store.Full() {
 			err = n.store.Reclaim(ctx)

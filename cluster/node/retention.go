@@ -5,11 +5,11 @@ import (
 	"errors"
 	"time"
 
+	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/broker"
 	"github.com/granary-dev/granary/internal/cluster/archiver"
 	"github.com/granary-dev/granary/internal/cluster/expiry"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
-	"github.com/granary-dev/granary/internal/cluster/tasks"
 	"github.com/granary-dev/granary/internal/storage/retention"
 )
 
@@ -82,7 +82,7 @@ func (n *Node) newTimekeeper(b *broker.Broker) *broker.Timekeeper {
 }
 
 func (n *Node) keepTime(ctx context.Context, k *broker.Timekeeper) {
-	for failing := false; tasks.Sleep(ctx, time.Second); {
+	for failing := false; retry.Sleep(ctx, time.Second); {
 		r := n.engine.Get(n.engine.Table().Shard("", retention.Kind.Name, retention.RegistryKey))
 		err := k.Step(ctx, r != nil && r.Status().Leading)
 		if err != nil && !failing && ctx.Err() == nil {

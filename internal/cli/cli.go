@@ -14,7 +14,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"syscall"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -118,16 +117,6 @@ func (a *App) RequireKinds(cmd *cobra.Command, kinds ...string) error {
 		}
 	}
 	return nil
-}
-
-// Pause waits between two polls. It returns false if ctx ends first.
-func Pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
 }
 
 // DemoDirPrefix starts the names of the temporary directories of demos.

@@ -28,6 +28,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/granary-dev/granary/internal/base/retry"
 )
 
 const (
@@ -122,7 +124,7 @@ func (s *Supervisor) Run(ctx context.Context) (code int, err error) {
 	defer runtime.UnlockOSThread()
 	defer s.socket.Close()
 	var crashes []time.Time
-	for pause := s.o.FirstPause; ; pause = min(2*pause, s.o.LongestPause) {
+	for pause := s.o.FirstPause; ; pause = retry.Next(pause, s.o.FirstPause, s.o.LongestPause) {
 		code, crash, err := s.one(ctx)
 		if err != nil || crash == "" {
 			return code, err
@@ -139,9 +141,7 @@ func (s *Supervisor) Run(ctx context.Context) (code int, err error) {
 		}
 		s.o.Say(fmt.Sprintf("the node process crashed (%s); restarting in %v (crash %d, limit %d within %v)",
 			crash, pause, len(crashes), s.o.MaxCrashes, s.o.Within))
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, pause) {
 			return 0, nil // there is nobody to stop, and nothing acknowledged is lost
 		}
 	}

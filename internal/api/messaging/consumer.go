@@ -15,8 +15,8 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/api"
 	"github.com/granary-dev/granary/internal/auth"
+	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/broker"
-	"github.com/granary-dev/granary/internal/cluster/tasks"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
 
@@ -95,6 +95,6 @@ func (s *Service) disconnect(req *pb.AttachRequest) {
 		if err == nil || answer.Of(err).RetryAfter == 0 || ctx.Err() != nil {
 			return
 		}
-		tasks.Sleep(ctx, answer.Of(err).RetryAfter)
+		retry.Sleep(ctx, answer.Of(err).RetryAfter)
 	}
 }

@@ -17,8 +17,8 @@ import (
 
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/base/actorsystem"
+	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/broker"
-	"github.com/granary-dev/granary/internal/cluster/tasks"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	viewv1 "github.com/granary-dev/granary/proto/granary/view/v1"
 )
@@ -77,7 +77,7 @@ func (s *Service) Run(ctx context.Context) {
 	// The two lists come from different shards, and one may be unavailable.
 	loops.Go(func() { s.reconcile(ctx, s.feeds) })
 	loops.Go(func() { s.reconcile(ctx, s.views) })
-	for pause := time.Second; tasks.Sleep(ctx, pause); pause = lagInterval {
+	for pause := time.Second; retry.Sleep(ctx, pause); pause = lagInterval {
 		s.lag.Sample(ctx)
 	}
 	loops.Wait()

@@ -10,7 +10,7 @@ import (
 
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/base/problem"
-	"github.com/granary-dev/granary/internal/cluster/tasks"
+	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/kinds/queue"
 )
 
@@ -79,7 +79,7 @@ func (h *health) attempt(ctx context.Context, run func(context.Context) error) e
 
 // clearOnRecovery relies on time unless the feed can tell, because a healthy worker never returns.
 func (h *health) clearOnRecovery(ctx context.Context, interval time.Duration) {
-	for tasks.Sleep(ctx, interval) {
+	for retry.Sleep(ctx, interval) {
 		if h.recovered == nil || h.recovered(ctx) {
 			h.clear()
 			return

@@ -12,7 +12,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/internal/cluster/tasks"
+	"github.com/granary-dev/granary/internal/base/retry"
 )
 
 const (
@@ -108,7 +108,7 @@ func (s *Service) spawn(ctx context.Context, name string, f feed, running *sync.
 func (s *Service) reconcile(ctx context.Context, list func(context.Context) (map[string]feed, error)) {
 	var running sync.WaitGroup
 	workers := map[string]func(){}
-	for tasks.Sleep(ctx, s.strategy.step) {
+	for retry.Sleep(ctx, s.strategy.step) {
 		feeds, err := list(ctx)
 		if err != nil {
 			continue

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/granary-dev/granary/internal/base/clusterversion"
+	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/cli"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -215,7 +216,7 @@ func watchStatus(ctx context.Context, a *cli.App, t *cli.Target) error {
 				}
 			}
 		}
-		if !cli.Pause(ctx, statusEvery) {
+		if !retry.Sleep(ctx, statusEvery) {
 			return nil
 		}
 	}

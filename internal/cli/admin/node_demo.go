@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/granary-dev/granary/cmd/granary/fleet"
+	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/cli"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -205,7 +206,7 @@ func awaitNode(ctx context.Context, a *cli.App, verb string, c *fleet.Control, s
 			return 0, cli.Fail("less "+s.Log, "node %s: %s started but did not respond within %v", verb, s.Name, patience)
 		}
 		live.Show(s.Name + " is starting")
-		if !cli.Pause(ctx, 100*time.Millisecond) {
+		if !retry.Sleep(ctx, 100*time.Millisecond) {
 			return 0, ctx.Err()
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/cli"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -157,7 +158,7 @@ func awaitDrain(ctx context.Context, a *cli.App, t *cli.Target, conn *cli.Conn, 
 			return err
 		}
 		live.Show(cli.Plain(drainText(r)))
-		if !cli.Pause(ctx, drainEvery) {
+		if !retry.Sleep(ctx, drainEvery) {
 			return cli.Fail("granary node drain "+fmt.Sprint(r.GetNode())+" --cancel stops the drain",
 				"node drain: interrupted; the drain continues in the background")
 		}

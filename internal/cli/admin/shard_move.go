@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc/codes"
 
+	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/cli"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -116,7 +117,7 @@ func awaitMove(ctx context.Context, a *cli.App, conn *cli.Conn, r *granaryv1.Mov
 			return nil
 		}
 		live.Show(cli.Plain(fmt.Sprintf("shard %d: %s", s.GetId(), shardNote(s))))
-		if !cli.Pause(ctx, drainEvery) {
+		if !retry.Sleep(ctx, drainEvery) {
 			return cli.Fail("granary top", "shard move: interrupted; the move continues in the background")
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/cli"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -221,7 +222,7 @@ func awaitCompaction(ctx context.Context, a *cli.App, conn *cli.Conn, r *granary
 		} else if time.Since(working) > compactStall {
 			return nil, cli.Fail("correct the problem, then repeat the command", "storage compact: %s", text)
 		}
-		if live.Show(text); !cli.Pause(ctx, compactPoll) {
+		if live.Show(text); !retry.Sleep(ctx, compactPoll) {
 			return nil, cli.Fail("granary storage status", "storage compact: interrupted; the compaction continues")
 		}
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/granary-dev/granary/cmd/granary/config"
 	"github.com/granary-dev/granary/cmd/granary/fleet"
+	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/cli"
 	apps "github.com/granary-dev/granary/internal/cli/demo"
 )
@@ -196,7 +197,7 @@ func awaitDemo(ctx context.Context, a *cli.App, d *demo) error {
 			text += "; " + last
 		}
 		live.Show(text)
-		if !cli.Pause(ctx, 100*time.Millisecond) {
+		if !retry.Sleep(ctx, 100*time.Millisecond) {
 			return ctx.Err()
 		}
 	}

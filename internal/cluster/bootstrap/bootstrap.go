@@ -14,6 +14,7 @@ import (
 
 	"github.com/granary-dev/granary/cluster/placement"
 	"github.com/granary-dev/granary/cluster/transport"
+	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/cluster/directory"
 	"github.com/granary-dev/granary/internal/cluster/peer"
 	"github.com/granary-dev/granary/internal/cluster/tasks"
@@ -115,7 +116,7 @@ func (b *Bootstrapper) initialize(ctx context.Context, supported placement.Versi
 	birth.Splits = b.cfg.splits
 	if err := b.net.Try(ctx, &metav1.Command{What: &metav1.Command_Birth{Birth: birth}}); err != nil {
 		b.cfg.Logger.Warn("cluster bootstrap is not committed yet", "error", err)
-		tasks.Sleep(ctx, peer.RetryInterval)
+		retry.Sleep(ctx, peer.RetryInterval)
 	}
 }
 

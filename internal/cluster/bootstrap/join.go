@@ -11,8 +11,8 @@ import (
 	"github.com/granary-dev/granary/cluster/placement"
 	"github.com/granary-dev/granary/cluster/transport"
 	"github.com/granary-dev/granary/internal/base/clusterversion"
+	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/cluster/peer"
-	"github.com/granary-dev/granary/internal/cluster/tasks"
 	"github.com/granary-dev/granary/internal/cluster/versions"
 	metav1 "github.com/granary-dev/granary/proto/granary/meta/v1"
 	peerv1 "github.com/granary-dev/granary/proto/granary/peer/v1"
@@ -32,11 +32,11 @@ func (b *Bootstrapper) Enter(ctx context.Context) error {
 	}
 	var warning debounce
 	for start, asked := time.Now(), (time.Time{}); ; {
-		retry := time.Since(asked) >= voteInterval
-		if retry {
+		revote := time.Since(asked) >= voteInterval
+		if revote {
 			asked = time.Now()
 		}
-		err := b.tryEnter(ctx, retry)
+		err := b.tryEnter(ctx, revote)
 		if b.member() {
 			return nil
 		}
@@ -53,7 +53,7 @@ func (b *Bootstrapper) Enter(ctx context.Context) error {
 			}
 			b.cfg.Logger.Warn("not in a cluster yet: "+reason, attrs...)
 		}
-		if !tasks.Sleep(ctx, peer.RetryInterval) {
+		if !retry.Sleep(ctx, peer.RetryInterval) {
 			return fmt.Errorf("cannot join or bootstrap a cluster: %w (%s)", ctx.Err(), reason)
 		}
 	}

@@ -13,8 +13,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/granary-dev/granary/cluster/membership"
+	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/cluster/peer"
-	"github.com/granary-dev/granary/internal/cluster/tasks"
 	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/entry"
 	metav1 "github.com/granary-dev/granary/proto/granary/meta/v1"
@@ -147,7 +147,7 @@ func awaitReplaceable(ctx context.Context, o *Config, c *peer.Config, old persis
 	answered := false
 	for start := time.Now(); time.Since(start) < o.NameTimeout; {
 		o.Waiting("the store is corrupt; waiting to rebuild from peers: " + err.Error())
-		if !tasks.Sleep(ctx, peer.RetryInterval) {
+		if !retry.Sleep(ctx, peer.RetryInterval) {
 			return ctx.Err()
 		}
 		for _, m := range members.Members() {

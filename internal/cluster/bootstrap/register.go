@@ -9,8 +9,8 @@ import (
 
 	"github.com/granary-dev/granary/cluster/membership"
 	"github.com/granary-dev/granary/cluster/transport"
+	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/cluster/peer"
-	"github.com/granary-dev/granary/internal/cluster/tasks"
 	metav1 "github.com/granary-dev/granary/proto/granary/meta/v1"
 	peerv1 "github.com/granary-dev/granary/proto/granary/peer/v1"
 )
@@ -38,7 +38,7 @@ func (b *Bootstrapper) Register(ctx context.Context) error {
 				return rejected(err)
 			}
 		}
-		if !tasks.Sleep(ctx, peer.RetryInterval) {
+		if !retry.Sleep(ctx, peer.RetryInterval) {
 			return ctx.Err()
 		}
 	}
@@ -48,7 +48,7 @@ func (b *Bootstrapper) Register(ctx context.Context) error {
 // WatchMembership returns an error if the node was removed while it was unreachable, which nobody would tell it.
 func (b *Bootstrapper) WatchMembership(ctx context.Context, lastReport func() time.Time, drained <-chan struct{},
 ) error {
-	for tasks.Sleep(ctx, ignoredAfter/2) {
+	for retry.Sleep(ctx, ignoredAfter/2) {
 		select {
 		case <-drained:
 			return nil

@@ -7,6 +7,7 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/placement"
 	"github.com/granary-dev/granary/cluster/transport"
+	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/cluster/leadership"
 	"github.com/granary-dev/granary/internal/cluster/replica"
 	"github.com/granary-dev/granary/internal/cluster/tasks"
@@ -37,7 +38,7 @@ func (c *Controller) Prepare(ctx context.Context, m leadership.Move, timeout tim
 		if ready && healthy {
 			return c.sendStates(ctx, m, gatherStates(ctx, r))
 		}
-		if !healthy || !tasks.Sleep(ctx, readyPoll) {
+		if !healthy || !retry.Sleep(ctx, readyPoll) {
 			break
 		}
 	}
@@ -45,7 +46,7 @@ func (c *Controller) Prepare(ctx context.Context, m leadership.Move, timeout tim
 }
 
 func gatherStates(ctx context.Context, r *replica.Replica) *actors.Sharing {
-	for out, more := new(actors.Sharing), true; ; tasks.Sleep(ctx, gatherPause) {
+	for out, more := new(actors.Sharing), true; ; retry.Sleep(ctx, gatherPause) {
 		step, cancel := context.WithTimeout(ctx, gatherTimeout)
 		ok := r.Inspect(step, func(s *actors.Shard) { more = s.Share(out) })
 		if cancel(); !ok {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/cluster/placement"
+	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/cluster/leadership"
 	"github.com/granary-dev/granary/internal/cluster/multiraft"
 	"github.com/granary-dev/granary/internal/cluster/peer"
@@ -113,6 +114,6 @@ func (c *Controller) Resign(ctx context.Context) {
 		c.TransferAll(ctx, moves, prepareAllTimeout, func(m leadership.Move, ready bool) bool {
 			return ready || stays(placement.NodeOf(m.To))
 		})
-		tasks.Sleep(ctx, 2*multiraft.TickInterval)
+		retry.Sleep(ctx, 2*multiraft.TickInterval)
 	}
 }

@@ -7,9 +7,9 @@ import (
 	"runtime"
 	"sync/atomic"
 
+	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/cluster/admission"
 	"github.com/granary-dev/granary/internal/cluster/archiver"
-	"github.com/granary-dev/granary/internal/cluster/tasks"
 	"github.com/granary-dev/granary/internal/segment"
 )
 
@@ -39,7 +39,7 @@ func (e *Engine) OpenArchiver(cfg archiver.Config) {
 func (e *Engine) startArchiver() {
 	for _, task := range e.Archiver.Tasks() {
 		e.Tasks.Go(func(ctx context.Context) {
-			for pause := archiver.BusyInterval; tasks.Sleep(ctx, pause); {
+			for pause := archiver.BusyInterval; retry.Sleep(ctx, pause); {
 				if pause = archiver.Interval; task(ctx) {
 					pause = archiver.BusyInterval
 				}

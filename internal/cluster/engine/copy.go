@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/cluster/admission"
 	"github.com/granary-dev/granary/internal/cluster/multiraft"
 	"github.com/granary-dev/granary/internal/cluster/replica"
@@ -35,7 +36,7 @@ func (e *Engine) maintainCopy(ctx context.Context, c *split.Copy) {
 		state, err := e.CatchUp(ctx, c)
 		if err != nil && ctx.Err() == nil {
 			e.Logger.Warn("cannot copy shard for a pending split yet", "shard", c.Parent, "error", err)
-			tasks.Sleep(ctx, time.Second)
+			retry.Sleep(ctx, time.Second)
 		} else if state == split.Ready && !logged {
 			logged = true
 			e.Logger.Info("copied shard for a pending split", "shard", c.Parent, "new", c.Child, "took", time.Since(start))

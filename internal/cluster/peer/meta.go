@@ -7,7 +7,7 @@ import (
 
 	"github.com/granary-dev/granary/cluster/placement"
 	"github.com/granary-dev/granary/cluster/transport"
-	"github.com/granary-dev/granary/internal/cluster/tasks"
+	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/persistence"
 	metav1 "github.com/granary-dev/granary/proto/granary/meta/v1"
 	peerv1 "github.com/granary-dev/granary/proto/granary/peer/v1"
@@ -25,7 +25,7 @@ func (n *Network) Propose(ctx context.Context, cmd *metav1.Command) (*metav1.Res
 			return result, err
 		case n.tasks.Stopped():
 			return nil, fmt.Errorf("the node is stopping: %w", err)
-		case !tasks.Sleep(ctx, RetryInterval):
+		case !retry.Sleep(ctx, RetryInterval):
 			return nil, fmt.Errorf("the meta group did not accept the command: %w (last error: %w)", ctx.Err(), err)
 		}
 	}

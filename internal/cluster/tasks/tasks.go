@@ -5,6 +5,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/granary-dev/granary/internal/base/retry"
 )
 
 // Group is a set of tasks that stop together.
@@ -34,7 +36,7 @@ func (g *Group) Go(task func(context.Context)) { g.running.Go(func() { task(g.ct
 // Every starts a periodic task.
 func (g *Group) Every(period time.Duration, task func()) {
 	g.Go(func(ctx context.Context) {
-		for Sleep(ctx, period) {
+		for retry.Sleep(ctx, period) {
 			task()
 		}
 	})
@@ -75,19 +77,10 @@ func (g *Group) Stop() {
 	g.running.Wait()
 }
 
-// Sleep returns false if ctx ends first.
-func Sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
-}
-
 // Poll waits for a condition. It returns false if ctx ends first.
 func Poll(ctx context.Context, interval time.Duration, condition func() bool) bool {
 	for !condition() {
-		if !Sleep(ctx, interval) {
+		if !retry.Sleep(ctx, interval) {
 			return false
 		}
 	}

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/cluster/engine"
-	"github.com/granary-dev/granary/internal/cluster/tasks"
 	"github.com/granary-dev/granary/internal/cluster/tuning"
 )
 
@@ -41,7 +41,7 @@ func (t *Tuner) Run(ctx context.Context) {
 	start := time.Now()
 	last := t.totals(start)
 	t.step(nil)
-	for interval := tuning.SampleInterval; tasks.Sleep(ctx, interval); {
+	for interval := tuning.SampleInterval; retry.Sleep(ctx, interval); {
 		now := t.totals(start)
 		if s, ok := since(&last, now); ok {
 			t.step(&s)

@@ -24,6 +24,7 @@ import (
 
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/base/problem"
+	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/broker"
 	"github.com/granary-dev/granary/internal/broker/connector/push"
 	"github.com/granary-dev/granary/internal/testkit"
@@ -243,7 +244,7 @@ func (f *fixture) run() {
 	ctx, cancel := context.WithCancel(f.Context())
 	var running sync.WaitGroup
 	running.Go(func() {
-		for cluster := must(New(f.config)); sleep(ctx, 10*time.Millisecond); {
+		for cluster := must(New(f.config)); retry.Sleep(ctx, 10*time.Millisecond); {
 			f.Log(cluster.RunSource(ctx, f.source, f.topics, f.monitor))
 		}
 	})

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/broker/connector/push"
 	"github.com/granary-dev/granary/internal/broker/connector/serde"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
@@ -190,7 +191,7 @@ func (r *reader) store(ctx context.Context, p *partition, fetched kgo.FetchParti
 			}
 		}
 		if n == 0 {
-			if !sleep(ctx, min(r.stallAfter, time.Second)) {
+			if !retry.Sleep(ctx, min(r.stallAfter, time.Second)) {
 				return ctx.Err()
 			}
 			continue
@@ -273,14 +274,4 @@ func (r *reader) publishDead(ctx context.Context, p *partition, parts [][]*pb.To
 	r.notify("kafka_source_dead_letters", fmt.Sprintf("Kafka source %s moved undecodable records to %s", r.Name(), name),
 		"read their kafka-error header, and check the source's key_format and value_format")
 	return nil
-}
-
-// sleep returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
 }

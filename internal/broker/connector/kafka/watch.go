@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/broker/connector/push"
 )
 
@@ -53,7 +54,7 @@ func (r *reader) watch(ctx context.Context) error {
 			return err
 		}
 		r.reportStalls(alarm, stalls)
-		if r.expireNotices(noticeFor); !sleep(ctx, min(maxWatchInterval, r.stallAfter/4)) {
+		if r.expireNotices(noticeFor); !retry.Sleep(ctx, min(maxWatchInterval, r.stallAfter/4)) {
 			return ctx.Err()
 		}
 	}
