@@ -56,14 +56,16 @@ func (e *endpoint) serveUnary(ctx context.Context, in api.Input, unreadable erro
 		}
 		req, info := e.NewMessage(), &grpc.UnaryServerInfo{Server: e.g, FullMethod: e.Path}
 		in.ToProto(req)
-		out, err := e.g.interceptor(ctx, req, info, func(ctx context.Context, req any) (any, error) {
+		res, err = e.g.interceptor(ctx, req, info, func(ctx context.Context, req any) (any, error) {
 			if in.FromProto(req.(proto.Message)); in.Refused() != nil {
 				return nil, in.Refused()
 			}
 			return e.handle(ctx, in)
 		})
-		if err == nil {
-			res = out.(proto.Message)
+		if err == nil && !e.IsResponse(res) {
+			e.g.log.Error("an interceptor returned a response of the wrong type", "method", e.Name,
+				"type", fmt.Sprintf("%T", res))
+			return bug()
 		}
 		return err
 	})

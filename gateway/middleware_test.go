@@ -172,3 +172,24 @@ func TestInterceptorPanicEndsOnlyItsCall(t *testing.T) {
 		}
 	}
 }
+
+func TestInterceptorResponseMustHaveTheMethodsType(t *testing.T) {
+	for _, wrong := range []any{nil, "text", &emptypb.Empty{}, &granaryv1.GetResponse{}} {
+		n := start(t, func(o *gateway.Options) {
+			o.UnaryInterceptors = []grpc.UnaryServerInterceptor{
+				func(context.Context, any, *grpc.UnaryServerInfo, grpc.UnaryHandler) (any, error) { return wrong, nil },
+			}
+		})
+		openRaw(t.Context(), t, n.conn).expect(map[uint64]string{1: "INTERNAL_ERROR"}, callOf(1, publishCall, batchOf()))
+		_, body := n.postRaw(t, "/v1/events", "application/cloudevents-batch+json", reader("[]"))
+		for protocol, f := range map[string]failure{
+			"gRPC":        n.exchange(t, publishPath, batchOf(), &emptypb.Empty{}),
+			"JSON":        n.post(t, publishPath, "{}", nil),
+			"CloudEvents": webFailure(t, body),
+		} {
+			if f.reason != "INTERNAL_ERROR" {
+				t.Errorf("%T over %s: %+v", wrong, protocol, f)
+			}
+		}
+	}
+}

@@ -29,6 +29,8 @@ type Method struct {
 	Call   func(context.Context, Input) (any, error)
 	Stream func(Input, grpc.ServerStream) error
 	Bidi   bool
+	// IsResponse reports whether a value has the type that Call returns.
+	IsResponse func(any) bool
 
 	// The methods below set these.
 	Access                   Access
@@ -95,6 +97,7 @@ func Unary[Req, Res any](path, name string, h func(context.Context, *Req) (*Res,
 // CustomUnary declares a method with a decoder of its own for the message Req.
 func CustomUnary[Req, In, Res any, P input[In]](path, name string, h func(context.Context, P) (*Res, error)) Method {
 	m := row[Req, In, P](path, name)
+	m.IsResponse = func(res any) bool { _, ok := res.(*Res); return ok }
 	m.Call = func(ctx context.Context, in Input) (any, error) {
 		res, err := h(ctx, in.(P))
 		if err != nil {
