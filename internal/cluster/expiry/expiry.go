@@ -2,6 +2,7 @@
 package expiry
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -24,10 +25,13 @@ func call[Req, Res any](
 	}
 	response, err := m.OnShard(ctx, c, shard, &req)
 	if err != nil {
-		return res, fmt.Errorf("shard %d: %w", shard, err)
+		return res, fmt.Errorf("shard %d: %w", shard, cause(ctx, err))
 	}
 	return *response, nil
 }
+
+// cause prefers the error of an ended context to its refusal, whose advice is for clients that publish events.
+func cause(ctx context.Context, err error) error { return cmp.Or(ctx.Err(), err) }
 
 func register[Req, Res any](name string, run func(actors.Writer, Req) (Res, error)) shardcall.Method[Req, Res] {
 	return shardcall.NewWrite(name, shardcall.JSON, func(w actors.Writer, req *Req) (*Res, error) {
@@ -48,7 +52,7 @@ func Registry(ctx context.Context, c shardcall.Caller, catalog *grains.Catalog) 
 		err = state.UnmarshalVT(get.State)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("cannot read the retention policies: %w", err)
+		return nil, fmt.Errorf("cannot read the retention policies: %w", cause(ctx, err))
 	}
 	return state, nil
 }

@@ -40,7 +40,7 @@ func deleteOrphans(
 	for after := ""; ; {
 		page := &actors.List{Kind: kind, After: after, Limit: listPage}
 		if err := c.Fetch(ctx, shard, &actors.Read{List: page}); err != nil {
-			return err
+			return cause(ctx, err)
 		}
 		for _, g := range page.Grains {
 			if g.Key <= after {
