@@ -132,7 +132,8 @@ func (c *Cluster) page(ctx context.Context, request *scanv1.PageRequest) (page *
 	err = c.Retry(ctx, request.Cursor.FirstHash, func(shards shardcall.Caller, shard uint64) (err error) {
 		if page, err = pageMethod.OnShard(ctx, shards, shard, request); err == nil {
 			page.Next = cmp.Or(page.Next, &scanv1.Cursor{})
-		} else if request.At != 0 { // past states may have taken too long
+		} else if request.At != 0 && answer.Of(err).Reason != answer.ShardOverloaded {
+			// Past states may have taken too long. A shard with a full queue has not tried.
 			request.Limit = max(1, request.Limit/8)
 		}
 		return err

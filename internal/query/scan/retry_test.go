@@ -1,0 +1,39 @@
+package scan
+
+import (
+	"testing"
+
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/cluster/routing"
+	scanv1 "github.com/granary-dev/granary/proto/granary/scan/v1"
+)
+
+// failsOnce fails its first read: in the router with err, or else in the shard.
+type failsOnce struct {
+	routing.Router
+	err    error
+	failed bool
+}
+
+func (*failsOnce) Table() routing.Table { return routing.NewTable(1) }
+
+func (f *failsOnce) Read(_ uint64, r *actors.Read) error {
+	if !f.failed {
+		if f.failed = true; f.err != nil {
+			return f.err
+		}
+		r.Failed = actors.Unavailable
+	}
+	r.Done(r)
+	return nil
+}
+
+func TestOverloadDoesNotShrinkPagesOfPastStates(t *testing.T) {
+	for err, want := range map[error]int{routing.ErrOverloaded: 64, nil: 8} {
+		request := &scanv1.PageRequest{Cursor: &scanv1.Cursor{}, At: 1, Limit: 64}
+		_, failure := (&Cluster{Router: &failsOnce{err: err}}).page(t.Context(), request)
+		if failure != nil || int(request.Limit) != want {
+			t.Errorf("after %v: limit %d, want %d; error %v", err, request.Limit, want, failure)
+		}
+	}
+}
