@@ -21,8 +21,8 @@ import (
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
-// How long an ask waits for its reply: by default.
 const (
+	// defaultWait is how long an ask waits for its reply unless it says otherwise.
 	defaultWait = 10 * time.Second
 	// lastWord is how long, behind that, the shard may take to say whether the event is journaled.
 	lastWord = 2 * time.Second

@@ -102,6 +102,7 @@ func KeyCursor(into *string) func([]byte) bool {
 // Merge returns the first limit items of a listing over several shards, and whether more follow. itemsOf returns the
 // ordered items of one shard's part, and whether the shard cut it short. A shard that does not report cuts must be
 // asked for limit+1 items. The page ends with a part that was cut, because that shard's next item is unknown.
+// A cut part must have an item.
 func Merge[Part, Item any](
 	parts iter.Seq2[Part, error], limit int, itemsOf func(Part) (_ []Item, cut bool), order func(a, b *Item) int,
 ) (merged []Item, more bool, _ error) {

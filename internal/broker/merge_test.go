@@ -71,7 +71,8 @@ func TestMergeTimeStaysWithinTheRound(t *testing.T) {
 func TestMergeReadsFromTheNewOwnerAfterASplit(t *testing.T) {
 	backlog := []int64{10, 20}
 	router := &journals{times: [][]int64{backlog, backlog}, table: routing.NewTable(1)}
-	m := New(&grains.Catalog{}, router, shardcall.SystemClock{}).Merge(Source{}, 0, []*brokerv1.Point{{}}, []*brokerv1.Point{{}})
+	b := New(&grains.Catalog{}, router, shardcall.SystemClock{})
+	m := b.Merge(Source{}, 0, []*brokerv1.Point{{}}, []*brokerv1.Point{{}})
 	for i, want := range backlog {
 		shard, visited := uint64(i+1), false
 		_, err := m.Read(t.Context(), func(h *entry.Header, r *entry.Record, _ bool) (bool, error) {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -161,12 +162,7 @@ func (s *Service) ListShards(_ context.Context, req *v1.ListShardsRequest) (*v1.
 }
 
 func heldBy(s *overview.Shard, node uint64) bool {
-	for _, r := range s.Replicas {
-		if r.Node == node {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(s.Replicas, func(r overview.Replica) bool { return r.Node == node })
 }
 
 func describeShard(s *overview.Shard, under bool) *v1.Shard {

@@ -138,7 +138,7 @@ func (s *Queries) readOwn(ctx context.Context, r *stateRead, req *v1.QueryReques
 		}
 	}
 	r.start(s, req.GetStale())
-	if err := r.wait(ctx); err != nil {
+	if err := r.pending.Wait(ctx); err != nil {
 		return now, err
 	}
 	switch {
@@ -215,7 +215,8 @@ func (s *Queries) source(ctx context.Context, req *v1.QueryRequest, own *stateRe
 	return func(ref grains.Ref) grains.PendingRead {
 		kind, refusal := s.Intake.Kind("kind", ref.Kind)
 		if refusal != nil {
-			return failedRead(fmt.Errorf("it reads kind %q, which this binary lacks", answer.Text(ref.Kind, 64)))
+			err := fmt.Errorf("it reads kind %q, which this binary lacks", answer.Text(ref.Kind, 64))
+			return func() (proto.Message, int, error) { return nil, 0, err }
 		}
 		if t := (api.Target{Kind: ref.Kind, Prefix: ref.Key}); !s.Guard.Visible(ctx, t) {
 			// Only the first failed read is awaited, so the query is audited once.
@@ -224,16 +225,12 @@ func (s *Queries) source(ctx context.Context, req *v1.QueryRequest, own *stateRe
 		r := &stateRead{Get: actors.Get{Kind: kind, Key: ref.Key, AtTime: at}, shared: own.shared}
 		r.start(s, req.GetStale())
 		return func() (proto.Message, int, error) {
-			if err := r.wait(ctx); err != nil {
+			if err := r.pending.Wait(ctx); err != nil {
 				return nil, 0, whileReading(ref, err)
 			}
 			return r.state()
 		}
 	}
-}
-
-func failedRead(err error) grains.PendingRead {
-	return func() (proto.Message, int, error) { return nil, 0, err }
 }
 
 // whileReading names the grain in a refusal and keeps its code, by which clients decide to retry.

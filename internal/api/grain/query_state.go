@@ -2,7 +2,6 @@ package grain
 
 import (
 	"bytes"
-	"context"
 	"reflect"
 	"strings"
 	"time"
@@ -74,8 +73,6 @@ func (r *stateRead) start(s *Queries, stale bool) {
 	r.read = actors.Read{Stale: stale, Get: &r.Get}
 	r.pending = s.Shards.Start(s.Shards.Table().Shard("", r.Kind.Name, r.Key), &r.read)
 }
-
-func (r *stateRead) wait(ctx context.Context) error { return r.pending.Wait(ctx) }
 
 func (r *stateRead) cacheKey() stateKey {
 	return stateKey{grains.Ref{Kind: r.Kind.Name, Key: r.Key}, r.shared}

@@ -59,7 +59,7 @@ func readBlob(t *testing.T, g *Queries, get actors.Get, shared bool) blob {
 	t.Helper()
 	get.Kind = blobs
 	r := &stateRead{Get: get, shared: shared}
-	if r.start(g, false); r.wait(t.Context()) != nil {
+	if r.start(g, false); r.pending.Wait(t.Context()) != nil {
 		return nil
 	}
 	state, size, err := r.state()

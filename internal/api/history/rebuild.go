@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
@@ -38,7 +37,7 @@ type Rebuilds struct {
 	// TurnLimit is how long a handler may run. Zero means the default.
 	TurnLimit time.Duration
 
-	rebuilds *semaphore.Weighted
+	running atomic.Int32
 }
 
 // Methods implements [api.Service].
@@ -48,9 +47,6 @@ func (s *Rebuilds) Methods() []api.Method {
 	}
 }
 
-// Start sets the limit of concurrent rebuilds.
-func (s *Rebuilds) Start() { s.rebuilds = semaphore.NewWeighted(maxRebuilds) }
-
 // rebuildKind is RepairService.RebuildKind.
 func (s *Rebuilds) rebuildKind(req *v1.RebuildKindRequest, srv grpc.ServerStream) error {
 	ctx, cancel := context.WithCancel(srv.Context())
@@ -59,7 +55,8 @@ func (s *Rebuilds) rebuildKind(req *v1.RebuildKindRequest, srv grpc.ServerStream
 	if err != nil {
 		return err
 	}
-	if !s.rebuilds.TryAcquire(1) {
+	if s.running.Add(1) > maxRebuilds {
+		s.running.Add(-1)
 		return &answer.Refusal{Code: codes.ResourceExhausted, Reason: answer.GatewayOverloaded, RetryAfter: time.Second,
 			Message: "this node is running too many rebuilds; one whose handler hangs counts until the node restarts"}
 	}
@@ -68,7 +65,7 @@ func (s *Rebuilds) rebuildKind(req *v1.RebuildKindRequest, srv grpc.ServerStream
 		Report: func(p *v1.RebuildKindResponse) { progress.Store(proto.CloneOf(p)) }}
 	done := make(chan error, 1)
 	go func() { // a handler that hangs must not keep the node from stopping
-		defer s.rebuilds.Release(1)
+		defer s.running.Add(-1)
 		done <- rebuild.Run(ctx, req.GetResumeToken())
 	}()
 	for ended := false; !ended; {

@@ -1,6 +1,6 @@
 // Package shardcall sends reads and writes to shard leaders and waits for their results.
 //
-// Invariant: it starts no goroutines, and with a [Clock] it waits only through that, so the simulator runs it unchanged.
+// Invariant: it starts no goroutines and waits only through its [Clock], if any, so the simulator runs it unchanged.
 package shardcall
 
 import (
@@ -60,12 +60,9 @@ func (c Caller) Start(shard uint64, r *actors.Read) Pending {
 	return Pending{c, r, done, c.Router.Read(shard, r)}
 }
 
-// Wait returns when the read has its result. It returns nil at once for the zero Pending.
+// Wait returns when the read has its result.
 func (p Pending) Wait(ctx context.Context) error {
-	switch {
-	case p.read == nil:
-		return nil
-	case p.err != nil:
+	if p.err != nil {
 		return answer.Routing(p.err)
 	}
 	if err := p.caller.Await(ctx, p.done); err != nil {

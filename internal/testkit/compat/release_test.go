@@ -78,9 +78,8 @@ func (r *release) extract() error {
 // build builds cmd/granary with the test kinds added.
 func (r *release) build(binary, ldflags string) error {
 	r.binary = binary
-	overlay, err := json.Marshal(object{"Replace": object{
-		filepath.Join(r.source, "cmd/granary/main.go"): filepath.Join(current.source, "internal/testkit/compat/testdata/main.go"),
-	}})
+	main := filepath.Join(current.source, "internal/testkit/compat/testdata/main.go")
+	overlay, err := json.Marshal(object{"Replace": object{filepath.Join(r.source, "cmd/granary/main.go"): main}})
 	if err := errors.Join(err, os.WriteFile(binary+".json", overlay, 0o600)); err != nil {
 		return err
 	}
