@@ -57,14 +57,13 @@ type Config struct {
 type Service struct {
 	Config
 	system   func() *actor.ActorSystem // most nodes never need one
-	strategy *strategy
 	failures *prometheus.CounterVec
 	lag      *broker.LagMonitor
 }
 
 // New returns a service that does not run yet.
 func New(c Config) *Service {
-	return &Service{c, sync.OnceValue(actorsystem.New), newStrategy(backoffStep), newFailures(),
+	return &Service{c, sync.OnceValue(actorsystem.New), newFailures(),
 		&broker.LagMonitor{Broker: c.Broker, Selects: c.Leads}}
 }
 

@@ -61,6 +61,8 @@ type health struct {
 	board    *problem.Board
 	failures prometheus.Counter
 	since    time.Time // of the first of consecutive failures
+	// mu orders the report of a failure and the end of the worker's context.
+	mu sync.Mutex
 }
 
 // attempt runs the worker once.
@@ -71,7 +73,10 @@ func (h *health) attempt(ctx context.Context, run func(context.Context) error) e
 	watcher.Go(func() { h.clearOnRecovery(running, recoveryTime) })
 	err := run(ctx)
 	stop()
-	if watcher.Wait(); ctx.Err() == nil {
+	watcher.Wait()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if ctx.Err() == nil {
 		h.failed(err, start, time.Now())
 	}
 	return err

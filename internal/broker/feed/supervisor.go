@@ -64,22 +64,17 @@ func (w *worker) runOnce(ctx context.Context) (err error) {
 }
 
 // strategy restarts a worker with backoff, except after a leader change: its deliveries should resume at once.
-type strategy struct {
-	backoff actor.SupervisorStrategy
-	step    time.Duration
-}
+type strategy struct{ backoff actor.SupervisorStrategy }
 
-func newStrategy(step time.Duration) *strategy {
-	return &strategy{actor.NewExponentialBackoffStrategy(backoffWindow, step), step}
-}
+var restarts = strategy{actor.NewExponentialBackoffStrategy(backoffWindow, backoffStep)}
 
 // HandleFailure implements [actor.SupervisorStrategy].
-func (s *strategy) HandleFailure(
+func (s strategy) HandleFailure(
 	system *actor.ActorSystem, parent actor.Supervisor, child *actor.PID, stats *actor.RestartStatistics,
 	reason, message any,
 ) {
 	if err, ok := reason.(error); ok && transient(err) {
-		time.AfterFunc(cmp.Or(answer.Of(err).RetryAfter, s.step), func() { parent.RestartChildren(child) })
+		time.AfterFunc(cmp.Or(answer.Of(err).RetryAfter, backoffStep), func() { parent.RestartChildren(child) })
 		return
 	}
 	s.backoff.HandleFailure(system, parent, child, stats, reason, message)
@@ -90,15 +85,16 @@ func (s *Service) spawn(ctx context.Context, name string, f feed, running *sync.
 	ctx, cancel := context.WithCancel(ctx)
 	h := &health{feed: f, board: s.Broker.Problems, failures: s.failures.WithLabelValues(string(f.typ), f.subject)}
 	running.Add(1)
-	w := &worker{h, ctx, name, s.Logger, func() {
+	w := &worker{h, ctx, name, s.Logger, running.Done}
+	root := s.system().Root
+	pid := root.Spawn(actor.PropsFromFunc(w.Receive, actor.WithGuardian(restarts)))
+	return func() {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		cancel()
+		// Not when the worker has stopped: by then a successor may report under the same name.
 		h.clear()
 		s.failures.DeleteLabelValues(string(f.typ), f.subject)
-		running.Done()
-	}}
-	root := s.system().Root
-	pid := root.Spawn(actor.PropsFromFunc(w.Receive, actor.WithGuardian(s.strategy)))
-	return func() {
-		cancel()
 		root.Stop(pid)
 	}
 }
@@ -108,7 +104,7 @@ func (s *Service) spawn(ctx context.Context, name string, f feed, running *sync.
 func (s *Service) reconcile(ctx context.Context, list func(context.Context) (map[string]feed, error)) {
 	var running sync.WaitGroup
 	workers := map[string]func(){}
-	for retry.Sleep(ctx, s.strategy.step) {
+	for retry.Sleep(ctx, time.Second) {
 		feeds, err := list(ctx)
 		if err != nil {
 			continue

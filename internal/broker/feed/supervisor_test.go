@@ -10,6 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/base/problem"
 	"github.com/granary-dev/granary/internal/broker"
@@ -17,15 +19,18 @@ import (
 
 // supervised runs one worker in virtual time.
 type supervised struct {
-	board problem.Board
-	leads atomic.Bool
-	stop  func()
+	board    problem.Board
+	leads    atomic.Bool
+	stop     func()
+	failures *prometheus.CounterVec
 
 	mu     sync.Mutex
 	starts []time.Time
 }
 
 func supervise(t *testing.T, run func(context.Context) error) *supervised {
+	// A restart that reaches a stopped worker is a dead letter, for which protoactor-go runs a goroutine for a second.
+	t.Cleanup(func() { time.Sleep(time.Minute) })
 	w := &supervised{}
 	w.leads.Store(true)
 	s := New(Config{Broker: &broker.Broker{Problems: &w.board}, Logger: slog.New(slog.DiscardHandler),
@@ -39,7 +44,7 @@ func supervise(t *testing.T, run func(context.Context) error) *supervised {
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	running.Go(func() { s.reconcile(ctx, func(context.Context) (map[string]feed, error) { return feeds, nil }) })
-	w.stop = func() { cancel(); running.Wait() }
+	w.failures, w.stop = s.failures, func() { cancel(); running.Wait() }
 	return w
 }
 
@@ -113,5 +118,29 @@ func TestWorkerFollowsLeadership(t *testing.T) {
 		if w.stop(); running.Load() != 0 {
 			t.Error("the service returned before its worker")
 		}
+	})
+}
+
+func TestStoppingWorkerLeavesItsSuccessorReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var starts atomic.Int32
+		w := supervise(t, func(ctx context.Context) error {
+			switch starts.Add(1) {
+			case 1: // outlives the failure of its successor
+				<-ctx.Done()
+				time.Sleep(5 * time.Second)
+			case 3:
+				<-ctx.Done()
+			}
+			return errors.New("broken")
+		})
+		for _, leads := range []bool{true, false, true, true, true} {
+			w.leads.Store(leads)
+			time.Sleep(1700 * time.Millisecond)
+		}
+		if counted := w.failures.DeleteLabelValues("view", "v"); len(w.board.List()) != 1 || !counted {
+			t.Errorf("problems %v, failures counted: %v", w.board.List(), counted)
+		}
+		w.stop()
 	})
 }
