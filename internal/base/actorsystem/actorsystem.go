@@ -4,6 +4,7 @@ package actorsystem
 import (
 	"log/slog"
 	"slices"
+	"time"
 
 	"github.com/asynkron/protoactor-go/actor"
 )
@@ -12,7 +13,9 @@ import (
 func New() *actor.ActorSystem {
 	system := actor.NewActorSystemWithConfig(actor.Configure(
 		actor.WithLoggerFactory(func(*actor.ActorSystem) *slog.Logger { return slog.New(slog.DiscardHandler) }),
-		actor.WithDeadLetterRequestLogging(false), actor.WithDeadLetterThrottleCount(0)))
+		actor.WithDeadLetterRequestLogging(false), actor.WithDeadLetterThrottleCount(0),
+		// A dead letter starts a goroutine that runs for this long, even after a shutdown.
+		actor.WithDeadLetterThrottleInterval(time.Millisecond)))
 	thinOut(system.ProcessRegistry.LocalPIDs)
 	return system
 }

@@ -29,7 +29,7 @@ type supervised struct {
 }
 
 func supervise(t *testing.T, run func(context.Context) error) *supervised {
-	// A restart that reaches a stopped worker is a dead letter, for which protoactor-go runs a goroutine for a second.
+	// A restart that reaches a stopped worker is a dead letter, for which protoactor-go starts a goroutine.
 	t.Cleanup(func() { time.Sleep(time.Minute) })
 	w := &supervised{}
 	w.leads.Store(true)
