@@ -20,13 +20,13 @@ func New() *actor.ActorSystem {
 	return system
 }
 
-// keptBuckets of the 1,024 that the actors' registry has, each with 32 maps of its own. They are there against callers who wait
-// for each other's locks, which those of a node's shards hardly do, and the garbage collector looks at all of them each time:
-// they were a fifth of what it found in a node with a few thousand grains.
+// keptBuckets of the 1,024 that the actors' registry has, each with 32 maps of its own. They are there against callers
+// who wait for each other's locks, which those of a node's shards hardly do, and the garbage collector looks at all of
+// them each time: they were a fifth of what it found in a node with a few thousand grains.
 const keptBuckets = 32
 
-// thinOut leaves a registry that nobody uses yet keptBuckets. The place of a name is its hash modulo their number, which divides
-// the number before.
+// thinOut leaves a registry that nobody uses yet keptBuckets. The place of a name is its hash modulo their number,
+// which divides the number before.
 func thinOut(pids *actor.SliceMap) {
 	for i, bucket := range pids.LocalPIDs[keptBuckets:] {
 		bucket.IterCb(pids.LocalPIDs[i%keptBuckets].Set) // Items would start 34 goroutines for each bucket
