@@ -138,6 +138,9 @@ func verifyFindsFiles(t *testing.T, fs vfs.FS) bool {
 	})
 }
 
+// stopModes are the ways of stopping a store that TestLostDataIsRefused tries.
+var stopModes = []string{"kill", "clean", "legacy"}
+
 func TestLostDataIsRefused(t *testing.T) {
 	zeroSector := func(b []byte) []byte { clear(b[len(b)/1024*512:][:512]); return b }
 	zeroTail := func(b []byte) []byte { clear(b[len(bytes.TrimRight(b, "\x00"))-20:]); return b }
@@ -174,12 +177,12 @@ func TestLostDataIsRefused(t *testing.T) {
 		{"table cut", "*.sst", 1, halveFile, true, 0},
 		{"only sidecars left", "*0*", 0, removeFile, false, 0},
 	} {
-		for stop, mem := range stores {
+		for _, stop := range stopModes {
 			if stop == "legacy" && !test.legacy {
 				continue
 			}
 			t.Run(test.name+"/"+stop, func(t *testing.T) {
-				o := smallStore(killed(mem))
+				o := smallStore(killed(stores[stop]))
 				editFiles(t, o.FS, test.pattern, test.nth, test.edit)
 				wantCorrupt(t, o)
 				if !verifyFindsFiles(t, o.FS) {
