@@ -34,7 +34,7 @@ linters:
         - pattern: ^time\.(Now|Since|Until|Sleep|After|AfterFunc|Tick|NewTimer|NewTicker)$
           pkg: ^time$
           msg: pure packages take the time from their input
-        - pattern: ^retry\.(Sleep|Backoff|Call)$
+        - pattern: ^(retry\.(Sleep|Backoff)|rpcretry\.Call)$
           msg: pure packages take the time from their input
         # The functions on the global generator; a *rand.Rand with a seed from the input is fine.
         - pattern: ^rand\.(Int|Uint|Float|NormFloat|ExpFloat|Perm$|Shuffle$|N$|Read$|Seed$)

@@ -166,6 +166,14 @@ func TestLayers(t *testing.T) {
 	}
 }
 
+func TestCoreDoesNotLinkGRPC(t *testing.T) {
+	for _, p := range listPackages(t, "-deps", "./actors", "./cluster/placement", "./cluster/replication") {
+		if within(p.ImportPath, "google.golang.org/grpc") {
+			t.Fatalf("the core depends on %s", p.ImportPath)
+		}
+	}
+}
+
 func TestLayersFindViolations(t *testing.T) {
 	l := readLayers(t)
 	for _, c := range []struct{ from, to, want string }{

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/granary-dev/granary/internal/base/retry"
+	"github.com/granary-dev/granary/internal/base/rpcretry"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -117,7 +118,7 @@ func persist(ctx context.Context, call func() error) error {
 			return nil
 		}
 		asked, _ := pauseAsked(err)
-		if !retry.Allowed(status.Code(err)) || !retry.Sleep(ctx, max(asked, pause/2)+mathrand.N(pause/2+1)) {
+		if !rpcretry.Allowed(status.Code(err)) || !retry.Sleep(ctx, max(asked, pause/2)+mathrand.N(pause/2+1)) {
 			return err
 		}
 	}

@@ -40,6 +40,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/granary-dev/granary/internal/base/retry"
+	"github.com/granary-dev/granary/internal/base/rpcretry"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -522,7 +523,7 @@ func (s *Session) pause(now time.Time, err error) {
 	}
 	wait := retry.Jitter(retry.Nth(s.attempts, s.cfg.MinBackoff, s.cfg.MaxBackoff), s.cfg.Jitter())
 	s.attempts++
-	s.retryAt = now.Add(max(wait, retry.Delay(status.Convert(err).Proto())))
+	s.retryAt = now.Add(max(wait, rpcretry.Delay(status.Convert(err).Proto())))
 }
 
 // watch notices progress, and the lack of it.

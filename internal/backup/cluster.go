@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/granary-dev/granary/internal/base/retry"
+	"github.com/granary-dev/granary/internal/base/rpcretry"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -37,7 +37,7 @@ type Conn interface {
 }
 
 func (c Cluster) journals(ctx context.Context) (res *granaryv1.ListJournalsResponse, err error) {
-	err = retry.Call(ctx, c.RetryFor, func() error {
+	err = rpcretry.Call(ctx, c.RetryFor, func() error {
 		ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 		defer cancel()
 		res, err = granaryv1.NewBackupServiceClient(c.Conn).ListJournals(ctx, &granaryv1.ListJournalsRequest{})
@@ -56,7 +56,7 @@ func (f export) on(ctx context.Context, conn grpc.ClientConnInterface) error {
 
 // onReplica runs an export on the first node that can serve it. With fresh, it tries the shard's leader first.
 func (c Cluster) onReplica(ctx context.Context, shard uint64, fresh bool, f export) error {
-	return retry.Call(ctx, c.RetryFor, func() (err error) {
+	return rpcretry.Call(ctx, c.RetryFor, func() (err error) {
 		if !fresh {
 			if err = f.on(ctx, c.Conn); !tryElsewhere(err) {
 				return err
@@ -99,7 +99,7 @@ func (c Cluster) onNode(ctx context.Context, address string, f export) error {
 
 func tryElsewhere(err error) bool {
 	code := status.Code(err)
-	return retry.Allowed(code) || code == codes.DataLoss && !isLost(err) || code == codes.Unimplemented
+	return rpcretry.Allowed(code) || code == codes.DataLoss && !isLost(err) || code == codes.Unimplemented
 }
 
 // isLost reports whether a node has established that no other one has a segment either.

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/granary-dev/granary/internal/base/retry"
+	"github.com/granary-dev/granary/internal/base/rpcretry"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -175,7 +176,7 @@ func (r *round) waitFor(ctx context.Context, conn grpc.ClientConnInterface, answ
 		if err == nil {
 			err = status.ErrorProto(res.GetResults()[0].GetStatus())
 		}
-		if answer(reasonOf(err), retry.Delay(status.Convert(err).Proto()) > 0) {
+		if answer(reasonOf(err), rpcretry.Delay(status.Convert(err).Proto()) > 0) {
 			return true
 		}
 		retry.Sleep(ctx, 50*time.Millisecond)

@@ -1,33 +1,41 @@
-// Package retry decides whether and when to repeat a failed call. Pure packages may use [Next], [Nth] and [Jitter].
+// Package retry spaces the attempts of an operation. Pure packages may use [Next], [Nth] and [Jitter].
 package retry
 
 import (
 	"context"
 	"time"
-
-	"google.golang.org/genproto/googleapis/rpc/errdetails"
-	spb "google.golang.org/genproto/googleapis/rpc/status"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 )
 
-// Allowed reports whether an event with this outcome may still be accepted.
-func Allowed(c codes.Code) bool {
-	switch c {
-	case codes.Unavailable, codes.ResourceExhausted, codes.Aborted, codes.DeadlineExceeded:
-		return true
+// Next returns the delay after last, which is 0 at the start. Delays double from first up to limit.
+func Next[D ~int64](last, first, limit D) D {
+	if last > limit/2 {
+		return limit
 	}
-	return false
+	return min(max(2*last, first), limit)
 }
 
-// Delay returns the pause that a node asked for, or 0.
-func Delay(st *spb.Status) time.Duration {
-	for _, detail := range status.FromProto(st).Details() {
-		if d, ok := detail.(*errdetails.RetryInfo); ok {
-			return d.GetRetryDelay().AsDuration()
+// Nth returns the delay of [Next] after n earlier ones.
+func Nth(n int, first, limit time.Duration) (d time.Duration) {
+	for ; n >= 0 && d < limit; n-- {
+		d = Next(d, first, limit)
+	}
+	return d
+}
+
+// Jitter shortens d by up to half. random is in [0, 1).
+func Jitter(d time.Duration, random float64) time.Duration {
+	return d/2 + time.Duration(random*float64(d/2))
+}
+
+// Sleep waits for d. It returns false if ctx has ended.
+func Sleep(ctx context.Context, d time.Duration) bool {
+	if d > 0 {
+		select {
+		case <-time.After(d):
+		case <-ctx.Done():
 		}
 	}
-	return 0
+	return ctx.Err() == nil
 }
 
 // Backoff spaces attempts exponentially, within a time limit.
@@ -48,14 +56,4 @@ func (b *Backoff) Wait(ctx context.Context, atLeast time.Duration) bool {
 	b.delay = Next(b.delay, 20*time.Millisecond, 2*time.Second)
 	delay := max(b.delay, atLeast)
 	return time.Since(b.since)+delay <= b.Within && Sleep(ctx, delay)
-}
-
-// Call repeats an idempotent gRPC call after temporary errors, within a time limit. It returns the last error.
-func Call(ctx context.Context, within time.Duration, call func() error) error {
-	for backoff := (Backoff{Within: within}); ; {
-		err := call()
-		if st := status.Convert(err); !Allowed(st.Code()) || !backoff.Wait(ctx, Delay(st.Proto())) {
-			return err
-		}
-	}
 }

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/protobuf/types/known/structpb"
 
 	"github.com/granary-dev/granary/internal/base/retry"
+	"github.com/granary-dev/granary/internal/base/rpcretry"
 	"github.com/granary-dev/granary/internal/cli"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -146,7 +147,7 @@ func sendAsk(ctx context.Context, a *cli.App, t *cli.Target, event *granaryv1.Ev
 	for patience := (retry.Backoff{Within: wait}); ; left = max(wait-time.Since(begun), time.Millisecond) {
 		got, err = granaryv1.NewEventServiceClient(conn).
 			Ask(ctx, &granaryv1.AskRequest{Event: event, Wait: durationpb.New(left)})
-		if !conn.MayBeBack(err) || !patience.Wait(ctx, retry.Delay(status.Convert(err).Proto())) {
+		if !conn.MayBeBack(err) || !patience.Wait(ctx, rpcretry.Delay(status.Convert(err).Proto())) {
 			break
 		}
 	}

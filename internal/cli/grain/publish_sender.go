@@ -15,6 +15,7 @@ import (
 
 	"github.com/granary-dev/granary/client/cloudevents"
 	"github.com/granary-dev/granary/internal/base/retry"
+	"github.com/granary-dev/granary/internal/base/rpcretry"
 	"github.com/granary-dev/granary/internal/cli"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -129,7 +130,7 @@ func (s *eventSender) send(ctx context.Context, batch []item) error {
 			}
 			continue
 		}
-		if err != nil && (!retry.Allowed(status.Code(err)) || ctx.Err() != nil ||
+		if err != nil && (!rpcretry.Allowed(status.Code(err)) || ctx.Err() != nil ||
 			!s.tally.answered && s.conn.IsDown(err) && !s.conn.MayBeBack(err)) {
 			return err
 		}
@@ -161,16 +162,16 @@ func (s *eventSender) call(ctx context.Context, batch []item) (again []item, del
 	}
 	resp, err := s.client.Publish(ctx, req)
 	if err != nil {
-		return batch, retry.Delay(status.Convert(err).Proto()), err
+		return batch, rpcretry.Delay(status.Convert(err).Proto()), err
 	}
 	if len(resp.GetResults()) != len(batch) {
 		return nil, 0, cli.Fail(cli.Hints[codes.Internal], "publish at %s: the node returned %d results for %d events",
 			s.conn.Target, len(resp.GetResults()), len(batch))
 	}
 	for i, result := range resp.GetResults() {
-		if st := result.GetStatus(); retry.Allowed(codes.Code(st.GetCode())) {
+		if st := result.GetStatus(); rpcretry.Allowed(codes.Code(st.GetCode())) {
 			s.tally.refusal = st
-			delay = max(delay, retry.Delay(st))
+			delay = max(delay, rpcretry.Delay(st))
 			again = append(again, batch[i])
 			continue
 		}

@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 
-	"github.com/granary-dev/granary/internal/base/retry"
+	"github.com/granary-dev/granary/internal/base/rpcretry"
 	"github.com/granary-dev/granary/persistence/entry"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -27,7 +27,7 @@ type Cluster struct {
 func call[Req, Res any](ctx context.Context, c Cluster,
 	method func(v1.ReplayServiceClient, context.Context, *Req, ...grpc.CallOption) (*Res, error), req *Req,
 ) (res *Res, err error) {
-	err = retry.Call(ctx, c.RetryFor, func() error {
+	err = rpcretry.Call(ctx, c.RetryFor, func() error {
 		ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 		defer cancel()
 		res, err = method(v1.NewReplayServiceClient(c.Conn), ctx, req)

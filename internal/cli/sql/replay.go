@@ -12,7 +12,7 @@ import (
 
 	"github.com/granary-dev/granary/internal/archive/location"
 	"github.com/granary-dev/granary/internal/backup"
-	"github.com/granary-dev/granary/internal/base/retry"
+	"github.com/granary-dev/granary/internal/base/rpcretry"
 	"github.com/granary-dev/granary/internal/cli"
 	"github.com/granary-dev/granary/internal/cli/fraudclient"
 	"github.com/granary-dev/granary/internal/cli/replay"
@@ -190,7 +190,7 @@ func (f *replayFlags) fromCluster(cmd *cobra.Command) (_ *replay.Report, source 
 		asked, err = fmt.Sprint("replay: read shard ", shard.Shard), shard.Err
 	}
 	refusal := conn.Failure(asked, err)
-	if retry.Allowed(status.Code(err)) {
+	if rpcretry.Allowed(status.Code(err)) {
 		refusal.Next = "granary status shows unavailable shards; --archive and --from-backup need no cluster"
 	}
 	return nil, "", refusal

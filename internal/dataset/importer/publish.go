@@ -9,6 +9,7 @@ import (
 
 	"github.com/granary-dev/granary/client"
 	"github.com/granary-dev/granary/internal/base/retry"
+	"github.com/granary-dev/granary/internal/base/rpcretry"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -42,7 +43,7 @@ func (o Options) publishWithRetries(ctx context.Context, events []*granaryv1.Eve
 		if progress {
 			backoff.Restart()
 		}
-		if st := status.Convert(err); !retry.Allowed(st.Code()) || !backoff.Wait(ctx, retry.Delay(st.Proto())) {
+		if st := status.Convert(err); !rpcretry.Allowed(st.Code()) || !backoff.Wait(ctx, rpcretry.Delay(st.Proto())) {
 			return err
 		}
 	}
@@ -69,7 +70,7 @@ func (o Options) publishOnce(
 		return false, fmt.Errorf("the node returned %d results for %d events", n, len(open))
 	}
 	for i, r := range response.GetResults() {
-		if retry.Allowed(codes.Code(r.GetStatus().GetCode())) {
+		if rpcretry.Allowed(codes.Code(r.GetStatus().GetCode())) {
 			err = status.ErrorProto(r.GetStatus())
 		} else {
 			results[open[i]], progress = r, true

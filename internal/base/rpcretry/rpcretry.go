@@ -1,0 +1,43 @@
+// Package rpcretry decides whether and when to repeat a failed gRPC call.
+package rpcretry
+
+import (
+	"context"
+	"time"
+
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
+	spb "google.golang.org/genproto/googleapis/rpc/status"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/granary-dev/granary/internal/base/retry"
+)
+
+// Allowed reports whether an event with this outcome may still be accepted.
+func Allowed(c codes.Code) bool {
+	switch c {
+	case codes.Unavailable, codes.ResourceExhausted, codes.Aborted, codes.DeadlineExceeded:
+		return true
+	}
+	return false
+}
+
+// Delay returns the pause that a node asked for, or 0.
+func Delay(st *spb.Status) time.Duration {
+	for _, detail := range status.FromProto(st).Details() {
+		if d, ok := detail.(*errdetails.RetryInfo); ok {
+			return d.GetRetryDelay().AsDuration()
+		}
+	}
+	return 0
+}
+
+// Call repeats an idempotent gRPC call after temporary errors, within a time limit. It returns the last error.
+func Call(ctx context.Context, within time.Duration, call func() error) error {
+	for backoff := (retry.Backoff{Within: within}); ; {
+		err := call()
+		if st := status.Convert(err); !Allowed(st.Code()) || !backoff.Wait(ctx, Delay(st.Proto())) {
+			return err
+		}
+	}
+}
