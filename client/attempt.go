@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/granary-dev/granary/internal/base/defaults"
 	"github.com/granary-dev/granary/internal/base/retry"
 )
 
@@ -23,7 +24,7 @@ func retryFor(ctx context.Context, giveUp time.Duration, attempt func() error) e
 		if err == nil {
 			return nil
 		}
-		setDefault(&since, time.Now())
+		defaults.Set(&since, time.Now())
 		asked, again := pauseAsked(err)
 		if !again && status.Code(err) != codes.DeadlineExceeded || time.Since(since) >= giveUp-asked {
 			return err

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/granary-dev/granary/internal/base/defaults"
 	messagingv1 "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
 
@@ -55,8 +56,8 @@ type Consumer struct {
 
 // NewConsumer returns a consumer that connects at its first pull. Call [Consumer.Close] when done.
 func NewConsumer(conn grpc.ClientConnInterface, subscription string, o ConsumerOptions) *Consumer {
-	setDefault(&o.Name, rand.Text())
-	setDefault(&o.GiveUp, math.MaxInt64)
+	defaults.Set(&o.Name, rand.Text())
+	defaults.Set(&o.GiveUp, math.MaxInt64)
 	return &Consumer{api: messagingv1.NewSubscriptionServiceClient(conn), subscription: subscription, options: o}
 }
 

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/client/session"
+	"github.com/granary-dev/granary/internal/base/defaults"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 	"google.golang.org/grpc"
 )
@@ -76,14 +77,14 @@ type ProducerOptions struct {
 }
 
 func (o ProducerOptions) check() (ProducerOptions, error) {
-	setDefault(&o.Window, 64)
-	setDefault(&o.BatchEvents, 100)
-	setDefault(&o.BatchBytes, 1<<20)
-	setDefault(&o.MaxPending, 1<<16)
-	setDefault(&o.MaxPendingBytes, 64<<20)
-	setDefault(&o.MinBackoff, 20*time.Millisecond)
-	setDefault(&o.MaxBackoff, max(2*time.Second, o.MinBackoff))
-	setDefault(&o.Linger, time.Millisecond)
+	defaults.Set(&o.Window, 64)
+	defaults.Set(&o.BatchEvents, 100)
+	defaults.Set(&o.BatchBytes, 1<<20)
+	defaults.Set(&o.MaxPending, 1<<16)
+	defaults.Set(&o.MaxPendingBytes, 64<<20)
+	defaults.Set(&o.MinBackoff, 20*time.Millisecond)
+	defaults.Set(&o.MaxBackoff, max(2*time.Second, o.MinBackoff))
+	defaults.Set(&o.Linger, time.Millisecond)
 	o.Linger = max(o.Linger, 0)
 	switch {
 	case len(o.ID) > maxProducerID:
@@ -109,18 +110,11 @@ func (o ProducerOptions) check() (ProducerOptions, error) {
 			return o, err
 		}
 		o.ID = hex.EncodeToString(id[:])
-		setDefault(&o.Epoch, 1)
-		setDefault(&o.FirstSequence, 1)
+		defaults.Set(&o.Epoch, 1)
+		defaults.Set(&o.FirstSequence, 1)
 	}
-	setDefault(&o.Epoch, uint64(time.Now().UnixMicro()))
+	defaults.Set(&o.Epoch, uint64(time.Now().UnixMicro()))
 	return o, nil
-}
-
-func setDefault[T comparable](v *T, to T) {
-	var zero T
-	if *v == zero {
-		*v = to
-	}
 }
 
 // Result is the outcome of one event.

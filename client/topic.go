@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/granary-dev/granary/internal/base/defaults"
 	messagingv1 "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
 
@@ -40,7 +41,7 @@ type TopicStats struct {
 
 // NewTopicProducer returns a producer for an existing topic. It holds no resources.
 func NewTopicProducer(conn grpc.ClientConnInterface, topic string, o TopicProducerOptions) *TopicProducer {
-	setDefault(&o.GiveUp, time.Hour)
+	defaults.Set(&o.GiveUp, time.Hour)
 	return &TopicProducer{api: messagingv1.NewTopicServiceClient(conn), topic: topic, giveUp: o.GiveUp}
 }
 

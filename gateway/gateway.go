@@ -49,6 +49,7 @@ import (
 	"github.com/granary-dev/granary/gateway/session"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/api"
+	"github.com/granary-dev/granary/internal/base/defaults"
 	"github.com/granary-dev/granary/internal/cluster/flow"
 )
 
@@ -161,21 +162,21 @@ const (
 )
 
 func (l *Limits) fill() error {
-	def(&l.Connections, 10_000)
-	def(&l.Streams, 1024)
-	def(&l.InFlight, 256<<20)
-	def(&l.StreamInFlight, 32<<20)
-	def(&l.Window, session.MaxWindow)
-	def(&l.SniffTimeout, 5*time.Second)
-	def(&l.HeaderTimeout, 10*time.Second)
-	def(&l.BodyTimeout, 2*time.Minute)
-	def(&l.IdleTimeout, 5*time.Minute)
-	def(&l.PingAfter, 30*time.Second)
-	def(&l.PingTimeout, 10*time.Second)
-	def(&l.PingEvery, 5*time.Second)
-	def(&l.SendTimeout, 30*time.Second)
-	def(&l.Subscriptions, 1000)
-	def(&l.HeaderBytes, 32<<10)
+	defaults.Set(&l.Connections, 10_000)
+	defaults.Set(&l.Streams, 1024)
+	defaults.Set(&l.InFlight, 256<<20)
+	defaults.Set(&l.StreamInFlight, 32<<20)
+	defaults.Set(&l.Window, session.MaxWindow)
+	defaults.Set(&l.SniffTimeout, 5*time.Second)
+	defaults.Set(&l.HeaderTimeout, 10*time.Second)
+	defaults.Set(&l.BodyTimeout, 2*time.Minute)
+	defaults.Set(&l.IdleTimeout, 5*time.Minute)
+	defaults.Set(&l.PingAfter, 30*time.Second)
+	defaults.Set(&l.PingTimeout, 10*time.Second)
+	defaults.Set(&l.PingEvery, 5*time.Second)
+	defaults.Set(&l.SendTimeout, 30*time.Second)
+	defaults.Set(&l.Subscriptions, 1000)
+	defaults.Set(&l.HeaderBytes, 32<<10)
 	if l.InFlight < minInFlight {
 		return fmt.Errorf("gateway: InFlight is %d bytes, but must be at least %d to fit the largest batch", l.InFlight,
 			minInFlight)
@@ -184,13 +185,6 @@ func (l *Limits) fill() error {
 		return fmt.Errorf("gateway: Window is %d, but must be 1 to %d", l.Window, session.MaxWindow)
 	}
 	return l.fillSQL()
-}
-
-func def[T comparable](v *T, otherwise T) {
-	var zero T
-	if *v == zero {
-		*v = otherwise
-	}
 }
 
 // Gateway serves one port.

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/granary-dev/granary/internal/base/defaults"
 	"github.com/granary-dev/granary/internal/base/excerpt"
 	"github.com/granary-dev/granary/internal/query/sql"
 )
@@ -119,10 +120,10 @@ func ParseLimits(values map[string]string) (Limits, error) {
 }
 
 func (l *Limits) fillSQL() error {
-	def(&l.SQLQueries, 8)
-	def(&l.SQLTimeout, sql.DefaultTimeout)
-	def(&l.SQLMemory, sql.DefaultMemory)
-	def(&l.SQLTempSpace, sql.DefaultTempBytes)
+	defaults.Set(&l.SQLQueries, 8)
+	defaults.Set(&l.SQLTimeout, sql.DefaultTimeout)
+	defaults.Set(&l.SQLMemory, sql.DefaultMemory)
+	defaults.Set(&l.SQLTempSpace, sql.DefaultTempBytes)
 	if l.SQLMemory < sql.MinMemory || l.SQLMemory > sql.MaxMemory {
 		return fmt.Errorf("gateway: SQLMemory is %d bytes, but must be 16 MiB to 4 GiB", l.SQLMemory)
 	}

@@ -1,20 +1,12 @@
 package segment
 
-import (
-	"sync/atomic"
-
-	"github.com/granary-dev/granary/internal/base/lru"
-)
+import "github.com/granary-dev/granary/internal/base/lru"
 
 // Cache keeps the most recently used parts of segments in memory. It is safe for concurrent use.
 type Cache struct {
-	items        *lru.Cache[cacheKey, any]
-	capacity     int64
-	hits, misses atomic.Int64
+	items    *lru.Cache[cacheKey, any]
+	capacity int64
 }
-
-// CacheStats are a cache's size and counters.
-type CacheStats struct{ Bytes, Hits, Misses int64 }
 
 type cacheKey struct {
 	object    string
@@ -31,25 +23,12 @@ func NewCache(bytes int64) *Cache {
 	return &Cache{items: lru.New[cacheKey, any](bytes), capacity: bytes}
 }
 
-// Stats returns the current size and counters.
-func (c *Cache) Stats() CacheStats {
-	return CacheStats{c.capacity - c.items.Free(), c.hits.Load(), c.misses.Load()}
-}
-
 // Forget drops everything that is cached of an object.
 func (c *Cache) Forget(object string) {
 	c.items.DeleteFunc(func(key cacheKey) bool { return key.object == object })
 }
 
-func (c *Cache) get(key cacheKey) any {
-	value := c.items.Get(key)
-	if value == nil {
-		c.misses.Add(1)
-	} else {
-		c.hits.Add(1)
-	}
-	return value
-}
+func (c *Cache) get(key cacheKey) any { return c.items.Get(key) }
 
 func (c *Cache) put(key cacheKey, value any, bytes int) {
 	if size := int64(bytes) + cacheItemOverhead; size <= c.capacity/2 {

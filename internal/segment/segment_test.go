@@ -289,7 +289,7 @@ func TestReadsAndCacheAreBounded(t *testing.T) {
 		}
 	}
 	wantEntries(t, must(readAll(t, store, info, cache)), entries)
-	if size := cache.Stats().Bytes; size > 2<<20 || size < 1<<20 {
+	if size := cache.capacity - cache.items.Free(); size > 2<<20 || size < 1<<20 {
 		t.Fatalf("the cache holds %d bytes", size)
 	}
 }

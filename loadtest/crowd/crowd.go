@@ -22,6 +22,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/granary-dev/granary/client"
+	"github.com/granary-dev/granary/internal/base/defaults"
 	"github.com/granary-dev/granary/loadtest/workload"
 )
 
@@ -51,12 +52,12 @@ type Options struct {
 }
 
 func (o Options) check() (Options, error) {
-	setDefault(&o.Run, strings.ToLower(rand.Text()[:10]))
-	setDefault(&o.Clients, 12)
-	setDefault(&o.Patience, 2*time.Second)
-	setDefault(&o.MinBackoff, 20*time.Millisecond)
-	setDefault(&o.MaxBackoff, max(500*time.Millisecond, o.MinBackoff))
-	setDefault(&o.Settle, time.Minute)
+	defaults.Set(&o.Run, strings.ToLower(rand.Text()[:10]))
+	defaults.Set(&o.Clients, 12)
+	defaults.Set(&o.Patience, 2*time.Second)
+	defaults.Set(&o.MinBackoff, 20*time.Millisecond)
+	defaults.Set(&o.MaxBackoff, max(500*time.Millisecond, o.MinBackoff))
+	defaults.Set(&o.Settle, time.Minute)
 	switch {
 	case len(o.Conns) == 0:
 		return o, fmt.Errorf("crowd: no connection")
@@ -66,13 +67,6 @@ func (o Options) check() (Options, error) {
 		return o, fmt.Errorf("crowd: a duration is negative, or the maximum backoff is below the minimum")
 	}
 	return o, nil
-}
-
-func setDefault[T comparable](v *T, to T) {
-	var zero T
-	if *v == zero {
-		*v = to
-	}
 }
 
 // Crowd is the clients of one run.

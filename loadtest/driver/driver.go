@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/client"
+	"github.com/granary-dev/granary/internal/base/defaults"
 	"github.com/granary-dev/granary/loadtest/ledger"
 	"google.golang.org/grpc"
 )
@@ -194,13 +195,13 @@ func Run[T any](ctx context.Context, w Workload[T], o Options, progress func(Pro
 }
 
 func (o Options) check(fed bool) (Options, error) {
-	setDefault(&o.Streams, 4)
-	setDefault(&o.Batch, 100)
-	setDefault(&o.Window, 64)
-	setDefault(&o.Drain, 30*time.Second)
-	setDefault(&o.GiveUp, time.Minute)
-	setDefault(&o.Every, time.Second)
-	setDefault(&o.Source, "loadtest/"+strings.ToLower(rand.Text()[:12]))
+	defaults.Set(&o.Streams, 4)
+	defaults.Set(&o.Batch, 100)
+	defaults.Set(&o.Window, 64)
+	defaults.Set(&o.Drain, 30*time.Second)
+	defaults.Set(&o.GiveUp, time.Minute)
+	defaults.Set(&o.Every, time.Second)
+	defaults.Set(&o.Source, "loadtest/"+strings.ToLower(rand.Text()[:12]))
 	switch {
 	case len(o.Conns) == 0:
 		return o, errors.New("no connection given")
@@ -228,11 +229,4 @@ func (o Options) ends(begin time.Time) time.Time {
 		return time.Time{}
 	}
 	return begin.Add(o.WarmUp + o.For)
-}
-
-func setDefault[T comparable](v *T, to T) {
-	var zero T
-	if *v == zero {
-		*v = to
-	}
 }

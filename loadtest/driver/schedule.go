@@ -3,6 +3,8 @@ package driver
 import (
 	"math"
 	"time"
+
+	"github.com/granary-dev/granary/internal/base/defaults"
 )
 
 // forever is the length in seconds of a run that only its feed ends. It fits a time.Duration.
@@ -32,7 +34,7 @@ func newPlan(o Options) plan {
 		p = append(p, span{phase, p[i].end(), phase.share * measured})
 	}
 	for i := range p {
-		setDefault(&p[i].batch, o.Batch)
+		defaults.Set(&p[i].batch, o.Batch)
 	}
 	return p
 }

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/granary-dev/granary/client"
+	"github.com/granary-dev/granary/internal/base/defaults"
 	"github.com/granary-dev/granary/loadtest/ledger"
 )
 
@@ -77,7 +78,7 @@ func (t *tally) answerIn(span int, latency time.Duration, r client.BatchResult) 
 		if fate != ledger.Unknown {
 			t.refused++
 			t.refusals[codeAndReason(e.Err)]++
-			setDefault(&t.firstRefusal, status.Convert(e.Err).Message())
+			defaults.Set(&t.firstRefusal, status.Convert(e.Err).Message())
 		}
 	}
 	t.duplicates += uint64(r.Duplicates)

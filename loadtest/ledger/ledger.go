@@ -19,6 +19,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/granary-dev/granary/internal/base/defaults"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 	"google.golang.org/grpc"
 )
@@ -116,10 +117,10 @@ func run(ctx context.Context, conn grpc.ClientConnInterface, w workload, sent *S
 	if o.Sample < 0 || o.Sample > 1 || math.IsNaN(o.Sample) {
 		return nil, fmt.Errorf("ledger: sample %v must be between 0 and 1", o.Sample)
 	}
-	setDefault(&o.Sample, 1)
-	setDefault(&o.Parallel, 8)
-	setDefault(&o.Settle, 30*time.Second)
-	setDefault(&o.MaxFindings, 20)
+	defaults.Set(&o.Sample, 1)
+	defaults.Set(&o.Parallel, 8)
+	defaults.Set(&o.Settle, 30*time.Second)
+	defaults.Set(&o.MaxFindings, 20)
 	begin := time.Now()
 	c := &check{
 		o: o, sent: sent, grains: granaryv1.NewGrainServiceClient(conn), w: w,
@@ -135,11 +136,4 @@ func run(ctx context.Context, conn grpc.ClientConnInterface, w workload, sent *S
 	}
 	c.report.Seconds = time.Since(begin).Seconds()
 	return &c.report, nil
-}
-
-func setDefault[T comparable](v *T, to T) {
-	var zero T
-	if *v == zero {
-		*v = to
-	}
 }
