@@ -12,6 +12,7 @@ import (
 // Format is the form of the output.
 type Format string
 
+// The output formats.
 const (
 	FormatTable Format = "table"
 	FormatJSON  Format = "json"

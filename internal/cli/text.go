@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	_ "time/tzdata"
 	"unicode/utf8"
 
 	"google.golang.org/protobuf/types/known/durationpb"

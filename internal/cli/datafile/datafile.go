@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 	"time"
-	_ "time/tzdata"
+	_ "time/tzdata" // --timezone must work in a minimal container
 
 	"github.com/spf13/cobra"
 

@@ -177,10 +177,10 @@ func queryGrain(ctx context.Context, a *cli.App, t *cli.Target, req *granaryv1.Q
 	if err != nil {
 		f := grainFailure(req.GetGrain(), err)
 		kind, _, _ := cutGrain(req.GetGrain())
-		switch {
-		case f.Reason == "UNKNOWN_QUERY", f.Reason == "INVALID_PAYLOAD":
+		switch f.Reason {
+		case "UNKNOWN_QUERY", "INVALID_PAYLOAD":
 			f.Next = "granary kind show " + cli.ShellQuote(kind)
-		case f.Reason == "REJECTED":
+		case "REJECTED":
 			f.Next = "granary grain get " + cli.ShellQuote(req.GetGrain()) + pastFlag(req) + " shows the queried state"
 		}
 		return f
