@@ -5,7 +5,7 @@ SHELL := /bin/bash
 export CGO_ENABLED := 0
 
 # The demo, the tests and the programs that tests build share one set of compiled packages. Leaving out the profile and
-# the debug information saves about a quarter of the compile time. Releases and benchmarks use the caller's flags.
+# the debug information saves about a sixth of the compile time. Releases and benchmarks use the caller's flags.
 caller_goflags := $(shell go env GOFLAGS)
 export GOFLAGS := $(caller_goflags) -pgo=off -gcflags=all=-dwarf=false -ldflags=-s
 build dist bench profile: export GOFLAGS := $(caller_goflags)
@@ -26,6 +26,7 @@ long_tests    = $(shell grep '^Test' scripts/long-tests.txt | paste -sd '|' -)
 long_packages = $(sort $(dir $(shell git grep --untracked -lE '^func ($(long_tests))[^[:alnum:]_]' -- '*_test.go')))
 
 all_packages := $(filter ./...,$(PKG))
+tested_packages = $$(go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...)
 
 # `make lint` vets. One package more than there are cores runs, because some tests mostly wait.
 go_test  := go test -vet=off -p $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 1)))
@@ -56,7 +57,7 @@ demo-cluster: quick-build ## Run three nodes with sample traffic until Ctrl-C
 # The slowest package is named first, so that it runs alongside the others.
 .PHONY: test
 test: ## Run the tests of PKG (all), except the long ones
-	$(go_test) -skip '^($(long_tests))$$' $(if $(all_packages),./cluster/node) $(PKG)
+	$(go_test) -skip '^($(long_tests))$$' $(if $(all_packages),./cluster/node $(tested_packages),$(PKG))
 ifneq ($(all_packages),)
 	$(go_test) ./loadtest/sim -run '^(TestSeeds|TestSeveralNodes)$$' -seed=1 -seeds=1
 	cd examples/ownkind && $(go_test) ./...

@@ -1,4 +1,6 @@
-package remote_test
+// Package integration tests forwarding against real nodes. Beside the unit tests of package remote, these tests would
+// make Go compile the whole node a second time.
+package integration
 
 import (
 	"context"
