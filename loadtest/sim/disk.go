@@ -101,7 +101,7 @@ func (d *Disk) Crash(seed uint64, chance float64) *Disk {
 // afterCrash draws what is left of a file: sector by sector what was synced or what was written, or, where the disk was
 // just at it, the first of what was written and the rest of what was synced.
 func (f *inode) afterCrash(rnd *rand.Rand, chance float64) []byte {
-	data, written := slices.Clone(f.data), []byte(nil)
+	data := slices.Clone(f.data)
 	for _, w := range slices.Backward(f.pending) {
 		copy(data[w.at:], w.old)
 		if grown, had := w.at+len(w.new), w.at+len(w.old); grown == len(data) {
@@ -110,14 +110,16 @@ func (f *inode) afterCrash(rnd *rand.Rand, chance float64) []byte {
 			clear(data[had:grown]) // what came behind it was saved
 		}
 	}
-	written = slices.Clone(data)
+	written, first := slices.Clone(data), len(f.data)
 	for _, w := range f.pending {
-		if !w.lost {
+		if first = min(first, w.at); !w.lost {
 			written = overwrite(written, w.at, w.new)
 		}
 	}
-	for at := 0; at < len(written); at += sector {
-		end := min(at+sector, len(written))
+	// The seed places the sector boundaries. Offsets in the WAL differ between runs, because the random heights of a
+	// memtable's skip list decide when it is full.
+	for start := first - rnd.IntN(sector); start < len(written); start += sector {
+		at, end := max(start, 0), min(start+sector, len(written))
 		if bytes.Equal(written[at:end], data[min(at, len(data)):min(end, len(data))]) {
 			continue
 		}
