@@ -179,7 +179,9 @@ func (c *three) dump() {
 		for _, r := range p.node.engine.All() {
 			c.t.Logf("   shard %d: %+v", r.Shard, r.Status())
 		}
-		c.t.Logf("   router %+v", p.node.cluster.endpoint.Router.Stats())
+		if p.node.cluster != nil {
+			c.t.Logf("   router %+v", p.node.cluster.endpoint.Router.Stats())
+		}
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/client"
@@ -23,6 +24,7 @@ import (
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/query/scan"
 	"github.com/granary-dev/granary/internal/segment"
+	"github.com/granary-dev/granary/internal/testkit"
 	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/entry"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
@@ -30,16 +32,19 @@ import (
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
-func (c *three) abandon(name string, confirm bool, want codes.Code) (r *granaryv1.AbandonSegmentResponse) {
+func (c *three) abandon(name string, confirm bool, want ...codes.Code) (r *granaryv1.AbandonSegmentResponse) {
 	c.t.Helper()
 	conn, err := client.Dial(c.procs[0].Addr())
 	c.must(err)
 	defer conn.Close()
-	(&retaining{archiving: &archiving{three: c}}).retry(want, func() error {
+	testkit.Eventually(c.t, "the cluster is available", func() bool {
 		r, err = granaryv1.NewStorageServiceClient(conn).AbandonSegment(c.t.Context(),
 			&granaryv1.AbandonSegmentRequest{Segment: name, Confirm: confirm})
-		return err
+		return status.Code(err) != codes.Unavailable
 	})
+	if !slices.Contains(want, status.Code(err)) {
+		c.t.Fatalf("got %v, want %v", err, want)
+	}
 	return r
 }
 
@@ -68,6 +73,7 @@ func TestLostSegmentDefersOnlyItsOwnErasure(t *testing.T) {
 	c.sealed(func() { c.write("a", erasedText+"1") })
 	lost := c.sealed(func() { c.write("a", erasedText+"2"); c.write("b", keptText) })
 	path := filepath.Join(c.urls[0], lost.Name)
+	c.abandon(lost.Name, true, codes.FailedPrecondition)
 	intact, err := os.ReadFile(path)
 	c.must(err)
 	c.must(os.Remove(path))
@@ -91,7 +97,7 @@ func TestLostSegmentDefersOnlyItsOwnErasure(t *testing.T) {
 	if texts, _ := c.messages("", codes.OK); texts != keptText+"successor" || c.history("a") != "successor" {
 		t.Errorf("after the segment returned: messages %q, history %q", texts, c.history("a"))
 	}
-	c.abandon(lost.Name, true, codes.FailedPrecondition)
+	c.abandon(lost.Name, true, codes.FailedPrecondition, codes.NotFound) // the deferred erasure may have replaced it
 	c.compact()
 	c.awaitStorage(0, 0)
 	c.await("the status is clear", func(n *Node) bool { return len(n.engine.Problems.List()) == 0 })
