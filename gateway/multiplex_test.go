@@ -137,7 +137,8 @@ func TestMultiplexCutsSlowReader(t *testing.T) {
 		grpc.WithStaticStreamWindowSize(64<<10)))
 	defer conn.Close()
 	s := openRaw(t.Context(), t, conn)
-	for id := range uint64(100) {
+	// The requests must fit in the stream's 1 MiB window. The node stops reading at the cut, so more would block Send.
+	for id := range uint64(48) {
 		s.expect(nil, callOf(id, askCall, askDesk("", strings.Repeat("x", 16<<10))))
 	}
 	testkit.Eventually(t, "the stream is cut",
