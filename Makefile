@@ -129,7 +129,9 @@ concurrent = ./cluster/node $$(go list ./... | grep -vE '/loadtest/(chaos|sim)$$
 no_race := TestLargeEntries|TestLargeStateThroughEveryNode|TestPendingRemindersAreOnDisk|TestRatings|TestApplications
 no_race := $(no_race)|TestQuarantine|TestQuickStart|Test.*Page
 
-race_test = CGO_ENABLED=1 $(go_test) -race -timeout=60m $(if $(all_packages),$(1),$(PKG))
+race_timeout := 15m
+race-long: race_timeout := 60m
+race_test = CGO_ENABLED=1 $(go_test) -race -timeout=$(race_timeout) $(if $(all_packages),$(1),$(PKG))
 
 # To fit in CI, `make race` tests whole nodes, their network, storage, queries and the client, with one long test for
 # each way that replicas start, move and stop.
