@@ -127,6 +127,7 @@ type EventType struct {
 	aliases  []string
 	external []string
 	handle   func(t *Turn, state, event proto.Message) error
+	reads    *eventReads
 
 	adminOnly bool
 }

@@ -58,8 +58,11 @@ func (t *Turn) micros(caller string, d time.Duration) int64 {
 
 func (t *Turn) remind(caller string, due, every int64, msg proto.Message) uint64 {
 	if name := t.typeOf(msg).Name; t.kind != nil {
-		if _, ok := t.kind.Event(name); !ok {
+		switch event, ok := t.kind.Event(name); {
+		case !ok:
 			panic(fmt.Sprintf("%s: kind %q has no handler for %s", caller, t.kind.Name, name))
+		case event.reads != nil:
+			panic(fmt.Sprintf("%s: %s reads other grains, so it cannot be a reminder; let a reminder send it", caller, name))
 		}
 	}
 	e := t.effect(caller, msg)

@@ -96,12 +96,13 @@ type Logic[S proto.Message] struct {
 // Handlers are the handlers of one kind.
 type Handlers[S proto.Message] []Handler[S]
 
-// Handler is one typed handler, made by [On] or [Query].
+// Handler is one typed handler, made by [On], [OnRead] or [Query].
 type Handler[S proto.Message] struct {
 	event  protoreflect.MessageType
 	handle func(t *Turn, state, event proto.Message) error // nil for a query
 	query  func(v *View, state, query proto.Message) (proto.Message, error)
 	reply  protoreflect.MessageType // of a query
+	reads  *eventReads
 
 	adminOnly, readOnly bool
 }
@@ -212,7 +213,9 @@ func (hs Handlers[S]) define(d *Definition) error {
 		if h.readOnly {
 			return fmt.Errorf("kind %q: ReadOnly applies to queries, but %s is an event", d.Name, h.event.Descriptor().Name())
 		}
-		e := &EventType{messageType: newMessageType(h.event), handle: h.handle, kind: d, adminOnly: h.adminOnly}
+		e := &EventType{
+			messageType: newMessageType(h.event), handle: h.handle, reads: h.reads, kind: d, adminOnly: h.adminOnly,
+		}
 		if _, twice := d.byName[e.Name]; twice {
 			return fmt.Errorf("kind %q: duplicate handler for %s", d.Name, e.Name)
 		}

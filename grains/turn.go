@@ -24,6 +24,9 @@ type Turn struct {
 	deleted bool
 	random  *rand.Rand
 	sent    map[reflect.Type]*messageType // of messages sent before
+
+	reader          Reader
+	value, valueBuf []byte
 }
 
 // Input is what the runtime gives a turn. All of it is journaled, so that a replay gives the same.
@@ -43,6 +46,8 @@ type Input struct {
 	// StampToken adds Now to the token of [Turn.Defer] and to its effect, as Due. This tells the token from one of a
 	// deleted grain that had the same key and seq.
 	StampToken bool
+	// Reads are for a handler from [OnRead]. Only the value that it computes from them is journaled.
+	Reads *TurnReads
 }
 
 // EffectType says what an effect does.
@@ -171,6 +176,8 @@ type Outcome struct {
 	Err error
 	// Deleted reports that the turn succeeded and called [Turn.Delete].
 	Deleted bool
+	// Value is the encoded value of a handler from [OnRead], and nil for other handlers. Valid as Effects are.
+	Value []byte
 }
 
 // Runner runs turns one after the other and reuses what it can between them. Not safe for concurrent use.
@@ -188,7 +195,7 @@ func (p *Panicked) Error() string { return fmt.Sprintf("the handler panicked: %v
 func (r *Runner) Run(e *EventType, in Input, state, event proto.Message) (out Outcome) {
 	t := &r.turn
 	t.in, t.kind, t.random = in, e.kind, nil
-	t.reply, t.settled, t.deleted = nil, false, false
+	t.reply, t.value, t.settled, t.deleted = nil, nil, false, false
 	clear(t.effects)
 	t.effects, t.arena = t.effects[:0], t.arena[:0]
 	defer func() {
@@ -202,5 +209,5 @@ func (r *Runner) Run(e *EventType, in Input, state, event proto.Message) (out Ou
 	if t.deleted && t.settled && t.reply == nil {
 		return Outcome{Err: errors.New("a turn cannot both delete its grain and defer its reply")}
 	}
-	return Outcome{Effects: t.effects, Reply: t.reply, Deleted: t.deleted}
+	return Outcome{Effects: t.effects, Reply: t.reply, Deleted: t.deleted, Value: t.value}
 }

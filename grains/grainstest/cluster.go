@@ -37,6 +37,7 @@ type Cluster struct {
 	streams   map[string][]proto.Message
 	token     string // of the reply that Publish waits for
 	reply     proto.Message
+	down      []string
 }
 
 type resident struct {
@@ -169,7 +170,7 @@ func (c *Cluster) turn(d delivery) grains.Outcome {
 	r.seq++
 	out := c.runner.Run(event, grains.Input{
 		Grain: d.To, Seq: r.seq, Now: c.now, EventTime: d.eventTime, Sender: d.from,
-		Seed: uint64(crc32.ChecksumIEEE([]byte(d.To.Key))),
+		Seed: uint64(crc32.ChecksumIEEE([]byte(d.To.Key))), Reads: c.read(event.Lookups(d.To.Key, msg)),
 	}, r.state, msg)
 	if _, rejected := grains.Rejection(out.Err); out.Err != nil && !rejected {
 		c.t.Fatalf("%v: %s was dead-lettered: %v", d.To, d.Type, out.Err)
@@ -182,6 +183,24 @@ func (c *Cluster) turn(d delivery) grains.Outcome {
 		c.reminders = slices.DeleteFunc(c.reminders, func(r grains.Effect) bool { return r.To == d.To })
 	}
 	return out
+}
+
+// SetUnavailable makes the reads of [grains.OnRead] handlers fail for these grains, and succeed for all others. Sends
+// are still delivered.
+func (c *Cluster) SetUnavailable(names ...string) { c.down = names }
+
+// read returns the current states, whatever age the lookups allow.
+func (c *Cluster) read(lookups []grains.Lookup) *grains.TurnReads {
+	if len(lookups) == 0 {
+		return nil
+	}
+	reads := &grains.TurnReads{Copies: map[grains.Ref]grains.Copy[proto.Message]{}}
+	for _, l := range lookups {
+		if r := c.resident(l.Grain); !slices.Contains(c.down, l.Grain.String()) {
+			reads.Copies[l.Grain] = grains.Copy[proto.Message]{State: r.state, Seq: r.seq}
+		}
+	}
+	return reads
 }
 
 func (c *Cluster) apply(cause delivery, e grains.Effect) {

@@ -98,6 +98,8 @@
 // one. Extension 4 marks a digest written by a handler that was known to contradict earlier digests. It names those
 // turns, of grains of the same kind, each as uv seq and key as bytes.
 //
+// Extension 10 is the value that a turn computed from other grains, in wire form. The event's handler defines its type.
+//
 // A split is alone in its entry. Its payload is: uv shard that gets the upper half, then the first hash of the shard that is
 // split, the first of the upper half, and the last, 8 bytes each. The shard that is made of it begins with the same log up to
 // here; from the next entry on it has a lineage of its own, which is its id.

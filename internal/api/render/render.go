@@ -42,6 +42,7 @@ func Record(
 		Producer: r.Producer, ProducerSequence: r.Sequence, Cause: answer.Position(r.Cause), Hops: uint32(r.Hops),
 		Reminder: r.Timer, Reply: historyReply(r.Reply, format), Outcome: recordOutcome(r.Type),
 		Reason: strings.ToValidUTF8(string(r.Reason), "?"), LogicVersion: r.Logic,
+		Value: turnValue(h.Kind, &r.Record, format),
 	}
 	if format != v1.StateFormat_STATE_FORMAT_JSON {
 		out.PayloadProtobuf = r.Payload
@@ -146,6 +147,20 @@ func historyReply(reply []byte, format v1.StateFormat) *v1.HistoryReply {
 	}
 	out := &v1.HistoryReply{Type: string(a.MessageName())}
 	out.Payload, out.PayloadProtobuf = InFormat(out.Type, a.GetValue(), format)
+	return out
+}
+
+// turnValue returns the value that a turn journaled, or nil. It has no type if this binary lacks the handler.
+func turnValue(kind *grains.Definition, r *entry.Record, format v1.StateFormat) *v1.HistoryReply {
+	value := r.Value()
+	if value == nil {
+		return nil
+	}
+	out := &v1.HistoryReply{}
+	if event, ok := kind.AtLeast(r.Logic).Event(r.Event); ok {
+		out.Type = event.ValueType()
+	}
+	out.Payload, out.PayloadProtobuf = InFormat(out.Type, value, format)
 	return out
 }
 

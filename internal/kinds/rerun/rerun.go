@@ -18,11 +18,15 @@ func Seed(lineage uint64, key []byte) uint64 { return xxhash.Sum64(key) ^ lineag
 
 // Input returns what the turn of a record was given. The lineage is that of the record's entry.
 func Input(lineage uint64, r *entry.Record) grains.Input {
-	return grains.Input{
+	in := grains.Input{
 		Grain: grains.Ref{Kind: r.Kind, Key: string(r.Key)}, Seq: r.Seq, Now: r.Time, EventTime: r.EventTime,
 		Sender: grains.Ref{Kind: r.Sender.Kind, Key: string(r.Sender.Key)},
 		Seed:   Seed(lineage, r.Key), StampToken: TokenStamp(r) != 0,
 	}
+	if value := r.Value(); value != nil {
+		in.Reads = &grains.TurnReads{Value: value}
+	}
+	return in
 }
 
 // TokenStamp returns the [grains.TokenStamp] of the reply that a record defers, or 0.

@@ -565,7 +565,9 @@ type HistoryRecord struct {
 	// Id of the reminder that delivered the event; 0 for other events.
 	Reminder uint64 `protobuf:"varint,20,opt,name=reminder,proto3" json:"reminder,omitempty"`
 	// Reply of the turn, if any.
-	Reply         *HistoryReply `protobuf:"bytes,21,opt,name=reply,proto3" json:"reply,omitempty"`
+	Reply *HistoryReply `protobuf:"bytes,21,opt,name=reply,proto3" json:"reply,omitempty"`
+	// The value that the turn computed from other grains, if its handler reads any.
+	Value         *HistoryReply `protobuf:"bytes,22,opt,name=value,proto3" json:"value,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -743,6 +745,13 @@ func (x *HistoryRecord) GetReminder() uint64 {
 func (x *HistoryRecord) GetReply() *HistoryReply {
 	if x != nil {
 		return x.Reply
+	}
+	return nil
+}
+
+func (x *HistoryRecord) GetValue() *HistoryReply {
+	if x != nil {
+		return x.Value
 	}
 	return nil
 }
@@ -2113,7 +2122,7 @@ const file_granary_v1_grain_proto_rawDesc = "" +
 	"\x06format\x18\a \x01(\x0e2\x17.granary.v1.StateFormatR\x06format\"n\n" +
 	"\x0fHistoryResponse\x123\n" +
 	"\arecords\x18\x01 \x03(\v2\x19.granary.v1.HistoryRecordR\arecords\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xbe\x06\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xee\x06\n" +
 	"\rHistoryRecord\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x1a\n" +
 	"\bposition\x18\x02 \x01(\tR\bposition\x12.\n" +
@@ -2137,7 +2146,8 @@ const file_granary_v1_grain_proto_rawDesc = "" +
 	"\rlogic_version\x18\x12 \x01(\rR\flogicVersion\x12)\n" +
 	"\x10payload_protobuf\x18\x13 \x01(\fR\x0fpayloadProtobuf\x12\x1a\n" +
 	"\breminder\x18\x14 \x01(\x04R\breminder\x12.\n" +
-	"\x05reply\x18\x15 \x01(\v2\x18.granary.v1.HistoryReplyR\x05reply\x1a:\n" +
+	"\x05reply\x18\x15 \x01(\v2\x18.granary.v1.HistoryReplyR\x05reply\x12.\n" +
+	"\x05value\x18\x16 \x01(\v2\x18.granary.v1.HistoryReplyR\x05value\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x80\x01\n" +
@@ -2308,45 +2318,46 @@ var file_granary_v1_grain_proto_depIdxs = []int32{
 	8,  // 11: granary.v1.HistoryRecord.effects:type_name -> granary.v1.HistoryEffect
 	26, // 12: granary.v1.HistoryRecord.payload:type_name -> google.protobuf.Struct
 	7,  // 13: granary.v1.HistoryRecord.reply:type_name -> granary.v1.HistoryReply
-	26, // 14: granary.v1.HistoryReply.payload:type_name -> google.protobuf.Struct
-	14, // 15: granary.v1.HistoryEffect.send:type_name -> granary.v1.SendEffect
-	9,  // 16: granary.v1.HistoryEffect.remind:type_name -> granary.v1.RemindEffect
-	10, // 17: granary.v1.HistoryEffect.cancel:type_name -> granary.v1.CancelEffect
-	11, // 18: granary.v1.HistoryEffect.publish:type_name -> granary.v1.PublishEffect
-	12, // 19: granary.v1.HistoryEffect.defer:type_name -> granary.v1.DeferEffect
-	13, // 20: granary.v1.HistoryEffect.answer:type_name -> granary.v1.AnswerEffect
-	24, // 21: granary.v1.RemindEffect.due:type_name -> google.protobuf.Timestamp
-	27, // 22: granary.v1.RemindEffect.every:type_name -> google.protobuf.Duration
-	26, // 23: granary.v1.RemindEffect.payload:type_name -> google.protobuf.Struct
-	26, // 24: granary.v1.PublishEffect.payload:type_name -> google.protobuf.Struct
-	26, // 25: granary.v1.AnswerEffect.payload:type_name -> google.protobuf.Struct
-	26, // 26: granary.v1.SendEffect.payload:type_name -> google.protobuf.Struct
-	17, // 27: granary.v1.ListResponse.grains:type_name -> granary.v1.GrainSummary
-	24, // 28: granary.v1.GrainSummary.time:type_name -> google.protobuf.Timestamp
-	26, // 29: granary.v1.QueryRequest.json:type_name -> google.protobuf.Struct
-	24, // 30: granary.v1.QueryRequest.at_time:type_name -> google.protobuf.Timestamp
-	0,  // 31: granary.v1.QueryRequest.format:type_name -> granary.v1.StateFormat
-	25, // 32: granary.v1.QueryResponse.reply:type_name -> google.protobuf.Any
-	26, // 33: granary.v1.QueryResponse.json:type_name -> google.protobuf.Struct
-	22, // 34: granary.v1.ListRemindersResponse.reminders:type_name -> granary.v1.Reminder
-	24, // 35: granary.v1.Reminder.due:type_name -> google.protobuf.Timestamp
-	27, // 36: granary.v1.Reminder.every:type_name -> google.protobuf.Duration
-	26, // 37: granary.v1.Reminder.payload:type_name -> google.protobuf.Struct
-	2,  // 38: granary.v1.GrainService.Get:input_type -> granary.v1.GetRequest
-	4,  // 39: granary.v1.GrainService.History:input_type -> granary.v1.HistoryRequest
-	15, // 40: granary.v1.GrainService.List:input_type -> granary.v1.ListRequest
-	18, // 41: granary.v1.GrainService.Query:input_type -> granary.v1.QueryRequest
-	20, // 42: granary.v1.GrainService.ListReminders:input_type -> granary.v1.ListRemindersRequest
-	3,  // 43: granary.v1.GrainService.Get:output_type -> granary.v1.GetResponse
-	5,  // 44: granary.v1.GrainService.History:output_type -> granary.v1.HistoryResponse
-	16, // 45: granary.v1.GrainService.List:output_type -> granary.v1.ListResponse
-	19, // 46: granary.v1.GrainService.Query:output_type -> granary.v1.QueryResponse
-	21, // 47: granary.v1.GrainService.ListReminders:output_type -> granary.v1.ListRemindersResponse
-	43, // [43:48] is the sub-list for method output_type
-	38, // [38:43] is the sub-list for method input_type
-	38, // [38:38] is the sub-list for extension type_name
-	38, // [38:38] is the sub-list for extension extendee
-	0,  // [0:38] is the sub-list for field type_name
+	7,  // 14: granary.v1.HistoryRecord.value:type_name -> granary.v1.HistoryReply
+	26, // 15: granary.v1.HistoryReply.payload:type_name -> google.protobuf.Struct
+	14, // 16: granary.v1.HistoryEffect.send:type_name -> granary.v1.SendEffect
+	9,  // 17: granary.v1.HistoryEffect.remind:type_name -> granary.v1.RemindEffect
+	10, // 18: granary.v1.HistoryEffect.cancel:type_name -> granary.v1.CancelEffect
+	11, // 19: granary.v1.HistoryEffect.publish:type_name -> granary.v1.PublishEffect
+	12, // 20: granary.v1.HistoryEffect.defer:type_name -> granary.v1.DeferEffect
+	13, // 21: granary.v1.HistoryEffect.answer:type_name -> granary.v1.AnswerEffect
+	24, // 22: granary.v1.RemindEffect.due:type_name -> google.protobuf.Timestamp
+	27, // 23: granary.v1.RemindEffect.every:type_name -> google.protobuf.Duration
+	26, // 24: granary.v1.RemindEffect.payload:type_name -> google.protobuf.Struct
+	26, // 25: granary.v1.PublishEffect.payload:type_name -> google.protobuf.Struct
+	26, // 26: granary.v1.AnswerEffect.payload:type_name -> google.protobuf.Struct
+	26, // 27: granary.v1.SendEffect.payload:type_name -> google.protobuf.Struct
+	17, // 28: granary.v1.ListResponse.grains:type_name -> granary.v1.GrainSummary
+	24, // 29: granary.v1.GrainSummary.time:type_name -> google.protobuf.Timestamp
+	26, // 30: granary.v1.QueryRequest.json:type_name -> google.protobuf.Struct
+	24, // 31: granary.v1.QueryRequest.at_time:type_name -> google.protobuf.Timestamp
+	0,  // 32: granary.v1.QueryRequest.format:type_name -> granary.v1.StateFormat
+	25, // 33: granary.v1.QueryResponse.reply:type_name -> google.protobuf.Any
+	26, // 34: granary.v1.QueryResponse.json:type_name -> google.protobuf.Struct
+	22, // 35: granary.v1.ListRemindersResponse.reminders:type_name -> granary.v1.Reminder
+	24, // 36: granary.v1.Reminder.due:type_name -> google.protobuf.Timestamp
+	27, // 37: granary.v1.Reminder.every:type_name -> google.protobuf.Duration
+	26, // 38: granary.v1.Reminder.payload:type_name -> google.protobuf.Struct
+	2,  // 39: granary.v1.GrainService.Get:input_type -> granary.v1.GetRequest
+	4,  // 40: granary.v1.GrainService.History:input_type -> granary.v1.HistoryRequest
+	15, // 41: granary.v1.GrainService.List:input_type -> granary.v1.ListRequest
+	18, // 42: granary.v1.GrainService.Query:input_type -> granary.v1.QueryRequest
+	20, // 43: granary.v1.GrainService.ListReminders:input_type -> granary.v1.ListRemindersRequest
+	3,  // 44: granary.v1.GrainService.Get:output_type -> granary.v1.GetResponse
+	5,  // 45: granary.v1.GrainService.History:output_type -> granary.v1.HistoryResponse
+	16, // 46: granary.v1.GrainService.List:output_type -> granary.v1.ListResponse
+	19, // 47: granary.v1.GrainService.Query:output_type -> granary.v1.QueryResponse
+	21, // 48: granary.v1.GrainService.ListReminders:output_type -> granary.v1.ListRemindersResponse
+	44, // [44:49] is the sub-list for method output_type
+	39, // [39:44] is the sub-list for method input_type
+	39, // [39:39] is the sub-list for extension type_name
+	39, // [39:39] is the sub-list for extension extendee
+	0,  // [0:39] is the sub-list for field type_name
 }
 
 func init() { file_granary_v1_grain_proto_init() }

@@ -53,6 +53,8 @@ const (
 	Reason_REASON_RULE Reason = 11
 	// The trained model's probability reached the review threshold.
 	Reason_REASON_MODEL Reason = 12
+	// The account paid or tried to pay repeatedly in the last 24 hours.
+	Reason_REASON_REPEATED_PAYMENTS Reason = 13
 )
 
 // Enum value maps for Reason.
@@ -71,6 +73,7 @@ var (
 		10: "REASON_ALLOW_LIST",
 		11: "REASON_RULE",
 		12: "REASON_MODEL",
+		13: "REASON_REPEATED_PAYMENTS",
 	}
 	Reason_value = map[string]int32{
 		"REASON_UNSPECIFIED":           0,
@@ -86,6 +89,7 @@ var (
 		"REASON_ALLOW_LIST":            10,
 		"REASON_RULE":                  11,
 		"REASON_MODEL":                 12,
+		"REASON_REPEATED_PAYMENTS":     13,
 	}
 )
 
@@ -184,7 +188,9 @@ type Charged struct {
 	// Amount in the currency's minor unit: 0 (a card check) to 10^12.
 	AmountCents int64 `protobuf:"varint,3,opt,name=amount_cents,json=amountCents,proto3" json:"amount_cents,omitempty"`
 	// ISO 4217 code such as "EUR". Empty counts as a currency of its own.
-	Currency      string `protobuf:"bytes,4,opt,name=currency,proto3" json:"currency,omitempty"`
+	Currency string `protobuf:"bytes,4,opt,name=currency,proto3" json:"currency,omitempty"`
+	// True for a past transaction that is imported: it counts and trains the model, but raises no alert.
+	History       bool `protobuf:"varint,5,opt,name=history,proto3" json:"history,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -245,6 +251,13 @@ func (x *Charged) GetCurrency() string {
 		return x.Currency
 	}
 	return ""
+}
+
+func (x *Charged) GetHistory() bool {
+	if x != nil {
+		return x.History
+	}
+	return false
 }
 
 // Refunded returns money to the account. Refunds are totalled separately from charges.
@@ -330,11 +343,11 @@ func (x *Refunded) GetCurrency() string {
 	return ""
 }
 
-// Labelled marks an earlier transaction as fraudulent or genuine, typically a week later. Of a transaction's labels,
+// Labelled marks a charge, or an Authorize that was not charged, as fraudulent or genuine. Of a transaction's labels,
 // the one with the latest event time counts; on a tie, the last to arrive.
 type Labelled struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Transaction id, as in Charged.
+	// Transaction id, as in Charged or Authorize.
 	TransactionId string `protobuf:"bytes,1,opt,name=transaction_id,json=transactionId,proto3" json:"transaction_id,omitempty"`
 	// Merchant key. Optional if the charge is in the account's Ledger, and rejected if it differs.
 	Merchant string `protobuf:"bytes,2,opt,name=merchant,proto3" json:"merchant,omitempty"`
@@ -342,7 +355,9 @@ type Labelled struct {
 	// Ledger. Must not be after the label's event time.
 	ChargedAtMicros int64 `protobuf:"varint,3,opt,name=charged_at_micros,json=chargedAtMicros,proto3" json:"charged_at_micros,omitempty"`
 	// True if it was fraud, false if it was found genuine.
-	Fraud         bool `protobuf:"varint,4,opt,name=fraud,proto3" json:"fraud,omitempty"`
+	Fraud bool `protobuf:"varint,4,opt,name=fraud,proto3" json:"fraud,omitempty"`
+	// True for a past label that is imported: it trains the model, but is not reported to the drift monitor.
+	History       bool `protobuf:"varint,5,opt,name=history,proto3" json:"history,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -401,6 +416,13 @@ func (x *Labelled) GetChargedAtMicros() int64 {
 func (x *Labelled) GetFraud() bool {
 	if x != nil {
 		return x.Fraud
+	}
+	return false
+}
+
+func (x *Labelled) GetHistory() bool {
+	if x != nil {
+		return x.History
 	}
 	return false
 }
@@ -907,8 +929,12 @@ type Ledger struct {
 	AttemptIds []uint64 `protobuf:"fixed64,5,rep,packed,name=attempt_ids,json=attemptIds,proto3" json:"attempt_ids,omitempty"`
 	// Their times in Unix microseconds.
 	AttemptAtMicros []int64 `protobuf:"varint,6,rep,packed,name=attempt_at_micros,json=attemptAtMicros,proto3" json:"attempt_at_micros,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The latest 1,024 authorization requests of 120 days that have not become charges, in order of arrival.
+	Attempts []*Ledger_Attempt `protobuf:"bytes,8,rep,name=attempts,proto3" json:"attempts,omitempty"`
+	// Bytes that each record of charges has beyond those of version 3 of the kind.
+	ExtraBytes    uint32 `protobuf:"varint,9,opt,name=extra_bytes,json=extraBytes,proto3" json:"extra_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Ledger) Reset() {
@@ -990,8 +1016,22 @@ func (x *Ledger) GetAttemptAtMicros() []int64 {
 	return nil
 }
 
+func (x *Ledger) GetAttempts() []*Ledger_Attempt {
+	if x != nil {
+		return x.Attempts
+	}
+	return nil
+}
+
+func (x *Ledger) GetExtraBytes() uint32 {
+	if x != nil {
+		return x.ExtraBytes
+	}
+	return 0
+}
+
 // Authorize asks whether to approve a transaction; only Charged records that it took place. The event time is the
-// transaction time. The reply is a Decision.
+// transaction time. The reply is a Decision, which the account also publishes as Decided.
 type Authorize struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Transaction id assigned by the publisher: 1 to 128 bytes.
@@ -1089,6 +1129,11 @@ type Decision struct {
 	Rule string `protobuf:"bytes,10,opt,name=rule,proto3" json:"rule,omitempty"`
 	// Version of the policy; 0 for the default.
 	PolicyVersion uint64 `protobuf:"varint,11,opt,name=policy_version,json=policyVersion,proto3" json:"policy_version,omitempty"`
+	// True if the merchant, or the model and policy, could not be read in time. The decision then used the node's last
+	// copy or, without one, an unknown merchant, the starter rules and the default policy.
+	Degraded bool `protobuf:"varint,12,opt,name=degraded,proto3" json:"degraded,omitempty"`
+	// The grains that could not be read.
+	Unavailable   []string `protobuf:"bytes,13,rep,name=unavailable,proto3" json:"unavailable,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1200,6 +1245,120 @@ func (x *Decision) GetPolicyVersion() uint64 {
 	return 0
 }
 
+func (x *Decision) GetDegraded() bool {
+	if x != nil {
+		return x.Degraded
+	}
+	return false
+}
+
+func (x *Decision) GetUnavailable() []string {
+	if x != nil {
+		return x.Unavailable
+	}
+	return nil
+}
+
+// Decided reports the decision on an Authorize. The account publishes it to the stream "fraud.decisions".
+type Decided struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Transaction id, as in Authorize.
+	TransactionId string `protobuf:"bytes,1,opt,name=transaction_id,json=transactionId,proto3" json:"transaction_id,omitempty"`
+	// Account key.
+	Account string `protobuf:"bytes,2,opt,name=account,proto3" json:"account,omitempty"`
+	// Merchant key.
+	Merchant string `protobuf:"bytes,3,opt,name=merchant,proto3" json:"merchant,omitempty"`
+	// Amount in the currency's minor unit.
+	AmountCents int64 `protobuf:"varint,4,opt,name=amount_cents,json=amountCents,proto3" json:"amount_cents,omitempty"`
+	// Currency code, or empty.
+	Currency string `protobuf:"bytes,5,opt,name=currency,proto3" json:"currency,omitempty"`
+	// Event time of the Authorize, in Unix microseconds.
+	AtMicros int64 `protobuf:"varint,6,opt,name=at_micros,json=atMicros,proto3" json:"at_micros,omitempty"`
+	// The reply.
+	Decision      *Decision `protobuf:"bytes,7,opt,name=decision,proto3" json:"decision,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Decided) Reset() {
+	*x = Decided{}
+	mi := &file_granary_account_v1_account_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Decided) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Decided) ProtoMessage() {}
+
+func (x *Decided) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_account_v1_account_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Decided.ProtoReflect.Descriptor instead.
+func (*Decided) Descriptor() ([]byte, []int) {
+	return file_granary_account_v1_account_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *Decided) GetTransactionId() string {
+	if x != nil {
+		return x.TransactionId
+	}
+	return ""
+}
+
+func (x *Decided) GetAccount() string {
+	if x != nil {
+		return x.Account
+	}
+	return ""
+}
+
+func (x *Decided) GetMerchant() string {
+	if x != nil {
+		return x.Merchant
+	}
+	return ""
+}
+
+func (x *Decided) GetAmountCents() int64 {
+	if x != nil {
+		return x.AmountCents
+	}
+	return 0
+}
+
+func (x *Decided) GetCurrency() string {
+	if x != nil {
+		return x.Currency
+	}
+	return ""
+}
+
+func (x *Decided) GetAtMicros() int64 {
+	if x != nil {
+		return x.AtMicros
+	}
+	return 0
+}
+
+func (x *Decided) GetDecision() *Decision {
+	if x != nil {
+		return x.Decision
+	}
+	return nil
+}
+
 // Profile queries the account's spending profile.
 type Profile struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1211,7 +1370,7 @@ type Profile struct {
 
 func (x *Profile) Reset() {
 	*x = Profile{}
-	mi := &file_granary_account_v1_account_proto_msgTypes[9]
+	mi := &file_granary_account_v1_account_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1223,7 +1382,7 @@ func (x *Profile) String() string {
 func (*Profile) ProtoMessage() {}
 
 func (x *Profile) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_account_v1_account_proto_msgTypes[9]
+	mi := &file_granary_account_v1_account_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1236,7 +1395,7 @@ func (x *Profile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Profile.ProtoReflect.Descriptor instead.
 func (*Profile) Descriptor() ([]byte, []int) {
-	return file_granary_account_v1_account_proto_rawDescGZIP(), []int{9}
+	return file_granary_account_v1_account_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Profile) GetMerchant() string {
@@ -1275,7 +1434,7 @@ type ProfileReply struct {
 
 func (x *ProfileReply) Reset() {
 	*x = ProfileReply{}
-	mi := &file_granary_account_v1_account_proto_msgTypes[10]
+	mi := &file_granary_account_v1_account_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1287,7 +1446,7 @@ func (x *ProfileReply) String() string {
 func (*ProfileReply) ProtoMessage() {}
 
 func (x *ProfileReply) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_account_v1_account_proto_msgTypes[10]
+	mi := &file_granary_account_v1_account_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1300,7 +1459,7 @@ func (x *ProfileReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProfileReply.ProtoReflect.Descriptor instead.
 func (*ProfileReply) Descriptor() ([]byte, []int) {
-	return file_granary_account_v1_account_proto_rawDescGZIP(), []int{10}
+	return file_granary_account_v1_account_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ProfileReply) GetCount() uint64 {
@@ -1388,7 +1547,7 @@ type Window struct {
 
 func (x *Window) Reset() {
 	*x = Window{}
-	mi := &file_granary_account_v1_account_proto_msgTypes[11]
+	mi := &file_granary_account_v1_account_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1400,7 +1559,7 @@ func (x *Window) String() string {
 func (*Window) ProtoMessage() {}
 
 func (x *Window) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_account_v1_account_proto_msgTypes[11]
+	mi := &file_granary_account_v1_account_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1413,7 +1572,7 @@ func (x *Window) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Window.ProtoReflect.Descriptor instead.
 func (*Window) Descriptor() ([]byte, []int) {
-	return file_granary_account_v1_account_proto_rawDescGZIP(), []int{11}
+	return file_granary_account_v1_account_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Window) GetCount() uint64 {
@@ -1437,7 +1596,7 @@ func (x *Window) GetMeanCents() int64 {
 	return 0
 }
 
-// Suspected has the account publish an alert. Only a scorer may send it.
+// Suspected has the account publish an alert. Only grains may send it.
 type Suspected struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The alert.
@@ -1448,7 +1607,7 @@ type Suspected struct {
 
 func (x *Suspected) Reset() {
 	*x = Suspected{}
-	mi := &file_granary_account_v1_account_proto_msgTypes[12]
+	mi := &file_granary_account_v1_account_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1460,7 +1619,7 @@ func (x *Suspected) String() string {
 func (*Suspected) ProtoMessage() {}
 
 func (x *Suspected) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_account_v1_account_proto_msgTypes[12]
+	mi := &file_granary_account_v1_account_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1473,7 +1632,7 @@ func (x *Suspected) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Suspected.ProtoReflect.Descriptor instead.
 func (*Suspected) Descriptor() ([]byte, []int) {
-	return file_granary_account_v1_account_proto_rawDescGZIP(), []int{12}
+	return file_granary_account_v1_account_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Suspected) GetAlert() *Alert {
@@ -1510,7 +1669,7 @@ type Alert struct {
 
 func (x *Alert) Reset() {
 	*x = Alert{}
-	mi := &file_granary_account_v1_account_proto_msgTypes[13]
+	mi := &file_granary_account_v1_account_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1522,7 +1681,7 @@ func (x *Alert) String() string {
 func (*Alert) ProtoMessage() {}
 
 func (x *Alert) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_account_v1_account_proto_msgTypes[13]
+	mi := &file_granary_account_v1_account_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1535,7 +1694,7 @@ func (x *Alert) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Alert.ProtoReflect.Descriptor instead.
 func (*Alert) Descriptor() ([]byte, []int) {
-	return file_granary_account_v1_account_proto_rawDescGZIP(), []int{13}
+	return file_granary_account_v1_account_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Alert) GetTransactionId() string {
@@ -1601,6 +1760,88 @@ func (x *Alert) GetDecision() *Decision {
 	return nil
 }
 
+// Attempt is an authorization request that can be labelled.
+type Ledger_Attempt struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Hashed transaction id.
+	Id uint64 `protobuf:"fixed64,1,opt,name=id,proto3" json:"id,omitempty"`
+	// Merchant key.
+	Merchant string `protobuf:"bytes,2,opt,name=merchant,proto3" json:"merchant,omitempty"`
+	// Transaction time in Unix microseconds.
+	AtMicros int64 `protobuf:"varint,3,opt,name=at_micros,json=atMicros,proto3" json:"at_micros,omitempty"`
+	// The packed model inputs of its decision.
+	Inputs []byte `protobuf:"bytes,4,opt,name=inputs,proto3" json:"inputs,omitempty"`
+	// Fraud probability of its decision.
+	Probability   float32 `protobuf:"fixed32,5,opt,name=probability,proto3" json:"probability,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Ledger_Attempt) Reset() {
+	*x = Ledger_Attempt{}
+	mi := &file_granary_account_v1_account_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Ledger_Attempt) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Ledger_Attempt) ProtoMessage() {}
+
+func (x *Ledger_Attempt) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_account_v1_account_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Ledger_Attempt.ProtoReflect.Descriptor instead.
+func (*Ledger_Attempt) Descriptor() ([]byte, []int) {
+	return file_granary_account_v1_account_proto_rawDescGZIP(), []int{6, 0}
+}
+
+func (x *Ledger_Attempt) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *Ledger_Attempt) GetMerchant() string {
+	if x != nil {
+		return x.Merchant
+	}
+	return ""
+}
+
+func (x *Ledger_Attempt) GetAtMicros() int64 {
+	if x != nil {
+		return x.AtMicros
+	}
+	return 0
+}
+
+func (x *Ledger_Attempt) GetInputs() []byte {
+	if x != nil {
+		return x.Inputs
+	}
+	return nil
+}
+
+func (x *Ledger_Attempt) GetProbability() float32 {
+	if x != nil {
+		return x.Probability
+	}
+	return 0
+}
+
 // Dispute is the current label of a transaction.
 type Ledger_Dispute struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1613,14 +1854,16 @@ type Ledger_Dispute struct {
 	// Event time of the label in Unix microseconds.
 	LabelledAtMicros int64 `protobuf:"varint,4,opt,name=labelled_at_micros,json=labelledAtMicros,proto3" json:"labelled_at_micros,omitempty"`
 	// True for fraud.
-	Fraud         bool `protobuf:"varint,5,opt,name=fraud,proto3" json:"fraud,omitempty"`
+	Fraud bool `protobuf:"varint,5,opt,name=fraud,proto3" json:"fraud,omitempty"`
+	// True if the label is of an attempt, and so does not count at the merchant.
+	Attempt       bool `protobuf:"varint,6,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Ledger_Dispute) Reset() {
 	*x = Ledger_Dispute{}
-	mi := &file_granary_account_v1_account_proto_msgTypes[14]
+	mi := &file_granary_account_v1_account_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1632,7 +1875,7 @@ func (x *Ledger_Dispute) String() string {
 func (*Ledger_Dispute) ProtoMessage() {}
 
 func (x *Ledger_Dispute) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_account_v1_account_proto_msgTypes[14]
+	mi := &file_granary_account_v1_account_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1645,7 +1888,7 @@ func (x *Ledger_Dispute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ledger_Dispute.ProtoReflect.Descriptor instead.
 func (*Ledger_Dispute) Descriptor() ([]byte, []int) {
-	return file_granary_account_v1_account_proto_rawDescGZIP(), []int{6, 0}
+	return file_granary_account_v1_account_proto_rawDescGZIP(), []int{6, 1}
 }
 
 func (x *Ledger_Dispute) GetId() uint64 {
@@ -1683,6 +1926,13 @@ func (x *Ledger_Dispute) GetFraud() bool {
 	return false
 }
 
+func (x *Ledger_Dispute) GetAttempt() bool {
+	if x != nil {
+		return x.Attempt
+	}
+	return false
+}
+
 // Refund is one refund.
 type Ledger_Refund struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1700,7 +1950,7 @@ type Ledger_Refund struct {
 
 func (x *Ledger_Refund) Reset() {
 	*x = Ledger_Refund{}
-	mi := &file_granary_account_v1_account_proto_msgTypes[15]
+	mi := &file_granary_account_v1_account_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1712,7 +1962,7 @@ func (x *Ledger_Refund) String() string {
 func (*Ledger_Refund) ProtoMessage() {}
 
 func (x *Ledger_Refund) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_account_v1_account_proto_msgTypes[15]
+	mi := &file_granary_account_v1_account_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1725,7 +1975,7 @@ func (x *Ledger_Refund) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ledger_Refund.ProtoReflect.Descriptor instead.
 func (*Ledger_Refund) Descriptor() ([]byte, []int) {
-	return file_granary_account_v1_account_proto_rawDescGZIP(), []int{6, 1}
+	return file_granary_account_v1_account_proto_rawDescGZIP(), []int{6, 2}
 }
 
 func (x *Ledger_Refund) GetId() uint64 {
@@ -1760,23 +2010,25 @@ var File_granary_account_v1_account_proto protoreflect.FileDescriptor
 
 const file_granary_account_v1_account_proto_rawDesc = "" +
 	"\n" +
-	" granary/account/v1/account.proto\x12\x12granary.account.v1\"\x8b\x01\n" +
+	" granary/account/v1/account.proto\x12\x12granary.account.v1\"\xa5\x01\n" +
 	"\aCharged\x12%\n" +
 	"\x0etransaction_id\x18\x01 \x01(\tR\rtransactionId\x12\x1a\n" +
 	"\bmerchant\x18\x02 \x01(\tR\bmerchant\x12!\n" +
 	"\famount_cents\x18\x03 \x01(\x03R\vamountCents\x12\x1a\n" +
-	"\bcurrency\x18\x04 \x01(\tR\bcurrency\"\xa9\x01\n" +
+	"\bcurrency\x18\x04 \x01(\tR\bcurrency\x12\x18\n" +
+	"\ahistory\x18\x05 \x01(\bR\ahistory\"\xa9\x01\n" +
 	"\bRefunded\x12\x1b\n" +
 	"\trefund_id\x18\x01 \x01(\tR\brefundId\x12%\n" +
 	"\x0etransaction_id\x18\x02 \x01(\tR\rtransactionId\x12\x1a\n" +
 	"\bmerchant\x18\x03 \x01(\tR\bmerchant\x12!\n" +
 	"\famount_cents\x18\x04 \x01(\x03R\vamountCents\x12\x1a\n" +
-	"\bcurrency\x18\x05 \x01(\tR\bcurrency\"\x8f\x01\n" +
+	"\bcurrency\x18\x05 \x01(\tR\bcurrency\"\xa9\x01\n" +
 	"\bLabelled\x12%\n" +
 	"\x0etransaction_id\x18\x01 \x01(\tR\rtransactionId\x12\x1a\n" +
 	"\bmerchant\x18\x02 \x01(\tR\bmerchant\x12*\n" +
 	"\x11charged_at_micros\x18\x03 \x01(\x03R\x0fchargedAtMicros\x12\x14\n" +
-	"\x05fraud\x18\x04 \x01(\bR\x05fraud\"Y\n" +
+	"\x05fraud\x18\x04 \x01(\bR\x05fraud\x12\x18\n" +
+	"\ahistory\x18\x05 \x01(\bR\ahistory\"Y\n" +
 	"\fContribution\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x01R\x05value\x12\x19\n" +
@@ -1832,7 +2084,7 @@ const file_granary_account_v1_account_proto_rawDesc = "" +
 	"\x05cents\x18\x03 \x01(\x03R\x05cents\x12!\n" +
 	"\frefund_count\x18\x04 \x01(\x04R\vrefundCount\x12%\n" +
 	"\x0erefunded_cents\x18\x05 \x01(\x03R\rrefundedCents\x12\x1b\n" +
-	"\tmax_cents\x18\x06 \x01(\x03R\bmaxCents\"\x9a\x04\n" +
+	"\tmax_cents\x18\x06 \x01(\x03R\bmaxCents\"\xa4\x06\n" +
 	"\x06Ledger\x12\x18\n" +
 	"\acharges\x18\x01 \x01(\fR\acharges\x12\x1c\n" +
 	"\tmerchants\x18\x02 \x01(\fR\tmerchants\x12\x10\n" +
@@ -1841,13 +2093,23 @@ const file_granary_account_v1_account_proto_rawDesc = "" +
 	"\arefunds\x18\x04 \x03(\v2!.granary.account.v1.Ledger.RefundR\arefunds\x12\x1f\n" +
 	"\vattempt_ids\x18\x05 \x03(\x06R\n" +
 	"attemptIds\x12*\n" +
-	"\x11attempt_at_micros\x18\x06 \x03(\x03R\x0fattemptAtMicros\x1a\x96\x01\n" +
+	"\x11attempt_at_micros\x18\x06 \x03(\x03R\x0fattemptAtMicros\x12>\n" +
+	"\battempts\x18\b \x03(\v2\".granary.account.v1.Ledger.AttemptR\battempts\x12\x1f\n" +
+	"\vextra_bytes\x18\t \x01(\rR\n" +
+	"extraBytes\x1a\x8c\x01\n" +
+	"\aAttempt\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x1a\n" +
+	"\bmerchant\x18\x02 \x01(\tR\bmerchant\x12\x1b\n" +
+	"\tat_micros\x18\x03 \x01(\x03R\batMicros\x12\x16\n" +
+	"\x06inputs\x18\x04 \x01(\fR\x06inputs\x12 \n" +
+	"\vprobability\x18\x05 \x01(\x02R\vprobability\x1a\xb0\x01\n" +
 	"\aDispute\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x1a\n" +
 	"\bmerchant\x18\x02 \x01(\tR\bmerchant\x12\x1b\n" +
 	"\tat_micros\x18\x03 \x01(\x03R\batMicros\x12,\n" +
 	"\x12labelled_at_micros\x18\x04 \x01(\x03R\x10labelledAtMicros\x12\x14\n" +
-	"\x05fraud\x18\x05 \x01(\bR\x05fraud\x1ac\n" +
+	"\x05fraud\x18\x05 \x01(\bR\x05fraud\x12\x18\n" +
+	"\aattempt\x18\x06 \x01(\bR\aattempt\x1ac\n" +
 	"\x06Refund\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x16\n" +
 	"\x06charge\x18\x02 \x01(\x06R\x06charge\x12\x1b\n" +
@@ -1857,7 +2119,7 @@ const file_granary_account_v1_account_proto_rawDesc = "" +
 	"\x0etransaction_id\x18\x01 \x01(\tR\rtransactionId\x12\x1a\n" +
 	"\bmerchant\x18\x02 \x01(\tR\bmerchant\x12!\n" +
 	"\famount_cents\x18\x03 \x01(\x03R\vamountCents\x12\x1a\n" +
-	"\bcurrency\x18\x04 \x01(\tR\bcurrency\"\xd4\x03\n" +
+	"\bcurrency\x18\x04 \x01(\tR\bcurrency\"\x92\x04\n" +
 	"\bDecision\x12\x1a\n" +
 	"\bapproved\x18\x01 \x01(\bR\bapproved\x12\x14\n" +
 	"\x05score\x18\x02 \x01(\rR\x05score\x12#\n" +
@@ -1870,8 +2132,18 @@ const file_granary_account_v1_account_proto_rawDesc = "" +
 	"\rcontributions\x18\t \x03(\v2 .granary.account.v1.ContributionR\rcontributions\x12\x12\n" +
 	"\x04rule\x18\n" +
 	" \x01(\tR\x04rule\x12%\n" +
-	"\x0epolicy_version\x18\v \x01(\x04R\rpolicyVersionB\x10\n" +
-	"\x0e_model_version\"%\n" +
+	"\x0epolicy_version\x18\v \x01(\x04R\rpolicyVersion\x12\x1a\n" +
+	"\bdegraded\x18\f \x01(\bR\bdegraded\x12 \n" +
+	"\vunavailable\x18\r \x03(\tR\vunavailableB\x10\n" +
+	"\x0e_model_version\"\xfc\x01\n" +
+	"\aDecided\x12%\n" +
+	"\x0etransaction_id\x18\x01 \x01(\tR\rtransactionId\x12\x18\n" +
+	"\aaccount\x18\x02 \x01(\tR\aaccount\x12\x1a\n" +
+	"\bmerchant\x18\x03 \x01(\tR\bmerchant\x12!\n" +
+	"\famount_cents\x18\x04 \x01(\x03R\vamountCents\x12\x1a\n" +
+	"\bcurrency\x18\x05 \x01(\tR\bcurrency\x12\x1b\n" +
+	"\tat_micros\x18\x06 \x01(\x03R\batMicros\x128\n" +
+	"\bdecision\x18\a \x01(\v2\x1c.granary.account.v1.DecisionR\bdecision\"%\n" +
 	"\aProfile\x12\x1a\n" +
 	"\bmerchant\x18\x01 \x01(\tR\bmerchant\"\xad\x03\n" +
 	"\fProfileReply\x12\x14\n" +
@@ -1906,7 +2178,7 @@ const file_granary_account_v1_account_proto_rawDesc = "" +
 	"\areasons\x18\x06 \x03(\x0e2\x1a.granary.account.v1.ReasonR\areasons\x12\x18\n" +
 	"\aaccount\x18\a \x01(\tR\aaccount\x12\x1a\n" +
 	"\bcurrency\x18\b \x01(\tR\bcurrency\x128\n" +
-	"\bdecision\x18\t \x01(\v2\x1c.granary.account.v1.DecisionR\bdecision*\xcf\x02\n" +
+	"\bdecision\x18\t \x01(\v2\x1c.granary.account.v1.DecisionR\bdecision*\xed\x02\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12 \n" +
 	"\x1cREASON_AMOUNT_FAR_ABOVE_MEAN\x10\x01\x12\x1d\n" +
@@ -1921,7 +2193,8 @@ const file_granary_account_v1_account_proto_rawDesc = "" +
 	"\x11REASON_ALLOW_LIST\x10\n" +
 	"\x12\x0f\n" +
 	"\vREASON_RULE\x10\v\x12\x10\n" +
-	"\fREASON_MODEL\x10\f*`\n" +
+	"\fREASON_MODEL\x10\f\x12\x1c\n" +
+	"\x18REASON_REPEATED_PAYMENTS\x10\r*`\n" +
 	"\aOutcome\x12\x17\n" +
 	"\x13OUTCOME_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fOUTCOME_APPROVE\x10\x01\x12\x12\n" +
@@ -1941,7 +2214,7 @@ func file_granary_account_v1_account_proto_rawDescGZIP() []byte {
 }
 
 var file_granary_account_v1_account_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_granary_account_v1_account_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_granary_account_v1_account_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_granary_account_v1_account_proto_goTypes = []any{
 	(Reason)(0),            // 0: granary.account.v1.Reason
 	(Outcome)(0),           // 1: granary.account.v1.Outcome
@@ -1954,35 +2227,39 @@ var file_granary_account_v1_account_proto_goTypes = []any{
 	(*Ledger)(nil),         // 8: granary.account.v1.Ledger
 	(*Authorize)(nil),      // 9: granary.account.v1.Authorize
 	(*Decision)(nil),       // 10: granary.account.v1.Decision
-	(*Profile)(nil),        // 11: granary.account.v1.Profile
-	(*ProfileReply)(nil),   // 12: granary.account.v1.ProfileReply
-	(*Window)(nil),         // 13: granary.account.v1.Window
-	(*Suspected)(nil),      // 14: granary.account.v1.Suspected
-	(*Alert)(nil),          // 15: granary.account.v1.Alert
-	(*Ledger_Dispute)(nil), // 16: granary.account.v1.Ledger.Dispute
-	(*Ledger_Refund)(nil),  // 17: granary.account.v1.Ledger.Refund
+	(*Decided)(nil),        // 11: granary.account.v1.Decided
+	(*Profile)(nil),        // 12: granary.account.v1.Profile
+	(*ProfileReply)(nil),   // 13: granary.account.v1.ProfileReply
+	(*Window)(nil),         // 14: granary.account.v1.Window
+	(*Suspected)(nil),      // 15: granary.account.v1.Suspected
+	(*Alert)(nil),          // 16: granary.account.v1.Alert
+	(*Ledger_Attempt)(nil), // 17: granary.account.v1.Ledger.Attempt
+	(*Ledger_Dispute)(nil), // 18: granary.account.v1.Ledger.Dispute
+	(*Ledger_Refund)(nil),  // 19: granary.account.v1.Ledger.Refund
 }
 var file_granary_account_v1_account_proto_depIdxs = []int32{
 	0,  // 0: granary.account.v1.Account.reasons:type_name -> granary.account.v1.Reason
 	7,  // 1: granary.account.v1.Account.currencies:type_name -> granary.account.v1.CurrencyTotal
 	8,  // 2: granary.account.v1.Account.ledger:type_name -> granary.account.v1.Ledger
-	16, // 3: granary.account.v1.Ledger.disputes:type_name -> granary.account.v1.Ledger.Dispute
-	17, // 4: granary.account.v1.Ledger.refunds:type_name -> granary.account.v1.Ledger.Refund
-	0,  // 5: granary.account.v1.Decision.reasons:type_name -> granary.account.v1.Reason
-	1,  // 6: granary.account.v1.Decision.outcome:type_name -> granary.account.v1.Outcome
-	5,  // 7: granary.account.v1.Decision.contributions:type_name -> granary.account.v1.Contribution
-	13, // 8: granary.account.v1.ProfileReply.day:type_name -> granary.account.v1.Window
-	13, // 9: granary.account.v1.ProfileReply.week:type_name -> granary.account.v1.Window
-	13, // 10: granary.account.v1.ProfileReply.month:type_name -> granary.account.v1.Window
-	7,  // 11: granary.account.v1.ProfileReply.currencies:type_name -> granary.account.v1.CurrencyTotal
-	15, // 12: granary.account.v1.Suspected.alert:type_name -> granary.account.v1.Alert
-	0,  // 13: granary.account.v1.Alert.reasons:type_name -> granary.account.v1.Reason
-	10, // 14: granary.account.v1.Alert.decision:type_name -> granary.account.v1.Decision
-	15, // [15:15] is the sub-list for method output_type
-	15, // [15:15] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	18, // 3: granary.account.v1.Ledger.disputes:type_name -> granary.account.v1.Ledger.Dispute
+	19, // 4: granary.account.v1.Ledger.refunds:type_name -> granary.account.v1.Ledger.Refund
+	17, // 5: granary.account.v1.Ledger.attempts:type_name -> granary.account.v1.Ledger.Attempt
+	0,  // 6: granary.account.v1.Decision.reasons:type_name -> granary.account.v1.Reason
+	1,  // 7: granary.account.v1.Decision.outcome:type_name -> granary.account.v1.Outcome
+	5,  // 8: granary.account.v1.Decision.contributions:type_name -> granary.account.v1.Contribution
+	10, // 9: granary.account.v1.Decided.decision:type_name -> granary.account.v1.Decision
+	14, // 10: granary.account.v1.ProfileReply.day:type_name -> granary.account.v1.Window
+	14, // 11: granary.account.v1.ProfileReply.week:type_name -> granary.account.v1.Window
+	14, // 12: granary.account.v1.ProfileReply.month:type_name -> granary.account.v1.Window
+	7,  // 13: granary.account.v1.ProfileReply.currencies:type_name -> granary.account.v1.CurrencyTotal
+	16, // 14: granary.account.v1.Suspected.alert:type_name -> granary.account.v1.Alert
+	0,  // 15: granary.account.v1.Alert.reasons:type_name -> granary.account.v1.Reason
+	10, // 16: granary.account.v1.Alert.decision:type_name -> granary.account.v1.Decision
+	17, // [17:17] is the sub-list for method output_type
+	17, // [17:17] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_granary_account_v1_account_proto_init() }
@@ -1997,7 +2274,7 @@ func file_granary_account_v1_account_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_account_v1_account_proto_rawDesc), len(file_granary_account_v1_account_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   16,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

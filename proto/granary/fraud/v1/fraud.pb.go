@@ -83,7 +83,7 @@ func (Label) EnumDescriptor() ([]byte, []int) {
 }
 
 // Policy turns a fraud probability into an outcome. As an event of "granary.policy/fraud" it replaces the whole policy;
-// the reply is the new ActivePolicy, sent once every scorer has it. The first of these that matches decides: the block
+// the reply is the new ActivePolicy, sent once every node uses it. The first of these that matches decides: the block
 // lists, the allow lists, the rules in order, the thresholds.
 type Policy struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -349,7 +349,7 @@ func (x *ActivePolicy) GetPolicy() *Policy {
 	return nil
 }
 
-// PolicyChanged passes a policy from one scorer to the next. The last one replies.
+// PolicyChanged passes a policy to a scorer.
 type PolicyChanged struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The new policy.
@@ -404,7 +404,216 @@ func (x *PolicyChanged) GetToken() string {
 	return ""
 }
 
-// Score asks a scorer to decide on a transaction. The event time is the transaction time.
+// PolicySpread is a scorer's reminder to reply to a Policy event, once no node's copy can be older than the policy.
+type PolicySpread struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The reply.
+	Active *ActivePolicy `protobuf:"bytes,1,opt,name=active,proto3" json:"active,omitempty"`
+	// Reply token of the Policy event.
+	Token         string `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PolicySpread) Reset() {
+	*x = PolicySpread{}
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PolicySpread) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PolicySpread) ProtoMessage() {}
+
+func (x *PolicySpread) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PolicySpread.ProtoReflect.Descriptor instead.
+func (*PolicySpread) Descriptor() ([]byte, []int) {
+	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *PolicySpread) GetActive() *ActivePolicy {
+	if x != nil {
+		return x.Active
+	}
+	return nil
+}
+
+func (x *PolicySpread) GetToken() string {
+	if x != nil {
+		return x.Token
+	}
+	return ""
+}
+
+// Assessment is the value that a deciding turn journals: an account's Authorize, or a merchant's Seen.
+type Assessment struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The account's features of an Authorize, as in Seen.
+	AccountFeatures []float32 `protobuf:"fixed32,1,rep,packed,name=account_features,json=accountFeatures,proto3" json:"account_features,omitempty"`
+	// The merchant's features. Trailing zeros are omitted.
+	MerchantFeatures []float32 `protobuf:"fixed32,2,rep,packed,name=merchant_features,json=merchantFeatures,proto3" json:"merchant_features,omitempty"`
+	// Estimated probability of fraud.
+	Probability float64 `protobuf:"fixed64,3,opt,name=probability,proto3" json:"probability,omitempty"`
+	// What the policy decided.
+	Outcome v1.Outcome `protobuf:"varint,4,opt,name=outcome,proto3,enum=granary.account.v1.Outcome" json:"outcome,omitempty"`
+	// The part of the policy that decided, if not the thresholds.
+	Reason v1.Reason `protobuf:"varint,5,opt,name=reason,proto3,enum=granary.account.v1.Reason" json:"reason,omitempty"`
+	// Name of the rule that decided, if any.
+	Rule string `protobuf:"bytes,6,opt,name=rule,proto3" json:"rule,omitempty"`
+	// True if a trained model's probability reached the review threshold.
+	ModelSuspects bool `protobuf:"varint,7,opt,name=model_suspects,json=modelSuspects,proto3" json:"model_suspects,omitempty"`
+	// Version of the model; 0 for the starter rules.
+	ModelVersion uint64 `protobuf:"varint,8,opt,name=model_version,json=modelVersion,proto3" json:"model_version,omitempty"`
+	// Version of the policy; 0 for the default.
+	PolicyVersion uint64 `protobuf:"varint,9,opt,name=policy_version,json=policyVersion,proto3" json:"policy_version,omitempty"`
+	// Seq of the state of "granary.scorer/0" that had this model and policy.
+	ScorerSeq uint64 `protobuf:"varint,10,opt,name=scorer_seq,json=scorerSeq,proto3" json:"scorer_seq,omitempty"`
+	// What each feature added to the log-odds. Omitted for an approved charge.
+	LogOdds []float32 `protobuf:"fixed32,11,rep,packed,name=log_odds,json=logOdds,proto3" json:"log_odds,omitempty"`
+	// The grains that could not be read in time.
+	Unavailable []string `protobuf:"bytes,12,rep,name=unavailable,proto3" json:"unavailable,omitempty"`
+	// For a charge that goes to the trainer, the number of charges that it stands for.
+	Weight        float32 `protobuf:"fixed32,13,opt,name=weight,proto3" json:"weight,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Assessment) Reset() {
+	*x = Assessment{}
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Assessment) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Assessment) ProtoMessage() {}
+
+func (x *Assessment) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Assessment.ProtoReflect.Descriptor instead.
+func (*Assessment) Descriptor() ([]byte, []int) {
+	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *Assessment) GetAccountFeatures() []float32 {
+	if x != nil {
+		return x.AccountFeatures
+	}
+	return nil
+}
+
+func (x *Assessment) GetMerchantFeatures() []float32 {
+	if x != nil {
+		return x.MerchantFeatures
+	}
+	return nil
+}
+
+func (x *Assessment) GetProbability() float64 {
+	if x != nil {
+		return x.Probability
+	}
+	return 0
+}
+
+func (x *Assessment) GetOutcome() v1.Outcome {
+	if x != nil {
+		return x.Outcome
+	}
+	return v1.Outcome(0)
+}
+
+func (x *Assessment) GetReason() v1.Reason {
+	if x != nil {
+		return x.Reason
+	}
+	return v1.Reason(0)
+}
+
+func (x *Assessment) GetRule() string {
+	if x != nil {
+		return x.Rule
+	}
+	return ""
+}
+
+func (x *Assessment) GetModelSuspects() bool {
+	if x != nil {
+		return x.ModelSuspects
+	}
+	return false
+}
+
+func (x *Assessment) GetModelVersion() uint64 {
+	if x != nil {
+		return x.ModelVersion
+	}
+	return 0
+}
+
+func (x *Assessment) GetPolicyVersion() uint64 {
+	if x != nil {
+		return x.PolicyVersion
+	}
+	return 0
+}
+
+func (x *Assessment) GetScorerSeq() uint64 {
+	if x != nil {
+		return x.ScorerSeq
+	}
+	return 0
+}
+
+func (x *Assessment) GetLogOdds() []float32 {
+	if x != nil {
+		return x.LogOdds
+	}
+	return nil
+}
+
+func (x *Assessment) GetUnavailable() []string {
+	if x != nil {
+		return x.Unavailable
+	}
+	return nil
+}
+
+func (x *Assessment) GetWeight() float32 {
+	if x != nil {
+		return x.Weight
+	}
+	return 0
+}
+
+// Score describes a transaction to the model and the policy. As an event of a scorer, it asks for a decision.
 type Score struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Transaction id.
@@ -420,14 +629,16 @@ type Score struct {
 	// Feature values in the order of Explanation.features. Trailing zeros are omitted.
 	Features []float32 `protobuf:"fixed32,6,rep,packed,name=features,proto3" json:"features,omitempty"`
 	// Reply token of an Authorize; empty for a charge.
-	Token         string `protobuf:"bytes,7,opt,name=token,proto3" json:"token,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Token string `protobuf:"bytes,7,opt,name=token,proto3" json:"token,omitempty"`
+	// Version of the features and starter rules: 0 for the first 27 features, or 2 for all.
+	FeatureVersion uint32 `protobuf:"varint,8,opt,name=feature_version,json=featureVersion,proto3" json:"feature_version,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Score) Reset() {
 	*x = Score{}
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[5]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -439,7 +650,7 @@ func (x *Score) String() string {
 func (*Score) ProtoMessage() {}
 
 func (x *Score) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[5]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -452,7 +663,7 @@ func (x *Score) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Score.ProtoReflect.Descriptor instead.
 func (*Score) Descriptor() ([]byte, []int) {
-	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{5}
+	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Score) GetTransactionId() string {
@@ -504,6 +715,13 @@ func (x *Score) GetToken() string {
 	return ""
 }
 
+func (x *Score) GetFeatureVersion() uint32 {
+	if x != nil {
+		return x.FeatureVersion
+	}
+	return 0
+}
+
 // Explain queries a scorer for its decision on a transaction. At the seq of a Score record, it gives that past decision.
 type Explain struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -515,7 +733,7 @@ type Explain struct {
 
 func (x *Explain) Reset() {
 	*x = Explain{}
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[6]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -527,7 +745,7 @@ func (x *Explain) String() string {
 func (*Explain) ProtoMessage() {}
 
 func (x *Explain) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[6]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -540,7 +758,7 @@ func (x *Explain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Explain.ProtoReflect.Descriptor instead.
 func (*Explain) Descriptor() ([]byte, []int) {
-	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{6}
+	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Explain) GetScore() *Score {
@@ -563,7 +781,7 @@ type Explanation struct {
 
 func (x *Explanation) Reset() {
 	*x = Explanation{}
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[7]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -575,7 +793,7 @@ func (x *Explanation) String() string {
 func (*Explanation) ProtoMessage() {}
 
 func (x *Explanation) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[7]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -588,7 +806,7 @@ func (x *Explanation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Explanation.ProtoReflect.Descriptor instead.
 func (*Explanation) Descriptor() ([]byte, []int) {
-	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{7}
+	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Explanation) GetDecision() *v1.Decision {
@@ -605,7 +823,7 @@ func (x *Explanation) GetFeatures() []*v1.Contribution {
 	return nil
 }
 
-// Scorer is the state of one scorer.
+// Scorer holds the policy and the model. Accounts and merchants read those of "granary.scorer/0".
 type Scorer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Unset until a policy is applied.
@@ -624,7 +842,7 @@ type Scorer struct {
 
 func (x *Scorer) Reset() {
 	*x = Scorer{}
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[8]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -636,7 +854,7 @@ func (x *Scorer) String() string {
 func (*Scorer) ProtoMessage() {}
 
 func (x *Scorer) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[8]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -649,7 +867,7 @@ func (x *Scorer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Scorer.ProtoReflect.Descriptor instead.
 func (*Scorer) Descriptor() ([]byte, []int) {
-	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{8}
+	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Scorer) GetPolicy() *ActivePolicy {
@@ -687,7 +905,8 @@ func (x *Scorer) GetSampled() []uint64 {
 	return nil
 }
 
-// Sampler picks a steady number of examples per day of event time, whatever the traffic.
+// Sampler picks a steady number of examples per day of event time, whatever the traffic. The trainer sends its own to
+// the scorer, so that merchants send only the charges that it may pick.
 type Sampler struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Decaying sum of the importance of all candidates.
@@ -700,7 +919,7 @@ type Sampler struct {
 
 func (x *Sampler) Reset() {
 	*x = Sampler{}
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[9]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -712,7 +931,7 @@ func (x *Sampler) String() string {
 func (*Sampler) ProtoMessage() {}
 
 func (x *Sampler) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[9]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -725,7 +944,7 @@ func (x *Sampler) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sampler.ProtoReflect.Descriptor instead.
 func (*Sampler) Descriptor() ([]byte, []int) {
-	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{9}
+	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Sampler) GetMass() float64 {
@@ -758,14 +977,16 @@ type Model struct {
 	// Values from this threshold go to the right child.
 	Thresholds []float32 `protobuf:"fixed32,6,rep,packed,name=thresholds,proto3" json:"thresholds,omitempty"`
 	// Output of a leaf, or the mean output below an inner node.
-	Values        []float32 `protobuf:"fixed32,7,rep,packed,name=values,proto3" json:"values,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Values []float32 `protobuf:"fixed32,7,rep,packed,name=values,proto3" json:"values,omitempty"`
+	// Version of the inputs that features refers to: 0 for those from amount_cents on, or 2 for all.
+	FeatureVersion uint32 `protobuf:"varint,8,opt,name=feature_version,json=featureVersion,proto3" json:"feature_version,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Model) Reset() {
 	*x = Model{}
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[10]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -777,7 +998,7 @@ func (x *Model) String() string {
 func (*Model) ProtoMessage() {}
 
 func (x *Model) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[10]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -790,7 +1011,7 @@ func (x *Model) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Model.ProtoReflect.Descriptor instead.
 func (*Model) Descriptor() ([]byte, []int) {
-	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{10}
+	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Model) GetVersion() uint64 {
@@ -842,6 +1063,13 @@ func (x *Model) GetValues() []float32 {
 	return nil
 }
 
+func (x *Model) GetFeatureVersion() uint32 {
+	if x != nil {
+		return x.FeatureVersion
+	}
+	return 0
+}
+
 // MaturityChanged passes Policy.maturity_days to the trainer.
 type MaturityChanged struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -853,7 +1081,7 @@ type MaturityChanged struct {
 
 func (x *MaturityChanged) Reset() {
 	*x = MaturityChanged{}
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[11]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -865,7 +1093,7 @@ func (x *MaturityChanged) String() string {
 func (*MaturityChanged) ProtoMessage() {}
 
 func (x *MaturityChanged) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[11]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -878,7 +1106,7 @@ func (x *MaturityChanged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MaturityChanged.ProtoReflect.Descriptor instead.
 func (*MaturityChanged) Descriptor() ([]byte, []int) {
-	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{11}
+	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *MaturityChanged) GetDays() uint32 {
@@ -888,7 +1116,7 @@ func (x *MaturityChanged) GetDays() uint32 {
 	return 0
 }
 
-// Example is a charge to learn from. It goes from a merchant through a scorer to the trainer.
+// Example is a charge to learn from. Accounts and merchants send it to the trainer.
 type Example struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Hash of the account key and the transaction id.
@@ -900,14 +1128,20 @@ type Example struct {
 	// The current label.
 	Label Label `protobuf:"varint,4,opt,name=label,proto3,enum=granary.fraud.v1.Label" json:"label,omitempty"`
 	// Number of charges that it stands for; 0 if it only updates a label.
-	Weight        float32 `protobuf:"fixed32,5,opt,name=weight,proto3" json:"weight,omitempty"`
+	Weight float32 `protobuf:"fixed32,5,opt,name=weight,proto3" json:"weight,omitempty"`
+	// Its relative chance to be sampled; 0 once it is in a sample.
+	Importance float32 `protobuf:"fixed32,6,opt,name=importance,proto3" json:"importance,omitempty"`
+	// True if it is imported, and so not reported to the drift monitor.
+	History bool `protobuf:"varint,7,opt,name=history,proto3" json:"history,omitempty"`
+	// For a sampled fraud, 1 + the hours until its label.
+	DelayHours    uint32 `protobuf:"varint,8,opt,name=delay_hours,json=delayHours,proto3" json:"delay_hours,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Example) Reset() {
 	*x = Example{}
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[12]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -919,7 +1153,7 @@ func (x *Example) String() string {
 func (*Example) ProtoMessage() {}
 
 func (x *Example) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[12]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -932,7 +1166,7 @@ func (x *Example) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Example.ProtoReflect.Descriptor instead.
 func (*Example) Descriptor() ([]byte, []int) {
-	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{12}
+	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Example) GetId() uint64 {
@@ -970,6 +1204,27 @@ func (x *Example) GetWeight() float32 {
 	return 0
 }
 
+func (x *Example) GetImportance() float32 {
+	if x != nil {
+		return x.Importance
+	}
+	return 0
+}
+
+func (x *Example) GetHistory() bool {
+	if x != nil {
+		return x.History
+	}
+	return false
+}
+
+func (x *Example) GetDelayHours() uint32 {
+	if x != nil {
+		return x.DelayHours
+	}
+	return 0
+}
+
 // Train is the trainer's reminder to fit a model.
 type Train struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -979,7 +1234,7 @@ type Train struct {
 
 func (x *Train) Reset() {
 	*x = Train{}
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[13]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -991,7 +1246,7 @@ func (x *Train) String() string {
 func (*Train) ProtoMessage() {}
 
 func (x *Train) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[13]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1004,7 +1259,7 @@ func (x *Train) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Train.ProtoReflect.Descriptor instead.
 func (*Train) Descriptor() ([]byte, []int) {
-	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{13}
+	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{15}
 }
 
 // Trainer is the state of "granary.trainer/fraud".
@@ -1027,14 +1282,22 @@ type Trainer struct {
 	// Journal time at which it was trained, in Unix microseconds.
 	TrainedAtMicros int64 `protobuf:"varint,8,opt,name=trained_at_micros,json=trainedAtMicros,proto3" json:"trained_at_micros,omitempty"`
 	// Event time of the last example, in Unix microseconds.
-	LastAtMicros  int64 `protobuf:"varint,9,opt,name=last_at_micros,json=lastAtMicros,proto3" json:"last_at_micros,omitempty"`
+	LastAtMicros int64 `protobuf:"varint,9,opt,name=last_at_micros,json=lastAtMicros,proto3" json:"last_at_micros,omitempty"`
+	// Picks the charges.
+	ChargeSampler *Sampler `protobuf:"bytes,10,opt,name=charge_sampler,json=chargeSampler,proto3" json:"charge_sampler,omitempty"`
+	// Picks the frauds.
+	FraudSampler *Sampler `protobuf:"bytes,11,opt,name=fraud_sampler,json=fraudSampler,proto3" json:"fraud_sampler,omitempty"`
+	// The charge_sampler that the scorer has.
+	PublishedSampler *Sampler `protobuf:"bytes,12,opt,name=published_sampler,json=publishedSampler,proto3" json:"published_sampler,omitempty"`
+	// The current model.
+	Model         *Model `protobuf:"bytes,13,opt,name=model,proto3" json:"model,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Trainer) Reset() {
 	*x = Trainer{}
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[14]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1046,7 +1309,7 @@ func (x *Trainer) String() string {
 func (*Trainer) ProtoMessage() {}
 
 func (x *Trainer) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[14]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1059,7 +1322,7 @@ func (x *Trainer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trainer.ProtoReflect.Descriptor instead.
 func (*Trainer) Descriptor() ([]byte, []int) {
-	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{14}
+	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Trainer) GetCharges() []*Example {
@@ -1125,6 +1388,34 @@ func (x *Trainer) GetLastAtMicros() int64 {
 	return 0
 }
 
+func (x *Trainer) GetChargeSampler() *Sampler {
+	if x != nil {
+		return x.ChargeSampler
+	}
+	return nil
+}
+
+func (x *Trainer) GetFraudSampler() *Sampler {
+	if x != nil {
+		return x.FraudSampler
+	}
+	return nil
+}
+
+func (x *Trainer) GetPublishedSampler() *Sampler {
+	if x != nil {
+		return x.PublishedSampler
+	}
+	return nil
+}
+
+func (x *Trainer) GetModel() *Model {
+	if x != nil {
+		return x.Model
+	}
+	return nil
+}
+
 // GetStatus queries "granary.trainer/fraud" for its Status.
 type GetStatus struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1134,7 +1425,7 @@ type GetStatus struct {
 
 func (x *GetStatus) Reset() {
 	*x = GetStatus{}
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[15]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1146,7 +1437,7 @@ func (x *GetStatus) String() string {
 func (*GetStatus) ProtoMessage() {}
 
 func (x *GetStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[15]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1159,7 +1450,7 @@ func (x *GetStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatus.ProtoReflect.Descriptor instead.
 func (*GetStatus) Descriptor() ([]byte, []int) {
-	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{15}
+	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{17}
 }
 
 // Status is the reply to GetStatus.
@@ -1181,13 +1472,15 @@ type Status struct {
 	MinGenuine uint32 `protobuf:"varint,7,opt,name=min_genuine,json=minGenuine,proto3" json:"min_genuine,omitempty"`
 	// Sampled frauds outside the training period, which wait until the charges of their time are labelled or mature.
 	WaitingFrauds uint32 `protobuf:"varint,8,opt,name=waiting_frauds,json=waitingFrauds,proto3" json:"waiting_frauds,omitempty"`
+	// Hours after which an unlabelled charge counts as genuine; 0 if it never does.
+	MaturityHours uint32 `protobuf:"varint,9,opt,name=maturity_hours,json=maturityHours,proto3" json:"maturity_hours,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[16]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1199,7 +1492,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[16]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1212,7 +1505,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{16}
+	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Status) GetModelVersion() uint64 {
@@ -1271,6 +1564,13 @@ func (x *Status) GetWaitingFrauds() uint32 {
 	return 0
 }
 
+func (x *Status) GetMaturityHours() uint32 {
+	if x != nil {
+		return x.MaturityHours
+	}
+	return 0
+}
+
 var File_granary_fraud_v1_fraud_proto protoreflect.FileDescriptor
 
 const file_granary_fraud_v1_fraud_proto_rawDesc = "" +
@@ -1298,7 +1598,27 @@ const file_granary_fraud_v1_fraud_proto_rawDesc = "" +
 	"\x06policy\x18\x02 \x01(\v2\x18.granary.fraud.v1.PolicyR\x06policy\"]\n" +
 	"\rPolicyChanged\x126\n" +
 	"\x06active\x18\x01 \x01(\v2\x1e.granary.fraud.v1.ActivePolicyR\x06active\x12\x14\n" +
-	"\x05token\x18\x02 \x01(\tR\x05token\"\xd5\x01\n" +
+	"\x05token\x18\x02 \x01(\tR\x05token\"\\\n" +
+	"\fPolicySpread\x126\n" +
+	"\x06active\x18\x01 \x01(\v2\x1e.granary.fraud.v1.ActivePolicyR\x06active\x12\x14\n" +
+	"\x05token\x18\x02 \x01(\tR\x05token\"\xec\x03\n" +
+	"\n" +
+	"Assessment\x12)\n" +
+	"\x10account_features\x18\x01 \x03(\x02R\x0faccountFeatures\x12+\n" +
+	"\x11merchant_features\x18\x02 \x03(\x02R\x10merchantFeatures\x12 \n" +
+	"\vprobability\x18\x03 \x01(\x01R\vprobability\x125\n" +
+	"\aoutcome\x18\x04 \x01(\x0e2\x1b.granary.account.v1.OutcomeR\aoutcome\x122\n" +
+	"\x06reason\x18\x05 \x01(\x0e2\x1a.granary.account.v1.ReasonR\x06reason\x12\x12\n" +
+	"\x04rule\x18\x06 \x01(\tR\x04rule\x12%\n" +
+	"\x0emodel_suspects\x18\a \x01(\bR\rmodelSuspects\x12#\n" +
+	"\rmodel_version\x18\b \x01(\x04R\fmodelVersion\x12%\n" +
+	"\x0epolicy_version\x18\t \x01(\x04R\rpolicyVersion\x12\x1d\n" +
+	"\n" +
+	"scorer_seq\x18\n" +
+	" \x01(\x04R\tscorerSeq\x12\x19\n" +
+	"\blog_odds\x18\v \x03(\x02R\alogOdds\x12 \n" +
+	"\vunavailable\x18\f \x03(\tR\vunavailable\x12\x16\n" +
+	"\x06weight\x18\r \x01(\x02R\x06weight\"\xfe\x01\n" +
 	"\x05Score\x12%\n" +
 	"\x0etransaction_id\x18\x01 \x01(\tR\rtransactionId\x12\x18\n" +
 	"\aaccount\x18\x02 \x01(\tR\aaccount\x12\x1a\n" +
@@ -1306,7 +1626,8 @@ const file_granary_fraud_v1_fraud_proto_rawDesc = "" +
 	"\famount_cents\x18\x04 \x01(\x03R\vamountCents\x12\x1a\n" +
 	"\bcurrency\x18\x05 \x01(\tR\bcurrency\x12\x1a\n" +
 	"\bfeatures\x18\x06 \x03(\x02R\bfeatures\x12\x14\n" +
-	"\x05token\x18\a \x01(\tR\x05token\"8\n" +
+	"\x05token\x18\a \x01(\tR\x05token\x12'\n" +
+	"\x0ffeature_version\x18\b \x01(\rR\x0efeatureVersion\"8\n" +
 	"\aExplain\x12-\n" +
 	"\x05score\x18\x01 \x01(\v2\x17.granary.fraud.v1.ScoreR\x05score\"\x85\x01\n" +
 	"\vExplanation\x128\n" +
@@ -1320,7 +1641,7 @@ const file_granary_fraud_v1_fraud_proto_rawDesc = "" +
 	"\asampled\x18\x05 \x03(\x06R\asampled\"@\n" +
 	"\aSampler\x12\x12\n" +
 	"\x04mass\x18\x01 \x01(\x01R\x04mass\x12!\n" +
-	"\fclock_micros\x18\x02 \x01(\x03R\vclockMicros\"\xbb\x01\n" +
+	"\fclock_micros\x18\x02 \x01(\x03R\vclockMicros\"\xe4\x01\n" +
 	"\x05Model\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x12\n" +
 	"\x04bias\x18\x02 \x01(\x01R\x04bias\x12\x14\n" +
@@ -1330,16 +1651,23 @@ const file_granary_fraud_v1_fraud_proto_rawDesc = "" +
 	"\n" +
 	"thresholds\x18\x06 \x03(\x02R\n" +
 	"thresholds\x12\x16\n" +
-	"\x06values\x18\a \x03(\x02R\x06values\"%\n" +
+	"\x06values\x18\a \x03(\x02R\x06values\x12'\n" +
+	"\x0ffeature_version\x18\b \x01(\rR\x0efeatureVersion\"%\n" +
 	"\x0fMaturityChanged\x12\x12\n" +
-	"\x04days\x18\x01 \x01(\rR\x04days\"\x99\x01\n" +
+	"\x04days\x18\x01 \x01(\rR\x04days\"\xf4\x01\n" +
 	"\aExample\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x1b\n" +
 	"\tat_micros\x18\x02 \x01(\x03R\batMicros\x12\x1a\n" +
 	"\bfeatures\x18\x03 \x01(\fR\bfeatures\x12-\n" +
 	"\x05label\x18\x04 \x01(\x0e2\x17.granary.fraud.v1.LabelR\x05label\x12\x16\n" +
-	"\x06weight\x18\x05 \x01(\x02R\x06weight\"\a\n" +
-	"\x05Train\"\xfb\x02\n" +
+	"\x06weight\x18\x05 \x01(\x02R\x06weight\x12\x1e\n" +
+	"\n" +
+	"importance\x18\x06 \x01(\x02R\n" +
+	"importance\x12\x18\n" +
+	"\ahistory\x18\a \x01(\bR\ahistory\x12\x1f\n" +
+	"\vdelay_hours\x18\b \x01(\rR\n" +
+	"delayHours\"\a\n" +
+	"\x05Train\"\xf4\x04\n" +
 	"\aTrainer\x123\n" +
 	"\acharges\x18\x01 \x03(\v2\x19.granary.fraud.v1.ExampleR\acharges\x121\n" +
 	"\x06frauds\x18\x02 \x03(\v2\x19.granary.fraud.v1.ExampleR\x06frauds\x12\x14\n" +
@@ -1349,9 +1677,14 @@ const file_granary_fraud_v1_fraud_proto_rawDesc = "" +
 	"\rmaturity_days\x18\x06 \x01(\rH\x00R\fmaturityDays\x88\x01\x01\x12#\n" +
 	"\rmodel_version\x18\a \x01(\x04R\fmodelVersion\x12*\n" +
 	"\x11trained_at_micros\x18\b \x01(\x03R\x0ftrainedAtMicros\x12$\n" +
-	"\x0elast_at_micros\x18\t \x01(\x03R\flastAtMicrosB\x10\n" +
+	"\x0elast_at_micros\x18\t \x01(\x03R\flastAtMicros\x12@\n" +
+	"\x0echarge_sampler\x18\n" +
+	" \x01(\v2\x19.granary.fraud.v1.SamplerR\rchargeSampler\x12>\n" +
+	"\rfraud_sampler\x18\v \x01(\v2\x19.granary.fraud.v1.SamplerR\ffraudSampler\x12F\n" +
+	"\x11published_sampler\x18\f \x01(\v2\x19.granary.fraud.v1.SamplerR\x10publishedSampler\x12-\n" +
+	"\x05model\x18\r \x01(\v2\x17.granary.fraud.v1.ModelR\x05modelB\x10\n" +
 	"\x0e_maturity_days\"\v\n" +
-	"\tGetStatus\"\x8c\x02\n" +
+	"\tGetStatus\"\xb3\x02\n" +
 	"\x06Status\x12#\n" +
 	"\rmodel_version\x18\x01 \x01(\x04R\fmodelVersion\x12*\n" +
 	"\x11trained_at_micros\x18\x02 \x01(\x03R\x0ftrainedAtMicros\x12\x16\n" +
@@ -1362,7 +1695,8 @@ const file_granary_fraud_v1_fraud_proto_rawDesc = "" +
 	"min_frauds\x18\x06 \x01(\rR\tminFrauds\x12\x1f\n" +
 	"\vmin_genuine\x18\a \x01(\rR\n" +
 	"minGenuine\x12%\n" +
-	"\x0ewaiting_frauds\x18\b \x01(\rR\rwaitingFrauds*W\n" +
+	"\x0ewaiting_frauds\x18\b \x01(\rR\rwaitingFrauds\x12%\n" +
+	"\x0ematurity_hours\x18\t \x01(\rR\rmaturityHours*W\n" +
 	"\x05Label\x12\x15\n" +
 	"\x11LABEL_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rLABEL_GENUINE\x10\x01\x12\x0f\n" +
@@ -1382,7 +1716,7 @@ func file_granary_fraud_v1_fraud_proto_rawDescGZIP() []byte {
 }
 
 var file_granary_fraud_v1_fraud_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_granary_fraud_v1_fraud_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_granary_fraud_v1_fraud_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_granary_fraud_v1_fraud_proto_goTypes = []any{
 	(Label)(0),              // 0: granary.fraud.v1.Label
 	(*Policy)(nil),          // 1: granary.fraud.v1.Policy
@@ -1390,42 +1724,52 @@ var file_granary_fraud_v1_fraud_proto_goTypes = []any{
 	(*GetPolicy)(nil),       // 3: granary.fraud.v1.GetPolicy
 	(*ActivePolicy)(nil),    // 4: granary.fraud.v1.ActivePolicy
 	(*PolicyChanged)(nil),   // 5: granary.fraud.v1.PolicyChanged
-	(*Score)(nil),           // 6: granary.fraud.v1.Score
-	(*Explain)(nil),         // 7: granary.fraud.v1.Explain
-	(*Explanation)(nil),     // 8: granary.fraud.v1.Explanation
-	(*Scorer)(nil),          // 9: granary.fraud.v1.Scorer
-	(*Sampler)(nil),         // 10: granary.fraud.v1.Sampler
-	(*Model)(nil),           // 11: granary.fraud.v1.Model
-	(*MaturityChanged)(nil), // 12: granary.fraud.v1.MaturityChanged
-	(*Example)(nil),         // 13: granary.fraud.v1.Example
-	(*Train)(nil),           // 14: granary.fraud.v1.Train
-	(*Trainer)(nil),         // 15: granary.fraud.v1.Trainer
-	(*GetStatus)(nil),       // 16: granary.fraud.v1.GetStatus
-	(*Status)(nil),          // 17: granary.fraud.v1.Status
-	(v1.Outcome)(0),         // 18: granary.account.v1.Outcome
-	(*v1.Decision)(nil),     // 19: granary.account.v1.Decision
-	(*v1.Contribution)(nil), // 20: granary.account.v1.Contribution
+	(*PolicySpread)(nil),    // 6: granary.fraud.v1.PolicySpread
+	(*Assessment)(nil),      // 7: granary.fraud.v1.Assessment
+	(*Score)(nil),           // 8: granary.fraud.v1.Score
+	(*Explain)(nil),         // 9: granary.fraud.v1.Explain
+	(*Explanation)(nil),     // 10: granary.fraud.v1.Explanation
+	(*Scorer)(nil),          // 11: granary.fraud.v1.Scorer
+	(*Sampler)(nil),         // 12: granary.fraud.v1.Sampler
+	(*Model)(nil),           // 13: granary.fraud.v1.Model
+	(*MaturityChanged)(nil), // 14: granary.fraud.v1.MaturityChanged
+	(*Example)(nil),         // 15: granary.fraud.v1.Example
+	(*Train)(nil),           // 16: granary.fraud.v1.Train
+	(*Trainer)(nil),         // 17: granary.fraud.v1.Trainer
+	(*GetStatus)(nil),       // 18: granary.fraud.v1.GetStatus
+	(*Status)(nil),          // 19: granary.fraud.v1.Status
+	(v1.Outcome)(0),         // 20: granary.account.v1.Outcome
+	(v1.Reason)(0),          // 21: granary.account.v1.Reason
+	(*v1.Decision)(nil),     // 22: granary.account.v1.Decision
+	(*v1.Contribution)(nil), // 23: granary.account.v1.Contribution
 }
 var file_granary_fraud_v1_fraud_proto_depIdxs = []int32{
 	2,  // 0: granary.fraud.v1.Policy.rules:type_name -> granary.fraud.v1.Rule
-	18, // 1: granary.fraud.v1.Rule.outcome:type_name -> granary.account.v1.Outcome
+	20, // 1: granary.fraud.v1.Rule.outcome:type_name -> granary.account.v1.Outcome
 	1,  // 2: granary.fraud.v1.ActivePolicy.policy:type_name -> granary.fraud.v1.Policy
 	4,  // 3: granary.fraud.v1.PolicyChanged.active:type_name -> granary.fraud.v1.ActivePolicy
-	6,  // 4: granary.fraud.v1.Explain.score:type_name -> granary.fraud.v1.Score
-	19, // 5: granary.fraud.v1.Explanation.decision:type_name -> granary.account.v1.Decision
-	20, // 6: granary.fraud.v1.Explanation.features:type_name -> granary.account.v1.Contribution
-	4,  // 7: granary.fraud.v1.Scorer.policy:type_name -> granary.fraud.v1.ActivePolicy
-	11, // 8: granary.fraud.v1.Scorer.model:type_name -> granary.fraud.v1.Model
-	10, // 9: granary.fraud.v1.Scorer.charges:type_name -> granary.fraud.v1.Sampler
-	10, // 10: granary.fraud.v1.Scorer.frauds:type_name -> granary.fraud.v1.Sampler
-	0,  // 11: granary.fraud.v1.Example.label:type_name -> granary.fraud.v1.Label
-	13, // 12: granary.fraud.v1.Trainer.charges:type_name -> granary.fraud.v1.Example
-	13, // 13: granary.fraud.v1.Trainer.frauds:type_name -> granary.fraud.v1.Example
-	14, // [14:14] is the sub-list for method output_type
-	14, // [14:14] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	4,  // 4: granary.fraud.v1.PolicySpread.active:type_name -> granary.fraud.v1.ActivePolicy
+	20, // 5: granary.fraud.v1.Assessment.outcome:type_name -> granary.account.v1.Outcome
+	21, // 6: granary.fraud.v1.Assessment.reason:type_name -> granary.account.v1.Reason
+	8,  // 7: granary.fraud.v1.Explain.score:type_name -> granary.fraud.v1.Score
+	22, // 8: granary.fraud.v1.Explanation.decision:type_name -> granary.account.v1.Decision
+	23, // 9: granary.fraud.v1.Explanation.features:type_name -> granary.account.v1.Contribution
+	4,  // 10: granary.fraud.v1.Scorer.policy:type_name -> granary.fraud.v1.ActivePolicy
+	13, // 11: granary.fraud.v1.Scorer.model:type_name -> granary.fraud.v1.Model
+	12, // 12: granary.fraud.v1.Scorer.charges:type_name -> granary.fraud.v1.Sampler
+	12, // 13: granary.fraud.v1.Scorer.frauds:type_name -> granary.fraud.v1.Sampler
+	0,  // 14: granary.fraud.v1.Example.label:type_name -> granary.fraud.v1.Label
+	15, // 15: granary.fraud.v1.Trainer.charges:type_name -> granary.fraud.v1.Example
+	15, // 16: granary.fraud.v1.Trainer.frauds:type_name -> granary.fraud.v1.Example
+	12, // 17: granary.fraud.v1.Trainer.charge_sampler:type_name -> granary.fraud.v1.Sampler
+	12, // 18: granary.fraud.v1.Trainer.fraud_sampler:type_name -> granary.fraud.v1.Sampler
+	12, // 19: granary.fraud.v1.Trainer.published_sampler:type_name -> granary.fraud.v1.Sampler
+	13, // 20: granary.fraud.v1.Trainer.model:type_name -> granary.fraud.v1.Model
+	21, // [21:21] is the sub-list for method output_type
+	21, // [21:21] is the sub-list for method input_type
+	21, // [21:21] is the sub-list for extension type_name
+	21, // [21:21] is the sub-list for extension extendee
+	0,  // [0:21] is the sub-list for field type_name
 }
 
 func init() { file_granary_fraud_v1_fraud_proto_init() }
@@ -1434,14 +1778,14 @@ func file_granary_fraud_v1_fraud_proto_init() {
 		return
 	}
 	file_granary_fraud_v1_fraud_proto_msgTypes[0].OneofWrappers = []any{}
-	file_granary_fraud_v1_fraud_proto_msgTypes[14].OneofWrappers = []any{}
+	file_granary_fraud_v1_fraud_proto_msgTypes[16].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_fraud_v1_fraud_proto_rawDesc), len(file_granary_fraud_v1_fraud_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   17,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

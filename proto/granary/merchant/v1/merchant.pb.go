@@ -37,7 +37,9 @@ type Seen struct {
 	// Currency code, or empty.
 	Currency string `protobuf:"bytes,4,opt,name=currency,proto3" json:"currency,omitempty"`
 	// The account's features. Trailing zeros are omitted.
-	Features      []float32 `protobuf:"fixed32,5,rep,packed,name=features,proto3" json:"features,omitempty"`
+	Features []float32 `protobuf:"fixed32,5,rep,packed,name=features,proto3" json:"features,omitempty"`
+	// As in Charged.
+	History       bool `protobuf:"varint,6,opt,name=history,proto3" json:"history,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -107,6 +109,68 @@ func (x *Seen) GetFeatures() []float32 {
 	return nil
 }
 
+func (x *Seen) GetHistory() bool {
+	if x != nil {
+		return x.History
+	}
+	return false
+}
+
+// Attempted counts an authorization request after the account has decided on it.
+type Attempted struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Transaction id, as in Seen.
+	TransactionId string `protobuf:"bytes,1,opt,name=transaction_id,json=transactionId,proto3" json:"transaction_id,omitempty"`
+	// The decision's outcome.
+	Outcome       v1.Outcome `protobuf:"varint,2,opt,name=outcome,proto3,enum=granary.account.v1.Outcome" json:"outcome,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Attempted) Reset() {
+	*x = Attempted{}
+	mi := &file_granary_merchant_v1_merchant_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Attempted) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Attempted) ProtoMessage() {}
+
+func (x *Attempted) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_merchant_v1_merchant_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Attempted.ProtoReflect.Descriptor instead.
+func (*Attempted) Descriptor() ([]byte, []int) {
+	return file_granary_merchant_v1_merchant_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Attempted) GetTransactionId() string {
+	if x != nil {
+		return x.TransactionId
+	}
+	return ""
+}
+
+func (x *Attempted) GetOutcome() v1.Outcome {
+	if x != nil {
+		return x.Outcome
+	}
+	return v1.Outcome(0)
+}
+
 // Flagged marks a transaction as fraud, or withdraws that flag. The account grain sends it whenever a verdict changes,
 // but not when a transaction's first label is genuine.
 type Flagged struct {
@@ -120,14 +184,16 @@ type Flagged struct {
 	// True if the transaction was flagged before and turned out to be genuine.
 	Withdrawn bool `protobuf:"varint,4,opt,name=withdrawn,proto3" json:"withdrawn,omitempty"`
 	// The account's packed features at the time of the transaction, if it has them.
-	Features      []byte `protobuf:"bytes,5,opt,name=features,proto3" json:"features,omitempty"`
+	Features []byte `protobuf:"bytes,5,opt,name=features,proto3" json:"features,omitempty"`
+	// As in Labelled.
+	History       bool `protobuf:"varint,6,opt,name=history,proto3" json:"history,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Flagged) Reset() {
 	*x = Flagged{}
-	mi := &file_granary_merchant_v1_merchant_proto_msgTypes[1]
+	mi := &file_granary_merchant_v1_merchant_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -139,7 +205,7 @@ func (x *Flagged) String() string {
 func (*Flagged) ProtoMessage() {}
 
 func (x *Flagged) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_merchant_v1_merchant_proto_msgTypes[1]
+	mi := &file_granary_merchant_v1_merchant_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -152,7 +218,7 @@ func (x *Flagged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flagged.ProtoReflect.Descriptor instead.
 func (*Flagged) Descriptor() ([]byte, []int) {
-	return file_granary_merchant_v1_merchant_proto_rawDescGZIP(), []int{1}
+	return file_granary_merchant_v1_merchant_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Flagged) GetTransactionId() string {
@@ -190,6 +256,13 @@ func (x *Flagged) GetFeatures() []byte {
 	return nil
 }
 
+func (x *Flagged) GetHistory() bool {
+	if x != nil {
+		return x.History
+	}
+	return false
+}
+
 // Verified passes a transaction's first label to the model if it is genuine. The account grain sends it.
 type Verified struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -203,7 +276,7 @@ type Verified struct {
 
 func (x *Verified) Reset() {
 	*x = Verified{}
-	mi := &file_granary_merchant_v1_merchant_proto_msgTypes[2]
+	mi := &file_granary_merchant_v1_merchant_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -215,7 +288,7 @@ func (x *Verified) String() string {
 func (*Verified) ProtoMessage() {}
 
 func (x *Verified) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_merchant_v1_merchant_proto_msgTypes[2]
+	mi := &file_granary_merchant_v1_merchant_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -228,7 +301,7 @@ func (x *Verified) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Verified.ProtoReflect.Descriptor instead.
 func (*Verified) Descriptor() ([]byte, []int) {
-	return file_granary_merchant_v1_merchant_proto_rawDescGZIP(), []int{2}
+	return file_granary_merchant_v1_merchant_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Verified) GetTransactionId() string {
@@ -254,7 +327,7 @@ type Refused struct {
 
 func (x *Refused) Reset() {
 	*x = Refused{}
-	mi := &file_granary_merchant_v1_merchant_proto_msgTypes[3]
+	mi := &file_granary_merchant_v1_merchant_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -266,7 +339,7 @@ func (x *Refused) String() string {
 func (*Refused) ProtoMessage() {}
 
 func (x *Refused) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_merchant_v1_merchant_proto_msgTypes[3]
+	mi := &file_granary_merchant_v1_merchant_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -279,7 +352,7 @@ func (x *Refused) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refused.ProtoReflect.Descriptor instead.
 func (*Refused) Descriptor() ([]byte, []int) {
-	return file_granary_merchant_v1_merchant_proto_rawDescGZIP(), []int{3}
+	return file_granary_merchant_v1_merchant_proto_rawDescGZIP(), []int{4}
 }
 
 // Merchant is the state of one merchant. The last day, week and month are windows of 24, 168 and 720 hourly buckets,
@@ -342,9 +415,9 @@ type Merchant struct {
 	FraudHours []uint32 `protobuf:"varint,26,rep,packed,name=fraud_hours,json=fraudHours,proto3" json:"fraud_hours,omitempty"`
 	// Number of frauds per bucket, parallel to fraud_hours.
 	FraudHourCounts []uint64 `protobuf:"varint,27,rep,packed,name=fraud_hour_counts,json=fraudHourCounts,proto3" json:"fraud_hour_counts,omitempty"`
-	// Number of Vet requests.
+	// Number of authorization requests.
 	VettedCount uint64 `protobuf:"varint,28,opt,name=vetted_count,json=vettedCount,proto3" json:"vetted_count,omitempty"`
-	// Number of Vet requests that were not approved.
+	// Number of authorization requests that were not approved.
 	RefusedCount uint64 `protobuf:"varint,29,opt,name=refused_count,json=refusedCount,proto3" json:"refused_count,omitempty"`
 	// Totals per currency, in order of first use.
 	Currencies []*v1.CurrencyTotal `protobuf:"bytes,30,rep,name=currencies,proto3" json:"currencies,omitempty"`
@@ -354,13 +427,17 @@ type Merchant struct {
 	FeatureAtMicros []int64 `protobuf:"varint,32,rep,packed,name=feature_at_micros,json=featureAtMicros,proto3" json:"feature_at_micros,omitempty"`
 	// The packed features from each of those times on.
 	FeatureHistory []byte `protobuf:"bytes,33,opt,name=feature_history,json=featureHistory,proto3" json:"feature_history,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Low halves of the example ids of the latest unlabelled charges that were sent to the trainer.
+	Sampled []uint32 `protobuf:"fixed32,34,rep,packed,name=sampled,proto3" json:"sampled,omitempty"`
+	// Bytes that each entry of feature_history has beyond those of version 2 of the kind.
+	ExtraBytes    uint32 `protobuf:"varint,35,opt,name=extra_bytes,json=extraBytes,proto3" json:"extra_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Merchant) Reset() {
 	*x = Merchant{}
-	mi := &file_granary_merchant_v1_merchant_proto_msgTypes[4]
+	mi := &file_granary_merchant_v1_merchant_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -372,7 +449,7 @@ func (x *Merchant) String() string {
 func (*Merchant) ProtoMessage() {}
 
 func (x *Merchant) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_merchant_v1_merchant_proto_msgTypes[4]
+	mi := &file_granary_merchant_v1_merchant_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -385,7 +462,7 @@ func (x *Merchant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Merchant.ProtoReflect.Descriptor instead.
 func (*Merchant) Descriptor() ([]byte, []int) {
-	return file_granary_merchant_v1_merchant_proto_rawDescGZIP(), []int{4}
+	return file_granary_merchant_v1_merchant_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Merchant) GetCount() uint64 {
@@ -619,8 +696,22 @@ func (x *Merchant) GetFeatureHistory() []byte {
 	return nil
 }
 
-// Vet requests an authorization decision. The account grain sends it, with the transaction time as the event time. The
-// Decision is the deferred reply to the account's Authorize.
+func (x *Merchant) GetSampled() []uint32 {
+	if x != nil {
+		return x.Sampled
+	}
+	return nil
+}
+
+func (x *Merchant) GetExtraBytes() uint32 {
+	if x != nil {
+		return x.ExtraBytes
+	}
+	return 0
+}
+
+// Vet requests an authorization decision. Versions 1 to 3 of the account kind send it, with the transaction time as
+// the event time. The Decision is the deferred reply to the account's Authorize.
 type Vet struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Transaction id assigned by the publisher: 1 to 128 bytes.
@@ -645,7 +736,7 @@ type Vet struct {
 
 func (x *Vet) Reset() {
 	*x = Vet{}
-	mi := &file_granary_merchant_v1_merchant_proto_msgTypes[5]
+	mi := &file_granary_merchant_v1_merchant_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -657,7 +748,7 @@ func (x *Vet) String() string {
 func (*Vet) ProtoMessage() {}
 
 func (x *Vet) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_merchant_v1_merchant_proto_msgTypes[5]
+	mi := &file_granary_merchant_v1_merchant_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -670,7 +761,7 @@ func (x *Vet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Vet.ProtoReflect.Descriptor instead.
 func (*Vet) Descriptor() ([]byte, []int) {
-	return file_granary_merchant_v1_merchant_proto_rawDescGZIP(), []int{5}
+	return file_granary_merchant_v1_merchant_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Vet) GetTransactionId() string {
@@ -746,7 +837,7 @@ type Merchant_Fraud struct {
 
 func (x *Merchant_Fraud) Reset() {
 	*x = Merchant_Fraud{}
-	mi := &file_granary_merchant_v1_merchant_proto_msgTypes[6]
+	mi := &file_granary_merchant_v1_merchant_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -758,7 +849,7 @@ func (x *Merchant_Fraud) String() string {
 func (*Merchant_Fraud) ProtoMessage() {}
 
 func (x *Merchant_Fraud) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_merchant_v1_merchant_proto_msgTypes[6]
+	mi := &file_granary_merchant_v1_merchant_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -771,7 +862,7 @@ func (x *Merchant_Fraud) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Merchant_Fraud.ProtoReflect.Descriptor instead.
 func (*Merchant_Fraud) Descriptor() ([]byte, []int) {
-	return file_granary_merchant_v1_merchant_proto_rawDescGZIP(), []int{4, 0}
+	return file_granary_merchant_v1_merchant_proto_rawDescGZIP(), []int{5, 0}
 }
 
 func (x *Merchant_Fraud) GetId() uint64 {
@@ -806,24 +897,28 @@ var File_granary_merchant_v1_merchant_proto protoreflect.FileDescriptor
 
 const file_granary_merchant_v1_merchant_proto_rawDesc = "" +
 	"\n" +
-	"\"granary/merchant/v1/merchant.proto\x12\x13granary.merchant.v1\x1a granary/account/v1/account.proto\"\xa2\x01\n" +
+	"\"granary/merchant/v1/merchant.proto\x12\x13granary.merchant.v1\x1a granary/account/v1/account.proto\"\xbc\x01\n" +
 	"\x04Seen\x12%\n" +
 	"\x0etransaction_id\x18\x01 \x01(\tR\rtransactionId\x12\x18\n" +
 	"\aaccount\x18\x02 \x01(\tR\aaccount\x12!\n" +
 	"\famount_cents\x18\x03 \x01(\x03R\vamountCents\x12\x1a\n" +
 	"\bcurrency\x18\x04 \x01(\tR\bcurrency\x12\x1a\n" +
-	"\bfeatures\x18\x05 \x03(\x02R\bfeatures\"\xb0\x01\n" +
+	"\bfeatures\x18\x05 \x03(\x02R\bfeatures\x12\x18\n" +
+	"\ahistory\x18\x06 \x01(\bR\ahistory\"i\n" +
+	"\tAttempted\x12%\n" +
+	"\x0etransaction_id\x18\x01 \x01(\tR\rtransactionId\x125\n" +
+	"\aoutcome\x18\x02 \x01(\x0e2\x1b.granary.account.v1.OutcomeR\aoutcome\"\xca\x01\n" +
 	"\aFlagged\x12%\n" +
 	"\x0etransaction_id\x18\x01 \x01(\tR\rtransactionId\x12\x18\n" +
 	"\aaccount\x18\x02 \x01(\tR\aaccount\x12*\n" +
 	"\x11charged_at_micros\x18\x03 \x01(\x03R\x0fchargedAtMicros\x12\x1c\n" +
 	"\twithdrawn\x18\x04 \x01(\bR\twithdrawn\x12\x1a\n" +
-	"\bfeatures\x18\x05 \x01(\fR\bfeatures\"]\n" +
+	"\bfeatures\x18\x05 \x01(\fR\bfeatures\x12\x18\n" +
+	"\ahistory\x18\x06 \x01(\bR\ahistory\"]\n" +
 	"\bVerified\x12%\n" +
 	"\x0etransaction_id\x18\x01 \x01(\tR\rtransactionId\x12*\n" +
 	"\x11charged_at_micros\x18\x02 \x01(\x03R\x0fchargedAtMicros\"\t\n" +
-	"\aRefused\"\xea\n" +
-	"\n" +
+	"\aRefused\"\xa5\v\n" +
 	"\bMerchant\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\x04R\x05count\x12\x14\n" +
 	"\x05cents\x18\x02 \x01(\x03R\x05cents\x12&\n" +
@@ -869,7 +964,10 @@ const file_granary_merchant_v1_merchant_proto_rawDesc = "" +
 	"currencies\x12;\n" +
 	"\x06frauds\x18\x1f \x03(\v2#.granary.merchant.v1.Merchant.FraudR\x06frauds\x12*\n" +
 	"\x11feature_at_micros\x18  \x03(\x03R\x0ffeatureAtMicros\x12'\n" +
-	"\x0ffeature_history\x18! \x01(\fR\x0efeatureHistory\x1a\x85\x01\n" +
+	"\x0ffeature_history\x18! \x01(\fR\x0efeatureHistory\x12\x18\n" +
+	"\asampled\x18\" \x03(\aR\asampled\x12\x1f\n" +
+	"\vextra_bytes\x18# \x01(\rR\n" +
+	"extraBytes\x1a\x85\x01\n" +
 	"\x05Fraud\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x1b\n" +
 	"\tat_micros\x18\x02 \x01(\x03R\batMicros\x12,\n" +
@@ -897,27 +995,30 @@ func file_granary_merchant_v1_merchant_proto_rawDescGZIP() []byte {
 	return file_granary_merchant_v1_merchant_proto_rawDescData
 }
 
-var file_granary_merchant_v1_merchant_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_granary_merchant_v1_merchant_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 var file_granary_merchant_v1_merchant_proto_goTypes = []any{
 	(*Seen)(nil),             // 0: granary.merchant.v1.Seen
-	(*Flagged)(nil),          // 1: granary.merchant.v1.Flagged
-	(*Verified)(nil),         // 2: granary.merchant.v1.Verified
-	(*Refused)(nil),          // 3: granary.merchant.v1.Refused
-	(*Merchant)(nil),         // 4: granary.merchant.v1.Merchant
-	(*Vet)(nil),              // 5: granary.merchant.v1.Vet
-	(*Merchant_Fraud)(nil),   // 6: granary.merchant.v1.Merchant.Fraud
-	(*v1.CurrencyTotal)(nil), // 7: granary.account.v1.CurrencyTotal
-	(v1.Reason)(0),           // 8: granary.account.v1.Reason
+	(*Attempted)(nil),        // 1: granary.merchant.v1.Attempted
+	(*Flagged)(nil),          // 2: granary.merchant.v1.Flagged
+	(*Verified)(nil),         // 3: granary.merchant.v1.Verified
+	(*Refused)(nil),          // 4: granary.merchant.v1.Refused
+	(*Merchant)(nil),         // 5: granary.merchant.v1.Merchant
+	(*Vet)(nil),              // 6: granary.merchant.v1.Vet
+	(*Merchant_Fraud)(nil),   // 7: granary.merchant.v1.Merchant.Fraud
+	(v1.Outcome)(0),          // 8: granary.account.v1.Outcome
+	(*v1.CurrencyTotal)(nil), // 9: granary.account.v1.CurrencyTotal
+	(v1.Reason)(0),           // 10: granary.account.v1.Reason
 }
 var file_granary_merchant_v1_merchant_proto_depIdxs = []int32{
-	7, // 0: granary.merchant.v1.Merchant.currencies:type_name -> granary.account.v1.CurrencyTotal
-	6, // 1: granary.merchant.v1.Merchant.frauds:type_name -> granary.merchant.v1.Merchant.Fraud
-	8, // 2: granary.merchant.v1.Vet.account_reasons:type_name -> granary.account.v1.Reason
-	3, // [3:3] is the sub-list for method output_type
-	3, // [3:3] is the sub-list for method input_type
-	3, // [3:3] is the sub-list for extension type_name
-	3, // [3:3] is the sub-list for extension extendee
-	0, // [0:3] is the sub-list for field type_name
+	8,  // 0: granary.merchant.v1.Attempted.outcome:type_name -> granary.account.v1.Outcome
+	9,  // 1: granary.merchant.v1.Merchant.currencies:type_name -> granary.account.v1.CurrencyTotal
+	7,  // 2: granary.merchant.v1.Merchant.frauds:type_name -> granary.merchant.v1.Merchant.Fraud
+	10, // 3: granary.merchant.v1.Vet.account_reasons:type_name -> granary.account.v1.Reason
+	4,  // [4:4] is the sub-list for method output_type
+	4,  // [4:4] is the sub-list for method input_type
+	4,  // [4:4] is the sub-list for extension type_name
+	4,  // [4:4] is the sub-list for extension extendee
+	0,  // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_granary_merchant_v1_merchant_proto_init() }
@@ -931,7 +1032,7 @@ func file_granary_merchant_v1_merchant_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_merchant_v1_merchant_proto_rawDesc), len(file_granary_merchant_v1_merchant_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   7,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1,0 +1,204 @@
+package grains
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+)
+
+// Limits of a turn that reads other grains. A turn that exceeds one is dead-lettered.
+const (
+	// MaxLookups is the number of grains that one event may read.
+	MaxLookups = 32
+	// MaxValueBytes is the encoded size of the value that the turn journals.
+	MaxValueBytes = 256 << 10
+)
+
+// Bounds of [Lookup.Timeout].
+const (
+	DefaultLookupTimeout = 500 * time.Millisecond
+	MaxLookupTimeout     = 5 * time.Second
+)
+
+// Lookup names a grain that the runtime reads before a turn.
+type Lookup struct {
+	// Grain to read.
+	Grain Ref
+	// MaxAge allows the node's copy of the state if it was read at most this long before the event reached its shard.
+	// The bound also holds in event time, so a fast import sees states no older than live traffic would. With 0, the
+	// grain is read for every batch of events.
+	MaxAge time.Duration
+	// Stale lets the grain's leader answer without confirming its leadership. That saves a round trip, but a deposed
+	// leader may return an old state.
+	Stale bool
+	// Timeout is how long the event waits before its turn runs with a degraded [Copy]. 0 means
+	// [DefaultLookupTimeout], and more than [MaxLookupTimeout] means that.
+	Timeout time.Duration
+}
+
+// Copy is the state of another grain. Turns share it, so it must not be modified.
+type Copy[S proto.Message] struct {
+	// State of the grain. A grain without events has the empty state.
+	State S
+	// Seq of the last record in the state.
+	Seq uint64
+	// Degraded reports that the grain could not be read in time. State is then the node's last copy, or empty.
+	Degraded bool
+}
+
+// OnRead makes a handler for an event whose turn uses the states of other grains. It takes three functions:
+//
+//   - lookups names the grains. It must return quickly. The runtime reads them in parallel while the shard serves
+//     other grains; later events of the same grain wait.
+//   - evaluate computes a value from them, using [Other]. It must modify neither a state nor the event. It may refuse
+//     the event with [Reject].
+//   - handle is the turn, as in [On].
+//
+// The value is journaled, and a replay calls only handle. Like the state, the value must stay the same message in all
+// versions of the kind. A rebuild evaluates a record without a value as if no grain could be read. The event cannot be
+// a reminder, but a reminder can send it.
+func OnRead[S, E, V proto.Message](
+	lookups func(key string, e E) []Lookup,
+	evaluate func(r *Reader, s S, e E) (V, error),
+	handle func(t *Turn, s S, e E, value V) error,
+) Handler[S] {
+	var zero V
+	reads := &eventReads{
+		value:   newMessageType(zero.ProtoReflect().Type()),
+		lookups: func(key string, event proto.Message) []Lookup { return lookups(key, event.(E)) },
+	}
+	h := On(func(t *Turn, s S, e E) error {
+		if t.in.Reads != nil && t.in.Reads.Value != nil {
+			t.value = t.in.Reads.Value
+		} else {
+			t.reader = Reader{turn: t, reads: reads, event: e}
+			value, err := evaluate(&t.reader, s, e)
+			if t.reader = (Reader{}); err != nil {
+				return err
+			}
+			if err := t.record(reads, value); err != nil {
+				return err
+			}
+		}
+		// The live turn also decodes the value, so it equals a replay's and shares no memory with a Copy.
+		value, err := reads.value.Decode(t.value)
+		if err != nil {
+			return fmt.Errorf("the turn's value: %w", err)
+		}
+		return handle(t, s, e, value.(V))
+	})
+	h.reads = reads
+	return h
+}
+
+// eventReads is what [OnRead] adds to a handler.
+type eventReads struct {
+	lookups func(key string, event proto.Message) []Lookup
+	value   messageType
+}
+
+func (t *Turn) record(reads *eventReads, value proto.Message) (err error) {
+	if t.valueBuf == nil {
+		t.valueBuf = make([]byte, 0, 512) // an empty value must not be nil
+	}
+	if t.value, err = reads.value.Append(t.valueBuf[:0], value); err != nil {
+		return fmt.Errorf("the turn's value: %w", err)
+	}
+	if len(t.value) > MaxValueBytes {
+		return fmt.Errorf("the turn's value has %d bytes; at most %d are allowed", len(t.value), MaxValueBytes)
+	}
+	t.valueBuf = t.value
+	return nil
+}
+
+// Reader is what the evaluate function of [OnRead] sees. It is valid during the call only.
+type Reader struct {
+	turn  *Turn
+	reads *eventReads
+	event proto.Message
+}
+
+// Key is [Turn.Key].
+func (r *Reader) Key() string { return r.turn.Key() }
+
+// Now is [Turn.Now].
+func (r *Reader) Now() time.Time { return r.turn.Now() }
+
+// EventTime is [Turn.EventTime].
+func (r *Reader) EventTime() time.Time { return r.turn.EventTime() }
+
+// Sender is [Turn.Sender].
+func (r *Reader) Sender() (Ref, bool) { return r.turn.Sender() }
+
+// Other returns a grain that the event's lookups named. Any other grain is an error of the handler: it panics, and the
+// event is dead-lettered.
+func Other[S proto.Message](r *Reader, grain Ref) (c Copy[S]) {
+	var found Copy[proto.Message]
+	ok := false
+	if reads := r.turn.in.Reads; reads != nil {
+		found, ok = reads.Copies[grain]
+	}
+	if !ok {
+		lookups := r.reads.lookups(r.Key(), r.event)
+		if err := checkLookups(lookups); err != nil {
+			panic(fmt.Sprintf("Other: %v", err))
+		}
+		if !slices.ContainsFunc(lookups, func(l Lookup) bool { return l.Grain == grain }) {
+			panic(fmt.Sprintf("Other: %q is not among the event's lookups", clip(grain.String())))
+		}
+		found.Degraded = true
+	}
+	if found.State == nil {
+		found.State = c.State.ProtoReflect().Type().New().Interface()
+	}
+	if c.State, ok = found.State.(S); !ok {
+		panic(fmt.Sprintf("Other: the state of kind %q is %T, not %T", grain.Kind, found.State, c.State))
+	}
+	c.Seq, c.Degraded = found.Seq, found.Degraded
+	return c
+}
+
+func checkLookups(lookups []Lookup) error {
+	if len(lookups) > MaxLookups {
+		return fmt.Errorf("the event has %d lookups; at most %d are allowed", len(lookups), MaxLookups)
+	}
+	for _, l := range lookups {
+		if err := CheckKey(l.Grain.Key); err != nil {
+			return fmt.Errorf("lookup of kind %q: %w", clip(l.Grain.Kind), err)
+		}
+	}
+	return nil
+}
+
+// TurnReads is what the runtime gives the turn of an [OnRead] handler.
+type TurnReads struct {
+	// Copies are for a live turn. A nil state stands for the empty one, and a missing grain for a degraded, empty one.
+	Copies map[Ref]Copy[proto.Message]
+	// Value is the journaled value, for a replay. It is nil otherwise.
+	Value []byte
+}
+
+// ValueType returns the full name of the message that the event's turns journal, or "" if [OnRead] did not make its
+// handler.
+func (e *EventType) ValueType() string {
+	if e.reads == nil {
+		return ""
+	}
+	return e.reads.value.Name
+}
+
+// Lookups returns the grains to read before the event's turn. It returns none if the kind's function panics or its
+// result is invalid; the turn then reports that.
+func (e *EventType) Lookups(key string, event proto.Message) (lookups []Lookup) {
+	if e.reads == nil {
+		return nil
+	}
+	defer func() {
+		if recover() != nil || checkLookups(lookups) != nil {
+			lookups = nil
+		}
+	}()
+	return e.reads.lookups(key, event)
+}
