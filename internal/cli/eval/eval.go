@@ -29,8 +29,10 @@ func (p Period) over(t time.Time) bool { return !p.Until.IsZero() && !t.Before(p
 // Progress receives the number of rows replayed so far.
 type Progress func(done, total int)
 
-// Replay counts what happened to the rows.
+// Replay is the part of a result that all evaluations share.
 type Replay struct {
+	// Verdict is the conclusion in plain sentences.
+	Verdict  string `json:"verdict"`
 	Data     string `json:"data"`
 	Replayed int    `json:"replayed"`
 	Tested   int    `json:"tested"`

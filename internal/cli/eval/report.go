@@ -15,11 +15,12 @@ import (
 
 // Report is a result laid out for a terminal or a web page.
 type Report struct {
-	Title  string
-	Facts  []Fact
-	Tables []Table
-	Charts []chart
-	Notes  []string
+	Title   string
+	Verdict string
+	Facts   []Fact
+	Tables  []Table
+	Charts  []chart
+	Notes   []string
 }
 
 // Fact describes the data or the protocol.

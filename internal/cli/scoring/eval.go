@@ -74,6 +74,9 @@ func showEvaluation(a *cli.App, result evalResult) error {
 		return a.PrintJSON(result)
 	}
 	report := result.Report()
+	if report.Verdict != "" {
+		fmt.Fprintln(a.Out, cli.Reflow(cli.Plain(report.Verdict)))
+	}
 	var facts []cli.Figure
 	for _, f := range report.Facts {
 		facts = append(facts, cli.Figure{f.Name, cli.Plain(f.Value)})
