@@ -47,8 +47,10 @@ func TestEvalCommand(t *testing.T) {
 echo id,time,account,merchant,amount,fraud >tx.csv
 for i in {10..29}; do echo $i,2020-01-$i,a,m$((i % 2)),5.00,$((i % 2)); done >>tx.csv
 echo '{blocked_merchants: [m1], allowed_merchants: [m0]}' >policy.yaml
-"$TEST_BINARY" eval fraud tx.csv --policy policy.yaml --report out.html -o json
+"$TEST_BINARY" eval fraud tx.csv --policy policy.yaml --report out.html --scores out.csv -o json
 grep -q polyline out.html
+grep -q '^21,"29",2020-01-29T00:00:00Z,"a","m1",5.00,"",1,0.[0-9]*,"decline","",0,false$' out.csv
+if "$TEST_BINARY" eval fraud tx.csv --policy policy.yaml --scores policy.yaml; then exit 1; fi
 if "$TEST_BINARY" eval fraud tx.csv --report tx.csv; then exit 1; fi
 
 "$TEST_BINARY" eval fraud --seed 1 --days 5 &

@@ -29,7 +29,7 @@ func (t Transaction) preview() []Value {
 	}
 	return []Value{
 		{"time", t.Time}, {"type", transactionType(t.Cents < 0)}, {"id", t.ID}, {"account", t.Account},
-		{"merchant", t.Merchant}, {"amount", majorUnits(big.NewInt(cents), t.Currency)}, {"currency", t.Currency},
+		{"merchant", t.Merchant}, {"amount", MajorUnits(big.NewInt(cents), t.Currency)}, {"currency", t.Currency},
 		{"cents", cents}, {"label", label},
 	}
 }
@@ -41,7 +41,8 @@ func transactionType(refund bool) string {
 	return "charge"
 }
 
-func majorUnits(cents *big.Int, currency string) string {
+// MajorUnits formats an amount of the currency's minor unit, such as 1250 EUR cents as "12.50".
+func MajorUnits(cents *big.Int, currency string) string {
 	digits := minorDigits(currency)
 	unit := new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(digits)), nil)
 	return new(big.Rat).SetFrac(cents, unit).FloatString(digits)
@@ -122,7 +123,7 @@ func totals(ctx context.Context, s *Set[Transaction]) (all []Total, err error) {
 			median := (middle + 1) / 2
 			all = append(all, Total{
 				Currency: key.currency, Type: transactionType(key.refund), Count: count, TotalCents: sum, MedianCents: median,
-				Total: majorUnits(sum, key.currency), Median: majorUnits(big.NewInt(median), key.currency),
+				Total: MajorUnits(sum, key.currency), Median: MajorUnits(big.NewInt(median), key.currency),
 			})
 			seen, middle, sum = 0, 0, new(big.Int)
 		}

@@ -3,36 +3,7 @@ package eval
 import (
 	"slices"
 	"sort"
-	"time"
-
-	"github.com/granary-dev/granary/internal/dataset"
 )
-
-// fraudRule flags a charge above three times the account's mean, or at a merchant whose latest label is fraud.
-type fraudRule struct {
-	delay       time.Duration
-	pending     labelQueue
-	spent       map[[2]string]spending // by account and currency
-	compromised map[string]bool
-}
-
-type spending struct{ count, cents float64 }
-
-func newFraudRule(delay time.Duration) *fraudRule {
-	return &fraudRule{delay: delay, spent: map[[2]string]spending{}, compromised: map[string]bool{}}
-}
-
-// next decides on a charge, then learns from it.
-func (r *fraudRule) next(t dataset.Transaction) bool {
-	for _, old := range r.pending.until(t.Time.Add(-r.delay)) {
-		r.compromised[old.Merchant] = old.Fraud
-	}
-	r.pending = append(r.pending, t)
-	key, cents := [2]string{t.Account, t.Currency}, float64(t.Cents)
-	s := r.spent[key]
-	r.spent[key] = spending{s.count + 1, s.cents + cents}
-	return cents*s.count > 3*s.cents || r.compromised[t.Merchant]
-}
 
 // popularity keeps products ordered by their number of likes.
 type popularity struct {

@@ -30,14 +30,21 @@ type FraudPlan struct {
 	cases  []fraudCase
 }
 
-// fraudCase is a tested transaction with each method's verdict.
+// fraudCase is a tested charge, with what the baselines and the alerts say of it.
 type fraudCase struct {
-	dataset.Transaction
-	row                              int
-	probability                      float64
-	model                            uint64
-	rule, decided, declined, alerted bool
+	scoredCase
+	row, dailyCharges         int
+	flagged, decided, alerted bool
 }
+
+func newFraudCase(t dataset.Transaction, row int) fraudCase {
+	return fraudCase{row: row, scoredCase: scoredCase{
+		line: t.Line, id: t.ID, time: t.Time, entities: []string{t.Account, t.Merchant},
+		cents: t.Cents, currency: t.Currency, labelled: t.Labelled, positive: t.Fraud,
+	}}
+}
+
+func (c *fraudCase) grain() string { return "account/" + c.entities[0] }
 
 // labelQueue holds the charges whose labels are not yet known, oldest first.
 type labelQueue []dataset.Transaction
@@ -86,7 +93,7 @@ func lastFifth(ctx context.Context, data Data[dataset.Transaction], period Perio
 }
 
 func (p *FraudPlan) selectCases(ctx context.Context) error {
-	r, rule := &p.result, newFraudRule(p.result.LabelDelay)
+	r, rule, daily := &p.result, newFraudRule(p.result.LabelDelay), dailyCharges{}
 	revealed := map[string]time.Time{}
 	for t, err := range p.data.Rows {
 		if err := cmp.Or(err, ctx.Err()); err != nil || r.over(t.Time) {
@@ -95,14 +102,16 @@ func (p *FraudPlan) selectCases(ctx context.Context) error {
 		if r.Replayed++; t.Cents < 0 {
 			continue
 		}
-		flagged := rule.next(t)
+		flagged, count := rule.next(t), daily.next(t)
 		since, known := revealed[t.Account]
 		switch {
 		case t.Time.Before(r.From):
 		case known && since.Before(t.Time.Truncate(day)):
 			r.Excluded++
 		default:
-			p.cases = append(p.cases, fraudCase{Transaction: t, row: r.Replayed - 1, rule: flagged})
+			c := newFraudCase(t, r.Replayed-1)
+			c.flagged, c.dailyCharges = flagged, count
+			p.cases = append(p.cases, c)
 		}
 		if t.Fraud && !known && !r.ExcludeKnownFrom.IsZero() && !t.Time.Before(r.ExcludeKnownFrom) {
 			revealed[t.Account] = t.Time.Add(r.LabelDelay)
@@ -113,10 +122,9 @@ func (p *FraudPlan) selectCases(ctx context.Context) error {
 
 func (p *FraudPlan) countCases() error {
 	r := &p.result
-	r.Tested, r.Frauds, r.Unlabelled = len(p.cases), 0, 0
+	r.Tested, r.Frauds = len(p.cases), 0
 	for _, c := range p.cases {
-		r.Frauds += indicator(c.Fraud)
-		r.Unlabelled += indicator(!c.Labelled)
+		r.Frauds += indicator(c.positive)
 	}
 	if r.Frauds == 0 || r.Frauds == r.Tested {
 		return fmt.Errorf("the test period (%s) has %d fraudulent and %d genuine charges, but needs both",

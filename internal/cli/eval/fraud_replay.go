@@ -8,11 +8,13 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/granary-dev/granary/client"
+	"github.com/granary-dev/granary/internal/cli"
 	"github.com/granary-dev/granary/internal/dataset"
+	"github.com/granary-dev/granary/internal/kinds/fraud"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
+	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -20,28 +22,55 @@ const (
 	alertStream = "fraud.alerts"
 	// maxAsks is the most tested transactions in a batch.
 	maxAsks = 128
+	// An authorization cannot see the charges of its own batch. At its merchant, those are at most one in
+	// unseenRatio of the merchant's charges, and none is older than maxUnseenAge.
+	unseenRatio  = 100
+	maxUnseenAge = 15 * time.Minute
 )
 
-// fraudReplay sends transactions in batches. Labels go out only between batches, when every earlier decision is made.
+// fraudReplay sends transactions in batches: first the authorizations, then the charges. Labels go out only between
+// batches, when every earlier decision is made.
 type fraudReplay struct {
 	*publisher
 	result  *FraudResult
 	pending labelQueue
+	// sent counts each merchant's transactions in earlier batches.
+	sent map[string]int
 
-	events   []*granaryv1.Event
-	asks     []*fraudCase
-	accounts map[string]bool
+	events    []*granaryv1.Event
+	asks      []authorization
+	accounts  map[string]bool
+	merchants map[string]unsent
+}
+
+// unsent describes a merchant's transactions in the batch.
+type unsent struct {
+	count int
+	since time.Time
+}
+
+type authorization struct {
+	*fraudCase
+	request *accountv1.Authorize
+}
+
+func newFraudReplay(p *publisher, result *FraudResult) *fraudReplay {
+	return &fraudReplay{publisher: p, result: result, sent: map[string]int{}, accounts: map[string]bool{},
+		merchants: map[string]unsent{}}
 }
 
 // Run replays the transactions through a node that has seen none.
 func (p *FraudPlan) Run(ctx context.Context, conn grpc.ClientConnInterface, progress Progress) (*FraudResult, error) {
+	var active fraudv1.ActivePolicy
+	if _, err := client.Query(ctx, conn, fraud.PolicyGrain, &fraudv1.GetPolicy{}, &active); err != nil {
+		return nil, fmt.Errorf("read the policy: %w", err)
+	}
 	pub, err := newPublisher(ctx, conn, "account", &p.result.Replay)
 	if err != nil {
 		return nil, err
 	}
 	defer pub.close()
-	r := &fraudReplay{publisher: pub, result: &p.result, accounts: map[string]bool{}}
-	if err := p.replay(r, progress); err != nil {
+	if err := p.replay(newFraudReplay(pub, &p.result), progress); err != nil {
 		return nil, err
 	}
 	p.cases = slices.DeleteFunc(p.cases, func(c fraudCase) bool { return !c.decided })
@@ -51,7 +80,7 @@ func (p *FraudPlan) Run(ctx context.Context, conn grpc.ClientConnInterface, prog
 	if err := p.readAlerts(ctx, conn); err != nil {
 		return nil, err
 	}
-	p.result.measure(p.cases)
+	p.result.measure(p.cases, active.GetPolicy())
 	return &p.result, nil
 }
 
@@ -73,7 +102,10 @@ func (p *FraudPlan) replay(r *fraudReplay, progress Progress) error {
 		}
 		r.add(t)
 		if tested {
-			r.asks, cases = append(r.asks, &cases[0]), cases[1:]
+			request := &accountv1.Authorize{
+				TransactionId: t.ID, Merchant: t.Merchant, AmountCents: t.Cents, Currency: t.Currency,
+			}
+			r.asks, cases = append(r.asks, authorization{&cases[0], request}), cases[1:]
 		}
 		if row++; row == p.result.Replayed {
 			break
@@ -82,17 +114,27 @@ func (p *FraudPlan) replay(r *fraudReplay, progress Progress) error {
 	return r.flush()
 }
 
-// full reports whether t needs a new batch: a label may be late by 1% of its delay, and an authorization must see the
-// account's earlier charges.
+// full reports whether t needs a new batch. A label may be late by 1% of its delay.
 func (r *fraudReplay) full(t dataset.Transaction, tested bool) bool {
 	delay := r.result.LabelDelay
 	overdue := len(r.pending) > 0 && t.Time.Sub(r.pending[0].Time)-delay > delay/100
-	return overdue || tested && r.accounts[t.Account] || len(r.asks) == maxAsks || len(r.events) == client.MaxBatchEvents
+	return overdue || tested && r.hides(t) || len(r.asks) == maxAsks || len(r.events) == client.MaxBatchEvents
+}
+
+// hides reports whether the batch has transactions that the authorization of t must see.
+func (r *fraudReplay) hides(t dataset.Transaction) bool {
+	m, ok := r.merchants[t.Merchant]
+	return r.accounts[t.Account] || ok && (m.count*unseenRatio > r.sent[t.Merchant] || t.Time.Sub(m.since) > maxUnseenAge)
 }
 
 func (r *fraudReplay) add(t dataset.Transaction) {
 	r.events = append(r.events, t.Event())
 	r.accounts[t.Account] = true
+	m := r.merchants[t.Merchant]
+	if m.count++; m.count == 1 {
+		m.since = t.Time
+	}
+	r.merchants[t.Merchant] = m
 	if t.Labelled && t.Cents >= 0 && (t.Fraud || !r.result.FraudsOnly) {
 		r.pending = append(r.pending, t)
 	}
@@ -100,13 +142,17 @@ func (r *fraudReplay) add(t dataset.Transaction) {
 
 func (r *fraudReplay) flush() error {
 	var asks sync.WaitGroup
-	for _, c := range r.asks {
-		asks.Go(func() { r.authorize(c) })
+	for _, a := range r.asks {
+		asks.Go(func() { r.authorize(a) })
 	}
 	asks.Wait()
 	events := r.events
 	r.events, r.asks = nil, nil
+	for merchant, m := range r.merchants {
+		r.sent[merchant] += m.count
+	}
 	clear(r.accounts)
+	clear(r.merchants)
 	return r.publish(events)
 }
 
@@ -119,19 +165,12 @@ func (r *fraudReplay) label(now time.Time) error {
 	return r.publish(labels)
 }
 
-func (r *fraudReplay) authorize(c *fraudCase) {
+func (r *fraudReplay) authorize(a authorization) {
 	var d accountv1.Decision
-	grain := "account/" + c.Account
-	request := &accountv1.Authorize{TransactionId: c.ID, Merchant: c.Merchant, AmountCents: c.Cents, Currency: c.Currency}
-	_, err := client.Ask(r.ctx, r.conn, grain, request, &d, func(ask *granaryv1.AskRequest) {
-		ask.Event.Time = timestamppb.New(c.Time)
-	})
-	if err != nil {
-		r.refused(grain, err)
-		return
+	if a.decided = r.ask(a.grain(), a.time, a.request, &d); a.decided {
+		a.probability, a.outcome = d.GetProbability(), outcome(cli.EnumName(d.GetOutcome().String(), "OUTCOME_"))
+		a.rule, a.model, a.degraded = d.GetRule(), d.GetModelVersion(), d.GetDegraded()
 	}
-	c.decided, c.declined = true, d.GetOutcome() == accountv1.Outcome_OUTCOME_DECLINE
-	c.probability, c.model = d.GetProbability(), d.GetModelVersion()
 }
 
 func (p *FraudPlan) readAlerts(ctx context.Context, conn grpc.ClientConnInterface) error {
@@ -154,7 +193,7 @@ func (p *FraudPlan) readAlerts(ctx context.Context, conn grpc.ClientConnInterfac
 		alerted[charge{item.GetGrain(), alert.GetTransactionId(), alert.GetChargedAtMicros()}] = true
 	}
 	for i, c := range p.cases {
-		p.cases[i].alerted = alerted[charge{"account/" + c.Account, c.ID, c.Time.UnixMicro()}]
+		p.cases[i].alerted = alerted[charge{c.grain(), c.id, c.time.UnixMicro()}]
 	}
 	return nil
 }

@@ -4,12 +4,16 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/granary-dev/granary/client"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
@@ -30,6 +34,9 @@ type publisher struct {
 	kinds  map[string]bool
 	// unseen is the number of published events whose records have not been read.
 	unseen int
+	// asked holds the ids of the requests whose records have not been read. A reply can precede the request's sends.
+	asked map[string]bool
+	asks  int
 	// open maps a record's position to its sends minus the records that it caused. Subscriptions are not ordered
 	// among each other, so a single total could pass through zero too early.
 	open map[string]int
@@ -42,7 +49,7 @@ func newPublisher(ctx context.Context, conn grpc.ClientConnInterface, kind strin
 		return nil, err
 	}
 	p := &publisher{conn: conn, producer: producer, counts: counts, changed: make(chan struct{}, 1),
-		kinds: map[string]bool{}, open: map[string]int{}}
+		kinds: map[string]bool{}, asked: map[string]bool{}, open: map[string]int{}}
 	p.ctx, p.fail = context.WithCancelCause(ctx)
 	p.follow(kind)
 	return p, nil
@@ -86,6 +93,8 @@ func (p *publisher) observe(items []*granaryv1.SubscribeItem) {
 			p.fail(fmt.Errorf("%s failed on %s: %s", item.GetGrain(), r.GetType(), r.GetReason()))
 		case r.GetProducer() == p.producer.ID():
 			p.unseen--
+		case p.asked[r.GetId()]:
+			delete(p.asked, r.GetId())
 		case r.GetSender() != "" && r.GetReminder() == 0:
 			p.adjust(r.GetCause(), -1)
 			p.reach(r.GetSender())
@@ -117,6 +126,25 @@ func (p *publisher) adjust(position string, by int) {
 	}
 }
 
+// ask reports whether the request got a reply. The next publish waits for the events that the request caused.
+func (p *publisher) ask(grain string, at time.Time, request, reply proto.Message) bool {
+	p.mu.Lock()
+	p.asks++
+	id := "ask-" + strconv.Itoa(p.asks)
+	p.asked[id] = true
+	p.mu.Unlock()
+	_, err := client.Ask(p.ctx, p.conn, grain, request, reply, func(r *granaryv1.AskRequest) {
+		r.Event.Id, r.Event.Time = id, timestamppb.New(at)
+	})
+	if err != nil {
+		p.refused(grain, err)
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		delete(p.asked, id)
+	}
+	return err == nil
+}
+
 // publish returns when the events, and all events that they caused, have been applied.
 func (p *publisher) publish(events []*granaryv1.Event) error {
 	for batch := range slices.Chunk(events, client.MaxBatchEvents) {
@@ -139,7 +167,7 @@ func (p *publisher) publish(events []*granaryv1.Event) error {
 func (p *publisher) idle() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.unseen == 0 && len(p.open) == 0
+	return p.unseen == 0 && len(p.asked) == 0 && len(p.open) == 0
 }
 
 func (p *publisher) acked(batch []*granaryv1.Event, r client.BatchResult) {

@@ -26,8 +26,10 @@ type Report struct {
 // Fact describes the data or the protocol.
 type Fact struct{ Name, Value string }
 
-// Table has a method's name and its metrics in each row.
+// Table has a name and its figures in each row.
 type Table struct {
+	// Title is optional. A table without one compares methods, and has Granary in its first row.
+	Title  string
 	Header []string
 	Rows   [][]string
 }

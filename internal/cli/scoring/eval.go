@@ -1,12 +1,9 @@
 package scoring
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"os"
 	"os/signal"
 	"strings"
 	"syscall"
@@ -20,8 +17,8 @@ import (
 	"github.com/granary-dev/granary/internal/cli/run"
 )
 
-// Every shard adds to the cost of waiting for a batch, and ratings are mostly replayed one at a time.
-const fraudShards, recommendShards = 4, 1
+// A single shard applies a batch in time order, also at the grains that its events send to.
+const fraudShards, recommendShards = 1, 1
 
 func evalCommand(a *cli.App, h *run.Host) *cobra.Command {
 	return cli.Group(&cobra.Command{
@@ -66,7 +63,7 @@ func evaluate(ctx context.Context, a *cli.App, h *run.Host, shards int, reportPa
 	if err != nil {
 		return cmp.Or(ctx.Err(), err)
 	}
-	return cmp.Or(showEvaluation(a, result), saveReport(a, reportPath, result.Report()))
+	return cmp.Or(showEvaluation(a, result), saveOutput(a, output{"--report", reportPath}, result.Report().WriteHTML))
 }
 
 func showEvaluation(a *cli.App, result evalResult) error {
@@ -83,6 +80,9 @@ func showEvaluation(a *cli.App, result evalResult) error {
 	}
 	err := a.PrintFigures(append(facts, cli.Figure{})...)
 	for _, t := range report.Tables {
+		if t.Title != "" {
+			fmt.Fprintln(a.Out, cli.Plain(t.Title))
+		}
 		titles := []string{strings.ToUpper(t.Header[0])}
 		for _, title := range t.Header[1:] {
 			titles = append(titles, ">"+strings.ToUpper(title))
@@ -98,23 +98,6 @@ func showEvaluation(a *cli.App, result evalResult) error {
 		fmt.Fprint(a.Out, cli.Reflow(cli.Plain(note)))
 	}
 	return err
-}
-
-func saveReport(a *cli.App, path string, report eval.Report) error {
-	if path == "" {
-		return nil
-	}
-	var page bytes.Buffer
-	if err := report.WriteHTML(&page); err != nil {
-		return err
-	}
-	if err := os.WriteFile(path, page.Bytes(), 0o666); err != nil {
-		return cli.Fail("pass a writable file to --report", "eval: %w", err)
-	}
-	if !a.JSON() {
-		fmt.Fprintf(a.Err, "wrote %s\n", cli.Plain(path))
-	}
-	return nil
 }
 
 // evalFlags are the flags that all evaluations share.
@@ -149,24 +132,7 @@ func setMoment(t *time.Time) func(string) error {
 	}
 }
 
-// checkReport fails before the replay if the report could not be written after it, or would replace an input.
-func (e *evalFlags) checkReport(inputs ...string) error {
-	if e.report == "" {
-		return nil
-	}
-	const next = "pass another file to --report"
-	existing, missing := os.Stat(e.report)
-	for _, path := range inputs {
-		if input, err := os.Stat(path); err == nil && os.SameFile(input, existing) {
-			return cli.Fail(next, "--report would overwrite the input %s", path)
-		}
-	}
-	f, err := os.OpenFile(e.report, os.O_WRONLY|os.O_CREATE, 0o666)
-	if err != nil {
-		return cli.Fail(next, "cannot write the report: %w", err)
-	}
-	if missing != nil {
-		return errors.Join(f.Close(), os.Remove(e.report))
-	}
-	return f.Close()
+// checkOutputs fails before the replay if the report or another output could not be written after it.
+func (e *evalFlags) checkOutputs(a *cli.App, inputs []string, others ...output) error {
+	return checkOutputs(a, inputs, append(others, output{"--report", e.report}, output{"--rejects", e.input.Rejects}))
 }

@@ -21,11 +21,12 @@ type fraudEvaluation struct {
 	evalFlags
 	protocol              eval.FraudProtocol
 	delay, labels, policy string
+	scores                output
 	days                  int
 }
 
 func evalFraudCommand(a *cli.App, h *run.Host) *cobra.Command {
-	e := &fraudEvaluation{}
+	e := &fraudEvaluation{scores: output{flag: "--scores"}}
 	cmd := &cobra.Command{
 		Use:   "fraud [FILE|-]",
 		Short: "Measure fraud decisions on labelled transactions",
@@ -33,13 +34,19 @@ func evalFraudCommand(a *cli.App, h *run.Host) *cobra.Command {
 tested charge is first sent as Authorize and ranked by the probability in the reply. No label reaches the node before
 a decision that precedes it. The file is read as by "granary import transactions" and needs the field fraud.
 
-JSON output: the protocol and counts (tested, frauds, ...), rankings (method, averagePrecision, auc,
-cardPrecisionAt100) and detections (method, flagged, caught, precision, recall).`,
+The report opens with a verdict. It then has the metrics with 95% intervals, the frauds caught and the genuine
+charges refused at each threshold, and the calibration of the probabilities.
+
+JSON output: verdict, the protocol and counts (tested, frauds, degraded, ...), comparison, rankings (method,
+averagePrecision, auc, cardPrecisionAt100), detections (method, flagged, caught, precision, recall, refused, money),
+thresholds and calibration. A metric's interval is the member with the suffix Interval.`,
 		Example: `  granary eval fraud transactions.csv --report fraud.html
   granary eval fraud transactions.csv --labels frauds --policy policy.yaml
+  granary eval fraud transactions.csv --scores scores.csv
   granary eval fraud --seed 1`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			err := cmp.Or(e.parse(cmd), a.RequireKinds(cmd, "account", "merchant"), e.checkReport(append(args, e.policy)...))
+			err := cmp.Or(e.parse(cmd), a.RequireKinds(cmd, "account", "merchant"),
+				e.checkOutputs(a, append(args, e.policy), e.scores))
 			if err != nil {
 				return err
 			}
@@ -54,6 +61,7 @@ cardPrecisionAt100) and detections (method, flagged, caught, precision, recall).
 	f.Func("exclude-known-from", "do not test accounts already known to have had a fraud since this `time`",
 		setMoment(&e.protocol.ExcludeKnownFrom))
 	f.StringVar(&e.policy, "policy", "", "apply this fraud policy `file` first")
+	f.StringVar(&e.scores.path, "scores", "", "also write each tested charge and its decision to this CSV `file`")
 	f.IntVar(&e.days, "days", 40, "with --seed, the `number` of days to simulate from 2018-04-01")
 	return cmd
 }
@@ -65,6 +73,8 @@ func (e *fraudEvaluation) parse(cmd *cobra.Command) error {
 		return cli.Usage(cmd, "%s: --label-delay must be a positive duration such as 7d or 12h", cmd.CommandPath())
 	case e.labels != "all" && e.labels != "frauds":
 		return cli.Usage(cmd, "%s: --labels must be all or frauds", cmd.CommandPath())
+	case e.scores.path == "-":
+		return cli.Usage(cmd, "%s: --scores needs a file, because standard output has the report", cmd.CommandPath())
 	case e.days < 1 || e.days > 1000 || cmd.Flags().Changed("days") && !cmd.Flags().Changed("seed"):
 		return cli.Usage(cmd, "%s: --days must be from 1 to 1000, and needs --seed", cmd.CommandPath())
 	}
@@ -96,13 +106,19 @@ func evalFraud(ctx context.Context, a *cli.App, h *run.Host, e *fraudEvaluation,
 		return cmp.Or[error](ctx.Err(), cli.Fail("use more data, or change --test-from or --test-until", "eval fraud: %w",
 			err))
 	}
-	return evaluate(ctx, a, h, fraudShards, e.report, func(ctx context.Context, t *cli.Target, conn *cli.Conn,
-		progress eval.Progress) (evalResult, error) {
+	var result *eval.FraudResult
+	err = evaluate(ctx, a, h, fraudShards, e.report, func(ctx context.Context, t *cli.Target, conn *cli.Conn,
+		progress eval.Progress) (_ evalResult, err error) {
 		if policy != nil {
 			if _, err := applyPolicy(ctx, t, policy); err != nil {
 				return nil, err
 			}
 		}
-		return plan.Run(ctx, conn, progress)
+		result, err = plan.Run(ctx, conn, progress)
+		return result, err
 	})
+	if result == nil {
+		return err
+	}
+	return cmp.Or(err, saveOutput(a, e.scores, result.WriteScores))
 }

@@ -36,7 +36,7 @@ recallAt10, mrrAt10).`,
 			case protocol.Sample < 0:
 				return cli.Usage(cmd, "%s: --sample must not be negative", cmd.CommandPath())
 			}
-			if err := cmp.Or(a.RequireKinds(cmd, "user", "product"), e.checkReport(args...)); err != nil {
+			if err := cmp.Or(a.RequireKinds(cmd, "user", "product"), e.checkOutputs(a, args)); err != nil {
 				return err
 			}
 			protocol.Period = e.period

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -131,9 +130,6 @@ func (w *jsonRows) row(values []*sqlv1.Value) error {
 	return err
 }
 
-// spreadsheetHazard matches text that a spreadsheet runs as a formula, or reads as a number with other digits.
-var spreadsheetHazard = regexp.MustCompile(`^(?:[\t\r\n]|[\s\pZ]*[-=+@＝＋－＠]|(?:0\d+|\d{16,}|\d+[eE]\d+)$)`)
-
 // csvRows quotes all text, which encoding/csv cannot, so that it differs from numbers and from NULL.
 type csvRows struct {
 	rowOutput
@@ -166,15 +162,15 @@ func (w *csvRows) row(values []*sqlv1.Value) error {
 }
 
 func (w *csvRows) quote(text string) string {
-	if !w.rawText && spreadsheetHazard.MatchString(text) {
+	if safe := cli.SpreadsheetSafe(text); !w.rawText && safe != text {
 		if !w.warned {
 			w.warned = true
 			fmt.Fprintf(w.app.Err, "note: text such as %.20q gets a leading ' for spreadsheets; --raw omits it\n", text)
 		}
-		text = "'" + text
+		text = safe
 	}
 	if w.app.Screen.OutTerminal {
 		text = cli.Plain(text)
 	}
-	return `"` + strings.ReplaceAll(text, `"`, `""`) + `"`
+	return cli.QuoteCSV(text)
 }
