@@ -135,7 +135,8 @@ type Batch struct {
 // Read asks a shard for something. It takes its place among the turns of the shard: the answer holds everything before
 // it and is given when that is committed.
 type Read struct {
-	// Stale skips the confirmation of leadership.
+	// Stale skips the confirmation of leadership. A stale Get of the present state also waits for no other grain's
+	// records to commit.
 	Stale bool
 	// One of these is set.
 	Get         *Get

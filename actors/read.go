@@ -22,6 +22,10 @@ func (s *Shard) read(r *Read, fx *Effects) {
 			s.failRead(r, err, fx)
 			return
 		}
+		if r.Stale {
+			s.staleGet(r, fx)
+			return
+		}
 	}
 	r.wait, r.token = s.last(), 0
 	if !r.Stale {
@@ -30,6 +34,16 @@ func (s *Shard) read(r *Read, fx *Effects) {
 	s.reads = append(s.reads, r)
 	if r.Stale {
 		s.answer(fx)
+	}
+}
+
+// staleGet answers a read of a resident grain as soon as that grain's own records are committed.
+func (s *Shard) staleGet(r *Read, fx *Effects) {
+	a := s.grains[r.Get.Kind.Name][r.Get.Key]
+	if r.wait, r.token = max(a.last, a.deleted), 0; r.wait <= s.Applied() {
+		fx.Reads = append(fx.Reads, r)
+	} else {
+		s.reads = append(s.reads, r)
 	}
 }
 

@@ -163,6 +163,9 @@ type Shard struct {
 	rec              entry.Record
 	effects          []entry.Effect
 	keyBuf           []byte
+	copies           *grains.TurnReads // of the running input, if it is a [Prepared]
+	decoded          []Decoded
+	extensions       [3]entry.Extension
 	Stats            Stats
 	// Heat finds the grains that run most turns here.
 	Heat heat.Sketch
@@ -318,7 +321,7 @@ func (s *Shard) Awake(now int64) bool {
 func (s *Shard) Activations() (n int, bytes int64) { return s.residents.count, s.residents.bytes }
 
 // Step lets the machine take one input at a time (Unix microseconds) and appends what it wants done to fx. Inputs are
-// *Batch, GiveUp, *Read, GiveUpRead, *Settle, *Inbound, *Ack, TakenIn, *Committed, Lead, Lost, Confirmed,
+// *Batch, GiveUp, *Read, GiveUpRead, *Settle, *Inbound, *Prepared, *Ack, TakenIn, *Committed, Lead, Lost, Confirmed,
 // Reconfigure, Split, Reroute, Deliver, ChangeManifest, Truncate, Checkpoint, Idle and Tick.
 // An error ends the shard: it can neither lead nor follow any more.
 func (s *Shard) Step(now int64, input any, fx *Effects) error {
@@ -333,6 +336,8 @@ func (s *Shard) Step(now int64, input any, fx *Effects) error {
 		s.batch(now, in, fx)
 	case *Inbound:
 		return s.inbound(now, in, fx)
+	case *Prepared:
+		return s.stepPrepared(now, in, fx)
 	case *Committed:
 		for _, e := range in.Entries {
 			if err := s.apply(now, e, fx); err != nil {

@@ -44,9 +44,8 @@ type sampler struct {
 	credit   int64
 	refilled int64 // journal time
 	// first holds, per handler, the name hashes of the first grains it ran on since the last checkpoint.
-	first      map[handlerID]*[changedAfter]uint64
-	digest     [8]byte
-	extensions [2]entry.Extension
+	first  map[handlerID]*[changedAfter]uint64
+	digest [8]byte
 }
 
 // picks reports whether a turn at a journal time is checked.
@@ -102,10 +101,9 @@ func (s *Shard) checkState(a *activation, e *grains.EventType, fx *Effects) erro
 			return err
 		}
 		binary.LittleEndian.PutUint64(p.digest[:], xxhash.Sum64(data))
-		rec.Extensions = append(p.extensions[:0], entry.Extension{ID: entry.ExtensionStateDigest, Data: p.digest[:]})
+		s.extend(entry.ExtensionStateDigest, p.digest[:])
 		if changed {
-			witnesses := encodeWitnesses(s.audit.contradicted[handlerOf(rec)])
-			rec.Extensions = append(rec.Extensions, entry.Extension{ID: entry.ExtensionChangedHandler, Data: witnesses})
+			s.extend(entry.ExtensionChangedHandler, encodeWitnesses(s.audit.contradicted[handlerOf(rec)]))
 		}
 	}
 	a.size(s, size)

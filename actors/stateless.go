@@ -3,10 +3,7 @@ package actors
 import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/base/clusterversion"
-	"github.com/granary-dev/granary/persistence/entry"
 )
-
-var statelessMark = []entry.Extension{{ID: entry.ExtensionStateless}}
 
 // stateless reports whether a kind, which may be nil, runs without states and snapshots. Until every node indexes seek
 // points, a stateless kind runs like any other, with empty snapshots.

@@ -74,7 +74,7 @@ func (s *Shard) turn(a *activation, e *grains.EventType, msg proto.Message, send
 		endSpan = s.startSpan()
 	}
 	out := s.run(a, e, grains.Input{Grain: a.name, Seq: rec.Seq, Now: rec.Time, EventTime: rec.EventTime, Sender: sender,
-		Seed: rerun.Seed(s.index.Lineage(), a.keyBytes), StampToken: s.hasDeleted}, msg)
+		Seed: rerun.Seed(s.index.Lineage(), a.keyBytes), StampToken: s.hasDeleted, Reads: s.copies}, msg)
 	if out.Deleted && !s.supports(clusterversion.Storage) {
 		out = grains.Outcome{Err: errDeleteTooEarly}
 	}
@@ -98,6 +98,9 @@ func (s *Shard) turn(a *activation, e *grains.EventType, msg proto.Message, send
 		}
 		rec.Effects, rec.Reply = s.journaled(out.Effects), out.Reply
 		rec.Digest = rec.OutcomeDigest()
+		if out.Value != nil {
+			s.extend(entry.ExtensionValue, out.Value)
+		}
 	}
 	if endSpan != nil {
 		endSpan(rec.Type)
@@ -108,6 +111,14 @@ func (s *Shard) turn(a *activation, e *grains.EventType, msg proto.Message, send
 		s.tombstone(a, deletedByTurn)
 	}
 	return ordinal, nil
+}
+
+// extend adds an extension to s.rec.
+func (s *Shard) extend(id uint64, data []byte) {
+	if s.rec.Extensions == nil {
+		s.rec.Extensions = s.extensions[:0]
+	}
+	s.rec.Extensions = append(s.rec.Extensions, entry.Extension{ID: id, Data: data})
 }
 
 // effectTypes are the types of effects in the journal.
@@ -143,7 +154,8 @@ func (s *Shard) number(a *activation) (ordinal uint32) {
 		rec.Back = s.next - a.last
 	}
 	if s.stateless(a.kind) {
-		rec.Extensions, a.since = statelessMark, 0
+		s.extend(entry.ExtensionStateless, nil)
+		a.since = 0
 	} else {
 		a.since++
 	}
@@ -174,7 +186,7 @@ func (s *Shard) inbound(now int64, in *Inbound, fx *Effects) error {
 	}
 	for i := range in.Sends {
 		if m := &in.Sends[i]; mark.Less(m.Mark) {
-			if err := s.sent(now, in, m, fx); err != nil {
+			if err := s.sent(now, in, i, fx); err != nil {
 				return err
 			}
 			mark = m.Mark
@@ -193,8 +205,8 @@ func (s *Shard) inbound(now int64, in *Inbound, fx *Effects) error {
 
 // sent takes one send in. It is never refused: what cannot be handled is journaled as a dead letter. It fails, and the
 // shard with it, only when storage cannot be read.
-func (s *Shard) sent(now int64, in *Inbound, m *Sent, fx *Effects) error {
-	rec := &s.rec
+func (s *Shard) sent(now int64, in *Inbound, i int, fx *Effects) error {
+	rec, m := &s.rec, &in.Sends[i]
 	*rec = entry.Record{} // cleared in place, as in event
 	rec.Event, rec.EventTime, rec.Payload, rec.Trace, rec.Hops = m.Event, m.EventTime, m.Payload, m.Trace, m.Hops+1
 	rec.Time = s.advance(now, m.Time)
@@ -214,7 +226,7 @@ func (s *Shard) sent(now int64, in *Inbound, m *Sent, fx *Effects) error {
 	if s.rec.Hops > maxHops {
 		return s.deadLetter(m, kind, fmt.Sprintf("the chain of sends from one event exceeds %d hops", maxHops), fx)
 	}
-	msg, err := e.Decode(m.Payload)
+	msg, err := s.decodeSend(e, i, m.Payload)
 	if err != nil {
 		return s.deadLetter(m, kind, err.Error(), fx)
 	}

@@ -64,7 +64,7 @@ func (n *Node) startMember(ctx context.Context, boot bootstrap.Config, peers pee
 	if err := c.boot.Enter(ctx); err != nil {
 		return err
 	}
-	if err := e.Open(c.endpoint); err != nil {
+	if err := e.Open(c.endpoint, n.opts.Catalog); err != nil {
 		return err
 	}
 	if err := c.boot.CheckNotCopy(ctx); err != nil {

@@ -86,7 +86,7 @@ func newNode(o Options, store *persistence.Store) *Node {
 	n.system = actorsystem.New()
 	cfg := engine.Config{Store: store, Directory: n.dir, Tasks: n.tasks, Logger: o.Logger, DataDir: o.DataDir,
 		Admission: admission.New(admission.Sampler(store.Metrics)), RecordTurns: o.FS == nil, TurnLimit: o.TurnLimit,
-		Machine: n.machineConfig}
+		Machine: n.machineConfig, Router: n.Router}
 	if o.Cluster != nil {
 		cfg.CheckInterval = cmp.Or(o.Cluster.AgreeEvery, agreement.Every)
 	}
@@ -118,7 +118,7 @@ func (n *Node) machineConfig(index *persistence.Index, shards int) actors.Config
 }
 
 func (n *Node) startStandalone(ctx context.Context) error {
-	if err := n.engine.Open(nil); err != nil {
+	if err := n.engine.Open(nil, n.opts.Catalog); err != nil {
 		return err
 	}
 	n.admin = admin.NewStandalone(n.engine, n.meter, n.opts.Version)

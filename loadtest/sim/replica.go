@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/cluster/routing"
+	"github.com/granary-dev/granary/internal/cluster/lookup"
 	"github.com/granary-dev/granary/internal/cluster/replica"
 	"github.com/granary-dev/granary/internal/cluster/split"
 	"github.com/granary-dev/granary/persistence"
@@ -46,6 +48,8 @@ func (n *node) openReplicas() (err error) {
 		Node: n.self, Standalone: w.cluster == nil, Store: n.store, Logger: slog.New(slog.DiscardHandler),
 		Directory: n.dir, Backlog: &n.raft.Backlog, CheckInterval: checkInterval.Microseconds(),
 		CanSendSnapshot: func() bool { return true }, Send: n.sendInput,
+		Lookups: lookup.Config{Catalog: w.catalog, After: n.after, Now: func() time.Duration { return w.now }},
+		Router:  func() routing.Router { return n.requests },
 		Machine: func(*persistence.Index, int) actors.Config {
 			return actors.Config{Catalog: w.catalog, System: w.system, Pool: pool,
 				CheckpointRecords: w.checkpoint, CutGrains: w.cutGrains, Flights: w.flights,
@@ -147,4 +151,4 @@ func (s *shard) advance(c *split.Copy) {
 func (s *shard) quiet() bool { return !s.due && !s.Status().Paused && !s.busy() }
 
 // busy reports whether a state machine exists and has work in flight.
-func (s *shard) busy() bool { return s != nil && s.Machine() != nil && !s.Machine().Quiet() }
+func (s *shard) busy() bool { return s != nil && s.Busy() }

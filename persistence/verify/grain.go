@@ -124,6 +124,9 @@ func (g *grain) unrun(s *shard, why string) {
 	g.state, g.unknown = nil, why
 }
 
+// valueExtension holds the value that a turn computed from other grains.
+const valueExtension = 10
+
 // turn runs a turn again and compares what comes of it.
 func (g *grain) turn(s *shard, r *record) {
 	if g.ranBy != 0 && g.ranBy != r.logic {
@@ -166,6 +169,9 @@ func (g *grain) turn(s *shard, r *record) {
 		in.Sender = grains.Ref{Kind: r.sender.kind, Key: string(r.sender.key)}
 	}
 	in.StampToken = r.deferral() != nil && r.deferral().due != 0
+	if i := slices.Index(r.extensions, valueExtension); i >= 0 {
+		in.Reads = &grains.TurnReads{Value: append([]byte{}, r.extensionPayload[i]...)} // nil would mean none
+	}
 	out := s.runner.Run(event, in, g.state, msg)
 	g.deleting = out.Deleted
 	s.v.report.Turns++

@@ -2,17 +2,15 @@ package grain
 
 import (
 	"bytes"
-	"reflect"
 	"strings"
-	"time"
 
 	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/base/lru"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
+	"github.com/granary-dev/granary/internal/kinds/sharedstate"
 )
 
 // Bounds of the state cache, in bytes.
@@ -24,15 +22,12 @@ const (
 	cachedStateOverhead = 384
 )
 
-// stateCacheIdle is how long an unused entry stays, at least. It keeps deleted grains from lingering in memory.
-const stateCacheIdle = 5 * time.Minute
-
 // stateCache holds the committed states that queries have read. An entry is used only after the shard's leader has
 // answered a read with the entry's revision, so the cache needs no invalidation and weakens no guarantee.
 type stateCache = lru.Cache[stateKey, *cachedState]
 
 func newStateCache() *stateCache {
-	return lru.New[stateKey, *cachedState](stateCacheBytes).ExpireIdle(stateCacheIdle)
+	return lru.New[stateKey, *cachedState](stateCacheBytes).ExpireIdle(sharedstate.CacheIdle)
 }
 
 type stateKey struct {
@@ -103,73 +98,13 @@ func (r *stateRead) state() (_ proto.Message, size int, err error) {
 // remember caches the state that the leader returned.
 func (r *stateRead) remember() (err error) {
 	c := &cachedState{key: r.Key, revision: r.Revision(), data: bytes.Clone(r.State)}
-	size := cachedStateOverhead + len(c.key) + cap(c.data)
+	var decodedSize int64
 	if r.shared {
-		if c.decoded, err = decodeShared(r.Kind, c.data); err != nil {
+		if c.decoded, decodedSize, err = sharedstate.Decode(r.Kind, c.data); err != nil {
 			return err
 		}
-		size += len(c.data) + referencedBytes(reflect.ValueOf(c.decoded))
 	}
 	r.cached = c
-	r.cache.Put(r.cacheKey(), c, int64(size))
+	r.cache.Put(r.cacheKey(), c, int64(cachedStateOverhead+len(c.key)+cap(c.data))+decodedSize)
 	return nil
-}
-
-// decodeShared decodes a state that its shard has validated. Its strings may point into data, which saves most of the
-// cost. Bytes must not: an append to them would overwrite the fields that follow.
-func decodeShared(kind *grains.Definition, data []byte) (proto.Message, error) {
-	state := kind.NewState()
-	fast, ok := state.(interface{ UnmarshalVTUnsafe([]byte) error })
-	if ok && !hasBytes(state.ProtoReflect().Descriptor(), map[protoreflect.FullName]bool{}) {
-		return state, fast.UnmarshalVTUnsafe(data)
-	}
-	return kind.DecodeState(data)
-}
-
-// hasBytes reports whether a message type has a bytes field at any depth.
-func hasBytes(d protoreflect.MessageDescriptor, seen map[protoreflect.FullName]bool) bool {
-	if d == nil || seen[d.FullName()] {
-		return false
-	}
-	seen[d.FullName()] = true
-	for i := range d.Fields().Len() {
-		if f := d.Fields().Get(i); f.Kind() == protoreflect.BytesKind || hasBytes(f.Message(), seen) {
-			return true
-		}
-	}
-	return false
-}
-
-// referencedBytes estimates the memory that a generated message refers to, without the contents of its strings. The
-// encoded size is no guide: a nested message of two bytes can decode to hundreds.
-func referencedBytes(v reflect.Value) (n int) {
-	switch v.Kind() {
-	case reflect.Interface:
-		return referencedBytes(v.Elem())
-	case reflect.Pointer:
-		if !v.IsNil() {
-			return int(v.Type().Elem().Size()) + referencedBytes(v.Elem())
-		}
-	case reflect.Struct:
-		for i := range v.NumField() {
-			if field := v.Field(i); field.CanInterface() { // the others lead to the message's type
-				n += referencedBytes(field)
-			}
-		}
-	case reflect.Slice:
-		element := v.Type().Elem()
-		n = v.Cap() * int(element.Size())
-		for i := 0; element.Kind() == reflect.Pointer && i < v.Len(); i++ {
-			n += referencedBytes(v.Index(i))
-		}
-	case reflect.Map:
-		const minSlots, slotsPerEntry = 8, 2
-		if !v.IsNil() {
-			n = max(minSlots, slotsPerEntry*v.Len()) * int(v.Type().Key().Size()+v.Type().Elem().Size())
-		}
-		for entry := v.MapRange(); entry.Next(); {
-			n += referencedBytes(entry.Value())
-		}
-	}
-	return n
 }

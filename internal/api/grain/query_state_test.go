@@ -2,22 +2,18 @@ package grain
 
 import (
 	"bytes"
-	"reflect"
-	"runtime"
 	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/reflect/protoreflect"
-	"google.golang.org/protobuf/types/known/structpb"
-	"google.golang.org/protobuf/types/known/typepb"
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
+	"github.com/granary-dev/granary/internal/kinds/sharedstate"
 	"github.com/granary-dev/granary/persistence/entry"
 	remotev1 "github.com/granary-dev/granary/proto/granary/remote/v1"
 )
@@ -124,14 +120,6 @@ func TestAppendingToBytesChangesNoState(t *testing.T) {
 	}
 }
 
-func TestHasBytesSearchesNestedTypes(t *testing.T) {
-	for m, want := range map[proto.Message]bool{&structpb.Value{}: false, &typepb.Type{}: true} {
-		if d := m.ProtoReflect().Descriptor(); hasBytes(d, map[protoreflect.FullName]bool{}) != want {
-			t.Errorf("%s: want %v", d.FullName(), want)
-		}
-	}
-}
-
 func TestUnusedStatesExpire(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &blobLeader{revision: actors.Revision{Seq: 1}}
@@ -140,9 +128,9 @@ func TestUnusedStatesExpire(t *testing.T) {
 			l.known = 0
 			for range 5 {
 				readBlob(t, g, actors.Get{}, true)
-				time.Sleep(stateCacheIdle - time.Second)
+				time.Sleep(sharedstate.CacheIdle - time.Second)
 			}
-			time.Sleep(stateCacheIdle + 2*time.Second)
+			time.Sleep(sharedstate.CacheIdle + 2*time.Second)
 			if l.known != 4 || g.states.Get(stateKey{grains.Ref{Kind: "blob"}, true}) != nil {
 				t.Errorf("round %d: %d of 4 reads hit the cache, or the unused state remains", round, l.known)
 			}
@@ -159,25 +147,5 @@ func TestStateCacheIsBounded(t *testing.T) {
 	}
 	if l.known != 0 {
 		t.Errorf("the cache holds more than %d bytes", stateCacheBytes)
-	}
-}
-
-func TestReferencedBytesFollowsTheHeap(t *testing.T) {
-	heap := func() int {
-		var stats runtime.MemStats
-		runtime.GC()
-		runtime.ReadMemStats(&stats)
-		return int(stats.HeapAlloc)
-	}
-	object, _ := structpb.NewValue(map[string]any{"a": nil})
-	one, _ := proto.Marshal(&structpb.ListValue{Values: []*structpb.Value{object, {}}})
-	data, list := bytes.Repeat(one, 50_000), &structpb.ListValue{}
-	before := heap()
-	if err := proto.Unmarshal(data, list); err != nil {
-		t.Fatal(err)
-	}
-	used := heap() - before
-	if got := referencedBytes(reflect.ValueOf(list)); got < used*2/3 || got > used*3/2 {
-		t.Errorf("estimated %d bytes, but %d encoded bytes took %d", got, len(data), used)
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/granary-dev/granary/cluster/replication"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/cluster/slots"
+	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/base/problem"
 	"github.com/granary-dev/granary/internal/cluster/admission"
 	"github.com/granary-dev/granary/internal/cluster/archiver"
@@ -44,6 +45,8 @@ type Config struct {
 	TurnLimit, CheckInterval time.Duration
 	// Machine is [replica.Config.Machine].
 	Machine func(index *persistence.Index, shards int) actors.Config
+	// Router returns the router of the whole cluster. It is not called before Start.
+	Router func() routing.Router
 }
 
 // Peers connects an engine to other nodes. Only SendSnapshot may block.
@@ -103,14 +106,15 @@ func New(cfg Config) *Engine {
 }
 
 // Open loads the replicas. peers is nil on a standalone node.
-func (e *Engine) Open(peers Peers) (err error) {
+func (e *Engine) Open(peers Peers, catalog *grains.Catalog) (err error) {
 	e.Node, e.peers = e.Store.Identity().NodeID, peers
 	host := replication.NewHost(e.Node)
 	host.Logger = e.Logger
 	e.Scheduler = multiraft.New(e.Node, host, e.Store)
 	cfg := replica.Config{Node: e.Node, Standalone: peers == nil, Store: e.Store, DataDir: e.DataDir, Logger: e.Logger,
 		Directory: e.Directory, Backlog: &e.Scheduler.Backlog, CheckInterval: e.CheckInterval.Microseconds(),
-		Done: e.Tasks.Done(), Machine: e.Machine, Attach: e.attach, Go: e.archiveReads()}
+		Done: e.Tasks.Done(), Machine: e.Machine, Attach: e.attach, Go: e.archiveReads(),
+		Lookups: e.lookupConfig(catalog), Router: e.Router}
 	var meta *replica.Meta
 	if peers != nil {
 		cfg.Send, cfg.CanSendSnapshot, meta = peers.SendInput, peers.CanSendSnapshot, e.Meta

@@ -9,6 +9,7 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/overview"
 	"github.com/granary-dev/granary/internal/cluster/flow"
+	"github.com/granary-dev/granary/internal/cluster/lookup"
 	"github.com/granary-dev/granary/internal/cluster/replica"
 )
 
@@ -29,6 +30,7 @@ type reading struct {
 	flow                                              flow.Stats
 	pool                                              *actors.Pool
 	refused                                           uint64
+	lookups                                           *lookup.Reader
 }
 
 func counter(name, help string, value func(*reading) float64) figure {
@@ -60,6 +62,12 @@ var figures = []figure{
 		func(r *reading) float64 { return float64(r.stats.Answers) }),
 	gauge("asking", "Callers waiting for a deferred reply.",
 		func(r *reading) float64 { return float64(r.stats.Asking) }),
+	counter("lookup_reads_total", "Reads of other grains for turns, including refreshes and retries.",
+		func(r *reading) float64 { return float64(r.lookups.Reads.Load()) }),
+	counter("lookup_hits_total", "Lookups served from the node's copy, once per grain and batch.",
+		func(r *reading) float64 { return float64(r.lookups.Hits.Load()) }),
+	counter("lookup_degraded_total", "Lookups whose grain could not be read in time, once per grain and batch.",
+		func(r *reading) float64 { return float64(r.lookups.Degraded.Load()) }),
 	counter("reminders_total", "Reminders that fired.", func(r *reading) float64 { return float64(r.stats.Reminders) }),
 	counter("snapshots_total", "Grain snapshots taken.",
 		func(r *reading) float64 { return float64(r.stats.Snapshots) }),
@@ -173,7 +181,7 @@ func (m *Meter) Collect(ch chan<- prometheus.Metric) {
 		walBytes: float64(store.WAL.BytesWritten), flushes: float64(store.Flush.Count),
 		compactions: float64(store.Compact.Count), full: e.Store.Full(), damaged: e.Store.Damaged() != nil,
 		checks: float64(e.Checks.Load()), differences: float64(e.Differences.Load()), dropped: float64(e.Deleted.Load())}
-	r.flow, r.pool, r.refused = m.Flow.Stats(), m.Pool, m.refused()
+	r.flow, r.pool, r.refused, r.lookups = m.Flow.Stats(), m.Pool, m.refused(), e.Lookups
 	for _, f := range figures {
 		ch <- prometheus.MustNewConstMetric(f.desc, f.kind, f.value(r))
 	}

@@ -157,7 +157,7 @@ func (r *Replica) Inspect(ctx context.Context, fn func(*actors.Shard)) bool {
 
 // Quiet reports whether everything accepted so far is committed, answered and delivered.
 func (r *Replica) Quiet(ctx context.Context) bool {
-	quiet := func(int64) bool { return r.restart == nil && (r.machine == nil || r.machine.Quiet()) }
+	quiet := func(int64) bool { return r.restart == nil && !r.Busy() }
 	return r.call(ctx, quiet) || !r.cfg.running()
 }
 

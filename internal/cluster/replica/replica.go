@@ -17,6 +17,7 @@ import (
 	"github.com/granary-dev/granary/cluster/agreement"
 	"github.com/granary-dev/granary/cluster/replication"
 	"github.com/granary-dev/granary/cluster/routing"
+	"github.com/granary-dev/granary/internal/cluster/lookup"
 	"github.com/granary-dev/granary/internal/cluster/multiraft"
 	"github.com/granary-dev/granary/internal/cluster/split"
 	"github.com/granary-dev/granary/persistence"
@@ -78,6 +79,7 @@ type Replica struct {
 	current    []any // the running input and those after it
 	spare      []any
 	deferred   []any // waiting for the machine to lead
+	parked     *lookup.Queue
 	hasLed     bool
 	restart    *restart
 	removal    *removal
@@ -141,9 +143,12 @@ func (r *Replica) process(now int64, inputs []any) {
 			r.serve(now, in)
 		}
 		r.release(in)
+		r.refuseParked(now)
 	}
 	r.current = nil
+	r.resumeParked(now)
 	r.step(now, r.idle())
+	r.refuseParked(now)
 }
 
 // release returns the budget of committed entries.
@@ -171,6 +176,8 @@ func (r *Replica) serve(now int64, input any) {
 	switch in := input.(type) {
 	case *actors.Committed:
 		r.apply(now, in)
+	case *actors.Batch, *actors.Inbound, *actors.Settle:
+		r.stepOrPark(now, in)
 	case actors.Tick:
 		r.startCheck(now)
 		r.releaseSends(now)
@@ -274,7 +281,7 @@ func (r *Replica) Close(checkpoint bool) (err error) {
 	r.inbox.closed = true
 	r.mu.Unlock()
 	queued, _ := r.take(0)
-	for _, in := range slices.Concat(r.deferred, queued) {
+	for _, in := range slices.Concat(r.parked.Clear(), r.deferred, queued) {
 		r.refuse(in, actors.Unavailable, routing.ErrStopping.Error())
 	}
 	r.Reply()

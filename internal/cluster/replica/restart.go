@@ -41,7 +41,7 @@ func (r *Replica) Abandon(limit time.Duration) *Effects {
 // requeue returns the unfinished inputs to the inbox. That includes a hung batch, so its client learns the outcome.
 func (r *Replica) requeue(limit time.Duration) {
 	var keep []any
-	for i, input := range r.current {
+	for i, input := range r.unfinished() {
 		switch in := input.(type) {
 		case *actors.Batch:
 			if err := redecode(in); err != nil {

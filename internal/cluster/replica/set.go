@@ -12,6 +12,7 @@ import (
 	"github.com/granary-dev/granary/cluster/replication"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/internal/cluster/directory"
+	"github.com/granary-dev/granary/internal/cluster/lookup"
 	"github.com/granary-dev/granary/internal/cluster/multiraft"
 	"github.com/granary-dev/granary/internal/cluster/split"
 	"github.com/granary-dev/granary/persistence"
@@ -41,6 +42,9 @@ type Config struct {
 	CanSendSnapshot func() bool
 	// Send passes a message to [Set.Receive] on another node. It must not block.
 	Send func(node, shard uint64, kind uint32, data []byte) error
+	// Lookups configures the reads before turns. Router returns their way to other nodes.
+	Lookups lookup.Config
+	Router  func() routing.Router
 }
 
 // Set has one [Replica] for every known shard, and the routing table. It is safe for concurrent use.
@@ -52,6 +56,8 @@ type Set struct {
 	Checks, Differences, Deleted atomic.Uint64
 	// Refused counts the calls that an overloaded shard refused.
 	Refused atomic.Uint64
+	// Lookups reads other grains for turns.
+	Lookups *lookup.Reader
 
 	cfg       Config
 	meta      *Meta
@@ -64,6 +70,7 @@ type Set struct {
 // Open opens the stored replicas and quarantines unreadable ones. A standalone node has no meta replica.
 func Open(cfg Config, meta *Meta) (*Set, error) {
 	s := &Set{cfg: cfg, meta: meta, unordered: routing.Splits{}}
+	s.Lookups = lookup.NewReader(cfg.Lookups, lookupShards{s})
 	children, err := cfg.Store.SplitsOff()
 	if err != nil {
 		return nil, err
@@ -124,6 +131,7 @@ func (s *Set) grow(last uint64) {
 	for shard := uint64(len(all)) + 1; shard <= last; shard++ {
 		r := &Replica{Shard: shard, set: s, cfg: &s.cfg, log: s.cfg.Logger.With("shard", shard), fx: &Effects{},
 			started: make(chan struct{})}
+		r.parked = s.Lookups.NewQueue(func() { r.Post(wakeUp{}) })
 		r.wake = s.cfg.Attach(r)
 		all = append(all, r)
 	}

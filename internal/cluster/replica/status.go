@@ -133,10 +133,10 @@ func (r *Replica) publish(now int64, paused bool) {
 		r.stats, st.Progress = Stats{Abandoned: r.stats.Abandoned}, Progress{}
 	}
 	r.publishHistoryLocked()
-	st.Drained = paused && !restarting && (m == nil || m.Settled())
+	st.Drained = paused && !restarting && r.parked.Empty() && (m == nil || m.Settled())
 	r.accepting.Store(m != nil && m.Leading() && !st.Paused && !st.Evacuating)
 	r.awake.Store(restarting || m != nil && m.Awake(now))
-	q.overloaded = restarting || m != nil && m.Overloaded()
+	q.overloaded = restarting || r.parkedFull() || m != nil && m.Overloaded()
 	if q.room != nil && !q.overloaded && q.events < MaxQueued && q.bytes < MaxQueuedBytes {
 		close(q.room)
 		q.room = nil

@@ -225,5 +225,8 @@ func (p *page) addRecord(h *entry.Header, r *entry.Record) {
 	if i := slices.IndexFunc(r.Effects, isDefer); i >= 0 {
 		kept.Effects = r.Effects[i : i+1]
 	}
+	if value := r.Value(); value != nil {
+		kept.Extensions = []entry.Extension{{ID: entry.ExtensionValue, Data: value}}
+	}
 	p.rows.Append(&kept)
 }

@@ -1,0 +1,189 @@
+package lookup
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/cluster/routing"
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/base/retry"
+	"github.com/granary-dev/granary/internal/kinds/sharedstate"
+)
+
+const (
+	minBackoff = 2 * time.Millisecond
+	maxBackoff = 200 * time.Millisecond
+	// hedgeAfter is the age at which a read gets a successor without having ended: it may have gone to a dead node.
+	hedgeAfter = time.Second
+)
+
+// fetch is the reading of one grain. It sends one read at a time, and the next one serves all lookups that came too
+// late for it. The load on a hot grain therefore does not grow with the number of lookups.
+type fetch struct {
+	key       cacheKey
+	kind      *grains.Definition
+	newest    *attempt
+	waits     []*wait
+	eventTime int64         // the newest of its lookups
+	since     time.Duration // when it began or last succeeded
+	wanted    time.Duration // the last lookup
+	failures  int
+}
+
+// attempt is one read.
+type attempt struct {
+	freshness
+	fetch  *fetch
+	number int
+	known  *cached // may be nil
+	get    actors.Get
+	read   actors.Read
+}
+
+// want returns the fetch of a grain, or nil for an unknown kind. The caller sends the attempt, if there is one.
+func (r *Reader) want(n *need, now time.Duration) (*fetch, *attempt) {
+	f := r.fetches[n.key()]
+	if f == nil {
+		kind, ok := r.cfg.Catalog.Kind(n.Grain.Kind)
+		if !ok {
+			return nil, nil
+		}
+		// The cache and the shard keep the key, which may be part of a larger message.
+		key := cacheKey{grains.Ref{Kind: kind.Name, Key: strings.Clone(n.Grain.Key)}, n.Stale}
+		f = &fetch{key: key, kind: kind, eventTime: n.eventTime, since: now}
+		r.fetches[key] = f
+	}
+	f.eventTime, f.wanted = max(f.eventTime, n.eventTime), now
+	if f.newest == nil || now-f.newest.started >= hedgeAfter {
+		return f, r.next(f, now)
+	}
+	return f, nil
+}
+
+func (r *Reader) next(f *fetch, now time.Duration) *attempt {
+	a := &attempt{freshness: freshness{now, f.eventTime}, fetch: f, known: r.cache.Get(f.key)}
+	if f.newest != nil {
+		a.number = f.newest.number + 1
+	}
+	f.newest = a
+	return a
+}
+
+// send must be called without the lock, because a router may answer at once.
+func (r *Reader) send(a *attempt) {
+	if a == nil {
+		return
+	}
+	r.Reads.Add(1)
+	key := a.fetch.key
+	a.get = actors.Get{Kind: a.fetch.kind, Key: key.grain.Key}
+	if a.known != nil {
+		a.get.Known = &a.known.revision
+	}
+	a.read = actors.Read{Stale: key.stale, Get: &a.get, Done: func(*actors.Read) { r.answered(a) }}
+	if err := r.shards.Read(r.shards.Table().Shard("", key.grain.Kind, key.grain.Key), &a.read); err != nil {
+		r.failed(a, errors.Is(err, routing.ErrOverloaded))
+	}
+}
+
+// answered runs on the goroutine of a shard or a peer link, so it leaves decoding to another.
+func (r *Reader) answered(a *attempt) {
+	switch c := (&cached{freshness: a.freshness, revision: a.get.Revision()}); {
+	case a.read.Failed != actors.Folded:
+		r.failed(a, transient(a.read.Failed))
+	case a.get.Unchanged():
+		c.state, c.size = a.known.state, a.known.size
+		r.succeeded(a, c)
+	case len(a.get.State) == 0:
+		r.succeeded(a, c)
+	default:
+		r.cfg.After(0, func() {
+			var err error
+			if c.state, c.size, err = sharedstate.Decode(a.fetch.kind, slices.Clone(a.get.State)); err != nil {
+				r.failed(a, false)
+			} else {
+				r.succeeded(a, c)
+			}
+		})
+	}
+}
+
+func transient(o actors.Outcome) bool {
+	switch o {
+	case actors.Unavailable, actors.Overloaded, actors.NotLeader, actors.NoLeader, actors.Stopping, actors.Moved:
+		return true
+	}
+	return false
+}
+
+func (r *Reader) succeeded(a *attempt, c *cached) {
+	f, now := a.fetch, r.cfg.Now()
+	var successor *attempt
+	r.mu.Lock()
+	switch last := r.cache.Get(f.key); {
+	case last != nil && last.started > c.started:
+	case c.size > maxCached:
+		r.cache.Delete(f.key)
+	default:
+		r.cache.Put(f.key, c, entryOverhead+int64(len(f.key.grain.Key))+c.size)
+	}
+	f.since, f.failures = now, 0
+	complete := r.endWaits(f, a.number, c)
+	if f.newest == a && len(f.waits) > 0 {
+		successor = r.next(f, r.cfg.Now())
+	} else if f.newest == a {
+		delete(r.fetches, f.key)
+	}
+	r.mu.Unlock()
+	wake(complete)
+	r.send(successor)
+}
+
+// failed retries for as long as the grain is wanted, also after every wait has timed out. An outage thus keeps its
+// fetch overdue, and its end is noticed without an event having to wait.
+func (r *Reader) failed(a *attempt, again bool) {
+	f := a.fetch
+	var complete []*request
+	r.mu.Lock()
+	switch {
+	case f.newest != a:
+	case again && r.cfg.Now()-f.wanted < grains.MaxLookupTimeout:
+		f.failures++
+		r.cfg.After(retry.Nth(f.failures, minBackoff, maxBackoff), func() { r.send(r.repeat(a)) })
+	default:
+		complete = r.endWaits(f, a.number+1, nil)
+		delete(r.fetches, f.key)
+	}
+	r.mu.Unlock()
+	wake(complete)
+}
+
+// repeat returns the successor of a failed attempt, or nil if it has one already.
+func (r *Reader) repeat(a *attempt) *attempt {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if a.fetch.newest != a {
+		return nil
+	}
+	return r.next(a.fetch, r.cfg.Now())
+}
+
+// endWaits ends the waits that an attempt serves, and returns the requests that this completes.
+func (r *Reader) endWaits(f *fetch, attempt int, c *cached) (complete []*request) {
+	f.waits = slices.DeleteFunc(f.waits, func(w *wait) bool {
+		if w.attempt <= attempt && r.end(w, c) {
+			complete = append(complete, w.request)
+		}
+		return w.ended
+	})
+	return complete
+}
+
+func wake(requests []*request) {
+	for _, req := range requests {
+		req.wake()
+	}
+}

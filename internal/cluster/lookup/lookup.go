@@ -1,0 +1,182 @@
+// Package lookup reads other grains for the turns of [grains.OnRead] handlers. A [Queue] holds a shard's inputs back
+// until the node's [Reader] has the copies that they need.
+//
+// Invariant: no read ever waits in a Queue, so grains that read each other cannot deadlock.
+package lookup
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/cluster/routing"
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/base/lru"
+)
+
+// Bounds of the cache, in bytes of memory.
+const (
+	cacheBytes = 64 << 20
+	// maxCached keeps one state from displacing all others.
+	maxCached = cacheBytes / 4
+	// entryOverhead is what an entry takes besides its key and state.
+	entryOverhead = 384
+)
+
+// Config connects a [Reader] to its node.
+type Config struct {
+	// Catalog may be nil, for a node without kinds.
+	Catalog *grains.Catalog
+	// Now returns the time since any moment. It never runs back.
+	Now func() time.Duration
+	// After runs a function later, and not on the caller's goroutine. It drops the function once the node has stopped.
+	After func(time.Duration, func())
+	// CacheIdle is how long an unused copy stays, at least. With 0 it stays until it is displaced.
+	CacheIdle time.Duration
+}
+
+// Shards is the part of [routing.Router] that a [Reader] uses.
+type Shards interface {
+	Table() routing.Table
+	Read(shard uint64, r *actors.Read) error
+}
+
+// Reader reads grains and caches their states for all shards of a node. It is safe for concurrent use.
+type Reader struct {
+	// Reads counts the reads sent to shards. Hits and Degraded count the copies that were served from the cache and
+	// that could not be read in time, once per grain and input.
+	Reads, Hits, Degraded atomic.Uint64
+
+	cfg     Config
+	shards  Shards
+	reading map[string][]*grains.Definition // by kind, the versions with an OnRead handler, newest first
+
+	mu      sync.Mutex
+	cache   *lru.Cache[cacheKey, *cached]
+	fetches map[cacheKey]*fetch
+}
+
+// NewReader returns a reader with an empty cache.
+func NewReader(cfg Config, shards Shards) *Reader {
+	return &Reader{cfg: cfg, shards: shards, reading: readingVersions(cfg.Catalog), fetches: map[cacheKey]*fetch{},
+		cache: lru.New[cacheKey, *cached](cacheBytes).ExpireIdle(cfg.CacheIdle)}
+}
+
+// cacheKey keeps a deposed leader's answer from serving a linearizable lookup.
+type cacheKey struct {
+	grain grains.Ref
+	stale bool
+}
+
+// cached is immutable.
+type cached struct {
+	freshness
+	revision actors.Revision
+	state    proto.Message // nil for the empty state
+	size     int64
+}
+
+// copy accepts a nil receiver, which stands for no copy.
+func (c *cached) copy(degraded bool) grains.Copy[proto.Message] {
+	if c == nil {
+		return grains.Copy[proto.Message]{Degraded: degraded}
+	}
+	return grains.Copy[proto.Message]{State: c.state, Seq: c.revision.Seq, Degraded: degraded}
+}
+
+// freshness is when a read started, and the newest event time that it was made for, in Unix microseconds.
+type freshness struct {
+	started   time.Duration
+	eventTime int64
+}
+
+func (f freshness) satisfies(n *need, now time.Duration) bool {
+	return now-f.started < n.MaxAge && n.eventTime-f.eventTime <= n.MaxAge.Microseconds()
+}
+
+// request is the copies of one input. The reader's lock guards it until pending is 0.
+type request struct {
+	copies  map[grains.Ref]grains.Copy[proto.Message]
+	waits   []*wait
+	pending atomic.Int32
+	wake    func()
+}
+
+// wait is a request's wait for one grain. Until it ends, the request holds the degraded copy.
+type wait struct {
+	request  *request
+	grain    grains.Ref
+	attempt  int // the first one that is fresh enough
+	deadline time.Duration
+	ended    bool
+}
+
+// acquire fills a request from the cache and starts the reads for the rest. It returns the earliest deadline.
+func (r *Reader) acquire(req *request, needs []need) (deadline time.Duration) {
+	var start []*attempt
+	now := r.cfg.Now()
+	req.copies, deadline = make(map[grains.Ref]grains.Copy[proto.Message], len(needs)), now+grains.MaxLookupTimeout
+	r.mu.Lock()
+	for i := range needs {
+		n := &needs[i]
+		last := r.cache.Get(n.key())
+		fresh := last != nil && last.satisfies(n, now)
+		if req.copies[n.Grain] = last.copy(!fresh); fresh {
+			if r.Hits.Add(1); now-last.started <= n.MaxAge/2 {
+				continue
+			}
+		}
+		f, a := r.want(n, now)
+		if a != nil {
+			start = append(start, a)
+		}
+		switch {
+		case fresh: // the read only refreshes the copy
+		case f == nil || now-f.since >= n.Timeout: // waiting again would stall every event of an outage
+			r.Degraded.Add(1)
+		default:
+			w := &wait{request: req, grain: n.Grain, attempt: f.newest.number, deadline: now + n.Timeout}
+			if a == nil && !f.newest.satisfies(n, now) {
+				w.attempt++
+			}
+			f.waits, req.waits, deadline = append(f.waits, w), append(req.waits, w), min(deadline, w.deadline)
+			req.pending.Add(1)
+		}
+	}
+	r.mu.Unlock()
+	for _, a := range start {
+		r.send(a)
+	}
+	return deadline
+}
+
+// expire ends the waits of a request that have timed out. It returns the next deadline.
+func (r *Reader) expire(req *request, now time.Duration) (next time.Duration) {
+	next = now + grains.MaxLookupTimeout
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, w := range req.waits {
+		if w.deadline <= now {
+			r.end(w, nil)
+		} else {
+			next = min(next, w.deadline)
+		}
+	}
+	return next
+}
+
+// end gives a wait its copy, or leaves it degraded if that is nil. It reports whether this completed the request.
+func (r *Reader) end(w *wait, c *cached) bool {
+	if w.ended {
+		return false
+	}
+	if w.ended = true; c != nil {
+		w.request.copies[w.grain] = c.copy(false)
+	} else {
+		r.Degraded.Add(1)
+	}
+	return w.request.pending.Add(-1) == 0
+}

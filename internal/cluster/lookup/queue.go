@@ -1,0 +1,170 @@
+package lookup
+
+import (
+	"iter"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/grains"
+)
+
+// Queue parks the inputs of one shard that wait for copies. An input also waits for parked ones of the same grain,
+// producer or source of sends; all others overtake. Only the shard's driver may use it.
+type Queue struct {
+	collector
+	wake          func()
+	parked        []*parked          // in order of arrival
+	holders       map[uint64]*parked // by order key, the last input that has it
+	events, bytes int
+	alarm         time.Duration // when wake is due for a timeout
+}
+
+type parked struct {
+	actors.Prepared // without an Input once it has left
+	request
+	deadline      time.Duration
+	keys          []uint64
+	predecessors  int
+	successors    []*parked
+	events, bytes int
+}
+
+// NewQueue returns an empty queue. Any goroutine calls wake when [Queue.Ready] may yield something.
+func (r *Reader) NewQueue(wake func()) *Queue {
+	return &Queue{collector: collector{reader: r, index: map[grains.Ref]int{}}, wake: wake,
+		holders: map[uint64]*parked{}}
+}
+
+// Empty reports whether nothing is parked.
+func (q *Queue) Empty() bool { return len(q.parked) == 0 }
+
+// Size returns the number and bytes of the parked client events. Sends are bounded by their outbox.
+func (q *Queue) Size() (events, bytes int) { return q.events, q.bytes }
+
+// Admit returns what the shard steps for an input, or nil if it is parked. now is in Unix microseconds.
+func (q *Queue) Admit(now int64, input any, letters DeadLetters) any {
+	if len(q.reader.reading) == 0 {
+		return input
+	}
+	decoded, blocked := q.collect(now, input, letters), q.blocked(input)
+	if len(q.needs) == 0 && !blocked {
+		return input
+	}
+	p := &parked{Prepared: actors.Prepared{Input: input, Decoded: decoded}, request: request{wake: q.wake}}
+	if len(q.needs) > 0 {
+		p.deadline = q.reader.acquire(&p.request, q.needs)
+		p.Reads.Copies = p.copies
+	}
+	if !blocked && p.pending.Load() == 0 {
+		return &p.Prepared
+	}
+	q.park(p)
+	return nil
+}
+
+func (q *Queue) blocked(input any) (blocked bool) {
+	if !q.Empty() {
+		orderKeys(input, nil, func(key uint64, _ bool) { blocked = blocked || q.holders[key] != nil })
+	}
+	return blocked
+}
+
+func (q *Queue) park(p *parked) {
+	orderKeys(p.Input, p.Decoded, func(key uint64, holds bool) {
+		h := q.holders[key]
+		if h == p {
+			return
+		}
+		if h != nil && (len(h.successors) == 0 || h.successors[len(h.successors)-1] != p) {
+			h.successors = append(h.successors, p)
+			p.predecessors++
+		}
+		if holds {
+			q.holders[key], p.keys = p, append(p.keys, key)
+		}
+	})
+	if b, ok := p.Input.(*actors.Batch); ok {
+		for i := range b.Events {
+			p.bytes += len(b.Events[i].Payload)
+		}
+		p.events = len(b.Events)
+	}
+	q.parked, q.events, q.bytes = append(q.parked, p), q.events+p.events, q.bytes+p.bytes
+}
+
+// orderKeys visits the hashes of everything that orders an input; a collision only adds a wait. A send without
+// lookups does not hold its grain: for that grain, the wait is like a delay in the network.
+func orderKeys(input any, decoded []actors.Decoded, visit func(key uint64, holds bool)) {
+	grain := func(kind string, keyHash uint64) uint64 { return 31*xxhash.Sum64String(kind) + keyHash }
+	switch in := input.(type) {
+	case *actors.Batch:
+		if in.Link != nil {
+			visit(xxhash.Sum64String(in.Link.Producer), true)
+		}
+		for i := range in.Events {
+			visit(grain(in.Events[i].Kind.Name, xxhash.Sum64String(in.Events[i].Key)), true)
+		}
+	case *actors.Inbound:
+		visit(in.Lineage, true)
+		for i := range in.Sends {
+			visit(grain(in.Sends[i].Kind, xxhash.Sum64(in.Sends[i].Key)), decoded != nil && decoded[i].Type != nil)
+		}
+	case *actors.Settle:
+		if in.Call == nil {
+			visit(grain(in.Kind, xxhash.Sum64String(in.Key)), true)
+		}
+	}
+}
+
+// Ready removes and yields the inputs that need not wait any longer, in order. It must follow the calls of Admit,
+// because it also schedules the timeouts.
+func (q *Queue) Ready() iter.Seq[*actors.Prepared] {
+	return func(yield func(*actors.Prepared) bool) {
+		now, next, more := q.reader.cfg.Now(), time.Duration(math.MaxInt64), true
+		for _, p := range q.parked {
+			if p.pending.Load() > 0 && now >= p.deadline {
+				p.deadline = q.reader.expire(&p.request, now)
+			}
+			if p.pending.Load() > 0 {
+				next = min(next, p.deadline)
+			} else if p.predecessors == 0 && more {
+				more = yield(q.release(p))
+			}
+		}
+		q.parked = slices.DeleteFunc(q.parked, func(p *parked) bool { return p.Input == nil })
+		if next != math.MaxInt64 && (q.alarm <= now || next < q.alarm) {
+			q.alarm = next
+			q.reader.cfg.After(next-now, q.wake)
+		}
+	}
+}
+
+func (q *Queue) release(p *parked) *actors.Prepared {
+	for _, key := range p.keys {
+		if q.holders[key] == p {
+			delete(q.holders, key)
+		}
+	}
+	for _, s := range p.successors {
+		s.predecessors--
+	}
+	q.events, q.bytes = q.events-p.events, q.bytes-p.bytes
+	prepared := p.Prepared
+	p.Prepared, p.successors = actors.Prepared{}, nil // a read that timed out still refers to p
+	return &prepared
+}
+
+// Clear removes all inputs and returns them in order, without copies. It may interrupt Ready for good.
+func (q *Queue) Clear() (inputs []any) {
+	for _, p := range q.parked {
+		if p.Input != nil {
+			inputs = append(inputs, q.release(p).Input)
+		}
+	}
+	q.parked = nil
+	return inputs
+}

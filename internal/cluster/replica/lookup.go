@@ -1,0 +1,78 @@
+package replica
+
+import (
+	"slices"
+
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/cluster/routing"
+)
+
+// lookupShards implements lookup.Shards.
+type lookupShards struct{ *Set }
+
+// Read bypasses the router for a shard that leads here. The router would hold the read during a leadership transfer,
+// which in turn waits for the parked inputs.
+func (s lookupShards) Read(shard uint64, r *actors.Read) error {
+	var router routing.Router = s.Set
+	if !s.cfg.Standalone && !s.Get(shard).Status().Leading {
+		router = s.cfg.Router()
+	}
+	return router.Read(shard, r)
+}
+
+func (r *Replica) leading() bool { return r.machine != nil && r.machine.Leading() }
+
+// stepOrPark steps an input that may run turns, unless it has to wait for other grains.
+func (r *Replica) stepOrPark(now int64, in any) {
+	if r.leading() {
+		in = r.parked.Admit(now, in, r.machine)
+	}
+	if in != nil {
+		r.step(now, in)
+	}
+}
+
+// resumeParked steps the parked inputs that have their copies.
+func (r *Replica) resumeParked(now int64) {
+	if r.parked.Empty() {
+		return
+	}
+	for p := range r.parked.Ready() {
+		if r.current = []any{p.Input}; r.machine != nil {
+			r.step(now, p)
+		} else {
+			r.reject(p.Input)
+		}
+	}
+	r.current = nil
+}
+
+// refuseParked answers the parked inputs once the replica no longer leads, before any later input is answered.
+func (r *Replica) refuseParked(now int64) {
+	if r.parked.Empty() || r.leading() {
+		return
+	}
+	for _, in := range r.parked.Clear() {
+		if r.machine != nil {
+			r.step(now, in) // it tells the router that nothing was taken
+		} else {
+			r.reject(in)
+		}
+	}
+}
+
+// unfinished removes the parked inputs, and returns them between the running input and those after it.
+func (r *Replica) unfinished() []any {
+	running := min(1, len(r.current))
+	return slices.Concat(r.current[:running], r.parked.Clear(), r.current[running:])
+}
+
+// parkedFull reports whether as many client events are parked as may be queued.
+func (r *Replica) parkedFull() bool {
+	events, bytes := r.parked.Size()
+	return events >= MaxQueued || bytes >= MaxQueuedBytes
+}
+
+// Busy reports whether the replica has accepted anything that is not yet committed, answered and delivered. Only the
+// driver may call it; others use [Replica.Quiet].
+func (r *Replica) Busy() bool { return !r.parked.Empty() || r.machine != nil && !r.machine.Quiet() }
