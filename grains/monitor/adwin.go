@@ -15,12 +15,11 @@ const (
 	maxWindow      = 100_000
 )
 
-// adwin adds x to the window and drops the older part if its mean differs from that of the rest.
-func adwin(a *monitorv1.Adwin, x, delta float64) result {
+// adwin adds a value to the window and drops the older part if its mean differs from that of the rest.
+func adwin(a *monitorv1.Adwin, value *monitorv1.Summary, delta float64) result {
 	if a.Total.Count%minBucket == 0 {
 		a.Buckets = append(compress(a.Buckets), &monitorv1.Summary{})
 	}
-	value := &monitorv1.Summary{Count: 1, Mean: x, Min: x, Max: x}
 	merge(a.Buckets[len(a.Buckets)-1], value)
 	merge(a.Total, value)
 	if a.Total.Count%minBucket != 0 {
@@ -55,13 +54,20 @@ func bestCut(a *monitorv1.Adwin, delta float64) (cut int, best result) {
 	n, sigma := float64(a.Total.Count), deviation(a.Total)
 	confidence := portable.Log(2 * portable.Log(n) / delta)
 	var older, excess float64
+	var high, low uint64
 	significance := 1.0
 	for i, b := range a.Buckets[:len(a.Buckets)-1] {
 		older += float64(b.Count)
 		excess += float64(float64(b.Count) * (b.Mean - a.Total.Mean))
 		m := 1/older + 1/(n-older)
 		bound := float64(sigma*math.Sqrt(2*m*confidence)) + float64(2.0/3*m*confidence*spread(a.Total))
-		if change := -excess * m; math.Abs(change) > significance*bound {
+		high, low = high+b.ClippedHigh, low+b.ClippedLow
+		change, clipped := -excess*m, high
+		if change < 0 {
+			clipped = low
+		}
+		bound += clippingBias(clipped, uint64(older), a.Total)
+		if math.Abs(change) > significance*bound {
 			cut, best, significance = i+1, result{change, bound}, math.Abs(change)/bound
 		}
 	}
@@ -86,6 +92,12 @@ func merge(a, b *monitorv1.Summary) {
 	a.Mean += float64(d * share)
 	a.Count += b.Count
 	a.Min, a.Max = min(a.Min, b.Min), max(a.Max, b.Max)
+	a.ClippedHigh += b.ClippedHigh
+	a.ClippedLow += b.ClippedLow
+}
+
+func summaryOf(x float64) *monitorv1.Summary {
+	return &monitorv1.Summary{Count: 1, Mean: x, Min: x, Max: x}
 }
 
 func deviation(s *monitorv1.Summary) float64 {

@@ -28,13 +28,21 @@ const (
 
 // Kind declares the kind. A copy may be registered under another name.
 var Kind = grains.Kind[*monitorv1.Monitor]{
-	Name:    "monitor",
-	Version: 1,
-	Doc:     "drift detection on a series of numbers: ADWIN, Page-Hinkley and PSI",
-	Streams: []string{DriftStream},
-	Handlers: grains.Handlers[*monitorv1.Monitor]{
-		grains.On(observed), grains.On(configure).AdminOnly(), grains.Query(status),
-	},
+	Name:     "monitor",
+	Version:  2,
+	Doc:      "drift detection on a series of numbers: ADWIN, Page-Hinkley and PSI",
+	Streams:  []string{DriftStream},
+	Handlers: version(2).handlers(),
+	Earlier:  []grains.Logic[*monitorv1.Monitor]{{Version: 1, Handlers: version(1).handlers()}},
+}
+
+// version is a version of the kind. Version 1 does not count clipped values, so its clippingBias is always 0.
+type version int
+
+func (v version) handlers() grains.Handlers[*monitorv1.Monitor] {
+	return grains.Handlers[*monitorv1.Monitor]{
+		grains.On(v.observed), grains.On(configure).AdminOnly(), grains.Query(status),
+	}
 }
 
 // result is the outcome of a detector's test. The zero value means no drift.
@@ -42,23 +50,23 @@ type result struct{ statistic, threshold float64 }
 
 func (r result) drifted() bool { return math.Abs(r.statistic) > r.threshold }
 
-func observed(t *grains.Turn, s *monitorv1.Monitor, e *monitorv1.Observed) error {
+func (v version) observed(t *grains.Turn, s *monitorv1.Monitor, e *monitorv1.Observed) error {
 	if err := check.Range("value", e.Value, -maxValue, maxValue); err != nil {
 		return err
 	}
 	if s.Adwin == nil {
 		restart(s)
 	}
-	testMean(t, s, clipIsolated(s, e.Value))
-	calibrate(t, s, e.Value)
+	testMean(t, s, v.summarize(s, e.Value, clipIsolated(s, e.Value)))
+	v.calibrate(t, s, e.Value)
 	report(t, s, monitorv1.Detector_DETECTOR_PSI, psi(s.Psi, e.Value, s.Settings))
 	s.Count++
 	return nil
 }
 
-func testMean(t *grains.Turn, s *monitorv1.Monitor, x float64) {
-	delta := cmp.Or(s.Settings.GetAdwinDelta(), defaultADWINDelta)
-	report(t, s, monitorv1.Detector_DETECTOR_ADWIN, adwin(s.Adwin, x, delta))
+func testMean(t *grains.Turn, s *monitorv1.Monitor, value *monitorv1.Summary) {
+	x, delta := value.Mean, cmp.Or(s.Settings.GetAdwinDelta(), defaultADWINDelta)
+	report(t, s, monitorv1.Detector_DETECTOR_ADWIN, adwin(s.Adwin, value, delta))
 	report(t, s, monitorv1.Detector_DETECTOR_PAGE_HINKLEY, pageHinkley(s.PageHinkley, x, s.Adwin.Total, s.Settings))
 }
 

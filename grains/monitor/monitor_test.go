@@ -1,13 +1,16 @@
 package monitor
 
 import (
+	"hash/crc32"
 	"math"
 	"math/rand/v2"
 	"slices"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
 	"pgregory.net/rapid"
 
+	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/grainstest"
 	monitorv1 "github.com/granary-dev/granary/proto/granary/monitor/v1"
 )
@@ -84,7 +87,6 @@ func TestStationarySeriesIsQuiet(t *testing.T) {
 	for name, value := range map[string]func(*rand.Rand) float64{
 		"constant":    func(*rand.Rand) float64 { return 0.1 },
 		"rare errors": func(r *rand.Rand) float64 { return float64(r.IntN(300) / 299) },
-		"rare losses": rareLoss,
 		"latency":     func(r *rand.Rand) float64 { return 100 * math.Exp(r.NormFloat64()) },
 	} {
 		r := rand.New(rand.NewPCG(1, 1)) // one generator each, so that map order does not matter
@@ -94,16 +96,85 @@ func TestStationarySeriesIsQuiet(t *testing.T) {
 	}
 }
 
-func rareLoss(r *rand.Rand) float64 { return float64(r.IntN(100)/99) + r.Float64()/1000 }
+// rare returns noise, plus size with the given probability.
+func rare(r *rand.Rand, probability, size float64) float64 {
+	return size*math.Floor(r.Float64()+probability) + r.Float64()/1000
+}
 
-// Clipping understates the first rare values, so ADWIN reports a rise for about 40% of the seeds. It must not repeat.
-func TestClippedRareValuesAlarmAtMostOnce(t *testing.T) {
-	for seed := range uint64(10) {
-		r := rand.New(rand.NewPCG(1, seed))
-		s := observe(t, 20_000, func(int) float64 { return rareLoss(r) })
-		if s.DriftCount > 1 || s.DriftCount == 1 && s.Recent[0].Statistic < 0 {
-			t.Errorf("seed %d: %v", seed, s.Recent)
+// alarms runs the current handler without a cluster, which is fast enough for many seeds.
+func alarms(t *testing.T, seed uint64, n int, value func(r *rand.Rand, i int) float64) []*monitorv1.Drift {
+	t.Helper()
+	r, s, turn := rand.New(rand.NewPCG(1, seed)), &monitorv1.Monitor{}, &grains.Turn{}
+	for i := range n {
+		if err := version(Kind.Version).observed(turn, s, &monitorv1.Observed{Value: value(r, i)}); err != nil {
+			t.Fatal(err)
 		}
+	}
+	return s.Recent
+}
+
+func TestRareValuesAreNotDrift(t *testing.T) {
+	for _, c := range []struct{ probability, size float64 }{{0.01, 1}, {0.01, -1}, {0.02, 1e9}, {0.02, -1e9}} {
+		alarmed := 0
+		for seed := range uint64(25) {
+			if len(alarms(t, seed, 20_000, func(r *rand.Rand, _ int) float64 { return rare(r, c.probability, c.size) })) > 0 {
+				alarmed++
+			}
+		}
+		if alarmed > 1 {
+			t.Errorf("%+v: false alarms for %d of 25 seeds", c, alarmed)
+		}
+	}
+}
+
+func TestADWINDetectsShiftsAmongRareValues(t *testing.T) {
+	const at = 3000
+	for name, c := range map[string]struct {
+		before, after, level float64
+		outlier              bool
+		within               int
+	}{
+		"rare values begin":          {after: 0.05, within: 1000},
+		"rare values become common":  {before: 0.01, after: 0.1, within: 1000},
+		"rare values end":            {before: 0.05, within: 2000},
+		"new level with rare values": {before: 0.01, after: 0.01, level: 0.3, within: 200},
+		"new level after an outlier": {outlier: true, level: 0.0005, within: 300},
+	} {
+		for seed := range uint64(30) {
+			drifts := alarms(t, seed, at+c.within, func(r *rand.Rand, i int) float64 {
+				switch {
+				case c.outlier && i == int(seed*seed):
+					return 1e12
+				case i < at:
+					return rare(r, c.before, 1)
+				}
+				return rare(r, c.after, 1) + c.level
+			})
+			if !slices.ContainsFunc(drifts, func(d *monitorv1.Drift) bool {
+				return d.Detector == monitorv1.Detector_DETECTOR_ADWIN && d.Index >= at &&
+					d.Statistic*(c.after+c.level-c.before) > 0
+			}) {
+				t.Errorf("%s, seed %d: %v", name, seed, drifts)
+			}
+		}
+	}
+}
+
+// The digest comes from the released code. Its series has clipped values and a false alarm.
+func TestVersionOneIsUnchanged(t *testing.T) {
+	released := Kind
+	released.Version, released.Handlers, released.Earlier = 1, Kind.Earlier[0].Handlers, nil
+	c, r := grainstest.NewCluster(t, released.MustDefine()), rand.New(rand.NewPCG(1, 2))
+	for range 10_000 {
+		event := grainstest.Event{Message: &monitorv1.Observed{Value: rare(r, 0.02, 1e9)}}
+		if _, err := c.Publish("monitor/m", event); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s := c.State("monitor/m").(*monitorv1.Monitor)
+	data, err := proto.MarshalOptions{Deterministic: true}.Marshal(s)
+	if got := crc32.ChecksumIEEE(data); err != nil || got != 1923083171 {
+		t.Errorf("digest %d, %v; drift %v", got, err, s.Recent)
 	}
 }
 
@@ -111,7 +182,7 @@ func TestWindowIsBoundedAndMatchesRecount(t *testing.T) {
 	const n = maxWindow + 10_001
 	a := &monitorv1.Adwin{Total: &monitorv1.Summary{}}
 	for i := range n {
-		adwin(a, float64(i%7), defaultADWINDelta)
+		adwin(a, summaryOf(float64(i%7)), defaultADWINDelta)
 	}
 	var mean, square float64
 	for i := n - a.Total.Count; i < n; i++ {

@@ -34,8 +34,27 @@ func clipIsolated(s *monitorv1.Monitor, x float64) float64 {
 	return clipped
 }
 
+// summarize records which way x was clipped. A run counts once, because it may be the start of a new level.
+func (v version) summarize(s *monitorv1.Monitor, x, clipped float64) *monitorv1.Summary {
+	value := summaryOf(clipped)
+	switch {
+	case v == 1 || s.Outliers > 1:
+	case x > clipped:
+		value.ClippedHigh = 1
+	case x < clipped:
+		value.ClippedLow = 1
+	}
+	return value
+}
+
+// clippingBias bounds how far clipping has moved the mean of n values. The limits widen as rare values recur, so
+// without this allowance a stationary series appears to drift towards them.
+func clippingBias(clipped, n uint64, window *monitorv1.Summary) float64 {
+	return float64(float64(clipped) / float64(n) * spread(window))
+}
+
 // calibrate collects the first values, and replays them clipped once there are enough to recognize an outlier.
-func calibrate(t *grains.Turn, s *monitorv1.Monitor, x float64) {
+func (v version) calibrate(t *grains.Turn, s *monitorv1.Monitor, x float64) {
 	if len(s.First) == firstValues {
 		return
 	}
@@ -43,12 +62,12 @@ func calibrate(t *grains.Turn, s *monitorv1.Monitor, x float64) {
 		return
 	}
 	usual := &monitorv1.Summary{}
-	for _, v := range slices.Sorted(slices.Values(s.First))[trimmed : firstValues-trimmed] {
-		merge(usual, &monitorv1.Summary{Count: 1, Mean: v, Min: v, Max: v})
+	for _, first := range slices.Sorted(slices.Values(s.First))[trimmed : firstValues-trimmed] {
+		merge(usual, summaryOf(first))
 	}
 	drop(s.Adwin, len(s.Adwin.Buckets))
 	s.PageHinkley.Reset()
-	for _, v := range s.First {
-		testMean(t, s, clip(v, usual))
+	for _, first := range s.First {
+		testMean(t, s, v.summarize(s, first, clip(first, usual)))
 	}
 }

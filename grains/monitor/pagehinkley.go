@@ -20,8 +20,8 @@ func pageHinkley(p *monitorv1.PageHinkley, x float64, window *monitorv1.Summary,
 
 	p.Count++
 	p.Mean += (x - p.Mean) / float64(p.Count)
-	p.Increase = max(0, float64(decay*p.Increase)+x-p.Mean-delta)
-	p.Decrease = max(0, float64(decay*p.Decrease)+p.Mean-x-delta)
+	p.Increase = max(0, float64(decay*p.Increase)+x-p.Mean-delta-clippingBias(window.ClippedHigh, window.Count, window))
+	p.Decrease = max(0, float64(decay*p.Decrease)+p.Mean-x-delta-clippingBias(window.ClippedLow, window.Count, window))
 	if p.Count < warmUp {
 		return result{}
 	}

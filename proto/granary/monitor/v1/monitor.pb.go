@@ -567,7 +567,11 @@ type Summary struct {
 	// Lowest value.
 	Min float64 `protobuf:"fixed64,4,opt,name=min,proto3" json:"min,omitempty"`
 	// Highest value.
-	Max           float64 `protobuf:"fixed64,5,opt,name=max,proto3" json:"max,omitempty"`
+	Max float64 `protobuf:"fixed64,5,opt,name=max,proto3" json:"max,omitempty"`
+	// Runs of outliers that were clipped from above.
+	ClippedHigh uint64 `protobuf:"varint,6,opt,name=clipped_high,json=clippedHigh,proto3" json:"clipped_high,omitempty"`
+	// Runs of outliers that were clipped from below.
+	ClippedLow    uint64 `protobuf:"varint,7,opt,name=clipped_low,json=clippedLow,proto3" json:"clipped_low,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -633,6 +637,20 @@ func (x *Summary) GetMin() float64 {
 func (x *Summary) GetMax() float64 {
 	if x != nil {
 		return x.Max
+	}
+	return 0
+}
+
+func (x *Summary) GetClippedHigh() uint64 {
+	if x != nil {
+		return x.ClippedHigh
+	}
+	return 0
+}
+
+func (x *Summary) GetClippedLow() uint64 {
+	if x != nil {
+		return x.ClippedLow
 	}
 	return 0
 }
@@ -898,13 +916,16 @@ const file_granary_monitor_v1_monitor_proto_rawDesc = "" +
 	"driftCount\x121\n" +
 	"\x06recent\x18\a \x03(\v2\x19.granary.monitor.v1.DriftR\x06recent\x12\x14\n" +
 	"\x05first\x18\b \x03(\x01R\x05first\x12\x1a\n" +
-	"\boutliers\x18\t \x01(\rR\boutliers\"q\n" +
+	"\boutliers\x18\t \x01(\rR\boutliers\"\xb5\x01\n" +
 	"\aSummary\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\x04R\x05count\x12\x12\n" +
 	"\x04mean\x18\x02 \x01(\x01R\x04mean\x12\x18\n" +
 	"\asquares\x18\x03 \x01(\x01R\asquares\x12\x10\n" +
 	"\x03min\x18\x04 \x01(\x01R\x03min\x12\x10\n" +
-	"\x03max\x18\x05 \x01(\x01R\x03max\"q\n" +
+	"\x03max\x18\x05 \x01(\x01R\x03max\x12!\n" +
+	"\fclipped_high\x18\x06 \x01(\x04R\vclippedHigh\x12\x1f\n" +
+	"\vclipped_low\x18\a \x01(\x04R\n" +
+	"clippedLow\"q\n" +
 	"\x05Adwin\x125\n" +
 	"\abuckets\x18\x01 \x03(\v2\x1b.granary.monitor.v1.SummaryR\abuckets\x121\n" +
 	"\x05total\x18\x02 \x01(\v2\x1b.granary.monitor.v1.SummaryR\x05total\"o\n" +
