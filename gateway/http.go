@@ -24,6 +24,7 @@ import (
 	"github.com/granary-dev/granary/internal/api"
 	"github.com/granary-dev/granary/internal/api/console"
 	"github.com/granary-dev/granary/internal/base/excerpt"
+	"github.com/granary-dev/granary/internal/base/pbjson"
 	"github.com/granary-dev/granary/internal/broker"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
@@ -78,7 +79,7 @@ func connectStatus(s *spb.Status) *connect.Error {
 
 // respond answers an HTTP request with a message as JSON.
 func respond(w http.ResponseWriter, m proto.Message) {
-	text, err := protojson.Marshal(m)
+	text, err := pbjson.Marshal(m)
 	if err != nil {
 		refuse(w, answer.Of(err))
 		return
@@ -224,7 +225,7 @@ type connectCodec struct {
 
 func connectOptions(newRequest func() proto.Message) connect.HandlerOption {
 	return connect.WithHandlerOptions(connect.WithCompressMinBytes(1<<10),
-		connect.WithCodec(&connectCodec{"json", newRequest, protojson.Marshal, decodeJSON}),
+		connect.WithCodec(&connectCodec{"json", newRequest, pbjson.Marshal, decodeJSON}),
 		connect.WithCodec(&connectCodec{"proto", newRequest, proto.Marshal, decodeProto}))
 }
 

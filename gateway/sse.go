@@ -13,10 +13,10 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
-	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/base/pbjson"
 	"github.com/granary-dev/granary/internal/broker"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -45,7 +45,7 @@ func (g *Gateway) tail(w http.ResponseWriter, r *http.Request) {
 	case !s.opened.Load() && (refusal.RetryAfter == 0 || r.Header.Get("Last-Event-ID") == ""):
 		refuse(w, refusal)
 	default: // an EventSource reconnects after the end of a stream, but never after an error status
-		status, _ := protojson.Marshal(refusal.Proto())
+		status, _ := pbjson.Marshal(refusal.Proto())
 		_ = s.write(fmt.Appendf(nil, "event: error\ndata: %s\n\n", status))
 	}
 }
@@ -142,7 +142,7 @@ func (s *eventStream) SendMsg(m any) error {
 			return err
 		}
 		broker.AsJSON(message)
-		data, err := protojson.Marshal(message)
+		data, err := pbjson.Marshal(message)
 		if err != nil {
 			return err
 		}

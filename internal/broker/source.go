@@ -25,6 +25,7 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/intake"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/base/pbjson"
 	"github.com/granary-dev/granary/internal/kinds/queue"
 	"github.com/granary-dev/granary/persistence/entry"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
@@ -195,7 +196,7 @@ func jsonPayload(m *pb.Message) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return protojson.Marshal(payload)
+	return pbjson.Marshal(payload)
 }
 
 // AsJSON moves the payload from Data to Json, unless it is binary or of an unknown type.

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"google.golang.org/grpc/codes"
-	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protodesc"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -21,6 +20,7 @@ import (
 	"github.com/granary-dev/granary/gateway/intake"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/api"
+	"github.com/granary-dev/granary/internal/base/pbjson"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -189,7 +189,7 @@ const maxExampleDepth = 4
 func example(empty proto.Message) string {
 	m := empty.ProtoReflect()
 	fill(m, 1)
-	text, err := protojson.Marshal(m.Interface())
+	text, err := pbjson.Marshal(m.Interface())
 	if err != nil {
 		return "{}"
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/base/pbjson"
 	"github.com/granary-dev/granary/persistence/entry"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -219,7 +220,7 @@ func PayloadJSON(kind *grains.Definition, event string, payload []byte) *structp
 // JSON is a message in the canonical JSON mapping; nil where that is not an object, or where the message holds an Any
 // of a type that this binary does not know.
 func JSON(m proto.Message) *structpb.Struct {
-	text, err := protojson.Marshal(m)
+	text, err := pbjson.Marshal(m)
 	if err != nil {
 		return nil
 	}

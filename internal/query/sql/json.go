@@ -18,6 +18,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/base/pbjson"
 )
 
 // messageTypes resolves the message names in the journal.
@@ -85,7 +86,7 @@ func appendWellKnown(b []byte, m protoreflect.Message) (_ []byte, ok bool) {
 	case isWrapper(d):
 		return appendSingle(b, d.Fields().Get(0), field(0)), true
 	}
-	encoded, err := protojson.MarshalOptions{UseProtoNames: true}.Marshal(m.Interface())
+	encoded, err := pbjson.MarshalWith(protojson.MarshalOptions{UseProtoNames: true}, m.Interface())
 	out := bytes.NewBuffer(b)
 	ok = err == nil && json.Compact(out, encoded) == nil
 	return out.Bytes(), ok
