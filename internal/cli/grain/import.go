@@ -46,16 +46,22 @@ func importTransactionsCommand(a *cli.App) *cobra.Command {
 		Short: "Import card transactions and fraud labels",
 		Long: `Imports transactions into accounts. The fields are id, time, account, merchant, amount, and optionally
 currency, fraud, amountRefunded and refundTime. Negative amounts, credits and rows of a type such as "refund" are
-refunds. Failed and pending payments are left out.`,
-		Example: `  granary import transactions payments.csv --map account=card`,
+refunds. Failed and pending payments are left out.
+
+Pass --history for past transactions. Otherwise their fraud alerts reach live subscriptions and webhooks.`,
+		Example: `  granary import transactions payments.csv --map account=card --history`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return runImport(cmd.Context(), r, args[0], dataset.ReadTransactions,
-				func(s *dataset.Set[dataset.Transaction]) importer.Input { return importer.Transactions(s, delay) })
+				func(s *dataset.Set[dataset.Transaction]) importer.Input {
+					r.suggestHistory(s)
+					return importer.Transactions(s, delay)
+				})
 		},
 	})
 	r.input.AddTransactionFlags(cmd)
 	r.input.Totals = true
 	cmd.Flags().Var((*dayDuration)(&delay), "label-delay", "time from a charge to its fraud label")
+	cmd.Flags().BoolVar(&r.options.History, "history", false, "train the model without fraud alerts or drift reports")
 	return cmd
 }
 
@@ -146,10 +152,11 @@ func runImport[T any](
 		return err
 	}
 	defer set.Close()
+	input := events(set)
 	if offline {
 		return r.show(in, &set.Summary, nil)
 	}
-	return r.send(ctx, in, events(set))
+	return r.send(ctx, in, input)
 }
 
 // describe checks the cluster before a large file is read.
@@ -167,7 +174,7 @@ func (r *importRun) describe(ctx context.Context) error {
 	if r.options.IDWindow = kind.GetKind().GetIdWindow().AsDuration(); r.useSchema != nil {
 		return r.useSchema(kind)
 	}
-	return nil
+	return r.checkHistory(kind.GetKind())
 }
 
 func (r *importRun) send(ctx context.Context, in *datafile.File, events importer.Input) error {

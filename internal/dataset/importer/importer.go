@@ -33,6 +33,8 @@ type Options struct {
 	Source string
 	// Force publishes what would be refused because it may count twice.
 	Force bool
+	// History marks charges and labels as past ones, which raise no alerts.
+	History bool
 	// DryRun only counts.
 	DryRun bool
 	// RetryFor is how long to wait for an unavailable cluster, and Timeout how long for one request.

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
+	"github.com/granary-dev/granary/client"
 	"github.com/granary-dev/granary/cluster/node"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/account"
@@ -22,6 +23,7 @@ import (
 	"github.com/granary-dev/granary/internal/dataset/tabular"
 	"github.com/granary-dev/granary/internal/kinds/importlog"
 	"github.com/granary-dev/granary/internal/testkit/testnode"
+	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -110,6 +112,55 @@ func TestRerunCountsNothingTwice(t *testing.T) {
 	} {
 		for i, a := range attempts {
 			t.Run(fmt.Sprint(name, i), func(t *testing.T) { a.run(t, conn, name) })
+		}
+	}
+}
+
+func TestTogglingHistoryCountsNothingTwice(t *testing.T) {
+	conn := startNode(t)
+	for _, history := range []bool{false, true} {
+		// The account rejects the second row, because its id is that of a charge from another source.
+		const header = "id,time,account,merchant,amount,fraud\n"
+		rows := fmt.Sprintf("a,2023-01-01,%v,m,1,1\nb,2023-01-02,%[1]v,m,2,\nr,2023-01-03,%[1]v,m,-1,\n", history)
+		for i, run := range []struct {
+			rows, source    string
+			history, killed bool
+			want            Report
+		}{
+			{fmt.Sprintf("b,2023-01-02,%v,m,7,", history), "other", history, false, Report{1, 0, 0}},
+			{rows, "", history, true, Report{3, 0, 1}},
+			{rows, "", !history, true, Report{0, 3, 1}},
+			{rows + fmt.Sprintf("c,2023-01-04,%v,m,4,", history), "", !history, false, Report{1, 3, 1}},
+			{rows, "", history, false, Report{0, 3, 1}},
+			{fmt.Sprintf("a,2023-01-01,%v,m,1,", history), "other", !history, false, Report{1, 0, 0}},
+		} {
+			set, err := dataset.FromStream("", strings.NewReader(header+run.rows), dataset.ReadTransactions)
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(set.Close)
+			o := Options{
+				Conn: conn, Kind: "account", IDWindow: time.Hour, RetryFor: time.Minute, Timeout: time.Minute,
+				Source: run.source, History: run.history, Progress: func(string, int, int) {},
+				Reject: func(e *tabular.RowError) error {
+					if e.Line != 3 || strings.Contains(e.Problem, "different body") {
+						t.Errorf("run %d: %v", i, e)
+					}
+					return nil
+				},
+			}
+			if run.killed {
+				o.Conn = faultyConn{conn, func() error { return errKilled }}
+			}
+			got, err := Run(t.Context(), Transactions(set, 0), o)
+			if got != run.want || (err != nil) != run.killed {
+				t.Errorf("history %v, run %d: got %+v, %v; want %+v", history, i, got, err, run.want)
+			}
+		}
+		var profile accountv1.ProfileReply
+		_, err := client.Query(t.Context(), conn, fmt.Sprint("account/", history), &accountv1.Profile{}, &profile)
+		if err != nil || profile.Count != 3 || profile.MeanCents != 400 || profile.FraudCount != 1 {
+			t.Errorf("history %v: profile %v, %v", history, &profile, err)
 		}
 	}
 }

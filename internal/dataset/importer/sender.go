@@ -46,6 +46,9 @@ func (s *sender) add(ctx context.Context, it item, revision int64) error {
 		return nil
 	}
 	e := it.event()
+	if s.History {
+		setHistory(e, true)
+	}
 	id := record().Int(it.identity).Int(hash(record().Int(it.content).Int(revision)))
 	e.Source, e.Id = "import:"+s.Source, base64.RawURLEncoding.EncodeToString(id)
 	s.items, s.events = append(s.items, it), append(s.events, e)
@@ -66,6 +69,9 @@ func (s *sender) flush(ctx context.Context) error {
 	}
 	results := make([]*granaryv1.Result, len(s.events))
 	if err := s.publish(ctx, s.events, results); err != nil {
+		return err
+	}
+	if err := s.resolveConflicts(ctx, s.events, results); err != nil {
 		return err
 	}
 	var finished importlogv1.Finished
