@@ -51,7 +51,7 @@ func (s *shop) rate(users, products string, halfStars uint32) {
 
 func (s *shop) like(users, products string) { s.rate(users, products, 10) }
 
-// list returns recommendations as "product<because", or "product" for a trending one.
+// list returns recommendations as "product<because", "product*" for a seen one, or "product" for a trending one.
 func (s *shop) list(user string, q *userv1.Recommend) (list []string) {
 	s.t.Helper()
 	reply, err := s.Query("user/"+user, q)
@@ -59,7 +59,9 @@ func (s *shop) list(user string, q *userv1.Recommend) (list []string) {
 		s.t.Fatal(err)
 	}
 	for _, r := range reply.(*userv1.Recommendations).Products {
-		if r.Reason != userv1.Reason_REASON_TRENDING {
+		if r.Reason == userv1.Reason_REASON_SEEN {
+			r.Product += "*"
+		} else if r.Reason != userv1.Reason_REASON_TRENDING {
 			r.Product += "<" + r.Because
 		}
 		list = append(list, r.Product)
@@ -157,6 +159,7 @@ func TestDeletedProductIsNotListed(t *testing.T) {
 	expectSimilar("A", "C")
 	s.expect("a", topTen, "C<A")
 	s.expect("new", topTen, "A C")
+	s.expect("b2", withSeen, "A C")
 
 	s.like("b1", "D") // pairs D with B, which creates B's grain again
 	expectSimilar("D", "")
@@ -258,6 +261,8 @@ func TestRareCategoryStaysWithinReadLimits(t *testing.T) {
 	s.send("product/own0", &productv1.Categorized{Categories: []string{"rare"}})
 	s.like("u", names("seed", 8)+names("own", 8))
 	s.expect("u", &userv1.Recommend{Category: "rare", Limit: 1}, "rare")
+	s.like("v", names("habit", 128)+names("seed", 8)+names("own", 8))
+	s.expect("v", &userv1.Recommend{Category: "rare", IncludeSeen: true}, "own0* rare")
 	for _, user := range []string{"u", "new"} {
 		if n := len(s.list(user, &userv1.Recommend{Limit: 100})); n != 100 {
 			t.Errorf("user %s got %d products", user, n)
@@ -278,8 +283,9 @@ func TestUserStateIsBounded(t *testing.T) {
 		t.Error("no limit on hidden products")
 	}
 	s.like("u", names(long, 1030))
-	if state := s.State("user/u").(*userv1.User); len(state.Likes) != 1024 || proto.Size(state) > 512<<10 {
-		t.Errorf("%d likes in %d bytes", len(state.Likes), proto.Size(state))
+	if state := s.State("user/u").(*userv1.User); len(state.Likes) != 1024 || len(state.Habits) != 128 ||
+		state.Habits[127].Product != long+"1029" || proto.Size(state) > 512<<10 {
+		t.Errorf("%d likes and %d habits in %d bytes", len(state.Likes), len(state.Habits), proto.Size(state))
 	}
 	s.rate("u", long+"0", 1) // its pairs are forgotten, but it loses its only fan
 	s.like("v", long+"1")

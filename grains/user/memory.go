@@ -22,7 +22,7 @@ const (
 type memory struct {
 	known      bool
 	at         int64
-	halfStars  uint32 // 0 for a product only viewed
+	halfStars  uint32 // 0 without a rating
 	interested bool   // now or earlier
 	withdrawn  bool   // the interest has been unlearned
 	removed    bool   // at is the time of an Unrated
@@ -31,7 +31,10 @@ type memory struct {
 // fan reports whether the product counts the user among its fans.
 func (m memory) fan() bool { return m.interested && !m.withdrawn }
 
-// seen reports whether a rating or view keeps the product from being recommended.
+// disliked reports whether the current rating is too low for an interest.
+func (m memory) disliked() bool { return m.halfStars > 0 && m.halfStars < liked }
+
+// seen reports whether the user has rated the product or is interested in it.
 func (m memory) seen() bool { return m.halfStars > 0 || m.fan() }
 
 // supersedes reports whether a rating or removal with this event time comes too late.

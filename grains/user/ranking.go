@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/granary-dev/granary/grains/portable"
 	"github.com/granary-dev/granary/internal/kinds/recommend"
@@ -12,20 +13,40 @@ import (
 	userv1 "github.com/granary-dev/granary/proto/granary/user/v1"
 )
 
-const (
+// formula has the parameters that differ between versions. ADR 0022 explains them.
+type formula struct {
 	// interestDecay is the weight of an interest relative to the next newer one.
-	interestDecay = 0.8
-	// trendingScore is what the product with the highest trend gains.
-	trendingScore = 0.4
+	interestDecay float64
+	// freshPairBonus is the share that a product's latest pair gains.
+	freshPairBonus float64
+	// The product with the highest trend gains trending for each unit of the interests' weights, and at least minTrending.
+	trending, minTrending float64
+}
+
+var currentFormula = formula{interestDecay: 0.75, freshPairBonus: 0.5, trending: 0.06, minTrending: 0.06}
+
+const (
+	// freshPairAge is the number of later pairs that halve freshPairBonus.
+	freshPairAge = 64
+	// habitScore is what a habit with a count of 1 gains.
+	habitScore = 0.1
+	// viewScore is what the newest habit gains if it is a view. It falls by viewDecay with each older habit.
+	viewScore, viewDecay = 2, 0.6
+	// justPurchased scales the score of a product that was purchased during the current visit.
+	justPurchased = 0.1
+	visitLength   = time.Hour
 )
 
 // ranking sums the scores of the products suggested for a user.
 type ranking struct {
-	user       *userv1.User
-	exclude    []string // ascending
-	interests  []string // that were added
-	recency    float64  // weight of the next interest
-	candidates []candidate
+	formula
+	user        *userv1.User
+	includeSeen bool
+	exclude     []string // ascending
+	interests   []string // that were added
+	recency     float64  // weight of the next interest
+	weights     float64  // sum of the weights of the added interests
+	candidates  []candidate
 	// buckets index the candidates by product. There are usually about 600.
 	buckets [1024]int32
 }
@@ -42,9 +63,10 @@ type candidate struct {
 // rankings are reused, because they would be half of what a query allocates.
 var rankings = sync.Pool{New: func() any { return new(ranking) }}
 
-func newRanking(user *userv1.User, exclude []string) *ranking {
+func newRanking(f formula, user *userv1.User, q *userv1.Recommend) *ranking {
 	r := rankings.Get().(*ranking)
-	r.user, r.exclude, r.recency = user, slices.Sorted(slices.Values(exclude)), 1
+	r.formula, r.user, r.recency = f, user, 1
+	r.exclude, r.includeSeen = slices.Sorted(slices.Values(q.Exclude)), q.IncludeSeen
 	return r
 }
 
@@ -57,21 +79,26 @@ func (r *ranking) release() {
 // addSimilar scores the products paired with an interest. Call it for the newest interest first.
 func (r *ranking) addSimilar(interest string, s *productv1.Product) {
 	scale := r.recency / math.Sqrt(float64(max(s.Fans, 1)))
-	r.recency *= interestDecay
+	r.weights += r.recency
+	r.recency = float64(r.recency * r.interestDecay)
 	r.interests = append(r.interests, interest)
 	for i, other := range s.Similar {
 		c := r.candidate(other)
 		// The power 3/4 favours products that several interests agree on.
 		root := math.Sqrt(float64(recommend.Weight(s, i)) / recommend.MaxWeight)
 		score := float64(scale * root * math.Sqrt(root))
+		if i < len(s.SimilarPairedAt) { // version 1 has none
+			score += score * r.freshPairBonus * freshPairAge / float64(freshPairAge+s.PairCount-s.SimilarPairedAt[i])
+		}
 		if c.score += score; score > c.best {
 			c.because, c.best = int32(len(r.interests)), score
 		}
 	}
 }
 
+// addTrending scales with the interests, so that it does not drown out a user who has only one or two.
 func (r *ranking) addTrending(partitions []*productv1.Trending) {
-	highest := 0.0
+	scale, highest := max(r.trending*r.weights, r.minTrending), 0.0
 	for _, p := range partitions {
 		if len(p.Trends) > 0 {
 			highest = max(highest, p.Trends[0])
@@ -79,8 +106,27 @@ func (r *ranking) addTrending(partitions []*productv1.Trending) {
 	}
 	for _, p := range partitions {
 		for i, product := range p.Products {
-			r.candidate(product).score += float64(trendingScore * portable.Exp(p.Trends[i]-highest))
+			r.candidate(product).score += float64(scale * portable.Exp(p.Trends[i]-highest))
 		}
+	}
+}
+
+// addHabits scores the user's own products. People soon return to what they viewed, but not to what they just bought.
+// Call it last.
+func (r *ranking) addHabits(now time.Time) {
+	visiting := now.Sub(time.UnixMicro(r.user.ActiveAtMicros)) < visitLength
+	view := float64(viewScore)
+	for _, h := range slices.Backward(habits(r.user)) {
+		c, root := r.candidate(h.Product), math.Sqrt(float64(h.Count))
+		c.score += float64(habitScore * root * math.Sqrt(root))
+		inVisit := visiting && r.user.LastAtMicros-h.AtMicros < visitLength.Microseconds()
+		switch {
+		case h.Action == userv1.Action_ACTION_VIEWED:
+			c.score += view
+		case h.Action == userv1.Action_ACTION_PURCHASED && inVisit:
+			c.score *= justPurchased
+		}
+		view = float64(view * viewDecay)
 	}
 }
 
@@ -102,7 +148,7 @@ func (r *ranking) allowed(product string) bool {
 	_, excluded := slices.BinarySearch(r.exclude, product)
 	_, hidden := slices.BinarySearch(r.user.Hidden, product)
 	_, m := recall(r.user, product)
-	return !excluded && !hidden && !m.seen()
+	return !excluded && !hidden && !m.disliked() && (r.includeSeen || !m.seen())
 }
 
 // hasAllowed reports whether at least n candidates are allowed.
@@ -141,7 +187,9 @@ func compareCandidates(a, b *candidate) int {
 func (r *ranking) recommendation(c *candidate) *userv1.Recommendation {
 	score := uint32(min(max(1000*c.score, 1), math.MaxUint32))
 	out := &userv1.Recommendation{Product: c.product, Score: score, Reason: userv1.Reason_REASON_TRENDING}
-	if c.because != 0 {
+	if _, m := recall(r.user, c.product); m.seen() {
+		out.Reason = userv1.Reason_REASON_SEEN
+	} else if c.because != 0 {
 		out.Because, out.Reason = r.interests[c.because-1], userv1.Reason_REASON_LIKED_TOGETHER
 	}
 	return out

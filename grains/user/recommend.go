@@ -18,14 +18,18 @@ const (
 	recentInterests = 8
 )
 
-// recommendations ranks the products similar to the user's interests together with the trending ones.
 func recommendations(v *grains.View, s *userv1.User, q *userv1.Recommend) (*userv1.Recommendations, error) {
+	return recommendBy(currentFormula, v, s, q)
+}
+
+// recommendBy ranks the products similar to the user's interests together with the trending ones and the user's own.
+func recommendBy(f formula, v *grains.View, s *userv1.User, q *userv1.Recommend) (*userv1.Recommendations, error) {
 	if err := checkQuery(q); err != nil {
 		return nil, err
 	}
 	limit := int(cmp.Or(q.Limit, defaultLimit))
 	awaitTrending := recommend.StartTrending(v, q.Category)
-	r := newRanking(s, q.Exclude)
+	r := newRanking(f, s, q)
 	defer r.release()
 	newestFirst := slices.Clone(s.Interests)
 	slices.Reverse(newestFirst)
@@ -48,6 +52,9 @@ func recommendations(v *grains.View, s *userv1.User, q *userv1.Recommend) (*user
 		return nil, err
 	}
 	r.addTrending(trending)
+	if q.IncludeSeen {
+		r.addHabits(v.Now)
+	}
 	return r.firstEligible(v, q.Category, limit)
 }
 

@@ -1,4 +1,4 @@
-// Package user is the kind "user": one user's ratings, views and recommendations.
+// Package user is the kind "user": one user's ratings, views, purchases and recommendations.
 //
 // A user sends each interest to its product, paired with the preceding ones, and logs it so that it can be withdrawn.
 // The query Recommend ranks what those products and the trending lists hold at the time of the read.
@@ -28,13 +28,14 @@ const (
 // Kind is the declaration of the kind.
 var Kind = grains.Kind[*userv1.User]{
 	Name:    "user",
-	Version: 2,
-	Doc:     "a user: rated and viewed products, interests and recommendations",
+	Version: 3,
+	Doc:     "a user: rated, viewed and purchased products, interests and recommendations",
 	Handlers: grains.Handlers[*userv1.User]{
-		grains.On(rated), grains.On(viewed), grains.On(unrated), grains.On(suggested).AdminOnly(),
-		grains.On(hidden), grains.On(unhidden), grains.Query(recommendations).ReadOnly(),
+		grains.On(rated), grains.On(viewed), grains.On(purchased), grains.On(unrated),
+		grains.On(suggested).AdminOnly(), grains.On(hidden), grains.On(unhidden),
+		grains.Query(recommendations).ReadOnly(),
 	},
-	Earlier:  []grains.Logic[*userv1.User]{version1},
+	Earlier:  []grains.Logic[*userv1.User]{version1, version2},
 	Requires: []*grains.Definition{recommend.Trending},
 }
 
@@ -45,16 +46,33 @@ type learner func(t *grains.Turn, s *userv1.User, c change)
 type change struct {
 	product string
 	at      int64
+	action  userv1.Action
 	liked   bool
 	before  memory
 }
 
 func rated(t *grains.Turn, s *userv1.User, e *userv1.Rated) error {
-	return applyRating(t, s, e, recommend.EventTime(t), learn)
+	return applyRating(t, s, e, recommend.EventTime(t), learnWithHabits)
 }
 
 func viewed(t *grains.Turn, s *userv1.User, e *userv1.Viewed) error {
-	return applyView(t, s, e, recommend.EventTime(t), learn)
+	return applyView(t, s, e, recommend.EventTime(t), learnWithHabits)
+}
+
+// purchased sends the product nothing but the interest, so it does not depend on the product's version.
+func purchased(t *grains.Turn, s *userv1.User, e *userv1.Purchased) error {
+	at := recommend.EventTime(t)
+	if err := check(e.Product, at); err != nil {
+		return err
+	}
+	clock(s, at)
+	s.PurchaseCount++
+	implyInterest(t, s, e.Product, at, userv1.Action_ACTION_PURCHASED, learnWithHabits)
+	return nil
+}
+
+func unrated(t *grains.Turn, s *userv1.User, e *userv1.Unrated) error {
+	return removeRating(t, s, e, learnWithHabits)
 }
 
 // applyRating stores a rating and forwards it to the product.
@@ -86,12 +104,12 @@ func applyRating(t *grains.Turn, s *userv1.User, e *userv1.Rated, at int64, lear
 
 	remember(s, k, now)
 	forgetSuggestion(s, e.Product)
-	learn(t, s, change{e.Product, at, e.HalfStars >= liked, before})
+	learn(t, s, change{e.Product, at, userv1.Action_ACTION_RATED, e.HalfStars >= liked, before})
 	rank(s)
 	return nil
 }
 
-// applyView counts a view and forwards it to the product. It is an interest unless a rating says otherwise.
+// applyView counts a view and forwards it to the product.
 func applyView(t *grains.Turn, s *userv1.User, e *userv1.Viewed, at int64, learn learner) error {
 	if err := check(e.Product, at); err != nil {
 		return err
@@ -100,24 +118,28 @@ func applyView(t *grains.Turn, s *userv1.User, e *userv1.Viewed, at int64, learn
 	clock(s, at)
 	s.ViewCount++
 	t.Send("product/"+e.Product, &productv1.Viewed{User: t.Key()})
+	implyInterest(t, s, e.Product, at, userv1.Action_ACTION_VIEWED, learn)
+	return nil
+}
 
-	k, before := recall(s, e.Product)
-	if before.halfStars > 0 && before.halfStars < liked || before.removed && before.at > at {
-		return nil
+// implyInterest takes a view or purchase as an interest, unless a rating says otherwise.
+func implyInterest(t *grains.Turn, s *userv1.User, product string, at int64, action userv1.Action, learn learner) {
+	k, before := recall(s, product)
+	if before.disliked() || before.removed && before.at > at {
+		return
 	}
 	now := memory{at: before.at, halfStars: before.halfStars, interested: true, removed: before.removed}
 	if !before.known {
 		now.at = at
 	}
 	remember(s, k, now)
-	forgetSuggestion(s, e.Product)
-	learn(t, s, change{e.Product, at, true, before})
+	forgetSuggestion(s, product)
+	learn(t, s, change{product, at, action, true, before})
 	rank(s)
-	return nil
 }
 
-// unrated removes a rating. The removal is remembered, because an older rating may still arrive.
-func unrated(t *grains.Turn, s *userv1.User, e *userv1.Unrated) error {
+// removeRating remembers the removal, because an older rating may still arrive.
+func removeRating(t *grains.Turn, s *userv1.User, e *userv1.Unrated, learn learner) error {
 	at := recommend.EventTime(t)
 	if err := check(e.Product, at); err != nil {
 		return err
@@ -135,7 +157,7 @@ func unrated(t *grains.Turn, s *userv1.User, e *userv1.Unrated) error {
 			&productv1.Unrated{User: t.Key(), HalfStars: before.halfStars, RatedAtMicros: before.at})
 	}
 	remember(s, k, memory{at: at, interested: before.interested, removed: true})
-	learn(t, s, change{e.Product, at, false, before})
+	learn(t, s, change{product: e.Product, at: at, before: before})
 	rank(s)
 	return nil
 }
@@ -166,7 +188,7 @@ func suggested(_ *grains.Turn, s *userv1.User, e *userv1.Suggested) error {
 	return nil
 }
 
-// check checks what ratings and views have in common.
+// check checks what ratings, views and purchases have in common.
 func check(product string, atMicros int64) error {
 	if err := recommend.CheckName("product", product); err != nil {
 		return err

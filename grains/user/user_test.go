@@ -20,8 +20,8 @@ import (
 
 func TestUser(t *testing.T) {
 	grainstest.Check(t, grainstest.Suite{
-		Kind: Kind.MustDefine(), Key: "ada", Generate: generateV2,
-		Questions: []proto.Message{&userv1.Recommend{Limit: 3}, &userv1.Recommend{Limit: 99}},
+		Kind: Kind.MustDefine(), Key: "ada", Generate: generateCurrent,
+		Questions: []proto.Message{&userv1.Recommend{Limit: 3}, &userv1.Recommend{Limit: 99, IncludeSeen: true}},
 	})
 }
 
@@ -30,14 +30,14 @@ func TestVersion1IsUnchanged(t *testing.T) {
 	grainstest.Check(t, grainstest.Suite{Kind: Kind.MustDefine().AtLeast(1), Key: "ada", Scripts: "testdata"})
 }
 
-// generateV2 mixes in the events that version 2 added.
-func generateV2(rt *rapid.T) []grainstest.Event {
+// generateCurrent mixes in the events that version 1 lacks.
+func generateCurrent(rt *rapid.T) []grainstest.Event {
 	events := generate(rt)
 	for i := 3; i < len(events); i += 4 {
 		product := fmt.Sprint("p", rapid.IntRange(1, 30).Draw(rt, "product"))
 		events[i].Message = grainstest.Evenly[proto.Message](
 			&userv1.Unrated{Product: product}, &userv1.Hidden{Product: product}, &userv1.Unhidden{Product: product},
-			&userv1.Unrated{}, &userv1.Hidden{},
+			&userv1.Purchased{Product: product}, &userv1.Unrated{}, &userv1.Hidden{}, &userv1.Purchased{},
 		).Draw(rt, "event")
 	}
 	return events

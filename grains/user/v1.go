@@ -34,6 +34,9 @@ func recommendV1(_ *grains.View, s *userv1.User, q *userv1.Recommend) (*userv1.R
 	if q.Category != "" || len(q.Exclude) > 0 {
 		return nil, grains.Reject("category and exclude need version 2, which becomes active when every node has it")
 	}
+	if q.IncludeSeen {
+		return nil, errIncludeSeen
+	}
 	n := len(s.Next)
 	if q.Limit > 0 {
 		n = min(n, int(q.Limit))

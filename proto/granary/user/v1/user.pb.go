@@ -4,7 +4,7 @@
 // 	protoc        (unknown)
 // source: granary/user/v1/user.proto
 
-// State and events of the kind "user": ratings, views and recommendations.
+// State and events of the kind "user": ratings, views, purchases and recommendations.
 
 package userv1
 
@@ -23,6 +23,63 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// Action is how a user showed an interest.
+type Action int32
+
+const (
+	// The interest dates from version 1 or 2 of the kind.
+	Action_ACTION_UNSPECIFIED Action = 0
+	// A rating of four stars or more.
+	Action_ACTION_RATED Action = 1
+	// A view.
+	Action_ACTION_VIEWED Action = 2
+	// A purchase.
+	Action_ACTION_PURCHASED Action = 3
+)
+
+// Enum value maps for Action.
+var (
+	Action_name = map[int32]string{
+		0: "ACTION_UNSPECIFIED",
+		1: "ACTION_RATED",
+		2: "ACTION_VIEWED",
+		3: "ACTION_PURCHASED",
+	}
+	Action_value = map[string]int32{
+		"ACTION_UNSPECIFIED": 0,
+		"ACTION_RATED":       1,
+		"ACTION_VIEWED":      2,
+		"ACTION_PURCHASED":   3,
+	}
+)
+
+func (x Action) Enum() *Action {
+	p := new(Action)
+	*p = x
+	return p
+}
+
+func (x Action) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Action) Descriptor() protoreflect.EnumDescriptor {
+	return file_granary_user_v1_user_proto_enumTypes[0].Descriptor()
+}
+
+func (Action) Type() protoreflect.EnumType {
+	return &file_granary_user_v1_user_proto_enumTypes[0]
+}
+
+func (x Action) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Action.Descriptor instead.
+func (Action) EnumDescriptor() ([]byte, []int) {
+	return file_granary_user_v1_user_proto_rawDescGZIP(), []int{0}
+}
+
 // Reason is the source of a recommendation.
 type Reason int32
 
@@ -33,6 +90,8 @@ const (
 	Reason_REASON_LIKED_TOGETHER Reason = 1
 	// The product is popular at the moment.
 	Reason_REASON_TRENDING Reason = 2
+	// The user has viewed, purchased or liked the product before. It needs `include_seen`.
+	Reason_REASON_SEEN Reason = 3
 )
 
 // Enum value maps for Reason.
@@ -41,11 +100,13 @@ var (
 		0: "REASON_UNSPECIFIED",
 		1: "REASON_LIKED_TOGETHER",
 		2: "REASON_TRENDING",
+		3: "REASON_SEEN",
 	}
 	Reason_value = map[string]int32{
 		"REASON_UNSPECIFIED":    0,
 		"REASON_LIKED_TOGETHER": 1,
 		"REASON_TRENDING":       2,
+		"REASON_SEEN":           3,
 	}
 )
 
@@ -60,11 +121,11 @@ func (x Reason) String() string {
 }
 
 func (Reason) Descriptor() protoreflect.EnumDescriptor {
-	return file_granary_user_v1_user_proto_enumTypes[0].Descriptor()
+	return file_granary_user_v1_user_proto_enumTypes[1].Descriptor()
 }
 
 func (Reason) Type() protoreflect.EnumType {
-	return &file_granary_user_v1_user_proto_enumTypes[0]
+	return &file_granary_user_v1_user_proto_enumTypes[1]
 }
 
 func (x Reason) Number() protoreflect.EnumNumber {
@@ -73,7 +134,7 @@ func (x Reason) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Reason.Descriptor instead.
 func (Reason) EnumDescriptor() ([]byte, []int) {
-	return file_granary_user_v1_user_proto_rawDescGZIP(), []int{0}
+	return file_granary_user_v1_user_proto_rawDescGZIP(), []int{1}
 }
 
 // Rated records the user's rating of a product. The event time is the time of the rating. It replaces an existing
@@ -179,6 +240,53 @@ func (x *Viewed) GetProduct() string {
 	return ""
 }
 
+// Purchased records a purchase. The event time is the time of the purchase. Like a view, it counts as interest unless
+// the user rated the product below four stars.
+type Purchased struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Product key, 1 to 128 bytes.
+	Product       string `protobuf:"bytes,1,opt,name=product,proto3" json:"product,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Purchased) Reset() {
+	*x = Purchased{}
+	mi := &file_granary_user_v1_user_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Purchased) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Purchased) ProtoMessage() {}
+
+func (x *Purchased) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_user_v1_user_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Purchased.ProtoReflect.Descriptor instead.
+func (*Purchased) Descriptor() ([]byte, []int) {
+	return file_granary_user_v1_user_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Purchased) GetProduct() string {
+	if x != nil {
+		return x.Product
+	}
+	return ""
+}
+
 // Unrated removes the user's rating of a product and withdraws the interest in it, so that it can be recommended again.
 // Like Rated, it is ignored if the product has a rating with a later event time.
 type Unrated struct {
@@ -191,7 +299,7 @@ type Unrated struct {
 
 func (x *Unrated) Reset() {
 	*x = Unrated{}
-	mi := &file_granary_user_v1_user_proto_msgTypes[2]
+	mi := &file_granary_user_v1_user_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -203,7 +311,7 @@ func (x *Unrated) String() string {
 func (*Unrated) ProtoMessage() {}
 
 func (x *Unrated) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_user_v1_user_proto_msgTypes[2]
+	mi := &file_granary_user_v1_user_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -216,7 +324,7 @@ func (x *Unrated) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Unrated.ProtoReflect.Descriptor instead.
 func (*Unrated) Descriptor() ([]byte, []int) {
-	return file_granary_user_v1_user_proto_rawDescGZIP(), []int{2}
+	return file_granary_user_v1_user_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Unrated) GetProduct() string {
@@ -237,7 +345,7 @@ type Hidden struct {
 
 func (x *Hidden) Reset() {
 	*x = Hidden{}
-	mi := &file_granary_user_v1_user_proto_msgTypes[3]
+	mi := &file_granary_user_v1_user_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -249,7 +357,7 @@ func (x *Hidden) String() string {
 func (*Hidden) ProtoMessage() {}
 
 func (x *Hidden) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_user_v1_user_proto_msgTypes[3]
+	mi := &file_granary_user_v1_user_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -262,7 +370,7 @@ func (x *Hidden) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hidden.ProtoReflect.Descriptor instead.
 func (*Hidden) Descriptor() ([]byte, []int) {
-	return file_granary_user_v1_user_proto_rawDescGZIP(), []int{3}
+	return file_granary_user_v1_user_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Hidden) GetProduct() string {
@@ -283,7 +391,7 @@ type Unhidden struct {
 
 func (x *Unhidden) Reset() {
 	*x = Unhidden{}
-	mi := &file_granary_user_v1_user_proto_msgTypes[4]
+	mi := &file_granary_user_v1_user_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -295,7 +403,7 @@ func (x *Unhidden) String() string {
 func (*Unhidden) ProtoMessage() {}
 
 func (x *Unhidden) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_user_v1_user_proto_msgTypes[4]
+	mi := &file_granary_user_v1_user_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -308,7 +416,7 @@ func (x *Unhidden) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Unhidden.ProtoReflect.Descriptor instead.
 func (*Unhidden) Descriptor() ([]byte, []int) {
-	return file_granary_user_v1_user_proto_rawDescGZIP(), []int{4}
+	return file_granary_user_v1_user_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Unhidden) GetProduct() string {
@@ -334,7 +442,7 @@ type Suggested struct {
 
 func (x *Suggested) Reset() {
 	*x = Suggested{}
-	mi := &file_granary_user_v1_user_proto_msgTypes[5]
+	mi := &file_granary_user_v1_user_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -346,7 +454,7 @@ func (x *Suggested) String() string {
 func (*Suggested) ProtoMessage() {}
 
 func (x *Suggested) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_user_v1_user_proto_msgTypes[5]
+	mi := &file_granary_user_v1_user_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -359,7 +467,7 @@ func (x *Suggested) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Suggested.ProtoReflect.Descriptor instead.
 func (*Suggested) Descriptor() ([]byte, []int) {
-	return file_granary_user_v1_user_proto_rawDescGZIP(), []int{5}
+	return file_granary_user_v1_user_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Suggested) GetProduct() string {
@@ -399,15 +507,15 @@ type User struct {
 	ViewCount uint64 `protobuf:"varint,5,opt,name=view_count,json=viewCount,proto3" json:"view_count,omitempty"`
 	// Products in which the user was ever interested.
 	InterestCount uint64 `protobuf:"varint,6,opt,name=interest_count,json=interestCount,proto3" json:"interest_count,omitempty"`
-	// The oldest event time of a rating or view, in Unix microseconds.
+	// The oldest event time of a rating, view or purchase, in Unix microseconds.
 	FirstAtMicros int64 `protobuf:"varint,7,opt,name=first_at_micros,json=firstAtMicros,proto3" json:"first_at_micros,omitempty"`
-	// The newest event time of a rating or view, in Unix microseconds.
+	// The newest event time of a rating, view or purchase, in Unix microseconds.
 	LastAtMicros int64 `protobuf:"varint,8,opt,name=last_at_micros,json=lastAtMicros,proto3" json:"last_at_micros,omitempty"`
 	// FNV-1a hashes of the tracked product keys, ascending. The next two fields are parallel arrays.
 	KnownHashes []uint64 `protobuf:"fixed64,9,rep,packed,name=known_hashes,json=knownHashes,proto3" json:"known_hashes,omitempty"`
-	// Event time of each product's current rating, or of its first view if unrated, in Unix microseconds.
+	// Event time of each product's current rating, or of its first view or purchase if unrated, in Unix microseconds.
 	KnownAtMicros []int64 `protobuf:"fixed64,10,rep,packed,name=known_at_micros,json=knownAtMicros,proto3" json:"known_at_micros,omitempty"`
-	// Current rating in half stars (0 if only viewed), plus 16 if the user was ever interested, 32 if that interest is
+	// Current rating in half stars (0 if unrated), plus 16 if the user was ever interested, 32 if that interest is
 	// withdrawn, and 64 if the rating is removed.
 	KnownMarks []uint32 `protobuf:"varint,11,rep,packed,name=known_marks,json=knownMarks,proto3" json:"known_marks,omitempty"`
 	// Product keys of the last 16 interests by event time, oldest first. The next two fields are parallel arrays.
@@ -435,14 +543,20 @@ type User struct {
 	// False while the state is as version 1 left it, without likes.
 	LikesTracked bool `protobuf:"varint,22,opt,name=likes_tracked,json=likesTracked,proto3" json:"likes_tracked,omitempty"`
 	// Keys of the products that the user has hidden, ascending.
-	Hidden        []string `protobuf:"bytes,23,rep,name=hidden,proto3" json:"hidden,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Hidden []string `protobuf:"bytes,23,rep,name=hidden,proto3" json:"hidden,omitempty"`
+	// Total number of purchases.
+	PurchaseCount uint64 `protobuf:"varint,24,opt,name=purchase_count,json=purchaseCount,proto3" json:"purchase_count,omitempty"`
+	// The last 128 interests by event time, oldest first. Empty while the state is as version 1 or 2 left it.
+	Habits []*Habit `protobuf:"bytes,25,rep,name=habits,proto3" json:"habits,omitempty"`
+	// Journal time of the latest event that showed an interest, in Unix microseconds.
+	ActiveAtMicros int64 `protobuf:"varint,26,opt,name=active_at_micros,json=activeAtMicros,proto3" json:"active_at_micros,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *User) Reset() {
 	*x = User{}
-	mi := &file_granary_user_v1_user_proto_msgTypes[6]
+	mi := &file_granary_user_v1_user_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -454,7 +568,7 @@ func (x *User) String() string {
 func (*User) ProtoMessage() {}
 
 func (x *User) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_user_v1_user_proto_msgTypes[6]
+	mi := &file_granary_user_v1_user_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -467,7 +581,7 @@ func (x *User) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use User.ProtoReflect.Descriptor instead.
 func (*User) Descriptor() ([]byte, []int) {
-	return file_granary_user_v1_user_proto_rawDescGZIP(), []int{6}
+	return file_granary_user_v1_user_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *User) GetCount() uint64 {
@@ -631,6 +745,100 @@ func (x *User) GetHidden() []string {
 	return nil
 }
 
+func (x *User) GetPurchaseCount() uint64 {
+	if x != nil {
+		return x.PurchaseCount
+	}
+	return 0
+}
+
+func (x *User) GetHabits() []*Habit {
+	if x != nil {
+		return x.Habits
+	}
+	return nil
+}
+
+func (x *User) GetActiveAtMicros() int64 {
+	if x != nil {
+		return x.ActiveAtMicros
+	}
+	return 0
+}
+
+// Habit is a product that the user may come back to.
+type Habit struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Key of the product.
+	Product string `protobuf:"bytes,1,opt,name=product,proto3" json:"product,omitempty"`
+	// Number of its views, purchases and ratings of four stars or more.
+	Count uint64 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
+	// The newest event time among them, in Unix microseconds.
+	AtMicros int64 `protobuf:"fixed64,3,opt,name=at_micros,json=atMicros,proto3" json:"at_micros,omitempty"`
+	// What happened at that time.
+	Action        Action `protobuf:"varint,4,opt,name=action,proto3,enum=granary.user.v1.Action" json:"action,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Habit) Reset() {
+	*x = Habit{}
+	mi := &file_granary_user_v1_user_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Habit) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Habit) ProtoMessage() {}
+
+func (x *Habit) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_user_v1_user_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Habit.ProtoReflect.Descriptor instead.
+func (*Habit) Descriptor() ([]byte, []int) {
+	return file_granary_user_v1_user_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *Habit) GetProduct() string {
+	if x != nil {
+		return x.Product
+	}
+	return ""
+}
+
+func (x *Habit) GetCount() uint64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *Habit) GetAtMicros() int64 {
+	if x != nil {
+		return x.AtMicros
+	}
+	return 0
+}
+
+func (x *Habit) GetAction() Action {
+	if x != nil {
+		return x.Action
+	}
+	return Action_ACTION_UNSPECIFIED
+}
+
 // Recommend queries the user's recommendations.
 type Recommend struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -639,14 +847,17 @@ type Recommend struct {
 	// If set, only products of this category are returned.
 	Category string `protobuf:"bytes,2,opt,name=category,proto3" json:"category,omitempty"`
 	// Keys of up to 1,000 products to leave out.
-	Exclude       []string `protobuf:"bytes,3,rep,name=exclude,proto3" json:"exclude,omitempty"`
+	Exclude []string `protobuf:"bytes,3,rep,name=exclude,proto3" json:"exclude,omitempty"`
+	// If true, products that the user has viewed, purchased or liked compete with new ones. Hidden products and those
+	// rated below four stars stay out.
+	IncludeSeen   bool `protobuf:"varint,4,opt,name=include_seen,json=includeSeen,proto3" json:"include_seen,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Recommend) Reset() {
 	*x = Recommend{}
-	mi := &file_granary_user_v1_user_proto_msgTypes[7]
+	mi := &file_granary_user_v1_user_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -658,7 +869,7 @@ func (x *Recommend) String() string {
 func (*Recommend) ProtoMessage() {}
 
 func (x *Recommend) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_user_v1_user_proto_msgTypes[7]
+	mi := &file_granary_user_v1_user_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -671,7 +882,7 @@ func (x *Recommend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recommend.ProtoReflect.Descriptor instead.
 func (*Recommend) Descriptor() ([]byte, []int) {
-	return file_granary_user_v1_user_proto_rawDescGZIP(), []int{7}
+	return file_granary_user_v1_user_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Recommend) GetLimit() uint32 {
@@ -695,6 +906,13 @@ func (x *Recommend) GetExclude() []string {
 	return nil
 }
 
+func (x *Recommend) GetIncludeSeen() bool {
+	if x != nil {
+		return x.IncludeSeen
+	}
+	return false
+}
+
 // Recommendations is the reply to Recommend.
 type Recommendations struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -706,7 +924,7 @@ type Recommendations struct {
 
 func (x *Recommendations) Reset() {
 	*x = Recommendations{}
-	mi := &file_granary_user_v1_user_proto_msgTypes[8]
+	mi := &file_granary_user_v1_user_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -718,7 +936,7 @@ func (x *Recommendations) String() string {
 func (*Recommendations) ProtoMessage() {}
 
 func (x *Recommendations) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_user_v1_user_proto_msgTypes[8]
+	mi := &file_granary_user_v1_user_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -731,7 +949,7 @@ func (x *Recommendations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recommendations.ProtoReflect.Descriptor instead.
 func (*Recommendations) Descriptor() ([]byte, []int) {
-	return file_granary_user_v1_user_proto_rawDescGZIP(), []int{8}
+	return file_granary_user_v1_user_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Recommendations) GetProducts() []*Recommendation {
@@ -748,7 +966,7 @@ type Recommendation struct {
 	Product string `protobuf:"bytes,1,opt,name=product,proto3" json:"product,omitempty"`
 	// Strength of the recommendation, at least 1. Scores are comparable within one reply.
 	Score uint32 `protobuf:"varint,2,opt,name=score,proto3" json:"score,omitempty"`
-	// Key of the user's interest that adds most to the score; empty if the product is only trending.
+	// Key of the user's interest that adds most to the score; empty if the product is only trending or seen.
 	Because string `protobuf:"bytes,3,opt,name=because,proto3" json:"because,omitempty"`
 	// Why the product is recommended.
 	Reason        Reason `protobuf:"varint,4,opt,name=reason,proto3,enum=granary.user.v1.Reason" json:"reason,omitempty"`
@@ -758,7 +976,7 @@ type Recommendation struct {
 
 func (x *Recommendation) Reset() {
 	*x = Recommendation{}
-	mi := &file_granary_user_v1_user_proto_msgTypes[9]
+	mi := &file_granary_user_v1_user_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -770,7 +988,7 @@ func (x *Recommendation) String() string {
 func (*Recommendation) ProtoMessage() {}
 
 func (x *Recommendation) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_user_v1_user_proto_msgTypes[9]
+	mi := &file_granary_user_v1_user_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -783,7 +1001,7 @@ func (x *Recommendation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recommendation.ProtoReflect.Descriptor instead.
 func (*Recommendation) Descriptor() ([]byte, []int) {
-	return file_granary_user_v1_user_proto_rawDescGZIP(), []int{9}
+	return file_granary_user_v1_user_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Recommendation) GetProduct() string {
@@ -824,6 +1042,8 @@ const file_granary_user_v1_user_proto_rawDesc = "" +
 	"\n" +
 	"half_stars\x18\x02 \x01(\rR\thalfStars\"\"\n" +
 	"\x06Viewed\x12\x18\n" +
+	"\aproduct\x18\x01 \x01(\tR\aproduct\"%\n" +
+	"\tPurchased\x12\x18\n" +
 	"\aproduct\x18\x01 \x01(\tR\aproduct\"#\n" +
 	"\aUnrated\x12\x18\n" +
 	"\aproduct\x18\x01 \x01(\tR\aproduct\"\"\n" +
@@ -834,7 +1054,7 @@ const file_granary_user_v1_user_proto_rawDesc = "" +
 	"\tSuggested\x12\x18\n" +
 	"\aproduct\x18\x01 \x01(\tR\aproduct\x12\x16\n" +
 	"\x06others\x18\x02 \x03(\tR\x06others\x12\"\n" +
-	"\fsimilarities\x18\x03 \x03(\rR\fsimilarities\"\xb2\x06\n" +
+	"\fsimilarities\x18\x03 \x03(\rR\fsimilarities\"\xb3\a\n" +
 	"\x04User\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\x04R\x05count\x12\x1d\n" +
 	"\n" +
@@ -863,22 +1083,37 @@ const file_granary_user_v1_user_proto_rawDesc = "" +
 	"\x05likes\x18\x14 \x03(\tR\x05likes\x12$\n" +
 	"\x0elike_at_micros\x18\x15 \x03(\x10R\flikeAtMicros\x12#\n" +
 	"\rlikes_tracked\x18\x16 \x01(\bR\flikesTracked\x12\x16\n" +
-	"\x06hidden\x18\x17 \x03(\tR\x06hidden\"W\n" +
+	"\x06hidden\x18\x17 \x03(\tR\x06hidden\x12%\n" +
+	"\x0epurchase_count\x18\x18 \x01(\x04R\rpurchaseCount\x12.\n" +
+	"\x06habits\x18\x19 \x03(\v2\x16.granary.user.v1.HabitR\x06habits\x12(\n" +
+	"\x10active_at_micros\x18\x1a \x01(\x03R\x0eactiveAtMicros\"\x85\x01\n" +
+	"\x05Habit\x12\x18\n" +
+	"\aproduct\x18\x01 \x01(\tR\aproduct\x12\x14\n" +
+	"\x05count\x18\x02 \x01(\x04R\x05count\x12\x1b\n" +
+	"\tat_micros\x18\x03 \x01(\x10R\batMicros\x12/\n" +
+	"\x06action\x18\x04 \x01(\x0e2\x17.granary.user.v1.ActionR\x06action\"z\n" +
 	"\tRecommend\x12\x14\n" +
 	"\x05limit\x18\x01 \x01(\rR\x05limit\x12\x1a\n" +
 	"\bcategory\x18\x02 \x01(\tR\bcategory\x12\x18\n" +
-	"\aexclude\x18\x03 \x03(\tR\aexclude\"N\n" +
+	"\aexclude\x18\x03 \x03(\tR\aexclude\x12!\n" +
+	"\finclude_seen\x18\x04 \x01(\bR\vincludeSeen\"N\n" +
 	"\x0fRecommendations\x12;\n" +
 	"\bproducts\x18\x01 \x03(\v2\x1f.granary.user.v1.RecommendationR\bproducts\"\x8b\x01\n" +
 	"\x0eRecommendation\x12\x18\n" +
 	"\aproduct\x18\x01 \x01(\tR\aproduct\x12\x14\n" +
 	"\x05score\x18\x02 \x01(\rR\x05score\x12\x18\n" +
 	"\abecause\x18\x03 \x01(\tR\abecause\x12/\n" +
-	"\x06reason\x18\x04 \x01(\x0e2\x17.granary.user.v1.ReasonR\x06reason*P\n" +
+	"\x06reason\x18\x04 \x01(\x0e2\x17.granary.user.v1.ReasonR\x06reason*[\n" +
+	"\x06Action\x12\x16\n" +
+	"\x12ACTION_UNSPECIFIED\x10\x00\x12\x10\n" +
+	"\fACTION_RATED\x10\x01\x12\x11\n" +
+	"\rACTION_VIEWED\x10\x02\x12\x14\n" +
+	"\x10ACTION_PURCHASED\x10\x03*a\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x19\n" +
 	"\x15REASON_LIKED_TOGETHER\x10\x01\x12\x13\n" +
-	"\x0fREASON_TRENDING\x10\x02B=Z;github.com/granary-dev/granary/proto/granary/user/v1;userv1b\x06proto3"
+	"\x0fREASON_TRENDING\x10\x02\x12\x0f\n" +
+	"\vREASON_SEEN\x10\x03B=Z;github.com/granary-dev/granary/proto/granary/user/v1;userv1b\x06proto3"
 
 var (
 	file_granary_user_v1_user_proto_rawDescOnce sync.Once
@@ -892,29 +1127,34 @@ func file_granary_user_v1_user_proto_rawDescGZIP() []byte {
 	return file_granary_user_v1_user_proto_rawDescData
 }
 
-var file_granary_user_v1_user_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_granary_user_v1_user_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_granary_user_v1_user_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_granary_user_v1_user_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_granary_user_v1_user_proto_goTypes = []any{
-	(Reason)(0),             // 0: granary.user.v1.Reason
-	(*Rated)(nil),           // 1: granary.user.v1.Rated
-	(*Viewed)(nil),          // 2: granary.user.v1.Viewed
-	(*Unrated)(nil),         // 3: granary.user.v1.Unrated
-	(*Hidden)(nil),          // 4: granary.user.v1.Hidden
-	(*Unhidden)(nil),        // 5: granary.user.v1.Unhidden
-	(*Suggested)(nil),       // 6: granary.user.v1.Suggested
-	(*User)(nil),            // 7: granary.user.v1.User
-	(*Recommend)(nil),       // 8: granary.user.v1.Recommend
-	(*Recommendations)(nil), // 9: granary.user.v1.Recommendations
-	(*Recommendation)(nil),  // 10: granary.user.v1.Recommendation
+	(Action)(0),             // 0: granary.user.v1.Action
+	(Reason)(0),             // 1: granary.user.v1.Reason
+	(*Rated)(nil),           // 2: granary.user.v1.Rated
+	(*Viewed)(nil),          // 3: granary.user.v1.Viewed
+	(*Purchased)(nil),       // 4: granary.user.v1.Purchased
+	(*Unrated)(nil),         // 5: granary.user.v1.Unrated
+	(*Hidden)(nil),          // 6: granary.user.v1.Hidden
+	(*Unhidden)(nil),        // 7: granary.user.v1.Unhidden
+	(*Suggested)(nil),       // 8: granary.user.v1.Suggested
+	(*User)(nil),            // 9: granary.user.v1.User
+	(*Habit)(nil),           // 10: granary.user.v1.Habit
+	(*Recommend)(nil),       // 11: granary.user.v1.Recommend
+	(*Recommendations)(nil), // 12: granary.user.v1.Recommendations
+	(*Recommendation)(nil),  // 13: granary.user.v1.Recommendation
 }
 var file_granary_user_v1_user_proto_depIdxs = []int32{
-	10, // 0: granary.user.v1.Recommendations.products:type_name -> granary.user.v1.Recommendation
-	0,  // 1: granary.user.v1.Recommendation.reason:type_name -> granary.user.v1.Reason
-	2,  // [2:2] is the sub-list for method output_type
-	2,  // [2:2] is the sub-list for method input_type
-	2,  // [2:2] is the sub-list for extension type_name
-	2,  // [2:2] is the sub-list for extension extendee
-	0,  // [0:2] is the sub-list for field type_name
+	10, // 0: granary.user.v1.User.habits:type_name -> granary.user.v1.Habit
+	0,  // 1: granary.user.v1.Habit.action:type_name -> granary.user.v1.Action
+	13, // 2: granary.user.v1.Recommendations.products:type_name -> granary.user.v1.Recommendation
+	1,  // 3: granary.user.v1.Recommendation.reason:type_name -> granary.user.v1.Reason
+	4,  // [4:4] is the sub-list for method output_type
+	4,  // [4:4] is the sub-list for method input_type
+	4,  // [4:4] is the sub-list for extension type_name
+	4,  // [4:4] is the sub-list for extension extendee
+	0,  // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_granary_user_v1_user_proto_init() }
@@ -927,8 +1167,8 @@ func file_granary_user_v1_user_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_user_v1_user_proto_rawDesc), len(file_granary_user_v1_user_proto_rawDesc)),
-			NumEnums:      1,
-			NumMessages:   10,
+			NumEnums:      2,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
