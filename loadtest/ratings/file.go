@@ -44,6 +44,10 @@ func FromSet(set *dataset.Set[dataset.Rating]) ([]Rating, error) {
 		if err != nil {
 			return nil, err
 		}
+		if r.Action != dataset.Rated {
+			return nil, fmt.Errorf("line %d is a %s, and a load run sends only ratings; use granary import ratings",
+				r.Line, r.Action)
+		}
 		all = append(all, Rating{
 			ID: uint64(len(all)), Time: r.Time.Truncate(time.Second), User: keys.Number(r.User),
 			Product: keys.Number(r.Product), HalfStars: uint8(r.HalfStars),

@@ -86,4 +86,11 @@ func TestImportAndLoadFiles(t *testing.T) {
 	run("import events - --kind user --type Viewed --key user", ratings, ExitDone, "published 1",
 		`2 2023-05-17T00:00:00Z ann {"product":"tea"}`)
 	run("import events - --kind user --type Seen --key-value ann", ratings, ExitFailed, "Viewed")
+
+	const clicks = "user,product,time,event\nbob,tea,2023-05-17,view\nbob,tea,2023-05-17,buy\n"
+	run("import ratings -", clicks, ExitDone, "published 2")
+	run("import ratings -", clicks+"bob,tea,2023-05-17,click\nbob,tea,2023-05-18,order", ExitDone,
+		"published 1 event already imported 2")
+	run("grain get user/bob -o json", "", ExitDone, `"viewCount": "1"`, `"purchaseCount": "2"`)
+	run("load run ratings --from -", clicks, ExitFailed, "line 2 is a view")
 }

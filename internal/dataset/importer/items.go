@@ -61,11 +61,11 @@ func Transactions(s *dataset.Set[dataset.Transaction], labelDelay time.Duration)
 	})
 }
 
-// Ratings are identified by user, product and time.
+// Ratings are identified by action, user, product and time.
 func Ratings(s *dataset.Set[dataset.Rating]) Input {
 	return newInput(&s.Summary, s.All(), func(r dataset.Rating) item {
-		identity := record().Text("rating").Text(r.User).Text(r.Product).Int(r.Time.UnixMicro())
-		return item{r.Line, r.Time, hash(identity), int64(r.HalfStars), true, r.Event}
+		identity := record().Text(r.Action.String()).Text(r.User).Text(r.Product).Int(r.Time.UnixMicro())
+		return item{r.Line, r.Time, hash(identity), int64(r.HalfStars), r.Action == dataset.Rated, r.Event}
 	})
 }
 
