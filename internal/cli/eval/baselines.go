@@ -34,11 +34,25 @@ func (r *recency) add(product string) {
 	*r = slices.Insert(others[:min(len(others), most-1)], 0, product)
 }
 
+// favorites counts one user's products.
+type favorites struct {
+	counts map[string]int
+	// top has the most frequent products, and of equally frequent ones the latest first.
+	top []string
+}
+
+func (f *favorites) add(product string) {
+	f.counts[product]++
+	others := slices.DeleteFunc(f.top, func(p string) bool { return p == product })
+	i := sort.Search(len(others), func(i int) bool { return f.counts[others[i]] <= f.counts[product] })
+	f.top = slices.Insert(others, i, product)[:min(len(others)+1, listLength)]
+}
+
 // position is the product's place among the first listLength candidates that are not excluded, or 0.
-func position(product string, candidates []string, excluded map[string]bool) int {
+func position(product string, candidates []string, excluded func(string) bool) int {
 	place := 0
 	for _, c := range candidates {
-		if place += indicator(!excluded[c]); place > listLength {
+		if place += indicator(!excluded(c)); place > listLength {
 			break
 		}
 		if c == product {

@@ -63,3 +63,27 @@ func TestReplayRatings(t *testing.T) {
 	}
 	checkPage(t, r.Report())
 }
+
+func TestReplayRepeats(t *testing.T) {
+	var rows []dataset.Rating
+	for day := range 3 {
+		for user := range 12 {
+			rows = append(rows, dataset.Rating{Time: epoch.AddDate(0, 0, day), User: fmt.Sprint(user),
+				Product: fmt.Sprint("staple", user), Action: []dataset.Action{dataset.Viewed, dataset.Purchased}[day%2]})
+		}
+	}
+	protocol := RecommendProtocol{MinRating: 4}
+	if _, err := PlanRecommend(t.Context(), dataOf(rows...), protocol); err == nil {
+		t.Error("repeats are tested by default")
+	}
+	protocol.IncludeSeen = true
+	p, err := PlanRecommend(t.Context(), dataOf(rows...), protocol)
+	check(t, err)
+	r, err := p.Run(t.Context(), testnode.Serve(t, node.ProcessOptions{}).Conn, func(int, int) {})
+	check(t, err)
+	if r.Tested != 24 || r.Repeats != 24 || r.Rejected != 0 || r.Rankings[0].RecallAt1 < 0.5 ||
+		r.Rankings[3].RecallAt1 != 1 || !strings.Contains(r.Report().Verdict, "best baseline (own top ten)") {
+		t.Errorf("%+v", r.Report())
+	}
+	checkPage(t, r.Report())
+}

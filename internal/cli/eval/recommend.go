@@ -17,8 +17,10 @@ import (
 // RecommendProtocol says which ratings are replayed and which are tested.
 type RecommendProtocol struct {
 	Period
-	// MinRating is the lowest rating that is replayed, in stars.
+	// MinRating is the lowest rating that is replayed, in stars. Views and purchases are always replayed.
 	MinRating float64 `json:"minRating"`
+	// IncludeSeen also tests repeats, and lets every method list the user's own products.
+	IncludeSeen bool `json:"includeSeen"`
 	// Sample limits the tested ratings to an evenly spaced subset; 0 means all.
 	Sample int `json:"-"`
 }
@@ -30,10 +32,16 @@ type RecommendPlan struct {
 	cases  []ratingCase
 }
 
-// ratingCase is a tested rating with its product's position in each method's list.
-type ratingCase struct{ row, granary, popular, recent int }
+// ratingCase is a tested row with its product's position in each method's list.
+type ratingCase struct {
+	row                           int
+	user                          string
+	repeat                        bool
+	granary, popular, recent, own int
+}
 
-// PlanRecommend selects the tested ratings: those whose user and product have both appeared before, but not together.
+// PlanRecommend selects the tested rows: those whose user and product have both appeared before. Repeats are tested
+// only with IncludeSeen.
 func PlanRecommend(ctx context.Context, data Data[dataset.Rating], protocol RecommendProtocol) (*RecommendPlan, error) {
 	p := &RecommendPlan{data: data, result: RecommendResult{Replay: Replay{Data: data.Name}, RecommendProtocol: protocol}}
 	if err := p.selectCases(ctx); err != nil {
@@ -41,8 +49,8 @@ func PlanRecommend(ctx context.Context, data Data[dataset.Rating], protocol Reco
 	}
 	n := len(p.cases)
 	if n == 0 {
-		return nil, fmt.Errorf("nothing to test: of %d ratings with at least %g stars, none in the test period has a user "+
-			"and a product that appeared before", p.result.Replayed, protocol.MinRating)
+		return nil, fmt.Errorf("nothing to test: of %d views, purchases and ratings with at least %g stars, none in the "+
+			"test period has a user and a product that appeared before", p.result.Replayed, protocol.MinRating)
 	}
 	tested := min(n, cmp.Or(protocol.Sample, n))
 	for i := range tested {
@@ -59,7 +67,7 @@ func (p *RecommendPlan) each(ctx context.Context, visit func(row int, r dataset.
 		if err := cmp.Or(err, ctx.Err()); err != nil || p.result.over(r.Time) {
 			return err
 		}
-		if float64(r.HalfStars) < 2*p.result.MinRating {
+		if r.Action == dataset.Rated && float64(r.HalfStars) < 2*p.result.MinRating {
 			continue
 		}
 		if err := visit(row, r); err != nil {
@@ -71,23 +79,29 @@ func (p *RecommendPlan) each(ctx context.Context, visit func(row int, r dataset.
 }
 
 func (p *RecommendPlan) selectCases(ctx context.Context) error {
-	liked := map[string]map[string]bool{}
+	users := map[string]*favorites{}
 	popular, recent := popularity{index: map[string]int{}}, recency{}
 	return p.each(ctx, func(row int, r dataset.Rating) error {
 		p.result.Replayed++
-		own := liked[r.User]
-		_, known := popular.index[r.Product]
-		switch {
-		case own == nil:
-			liked[r.User] = map[string]bool{}
-		case own[r.Product]:
-			return nil
-		case known && !r.Time.Before(p.result.From):
-			p.cases = append(p.cases, ratingCase{row: row, popular: position(r.Product, popular.order, own),
-				recent: position(r.Product, recent, own)})
+		own, knownUser := users[r.User]
+		if !knownUser {
+			own = &favorites{counts: map[string]int{}}
+			users[r.User] = own
 		}
-		liked[r.User][r.Product] = true
-		popular.add(r.Product)
+		repeat := own.counts[r.Product] > 0
+		if repeat && !p.result.IncludeSeen {
+			return nil
+		}
+		if _, known := popular.index[r.Product]; known && knownUser && !r.Time.Before(p.result.From) {
+			excluded := func(product string) bool { return !p.result.IncludeSeen && own.counts[product] > 0 }
+			p.cases = append(p.cases, ratingCase{row: row, user: r.User, repeat: repeat,
+				popular: position(r.Product, popular.order, excluded), recent: position(r.Product, recent, excluded),
+				own: position(r.Product, own.top, excluded)})
+		}
+		if !repeat {
+			popular.add(r.Product)
+		}
+		own.add(r.Product)
 		recent.add(r.Product)
 		return nil
 	})
@@ -113,7 +127,7 @@ func (p *RecommendPlan) Run(ctx context.Context, conn grpc.ClientConnInterface,
 			progress(row, p.result.Replayed)
 		}
 		if tested {
-			cases[0].granary, err = recommended(ctx, conn, r)
+			cases[0].granary, err = p.recommended(ctx, conn, r)
 			cases = cases[1:]
 		}
 		batch = append(batch, r.Event())
@@ -127,9 +141,10 @@ func (p *RecommendPlan) Run(ctx context.Context, conn grpc.ClientConnInterface,
 }
 
 // recommended returns the position of the rated product in the user's current list, or 0.
-func recommended(ctx context.Context, conn grpc.ClientConnInterface, r dataset.Rating) (int, error) {
+func (p *RecommendPlan) recommended(ctx context.Context, conn grpc.ClientConnInterface, r dataset.Rating) (int, error) {
 	var list userv1.Recommendations
-	if _, err := client.Query(ctx, conn, "user/"+r.User, &userv1.Recommend{Limit: listLength}, &list); err != nil {
+	query := &userv1.Recommend{Limit: listLength, IncludeSeen: p.result.IncludeSeen}
+	if _, err := client.Query(ctx, conn, "user/"+r.User, query, &list); err != nil {
 		return 0, fmt.Errorf("query user/%s: %w", r.User, err)
 	}
 	rated := func(p *userv1.Recommendation) bool { return p.GetProduct() == r.Product }

@@ -39,8 +39,6 @@ func (t *Table) add(cells ...string) { t.Rows = append(t.Rows, cells) }
 // english groups the digits of large numbers.
 var english = message.NewPrinter(language.English)
 
-func metric(v float64) string { return fmt.Sprintf("%.3f", v) }
-
 func (p Period) describe() string {
 	format := func(t time.Time, open string) string {
 		if t.IsZero() {

@@ -20,14 +20,15 @@ func evalRecommendCommand(a *cli.App, h *run.Host) *cobra.Command {
 	var protocol eval.RecommendProtocol
 	cmd := &cobra.Command{
 		Use:   "recommend [FILE|-]",
-		Short: "Measure recommendations on ratings",
-		Long: `Replays high ratings in time order through a temporary node. Before a rating is sent, the user's ten
-recommendations are checked for the rated product. A rating is tested if its user and product have both appeared
-before, but not together. The file is read as by "granary import ratings".
+		Short: "Measure recommendations on ratings, views or purchases",
+		Long: `Replays views, purchases and high ratings in time order through a temporary node. Before a row is sent, the
+user's ten recommendations are checked for its product. A row is tested if its user and product have both appeared
+before; if they have appeared together, only with --include-seen. The file is read as by "granary import ratings".
 
-JSON output: the protocol and counts (replayed, eligible, tested, ...) and rankings (method, recallAt1, recallAt5,
-recallAt10, mrrAt10).`,
+JSON output: verdict, the protocol and counts (replayed, eligible, tested, repeats, ...), comparison (baseline,
+difference, interval) and rankings (method, recallAt1, recallAt5, recallAt10, mrrAt10, each with an interval).`,
 		Example: `  granary eval recommend ratings.csv --min-rating 5 --report recommend.html
+  granary eval recommend orders.csv --set event=purchase --include-seen
   granary eval recommend --seed 1`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
@@ -47,7 +48,8 @@ recallAt10, mrrAt10).`,
 	e.input.AddRatingFlags(cmd)
 	f := cmd.Flags()
 	f.Float64Var(&protocol.MinRating, "min-rating", 4, "replay only ratings with at least this `number` of stars out of 5")
-	f.IntVar(&protocol.Sample, "sample", 10_000, "test at most this `number` of ratings, evenly spaced; 0 for all")
+	f.BoolVar(&protocol.IncludeSeen, "include-seen", false, "also test and recommend products that the user has seen")
+	f.IntVar(&protocol.Sample, "sample", 10_000, "test at most this `number` of rows, evenly spaced; 0 for all")
 	return cmd
 }
 
