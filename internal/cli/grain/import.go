@@ -68,10 +68,12 @@ Pass --history for past transactions. Otherwise their fraud alerts reach live su
 func importRatingsCommand(a *cli.App) *cobra.Command {
 	r := &importRun{app: a, options: importer.Options{Kind: "user"}}
 	cmd := r.command(&cobra.Command{
-		Use:     "ratings FILE",
-		Short:   "Import product ratings",
-		Long:    "Imports ratings into users. The fields are user, product, rating and time.",
-		Example: `  granary import ratings ratings.csv`,
+		Use:   "ratings FILE",
+		Short: "Import product ratings, views and purchases",
+		Long: `Imports ratings, views and purchases into users. The fields are user, product, time, and rating or event or
+both. An event is a word such as view, click, purchase, buy or order.`,
+		Example: `  granary import ratings ratings.csv
+  granary import ratings orders.csv --set event=purchase`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return runImport(cmd.Context(), r, args[0], dataset.ReadRatings, importer.Ratings)
 		},
