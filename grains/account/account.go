@@ -1,5 +1,6 @@
 // Package account is the kind "account": one payment card, with its totals, recent transactions and labels. It computes
-// the card's fraud features and passes each transaction to its merchant. See docs/fraud.md.
+// the card's fraud features, decides on authorizations and passes each charge to its merchant.
+// See docs/fraud.md.
 //
 // The totals and windows equal a recount of the accepted transactions in any order of arrival. The state is bounded.
 package account
@@ -11,6 +12,7 @@ import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/window"
 	"github.com/granary-dev/granary/internal/kinds/fraud"
+	"github.com/granary-dev/granary/internal/kinds/fraud/feature"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 )
 
@@ -25,21 +27,30 @@ const (
 // Kind is the declaration of the kind.
 var Kind = grains.Kind[*accountv1.Account]{
 	Name:    "account",
-	Version: 3,
+	Version: 4,
 	Doc:     "a card account: spending profile, fraud decisions and alerts",
 	Handlers: handlers{
-		grains.On(charged), grains.On(labelled), grains.On(authorize), grains.On(refunded),
+		grains.On(current.charged), grains.On(current.labelled), grains.On(refunded),
+		grains.OnRead(fraud.AuthorizeLookups, assess, authorize),
 		fraud.OnSent(publishAlert), grains.Query(profile),
 	},
-	Streams: []string{alertStream},
+	Streams: []string{alertStream, decisionStream},
 	Earlier: earlier,
 }
 
 type handlers = grains.Handlers[*accountv1.Account]
 
-const alertStream = "fraud.alerts"
+const (
+	alertStream    = "fraud.alerts"
+	decisionStream = "fraud.decisions"
+)
 
-// publishAlert publishes for a scorer, because subscribers identify the account by the grain of the message.
+// logic is the feature version with which a charge or label is handled. Version 3 of the kind has 0.
+type logic uint32
+
+const current logic = feature.Version
+
+// publishAlert publishes for a merchant, because subscribers identify the account by the grain of the message.
 func publishAlert(t *grains.Turn, _ *accountv1.Account, e *accountv1.Suspected) error {
 	t.Publish(alertStream, e.Alert)
 	return nil

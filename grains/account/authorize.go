@@ -1,22 +1,54 @@
 package account
 
 import (
+	"slices"
+
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/window"
 	"github.com/granary-dev/granary/internal/kinds/fraud"
+	"github.com/granary-dev/granary/internal/kinds/fraud/feature"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
+	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
 	merchantv1 "github.com/granary-dev/granary/proto/granary/merchant/v1"
 )
 
-// authorize counts an attempt and sends its features to the merchant. A scorer gives the reply.
-func authorize(t *grains.Turn, s *accountv1.Account, e *accountv1.Authorize) error {
-	tx, err := parse(t, s, e)
+type attempt = accountv1.Ledger_Attempt
+
+func assess(r *grains.Reader, s *accountv1.Account, e *accountv1.Authorize) (*fraudv1.Assessment, error) {
+	tx, err := parse(r.EventTime(), s, e)
+	if err != nil {
+		return nil, err
+	}
+	features := current.features(s, ledgerOf(s), tx)
+	return fraud.AssessAuthorize(r, e, &features), nil
+}
+
+// authorize counts an attempt, replies with its decision and then updates the merchant.
+func authorize(t *grains.Turn, s *accountv1.Account, e *accountv1.Authorize, a *fraudv1.Assessment) error {
+	tx, err := parse(t.EventTime(), s, e)
 	if err != nil {
 		return err
 	}
+	l := countAttempt(s, ledgerOf(s), tx)
+	if l.find(tx.id) == nil && l.dispute(tx.id) == nil { // a label keeps the attempt that it was given for
+		l.keepAttempt(&attempt{
+			Id: tx.id, Merchant: tx.merchant, AtMicros: tx.at, Probability: float32(a.Probability),
+			Inputs: fraud.Features(a.AccountFeatures, a).Pack(nil, feature.Example),
+		})
+	}
 
-	l := ledgerOf(s)
-	features := featuresOf(s, l, tx)
+	decision := fraud.Decision(fraud.Authorization(t.Key(), e, a), a)
+	t.Reply(decision)
+	t.Publish(decisionStream, &accountv1.Decided{
+		TransactionId: e.TransactionId, Account: t.Key(), Merchant: e.Merchant, AmountCents: tx.cents,
+		Currency: tx.total().Currency, AtMicros: tx.at, Decision: decision,
+	})
+	t.Send("merchant/"+e.Merchant, &merchantv1.Attempted{TransactionId: e.TransactionId, Outcome: a.Outcome})
+	return nil
+}
+
+// countAttempt adds an authorization request to the velocity windows, unless it was already charged.
+func countAttempt(s *accountv1.Account, l ledger, tx transaction) ledger {
 	s.Ledger = l.Ledger
 	s.AuthorizeCount++
 	l.dropAttempts(tx.id, tx.at)
@@ -24,12 +56,22 @@ func authorize(t *grains.Turn, s *accountv1.Account, e *accountv1.Authorize) err
 		l.AttemptIds = window.Put(l.AttemptIds, len(l.AttemptIds), tx.id, maxAttempts)
 		l.AttemptAtMicros = window.Put(l.AttemptAtMicros, len(l.AttemptAtMicros), tx.at, maxAttempts)
 	}
+	return l
+}
 
-	vet := &merchantv1.Vet{
-		TransactionId: e.TransactionId, Account: t.Key(), AmountCents: tx.cents, Currency: tx.total().Currency,
-		Features: features.List(), Token: t.Defer(),
+func (l ledger) keepAttempt(a *attempt) {
+	l.forgetAttempts(a.Id, a.AtMicros)
+	l.Attempts = window.Put(l.Attempts, len(l.Attempts), a, maxAttempts)
+}
+
+// forgetAttempts drops the attempt of a transaction, and those too old for a label.
+func (l ledger) forgetAttempts(id uint64, now int64) {
+	l.Attempts = slices.DeleteFunc(l.Attempts, func(a *attempt) bool { return a.Id == id || now-a.AtMicros > retention })
+}
+
+func (l ledger) attempt(id uint64) *attempt {
+	if i := slices.IndexFunc(l.Attempts, func(a *attempt) bool { return a.Id == id }); i >= 0 {
+		return l.Attempts[i]
 	}
-	vet.AccountScore, vet.AccountReasons = fraud.Signs(&features)
-	t.Send("merchant/"+e.Merchant, vet)
 	return nil
 }

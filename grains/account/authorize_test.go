@@ -12,10 +12,9 @@ import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/window"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
-	merchantv1 "github.com/granary-dev/granary/proto/granary/merchant/v1"
 )
 
-// TestAuthorizeIsWhatChargedWouldBe: the score that the merchant is told is the one that the transaction then gets.
+// TestAuthorizeIsWhatChargedWouldBe: the score of the decision is the one that the transaction then gets.
 func TestAuthorizeIsWhatChargedWouldBe(t *testing.T) {
 	def := Kind.MustDefine()
 	ask, _ := def.Event("Authorize")
@@ -36,18 +35,18 @@ func TestAuthorizeIsWhatChargedWouldBe(t *testing.T) {
 			c.TransactionId += "#" + strconv.FormatUint(seq, 10) // a repeated charge is not scored
 			before := proto.CloneOf(s)
 			out := run(ask, e.At, &accountv1.Authorize{TransactionId: c.TransactionId, Merchant: c.Merchant, AmountCents: c.AmountCents})
-			var told merchantv1.Vet
+			var told accountv1.Decided
+			if out.Err == nil && (len(out.Effects) != 2 || out.Reply == nil || told.UnmarshalVT(out.Effects[0].Payload) != nil) {
+				rt.Fatalf("%+v", out)
+			}
 			if out.Err == nil {
-				if len(out.Effects) != 2 || out.Effects[0].Kind != grains.Defer || proto.Unmarshal(out.Effects[1].Payload, &told) != nil {
-					rt.Fatalf("%+v", out.Effects)
-				}
 				before.AuthorizeCount, before.Ledger = before.AuthorizeCount+1, s.Ledger
 			}
 			if !proto.Equal(s, before) {
 				rt.Fatalf("state %v, before %v", s, before)
 			}
 			after := run(charge, e.At, c)
-			if (out.Err == nil) != (after.Err == nil) || out.Err == nil && (told.AccountScore != s.Score || len(told.AccountReasons) != len(s.Reasons)) {
+			if (out.Err == nil) != (after.Err == nil) || out.Err == nil && (told.Decision.AccountScore != s.Score || len(told.Decision.Reasons) != len(s.Reasons)) {
 				rt.Fatalf("told %v %v, charged %v %v", &told, out.Err, s, after.Err)
 			}
 		}

@@ -1,6 +1,8 @@
 package account
 
 import (
+	"time"
+
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/window"
 	"github.com/granary-dev/granary/internal/kinds/fraud"
@@ -24,9 +26,9 @@ type payment interface {
 	GetCurrency() string
 }
 
-func parse(t *grains.Turn, s *accountv1.Account, e payment) (tx transaction, err error) {
+func parse(at time.Time, s *accountv1.Account, e payment) (tx transaction, err error) {
 	tx = transaction{
-		id: hash64(e.GetTransactionId()), at: t.EventTime().UnixMicro(),
+		id: hash64(e.GetTransactionId()), at: at.UnixMicro(),
 		cents: e.GetAmountCents(), merchant: e.GetMerchant(),
 	}
 	if err = checkTransaction(e.GetTransactionId(), tx.merchant, tx.at); err == nil {
@@ -45,8 +47,8 @@ func totalsOf(s *accountv1.Account) fraud.Totals {
 	return s.Currencies
 }
 
-func charged(t *grains.Turn, s *accountv1.Account, e *accountv1.Charged) error {
-	tx, err := parse(t, s, e)
+func (g logic) charged(t *grains.Turn, s *accountv1.Account, e *accountv1.Charged) error {
+	tx, err := parse(t.EventTime(), s, e)
 	if err != nil {
 		return err
 	}
@@ -59,18 +61,22 @@ func charged(t *grains.Turn, s *accountv1.Account, e *accountv1.Charged) error {
 			e.TransactionId, c.cents(), tx.totals[c.currency()].Currency, l.merchant(c))
 	}
 
-	features := featuresOf(s, l, tx)
-	s.Score, s.Reasons = fraud.Signs(&features)
+	features := g.features(s, l, tx)
+	s.Score, s.Reasons = fraud.Signs(&features, uint32(g))
 	s.Ledger, s.Currencies = l.Ledger, tx.totals
 	addToTotals(s, tx)
 	addRecent(s, e, tx.at)
 	l.expire(tx.at)
 	l.dropAttempts(tx.id, tx.at)
+	if g == current {
+		l.widen()
+		l.forgetAttempts(tx.id, tx.at)
+	}
 	c := l.add(tx, &features)
 
 	t.Send("merchant/"+e.Merchant, &merchantv1.Seen{
 		TransactionId: e.TransactionId, Account: t.Key(), AmountCents: tx.cents, Currency: tx.total().Currency,
-		Features: features.List(),
+		Features: features.List(), History: e.History && g == current,
 	})
 	if early := l.dispute(tx.id); early != nil {
 		attachLabel(t, s, early, e, c)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/window"
+	"github.com/granary-dev/granary/internal/kinds/fraud"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 	merchantv1 "github.com/granary-dev/granary/proto/granary/merchant/v1"
 )
@@ -15,6 +16,30 @@ import (
 var earlier = []grains.Logic[*accountv1.Account]{
 	{Version: 1, Handlers: handlers{grains.On(chargedV1), grains.On(labelledV1), grains.On(authorizeV1)}},
 	{Version: 2, Handlers: handlers{grains.On(chargedV2), grains.On(labelledV1), grains.On(authorizeV1)}},
+	{Version: 3, Handlers: handlers{
+		grains.On(v3.charged), grains.On(v3.labelled), grains.On(authorizeV3), grains.On(refunded),
+		fraud.OnSent(publishAlert),
+	}},
+}
+
+const v3 logic = 0
+
+// authorizeV3 sends the features to the merchant, and a scorer replies.
+func authorizeV3(t *grains.Turn, s *accountv1.Account, e *accountv1.Authorize) error {
+	tx, err := parse(t.EventTime(), s, e)
+	if err != nil {
+		return err
+	}
+	l := ledgerOf(s)
+	features := v3.features(s, l, tx)
+	countAttempt(s, l, tx)
+	vet := &merchantv1.Vet{
+		TransactionId: e.TransactionId, Account: t.Key(), AmountCents: tx.cents, Currency: tx.total().Currency,
+		Features: features.List(), Token: t.Defer(),
+	}
+	vet.AccountScore, vet.AccountReasons = fraud.Signs(&features, uint32(v3))
+	t.Send("merchant/"+e.Merchant, vet)
+	return nil
 }
 
 const alertScore = 700

@@ -18,8 +18,8 @@ const (
 	clockSkew = fraud.Minute
 )
 
-// featuresOf describes a transaction against the account's history. Every window ends at the transaction's time.
-func featuresOf(s *accountv1.Account, l ledger, tx transaction) (v feature.Vector) {
+// features describes a transaction against the account's history. Every window ends at the transaction's time.
+func (g logic) features(s *accountv1.Account, l ledger, tx transaction) (v feature.Vector) {
 	v[feature.Amount] = float32(tx.cents)
 	v[feature.Hour] = float32(tx.at % fraud.Day / fraud.Hour)
 	v[feature.CurrencyHash] = float32(uint8(hash32(tx.total().Currency) - hash32("")))
@@ -48,6 +48,9 @@ func featuresOf(s *accountv1.Account, l ledger, tx transaction) (v feature.Vecto
 		if r.AtMicros <= tx.at && tx.at-r.AtMicros < 30*fraud.Day {
 			v[feature.Refunds30d]++
 		}
+	}
+	if g == current {
+		addActivity(&v, s, l, tx)
 	}
 	return v
 }

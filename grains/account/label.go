@@ -6,14 +6,17 @@ import (
 
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/window"
+	"github.com/granary-dev/granary/internal/kinds/fraud"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
+	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
 	merchantv1 "github.com/granary-dev/granary/proto/granary/merchant/v1"
 )
 
 type dispute = accountv1.Ledger_Dispute
 
-// labelled keeps the latest label of a transaction and reports a change to its merchant.
-func labelled(t *grains.Turn, s *accountv1.Account, e *accountv1.Labelled) error {
+// labelled keeps the latest label of a transaction and reports a change to its merchant or, if the transaction was
+// not charged, to the trainer.
+func (g logic) labelled(t *grains.Turn, s *accountv1.Account, e *accountv1.Labelled) error {
 	l, id := ledgerOf(s), hash64(e.TransactionId)
 	c := l.find(id)
 	label, err := resolveLabel(t, l, c, e)
@@ -34,12 +37,19 @@ func labelled(t *grains.Turn, s *accountv1.Account, e *accountv1.Labelled) error
 	} else {
 		l.setDispute(label)
 	}
-	switch {
-	case e.Fraud != previous.GetFraud():
+	changed, history := e.Fraud != previous.GetFraud(), e.History && g == current
+	if changed {
 		countFraud(s, l, e.Fraud)
+	}
+	switch {
+	case label.Attempt && (changed || previous == nil):
+		example := attemptExample(t, l.attempt(id), label, e.TransactionId)
+		example.History = history
+		t.Send(fraud.TrainerGrain, example)
+	case changed:
 		t.Send("merchant/"+label.Merchant, &merchantv1.Flagged{
 			TransactionId: e.TransactionId, Account: t.Key(), ChargedAtMicros: label.AtMicros, Withdrawn: !e.Fraud,
-			Features: c.inputs(),
+			Features: c.inputs(), History: history,
 		})
 	case previous == nil && c.inputs() != nil:
 		t.Send("merchant/"+label.Merchant, &merchantv1.Verified{TransactionId: e.TransactionId, ChargedAtMicros: c.at()})
@@ -47,35 +57,52 @@ func labelled(t *grains.Turn, s *accountv1.Account, e *accountv1.Labelled) error
 	return nil
 }
 
+// attemptExample has the inputs of the attempt's decision, unless the attempt is no longer kept.
+func attemptExample(t *grains.Turn, a *attempt, label *dispute, transaction string) *fraudv1.Example {
+	verdict := fraudv1.Label_LABEL_GENUINE
+	if label.Fraud {
+		verdict = fraudv1.Label_LABEL_FRAUD
+	}
+	id := fraud.AttemptID(t.Key(), transaction)
+	return fraud.Label(id, label.AtMicros, verdict, a.GetInputs(), float64(a.GetProbability()))
+}
+
 // attachLabel applies a label that arrived before its charge, and corrects the merchant and time that it named.
 func attachLabel(t *grains.Turn, s *accountv1.Account, label *dispute, e *accountv1.Charged, c charge) {
-	if label.Fraud {
+	switch {
+	case label.Attempt: // the charge replaces the attempt: a fraud label without inputs takes it out of training
+		t.Send(fraud.TrainerGrain, attemptExample(t, nil, &dispute{AtMicros: label.AtMicros, Fraud: true}, e.TransactionId))
+	case label.Fraud:
 		t.Send("merchant/"+label.Merchant, &merchantv1.Flagged{
 			TransactionId: e.TransactionId, Account: t.Key(), ChargedAtMicros: label.AtMicros, Withdrawn: true,
 		})
+	}
+	if label.Fraud {
 		t.Send("merchant/"+e.Merchant, &merchantv1.Flagged{
 			TransactionId: e.TransactionId, Account: t.Key(), ChargedAtMicros: c.at(), Features: c.inputs(),
 		})
 	} else {
 		t.Send("merchant/"+e.Merchant, &merchantv1.Verified{TransactionId: e.TransactionId, ChargedAtMicros: c.at()})
 	}
-	label.Merchant, label.AtMicros = e.Merchant, c.at()
+	label.Merchant, label.AtMicros, label.Attempt = e.Merchant, c.at(), false
 	s.LastFraudAtMicros = ledgerOf(s).lastFraudAt()
 }
 
-// resolveLabel checks a label and completes it from an earlier label or from its charge, which may be nil.
+// resolveLabel checks a label and completes it from an earlier label, its charge, which may be nil, or its attempt.
 func resolveLabel(t *grains.Turn, l ledger, c charge, e *accountv1.Labelled) (*dispute, error) {
 	label := &dispute{
 		Id: hash64(e.TransactionId), Merchant: e.Merchant, AtMicros: e.ChargedAtMicros,
 		LabelledAtMicros: t.EventTime().UnixMicro(), Fraud: e.Fraud,
 	}
-	switch earlier := l.dispute(label.Id); {
+	switch earlier, tried := l.dispute(label.Id), l.attempt(label.Id); {
 	case earlier != nil:
-		label.Merchant, label.AtMicros = earlier.Merchant, earlier.AtMicros
+		label.Merchant, label.AtMicros, label.Attempt = earlier.Merchant, earlier.AtMicros, earlier.Attempt
 	case c != nil:
 		label.Merchant, label.AtMicros = l.merchant(c), c.at()
+	case tried != nil:
+		label.Merchant, label.AtMicros, label.Attempt = tried.Merchant, tried.AtMicros, true
 	case e.TransactionId != "" && (e.Merchant == "" || e.ChargedAtMicros == 0):
-		return nil, grains.Rejectf("transaction %.128q is not among the account's recent charges: "+
+		return nil, grains.Rejectf("transaction %.128q is not among the account's recent charges or attempts: "+
 			"check the id, or set merchant and charged_at_micros", e.TransactionId)
 	}
 	switch {

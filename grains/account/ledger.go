@@ -34,8 +34,10 @@ const (
 	offsetMerchant = 13 // position in Ledger.Merchants
 	offsetCleared  = 16 // 1 + the seconds until its genuine label; 0 without one
 	offsetInputs   = 20 // the account's model inputs
-	chargeSize     = offsetInputs + feature.AccountBytes
+	chargeSizeV3   = 41
 )
+
+var extraBytes = feature.Account.Size() - feature.AccountV1.Size()
 
 var le = binary.LittleEndian
 
@@ -89,9 +91,18 @@ func ledgerOf(s *accountv1.Account) ledger {
 	return l
 }
 
-func (l ledger) len() int { return len(l.Charges) / chargeSize }
+func (l ledger) len() int { return len(l.Ids) / 8 }
 
-func (l ledger) charge(i int) charge { return l.Charges[i*chargeSize:][:chargeSize] }
+func (l ledger) chargeSize() int { return chargeSizeV3 + int(l.ExtraBytes) }
+
+func (l ledger) charge(i int) charge { return l.Charges[i*l.chargeSize():][:l.chargeSize()] }
+
+// widen makes room in every charge for the inputs of version 4.
+func (l ledger) widen() {
+	if l.ExtraBytes == 0 {
+		l.Charges, l.ExtraBytes = feature.Widen(l.Charges, chargeSizeV3, extraBytes), uint32(extraBytes)
+	}
+}
 
 func (l ledger) id(i int) uint64 { return le.Uint64(l.Ids[8*i:]) }
 
@@ -107,6 +118,17 @@ func (l ledger) setMerchant(c charge, key string) {
 		position, l.Merchants = len(l.Merchants), append(l.Merchants, key+"\x00"...)
 	}
 	c.set(offsetMerchant, offsetCleared, int64(position))
+}
+
+// paid reports whether a charge is from a merchant.
+func (l ledger) paid(merchant string) bool {
+	position := int64(bytes.Index(l.Merchants, []byte(merchant+"\x00"))) // as in setMerchant
+	for i := 0; position >= 0 && i < l.len(); i++ {
+		if l.charge(i).get(offsetMerchant, offsetCleared) == position {
+			return true
+		}
+	}
+	return false
 }
 
 // find returns the charge with an id, or nil.
@@ -128,14 +150,14 @@ func (l ledger) countUntil(at int64) int {
 }
 
 func (l ledger) add(tx transaction, features *feature.Vector) charge {
-	c := charge(features.Pack(make([]byte, offsetInputs, chargeSize), feature.FirstInput, feature.FirstMerchant))
+	c := charge(features.Pack(make([]byte, offsetInputs, chargeSizeV3+extraBytes), feature.Account))[:l.chargeSize()]
 	c.set(offsetTime, offsetCents, tx.at)
 	c.set(offsetCents, offsetCurrency, tx.cents)
 	c[offsetCurrency] = byte(tx.currency)
 	l.setMerchant(c, tx.merchant)
 	i := l.countUntil(tx.at)
 	l.Ids = slices.Insert(l.Ids, 8*i, le.AppendUint64(make([]byte, 0, 8), tx.id)...)
-	l.Charges = slices.Insert(l.Charges, i*chargeSize, c...)
+	l.Charges = slices.Insert(l.Charges, i*l.chargeSize(), c...)
 	return l.charge(i)
 }
 
@@ -147,7 +169,7 @@ func (l ledger) expire(now int64) {
 		return
 	}
 	n := max(min(l.countUntil(now-retention), l.len()-typicalOf), l.len()-maxCharges)
-	l.Ids, l.Charges = slices.Delete(l.Ids, 0, 8*n), slices.Delete(l.Charges, 0, n*chargeSize)
+	l.Ids, l.Charges = slices.Delete(l.Ids, 0, 8*n), slices.Delete(l.Charges, 0, n*l.chargeSize())
 	old := ledger{&accountv1.Ledger{Merchants: l.Merchants}}
 	l.Merchants = nil
 	for i := range l.len() {

@@ -3,6 +3,7 @@ package merchant
 import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/window"
+	"github.com/granary-dev/granary/internal/kinds/fraud"
 	merchantv1 "github.com/granary-dev/granary/proto/granary/merchant/v1"
 )
 
@@ -10,6 +11,12 @@ import (
 var earlier = []grains.Logic[*merchantv1.Merchant]{{
 	Version:  1,
 	Handlers: grains.Handlers[*merchantv1.Merchant]{grains.On(seenV1), grains.On(flaggedV1), grains.On(vetV1)},
+}, {
+	Version: 2,
+	Handlers: grains.Handlers[*merchantv1.Merchant]{
+		grains.On(seenV2), grains.On(flaggedV2), grains.On(vetV2),
+		fraud.OnSent(verifiedV2), fraud.OnSent(refunded), fraud.OnSent(refusedV2),
+	},
 }}
 
 func seenV1(t *grains.Turn, s *merchantv1.Merchant, e *merchantv1.Seen) error {

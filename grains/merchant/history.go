@@ -14,23 +14,36 @@ import (
 const (
 	maxChanges = 1024
 	historyAge = 121 * fraud.Day
-	inputsSize = feature.MerchantBytes
 )
 
-var noInputs [inputsSize]byte
+var (
+	sizeV2     = feature.MerchantV1.Size()
+	extraBytes = feature.Merchant.Size() - sizeV2
+	// noInputs are those of a charge before the first change.
+	noInputs = feature.Widen(make([]byte, sizeV2), sizeV2, extraBytes)
+)
+
+func inputsSize(s *merchantv1.Merchant) int { return sizeV2 + int(s.ExtraBytes) }
+
+// widen makes room in every change for the inputs of version 3.
+func widen(s *merchantv1.Merchant) {
+	if s.ExtraBytes == 0 {
+		s.FeatureHistory, s.ExtraBytes = feature.Widen(s.FeatureHistory, sizeV2, extraBytes), uint32(extraBytes)
+	}
+}
 
 // inputsAt returns the packed inputs of the charge at a time.
 func inputsAt(s *merchantv1.Merchant, at int64) []byte {
 	next, _ := slices.BinarySearch(s.FeatureAtMicros, at+1)
 	if next == 0 {
-		return noInputs[:]
+		return noInputs[:inputsSize(s)]
 	}
-	return s.FeatureHistory[(next-1)*inputsSize : next*inputsSize]
+	return s.FeatureHistory[(next-1)*inputsSize(s) : next*inputsSize(s)]
 }
 
 // recordInputs records the inputs of a charge before it is counted.
 func recordInputs(s *merchantv1.Merchant, features *feature.Vector, at int64) {
-	inputs := features.Pack(make([]byte, 0, inputsSize), feature.FirstMerchant, feature.Count)
+	inputs := features.Pack(make([]byte, 0, 32), feature.Merchant)[:inputsSize(s)]
 	if bytes.Equal(inputs, inputsAt(s, at)) {
 		return
 	}
@@ -51,13 +64,13 @@ func recordInputs(s *merchantv1.Merchant, features *feature.Vector, at int64) {
 func addChange(s *merchantv1.Merchant, at int64, inputs []byte) {
 	if i, found := slices.BinarySearch(s.FeatureAtMicros, at); !found {
 		s.FeatureAtMicros = slices.Insert(s.FeatureAtMicros, i, at)
-		s.FeatureHistory = slices.Insert(s.FeatureHistory, i*inputsSize, inputs...)
+		s.FeatureHistory = slices.Insert(s.FeatureHistory, i*inputsSize(s), inputs...)
 	}
 }
 
 func dropChanges(s *merchantv1.Merchant, from, to int) {
 	s.FeatureAtMicros = slices.Delete(s.FeatureAtMicros, from, to)
-	s.FeatureHistory = slices.Delete(s.FeatureHistory, from*inputsSize, to*inputsSize)
+	s.FeatureHistory = slices.Delete(s.FeatureHistory, from*inputsSize(s), to*inputsSize(s))
 }
 
 // closestChange returns the change whose loss leaves the shortest gap. Its charges then get slightly older inputs.

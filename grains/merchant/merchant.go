@@ -1,5 +1,5 @@
 // Package merchant is the kind "merchant": one place that takes cards, with its totals and frauds. It adds its fraud
-// features to the transactions that accounts send, and passes them to a scorer. See docs/fraud.md.
+// features to the charges that accounts send, and scores them. See docs/fraud.md.
 //
 // The totals and windows equal a recount of the transactions in any order of arrival. The state is bounded.
 package merchant
@@ -26,11 +26,12 @@ const (
 // Kind is the declaration of the kind.
 var Kind = grains.Kind[*merchantv1.Merchant]{
 	Name:    "merchant",
-	Version: 2,
+	Version: 3,
 	Doc:     "a merchant: card transaction volume and fraud rate",
 	Handlers: grains.Handlers[*merchantv1.Merchant]{
-		grains.On(seen).AdminOnly(), grains.On(flagged).AdminOnly(), grains.On(vet).AdminOnly(),
-		fraud.OnSent(verified), fraud.OnSent(refunded), fraud.OnSent(refused),
+		grains.OnRead(fraud.ChargeLookups, assess, seen).AdminOnly(), grains.On(flagged).AdminOnly(),
+		fraud.OnSent(attempted), fraud.OnSent(verified), fraud.OnSent(refunded),
+		grains.On(vetV2).AdminOnly(), fraud.OnSent(refusedV2), // for requests from before an upgrade
 	},
 	Earlier:  earlier,
 	Requires: fraud.Kinds(),

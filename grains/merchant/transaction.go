@@ -11,21 +11,38 @@ import (
 	merchantv1 "github.com/granary-dev/granary/proto/granary/merchant/v1"
 )
 
-// seen counts a charge and has it scored.
-func seen(t *grains.Turn, s *merchantv1.Merchant, e *merchantv1.Seen) error {
+// maxSampled is above the size of the trainer's sample, which may all be from one merchant.
+const maxSampled = 8192
+
+func assess(r *grains.Reader, s *merchantv1.Merchant, e *merchantv1.Seen) (*fraudv1.Assessment, error) {
+	if !fromAccount(r) || len(e.Features) == 0 {
+		return &fraudv1.Assessment{}, nil
+	}
+	return fraud.AssessCharge(r, s, e), nil
+}
+
+// seen counts a charge, and acts on its assessment if it has one.
+func seen(t *grains.Turn, s *merchantv1.Merchant, e *merchantv1.Seen, a *fraudv1.Assessment) error {
+	return addCharge(t, s, e, func(at int64) {
+		widen(s)
+		recordInputs(s, fraud.Features(e.Features, a), at)
+		fraud.Report(t, e, a)
+		if a.Weight > 0 {
+			s.Sampled = window.Put(s.Sampled, len(s.Sampled), uint32(fraud.ExampleID(e.Account, e.TransactionId)), maxSampled)
+		}
+	})
+}
+
+// addCharge counts a valid charge. It first calls score for one with an account's features.
+func addCharge(t *grains.Turn, s *merchantv1.Merchant, e *merchantv1.Seen, score func(at int64)) error {
 	at := t.EventTime().UnixMicro()
-	totals, currency, err := totalsOf(s).With(e.Currency, e.AmountCents)
+	totals, currency, err := fraud.MerchantTotals(s).With(e.Currency, e.AmountCents)
 	if err := cmp.Or(checkTransaction(e.TransactionId, e.Account, at), err); err != nil {
 		return err
 	}
 
 	if fromAccount(t) && len(e.Features) > 0 {
-		features := featuresOf(s, e.Features, totals[currency], at)
-		recordInputs(s, &features, at)
-		t.Send(fraud.ScorerOf(e.Account), &fraudv1.Score{
-			TransactionId: e.TransactionId, Account: e.Account, Merchant: t.Key(),
-			AmountCents: e.AmountCents, Currency: e.Currency, Features: features.List(),
-		})
+		score(at)
 	}
 	var cents int64 // the top-level sums take only the first currency
 	if currency == 0 {
@@ -36,35 +53,19 @@ func seen(t *grains.Turn, s *merchantv1.Merchant, e *merchantv1.Seen) error {
 	count(s, e, at)
 	w := charges(s)
 	w.Add(advance(s, at), window.Hour(at), cents)
-	s.Risk = risk(s, s.LastAtMicros)
+	s.Risk = fraud.Risk(s, s.LastAtMicros)
 	return nil
 }
 
-// vet has an authorization request scored.
-func vet(t *grains.Turn, s *merchantv1.Merchant, e *merchantv1.Vet) error {
-	if !fromAccount(t) || len(e.Features) == 0 { // an earlier version of the account kind sends no features
-		return vetV1(t, s, e)
+func attempted(_ *grains.Turn, s *merchantv1.Merchant, e *merchantv1.Attempted) error {
+	if s.VettedCount++; e.Outcome != accountv1.Outcome_OUTCOME_APPROVE {
+		s.RefusedCount++
 	}
-	var total *accountv1.CurrencyTotal
-	if totals, currency, err := totalsOf(s).With(e.Currency, 0); err == nil { // a rejection would leave no reply
-		total = totals[currency]
-	}
-	s.VettedCount++
-	features := featuresOf(s, e.Features, total, t.EventTime().UnixMicro())
-	t.Send(fraud.ScorerOf(e.Account), &fraudv1.Score{
-		TransactionId: e.TransactionId, Account: e.Account, Merchant: t.Key(),
-		AmountCents: e.AmountCents, Currency: e.Currency, Features: features.List(), Token: e.Token,
-	})
-	return nil
-}
-
-func refused(_ *grains.Turn, s *merchantv1.Merchant, _ *merchantv1.Refused) error {
-	s.RefusedCount++
 	return nil
 }
 
 func refunded(_ *grains.Turn, s *merchantv1.Merchant, e *accountv1.Refunded) error {
-	totals, currency, err := totalsOf(s).With(e.Currency, e.AmountCents)
+	totals, currency, err := fraud.MerchantTotals(s).With(e.Currency, e.AmountCents)
 	if err != nil {
 		return err
 	}
@@ -74,15 +75,7 @@ func refunded(_ *grains.Turn, s *merchantv1.Merchant, e *accountv1.Refunded) err
 }
 
 // fromAccount reports whether the features in an event can be trusted.
-func fromAccount(t *grains.Turn) bool {
+func fromAccount(t interface{ Sender() (grains.Ref, bool) }) bool {
 	sender, _ := t.Sender()
 	return sender.Kind == "account"
-}
-
-// totalsOf returns the totals per currency. Charges of version 1 had no currency.
-func totalsOf(s *merchantv1.Merchant) fraud.Totals {
-	if len(s.Currencies) == 0 && s.Count > 0 {
-		return fraud.Totals{{Count: s.Count, Cents: s.Cents}}
-	}
-	return s.Currencies
 }

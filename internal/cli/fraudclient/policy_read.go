@@ -13,7 +13,7 @@ import (
 
 	"github.com/granary-dev/granary/internal/base/yamlsize"
 	"github.com/granary-dev/granary/internal/kinds/fraud"
-	"github.com/granary-dev/granary/internal/kinds/fraud/rule"
+	"github.com/granary-dev/granary/internal/kinds/rule"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
 )
@@ -139,7 +139,7 @@ func readScalar(n *yaml.Node, field protoreflect.FieldDescriptor) (protoreflect.
 		if err := rule.CheckNesting(n.Value); err != nil {
 			return protoreflect.Value{}, errorAt(n, "%w", err)
 		}
-		if _, err := rule.Compile(n.Value); err != nil {
+		if _, err := fraud.Rules.Compile(n.Value); err != nil {
 			if n.Style == 0 && notAComment.MatchString(n.LineComment) {
 				err = fmt.Errorf("%w; # starts a comment, so put the whole condition in single quotes", err)
 			}

@@ -6,7 +6,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/granary-dev/granary/internal/kinds/fraud/rule"
+	"github.com/granary-dev/granary/internal/kinds/fraud"
 )
 
 // notAComment matches a comment that is probably the rest of a value, as in STORE #12.
@@ -21,7 +21,7 @@ func warningsOf(n *yaml.Node, key string) (warnings []string) {
 			n.LineComment, n.Value))
 	}
 	if key == "when" {
-		for _, text := range rule.Warnings(n.Value) {
+		for _, text := range fraud.Warnings(n.Value) {
 			warn(text)
 		}
 	}

@@ -6,9 +6,8 @@ import (
 	"slices"
 
 	"github.com/granary-dev/granary/grains/portable"
-	"github.com/granary-dev/granary/internal/kinds/fraud/boost"
 	"github.com/granary-dev/granary/internal/kinds/fraud/feature"
-	"github.com/granary-dev/granary/internal/kinds/fraud/rule"
+	"github.com/granary-dev/granary/internal/kinds/learn/boost"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
 )
@@ -22,50 +21,57 @@ const (
 	maxLogOdds       = 20 // keeps probabilities from rounding to 0 or 1
 )
 
-// verdict is the part of a decision that every charge needs.
-type verdict struct {
-	probability float64
-	outcome     accountv1.Outcome
-	reason      accountv1.Reason // the part of the policy that decided, if not the thresholds
-	rule        string
+// assess decides on a transaction with a scorer's model and policy.
+func assess(s *fraudv1.Scorer, tx *fraudv1.Score) *fraudv1.Assessment {
+	a := &fraudv1.Assessment{ModelVersion: s.Model.GetVersion(), PolicyVersion: s.Policy.GetVersion()}
+	if v := feature.Of(tx.Features); s.Model != nil {
+		a.Probability = predict(s.Model, &v)
+	} else {
+		a.Probability = probabilityOf(starterLogOdds(&v, tx.FeatureVersion))
+	}
+	Apply(policyOf(s.Policy), tx, a)
+	return a
 }
 
-// probability estimates fraud with a model or, if that is nil, with the starter rules.
-func probability(model *fraudv1.Model, v *feature.Vector) float64 {
-	logOdds := starterBias
-	if model != nil {
-		logOdds = boost.LogOdds(model, v[feature.FirstInput:])
-	} else {
-		for _, s := range signs(v) {
-			logOdds += float64(s.points) / pointsPerLogOdds
-		}
-	}
+func predict(model *fraudv1.Model, v *feature.Vector) float64 {
+	return probabilityOf(boost.LogOdds(model, v[firstInput(model):]))
+}
+
+func probabilityOf(logOdds float64) float64 {
 	return portable.Sigmoid(max(-maxLogOdds, min(maxLogOdds, logOdds)))
 }
 
-func judge(s *fraudv1.Scorer, e *fraudv1.Score) verdict {
-	v, policy := feature.Of(e.Features), policyOf(s.Policy)
-	p := probability(s.Model, &v)
-	switch {
-	case listed(policy.BlockedAccounts, e.Account), listed(policy.BlockedMerchants, e.Merchant):
-		return verdict{p, decline, accountv1.Reason_REASON_BLOCK_LIST, ""}
-	case listed(policy.AllowedAccounts, e.Account), listed(policy.AllowedMerchants, e.Merchant):
-		return verdict{p, approve, accountv1.Reason_REASON_ALLOW_LIST, ""}
+func firstInput(model *fraudv1.Model) feature.ID {
+	if model.FeatureVersion < feature.Version {
+		return feature.Amount
 	}
-	outcome := approve
+	return 0
+}
+
+// Apply sets the outcome of an assessment, and its reasons, from its probability and a complete policy.
+func Apply(policy *fraudv1.Policy, tx *fraudv1.Score, a *fraudv1.Assessment) {
+	p := a.Probability
+	a.Outcome, a.Reason, a.Rule = approve, accountv1.Reason_REASON_UNSPECIFIED, ""
+	a.ModelSuspects = a.ModelVersion > 0 && p >= policy.GetReviewThreshold()
 	switch {
+	case listed(policy.BlockedAccounts, tx.Account), listed(policy.BlockedMerchants, tx.Merchant):
+		a.Outcome, a.Reason = decline, accountv1.Reason_REASON_BLOCK_LIST
+		return
+	case listed(policy.AllowedAccounts, tx.Account), listed(policy.AllowedMerchants, tx.Merchant):
+		a.Reason = accountv1.Reason_REASON_ALLOW_LIST
+		return
 	case p >= policy.GetDeclineThreshold():
-		outcome = decline
+		a.Outcome = decline
 	case p >= policy.GetReviewThreshold():
-		outcome = review
+		a.Outcome = review
 	}
-	input := &rule.Input{Score: e, Probability: p}
+	values := &variables{tx, p}
 	for _, r := range policy.Rules {
-		if softens := r.Outcome == review && outcome == decline; !softens && input.Matches(r.When) {
-			return verdict{p, r.Outcome, accountv1.Reason_REASON_RULE, r.Name}
+		if softens := r.Outcome == review && a.Outcome == decline; !softens && Rules.Matches(r.When, values) {
+			a.Outcome, a.Reason, a.Rule = r.Outcome, accountv1.Reason_REASON_RULE, r.Name
+			return
 		}
 	}
-	return verdict{probability: p, outcome: outcome}
 }
 
 func listed(sorted []string, key string) bool {
@@ -73,56 +79,84 @@ func listed(sorted []string, key string) bool {
 	return found
 }
 
-// score keeps the released meaning of the field: approved below 600, and alerts from 700.
-func (v verdict) score() uint32 {
-	switch v.outcome {
-	case approve:
-		return uint32(600 * math.Sqrt(v.probability))
-	case review:
-		return 700 + uint32(150*v.probability)
-	default:
-		return 850 + uint32(151*v.probability)
-	}
-}
-
-// explain completes a verdict with its reasons.
-func (v verdict) explain(s *fraudv1.Scorer, e *fraudv1.Score) *fraudv1.Explanation {
-	features := feature.Of(e.Features)
-	d := &accountv1.Decision{
-		Outcome: v.outcome, Approved: v.outcome == approve, Probability: v.probability, Score: v.score(), Rule: v.rule,
-		MerchantRisk: uint32(features[feature.MerchantRisk]),
-		ModelVersion: new(s.Model.GetVersion()), PolicyVersion: s.Policy.GetVersion(),
-	}
-	d.AccountScore, d.Reasons = Signs(&features)
-	if v.reason != accountv1.Reason_REASON_UNSPECIFIED {
-		d.Reasons = append(d.Reasons, v.reason)
-	}
-	if s.Model != nil && v.probability >= policyOf(s.Policy).GetReviewThreshold() {
-		d.Reasons = append(d.Reasons, accountv1.Reason_REASON_MODEL)
-	}
-	all := contributions(s.Model, &features)
-	all[feature.Amount].Value = float64(e.AmountCents)
-	main := slices.DeleteFunc(slices.Clone(all), func(c *accountv1.Contribution) bool { return c.LogOdds == 0 })
-	slices.SortStableFunc(main, func(a, b *accountv1.Contribution) int {
-		return cmp.Compare(math.Abs(b.LogOdds), math.Abs(a.LogOdds))
-	})
-	d.Contributions = main[:min(len(main), maxContributions)]
-	return &fraudv1.Explanation{Decision: d, Features: all}
-}
-
-func contributions(model *fraudv1.Model, v *feature.Vector) []*accountv1.Contribution {
+// attribute adds each feature's effect to an assessment. A nil model stands for the starter rules.
+func attribute(a *fraudv1.Assessment, model *fraudv1.Model, tx *fraudv1.Score) {
 	var effects [feature.Count]float64
-	if model != nil {
-		boost.Attribute(model, v[feature.FirstInput:], effects[feature.FirstInput:])
+	if v := feature.Of(tx.Features); model != nil {
+		boost.Attribute(model, v[firstInput(model):], effects[firstInput(model):])
 	} else {
-		for _, s := range signs(v) {
-			effects[s.feature] = float64(s.points) / pointsPerLogOdds
+		for _, s := range signs(&v, tx.FeatureVersion) {
+			effects[s.feature] += s.logOdds()
 		}
 	}
-	round := func(x float64) float64 { return math.Round(x*1000) / 1000 }
-	all := make([]*accountv1.Contribution, feature.Count)
-	for id, f := range feature.All {
-		all[id] = &accountv1.Contribution{Feature: f.Name, Value: round(float64(v[id])), LogOdds: round(effects[id])}
+	a.LogOdds = make([]float32, feature.CountOf(tx.FeatureVersion))
+	for id := range a.LogOdds {
+		a.LogOdds[id] = float32(round(effects[id]))
 	}
-	return all
+}
+
+func round(x float64) float64 { return math.Round(x*1000) / 1000 }
+
+// Decision returns what users see of an assessment. It has contributions only if the assessment has log-odds.
+func Decision(tx *fraudv1.Score, a *fraudv1.Assessment) *accountv1.Decision {
+	v := feature.Of(tx.Features)
+	d := &accountv1.Decision{
+		Outcome: a.Outcome, Approved: a.Outcome == approve, Probability: a.Probability, Score: score(a), Rule: a.Rule,
+		MerchantRisk: uint32(v[feature.MerchantRisk]), ModelVersion: new(a.ModelVersion), PolicyVersion: a.PolicyVersion,
+		Degraded: len(a.Unavailable) > 0, Unavailable: a.Unavailable,
+	}
+	d.AccountScore, d.Reasons = Signs(&v, tx.FeatureVersion)
+	if a.Reason != accountv1.Reason_REASON_UNSPECIFIED {
+		d.Reasons = append(d.Reasons, a.Reason)
+	}
+	if a.ModelSuspects {
+		d.Reasons = append(d.Reasons, accountv1.Reason_REASON_MODEL)
+	}
+	slices.Sort(d.Reasons)
+
+	main := make([]feature.ID, 0, feature.Count)
+	for id := range min(feature.ID(len(a.LogOdds)), feature.Count) {
+		if a.LogOdds[id] != 0 {
+			main = append(main, id)
+		}
+	}
+	slices.SortStableFunc(main, func(x, y feature.ID) int {
+		return cmp.Compare(math.Abs(float64(a.LogOdds[y])), math.Abs(float64(a.LogOdds[x])))
+	})
+	for _, id := range main[:min(len(main), maxContributions)] {
+		d.Contributions = append(d.Contributions, contribution(tx, &v, a, id))
+	}
+	return d
+}
+
+// Explanation returns a decision with all its features.
+func Explanation(tx *fraudv1.Score, a *fraudv1.Assessment) *fraudv1.Explanation {
+	e, v := &fraudv1.Explanation{Decision: Decision(tx, a)}, feature.Of(tx.Features)
+	for id := range feature.CountOf(tx.FeatureVersion) {
+		e.Features = append(e.Features, contribution(tx, &v, a, id))
+	}
+	return e
+}
+
+func contribution(tx *fraudv1.Score, v *feature.Vector, a *fraudv1.Assessment, id feature.ID) *accountv1.Contribution {
+	c := &accountv1.Contribution{Feature: feature.All[id].Name, Value: round(float64(v[id]))}
+	if id == feature.Amount {
+		c.Value = float64(tx.AmountCents)
+	}
+	if int(id) < len(a.LogOdds) {
+		c.LogOdds = round(float64(a.LogOdds[id]))
+	}
+	return c
+}
+
+// score keeps the released meaning of the field: approved below 600, and alerts from 700.
+func score(a *fraudv1.Assessment) uint32 {
+	switch a.Outcome {
+	case approve:
+		return uint32(600 * math.Sqrt(a.Probability))
+	case review:
+		return 700 + uint32(150*a.Probability)
+	default:
+		return 850 + uint32(151*a.Probability)
+	}
 }

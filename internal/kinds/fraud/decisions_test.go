@@ -27,6 +27,8 @@ type bank struct {
 	*testing.T
 	*grainstest.Cluster
 	ids int
+	// history marks charges and labels as imported, and authorizeOnly sends an Authorize instead of each charge.
+	history, authorizeOnly bool
 }
 
 func newBank(t *testing.T) *bank {
@@ -57,14 +59,18 @@ func (b *bank) id() string {
 }
 
 func (b *bank) charge(card, shop string, cents int64, at time.Duration) string {
+	if b.authorizeOnly {
+		b.ask(card, shop, cents, at)
+		return fmt.Sprint("t", b.ids)
+	}
 	id := b.id()
-	b.send("account/"+card, at, &accountv1.Charged{TransactionId: id, Merchant: shop, AmountCents: cents})
+	b.send("account/"+card, at, &accountv1.Charged{TransactionId: id, Merchant: shop, AmountCents: cents, History: b.history})
 	return id
 }
 
 func (b *bank) label(card, id string, isFraud bool, at time.Duration) {
 	b.Helper()
-	b.send("account/"+card, at, &accountv1.Labelled{TransactionId: id, Fraud: isFraud})
+	b.send("account/"+card, at, &accountv1.Labelled{TransactionId: id, Fraud: isFraud, History: b.history})
 }
 
 func (b *bank) ask(card, shop string, cents int64, at time.Duration) *accountv1.Decision {
@@ -119,7 +125,8 @@ func TestIdleCardKeepsItsTypicalAmount(t *testing.T) {
 		top := d.Contributions[0]
 		b.want("decision", "OUTCOME_DECLINE amount_ratio 20000", d.Outcome, top.Feature, top.Value)
 
-		id := b.charge("a", "m", 100_000_000, 0)
+		id := fmt.Sprint("t", b.ids)
+		b.send("account/a", 0, &accountv1.Charged{TransactionId: id, Merchant: "m", AmountCents: 100_000_000})
 		alerts := b.Stream("fraud.alerts")
 		alert := alerts[0].(*accountv1.Alert)
 		b.want("alert", "1 "+id+" true", len(alerts), alert.TransactionId, proto.Equal(alert.Decision, d))
@@ -254,6 +261,6 @@ func TestRefunds(t *testing.T) {
 func TestClientsCannotSendInternalEvents(t *testing.T) {
 	b := newBank(t)
 	b.rejects("account/a", &accountv1.Suspected{}, "between grains")
-	b.rejects(fraud.ScorerOf("a"), &fraudv1.Model{Roots: []uint32{9}}, "between grains")
+	b.rejects(fraud.ScorerGrain, &fraudv1.Model{Roots: []uint32{9}}, "between grains")
 	b.rejects(fraud.TrainerGrain, &fraudv1.Example{}, "between grains")
 }

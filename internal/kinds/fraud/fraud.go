@@ -1,13 +1,11 @@
-// Package fraud holds the helper kinds that decide on card transactions and learn from their labels.
+// Package fraud decides on card transactions, and holds the helper kinds that learn from their labels.
 //
-// A transaction collects its features at its account and then its merchant, and is decided by one of several scorers.
-// Labels take the same path, so they never overtake their charge. Scorers send a sample of both to the trainer, which
-// sends each new model to all scorers. No decision waits for the trainer or the policy grain.
+// An account decides on an Authorize in its own turn, from copies of its merchant and the scorer. A merchant scores each
+// charge, and sends a sample of the charges and labels to the trainer. The trainer and the policy grain write to the
+// scorer. No transaction passes through a helper grain.
 package fraud
 
 import (
-	"strconv"
-
 	"github.com/cespare/xxhash/v2"
 	"google.golang.org/protobuf/proto"
 
@@ -18,6 +16,7 @@ import (
 // Names of the helper kinds and grains.
 const (
 	ScorerKind   = "granary.scorer"
+	ScorerGrain  = ScorerKind + "/0"
 	PolicyGrain  = policyKind + "/fraud"
 	TrainerGrain = trainerKind + "/fraud"
 	MonitorGrain = monitorKind + "/fraud"
@@ -34,13 +33,6 @@ const (
 	Day          = 24 * Hour
 )
 
-var scorers = func() (names [16]string) {
-	for i := range names {
-		names[i] = ScorerKind + "/" + strconv.Itoa(i)
-	}
-	return names
-}()
-
 // Kinds returns the helper kinds.
 func Kinds() []*grains.Definition {
 	drift := monitor.Kind // under a reserved name, because a user's kind may be called "monitor"
@@ -48,15 +40,13 @@ func Kinds() []*grains.Definition {
 	return []*grains.Definition{policy.MustDefine(), scorer.MustDefine(), trainer.MustDefine(), drift.MustDefine()}
 }
 
-// ScorerOf returns the grain that decides on the transactions of the account with this key.
-func ScorerOf(account string) string {
-	return scorers[xxhash.Sum64String(account)%uint64(len(scorers))]
-}
-
 // ExampleID identifies a transaction across accounts.
 func ExampleID(account, transaction string) uint64 {
 	return xxhash.Sum64String(account + "\x00" + transaction)
 }
+
+// AttemptID is [ExampleID] for an authorization request, which is a separate example from its charge.
+func AttemptID(account, transaction string) uint64 { return ExampleID(account, "\x00"+transaction) }
 
 // Recent reports whether a fraud counts against a transaction at the given time. It counts for 30 days from its label,
 // which may be 120 days late.

@@ -52,18 +52,24 @@ func (b *bank) wantLearned(learned bool) {
 
 func (b *bank) trainer() *fraudv1.Trainer { return b.State(fraud.TrainerGrain).(*fraudv1.Trainer) }
 
+// wantDigest pins the states, which change only with a new kind version.
+func (b *bank) wantDigest(scorer, want string) {
+	b.Helper()
+	digest := sha256.New()
+	for _, grain := range []string{"account/1", "merchant/1", scorer, fraud.TrainerGrain} {
+		state, _ := proto.MarshalOptions{Deterministic: true}.Marshal(b.State(grain))
+		digest.Write(state)
+	}
+	b.want("digest of the states", want, fmt.Sprintf("%.8x", digest.Sum(nil)))
+}
+
 func TestLearnsFromLabels(t *testing.T) {
 	b := newBank(t)
 	b.nightFrauds(true)
 	b.wantLearned(true)
 	b.want("error reported to the monitor", "true", proto.Size(b.State(fraud.MonitorGrain)) > 0)
 
-	digest := sha256.New()
-	for _, grain := range []string{"account/1", "merchant/1", fraud.ScorerOf("1"), fraud.TrainerGrain} {
-		state, _ := proto.MarshalOptions{Deterministic: true}.Marshal(b.State(grain))
-		digest.Write(state)
-	}
-	b.want("states, which change only with a new kind version", "4e9d1ce7bd1a6794", fmt.Sprintf("%.8x", digest.Sum(nil)))
+	b.wantDigest(fraud.ScorerGrain, "3d165555f989eab9")
 
 	for range 20 { // a pattern that the model has not seen
 		b.label("a", b.charge("a", "m", 8000, -day), true, 0)
@@ -72,7 +78,7 @@ func TestLearnsFromLabels(t *testing.T) {
 }
 
 func TestLearnsTheSameWithoutFMA(t *testing.T) {
-	cmd := exec.Command(os.Args[0], "-test.run=^TestLearnsFromLabels$")
+	cmd := exec.Command(os.Args[0], "-test.run=^(TestLearnsFromLabels|TestUpgrade)$")
 	cmd.Env = append(os.Environ(), "GODEBUG=cpu.fma=off")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
@@ -82,12 +88,24 @@ func TestLearnsTheSameWithoutFMA(t *testing.T) {
 func TestLearnsFromFraudLabelsAlone(t *testing.T) {
 	b := newBank(t)
 	b.charge("a", "m", 1, 9000*day) // misdated
+	b.send(fraud.PolicyGrain, 0, &fraudv1.Policy{MaturityDays: new(uint32(0))})
 	b.nightFrauds(false)
 	b.wantLearned(false)
-	b.send(fraud.PolicyGrain, 0, &fraudv1.Policy{MaturityDays: new(uint32(0))})
+	b.send(fraud.PolicyGrain, 0, &fraudv1.Policy{MaturityDays: new(uint32(30))})
 	b.wantLearned(false)
-	b.send(fraud.PolicyGrain, 0, &fraudv1.Policy{MaturityDays: new(uint32(2))})
+	b.send(fraud.PolicyGrain, 0, &fraudv1.Policy{}) // the default follows the labels' delay
 	b.wantLearned(true)
+}
+
+func TestHistoryTrainsWithoutAlerts(t *testing.T) {
+	for _, history := range []bool{false, true} {
+		b := newBank(t)
+		b.history = history
+		b.nightFrauds(true)
+		b.wantLearned(true)
+		alerted, monitored := len(b.Stream("fraud.alerts")) > 0, proto.Size(b.State(fraud.MonitorGrain)) > 0
+		b.want("alerts and drift reports", fmt.Sprint(!history, !history), alerted, monitored)
+	}
 }
 
 func TestLateLabelsTrainOnFeaturesOfTheirTime(t *testing.T) {

@@ -10,7 +10,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/kinds/fraud/rule"
+	"github.com/granary-dev/granary/internal/kinds/fraud/feature"
+	"github.com/granary-dev/granary/internal/kinds/learn"
+	"github.com/granary-dev/granary/internal/kinds/rule"
 	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
 )
 
@@ -22,7 +24,7 @@ const (
 
 // defaultPolicy has rules for extremes that a model may never have seen in training.
 var defaultPolicy = &fraudv1.Policy{
-	ReviewThreshold: new(0.15), DeclineThreshold: new(0.8), MaturityDays: new(uint32(14)),
+	ReviewThreshold: new(0.15), DeclineThreshold: new(0.8), MaturityDays: new(uint32(learn.DefaultMaturityDays)),
 	Rules: []*fraudv1.Rule{
 		{Name: "card-testing", When: "attempts_10m >= 10", Outcome: decline},
 		{Name: "extreme-amount", When: "amount_ratio >= 50 && largest_amount", Outcome: review},
@@ -36,11 +38,16 @@ func DefaultRules() []*fraudv1.Rule { return proto.CloneOf(defaultPolicy).Rules 
 
 var policy = grains.Kind[*fraudv1.ActivePolicy]{
 	Name:     policyKind,
-	Version:  2,
+	Version:  3,
 	Doc:      "helper: the thresholds, lists and rules of fraud decisions",
 	Handlers: policyHandlers(CompletePolicy),
-	Earlier:  []grains.Logic[*fraudv1.ActivePolicy]{{Version: 1, Handlers: policyHandlers(completePolicyV1)}},
+	Earlier: []grains.Logic[*fraudv1.ActivePolicy]{
+		{Version: 1, Handlers: policyHandlers(completeIn(rulesV1))},
+		{Version: 2, Handlers: policyHandlers(bounded(completeIn(rulesV1)))},
+	},
 }
+
+var rulesV1 = language(feature.CountV1)
 
 type completion func(*fraudv1.Policy) (*fraudv1.Policy, error)
 
@@ -66,29 +73,37 @@ func (complete completion) apply(t *grains.Turn, s *fraudv1.ActivePolicy, e *fra
 	}
 	s.Version, s.Policy = s.Version+1, p
 	t.Send(TrainerGrain, &fraudv1.MaturityChanged{Days: *p.MaturityDays})
-	t.Send(scorers[0], &fraudv1.PolicyChanged{Active: s, Token: t.Defer()})
+	t.Send(ScorerGrain, &fraudv1.PolicyChanged{Active: s, Token: t.Defer()})
 	return nil
 }
 
 // CompletePolicy checks a policy and returns a copy with defaults filled in and lists sorted.
-func CompletePolicy(e *fraudv1.Policy) (*fraudv1.Policy, error) {
-	var conditions []string
-	for _, r := range e.GetRules() {
-		conditions = append(conditions, r.GetWhen())
-	}
-	if err := rule.CheckTotal(conditions); err != nil {
-		return nil, err
-	}
-	for i, r := range e.GetRules() {
-		if err := rule.CheckNesting(r.GetWhen()); err != nil {
-			return nil, fmt.Errorf("rule %d (%.64q): %w", i+1, r.GetName(), err)
+func CompletePolicy(e *fraudv1.Policy) (*fraudv1.Policy, error) { return bounded(completeIn(Rules))(e) }
+
+// bounded also limits the rules' nesting and total size.
+func bounded(complete completion) completion {
+	return func(e *fraudv1.Policy) (*fraudv1.Policy, error) {
+		var conditions []string
+		for _, r := range e.GetRules() {
+			conditions = append(conditions, r.GetWhen())
 		}
+		if err := rule.CheckTotal(conditions); err != nil {
+			return nil, err
+		}
+		for i, r := range e.GetRules() {
+			if err := rule.CheckNesting(r.GetWhen()); err != nil {
+				return nil, fmt.Errorf("rule %d (%.64q): %w", i+1, r.GetName(), err)
+			}
+		}
+		return complete(e)
 	}
-	return completePolicyV1(e)
 }
 
-// completePolicyV1 does not limit the rules' nesting or total size.
-func completePolicyV1(e *fraudv1.Policy) (*fraudv1.Policy, error) {
+func completeIn(rules *rule.Language) completion {
+	return func(e *fraudv1.Policy) (*fraudv1.Policy, error) { return completePolicy(rules, e) }
+}
+
+func completePolicy(rules *rule.Language, e *fraudv1.Policy) (*fraudv1.Policy, error) {
 	p := proto.CloneOf(e)
 	p.DeclineThreshold = cmp.Or(p.DeclineThreshold, new(max(*defaultPolicy.DeclineThreshold, e.GetReviewThreshold())))
 	p.ReviewThreshold = cmp.Or(p.ReviewThreshold, new(min(*defaultPolicy.ReviewThreshold, *p.DeclineThreshold)))
@@ -103,7 +118,7 @@ func completePolicyV1(e *fraudv1.Policy) (*fraudv1.Policy, error) {
 		return nil, err
 	}
 	for i, r := range p.Rules {
-		if err := checkRule(r, p.Rules[:i]); err != nil {
+		if err := checkRule(rules, r, p.Rules[:i]); err != nil {
 			return nil, fmt.Errorf("rule %d (%.64q): %w", i+1, r.Name, err)
 		}
 	}
@@ -139,7 +154,7 @@ func sortKeys(field string, keys *[]string) error {
 	return nil
 }
 
-func checkRule(r *fraudv1.Rule, earlier []*fraudv1.Rule) error {
+func checkRule(rules *rule.Language, r *fraudv1.Rule, earlier []*fraudv1.Rule) error {
 	switch {
 	case grains.CheckKey(r.Name) != nil:
 		return fmt.Errorf("the name must be 1 to %d bytes without control characters", grains.MaxKeyBytes)
@@ -148,6 +163,6 @@ func checkRule(r *fraudv1.Rule, earlier []*fraudv1.Rule) error {
 	case r.Outcome < approve || r.Outcome > decline:
 		return errors.New("the outcome must be approve, review or decline")
 	}
-	_, err := rule.Compile(r.When)
+	_, err := rules.Compile(r.When)
 	return err
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/granary-dev/granary/grains/account"
 	"github.com/granary-dev/granary/grains/grainstest"
@@ -28,17 +29,12 @@ func TestPolicyDecides(t *testing.T) {
 	b := newBank(t)
 	p := reviewWhen("1 / charges_1d > 0", `amount_cents == 100000001 && merchant.startsWith("m") && !new_merchant`)
 	p.BlockedMerchants, p.AllowedAccounts = []string{"z", "y", "bad"}, []string{"vip"}
-	b.want("version", "1", b.send(fraud.PolicyGrain, 0, p).(*fraudv1.ActivePolicy).Version)
-	scorers := map[string]bool{}
-	for i := range 100 {
-		d := b.ask(fmt.Sprint(i), "m", 100_000_001, 0)
-		b.want("rule", "OUTCOME_REVIEW r2 1", d.Outcome, d.Rule, d.PolicyVersion)
-		scorers[fraud.ScorerOf(fmt.Sprint(i))] = true
-	}
-	b.want("scorers used", "16", len(scorers))
+	b.want("reply before all copies have expired", "<nil>", b.send(fraud.PolicyGrain, 0, p))
+	d := b.ask("b", "m", 100_000_001, 0)
+	b.want("rule", "OUTCOME_REVIEW r2 1", d.Outcome, d.Rule, d.PolicyVersion)
 	b.want("no match", "true", b.ask("a", "m", 100_000_000, 0).Approved)
 	b.want("allowed", "true", b.ask("vip", "m", 100_000_001, 0).Approved)
-	d := b.ask("vip", "bad", 1, 0)
+	d = b.ask("vip", "bad", 1, 0)
 	b.want("blocked", "OUTCOME_DECLINE [REASON_BLOCK_LIST]", d.Outcome, d.Reasons)
 
 	p.DeclineThreshold = new(1e-6)
@@ -80,6 +76,25 @@ func TestJournaledDeepPolicyStillApplies(t *testing.T) {
 	b := &bank{T: t, Cluster: grainstest.NewCluster(t, kinds...)}
 	b.send(fraud.PolicyGrain, 0, reviewWhen(append([]string{nested}, slices.Repeat([]string{wide}, 30)...)...))
 	b.want("rule", "r1", b.ask("a", "m", 1, 0).Rule)
+}
+
+func TestFirstAtMerchant(t *testing.T) {
+	b := newBank(t)
+	b.send(fraud.PolicyGrain, 0, reviewWhen("first_at_merchant"))
+	b.want("first charge", "r1", b.ask("a", "m", 100, -100*day).Rule)
+	b.charge("a", "m", 100, -100*day)
+	for i := range time.Duration(80) { // more merchants than new_merchant remembers
+		b.charge("a", fmt.Sprint("xm", int(i)), 100, (i-90)*day)
+	}
+	b.want("known merchant", "", b.ask("a", "m", 100, 0).Rule)
+	b.want("the end of a known key", "r1", b.ask("a", "m1", 100, 0).Rule)
+}
+
+func TestEarlierPolicyVersionLacksNewFeatures(t *testing.T) {
+	kinds := fraud.Kinds()
+	kinds[0], _ = kinds[0].At(2)
+	b := &bank{T: t, Cluster: grainstest.NewCluster(t, kinds...)}
+	b.rejects(fraud.PolicyGrain, reviewWhen("first_at_merchant"), "undeclared")
 }
 
 func TestDefaultPolicyIsValid(t *testing.T) {

@@ -1,87 +1,30 @@
 package fraud
 
 import (
-	"cmp"
-	"math"
-	"slices"
+	"time"
 
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/grains/window"
-	"github.com/granary-dev/granary/internal/kinds/fraud/feature"
-	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
-	merchantv1 "github.com/granary-dev/granary/proto/granary/merchant/v1"
-	monitorv1 "github.com/granary-dev/granary/proto/granary/monitor/v1"
 )
 
-// maxSampled is above one scorer's share of the trainer's charges.
-const maxSampled = 1024
-
-// minImportance bounds the weight of a charge that the model is sure of.
-const minImportance = 0.02
+const (
+	// copyAge is the oldest copy of the scorer or a merchant that a decision uses.
+	copyAge = time.Second
+	// spreadDelay is how long a new policy's reply waits. The margin is the most that two nodes' clocks differ.
+	spreadDelay = copyAge + time.Second
+)
 
 var scorer = grains.Kind[*fraudv1.Scorer]{
 	Name:          ScorerKind,
-	Version:       1,
-	Doc:           "helper: applies the fraud model and policy to transactions",
+	Version:       2,
+	Doc:           "helper: holds the fraud model and policy, which accounts and merchants read",
 	SnapshotEvery: 1024,
 	Handlers: grains.Handlers[*fraudv1.Scorer]{
-		OnSent(score), OnSent(forwardLabel), OnSent(adoptModel), OnSent(adoptPolicy), grains.Query(explain),
+		OnSent(adoptModel), OnSent(adoptSampler), OnSent(adoptPolicy), grains.On(policySpread).AdminOnly(),
+		grains.Query(explain).ReadOnly(),
+		OnSent(scoreV1), OnSent(forwardLabelV1), // for transactions from before an upgrade
 	},
-}
-
-func score(t *grains.Turn, s *fraudv1.Scorer, e *fraudv1.Score) error {
-	v := judge(s, e)
-	if e.Token != "" {
-		if v.outcome != approve {
-			t.Send("merchant/"+e.Merchant, &merchantv1.Refused{})
-		}
-		t.Answer(e.Token, v.explain(s, e).Decision)
-		return nil
-	}
-	if v.outcome != approve {
-		d := v.explain(s, e).Decision
-		t.Send("account/"+e.Account, &accountv1.Suspected{Alert: &accountv1.Alert{
-			TransactionId: e.TransactionId, Account: e.Account, Merchant: e.Merchant,
-			AmountCents: e.AmountCents, Currency: e.Currency, ChargedAtMicros: t.EventTime().UnixMicro(),
-			Score: d.Score, Reasons: d.Reasons, Decision: d,
-		}})
-	}
-	sampleCharge(t, s, e, v.probability)
-	return nil
-}
-
-// sampleCharge prefers the charges that the model is least sure of, because their labels teach it most.
-func sampleCharge(t *grains.Turn, s *fraudv1.Scorer, e *fraudv1.Score, p float64) {
-	if s.Charges == nil {
-		s.Charges = &fraudv1.Sampler{}
-	}
-	id, at := ExampleID(e.Account, e.TransactionId), t.EventTime().UnixMicro()
-	weight := sample(s.Charges, maxCharges, id, at, max(minImportance, math.Sqrt(p*(1-p))))
-	if weight == 0 {
-		return
-	}
-	s.Sampled = window.Put(s.Sampled, len(s.Sampled), id, maxSampled)
-	features := feature.Of(e.Features)
-	inputs := features.Pack(nil, feature.FirstInput, feature.Count)
-	t.Send(TrainerGrain, &fraudv1.Example{Id: id, AtMicros: at, Features: inputs, Weight: weight})
-}
-
-// forwardLabel passes on the labels that concern the trainer's samples.
-func forwardLabel(t *grains.Turn, s *fraudv1.Scorer, e *fraudv1.Example) error {
-	out := &fraudv1.Example{Id: e.Id, AtMicros: e.AtMicros, Label: e.Label}
-	if e.Label == fraudv1.Label_LABEL_FRAUD {
-		s.Frauds = cmp.Or(s.Frauds, &fraudv1.Sampler{})
-		out.Features, out.Weight = e.Features, sample(s.Frauds, maxFrauds, e.Id, t.EventTime().UnixMicro(), 1)
-		features := feature.Unpack(e.Features)
-		if s.Model != nil { // it has not trained on this label yet
-			t.Send(MonitorGrain, &monitorv1.Observed{Value: 1 - probability(s.Model, &features)})
-		}
-	}
-	if out.Weight > 0 || e.Label == fraudv1.Label_LABEL_WITHDRAWN || slices.Contains(s.Sampled, e.Id) {
-		t.Send(TrainerGrain, out)
-	}
-	return nil
+	Earlier: earlierScorers,
 }
 
 func adoptModel(_ *grains.Turn, s *fraudv1.Scorer, e *fraudv1.Model) error {
@@ -89,14 +32,22 @@ func adoptModel(_ *grains.Turn, s *fraudv1.Scorer, e *fraudv1.Model) error {
 	return nil
 }
 
-// adoptPolicy passes the policy along the scorers, so that the last one's reply confirms that all have it.
+func adoptSampler(_ *grains.Turn, s *fraudv1.Scorer, e *fraudv1.Sampler) error {
+	s.Charges = e
+	return nil
+}
+
 func adoptPolicy(t *grains.Turn, s *fraudv1.Scorer, e *fraudv1.PolicyChanged) error {
 	s.Policy = e.Active
-	if next := slices.Index(scorers[:], t.Grain().String()) + 1; next < len(scorers) {
-		t.Send(scorers[next], e)
-	} else {
-		t.Answer(e.Token, e.Active)
+	t.After(spreadDelay, &fraudv1.PolicySpread{Active: e.Active, Token: e.Token})
+	return nil
+}
+
+func policySpread(t *grains.Turn, _ *fraudv1.Scorer, e *fraudv1.PolicySpread) error {
+	if _, _, err := grains.ParseToken(e.Token); err != nil {
+		return grains.Reject(err.Error())
 	}
+	t.Answer(e.Token, e.Active)
 	return nil
 }
 
@@ -104,5 +55,7 @@ func explain(_ *grains.View, s *fraudv1.Scorer, q *fraudv1.Explain) (*fraudv1.Ex
 	if q.Score == nil {
 		return nil, grains.Reject("score is missing")
 	}
-	return judge(s, q.Score).explain(s, q.Score), nil
+	a := assess(s, q.Score)
+	attribute(a, s.Model, q.Score)
+	return Explanation(q.Score, a), nil
 }

@@ -36,14 +36,38 @@ const (
 	MerchantRunDays
 	MerchantFraudAmountRatio
 
+	FirstAtMerchant
+	SinceLastCharge
+	AccountAgeHours
+	Spent1h
+	Spent7d
+	Spent30d
+	SameAmount1d
+	LastAmount
+
+	MerchantCharges
+	MerchantAgeHours
+	MerchantCharges7d
+
 	Count
 )
 
-// The model's inputs are the account's, from FirstInput, and then the merchant's. Only rules see the features before.
+// Version numbers the features and the starter rules. Version 1, which is stored as 0, has the first CountV1 features.
 const (
-	FirstInput    = Amount
-	FirstMerchant = MerchantRisk
+	Version = 2
+	CountV1 = FirstAtMerchant
 )
+
+// CountOf returns the number of features in a version.
+func CountOf(version uint32) ID {
+	if version < Version {
+		return CountV1
+	}
+	return Count
+}
+
+// Never is the number of seconds since something that has not happened.
+const Never = 1e9
 
 // Type is a feature's type in rules.
 type Type string
@@ -77,7 +101,7 @@ var All = [Count]Info{
 	Attempts1m:      {"attempts_1m", Int, "Transactions tried in a minute, including this one"},
 	Attempts10m:     {"attempts_10m", Int, "Transactions tried in 10 minutes, including this one"},
 	Hour:            {"hour", Int, "Hour of the day in UTC"},
-	NewMerchant:     {"new_merchant", Bool, "The merchant is not among the account's last 64"},
+	NewMerchant:     {"new_merchant", Bool, "The account has 5 or more charges, and its last 64 merchants lack this one"},
 	CurrencyHash:    {"currency_hash", Int, "A number by which the model tells currencies apart"},
 	ForeignCurrency: {"foreign_currency", Bool, "The currency is not the one that the account uses most"},
 	Outliers30d:     {"outliers_30d", Int, "Earlier charges of 2.5 times the typical amount or more in 30 days"},
@@ -94,6 +118,19 @@ var All = [Count]Info{
 	MerchantRunDays:      {"merchant_run_days", Int, "Days since the first of those"},
 
 	MerchantFraudAmountRatio: {"merchant_fraud_amount_ratio", Double, "The amount_ratio of the merchant's last fraud"},
+
+	FirstAtMerchant: {"first_at_merchant", Bool, "The account has not paid this merchant in 120 days"},
+	SinceLastCharge: {"seconds_since_last_charge", Int, "Seconds since the account's last charge; 10^9 without one"},
+	AccountAgeHours: {"account_age_hours", Int, "Hours since the account's first charge"},
+	Spent1h:         {"spent_1h_cents", Int, "Sum of the earlier charges in this currency in an hour"},
+	Spent7d:         {"spent_7d_cents", Int, "That in 7 days"},
+	Spent30d:        {"spent_30d_cents", Int, "That in 30 days"},
+	SameAmount1d:    {"same_amount_1d", Int, "Earlier charges of the same amount in 24 hours"},
+	LastAmount:      {"last_charge_cents", Int, "Amount of the account's last charge; 0 if it was in another currency"},
+
+	MerchantCharges:   {"merchant_charges", Int, "The merchant's earlier charges"},
+	MerchantCharges7d: {"merchant_charges_7d", Int, "Those in 7 days"},
+	MerchantAgeHours:  {"merchant_age_hours", Int, "Hours since the merchant's first charge"},
 }
 
 // Vector holds the features of one transaction.
@@ -106,12 +143,29 @@ func Of(list []float32) (v Vector) {
 }
 
 // List returns the values without trailing zeros.
-func (v *Vector) List() []float32 {
-	n := len(v)
-	for n > 0 && v[n-1] == 0 {
-		n--
+func (v *Vector) List() []float32 { return trim(v[:]) }
+
+func trim(list []float32) []float32 {
+	for len(list) > 0 && list[len(list)-1] == 0 {
+		list = list[:len(list)-1]
 	}
-	return v[:n]
+	return list
+}
+
+// Select returns some of the values, without trailing zeros.
+func (v *Vector) Select(ids Layout) []float32 {
+	list := make([]float32, len(ids))
+	for i, id := range ids {
+		list[i] = v[id]
+	}
+	return trim(list)
+}
+
+// Place sets the values that [Vector.Select] returned.
+func (v *Vector) Place(ids Layout, list []float32) {
+	for i, value := range list[:min(len(list), len(ids))] {
+		v[ids[i]] = value
+	}
 }
 
 // SetIf sets a Boolean feature.

@@ -53,7 +53,7 @@ const (
 	Reason_REASON_RULE Reason = 11
 	// The trained model's probability reached the review threshold.
 	Reason_REASON_MODEL Reason = 12
-	// The account paid or tried to pay repeatedly in the last 24 hours.
+	// The account has more charges in the last 24 hours than twice its daily mean.
 	Reason_REASON_REPEATED_PAYMENTS Reason = 13
 )
 

@@ -30,7 +30,7 @@ func TestTokens(t *testing.T) {
 	}
 }
 
-// FuzzCheckNesting checks that no text hides nested lists from CheckNesting, and that Warnings does not panic.
+// FuzzCheckNesting checks that no text hides nested lists from CheckNesting.
 func FuzzCheckNesting(f *testing.F) {
 	f.Add(`r'\' + `, ` + ''`)
 	f.Add(`currency in ["""a"""] || `, "// x")
@@ -39,8 +39,7 @@ func FuzzCheckNesting(f *testing.F) {
 		if CheckNesting(condition) != nil {
 			return
 		}
-		Warnings(condition)
-		env, _ := environment()
+		env, _ := NewLanguage(nil).environment()
 		parsed, issues := env.Parse(condition)
 		if issues.Err() != nil {
 			return
@@ -55,17 +54,4 @@ func FuzzCheckNesting(f *testing.F) {
 			}
 		}
 	})
-}
-
-func TestWarnings(t *testing.T) {
-	for condition, want := range map[string]int{
-		`currency == "EUR" || currency == "" || merchant == "eur" || currency.startsWith("E")`: 0,
-		`currency == merchant || currency in {"EUR": 1} || hour == 1`:                          0,
-		`currency == "eur"`: 1, `hour > 1 && !("EURO" != currency)`: 1, `currency in ["usd", "EUR", "€"]`: 2,
-		`currency.startsWith("e")`: 1, `merchant == "merchant/7"`: 1,
-	} {
-		if got := Warnings(condition); len(got) != want {
-			t.Errorf("%s: got %q, want %d warnings", condition, got, want)
-		}
-	}
 }

@@ -1,24 +1,35 @@
 package boost
 
 import (
+	"math"
+	"math/rand/v2"
 	"slices"
+	"sort"
 
 	"github.com/granary-dev/granary/grains/portable"
 	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
 )
 
 const (
-	maxBins      = 128
-	trees        = 40
-	maxDepth     = 4
-	learningRate = 0.25
-	maxStep      = 3 // a Newton step overshoots where positives are rare
-	l2           = 5
-	minGain      = 10
-	minRows      = 10
+	maxBins = 128
+	maxStep = 3 // a Newton step overshoots where positives are rare
 )
 
-// Row is one training example. Regularization assumes that positive rows have a mean weight of 1.
+// Params configure [Fit].
+type Params struct {
+	// Trees is their number, and Depth the most splits from a root to a leaf.
+	Trees, Depth int
+	// LearningRate shrinks each tree, and L2 each leaf.
+	LearningRate, L2 float64
+	// MinGain is the decrease in loss that a split must exceed, and MinRows the fewest rows on each side.
+	MinGain float64
+	MinRows int
+	// InputShare is the chance of each input to be used by a tree.
+	InputShare float64
+}
+
+// Row is one training example. A missing input is NaN, and sorts below all values.
+// Regularization assumes that positive rows have a mean weight of 1.
 type Row struct {
 	Inputs   []float32
 	Positive bool
@@ -47,11 +58,13 @@ func (s sums) minus(o sums) sums {
 }
 
 // step is the change in log-odds that lowers the loss most.
-func (s sums) step() float64 { return max(-maxStep, min(maxStep, -s.gradient/(s.hessian+l2))) }
+func (s sums) step(l2 float64) float64 {
+	return max(-maxStep, min(maxStep, -s.gradient/(s.hessian+l2)))
+}
 
 // gain is how much that step lowers the loss.
-func (s sums) gain() float64 {
-	step := s.step()
+func (s sums) gain(l2 float64) float64 {
+	step := s.step(l2)
 	return float64(-step * (s.gradient + float64((s.hessian+l2)*step/2)))
 }
 
@@ -59,24 +72,28 @@ func (s sums) gain() float64 {
 type histogram [][maxBins]sums
 
 type fitter struct {
-	model *fraudv1.Model
-	edges [][]float32 // by input: the lower bound of each bin but the first
-	spare []histogram // by depth
+	Params
+	inputs []int // that the current tree may use
+	model  *fraudv1.Model
+	edges  [][]float32 // by input: the lower bound of each bin but the first
+	spare  []histogram // by depth
 }
 
 // Fit trains a model. The rows must include both labels.
-func Fit(rows []Row) *fraudv1.Model {
-	f := fitter{model: &fraudv1.Model{}}
+func Fit(rows []Row, params Params) *fraudv1.Model {
+	f := fitter{Params: params, model: &fraudv1.Model{}}
 	points := f.bin(rows)
 	var weights [2]float64
 	for _, p := range points {
 		weights[int(p.label)] += p.weight
 	}
 	f.model.Bias = portable.Log(weights[1] / weights[0])
-	for range maxDepth + 1 {
+	for range f.Depth + 1 {
 		f.spare = append(f.spare, make(histogram, len(f.edges)))
 	}
-	for range trees {
+	random := rand.NewPCG(uint64(len(rows)), 0)
+	for range f.Trees {
+		f.chooseInputs(random)
 		for i := range points {
 			p := &points[i]
 			probability := portable.Sigmoid(f.model.Bias + p.logOdds)
@@ -89,6 +106,40 @@ func Fit(rows []Row) *fraudv1.Model {
 	return f.model
 }
 
+func (f *fitter) chooseInputs(random *rand.PCG) {
+	for f.inputs = f.inputs[:0]; len(f.inputs) == 0; {
+		for input := range f.edges {
+			if float64(random.Uint64()>>11) < f.InputShare*(1<<53) {
+				f.inputs = append(f.inputs, input)
+			}
+		}
+	}
+}
+
+// inputsAt returns the inputs to count at a depth. A leaf needs only the total, which any input gives.
+func (f *fitter) inputsAt(depth int) []int {
+	if depth == f.Depth {
+		return f.inputs[:1]
+	}
+	return f.inputs
+}
+
+// edgesOf returns the lower bound of each bin but the first. Missing values have the first bin to themselves.
+func edgesOf(sorted []float32) []float32 {
+	values := sorted[sort.Search(len(sorted), func(i int) bool { return !math.IsNaN(float64(sorted[i])) }):]
+	if len(values) == 0 {
+		return nil
+	}
+	edges := make([]float32, maxBins)
+	for i := range edges {
+		edges[i] = values[i*(len(values)-1)/(maxBins-1)]
+	}
+	if edges = slices.Compact(edges); len(values) < len(sorted) {
+		return edges[:min(len(edges), maxBins-1)]
+	}
+	return edges[1:]
+}
+
 // bin replaces each input by the number of its quantile.
 func (f *fitter) bin(rows []Row) []point {
 	column := make([]float32, len(rows))
@@ -97,11 +148,7 @@ func (f *fitter) bin(rows []Row) []point {
 			column[i] = row.Inputs[input]
 		}
 		slices.Sort(column)
-		edges := make([]float32, maxBins)
-		for i := range edges {
-			edges[i] = column[i*(len(column)-1)/(maxBins-1)]
-		}
-		f.edges = append(f.edges, slices.Compact(edges)[1:])
+		f.edges = append(f.edges, edgesOf(column))
 	}
 	points := make([]point, len(rows))
 	for i, row := range rows {
@@ -128,11 +175,14 @@ func (f *fitter) addNode() uint32 {
 }
 
 func (f *fitter) count(points []point, depth int) histogram {
-	h := f.spare[depth]
-	clear(h)
+	h, inputs := f.spare[depth], f.inputsAt(depth)
+	for _, input := range inputs {
+		clear(h[input][:len(f.edges[input])+1])
+	}
 	for i := range points {
-		for input, bin := range points[i].bins {
-			h[input][bin].add(points[i].sums)
+		p := &points[i]
+		for _, input := range inputs {
+			h[input][p.bins[input]%maxBins].add(p.sums)
 		}
 	}
 	return h
@@ -142,12 +192,12 @@ func (f *fitter) count(points []point, depth int) histogram {
 func (f *fitter) grow(node uint32, points []point, h histogram, depth int) (weight float64) {
 	m := f.model
 	var total sums
-	for _, bin := range &h[0] {
+	for _, bin := range h[f.inputs[0]][:len(f.edges[f.inputs[0]])+1] {
 		total.add(bin)
 	}
-	input, bin, ok := f.bestSplit(h, total)
-	if !ok || depth == maxDepth {
-		m.Values[node] = float32(learningRate * total.step())
+	input, bin, ok := f.bestSplit(h, total, depth)
+	if !ok {
+		m.Values[node] = float32(f.LearningRate * total.step(f.L2))
 		for i := range points {
 			points[i].logOdds += float64(m.Values[node])
 			weight += points[i].weight
@@ -162,8 +212,8 @@ func (f *fitter) grow(node uint32, points []point, h histogram, depth int) (weig
 		a, b, pointsA, pointsB = b, a, pointsB, pointsA
 	}
 	smaller := f.count(pointsA, depth+1)
-	for input, edges := range f.edges {
-		for bin := range len(edges) + 1 {
+	for _, input := range f.inputsAt(depth + 1) {
+		for bin := range len(f.edges[input]) + 1 {
 			h[input][bin] = h[input][bin].minus(smaller[input][bin])
 		}
 	}
@@ -174,14 +224,17 @@ func (f *fitter) grow(node uint32, points []point, h histogram, depth int) (weig
 }
 
 // bestSplit returns the input, and the last bin of its left side, that lower the loss most.
-func (f *fitter) bestSplit(h histogram, total sums) (input, bin int, ok bool) {
-	best := total.gain() + minGain
-	for i, edges := range f.edges {
+func (f *fitter) bestSplit(h histogram, total sums, depth int) (input, bin int, ok bool) {
+	if depth == f.Depth {
+		return 0, 0, false
+	}
+	best := total.gain(f.L2) + f.MinGain
+	for _, i := range f.inputs {
 		var left sums
-		for b := range edges {
+		for b := range f.edges[i] {
 			left.add(h[i][b])
 			right := total.minus(left)
-			if gain := left.gain() + right.gain(); gain > best && min(left.rows, right.rows) >= minRows {
+			if gain := left.gain(f.L2) + right.gain(f.L2); gain > best && min(left.rows, right.rows) >= f.MinRows {
 				best, input, bin, ok = gain, i, b, true
 			}
 		}

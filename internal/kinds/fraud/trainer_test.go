@@ -1,0 +1,23 @@
+package fraud
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/granary-dev/granary/internal/kinds/fraud/feature"
+	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
+)
+
+func TestTrainerStateIsBounded(t *testing.T) {
+	sample := func(n int, delay uint32) []*fraudv1.Example {
+		return slices.Repeat([]*fraudv1.Example{{
+			Id: 1, AtMicros: 2e15, Features: make([]byte, feature.Example.Size()), Label: fraudv1.Label_LABEL_FRAUD,
+			Weight: 2, DelayHours: delay,
+		}}, n)
+	}
+	s := &fraudv1.Trainer{Charges: sample(learner.MaxExamples, 0), Frauds: sample(learner.MaxPositives, 3000)}
+	const nodeBytes = 11
+	if size := s.SizeVT() + learner.Trees.Trees<<(learner.Trees.Depth+1)*nodeBytes; size >= 1<<20 {
+		t.Errorf("the state has %d bytes", size)
+	}
+}

@@ -1,0 +1,179 @@
+// Package learn trains a binary classifier inside a grain's turns, from a bounded sample of examples whose labels
+// arrive late. Its messages are those of the fraud trainer: a charge is any example, and a fraud is a positive one.
+package learn
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/kinds/learn/boost"
+	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
+)
+
+// Durations in microseconds.
+const (
+	hour int64 = 3_600_000_000
+	day        = 24 * hour
+)
+
+const trainDelay = 3 * time.Second
+
+// Learner is the logic of a trainer kind. Any change of a field needs a new version of that kind.
+type Learner struct {
+	// MaxExamples and MaxPositives are the sizes of the two samples. They bound the state and the time of a training.
+	MaxExamples, MaxPositives int
+	// MinPositives and MinNegatives are what the first model needs.
+	MinPositives, MinNegatives int
+	// Trees says how to fit.
+	Trees boost.Params
+	// Inputs unpacks the features of an example.
+	Inputs func(features []byte) []float32
+	// Trained receives each new model.
+	Trained func(t *grains.Turn, s *fraudv1.Trainer, model *fraudv1.Model)
+}
+
+// Offer samples an example that has an importance, and then adds it. It returns the sampler that the callers of
+// [Learner.Preselect] should use from now on, or nil if theirs is still good.
+func (l *Learner) Offer(t *grains.Turn, s *fraudv1.Trainer, offered *fraudv1.Example) (changed *fraudv1.Sampler) {
+	e := &fraudv1.Example{
+		Id: offered.Id, AtMicros: offered.AtMicros, Features: offered.Features, Label: offered.Label, Weight: offered.Weight,
+	}
+	now, importance, weight := t.EventTime().UnixMicro(), float64(offered.Importance), max(1, float64(e.Weight))
+	switch {
+	case importance == 0:
+	case e.Label == fraudv1.Label_LABEL_FRAUD:
+		s.FraudSampler = cmp.Or(s.FraudSampler, &fraudv1.Sampler{})
+		e.Weight = Sample(s.FraudSampler, l.MaxPositives, e.Id, now, importance, weight)
+		e.DelayHours = uint32(1 + max(0, now-e.AtMicros)/hour)
+	default:
+		s.ChargeSampler = cmp.Or(s.ChargeSampler, &fraudv1.Sampler{})
+		e.Weight = Sample(s.ChargeSampler, l.MaxExamples, e.Id, now, importance, weight)
+		if l.outdated(s.PublishedSampler, s.ChargeSampler) {
+			s.PublishedSampler = proto.CloneOf(s.ChargeSampler)
+			changed = s.PublishedSampler
+		}
+	}
+	if e.Weight > 0 || changesSample(s, e) {
+		l.Add(t, s, e)
+	}
+	return changed
+}
+
+func changesSample(s *fraudv1.Trainer, label *fraudv1.Example) bool {
+	_, inCharges := find(s.Charges, label)
+	_, inFrauds := find(s.Frauds, label)
+	return label.Label != fraudv1.Label_LABEL_UNSPECIFIED && (inCharges || inFrauds)
+}
+
+// Add stores a sampled example, or the label of one, and trains when enough are new.
+func (l *Learner) Add(t *grains.Turn, s *fraudv1.Trainer, e *fraudv1.Example) {
+	l.store(s, e)
+	// The clock takes two events to move and restarts after each training, so misdated events do not mature charges.
+	at := t.EventTime().UnixMicro()
+	if now := min(at, s.LastAtMicros); s.Fresh == 0 || now > s.ClockMicros {
+		s.ClockMicros = now
+	}
+	s.Fresh, s.LastAtMicros = s.Fresh+1, at
+
+	// Training needs a share of new examples, which bounds its cost per event, also in a replay. An import trains
+	// without waiting for the reminder, and more often while the model is young.
+	switch fresh, size := int(s.Fresh), len(s.Charges)+len(s.Frauds); {
+	case fresh >= min(size/8, 100*int(s.ModelVersion+1)):
+		l.train(t, s)
+	case !s.Scheduled && len(s.Frauds) >= l.MinPositives && (fresh >= size/100 || s.ModelVersion == 0):
+		s.Scheduled = true
+		t.After(trainDelay, &fraudv1.Train{})
+	}
+}
+
+func (l *Learner) store(s *fraudv1.Trainer, e *fraudv1.Example) {
+	relabelled := false
+	if e.Label != fraudv1.Label_LABEL_UNSPECIFIED {
+		if i, ok := find(s.Charges, e); ok {
+			s.Charges[i].Label, relabelled = e.Label, true
+		}
+		if i, ok := find(s.Frauds, e); ok {
+			s.Frauds = slices.Delete(s.Frauds, i, i+1)
+		}
+	}
+	switch {
+	case e.Weight == 0:
+	case e.Label == fraudv1.Label_LABEL_FRAUD:
+		s.Frauds = insert(s.Frauds, e, l.MaxPositives)
+	case !relabelled:
+		s.Charges = insert(s.Charges, e, l.MaxExamples)
+	}
+}
+
+func find(sample []*fraudv1.Example, e *fraudv1.Example) (int, bool) {
+	return slices.BinarySearchFunc(sample, e, func(a, b *fraudv1.Example) int {
+		return cmp.Or(cmp.Compare(a.AtMicros, b.AtMicros), cmp.Compare(a.Id, b.Id))
+	})
+}
+
+// insert adds an example in time order. A full sample loses its oldest.
+func insert(sample []*fraudv1.Example, e *fraudv1.Example, limit int) []*fraudv1.Example {
+	i, _ := find(sample, e)
+	sample = slices.Insert(sample, i, proto.CloneOf(e))
+	return sample[max(0, len(sample)-limit):]
+}
+
+// SetMaturity is the handler of a new maturity period.
+func (l *Learner) SetMaturity(t *grains.Turn, s *fraudv1.Trainer, e *fraudv1.MaturityChanged) error {
+	if e.Days != maturityDays(s) {
+		s.MaturityDays = new(e.Days)
+		l.train(t, s)
+	}
+	return nil
+}
+
+// TrainDue is the handler of the reminder that [Learner.Add] sets.
+func (l *Learner) TrainDue(t *grains.Turn, s *fraudv1.Trainer, _ *fraudv1.Train) error {
+	if s.Scheduled && s.Fresh > 0 {
+		l.train(t, s)
+	}
+	s.Scheduled = false
+	return nil
+}
+
+func (l *Learner) train(t *grains.Turn, s *fraudv1.Trainer) {
+	s.Fresh = 0
+	frauds, genuine := l.trainingSet(s)
+	if len(frauds) < l.MinPositives || len(genuine) < l.MinNegatives {
+		return
+	}
+	var unit float64
+	for _, e := range frauds {
+		unit += float64(e.Weight) / float64(len(frauds))
+	}
+	rows := make([]boost.Row, len(frauds)+len(genuine))
+	for i, e := range slices.Concat(frauds, genuine) {
+		rows[i] = boost.Row{Inputs: l.Inputs(e.Features), Positive: i < len(frauds), Weight: float64(e.Weight) / unit}
+	}
+	model := boost.Fit(rows, l.Trees)
+	s.ModelVersion, s.TrainedAtMicros = s.ModelVersion+1, t.Now().UnixMicro()
+	model.Version = s.ModelVersion
+	l.Trained(t, s, model)
+}
+
+// Status is the handler of the trainer's query.
+func (l *Learner) Status(_ *grains.View, s *fraudv1.Trainer, _ *fraudv1.GetStatus) (*fraudv1.Status, error) {
+	frauds, genuine := l.trainingSet(s)
+	mature := maturity(s)
+	out := &fraudv1.Status{
+		ModelVersion: s.ModelVersion, TrainedAtMicros: s.TrainedAtMicros,
+		Frauds: uint32(len(frauds)), Genuine: uint32(len(genuine)),
+		MinFrauds: uint32(l.MinPositives), MinGenuine: uint32(l.MinNegatives),
+		WaitingFrauds: uint32(len(s.Frauds) - len(frauds)), MaturityHours: uint32(mature / hour),
+	}
+	for _, e := range s.Charges {
+		if !resolved(s, e, mature) {
+			out.Waiting++
+		}
+	}
+	return out, nil
+}

@@ -1,0 +1,87 @@
+package learn
+
+import (
+	"slices"
+	"sort"
+
+	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
+)
+
+// DefaultMaturityDays is the time after which an unlabelled example counts as negative, unless labels arrive sooner.
+const DefaultMaturityDays = 14
+
+const (
+	// minResolved is the share of a period's charges that must be labelled or mature. Frauds are reported first, so
+	// a period with fewer would overstate them.
+	minResolved = 0.8
+	// minDelays is the number of frauds from which their reporting delay is trusted.
+	minDelays = 20
+)
+
+func maturityDays(s *fraudv1.Trainer) uint32 {
+	if s.MaturityDays == nil {
+		return DefaultMaturityDays
+	}
+	return *s.MaturityDays
+}
+
+// maturity returns the age at which an unlabelled charge counts as genuine, or 0 for never. The default shrinks to the
+// delay of 95% of the frauds, but to no less than a day.
+func maturity(s *fraudv1.Trainer) int64 {
+	configured := int64(maturityDays(s)) * day
+	var delays []uint32
+	for _, e := range s.Frauds {
+		if e.DelayHours > 0 {
+			delays = append(delays, e.DelayHours)
+		}
+	}
+	if maturityDays(s) != DefaultMaturityDays || len(delays) < minDelays {
+		return configured
+	}
+	slices.Sort(delays)
+	usual := max(day, int64(delays[len(delays)*95/100])*hour)
+	// A short history can only show short delays.
+	if s.ClockMicros-s.Frauds[0].AtMicros < 2*usual {
+		return configured
+	}
+	return min(configured, usual)
+}
+
+// resolved reports whether a sampled charge is labelled or mature.
+func resolved(s *fraudv1.Trainer, e *fraudv1.Example, maturity int64) bool {
+	return e.Label != fraudv1.Label_LABEL_UNSPECIFIED || maturity > 0 && s.ClockMicros-e.AtMicros >= maturity
+}
+
+// trainingSet returns the examples of the longest period that both samples cover and that is mostly resolved.
+func (l *Learner) trainingSet(s *fraudv1.Trainer) (frauds, genuine []*fraudv1.Example) {
+	if len(s.Charges) == 0 || len(s.Frauds) == 0 {
+		return nil, nil
+	}
+	// Charges before the first fraud may be from a time when nothing was labelled.
+	from, to := max(s.Charges[0].AtMicros, s.Frauds[0].AtMicros-sampleSpan/5), int64(-1)
+	if len(s.Frauds) >= l.MaxPositives {
+		from = max(from, s.Frauds[0].AtMicros)
+	}
+	var all, known float64
+	mature := maturity(s)
+	for _, e := range s.Charges[countBefore(s.Charges, from):] {
+		all += float64(e.Weight)
+		if resolved(s, e, mature) {
+			known += float64(e.Weight)
+			if e.Label != fraudv1.Label_LABEL_FRAUD {
+				genuine = append(genuine, e)
+			}
+		}
+		if known >= minResolved*all || mature == 0 {
+			to = e.AtMicros
+		}
+	}
+	if to < 0 {
+		return nil, nil
+	}
+	return s.Frauds[countBefore(s.Frauds, from):countBefore(s.Frauds, to+1)], genuine[:countBefore(genuine, to+1)]
+}
+
+func countBefore(sample []*fraudv1.Example, at int64) int {
+	return sort.Search(len(sample), func(i int) bool { return sample[i].AtMicros >= at })
+}
