@@ -27,7 +27,7 @@ type Lookup struct {
 	// Grain to read.
 	Grain Ref
 	// MaxAge allows the node's copy of the state if it was read at most this long before the event reached its shard.
-	// The bound also holds in event time, so a fast import sees states no older than live traffic would. With 0, the
+	// The bound also holds in event time, so a fast import reads the grain again as its events advance. With 0, the
 	// grain is read for every batch of events.
 	MaxAge time.Duration
 	// Stale lets the grain's leader answer without confirming its leadership. That saves a round trip, but a deposed

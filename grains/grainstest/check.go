@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/granary-dev/granary/grains"
 )
@@ -21,6 +22,7 @@ var checks = []struct {
 	{"determinism", checkDeterminism},
 	{"snapshot", checkSnapshot},
 	{"queries", checkQueries},
+	{"replay", checkReplay},
 }
 
 // checkReject looks at each outcome for itself.
@@ -83,9 +85,30 @@ func checkSnapshot(s Suite, events []Event) error {
 	return s.compare(stayed, reloaded, "in memory", "from a snapshot after each event")
 }
 
+// checkReplay runs the turns of [grains.OnRead] handlers again from their journaled values, without evaluate.
+func checkReplay(s Suite, events []Event) error {
+	if !slices.ContainsFunc(s.Kind.Events(), func(e *grains.EventType) bool { return e.ValueType() != "" }) {
+		return nil
+	}
+	live, err := s.play(events, nil)
+	if err != nil {
+		return err
+	}
+	g := s.newGrain()
+	g.journal = live
+	replayed, err := g.play(events, nil)
+	if err != nil {
+		return err
+	}
+	return s.compare(live, replayed, "live", "replayed without evaluate")
+}
+
 // play gives a new grain all events. Between two of them it calls between, if there is one.
 func (s Suite) play(events []Event, between func(*grain) error) ([]outcome, error) {
-	g := s.newGrain()
+	return s.newGrain().play(events, between)
+}
+
+func (g *grain) play(events []Event, between func(*grain) error) ([]outcome, error) {
 	var all []outcome
 	for _, e := range events {
 		o, err := g.turn(e)

@@ -19,6 +19,8 @@ type grain struct {
 	wire   []byte // the state's
 	seq    uint64
 	now    time.Time
+	// journal has the turns that are still to be replayed.
+	journal []outcome
 }
 
 // newGrain is a grain that never had an event. Its clock starts with the year 2000.
@@ -40,6 +42,7 @@ type outcome struct {
 	err     error
 	effects []grains.Effect
 	reply   []byte
+	value   []byte
 	before  []byte // the state's wire form
 	after   []byte
 	// meddled says that the handler changed the event it was given.
@@ -76,8 +79,12 @@ func (g *grain) turn(e Event) (outcome, error) {
 	if !e.At.IsZero() {
 		in.EventTime = e.At.UnixNano()
 	}
+	if len(g.journal) > 0 {
+		in.Reads, g.journal = &grains.TurnReads{Value: g.journal[0].value}, g.journal[1:]
+	}
 	ran := g.runner.Run(event, in, g.state, msg)
-	o := outcome{event: name, err: ran.Err, before: g.wire, reply: bytes.Clone(ran.Reply)}
+	o := outcome{event: name, err: ran.Err, before: g.wire, reply: bytes.Clone(ran.Reply),
+		value: bytes.Clone(ran.Value)}
 	for _, f := range ran.Effects {
 		f.Payload = bytes.Clone(f.Payload) // the runner uses it again
 		o.effects = append(o.effects, f)

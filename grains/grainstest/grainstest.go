@@ -11,6 +11,8 @@
 //   - determinism: the same events give the same outcomes, effects and state bytes, with a used and with a fresh runner;
 //   - snapshot: a grain that is encoded and decoded after every event goes on exactly like one that never was;
 //   - queries: a question asked twice has the same answer, and changes neither the state nor itself;
+//   - replay: a turn of [grains.OnRead] gives the same from its journaled value, so evaluate changes no state. Every
+//     grain that it reads is degraded and empty here; a [Cluster] has real ones;
 //   - reject: a refused event leaves the state's bytes as they were and sends nothing; no event is changed by its
 //     handler; nothing is dead-lettered.
 //

@@ -57,9 +57,11 @@ func seedOfCommit() uint64 {
 
 // binaries are catalogs with the versions 1 to 4 of the kind probe, each with those before it. They do the same: what is tried
 // is that a raise loses nothing and shows nowhere.
-func binaries() (all []*grains.Catalog) {
+func binaries() []*grains.Catalog { return versionsOf(probe.Kind) }
+
+func versionsOf(kind grains.Kind[*probev1.Probe]) (all []*grains.Catalog) {
 	for version := uint32(1); version <= 4; version++ {
-		k := probe.Kind
+		k := kind
 		k.Version = version
 		for v := uint32(1); v < version; v++ {
 			k.Earlier = append(k.Earlier, grains.Logic[*probev1.Probe]{Version: v, Handlers: k.Handlers})
@@ -75,7 +77,11 @@ func binaries() (all []*grains.Catalog) {
 
 // readByOthers is the independent reader.
 func readByOthers(disk *Disk, dir string) error {
-	r, err := verify.Run(context.Background(), verify.Options{Dir: dir, FS: disk, Catalog: withMessaging(binaries()[3]),
+	return verifyDisk(withMessaging(binaries()[3]), disk, dir)
+}
+
+func verifyDisk(catalog *grains.Catalog, disk *Disk, dir string) error {
+	r, err := verify.Run(context.Background(), verify.Options{Dir: dir, FS: disk, Catalog: catalog,
 		Archive: archive.NewDir(disk, ArchiveDir)})
 	if err != nil {
 		return err

@@ -34,8 +34,8 @@ with a small --limit.
 
 JSON output, one object per line, with empty fields omitted: seq, position, time, eventTime, type, id, source,
 producer, producerSequence, sender, cause, hops, headers, outcome, reason, effects, payload, logicVersion,
-reminder, reply and, with --diff, changes (path, before, after). The outcome is "folded" (applied), "rejected",
-"dead-lettered" or "state-replaced".`,
+reminder, reply, value (what the turn computed from other grains) and, with --diff, changes (path, before, after).
+The outcome is "folded" (applied), "rejected", "dead-lettered" or "state-replaced".`,
 		Example: `  granary grain history account/42
   granary grain history account/42 --newest --limit 1 --diff`,
 		Args:              oneGrain,
@@ -126,6 +126,10 @@ func showChanges(a *cli.App, r *granaryv1.HistoryRecord, changed []statediff.Cha
 	fmt.Fprintf(a.Out, "  from %s, id %s, effects %s, payload %s\n", cli.Plain(row[4]), cli.Plain(row[5]),
 		cli.Plain(row[6]),
 		cli.Plain(row[7]))
+	if value := r.GetValue(); value != nil {
+		fmt.Fprintf(a.Out, "  value %s %s\n", cli.Plain(cli.LastPart(value.GetType())),
+			cli.Plain(string(payloadOf(value.GetPayload()))))
+	}
 	if len(changed) == 0 {
 		_, err := fmt.Fprintln(a.Out, "  no changes")
 		return err
@@ -164,6 +168,7 @@ type recordJSON struct {
 	LogicVersion     uint32            `json:"logicVersion"`
 	Reminder         uint64            `json:"reminder,omitempty"`
 	Reply            *messageJSON      `json:"reply,omitempty"`
+	Value            *messageJSON      `json:"value,omitempty"`
 	Changes          []statediff.JSON  `json:"changes,omitempty"`
 }
 
@@ -177,13 +182,18 @@ func recordOf(r *granaryv1.HistoryRecord) recordJSON {
 		LogicVersion: r.GetLogicVersion(),
 		Reminder:     r.GetReminder(), Payload: payloadOf(r.GetPayload()),
 	}
-	if reply := r.GetReply(); reply != nil {
-		out.Reply = &messageJSON{Type: reply.GetType(), Payload: payloadOf(reply.GetPayload())}
-	}
+	out.Reply, out.Value = messageOf(r.GetReply()), messageOf(r.GetValue())
 	for _, e := range r.GetEffects() {
 		out.Effects = append(out.Effects, effectOf(e))
 	}
 	return out
+}
+
+func messageOf(m *granaryv1.HistoryReply) *messageJSON {
+	if m == nil {
+		return nil
+	}
+	return &messageJSON{Type: m.GetType(), Payload: payloadOf(m.GetPayload())}
 }
 
 // outcomeName names an outcome in JSON output. It derives the name from the enum, so that none can be left out.
