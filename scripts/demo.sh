@@ -75,7 +75,7 @@ ratings() {
 step "Start a node and learn from a month of simulated card payments"
 start_node
 payments >payments.csv
-show granary import transactions payments.csv
+show granary import transactions payments.csv --history
 await 'version [1-9]' granary fraud model
 show granary fraud model
 

@@ -19,9 +19,7 @@ import (
 func TestHistoryIsSuggestedAndNeedsVersionFour(t *testing.T) {
 	old := account.Kind
 	isThird := func(l grains.Logic[*accountv1.Account]) bool { return l.Version == 3 }
-	if i := slices.IndexFunc(old.Earlier, isThird); i >= 0 {
-		old.Version, old.Handlers, old.Earlier = 3, old.Earlier[i].Handlers, nil
-	}
+	old.Version, old.Handlers, old.Earlier = 3, old.Earlier[slices.IndexFunc(old.Earlier, isThird)].Handlers, nil
 	kinds, err := grains.NewCatalog(old.MustDefine(), merchant.Kind.MustDefine(), importlog.Kind.MustDefine())
 	if err != nil {
 		t.Fatal(err)
