@@ -87,7 +87,9 @@ func TestQueueRareStreamSkipsOtherHistory(t *testing.T) {
 	}
 	q.compact()
 	q.publish("a2")
+	q.stop() // background readers may already have cached the blocks
 	objects.read.Store(0)
+	q.start()
 	q.expect("x", "a1 a2")
 	q.want("", q.subscribe(&pb.Subscription{Name: "out", Stream: "loop.out"}))
 	orPanic(q.Pull(t.Context(), &pb.PullRequest{Subscription: "out"}))
