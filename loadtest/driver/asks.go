@@ -9,10 +9,12 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/grpc"
+
 	"github.com/granary-dev/granary/client"
 	"github.com/granary-dev/granary/internal/base/retry"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
-	"google.golang.org/grpc"
+	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 )
 
 // AskOptions say how decisions are asked for beside a load.
@@ -24,10 +26,12 @@ type AskOptions struct {
 	// First is the number of the first account that asks, and Accounts how many do. They should not be those of the load, so
 	// that its ledger finds nothing that it does not know.
 	First, Accounts int
-	// Terminals whose merchants decide.
+	// Terminals is the number of merchants.
 	Terminals int
 	// WarmUp is how long asks are left out of the latency, as in [Options].
 	WarmUp time.Duration
+	// Plain sends a measurement in place of each Authorize, as a reference for the latency.
+	Plain bool
 }
 
 // AskReport is what came of asking.
@@ -40,7 +44,7 @@ type AskReport struct {
 	Latency Latency `json:"latency"`
 }
 
-// Ask asks accounts to authorize payments, which their merchants decide: an answer takes a turn of each, and both commits.
+// Ask asks accounts to authorize payments.
 // It is an open loop: an ask is due whether those before it are answered or not. It ends with ctx, and waits for the
 // answers that are due by then.
 func Ask(ctx context.Context, o AskOptions) (*AskReport, error) {
@@ -61,12 +65,7 @@ func Ask(ctx context.Context, o AskOptions) (*AskReport, error) {
 		}
 		r.Asked++
 		asking.Go(func() {
-			var d accountv1.Decision
-			_, err := client.Ask(context.WithoutCancel(ctx), o.Conns[i%len(o.Conns)], "account/"+strconv.Itoa(o.First+i%o.Accounts),
-				&accountv1.Authorize{
-					TransactionId: fmt.Sprintf("ask-%d-%s", i, run), Merchant: strconv.Itoa(i % o.Terminals),
-					AmountCents: 1 + int64(i%20_000),
-				}, &d)
+			err := o.ask(context.WithoutCancel(ctx), i, run)
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
@@ -80,4 +79,17 @@ func Ask(ctx context.Context, o AskOptions) (*AskReport, error) {
 			record(latency, time.Since(due), 1)
 		})
 	}
+}
+
+func (o *AskOptions) ask(ctx context.Context, i int, run string) (err error) {
+	conn, key := o.Conns[i%len(o.Conns)], strconv.Itoa(o.First+i%o.Accounts)
+	if o.Plain {
+		_, err = client.Ask(ctx, conn, "probe/"+key, &probev1.Measured{Amount: 1}, nil)
+		return err
+	}
+	_, err = client.Ask(ctx, conn, "account/"+key, &accountv1.Authorize{
+		TransactionId: fmt.Sprintf("ask-%d-%s", i, run), Merchant: strconv.Itoa(i % o.Terminals),
+		AmountCents: 1 + int64(i%20_000),
+	}, &accountv1.Decision{})
+	return err
 }

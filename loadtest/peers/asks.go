@@ -20,7 +20,9 @@ type asker struct {
 
 func (s *granaryServer) newAsker() (*asker, error) {
 	// The accounts are not those of the lanes, which the recount checks.
-	a := &asker{options: driver.AskOptions{Rate: s.v.asks, First: s.v.keys, Accounts: s.v.keys, Terminals: terminals}}
+	a := &asker{options: driver.AskOptions{
+		Rate: s.v.asks, First: s.v.keys, Accounts: s.v.keys, Terminals: terminals, Plain: !s.v.cards,
+	}}
 	for _, address := range s.addresses {
 		conn, err := dialStock(address) // the Go client's retries would hide refusals
 		if err != nil {

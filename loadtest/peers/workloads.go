@@ -62,7 +62,7 @@ type variant struct {
 	access               transactions.Access // Fill first creates every key; the rest applies to cards
 	seed                 uint64
 	rate                 float64 // 0 is a closed loop
-	asks                 float64 // Authorize calls per second beside the lanes
+	asks                 float64 // calls per second beside the lanes: Authorize with cards
 	burstCPU             float64 // server CPU per event in a short run
 	history              int     // events to store before the warm-up
 	warmUp, duration     time.Duration
@@ -173,6 +173,10 @@ func workloads(o *options) []workload {
 			slices.Concat(asking.with(func(v *variant) { v.lanes = 0 }).as("granary"),
 				asking.with(func(v *variant) { v.limits = []limit{{refused, nil}} }).as("granary-bulk")),
 			[]goal{{"granary-bulk", "granary", 25}}},
+		{"authorize", "Authorize against a plain event on three idle nodes", askP50,
+			slices.Concat(asking.with(func(v *variant) { v.lanes = 0 }).as("granary"),
+				asking.with(func(v *variant) { v.lanes, v.cards = 0, false }).as("granary-plain")),
+			[]goal{{"granary", "granary-plain", 1.3}}},
 		{"working-set", "Grains that fill two thirds of the memory budgets of three nodes", reloaded,
 			three.with(func(v *variant) {
 				v.budget, v.payload, v.access.Fill, v.limits = 32<<20, 8, true, []limit{{reloaded, new(0.0)}}
