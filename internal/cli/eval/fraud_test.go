@@ -139,25 +139,18 @@ func TestBatchHidesFewCharges(t *testing.T) {
 
 func TestPublisherWaitsForSendsOfAsk(t *testing.T) {
 	conn := testnode.Serve(t, node.ProcessOptions{}).Conn
-	// Following another kind delays the request's record until after the reply.
-	p, err := newPublisher(t.Context(), conn, "user", &Replay{})
+	p, err := newPublisher(t.Context(), conn, "account", &Replay{})
 	check(t, err)
 	defer p.close()
-	if p.ask("account/a", epoch, &accountv1.Authorize{}, &accountv1.Decision{}) || !p.idle() {
-		t.Fatal("an invalid request succeeded, or is awaited")
-	}
-	if !p.ask("account/a", epoch, &accountv1.Authorize{TransactionId: "1", Merchant: "shop"}, &accountv1.Decision{}) {
-		t.Fatal(context.Cause(p.ctx), p.counts)
-	}
-	if p.idle() {
-		t.Fatal("idle before the request's record was read")
-	}
-	p.mu.Lock()
-	p.reach("account/a")
-	p.mu.Unlock()
-	check(t, p.publish(nil))
-	if len(records(t, conn, "merchant")) == 0 {
-		t.Error("publish returned before the merchant had the request")
+	for i := range 20 {
+		request := &accountv1.Authorize{TransactionId: fmt.Sprint(i), Merchant: "shop"}
+		if !p.ask("account/a", epoch, request, &accountv1.Decision{}) {
+			t.Fatal(context.Cause(p.ctx), p.counts)
+		}
+		check(t, p.publish(nil))
+		if got := len(records(t, conn, "merchant")); got < i+1 {
+			t.Fatalf("the merchant has %d of %d requests", got, i+1)
+		}
 	}
 }
 

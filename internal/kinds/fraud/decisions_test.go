@@ -64,7 +64,8 @@ func (b *bank) charge(card, shop string, cents int64, at time.Duration) string {
 		return fmt.Sprint("t", b.ids)
 	}
 	id := b.id()
-	b.send("account/"+card, at, &accountv1.Charged{TransactionId: id, Merchant: shop, AmountCents: cents, History: b.history})
+	charged := &accountv1.Charged{TransactionId: id, Merchant: shop, AmountCents: cents, History: b.history}
+	b.send("account/"+card, at, charged)
 	return id
 }
 

@@ -1,8 +1,8 @@
 // Package fraud decides on card transactions, and holds the helper kinds that learn from their labels.
 //
-// An account decides on an Authorize in its own turn, from copies of its merchant and the scorer. A merchant scores each
-// charge, and sends a sample of the charges and labels to the trainer. The trainer and the policy grain write to the
-// scorer. No transaction passes through a helper grain.
+// An account decides on an Authorize in its own turn, from copies of its merchant and the scorer. A merchant scores
+// each charge, and sends a sample of the charges and labels to the trainer. The trainer and the policy grain write to
+// the scorer. No transaction passes through a helper grain.
 package fraud
 
 import (

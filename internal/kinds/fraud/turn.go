@@ -2,6 +2,7 @@ package fraud
 
 import (
 	"strings"
+	"time"
 
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/kinds/fraud/feature"
@@ -23,9 +24,9 @@ func AuthorizeLookups(_ string, e *accountv1.Authorize) []grains.Lookup {
 	}
 }
 
-var chargeLookups = []grains.Lookup{{Grain: scorerRef, MaxAge: copyAge, Timeout: grains.MaxLookupTimeout}}
+var chargeLookups = []grains.Lookup{{Grain: scorerRef, MaxAge: copyAge, Timeout: 2 * time.Second}}
 
-// ChargeLookups names what a merchant reads to score a charge. No caller waits for that, so it outlasts a failover.
+// ChargeLookups names what a merchant reads to score a charge. No caller waits, so it outlasts a usual failover.
 func ChargeLookups(string, *merchantv1.Seen) []grains.Lookup { return chargeLookups }
 
 // AssessAuthorize decides on an authorization request, given the account's features.

@@ -39,8 +39,8 @@ func CheckTotal(conditions []string) error {
 	return nil
 }
 
-// CheckNesting refuses a condition that would take seconds to compile. It is not part of [Language.Compile], because the
-// conditions of journaled policies must keep their results.
+// CheckNesting refuses a condition that would take seconds to compile. It is not part of [Language.Compile],
+// because the conditions of journaled policies must keep their results.
 func CheckNesting(condition string) error {
 	depth := 0
 	for _, token := range tokens(condition) {
