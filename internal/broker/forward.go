@@ -66,7 +66,7 @@ func (r *reader) deadLetter(d delivery, attempts uint32, reason string) forward 
 	}, d.eventTime}
 }
 
-func (b *Broker) checkSink(s *pb.Subscription) error {
+func (b *Broker) checkSink(ctx context.Context, s *pb.Subscription) error {
 	sink := s.GetKind()
 	if sink == nil {
 		return nil
@@ -76,8 +76,11 @@ func (b *Broker) checkSink(s *pb.Subscription) error {
 		return answer.InvalidCode(codes.NotFound, answer.UnknownKind, "kind.kind", "%q is not a kind that accepts messages",
 			answer.Text(sink.Kind, 64))
 	}
-	if _, ok := kind.Event(sink.Type); ok || sink.Type == "" && b.isKindStream(s.Stream) {
+	if _, ok := kind.Event(sink.Type); ok {
 		return nil
+	}
+	if typed, err := b.isKindStream(ctx, s.Stream); err != nil || typed && sink.Type == "" {
+		return err
 	}
 	var types []string
 	for _, e := range kind.Events() {
@@ -95,7 +98,7 @@ func (b *Broker) Feed(ctx context.Context, name, consumer string, wait time.Dura
 		if kind, err = b.kind(s.GetKind().GetKind()); err != nil {
 			return err
 		}
-		return b.checkSink(s)
+		return b.checkSink(ctx, s)
 	})
 	if leased == nil {
 		return err

@@ -51,8 +51,8 @@ func NewSource(stream string, topic *pb.Topic) Source {
 
 // Source resolves the name of a topic or of a stream of kinds.
 func (b *Broker) Source(ctx context.Context, stream string) (Source, error) {
-	if b.isKindStream(stream) {
-		return NewSource(stream, nil), nil
+	if ofKinds, err := b.isKindStream(ctx, stream); ofKinds || err != nil {
+		return NewSource(stream, nil), err
 	}
 	topic, err := b.Topic(ctx, stream)
 	if err != nil && answer.Of(err).Reason == queue.UnknownTopic {

@@ -36,7 +36,7 @@ func WithDefaults(settings *pb.Subscription) *pb.Subscription {
 	return s
 }
 
-func (b *Broker) checkSettings(s *pb.Subscription) error {
+func (b *Broker) checkSettings(ctx context.Context, s *pb.Subscription) error {
 	const invalid = answer.InvalidSubscription
 	badExpression := cmp.Or(checkDepth("filter", s.Filter), checkDepth("kind.key", s.GetKind().GetKey()))
 	if badExpression == nil {
@@ -47,7 +47,7 @@ func (b *Broker) checkSettings(s *pb.Subscription) error {
 		checkDuration(invalid, "lease_duration", s.LeaseDuration, minLease, maxHold),
 		checkDuration(invalid, "min_backoff", s.MinBackoff, 0, maxHold),
 		checkDuration(invalid, "max_backoff", s.MaxBackoff, s.MinBackoff.AsDuration(), maxHold),
-		b.checkSink(s),
+		b.checkSink(ctx, s),
 	); {
 	case err != nil:
 		return err
@@ -58,7 +58,7 @@ func (b *Broker) checkSettings(s *pb.Subscription) error {
 	case s.DeadLetterTopic == s.Stream:
 		return answer.Invalid(invalid, "dead_letter_topic", "must differ from the subscription's stream")
 	case s.DeadLetterTopic != "":
-		return b.checkTopicName("dead_letter_topic", s.DeadLetterTopic)
+		return b.checkTopicName(ctx, "dead_letter_topic", s.DeadLetterTopic)
 	}
 	return nil
 }
@@ -68,7 +68,7 @@ func (b *Broker) CreateSubscription(
 	ctx context.Context, req *pb.CreateSubscriptionRequest,
 ) (*pb.CreateSubscriptionResponse, error) {
 	s := WithDefaults(req.Subscription)
-	if err := b.checkSettings(s); err != nil {
+	if err := b.checkSettings(ctx, s); err != nil {
 		return nil, err
 	}
 	source, err := b.Source(ctx, s.Stream)

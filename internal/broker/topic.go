@@ -29,7 +29,7 @@ func (b *Broker) CreateTopic(ctx context.Context, req *pb.CreateTopicRequest) (*
 		Partitions: cmp.Or(req.Topic.GetPartitions(), queue.DefaultPartitions),
 	}
 	switch err := cmp.Or(
-		b.checkTopicName("topic.name", topic.Name),
+		b.checkTopicName(ctx, "topic.name", topic.Name),
 		checkDuration(InvalidTopic, "topic.max_age", topic.MaxAge, time.Second, grains.MaxReminder),
 	); {
 	case err != nil:
@@ -52,16 +52,29 @@ func (b *Broker) CreateTopic(ctx context.Context, req *pb.CreateTopicRequest) (*
 	return &pb.CreateTopicResponse{Topic: topic, Existed: result.Existed}, nil
 }
 
-func (b *Broker) checkTopicName(field, name string) error {
-	if b.isKindStream(name) {
+func (b *Broker) checkTopicName(ctx context.Context, field, name string) error {
+	switch taken, err := b.isKindStream(ctx, name); {
+	case err != nil:
+		return err
+	case taken:
 		return answer.InvalidCode(codes.AlreadyExists, queue.NameTaken, field, "%q is a stream that kinds publish to", name)
 	}
 	return checkName(InvalidTopic, field, name)
 }
 
-func (b *Broker) isKindStream(name string) bool {
+// isKindStream reports whether a name refers to a stream of kinds. A topic keeps its name when a later version of a
+// kind declares such a stream.
+func (b *Broker) isKindStream(ctx context.Context, name string) (bool, error) {
 	declares := func(k *grains.Definition) bool { return slices.Contains(k.Streams(), name) }
-	return slices.ContainsFunc(b.catalog.Kinds(), declares)
+	if !slices.ContainsFunc(b.catalog.Kinds(), declares) {
+		return false, nil
+	}
+	// No new topic gets the name, so any copy of the registry proves that there is none.
+	if last := b.registry.Load(); !b.Available() || last != nil && queue.Find(last.state.Topics, name) == nil {
+		return true, nil
+	}
+	registry, err := b.Registry(ctx)
+	return err == nil && queue.Find(registry.Topics, name) == nil, err
 }
 
 // ListTopics implements TopicService.ListTopics.

@@ -51,7 +51,7 @@ func (b *Broker) View(ctx context.Context, name string) (*viewv1.Definition, err
 // CreateView registers a definition, which it takes ownership of. It creates the output topic if necessary.
 func (b *Broker) CreateView(ctx context.Context, d *viewv1.Definition) (*sqlv1.CreateViewResponse, error) {
 	_, err := b.kind(queue.ViewRegistryKind)
-	if err := cmp.Or(err, b.checkTopicName("view", d.Name)); err != nil {
+	if err := cmp.Or(err, b.checkTopicName(ctx, "view", d.Name)); err != nil {
 		return nil, err
 	}
 	res := &sqlv1.CreateViewResponse{TopicExisted: true}

@@ -44,6 +44,7 @@ func Extract(r *Request, lineage, index uint64, record *entry.Record, rows []Row
 	}
 	if r.Details {
 		row.ID, row.Source, row.Reason, row.Reply = record.ID, []byte(record.Source), record.Reason, record.Reply
+		row.Value = record.Value()
 		if row.Headers = slices.Clone(record.Headers); record.Sender.Kind != "" {
 			row.Grain = append([]byte(record.Sender.Kind+"/"), record.Sender.Key...)
 		}

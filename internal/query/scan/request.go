@@ -38,7 +38,7 @@ type Request struct {
 	// Project cuts Data down to the top-level Fields. An untyped payload stays whole unless Fields is empty.
 	Project bool
 	Fields  []int32
-	// Details fills the row's ID, Source, Grain, Reason, Reply and Headers.
+	// Details fills the row's ID, Source, Grain, Reason, Reply, Value and Headers.
 	Details bool
 }
 
@@ -108,6 +108,8 @@ type Row struct {
 	// Reason explains a rejection or dead letter.
 	Reason []byte
 	// Reply is the turn's own reply, as an encoded google.protobuf.Any.
-	Reply   []byte
+	Reply []byte
+	// Value is what the turn computed from other grains, or nil.
+	Value   []byte
 	Headers []entry.Attribute
 }

@@ -22,6 +22,9 @@ func appendRow(b *entry.Builder, row *Row) {
 	if row.Tombstone {
 		record.Hops |= tombstoneFlag
 	}
+	if row.Value != nil {
+		record.Extensions = []entry.Extension{{ID: entry.ExtensionValue, Data: row.Value}}
+	}
 	b.Append(&record)
 }
 
@@ -39,7 +42,7 @@ func decodeRows(page []byte) ([]Row, error) {
 		rows[i] = Row{Key: r.Key, Seq: r.Seq, Time: r.Time, EventTime: r.EventTime, Type: r.Event, Data: r.Payload,
 			Position: r.Cause, Outcome: Outcome(r.Schema), Deferred: r.Hops&deferredFlag != 0,
 			Tombstone: r.Hops&tombstoneFlag != 0, ID: r.ID, Source: r.StateAfter, Grain: r.Trace, Reason: r.Reason,
-			Reply: r.Reply}
+			Reply: r.Reply, Value: r.Value()}
 		if len(r.Headers) > 0 {
 			rows[i].Headers, r.Headers = r.Headers, nil
 		}

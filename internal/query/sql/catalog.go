@@ -51,6 +51,9 @@ func (t *Table) Describe() *sqlv1.Table {
 	return out
 }
 
+// Is reports whether the table has the type and source of a description.
+func (t *Table) Is(o *sqlv1.Table) bool { return o.Type == t.Type && o.Source == t.Scan.Name }
+
 func (t *Table) declaration() string {
 	columns := make([]string, len(t.columns))
 	for i, c := range t.columns {
@@ -101,13 +104,37 @@ func NewCatalog(kinds *grains.Catalog, system ...*Table) *Catalog {
 type Topic struct{ Name, Prefix string }
 
 // WithTopics returns a catalog that also has a table for each topic. Pass the oldest first, so that a new topic takes
-// no name from another.
+// no name from another. A topic that is named like a stream is older than the stream, and takes its short names.
 func (c *Catalog) WithTopics(topics ...Topic) *Catalog {
-	out := &Catalog{tables: slices.Clone(c.tables), byName: maps.Clone(c.byName), types: c.types}
+	out := c.clone()
 	for _, t := range topics {
+		if stream := out.Table("stream:" + t.Name); stream != nil && stream.Scan.Name == t.Name {
+			maps.DeleteFunc(out.byName, func(_ string, named *Table) bool { return named == stream })
+			out.tables = slices.DeleteFunc(out.tables, func(listed *Table) bool { return listed == stream })
+			out.add(c.streamTable(t.Name), "stream:"+t.Name)
+		}
 		out.add(c.topicTable(t), "topic:"+t.Name, t.Name)
 	}
 	return out
+}
+
+// Pinned returns a catalog for a stored statement that read the given tables. Its topics keep the short names that
+// tables of newer kinds have taken since.
+func (c *Catalog) Pinned(tables []*sqlv1.Table) *Catalog {
+	out := c
+	for _, pinned := range tables {
+		topic, name := c.Table("topic:"+pinned.Source), strings.ToLower(identifier.Replace(pinned.Source))
+		if holder := c.byName[name]; topic != nil && topic.Is(pinned) && holder != nil &&
+			!slices.ContainsFunc(tables, holder.Is) {
+			out = out.clone()
+			out.byName[name] = topic
+		}
+	}
+	return out
+}
+
+func (c *Catalog) clone() *Catalog {
+	return &Catalog{tables: slices.Clone(c.tables), byName: maps.Clone(c.byName), types: c.types}
 }
 
 // addEvents includes the events that only earlier versions handle, because the journal may hold them.
@@ -124,7 +151,7 @@ func (c *Catalog) addEvents(k *grains.Definition) {
 				short := string(protoreflect.FullName(name).Name())
 				names = append(names, k.Name+"_"+wordBoundary.ReplaceAllString(short, "${1}${3}_${2}${4}"))
 			}
-			c.add(eventTable(k, e), "event:"+k.Name+"/"+e.Name, names...)
+			c.add(c.eventTable(k, e), "event:"+k.Name+"/"+e.Name, names...)
 		}
 	}
 }

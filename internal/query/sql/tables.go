@@ -180,7 +180,7 @@ func stateTable(k *grains.Definition) *Table {
 	return t
 }
 
-func eventTable(k *grains.Definition, e *grains.EventType) *Table {
+func (c *Catalog) eventTable(k *grains.Definition, e *grains.EventType) *Table {
 	t := &Table{
 		Description: "Applied " + e.Name + " events of " + k.Name, Type: sqlv1.TableType_TABLE_TYPE_EVENT,
 		Scan: scan.Request{Source: scan.Events, Name: k.Name, Types: e.Names()},
@@ -188,7 +188,20 @@ func eventTable(k *grains.Definition, e *grains.EventType) *Table {
 			idColumn.hide(), sourceColumn.hide(), senderColumn.hide(), headersColumn.hide(), positionColumn},
 	}
 	t.addFields(e.New().ProtoReflect().Type())
+	if name := e.ValueType(); name != "" {
+		t.columns = append(t.columns, c.valueColumn(name).hide())
+	}
 	return t
+}
+
+// valueColumn is NULL for a turn of a version that journaled no value.
+func (c *Catalog) valueColumn(typeName string) column {
+	return column{name: "value", declared: typeJSON, details: true, get: func(r *scan.Row, b *[]byte) (value, error) {
+		if r.Value == nil {
+			return value{}, nil
+		}
+		return c.asJSON(typeName, r.Value, b), nil
+	}}
 }
 
 func (c *Catalog) journalTable(k *grains.Definition) *Table {
@@ -244,12 +257,16 @@ func (c *Catalog) dataColumn(declared string) column {
 		if r.Type == "" && !r.Tombstone {
 			return text(r.Data), nil
 		}
-		if t := c.types.find(r.Type); t != nil {
-			if m, err := decode(t, r.Data); err == nil {
-				*b = appendMessage((*b)[:0], m)
-				return text(*b), nil
-			}
-		}
-		return value{}, nil
+		return c.asJSON(r.Type, r.Data, b), nil
 	}}
+}
+
+func (c *Catalog) asJSON(typeName string, data []byte, buffer *[]byte) value {
+	if t := c.types.find(typeName); t != nil {
+		if m, err := decode(t, data); err == nil {
+			*buffer = appendMessage((*buffer)[:0], m)
+			return text(*buffer)
+		}
+	}
+	return value{}
 }

@@ -68,8 +68,9 @@ func withDefaults(settings *sqlv1.ContinuousQuery) (*sqlv1.ContinuousQuery, erro
 	return s, nil
 }
 
-// prepare compiles a query. The caller must close its statement.
-func (s *Service) prepare(ctx context.Context, settings *sqlv1.ContinuousQuery, allow Allow) (_ *query, err error) {
+// prepare compiles a query, which for a stored view has pinned tables. The caller must close its statement.
+func (s *Service) prepare(ctx context.Context, settings *sqlv1.ContinuousQuery, allow Allow,
+	pinned ...*sqlv1.Table) (_ *query, err error) {
 	q := &query{Service: s}
 	if q.settings, err = withDefaults(settings); err != nil {
 		return nil, err
@@ -78,6 +79,7 @@ func (s *Service) prepare(ctx context.Context, settings *sqlv1.ContinuousQuery, 
 	if err != nil {
 		return nil, err
 	}
+	catalog = catalog.Pinned(pinned)
 	q.statement, err = sql.Prepare(ctx, catalog, q.settings.Sql, sql.Options{Limits: s.Limits, Allow: allow})
 	if err != nil {
 		return nil, err

@@ -116,11 +116,11 @@ func (s *Service) resume(ctx context.Context, d *viewv1.Definition, state *viewv
 	state.Outbox, state.Staged = nil, nil
 	// A name can come to mean another table, which the view's creator may not be allowed to read.
 	q, err := s.prepare(ctx, d.Query, func(t *sql.Table) error {
-		if !slices.ContainsFunc(d.Tables, func(o *sqlv1.Table) bool { return o.Type == t.Type && o.Source == t.Scan.Name }) {
+		if !slices.ContainsFunc(d.Tables, t.Is) {
 			return invalid("sql", "%s is not the table that the view was created with", t.Name)
 		}
 		return nil
-	})
+	}, d.Tables...)
 	if err != nil {
 		return err
 	}
