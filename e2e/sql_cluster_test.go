@@ -155,7 +155,7 @@ func (c *sqlCluster) await(query, want string) {
 func (c *sqlCluster) load(lines []string) {
 	must(c.t, os.WriteFile(filepath.Join(c.dir, "tx.csv"), []byte(strings.Join(lines, "\n")+"\n"), 0o600))
 	c.run("import", "transactions", "tx.csv")
-	c.await("SELECT count(*) FROM granary_scorer_score", fmt.Sprint(len(lines)-1))
+	c.await("SELECT count(*) FROM merchant_seen", fmt.Sprint(len(lines)-1))
 }
 
 func parseCSV(t *testing.T, text string) [][]string {

@@ -5,6 +5,7 @@ package e2e
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -21,7 +22,11 @@ func trainingQuery(t *testing.T) string {
 func TestTrainingQueryNamesEveryFeature(t *testing.T) {
 	query := trainingQuery(t)
 	for position, f := range feature.All {
-		if want := fmt.Sprintf("ifnull(f ->> %d, 0.0) AS %s,", position, f.Name); !strings.Contains(query, want) {
+		want := fmt.Sprintf("ifnull(a ->> %d, 0.0) AS %s,", position, f.Name)
+		if i := slices.Index(feature.OfMerchant, feature.ID(position)); i >= 0 {
+			want = fmt.Sprintf("ifnull(m ->> %d, 0.0) AS %s,", i, f.Name)
+		}
+		if !strings.Contains(query, want) {
 			t.Errorf("%s lacks %s", sqlPage, want)
 		}
 	}
@@ -32,7 +37,7 @@ func TestSQLPage(t *testing.T) {
 	t.Parallel()
 	const stop = "kill $! && wait\n"
 	out := newPageShell(t).run(strings.Replace(shellBlocks(t, sqlPage), stop, `
-scored() { until [[ $(granary sql -o csv 'SELECT count(*) FROM granary_scorer_score') == *$1 ]]; do sleep 0.1; done; }
+scored() { until [[ $(granary sql -o csv 'SELECT count(*) FROM merchant_seen') == *$1 ]]; do sleep 0.1; done; }
 training() {
   granary sql -o csv -p until:timestamp=$1 "SELECT printf('%s:%d:%d:%d:%d', transaction_id, amount_cents,
     charges_30d, frauds_30d, fraud) AS r FROM ($(cat training.sql)) ORDER BY 1" |
@@ -41,18 +46,18 @@ training() {
 scored 5
 echo "before: $(training 2024-05-01)"
 send() {
-  echo '{"specversion":"1.0","id":"'$1'","source":"/t","subject":"account/ada","type":"'$1'","time":"'$2'T00:00:00Z",'\
+  echo '{"specversion":"1.0","id":"'$1$2'","source":"/t","subject":"account/ada","type":"'$1'","time":"'$2'T00:00:00Z",'\
 '"data":'$3'}' | granary publish
 }
 send Labelled 2024-04-10 '{"transactionId":"t2","fraud":false}'
 send Authorize 2024-04-11 '{"transactionId":"t3","merchant":"bakery","amountCents":520}'
-scored 6
+send Authorize 2024-04-12 '{"transactionId":"t6","merchant":"kiosk","amountCents":700}'
 echo "corrected: $(training 2024-05-01)"
 echo "earlier: $(training 2024-04-01)"
 `+stop, 1))
 	for _, want := range []string{
 		"before: t1:450:0:0:0 t2:90000:1:0:1 t3:520:2:1:0 t4:3000:0:0:0\n",
-		"corrected: t1:450:0:0:0 t2:90000:1:0:0 t3:520:2:1:0 t4:3000:0:0:0\n",
+		"corrected: t1:450:0:0:0 t2:90000:1:0:0 t3:520:2:1:0 t4:3000:0:0:0 t6:700:1:0:0\n",
 		"earlier: t1:450:0:0:0 t2:90000:1:0:1\n",
 	} {
 		if !strings.Contains(out, want) {

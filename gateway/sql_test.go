@@ -101,6 +101,9 @@ func TestSQLTablesAndRoles(t *testing.T) {
 	admin.expectSQL("SELECT data ->> 'amount_cents' FROM account_events WHERE reason IS NOT NULL", "-1")
 	admin.expectSQL(`SELECT e.transaction_id, r.data ->> 'outcome' FROM account_authorize e
 		JOIN account_replies r USING (key, seq)`, "d OUTCOME_APPROVE")
+	admin.expectSQL("SELECT _value ->> 'outcome' FROM account_authorize", "OUTCOME_APPROVE")
+	admin.expectSQL("SELECT _value ->> 'outcome' FROM account_authorize WHERE key IN (SELECT key FROM account)",
+		"OUTCOME_APPROVE")
 	admin.expectSQL("SELECT grain, sum(data ->> 'value') FROM probe_values", "probe/p 8")
 	admin.expectSQL("SELECT data ->> 'n', headers FROM web_orders ORDER BY 1", `1 {"h":"v"}; 2 {}`)
 	admin.expectSQL(`SELECT count(*), count(b.id) FROM web_orders a
@@ -133,7 +136,7 @@ func TestSQLTablesAndRoles(t *testing.T) {
 	reader.expectSQL("SELECT 1 FROM fraud_alerts", denied+"*")
 	reader.expectSQL("SELECT 1 FROM web_orders", denied+"*")
 	reader.expectSQL("SELECT 1 FROM system_shards", denied+"*")
-	reader.withToken(s.key("analyst", "read:merchant")).expectSQL("SELECT count(*) > 0 FROM granary_scorer_score", "1")
+	reader.withToken(s.key("analyst", "read:merchant")).expectSQL("SELECT count(*) FROM granary_scorer_score", "0")
 	consumer := reader.withToken(s.key("consumer", "read:stream/web.orders"))
 	consumer.expectSQL("SELECT count(*) FROM web_orders", "2")
 	var names []string
