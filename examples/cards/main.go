@@ -111,7 +111,7 @@ func pay(ctx context.Context, out io.Writer, conn grpc.ClientConnInterface, card
 	return nil
 }
 
-// authorize asks for a decision that takes the account and its merchant. The reply comes after both have been committed.
+// authorize asks for a decision. The reply comes once the account's turn has been committed.
 func authorize(ctx context.Context, out io.Writer, conn grpc.ClientConnInterface, card string) error {
 	var d accountv1.Decision
 	if _, err := client.Ask(ctx, conn, "account/"+card, &accountv1.Authorize{TransactionId: "next", Merchant: "corner-shop", AmountCents: 2_500}, &d); err != nil {

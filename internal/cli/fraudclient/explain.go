@@ -9,16 +9,19 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/granary-dev/granary/client"
+	"github.com/granary-dev/granary/internal/kinds/fraud"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
+	merchantv1 "github.com/granary-dev/granary/proto/granary/merchant/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
-// modelSince is the first version of the account kind that leaves its decisions to a scorer.
+// modelSince is the first version of the account kind whose decisions have features.
 const modelSince = 3
 
 // Payment is an Authorize or Charged event.
@@ -40,6 +43,8 @@ type PastDecision struct {
 	Undecided string
 	// Features is empty for a decision of an earlier logic version.
 	Features []*accountv1.Contribution
+	// NoEffects says why the features have no log-odds, if so.
+	NoEffects string
 }
 
 // Journal reads past decisions.
@@ -83,16 +88,28 @@ func decode(p typedPayload, m proto.Message) bool {
 
 // trace follows a transaction from record to record until one of them decides.
 func (j Journal) trace(ctx context.Context, d *PastDecision, grain string, r *granaryv1.HistoryRecord) error {
-	var score fraudv1.Score
-	switch {
+	var (
+		score      fraudv1.Score
+		assessment fraudv1.Assessment
+		authorize  accountv1.Authorize
+		seen       merchantv1.Seen
+	)
+	_, key, _ := strings.Cut(grain, "/")
+	switch assessed := decode(r.GetValue(), &assessment); {
 	case r == nil:
 		d.Undecided = "not yet delivered to " + grain
 		return nil
 	case r.GetOutcome() != granaryv1.RecordOutcome_RECORD_OUTCOME_FOLDED:
 		d.Undecided = fmt.Sprintf("not applied by %s: %s", grain, r.GetReason())
 		return nil
+	case assessed && decode(r, &authorize):
+		return j.assessed(ctx, d, fraud.Authorization(key, &authorize, &assessment), &assessment)
+	case assessed && decode(r, &seen):
+		return j.assessed(ctx, d, fraud.Charge(key, &seen, &assessment), &assessment)
 	case decode(r, &score):
-		return j.rescore(ctx, d, grain, r.GetSeq(), &score)
+		e, err := j.rescore(ctx, grain, r.GetSeq(), &score)
+		d.Decision, d.Features = e.GetDecision(), e.GetFeatures()
+		return err
 	case decode(r, &accountv1.Charged{}) && r.GetLogicVersion() < modelSince:
 		return j.accountScore(ctx, d, grain, r.GetSeq())
 	}
@@ -130,16 +147,36 @@ func nextHop(r *granaryv1.HistoryRecord) *granaryv1.SendEffect {
 	return nil
 }
 
-// rescore repeats a decision with the model and policy that the scorer had at the time.
-func (j Journal) rescore(ctx context.Context, d *PastDecision, scorer string, seq uint64, score *fraudv1.Score) error {
+// assessed reports a journaled decision. The effects on an approved charge are not journaled, so the scorer computes
+// them. The decision stands without them.
+func (j Journal) assessed(ctx context.Context, d *PastDecision, tx *fraudv1.Score, a *fraudv1.Assessment) error {
+	if len(a.LogOdds) == 0 {
+		switch again, err := j.rescore(ctx, fraud.ScorerGrain, a.ScorerSeq, tx); {
+		case err != nil:
+			d.NoEffects = "cannot read the model of that time: " + status.Convert(err).Message()
+		case again.GetDecision().GetProbability() != a.Probability:
+			d.NoEffects = fraud.ScorerGrain + " no longer has the model of that time"
+		default:
+			for _, f := range again.Features {
+				a.LogOdds = append(a.LogOdds, float32(f.LogOdds))
+			}
+		}
+	}
+	e := fraud.Explanation(tx, a)
+	d.Decision, d.Features = e.Decision, e.Features
+	return ctx.Err()
+}
+
+// rescore repeats a decision with the model and policy that a scorer had at a seq.
+func (j Journal) rescore(ctx context.Context, scorer string, seq uint64,
+	score *fraudv1.Score) (*fraudv1.Explanation, error) {
 	ctx, cancel := context.WithTimeout(ctx, j.Timeout)
 	defer cancel()
-	var e fraudv1.Explanation
-	_, err := client.Query(ctx, j.Conn, scorer, &fraudv1.Explain{Score: score}, &e, func(q *granaryv1.QueryRequest) {
+	e := &fraudv1.Explanation{}
+	_, err := client.Query(ctx, j.Conn, scorer, &fraudv1.Explain{Score: score}, e, func(q *granaryv1.QueryRequest) {
 		q.At = &granaryv1.QueryRequest_AtSeq{AtSeq: seq}
 	})
-	d.Decision, d.Features = e.GetDecision(), e.GetFeatures()
-	return err
+	return e, err
 }
 
 // accountScore reads the score of an old charge, which had no reply, from the account's state.

@@ -23,11 +23,12 @@ func fraudExplainCommand(a *cli.App, t *cli.Target) *cobra.Command {
 		Use:   "explain account/KEY TRANSACTION",
 		Short: "Show why a past transaction got its outcome",
 		Long: `Finds a transaction's Authorize and Charged events in the journal and shows each decision, with the
-features, model and policy of that time. A feature's effect is what it added to the log-odds of fraud. Decisions made
-before version 3 of the account kind have only a score and reasons.
+features, model and policy of that time. A feature's effect is what it added to the log-odds of fraud. A degraded
+decision names the grains that could not be read in time. The effects on an approved charge are unknown once the
+history of its model has expired. Decisions made before version 3 of the account kind have only a score and reasons.
 
 JSON output, a line for each event: grain, seq, time, type, logicVersion, event, and either decision and features, or
-undecided.`,
+undecided. effectsUnknown, if present, says why the features have no effects.`,
 		Example: `  granary fraud explain account/42 tx-1001
   granary fraud explain account/42 tx-1001 --all`,
 		Args:              cli.NamedArgs("account/KEY", "TRANSACTION"),
@@ -90,6 +91,9 @@ func pastDecisionJSON(account string, d fraudclient.PastDecision) map[string]any
 		features = append(features, protoJSON(f))
 	}
 	out["decision"], out["features"] = protoJSON(d.Decision), features
+	if d.NoEffects != "" {
+		out["effectsUnknown"] = d.NoEffects
+	}
 	return out
 }
 
@@ -124,13 +128,21 @@ func decisionFigures(past fraudclient.PastDecision) []cli.Figure {
 	if d.GetRule() != "" {
 		policy = fmt.Sprintf("rule %q of %s", d.GetRule(), policy)
 	}
-	return append(lines, cli.Figure{"outcome", fmt.Sprintf("%s (%s)", fraudclient.Words(d.GetOutcome()), policy)},
+	lines = append(lines, cli.Figure{"outcome", fmt.Sprintf("%s (%s)", fraudclient.Words(d.GetOutcome()), policy)},
 		cli.Figure{"probability", fmt.Sprintf("%.4f (%s)", d.GetProbability(), model)}, reasons)
+	if d.GetDegraded() {
+		lines = append(lines, cli.Figure{"degraded", cli.Plain(strings.Join(d.GetUnavailable(), " and ")) +
+			" could not be read in time"})
+	}
+	if past.NoEffects != "" {
+		lines = append(lines, cli.Figure{"effects", "unknown: " + cli.Plain(past.NoEffects)})
+	}
+	return lines
 }
 
 func showFeatures(a *cli.App, d fraudclient.PastDecision, all bool) error {
 	features := d.Decision.GetContributions()
-	if all {
+	if all || d.NoEffects != "" {
 		features = slices.SortedStableFunc(slices.Values(d.Features), func(a, b *accountv1.Contribution) int {
 			return cmp.Compare(math.Abs(b.GetLogOdds()), math.Abs(a.GetLogOdds()))
 		})
@@ -141,7 +153,11 @@ func showFeatures(a *cli.App, d fraudclient.PastDecision, all bool) error {
 	table := a.NewTable("FEATURE", ">VALUE", ">EFFECT")
 	for _, f := range features {
 		value := strconv.FormatFloat(math.Round(f.GetValue()*1000)/1000, 'f', -1, 64)
-		if err := table.Row(f.GetFeature(), value, fmt.Sprintf("%+.2f", f.GetLogOdds())); err != nil {
+		effect := "-"
+		if d.NoEffects == "" {
+			effect = fmt.Sprintf("%+.2f", f.GetLogOdds())
+		}
+		if err := table.Row(f.GetFeature(), value, effect); err != nil {
 			return err
 		}
 	}

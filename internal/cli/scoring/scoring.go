@@ -43,7 +43,8 @@ func fraudModelCommand(a *cli.App, t *cli.Target) *cobra.Command {
 		Use:   "model",
 		Short: "Show the training status of the fraud model",
 		Long: `Shows the current model and the sample of charges that the next one is trained on. Starter rules decide
-until the sample has enough frauds and genuine charges.
+until the sample has enough frauds and genuine charges. The maturity is the one in effect: the default of 14 days
+shrinks if labels arrive sooner.
 
 JSON output: the message granary.fraud.v1.Status.`,
 		Example: "  granary fraud model",
@@ -61,6 +62,10 @@ JSON output: the message granary.fraud.v1.Status.`,
 				model = fmt.Sprintf("version %d, trained at %s", s.GetModelVersion(),
 					time.UnixMicro(s.GetTrainedAtMicros()).UTC().Format(time.RFC3339))
 			}
+			maturity := "never; only labels count"
+			if s.GetMaturityHours() > 0 {
+				maturity = cli.Plural(s.GetMaturityHours(), "hour") + ", then an unlabelled charge counts as genuine"
+			}
 			return a.PrintFigures(
 				cli.Figure{"model", model},
 				cli.Figure{"frauds", fmt.Sprintf("%s sampled (minimum %s)", cli.Count(s.GetFrauds()), cli.Count(s.GetMinFrauds()))},
@@ -68,6 +73,7 @@ JSON output: the message granary.fraud.v1.Status.`,
 					cli.Count(s.GetMinGenuine()))},
 				cli.Figure{"waiting", cli.Count(s.GetWaiting()) + " charges and " + cli.Count(s.GetWaitingFrauds()) +
 					" frauds, until their period is labelled or mature"},
+				cli.Figure{"maturity", maturity},
 			)
 		},
 	}
@@ -126,8 +132,9 @@ func policyApplyCommand(a *cli.App, t *cli.Target) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "apply FILE|-",
 		Short: "Replace the fraud policy",
-		Long: `Replaces the whole policy with a YAML or JSON file, and returns once every scorer uses it. Omitted keys
-get their defaults. Your rules replace the default ones, so start from "granary fraud policy show".
+		Long: `Replaces the whole policy with a YAML or JSON file, and returns after about 2 seconds, once every node
+uses it. Omitted keys get their defaults. Your rules replace the default ones, so start from
+"granary fraud policy show".
 The first match decides: block lists, allow lists, rules in order, then thresholds.
 
 ` + samplePolicy + `
