@@ -17,15 +17,12 @@ import (
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
-// Archive reads a kind from the segments in a shared archive. It has no manifest, so it relies on this: every segment
+// Archive reads the segments in a shared archive. It has no manifest, so it relies on this: every segment
 // holds committed entries, and of two with the same index the later version has more expired or erased.
 type Archive struct {
 	store archive.Store
-	kind  string
 	// written has the segments that each shard wrote, latest version first.
 	written map[uint64][]*object
-	// routes has, by first hash, the segments that make up each range.
-	routes map[uint64][]extent
 }
 
 type object struct {
@@ -40,12 +37,12 @@ type extent struct {
 }
 
 // OpenArchive lists a store that holds one cluster's segments, under its prefix or at the top.
-func OpenArchive(ctx context.Context, store archive.Store, kind string) (*Archive, error) {
+func OpenArchive(ctx context.Context, store archive.Store) (*Archive, error) {
 	objects, err := store.List(ctx, "")
 	if err != nil {
 		return nil, err
 	}
-	a := &Archive{store: store, kind: kind, written: map[uint64][]*object{}, routes: map[uint64][]extent{}}
+	a := &Archive{store: store, written: map[uint64][]*object{}}
 	clusters := map[string]bool{}
 	for _, o := range objects {
 		name, ok := layout.Parse(o.Name)
@@ -93,7 +90,7 @@ func (a *Archive) open(ctx context.Context, o *object) (*segment.Reader, error) 
 }
 
 // Ranges implements [Source]. It fails if a segment before the last is missing.
-func (a *Archive) Ranges(ctx context.Context, within Hashes) (ranges []Range, _ error) {
+func (a *Archive) Ranges(ctx context.Context, _ string, within Hashes) (ranges []Range, _ error) {
 	origins, err := a.origins(ctx)
 	if err != nil {
 		return nil, err
@@ -108,11 +105,11 @@ func (a *Archive) Ranges(ctx context.Context, within Hashes) (ranges []Range, _ 
 		if err != nil {
 			return nil, err
 		}
-		r := Range{Shard: descent[len(descent)-1].shard, Hashes: hashes}
+		r := Range{Shard: descent[len(descent)-1].shard, Hashes: hashes, route: route}
 		if len(route) > 0 {
 			r.End = route[len(route)-1].last
 		}
-		ranges, a.routes[hashes.First] = append(ranges, r), route
+		ranges = append(ranges, r)
 	}
 	return ranges, nil
 }
@@ -155,10 +152,10 @@ func (a *Archive) route(ctx context.Context, descent []origin) (route []extent, 
 }
 
 // Read implements [Source].
-func (a *Archive) Read(ctx context.Context, r Range, fn func(*entry.Reader) error) (Coverage, error) {
+func (a *Archive) Read(ctx context.Context, kind string, r Range, fn func(*entry.Reader) error) (Coverage, error) {
 	coverage := Coverage{SealedOnly: true}
-	for _, e := range a.routes[r.First] {
-		if err := a.read(ctx, e, fn); err != nil {
+	for _, e := range r.route {
+		if err := a.read(ctx, kind, e, fn); err != nil {
 			return coverage, err
 		}
 		coverage.Through = max(coverage.Through, e.MaxTime)
@@ -166,17 +163,17 @@ func (a *Archive) Read(ctx context.Context, r Range, fn func(*entry.Reader) erro
 	return coverage, nil
 }
 
-func (a *Archive) read(ctx context.Context, e extent, fn func(*entry.Reader) error) error {
+func (a *Archive) read(ctx context.Context, kind string, e extent, fn func(*entry.Reader) error) error {
 	s, err := segment.Open(ctx, a.store, e.Info, nil)
 	if err != nil {
 		return err
 	}
 	var reader entry.Reader
 	for n, blocks := s.BlockOf(e.first), s.Blocks(); n < len(blocks) && blocks[n].First <= e.last; n++ {
-		if !slices.Contains(blocks[n].Kinds, a.kind) {
+		if !slices.Contains(blocks[n].Kinds, kind) {
 			continue
 		}
-		entries, err := s.ReadBlock(ctx, n, segment.Selection{Kind: a.kind})
+		entries, err := s.ReadBlock(ctx, n, segment.Selection{Kind: kind})
 		if err != nil {
 			return err
 		}

@@ -1,19 +1,11 @@
 package replay
 
 import (
+	"context"
 	"fmt"
-	"strconv"
-	"strings"
 
-	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/types/known/structpb"
-
-	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/kinds/fraud"
-	"github.com/granary-dev/granary/internal/kinds/rerun"
-	"github.com/granary-dev/granary/persistence/entry"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
-	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
 )
 
 // Pair is a count under the recorded policies and under the new one.
@@ -72,18 +64,76 @@ func (b *Backtest) Add(o *Backtest) {
 	b.UnlabelledFlagged.add(o.UnlabelledFlagged)
 }
 
-// ledger joins the decisions of one scorer with their labels. It holds only flagged and fraudulent transactions.
-type ledger struct {
-	Backtest
-	transactions map[uint64]transaction
-	policy       *fraudv1.ActivePolicy
+// backtest reads the decisions on charges, and then the accounts, which have the other decisions and all labels. A
+// part is a share of the accounts, whose charges may be at any merchant or scorer.
+func backtest(ctx context.Context, source Source, o Options) (*Report, error) {
+	// All passes end at the same entries, so that no label is seen without its decision.
+	everything, err := source.Ranges(ctx, accountKind, Part{}.Hashes())
+	if err != nil {
+		return nil, err
+	}
+	report, kinds := newReport(&o), []string{fraud.ScorerKind, merchantKind, accountKind}
+	for i, name := range kinds {
+		pass := o
+		if pass.Kind, _ = o.Catalog.Kind(name); pass.Kind == nil {
+			return nil, fmt.Errorf("a backtest needs the kind %q, which this binary lacks", name)
+		}
+		if pass.flagged = report.transactions; o.Progress != nil {
+			pass.Progress = func(p Progress) {
+				o.Progress(Progress{report.Events + p.Events, (float64(i) + p.Done) / float64(len(kinds))})
+			}
+		}
+		ranges := everything
+		if name == accountKind {
+			ranges = clipRanges(everything, o.Part.Hashes())
+		}
+		found, err := foldRanges(ctx, source, pass, ranges)
+		if err != nil {
+			return nil, err
+		}
+		report.add(found, o.Examples)
+	}
+	report.Backtest.countLabels(report.transactions)
+	report.transactions = nil
+	return report, nil
 }
 
+func clipRanges(all []Range, within Hashes) (clipped []Range) {
+	for _, r := range all {
+		var ok bool
+		if r.Hashes, ok = within.clip(r.Hashes); ok {
+			clipped = append(clipped, r)
+		}
+	}
+	return clipped
+}
+
+// transaction is what its decisions flagged, and its latest label.
 type transaction struct{ before, after, labelled, fraud bool }
 
-func (l *ledger) total() *Backtest {
-	b := l.Backtest
-	for _, t := range l.transactions {
+// transactions are keyed by [fraud.ExampleID]. Only flagged and fraudulent ones are kept.
+type transactions map[uint64]transaction
+
+// add joins what is known about a transaction. A label replaces the earlier one.
+func (all *transactions) add(id uint64, t transaction) {
+	if *all == nil {
+		*all = transactions{}
+	}
+	known := (*all)[id]
+	if known.before, known.after = known.before || t.before, known.after || t.after; t.labelled {
+		known.labelled, known.fraud = true, t.fraud
+	}
+	(*all)[id] = known
+}
+
+func (all *transactions) merge(other transactions) {
+	for id, t := range other {
+		all.add(id, t)
+	}
+}
+
+func (b *Backtest) countLabels(all transactions) {
+	for _, t := range all {
 		flagged := &b.UnlabelledFlagged
 		if t.fraud {
 			b.Frauds++
@@ -98,104 +148,4 @@ func (l *ledger) total() *Backtest {
 			flagged.After++
 		}
 	}
-	return &b
-}
-
-// backtest runs a scorer's turn with the new policy in its state. Models and features stay as they were recorded.
-func (f *fold) backtest(g *grain, lineage uint64, r *entry.Record) {
-	if g.ledger == nil {
-		g.ledger = &ledger{transactions: map[uint64]transaction{}, policy: &fraudv1.ActivePolicy{Policy: f.Policy}}
-	}
-	var event proto.Message
-	run := func(e *grains.EventType, in grains.Input, state, msg proto.Message) grains.Outcome {
-		if scorer, ok := state.(*fraudv1.Scorer); ok {
-			event, scorer.Policy = msg, g.ledger.policy
-		}
-		return f.runner(e, in, state, msg)
-	}
-	out, err := rerun.Apply(run, f.Kind, g.state, lineage, r)
-	if err != nil {
-		f.fail(g, err)
-		return
-	}
-	if g.Events++; out.Err != nil {
-		return
-	}
-	switch e := event.(type) {
-	case *fraudv1.Score:
-		f.compareDecisions(g, e, decisionIn(r.Effects), decisionIn(f.journaled(out.Effects)))
-	case *fraudv1.Example:
-		if t, kept := g.ledger.transactions[e.Id]; kept || e.Label == fraudv1.Label_LABEL_FRAUD {
-			t.labelled, t.fraud = true, e.Label == fraudv1.Label_LABEL_FRAUD
-			g.ledger.transactions[e.Id] = t
-		}
-	}
-}
-
-// approved is the decision on a charge that raised no alert.
-var approved = &accountv1.Decision{Outcome: accountv1.Outcome_OUTCOME_APPROVE, Approved: true}
-
-// decisionIn finds the answer to an authorization, or the decision in a charge's alert.
-func decisionIn(effects []entry.Effect) *accountv1.Decision {
-	for i := range effects {
-		switch e := &effects[i]; {
-		case len(e.Token) > 0:
-			if d := new(accountv1.Decision); d.UnmarshalVT(e.Payload) == nil {
-				return d
-			}
-		case e.Kind == "account":
-			if s := new(accountv1.Suspected); s.UnmarshalVT(e.Payload) == nil {
-				return s.GetAlert().GetDecision()
-			}
-		}
-	}
-	return approved
-}
-
-func (f *fold) compareDecisions(g *grain, s *fraudv1.Score, before, after *accountv1.Decision) {
-	l, event, decisions := g.ledger, "authorization", &g.ledger.Authorizations
-	if s.Token == "" {
-		event, decisions = "charge", &l.Charges
-	}
-	decisions.of(before.GetOutcome()).Before++
-	decisions.of(after.GetOutcome()).After++
-	if !before.GetApproved() || !after.GetApproved() {
-		id := fraud.ExampleID(s.Account, s.TransactionId)
-		t := l.transactions[id]
-		t.before, t.after = t.before || !before.GetApproved(), t.after || !after.GetApproved()
-		l.transactions[id] = t
-	}
-	if before.GetOutcome() == after.GetOutcome() {
-		return
-	}
-	decisions.Changed++
-	g.DifferingEvents++
-	if s.Token == "" {
-		alert := Difference{Subject: Subject{Message, "fraud.alerts"}}
-		switch {
-		case before.GetApproved():
-			alert.Added = 1
-		case after.GetApproved():
-			alert.Removed = 1
-		default:
-			alert.Changed = 1
-		}
-		g.differences.add(alert)
-	}
-	if e := f.example(g, Subject{Decision, event}); e != nil {
-		e.Recorded, e.Replayed = renderDecision(before), renderDecision(after)
-		e.Note = fmt.Sprintf("transaction %s of account/%s at merchant/%s, %s", strconv.Quote(s.TransactionId), s.Account,
-			s.Merchant, strings.TrimSpace(fmt.Sprint(s.AmountCents, " cents ", s.Currency)))
-	}
-}
-
-func renderDecision(d *accountv1.Decision) *structpb.Struct {
-	var list string
-	for _, reason := range d.GetReasons() {
-		if name, ok := strings.CutSuffix(strings.TrimPrefix(reason.String(), "REASON_"), "_LIST"); ok {
-			list = strings.ToLower(name)
-		}
-	}
-	outcome := strings.ToLower(strings.TrimPrefix(d.GetOutcome().String(), "OUTCOME_"))
-	return texts("outcome", outcome, "rule", d.GetRule(), "list", list)
 }

@@ -16,7 +16,7 @@ type Backup struct {
 }
 
 // Ranges implements [Source].
-func (b Backup) Ranges(ctx context.Context, within Hashes) (ranges []Range, _ error) {
+func (b Backup) Ranges(ctx context.Context, _ string, within Hashes) (ranges []Range, _ error) {
 	shards := b.Manifest.Shards
 	split := slices.DeleteFunc(slices.Clone(shards), func(s *backup.Shard) bool { return s.Parent == 0 })
 	table := routing.NewTable(len(shards) - len(split))
@@ -30,13 +30,13 @@ func (b Backup) Ranges(ctx context.Context, within Hashes) (ranges []Range, _ er
 	for _, s := range shards {
 		first, last := table.Range(s.ID)
 		if hashes, ok := within.clip(Hashes{first, last}); ok {
-			ranges = append(ranges, Range{s.ID, hashes, s.End.Index})
+			ranges = append(ranges, Range{Shard: s.ID, Hashes: hashes, End: s.End.Index})
 		}
 	}
 	return ranges, nil
 }
 
 // Read implements [Source].
-func (b Backup) Read(ctx context.Context, r Range, fn func(*entry.Reader) error) (Coverage, error) {
+func (b Backup) Read(ctx context.Context, _ string, r Range, fn func(*entry.Reader) error) (Coverage, error) {
 	return Coverage{}, b.Repository.History(ctx, b.Manifest, r.Shard, fn)
 }

@@ -39,11 +39,15 @@ func BenchmarkReplay(b *testing.B) {
 	events, start, startCPU := transactions.Events("bench", happenings), time.Now(), cpuTime(b)
 	r.publish(events...)
 	testkit.Eventually(b, "all transactions are scored", func() bool {
-		page, err := v1.NewGrainServiceClient(r.conn).List(b.Context(), &v1.ListRequest{Kind: "granary.scorer"})
-		check(b, err)
 		scored := 0
-		for _, g := range page.GetGrains() {
-			scored += int(g.GetSeq())
+		for token, more := "", true; more; more = token != "" {
+			request := &v1.ListRequest{Kind: "merchant", PageSize: 1000, PageToken: token}
+			page, err := v1.NewGrainServiceClient(r.conn).List(b.Context(), request)
+			check(b, err)
+			for _, g := range page.GetGrains() {
+				scored += int(g.GetSeq())
+			}
+			token = page.GetNextPageToken()
 		}
 		return scored >= len(happenings)
 	})

@@ -16,10 +16,9 @@ import (
 // statesPerCall keeps a call short even if every state must be read from the archive.
 const statesPerCall = 128
 
-// Cluster reads a kind through any node of a running cluster.
+// Cluster reads through any node of a running cluster.
 type Cluster struct {
 	Conn grpc.ClientConnInterface
-	Kind string
 	// Timeout limits a call, and RetryFor how long a shard may be unavailable.
 	Timeout, RetryFor time.Duration
 }
@@ -37,23 +36,24 @@ func call[Req, Res any](ctx context.Context, c Cluster,
 }
 
 // Ranges implements [Source].
-func (c Cluster) Ranges(ctx context.Context, within Hashes) (ranges []Range, _ error) {
-	res, err := call(ctx, c, v1.ReplayServiceClient.ListRanges, &v1.ListRangesRequest{Kind: c.Kind})
+func (c Cluster) Ranges(ctx context.Context, kind string, within Hashes) (ranges []Range, _ error) {
+	res, err := call(ctx, c, v1.ReplayServiceClient.ListRanges, &v1.ListRangesRequest{Kind: kind})
 	for _, r := range res.GetRanges() {
 		if hashes, ok := within.clip(Hashes{r.GetFirstHash(), r.GetLastHash()}); ok {
-			ranges = append(ranges, Range{r.GetShard(), hashes, r.GetLastIndex()})
+			ranges = append(ranges, Range{Shard: r.GetShard(), Hashes: hashes, End: r.GetLastIndex()})
 		}
 	}
 	return ranges, err
 }
 
 // Read implements [Source]. It fetches the next page while fn works.
-func (c Cluster) Read(ctx context.Context, r Range, fn func(*entry.Reader) error) (coverage Coverage, _ error) {
+func (c Cluster) Read(ctx context.Context, kind string, r Range, fn func(*entry.Reader) error) (Coverage, error) {
+	var coverage Coverage
 	pages := make(chan *v1.ReadRecordsResponse)
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error {
 		defer close(pages)
-		return c.fetch(ctx, r, pages)
+		return c.fetch(ctx, kind, r, pages)
 	})
 	g.Go(func() error {
 		var reader entry.Reader
@@ -74,8 +74,8 @@ func (c Cluster) Read(ctx context.Context, r Range, fn func(*entry.Reader) error
 	return coverage, err
 }
 
-func (c Cluster) fetch(ctx context.Context, r Range, pages chan<- *v1.ReadRecordsResponse) error {
-	req := &v1.ReadRecordsRequest{Kind: c.Kind,
+func (c Cluster) fetch(ctx context.Context, kind string, r Range, pages chan<- *v1.ReadRecordsResponse) error {
+	req := &v1.ReadRecordsRequest{Kind: kind,
 		Range: &v1.JournalRange{Shard: r.Shard, FirstHash: r.First, LastHash: r.Last, LastIndex: r.End}}
 	for req.AfterIndex < r.End {
 		page, err := call(ctx, c, v1.ReplayServiceClient.ReadRecords, req)
@@ -92,9 +92,9 @@ func (c Cluster) fetch(ctx context.Context, r Range, pages chan<- *v1.ReadRecord
 	return nil
 }
 
-func (c Cluster) states(ctx context.Context, all []*grain, fn func(*grain, []byte)) error {
+func (c Cluster) states(ctx context.Context, kind string, all []*grain, fn func(*grain, []byte)) error {
 	for len(all) > 0 {
-		req := &v1.ReadStatesRequest{Kind: c.Kind}
+		req := &v1.ReadStatesRequest{Kind: kind}
 		for _, g := range all[:min(len(all), statesPerCall)] {
 			req.Grains = append(req.Grains, &v1.GrainState{Key: g.key, Seq: g.seq, TimeMicros: g.time})
 		}

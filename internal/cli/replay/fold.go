@@ -46,7 +46,7 @@ type grain struct {
 	recorded
 	Counts
 	differences Differences
-	ledger      *ledger
+	ledger      ledger
 }
 
 func newFold(o *Options, source Source, r Range, events *atomic.Uint64) *fold {
@@ -58,7 +58,7 @@ func newFold(o *Options, source Source, r Range, events *atomic.Uint64) *fold {
 
 func (f *fold) run(ctx context.Context) error {
 	f.grains = map[string]*grain{}
-	coverage, err := f.source.Read(ctx, f.Range, func(r *entry.Reader) error {
+	coverage, err := f.source.Read(ctx, f.Kind.Name, f.Range, func(r *entry.Reader) error {
 		return cmp.Or(f.takeEntry(r), ctx.Err())
 	})
 	if err == nil {
@@ -105,7 +105,10 @@ func (f *fold) grainOf(r *entry.Record) *grain {
 		g = nil
 	}
 	if g == nil && r.Type != entry.Tombstone && f.contains(routing.Hash(r.Kind, r.Key)) {
-		g = &grain{key: string(r.Key), state: f.Kind.NewState(), recorded: recorded{known: true}}
+		g = &grain{key: string(r.Key), recorded: recorded{known: true}}
+		if !f.readsAssessments() {
+			g.state = f.Kind.NewState()
+		}
 		f.grains[g.key] = g
 	}
 	return g
@@ -137,6 +140,10 @@ func (f *fold) take(g *grain, lineage uint64, r *entry.Record) {
 		g.seq, g.time = r.Seq, r.Time
 	}
 	switch {
+	case f.readsAssessments():
+		if err := f.reassess(g, r); err != nil {
+			f.fail(g, fmt.Errorf("seq %d: %w", r.Seq, err))
+		}
 	case r.Type == entry.Snapshot:
 		f.snapshot(g, r)
 	case r.Type == entry.Replacement:
@@ -145,7 +152,7 @@ func (f *fold) take(g *grain, lineage uint64, r *entry.Record) {
 	case g.state == nil:
 		g.SkippedEvents++
 	case f.Policy != nil:
-		f.backtest(g, lineage, r)
+		f.rescore(g, lineage, r)
 	default:
 		f.turn(g, lineage, r)
 	}
@@ -203,14 +210,21 @@ func (f *fold) finish(ctx context.Context) error {
 		}
 	}
 	for _, g := range all {
-		g.Grains = 1
+		if g.Grains = 1; !f.inPart(f.Kind.Name, g.key) { // a backtest read it for the part's accounts
+			g.Counts = Counts{DifferingEvents: g.DifferingEvents}
+		}
 		f.report.Counts.Add(g.Counts)
 		for _, d := range g.differences {
 			f.report.Differences.add(d)
 		}
-		if g.ledger != nil {
-			f.report.Backtest.Add(g.ledger.total())
+		if f.Policy != nil {
+			f.report.Backtest.Add(&g.ledger.Backtest)
+			f.report.transactions.merge(g.ledger.transactions)
 		}
 	}
 	return nil
+}
+
+func (f *fold) inPart(kind, key string) bool {
+	return f.Part.N <= 1 || f.Part.Hashes().contains(routing.Hash(kind, []byte(key)))
 }

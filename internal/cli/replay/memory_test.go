@@ -18,11 +18,12 @@ type endless struct {
 
 const endlessTills = 500
 
-func (s *endless) Ranges(_ context.Context, all replay.Hashes) ([]replay.Range, error) {
+func (s *endless) Ranges(_ context.Context, _ string, all replay.Hashes) ([]replay.Range, error) {
 	return []replay.Range{{Shard: 1, Hashes: all, End: s.entries}}, nil
 }
 
-func (s *endless) Read(_ context.Context, _ replay.Range, fn func(*entry.Reader) error) (c replay.Coverage, _ error) {
+func (s *endless) Read(_ context.Context, _ string, _ replay.Range,
+	fn func(*entry.Reader) error) (c replay.Coverage, _ error) {
 	var b entry.Builder
 	e := event("", &sale{Value: 2, Amount: largeSale})
 	for seq := uint64(1); seq <= s.entries; seq++ {

@@ -1,8 +1,8 @@
 // Package replay runs a kind's history under the logic of this binary and reports what would differ. See
 // docs/replay.md.
 //
-// Invariant: every count is a sum over grains, and a grain's share depends only on its own records. The reports of
-// parts therefore add up to the report of the whole.
+// Invariant: every count is a sum over grains, and a grain's share depends only on its own records or, in a backtest,
+// on those about one account. The reports of parts therefore add up to the report of the whole.
 package replay
 
 import (
@@ -24,7 +24,7 @@ const tick = 100 * time.Millisecond
 // Options select what to replay.
 type Options struct {
 	Catalog *grains.Catalog
-	// Kind is replayed under its own version. With a Policy it must be the fraud scorer.
+	// Kind is replayed under its own version. With a Policy it must be the fraud scorer, which names the report.
 	Kind *grains.Definition
 	// Policy is a complete fraud policy to backtest.
 	Policy *fraudv1.Policy
@@ -37,6 +37,9 @@ type Options struct {
 	TurnLimit time.Duration
 	// Progress, if set, is called several times per second by the goroutine of [Run].
 	Progress func(Progress)
+
+	// flagged has what the earlier passes of a backtest found. Folds only read it.
+	flagged transactions
 }
 
 // Progress is the work done so far.
@@ -46,18 +49,18 @@ type Progress struct {
 	Done float64
 }
 
-// Source is the history of one kind.
+// Source is the history of a cluster.
 type Source interface {
-	// Ranges divides the given hashes among the shards.
-	Ranges(ctx context.Context, within Hashes) ([]Range, error)
+	// Ranges divides the given hashes among the shards. The result serves for any kind.
+	Ranges(ctx context.Context, kind string, within Hashes) ([]Range, error)
 	// Read calls fn with the entries of a range in journal order. They may hold other grains too.
-	Read(ctx context.Context, r Range, fn func(*entry.Reader) error) (Coverage, error)
+	Read(ctx context.Context, kind string, r Range, fn func(*entry.Reader) error) (Coverage, error)
 }
 
 // stateSource is a source that knows the recorded states, so that a replay need not compute them.
 type stateSource interface {
 	// states calls fn with the encoded state of each grain at its seq, unless that is not available.
-	states(ctx context.Context, all []*grain, fn func(*grain, []byte)) error
+	states(ctx context.Context, kind string, all []*grain, fn func(*grain, []byte)) error
 }
 
 // Range is the history of some grains in one shard's journal, from its start.
@@ -66,6 +69,8 @@ type Range struct {
 	Hashes
 	// End is the last index.
 	End uint64
+
+	route []extent // in an archive
 }
 
 // Coverage says what a source lacks of a range.
@@ -89,13 +94,20 @@ func (e *ShardError) Unwrap() error { return e.Err }
 
 // Run replays a kind. It returns no report unless every range was read to its end.
 func Run(ctx context.Context, source Source, o Options) (*Report, error) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
 	o.TurnLimit = cmp.Or(o.TurnLimit, rerun.DefaultTurnLimit)
-	ranges, err := source.Ranges(ctx, o.Part.Hashes())
+	if o.Policy != nil {
+		return backtest(ctx, source, o)
+	}
+	ranges, err := source.Ranges(ctx, o.Kind.Name, o.Part.Hashes())
 	if err != nil {
 		return nil, err
 	}
+	return foldRanges(ctx, source, o, ranges)
+}
+
+func foldRanges(ctx context.Context, source Source, o Options, ranges []Range) (*Report, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	var events atomic.Uint64
 	folds, queue := make([]*fold, len(ranges)), make(chan *fold, len(ranges))
 	for i, r := range ranges {

@@ -133,7 +133,7 @@ func (m *metered) Get(ctx context.Context, name string, offset, length int64) (i
 
 func testShare(t *testing.T, r *rig) {
 	store := &metered{Store: archive.NewDir(vfs.Default, r.archive)}
-	source, err := replay.OpenArchive(t.Context(), store, "till")
+	source, err := replay.OpenArchive(t.Context(), store)
 	check(t, err)
 	kind, _ := r.catalog.Kind("till")
 	_, err = replay.Run(t.Context(), source, replay.Options{Catalog: r.catalog, Kind: kind, Part: replay.Part{I: 4, N: 4}})

@@ -133,6 +133,8 @@ type Report struct {
 	SealedOnly *Sealed `json:"sealedOnly,omitempty"`
 	// Examples are sorted by category and time.
 	Examples []Example `json:"-"`
+
+	transactions transactions // until a backtest has counted them
 }
 
 func newReport(o *Options) *Report {
@@ -168,6 +170,8 @@ func (r *Report) add(o *Report, examples int) {
 	}
 	if o.Backtest != nil {
 		r.Backtest.Add(o.Backtest)
+		r.transactions.merge(o.transactions)
+		o.transactions = nil
 	}
 	r.ExpiredShards = union(r.ExpiredShards, o.ExpiredShards)
 	if o.SealedOnly != nil {

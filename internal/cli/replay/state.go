@@ -118,7 +118,7 @@ func (f *fold) compareStates(ctx context.Context, all []*grain) error {
 		}
 	}
 	if f.states != nil {
-		err := f.states.states(ctx, open, func(g *grain, recorded []byte) {
+		err := f.states.states(ctx, f.Kind.Name, open, func(g *grain, recorded []byte) {
 			g.UnverifiedStates = 0
 			f.compareWith(g, recorded)
 		})

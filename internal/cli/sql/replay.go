@@ -137,9 +137,12 @@ func chooseLogic(a *cli.App, cmd *cobra.Command, f *replayFlags, args []string) 
 }
 
 func runReplay(a *cli.App, cmd *cobra.Command, f *replayFlags) error {
-	line, start := a.NewLiveLine(), time.Now()
+	line, start, subject := a.NewLiveLine(), time.Now(), f.Kind.Name
+	if f.Policy != nil {
+		subject = "fraud decisions"
+	}
 	f.Progress = func(p replay.Progress) {
-		line.Show(fmt.Sprintf("replaying %s: %.0f%%, %s", f.Kind.Name, 100*p.Done, cli.Plural(p.Events, "event")))
+		line.Show(fmt.Sprintf("replaying %s: %.0f%%, %s", subject, 100*p.Done, cli.Plural(p.Events, "event")))
 	}
 	run := f.fromStore
 	if f.archive == "" && f.repository == "" {
@@ -175,9 +178,9 @@ func (f *replayFlags) fromCluster(cmd *cobra.Command) (_ *replay.Report, source 
 		return nil, "", err
 	}
 	defer conn.Close()
-	cluster := replay.Cluster{Conn: conn, Kind: f.Kind.Name, Timeout: f.Timeout}
+	cluster := replay.Cluster{Conn: conn, Timeout: f.Timeout}
 	// A wrong target fails without retries.
-	if _, err := cluster.Ranges(cmd.Context(), replay.Hashes{}); conn.IsDown(err) {
+	if _, err := cluster.Ranges(cmd.Context(), f.Kind.Name, replay.Hashes{}); conn.IsDown(err) {
 		return nil, "", conn.Failure("replay", err)
 	}
 	cluster.RetryFor = 3 * f.Timeout
@@ -203,7 +206,7 @@ func (f *replayFlags) fromStore(cmd *cobra.Command) (_ *replay.Report, source st
 	}
 	var history replay.Source
 	if source = store.String(); f.archive != "" {
-		history, err = replay.OpenArchive(cmd.Context(), store, f.Kind.Name)
+		history, err = replay.OpenArchive(cmd.Context(), store)
 	} else {
 		b := replay.Backup{Repository: &backup.Repository{Store: store}}
 		if b.Manifest, err = b.Repository.Find(cmd.Context(), f.backup); err == nil {
