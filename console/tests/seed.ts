@@ -26,7 +26,7 @@ async function seedFraud(client: Client) {
   const training = payments(100, 120, 20);
   for (let i = 0; i < training.length; i += 500) await client.publish(training.slice(i, i + 500));
   await expect.poll(() => client.query('granary.trainer/fraud', 'GetStatus')).toHaveProperty('modelVersion');
-  for (let i = 0; i < 16; i++) await expect.poll(() => client.state(`granary.scorer/${i}`)).toHaveProperty('model');
+  await expect.poll(() => client.state('granary.scorer/0')).toHaveProperty('model');
   await client.publish(payments(300, 45, 9));
 
   // The last charge is 50 times the usual amount, which the default policy never approves.

@@ -131,6 +131,8 @@ export interface Alert extends Payment {
     probability?: number;
     modelVersion?: Int64;
     rule?: string;
+    degraded?: boolean;
+    unavailable?: string[];
     contributions?: { feature: string; value?: number; logOdds?: number }[];
   };
 }

@@ -36,7 +36,13 @@
     <Load from={found}>
       {#if found.value}
         {const { alert, seq } = $derived(found.value)}
-        {const { probability, modelVersion, rule, contributions = [] } = $derived(alert.decision ?? {})}
+        {const {
+          probability,
+          modelVersion,
+          rule,
+          unavailable = [],
+          contributions = [],
+        } = $derived(alert.decision ?? {})}
         {const signs = $derived(
           (alert.reasons ?? []).map((r) => words(r, 'REASON_')).filter((r) => r !== 'rule' && r !== 'model'),
         )}
@@ -65,6 +71,8 @@
             <dd><bdi>{alert.transactionId}</bdi> at <Time at={fromMicros(alert.chargedAtMicros)} /></dd>
             <dt>Decided by</dt>
             <dd>{rule ? `The rule ${rule}` : Number(modelVersion) ? `Model ${modelVersion}` : 'The starter rules'}</dd>
+            {#if unavailable.length}<dt>Degraded</dt>
+              <dd><bdi>{unavailable.join(' and ')}</bdi> could not be read in time</dd>{/if}
             {#if signs.length}<dt>Signs</dt>
               <dd>{sentence(signs.join(', '))}</dd>{/if}
           </dl>

@@ -6,3 +6,4 @@
 </script>
 
 <span class={['badge', declined ? 'bad' : 'warn']}>{declined ? 'decline' : 'review'}</span>
+{#if alert.decision?.degraded}<span class="badge">degraded</span>{/if}
