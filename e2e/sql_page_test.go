@@ -46,7 +46,7 @@ training() {
 scored 5
 echo "before: $(training 2024-05-01)"
 send() {
-  echo '{"specversion":"1.0","id":"'$1$2'","source":"/t","subject":"account/ada","type":"'$1'","time":"'$2'T00:00:00Z",'\
+  echo '{"specversion":"1.0","id":"'$2'","source":"/t","subject":"account/ada","type":"'$1'","time":"'$2'T00:00:00Z",'\
 '"data":'$3'}' | granary publish
 }
 send Labelled 2024-04-10 '{"transactionId":"t2","fraud":false}'

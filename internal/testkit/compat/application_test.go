@@ -3,8 +3,12 @@
 package compat
 
 import (
+	"crypto/rand"
+	"encoding/json"
 	"fmt"
 	"maps"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -133,6 +137,71 @@ func (a *application) authorize(n *fleet.Node) object {
 		decisions[fmt.Sprint("decision ", i)] = decision
 	}
 	return decisions
+}
+
+// fraudPolicy blocks the merchant of no other event.
+const fraudPolicy = `{"blockedMerchants": ["blocked"], "reviewThreshold": 0.25}`
+
+func (a *application) applyPolicy(n *fleet.Node) {
+	path := filepath.Join(a.t.TempDir(), "policy.json")
+	must(a.t, os.WriteFile(path, []byte(fraudPolicy), 0o600))
+	a.cli(n, "fraud", "policy", "apply", path)
+}
+
+// expectOldModelAndPolicy checks that a new decision has the model and policy of an earlier one.
+func (c *cluster) expectOldModelAndPolicy(n *fleet.Node, earlier object) {
+	c.t.Helper()
+	got := c.authorizeNow(n, "blocked")
+	must(c.t, expect(got["outcome"] == "OUTCOME_DECLINE" && got["modelVersion"] == earlier["modelVersion"] &&
+		got["policyVersion"] == earlier["policyVersion"], "got %v, want the model and policy of %v", got, earlier))
+}
+
+// authorizeNow returns a decision that is not degraded, and checks its explanation.
+func (c *cluster) authorizeNow(n *fleet.Node, merchant string) (decision object) {
+	c.t.Helper()
+	var id string
+	testkit.SucceedsSoon(c.t, func() error {
+		id = rand.Text()
+		e := event("account/0", "Authorize", id, object{"transactionId": id, "merchant": merchant, "amountCents": 1000})
+		decision = c.retry(n, "EventService/Ask", object{"event": e, "format": "STATE_FORMAT_JSON"})["json"].(object)
+		return expect(decision["degraded"] == nil, "degraded: %v", decision)
+	})
+	explained := c.explain(n, current, id)["decision"]
+	must(c.t, expect(includes(explained, decision), "%v explains %v", explained, decision))
+	return decision
+}
+
+// explain returns a release's explanation of a transaction of account/0 that has one event.
+func (c *cluster) explain(n *fleet.Node, r *release, transaction string) (out object) {
+	c.t.Helper()
+	text := run(c.t, "", r.binary, "fraud", "explain", "account/0", transaction, "-o=json", "--target", n.API)
+	must(c.t, json.Unmarshal([]byte(text), &out))
+	return out
+}
+
+// expectSameExplanation compares the working tree's explanation of an old transaction with that of the old release.
+func (a *application) expectSameExplanation(n *fleet.Node, transaction string) {
+	a.t.Helper()
+	got, want := a.explain(n, current, transaction), a.explain(n, a.old, transaction)
+	must(a.t, expect(want["decision"] != nil && includes(got, want), "got %v\nwant %v", got, want))
+}
+
+// includes reports whether two JSON values are equal, except for fields that only the first has.
+func includes(got, want any) bool {
+	switch want := want.(type) {
+	case object:
+		fields, _ := got.(object)
+		for name, value := range want {
+			if !includes(fields[name], value) {
+				return false
+			}
+		}
+		return true
+	case []any:
+		list, _ := got.([]any)
+		return slices.EqualFunc(list, want, includes)
+	}
+	return got == want
 }
 
 // read returns the answers that must survive an upgrade.

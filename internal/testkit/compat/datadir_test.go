@@ -41,6 +41,9 @@ func testDataDirectory(c *cluster, old *release, split bool, signal syscall.Sign
 		c.split(n)
 	}
 	c.populate(n, 2)
+	payment := event("account/0", "Authorize", "old", object{"transactionId": "old", "merchant": "m", "amountCents": 1000})
+	decided := c.retry(n, "EventService/Ask", object{"event": payment})["reply"].(object)
+	delete(decided, "@type")
 	want := c.settled(func() object { return c.dump(n) })
 	c.stop(n, signal)
 	c.verify(n)
@@ -56,6 +59,9 @@ func testDataDirectory(c *cluster, old *release, split bool, signal syscall.Sign
 	c.populate(n, 1) // duplicates: the ids must still be known
 	must(t, compare(c.dump(n), want))
 	t.Logf("compared %d responses", len(want))
+	explained := c.explain(n, current, "old")["decision"]
+	must(t, expect(includes(explained, decided), "%v does not explain %v", explained, decided))
+	c.authorizeNow(n, "m")
 
 	c.populate(n, 3)
 	c.stop(n, syscall.SIGTERM)

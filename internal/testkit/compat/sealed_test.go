@@ -47,6 +47,7 @@ func testSealedDirectory(t *testing.T, old *release, archive string, signal sysc
 	// The first round is sealed, in segments that the halves of a split share. The second stays in the log.
 	c.publish(n, event(erased, "Append", 1, object{"value": 10}))
 	c.populate(n, 1)
+	a.applyPolicy(n)
 	a.write(n)
 	c.compact(n)
 	c.split(n)
@@ -74,6 +75,9 @@ func testSealedDirectory(t *testing.T, old *release, archive string, signal sysc
 	c.replace(n, current) // empties the caches
 	must(t, compare(read(), want))
 	t.Logf("compared %d responses", len(want))
+	a.expectSameExplanation(n, "1-0")                             // a charge in sealed history
+	a.expectSameExplanation(n, fmt.Sprint("2-", chargesPerRound)) // an authorization
+	c.expectOldModelAndPolicy(n, decisions["decision 0"].(object))
 	a.write(n)
 	a.drain(n)
 	c.stop(n, syscall.SIGTERM)
