@@ -69,7 +69,7 @@ func TestLearnsFromLabels(t *testing.T) {
 	b.wantLearned(true)
 	b.want("error reported to the monitor", "true", proto.Size(b.State(fraud.MonitorGrain)) > 0)
 
-	b.wantDigest(fraud.ScorerGrain, "3d165555f989eab9")
+	b.wantDigest(fraud.ScorerGrain, "8c8a27d03c566d26")
 
 	for range 20 { // a pattern that the model has not seen
 		b.label("a", b.charge("a", "m", 8000, -day), true, 0)
@@ -95,6 +95,19 @@ func TestLearnsFromFraudLabelsAlone(t *testing.T) {
 	b.wantLearned(false)
 	b.send(fraud.PolicyGrain, 0, &fraudv1.Policy{}) // the default follows the labels' delay
 	b.wantLearned(true)
+}
+
+func TestTimedTrainingWaitsForAPause(t *testing.T) {
+	b := newBank(t)
+	b.nightFrauds(true)
+	before := b.trainer().ModelVersion
+	for range 40 {
+		b.label("a", b.charge("a", "m", 500, 0), true, 0)
+		b.Advance(2 * time.Second)
+	}
+	busy := b.trainer().ModelVersion
+	b.Advance(6 * time.Second)
+	b.want("trainings while busy, and after", "0 1", busy-before, b.trainer().ModelVersion-busy)
 }
 
 func TestHistoryTrainsWithoutAlerts(t *testing.T) {

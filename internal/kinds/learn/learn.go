@@ -28,6 +28,9 @@ type Learner struct {
 	MaxExamples, MaxPositives int
 	// MinPositives and MinNegatives are what the first model needs.
 	MinPositives, MinNegatives int
+	// AwaitPause puts a timed training off while examples keep arriving, so that an import or an evaluation trains the
+	// same models at any speed.
+	AwaitPause bool
 	// Trees says how to fit.
 	Trees boost.Params
 	// Inputs unpacks the features of an example.
@@ -85,9 +88,17 @@ func (l *Learner) Add(t *grains.Turn, s *fraudv1.Trainer, e *fraudv1.Example) {
 	case fresh >= min(size/8, 100*int(s.ModelVersion+1)):
 		l.train(t, s)
 	case !s.Scheduled && len(s.Frauds) >= l.MinPositives && (fresh >= size/100 || s.ModelVersion == 0):
-		s.Scheduled = true
-		t.After(trainDelay, &fraudv1.Train{})
+		l.schedule(t, s)
 	}
+}
+
+func (l *Learner) schedule(t *grains.Turn, s *fraudv1.Trainer) {
+	reminder := &fraudv1.Train{}
+	if l.AwaitPause {
+		reminder.Fresh = s.Fresh
+	}
+	s.Scheduled = true
+	t.After(trainDelay, reminder)
 }
 
 func (l *Learner) store(s *fraudv1.Trainer, e *fraudv1.Example) {
@@ -132,8 +143,12 @@ func (l *Learner) SetMaturity(t *grains.Turn, s *fraudv1.Trainer, e *fraudv1.Mat
 }
 
 // TrainDue is the handler of the reminder that [Learner.Add] sets.
-func (l *Learner) TrainDue(t *grains.Turn, s *fraudv1.Trainer, _ *fraudv1.Train) error {
+func (l *Learner) TrainDue(t *grains.Turn, s *fraudv1.Trainer, e *fraudv1.Train) error {
 	if s.Scheduled && s.Fresh > 0 {
+		if l.AwaitPause && e.Fresh != s.Fresh {
+			l.schedule(t, s)
+			return nil
+		}
 		l.train(t, s)
 	}
 	s.Scheduled = false

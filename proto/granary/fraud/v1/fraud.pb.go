@@ -1227,7 +1227,9 @@ func (x *Example) GetDelayHours() uint32 {
 
 // Train is the trainer's reminder to fit a model.
 type Train struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Trainer.fresh when the reminder was set, if the training waits for a pause in the examples.
+	Fresh         uint32 `protobuf:"varint,1,opt,name=fresh,proto3" json:"fresh,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1260,6 +1262,13 @@ func (x *Train) ProtoReflect() protoreflect.Message {
 // Deprecated: Use Train.ProtoReflect.Descriptor instead.
 func (*Train) Descriptor() ([]byte, []int) {
 	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *Train) GetFresh() uint32 {
+	if x != nil {
+		return x.Fresh
+	}
+	return 0
 }
 
 // Trainer is the state of "granary.trainer/fraud".
@@ -1666,8 +1675,9 @@ const file_granary_fraud_v1_fraud_proto_rawDesc = "" +
 	"importance\x12\x18\n" +
 	"\ahistory\x18\a \x01(\bR\ahistory\x12\x1f\n" +
 	"\vdelay_hours\x18\b \x01(\rR\n" +
-	"delayHours\"\a\n" +
-	"\x05Train\"\xf4\x04\n" +
+	"delayHours\"\x1d\n" +
+	"\x05Train\x12\x14\n" +
+	"\x05fresh\x18\x01 \x01(\rR\x05fresh\"\xf4\x04\n" +
 	"\aTrainer\x123\n" +
 	"\acharges\x18\x01 \x03(\v2\x19.granary.fraud.v1.ExampleR\acharges\x121\n" +
 	"\x06frauds\x18\x02 \x03(\v2\x19.granary.fraud.v1.ExampleR\x06frauds\x12\x14\n" +

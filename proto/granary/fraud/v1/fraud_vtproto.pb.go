@@ -1071,6 +1071,11 @@ func (m *Train) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Fresh != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Fresh))
+		i--
+		dAtA[i] = 0x8
+	}
 	return len(dAtA) - i, nil
 }
 
@@ -1726,6 +1731,9 @@ func (m *Train) SizeVT() (n int) {
 	}
 	var l int
 	_ = l
+	if m.Fresh != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.Fresh))
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -4604,6 +4612,25 @@ func (m *Train) UnmarshalVT(dAtA []byte) error {
 			return fmt.Errorf("proto: Train: illegal tag %d (wire type %d)", fieldNum, wire)
 		}
 		switch fieldNum {
+		case 1:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Fresh", wireType)
+			}
+			m.Fresh = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.Fresh |= uint32(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -8122,6 +8149,25 @@ func (m *Train) UnmarshalVTUnsafe(dAtA []byte) error {
 			return fmt.Errorf("proto: Train: illegal tag %d (wire type %d)", fieldNum, wire)
 		}
 		switch fieldNum {
+		case 1:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Fresh", wireType)
+			}
+			m.Fresh = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.Fresh |= uint32(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
