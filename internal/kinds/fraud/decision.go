@@ -85,7 +85,7 @@ func attribute(a *fraudv1.Assessment, model *fraudv1.Model, tx *fraudv1.Score) {
 	if v := feature.Of(tx.Features); model != nil {
 		boost.Attribute(model, v[firstInput(model):], effects[firstInput(model):])
 	} else {
-		for _, s := range signs(&v, tx.FeatureVersion) {
+		for _, s := range signs(new(signBuffer), &v, tx.FeatureVersion) {
 			effects[s.feature] += s.logOdds()
 		}
 	}

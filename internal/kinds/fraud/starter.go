@@ -24,6 +24,9 @@ type sign struct {
 	points  uint32
 }
 
+// signBuffer has room for all rules, and lives on the stack.
+type signBuffer [11]sign
+
 func (s sign) logOdds() float64 { return float64(s.points) / pointsPerLogOdds }
 
 func starterLogOdds(v *feature.Vector, version uint32) float64 {
@@ -31,17 +34,19 @@ func starterLogOdds(v *feature.Vector, version uint32) float64 {
 	if version < feature.Version {
 		sum = starterBiasV1
 	}
-	for _, s := range signs(v, version) {
+	for _, s := range signs(new(signBuffer), v, version) {
 		sum += s.logOdds()
 	}
 	return sum
 }
 
 // signs returns the starter rules of a feature version that apply, in the order of their reasons.
-func signs(v *feature.Vector, version uint32) (found []sign) {
+func signs(buffer *signBuffer, v *feature.Vector, version uint32) []sign {
+	n := 0
 	add := func(reason accountv1.Reason, id feature.ID, applies bool, points float32) {
 		if applies {
-			found = append(found, sign{reason, id, uint32(points)})
+			buffer[n] = sign{reason, id, uint32(points)}
+			n++
 		}
 	}
 	ratio, frauds, risk := v[feature.AmountRatio], v[feature.Frauds30d], v[feature.MerchantRisk]
@@ -65,7 +70,7 @@ func signs(v *feature.Vector, version uint32) (found []sign) {
 		add(accountv1.Reason_REASON_UNSPECIFIED, feature.Attempts1h, burst > 1, 80*log2(burst))
 		add(accountv1.Reason_REASON_UNSPECIFIED, feature.Amount, true, 20*log2(1+v[feature.Amount]/1000))
 	}
-	return found
+	return buffer[:n]
 }
 
 // unusualCharges returns the charges of the last day beyond twice the daily mean of the 29 days before.
@@ -90,7 +95,7 @@ func fraudPoints(v *feature.Vector) float32 {
 
 // Signs returns the points for the account's features, from 0 to 1000, and the reasons for all features.
 func Signs(v *feature.Vector, version uint32) (accountScore uint32, reasons []accountv1.Reason) {
-	for _, s := range signs(v, version) {
+	for _, s := range signs(new(signBuffer), v, version) {
 		if s.reason == accountv1.Reason_REASON_UNSPECIFIED {
 			continue
 		}

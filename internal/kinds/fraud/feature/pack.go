@@ -22,8 +22,9 @@ var (
 	Example  = slices.Concat(ExampleV1, Account[len(AccountV1):], Merchant[len(MerchantV1):])
 )
 
-// OfMerchant lists all features that come from the merchant.
-var OfMerchant = slices.Concat(Layout{MerchantAmountRatio}, Merchant)
+// OfMerchant is the stored order of the merchant's features in an assessment. Those about frauds are mostly 0, so they
+// are last.
+var OfMerchant = slices.Concat(Layout{MerchantAmountRatio}, Merchant[len(MerchantV1):], MerchantV1)
 
 func span(from, to ID) (l Layout) {
 	for id := from; id < to; id++ {
