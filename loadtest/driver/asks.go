@@ -40,6 +40,8 @@ type AskReport struct {
 	Asked    uint64            `json:"asked"`
 	Answered uint64            `json:"answered"`
 	Failed   map[string]uint64 `json:"failed,omitempty"`
+	// Degraded counts the answers that are degraded decisions.
+	Degraded uint64 `json:"degraded"`
 	// Latency from the time at which an ask should have been sent to its answer.
 	Latency Latency `json:"latency"`
 }
@@ -65,14 +67,17 @@ func Ask(ctx context.Context, o AskOptions) (*AskReport, error) {
 		}
 		r.Asked++
 		asking.Go(func() {
-			err := o.ask(context.WithoutCancel(ctx), i, run)
+			var d accountv1.Decision
+			err := o.ask(context.WithoutCancel(ctx), i, run, &d)
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
 				r.Failed[err.Error()]++
 				return
 			}
-			r.Answered++
+			if r.Answered++; d.Degraded {
+				r.Degraded++
+			}
 			if due.Sub(start) < o.WarmUp {
 				return
 			}
@@ -81,7 +86,7 @@ func Ask(ctx context.Context, o AskOptions) (*AskReport, error) {
 	}
 }
 
-func (o *AskOptions) ask(ctx context.Context, i int, run string) (err error) {
+func (o *AskOptions) ask(ctx context.Context, i int, run string, d *accountv1.Decision) (err error) {
 	conn, key := o.Conns[i%len(o.Conns)], strconv.Itoa(o.First+i%o.Accounts)
 	if o.Plain {
 		_, err = client.Ask(ctx, conn, "probe/"+key, &probev1.Measured{Amount: 1}, nil)
@@ -90,6 +95,6 @@ func (o *AskOptions) ask(ctx context.Context, i int, run string) (err error) {
 	_, err = client.Ask(ctx, conn, "account/"+key, &accountv1.Authorize{
 		TransactionId: fmt.Sprintf("ask-%d-%s", i, run), Merchant: strconv.Itoa(i % o.Terminals),
 		AmountCents: 1 + int64(i%20_000),
-	}, &accountv1.Decision{})
+	}, d)
 	return err
 }

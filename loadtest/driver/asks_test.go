@@ -17,18 +17,19 @@ import (
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
-// deciding answers asks after a while; each fifth it refuses.
+// deciding answers asks after a while; each fifth it refuses, and the next decision is degraded.
 type deciding struct {
 	grpc.ClientConnInterface
 	asked atomic.Int64
 }
 
 func (d *deciding) Invoke(_ context.Context, _ string, _, reply any, _ ...grpc.CallOption) error {
-	if d.asked.Add(1)%5 == 0 {
+	n := d.asked.Add(1)
+	if n%5 == 0 {
 		return status.Error(codes.FailedPrecondition, "not this one")
 	}
 	time.Sleep(20 * time.Millisecond)
-	answer, err := anypb.New(&accountv1.Decision{})
+	answer, err := anypb.New(&accountv1.Decision{Degraded: n%5 == 1})
 	if err != nil {
 		return err
 	}
@@ -51,7 +52,8 @@ func TestAsk(t *testing.T) {
 			failed += n
 		}
 		// one at a time would be 25
-		if r.Asked != 100 || r.Answered != 80 || failed != 20 || r.Latency.P50 < 20 || r.Latency.Max > 21 {
+		if r.Asked != 100 || r.Answered != 80 || failed != 20 || r.Degraded != 20 ||
+			r.Latency.P50 < 20 || r.Latency.Max > 21 {
 			t.Errorf("%+v", r)
 		}
 	})

@@ -76,10 +76,14 @@ func loadFigures(report *loadreport.Result) []cli.Figure {
 			cli.Figure{"read latency", latencyText(x.Latency)})
 	}
 	if x := report.Asks; x != nil {
+		degraded := ""
+		if x.Degraded > 0 {
+			degraded = " (" + cli.Count(x.Degraded) + " degraded)"
+		}
 		figures = append(figures, cli.Figure{"asks",
 			fmt.Sprintf("%s, %s answered%s; %s p50, %s p90, %s p99, %s max", cli.Count(x.Asked), cli.Count(x.Answered),
-				cli.Listed(x.Failed), cli.Millis(x.Latency.P50), cli.Millis(x.Latency.P90), cli.Millis(x.Latency.P99),
-				cli.Millis(x.Latency.Max))})
+				degraded+cli.Listed(x.Failed), cli.Millis(x.Latency.P50), cli.Millis(x.Latency.P90),
+				cli.Millis(x.Latency.P99), cli.Millis(x.Latency.Max))})
 	}
 	return figures
 }

@@ -42,8 +42,8 @@ JSON output: load (source, sent, acknowledged, refused, unknown, duplicates, rec
 events_per_second, latency, late_ms, refusals) and ledger (sent, acknowledged, refused, unknown, checked, folded,
 missing, twice, out_of_order, altered, uninvited, passed, passed_missing, passed_twice, accounts, merchants,
 wrong_states, broken_histories, foreign, seconds, findings; null with --ledger off). --asks adds asks (asked,
-answered, failed, latency). load also has first_refusal, started, percentiles, timeline, phases and reads; settings,
-cluster, checks, interrupted and failure describe the run.`,
+answered, degraded, failed, latency). load also has first_refusal, started, percentiles, timeline, phases and reads;
+settings, cluster, checks, interrupted and failure describe the run.`,
 		Example: `  granary load run transactions --for 10s
   granary load run transactions --rate 20000 --for 5m --ledger sample`,
 		Args: cli.NoArgs,
