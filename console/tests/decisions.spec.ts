@@ -17,6 +17,17 @@ test('an alert arrives live, is explained, and can be labelled', async ({ page, 
   await expect(decision.getByRole('row', { name: /^amount_/ }).first()).toContainText('+');
   await expect(panel(page, 'Account history').locator('tbody tr')).toHaveCount(7);
 
+  // A real degraded alert needs an outage of the scorer's shard alone.
+  await page.route('**/History', async (route) => {
+    const body = await (await route.fetch()).text();
+    const degraded = '"degraded":true,"unavailable":["granary.scorer/0"],';
+    await route.fulfill({ contentType: 'application/json', body: body.replace(/"decision":\s*\{/g, `$&${degraded}`) });
+  });
+  await page.reload();
+  await expect(decision).toContainText('granary.scorer/0 could not be read in time');
+  await expect(decision.locator('.badge', { hasText: 'degraded' })).toBeVisible();
+  await page.unrouteAll({ behavior: 'wait' });
+
   const observed = async () => Number((await demo.client.query('granary.monitor/fraud', 'Status')).count);
   const before = await observed();
   await button(page, 'Mark as fraud').click();
