@@ -184,7 +184,7 @@ func TestLayersFindViolations(t *testing.T) {
 		{"internal/cluster/engine", "internal/broker", "(layer 5) imports internal/broker (layer 6)"},
 		{"cluster/routing", "cluster/node", "(layer 5) imports cluster/node (layer 7)"},
 		{"actors", "grains/account", "imports the built-in kind"},
-		{"internal/api/grain", "internal/kinds/rule", "imports the built-in kind"},
+		{"internal/api/grain", "internal/kinds/fraud/feature", "imports the built-in kind"},
 		{"persistence/verify", "persistence/entry", "may import only"},
 		{"loadtest/judge", "actors", "may import only"},
 	} {

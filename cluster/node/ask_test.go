@@ -165,7 +165,7 @@ func TestCloseWhileAsking(t *testing.T) {
 	}
 }
 
-// TestAskThroughTheDoor: an account leaves the decision to a merchant, by the Go client and the whole stack.
+// TestAskThroughTheDoor: an account decides, through the Go client and the whole stack.
 func TestAskThroughTheDoor(t *testing.T) {
 	conn := testnode.Serve(t, node.ProcessOptions{Options: node.Options{Shards: 8}}).Conn
 	var wg sync.WaitGroup
@@ -185,7 +185,7 @@ func TestAskThroughTheDoor(t *testing.T) {
 	}
 }
 
-// BenchmarkAsk measures how long a decision takes that spans two grains, from the intended start of the call by the Go
+// BenchmarkAsk measures how long a decision takes, from the intended start of the call by the Go
 // client to its reply: 1,000 a second, alone and beside 20,000 other events a second.
 func BenchmarkAsk(b *testing.B) {
 	for _, beside := range []int{0, 20_000} {

@@ -18,7 +18,6 @@ import (
 	"github.com/granary-dev/granary/internal/cluster/leadership"
 	"github.com/granary-dev/granary/internal/testkit"
 	"github.com/granary-dev/granary/persistence"
-	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 	peerv1 "github.com/granary-dev/granary/proto/granary/peer/v1"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
@@ -66,12 +65,12 @@ func sendsThatCannotLeaveComeSoon(t *testing.T, c *three) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	account, merchant := keyOn(n, "account", 1), keyOn(n, "merchant", shard)
-	for i := range 20 { // the link may be there again before the account has said what it sends
+	asker, replier := keyOn(n, "probe", 1), keyOn(n, "probe", shard)
+	for i := range 20 { // the link may be there again before the asker has said what it sends
 		n.cluster.net.Links.Forget(c.procs[b].node.engine.Node)
 		begun := time.Now()
-		var d accountv1.Decision
-		if _, err := client.Ask(t.Context(), conn, "account/"+account, &accountv1.Authorize{TransactionId: fmt.Sprint(i), Merchant: merchant, AmountCents: 5}, &d); err != nil {
+		question := &probev1.Question{Value: uint64(i + 1), To: replier}
+		if _, err := client.Ask(t.Context(), conn, "probe/"+asker, question, &probev1.Reply{}); err != nil {
 			t.Fatal(err)
 		}
 		if took := time.Since(begun); took > 5*time.Second {
