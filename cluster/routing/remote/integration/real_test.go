@@ -21,7 +21,6 @@ import (
 	"github.com/granary-dev/granary/grains/catalog"
 	"github.com/granary-dev/granary/internal/testkit/testnode"
 	"github.com/granary-dev/granary/persistence/entry"
-	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 )
 
@@ -300,8 +299,8 @@ func TestRealShards(t *testing.T) {
 		}
 	}
 	// An ask has its reply, also one that a later turn gives.
-	ask := publish(t, p.far, &actors.Batch{Ask: true, Events: []actors.Event{event(t, "account", "a", "ask-1",
-		&accountv1.Authorize{TransactionId: "t", Merchant: "m", AmountCents: 5}, "Authorize")}})
+	ask := publish(t, p.far, &actors.Batch{Ask: true, Events: []actors.Event{event(t, "probe", "asker", "ask-1",
+		&probev1.Question{Value: 5, To: "replier"}, "Question")}})
 	if ask.Refused != actors.Folded || !ask.Results[0].Deferred || len(ask.Results[0].Reply) == 0 {
 		t.Errorf("%v %s %+v", ask.Refused, ask.Why, ask.Results)
 	}
