@@ -79,7 +79,7 @@ func (g logic) charged(t *grains.Turn, s *accountv1.Account, e *accountv1.Charge
 		Features: features.List(), History: e.History && g == current,
 	})
 	if early := l.dispute(tx.id); early != nil {
-		attachLabel(t, s, early, e, c)
+		g.attachLabel(t, s, early, e, c)
 	}
 	return nil
 }

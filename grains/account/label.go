@@ -68,7 +68,7 @@ func attemptExample(t *grains.Turn, a *attempt, label *dispute, transaction stri
 }
 
 // attachLabel applies a label that arrived before its charge, and corrects the merchant and time that it named.
-func attachLabel(t *grains.Turn, s *accountv1.Account, label *dispute, e *accountv1.Charged, c charge) {
+func (g logic) attachLabel(t *grains.Turn, s *accountv1.Account, label *dispute, e *accountv1.Charged, c charge) {
 	switch {
 	case label.Attempt: // the charge replaces the attempt: a fraud label without inputs takes it out of training
 		t.Send(fraud.TrainerGrain, attemptExample(t, nil, &dispute{AtMicros: label.AtMicros, Fraud: true}, e.TransactionId))
@@ -80,6 +80,7 @@ func attachLabel(t *grains.Turn, s *accountv1.Account, label *dispute, e *accoun
 	if label.Fraud {
 		t.Send("merchant/"+e.Merchant, &merchantv1.Flagged{
 			TransactionId: e.TransactionId, Account: t.Key(), ChargedAtMicros: c.at(), Features: c.inputs(),
+			History: e.History && g == current,
 		})
 	} else {
 		t.Send("merchant/"+e.Merchant, &merchantv1.Verified{TransactionId: e.TransactionId, ChargedAtMicros: c.at()})

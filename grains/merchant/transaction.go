@@ -6,6 +6,7 @@ import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/window"
 	"github.com/granary-dev/granary/internal/kinds/fraud"
+	"github.com/granary-dev/granary/internal/kinds/fraud/feature"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
 	merchantv1 "github.com/granary-dev/granary/proto/granary/merchant/v1"
@@ -25,10 +26,14 @@ func assess(r *grains.Reader, s *merchantv1.Merchant, e *merchantv1.Seen) (*frau
 func seen(t *grains.Turn, s *merchantv1.Merchant, e *merchantv1.Seen, a *fraudv1.Assessment) error {
 	return addCharge(t, s, e, func(at int64) {
 		widen(s)
-		recordInputs(s, fraud.Features(e.Features, a), at)
-		fraud.Report(t, e, a)
+		inputs := fraud.Features(e.Features, a)
+		recordInputs(s, inputs, at)
+		fraud.Alert(t, e, a)
 		if a.Weight > 0 {
-			s.Sampled = window.Put(s.Sampled, len(s.Sampled), uint32(fraud.ExampleID(e.Account, e.TransactionId)), maxSampled)
+			id := fraud.ExampleID(e.Account, e.TransactionId)
+			inputs.Unpack(inputsAt(s, at), feature.Merchant) // as for a fraud, or the difference would reveal the label
+			t.Send(fraud.TrainerGrain, fraud.Unlabelled(id, at, inputs, a))
+			s.Sampled = window.Put(s.Sampled, len(s.Sampled), uint32(id), maxSampled)
 		}
 	})
 }

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/internal/kinds/fraud"
+	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
 )
 
@@ -144,4 +145,34 @@ func TestLateLabelsTrainOnFeaturesOfTheirTime(t *testing.T) {
 	}
 	b.label("0", ids[0], false, 0)
 	b.want("frauds after a withdrawal", "59", len(b.trainer().Frauds))
+}
+
+// A merchant keeps one set of inputs per time. If only frauds trained on those, the model would learn the difference.
+func TestChargesOfOneTimeTrainAlikeWhateverTheirLabel(t *testing.T) {
+	b := newBank(t)
+	var ids []string
+	for i := range 20 {
+		ids = append(ids, b.charge(fmt.Sprint(i), "m", 500, time.Duration(i/10-2)*day))
+	}
+	for i, id := range ids {
+		b.label(fmt.Sprint(i), id, true, 0)
+	}
+	s := b.trainer()
+	b.want("samples", "20 20", len(s.Charges), len(s.Frauds))
+	for i, e := range s.Frauds {
+		if !bytes.Equal(e.Features, s.Charges[i].Features) {
+			t.Fatalf("charge %d trains on %x if genuine, and on %x if fraud", i, s.Charges[i].Features, e.Features)
+		}
+	}
+}
+
+func TestLabelBeforeAnImportedChargeIsNotMonitored(t *testing.T) {
+	b := newBank(t)
+	b.history = true
+	b.nightFrauds(true)
+	b.send("account/a", 0, &accountv1.Labelled{
+		TransactionId: "early", Merchant: "m", ChargedAtMicros: today.UnixMicro(), Fraud: true, History: true,
+	})
+	b.send("account/a", 0, &accountv1.Charged{TransactionId: "early", Merchant: "m", AmountCents: 500, History: true})
+	b.want("frauds, and the monitor's size", "1 0", b.shop().FraudCount, proto.Size(b.State(fraud.MonitorGrain)))
 }

@@ -98,17 +98,18 @@ func charge(merchant string, e *merchantv1.Seen, v *feature.Vector) *fraudv1.Sco
 	}
 }
 
-// Report sends the alert and the training example that a charge's assessment calls for.
-func Report(t *grains.Turn, e *merchantv1.Seen, a *fraudv1.Assessment) {
+// Alert raises an alert for a live charge that would not be approved.
+func Alert(t *grains.Turn, e *merchantv1.Seen, a *fraudv1.Assessment) {
 	if a.Outcome != approve && !e.History {
 		alert(t, Charge(t.Key(), e, a), a)
 	}
-	if a.Weight > 0 {
-		t.Send(TrainerGrain, &fraudv1.Example{
-			Id: ExampleID(e.Account, e.TransactionId), AtMicros: t.EventTime().UnixMicro(),
-			Features: Features(e.Features, a).Pack(nil, feature.Example),
-			Weight:   a.Weight, Importance: float32(learn.Importance(a.Probability)),
-		})
+}
+
+// Unlabelled returns the example of a charge that its assessment preselected for the trainer.
+func Unlabelled(id uint64, at int64, inputs *feature.Vector, a *fraudv1.Assessment) *fraudv1.Example {
+	return &fraudv1.Example{
+		Id: id, AtMicros: at, Features: inputs.Pack(nil, feature.Example),
+		Weight: a.Weight, Importance: float32(learn.Importance(a.Probability)),
 	}
 }
 
