@@ -35,7 +35,7 @@ func TestTopicsKeepTheirNamesWhenAKindDeclaresThem(t *testing.T) {
 			t.Errorf("%s has %q", view, rows)
 		}
 	}
-	for table, want := range map[string]int64{"t": 2, "late_view WHERE NOT tombstone": 2, `"stream:t"`: 0} {
+	for table, want := range map[string]int64{`"topic:t"`: 2, `"stream:t"`: 0} {
 		res := orPanic(sqlv1.NewSQLServiceClient(n.conn).Query(t.Context(),
 			&sqlv1.QueryRequest{Sql: "SELECT count(*) FROM " + table}))
 		if got := res.Rows[0].Values[0].GetInteger(); got != want {

@@ -92,22 +92,11 @@ func (s *Service) Start() {
 
 // prepareSQL looks up the topics only if necessary, so that other tables do not depend on the registry's shard.
 func (s *Service) prepareSQL(ctx context.Context, text string, allow func(*sql.Table) error) (*sql.Statement, error) {
-	needsTopics := false
-	opts := sql.Options{Limits: s.Limits, Allow: func(t *sql.Table) error {
-		if err := allow(t); err != nil || t.Type != sqlv1.TableType_TABLE_TYPE_STREAM {
-			return err
-		}
-		source, err := s.Broker.Source(ctx, t.Scan.Name)
-		if needsTopics = source.Prefix != ""; needsTopics {
-			return errors.New("an older topic has the stream's name")
-		}
-		return err
-	}}
+	opts := sql.Options{Limits: s.Limits, Allow: allow}
 	statement, err := sql.Prepare(ctx, s.tables, text, opts)
-	if !needsTopics && !sql.IsMissingTable(err) {
+	if !sql.IsMissingTable(err) {
 		return statement, err
 	}
-	opts.Allow = allow
 	catalog, err := s.sqlCatalog(ctx)
 	if err != nil {
 		return nil, err

@@ -25,7 +25,7 @@ const shardTable = "system_shards"
 // sqlCatalog returns all tables, including those of the current topics.
 func (s *Service) sqlCatalog(ctx context.Context) (*sql.Catalog, error) {
 	if !s.Broker.Available() {
-		return s.tables, nil
+		return s.tables.WithTopics(), nil
 	}
 	registry, err := s.Broker.Registry(ctx)
 	if err != nil {

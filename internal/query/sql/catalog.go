@@ -28,6 +28,8 @@ type Table struct {
 
 	columns []column
 	list    Lister
+	// names are the names that the table wants, in order of preference. The last is the qualified one.
+	names []string
 }
 
 // Lister yields the rows of a system table. It gets the context of [Statement.Run].
@@ -72,10 +74,19 @@ type Catalog struct {
 	tables []*Table
 	byName map[string]*Table
 	types  *messageTypes
+	// late holds the tables of addedLate until WithTopics registers them.
+	late []Table
 }
 
-// NewCatalog returns the system tables and those of the kinds and their streams. If two tables want the same short
-// name, the one added first gets it.
+// addedLate lists the built-in tables that are newer than the first release. They get their short names last, so that
+// an upgrade does not point a name at other rows.
+var addedLate = []string{
+	"stream:fraud.decisions", "event:user/granary.user.v1.Purchased", "event:merchant/granary.merchant.v1.Attempted",
+	"event:granary.scorer/granary.fraud.v1.Sampler", "event:granary.scorer/granary.fraud.v1.PolicySpread",
+}
+
+// NewCatalog returns the system tables and those of the kinds and their streams, except the ones whose names depend on
+// the topics. If two tables want the same short name, the one added first gets it.
 func NewCatalog(kinds *grains.Catalog, system ...*Table) *Catalog {
 	c := &Catalog{byName: map[string]*Table{}, types: &messageTypes{kinds: kinds}}
 	for _, t := range system {
@@ -103,31 +114,29 @@ func NewCatalog(kinds *grains.Catalog, system ...*Table) *Catalog {
 // Topic has the Name and Topic of a [scan.Request].
 type Topic struct{ Name, Prefix string }
 
-// WithTopics returns a catalog that also has a table for each topic. Pass the oldest first, so that a new topic takes
-// no name from another. A topic that is named like a stream is older than the stream, and takes its short names.
+// WithTopics returns the complete catalog, with a table for each topic. Pass the oldest first, so that a new topic
+// takes no name from another.
 func (c *Catalog) WithTopics(topics ...Topic) *Catalog {
 	out := c.clone()
 	for _, t := range topics {
-		if stream := out.Table("stream:" + t.Name); stream != nil && stream.Scan.Name == t.Name {
-			maps.DeleteFunc(out.byName, func(_ string, named *Table) bool { return named == stream })
-			out.tables = slices.DeleteFunc(out.tables, func(listed *Table) bool { return listed == stream })
-			out.add(c.streamTable(t.Name), "stream:"+t.Name)
-		}
 		out.add(c.topicTable(t), "topic:"+t.Name, t.Name)
+	}
+	for _, t := range c.late {
+		out.register(&t)
 	}
 	return out
 }
 
-// Pinned returns a catalog for a stored statement that read the given tables. Its topics keep the short names that
-// tables of newer kinds have taken since.
+// Pinned returns a catalog for a stored statement that read the given tables. They keep the short names that other
+// tables have taken since.
 func (c *Catalog) Pinned(tables []*sqlv1.Table) *Catalog {
-	out := c
-	for _, pinned := range tables {
-		topic, name := c.Table("topic:"+pinned.Source), strings.ToLower(identifier.Replace(pinned.Source))
-		if holder := c.byName[name]; topic != nil && topic.Is(pinned) && holder != nil &&
-			!slices.ContainsFunc(tables, holder.Is) {
-			out = out.clone()
-			out.byName[name] = topic
+	pinned := func(t *Table) bool { return slices.ContainsFunc(tables, t.Is) }
+	out := c.clone()
+	for _, t := range c.tables {
+		for _, name := range t.names {
+			if pinned(t) && !pinned(out.Table(name)) {
+				out.byName[strings.ToLower(name)] = t
+			}
 		}
 	}
 	return out
@@ -164,16 +173,27 @@ var (
 	identifier = strings.NewReplacer(".", "_", "-", "_")
 )
 
-// add registers a table under its qualified name, and under those of its short names that are free.
+// add adds a table with its qualified name and its short names.
 func (c *Catalog) add(t *Table, qualified string, short ...string) {
 	for _, name := range short {
-		for _, name := range []string{identifier.Replace(name), name} {
-			if name = strings.ToLower(name); c.byName[name] == nil && !builtIn.MatchString(name) {
-				c.byName[name], t.Name = t, cmp.Or(t.Name, name)
-			}
+		name = strings.ToLower(name)
+		t.names = append(t.names, identifier.Replace(name), name)
+	}
+	t.names = append(slices.DeleteFunc(t.names, builtIn.MatchString), qualified)
+	if slices.Contains(addedLate, qualified) {
+		c.late = append(c.late, *t)
+		return
+	}
+	c.register(t)
+}
+
+// register gives a table its qualified name, and those of its short names that are free.
+func (c *Catalog) register(t *Table) {
+	for i, name := range t.names {
+		if c.Table(name) == nil || i == len(t.names)-1 {
+			c.byName[strings.ToLower(name)], t.Name = t, cmp.Or(t.Name, name)
 		}
 	}
-	c.byName[strings.ToLower(qualified)], t.Name = t, cmp.Or(t.Name, qualified)
 	c.tables = append(c.tables, t)
 }
 

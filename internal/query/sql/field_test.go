@@ -20,8 +20,10 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/grains/catalog"
 	"github.com/granary-dev/granary/internal/query/scan"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
+	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 )
 
 // sample has a field of every shape.
@@ -170,6 +172,30 @@ func TestTableNames(t *testing.T) {
 	expect(t, c, in, `SELECT type, outcome, sum(data ->> 'amount_cents') FROM "events:order" GROUP BY 1, 2`,
 		"'gone.v1.Event' 'dead_lettered' NULL",
 		"'granary.account.v1.Charged' 'applied' 10", "'granary.account.v1.Charged' 'rejected' 5")
+}
+
+func TestTopicsKeepTheirNamesFromNewerBuiltInTables(t *testing.T) {
+	base := NewCatalog(catalog.Builtin())
+	for topic, name := range map[string]string{
+		"fraud_decisions": "fraud_decisions", "fraud-decisions": "fraud_decisions", "fraud.decisions": "fraud_decisions",
+		"user.purchased": "user_purchased", "merchant_attempted": "merchant_attempted",
+		"granary_scorer_sampler": "granary_scorer_sampler", "granary_scorer_policy_spread": "granary_scorer_policy_spread",
+	} {
+		if base.Table(name) != nil {
+			t.Errorf("%s resolves without the topics", name)
+		}
+		c, newer := base.WithTopics(Topic{Name: topic}), base.WithTopics().Table(name)
+		if got := c.Table(name); got != c.Table("topic:"+topic) || newer == nil || newer.Name != name {
+			t.Fatalf("%s is %v with the topic %s, and %v without it", name, got, topic, newer)
+		}
+		// A view that is older than the topic keeps reading its table.
+		if got := c.Pinned([]*sqlv1.Table{newer.Describe()}).Table(name); !got.Is(newer.Describe()) {
+			t.Errorf("%s is %q in a view of %q", name, got.Description, newer.Description)
+		}
+	}
+	if got := base.WithTopics(Topic{Name: "fraud_alerts"}).Table("fraud_alerts"); got.Scan.Name != "fraud.alerts" {
+		t.Errorf("fraud_alerts is %q", got.Description)
+	}
 }
 
 func TestUndecodableRowFailsTheQuery(t *testing.T) {
