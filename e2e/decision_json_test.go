@@ -11,6 +11,13 @@ import (
 	"github.com/granary-dev/granary/internal/testkit"
 )
 
+// blockMerchant returns once the node has a copy of the new policy, which even a degraded decision then uses.
+func blockMerchant(s *shell, key string) {
+	s.run(`echo '{blocked_merchants: [` + key + `]}' | granary fraud policy apply -
+until granary ask account/first Authorize '{"transactionId":"'$RANDOM'","merchant":"` + key + `"}' |
+  grep REASON_BLOCK; do sleep 0.1; done`)
+}
+
 func TestDeclineSaysNotApproved(t *testing.T) {
 	t.Parallel()
 	s := newShell(t)
@@ -20,9 +27,9 @@ func TestDeclineSaysNotApproved(t *testing.T) {
 echo 'webhooks: {allow: [%q], secrets_dir: %s/secrets}' >connectors.yaml`, url, s.dir))
 	startMessaging(s, "--shards", "2", "--connectors", s.dir+"/connectors.yaml")
 	const payment = `{"transactionId":"t","merchant":"m","amountCents":500}`
+	blockMerchant(s, "m")
 	s.run(`granary subscription create hook --stream fraud.alerts --webhook ` + url + `
 granary subscription create pull --stream fraud.alerts
-echo '{blocked_merchants: [m]}' | granary fraud policy apply -
 granary ask account/a Charged '` + payment + `'`)
 	declined := regexp.MustCompile(`"approved": ?false`)
 	testkit.Eventually(t, "the webhook", func() bool { return webhooks.String() != "" })

@@ -29,11 +29,18 @@ func TestImportedHistoryTrainsWithoutAlerts(t *testing.T) {
 			s := newShell(t)
 			must(t, os.WriteFile(filepath.Join(s.dir, "tx.csv"), file, 0o600))
 			startMessaging(s, "--shards", "2")
-			out := s.run(`echo '{blocked_merchants: [blocked]}' | granary fraud policy apply -
-granary import transactions tx.csv ` + flag + ` 2>&1
+			blockMerchant(s, "blocked")
+			minAlerts := 1
+			if flag == "" {
+				minAlerts += frauds
+			}
+			out := s.run(`granary import transactions tx.csv ` + flag + ` 2>&1
 until granary fraud model | grep -E 'version +[1-9]'; do sleep 0.1; done
 granary ask account/now Charged '{"transactionId":"now","merchant":"blocked","amountCents":1}'
-granary tail fraud.alerts --from beginning --until-live -o json`)
+# A charge is scored after its acknowledgement.
+until granary tail fraud.alerts --from beginning --until-live -o json >alerts &&
+  grep -q '"now"' alerts && (($(grep -c v1.Alert alerts) >= ` + fmt.Sprint(minAlerts) + `)); do sleep 0.1; done
+cat alerts`)
 			const drift = `granary grain query granary.monitor/fraud Status -o json`
 			alerts, warned := strings.Count(out, "granary.account.v1.Alert"), strings.Contains(out, "pass --history")
 			if flag == "" {
