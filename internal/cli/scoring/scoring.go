@@ -71,8 +71,8 @@ JSON output: the message granary.fraud.v1.Status.`,
 				cli.Figure{"frauds", fmt.Sprintf("%s sampled (minimum %s)", cli.Count(s.GetFrauds()), cli.Count(s.GetMinFrauds()))},
 				cli.Figure{"genuine", fmt.Sprintf("%s sampled (minimum %s)", cli.Count(s.GetGenuine()),
 					cli.Count(s.GetMinGenuine()))},
-				cli.Figure{"waiting", cli.Count(s.GetWaiting()) + " charges and " + cli.Count(s.GetWaitingFrauds()) +
-					" frauds, until their period is labelled or mature"},
+				cli.Figure{"waiting", cli.Plural(s.GetWaiting(), "charge") + " and " +
+					cli.Plural(s.GetWaitingFrauds(), "fraud") + ", until their period is labelled or mature"},
 				cli.Figure{"maturity", maturity},
 			)
 		},
