@@ -164,9 +164,27 @@ func (c *cluster) dumpKinds(n *fleet.Node, kinds ...string) object {
 
 func compare(got, want object) error {
 	for request := range want {
-		if !reflect.DeepEqual(got[request], want[request]) {
+		if !reflect.DeepEqual(withoutApprovedFalse(got[request]), withoutApprovedFalse(want[request])) {
 			return fmt.Errorf("%s:\n got %v\nwant %v", request, got[request], want[request])
 		}
 	}
 	return expect(len(got) == len(want), "got %d responses, want %d", len(got), len(want))
+}
+
+// withoutApprovedFalse removes, in place, the one default value that the releases omit and this tree writes.
+func withoutApprovedFalse(value any) any {
+	switch value := value.(type) {
+	case object:
+		if approved, ok := value["approved"].(bool); ok && !approved {
+			delete(value, "approved")
+		}
+		for _, field := range value {
+			withoutApprovedFalse(field)
+		}
+	case []any:
+		for _, element := range value {
+			withoutApprovedFalse(element)
+		}
+	}
+	return value
 }
