@@ -2,6 +2,7 @@ package gateway_test
 
 import (
 	"encoding/json"
+	"slices"
 	"testing"
 
 	"google.golang.org/grpc/codes"
@@ -88,6 +89,13 @@ func TestDescribe(t *testing.T) {
 			if err := json.Unmarshal([]byte(e.Example), &example); err != nil {
 				t.Fatal(err)
 			}
+			payment := slices.Contains([]string{"granary.account.v1.Authorize", "granary.account.v1.Charged"}, e.Name)
+			if payment && example["history"] != nil {
+				t.Errorf("the example of %s would raise no alert", e.Name)
+			}
+			if d.(protoreflect.MessageDescriptor).Fields().ByName("history") != nil {
+				example["history"] = false
+			}
 			if want := d.(protoreflect.MessageDescriptor).Fields().Len(); len(example) != want || len(e.Fields) != want {
 				t.Errorf("the example of %s has %d fields of %d: %s", e.Name, len(example), want, e.Example)
 			}
@@ -96,7 +104,7 @@ func TestDescribe(t *testing.T) {
 				t.Fatal(err)
 			}
 			r := n.publish(t, &granaryv1.Event{Grain: k.Name + "/example", Type: e.Name, Payload: &granaryv1.Event_Json{Json: s}})[0]
-			if r.Seq == 0 {
+			if r.Seq == 0 || payment && r.Status != nil {
 				t.Errorf("the example of %s was not taken: %v", e.Name, r)
 			}
 		}

@@ -200,6 +200,11 @@ func example(empty proto.Message) string {
 	return out.String()
 }
 
+// omitted fields would silence the alerts of a client that copies an example.
+var omitted = map[protoreflect.FullName]bool{
+	"granary.account.v1.Charged.history": true, "granary.account.v1.Labelled.history": true,
+}
+
 func fill(m protoreflect.Message, depth int) {
 	if fillKnown(m) {
 		return
@@ -210,7 +215,7 @@ func fill(m protoreflect.Message, depth int) {
 		if o := f.ContainingOneof(); o != nil && !o.IsSynthetic() && o.Fields().Get(0) != f {
 			continue
 		}
-		if depth > maxExampleDepth && f.Message() != nil {
+		if depth > maxExampleDepth && f.Message() != nil || omitted[f.FullName()] {
 			continue
 		}
 		switch {
@@ -254,6 +259,9 @@ func filled(f protoreflect.FieldDescriptor, empty protoreflect.Value, depth int)
 
 // sample is a value that says something of its type and is not the default.
 func sample(f protoreflect.FieldDescriptor) protoreflect.Value {
+	if f.Name() == "currency" && f.Kind() == protoreflect.StringKind {
+		return protoreflect.ValueOfString("EUR")
+	}
 	switch f.Kind() {
 	case protoreflect.BoolKind:
 		return protoreflect.ValueOfBool(true)
