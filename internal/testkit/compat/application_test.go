@@ -211,7 +211,8 @@ func (a *application) read(n *fleet.Node) object {
 	for _, statement := range []string{
 		"SELECT * FROM account ORDER BY key",
 		"SELECT * FROM account_events ORDER BY key, seq",
-		"SELECT * FROM account_charged WHERE key = '1' ORDER BY seq",
+		"SELECT key, seq, time, event_time, transaction_id, merchant, amount_cents, currency " +
+			"FROM account_charged WHERE key = '1' ORDER BY seq",
 		"SELECT * FROM fraud_alerts ORDER BY key, seq",
 		"SELECT * FROM orders ORDER BY data",
 		"SELECT * FROM large UNION ALL SELECT * FROM daily ORDER BY data",

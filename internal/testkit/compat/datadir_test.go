@@ -3,9 +3,11 @@
 package compat
 
 import (
+	"encoding/json"
 	"fmt"
 	"reflect"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -164,27 +166,43 @@ func (c *cluster) dumpKinds(n *fleet.Node, kinds ...string) object {
 
 func compare(got, want object) error {
 	for request := range want {
-		if !reflect.DeepEqual(withoutApprovedFalse(got[request]), withoutApprovedFalse(want[request])) {
+		if a, b := got[request], want[request]; !reflect.DeepEqual(a, b) &&
+			!reflect.DeepEqual(withoutAdditions(a), withoutAdditions(b)) {
 			return fmt.Errorf("%s:\n got %v\nwant %v", request, got[request], want[request])
 		}
 	}
 	return expect(len(got) == len(want), "got %d responses, want %d", len(got), len(want))
 }
 
-// withoutApprovedFalse removes, in place, the one default value that the releases omit and this tree writes.
-func withoutApprovedFalse(value any) any {
+// addedDefaults are the JSON fields whose default values this tree writes and the releases do not.
+var addedDefaults = map[string]string{
+	"approved": "false", "history": "false", "degraded": "false", "unavailable": "[]",
+	"attempts": "[]", "attempt": "false", "extra_bytes": "0",
+}
+
+// withoutAdditions returns a copy of a JSON value without addedDefaults, also in text that holds a JSON object.
+func withoutAdditions(value any) any {
 	switch value := value.(type) {
+	case string:
+		decoder := json.NewDecoder(strings.NewReader(value))
+		decoder.UseNumber()
+		if fields := (object{}); json.Valid([]byte(value)) && decoder.Decode(&fields) == nil {
+			return withoutAdditions(fields)
+		}
 	case object:
-		if approved, ok := value["approved"].(bool); ok && !approved {
-			delete(value, "approved")
+		kept := object{}
+		for name, field := range value {
+			if zero, added := addedDefaults[name]; !added || fmt.Sprint(field) != zero {
+				kept[name] = withoutAdditions(field)
+			}
 		}
-		for _, field := range value {
-			withoutApprovedFalse(field)
-		}
+		return kept
 	case []any:
-		for _, element := range value {
-			withoutApprovedFalse(element)
+		kept := make([]any, len(value))
+		for i, element := range value {
+			kept[i] = withoutAdditions(element)
 		}
+		return kept
 	}
 	return value
 }

@@ -93,7 +93,7 @@ func testSealedDirectory(t *testing.T, old *release, archive string, signal sysc
 	c.start(n, current)
 	c.awaitHealthy()
 	must(t, compare(read(), wantRestored))
-	must(t, compare(a.authorize(n), decisions))
+	must(t, compare(withoutSigns(a.authorize(n)), withoutSigns(decisions))) // decided anew, by the old model
 	a.write(n)
 	a.drain(n)
 	c.compact(n)
@@ -178,4 +178,13 @@ func (u *sealedUpgrade) finish() {
 	u.erase(erased)
 	must(u.t, compare(u.read(u.nodes[1]), u.want))
 	u.drain(u.nodes[1])
+}
+
+// withoutSigns removes what the starter rules add to decisions, because those rules depend on the kind version.
+func withoutSigns(decisions object) object {
+	for _, decision := range decisions {
+		delete(decision.(object), "accountScore")
+		delete(decision.(object), "reasons")
+	}
+	return decisions
 }
