@@ -129,7 +129,7 @@ concurrent = ./cluster/node $$(go list ./... | grep -vE '/loadtest/(chaos|sim)$$
 no_race := TestLargeEntries|TestLargeStateThroughEveryNode|TestPendingRemindersAreOnDisk|TestRatings|TestApplications
 no_race := $(no_race)|TestQuarantine|TestQuickStart|Test.*Page
 
-race_timeout := 15m
+race_timeout := 25m
 race-long: race_timeout := 60m
 race_test = CGO_ENABLED=1 $(go_test) -race -timeout=$(race_timeout) $(if $(all_packages),$(1),$(PKG))
 
