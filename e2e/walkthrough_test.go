@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/granary-dev/granary/internal/base/freeport"
 	"github.com/granary-dev/granary/internal/testkit"
 )
 
@@ -31,12 +32,11 @@ func TestWalkThrough(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	listen, err := net.Listen("tcp", "127.0.0.1:0")
+	listen, err := freeport.Addresses(t.Context(), 1)
 	if err != nil {
 		t.Fatal(err)
 	}
-	address := listen.Addr().String()
-	listen.Close() // so that the node may have it
+	address := listen[0]
 
 	w := &walk{t: t, dir: t.TempDir()}
 	clone := regexp.MustCompile(`(?m)^    (go mod edit .* -replace github.com/granary-dev/granary=)\S+$`).

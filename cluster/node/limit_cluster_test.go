@@ -3,7 +3,6 @@ package node_test
 import (
 	"context"
 	"fmt"
-	"net"
 	"sync"
 	"testing"
 	"time"
@@ -12,20 +11,16 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/node"
+	"github.com/granary-dev/granary/internal/base/freeport"
 	"github.com/granary-dev/granary/internal/testkit"
 )
 
 // cluster starts nodes that form a cluster.
 func (p *trap) cluster(t *testing.T, nodes int, limit time.Duration) []*node.Node {
 	t.Helper()
-	var seeds []string
-	for range nodes {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		seeds = append(seeds, l.Addr().String())
-		_ = l.Close()
+	seeds, err := freeport.Addresses(t.Context(), nodes)
+	if err != nil {
+		t.Fatal(err)
 	}
 	all := make([]*node.Node, nodes)
 	ctx, cancel := context.WithTimeout(t.Context(), patience)

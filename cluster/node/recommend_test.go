@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"net"
 	"slices"
 	"sync"
 	"syscall"
@@ -19,6 +18,7 @@ import (
 	"github.com/granary-dev/granary/client"
 	"github.com/granary-dev/granary/cluster/node"
 	"github.com/granary-dev/granary/grains/catalog"
+	"github.com/granary-dev/granary/internal/base/freeport"
 	"github.com/granary-dev/granary/internal/testkit/testnode"
 	"github.com/granary-dev/granary/loadtest/driver"
 	"github.com/granary-dev/granary/loadtest/ratings"
@@ -118,14 +118,9 @@ func processCPU(b *testing.B) time.Duration {
 // serveThreeInMemory is serveInMemory for a cluster. The connection goes to its first node.
 func serveThreeInMemory(b *testing.B) *grpc.ClientConn {
 	const anyPort = "127.0.0.1:0"
-	var seeds []string
-	for range 3 {
-		l, err := net.Listen("tcp", anyPort)
-		if err != nil {
-			b.Fatal(err)
-		}
-		seeds = append(seeds, l.Addr().String())
-		l.Close()
+	seeds, err := freeport.Addresses(b.Context(), 3)
+	if err != nil {
+		b.Fatal(err)
 	}
 	procs := make([]*node.Process, len(seeds))
 	var wg sync.WaitGroup

@@ -6,9 +6,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"strings"
+
+	"github.com/granary-dev/granary/internal/base/freeport"
 )
 
 // network is where the nodes of a cluster hear each other: a namespace for each, all on one bridge, which this process is
@@ -86,14 +87,9 @@ func (n *network) addresses(node int) (api, peer, gossip string, err error) {
 		h := n.host(node)
 		return h + ":7080", h + ":7081", h + ":7082", nil
 	}
-	var all []string
-	for range 3 {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			return "", "", "", err
-		}
-		defer l.Close() // so that the next is another one
-		all = append(all, l.Addr().String())
+	all, err := freeport.Addresses(context.Background(), 3)
+	if err != nil {
+		return "", "", "", err
 	}
 	return all[0], all[1], all[2], nil
 }

@@ -4,10 +4,10 @@ package chaos
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"slices"
@@ -19,6 +19,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+
+	"github.com/granary-dev/granary/internal/base/freeport"
 )
 
 const (
@@ -44,15 +46,15 @@ type process struct {
 }
 
 func newProcess(binary, dir, syncs string) (*process, error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	listen, err := freeport.Addresses(context.Background(), 1)
 	if err != nil {
 		return nil, err
 	}
-	p := &process{binary: binary, dir: dir, listen: l.Addr().String(), syncs: syncs}
+	p := &process{binary: binary, dir: dir, listen: listen[0], syncs: syncs}
 	p.args = []string{"dev", "--listen", p.listen, "--data-dir", dir,
 		"--supervise=false", "--memory", "1MiB", "--log-level", "error"} // so little memory that grains come and go all the time
 	p.args = append(p.args, sealOften...)
-	return p, l.Close()
+	return p, nil
 }
 
 // start starts the node and waits until it serves.
@@ -103,6 +105,7 @@ func (p *process) serves(ctx context.Context) error {
 		case <-time.After(5 * time.Millisecond):
 		}
 		if time.Now().After(deadline) || ctx.Err() != nil {
+			err = cmp.Or(err, errors.New(res.GetStatus().String()))
 			return fmt.Errorf("the node at %s does not serve after %v: %w\n%s", p.listen, startTime, err, p.said)
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,6 +15,8 @@ import (
 
 	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
+
+	"github.com/granary-dev/granary/internal/base/freeport"
 )
 
 // host owns the temporary directory, processes and connections of one run.
@@ -159,16 +160,12 @@ func (h *host) peakMiB() (peak float64, err error) {
 }
 
 // freePorts returns n different loopback ports that are free now.
-func freePorts(n int) (ports []string, err error) {
-	for range n {
-		listener, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			return nil, err
-		}
-		defer listener.Close()
-		ports = append(ports, fmt.Sprint(listener.Addr().(*net.TCPAddr).Port))
+func freePorts(n int) ([]string, error) {
+	ports, err := freeport.Addresses(context.Background(), n)
+	for i := range ports {
+		ports[i] = strings.TrimPrefix(ports[i], loopback(""))
 	}
-	return ports, nil
+	return ports, err
 }
 
 func loopback(port string) string { return "127.0.0.1:" + port }

@@ -22,6 +22,7 @@ import (
 
 	"github.com/granary-dev/granary/cmd/granary/config"
 	"github.com/granary-dev/granary/cmd/granary/supervise"
+	"github.com/granary-dev/granary/internal/base/freeport"
 )
 
 // Options of a fleet.
@@ -59,7 +60,7 @@ func New(ctx context.Context, o Options) (*Fleet, error) {
 	if err := config.GenerateKey(f.key); err != nil {
 		return nil, err
 	}
-	ports, err := freePorts(ctx, 3*o.Nodes)
+	ports, err := freeport.Addresses(ctx, 3*o.Nodes)
 	if err != nil {
 		return nil, err
 	}
@@ -120,7 +121,7 @@ func (f *Fleet) Start() error {
 
 // Add starts one more node, which joins those that run.
 func (f *Fleet) Add(ctx context.Context) (*Node, error) {
-	ports, err := freePorts(ctx, 3)
+	ports, err := freeport.Addresses(ctx, 3)
 	if err != nil {
 		return nil, err
 	}

@@ -3,7 +3,6 @@ package replay_test
 import (
 	"encoding/json"
 	"fmt"
-	"net"
 	"strings"
 	"sync"
 	"testing"
@@ -11,6 +10,7 @@ import (
 	"github.com/granary-dev/granary/cluster/node"
 	"github.com/granary-dev/granary/cmd/granary/commands"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/base/freeport"
 	"github.com/granary-dev/granary/internal/testkit"
 )
 
@@ -22,20 +22,11 @@ type three struct {
 }
 
 func newThree(t *testing.T, catalog *grains.Catalog) *three {
-	c := &three{t: t}
-	var reserved []net.Listener
-	for range c.nodes {
-		// Other tests use 127.0.0.1, so this one's ports stay free while their nodes restart.
-		l, err := net.Listen("tcp", "127.0.44.1:0")
-		if err != nil {
-			l, err = net.Listen("tcp", "127.0.0.1:0")
-		}
-		check(t, err)
-		reserved, c.gossip, c.dirs = append(reserved, l), append(c.gossip, l.Addr().String()), append(c.dirs, t.TempDir())
-	}
+	gossip, err := freeport.Addresses(t.Context(), 3)
+	check(t, err)
+	c := &three{t: t, gossip: gossip, dirs: []string{t.TempDir(), t.TempDir(), t.TempDir()}}
 	var started sync.WaitGroup
-	for i, l := range reserved {
-		check(t, l.Close())
+	for i := range c.nodes {
 		started.Go(func() { c.start(i, catalog) })
 	}
 	if started.Wait(); t.Failed() {
