@@ -75,7 +75,7 @@ func (s *Shard) Asking() int { return s.asks.count }
 
 // settled notes in a result what its turn, journaled in rec, did about the reply.
 func (r *Result) settled(b *Batch, rec *entry.Record) {
-	if !b.Ask {
+	if !b.Ask && !b.Replies {
 		return
 	}
 	b.askedAt = rec.Time

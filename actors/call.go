@@ -1,5 +1,7 @@
 package actors
 
+import "google.golang.org/protobuf/proto"
+
 // Call runs a registered method on the leader of a shard, as part of a [Read] or a [Settle]. Request and Response are
 // opaque, so a new method needs no change to forwarding. A leader without the method answers LogicMissing.
 type Call struct {
@@ -18,12 +20,39 @@ type Writer struct {
 
 var (
 	readMethods  = map[string]func(*Shard, []byte) []byte{}
+	peekMethods  = map[string]func(Peeker, []byte) ([]byte, error){}
 	writeMethods = map[string]func(Writer, []byte) []byte{}
 )
 
 // RegisterRead declares a method that changes nothing and may be repeated. It runs once all earlier writes are
 // committed and leadership is confirmed. Register methods only during package initialization.
 func RegisterRead(name string, method func(*Shard, []byte) []byte) { readMethods[name] = method }
+
+// RegisterPeek declares a read of grains' states. It runs when the read arrives, and its response is held until all
+// that it saw is committed and leadership is confirmed. An error must come from the [Peeker] or from [Fail].
+func RegisterPeek(name string, method func(Peeker, []byte) ([]byte, error)) {
+	peekMethods[name] = method
+}
+
+// Peeker gives a method the states in memory. It is valid until the method returns.
+type Peeker struct{ shard *Shard }
+
+// State returns a grain's state, which must not be modified or kept, and its last record.
+func (p Peeker) State(kind, key string) (state proto.Message, seq uint64, time int64, _ error) {
+	s := p.shard
+	definition, ok := s.cfg.Catalog.Kind(kind)
+	if !ok {
+		return nil, 0, 0, failf(LogicMissing, "unknown kind %q", kind)
+	} else if s.gave(kind, []byte(key)) {
+		return nil, 0, 0, failf(Moved, errGave)
+	}
+	a, err := s.activate(definition, key)
+	if err != nil {
+		return nil, 0, 0, err
+	}
+	s.residents.touch(a)
+	return a.state, a.seq, a.time, nil
+}
 
 // RegisterWrite declares a method that is never resent once a shard may have run it. Its response is held until all
 // that it saw and wrote is committed.

@@ -105,6 +105,8 @@ type Batch struct {
 	// Ask tells that the reply is wanted. The batch has one event then, and no link; if its turn defers, the outcome arrives
 	// with the reply, or when [GiveUp] says so.
 	Ask bool
+	// Replies adds each turn's own reply to its result. Unlike Ask it suits any batch, and awaits no deferred reply.
+	Replies bool
 	// Bulk is set by a router that retries until the shard has room, so that the leader does not count it as a call.
 	Bulk bool
 	// Events, at least one, rising in sequence where there is a link.

@@ -390,6 +390,15 @@ func (o *outbox) cursor(applied uint64) uint64 {
 	return c
 }
 
+// Delivered returns the last applied index, and the index up to which the targets have committed the shard's sends.
+// The latter is 0 while a new shard waits for the sends from before its split.
+func (s *Shard) Delivered() (applied, delivered uint64) {
+	if applied = s.Applied(); s.outbox.held != 0 {
+		return applied, 0
+	}
+	return applied, s.outbox.cursor(applied)
+}
+
 // quiet tells whether all sends were taken in.
 func (o *outbox) quiet() bool {
 	if o.behind > 0 || o.held != 0 {

@@ -27,6 +27,13 @@ func (s *Shard) read(r *Read, fx *Effects) {
 			return
 		}
 	}
+	if c := r.Call; c != nil && peekMethods[c.Method] != nil {
+		var err error
+		if c.Response, err = peekMethods[c.Method](Peeker{s}, c.Request); err != nil {
+			s.failRead(r, err, fx)
+			return
+		}
+	}
 	r.wait, r.token = s.last(), 0
 	if !r.Stale {
 		r.token = s.token + 1 // a confirmation asked for from now on
@@ -81,6 +88,7 @@ func (s *Shard) answer(fx *Effects) {
 		case r.settle != nil && r.settle.Call != nil:
 			fx.Settles = append(fx.Settles, r.settle)
 			continue
+		case r.Call != nil && peekMethods[r.Call.Method] != nil: // it ran on arrival
 		case r.Call != nil && jobs[r.Call.Method] != nil:
 			err = s.runJob(r)
 		case r.Call != nil:

@@ -30,6 +30,8 @@ type Lookup struct {
 	// The bound also holds in event time, so a fast import reads the grain again as its events advance. With 0, the
 	// grain is read for every batch of events.
 	MaxAge time.Duration
+	// IgnoreEventTime bounds MaxAge by the clock alone, for a grain that the events do not change.
+	IgnoreEventTime bool
 	// Stale lets the grain's leader answer without confirming its leadership. That saves a round trip, but a deposed
 	// leader may return an old state.
 	Stale bool
@@ -129,6 +131,14 @@ func (r *Reader) Now() time.Time { return r.turn.Now() }
 // EventTime is [Turn.EventTime].
 func (r *Reader) EventTime() time.Time { return r.turn.EventTime() }
 
+// Waited is how long the event waited for its copies and for earlier events. It adds to the age of every copy.
+func (r *Reader) Waited() time.Duration {
+	if reads := r.turn.in.Reads; reads != nil {
+		return reads.Waited
+	}
+	return 0
+}
+
 // Sender is [Turn.Sender].
 func (r *Reader) Sender() (Ref, bool) { return r.turn.Sender() }
 
@@ -176,6 +186,8 @@ func checkLookups(lookups []Lookup) error {
 type TurnReads struct {
 	// Copies are for a live turn. A nil state stands for the empty one, and a missing grain for a degraded, empty one.
 	Copies map[Ref]Copy[proto.Message]
+	// Waited is for [Reader.Waited].
+	Waited time.Duration
 	// Value is the journaled value, for a replay. It is nil otherwise.
 	Value []byte
 }

@@ -52,6 +52,7 @@ type Broker struct {
 
 	catalog *grains.Catalog
 	router  shardcall.Caller
+	grains  shardcall.Grains
 	clock   shardcall.Clock
 	intake  func() *intake.Intake
 
@@ -64,8 +65,9 @@ type Broker struct {
 
 // New returns a broker. Its calls fail unless the catalog has [queue.Kinds].
 func New(catalog *grains.Catalog, router routing.Router, clock shardcall.Clock) *Broker {
+	caller := shardcall.Caller{Router: router, Clock: clock}
 	return &Broker{
-		catalog: catalog, router: shardcall.Caller{Router: router, Clock: clock}, clock: clock,
+		catalog: catalog, router: caller, grains: shardcall.Grains{Caller: caller, Catalog: catalog}, clock: clock,
 		readers: map[uint64]*reader{},
 		Now:     func() time.Time { return clock.Now() },
 		intake:  sync.OnceValue(func() *intake.Intake { return intake.New(catalog, router.Table) }),

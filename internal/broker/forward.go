@@ -43,7 +43,7 @@ func (b *Broker) forward(ctx context.Context, leased *batch, forwards []forward)
 	events := make([]actors.Event, len(forwards))
 	for i, f := range forwards {
 		f.Lease = leased.lease
-		if events[i], err = b.event(subscriptionGrain(leased.config.Settings.Name), f.Forward); err != nil {
+		if events[i], err = b.grains.Event(subscriptionGrain(leased.config.Settings.Name), f.Forward); err != nil {
 			return err
 		}
 		events[i].Time = f.eventTime
@@ -95,7 +95,7 @@ func (b *Broker) Feed(ctx context.Context, name, consumer string, wait time.Dura
 	var kind *grains.Definition
 	req := &pb.PullRequest{Subscription: name, Consumer: consumer, MaxMessages: feedBatch, Wait: durationpb.New(wait)}
 	leased, err := b.lease(ctx, req, func(s *pb.Subscription) (err error) {
-		if kind, err = b.kind(s.GetKind().GetKind()); err != nil {
+		if kind, err = b.grains.Kind(s.GetKind().GetKind()); err != nil {
 			return err
 		}
 		return b.checkSink(ctx, s)

@@ -29,8 +29,8 @@ func limitsAge(t *pb.Topic) bool { return t.MaxAge != nil || compacted(t) }
 // Limits reads the current limits.
 func (b *Broker) Limits(ctx context.Context) (*Limits, error) {
 	l, registry := &Limits{}, &retentionv1.Registry{}
-	if _, err := b.kind(retention.Kind.Name); err == nil {
-		get, err := b.startGet(ctx, retention.Grain)()
+	if _, err := b.grains.Kind(retention.Kind.Name); err == nil {
+		get, err := b.grains.StartGet(ctx, retention.Grain)()
 		if err != nil {
 			return nil, err
 		}
@@ -64,7 +64,7 @@ func (b *Broker) addTopics(ctx context.Context, l *Limits) error {
 	if !b.Available() {
 		return nil
 	}
-	get, err := b.startGet(ctx, registryGrain)()
+	get, err := b.grains.StartGet(ctx, registryGrain)()
 	registry, err := b.decodeRegistry(get, err)
 	if err == nil {
 		l.topics, l.changed = registry.Topics, max(l.changed, get.Time)

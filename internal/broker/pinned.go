@@ -50,7 +50,7 @@ func (b *Broker) Advance(
 
 // Position returns what a producer has stored.
 func (b *Broker) Position(ctx context.Context, topic *pb.Topic, producer string) (*brokerv1.Producer, error) {
-	get, err := b.startGet(ctx, producerGrain(topic, producer))()
+	get, err := b.grains.StartGet(ctx, producerGrain(topic, producer))()
 	if err != nil {
 		return nil, err
 	}

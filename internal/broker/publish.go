@@ -17,6 +17,7 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/intake"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/queue"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
@@ -38,11 +39,11 @@ func (b *Broker) Publish(ctx context.Context, req *pb.PublishRequest) (*pb.Publi
 	// Use the cached topic while confirming it. If it was deleted, nobody reads what this writes.
 	if cached := b.registry.Load(); cached != nil {
 		if topic := queue.Find(cached.state.Topics, req.Topic); topic != nil {
-			confirm := b.startGet(ctx, registryGrain)
+			confirm := b.grains.StartGet(ctx, registryGrain)
 			res, failed := b.publish(ctx, topic, req)
 			registry, err := b.decodeRegistry(confirm())
 			if err != nil || queue.Find(registry.Topics, req.Topic).GetId() == topic.Id {
-				return res, cmp.Or(failed, uncertainIf(true, err))
+				return res, cmp.Or(failed, shardcall.UncertainIf(true, err))
 			}
 		}
 	}
@@ -64,7 +65,7 @@ func (b *Broker) publish(ctx context.Context, topic *pb.Topic, req *pb.PublishRe
 	events := make([]actors.Event, len(records))
 	for i, r := range records {
 		var err error
-		if events[i], err = b.event(r.grain, r.event()); err != nil {
+		if events[i], err = b.grains.Event(r.grain, r.event()); err != nil {
 			return nil, err
 		}
 		events[i].ID = r.id

@@ -21,10 +21,10 @@ const viewRegistryGrain = queue.ViewRegistryKind + "/" + queue.RegistryKey
 
 // Views returns the definitions of all views, ordered by name.
 func (b *Broker) Views(ctx context.Context) ([]*viewv1.Definition, error) {
-	if _, err := b.kind(queue.ViewRegistryKind); err != nil {
+	if _, err := b.grains.Kind(queue.ViewRegistryKind); err != nil {
 		return nil, nil // none can have been created
 	}
-	get, err := b.startGet(ctx, viewRegistryGrain)()
+	get, err := b.grains.StartGet(ctx, viewRegistryGrain)()
 	if err != nil {
 		return nil, err
 	}
@@ -50,7 +50,7 @@ func (b *Broker) View(ctx context.Context, name string) (*viewv1.Definition, err
 
 // CreateView registers a definition, which it takes ownership of. It creates the output topic if necessary.
 func (b *Broker) CreateView(ctx context.Context, d *viewv1.Definition) (*sqlv1.CreateViewResponse, error) {
-	_, err := b.kind(queue.ViewRegistryKind)
+	_, err := b.grains.Kind(queue.ViewRegistryKind)
 	if err := cmp.Or(err, b.checkTopicName(ctx, "view", d.Name)); err != nil {
 		return nil, err
 	}
@@ -91,7 +91,7 @@ func (b *Broker) checkUnusedByViews(ctx context.Context, topic string) error {
 
 // ViewState returns the committed state of a view.
 func (b *Broker) ViewState(ctx context.Context, d *viewv1.Definition) (*viewv1.State, error) {
-	get, err := b.startGet(ctx, queue.ViewGrain(d))()
+	get, err := b.grains.StartGet(ctx, queue.ViewGrain(d))()
 	if err != nil {
 		return nil, err
 	}

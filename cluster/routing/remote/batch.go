@@ -25,11 +25,12 @@ const (
 	requestShard   = 2
 	requestPublish = 3
 
-	publishLink   = 1
-	publishAsk    = 2
-	publishTypes  = 3
-	publishEvents = 4
-	publishBulk   = 5
+	publishLink    = 1
+	publishAsk     = 2
+	publishTypes   = 3
+	publishEvents  = 4
+	publishBulk    = 5
+	publishReplies = 6
 
 	linkProducer = 1
 	linkEpoch    = 2
@@ -103,6 +104,9 @@ func appendPublish(dst []byte, b *actors.Batch) []byte {
 	if b.Bulk {
 		size += 2
 	}
+	if b.Replies {
+		size += 2
+	}
 	for i := range b.Events {
 		e := &b.Events[i]
 		size += 1 + protowire.SizeBytes(eventSize(e, types.number(e)))
@@ -130,7 +134,7 @@ func appendPublish(dst []byte, b *actors.Batch) []byte {
 		e := &b.Events[i]
 		dst = appendEvent(dst, e, types.number(e))
 	}
-	return appendBool(dst, publishBulk, b.Bulk)
+	return appendBool(appendBool(dst, publishBulk, b.Bulk), publishReplies, b.Replies)
 }
 
 func appendEvent(dst []byte, e *actors.Event, number uint64) []byte {
@@ -171,6 +175,8 @@ func decodePublish(catalog *grains.Catalog, data []byte) (*actors.Batch, error) 
 			b.Ask, err = f.value != 0, f.is(protowire.VarintType)
 		case publishBulk:
 			b.Bulk, err = f.value != 0, f.is(protowire.VarintType)
+		case publishReplies:
+			b.Replies, err = f.value != 0, f.is(protowire.VarintType)
 		case publishTypes:
 			var t knownType
 			if t, err = decodeType(catalog, &f); len(types) >= maxTypes {

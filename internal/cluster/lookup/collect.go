@@ -129,6 +129,10 @@ func (c *collector) add(h *grains.EventType, key string, event proto.Message, ev
 		if l.Timeout = min(l.Timeout, grains.MaxLookupTimeout); l.Timeout <= 0 {
 			l.Timeout = grains.DefaultLookupTimeout
 		}
+		eventTime := eventTime
+		if l.IgnoreEventTime {
+			eventTime = 0
+		}
 		i, ok := c.index[l.Grain]
 		if !ok {
 			c.index[l.Grain], c.needs = len(c.needs), append(c.needs, need{l, eventTime})

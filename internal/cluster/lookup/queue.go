@@ -26,6 +26,7 @@ type Queue struct {
 type parked struct {
 	actors.Prepared // without an Input once it has left
 	request
+	admitted      time.Duration
 	deadline      time.Duration
 	keys          []uint64
 	predecessors  int
@@ -54,7 +55,8 @@ func (q *Queue) Admit(now int64, input any, letters DeadLetters) any {
 	if len(q.needs) == 0 && !blocked {
 		return input
 	}
-	p := &parked{Prepared: actors.Prepared{Input: input, Decoded: decoded}, request: request{wake: q.wake}}
+	p := &parked{Prepared: actors.Prepared{Input: input, Decoded: decoded}, request: request{wake: q.wake},
+		admitted: q.reader.cfg.Now()}
 	if len(q.needs) > 0 {
 		p.deadline = q.reader.acquire(&p.request, q.needs)
 		p.Reads.Copies = p.copies
@@ -132,6 +134,7 @@ func (q *Queue) Ready() iter.Seq[*actors.Prepared] {
 			if p.pending.Load() > 0 {
 				next = min(next, p.deadline)
 			} else if p.predecessors == 0 && more {
+				p.Reads.Waited = now - p.admitted
 				more = yield(q.release(p))
 			}
 		}

@@ -30,6 +30,27 @@ func NewWrite[Req, Res any](name string, e Encoding, f func(actors.Writer, *Req)
 	return Method[Req, Res]{name, e, true}
 }
 
+// NewPeek declares a read of states; see [actors.RegisterPeek]. Its encoding is [Bare].
+func NewPeek[Req, Res any](name string, f func(actors.Peeker, *Req) (*Res, error)) Method[Req, Res] {
+	actors.RegisterPeek(name, func(p actors.Peeker, data []byte) ([]byte, error) {
+		req, err := decodeBare[Req](data)
+		if err != nil {
+			return nil, err
+		}
+		res, err := f(p, req)
+		return Bare.encodeResponse(res, err), err
+	})
+	return Method[Req, Res]{name, Bare, false}
+}
+
+func decodeBare[Req any](data []byte) (*Req, error) {
+	req := new(Req)
+	if err := Bare.decodeRequest(data, req); err != nil {
+		return nil, actors.Fail(actors.LogicMissing, "the leader cannot decode the request: %w", err)
+	}
+	return req, nil
+}
+
 // Step is an [actors.Job] with a typed response.
 type Step[Res any] func(*actors.Shard) (*Res, *actors.Background, error)
 
@@ -39,9 +60,9 @@ func NewJob[Req, Res any](name string, start func(*Req) Step[Res]) Method[Req, R
 		var step Step[Res]
 		return func(s *actors.Shard) ([]byte, *actors.Background, error) {
 			if step == nil {
-				req := new(Req)
-				if err := Bare.decodeRequest(data, req); err != nil {
-					return nil, nil, actors.Fail(actors.LogicMissing, "the leader cannot decode the request: %w", err)
+				req, err := decodeBare[Req](data)
+				if err != nil {
+					return nil, nil, err
 				}
 				step = start(req)
 			}
@@ -91,6 +112,17 @@ func (m Method[Req, Res]) run(ctx context.Context, c Caller, shard uint64, grain
 		err = c.Fetch(ctx, shard, &actors.Read{Call: call})
 	}
 	return m.response(call, err)
+}
+
+// Start sends a read to one shard, and returns a function that waits for the response.
+func (m Method[Req, Res]) Start(c Caller, shard uint64, req *Req) func(context.Context) (*Res, error) {
+	data, err := m.encoding.encodeRequest(req)
+	if err != nil {
+		return func(context.Context) (*Res, error) { return nil, malformed(err) }
+	}
+	call := &actors.Call{Method: m.name, Request: data}
+	pending := c.Start(shard, &actors.Read{Call: call})
+	return func(ctx context.Context) (*Res, error) { return m.response(call, pending.Wait(ctx)) }
 }
 
 // OnAll runs a read on every shard of a table, as [Caller.Scatter] does.

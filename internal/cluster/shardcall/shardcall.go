@@ -74,6 +74,14 @@ func (p Pending) Wait(ctx context.Context) error {
 	return nil
 }
 
+// WaitAtMost is [Pending.Wait] with a timeout, which needs a clock. 0 means the usual one.
+func (p Pending) WaitAtMost(ctx context.Context, timeout time.Duration) error {
+	if timeout > 0 && p.err == nil && !p.caller.Clock.Wait(ctx, p.done, timeout) {
+		return answer.Outcome(actors.Unavailable, "a shard did not respond in time")
+	}
+	return p.Wait(ctx)
+}
+
 // Fetch runs a read.
 func (c Caller) Fetch(ctx context.Context, shard uint64, r *actors.Read) error {
 	return c.Start(shard, r).Wait(ctx)

@@ -314,7 +314,9 @@ type Publish struct {
 	// events in order.
 	Events []*Event `protobuf:"bytes,4,rep,name=events,proto3" json:"events,omitempty"`
 	// bulk is set if the sender retries until the shard has room. Older nodes ignore it.
-	Bulk          bool `protobuf:"varint,5,opt,name=bulk,proto3" json:"bulk,omitempty"`
+	Bulk bool `protobuf:"varint,5,opt,name=bulk,proto3" json:"bulk,omitempty"`
+	// The results carry the replies that the turns did not defer.
+	Replies       bool `protobuf:"varint,6,opt,name=replies,proto3" json:"replies,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -380,6 +382,13 @@ func (x *Publish) GetEvents() []*Event {
 func (x *Publish) GetBulk() bool {
 	if x != nil {
 		return x.Bulk
+	}
+	return false
+}
+
+func (x *Publish) GetReplies() bool {
+	if x != nil {
+		return x.Replies
 	}
 	return false
 }
@@ -4287,13 +4296,14 @@ const file_granary_remote_v1_request_proto_rawDesc = "" +
 	"\x05write\x18\t \x01(\v2\x17.granary.remote.v1.CallH\x00R\x05writeB\x06\n" +
 	"\x04bodyJ\x04\b\b\x10\t\"\x18\n" +
 	"\x06GiveUp\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\x04R\x02id\"\xc2\x01\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\"\xdc\x01\n" +
 	"\aPublish\x12+\n" +
 	"\x04link\x18\x01 \x01(\v2\x17.granary.remote.v1.LinkR\x04link\x12\x10\n" +
 	"\x03ask\x18\x02 \x01(\bR\x03ask\x122\n" +
 	"\x05types\x18\x03 \x03(\v2\x1c.granary.remote.v1.EventTypeR\x05types\x120\n" +
 	"\x06events\x18\x04 \x03(\v2\x18.granary.remote.v1.EventR\x06events\x12\x12\n" +
-	"\x04bulk\x18\x05 \x01(\bR\x04bulk\"T\n" +
+	"\x04bulk\x18\x05 \x01(\bR\x04bulk\x12\x18\n" +
+	"\areplies\x18\x06 \x01(\bR\areplies\"T\n" +
 	"\x04Link\x12\x1a\n" +
 	"\bproducer\x18\x01 \x01(\tR\bproducer\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x1a\n" +

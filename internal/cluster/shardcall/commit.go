@@ -1,0 +1,118 @@
+package shardcall
+
+import (
+	"context"
+	"slices"
+
+	"google.golang.org/grpc/codes"
+
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/gateway/answer"
+)
+
+// CommitOptions are the options of [Caller.StartCommit].
+type CommitOptions struct {
+	// Ask and Replies are as in [actors.Batch].
+	Ask, Replies bool
+	// Started means that a part of the request may have taken effect. The events then wait for room instead of being
+	// refused, because a retry would repeat that part.
+	Started bool
+}
+
+// Commit is events on their way to their shards.
+type Commit struct {
+	caller  Caller
+	started bool
+	batches []*actors.Batch // by shard
+	of      []*actors.Batch // by event
+	done    chan struct{}
+	err     error
+}
+
+// StartCommit passes events to their shards, in order per grain, without waiting for the outcome.
+func (c Caller) StartCommit(ctx context.Context, events []actors.Event, o CommitOptions) *Commit {
+	table := c.Table()
+	w := &Commit{caller: c, started: o.Started, batches: make([]*actors.Batch, table.Len()+1),
+		of: make([]*actors.Batch, len(events))}
+	for i, e := range events {
+		shard := table.Shard("", e.Kind.Name, e.Key)
+		if w.batches[shard] == nil {
+			w.batches[shard] = &actors.Batch{Ask: o.Ask, Replies: o.Replies}
+		}
+		w.of[i], w.batches[shard].Events = w.batches[shard], append(w.batches[shard].Events, e)
+	}
+	w.err = w.publish(ctx, w.batches, w.started)
+	return w
+}
+
+func (w *Commit) publish(ctx context.Context, batches []*actors.Batch, wait bool) error {
+	done := make(chan struct{}, len(batches))
+	w.done = done
+	for shard, batch := range batches {
+		if batch == nil {
+			continue
+		}
+		batch.Done = func(*actors.Batch) { done <- struct{}{} }
+		if err := w.caller.Publish(ctx, uint64(shard), batch, wait); err != nil {
+			return UncertainIf(wait, answer.Routing(err))
+		}
+		wait = true
+	}
+	return nil
+}
+
+func (w *Commit) await(ctx context.Context, batches []*actors.Batch) error {
+	for shard, batch := range batches {
+		if batch == nil {
+			continue
+		}
+		if err := w.caller.Await(ctx, w.done); err != nil {
+			if batch.Ask {
+				w.caller.GiveUp(uint64(shard), batch)
+			}
+			return err
+		}
+	}
+	return nil
+}
+
+// Wait returns a result for each event, or an error if a shard did not take its events. Call it once.
+func (w *Commit) Wait(ctx context.Context) ([]actors.Result, error) {
+	if w.err != nil || len(w.of) == 0 {
+		return nil, w.err
+	}
+	if err := w.await(ctx, w.batches); err != nil {
+		return nil, err
+	}
+	// A leader on another node refuses the first batch only after the others have left.
+	first := w.batches[:1+slices.IndexFunc(w.batches, func(b *actors.Batch) bool { return b != nil })]
+	if !w.started && first[len(first)-1].Refused == actors.Overloaded && slices.ContainsFunc(w.batches, mayBeApplied) {
+		if err := w.publish(ctx, first, true); err != nil {
+			return nil, err
+		}
+		if err := w.await(ctx, first); err != nil {
+			return nil, err
+		}
+	}
+	results, taken := make([]actors.Result, len(w.of)), map[*actors.Batch]int{}
+	for i, batch := range w.of {
+		if refusal := answer.Batch(batch); refusal != nil {
+			return nil, UncertainIf(w.started || slices.ContainsFunc(w.batches, mayBeApplied), refusal)
+		}
+		results[i] = batch.Results[taken[batch]]
+		taken[batch]++
+	}
+	return results, nil
+}
+
+func mayBeApplied(b *actors.Batch) bool {
+	return b != nil && (b.Refused == actors.Folded || b.Refused == actors.Unavailable)
+}
+
+// UncertainIf replaces a refusal that promises no effect, if a part of the request has started.
+func UncertainIf(started bool, err error) error {
+	if started && err != nil && answer.Of(err).Code == codes.ResourceExhausted {
+		return answer.Outcome(actors.Unavailable, answer.Of(err).Message+"; the request may have taken effect")
+	}
+	return err
+}
