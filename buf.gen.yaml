@@ -17,7 +17,8 @@ plugins:
     opt: [paths=source_relative, features=marshal+unmarshal+unmarshal_unsafe+size]
     strategy: all
     # This code is four times the size of protoc-gen-go's. List a new package only if it is on a hot path.
-    types: [granary.account.v1, granary.auth.v1, granary.baseline.v1, granary.broker.v1, granary.demand.v1,
+    types: [granary.account.v1, granary.app.v1, granary.auth.v1, granary.baseline.v1, granary.broker.v1,
+      granary.demand.v1, granary.entity.v1,
       granary.feed.v1, granary.fraud.v1, granary.gossip.v1, granary.heartbeat.v1, granary.importlog.v1,
       granary.inbox.v1, granary.instrument.v1, granary.job.v1, granary.lane.v1, granary.merchant.v1,
       granary.messaging.v1, granary.meta.v1, granary.monitor.v1, granary.peer.v1, granary.portfolio.v1,
@@ -29,4 +30,4 @@ plugins:
     strategy: all
     exclude_types: [granary.peer.v1.PeerService, granary.peer.v1.ArchiveService, granary.baseline.v1.BaselineService,
       granary.messaging.v1.TopicService, granary.messaging.v1.SubscriptionService,
-      granary.sql.v1.SQLService, granary.sql.v1.ViewService]
+      granary.sql.v1.SQLService, granary.sql.v1.ViewService, granary.app.v1.AppService]

@@ -26,6 +26,7 @@ import (
 	"github.com/granary-dev/granary/internal/auth"
 	"github.com/granary-dev/granary/internal/base/resources"
 	"github.com/granary-dev/granary/internal/broker/connector"
+	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/importlog"
 	"github.com/granary-dev/granary/internal/kinds/queue"
 	"github.com/granary-dev/granary/internal/storage/retention"
@@ -38,7 +39,7 @@ func Main(kinds ...*grains.Definition) {
 	if os.Getenv("GOGC") == "" {
 		paceGC()
 	}
-	kinds = slices.Concat(kinds, queue.Kinds())
+	kinds = slices.Concat(kinds, queue.Kinds(), app.Kinds())
 	catalog, err := grains.NewCatalog(append(slices.Clip(kinds), importlog.Kind.MustDefine(), auth.Kind.MustDefine(),
 		retention.Kind.MustDefine())...)
 	if err != nil {

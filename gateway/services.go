@@ -7,10 +7,12 @@ import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/api"
 	"github.com/granary-dev/granary/internal/api/admin"
+	"github.com/granary-dev/granary/internal/api/app"
 	"github.com/granary-dev/granary/internal/api/grain"
 	"github.com/granary-dev/granary/internal/api/history"
 	"github.com/granary-dev/granary/internal/api/messaging"
 	"github.com/granary-dev/granary/internal/api/sql"
+	"github.com/granary-dev/granary/internal/apps"
 	"github.com/granary-dev/granary/internal/broker"
 	"github.com/granary-dev/granary/internal/broker/feed"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
@@ -36,6 +38,7 @@ type backend struct {
 	shards       shardcall.Caller
 	cluster      Cluster // may be nil
 	broker       *broker.Broker
+	apps         *apps.Service
 	scanner      *scan.Cluster
 	ask          api.AskHidden
 }
@@ -94,6 +97,7 @@ func (g *Gateway) wire() []api.Method {
 			Pulls: readers, Consumers: semaphore.NewWeighted(int64(l.Subscriptions)),
 			Delivered: g.metrics.subscriptionItems, BodyTimeout: l.BodyTimeout}
 	})
+	provide(w, func() app.Service { return app.Service{Apps: b.apps, Guard: g.guard, Life: &g.life} })
 	tables := provide(w, func() sql.Service {
 		return sql.Service{Catalog: b.catalog, Scanner: b.scanner, Broker: b.broker, Guard: g.guard, Life: &g.life,
 			Grains: reads, Messaging: queues, Admin: cluster,

@@ -12,6 +12,7 @@ import (
 	"github.com/granary-dev/granary/gateway/intake"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/api"
+	"github.com/granary-dev/granary/internal/apps"
 	"github.com/granary-dev/granary/internal/base/problem"
 	"github.com/granary-dev/granary/internal/broker"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
@@ -35,7 +36,8 @@ func NewStarting(opts Options, hold time.Duration) *Gateway {
 func (g *Gateway) Attach(all *grains.Catalog, router routing.Router, cluster Cluster) {
 	b := &g.wiring.backend
 	*b = backend{all: all, catalog: publicCatalog(all), shards: shardcall.Caller{Router: router}, cluster: cluster,
-		broker: broker.New(all, router, shardcall.SystemClock{})}
+		broker: broker.New(all, router, shardcall.SystemClock{}), apps: apps.New(all, router, shardcall.SystemClock{})}
+	b.apps.Now = g.opts.Now
 	b.intake = intake.New(b.catalog, router.Table)
 	b.scanner = &scan.Cluster{Catalog: all, Router: router, Now: g.opts.Now, ExpiredBefore: b.broker.ExpiredBefore}
 	pub := g.publisher

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/internal/auth"
+	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/queue"
 	"github.com/granary-dev/granary/internal/storage/retention"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
@@ -70,7 +71,7 @@ func kindTarget(req any) Target {
 
 // HiddenKind reports whether clients reach a kind only through its own service.
 func HiddenKind(name string) bool {
-	return name == auth.Kind.Name || name == retention.Kind.Name || queue.IsKind(name)
+	return name == auth.Kind.Name || name == retention.Kind.Name || queue.IsKind(name) || app.Hidden(name)
 }
 
 // AskHidden journals an event for a grain of a hidden kind, and decodes the reply.

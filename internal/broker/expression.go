@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/kinds/rule"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
 
@@ -25,7 +26,8 @@ var environment = sync.OnceValues(func() (*cel.Env, error) {
 		cel.ParserExpressionSizeLimit(maxExpressionBytes), cel.ASTValidators(cel.ValidateRegexLiterals()),
 		cel.Variable("key", cel.StringType), cel.Variable("message_type", cel.StringType),
 		cel.Variable("headers", cel.MapType(cel.StringType, cel.StringType)),
-		cel.Variable("text", cel.StringType), cel.Variable("data", cel.DynType), declareMixedArithmetic,
+		cel.Variable("text", cel.StringType), cel.Variable("data", cel.DynType),
+		rule.DeclareMixedArithmetic(cel.DynType),
 	)
 })
 
@@ -65,7 +67,7 @@ func compile(field, expression string, want *cel.Type) (cel.Program, error) {
 	if got := ast.OutputType(); !got.IsExactType(want) && !got.IsExactType(cel.DynType) {
 		return nil, answer.Invalid(InvalidFilter, field, "the expression has type %s, want %s", got, want)
 	}
-	program, err := env.Program(ast, cel.EvalOptions(cel.OptOptimize), cel.CustomDecoratorV2(mixedArithmetic))
+	program, err := env.Program(ast, cel.EvalOptions(cel.OptOptimize), cel.CustomDecoratorV2(rule.MixedArithmetic))
 	if err != nil {
 		return nil, answer.Invalid(InvalidFilter, field, "%v", err)
 	}

@@ -35,9 +35,9 @@ func (b *Broker) Retention(
 	if err != nil || registry.LastId == 0 {
 		return nil, nil, err
 	}
-	e := expiry{now: now, lastID: registry.LastId, rules: map[uint64]rule{}}
+	e := expiry{now: now, lastID: registry.LastId, rules: map[uint64]topicRule{}}
 	for _, topic := range registry.Topics {
-		r := rule{compacted: compacted(topic)}
+		r := topicRule{compacted: compacted(topic)}
 		if topic.MaxAge != nil {
 			r.before = e.now - topic.MaxAge.AsDuration().Microseconds()
 		}
@@ -78,8 +78,8 @@ func (b *Broker) TopicsOf(ctx context.Context, grains []string) (names []string)
 	return names
 }
 
-// rule says which records of a topic expire. The zero value keeps all.
-type rule struct {
+// topicRule says which records of a topic expire. The zero value keeps all.
+type topicRule struct {
 	before    int64  // journal time
 	through   uint64 // index
 	compacted bool
@@ -89,10 +89,10 @@ type rule struct {
 type expiry struct {
 	now    int64
 	lastID uint64
-	rules  map[uint64]rule // by topic id
+	rules  map[uint64]topicRule // by topic id
 }
 
-func (e expiry) ruleOf(grainKey string) rule {
+func (e expiry) ruleOf(grainKey string) topicRule {
 	prefix, _, _ := strings.Cut(grainKey, "/")
 	id, err := strconv.ParseUint(prefix, 10, 64)
 	r, exists := e.rules[id]

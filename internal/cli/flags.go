@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -13,6 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/granary-dev/granary/internal/base/duration"
 	messagingv1 "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
 
@@ -37,7 +37,7 @@ type durationFlag struct{ to **durationpb.Duration }
 func (f durationFlag) Type() string   { return "duration" }
 func (f durationFlag) String() string { return OptionalDuration(*f.to) }
 func (f durationFlag) Set(text string) error {
-	d, err := ParseAge(text)
+	d, err := duration.Parse(text)
 	if err != nil || d <= 0 {
 		return errors.New("want a positive duration such as 30s, 12h or 7d")
 	}
@@ -56,21 +56,11 @@ func ParseMoment(text string, now time.Time) (time.Time, error) {
 			return t.UTC(), nil
 		}
 	}
-	if ago, err := ParseAge(text); err == nil {
+	if ago, err := duration.Parse(text); err == nil {
 		return now.Add(-ago.Abs()).UTC(), nil
 	}
 	return time.Time{},
 		fmt.Errorf("invalid time %q: want 2026-03-01T12:00:00Z, 2026-03-01, or an age such as 10m or 2d", text)
-}
-
-// ParseAge is [time.ParseDuration] with days, which may only come first: 2d12h.
-func ParseAge(text string) (time.Duration, error) {
-	if days, rest, found := strings.Cut(text, "d"); found {
-		if n, err := strconv.ParseInt(days, 10, 32); err == nil {
-			text = fmt.Sprintf("%dh%s", 24*n, rest)
-		}
-	}
-	return time.ParseDuration(text)
 }
 
 // TimeFlag returns the zero time only if the flag was not given.

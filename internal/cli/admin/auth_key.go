@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/granary-dev/granary/internal/auth"
+	"github.com/granary-dev/granary/internal/base/duration"
 	"github.com/granary-dev/granary/internal/cli"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -69,7 +70,7 @@ JSON output: token, ` + keyFields + ".",
 				return cli.Usage(cmd, "--role: %v", err)
 			}
 			if cmd.Flags().Changed("expires") {
-				ttl, err := cli.ParseAge(expires)
+				ttl, err := duration.Parse(expires)
 				if err != nil || ttl <= 0 {
 					return cli.Usage(cmd, "--expires: want a positive duration such as 12h or 90d")
 				}

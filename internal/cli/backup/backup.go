@@ -12,6 +12,7 @@ import (
 
 	"github.com/granary-dev/granary/internal/archive/location"
 	"github.com/granary-dev/granary/internal/backup"
+	"github.com/granary-dev/granary/internal/base/duration"
 	"github.com/granary-dev/granary/internal/cli"
 )
 
@@ -231,7 +232,7 @@ JSON output: deleted, kept, objects, bytes, dryRun, and versioned if the bucket 
 			if o.Before, err = cli.TimeFlag(cmd, "older-than", before); err != nil {
 				return err
 			}
-			if age, err := cli.ParseAge(before); err == nil {
+			if age, err := duration.Parse(before); err == nil {
 				o.Age = age.Abs()
 			}
 			o.Now = time.Now()

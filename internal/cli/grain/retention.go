@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/granary-dev/granary/internal/base/duration"
 	"github.com/granary-dev/granary/internal/cli"
 	"github.com/granary-dev/granary/internal/storage/retention"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
@@ -67,7 +68,7 @@ JSON output: ` + retentionFields,
 	f := cmd.Flags()
 	age := func(name, usage string, field **durationpb.Duration) {
 		f.Func(name, usage, func(text string) error {
-			d, err := cli.ParseAge(text)
+			d, err := duration.Parse(text)
 			if err != nil {
 				return errors.New("want a duration such as 12h or 90d")
 			}
@@ -209,7 +210,7 @@ func retentionText(p *retention.Policy) string {
 	return strings.Join(parts, ", ")
 }
 
-// exactAge is the inverse of [cli.ParseAge].
+// exactAge is the inverse of [duration.Parse].
 func exactAge(d time.Duration) string {
 	if day := 24 * time.Hour; d%day == 0 {
 		return fmt.Sprintf("%dd", d/day)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/granary-dev/granary/internal/base/duration"
 	"github.com/granary-dev/granary/internal/cli"
 	"github.com/granary-dev/granary/internal/cli/datafile"
 	"github.com/granary-dev/granary/internal/cli/eval"
@@ -67,7 +68,7 @@ thresholds and calibration. A metric's interval is the member with the suffix In
 }
 
 func (e *fraudEvaluation) parse(cmd *cobra.Command) error {
-	delay, err := cli.ParseAge(e.delay)
+	delay, err := duration.Parse(e.delay)
 	switch {
 	case err != nil || delay <= 0:
 		return cli.Usage(cmd, "%s: --label-delay must be a positive duration such as 7d or 12h", cmd.CommandPath())

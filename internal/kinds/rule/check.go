@@ -31,7 +31,7 @@ func tokens(condition string) []string {
 func CheckTotal(conditions []string) error {
 	total := 0
 	for _, condition := range conditions {
-		if total += len(tokens(condition)); total > maxTokens {
+		if total += CountTokens(condition); total > maxTokens {
 			return fmt.Errorf("the rules have more than %d names, values and symbols in all; "+
 				"remove rules, or move keys to the block and allow lists", maxTokens)
 		}
@@ -55,3 +55,6 @@ func CheckNesting(condition string) error {
 	}
 	return nil
 }
+
+// CountTokens returns the number of names, values and symbols in an expression.
+func CountTokens(source string) int { return len(tokens(source)) }

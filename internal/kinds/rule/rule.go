@@ -30,15 +30,19 @@ type Language struct {
 // cannot observe map order.
 func NewLanguage(variables map[string]*cel.Type) *Language {
 	return &Language{environment: sync.OnceValues(func() (*cel.Env, error) {
-		options := []cel.EnvOption{
-			cel.ClearMacros(), cel.CrossTypeNumericComparisons(true), cel.ParserExpressionSizeLimit(maxLength),
-			cel.ASTValidators(cel.ValidateRegexLiterals()),
-		}
+		options := baseOptions()
 		for name, typ := range variables {
 			options = append(options, cel.Variable(name, typ))
 		}
 		return cel.NewEnv(options...)
 	})}
+}
+
+func baseOptions() []cel.EnvOption {
+	return []cel.EnvOption{
+		cel.ClearMacros(), cel.CrossTypeNumericComparisons(true), cel.ParserExpressionSizeLimit(maxLength),
+		cel.ASTValidators(cel.ValidateRegexLiterals()),
+	}
 }
 
 // Compile returns the program of a condition. An error gives the position of the fault.

@@ -1,9 +1,11 @@
-package broker
+package rule
 
 import (
 	"fmt"
+	"maps"
 	"math"
 	"math/big"
+	"slices"
 
 	"cel.dev/cel-go/cel"
 	"cel.dev/cel-go/common/operators"
@@ -27,27 +29,29 @@ var operations = map[string]operation{
 	operators.Modulo:   {(*big.Int).Rem, math.Mod},
 }
 
-// declareMixedArithmetic makes the type checker accept what [mixedArithmetic] computes.
-func declareMixedArithmetic(env *cel.Env) (_ *cel.Env, err error) {
-	numbers := []*cel.Type{cel.IntType, cel.UintType, cel.DoubleType}
-	for name := range operations {
-		var overloads []cel.FunctionOpt
-		for _, x := range numbers {
-			for _, y := range numbers {
-				if x != y || x == cel.DoubleType && name == operators.Modulo {
-					overloads = append(overloads, cel.Overload(fmt.Sprint(x, name, y), []*cel.Type{x, y}, cel.DynType))
+// DeclareMixedArithmetic makes the type checker accept what [MixedArithmetic] computes, as values of type result.
+func DeclareMixedArithmetic(result *cel.Type) cel.EnvOption {
+	return func(env *cel.Env) (_ *cel.Env, err error) {
+		numbers := []*cel.Type{cel.IntType, cel.UintType, cel.DoubleType}
+		for _, name := range slices.Sorted(maps.Keys(operations)) {
+			var overloads []cel.FunctionOpt
+			for _, x := range numbers {
+				for _, y := range numbers {
+					if x != y || x == cel.DoubleType && name == operators.Modulo {
+						overloads = append(overloads, cel.Overload(fmt.Sprint(x, name, y), []*cel.Type{x, y}, result))
+					}
 				}
 			}
+			if env, err = cel.Function(name, overloads...)(env); err != nil {
+				return nil, err
+			}
 		}
-		if env, err = cel.Function(name, overloads...)(env); err != nil {
-			return nil, err
-		}
+		return env, nil
 	}
-	return env, nil
 }
 
-// mixedArithmetic replaces the arithmetic operators of a program.
-func mixedArithmetic(i interpreter.InterpretableV2) (interpreter.InterpretableV2, error) {
+// MixedArithmetic is a decorator that replaces the arithmetic operators of a program.
+func MixedArithmetic(i interpreter.InterpretableV2) (interpreter.InterpretableV2, error) {
 	call, ok := i.(interpreter.InterpretableCall)
 	if !ok || operations[call.Function()].whole == nil {
 		return i, nil

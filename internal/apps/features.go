@@ -1,0 +1,251 @@
+package apps
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
+	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	"github.com/granary-dev/granary/persistence/entry"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+const (
+	// MaxValues bounds the keys of a read times its features.
+	MaxValues = 64_000
+	// maxReplayed is the longest history from which a past value is computed again.
+	maxReplayed = 200_000
+)
+
+// readMethod computes features where the states are, which saves encoding and copying them.
+var readMethod = shardcall.NewPeek("granary.entity.v1/Read",
+	func(p actors.Peeker, req *pb.ReadRequest) (*pb.ReadResponse, error) {
+		res := &pb.ReadResponse{Rows: make([]*appv1.FeatureRow, len(req.Keys)), Replay: make([]uint64, len(req.Keys))}
+		for i, key := range req.Keys {
+			state, seq, last, err := p.State(app.EntityKind, key)
+			if err != nil {
+				return nil, err
+			}
+			e, at := state.(*pb.Entity), req.At
+			if req.Now {
+				at = max(at, last)
+			}
+			row := evaluate(e, req.Queries, at)
+			if !req.Now && len(row.Approximate)+len(row.Incomplete) > 0 && aggregate.Superseded(e, at) {
+				res.Replay[i] = seq
+			}
+			res.Rows[i], res.Revision = row, max(res.Revision, e.Layout.GetRevision())
+		}
+		return res, nil
+	})
+
+func evaluate(e *pb.Entity, queries []*pb.Query, at int64) *appv1.FeatureRow {
+	row := &appv1.FeatureRow{Values: make([]*appv1.Value, 0, len(queries))}
+	for _, q := range queries {
+		value, precision := plan.Evaluate(e, q, at)
+		plan.Append(row, value, precision)
+	}
+	return row
+}
+
+// Features is AppService.GetFeatures.
+func (s *Service) Features(ctx context.Context, req *appv1.GetFeaturesRequest) (*appv1.GetFeaturesResponse, error) {
+	if len(req.Keys) == 0 || len(req.Keys) > MaxKeys {
+		return nil, answer.Invalid(InvalidKey, "keys", "has %d keys; give 1 to %d", len(req.Keys), MaxKeys)
+	} else if req.At != nil && (!req.At.IsValid() || req.At.Seconds < 0) {
+		return nil, answer.Invalid(answer.InvalidTime, "at", "must be a valid time from 1970 on")
+	}
+	res := &appv1.GetFeaturesResponse{}
+	err := s.withApp(ctx, req.App, func(a *App) (revision uint64, err error) {
+		entity, err := a.EntityNamed(req.Entity)
+		if err != nil {
+			return 0, err
+		}
+		read := &pb.ReadRequest{At: s.Now().UnixMicro(), Now: req.At == nil, Keys: make([]string, len(req.Keys))}
+		if req.At != nil {
+			read.At = req.At.AsTime().UnixMicro()
+		}
+		if res.Features, read.Queries, err = a.selectFeatures(entity, req.Features); err != nil {
+			return 0, err
+		} else if len(read.Keys)*len(read.Queries) > MaxValues {
+			return 0, answer.Invalid(InvalidKey, "keys", "times features exceed %d values; ask for fewer", MaxValues)
+		}
+		for i, key := range req.Keys {
+			if read.Keys[i], err = entity.ParseKey(key); err != nil {
+				return 0, answer.Invalid(InvalidKey, fmt.Sprintf("keys[%d]", i), "%v", err)
+			}
+		}
+		res.Version = a.Active.Number
+		res.Rows, revision, err = s.startRead(a.Layout(entity.Name), read)(ctx)
+		return revision, err
+	})
+	return res, err
+}
+
+// withApp runs read again if it meets an entity that knows a newer revision, which may have dropped series.
+func (s *Service) withApp(ctx context.Context, name string, read func(*App) (revision uint64, _ error)) error {
+	a, err := s.Load(ctx, name)
+	for err == nil {
+		var revision uint64
+		if revision, err = read(a); err != nil || revision <= a.State.Revision {
+			break
+		}
+		before := a.State.Revision
+		if a, err = s.LoadFresh(ctx, name); err == nil && a.State.Revision == before {
+			break // the entity is ahead of a restored app
+		}
+	}
+	return err
+}
+
+func (a *App) selectFeatures(entity *plan.Entity, names []string) ([]string, []*pb.Query, error) {
+	if len(names) == 0 {
+		return spec.Names(entity.Features), entity.Queries, nil
+	}
+	queries := make([]*pb.Query, len(names))
+	for n, name := range names {
+		if i := spec.Index(entity.Features, name); i >= 0 {
+			queries[n] = entity.Queries[i]
+		} else if pending := a.Newest().Entity(entity.Name); pending != nil && spec.Index(pending.Features, name) >= 0 {
+			return nil, nil, a.errPending(UnknownFeature, "feature", name)
+		} else {
+			return nil, nil, unknown(UnknownFeature, "feature", name, spec.Names(entity.Features))
+		}
+	}
+	return names, queries, nil
+}
+
+// startRead returns a function that waits for a row for each key, and for the newest revision among the entities.
+func (s *Service) startRead(layout *pb.Layout, req *pb.ReadRequest,
+) func(context.Context) ([]*appv1.FeatureRow, uint64, error) {
+	table, keys, rows := s.Grains.Table(), map[uint64][]string{}, make(map[string]*appv1.FeatureRow, len(req.Keys))
+	for _, key := range req.Keys {
+		if _, seen := rows[key]; !seen {
+			shard := table.Shard("", app.EntityKind, key)
+			keys[shard], rows[key] = append(keys[shard], key), nil
+		}
+	}
+	shards := slices.Sorted(maps.Keys(keys))
+	waits := make([]func(context.Context) (*pb.ReadResponse, error), len(shards))
+	for i, shard := range shards {
+		part := &pb.ReadRequest{Keys: keys[shard], Queries: req.Queries, At: req.At, Now: req.Now}
+		waits[i] = readMethod.Start(s.Grains.Caller, shard, part)
+	}
+	return func(ctx context.Context) (_ []*appv1.FeatureRow, revision uint64, _ error) {
+		for i, shard := range shards {
+			res, err := waits[i](ctx)
+			if err != nil {
+				return nil, 0, err
+			}
+			revision = max(revision, res.Revision)
+			for j, key := range keys[shard] {
+				if rows[key], err = s.replay(ctx, key, res.Replay[j], layout, req, res.Rows[j]); err != nil {
+					return nil, 0, err
+				}
+			}
+		}
+		ordered := make([]*appv1.FeatureRow, len(req.Keys))
+		for i, key := range req.Keys {
+			ordered[i] = rows[key]
+		}
+		return ordered, revision, nil
+	}
+}
+
+// replay computes past features from an entity's history up to a seq. If it cannot, it returns the row from the state.
+func (s *Service) replay(ctx context.Context, key string, seq uint64, layout *pb.Layout, req *pb.ReadRequest,
+	row *appv1.FeatureRow,
+) (*appv1.FeatureRow, error) {
+	if seq == 0 || seq > maxReplayed {
+		return row, nil
+	}
+	e := &pb.Entity{Layout: layout}
+	for from := uint64(1); from <= seq; {
+		records, err := s.history(ctx, app.EntityKind, key, from, seq)
+		if err != nil && answer.Of(err).Reason == answer.HistoryExpired {
+			return row, nil
+		}
+		for i := 0; err == nil && i < len(records); i++ {
+			r := &records[i]
+			if from = r.Seq + 1; r.Type == entry.Input {
+				err = app.ReplayUntil(e, req.At, r.Event, r.Payload, r.Value())
+			}
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return evaluate(e, req.Queries, req.At), nil
+}
+
+// Preview is AppService.PreviewEvent.
+func (s *Service) Preview(ctx context.Context, req *appv1.PreviewEventRequest) (*appv1.PreviewEventResponse, error) {
+	var res *appv1.PreviewEventResponse
+	err := s.withApp(ctx, req.App, func(a *App) (revision uint64, err error) {
+		event := a.Active.Event(req.Event)
+		if event == nil && a.Event(req.Event) != nil {
+			return 0, a.errPending(UnknownEvent, "event", req.Event)
+		} else if event == nil {
+			return 0, unknown(UnknownEvent, "event", req.Event, spec.Names(a.Active.Events))
+		}
+		fields, fault := event.Check(req.Json, s.Now())
+		if fault != nil {
+			return 0, invalidEvent("json", fault)
+		}
+		res = &appv1.PreviewEventResponse{Version: a.Active.Number, Row: &appv1.FeatureRow{}}
+		row, precisions := event.Widen(fields), make([]aggregate.Precision, len(event.Columns))
+		if revision, err = s.readTargets(ctx, a, event, row, precisions); err != nil {
+			return 0, err
+		}
+		event.Derive(row)
+		for i := len(event.Fields); i < len(row); i++ {
+			res.Features = append(res.Features, event.Columns[i].Name)
+			plan.Append(res.Row, row[i], precisions[i])
+		}
+		return revision, nil
+	})
+	return res, err
+}
+
+// readTargets fills in the features of an event's entities. Those of an entity whose key is absent stay null.
+func (s *Service) readTargets(ctx context.Context, a *App, event *plan.Event, row plan.Row,
+	precisions []aggregate.Precision,
+) (newest uint64, _ error) {
+	now := s.Now().UnixMicro()
+	at := event.Time(row, now)
+	waits := make([]func(context.Context) ([]*appv1.FeatureRow, uint64, error), len(event.Targets))
+	for i, t := range event.Targets {
+		if key := t.GrainKey(row); key != "" {
+			read := &pb.ReadRequest{Keys: []string{key}, Queries: t.Queries, At: at, Now: at == now}
+			waits[i] = s.startRead(a.Layout(t.Name), read)
+		}
+	}
+	for i, t := range event.Targets {
+		if waits[i] == nil {
+			continue
+		}
+		rows, revision, err := waits[i](ctx)
+		if err != nil {
+			return 0, err
+		}
+		newest = max(newest, revision)
+		for j, value := range rows[0].Values {
+			row[t.FirstColumn+j] = plan.FromProto(value)
+		}
+		for _, j := range rows[0].Approximate {
+			precisions[t.FirstColumn+int(j)] = aggregate.Approximate
+		}
+		for _, j := range rows[0].Incomplete {
+			precisions[t.FirstColumn+int(j)] = aggregate.Incomplete
+		}
+	}
+	return newest, nil
+}

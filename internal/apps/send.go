@@ -1,0 +1,154 @@
+package apps
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/gateway/intake"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
+	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+const maxBatchIDBytes = 200
+
+// Batch is checked events of one app and type.
+type Batch struct {
+	service *Service
+	app     string
+	// declared checks events, and routed finds their owners. They differ during a backfill.
+	declared, routed *plan.Event
+	template         actors.Event
+	events           []actors.Event
+	commit           *shardcall.Commit
+	waitAll          bool
+}
+
+// NewBatch returns an empty batch.
+func (s *Service) NewBatch(ctx context.Context, name, event string) (*Batch, error) {
+	a, err := s.Load(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	b := &Batch{service: s, app: name, declared: a.Newest().Event(event), routed: a.Event(event)}
+	if b.routed == nil {
+		return nil, unknown(UnknownEvent, "event", event, spec.Names(a.Newest().Events))
+	} else if b.declared == nil {
+		b.declared = b.routed
+	}
+	b.template, err = s.Grains.Event(app.EntityGrain(name), &pb.Event{})
+	return b, err
+}
+
+// Add checks an event and appends it. If the event has no id of its own, it is deduplicated by fallbackID, if any.
+func (b *Batch) Add(json, fallbackID string) *plan.FieldError {
+	row, fault := b.declared.Check(json, b.service.Now())
+	if fault != nil {
+		return fault
+	} else if b.routed != b.declared {
+		row = b.routed.Read(json)
+	}
+	e, message := b.template, &pb.Event{Type: b.routed.Name, Json: json}
+	if e.ID, e.Source = b.routed.ID(row), b.routed.Name; e.ID == "" && fallbackID != "" {
+		e.ID, e.Source = fallbackID, b.routed.Name+"#"
+	}
+	spread := xxhash.Sum64String(e.ID)
+	if e.ID == "" {
+		e.Source, spread = "", xxhash.Sum64String(json)
+	}
+	if at := b.routed.Time(row, -1); at >= 0 {
+		e.Time = max(1, at*1000) // 0 would mean none
+	}
+	e.Key, e.Message = b.routed.OwnerKey(row, spread), message
+	e.Payload, _ = message.MarshalVT() // it cannot fail
+	b.events = append(b.events, e)
+	return nil
+}
+
+// Prepare checks a request. One invalid event refuses all.
+func (s *Service) Prepare(ctx context.Context, req *appv1.SendEventsRequest) (*Batch, error) {
+	if n := len(req.GetEvents()); n > MaxEvents {
+		return nil, answer.Invalid(answer.TooManyEvents, "events", "has %d events; at most %d are allowed", n, MaxEvents)
+	} else if !intake.Plain(req.GetBatchId(), maxBatchIDBytes) {
+		return nil, answer.Invalid(InvalidEvent, "batch_id", "must be at most %d bytes of UTF-8 without control characters",
+			maxBatchIDBytes)
+	}
+	b, err := s.NewBatch(ctx, req.GetApp(), req.GetEvent())
+	if err != nil {
+		return nil, err
+	}
+	b.events = make([]actors.Event, 0, len(req.Events))
+	var refusal *answer.Refusal
+	for i, json := range req.Events {
+		id := ""
+		if req.BatchId != "" {
+			id = req.BatchId + "/" + strconv.Itoa(i)
+		}
+		if fault := b.Add(json, id); fault != nil && refusal == nil {
+			refusal = invalidEvent(fmt.Sprintf("events[%d]", i), fault)
+		} else if fault != nil {
+			refusal.Violations = append(refusal.Violations, invalidEvent(fmt.Sprintf("events[%d]", i), fault).Violations...)
+		}
+	}
+	if refusal != nil {
+		return nil, refusal
+	}
+	return b, nil
+}
+
+func invalidEvent(field string, fault *plan.FieldError) *answer.Refusal {
+	if fault.Field != "" {
+		field += "." + fault.Field
+	}
+	return answer.Invalid(InvalidEvent, field, "%s", fault.Reason)
+}
+
+// Start passes the events to their owners. With bulk, it waits for room instead of being refused. With waitAll,
+// [Batch.Wait] also waits for the other entities.
+func (b *Batch) Start(ctx context.Context, bulk, waitAll bool) {
+	b.waitAll = waitAll
+	b.commit = b.service.Grains.StartCommit(ctx, b.events, shardcall.CommitOptions{Replies: waitAll, Started: bulk})
+}
+
+// Wait returns when the events are committed.
+func (b *Batch) Wait(ctx context.Context) (*appv1.SendEventsResponse, error) {
+	results, err := b.commit.Wait(ctx)
+	if err != nil {
+		return nil, err
+	}
+	res := &appv1.SendEventsResponse{}
+	for i, r := range results {
+		switch {
+		case r.Outcome == actors.Conflict:
+			res.Conflicts = append(res.Conflicts, uint32(i))
+		case r.Outcome != actors.Folded:
+			return nil, answer.Outcome(r.Outcome, r.Reason).In(fmt.Sprintf("events[%d]: ", i))
+		case r.Duplicate:
+			res.Duplicates = append(res.Duplicates, uint32(i))
+		default:
+			res.Accepted++
+		}
+	}
+	if b.waitAll {
+		err = b.awaitEntities(ctx, results)
+	}
+	return res, err
+}
+
+// Send is AppService.SendEvents.
+func (s *Service) Send(ctx context.Context, req *appv1.SendEventsRequest) (*appv1.SendEventsResponse, error) {
+	b, err := s.Prepare(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	b.Start(ctx, false, req.WaitAll)
+	return b.Wait(ctx)
+}

@@ -1,0 +1,211 @@
+package apps
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+// maxParts bounds the parts of a backfill.
+const maxParts = 256
+
+// Parse checks an app file. Each violation of its error has the field "line L, column C".
+func Parse(source string) (*appv1.Spec, error) {
+	s, err := spec.Parse(source)
+	problems, ok := errors.AsType[spec.Problems](err)
+	if !ok {
+		return s, err
+	}
+	refusal := &answer.Refusal{Code: codes.InvalidArgument, Reason: InvalidApp, Message: problems[0].String()}
+	for _, p := range problems {
+		refusal.Violations = append(refusal.Violations,
+			answer.Violation{Field: fmt.Sprintf("line %d, column %d", p.Line, p.Column), Description: p.Message})
+	}
+	return nil, refusal
+}
+
+// Apply journals a file and its spec from [Parse], which it takes ownership of. It returns once every node uses the
+// version.
+func (s *Service) Apply(ctx context.Context, req *appv1.ApplyAppRequest, parsed *appv1.Spec, author string,
+) (*appv1.ApplyAppResponse, error) {
+	a, err := s.Read(ctx, parsed.App)
+	if err == nil {
+		err = s.checkRoom(ctx, a)
+	}
+	if err != nil {
+		return nil, err
+	}
+	e := &pb.Apply{Source: req.Source, Spec: parsed, Author: author, Bounds: s.partBounds()}
+	res, r := app.Outcome(a.State, e, s.Now().UnixMicro())
+	res.Changes, res.Warnings = plan.Changes(a.State.Active.GetSpec(), r), plan.Warnings(a.State, r)
+	if req.DryRun {
+		return res, nil
+	}
+	if !res.Unchanged {
+		journaled := &appv1.ApplyAppResponse{}
+		if err := s.Grains.Ask(ctx, app.RegistryGrain(res.App), e, journaled); err != nil {
+			return nil, err
+		}
+		res.Version, res.Backfill, res.Unchanged = journaled.Version, journaled.Backfill, journaled.Unchanged
+	}
+	_, err = s.Settled(ctx, res.App)
+	return res, err
+}
+
+func (s *Service) checkRoom(ctx context.Context, a *App) error {
+	if a.State.Deleting {
+		return &answer.Refusal{Code: codes.FailedPrecondition, Reason: AppDeleting,
+			Message: "the entities of the deleted app are still being removed; apply again when granary app ls omits it"}
+	} else if a.App != nil {
+		return nil
+	}
+	apps, err := s.Index(ctx)
+	if len(apps) >= MaxApps {
+		return &answer.Refusal{Code: codes.FailedPrecondition, Reason: TooManyApps,
+			Message: fmt.Sprintf("a cluster may have at most %d apps; delete one first", MaxApps)}
+	}
+	return err
+}
+
+// partBounds divides the grain hashes at the boundaries of shards.
+func (s *Service) partBounds() (bounds []uint64) {
+	table := s.Grains.Table()
+	firsts := make([]uint64, table.Len())
+	for i := range firsts {
+		firsts[i], _ = table.Range(uint64(i + 1))
+	}
+	slices.Sort(firsts)
+	for chunk := range slices.Chunk(firsts, (len(firsts)+maxParts-1)/maxParts) {
+		bounds = append(bounds, chunk[0])
+	}
+	return bounds
+}
+
+// Settled returns the state of an app, which need not exist, once no node serves from an earlier one.
+func (s *Service) Settled(ctx context.Context, name string) (*App, error) {
+	a, err := s.Read(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	const commitTime = 100 * time.Millisecond // a change is stamped before it commits
+	if wait := time.UnixMicro(a.State.Changed).Add(app.MaxAge + commitTime).Sub(s.Now()); wait > 0 {
+		s.Grains.Clock.Wait(ctx, nil, min(wait, app.MaxAge))
+	}
+	if ctx.Err() != nil {
+		return nil, answer.Routing(context.Cause(ctx))
+	}
+	return a, nil
+}
+
+// Delete starts the deletion of an app, and returns once no node takes its events.
+func (s *Service) Delete(ctx context.Context, name string) error {
+	a, err := s.Read(ctx, name)
+	if err == nil && !a.State.Deleting {
+		if _, err = existing(name, a, nil); err == nil {
+			err = s.Grains.Ask(ctx, app.RegistryGrain(name), &pb.Remove{}, nil)
+		}
+	}
+	if err == nil {
+		_, err = s.Settled(ctx, name)
+	}
+	return err
+}
+
+// Status describes an app, except for the progress of its backfill.
+func (s *Service) Status(name string, a *App) *appv1.App {
+	status := &appv1.App{Name: name, Deleting: a.State.Deleting}
+	if a.App == nil {
+		return status
+	}
+	status.Active, status.Owners = describe(a.State, a.State.Active), a.Active.Owners
+	for _, applied := range a.State.History {
+		status.History = append(status.History, summarize(applied))
+	}
+	for _, e := range a.Active.Entities {
+		for i, q := range e.Queries {
+			if plan.MissesHistory(q, s.Now().UnixMicro()) {
+				status.Incomplete = append(status.Incomplete, e.Name+"."+e.Features[i].Name)
+			}
+		}
+	}
+	if a.Pending == nil {
+		return status
+	}
+	since := a.State.Backfill.Since
+	status.Pending = describe(a.State, a.State.Pending)
+	status.Backfill = &appv1.Backfill{StartTime: timestamppb.New(time.UnixMicro(since))}
+	for _, series := range a.Pending.Series {
+		for i := 0; series.Since == since && i < len(series.Features); i++ {
+			status.Backfill.Features = append(status.Backfill.Features, series.Entity+"."+series.Features[i])
+		}
+	}
+	return status
+}
+
+func summarize(a *pb.Applied) *appv1.AppVersion {
+	return &appv1.AppVersion{Number: a.GetNumber(), ApplyTime: timestamppb.New(time.UnixMicro(a.GetTime())),
+		Author: a.GetAuthor()}
+}
+
+func appliedOf(state *pb.App, number uint32) *pb.Applied {
+	if i := slices.IndexFunc(state.History, func(a *pb.Applied) bool { return a.Number == number }); i >= 0 {
+		return state.History[i]
+	}
+	return nil
+}
+
+func describe(state *pb.App, v *pb.Version) *appv1.AppVersion {
+	author := appliedOf(state, v.Number).GetAuthor()
+	version := summarize(&pb.Applied{Number: v.Number, Time: v.Applied, Author: author})
+	version.Source, version.Spec = v.Source, v.Spec
+	return version
+}
+
+// Version returns a version from an app's history.
+func (s *Service) Version(ctx context.Context, name string, number uint32) (*appv1.AppVersion, error) {
+	a, err := s.LoadFresh(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	applied := appliedOf(a.State, number)
+	if applied == nil {
+		return nil, answer.InvalidCode(codes.NotFound, UnknownVersion, "version", "%s has the versions %d to %d, not %d",
+			name, a.State.History[0].Number, a.Newest().Number, number)
+	}
+	records, err := s.history(ctx, app.RegistryKind, name, applied.Seq, applied.Seq)
+	e := &pb.Apply{}
+	if err == nil {
+		err = e.UnmarshalVT(records[0].Payload)
+	}
+	version := summarize(applied)
+	version.Source, version.Spec = e.Source, e.Spec
+	return version, err
+}
+
+// history returns at least one of a grain's records from a seq on.
+func (s *Service) history(ctx context.Context, kind, key string, from, to uint64) ([]actors.HistoryRecord, error) {
+	definition, err := s.Grains.Kind(kind)
+	if err != nil {
+		return nil, err
+	}
+	h := &actors.History{Kind: definition, Key: key, From: from, To: to, Limit: 1000}
+	if err := s.Grains.Fetch(ctx, s.Grains.Table().Shard("", kind, key), &actors.Read{History: h}); err != nil {
+		return nil, err
+	} else if len(h.Records) == 0 {
+		return nil, answer.Outcome(actors.Expired, "the grain was deleted during the read")
+	}
+	return h.Records, nil
+}

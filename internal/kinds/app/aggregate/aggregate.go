@@ -1,0 +1,208 @@
+// Package aggregate keeps the samples of an entity and computes windowed aggregates from them.
+//
+// A series holds its latest [MaxSamples] samples as they are, and older ones in mergeable tiles.
+//
+// Invariant: a state is bounded whatever the number of samples, and the same updates give the same bytes on every CPU.
+package aggregate
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/cespare/xxhash/v2"
+
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+const (
+	// MaxSamples is how many samples of a series are kept exactly.
+	MaxSamples = 1024
+	// MaxTextBytes is how much of a text a sample keeps.
+	MaxTextBytes = 256
+)
+
+// Sample is one event's contribution to a series.
+type Sample struct {
+	// Time is the event time in Unix microseconds.
+	Time  int64
+	Value int64
+	Text  string
+}
+
+// NewSample encodes the value of a field, which is nil if the series takes only times.
+func NewSample(shape *pb.Shape, at int64, value any) Sample {
+	s := Sample{Time: at}
+	switch v := value.(type) {
+	case int64:
+		s.Value = v
+	case float64:
+		s.Value = ordered(v)
+	case time.Time:
+		s.Value = v.UnixMicro()
+	case bool:
+		if v {
+			s.Value = 1
+		}
+	case string:
+		if s.Value = int64(xxhash.Sum64String(v)); shape.Texts {
+			s.Text = truncate(v)
+		}
+	}
+	return s
+}
+
+func truncate(text string) string {
+	end := min(len(text), MaxTextBytes)
+	for end < len(text) && end > 0 && !utf8.RuneStart(text[end]) {
+		end--
+	}
+	return text[:end]
+}
+
+// ordered maps floating-point numbers to integers of the same order.
+func ordered(f float64) int64 {
+	if f == 0 { // also negative zero
+		return 0
+	}
+	bits := int64(math.Float64bits(f))
+	return bits ^ bits>>63&math.MaxInt64
+}
+
+func unordered(v int64) float64 { return math.Float64frombits(uint64(v ^ v>>63&math.MaxInt64)) }
+
+func number(shape *pb.Shape, value int64) float64 {
+	if shape.Doubles {
+		return unordered(value)
+	}
+	return float64(value)
+}
+
+// Builder collects samples in an update. The zero value is empty.
+type Builder struct {
+	// Update is nil until the first sample.
+	Update *pb.Update
+	last   int64
+}
+
+// Add appends a sample of a series.
+func (b *Builder) Add(series uint32, s Sample) {
+	if b.Update == nil {
+		const usual = 8
+		numbers := make([]int64, 2*usual)
+		b.Update = &pb.Update{Series: make([]uint32, 0, usual), TimeSteps: numbers[:0:usual], Values: numbers[usual:usual]}
+	}
+	u := b.Update
+	if s.Text != "" {
+		u.Texts = append(append(u.Texts, make([]string, len(u.Series)-len(u.Texts))...), s.Text)
+	}
+	u.Series, u.TimeSteps, u.Values = append(u.Series, series), append(u.TimeSteps, s.Time-b.last), append(u.Values, s.Value)
+	b.last = s.Time
+}
+
+// Valid reports whether the lists of an update fit together. A nil update is valid.
+func Valid(u *pb.Update) bool {
+	n := len(u.GetSeries())
+	return len(u.GetTimeSteps()) == n && len(u.GetValues()) == n && len(u.GetTexts()) <= n
+}
+
+// Samples calls visit for each sample of a valid update.
+func Samples(u *pb.Update, visit func(series uint32, s Sample)) {
+	var s Sample
+	for i, series := range u.GetSeries() {
+		s.Time, s.Value, s.Text = s.Time+u.TimeSteps[i], u.Values[i], ""
+		if i < len(u.Texts) {
+			s.Text = u.Texts[i]
+		}
+		visit(series, s)
+	}
+}
+
+// Set is the series of one entity, ordered by id, with their layout.
+type Set struct {
+	Series *[]*pb.Series
+	// Layout may be nil or lag behind the samples. A series without a shape keeps everything until it gets one.
+	Layout *pb.Layout
+	// Collecting keeps samples of any age, for a set that is merged into another.
+	Collecting bool
+}
+
+// Of returns the set of an entity.
+func Of(e *pb.Entity) Set { return Set{Series: &e.Series, Layout: e.Layout} }
+
+// SetLayout gives an entity a newer layout, and drops the series that it retires. It ignores nil.
+func SetLayout(e *pb.Entity, layout *pb.Layout) {
+	if layout == nil {
+		return
+	}
+	e.Layout = layout
+	e.Series = slices.DeleteFunc(e.Series, func(s *pb.Series) bool {
+		_, retired := Of(e).shape(s.Id)
+		return retired
+	})
+}
+
+func (set Set) shape(id uint32) (_ *pb.Shape, retired bool) {
+	shapes := set.Layout.GetShapes()
+	i, ok := slices.BinarySearchFunc(shapes, id, func(s *pb.Shape, id uint32) int { return cmp.Compare(s.Id, id) })
+	if !ok {
+		return nil, id <= set.Layout.GetLastSeries()
+	}
+	return shapes[i], false
+}
+
+func (set Set) search(id uint32) (int, bool) {
+	return slices.BinarySearchFunc(*set.Series, id, func(s *pb.Series, id uint32) int { return cmp.Compare(s.Id, id) })
+}
+
+// open creates a series if necessary. It returns false for a retired one.
+func (set Set) open(id uint32) (series, bool) {
+	shape, retired := set.shape(id)
+	if retired {
+		return series{}, false
+	}
+	i, ok := set.search(id)
+	if !ok {
+		*set.Series = slices.Insert(*set.Series, i, &pb.Series{Id: id})
+	}
+	return series{(*set.Series)[i], shape}, true
+}
+
+// Add adds one sample.
+func (set Set) Add(id uint32, sample Sample) {
+	if s, ok := set.open(id); ok {
+		sample.Text = strings.Clone(sample.Text) // it may be part of a large event
+		s.add(sample)
+		s.trim(!set.Collecting)
+	}
+}
+
+// Apply adds the samples of a valid update.
+func (set Set) Apply(u *pb.Update) { Samples(u, set.Add) }
+
+// Merge adds what another set has collected, up to an event time. It takes ownership of the tiles.
+func (set Set) Merge(collected []*pb.Series, until int64) {
+	for _, from := range collected {
+		s, ok := set.open(from.Id)
+		if !ok {
+			continue
+		}
+		if from.Rest != nil && from.Rest.First <= until {
+			rest, shape := s.rest()
+			mergeTile(rest, shape, from.Rest)
+		}
+		for _, t := range from.Tiles {
+			if t.First <= until {
+				s.Newest, s.Tiles = max(s.Newest, min(t.Last, until)), append(s.Tiles, t)
+			}
+		}
+		s.coalesce()
+		for i := 0; i < len(from.Times) && from.Times[i] <= until; i++ {
+			s.add(sampleAt(from, i))
+			s.trim(true)
+		}
+	}
+}

@@ -1,0 +1,282 @@
+package aggregate
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"time"
+
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+// Precision says how far a value can be trusted.
+type Precision uint8
+
+// Precisions, best first.
+const (
+	Exact Precision = iota
+	// Approximate values come from tiles, and are within the documented error.
+	Approximate
+	// Incomplete values need samples that the state no longer tells apart.
+	Incomplete
+)
+
+// window is the part of a series that a query covers.
+type window struct {
+	series     *pb.Series
+	query      *pb.Query
+	start, end int64 // (start, end]
+	from, to   int   // the samples
+	tiles      []*pb.Tile
+	precision  Precision
+}
+
+var noSeries = &pb.Series{}
+
+// Evaluate returns a feature for the window that ends at an event time. The value is nil, an int64, float64, string,
+// bool or time.Time, or a []any of one of those. Evaluate does not modify the entity.
+func Evaluate(e *pb.Entity, q *pb.Query, at int64) (any, Precision) {
+	w := window{series: noSeries, query: q, start: math.MinInt64, end: at}
+	if i, ok := Of(e).search(q.Series); ok {
+		w.series = e.Series[i]
+	}
+	if q.Window > 0 {
+		w.start = at - q.Window
+	}
+	w.from, w.to = after(w.series.Times, w.start), after(w.series.Times, at)
+	for _, t := range w.series.Tiles {
+		w.consider(t)
+	}
+	if rest := w.series.Rest; rest != nil && q.Window == 0 {
+		w.consider(rest)
+	} else if rest != nil && rest.Last > w.start && rest.First <= at {
+		w.precision = Incomplete
+	}
+	value := w.value()
+	if f, ok := value.(float64); ok && (math.IsInf(f, 0) || math.IsNaN(f)) {
+		value = nil
+	}
+	return value, w.precision
+}
+
+// Superseded reports whether an entity has samples after an event time.
+func Superseded(e *pb.Entity, at int64) bool {
+	return slices.ContainsFunc(e.Series, func(s *pb.Series) bool { return s.Newest > at })
+}
+
+// consider takes a tile on an edge of the window if its middle is inside.
+func (w *window) consider(t *pb.Tile) {
+	if t.Last <= w.start || t.First > w.end {
+		return
+	}
+	if t.First <= w.start || t.Last > w.end {
+		w.precision = max(w.precision, Approximate)
+		if t.Last-t.First > w.query.Window/tilesPerWindow {
+			w.precision = Incomplete
+		}
+	}
+	if middle := t.First + (t.Last-t.First)/2; middle > w.start && middle <= w.end {
+		w.tiles = append(w.tiles, t)
+	}
+}
+
+func (w *window) value() any {
+	q, values := w.query, w.series.Values[w.from:w.to]
+	shape := &pb.Shape{Doubles: q.Input == appv1.Type_TYPE_DOUBLE}
+	switch q.Aggregate {
+	case appv1.Aggregate_AGGREGATE_COUNT:
+		count := int64(len(values))
+		for _, t := range w.tiles {
+			count += int64(t.Count)
+		}
+		return count
+	case appv1.Aggregate_AGGREGATE_DISTINCT:
+		if shape.Distinct = true; len(w.tiles) > 0 {
+			return estimateDistinct(w.sketch(shape))
+		}
+		sorted := slices.Clone(values)
+		slices.Sort(sorted)
+		return int64(len(slices.Compact(sorted)))
+	}
+	if len(values) == 0 && len(w.tiles) == 0 {
+		return nil
+	}
+	switch q.Aggregate {
+	case appv1.Aggregate_AGGREGATE_QUANTILE:
+		return w.quantile(shape)
+	case appv1.Aggregate_AGGREGATE_TOP:
+		return w.pick(w.frequent(shape))
+	case appv1.Aggregate_AGGREGATE_LAST:
+		return w.pick(w.latest())
+	case appv1.Aggregate_AGGREGATE_SINCE_FIRST, appv1.Aggregate_AGGREGATE_SINCE_LAST:
+		return w.since()
+	}
+	return w.moment(shape)
+}
+
+// summary merges the window into one tile.
+func (w *window) summary(shape *pb.Shape) *pb.Tile {
+	all := &pb.Tile{}
+	for _, t := range w.tiles {
+		mergeTile(all, shape, t)
+	}
+	for i := w.from; i < w.to; i++ {
+		addSample(all, shape, sampleAt(w.series, i))
+	}
+	return all
+}
+
+func (w *window) sketch(shape *pb.Shape) *pb.Tile {
+	w.precision = max(w.precision, Approximate)
+	return w.summary(shape)
+}
+
+func (w *window) moment(shape *pb.Shape) any {
+	shape.Moments = true
+	t := w.summary(shape)
+	whole := !shape.Doubles && math.Abs(t.Sum) < 1<<63-1<<32 // otherwise WholeSum may have wrapped
+	switch w.query.Aggregate {
+	case appv1.Aggregate_AGGREGATE_SUM:
+		if whole {
+			return t.WholeSum
+		}
+		return t.Sum
+	case appv1.Aggregate_AGGREGATE_AVG:
+		return t.Sum / float64(t.Count)
+	case appv1.Aggregate_AGGREGATE_MIN:
+		return w.decode(Sample{Value: t.Min})
+	case appv1.Aggregate_AGGREGATE_MAX:
+		return w.decode(Sample{Value: t.Max})
+	case appv1.Aggregate_AGGREGATE_STDDEV:
+		if t.Count > 1 && t.Min == t.Max {
+			return 0.0 // free of rounding
+		} else if t.Count > 1 {
+			return math.Sqrt(t.Squares / float64(t.Count-1))
+		}
+	}
+	return nil
+}
+
+func (w *window) quantile(shape *pb.Shape) float64 {
+	var count uint64
+	var ranked func(uint64) float64
+	if len(w.tiles) > 0 {
+		shape.Quantiles, shape.Moments = true, true
+		t := w.sketch(shape)
+		count, ranked = t.Count, func(rank uint64) float64 { return estimateRank(t, shape, rank) }
+	} else {
+		sorted := slices.Clone(w.series.Values[w.from:w.to])
+		slices.Sort(sorted)
+		count, ranked = uint64(len(sorted)), func(rank uint64) float64 { return number(shape, sorted[rank]) }
+	}
+	rank, fraction := math.Modf(float64(w.query.Q * float64(count-1)))
+	low := ranked(uint64(rank))
+	if fraction == 0 {
+		return low
+	}
+	return low + float64(fraction*(ranked(uint64(rank)+1)-low))
+}
+
+// frequent returns the values by falling count, and equal counts by rising value.
+func (w *window) frequent(shape *pb.Shape) []Sample {
+	type counted struct {
+		Sample
+		count uint64
+	}
+	var all []counted
+	if shape.Top = true; len(w.tiles) > 0 {
+		t := w.sketch(shape)
+		for i, value := range t.TopValues {
+			all = append(all, counted{Sample{Value: value, Text: textAt(t.TopTexts, i)}, t.TopCounts[i]})
+		}
+	} else {
+		index := map[int64]int{}
+		for i := w.from; i < w.to; i++ {
+			s := sampleAt(w.series, i)
+			j, ok := index[s.Value]
+			if !ok {
+				j, index[s.Value], all = len(all), len(all), append(all, counted{Sample: s})
+			}
+			all[j].count++
+		}
+	}
+	slices.SortFunc(all, func(a, b counted) int {
+		return cmp.Or(cmp.Compare(b.count, a.count), cmp.Compare(a.Text, b.Text), cmp.Compare(a.Value, b.Value))
+	})
+	samples := make([]Sample, min(len(all), max(1, int(w.query.N))))
+	for i := range samples {
+		samples[i] = all[i].Sample
+	}
+	return samples
+}
+
+func (w *window) latest() (samples []Sample) {
+	n := max(1, int(w.query.N))
+	for i := w.to - 1; i >= max(w.from, w.to-n); i-- {
+		samples = append(samples, sampleAt(w.series, i))
+	}
+	if len(samples) == n && w.summarizedUntil() <= samples[n-1].Time {
+		w.precision = Exact
+	} else if len(w.tiles) > 0 {
+		w.precision = Incomplete
+	}
+	return samples
+}
+
+// summarizedUntil returns the latest time of a sample that is no longer kept as it is.
+func (w *window) summarizedUntil() int64 {
+	until := int64(math.MinInt64)
+	if w.series.Rest != nil {
+		until = w.series.Rest.Last
+	}
+	for _, t := range w.series.Tiles {
+		until = max(until, t.Last)
+	}
+	return until
+}
+
+func (w *window) since() float64 {
+	first, last := int64(math.MaxInt64), int64(math.MinInt64)
+	if w.from < w.to {
+		first, last = w.series.Times[w.from], w.series.Times[w.to-1]
+	}
+	for _, t := range w.tiles {
+		first, last = min(first, max(t.First, w.start)), max(last, min(t.Last, w.end))
+	}
+	if w.query.Aggregate == appv1.Aggregate_AGGREGATE_SINCE_FIRST {
+		return float64(w.end-first) / 1e6
+	}
+	if w.from < w.to && w.summarizedUntil() <= last {
+		w.precision = Exact
+	}
+	return float64(w.end-last) / 1e6
+}
+
+// pick returns a list or, for a query without a length, its only element.
+func (w *window) pick(samples []Sample) any {
+	if len(samples) == 0 {
+		return nil
+	} else if w.query.N == 0 {
+		return w.decode(samples[0])
+	}
+	list := make([]any, len(samples))
+	for i, s := range samples {
+		list[i] = w.decode(s)
+	}
+	return list
+}
+
+func (w *window) decode(s Sample) any {
+	switch w.query.Input {
+	case appv1.Type_TYPE_STRING:
+		return s.Text
+	case appv1.Type_TYPE_DOUBLE:
+		return unordered(s.Value)
+	case appv1.Type_TYPE_BOOL:
+		return s.Value != 0
+	case appv1.Type_TYPE_TIME:
+		return time.UnixMicro(s.Value).UTC()
+	}
+	return s.Value
+}

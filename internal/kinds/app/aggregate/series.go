@@ -1,0 +1,158 @@
+package aggregate
+
+import (
+	"cmp"
+	"math/bits"
+	"slices"
+	"sort"
+	"time"
+
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+const (
+	// tilesPerWindow is the least number of tiles that a window spans.
+	tilesPerWindow = 32
+	// minLateness is how late an event may be, at least, and still find the samples of its own windows.
+	minLateness = int64(24 * time.Hour / time.Microsecond)
+)
+
+// series is a series with its shape, which may be nil.
+type series struct {
+	*pb.Series
+	shape *pb.Shape
+}
+
+func sampleAt(s *pb.Series, i int) Sample {
+	sample := Sample{Time: s.Times[i], Value: s.Values[i]}
+	if i < len(s.Texts) {
+		sample.Text = s.Texts[i]
+	}
+	return sample
+}
+
+// after returns the index of the first time that is after t.
+func after(times []int64, t int64) int {
+	if len(times) == 0 || times[len(times)-1] <= t {
+		return len(times)
+	}
+	return sort.Search(len(times), func(i int) bool { return times[i] > t })
+}
+
+// add keeps samples of the same time in order of arrival.
+func (s series) add(sample Sample) {
+	s.Newest = max(s.Newest, sample.Time)
+	i := after(s.Times, sample.Time)
+	if i == 0 && len(s.Times) >= MaxSamples && s.shape != nil {
+		s.summarize(sample)
+		return
+	}
+	if sample.Text != "" || len(s.Texts) > 0 {
+		s.Texts = slices.Insert(append(s.Texts, make([]string, len(s.Times)-len(s.Texts))...), i, sample.Text)
+	}
+	s.Times, s.Values = slices.Insert(s.Times, i, sample.Time), slices.Insert(s.Values, i, sample.Value)
+}
+
+// trim summarizes the samples beyond the cap and, with byAge, those that no window needs.
+func (s series) trim(byAge bool) {
+	if s.shape == nil {
+		return
+	}
+	n := max(0, len(s.Times)-MaxSamples)
+	// A tile would make these aggregates approximate, and they never lose a sample by age.
+	if sketched := s.shape.Distinct || s.shape.Quantiles || s.shape.Top; byAge && !(s.shape.AllTime && sketched) {
+		longest := s.longest()
+		horizon := s.Newest - longest - max(longest, minLateness)
+		for n < len(s.Times)-int(s.shape.KeepLast) && s.Times[n] <= horizon {
+			n++
+		}
+	}
+	for i := range n {
+		s.summarize(sampleAt(s.Series, i))
+	}
+	if s.Times, s.Values = s.Times[n:], s.Values[n:]; len(s.Texts) > 0 {
+		clear(s.Texts[:n])
+		s.Texts = s.Texts[n:]
+	}
+	if len(s.Tiles) > 0 && s.widthAt(s.Tiles[0].Last) < 0 {
+		s.coalesce()
+	}
+}
+
+func (s series) longest() int64 {
+	if len(s.shape.Windows) == 0 {
+		return 0
+	}
+	return s.shape.Windows[len(s.shape.Windows)-1]
+}
+
+// widthAt returns the binary logarithm of the width of tiles at a time, or -1 if no window reaches it. Widths are
+// powers of two, so that tiles merge exactly as they age. A quarter of a window is left for late events.
+func (s series) widthAt(t int64) int {
+	for _, window := range s.shape.Windows {
+		if s.Newest-t <= window+window/4 {
+			return bits.Len64(uint64(max(1, window/tilesPerWindow))) - 1
+		}
+	}
+	return -1
+}
+
+func (s series) summarize(sample Sample) {
+	width := s.widthAt(sample.Time)
+	if width < 0 {
+		rest, shape := s.rest()
+		addSample(rest, shape, sample)
+		return
+	}
+	i := sort.Search(len(s.Tiles), func(i int) bool { return s.Tiles[i].First > sample.Time })
+	for _, t := range s.Tiles[max(0, i-1):min(i+1, len(s.Tiles))] {
+		if s.fitTogether(min(t.First, sample.Time), max(t.Last, sample.Time)) {
+			addSample(t, s.shape, sample)
+			return
+		}
+	}
+	t := &pb.Tile{}
+	addSample(t, s.shape, sample)
+	s.Tiles = slices.Insert(s.Tiles, i, t)
+	s.coalesce()
+}
+
+func (s series) fitTogether(first, last int64) bool {
+	width := s.widthAt(last)
+	return width >= 0 && first>>width == last>>width
+}
+
+// timesOnly is the shape of a tile that only shows what has been dropped.
+var timesOnly = &pb.Shape{}
+
+func (s series) rest() (*pb.Tile, *pb.Shape) {
+	if s.Rest == nil {
+		s.Rest = &pb.Tile{}
+	}
+	if s.shape.GetAllTime() {
+		return s.Rest, s.shape
+	}
+	return s.Rest, timesOnly
+}
+
+// coalesce merges the tiles that have aged into one cell.
+func (s series) coalesce() {
+	slices.SortStableFunc(s.Tiles, func(a, b *pb.Tile) int { return cmp.Compare(a.First, b.First) })
+	if s.shape == nil {
+		return
+	}
+	kept := s.Tiles[:0]
+	for _, t := range s.Tiles {
+		switch n := len(kept) - 1; {
+		case s.widthAt(t.Last) < 0:
+			rest, shape := s.rest()
+			mergeTile(rest, shape, t)
+		case n >= 0 && s.fitTogether(kept[n].First, max(kept[n].Last, t.Last)):
+			mergeTile(kept[n], s.shape, t)
+		default:
+			kept = append(kept, t)
+		}
+	}
+	clear(s.Tiles[len(kept):])
+	s.Tiles = kept
+}

@@ -1,0 +1,57 @@
+// Package app has the kinds that run apps: the registry of each app's versions, its entities, and their helpers.
+//
+// An event is journaled by its owner, one of the entities that it reaches. That turn reads the app's grain, journals
+// what each entity takes from the event, and sends it to them.
+//
+// Invariant: an entity replays from its own records, without any version of its app.
+package app
+
+import (
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/granary-dev/granary/grains"
+)
+
+// Names of the kinds.
+const (
+	// RegistryKind has a grain for each app, and IndexKind one that lists them.
+	RegistryKind = "granary.app"
+	IndexKind    = "granary.apps"
+	// EntityKind has the keys APP/ENTITY/KEY.
+	EntityKind = "granary.entity"
+	// CombinerKind has the keys APP/N.
+	CombinerKind = "granary.combiner"
+
+	// IndexGrain is the only grain of IndexKind.
+	IndexGrain = IndexKind + "/all"
+)
+
+const (
+	// MaxAge is how old a node's copy of an app may be.
+	MaxAge = time.Second
+	// maxWaited is how long an event may wait after its copy was taken. Beyond that, its turn is provisional.
+	maxWaited = 2 * time.Second
+	// Fence is the time after an Apply's commit from which every turn knows the version, or is provisional.
+	Fence = MaxAge + maxWaited
+)
+
+// Kinds returns the kinds that apps need.
+func Kinds() []*grains.Definition {
+	return []*grains.Definition{registry.MustDefine(), index.MustDefine(), entity.MustDefine(), combiner.MustDefine()}
+}
+
+// Hidden reports whether a kind is one of [Kinds] that clients reach only through the app service.
+func Hidden(kind string) bool {
+	return kind == RegistryKind || kind == IndexKind || kind == CombinerKind
+}
+
+// RegistryGrain returns the grain of an app.
+func RegistryGrain(app string) string { return RegistryKind + "/" + app }
+
+// EntityGrain returns the grain with a key of [EntityKind].
+func EntityGrain(key string) string { return EntityKind + "/" + key }
+
+// KeyHash stands for an entity's grain key where the key itself must not be stored.
+func KeyHash(key string) uint64 { return xxhash.Sum64String(key) }

@@ -1,0 +1,43 @@
+package app
+
+import (
+	"google.golang.org/protobuf/proto"
+
+	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+// Full names of the messages in an entity's records.
+var (
+	EventType    = string(proto.MessageName(&pb.Event{}))
+	RecheckType  = string(proto.MessageName(&pb.Recheck{}))
+	UpdateType   = string(proto.MessageName(&pb.Update{}))
+	CombinedType = string(proto.MessageName(&pb.Combined{}))
+)
+
+// ReplayUntil adds the samples of an entity's applied record to a state, except those after an event time.
+func ReplayUntil(s *pb.Entity, until int64, messageType string, payload, value []byte) (err error) {
+	u := &pb.Update{}
+	switch messageType {
+	case EventType, RecheckType:
+		routing := &pb.Routing{}
+		err = routing.UnmarshalVT(value)
+		u = routing.Own
+	case UpdateType:
+		err = u.UnmarshalVT(payload)
+	case CombinedType:
+		c := &pb.Combined{}
+		if err = c.UnmarshalVT(payload); err == nil {
+			aggregate.Of(s).Merge(c.Series, until)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	aggregate.Samples(u, func(series uint32, sample aggregate.Sample) {
+		if sample.Time <= until {
+			aggregate.Of(s).Add(series, sample)
+		}
+	})
+	return nil
+}

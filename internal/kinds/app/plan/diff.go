@@ -1,0 +1,64 @@
+package plan
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+)
+
+// Changes lists the differences of a new version from the spec before it, which may be nil.
+func Changes(before *appv1.Spec, r Resolution) (changes []*appv1.Change) {
+	type id struct{ item, name string }
+	old, kept := map[id]string{}, map[id]bool{}
+	for _, c := range items(before) {
+		old[id{c.Item, c.Name}] = c.Detail
+	}
+	for _, c := range items(r.Version.Spec) {
+		detail, existed := old[id{c.Item, c.Name}]
+		kept[id{c.Item, c.Name}], c.Backfill = true, c.Item == "feature" && slices.Contains(r.Backfilled, c.Name)
+		if c.Action = "add"; existed {
+			c.Action = "change"
+		}
+		if !existed || detail != c.Detail || c.Backfill {
+			changes = append(changes, c)
+		}
+	}
+	for _, c := range items(before) {
+		if !kept[id{c.Item, c.Name}] {
+			c.Action, changes = "remove", append(changes, c)
+		}
+	}
+	return changes
+}
+
+func items(s *appv1.Spec) (all []*appv1.Change) {
+	add := func(item, name string, details ...string) {
+		details = slices.DeleteFunc(details, func(d string) bool { return strings.HasSuffix(d, ": ") })
+		all = append(all, &appv1.Change{Item: item, Name: name, Detail: strings.Join(details, ", ")})
+	}
+	length := func(micros int64) string {
+		if micros == 0 {
+			return ""
+		}
+		return spec.FormatMicros(micros)
+	}
+	for _, e := range s.GetEvents() {
+		add("event", e.Name, "id: "+e.Id, "time: "+e.Time, "owner: "+e.Owner)
+		for _, f := range e.Fields {
+			add("field", e.Name+"."+f.Name, spec.TypeName(f.Type))
+		}
+	}
+	for _, e := range s.GetEntities() {
+		add("entity", e.Name, "key: "+strings.Join(spec.Names(e.Key), "/"), "ttl: "+length(e.TtlMicros),
+			"stale: "+length(e.StaleMicros))
+		for _, f := range e.Features {
+			add("feature", e.Name+"."+f.Name, spec.Describe(f))
+		}
+	}
+	for _, d := range s.GetDerived() {
+		add("derive", d.Name, d.Expression)
+	}
+	return all
+}

@@ -1,0 +1,104 @@
+package plan
+
+import (
+	"fmt"
+	"net/url"
+	"strconv"
+	"strings"
+
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/base/excerpt"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+)
+
+var escapeKeyPart = strings.NewReplacer("%", "%25", "/", "%2F")
+
+func keyText(value any) string {
+	if text, ok := value.(string); ok {
+		return text
+	}
+	return fmt.Sprint(value)
+}
+
+// join returns a grain key, or "" if a part is absent or empty.
+func (e *Entity) join(part func(i int) any) string {
+	key := e.Prefix
+	for i := range e.Key {
+		value := part(i)
+		if value == nil || value == "" {
+			return ""
+		} else if len(e.Key) == 1 {
+			return key + keyText(value)
+		} else if i > 0 {
+			key += "/"
+		}
+		key += escapeKeyPart.Replace(keyText(value))
+	}
+	return key
+}
+
+func (t *Target) rawKey(row Row) string { return t.join(func(i int) any { return row[t.key[i]] }) }
+
+// GrainKey returns the key of the grain that an event reaches, or "" if it has no valid one.
+func (t *Target) GrainKey(row Row) string {
+	if key := t.rawKey(row); key != "" && grains.CheckKey(key) == nil {
+		return key
+	}
+	return ""
+}
+
+func (e *Entity) checkKey(grainKey string) error {
+	if len(grainKey) > grains.MaxKeyBytes {
+		return fmt.Errorf("the key of %s has %d bytes; at most %d are allowed", e.Name, len(grainKey)-len(e.Prefix),
+			grains.MaxKeyBytes-len(e.Prefix))
+	} else if grains.CheckKey(grainKey) != nil {
+		return fmt.Errorf("the key of %s must be UTF-8 without control characters", e.Name)
+	}
+	return nil
+}
+
+// KeyValues returns the value of each field of a key as clients write it.
+func (e *Entity) KeyValues(key string) (values Row, err error) {
+	parts := []string{key}
+	if len(e.Key) > 1 {
+		if parts = strings.Split(key, "/"); len(parts) != len(e.Key) {
+			return nil, fmt.Errorf("the key of %s has %d parts; write %s", e.Name, len(e.Key),
+				strings.ToUpper(strings.Join(spec.Names(e.Key), "/")))
+		}
+	}
+	for i, part := range parts {
+		if unescaped, err := url.PathUnescape(part); err == nil && len(parts) > 1 {
+			part = unescaped
+		}
+		var value any = part
+		switch e.Key[i].Type {
+		case appv1.Type_TYPE_INT:
+			value, err = strconv.ParseInt(part, 10, 64)
+		case appv1.Type_TYPE_BOOL:
+			value, err = strconv.ParseBool(part)
+		}
+		if err != nil || part == "" {
+			return nil, fmt.Errorf("%q is not a valid %s for %s", excerpt.Of(part), spec.TypeName(e.Key[i].Type), e.Key[i].Name)
+		}
+		values = append(values, value)
+	}
+	return values, nil
+}
+
+// ParseKey returns the grain key for a key as clients write it.
+func (e *Entity) ParseKey(key string) (string, error) {
+	values, err := e.KeyValues(key)
+	if err != nil {
+		return "", err
+	}
+	grainKey := e.join(func(i int) any { return values[i] })
+	return grainKey, e.checkKey(grainKey)
+}
+
+// SplitKey returns the parts of a grain key.
+func SplitKey(grainKey string) (app, entity, key string) {
+	app, rest, _ := strings.Cut(grainKey, "/")
+	entity, key, _ = strings.Cut(rest, "/")
+	return app, entity, key
+}

@@ -1,0 +1,186 @@
+// Package plan compiles the versions of an app: it reads events, routes them to entities and derives values. Live
+// turns, backfills and training sets all use it.
+//
+// Invariant: a compiled plan is immutable, and safe for concurrent use.
+package plan
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	"github.com/granary-dev/granary/internal/kinds/rule"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+const maxCached = 1024
+
+// App is the versions of an app that take events.
+type App struct {
+	// Active is served. Pending is nil unless a backfill runs.
+	Active, Pending *Version
+	layouts         map[string]*pb.Layout
+}
+
+// Version is one compiled version.
+type Version struct {
+	*pb.Version
+	// Events and Entities are in the order of the file.
+	Events   []*Event
+	Entities []*Entity
+}
+
+// Entity is a type of entity.
+type Entity struct {
+	*appv1.EntitySpec
+	// Prefix starts the keys of its grains.
+	Prefix string
+	// Queries has one element for each feature.
+	Queries []*pb.Query
+}
+
+var (
+	cache    sync.Map // digest to *App
+	compiled atomic.Int64
+)
+
+// Of returns the plan of an app's state, or nil if the app does not exist.
+func Of(state *pb.App) (*App, error) {
+	if state.Active == nil {
+		return nil, nil
+	} else if a, ok := cache.Load(state.Digest); ok {
+		return a.(*App), nil
+	}
+	a := &App{layouts: map[string]*pb.Layout{}}
+	var err error
+	if a.Active, err = Compile(state.Active); err == nil && state.Pending != nil {
+		a.Pending, err = Compile(state.Pending)
+	}
+	if err != nil {
+		return nil, err
+	}
+	a.layouts[""] = &pb.Layout{Revision: state.Revision, LastSeries: state.LastSeries}
+	for _, s := range slices.Concat(state.Active.Series, state.Pending.GetSeries()) {
+		if a.layouts[s.Entity] == nil {
+			a.layouts[s.Entity] = &pb.Layout{Revision: state.Revision, LastSeries: state.LastSeries}
+		}
+		// The series that only the pending version has come last, and have the highest ids.
+		if l := a.layouts[s.Entity]; len(l.Shapes) == 0 || l.Shapes[len(l.Shapes)-1].Id < s.Shape.Id {
+			l.Shapes = append(l.Shapes, s.Shape)
+		}
+	}
+	if compiled.Add(1)%maxCached == 0 {
+		cache.Clear()
+	}
+	cache.Store(state.Digest, a)
+	return a, nil
+}
+
+// Newest returns the pending version, or else the active one.
+func (a *App) Newest() *Version { return cmp.Or(a.Pending, a.Active) }
+
+// Layout returns the series of an entity in both versions. The caller must not modify it.
+func (a *App) Layout(entity string) *pb.Layout { return cmp.Or(a.layouts[entity], a.layouts[""]) }
+
+// Event returns a type of event as the active version declares it, or else as the pending one does, or nil.
+func (a *App) Event(name string) *Event { return cmp.Or(a.Active.Event(name), a.Pending.Event(name)) }
+
+// Event returns a type of event, or nil. The version may be nil.
+func (v *Version) Event(name string) *Event {
+	if v == nil {
+		return nil
+	}
+	return spec.Find(v.Events, name)
+}
+
+// Entity returns a type of entity, or nil.
+func (v *Version) Entity(name string) *Entity { return spec.Find(v.Entities, name) }
+
+// Compile compiles a version from [Resolve].
+func Compile(version *pb.Version) (*Version, error) {
+	v := &Version{Version: version}
+	for _, e := range version.Spec.Entities {
+		entity := &Entity{EntitySpec: e, Prefix: version.Spec.App + "/" + e.Name + "/",
+			Queries: make([]*pb.Query, len(e.Features))}
+		v.Entities = append(v.Entities, entity)
+	}
+	for _, s := range version.Series {
+		entity := v.Entity(s.Entity)
+		for _, name := range s.Features {
+			i := spec.Index(entity.Features, name)
+			f := entity.Features[i]
+			entity.Queries[i] = &pb.Query{Series: s.Shape.Id, Aggregate: f.Aggregate, Window: f.WindowMicros, Q: f.Q,
+				N: f.N, Input: f.Field.GetType(), IncompleteBefore: s.IncompleteBefore}
+		}
+	}
+	for _, e := range version.Spec.Events {
+		event, fault := v.compileEvent(e)
+		if fault != nil {
+			return nil, fmt.Errorf("version %d of app %s does not compile: %w", version.Number, version.Spec.App, fault)
+		}
+		v.Events = append(v.Events, event)
+	}
+	return v, nil
+}
+
+func (v *Version) compileEvent(declared *appv1.EventSpec) (*Event, *rule.Fault) {
+	e := &Event{EventSpec: declared, app: v.Spec.App, fields: map[string]int{},
+		id: spec.Index(declared.Fields, declared.Id), time: spec.Index(declared.Fields, declared.Time)}
+	for i, f := range declared.Fields {
+		e.fields[f.Name] = i
+		e.Columns = append(e.Columns, Column{Name: f.Name, Type: f.Type})
+	}
+	for _, entity := range v.Entities {
+		if !spec.Reaches(declared, entity.EntitySpec) {
+			continue
+		}
+		t := &Target{Entity: entity, FirstColumn: len(e.Columns)}
+		for _, key := range entity.Key {
+			t.key = append(t.key, e.fields[key.Name])
+		}
+		for _, f := range entity.Features {
+			e.Columns = append(e.Columns, Column{Name: entity.Name + "." + f.Name, Type: f.Type, List: f.N > 0})
+		}
+		if fault := v.compileSeries(e, t); fault != nil {
+			return nil, fault
+		}
+		e.Targets = append(e.Targets, t)
+	}
+	for _, name := range ownersOf(v.Version, declared.Name).GetEntities() {
+		e.owners = append(e.owners, spec.Find(e.Targets, name))
+	}
+	variables := spec.Variables(v.Spec, declared)
+	for _, d := range v.Spec.Derived {
+		if !slices.Contains(d.Events, declared.Name) {
+			continue
+		}
+		expression, fault := rule.NewExpression(d.Expression, variables)
+		if fault != nil {
+			return nil, fault
+		}
+		e.derived, variables = append(e.derived, expression), append(variables, rule.Variable{Name: d.Name, Type: expression.Type})
+		e.Columns = append(e.Columns, Column{Name: d.Name, Type: spec.TypeOf(expression)})
+	}
+	return e, nil
+}
+
+func (v *Version) compileSeries(e *Event, t *Target) (fault *rule.Fault) {
+	for _, s := range v.Series {
+		f := spec.Find(t.Features, s.Features[0])
+		if s.Entity != t.Name || f.Event != e.Name {
+			continue
+		}
+		source := source{SeriesSpec: s, field: spec.Index(e.Fields, f.Field.GetName())}
+		if f.Where != "" {
+			if source.where, fault = rule.NewExpression(f.Where, spec.FieldVariables(e.EventSpec)); fault != nil {
+				return fault
+			}
+		}
+		t.sources = append(t.sources, source)
+	}
+	return nil
+}

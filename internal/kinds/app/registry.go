@@ -1,0 +1,130 @@
+package app
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/cespare/xxhash/v2"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+// MaxHistory is how many versions an app lists.
+const MaxHistory = 256
+
+var registry = grains.Kind[*pb.App]{
+	Name: RegistryKind, Version: 1, Doc: "The versions of an app.",
+	Handlers: grains.Handlers[*pb.App]{
+		grains.On(apply), grains.On(partFilled), grains.On(reportHot), grains.On(remove), grains.On(removed),
+	},
+}
+
+// Newest returns an app's pending version, or else its active one, or nil.
+func Newest(s *pb.App) *pb.Version { return cmp.Or(s.Pending, s.Active) }
+
+// Outcome returns what applying a file at a journal time does, without its changes and warnings.
+func Outcome(s *pb.App, e *pb.Apply, now int64) (*appv1.ApplyAppResponse, plan.Resolution) {
+	r := plan.Resolve(s, e.Spec, now)
+	res := &appv1.ApplyAppResponse{App: e.Spec.App, Version: Newest(s).GetNumber() + 1, Backfill: r.Since != 0}
+	if newest := Newest(s); newest != nil && newest.Source == e.Source && proto.Equal(newest.Spec, e.Spec) {
+		res.Version, res.Unchanged = newest.Number, true
+	}
+	return res, r
+}
+
+func apply(t *grains.Turn, s *pb.App, e *pb.Apply) error {
+	if s.Deleting {
+		return grains.Reject("the app is still being deleted")
+	}
+	res, r := Outcome(s, e, t.Now().UnixMicro())
+	if t.Reply(res); res.Unchanged {
+		return nil
+	}
+	v := r.Version
+	v.Number, v.Source = res.Version, e.Source
+	s.Created, s.LastSeries = cmp.Or(s.Created, v.Applied), max(s.LastSeries, v.Series[len(v.Series)-1].Shape.Id)
+	s.History = append(s.History[max(0, len(s.History)-MaxHistory+1):],
+		&pb.Applied{Number: v.Number, Time: v.Applied, Seq: t.Seq(), Author: e.Author})
+	for _, event := range v.Spec.Events {
+		if len(s.EventTypes) < plan.MaxEventTypes && !slices.Contains(s.EventTypes, event.Name) {
+			s.EventTypes = append(s.EventTypes, event.Name)
+		}
+	}
+	switch r.Since {
+	case 0:
+		s.Active, s.Pending, s.Backfill = v, nil, nil
+	case s.Backfill.GetSince():
+		s.Pending = v
+	default:
+		s.Pending, s.Backfill = v, &pb.Backfill{Since: r.Since, Bounds: e.Bounds, Done: make([]bool, len(e.Bounds))}
+	}
+	return changed(t, s)
+}
+
+// partFilled activates the pending version with the last part.
+func partFilled(t *grains.Turn, s *pb.App, e *pb.PartFilled) error {
+	b := s.Backfill
+	if b.GetSince() != e.Since || int(e.Part) >= len(b.GetDone()) {
+		return nil // its backfill was canceled
+	}
+	if b.Done[e.Part], b.ExpiredBefore = true, max(b.ExpiredBefore, e.ExpiredBefore); slices.Contains(b.Done, false) {
+		return nil
+	}
+	for _, series := range s.Pending.Series {
+		if series.Since == b.Since {
+			series.IncompleteBefore = b.ExpiredBefore
+		}
+	}
+	s.Active, s.Pending, s.Backfill = s.Pending, nil, nil
+	return changed(t, s)
+}
+
+func remove(t *grains.Turn, s *pb.App, _ *pb.Remove) error {
+	if s.Active == nil {
+		return nil
+	}
+	revision, lastSeries, last := s.Revision, s.LastSeries, s.Changed
+	s.Reset()
+	s.Revision, s.LastSeries, s.Changed, s.Deleting = revision, lastSeries, last, true
+	return changed(t, s)
+}
+
+func removed(t *grains.Turn, s *pb.App, e *pb.Removed) error {
+	if !s.Deleting || e.Revision != s.Revision {
+		return nil
+	}
+	s.Deleting = false
+	return changed(t, s)
+}
+
+func changed(t *grains.Turn, s *pb.App) error {
+	s.Revision, s.Changed = s.Revision+1, max(s.Changed+1, t.Now().UnixMicro())
+	versions := &pb.App{Active: s.Active, Pending: s.Pending, Revision: s.Revision, LastSeries: s.LastSeries}
+	data, err := versions.MarshalVT()
+	s.Digest = xxhash.Sum64(data)
+	t.Send(IndexGrain, &pb.Listing{Name: t.Key(), Revision: s.Revision, Busy: s.Pending != nil || s.Deleting,
+		Gone: s.Active == nil && !s.Deleting})
+	return err
+}
+
+var index = grains.Kind[*pb.Index]{
+	Name: IndexKind, Version: 1, Doc: "The list of apps.", Handlers: grains.Handlers[*pb.Index]{grains.On(list)},
+}
+
+func list(_ *grains.Turn, s *pb.Index, e *pb.Listing) error {
+	i, found := slices.BinarySearchFunc(s.Apps, e.Name, func(l *pb.Listing, name string) int {
+		return strings.Compare(l.Name, name)
+	})
+	if found {
+		s.Apps = slices.Delete(s.Apps, i, i+1)
+	}
+	if !e.Gone {
+		s.Apps = slices.Insert(s.Apps, i, e)
+	}
+	return nil
+}

@@ -1,0 +1,207 @@
+package spec
+
+import (
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"cel.dev/cel-go/cel"
+	"go.yaml.in/yaml/v3"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/granary-dev/granary/internal/base/duration"
+	"github.com/granary-dev/granary/internal/kinds/rule"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+)
+
+// signature is what an aggregate takes and returns.
+type signature struct {
+	aggregate appv1.Aggregate
+	inputs    []appv1.Type
+	// result is 0 for the type of the input.
+	result appv1.Type
+	// ofEvents means that the field is optional.
+	ofEvents bool
+	maxN     float64
+}
+
+const (
+	typeInt    = appv1.Type_TYPE_INT
+	typeDouble = appv1.Type_TYPE_DOUBLE
+	typeBool   = appv1.Type_TYPE_BOOL
+	typeTime   = appv1.Type_TYPE_TIME
+	typeString = appv1.Type_TYPE_STRING
+)
+
+var (
+	numbers   = []appv1.Type{typeInt, typeDouble}
+	summable  = []appv1.Type{typeInt, typeDouble, typeBool}
+	orderable = []appv1.Type{typeInt, typeDouble, typeTime}
+	anyType   = []appv1.Type{typeString, typeInt, typeDouble, typeBool, typeTime}
+
+	signatures = map[string]signature{
+		"count":       {aggregate: appv1.Aggregate_AGGREGATE_COUNT, inputs: anyType, result: typeInt, ofEvents: true},
+		"sum":         {aggregate: appv1.Aggregate_AGGREGATE_SUM, inputs: summable},
+		"avg":         {aggregate: appv1.Aggregate_AGGREGATE_AVG, inputs: summable, result: typeDouble},
+		"min":         {aggregate: appv1.Aggregate_AGGREGATE_MIN, inputs: orderable},
+		"max":         {aggregate: appv1.Aggregate_AGGREGATE_MAX, inputs: orderable},
+		"stddev":      {aggregate: appv1.Aggregate_AGGREGATE_STDDEV, inputs: numbers, result: typeDouble},
+		"distinct":    {aggregate: appv1.Aggregate_AGGREGATE_DISTINCT, inputs: anyType, result: typeInt},
+		"quantile":    {aggregate: appv1.Aggregate_AGGREGATE_QUANTILE, inputs: numbers, result: typeDouble},
+		"top":         {aggregate: appv1.Aggregate_AGGREGATE_TOP, inputs: anyType, maxN: MaxTop},
+		"last":        {aggregate: appv1.Aggregate_AGGREGATE_LAST, inputs: anyType, maxN: MaxLast},
+		"since_first": {aggregate: appv1.Aggregate_AGGREGATE_SINCE_FIRST, inputs: anyType, result: typeDouble, ofEvents: true},
+		"since_last":  {aggregate: appv1.Aggregate_AGGREGATE_SINCE_LAST, inputs: anyType, result: typeDouble, ofEvents: true},
+	}
+	aggregateNames = slices.Sorted(maps.Keys(signatures))
+)
+
+// KeepsText reports whether a feature needs the texts of its samples, and not only their hashes.
+func KeepsText(f *appv1.Feature) bool { return f.Type == typeString }
+
+// feature adds one feature for each window. It returns their event, or nil after a problem.
+func (p *parser) feature(entity *appv1.EntitySpec, def pair) *appv1.EventSpec {
+	before := len(p.problems)
+	name := p.name(def.key, "a feature", plainName, nil)
+	o := p.options(def.value, "a feature", append(slices.Clip(aggregateNames), "over", "where", "q", "n")...)
+	used := slices.DeleteFunc(slices.Clone(aggregateNames), func(name string) bool { return o[name] == nil })
+	if len(p.problems) > before {
+		return nil
+	} else if len(used) != 1 {
+		p.fail(def.key, "a feature needs exactly one of %s; for example {count: %s, over: 1d}",
+			strings.Join(aggregateNames, ", "), p.spec.Events[0].Name)
+		return nil
+	}
+	s := signatures[used[0]]
+	f := &appv1.Feature{Name: name, Aggregate: s.aggregate, Type: s.result}
+	event := p.input(f, o[used[0]], s)
+	if event == nil {
+		return nil
+	}
+	p.parameters(f, o, s, def.key)
+	if n := o["where"]; n != nil {
+		f.Where = p.condition(n, "where", FieldVariables(event))
+	}
+	if o["over"] == nil {
+		p.addFeature(entity, f, def.key)
+	}
+	for _, n := range p.list(o["over"], "over", MaxWindows) {
+		windowed := proto.CloneOf(f)
+		if windowed.WindowMicros = p.duration(n, "over", MinWindow, MaxWindow); n != o["over"] {
+			windowed.Name += "_" + notInName.ReplaceAllString(n.Value, "_")
+		}
+		p.addFeature(entity, windowed, n)
+	}
+	return event
+}
+
+// input reads EVENT or EVENT.FIELD.
+func (p *parser) input(f *appv1.Feature, n *yaml.Node, s signature) *appv1.EventSpec {
+	what := AggregateName(s.aggregate)
+	name, field, hasField := strings.Cut(p.text(n, what), ".")
+	for _, event := range p.spec.Events {
+		if !hasField && Index(p.spec.Events, name) < 0 && Index(event.Fields, name) >= 0 {
+			p.fail(n, "%s is a field, not an event; did you mean %q?", name, event.Name+"."+name)
+			return nil
+		}
+	}
+	event := lookup(&p.reader, n, "event", name, p.spec.Events)
+	if event == nil {
+		return nil
+	} else if !hasField && !s.ofEvents {
+		p.fail(n, "%s needs a field; write %s.FIELD", what, name)
+		return nil
+	}
+	if f.Event = name; hasField {
+		if f.Field = p.typedField(n, field, event, what, s.inputs); f.Field == nil {
+			return nil
+		}
+	}
+	if f.Type == 0 {
+		f.Type = f.Field.Type
+	}
+	if f.Aggregate == appv1.Aggregate_AGGREGATE_SUM && f.Type == typeBool {
+		f.Type = typeInt
+	}
+	return event
+}
+
+func (p *parser) parameters(f *appv1.Feature, o map[string]*yaml.Node, s signature, at *yaml.Node) {
+	switch quantile := f.Aggregate == appv1.Aggregate_AGGREGATE_QUANTILE; {
+	case quantile && o["q"] == nil:
+		p.fail(at, "quantile needs q; add for example q: 0.95")
+	case !quantile && o["q"] != nil:
+		p.fail(o["q"], "q applies only to quantile; remove it")
+	case s.maxN == 0 && o["n"] != nil:
+		p.fail(o["n"], "n applies only to top and last; remove it")
+	default:
+		f.Q, f.N = p.number(o["q"], "q", 0, 1, false), uint32(p.number(o["n"], "n", 1, s.maxN, true))
+	}
+}
+
+// condition returns a condition in canonical form.
+func (p *parser) condition(n *yaml.Node, what string, variables []rule.Variable) string {
+	text := p.expression(n, what)
+	if text == "" {
+		return ""
+	}
+	if e, fault := rule.NewExpression(text, variables); fault != nil {
+		p.fault(n, fault)
+	} else if !e.Type.IsExactType(cel.BoolType) {
+		p.fail(n, "%s has the type %s; write a condition, such as a comparison", what, e.Type)
+	}
+	return rule.Canonical(text)
+}
+
+func (p *parser) addFeature(entity *appv1.EntitySpec, f *appv1.Feature, at *yaml.Node) {
+	if len(p.problems) == maxProblems {
+		return
+	}
+	p.unique(at, f.Name, Names(entity.Features))
+	entity.Features = append(entity.Features, f)
+	windows := map[int64]bool{0: true}
+	for _, f := range entity.Features {
+		windows[f.WindowMicros] = true
+	}
+	if p.features++; KeepsText(f) {
+		p.textFeatures++
+	}
+	switch {
+	case len(entity.Features) > MaxFeatures:
+		p.fail(at, "an entity may have at most %d features, counting each window; remove some", MaxFeatures)
+	case len(windows)-1 > MaxWindows:
+		p.fail(at, "an entity may have at most %d different windows; reuse some", MaxWindows)
+	case p.features > MaxAppFeatures:
+		p.fail(at, "an app may have at most %d features, counting each window; remove some", MaxAppFeatures)
+	case p.textFeatures > MaxTextFeatures:
+		p.fail(at, "an app may have at most %d features that return text; remove some", MaxTextFeatures)
+	}
+}
+
+// Describe returns a feature's definition as a file would have it, without braces.
+func Describe(f *appv1.Feature) string {
+	text := AggregateName(f.Aggregate) + ": " + f.Event
+	if f.Field != nil {
+		text += "." + f.Field.Name
+	}
+	if f.Aggregate == appv1.Aggregate_AGGREGATE_QUANTILE {
+		text += ", q: " + strconv.FormatFloat(f.Q, 'g', -1, 64)
+	}
+	if f.N > 0 {
+		text += ", n: " + strconv.Itoa(int(f.N))
+	}
+	if f.WindowMicros > 0 {
+		text += ", over: " + FormatMicros(f.WindowMicros)
+	}
+	if f.Where != "" {
+		text += ", where: " + f.Where
+	}
+	return text
+}
+
+// FormatMicros returns a duration as a file would have it.
+func FormatMicros(micros int64) string {
+	return duration.Format(time.Duration(micros) * time.Microsecond)
+}

@@ -1,0 +1,250 @@
+package spec
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/granary-dev/granary/internal/base/excerpt"
+	"github.com/granary-dev/granary/internal/base/spelling"
+	"github.com/granary-dev/granary/internal/base/yamlsize"
+	"github.com/granary-dev/granary/internal/kinds/rule"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+)
+
+// Parse checks an app file. Its error is [Problems].
+func Parse(source string) (*appv1.Spec, error) {
+	root, problem := decode(source)
+	if problem != nil {
+		return nil, Problems{*problem}
+	}
+	p := &parser{reader: reader{lines: strings.Split(source, "\n")}, spec: &appv1.Spec{}}
+	if p.file(root); len(p.problems) > 0 {
+		slices.SortStableFunc(p.problems, func(a, b Problem) int { return cmp.Or(a.Line-b.Line, a.Column-b.Column) })
+		return nil, p.problems
+	}
+	return p.spec, nil
+}
+
+var yamlError = regexp.MustCompile(`(?s)^(?:yaml: )?(?:line (\d+): )?(.*)$`)
+
+func decode(source string) (*yaml.Node, *Problem) {
+	if len(source) > MaxSourceBytes {
+		return nil, &Problem{1, 1, fmt.Sprintf("the file has %d bytes; at most %d are allowed", len(source), MaxSourceBytes)}
+	} else if !utf8.ValidString(source) {
+		return nil, &Problem{1, 1, "the file is not UTF-8; save it in that encoding"}
+	}
+	var document, next yaml.Node
+	decoder := yaml.NewDecoder(strings.NewReader(source))
+	err := decoder.Decode(&document)
+	if errors.Is(err, io.EOF) {
+		return nil, &Problem{1, 1, "the file is empty; it needs app, events and entities"}
+	}
+	for err == nil {
+		if err = decoder.Decode(&next); err == nil && !isNull(next.Content[0]) {
+			return nil, &Problem{next.Line, 1, "a second document starts here; put each app in its own file"}
+		}
+	}
+	if errors.Is(err, io.EOF) {
+		if err = yamlsize.Check(&document); err == nil {
+			return document.Content[0], nil
+		}
+	}
+	parts := yamlError.FindStringSubmatch(err.Error())
+	line, _ := strconv.Atoi(parts[1])
+	return nil, &Problem{max(1, line), 1, "invalid YAML: " + excerpt.Message(parts[2], 200) +
+		"; indent with spaces, and put an expression in quotes if it has one of : , [ ] { } ? #"}
+}
+
+type parser struct {
+	reader
+	spec                   *appv1.Spec
+	features, textFeatures int
+}
+
+// file stops after a section with problems, which would cause more in the sections that refer to it.
+func (p *parser) file(root *yaml.Node) {
+	sections := p.options(root, "the file", "app", "events", "entities", "derive")
+	for _, key := range []string{"app", "events", "entities"} {
+		if n := sections[key]; len(p.problems) == 0 && (n == nil || n.Kind == yaml.MappingNode && len(n.Content) == 0) {
+			p.fail(root, "%s is missing; a file needs app, events and entities", key)
+		}
+	}
+	if p.spec.App = p.text(sections["app"], "app"); sections["app"] != nil && !ValidApp(p.spec.App) {
+		p.fail(sections["app"], "%q cannot name an app: use up to 64 of a-z, 0-9, '-' and '_', starting with a letter",
+			excerpt.Of(p.spec.App))
+	}
+	var owners []*yaml.Node
+	for _, e := range p.pairs(sections["events"], "events", MaxEvents) {
+		owners = append(owners, p.event(e))
+	}
+	if len(p.problems) > 0 {
+		return
+	}
+	for _, e := range p.pairs(sections["entities"], "entities", MaxEntities) {
+		p.entity(e)
+	}
+	if len(p.problems) > 0 {
+		return
+	}
+	for i, owner := range owners {
+		p.owner(p.spec.Events[i], owner)
+	}
+	p.derive(p.pairs(sections["derive"], "derive", MaxDerived))
+}
+
+var typeNames = []string{"string", "int", "double", "bool", "time"}
+
+var typeSynonyms = map[string]string{
+	"text": "string", "str": "string", "integer": "int", "long": "int", "int64": "int", "float": "double",
+	"number": "double", "decimal": "double", "boolean": "bool", "timestamp": "time", "datetime": "time", "date": "time",
+}
+
+// event returns the node of the owner, which can be checked only once the entities are known.
+func (p *parser) event(e pair) *yaml.Node {
+	event := &appv1.EventSpec{Name: p.name(e.key, "an event", plainName, Names(p.spec.Events))}
+	o := p.options(e.value, "an event", "fields", "id", "time", "owner")
+	before := len(p.problems)
+	for _, f := range p.pairs(o["fields"], "fields", MaxFields) {
+		name, typ := p.name(f.key, "a field", fieldName, Names(event.Fields)), p.text(f.value, "a type")
+		if synonym := typeSynonyms[strings.ToLower(typ)]; synonym != "" {
+			p.fail(f.value, "unknown type %q; did you mean %q?", typ, synonym)
+		} else if !slices.Contains(typeNames, typ) {
+			p.fail(f.value, "%s", spelling.Unknown("type", typ, typeNames))
+		}
+		event.Fields = append(event.Fields, &appv1.Field{Name: name, Type: appv1.Type(slices.Index(typeNames, typ) + 1)})
+	}
+	if len(event.Fields) == 0 && len(p.problems) == 0 {
+		p.fail(e.key, "the event has no fields; add some, such as fields: {user: string, amount: double}")
+	} else if len(p.problems) == before {
+		event.Id = p.field(o["id"], event, "the id", appv1.Type_TYPE_STRING, appv1.Type_TYPE_INT).GetName()
+		event.Time = p.field(o["time"], event, "the event time", appv1.Type_TYPE_TIME).GetName()
+	}
+	p.spec.Events = append(p.spec.Events, event)
+	return o["owner"]
+}
+
+// field reads a reference to a field that must have one of some types.
+func (p *parser) field(n *yaml.Node, event *appv1.EventSpec, what string, types ...appv1.Type) *appv1.Field {
+	if n == nil {
+		return nil
+	}
+	return p.typedField(n, p.text(n, what), event, what, types)
+}
+
+func (p *parser) typedField(n *yaml.Node, name string, event *appv1.EventSpec, what string, types []appv1.Type,
+) *appv1.Field {
+	f := lookup(&p.reader, n, "field of "+event.Name, name, event.Fields)
+	if f != nil && !slices.Contains(types, f.Type) {
+		names := make([]string, len(types))
+		for i, t := range types {
+			names[i] = TypeName(t)
+		}
+		p.fail(n, "%s.%s has the type %s, but %s needs %s", event.Name, name, TypeName(f.Type), what,
+			strings.Join(names, " or "))
+		return nil
+	}
+	return f
+}
+
+func (p *parser) entity(e pair) {
+	taken := append(Names(p.spec.Entities), Names(p.spec.Events)...) // each gets a SQL table
+	entity := &appv1.EntitySpec{Name: p.name(e.key, "an entity", plainName, taken)}
+	p.spec.Entities = append(p.spec.Entities, entity)
+	before := len(p.problems)
+	o := p.options(e.value, "an entity", "key", "ttl", "stale", "features")
+	entity.TtlMicros = p.duration(o["ttl"], "ttl", MinTTL, MaxWindow)
+	entity.StaleMicros = p.duration(o["stale"], "stale", time.Millisecond, MaxStale)
+	key, features := p.list(o["key"], "key", MaxKeyFields), p.pairs(o["features"], "features", MaxFeatures)
+	if len(p.problems) == before && len(key) == 0 {
+		p.fail(e.key, "the entity has no key; add the field that identifies it, such as key: %s", entity.Name)
+	} else if len(p.problems) == before && len(features) == 0 {
+		p.fail(e.key, "the entity has no features; add one, such as features: {events: {count: %s, over: 1d}}",
+			p.spec.Events[0].Name)
+	}
+	for _, f := range features {
+		if event := p.feature(entity, f); event != nil {
+			p.key(entity, key, event, f.key)
+		}
+	}
+}
+
+// key checks that an event which a feature counts has the entity's key. The first such event gives the key its types.
+func (p *parser) key(entity *appv1.EntitySpec, key []*yaml.Node, event *appv1.EventSpec, feature *yaml.Node) {
+	if len(entity.Key) == len(key) {
+		for _, k := range entity.Key {
+			if k != nil && Find(event.Fields, k.Name).GetType() != k.Type {
+				p.fail(feature, "%s has no %s field %q, which is the key of %s; add it to the event",
+					event.Name, TypeName(k.Type), k.Name, entity.Name)
+			}
+		}
+		return
+	}
+	for _, n := range key {
+		p.unique(n, n.Value, Names(entity.Key))
+		entity.Key = append(entity.Key,
+			p.field(n, event, "a key", appv1.Type_TYPE_STRING, appv1.Type_TYPE_INT, appv1.Type_TYPE_BOOL))
+	}
+}
+
+func (p *parser) owner(event *appv1.EventSpec, n *yaml.Node) {
+	if n == nil {
+		return
+	}
+	switch entity := lookup(&p.reader, n, "entity", p.text(n, "owner"), p.spec.Entities); {
+	case entity == nil:
+	case !Reaches(event, entity):
+		p.fail(n, "%s lacks the key of %s; choose an entity whose key it has", event.Name, entity.Name)
+	default:
+		event.Owner = entity.Name
+	}
+}
+
+// derive gives each value to the events that have all its names.
+func (p *parser) derive(pairs []pair) {
+	variables := make([][]rule.Variable, len(p.spec.Events))
+	var taken []string
+	for i, event := range p.spec.Events {
+		variables[i], taken = Variables(p.spec, event), append(taken, Names(event.Fields)...)
+	}
+	for _, d := range pairs {
+		derived := &appv1.Derived{Name: p.name(d.key, "a derived value", plainName, taken)}
+		text := p.expression(d.value, "the expression")
+		if text == "" {
+			return
+		}
+		var furthest *rule.Fault
+		for i, event := range p.spec.Events {
+			e, fault := rule.NewExpression(text, variables[i])
+			if fault == nil && TypeOf(e) == 0 {
+				fault = &rule.Fault{Line: 1, Column: 1, Message: fmt.Sprintf("the expression has the type %s; "+
+					"convert it to string, int, double, bool or timestamp", e.Type)}
+			}
+			if fault == nil {
+				derived.Events = append(derived.Events, event.Name)
+				variables[i] = append(variables[i], rule.Variable{Name: derived.Name, Type: e.Type})
+				p.tokens += rule.CountTokens(text) * min(1, len(derived.Events)-1) // each event compiles it again
+			} else if fault.Unknown == "" {
+				p.fault(d.value, fault)
+				return
+			} else if furthest == nil || cmp.Or(fault.Line-furthest.Line, fault.Column-furthest.Column) > 0 {
+				furthest = fault
+			}
+		}
+		if len(derived.Events) == 0 {
+			p.fault(d.value, furthest)
+			return
+		}
+		derived.Expression = rule.Canonical(text)
+		p.spec.Derived, taken = append(p.spec.Derived, derived), append(taken, derived.Name)
+	}
+}

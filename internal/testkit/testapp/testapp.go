@@ -1,0 +1,102 @@
+// Package testapp drives an app through the public API in tests.
+package testapp
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/granary-dev/granary/cluster/node"
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/queue"
+	"github.com/granary-dev/granary/internal/storage/retention"
+	"github.com/granary-dev/granary/internal/testkit"
+	"github.com/granary-dev/granary/internal/testkit/testnode"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+)
+
+// Catalog returns the kinds of apps, messaging and retention, and any others.
+func Catalog(others ...*grains.Definition) *grains.Catalog {
+	c, err := grains.NewCatalog(slices.Concat(app.Kinds(), queue.Kinds(), others,
+		[]*grains.Definition{retention.Kind.MustDefine()})...)
+	if err != nil {
+		panic(err)
+	}
+	return c
+}
+
+// Client fails its test on any error.
+type Client struct {
+	appv1.AppServiceClient
+	T testing.TB
+	// App is the name in the file that was applied last.
+	App string
+}
+
+// Serve starts a node that runs apps.
+func Serve(t testing.TB) (*testnode.Server, *Client) {
+	t.Helper()
+	s := testnode.Serve(t, node.ProcessOptions{Options: node.Options{Catalog: Catalog(), Shards: 4}})
+	return s, New(t, s.Conn)
+}
+
+// New returns a client on a connection.
+func New(t testing.TB, conn grpc.ClientConnInterface) *Client {
+	return &Client{AppServiceClient: appv1.NewAppServiceClient(conn), T: t}
+}
+
+func (c *Client) check(err error) {
+	c.T.Helper()
+	if err != nil {
+		c.T.Fatal(err)
+	}
+}
+
+// Apply applies a file without waiting for its backfill.
+func (c *Client) Apply(source string) *appv1.ApplyAppResponse {
+	c.T.Helper()
+	res, err := c.ApplyApp(c.T.Context(), &appv1.ApplyAppRequest{Source: source})
+	c.check(err)
+	c.App = res.App
+	return res
+}
+
+// AwaitBackfill returns the app once it has no pending version.
+func (c *Client) AwaitBackfill() (status *appv1.App) {
+	c.T.Helper()
+	testkit.Eventually(c.T, "the end of the backfill", func() bool {
+		res, err := c.GetApp(c.T.Context(), &appv1.GetAppRequest{App: c.App})
+		status = res.GetApp()
+		return err == nil && status.Pending == nil
+	})
+	return status
+}
+
+// Send returns once every entity has the events.
+func (c *Client) Send(event string, events ...string) *appv1.SendEventsResponse {
+	c.T.Helper()
+	res, err := c.SendEvents(c.T.Context(), &appv1.SendEventsRequest{App: c.App, Event: event, Events: events, WaitAll: true})
+	c.check(err)
+	return res
+}
+
+// Features returns a key's features by name. The zero time means now.
+func (c *Client) Features(entity, key string, at time.Time) map[string]any {
+	c.T.Helper()
+	req := &appv1.GetFeaturesRequest{App: c.App, Entity: entity, Keys: []string{key}}
+	if !at.IsZero() {
+		req.At = timestamppb.New(at)
+	}
+	res, err := c.GetFeatures(c.T.Context(), req)
+	c.check(err)
+	values := map[string]any{}
+	for i, name := range res.Features {
+		values[name] = plan.FromProto(res.Rows[0].Values[i])
+	}
+	return values
+}
