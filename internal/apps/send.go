@@ -80,6 +80,8 @@ func (s *Service) Prepare(ctx context.Context, req *appv1.SendEventsRequest) (*B
 	} else if !intake.Plain(req.GetBatchId(), maxBatchIDBytes) {
 		return nil, answer.Invalid(InvalidEvent, "batch_id", "must be at most %d bytes of UTF-8 without control characters",
 			maxBatchIDBytes)
+	} else if err := checkFallbackIDs(req); err != nil {
+		return nil, err
 	}
 	b, err := s.NewBatch(ctx, req.GetApp(), req.GetEvent())
 	if err != nil {
@@ -91,6 +93,8 @@ func (s *Service) Prepare(ctx context.Context, req *appv1.SendEventsRequest) (*B
 		id := ""
 		if req.BatchId != "" {
 			id = req.BatchId + "/" + strconv.Itoa(i)
+		} else if len(req.FallbackIds) > 0 {
+			id = req.FallbackIds[i]
 		}
 		if fault := b.Add(json, id); fault != nil && refusal == nil {
 			refusal = invalidEvent(fmt.Sprintf("events[%d]", i), fault)
@@ -102,6 +106,20 @@ func (s *Service) Prepare(ctx context.Context, req *appv1.SendEventsRequest) (*B
 		return nil, refusal
 	}
 	return b, nil
+}
+
+func checkFallbackIDs(req *appv1.SendEventsRequest) error {
+	ids := req.GetFallbackIds()
+	if len(ids) > 0 && (len(ids) != len(req.Events) || req.BatchId != "") {
+		return answer.Invalid(InvalidEvent, "fallback_ids", "needs one value for each event, and no batch_id")
+	}
+	for i, id := range ids {
+		if !intake.Plain(id, maxBatchIDBytes) {
+			return answer.Invalid(InvalidEvent, fmt.Sprintf("fallback_ids[%d]", i),
+				"must be at most %d bytes of UTF-8 without control characters", maxBatchIDBytes)
+		}
+	}
+	return nil
 }
 
 func invalidEvent(field string, fault *plan.FieldError) *answer.Refusal {

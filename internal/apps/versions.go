@@ -131,6 +131,7 @@ func (s *Service) Status(name string, a *App) *appv1.App {
 		return status
 	}
 	status.Active, status.Owners = describe(a.State, a.State.Active), a.Active.Owners
+	status.CreateTime = timestamppb.New(time.UnixMicro(a.State.Created))
 	for _, applied := range a.State.History {
 		status.History = append(status.History, summarize(applied))
 	}

@@ -122,7 +122,9 @@ type App struct {
 	// The features, as ENTITY.FEATURE, whose backfill missed expired history that their windows still cover.
 	Incomplete []string `protobuf:"bytes,7,rep,name=incomplete,proto3" json:"incomplete,omitempty"`
 	// The app was deleted, and some of its entities remain.
-	Deleting      bool `protobuf:"varint,8,opt,name=deleting,proto3" json:"deleting,omitempty"`
+	Deleting bool `protobuf:"varint,8,opt,name=deleting,proto3" json:"deleting,omitempty"`
+	// When its first version was applied. It tells the app from a deleted one of the same name.
+	CreateTime    *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=create_time,json=createTime,proto3" json:"create_time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -211,6 +213,13 @@ func (x *App) GetDeleting() bool {
 		return x.Deleting
 	}
 	return false
+}
+
+func (x *App) GetCreateTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.CreateTime
+	}
+	return nil
 }
 
 // Ownership says where events are stored: with the first entity whose key they have, or else with none.
@@ -940,7 +949,9 @@ type SendEventsRequest struct {
 	// Answer only once every entity has the events.
 	WaitAll bool `protobuf:"varint,4,opt,name=wait_all,json=waitAll,proto3" json:"wait_all,omitempty"`
 	// If set, an event without an id is deduplicated by this and its index in the request.
-	BatchId       string `protobuf:"bytes,5,opt,name=batch_id,json=batchId,proto3" json:"batch_id,omitempty"`
+	BatchId string `protobuf:"bytes,5,opt,name=batch_id,json=batchId,proto3" json:"batch_id,omitempty"`
+	// Instead of batch_id, a value for each event by which it is deduplicated if it has no id.
+	FallbackIds   []string `protobuf:"bytes,6,rep,name=fallback_ids,json=fallbackIds,proto3" json:"fallback_ids,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1008,6 +1019,13 @@ func (x *SendEventsRequest) GetBatchId() string {
 		return x.BatchId
 	}
 	return ""
+}
+
+func (x *SendEventsRequest) GetFallbackIds() []string {
+	if x != nil {
+		return x.FallbackIds
+	}
+	return nil
 }
 
 // SendEventsResponse is the response of SendEvents.
@@ -1626,7 +1644,7 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"apply_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\tapplyTime\x12\x16\n" +
 	"\x06author\x18\x03 \x01(\tR\x06author\x12\x16\n" +
 	"\x06source\x18\x04 \x01(\tR\x06source\x12(\n" +
-	"\x04spec\x18\x05 \x01(\v2\x14.granary.app.v1.SpecR\x04spec\"\xde\x02\n" +
+	"\x04spec\x18\x05 \x01(\v2\x14.granary.app.v1.SpecR\x04spec\"\x9b\x03\n" +
 	"\x03App\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x122\n" +
 	"\x06active\x18\x02 \x01(\v2\x1a.granary.app.v1.AppVersionR\x06active\x124\n" +
@@ -1637,7 +1655,9 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\n" +
 	"incomplete\x18\a \x03(\tR\n" +
 	"incomplete\x12\x1a\n" +
-	"\bdeleting\x18\b \x01(\bR\bdeleting\"=\n" +
+	"\bdeleting\x18\b \x01(\bR\bdeleting\x12;\n" +
+	"\vcreate_time\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\n" +
+	"createTime\"=\n" +
 	"\tOwnership\x12\x14\n" +
 	"\x05event\x18\x01 \x01(\tR\x05event\x12\x1a\n" +
 	"\bentities\x18\x02 \x03(\tR\bentities\"\x95\x01\n" +
@@ -1677,13 +1697,14 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\aversion\x18\x01 \x01(\v2\x1a.granary.app.v1.AppVersionR\aversion\"$\n" +
 	"\x10DeleteAppRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\"\x13\n" +
-	"\x11DeleteAppResponse\"\x89\x01\n" +
+	"\x11DeleteAppResponse\"\xac\x01\n" +
 	"\x11SendEventsRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x14\n" +
 	"\x05event\x18\x02 \x01(\tR\x05event\x12\x16\n" +
 	"\x06events\x18\x03 \x03(\tR\x06events\x12\x19\n" +
 	"\bwait_all\x18\x04 \x01(\bR\awaitAll\x12\x19\n" +
-	"\bbatch_id\x18\x05 \x01(\tR\abatchId\"n\n" +
+	"\bbatch_id\x18\x05 \x01(\tR\abatchId\x12!\n" +
+	"\ffallback_ids\x18\x06 \x03(\tR\vfallbackIds\"n\n" +
 	"\x12SendEventsResponse\x12\x1a\n" +
 	"\baccepted\x18\x01 \x01(\rR\baccepted\x12\x1e\n" +
 	"\n" +
@@ -1791,42 +1812,43 @@ var file_granary_app_v1_app_proto_depIdxs = []int32{
 	3,  // 4: granary.app.v1.App.backfill:type_name -> granary.app.v1.Backfill
 	0,  // 5: granary.app.v1.App.history:type_name -> granary.app.v1.AppVersion
 	2,  // 6: granary.app.v1.App.owners:type_name -> granary.app.v1.Ownership
-	26, // 7: granary.app.v1.Backfill.start_time:type_name -> google.protobuf.Timestamp
-	4,  // 8: granary.app.v1.ApplyAppResponse.changes:type_name -> granary.app.v1.Change
-	1,  // 9: granary.app.v1.ListAppsResponse.apps:type_name -> granary.app.v1.App
-	1,  // 10: granary.app.v1.GetAppResponse.app:type_name -> granary.app.v1.App
-	0,  // 11: granary.app.v1.GetAppVersionResponse.version:type_name -> granary.app.v1.AppVersion
-	15, // 12: granary.app.v1.StreamEventsRequest.batch:type_name -> granary.app.v1.SendEventsRequest
-	16, // 13: granary.app.v1.StreamEventsResponse.result:type_name -> granary.app.v1.SendEventsResponse
-	26, // 14: granary.app.v1.GetFeaturesRequest.at:type_name -> google.protobuf.Timestamp
-	21, // 15: granary.app.v1.GetFeaturesResponse.rows:type_name -> granary.app.v1.FeatureRow
-	28, // 16: granary.app.v1.FeatureRow.values:type_name -> granary.app.v1.Value
-	21, // 17: granary.app.v1.PreviewEventResponse.row:type_name -> granary.app.v1.FeatureRow
-	5,  // 18: granary.app.v1.AppService.ApplyApp:input_type -> granary.app.v1.ApplyAppRequest
-	7,  // 19: granary.app.v1.AppService.ListApps:input_type -> granary.app.v1.ListAppsRequest
-	9,  // 20: granary.app.v1.AppService.GetApp:input_type -> granary.app.v1.GetAppRequest
-	11, // 21: granary.app.v1.AppService.GetAppVersion:input_type -> granary.app.v1.GetAppVersionRequest
-	13, // 22: granary.app.v1.AppService.DeleteApp:input_type -> granary.app.v1.DeleteAppRequest
-	15, // 23: granary.app.v1.AppService.SendEvents:input_type -> granary.app.v1.SendEventsRequest
-	17, // 24: granary.app.v1.AppService.StreamEvents:input_type -> granary.app.v1.StreamEventsRequest
-	19, // 25: granary.app.v1.AppService.GetFeatures:input_type -> granary.app.v1.GetFeaturesRequest
-	22, // 26: granary.app.v1.AppService.PreviewEvent:input_type -> granary.app.v1.PreviewEventRequest
-	24, // 27: granary.app.v1.AppService.DeleteEntity:input_type -> granary.app.v1.DeleteEntityRequest
-	6,  // 28: granary.app.v1.AppService.ApplyApp:output_type -> granary.app.v1.ApplyAppResponse
-	8,  // 29: granary.app.v1.AppService.ListApps:output_type -> granary.app.v1.ListAppsResponse
-	10, // 30: granary.app.v1.AppService.GetApp:output_type -> granary.app.v1.GetAppResponse
-	12, // 31: granary.app.v1.AppService.GetAppVersion:output_type -> granary.app.v1.GetAppVersionResponse
-	14, // 32: granary.app.v1.AppService.DeleteApp:output_type -> granary.app.v1.DeleteAppResponse
-	16, // 33: granary.app.v1.AppService.SendEvents:output_type -> granary.app.v1.SendEventsResponse
-	18, // 34: granary.app.v1.AppService.StreamEvents:output_type -> granary.app.v1.StreamEventsResponse
-	20, // 35: granary.app.v1.AppService.GetFeatures:output_type -> granary.app.v1.GetFeaturesResponse
-	23, // 36: granary.app.v1.AppService.PreviewEvent:output_type -> granary.app.v1.PreviewEventResponse
-	25, // 37: granary.app.v1.AppService.DeleteEntity:output_type -> granary.app.v1.DeleteEntityResponse
-	28, // [28:38] is the sub-list for method output_type
-	18, // [18:28] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	26, // 7: granary.app.v1.App.create_time:type_name -> google.protobuf.Timestamp
+	26, // 8: granary.app.v1.Backfill.start_time:type_name -> google.protobuf.Timestamp
+	4,  // 9: granary.app.v1.ApplyAppResponse.changes:type_name -> granary.app.v1.Change
+	1,  // 10: granary.app.v1.ListAppsResponse.apps:type_name -> granary.app.v1.App
+	1,  // 11: granary.app.v1.GetAppResponse.app:type_name -> granary.app.v1.App
+	0,  // 12: granary.app.v1.GetAppVersionResponse.version:type_name -> granary.app.v1.AppVersion
+	15, // 13: granary.app.v1.StreamEventsRequest.batch:type_name -> granary.app.v1.SendEventsRequest
+	16, // 14: granary.app.v1.StreamEventsResponse.result:type_name -> granary.app.v1.SendEventsResponse
+	26, // 15: granary.app.v1.GetFeaturesRequest.at:type_name -> google.protobuf.Timestamp
+	21, // 16: granary.app.v1.GetFeaturesResponse.rows:type_name -> granary.app.v1.FeatureRow
+	28, // 17: granary.app.v1.FeatureRow.values:type_name -> granary.app.v1.Value
+	21, // 18: granary.app.v1.PreviewEventResponse.row:type_name -> granary.app.v1.FeatureRow
+	5,  // 19: granary.app.v1.AppService.ApplyApp:input_type -> granary.app.v1.ApplyAppRequest
+	7,  // 20: granary.app.v1.AppService.ListApps:input_type -> granary.app.v1.ListAppsRequest
+	9,  // 21: granary.app.v1.AppService.GetApp:input_type -> granary.app.v1.GetAppRequest
+	11, // 22: granary.app.v1.AppService.GetAppVersion:input_type -> granary.app.v1.GetAppVersionRequest
+	13, // 23: granary.app.v1.AppService.DeleteApp:input_type -> granary.app.v1.DeleteAppRequest
+	15, // 24: granary.app.v1.AppService.SendEvents:input_type -> granary.app.v1.SendEventsRequest
+	17, // 25: granary.app.v1.AppService.StreamEvents:input_type -> granary.app.v1.StreamEventsRequest
+	19, // 26: granary.app.v1.AppService.GetFeatures:input_type -> granary.app.v1.GetFeaturesRequest
+	22, // 27: granary.app.v1.AppService.PreviewEvent:input_type -> granary.app.v1.PreviewEventRequest
+	24, // 28: granary.app.v1.AppService.DeleteEntity:input_type -> granary.app.v1.DeleteEntityRequest
+	6,  // 29: granary.app.v1.AppService.ApplyApp:output_type -> granary.app.v1.ApplyAppResponse
+	8,  // 30: granary.app.v1.AppService.ListApps:output_type -> granary.app.v1.ListAppsResponse
+	10, // 31: granary.app.v1.AppService.GetApp:output_type -> granary.app.v1.GetAppResponse
+	12, // 32: granary.app.v1.AppService.GetAppVersion:output_type -> granary.app.v1.GetAppVersionResponse
+	14, // 33: granary.app.v1.AppService.DeleteApp:output_type -> granary.app.v1.DeleteAppResponse
+	16, // 34: granary.app.v1.AppService.SendEvents:output_type -> granary.app.v1.SendEventsResponse
+	18, // 35: granary.app.v1.AppService.StreamEvents:output_type -> granary.app.v1.StreamEventsResponse
+	20, // 36: granary.app.v1.AppService.GetFeatures:output_type -> granary.app.v1.GetFeaturesResponse
+	23, // 37: granary.app.v1.AppService.PreviewEvent:output_type -> granary.app.v1.PreviewEventResponse
+	25, // 38: granary.app.v1.AppService.DeleteEntity:output_type -> granary.app.v1.DeleteEntityResponse
+	29, // [29:39] is the sub-list for method output_type
+	19, // [19:29] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_granary_app_v1_app_proto_init() }
