@@ -3,6 +3,7 @@ package rule
 import (
 	"fmt"
 	"math"
+	"regexp"
 	"strconv"
 	"strings"
 	"sync"
@@ -57,6 +58,30 @@ func faultAt(l common.Location, message string) *Fault {
 	return &Fault{Line: max(1, l.Line()), Column: max(0, l.Column()) + 1, Message: message}
 }
 
+// rewordings replace the messages of CEL that speak of its implementation.
+var rewordings = []struct {
+	pattern *regexp.Regexp
+	text    string
+}{
+	{regexp.MustCompile(`^Syntax error: .*input '<EOF>'.*`), "the expression ends too early"},
+	{regexp.MustCompile(`^Syntax error: \w+ input '=' .*|^Syntax error: token recognition error at: '=.*`),
+		"unexpected '='; compare with =="},
+	{regexp.MustCompile(`^Syntax error: \w+ input '(?i:(and|or))' .*`), "unexpected '$1'; write && for and, || for or"},
+	{regexp.MustCompile(`^Syntax error: \w+ input ('.*') expecting .*`), "unexpected $1"},
+	{regexp.MustCompile(`^max recursion depth exceeded`), "the expression has too many operators in a row; split it"},
+	{regexp.MustCompile(`^found no matching overload for '[_@]?(.+?)_?' applied to '(.*)'`),
+		"cannot apply $1 to $2; convert a value with int(), double() or string()"},
+	{regexp.MustCompile(`^undeclared reference to ('[^']*').*`), "unknown function $1"},
+}
+
+func firstFault(issues *cel.Issues) *Fault {
+	fault := faultAt(issues.Errors()[0].Location, issues.Errors()[0].Message)
+	for _, r := range rewordings {
+		fault.Message = r.pattern.ReplaceAllString(fault.Message, r.text)
+	}
+	return fault
+}
+
 var expressions = sync.OnceValue(func() *cel.Env {
 	env, err := cel.NewEnv(append(baseOptions(), DeclareMixedArithmetic(cel.DoubleType))...)
 	if err != nil {
@@ -71,7 +96,7 @@ func parse(source string) (*cel.Ast, *Fault) {
 	}
 	parsed, issues := expressions().Parse(source)
 	if issues.Err() != nil {
-		return nil, faultAt(issues.Errors()[0].Location, issues.Errors()[0].Message)
+		return nil, firstFault(issues)
 	}
 	return parsed, nil
 }
@@ -103,7 +128,7 @@ func NewExpression(source string, variables []Variable) (*Expression, *Fault) {
 	}
 	checked, issues := env.Check(parsed)
 	if issues.Err() != nil {
-		return nil, faultAt(issues.Errors()[0].Location, issues.Errors()[0].Message)
+		return nil, firstFault(issues)
 	}
 	b.Type = checked.OutputType()
 	b.program, err = env.Program(checked, cel.EvalOptions(cel.OptOptimize), cel.CustomDecoratorV2(onlyMixed))

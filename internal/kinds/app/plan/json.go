@@ -115,7 +115,11 @@ func convert(member gjson.Result, to appv1.Type, strict bool) any {
 		if b, err := strconv.ParseBool(text); err == nil {
 			return b
 		}
-	case to == appv1.Type_TYPE_TIME && (isNumber || isString):
+	case to == appv1.Type_TYPE_TIME && isNumber:
+		if t, ok := unixSeconds(text); ok {
+			return t
+		}
+	case to == appv1.Type_TYPE_TIME && isString:
 		if t, ok := ParseTime(text); ok {
 			return t
 		}
@@ -136,7 +140,7 @@ var timeLayouts = []string{
 	time.RFC3339, "2006-01-02T15:04:05", "2006-01-02 15:04:05Z07:00", time.DateTime, time.DateOnly,
 }
 
-// ParseTime reads RFC 3339, where the zone defaults to UTC, or Unix seconds. Milliseconds are refused by their size.
+// ParseTime reads RFC 3339, where the zone defaults to UTC, or Unix seconds.
 func ParseTime(text string) (time.Time, bool) {
 	for _, layout := range timeLayouts {
 		if t, err := time.Parse(layout, text); err == nil {
@@ -144,6 +148,12 @@ func ParseTime(text string) (time.Time, bool) {
 			return t, t.Year() >= 1 && t.Year() <= 9999
 		}
 	}
+	t, ok := unixSeconds(text)
+	return t, ok && t.Unix() >= 1e8 // a shorter number is more likely a date, such as 20260301
+}
+
+// unixSeconds refuses milliseconds by their size.
+func unixSeconds(text string) (time.Time, bool) {
 	seconds, err := strconv.ParseFloat(text, 64)
 	return time.UnixMicro(int64(math.Round(seconds * 1e6))).UTC(), err == nil && math.Abs(seconds) < 1e10
 }

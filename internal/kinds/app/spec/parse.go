@@ -2,21 +2,15 @@ package spec
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
-	"io"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
 
 	"github.com/granary-dev/granary/internal/base/excerpt"
 	"github.com/granary-dev/granary/internal/base/spelling"
-	"github.com/granary-dev/granary/internal/base/yamlsize"
 	"github.com/granary-dev/granary/internal/kinds/rule"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
@@ -33,36 +27,6 @@ func Parse(source string) (*appv1.Spec, error) {
 		return nil, p.problems
 	}
 	return p.spec, nil
-}
-
-var yamlError = regexp.MustCompile(`(?s)^(?:yaml: )?(?:line (\d+): )?(.*)$`)
-
-func decode(source string) (*yaml.Node, *Problem) {
-	if len(source) > MaxSourceBytes {
-		return nil, &Problem{1, 1, fmt.Sprintf("the file has %d bytes; at most %d are allowed", len(source), MaxSourceBytes)}
-	} else if !utf8.ValidString(source) {
-		return nil, &Problem{1, 1, "the file is not UTF-8; save it in that encoding"}
-	}
-	var document, next yaml.Node
-	decoder := yaml.NewDecoder(strings.NewReader(source))
-	err := decoder.Decode(&document)
-	if errors.Is(err, io.EOF) {
-		return nil, &Problem{1, 1, "the file is empty; it needs app, events and entities"}
-	}
-	for err == nil {
-		if err = decoder.Decode(&next); err == nil && !isNull(next.Content[0]) {
-			return nil, &Problem{next.Line, 1, "a second document starts here; put each app in its own file"}
-		}
-	}
-	if errors.Is(err, io.EOF) {
-		if err = yamlsize.Check(&document); err == nil {
-			return document.Content[0], nil
-		}
-	}
-	parts := yamlError.FindStringSubmatch(err.Error())
-	line, _ := strconv.Atoi(parts[1])
-	return nil, &Problem{max(1, line), 1, "invalid YAML: " + excerpt.Message(parts[2], 200) +
-		"; indent with spaces, and put an expression in quotes if it has one of : , [ ] { } ? #"}
 }
 
 type parser struct {

@@ -1,0 +1,96 @@
+package spec_test
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/cockroachdb/datadriven"
+
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+const events = `app: shop
+events:
+  payment: {fields: {id: string, at: time, card: string, cents: int, rate: double, type: string}, id: id, time: at}
+  login: {fields: {user: int, card: int}}
+`
+
+const card = events + "entities:\n  card:\n    key: card\n    features:\n"
+
+// prefixes are the lines before the input of each directive.
+var prefixes = map[string]string{
+	"file": "", "entities": events + "entities:\n", "features": card,
+	"derive": card + "      spend: {avg: payment.cents}\n      types: {last: payment.type, n: 2}\nderive:\n",
+}
+
+func TestParse(t *testing.T) {
+	datadriven.RunTest(t, "testdata/parse.txt", func(_ *testing.T, d *datadriven.TestData) (out string) {
+		indent := map[string]string{"entities": "  ", "features": "      ", "derive": "  "}[d.Cmd]
+		s, err := spec.Parse(prefixes[d.Cmd] + indent + strings.ReplaceAll(d.Input, "\n", "\n"+indent))
+		if err != nil {
+			return err.Error()
+		}
+		for _, c := range plan.Changes(nil, plan.Resolve(&pb.App{}, s, 1)) {
+			if c.Item == "feature" && d.Cmd != "derive" || c.Item == "derive" {
+				out += c.Name + " = " + c.Detail + "\n"
+			}
+		}
+		return out
+	})
+}
+
+func repeat(n int, format string) (text string) {
+	for i := range n {
+		text += fmt.Sprintf(format, i+1)
+	}
+	return text
+}
+
+func TestLimits(t *testing.T) {
+	wide := "  e%d: {key: card, features: {" + strings.ReplaceAll(repeat(200, "f%d: {count: payment}, "), "%", "") + "}}\n"
+	for want, source := range map[string]string{
+		"at most 262144":         strings.Repeat("#", spec.MaxSourceBytes+1),
+		"at most 64 entries":     "app: a\nentities: {a: b}\nevents:\n" + repeat(65, "  e%d: {fields: {a: int}}\n"),
+		"at most 16 entries":     events + "entities:\n" + repeat(17, "  e%d: {}\n"),
+		"at most 256 entries":    card + repeat(257, "      f%d: {count: payment}\n"),
+		"at most 256 features":   card + repeat(129, "      f%d: {count: payment, over: [1m, 1h]}\n"),
+		"16 different windows":   card + repeat(17, "      f%[1]d: {count: payment, over: %[1]dm}\n"),
+		"at most 1024 features":  events + "entities:\n" + repeat(6, wide),
+		"that return text":       card + repeat(129, "      f%d: {last: payment.type}\n"),
+		"nested more than 32":    card + "      f: {count: payment, where: '" + strings.Repeat("(", 33) + "'}",
+		"more than 10000 names":  card + repeat(60, "      f%d: {count: payment, where: cents > 1"+strings.Repeat(" + 1", 100)+"}\n"),
+		"expression code point":  card + "      f: {count: payment, where: cents > 1" + strings.Repeat(" + 1", 600) + "}",
+		"aliases expand to more": "a0: &a0 " + strings.Repeat("x", 1e5) + "\n" + repeat(20, "b%d: *a0\n"),
+	} {
+		if _, err := spec.Parse(source); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("want an error with %q, got %v", want, err)
+		}
+	}
+}
+
+// FuzzParse checks that a file is refused with a position, or else compiles and takes an event.
+func FuzzParse(f *testing.F) {
+	f.Add(prefixes["derive"] + "  x: has(card.spend) ? cents / card.spend : 0.0\n  y: type in card.types\n")
+	f.Add(card + "      f: &f {quantile: payment.rate, q: 0.5, over: [1m, 2d], where: at.getHours() < 6}\n      g: *f\n")
+	f.Add(events + "entities: {pair: {key: [card, type], ttl: 1d, stale: 1s, features: {n: {top: payment.at, n: 2}}}}")
+	f.Fuzz(func(t *testing.T, source string) {
+		s, err := spec.Parse(source)
+		if err != nil {
+			if problems, _ := errors.AsType[spec.Problems](err); problems[0].Line < 1 || problems[0].Column < 1 {
+				t.Fatalf("no position: %v", err)
+			}
+			return
+		}
+		v, err := plan.Compile(plan.Resolve(&pb.App{}, s, 1).Version)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, e := range v.Events {
+			e.Derive(e.Widen(e.Read(`{"card":"1","cents":2,"rate":0.5,"type":"t","at":5}`)))
+		}
+	})
+}
