@@ -126,6 +126,7 @@ func drawBatch(t *rapid.T, n int) *actors.Batch {
 		b.Ask, b.Events = true, b.Events[:1]
 	}
 	b.Bulk = !b.Ask && rapid.Bool().Draw(t, "bulk")
+	b.Replies = rapid.Bool().Draw(t, "replies")
 	return b
 }
 
@@ -283,6 +284,7 @@ func compareWithGenerated(t *rapid.T, data []byte, b *actors.Batch) {
 	}
 	p := m.GetPublish()
 	if p.GetAsk() != b.Ask || p.GetBulk() != b.Bulk || (p.GetLink() != nil) != (b.Link != nil) ||
+		p.GetReplies() != b.Replies ||
 		len(p.GetEvents()) != len(b.Events) || len(m.ProtoReflect().GetUnknown()) > 0 {
 		t.Fatalf("%v of %+v", p, b)
 	}

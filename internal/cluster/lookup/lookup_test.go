@@ -98,6 +98,31 @@ func TestMaxAgeHoldsInEventTime(t *testing.T) {
 	}
 }
 
+func TestIgnoreEventTime(t *testing.T) {
+	r, x := newRig(t), of("x", time.Second)
+	x.IgnoreEventTime = true
+	early, late := r.event("a", x), r.event("a", x)
+	early.Time, late.Time = int64(time.Hour), int64(2*time.Hour)
+	r.admit("a", batch(early))
+	r.answer("x", 1)
+	r.admit("b", batch(late))
+	r.want("a x=1, b x=1", 0)
+}
+
+func TestWaitedIncludesTheWaitForEarlierEvents(t *testing.T) {
+	r := newRig(t)
+	r.ask("a", of("x", time.Hour))
+	r.answer("x", 1)
+	r.admit("slow", batch(r.event("g", of("y", 0))))
+	r.advance(100 * ms)
+	r.admit("cached", batch(r.event("g", of("x", time.Hour))))
+	r.advance(300 * ms)
+	r.answer("y", 1)
+	if r.want("a x=1, slow y=1, cached x=1", 0); r.waited != 300*ms {
+		t.Errorf("waited %v, want 300ms", r.waited)
+	}
+}
+
 func TestStaleCopyServesNoLinearizableLookup(t *testing.T) {
 	r, stale := newRig(t), of("x", time.Hour)
 	stale.Stale = true

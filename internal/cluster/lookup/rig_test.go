@@ -26,6 +26,7 @@ const epoch = 1_700_000_000_000_000
 // rig drives one queue with a simulated clock and shards that answer when the test says so. It runs the queue only
 // when that is woken, as a replica does.
 type rig struct {
+	waited  time.Duration // of the last input
 	t       *testing.T
 	kind    *grains.Definition
 	reader  *Reader
@@ -135,6 +136,7 @@ func (r *rig) step(input any) {
 		p = &actors.Prepared{Input: input}
 	}
 	text := r.names[p.Input]
+	r.waited = p.Reads.Waited
 	byKey := func(a, b grains.Ref) int { return cmp.Compare(a.Key, b.Key) }
 	for _, grain := range slices.SortedFunc(maps.Keys(p.Reads.Copies), byKey) {
 		c := p.Reads.Copies[grain]
