@@ -6,6 +6,8 @@ import (
 
 	"google.golang.org/grpc/peer"
 
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/intake"
 	"github.com/granary-dev/granary/internal/api"
@@ -69,6 +71,10 @@ func sourceOf(ctx context.Context, group *intake.Group) flow.Source {
 	if len(group.Parts) == 1 {
 		return group.Parts[0].Shard
 	}
+	return connectionOf(ctx)
+}
+
+func connectionOf(ctx context.Context) flow.Source {
 	if p, ok := peer.FromContext(ctx); ok {
 		return p.Addr.String()
 	}
@@ -92,6 +98,35 @@ func (pub *publisher) admitSource(ctx context.Context, producer string, messages
 		return nil, refusal
 	}
 	return func() { pub.finish(ticket) }, nil
+}
+
+// pacedRouter admits each batch of bulk work before it passes it to its shard. It waits without a limit.
+type pacedRouter struct {
+	routing.Router
+	pub    *publisher
+	source flow.Source
+}
+
+// Publish implements [routing.Router].
+func (r pacedRouter) Publish(ctx context.Context, shard uint64, b *actors.Batch, wait bool) error {
+	cost := costOfEvent * len(b.Events)
+	for i := range b.Events {
+		cost += len(b.Events[i].Payload)
+	}
+	ticket, refusal := r.pub.awaitTicket(ctx, r.source, cost, 1, nil)
+	if refusal != nil {
+		return refusal
+	}
+	done := b.Done
+	b.Done = func(b *actors.Batch) {
+		r.pub.finish(ticket)
+		done(b)
+	}
+	err := r.Router.Publish(ctx, shard, b, wait)
+	if err != nil {
+		r.pub.finish(ticket)
+	}
+	return err
 }
 
 // charge counts events against the caller's rate limit, and returns the time until it is within the limit again.

@@ -89,16 +89,7 @@ func (g *Gateway) multiplex(srv grpc.ServerStream) error {
 	// gRPC cancels the context when the handler returns.
 	context.AfterFunc(srv.Context(), m.cancelAll)
 	g.life.Go(func() { m.close(ignoreEOF(m.receive(first))) })
-	// Only returning to gRPC interrupts a blocked send.
-	done, stalled := make(chan error, 1), time.NewTimer(g.opts.Limits.SendTimeout)
-	stalled.Stop()
-	g.life.Go(func() { done <- m.send(stalled) })
-	select {
-	case err := <-done:
-		return err
-	case <-stalled.C:
-		return g.port.cutSlowReader(srv.Context(), "multiplex", "events with ids")
-	}
+	return g.publisher.runSender(srv, "multiplex", "events with ids", m.send)
 }
 
 // close lets the stream end with a status once the running calls are answered.
@@ -245,8 +236,8 @@ func (e *endpoint) runCall(ctx context.Context, c *v1.Call) *v1.CallResult {
 	return result
 }
 
-// send sends results until the stream is closed and every call is answered. stalled runs during each send.
-func (m *multiplexer) send(stalled *time.Timer) error {
+// send sends results until the stream is closed and every call is answered.
+func (m *multiplexer) send(respond func(any) error) error {
 	for stopping := m.g.life.Stopping; ; {
 		select {
 		case <-m.wake:
@@ -256,9 +247,7 @@ func (m *multiplexer) send(stalled *time.Timer) error {
 		}
 		results, done := m.collect()
 		if len(results) > 0 {
-			stalled.Reset(m.g.opts.Limits.SendTimeout)
-			err := m.srv.SendMsg(&v1.MultiplexResponse{Results: results})
-			if stalled.Stop(); err != nil {
+			if err := respond(&v1.MultiplexResponse{Results: results}); err != nil {
 				return err
 			}
 		}

@@ -17,8 +17,11 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/intake"
 	"github.com/granary-dev/granary/internal/api"
+	"github.com/granary-dev/granary/internal/api/app"
+	"github.com/granary-dev/granary/internal/apps"
 	"github.com/granary-dev/granary/internal/broker"
 	"github.com/granary-dev/granary/internal/cluster/flow"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -38,6 +41,7 @@ type publisher struct {
 	router routing.Router
 	intake *intake.Intake
 	broker *broker.Broker
+	apps   *apps.Service
 	flow   *flow.Controller // may be nil
 
 	mu      sync.Mutex
@@ -56,6 +60,11 @@ func (pub *publisher) Methods() []api.Method {
 			Needs(streamEvents).HoldsShutdown().OverHTTP1("send batches to " + granaryv1.EventService_Publish_FullMethodName),
 		api.CustomUnary[pb.PublishRequest]("/granary.messaging.v1.TopicService/Publish", "PublishMessages",
 			pub.publishMessages).Needs(publishTopic).HoldsShutdown(),
+		api.Unary(appv1.AppService_SendEvents_FullMethodName, "SendEvents", pub.sendEvents).
+			Needs(app.Publish).HoldsShutdown(),
+		api.BidiStream[appv1.StreamEventsRequest, appStreamRequest](
+			appv1.AppService_StreamEvents_FullMethodName, "StreamEvents", pub.streamEvents).
+			Needs(streamEvents).HoldsShutdown().OverHTTP1("send batches to /apps/APP/events/EVENT"),
 	}
 }
 

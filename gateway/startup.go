@@ -41,13 +41,16 @@ func (g *Gateway) Attach(all *grains.Catalog, router routing.Router, cluster Clu
 	b.intake = intake.New(b.catalog, router.Table)
 	b.scanner = &scan.Cluster{Catalog: all, Router: router, Now: g.opts.Now, ExpiredBefore: b.broker.ExpiredBefore}
 	pub := g.publisher
-	pub.guard, pub.router, pub.intake, pub.broker = g.guard, router, b.intake, b.broker
+	pub.guard, pub.router, pub.intake, pub.broker, pub.apps = g.guard, router, b.intake, b.broker, b.apps
 	b.ask, b.broker.Admit, b.broker.Now = pub.askHidden(all), pub.admitSource, g.opts.Now
 	if source, ok := cluster.(flowSource); ok {
 		pub.flow = source.Flow()
 	}
 	if source, ok := cluster.(interface{ Problems() *problem.Board }); ok {
 		b.broker.Problems = source.Problems()
+	}
+	if g.opts.Metrics != nil {
+		g.opts.Metrics.MustRegister(b.apps)
 	}
 	if g.guard != nil {
 		g.guard.Catalog = b.catalog

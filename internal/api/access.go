@@ -30,8 +30,20 @@ type Access struct {
 	Fallback auth.Fallback
 }
 
-// Target is a stream, or the grains of a kind whose keys have a prefix. The zero value is everything.
-type Target struct{ Kind, Prefix, Stream string }
+// Target is a stream, an app, or the grains of a kind whose keys have a prefix. The zero value is everything.
+type Target struct{ Kind, Prefix, Stream, App string }
+
+// role returns the narrowest role for an action. The entities of an app belong to the app.
+func (t Target) role(action auth.Action) auth.Role {
+	if name, _, ok := strings.Cut(t.Prefix, "/"); ok && t.Kind == app.EntityKind {
+		return auth.Role{Action: action, App: name}
+	}
+	return auth.Role{Action: action, Kind: t.Kind, Stream: t.Stream, App: t.App}
+}
+
+func (t Target) allowed(roles auth.Roles, action auth.Action) bool {
+	return roles.Allow(t.role(action)) || t.Prefix != "" && roles.Allow(auth.Role{Action: action, Kind: t.Kind})
+}
 
 // Access rules that several services share.
 var (

@@ -28,8 +28,8 @@ var credentialReasons = map[error]string{
 	auth.ErrExpired: answer.CredentialExpired, auth.ErrRevoked: answer.CredentialRevoked,
 }
 
-// Guard is the access control of a gateway with TLS. Without TLS it is nil; then Recheck, Authorize, AuthorizeEvents
-// and IsAdmin permit everything, and Visible hides only the hidden kinds.
+// Guard is the access control of a gateway with TLS. Without TLS it is nil; then Recheck, Authorize, AuthorizeEvents,
+// MayPublish and IsAdmin permit everything, and Visible hides only the hidden kinds.
 type Guard struct {
 	*auth.Authenticator
 	Audit *auth.Audit
@@ -133,7 +133,7 @@ func importedKind(t Target) (string, bool) {
 
 // mayRead also lets the readers of a kind read the reserved helper kinds that it requires.
 func (g *Guard) mayRead(roles auth.Roles, t Target) bool {
-	if roles.Allow(auth.Role{Action: auth.Read, Kind: t.Kind, Stream: t.Stream}) {
+	if t.allowed(roles, auth.Read) {
 		return true
 	}
 	if kind, ok := importedKind(t); ok {
@@ -150,13 +150,18 @@ func (g *Guard) Visible(ctx context.Context, t Target) bool {
 	return !HiddenKind(t.Kind) && (g == nil || g.mayRead(CallerOf(ctx).Principal.Roles, t))
 }
 
+// MayPublish reports whether the caller may publish to the target, without auditing a denial.
+func (g *Guard) MayPublish(ctx context.Context, t Target) bool {
+	return g == nil || t.allowed(CallerOf(ctx).Principal.Roles, auth.Publish)
+}
+
 // Authorize checks that the caller may act on a target.
 func (g *Guard) Authorize(ctx context.Context, action auth.Action, t Target) error {
 	if g == nil {
 		return nil
 	}
-	c, need := CallerOf(ctx), auth.Role{Action: action, Kind: t.Kind, Stream: t.Stream}
-	if c.Principal.Roles.Allow(need) || action == auth.Read && g.mayRead(c.Principal.Roles, t) {
+	c, need := CallerOf(ctx), t.role(action)
+	if t.allowed(c.Principal.Roles, action) || action == auth.Read && g.mayRead(c.Principal.Roles, t) {
 		return nil
 	}
 	if kind, ok := importedKind(t); ok && action == auth.Read {

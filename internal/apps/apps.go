@@ -41,9 +41,11 @@ const (
 
 // Limits of a request and of a cluster.
 const (
-	MaxEvents = 1000
-	MaxKeys   = 1000
-	MaxApps   = 256
+	// MaxEvents is the size of a full batch. A request may have several, up to MaxRequestEvents.
+	MaxEvents, MaxRequestEvents = 1000, 10_000
+
+	MaxKeys = 1000
+	MaxApps = 256
 )
 
 // refreshTimeout is how long a call waits for an app's grain before it uses an old copy.
@@ -79,6 +81,7 @@ type cacheEntry struct {
 	// refreshing lets one call refresh a copy while the others use it. failed is when that last failed.
 	refreshing atomic.Bool
 	failed     atomic.Pointer[time.Time]
+	counts     [counters]atomic.Uint64
 }
 
 // Load returns an app that exists, as it was at most [app.MaxAge] ago. While its shard is unavailable, it returns the

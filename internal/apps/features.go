@@ -87,6 +87,9 @@ func (s *Service) Features(ctx context.Context, req *appv1.GetFeaturesRequest) (
 		res.Rows, revision, err = s.startRead(a.Layout(entity.Name), read)(ctx)
 		return revision, err
 	})
+	if err == nil {
+		s.count(req.App, reads, len(req.Keys))
+	}
 	return res, err
 }
 

@@ -3,11 +3,13 @@ package apps
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/intake"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
@@ -28,8 +30,11 @@ type Batch struct {
 	declared, routed *plan.Event
 	template         actors.Event
 	events           []actors.Event
-	commit           *shardcall.Commit
 	waitAll          bool
+
+	commits []*shardcall.Commit // that have not been awaited
+	results []actors.Result
+	err     error
 }
 
 // NewBatch returns an empty batch.
@@ -52,6 +57,7 @@ func (s *Service) NewBatch(ctx context.Context, name, event string) (*Batch, err
 func (b *Batch) Add(json, fallbackID string) *plan.FieldError {
 	row, fault := b.declared.Check(json, b.service.Now())
 	if fault != nil {
+		b.service.count(b.app, refused, 1)
 		return fault
 	} else if b.routed != b.declared {
 		row = b.routed.Read(json)
@@ -75,8 +81,8 @@ func (b *Batch) Add(json, fallbackID string) *plan.FieldError {
 
 // Prepare checks a request. One invalid event refuses all.
 func (s *Service) Prepare(ctx context.Context, req *appv1.SendEventsRequest) (*Batch, error) {
-	if n := len(req.GetEvents()); n > MaxEvents {
-		return nil, answer.Invalid(answer.TooManyEvents, "events", "has %d events; at most %d are allowed", n, MaxEvents)
+	if err := checkSize(req.GetEvents()); err != nil {
+		return nil, err
 	} else if !intake.Plain(req.GetBatchId(), maxBatchIDBytes) {
 		return nil, answer.Invalid(InvalidEvent, "batch_id", "must be at most %d bytes of UTF-8 without control characters",
 			maxBatchIDBytes)
@@ -108,6 +114,27 @@ func (s *Service) Prepare(ctx context.Context, req *appv1.SendEventsRequest) (*B
 	return b, nil
 }
 
+// TooManyEvents refuses a request with more than [MaxRequestEvents].
+func TooManyEvents() error {
+	return answer.Invalid(answer.TooManyEvents, "events", "at most %d are allowed; send several requests",
+		MaxRequestEvents)
+}
+
+func checkSize(events []string) error {
+	if len(events) > MaxRequestEvents {
+		return TooManyEvents()
+	}
+	size := 0
+	for _, json := range events {
+		size += len(json)
+	}
+	if size > intake.MaxBytes {
+		return answer.Invalid(answer.RequestTooLarge, "events", "have %d bytes; at most %d are allowed", size,
+			intake.MaxBytes)
+	}
+	return nil
+}
+
 func checkFallbackIDs(req *appv1.SendEventsRequest) error {
 	ids := req.GetFallbackIds()
 	if len(ids) > 0 && (len(ids) != len(req.Events) || req.BatchId != "") {
@@ -132,18 +159,35 @@ func invalidEvent(field string, fault *plan.FieldError) *answer.Refusal {
 // Start passes the events to their owners. With bulk, it waits for room instead of being refused. With waitAll,
 // [Batch.Wait] also waits for the other entities.
 func (b *Batch) Start(ctx context.Context, bulk, waitAll bool) {
-	b.waitAll = waitAll
-	b.commit = b.service.Grains.StartCommit(ctx, b.events, shardcall.CommitOptions{Replies: waitAll, Started: bulk})
+	b.StartVia(ctx, b.service.Grains.Router, bulk, waitAll)
 }
 
-// Wait returns when the events are committed.
-func (b *Batch) Wait(ctx context.Context) (*appv1.SendEventsResponse, error) {
-	results, err := b.commit.Wait(ctx)
-	if err != nil {
-		return nil, err
+// StartVia is [Batch.Start] with another router, which may delay the events.
+func (b *Batch) StartVia(ctx context.Context, router routing.Router, bulk, waitAll bool) {
+	b.waitAll = waitAll
+	caller := shardcall.Caller{Router: router, Clock: b.service.Grains.Clock}
+	options := shardcall.CommitOptions{Replies: waitAll, Started: bulk || len(b.events) > MaxEvents}
+	for events := range slices.Chunk(b.events, MaxEvents) {
+		b.commits = append(b.commits, caller.StartCommit(ctx, events, options))
+	}
+}
+
+// AwaitCommit returns when the owners have committed the events, or have failed to. [Batch.Wait] has the outcome.
+func (b *Batch) AwaitCommit(ctx context.Context) {
+	for ; len(b.commits) > 0 && b.err == nil; b.commits = b.commits[1:] {
+		var results []actors.Result
+		results, b.err = b.commits[0].Wait(ctx)
+		b.results = append(b.results, results...)
+	}
+}
+
+// Wait returns the outcome of the events. Call it once.
+func (b *Batch) Wait(ctx context.Context) (_ *appv1.SendEventsResponse, err error) {
+	if b.AwaitCommit(ctx); b.err != nil {
+		return nil, b.err
 	}
 	res := &appv1.SendEventsResponse{}
-	for i, r := range results {
+	for i, r := range b.results {
 		switch {
 		case r.Outcome == actors.Conflict:
 			res.Conflicts = append(res.Conflicts, uint32(i))
@@ -155,8 +199,11 @@ func (b *Batch) Wait(ctx context.Context) (*appv1.SendEventsResponse, error) {
 			res.Accepted++
 		}
 	}
+	b.service.count(b.app, accepted, int(res.Accepted))
+	b.service.count(b.app, duplicate, len(res.Duplicates))
+	b.service.count(b.app, conflict, len(res.Conflicts))
 	if b.waitAll {
-		err = b.awaitEntities(ctx, results)
+		err = b.awaitEntities(ctx, b.results)
 	}
 	return res, err
 }

@@ -26,37 +26,41 @@ var actionNames = []string{Monitor: "monitor", Publish: "publish", Read: "read",
 const (
 	maxRoles    = 32
 	streamScope = "stream/"
+	appScope    = "app/"
 )
 
 var scopeName = regexp.MustCompile(`^[a-z][a-z0-9._-]{0,127}$`)
 
-// Role is an action on one kind, on one stream, or on everything. It describes both grants and requirements.
+// Role is an action on one kind, stream or app, or on everything. It describes both grants and requirements.
 type Role struct {
-	Action       Action
-	Kind, Stream string
+	Action            Action
+	Kind, Stream, App string
 }
 
-// ParseRole reads ACTION, ACTION:KIND or ACTION:stream/NAME.
+// ParseRole reads ACTION, ACTION:KIND, ACTION:stream/NAME or ACTION:app/NAME.
 func ParseRole(text string) (Role, error) {
 	name, scope, scoped := strings.Cut(text, ":")
-	action := Action(max(slices.Index(actionNames, name), 0))
-	stream, isStream := strings.CutPrefix(scope, streamScope)
-	switch {
-	case action != 0 && !scoped:
-		return Role{Action: action}, nil
-	case action != 0 && action != Monitor && isStream && scopeName.MatchString(stream):
-		return Role{Action: action, Stream: stream}, nil
-	case action != 0 && action != Monitor && scopeName.MatchString(scope):
-		return Role{Action: action, Kind: scope}, nil
+	role := Role{Action: Action(max(slices.Index(actionNames, name), 0))}
+	if stream, ok := strings.CutPrefix(scope, streamScope); ok {
+		role.Stream, scope = stream, stream
+	} else if app, ok := strings.CutPrefix(scope, appScope); ok {
+		role.App, scope = app, app
+	} else {
+		role.Kind = scope
+	}
+	if role.Action != 0 && (!scoped || role.Action != Monitor && scopeName.MatchString(scope)) {
+		return role, nil
 	}
 	return Role{}, fmt.Errorf("invalid role %q: want publish[:KIND], read[:KIND], admin[:KIND] or monitor; "+
-		"KIND may be stream/NAME", excerpt.Of(excerpt.Redact(text)))
+		"KIND may be stream/NAME or app/NAME", excerpt.Of(excerpt.Redact(text)))
 }
 
 func (r Role) String() string {
 	switch name := actionNames[r.Action]; {
 	case r.Stream != "":
 		return name + ":" + streamScope + r.Stream
+	case r.App != "":
+		return name + ":" + appScope + r.App
 	case r.Kind != "":
 		return name + ":" + r.Kind
 	default:
@@ -65,7 +69,7 @@ func (r Role) String() string {
 }
 
 func (r Role) covers(need Role) bool {
-	everywhere := r.Kind == "" && r.Stream == ""
+	everywhere := r == Role{Action: r.Action}
 	switch need.Action {
 	case Discover:
 		return true
@@ -73,7 +77,7 @@ func (r Role) covers(need Role) bool {
 		return everywhere && r.Action != Publish
 	case Publish, Read, Admin:
 		return (r.Action == need.Action || r.Action == Admin) &&
-			(everywhere || r.Kind == need.Kind && r.Stream == need.Stream)
+			(everywhere || r.Kind == need.Kind && r.Stream == need.Stream && r.App == need.App)
 	}
 	return false
 }
@@ -118,5 +122,5 @@ func (rs Roles) Allow(need Role) bool {
 
 // AllowSomewhere reports whether the action is allowed in at least one scope.
 func (rs Roles) AllowSomewhere(action Action) bool {
-	return slices.ContainsFunc(rs, func(r Role) bool { return r.covers(Role{action, r.Kind, r.Stream}) })
+	return slices.ContainsFunc(rs, func(r Role) bool { return r.covers(Role{action, r.Kind, r.Stream, r.App}) })
 }

@@ -3,6 +3,8 @@ package app
 
 import (
 	"context"
+	"crypto/sha256"
+	"fmt"
 
 	"github.com/granary-dev/granary/internal/api"
 	"github.com/granary-dev/granary/internal/apps"
@@ -10,11 +12,20 @@ import (
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
+// Access rules. They never depend on whether an app exists, so a denial does not reveal that.
 var (
-	adminApp   = api.Access{Action: auth.Admin}
-	readApp    = api.Access{Action: auth.Read}
-	publishApp = api.Access{Action: auth.Publish}
+	// Publish is the rule of SendEvents, which the gateway serves with the other ways to publish.
+	Publish  = api.Access{Action: auth.Publish, Target: appTarget}
+	readApp  = api.Access{Action: auth.Read, Target: appTarget}
+	adminApp = api.Access{Action: auth.Admin, Target: appTarget}
+	// The handlers of these check the app.
+	adminFile = api.Access{Action: auth.Admin, PerEvent: true}
+	useApp    = api.Access{Action: auth.Discover}
 )
+
+func appTarget(req any) api.Target {
+	return api.Target{App: req.(interface{ GetApp() string }).GetApp()}
+}
 
 // Service serves AppService.
 type Service struct {
@@ -26,21 +37,25 @@ type Service struct {
 // Methods implements [api.Service].
 func (s *Service) Methods() []api.Method {
 	return []api.Method{
-		api.Unary(appv1.AppService_ApplyApp_FullMethodName, "ApplyApp", s.applyApp).Needs(adminApp).HoldsShutdown(),
-		api.Unary(appv1.AppService_ListApps_FullMethodName, "ListApps", s.listApps).Needs(api.AnyRole),
-		api.Unary(appv1.AppService_GetApp_FullMethodName, "GetApp", s.getApp).Needs(readApp),
+		api.Unary(appv1.AppService_ApplyApp_FullMethodName, "ApplyApp", s.applyApp).
+			Needs(adminFile).HoldsShutdown().AuditedAs(withoutFile),
+		api.Unary(appv1.AppService_ListApps_FullMethodName, "ListApps", s.listApps).Needs(useApp),
+		api.Unary(appv1.AppService_GetApp_FullMethodName, "GetApp", s.getApp).Needs(useApp),
 		api.Unary(appv1.AppService_GetAppVersion_FullMethodName, "GetAppVersion", s.getAppVersion).Needs(readApp),
 		api.Unary(appv1.AppService_DeleteApp_FullMethodName, "DeleteApp", s.deleteApp).Needs(adminApp).HoldsShutdown(),
-		api.Unary(appv1.AppService_SendEvents_FullMethodName, "SendEvents", s.sendEvents).
-			Needs(publishApp).HoldsShutdown(),
-		api.Unary(appv1.AppService_GetFeatures_FullMethodName, "GetFeatures", s.getFeatures).Needs(readApp),
-		api.Unary(appv1.AppService_PreviewEvent_FullMethodName, "PreviewEvent", s.previewEvent).Needs(readApp),
+		api.Unary(appv1.AppService_GetFeatures_FullMethodName, "GetFeatures", s.getFeatures).
+			Needs(readApp).LatencySensitive(),
+		api.Unary(appv1.AppService_PreviewEvent_FullMethodName, "PreviewEvent", s.previewEvent).
+			Needs(readApp).LatencySensitive(),
 	}
 }
 
 func (s *Service) applyApp(ctx context.Context, req *appv1.ApplyAppRequest) (*appv1.ApplyAppResponse, error) {
 	spec, err := apps.Parse(req.Source)
 	if err != nil {
+		return nil, err
+	}
+	if err := s.Guard.Authorize(ctx, auth.Admin, api.Target{App: spec.App}); err != nil {
 		return nil, err
 	}
 	author := ""
@@ -50,6 +65,20 @@ func (s *Service) applyApp(ctx context.Context, req *appv1.ApplyAppRequest) (*ap
 	return s.Apps.Apply(ctx, req, spec, author)
 }
 
+// withoutFile identifies an applied file by its hash. The app's history has the text.
+func withoutFile(req, res any) string {
+	in := req.(*appv1.ApplyAppRequest)
+	out, _ := res.(*appv1.ApplyAppResponse)
+	return fmt.Sprintf("app:%q version:%d dry_run:%t sha256:%x", out.GetApp(), out.GetVersion(), in.DryRun,
+		sha256.Sum256([]byte(in.Source)))
+}
+
+// hasRole reports whether the caller has any role for an app. Publishers need to know the types of its fields.
+func (s *Service) hasRole(ctx context.Context, name string) bool {
+	t := api.Target{App: name}
+	return s.Guard.Visible(ctx, t) || s.Guard.MayPublish(ctx, t)
+}
+
 func (s *Service) listApps(ctx context.Context, _ *appv1.ListAppsRequest) (*appv1.ListAppsResponse, error) {
 	index, err := s.Apps.Index(ctx)
 	if err != nil {
@@ -57,6 +86,9 @@ func (s *Service) listApps(ctx context.Context, _ *appv1.ListAppsRequest) (*appv
 	}
 	res := &appv1.ListAppsResponse{}
 	for _, listing := range index {
+		if !s.hasRole(ctx, listing.Name) {
+			continue
+		}
 		a, err := s.Apps.Read(ctx, listing.Name)
 		if err != nil {
 			return nil, err
@@ -82,6 +114,9 @@ func (s *Service) status(_ context.Context, name string, a *apps.App) (*appv1.Ap
 }
 
 func (s *Service) getApp(ctx context.Context, req *appv1.GetAppRequest) (*appv1.GetAppResponse, error) {
+	if !s.hasRole(ctx, req.App) {
+		return nil, s.Guard.Authorize(ctx, auth.Read, appTarget(req))
+	}
 	a, err := s.Apps.Settled(ctx, req.App)
 	if err == nil && a.App == nil && !a.State.Deleting {
 		a, err = s.Apps.LoadFresh(ctx, req.App)
@@ -101,10 +136,6 @@ func (s *Service) getAppVersion(ctx context.Context, req *appv1.GetAppVersionReq
 
 func (s *Service) deleteApp(ctx context.Context, req *appv1.DeleteAppRequest) (*appv1.DeleteAppResponse, error) {
 	return &appv1.DeleteAppResponse{}, s.Apps.Delete(ctx, req.App)
-}
-
-func (s *Service) sendEvents(ctx context.Context, req *appv1.SendEventsRequest) (*appv1.SendEventsResponse, error) {
-	return s.Apps.Send(ctx, req)
 }
 
 func (s *Service) getFeatures(ctx context.Context, req *appv1.GetFeaturesRequest) (*appv1.GetFeaturesResponse, error) {

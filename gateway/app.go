@@ -1,0 +1,192 @@
+package gateway
+
+import (
+	"context"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+	"google.golang.org/grpc"
+
+	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/api"
+	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/auth"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+)
+
+// costOfBatch is a batch's share of the budget. It is capped, so that an oversized batch gets to its refusal.
+func costOfBatch(req *appv1.SendEventsRequest) int64 {
+	return int64(min(req.SizeVT()+costOfEvent*len(req.GetEvents()), minInFlight))
+}
+
+func (pub *publisher) prepare(ctx context.Context, req *appv1.SendEventsRequest) (*apps.Batch, error) {
+	pub.metrics.events.Add(float64(len(req.GetEvents())))
+	return pub.apps.Prepare(ctx, req)
+}
+
+// sendEvents is AppService.SendEvents.
+func (pub *publisher) sendEvents(ctx context.Context, req *appv1.SendEventsRequest) (*appv1.SendEventsResponse, error) {
+	n, cost := len(req.Events), costOfBatch(req)
+	if !pub.budget.TryAcquire(cost) {
+		return nil, answer.Overloaded()
+	}
+	defer pub.budget.Release(cost)
+	pub.charge(ctx, min(n, apps.MaxRequestEvents)-1) // the call itself counted as one
+	batch, err := pub.prepare(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	if req.WaitAll {
+		api.AllowTime(ctx, api.MaxWait)
+	}
+	if n > apps.MaxEvents { // with one ticket, it would fill the queues by itself
+		batch.StartVia(ctx, pacedRouter{pub.router, pub, connectionOf(ctx)}, true, req.WaitAll)
+		return batch.Wait(ctx)
+	}
+	ticket, refusal := pub.admitCall(ctx, connectionOf(ctx), n, cost)
+	if refusal != nil {
+		return nil, refusal
+	}
+	batch.Start(ctx, false, req.WaitAll)
+	batch.AwaitCommit(ctx)
+	pub.finish(ticket) // flow control measures commits, not the wait for the other entities
+	return batch.Wait(ctx)
+}
+
+type appStreamRequest = api.Request[appv1.StreamEventsRequest]
+
+// appStream serves one StreamEvents call with three goroutines, which read, start and answer its batches in order.
+// The client is not read from while the window, the stream's share or the gateway's budget is full.
+type appStream struct {
+	pub  *publisher
+	srv  grpc.ServerStream
+	ctx  context.Context
+	room *semaphore.Weighted
+
+	// Each error is set before its channel is closed.
+	requests          chan *appv1.SendEventsRequest
+	started           chan startedBatch
+	readErr, startErr error
+}
+
+type startedBatch struct {
+	*apps.Batch
+	cost    int64
+	arrived time.Time
+}
+
+// streamEvents is AppService.StreamEvents.
+func (pub *publisher) streamEvents(srv grpc.ServerStream) error {
+	ctx, cancel := context.WithCancel(srv.Context())
+	defer cancel()
+	s := &appStream{pub: pub, srv: srv, ctx: ctx, room: semaphore.NewWeighted(int64(pub.limits.StreamInFlight)),
+		requests: make(chan *appv1.SendEventsRequest), started: make(chan startedBatch, pub.limits.Window)}
+	pub.metrics.streamOpened()
+	defer pub.metrics.streamClosed()
+	pub.life.Go(func() {
+		s.readErr = ignoreEOF(pub.recovered(s.read))
+		close(s.requests)
+	})
+	pub.life.Go(func() {
+		s.startErr = pub.recovered(s.startAll)
+		close(s.started)
+	})
+	return pub.runSender(srv, "publish", "batches", s.answerAll)
+}
+
+func (s *appStream) read() error {
+	for {
+		var in appStreamRequest
+		if err := s.srv.RecvMsg(&in); err != nil {
+			return err
+		} else if in.Refusal != nil {
+			return in.Refusal
+		}
+		select {
+		case s.requests <- in.Msg.Batch:
+		case <-s.ctx.Done():
+			return answer.Routing(s.ctx.Err())
+		}
+	}
+}
+
+// startAll starts batches until one is refused, the client has no more, or the gateway stops.
+func (s *appStream) startAll() error {
+	open, cancel := s.pub.life.UntilStopping(s.ctx)
+	defer cancel()
+	for {
+		select {
+		case req, more := <-s.requests:
+			if !more {
+				return s.readErr
+			} else if err := s.start(open, req); err != nil {
+				return err
+			}
+		case <-open.Done():
+			return answer.Routing(context.Cause(open))
+		}
+	}
+}
+
+// start waits for room only until open ends. A batch that has started is answered even if the gateway stops.
+func (s *appStream) start(open context.Context, req *appv1.SendEventsRequest) (err error) {
+	pub, b := s.pub, startedBatch{arrived: time.Now()}
+	if err := pub.guard.Authorize(s.ctx, auth.Publish, api.Target{App: req.GetApp()}); err != nil {
+		return err
+	}
+	events, cost := min(max(len(req.GetEvents()), 1), apps.MaxRequestEvents), costOfBatch(req)
+	if !pub.throttle(open, events) || !s.acquire(open, cost) {
+		return answer.Routing(context.Cause(open))
+	}
+	defer func() { s.release(cost) }()
+	pub.metrics.batches.Inc()
+	if b.Batch, err = pub.prepare(s.ctx, req); err != nil {
+		return err
+	}
+	b.StartVia(s.ctx, pacedRouter{pub.router, pub, s}, true, req.GetWaitAll())
+	b.cost = cost
+	select {
+	case s.started <- b:
+		cost = 0 // the receiver releases it
+		return nil
+	case <-s.ctx.Done():
+		return answer.Routing(s.ctx.Err())
+	}
+}
+
+// share lets a batch that exceeds the stream's limit run alone.
+func (s *appStream) share(cost int64) int64 { return min(cost, int64(s.pub.limits.StreamInFlight)) }
+
+func (s *appStream) acquire(ctx context.Context, cost int64) bool {
+	return s.room.Acquire(ctx, s.share(cost)) == nil && s.pub.budget.Acquire(ctx, cost) == nil
+}
+
+func (s *appStream) release(cost int64) {
+	s.room.Release(s.share(cost))
+	s.pub.budget.Release(cost)
+}
+
+func (s *appStream) answerAll(respond func(any) error) error {
+	defer s.pub.life.Go(func() {
+		for unanswered := range s.started {
+			s.release(unanswered.cost)
+		}
+	})
+	for b := range s.started {
+		if err := s.answer(b, respond); err != nil {
+			return err
+		}
+	}
+	return s.startErr
+}
+
+func (s *appStream) answer(b startedBatch, respond func(any) error) error {
+	defer s.release(b.cost)
+	res, err := b.Wait(s.ctx)
+	if err != nil {
+		return err
+	}
+	s.pub.metrics.responses.Inc()
+	s.pub.metrics.batchSeconds.Observe(time.Since(b.arrived).Seconds())
+	return respond(&appv1.StreamEventsResponse{Result: res})
+}
