@@ -185,10 +185,14 @@ func chooseOwners(s *appv1.Spec, event *appv1.EventSpec, earlier *appv1.Ownershi
 // Warnings returns what may surprise the author of a version.
 func Warnings(app *pb.App, r Resolution) (warnings []string) {
 	for _, o := range r.Version.Owners {
-		for _, name := range o.Entities {
-			if ttl := spec.Find(r.Version.Spec.Entities, name).TtlMicros; ttl > 0 {
-				warnings = append(warnings, fmt.Sprintf("%s events are stored with their %s, and deleted with it after %s "+
-					"without events", o.Event, name, spec.FormatMicros(ttl)))
+		for i, name := range o.Entities {
+			events, ttl := o.Event+" events", spec.Find(r.Version.Spec.Entities, name).TtlMicros
+			if i > 0 {
+				events += " without a " + strings.Join(o.Entities[:i], " or ")
+			}
+			if ttl > 0 {
+				warnings = append(warnings, fmt.Sprintf("%s are stored with their %s, and deleted with it after %s idle",
+					events, name, spec.FormatMicros(ttl)))
 			}
 		}
 		if earlier := ownersOf(app.Active, o.Event); earlier != nil && !slices.Equal(earlier.Entities, o.Entities) {
