@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/grains"
@@ -37,33 +38,14 @@ func readApp[E proto.Message](key string, _ E) []grains.Lookup {
 	return []grains.Lookup{{Grain: appRef(key), MaxAge: MaxAge, IgnoreEventTime: true}}
 }
 
-// layoutAfter returns the layout for a grain key if it is newer than known, and otherwise nil.
-func layoutAfter(app *pb.App, key string, known *pb.Layout) (*pb.Layout, error) {
-	if app.Revision <= known.GetRevision() || app.Active == nil {
-		return nil, nil
-	}
-	p, err := plan.Of(app)
-	if err != nil {
-		return nil, err
-	}
-	_, name, _ := plan.SplitKey(key)
-	return p.Layout(name), nil
-}
-
-// noLayout is the value of a turn that needs no new layout.
-var noLayout = &pb.Layout{}
-
-func newLayout[E proto.Message](r *grains.Reader, s *pb.Entity, _ E) (*pb.Layout, error) {
-	layout, err := layoutAfter(grains.Other[*pb.App](r, appRef(r.Key())).State, r.Key(), s.Layout)
-	return cmp.Or(layout, noLayout), err
+func newLayout[E proto.Message](r *grains.Reader, s *pb.Entity, _ E) (*pb.NewLayout, error) {
+	return layoutAfter(grains.Other[*pb.App](r, appRef(r.Key())).State, r.Key(), s.Layout)
 }
 
 // begin starts every turn that adds samples.
-func begin(t *grains.Turn, s *pb.Entity, layout *pb.Layout) {
+func begin(t *grains.Turn, s *pb.Entity, layout []byte) {
 	s.Born = cmp.Or(s.Born, t.Now().UnixMicro())
-	if layout.GetRevision() != 0 {
-		aggregate.SetLayout(s, layout)
-	}
+	aggregate.SetLayout(s, sharedLayout(layout))
 }
 
 func routeEvent(r *grains.Reader, s *pb.Entity, e *pb.Event) (*pb.Routing, error) {
@@ -86,17 +68,18 @@ func route(r *grains.Reader, s *pb.Entity, e *pb.Recheck) (_ *pb.Routing, known 
 		return routing, false, err
 	}
 	routing.Applied = max(e.Applied, p.Newest().Applied)
-	var deliveries []*pb.Delivery
-	deliveries, routing.Time = p.Route(e.Event, e.Arrived, e.Applied)
-	routing.Deliveries = deliveries[:0]
+	deliveries, at := p.Route(e.Event, e.Arrived, e.Applied)
+	routing.Time, routing.Deliveries = at, make([]byte, 0, 96*len(deliveries))
 	for _, d := range deliveries {
 		if d.Key == r.Key() {
-			routing.Own = d.Update
-		} else {
-			d.Hot, routing.Deliveries = isHot(app.State, d.Key, r.Now()), append(routing.Deliveries, d)
+			routing.Own = d.Update.Samples
+			continue
 		}
+		data := protowire.AppendVarint(routing.Deliveries, protowire.EncodeBool(isHot(app.State, d.Key, r.Now())))
+		routing.Deliveries = protowire.AppendBytes(protowire.AppendString(data, d.Key), d.Update.Samples)
 	}
-	routing.Layout, err = layoutAfter(app.State, r.Key(), s.Layout)
+	layout, err := layoutAfter(app.State, r.Key(), s.Layout)
+	routing.Layout = layout.GetLayout()
 	return routing, p.Event(e.Event.GetType()) != nil, err
 }
 
@@ -119,13 +102,17 @@ func recheck(t *grains.Turn, s *pb.Entity, e *pb.Recheck, routing *pb.Routing) e
 
 func deliver(t *grains.Turn, s *pb.Entity, next *pb.Recheck, routing *pb.Routing) {
 	begin(t, s, routing.Layout)
-	aggregate.Of(s).Apply(routing.Own)
-	for _, d := range routing.Deliveries {
-		if d.Hot {
-			t.Send(combinerOf(t), d)
+	u := &pb.Update{Samples: routing.Own}
+	aggregate.Of(s).Apply(u)
+	for data := routing.Deliveries; len(data) > 0; {
+		key, n := protowire.ConsumeBytes(data[1:])
+		samples, m := protowire.ConsumeBytes(data[1+n:])
+		if u.Samples = samples; data[0] == 1 {
+			t.Send(combinerOf(t), &pb.Delivery{Key: string(key), Update: u})
 		} else {
-			t.Send(EntityGrain(d.Key), d.Update)
+			t.Send(EntityGrain(string(key)), u)
 		}
+		data = data[1+n+m:]
 	}
 	if routing.Provisional {
 		s.Rechecks, next.Applied = s.Rechecks+1, routing.Applied
@@ -138,22 +125,19 @@ func recheckDue(t *grains.Turn, _ *pb.Entity, e *pb.RecheckDue) error {
 	return nil
 }
 
-func update(t *grains.Turn, s *pb.Entity, e *pb.Update, layout *pb.Layout) error {
-	if !aggregate.Valid(e) {
-		return grains.Reject("the lists of the update differ in length")
-	}
-	begin(t, s, layout)
+func update(t *grains.Turn, s *pb.Entity, e *pb.Update, v *pb.NewLayout) error {
+	begin(t, s, v.Layout)
 	if aggregate.Of(s).Apply(e); !e.Backfill {
 		countRate(t, s, 1, becomesHot)
 	}
 	return nil
 }
 
-func combined(t *grains.Turn, s *pb.Entity, e *pb.Combined, layout *pb.Layout) error {
+func combined(t *grains.Turn, s *pb.Entity, e *pb.Combined, v *pb.NewLayout) error {
 	if sender, _ := t.Sender(); sender.Kind != CombinerKind {
 		return grains.Reject("only a combiner may send this event")
 	}
-	begin(t, s, layout)
+	begin(t, s, v.Layout)
 	aggregate.Of(s).Merge(e.Series, forever)
 	countRate(t, s, e.Updates, staysHot)
 	return nil

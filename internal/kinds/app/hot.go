@@ -82,12 +82,11 @@ func pendingOf(s *pb.Combiner, key string) *pb.Combined {
 	return nil
 }
 
-func combinerLayout(r *grains.Reader, s *pb.Combiner, e *pb.Delivery) (*pb.Layout, error) {
-	layout, err := layoutAfter(grains.Other[*pb.App](r, appRef(r.Key())).State, e.Key, pendingOf(s, e.Key).GetLayout())
-	return cmp.Or(layout, noLayout), err
+func combinerLayout(r *grains.Reader, s *pb.Combiner, e *pb.Delivery) (*pb.NewLayout, error) {
+	return layoutAfter(grains.Other[*pb.App](r, appRef(r.Key())).State, e.Key, pendingOf(s, e.Key).GetLayout())
 }
 
-func collect(t *grains.Turn, s *pb.Combiner, e *pb.Delivery, layout *pb.Layout) error {
+func collect(t *grains.Turn, s *pb.Combiner, e *pb.Delivery, v *pb.NewLayout) error {
 	c := pendingOf(s, e.Key)
 	if c == nil {
 		if len(s.Pending) >= 2*maxHotKeys {
@@ -99,9 +98,7 @@ func collect(t *grains.Turn, s *pb.Combiner, e *pb.Delivery, layout *pb.Layout) 
 		c = &pb.Combined{Key: e.Key}
 		s.Pending = append(s.Pending, c)
 	}
-	if c.Updates++; layout.Revision != 0 {
-		c.Layout = layout
-	}
+	c.Updates, c.Layout = c.Updates+1, cmp.Or(sharedLayout(v.Layout), c.Layout)
 	aggregate.Set{Series: &c.Series, Layout: c.Layout, Collecting: true}.Apply(e.Update)
 	return nil
 }

@@ -22,7 +22,7 @@ func ReplayUntil(s *pb.Entity, until int64, messageType string, payload, value [
 	case EventType, RecheckType:
 		routing := &pb.Routing{}
 		err = routing.UnmarshalVT(value)
-		u = routing.Own
+		u.Samples = routing.Own
 	case UpdateType:
 		err = u.UnmarshalVT(payload)
 	case CombinedType:

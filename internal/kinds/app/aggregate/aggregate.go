@@ -9,7 +9,6 @@ import (
 	"cmp"
 	"math"
 	"slices"
-	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -81,46 +80,6 @@ func number(shape *pb.Shape, value int64) float64 {
 	return float64(value)
 }
 
-// Builder collects samples in an update. The zero value is empty.
-type Builder struct {
-	// Update is nil until the first sample.
-	Update *pb.Update
-	last   int64
-}
-
-// Add appends a sample of a series.
-func (b *Builder) Add(series uint32, s Sample) {
-	if b.Update == nil {
-		const usual = 8
-		numbers := make([]int64, 2*usual)
-		b.Update = &pb.Update{Series: make([]uint32, 0, usual), TimeSteps: numbers[:0:usual], Values: numbers[usual:usual]}
-	}
-	u := b.Update
-	if s.Text != "" {
-		u.Texts = append(append(u.Texts, make([]string, len(u.Series)-len(u.Texts))...), s.Text)
-	}
-	u.Series, u.TimeSteps, u.Values = append(u.Series, series), append(u.TimeSteps, s.Time-b.last), append(u.Values, s.Value)
-	b.last = s.Time
-}
-
-// Valid reports whether the lists of an update fit together. A nil update is valid.
-func Valid(u *pb.Update) bool {
-	n := len(u.GetSeries())
-	return len(u.GetTimeSteps()) == n && len(u.GetValues()) == n && len(u.GetTexts()) <= n
-}
-
-// Samples calls visit for each sample of a valid update.
-func Samples(u *pb.Update, visit func(series uint32, s Sample)) {
-	var s Sample
-	for i, series := range u.GetSeries() {
-		s.Time, s.Value, s.Text = s.Time+u.TimeSteps[i], u.Values[i], ""
-		if i < len(u.Texts) {
-			s.Text = u.Texts[i]
-		}
-		visit(series, s)
-	}
-}
-
 // Set is the series of one entity, ordered by id, with their layout.
 type Set struct {
 	Series *[]*pb.Series
@@ -174,13 +133,12 @@ func (set Set) open(id uint32) (series, bool) {
 // Add adds one sample.
 func (set Set) Add(id uint32, sample Sample) {
 	if s, ok := set.open(id); ok {
-		sample.Text = strings.Clone(sample.Text) // it may be part of a large event
 		s.add(sample)
 		s.trim(!set.Collecting)
 	}
 }
 
-// Apply adds the samples of a valid update.
+// Apply adds the samples of an update, which may be nil.
 func (set Set) Apply(u *pb.Update) { Samples(u, set.Add) }
 
 // Merge adds what another set has collected, up to an event time. It takes ownership of the tiles.

@@ -3,6 +3,7 @@ package aggregate
 import (
 	"cmp"
 	"math"
+	"math/bits"
 	"slices"
 	"time"
 
@@ -95,9 +96,7 @@ func (w *window) value() any {
 		if shape.Distinct = true; len(w.tiles) > 0 {
 			return estimateDistinct(w.sketch(shape))
 		}
-		sorted := slices.Clone(values)
-		slices.Sort(sorted)
-		return int64(len(slices.Compact(sorted)))
+		return countDistinct(values)
 	}
 	if len(values) == 0 && len(w.tiles) == 0 {
 		return nil
@@ -115,8 +114,28 @@ func (w *window) value() any {
 	return w.moment(shape)
 }
 
-// summary merges the window into one tile.
-func (w *window) summary(shape *pb.Shape) *pb.Tile {
+// countDistinct uses open addressing, which is several times faster here than sorting or a map.
+func countDistinct(values []int64) (n int64) {
+	var small [256]int32
+	slots := small[:]
+	if size := 2 << bits.Len(uint(len(values))); size > len(small) {
+		slots = make([]int32, size)
+	}
+	mask := uint32(len(slots) - 1)
+	for i, v := range values {
+		slot := mix(v) & mask
+		for slots[slot] != 0 && values[slots[slot]-1] != v {
+			slot = (slot + 1) & mask
+		}
+		if slots[slot] == 0 {
+			slots[slot], n = int32(i+1), n+1
+		}
+	}
+	return n
+}
+
+// sketch merges the window into one tile.
+func (w *window) sketch(shape *pb.Shape) *pb.Tile {
 	all := &pb.Tile{}
 	for _, t := range w.tiles {
 		mergeTile(all, shape, t)
@@ -124,17 +143,33 @@ func (w *window) summary(shape *pb.Shape) *pb.Tile {
 	for i := w.from; i < w.to; i++ {
 		addSample(all, shape, sampleAt(w.series, i))
 	}
+	w.precision = max(w.precision, Approximate)
 	return all
 }
 
-func (w *window) sketch(shape *pb.Shape) *pb.Tile {
-	w.precision = max(w.precision, Approximate)
-	return w.summary(shape)
+// momentsOf takes at least one value. It leaves the times unset.
+func momentsOf(shape *pb.Shape, values []int64, variance bool) moments {
+	m := moments{count: uint64(len(values)), min: values[0], max: values[0]}
+	for _, v := range values {
+		m.wholeSum, m.sum, m.min, m.max = m.wholeSum+v, m.sum+number(shape, v), min(m.min, v), max(m.max, v)
+	}
+	for i, mean := 0, m.sum/float64(m.count); variance && i < len(values); i++ {
+		delta := number(shape, values[i]) - mean
+		m.squares += float64(delta * delta)
+	}
+	return m
 }
 
 func (w *window) moment(shape *pb.Shape) any {
+	t := &pb.Tile{}
 	shape.Moments = true
-	t := w.summary(shape)
+	for _, tile := range w.tiles {
+		mergeTile(t, shape, tile)
+	}
+	if w.from < w.to {
+		m := momentsOf(shape, w.series.Values[w.from:w.to], w.query.Aggregate == appv1.Aggregate_AGGREGATE_STDDEV)
+		mergeMoments(t, shape, &m)
+	}
 	whole := !shape.Doubles && math.Abs(t.Sum) < 1<<63-1<<32 // otherwise WholeSum may have wrapped
 	switch w.query.Aggregate {
 	case appv1.Aggregate_AGGREGATE_SUM:

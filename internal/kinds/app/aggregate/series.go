@@ -50,6 +50,11 @@ func (s series) add(sample Sample) {
 	if sample.Text != "" || len(s.Texts) > 0 {
 		s.Texts = slices.Insert(append(s.Texts, make([]string, len(s.Times)-len(s.Texts))...), i, sample.Text)
 	}
+	if s.Times == nil {
+		const few = 2
+		both := make([]int64, 2*few)
+		s.Times, s.Values = both[:0:few], both[few:few]
+	}
 	s.Times, s.Values = slices.Insert(s.Times, i, sample.Time), slices.Insert(s.Values, i, sample.Value)
 }
 

@@ -15,27 +15,34 @@ import (
 var escapeKeyPart = strings.NewReplacer("%", "%25", "/", "%2F")
 
 func keyText(value any) string {
-	if text, ok := value.(string); ok {
-		return text
+	switch v := value.(type) {
+	case string:
+		return v
+	case int64:
+		return strconv.FormatInt(v, 10)
 	}
 	return fmt.Sprint(value)
 }
 
 // join returns a grain key, or "" if a part is absent or empty.
 func (e *Entity) join(part func(i int) any) string {
-	key := e.Prefix
+	var buffer [128]byte
+	key := append(buffer[:0], e.Prefix...)
 	for i := range e.Key {
 		value := part(i)
 		if value == nil || value == "" {
 			return ""
-		} else if len(e.Key) == 1 {
-			return key + keyText(value)
-		} else if i > 0 {
-			key += "/"
 		}
-		key += escapeKeyPart.Replace(keyText(value))
+		text := keyText(value)
+		if len(e.Key) > 1 {
+			text = escapeKeyPart.Replace(text)
+		}
+		if i > 0 {
+			key = append(key, '/')
+		}
+		key = append(key, text...)
 	}
-	return key
+	return string(key)
 }
 
 func (t *Target) rawKey(row Row) string { return t.join(func(i int) any { return row[t.key[i]] }) }

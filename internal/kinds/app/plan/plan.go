@@ -24,6 +24,7 @@ type App struct {
 	// Active is served. Pending is nil unless a backfill runs.
 	Active, Pending *Version
 	layouts         map[string]*pb.Layout
+	encoded         map[string][]byte
 }
 
 // Version is one compiled version.
@@ -55,7 +56,7 @@ func Of(state *pb.App) (*App, error) {
 	} else if a, ok := cache.Load(state.Digest); ok {
 		return a.(*App), nil
 	}
-	a := &App{layouts: map[string]*pb.Layout{}}
+	a := &App{layouts: map[string]*pb.Layout{}, encoded: map[string][]byte{}}
 	var err error
 	if a.Active, err = Compile(state.Active); err == nil && state.Pending != nil {
 		a.Pending, err = Compile(state.Pending)
@@ -73,6 +74,9 @@ func Of(state *pb.App) (*App, error) {
 			l.Shapes = append(l.Shapes, s.Shape)
 		}
 	}
+	for entity, layout := range a.layouts {
+		a.encoded[entity], _ = layout.MarshalVT() // it cannot fail
+	}
 	if compiled.Add(1)%maxCached == 0 {
 		cache.Clear()
 	}
@@ -85,6 +89,14 @@ func (a *App) Newest() *Version { return cmp.Or(a.Pending, a.Active) }
 
 // Layout returns the series of an entity in both versions. The caller must not modify it.
 func (a *App) Layout(entity string) *pb.Layout { return cmp.Or(a.layouts[entity], a.layouts[""]) }
+
+// EncodedLayout returns [App.Layout] in wire form.
+func (a *App) EncodedLayout(entity string) []byte {
+	if data, ok := a.encoded[entity]; ok {
+		return data
+	}
+	return a.encoded[""]
+}
 
 // Event returns a type of event as the active version declares it, or else as the pending one does, or nil.
 func (a *App) Event(name string) *Event { return cmp.Or(a.Active.Event(name), a.Pending.Event(name)) }

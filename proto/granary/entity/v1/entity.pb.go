@@ -651,12 +651,13 @@ type Routing struct {
 	Time int64 `protobuf:"fixed64,2,opt,name=time,proto3" json:"time,omitempty"`
 	// The turn may have missed a version. A Recheck follows, and a backfill uses that record instead.
 	Provisional bool `protobuf:"varint,3,opt,name=provisional,proto3" json:"provisional,omitempty"`
-	// The owner's new layout, if it has changed.
-	Layout *Layout `protobuf:"bytes,4,opt,name=layout,proto3" json:"layout,omitempty"`
-	// The owner's samples.
-	Own *Update `protobuf:"bytes,5,opt,name=own,proto3" json:"own,omitempty"`
-	// The samples of the other entities.
-	Deliveries    []*Delivery `protobuf:"bytes,6,rep,name=deliveries,proto3" json:"deliveries,omitempty"`
+	// The owner's new Layout, if it has changed.
+	Layout []byte `protobuf:"bytes,4,opt,name=layout,proto3" json:"layout,omitempty"`
+	// The owner's samples, as in Update.
+	Own []byte `protobuf:"bytes,5,opt,name=own,proto3" json:"own,omitempty"`
+	// For each other entity: a byte that is 1 if it is hot, then its grain key and its samples, each after its length
+	// as a varint. Nested messages would cost a fifth of the turn.
+	Deliveries    []byte `protobuf:"bytes,6,opt,name=deliveries,proto3" json:"deliveries,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -712,23 +713,69 @@ func (x *Routing) GetProvisional() bool {
 	return false
 }
 
-func (x *Routing) GetLayout() *Layout {
+func (x *Routing) GetLayout() []byte {
 	if x != nil {
 		return x.Layout
 	}
 	return nil
 }
 
-func (x *Routing) GetOwn() *Update {
+func (x *Routing) GetOwn() []byte {
 	if x != nil {
 		return x.Own
 	}
 	return nil
 }
 
-func (x *Routing) GetDeliveries() []*Delivery {
+func (x *Routing) GetDeliveries() []byte {
 	if x != nil {
 		return x.Deliveries
+	}
+	return nil
+}
+
+// NewLayout is the value of the other turns that add samples.
+type NewLayout struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The entity's new Layout, if it has changed.
+	Layout        []byte `protobuf:"bytes,1,opt,name=layout,proto3" json:"layout,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NewLayout) Reset() {
+	*x = NewLayout{}
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NewLayout) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NewLayout) ProtoMessage() {}
+
+func (x *NewLayout) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NewLayout.ProtoReflect.Descriptor instead.
+func (*NewLayout) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *NewLayout) GetLayout() []byte {
+	if x != nil {
+		return x.Layout
 	}
 	return nil
 }
@@ -742,7 +789,7 @@ type Provisional struct {
 
 func (x *Provisional) Reset() {
 	*x = Provisional{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[7]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -754,7 +801,7 @@ func (x *Provisional) String() string {
 func (*Provisional) ProtoMessage() {}
 
 func (x *Provisional) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[7]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -767,7 +814,7 @@ func (x *Provisional) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Provisional.ProtoReflect.Descriptor instead.
 func (*Provisional) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{7}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{8}
 }
 
 // Recheck adds an event to the series that its provisional turn did not know.
@@ -787,7 +834,7 @@ type Recheck struct {
 
 func (x *Recheck) Reset() {
 	*x = Recheck{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[8]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -799,7 +846,7 @@ func (x *Recheck) String() string {
 func (*Recheck) ProtoMessage() {}
 
 func (x *Recheck) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[8]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -812,7 +859,7 @@ func (x *Recheck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recheck.ProtoReflect.Descriptor instead.
 func (*Recheck) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{8}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Recheck) GetEvent() *Event {
@@ -854,7 +901,7 @@ type RecheckDue struct {
 
 func (x *RecheckDue) Reset() {
 	*x = RecheckDue{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[9]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -866,7 +913,7 @@ func (x *RecheckDue) String() string {
 func (*RecheckDue) ProtoMessage() {}
 
 func (x *RecheckDue) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[9]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -879,7 +926,7 @@ func (x *RecheckDue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecheckDue.ProtoReflect.Descriptor instead.
 func (*RecheckDue) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{9}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *RecheckDue) GetRecheck() *Recheck {
@@ -889,26 +936,21 @@ func (x *RecheckDue) GetRecheck() *Recheck {
 	return nil
 }
 
-// Update adds samples to an entity. Its lists are parallel.
+// Update adds samples to an entity.
 type Update struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The series of each sample.
-	Series []uint32 `protobuf:"varint,1,rep,packed,name=series,proto3" json:"series,omitempty"`
-	// The difference of each event time from the one before it.
-	TimeSteps []int64 `protobuf:"zigzag64,2,rep,packed,name=time_steps,json=timeSteps,proto3" json:"time_steps,omitempty"`
-	// The values.
-	Values []int64 `protobuf:"zigzag64,3,rep,packed,name=values,proto3" json:"values,omitempty"`
-	// The texts. Missing ones at the end are empty.
-	Texts []string `protobuf:"bytes,4,rep,name=texts,proto3" json:"texts,omitempty"`
+	// Each sample is a varint of its series' id times 4, plus 2 if its time differs from that of the one before, plus 1
+	// if it has a text. That difference and the value follow as zigzag varints, and the text after its length.
+	Samples []byte `protobuf:"bytes,1,opt,name=samples,proto3" json:"samples,omitempty"`
 	// The samples come from a backfill.
-	Backfill      bool `protobuf:"varint,5,opt,name=backfill,proto3" json:"backfill,omitempty"`
+	Backfill      bool `protobuf:"varint,2,opt,name=backfill,proto3" json:"backfill,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Update) Reset() {
 	*x = Update{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[10]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -920,7 +962,7 @@ func (x *Update) String() string {
 func (*Update) ProtoMessage() {}
 
 func (x *Update) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[10]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -933,33 +975,12 @@ func (x *Update) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Update.ProtoReflect.Descriptor instead.
 func (*Update) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{10}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{11}
 }
 
-func (x *Update) GetSeries() []uint32 {
+func (x *Update) GetSamples() []byte {
 	if x != nil {
-		return x.Series
-	}
-	return nil
-}
-
-func (x *Update) GetTimeSteps() []int64 {
-	if x != nil {
-		return x.TimeSteps
-	}
-	return nil
-}
-
-func (x *Update) GetValues() []int64 {
-	if x != nil {
-		return x.Values
-	}
-	return nil
-}
-
-func (x *Update) GetTexts() []string {
-	if x != nil {
-		return x.Texts
+		return x.Samples
 	}
 	return nil
 }
@@ -977,16 +998,14 @@ type Delivery struct {
 	// The entity's grain key.
 	Key string `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
 	// The samples.
-	Update *Update `protobuf:"bytes,2,opt,name=update,proto3" json:"update,omitempty"`
-	// The key is hot, so the update goes through a combiner.
-	Hot           bool `protobuf:"varint,3,opt,name=hot,proto3" json:"hot,omitempty"`
+	Update        *Update `protobuf:"bytes,2,opt,name=update,proto3" json:"update,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Delivery) Reset() {
 	*x = Delivery{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[11]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -998,7 +1017,7 @@ func (x *Delivery) String() string {
 func (*Delivery) ProtoMessage() {}
 
 func (x *Delivery) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[11]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1011,7 +1030,7 @@ func (x *Delivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivery.ProtoReflect.Descriptor instead.
 func (*Delivery) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{11}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Delivery) GetKey() string {
@@ -1026,13 +1045,6 @@ func (x *Delivery) GetUpdate() *Update {
 		return x.Update
 	}
 	return nil
-}
-
-func (x *Delivery) GetHot() bool {
-	if x != nil {
-		return x.Hot
-	}
-	return false
 }
 
 // Combined is the samples that a combiner has collected for a hot key.
@@ -1052,7 +1064,7 @@ type Combined struct {
 
 func (x *Combined) Reset() {
 	*x = Combined{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[12]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1064,7 +1076,7 @@ func (x *Combined) String() string {
 func (*Combined) ProtoMessage() {}
 
 func (x *Combined) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[12]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1077,7 +1089,7 @@ func (x *Combined) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Combined.ProtoReflect.Descriptor instead.
 func (*Combined) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{12}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Combined) GetKey() string {
@@ -1119,7 +1131,7 @@ type Combiner struct {
 
 func (x *Combiner) Reset() {
 	*x = Combiner{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[13]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1131,7 +1143,7 @@ func (x *Combiner) String() string {
 func (*Combiner) ProtoMessage() {}
 
 func (x *Combiner) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[13]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1144,7 +1156,7 @@ func (x *Combiner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Combiner.ProtoReflect.Descriptor instead.
 func (*Combiner) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{13}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Combiner) GetPending() []*Combined {
@@ -1163,7 +1175,7 @@ type Flush struct {
 
 func (x *Flush) Reset() {
 	*x = Flush{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[14]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1175,7 +1187,7 @@ func (x *Flush) String() string {
 func (*Flush) ProtoMessage() {}
 
 func (x *Flush) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[14]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1188,7 +1200,7 @@ func (x *Flush) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flush.ProtoReflect.Descriptor instead.
 func (*Flush) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{14}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{15}
 }
 
 // Query is a feature with its series.
@@ -1214,7 +1226,7 @@ type Query struct {
 
 func (x *Query) Reset() {
 	*x = Query{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[15]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1226,7 +1238,7 @@ func (x *Query) String() string {
 func (*Query) ProtoMessage() {}
 
 func (x *Query) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[15]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1239,7 +1251,7 @@ func (x *Query) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Query.ProtoReflect.Descriptor instead.
 func (*Query) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{15}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Query) GetSeries() uint32 {
@@ -1308,7 +1320,7 @@ type ReadRequest struct {
 
 func (x *ReadRequest) Reset() {
 	*x = ReadRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[16]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1320,7 +1332,7 @@ func (x *ReadRequest) String() string {
 func (*ReadRequest) ProtoMessage() {}
 
 func (x *ReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[16]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1333,7 +1345,7 @@ func (x *ReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadRequest.ProtoReflect.Descriptor instead.
 func (*ReadRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{16}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ReadRequest) GetKeys() []string {
@@ -1379,7 +1391,7 @@ type ReadResponse struct {
 
 func (x *ReadResponse) Reset() {
 	*x = ReadResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[17]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1391,7 +1403,7 @@ func (x *ReadResponse) String() string {
 func (*ReadResponse) ProtoMessage() {}
 
 func (x *ReadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[17]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1404,7 +1416,7 @@ func (x *ReadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadResponse.ProtoReflect.Descriptor instead.
 func (*ReadResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{17}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ReadResponse) GetRows() []*v1.FeatureRow {
@@ -1437,7 +1449,7 @@ type SentRequest struct {
 
 func (x *SentRequest) Reset() {
 	*x = SentRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[18]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1449,7 +1461,7 @@ func (x *SentRequest) String() string {
 func (*SentRequest) ProtoMessage() {}
 
 func (x *SentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[18]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1462,7 +1474,7 @@ func (x *SentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SentRequest.ProtoReflect.Descriptor instead.
 func (*SentRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{18}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{19}
 }
 
 // SentResponse is the response to a SentRequest.
@@ -1478,7 +1490,7 @@ type SentResponse struct {
 
 func (x *SentResponse) Reset() {
 	*x = SentResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[19]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1490,7 +1502,7 @@ func (x *SentResponse) String() string {
 func (*SentResponse) ProtoMessage() {}
 
 func (x *SentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[19]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1503,7 +1515,7 @@ func (x *SentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SentResponse.ProtoReflect.Descriptor instead.
 func (*SentResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{19}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *SentResponse) GetApplied() uint64 {
@@ -1583,16 +1595,18 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\ttop_texts\x18\x0f \x03(\tR\btopTexts\"/\n" +
 	"\x05Event\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x12\n" +
-	"\x04json\x18\x02 \x01(\tR\x04json\"\xf6\x01\n" +
+	"\x04json\x18\x02 \x01(\tR\x04json\"\xa3\x01\n" +
 	"\aRouting\x12\x18\n" +
 	"\aapplied\x18\x01 \x01(\x10R\aapplied\x12\x12\n" +
 	"\x04time\x18\x02 \x01(\x10R\x04time\x12 \n" +
-	"\vprovisional\x18\x03 \x01(\bR\vprovisional\x121\n" +
-	"\x06layout\x18\x04 \x01(\v2\x19.granary.entity.v1.LayoutR\x06layout\x12+\n" +
-	"\x03own\x18\x05 \x01(\v2\x19.granary.entity.v1.UpdateR\x03own\x12;\n" +
+	"\vprovisional\x18\x03 \x01(\bR\vprovisional\x12\x16\n" +
+	"\x06layout\x18\x04 \x01(\fR\x06layout\x12\x10\n" +
+	"\x03own\x18\x05 \x01(\fR\x03own\x12\x1e\n" +
 	"\n" +
-	"deliveries\x18\x06 \x03(\v2\x1b.granary.entity.v1.DeliveryR\n" +
-	"deliveries\"\r\n" +
+	"deliveries\x18\x06 \x01(\fR\n" +
+	"deliveries\"#\n" +
+	"\tNewLayout\x12\x16\n" +
+	"\x06layout\x18\x01 \x01(\fR\x06layout\"\r\n" +
 	"\vProvisional\"\x89\x01\n" +
 	"\aRecheck\x12.\n" +
 	"\x05event\x18\x01 \x01(\v2\x18.granary.entity.v1.EventR\x05event\x12\x18\n" +
@@ -1601,18 +1615,13 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\battempts\x18\x04 \x01(\rR\battempts\"B\n" +
 	"\n" +
 	"RecheckDue\x124\n" +
-	"\arecheck\x18\x01 \x01(\v2\x1a.granary.entity.v1.RecheckR\arecheck\"\x89\x01\n" +
-	"\x06Update\x12\x16\n" +
-	"\x06series\x18\x01 \x03(\rR\x06series\x12\x1d\n" +
-	"\n" +
-	"time_steps\x18\x02 \x03(\x12R\ttimeSteps\x12\x16\n" +
-	"\x06values\x18\x03 \x03(\x12R\x06values\x12\x14\n" +
-	"\x05texts\x18\x04 \x03(\tR\x05texts\x12\x1a\n" +
-	"\bbackfill\x18\x05 \x01(\bR\bbackfill\"a\n" +
+	"\arecheck\x18\x01 \x01(\v2\x1a.granary.entity.v1.RecheckR\arecheck\">\n" +
+	"\x06Update\x12\x18\n" +
+	"\asamples\x18\x01 \x01(\fR\asamples\x12\x1a\n" +
+	"\bbackfill\x18\x02 \x01(\bR\bbackfill\"O\n" +
 	"\bDelivery\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x121\n" +
-	"\x06update\x18\x02 \x01(\v2\x19.granary.entity.v1.UpdateR\x06update\x12\x10\n" +
-	"\x03hot\x18\x03 \x01(\bR\x03hot\"\x9c\x01\n" +
+	"\x06update\x18\x02 \x01(\v2\x19.granary.entity.v1.UpdateR\x06update\"\x9c\x01\n" +
 	"\bCombined\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x121\n" +
 	"\x06series\x18\x02 \x03(\v2\x19.granary.entity.v1.SeriesR\x06series\x12\x18\n" +
@@ -1655,7 +1664,7 @@ func file_granary_entity_v1_entity_proto_rawDescGZIP() []byte {
 	return file_granary_entity_v1_entity_proto_rawDescData
 }
 
-var file_granary_entity_v1_entity_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_granary_entity_v1_entity_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
 var file_granary_entity_v1_entity_proto_goTypes = []any{
 	(*Entity)(nil),        // 0: granary.entity.v1.Entity
 	(*Layout)(nil),        // 1: granary.entity.v1.Layout
@@ -1664,22 +1673,23 @@ var file_granary_entity_v1_entity_proto_goTypes = []any{
 	(*Tile)(nil),          // 4: granary.entity.v1.Tile
 	(*Event)(nil),         // 5: granary.entity.v1.Event
 	(*Routing)(nil),       // 6: granary.entity.v1.Routing
-	(*Provisional)(nil),   // 7: granary.entity.v1.Provisional
-	(*Recheck)(nil),       // 8: granary.entity.v1.Recheck
-	(*RecheckDue)(nil),    // 9: granary.entity.v1.RecheckDue
-	(*Update)(nil),        // 10: granary.entity.v1.Update
-	(*Delivery)(nil),      // 11: granary.entity.v1.Delivery
-	(*Combined)(nil),      // 12: granary.entity.v1.Combined
-	(*Combiner)(nil),      // 13: granary.entity.v1.Combiner
-	(*Flush)(nil),         // 14: granary.entity.v1.Flush
-	(*Query)(nil),         // 15: granary.entity.v1.Query
-	(*ReadRequest)(nil),   // 16: granary.entity.v1.ReadRequest
-	(*ReadResponse)(nil),  // 17: granary.entity.v1.ReadResponse
-	(*SentRequest)(nil),   // 18: granary.entity.v1.SentRequest
-	(*SentResponse)(nil),  // 19: granary.entity.v1.SentResponse
-	(v1.Aggregate)(0),     // 20: granary.app.v1.Aggregate
-	(v1.Type)(0),          // 21: granary.app.v1.Type
-	(*v1.FeatureRow)(nil), // 22: granary.app.v1.FeatureRow
+	(*NewLayout)(nil),     // 7: granary.entity.v1.NewLayout
+	(*Provisional)(nil),   // 8: granary.entity.v1.Provisional
+	(*Recheck)(nil),       // 9: granary.entity.v1.Recheck
+	(*RecheckDue)(nil),    // 10: granary.entity.v1.RecheckDue
+	(*Update)(nil),        // 11: granary.entity.v1.Update
+	(*Delivery)(nil),      // 12: granary.entity.v1.Delivery
+	(*Combined)(nil),      // 13: granary.entity.v1.Combined
+	(*Combiner)(nil),      // 14: granary.entity.v1.Combiner
+	(*Flush)(nil),         // 15: granary.entity.v1.Flush
+	(*Query)(nil),         // 16: granary.entity.v1.Query
+	(*ReadRequest)(nil),   // 17: granary.entity.v1.ReadRequest
+	(*ReadResponse)(nil),  // 18: granary.entity.v1.ReadResponse
+	(*SentRequest)(nil),   // 19: granary.entity.v1.SentRequest
+	(*SentResponse)(nil),  // 20: granary.entity.v1.SentResponse
+	(v1.Aggregate)(0),     // 21: granary.app.v1.Aggregate
+	(v1.Type)(0),          // 22: granary.app.v1.Type
+	(*v1.FeatureRow)(nil), // 23: granary.app.v1.FeatureRow
 }
 var file_granary_entity_v1_entity_proto_depIdxs = []int32{
 	1,  // 0: granary.entity.v1.Entity.layout:type_name -> granary.entity.v1.Layout
@@ -1687,24 +1697,21 @@ var file_granary_entity_v1_entity_proto_depIdxs = []int32{
 	2,  // 2: granary.entity.v1.Layout.shapes:type_name -> granary.entity.v1.Shape
 	4,  // 3: granary.entity.v1.Series.tiles:type_name -> granary.entity.v1.Tile
 	4,  // 4: granary.entity.v1.Series.rest:type_name -> granary.entity.v1.Tile
-	1,  // 5: granary.entity.v1.Routing.layout:type_name -> granary.entity.v1.Layout
-	10, // 6: granary.entity.v1.Routing.own:type_name -> granary.entity.v1.Update
-	11, // 7: granary.entity.v1.Routing.deliveries:type_name -> granary.entity.v1.Delivery
-	5,  // 8: granary.entity.v1.Recheck.event:type_name -> granary.entity.v1.Event
-	8,  // 9: granary.entity.v1.RecheckDue.recheck:type_name -> granary.entity.v1.Recheck
-	10, // 10: granary.entity.v1.Delivery.update:type_name -> granary.entity.v1.Update
-	3,  // 11: granary.entity.v1.Combined.series:type_name -> granary.entity.v1.Series
-	1,  // 12: granary.entity.v1.Combined.layout:type_name -> granary.entity.v1.Layout
-	12, // 13: granary.entity.v1.Combiner.pending:type_name -> granary.entity.v1.Combined
-	20, // 14: granary.entity.v1.Query.aggregate:type_name -> granary.app.v1.Aggregate
-	21, // 15: granary.entity.v1.Query.input:type_name -> granary.app.v1.Type
-	15, // 16: granary.entity.v1.ReadRequest.queries:type_name -> granary.entity.v1.Query
-	22, // 17: granary.entity.v1.ReadResponse.rows:type_name -> granary.app.v1.FeatureRow
-	18, // [18:18] is the sub-list for method output_type
-	18, // [18:18] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	5,  // 5: granary.entity.v1.Recheck.event:type_name -> granary.entity.v1.Event
+	9,  // 6: granary.entity.v1.RecheckDue.recheck:type_name -> granary.entity.v1.Recheck
+	11, // 7: granary.entity.v1.Delivery.update:type_name -> granary.entity.v1.Update
+	3,  // 8: granary.entity.v1.Combined.series:type_name -> granary.entity.v1.Series
+	1,  // 9: granary.entity.v1.Combined.layout:type_name -> granary.entity.v1.Layout
+	13, // 10: granary.entity.v1.Combiner.pending:type_name -> granary.entity.v1.Combined
+	21, // 11: granary.entity.v1.Query.aggregate:type_name -> granary.app.v1.Aggregate
+	22, // 12: granary.entity.v1.Query.input:type_name -> granary.app.v1.Type
+	16, // 13: granary.entity.v1.ReadRequest.queries:type_name -> granary.entity.v1.Query
+	23, // 14: granary.entity.v1.ReadResponse.rows:type_name -> granary.app.v1.FeatureRow
+	15, // [15:15] is the sub-list for method output_type
+	15, // [15:15] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_granary_entity_v1_entity_proto_init() }
@@ -1718,7 +1725,7 @@ func file_granary_entity_v1_entity_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_entity_v1_entity_proto_rawDesc), len(file_granary_entity_v1_entity_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   20,
+			NumMessages:   21,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1,0 +1,50 @@
+package app
+
+import (
+	"sync"
+	"sync/atomic"
+
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+const maxSharedLayouts = 4096
+
+var (
+	sameLayout = &pb.NewLayout{}
+
+	sharedLayouts  sync.Map // wire form to *pb.Layout
+	decodedLayouts atomic.Int64
+)
+
+// layoutAfter returns the layout for a grain key if it is newer than known.
+func layoutAfter(app *pb.App, key string, known *pb.Layout) (*pb.NewLayout, error) {
+	if app.Revision <= known.GetRevision() || app.Active == nil {
+		return sameLayout, nil
+	}
+	p, err := plan.Of(app)
+	if err != nil {
+		return nil, err
+	}
+	_, name, _ := plan.SplitKey(key)
+	return &pb.NewLayout{Layout: p.EncodedLayout(name)}, nil
+}
+
+// sharedLayout decodes a journaled layout, or returns nil for none. Layouts never change, so entities share one copy,
+// which saves memory and cache misses.
+func sharedLayout(data []byte) *pb.Layout {
+	if len(data) == 0 {
+		return nil
+	} else if layout, ok := sharedLayouts.Load(string(data)); ok {
+		return layout.(*pb.Layout)
+	}
+	layout := &pb.Layout{}
+	if err := layout.UnmarshalVT(data); err != nil {
+		panic(err)
+	}
+	if decodedLayouts.Add(1)%maxSharedLayouts == 0 {
+		sharedLayouts.Clear()
+	}
+	sharedLayouts.Store(string(data), layout)
+	return layout
+}
