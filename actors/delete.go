@@ -20,7 +20,7 @@ const (
 	deletedAsIdle    = "deleted after its idle time to live"
 )
 
-// deletePage is how many grains one call of [Writer.DeleteIdle] or [Writer.DeletePrefix] examines.
+// deletePage is how many grains one call examines that deletes many.
 const deletePage = 256
 
 var errDeleteTooEarly = failf(Unrunnable, "deleting a grain needs cluster version %d: upgrade every node first",
@@ -127,15 +127,47 @@ func (s *Shard) roomFor(a *activation, fx *Effects) {
 // DeleteIdle examines a page of a kind's grains after a key. It deletes those that have had no record for ttl and wait
 // for no reminder, dead letter or repair. next is the key to continue after, or empty at the end.
 func (w Writer) DeleteIdle(kind, after string, ttl time.Duration) (deleted int, next string, err error) {
-	s := w.shard
-	page, err := s.index.List("", kind, "", after, deletePage)
+	return w.DeleteIdleUnder(kind, "", after, ttl)
+}
+
+// DeleteIdleUnder is [Writer.DeleteIdle] for the keys that have a prefix.
+func (w Writer) DeleteIdleUnder(kind, prefix, after string, ttl time.Duration) (deleted int, next string, err error) {
+	return w.deleteSome(kind, prefix, after, deletedAsIdle, func(g persistence.Listed) (bool, error) {
+		return w.shard.idle(kind, g, w.now-ttl.Microseconds())
+	})
+}
+
+// DeletePrefix deletes a page of the grains of a kind whose keys have a prefix, after a key. next is the key to
+// continue after, or empty at the end.
+func (w Writer) DeletePrefix(kind, prefix, after string) (next string, err error) {
+	return w.DeleteIf(kind, prefix, after, func(string, uint64) bool { return true })
+}
+
+// DeleteIf is [Writer.DeletePrefix] for the grains that a function selects by their key and the index of their last
+// record, which may be uncommitted.
+func (w Writer) DeleteIf(kind, prefix, after string, selects func(key string, last uint64) bool) (string, error) {
+	_, next, err := w.deleteSome(kind, prefix, after, deletedByRequest, func(g persistence.Listed) (bool, error) {
+		if a := w.shard.grains[kind][g.Key]; a != nil {
+			g.Last = max(g.Last, a.last)
+		}
+		return selects(g.Key, g.Last), nil
+	})
+	return next, err
+}
+
+func (w Writer) deleteSome(kind, prefix, after, reason string, selects func(persistence.Listed) (bool, error),
+) (deleted int, next string, err error) {
+	page, err := w.shard.index.List("", kind, prefix, after, deletePage)
 	if err != nil {
 		return 0, "", err
 	}
 	for _, g := range page {
-		idle, err := s.idle(kind, g, w.now-ttl.Microseconds())
-		if err == nil && idle {
-			_, err = w.delete(kind, g.Key, deletedAsIdle)
+		if w.shard.gave(kind, []byte(g.Key)) || w.shard.deleting(kind, g.Key) {
+			continue
+		}
+		selected, err := selects(g)
+		if err == nil && selected {
+			_, err = w.delete(kind, g.Key, reason)
 			deleted++
 		}
 		if err != nil {
@@ -148,29 +180,8 @@ func (w Writer) DeleteIdle(kind, after string, ttl time.Duration) (deleted int, 
 	return deleted, next, nil
 }
 
-// DeletePrefix deletes a page of the grains of a kind whose keys have a prefix, after a key. next is the key to
-// continue after, or empty at the end.
-func (w Writer) DeletePrefix(kind, prefix, after string) (next string, err error) {
-	page, err := w.shard.index.List("", kind, prefix, after, deletePage)
-	if err != nil {
-		return "", err
-	}
-	for _, g := range page {
-		if w.shard.gave(kind, []byte(g.Key)) || w.shard.deleting(kind, g.Key) {
-			continue
-		}
-		if _, err := w.delete(kind, g.Key, deletedByRequest); err != nil {
-			return "", err
-		}
-	}
-	if len(page) == deletePage {
-		next = page[deletePage-1].Key
-	}
-	return next, nil
-}
-
 func (s *Shard) idle(kind string, g persistence.Listed, since int64) (bool, error) {
-	if g.Time >= since || s.gave(kind, []byte(g.Key)) || s.suspended[grains.Ref{Kind: kind, Key: g.Key}] != nil {
+	if g.Time >= since || s.suspended[grains.Ref{Kind: kind, Key: g.Key}] != nil {
 		return false, nil
 	}
 	if a := s.grains[kind][g.Key]; a != nil && a.last != g.Last { // it has uncommitted records

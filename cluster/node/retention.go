@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/granary-dev/granary/internal/apps"
 	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/broker"
 	"github.com/granary-dev/granary/internal/cluster/archiver"
@@ -20,17 +21,14 @@ const (
 	enforceTimeout = 5 * time.Minute
 )
 
-// connectRetention lets the archiver reach the policies and topics, which other shards may store.
+// connectRetention lets the archiver reach the policies, topics and apps, which other shards may store.
 func connectRetention(cfg *archiver.Config, b *broker.Broker, shards shardcall.Caller) {
 	cfg.Time = func(ctx context.Context) (int64, error) {
 		ctx, cancel := context.WithTimeout(ctx, policyTimeout)
 		defer cancel()
-		limits, err := b.Limits(ctx)
-		if err != nil {
-			return 0, err
-		}
-		return limits.Time(), nil
+		return b.RetentionTime(ctx)
 	}
+	cleaner := apps.Cleaner{Service: apps.New(cfg.Catalog, shards.Router, shardcall.SystemClock{}), Time: cfg.Time}
 	cfg.Policies = func(ctx context.Context) (retention.Policies, error) {
 		ctx, cancel := context.WithTimeout(ctx, policyTimeout)
 		defer cancel()
@@ -40,8 +38,10 @@ func connectRetention(cfg *archiver.Config, b *broker.Broker, shards shardcall.C
 	cfg.DeleteIdle = func(ctx context.Context, shard uint64, p retention.Policies, now int64) error {
 		ctx, cancel := context.WithTimeout(ctx, enforceTimeout)
 		defer cancel()
-		_, err := expiry.DeleteIdle(ctx, shards, shard, p, now)
-		return err
+		if _, err := expiry.DeleteIdle(ctx, shards, shard, p, now); err != nil {
+			return err
+		}
+		return cleaner.Sweep(ctx, shard)
 	}
 	cfg.Forward = func(ctx context.Context, shard uint64, due []retention.Erasure) error {
 		ctx, cancel := context.WithTimeout(ctx, enforceTimeout)
@@ -58,10 +58,14 @@ func connectRetention(cfg *archiver.Config, b *broker.Broker, shards shardcall.C
 		}
 		readCtx, cancelRead := context.WithTimeout(ctx, policyTimeout)
 		defer cancelRead()
+		ofApps, err := cleaner.Policies(readCtx)
+		if err != nil {
+			return nil, nil, err
+		}
 		policies, filters, err := b.Retention(readCtx, shard, now)
 		ctx, cancel := context.WithTimeout(ctx, enforceTimeout)
 		defer cancel()
-		return policies, filters, errors.Join(err, expiry.DeleteOrphans(ctx, shards, shard, filters))
+		return append(policies, ofApps...), filters, errors.Join(err, expiry.DeleteOrphans(ctx, shards, shard, filters))
 	}
 	cfg.Topics = func(ctx context.Context, grains []string) []string {
 		ctx, cancel := context.WithTimeout(ctx, policyTimeout)

@@ -26,6 +26,7 @@ import (
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/persistence/entry"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -161,6 +162,10 @@ func (in *Intake) event(e *granaryv1.Event, horizon time.Time, out *actors.Event
 	kind, key, r := in.Grain("grain", e.GetGrain())
 	if r != nil {
 		return r
+	}
+	if kind.Name == app.EntityKind {
+		return answer.InvalidCode(codes.FailedPrecondition, answer.ReservedKind, "grain",
+			"an entity takes events only through its app; use granary app send or AppService.SendEvents")
 	}
 	typ, r := in.eventType(kind, e.GetType())
 	if r != nil {

@@ -7,20 +7,23 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/storage/retention"
+	entityv1 "github.com/granary-dev/granary/proto/granary/entity/v1"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	retentionv1 "github.com/granary-dev/granary/proto/granary/retention/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
-// Limits holds the retention rules of kinds, streams and topics, and the clock that they share.
+// Limits holds the retention rules of kinds, streams, topics and apps, and the clock that they share.
 type Limits struct {
 	Policies retention.Policies
 	topics   []*pb.Topic
+	apps     []*entityv1.Listing
 	clock    retention.Clock
 	// aging names what has a limit by age. It is empty if the catalog cannot store the confirmed time.
 	aging []string
-	// changed is the journal time of the last record of either registry.
+	// changed is the journal time of the last record of any registry.
 	changed int64
 }
 
@@ -41,6 +44,9 @@ func (b *Broker) Limits(ctx context.Context) (*Limits, error) {
 		if err := b.addTopics(ctx, l); err != nil {
 			return nil, err
 		}
+		if err := b.addApps(ctx, l); err != nil {
+			return nil, err
+		}
 	}
 	l.clock = retention.Clock{Confirmed: registry.Confirmed, Now: b.Now().UnixMicro()}
 	for _, p := range l.Policies {
@@ -57,7 +63,35 @@ func (b *Broker) Limits(ctx context.Context) (*Limits, error) {
 			l.aging = append(l.aging, "topic "+t.Name)
 		}
 	}
+	for _, a := range l.apps {
+		if a.Ttl != 0 {
+			l.aging = append(l.aging, "app "+a.Name)
+		}
+	}
 	return l, nil
+}
+
+func (b *Broker) addApps(ctx context.Context, l *Limits) error {
+	if _, err := b.grains.Kind(app.IndexKind); err != nil {
+		return nil
+	}
+	get, err := b.grains.StartGet(ctx, app.IndexGrain)()
+	if err != nil {
+		return err
+	}
+	index := &entityv1.Index{}
+	err = index.UnmarshalVT(get.State)
+	l.apps, l.changed = index.Apps, max(l.changed, get.Time)
+	return err
+}
+
+// RetentionTime returns [Limits.Time] of the current limits.
+func (b *Broker) RetentionTime(ctx context.Context) (int64, error) {
+	l, err := b.Limits(ctx)
+	if err != nil {
+		return 0, err
+	}
+	return l.Time(), nil
 }
 
 func (b *Broker) addTopics(ctx context.Context, l *Limits) error {

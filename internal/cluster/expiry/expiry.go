@@ -59,7 +59,9 @@ func Registry(ctx context.Context, c shardcall.Caller, catalog *grains.Catalog) 
 
 type idleRequest struct {
 	Kind, After string
-	TTL         time.Duration
+	// Prefix is unknown to an earlier release, so it needs deleteIdleUnder.
+	Prefix string `json:",omitempty"`
+	TTL    time.Duration
 	// Now is the retention time. An earlier release sends none, and means the leader's clock.
 	Now int64
 }
@@ -72,27 +74,46 @@ type idleResponse struct {
 // maxLag keeps the sum with a time to live within a [time.Duration].
 const maxLag = 190 * 365 * 24 * time.Hour
 
-var deleteIdle = register("retention.DeleteIdle", func(w actors.Writer, q idleRequest) (r idleResponse, err error) {
+var (
+	deleteIdle      = register("retention.DeleteIdle", deleteIdlePage)
+	deleteIdleUnder = register("retention.DeleteIdleUnder", deleteIdlePage)
+)
+
+func deleteIdlePage(w actors.Writer, q idleRequest) (r idleResponse, err error) {
 	if q.Now != 0 {
 		q.TTL += time.Duration(min(max(w.Now()-q.Now, 0), maxLag.Microseconds())) * time.Microsecond
 	}
-	r.Deleted, r.Next, err = w.DeleteIdle(q.Kind, q.After, q.TTL)
+	r.Deleted, r.Next, err = w.DeleteIdleUnder(q.Kind, q.Prefix, q.After, q.TTL)
 	return r, err
-})
+}
 
 // DeleteIdle deletes the grains of a shard that have outlived their idle time to live at a retention time, which
 // is 0 if it is unknown.
 func DeleteIdle(ctx context.Context, c shardcall.Caller, shard uint64, all retention.Policies, now int64) (int, error) {
 	deleted := 0
 	for _, p := range all {
-		q := idleRequest{Kind: p.GetKind(), TTL: p.GetIdleTtl().AsDuration(), Now: now}
-		for more := q.TTL > 0 && now != 0; more; more = q.After != "" {
-			r, err := call(ctx, deleteIdle, c, shard, q)
-			if err != nil {
-				return deleted, fmt.Errorf("cannot delete idle grains of kind %q: %w", q.Kind, err)
-			}
-			deleted, q.After = deleted+r.Deleted, r.Next
+		n, err := DeleteIdleUnder(ctx, c, shard, p.GetKind(), "", p.GetIdleTtl().AsDuration(), now)
+		if deleted += n; err != nil {
+			return deleted, err
 		}
+	}
+	return deleted, nil
+}
+
+// DeleteIdleUnder is [DeleteIdle] for the keys of one kind that have a prefix. A ttl of 0 deletes nothing.
+func DeleteIdleUnder(ctx context.Context, c shardcall.Caller, shard uint64, kind, prefix string, ttl time.Duration,
+	now int64,
+) (deleted int, _ error) {
+	method, q := deleteIdle, idleRequest{Kind: kind, Prefix: prefix, TTL: ttl, Now: now}
+	if prefix != "" {
+		method = deleteIdleUnder
+	}
+	for more := ttl > 0 && now != 0; more; more = q.After != "" {
+		r, err := call(ctx, method, c, shard, q)
+		if err != nil {
+			return deleted, fmt.Errorf("cannot delete idle grains of kind %q: %w", kind, err)
+		}
+		deleted, q.After = deleted+r.Deleted, r.Next
 	}
 	return deleted, nil
 }

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
@@ -37,6 +38,19 @@ func DeleteOrphans(ctx context.Context, c shardcall.Caller, shard uint64, filter
 func deleteOrphans(
 	ctx context.Context, c shardcall.Caller, shard uint64, kind string, orphaned func(string) bool,
 ) error {
+	return EachOwner(ctx, c, shard, kind, func(owner, key string) (err error) {
+		q := prefixRequest{Kind: kind, Prefix: owner + "/"}
+		for more := orphaned(key); more && err == nil; more = q.After != "" {
+			q.After, err = call(ctx, deletePrefix, c, shard, q)
+		}
+		return err
+	})
+}
+
+// EachOwner calls visit with the first key of each owner in a shard. The owner is the part before the first slash. One
+// that is also a key by itself is visited twice.
+func EachOwner(ctx context.Context, c shardcall.Caller, shard uint64, kind string, visit func(owner, key string) error,
+) error {
 	for after := ""; ; {
 		page := &actors.List{Kind: kind, After: after, Limit: listPage}
 		if err := c.Fetch(ctx, shard, &actors.Read{List: page}); err != nil {
@@ -46,14 +60,12 @@ func deleteOrphans(
 			if g.Key <= after {
 				continue
 			}
-			owner, _, _ := strings.Cut(g.Key, "/")
-			after = owner + "0" // '0' follows '/', so this skips the owner's other grains
-			q := prefixRequest{Kind: kind, Prefix: owner + "/"}
-			for more := orphaned(g.Key); more; more = q.After != "" {
-				var err error
-				if q.After, err = call(ctx, deletePrefix, c, shard, q); err != nil {
-					return err
-				}
+			owner, _, owned := strings.Cut(g.Key, "/")
+			if after = g.Key; owned {
+				after = max(after, owner+"/"+string(unicode.MaxRune)) // skips the owner's other grains
+			}
+			if err := visit(owner, g.Key); err != nil {
+				return err
 			}
 		}
 		if len(page.Grains) < listPage {

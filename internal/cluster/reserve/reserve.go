@@ -9,6 +9,7 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/internal/auth"
+	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/queue"
 	"github.com/granary-dev/granary/internal/storage/retention"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
@@ -61,7 +62,9 @@ func consumes(e actors.Event) bool {
 }
 
 func addsData(e actors.Event) bool {
-	if kind := e.Kind.Name; !queue.IsKind(kind) && kind != retention.Kind.Name && kind != auth.Kind.Name {
+	if kind := e.Kind.Name; kind == retention.Kind.Name || kind == auth.Kind.Name || kind == app.RegistryKind {
+		return false
+	} else if !queue.IsKind(kind) {
 		return true
 	}
 	switch m := e.Message.(type) {

@@ -79,7 +79,7 @@ func route(r *grains.Reader, s *pb.Entity, e *pb.Recheck) (_ *pb.Routing, known 
 		routing.Deliveries = protowire.AppendBytes(protowire.AppendString(data, d.Key), d.Update.Samples)
 	}
 	layout, err := layoutAfter(app.State, r.Key(), s.Layout)
-	routing.Layout = layout.GetLayout()
+	routing.Layout, routing.Revised = layout.GetLayout(), layout.GetRevised()
 	return routing, p.Event(e.Event.GetType()) != nil, err
 }
 

@@ -27,7 +27,7 @@ func layoutAfter(app *pb.App, key string, known *pb.Layout) (*pb.NewLayout, erro
 		return nil, err
 	}
 	_, name, _ := plan.SplitKey(key)
-	return &pb.NewLayout{Layout: p.EncodedLayout(name)}, nil
+	return &pb.NewLayout{Layout: p.EncodedLayout(name), Revised: app.Revised}, nil
 }
 
 // sharedLayout decodes a journaled layout, or returns nil for none. Layouts never change, so entities share one copy,

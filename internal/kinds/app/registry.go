@@ -88,9 +88,8 @@ func remove(t *grains.Turn, s *pb.App, _ *pb.Remove) error {
 	if s.Active == nil {
 		return nil
 	}
-	revision, lastSeries, last := s.Revision, s.LastSeries, s.Changed
-	s.Reset()
-	s.Revision, s.LastSeries, s.Changed, s.Deleting = revision, lastSeries, last, true
+	*s = pb.App{Revision: s.Revision, LastSeries: s.LastSeries, Changed: s.Changed, Deletions: s.Deletions + 1,
+		Deleting: true}
 	return changed(t, s)
 }
 
@@ -103,12 +102,13 @@ func removed(t *grains.Turn, s *pb.App, e *pb.Removed) error {
 }
 
 func changed(t *grains.Turn, s *pb.App) error {
-	s.Revision, s.Changed = s.Revision+1, max(s.Changed+1, t.Now().UnixMicro())
+	s.Revised = t.Now().UnixMicro()
+	s.Revision, s.Changed = s.Revision+1, max(s.Changed+1, s.Revised)
 	versions := &pb.App{Active: s.Active, Pending: s.Pending, Revision: s.Revision, LastSeries: s.LastSeries}
 	data, err := versions.MarshalVT()
 	s.Digest = xxhash.Sum64(data)
 	t.Send(IndexGrain, &pb.Listing{Name: t.Key(), Revision: s.Revision, Busy: s.Pending != nil || s.Deleting,
-		Gone: s.Active == nil && !s.Deleting})
+		Gone: s.Active == nil && !s.Deleting, Deleting: s.Deleting, Ttl: shortestTTL(s)})
 	return err
 }
 

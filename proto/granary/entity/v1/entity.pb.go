@@ -657,7 +657,9 @@ type Routing struct {
 	Own []byte `protobuf:"bytes,5,opt,name=own,proto3" json:"own,omitempty"`
 	// For each other entity: a byte that is 1 if it is hot, then its grain key and its samples, each after its length
 	// as a varint. Nested messages would cost a fifth of the turn.
-	Deliveries    []byte `protobuf:"bytes,6,opt,name=deliveries,proto3" json:"deliveries,omitempty"`
+	Deliveries []byte `protobuf:"bytes,6,opt,name=deliveries,proto3" json:"deliveries,omitempty"`
+	// As in NewLayout.
+	Revised       int64 `protobuf:"fixed64,7,opt,name=revised,proto3" json:"revised,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -734,11 +736,20 @@ func (x *Routing) GetDeliveries() []byte {
 	return nil
 }
 
+func (x *Routing) GetRevised() int64 {
+	if x != nil {
+		return x.Revised
+	}
+	return 0
+}
+
 // NewLayout is the value of the other turns that add samples.
 type NewLayout struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The entity's new Layout, if it has changed.
-	Layout        []byte `protobuf:"bytes,1,opt,name=layout,proto3" json:"layout,omitempty"`
+	Layout []byte `protobuf:"bytes,1,opt,name=layout,proto3" json:"layout,omitempty"`
+	// With a layout, the app's field of this name. A restore finds by it the record that the turn depends on.
+	Revised       int64 `protobuf:"fixed64,2,opt,name=revised,proto3" json:"revised,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -778,6 +789,13 @@ func (x *NewLayout) GetLayout() []byte {
 		return x.Layout
 	}
 	return nil
+}
+
+func (x *NewLayout) GetRevised() int64 {
+	if x != nil {
+		return x.Revised
+	}
+	return 0
 }
 
 // Provisional is the reply to an Event that a Recheck follows.
@@ -1595,7 +1613,7 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\ttop_texts\x18\x0f \x03(\tR\btopTexts\"/\n" +
 	"\x05Event\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x12\n" +
-	"\x04json\x18\x02 \x01(\tR\x04json\"\xa3\x01\n" +
+	"\x04json\x18\x02 \x01(\tR\x04json\"\xbd\x01\n" +
 	"\aRouting\x12\x18\n" +
 	"\aapplied\x18\x01 \x01(\x10R\aapplied\x12\x12\n" +
 	"\x04time\x18\x02 \x01(\x10R\x04time\x12 \n" +
@@ -1604,9 +1622,11 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\x03own\x18\x05 \x01(\fR\x03own\x12\x1e\n" +
 	"\n" +
 	"deliveries\x18\x06 \x01(\fR\n" +
-	"deliveries\"#\n" +
+	"deliveries\x12\x18\n" +
+	"\arevised\x18\a \x01(\x10R\arevised\"=\n" +
 	"\tNewLayout\x12\x16\n" +
-	"\x06layout\x18\x01 \x01(\fR\x06layout\"\r\n" +
+	"\x06layout\x18\x01 \x01(\fR\x06layout\x12\x18\n" +
+	"\arevised\x18\x02 \x01(\x10R\arevised\"\r\n" +
 	"\vProvisional\"\x89\x01\n" +
 	"\aRecheck\x12.\n" +
 	"\x05event\x18\x01 \x01(\v2\x18.granary.entity.v1.EventR\x05event\x12\x18\n" +

@@ -652,6 +652,12 @@ func (m *Routing) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Revised != 0 {
+		i -= 8
+		binary.LittleEndian.PutUint64(dAtA[i:], uint64(m.Revised))
+		i--
+		dAtA[i] = 0x39
+	}
 	if len(m.Deliveries) > 0 {
 		i -= len(m.Deliveries)
 		copy(dAtA[i:], m.Deliveries)
@@ -727,6 +733,12 @@ func (m *NewLayout) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.Revised != 0 {
+		i -= 8
+		binary.LittleEndian.PutUint64(dAtA[i:], uint64(m.Revised))
+		i--
+		dAtA[i] = 0x11
 	}
 	if len(m.Layout) > 0 {
 		i -= len(m.Layout)
@@ -1663,6 +1675,9 @@ func (m *Routing) SizeVT() (n int) {
 	if l > 0 {
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
+	if m.Revised != 0 {
+		n += 9
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -1676,6 +1691,9 @@ func (m *NewLayout) SizeVT() (n int) {
 	l = len(m.Layout)
 	if l > 0 {
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.Revised != 0 {
+		n += 9
 	}
 	n += len(m.unknownFields)
 	return n
@@ -3782,6 +3800,16 @@ func (m *Routing) UnmarshalVT(dAtA []byte) error {
 				m.Deliveries = []byte{}
 			}
 			iNdEx = postIndex
+		case 7:
+			if wireType != 1 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Revised", wireType)
+			}
+			m.Revised = 0
+			if (iNdEx + 8) > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.Revised = int64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
+			iNdEx += 8
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -3867,6 +3895,16 @@ func (m *NewLayout) UnmarshalVT(dAtA []byte) error {
 				m.Layout = []byte{}
 			}
 			iNdEx = postIndex
+		case 2:
+			if wireType != 1 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Revised", wireType)
+			}
+			m.Revised = 0
+			if (iNdEx + 8) > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.Revised = int64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
+			iNdEx += 8
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -7217,6 +7255,16 @@ func (m *Routing) UnmarshalVTUnsafe(dAtA []byte) error {
 			}
 			m.Deliveries = dAtA[iNdEx:postIndex]
 			iNdEx = postIndex
+		case 7:
+			if wireType != 1 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Revised", wireType)
+			}
+			m.Revised = 0
+			if (iNdEx + 8) > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.Revised = int64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
+			iNdEx += 8
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -7299,6 +7347,16 @@ func (m *NewLayout) UnmarshalVTUnsafe(dAtA []byte) error {
 			}
 			m.Layout = dAtA[iNdEx:postIndex]
 			iNdEx = postIndex
+		case 2:
+			if wireType != 1 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Revised", wireType)
+			}
+			m.Revised = 0
+			if (iNdEx + 8) > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.Revised = int64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
+			iNdEx += 8
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

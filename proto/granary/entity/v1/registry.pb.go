@@ -48,7 +48,11 @@ type App struct {
 	// A hash of the revision and both versions, by which nodes cache their compiled form.
 	Digest uint64 `protobuf:"fixed64,11,opt,name=digest,proto3" json:"digest,omitempty"`
 	// The types of events that any version since created has declared.
-	EventTypes    []string `protobuf:"bytes,12,rep,name=event_types,json=eventTypes,proto3" json:"event_types,omitempty"`
+	EventTypes []string `protobuf:"bytes,12,rep,name=event_types,json=eventTypes,proto3" json:"event_types,omitempty"`
+	// How often the app has been deleted.
+	Deletions uint32 `protobuf:"varint,13,opt,name=deletions,proto3" json:"deletions,omitempty"`
+	// The journal time of the record that made the revision. Unlike changed, it may repeat.
+	Revised       int64 `protobuf:"varint,14,opt,name=revised,proto3" json:"revised,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -165,6 +169,20 @@ func (x *App) GetEventTypes() []string {
 		return x.EventTypes
 	}
 	return nil
+}
+
+func (x *App) GetDeletions() uint32 {
+	if x != nil {
+		return x.Deletions
+	}
+	return 0
+}
+
+func (x *App) GetRevised() int64 {
+	if x != nil {
+		return x.Revised
+	}
+	return 0
 }
 
 // Version is a file with the series that serve its features.
@@ -863,7 +881,11 @@ type Listing struct {
 	// The app has a backfill or deletion to finish.
 	Busy bool `protobuf:"varint,3,opt,name=busy,proto3" json:"busy,omitempty"`
 	// The app is gone, so the listing is removed.
-	Gone          bool `protobuf:"varint,4,opt,name=gone,proto3" json:"gone,omitempty"`
+	Gone bool `protobuf:"varint,4,opt,name=gone,proto3" json:"gone,omitempty"`
+	// The app is being deleted.
+	Deleting bool `protobuf:"varint,5,opt,name=deleting,proto3" json:"deleting,omitempty"`
+	// The shortest time to live of its entities, or 0.
+	Ttl           int64 `protobuf:"varint,6,opt,name=ttl,proto3" json:"ttl,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -926,11 +948,25 @@ func (x *Listing) GetGone() bool {
 	return false
 }
 
+func (x *Listing) GetDeleting() bool {
+	if x != nil {
+		return x.Deleting
+	}
+	return false
+}
+
+func (x *Listing) GetTtl() int64 {
+	if x != nil {
+		return x.Ttl
+	}
+	return 0
+}
+
 var File_granary_entity_v1_registry_proto protoreflect.FileDescriptor
 
 const file_granary_entity_v1_registry_proto_rawDesc = "" +
 	"\n" +
-	" granary/entity/v1/registry.proto\x12\x11granary.entity.v1\x1a\x18granary/app/v1/app.proto\x1a\x19granary/app/v1/spec.proto\x1a\x1egranary/entity/v1/entity.proto\"\xd1\x03\n" +
+	" granary/entity/v1/registry.proto\x12\x11granary.entity.v1\x1a\x18granary/app/v1/app.proto\x1a\x19granary/app/v1/spec.proto\x1a\x1egranary/entity/v1/entity.proto\"\x89\x04\n" +
 	"\x03App\x122\n" +
 	"\x06active\x18\x01 \x01(\v2\x1a.granary.entity.v1.VersionR\x06active\x124\n" +
 	"\apending\x18\x02 \x01(\v2\x1a.granary.entity.v1.VersionR\apending\x127\n" +
@@ -946,7 +982,9 @@ const file_granary_entity_v1_registry_proto_rawDesc = "" +
 	" \x01(\bR\bdeleting\x12\x16\n" +
 	"\x06digest\x18\v \x01(\x06R\x06digest\x12\x1f\n" +
 	"\vevent_types\x18\f \x03(\tR\n" +
-	"eventTypes\"\xe7\x01\n" +
+	"eventTypes\x12\x1c\n" +
+	"\tdeletions\x18\r \x01(\rR\tdeletions\x12\x18\n" +
+	"\arevised\x18\x0e \x01(\x03R\arevised\"\xe7\x01\n" +
 	"\aVersion\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x18\n" +
 	"\aapplied\x18\x02 \x01(\x03R\aapplied\x12\x16\n" +
@@ -990,12 +1028,14 @@ const file_granary_entity_v1_registry_proto_rawDesc = "" +
 	"\aRemoved\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\"7\n" +
 	"\x05Index\x12.\n" +
-	"\x04apps\x18\x01 \x03(\v2\x1a.granary.entity.v1.ListingR\x04apps\"a\n" +
+	"\x04apps\x18\x01 \x03(\v2\x1a.granary.entity.v1.ListingR\x04apps\"\x8f\x01\n" +
 	"\aListing\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x12\n" +
 	"\x04busy\x18\x03 \x01(\bR\x04busy\x12\x12\n" +
-	"\x04gone\x18\x04 \x01(\bR\x04goneBAZ?github.com/granary-dev/granary/proto/granary/entity/v1;entityv1b\x06proto3"
+	"\x04gone\x18\x04 \x01(\bR\x04gone\x12\x1a\n" +
+	"\bdeleting\x18\x05 \x01(\bR\bdeleting\x12\x10\n" +
+	"\x03ttl\x18\x06 \x01(\x03R\x03ttlBAZ?github.com/granary-dev/granary/proto/granary/entity/v1;entityv1b\x06proto3"
 
 var (
 	file_granary_entity_v1_registry_proto_rawDescOnce sync.Once

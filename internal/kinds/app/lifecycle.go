@@ -1,0 +1,67 @@
+package app
+
+import (
+	"cmp"
+	"slices"
+	"sync"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	"github.com/granary-dev/granary/persistence/entry"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+// OwnedKinds returns the kinds whose grains have the keys APP or APP/..., and are deleted with their app.
+var OwnedKinds = sync.OnceValue(func() (names []string) {
+	for _, k := range Kinds() {
+		if k.Name != RegistryKind && k.Name != IndexKind {
+			names = append(names, k.Name)
+		}
+	}
+	return names
+})
+
+// BookkeepingKinds are those whose history nothing reads. Their records copy samples and keys, so they expire soon.
+var BookkeepingKinds = []string{CombinerKind}
+
+// Expiring returns the entities that have a time to live. While a version is pending, the longer one applies.
+func Expiring(s *pb.App) (entities []*appv1.EntitySpec) {
+	active, pending := s.Active.GetSpec().GetEntities(), s.Pending.GetSpec().GetEntities()
+	for _, e := range slices.Concat(active, pending) {
+		a, p := cmp.Or(spec.Find(active, e.Name), e), cmp.Or(spec.Find(pending, e.Name), e)
+		if a.TtlMicros != 0 && p.TtlMicros != 0 && e.TtlMicros == max(a.TtlMicros, p.TtlMicros) &&
+			spec.Index(entities, e.Name) < 0 {
+			entities = append(entities, e)
+		}
+	}
+	return entities
+}
+
+func shortestTTL(s *pb.App) (ttl int64) {
+	for _, e := range Expiring(s) {
+		ttl = min(cmp.Or(ttl, e.TtlMicros), e.TtlMicros)
+	}
+	return ttl
+}
+
+// Revised returns the journal time of the app's record from which a record has taken a new layout, or 0.
+func Revised(r *entry.Record) (int64, error) {
+	if r.Type != entry.Input || r.Kind != EntityKind && r.Kind != CombinerKind {
+		return 0, nil
+	}
+	switch r.Event {
+	case EventType, RecheckType:
+		routing := &pb.Routing{}
+		err := routing.UnmarshalVTUnsafe(r.Value())
+		return routing.Revised, err
+	case UpdateType, CombinedType, deliveryType:
+		layout := &pb.NewLayout{}
+		err := layout.UnmarshalVTUnsafe(r.Value())
+		return layout.Revised, err
+	}
+	return 0, nil
+}
+
+var deliveryType = string(proto.MessageName(&pb.Delivery{}))
