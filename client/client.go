@@ -23,6 +23,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
 
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	messagingv1 "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -44,8 +45,9 @@ const (
 // [DialCluster] also learns of nodes that it was not given. The connection is not encrypted unless the options say so;
 // see [Credentials]. Options override what Dial sets.
 //
-// Calls that fail for a while are repeated, see [RetryServiceConfig]; Publish and Ask only if every event has an id.
-// Frequent Publish and Ask calls share a stream; see [Multiplex].
+// Calls that fail for a while are repeated, see [RetryServiceConfig]; Publish and Ask only if every event has an id,
+// and SendEvents only with a batch id or fallback ids. Frequent Publish and Ask calls share a stream; see
+// [Multiplex].
 func Dial(target string, options ...grpc.DialOption) (*grpc.ClientConn, error) {
 	if !strings.Contains(target, ",") {
 		return dial(target, options)
@@ -107,6 +109,8 @@ func repeatable(req any) bool {
 		return r.GetEvent().GetId() != ""
 	case *messagingv1.PublishRequest:
 		return deduplicated(r)
+	case *appv1.SendEventsRequest: // only the node knows which field is the id
+		return r.GetBatchId() != "" || len(r.GetFallbackIds()) > 0 && !slices.Contains(r.GetFallbackIds(), "")
 	}
 	return true
 }

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/stats"
 	"google.golang.org/grpc/status"
 
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -115,8 +116,17 @@ func (f *failover) intercept(ctx context.Context, method string, req, reply any,
 			f.addresses.rotate(generation) // HandleRPC sees no status if the refusal overtook the request
 			continue
 		}
-		if grainOf(req) == "" || !repeatable(req) || !f.check(ctx, generation) {
+		if !reachesGrains(req) || !repeatable(req) || !f.check(ctx, generation) {
 			return err
 		}
 	}
+}
+
+// reachesGrains reports whether a request reads or writes particular grains, which a node with a quorum can do.
+func reachesGrains(req any) bool {
+	switch req.(type) {
+	case *appv1.SendEventsRequest, *appv1.GetFeaturesRequest, *appv1.PreviewEventRequest:
+		return true
+	}
+	return grainOf(req) != ""
 }

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/anypb"
 
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -102,6 +103,27 @@ func TestFailoverOfCalls(t *testing.T) {
 		}
 		if (err == nil) != c.served || (good.calls.Load() == 1) != c.served {
 			t.Errorf("%s: %v, with %d calls to the ready node", c.name, err, good.calls.Load())
+		}
+	}
+}
+
+func TestFailoverOfAppCalls(t *testing.T) {
+	const send = appv1.AppService_SendEvents_FullMethodName
+	for _, c := range []struct {
+		method string
+		req    proto.Message
+		served bool
+	}{
+		{appv1.AppService_GetFeatures_FullMethodName, &appv1.GetFeaturesRequest{}, true},
+		{send, &appv1.SendEventsRequest{BatchId: "1"}, true},
+		{send, &appv1.SendEventsRequest{FallbackIds: []string{"1"}}, true},
+		{send, &appv1.SendEventsRequest{FallbackIds: []string{"1", ""}}, false},
+		{send, &appv1.SendEventsRequest{}, false},
+	} {
+		bad := &cannedNode{reason: "SHARD_UNAVAILABLE", notReady: true}
+		err := dialCanned(t, bad, bad, &cannedNode{}).Invoke(t.Context(), c.method, c.req, &appv1.SendEventsResponse{})
+		if bad.calls.Load() > 0 && (err == nil) != c.served { // the last address can win the race to connect
+			t.Errorf("%s %v: %v", c.method, c.req, err)
 		}
 	}
 }

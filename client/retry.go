@@ -4,8 +4,9 @@ package client
 // file. It makes five attempts over about four seconds, for idempotent methods only, and on another node where the
 // target resolves to several. A node may ask for another delay with the trailer grpc-retry-pushback-ms.
 //
-// Publish and Ask are idempotent only if every event has an id: a stock client that sends events without ids must
-// remove them from the list. [Dial] does that by itself. gRPC does not retry streams; [Producer] and [Subscription] do.
+// Publish, Ask and SendEvents are idempotent only if every event has an id: a stock client that sends events without
+// ids must remove them from the list. [Dial] does that by itself. gRPC does not retry streams; [Producer] and
+// [Subscription] do.
 const RetryServiceConfig = `{
   "loadBalancingConfig": [{"round_robin": {}}],
   ` + methodConfig + `
@@ -28,6 +29,13 @@ const methodConfig = `"methodConfig": [{
       {"service": "granary.messaging.v1.SubscriptionService", "method": "Ack"},
       {"service": "granary.messaging.v1.SubscriptionService", "method": "Extend"},
       {"service": "granary.messaging.v1.SubscriptionService", "method": "Release"},
+      {"service": "granary.app.v1.AppService", "method": "ApplyApp"},
+      {"service": "granary.app.v1.AppService", "method": "ListApps"},
+      {"service": "granary.app.v1.AppService", "method": "GetApp"},
+      {"service": "granary.app.v1.AppService", "method": "GetAppVersion"},
+      {"service": "granary.app.v1.AppService", "method": "SendEvents"},
+      {"service": "granary.app.v1.AppService", "method": "GetFeatures"},
+      {"service": "granary.app.v1.AppService", "method": "PreviewEvent"},
       {"service": "granary.sql.v1.SQLService", "method": "Query"},
       {"service": "granary.sql.v1.SQLService", "method": "ListTables"},
       {"service": "granary.sql.v1.ViewService", "method": "CreateView"},

@@ -19,6 +19,8 @@ var notIdempotent = []string{
 	"granary.messaging.v1.SubscriptionService.Pull",
 	"granary.messaging.v1.SubscriptionService.Nack",
 	"granary.messaging.v1.SubscriptionService.Resume",
+	"granary.app.v1.AppService.DeleteApp",
+	"granary.app.v1.AppService.DeleteEntity",
 	"granary.sql.v1.ViewService.DeleteView",
 	"granary.sql.v1.ViewService.SkipViewRows",
 	"granary.v1.StorageService.AbandonSegment",
@@ -65,6 +67,7 @@ func TestEveryRPCIsClassifiedForRetries(t *testing.T) {
 	}
 	protoregistry.GlobalFiles.RangeFilesByPackage("granary.v1", check)
 	protoregistry.GlobalFiles.RangeFilesByPackage("granary.messaging.v1", check)
+	protoregistry.GlobalFiles.RangeFilesByPackage("granary.app.v1", check)
 	protoregistry.GlobalFiles.RangeFilesByPackage(sqlv1.File_granary_sql_v1_view_proto.Package(), check)
 	if len(retried) > 0 {
 		t.Errorf("methodConfig names whole services or unknown methods: %v", retried)

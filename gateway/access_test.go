@@ -24,23 +24,33 @@ const (
 	denied    = "PERMISSION_DENIED"
 	everyone  = "everyone"
 	everyRole = "admin admin:account admin:user read read:account read:user read:stream/fraud.alerts " +
-		"publish publish:account publish:user monitor node"
+		"publish publish:account publish:user admin:app/a read:app/a publish:app/a monitor node"
 )
 
 // permitted restates the policy independently of the rows: who may use which routes, for the kind account.
 var permitted = map[string]string{
 	everyone: "/ui/ /healthz /readyz Health/Check Health/List Health/Watch",
 	everyRole: `/ KindService/List KindService/Describe StreamService/List TopicService/ListTopics ClusterService/Table
-		ClusterService/ListNodes AuthService/WhoAmI ServerReflection/ServerReflectionInfo RetentionService/ListPolicies`,
+		ClusterService/ListNodes AuthService/WhoAmI ServerReflection/ServerReflectionInfo RetentionService/ListPolicies
+		AppService/ListApps`,
 	// These requests name no stream or subscription. TestQueueRoles checks their scopes.
 	"admin publish": "TopicService/Publish",
+	// These requests name no app, or another one. TestAppRoles checks their scopes.
+	"publish admin": "AppService/SendEvents AppService/StreamEvents /apps/{app}/events/{event}",
+	"read admin": `AppService/GetAppVersion AppService/GetFeatures AppService/PreviewEvent /apps/{app}/preview/{event}
+		/apps/{app}/entities/{entity} /apps/{app}/entities/{entity}/{key}`,
+	"admin read publish": "AppService/GetApp",
+	// The file is invalid, so it names no app.
+	"admin admin:account admin:user admin:app/a": "AppService/ApplyApp",
 	// Opening the stream grants nothing. TestMultiplexedCallsAreAdmittedOneByOne checks its calls.
-	"admin admin:account admin:user publish publish:account publish:user": "MultiplexService/Multiplex",
-	"admin ": `TopicService/CreateTopic TopicService/DeleteTopic
+	"admin admin:account admin:user admin:app/a publish publish:account publish:user publish:app/a": `
+		MultiplexService/Multiplex`,
+	"admin ": `TopicService/CreateTopic TopicService/DeleteTopic AppService/DeleteApp
 		SubscriptionService/CreateSubscription ViewService/CreateView ViewService/DeleteView ViewService/SkipViewRows`,
-	"admin admin:account admin:user": "SubscriptionService/Seek SubscriptionService/DeleteSubscription " +
-		"SubscriptionService/Resume",
-	"admin admin:account admin:user read read:account read:user read:stream/fraud.alerts": `SubscriptionService/Pull
+	"admin:app/a admin admin:account admin:user": `SubscriptionService/Seek SubscriptionService/DeleteSubscription
+		SubscriptionService/Resume`,
+	"admin admin:account admin:user admin:app/a read read:account read:user read:stream/fraud.alerts read:app/a": `
+		SubscriptionService/Pull
 		SubscriptionService/Ack SubscriptionService/Nack SubscriptionService/Extend SubscriptionService/Release
 		SubscriptionService/Attach SubscriptionService/GetSubscription SubscriptionService/ListSubscriptions
 		SQLService/Query SQLService/StreamQuery SQLService/ListTables ViewService/Follow ViewService/ListViews`,
@@ -62,6 +72,7 @@ var permitted = map[string]string{
 }
 
 func permittedFor(t *testing.T, route string) []string {
+	route = strings.Replace(route, "...}", "}", 1)
 	name := route[strings.LastIndexAny(route, ". ")+1:]
 	if strings.HasSuffix(name, "Service/") { // unknown methods of a service
 		name = "/"
@@ -143,6 +154,9 @@ func TestEveryRouteChecksCredentials(t *testing.T) {
 		if pattern == "/v1/events" {
 			contentType = "application/cloudevents+json"
 			text = `{"specversion":"1.0","id":"1","source":"s","type":"Charged","subject":"account/1"}`
+		}
+		if strings.Contains(pattern, "/apps/") {
+			text = "{}"
 		}
 		check(pattern, func(c caller) failure { return c.fetch(pattern, contentType, text) })
 	}

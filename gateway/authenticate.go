@@ -17,6 +17,7 @@ import (
 
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/api"
+	"github.com/granary-dev/granary/internal/api/app"
 	"github.com/granary-dev/granary/internal/auth"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
@@ -177,6 +178,7 @@ func (rs *routes) handle(pattern string, a api.Access, h http.Handler) {
 
 func (rs *routes) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	forbidEmbedding(w.Header())
+	app.EscapeKey(r.URL)
 	_, pattern := rs.mux.Handler(r)
 	a, c := rs.access[pattern], auth.Call{Method: r.URL.Path, Remote: r.RemoteAddr}
 	if refusal := rs.origins.check(r); refusal != nil && !a.Open {

@@ -70,9 +70,9 @@ func (e *endpoint) bindUnary(s *grpc.ServiceDesc) {
 	s.Methods = append(s.Methods, grpc.MethodDesc{MethodName: path.Base(e.Path), Handler: overGRPC})
 	e.g.routes.handle(e.Path, e.Access,
 		e.g.front(connect.NewUnaryHandlerSimple(e.Path, overHTTP, connectOptions(e.NewMessage))))
-	if e.Route != "" {
-		e.g.endpoints[e.Route] = e
-		e.g.routes.handle(e.Route, e.Access, http.HandlerFunc(e.serveRoute))
+	for _, route := range e.Routes {
+		e.g.endpoints[route.Pattern] = e
+		e.g.routes.handle(route.Pattern, e.Access, e.serveRoute(route))
 	}
 }
 
@@ -92,24 +92,28 @@ func (e *endpoint) call(ctx context.Context, read func(api.Input) error) (any, e
 	return e.serveUnary(ctx, in, err)
 }
 
-// serveRoute serves a unary method as plain JSON.
-func (e *endpoint) serveRoute(w http.ResponseWriter, r *http.Request) {
-	req := e.NewMessage()
-	body, refusal := readBody(w, r)
-	if refusal == nil && len(body) > 0 {
-		if err := decodeJSON(body, req); err != nil {
-			refusal = undressed(r, http.StatusBadRequest, connect.CodeInvalidArgument.String(), err.Error())
+// serveRoute serves a unary method as plain JSON. It ignores Content-Type, which curl -d sets to that of a form; the
+// origin policy keeps the forms of other sites out.
+func (e *endpoint) serveRoute(route api.Route) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		body, refusal := readBody(w, r)
+		if refusal != nil {
+			refuse(w, refusal)
+			return
 		}
-	}
-	if refusal != nil {
-		refuse(w, refusal)
-		return
-	}
-	unreadable := e.ParseRoute(r, req)
-	if res, err := e.serveUnary(api.WithResponse(e.g.callContext(r), w), e.inputOf(req), unreadable); err != nil {
-		refuse(w, answer.Of(err))
-	} else {
-		respond(w, res.(proto.Message))
+		req := e.NewMessage()
+		unreadable := route.Parse(r, body, req)
+		in := e.inputOf(req)
+		res, err := e.serveUnary(api.WithResponse(e.g.callContext(r), w), in, unreadable)
+		if err != nil {
+			refuse(w, answer.Of(err))
+			return
+		}
+		status, text := route.Render(in.(decoded).Message(), res)
+		w.Header().Set("Content-Type", "application/json")
+		w.Header().Set("Cache-Control", "no-store")
+		w.WriteHeader(status)
+		_, _ = w.Write(append(text, '\n'))
 	}
 }
 

@@ -22,6 +22,7 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/intake"
 	"github.com/granary-dev/granary/internal/api"
+	"github.com/granary-dev/granary/internal/api/app"
 	"github.com/granary-dev/granary/internal/api/console"
 	"github.com/granary-dev/granary/internal/base/excerpt"
 	"github.com/granary-dev/granary/internal/base/pbjson"
@@ -56,9 +57,13 @@ func (g *Gateway) newHTTP(mux *routes) *http.Server {
 }
 
 func notFound(w http.ResponseWriter, r *http.Request) {
-	refuse(w, &answer.Refusal{Code: codes.NotFound, Reason: answer.UnknownMethod,
-		Message: "unknown path " + answer.Text(r.URL.Path, 128) + "; the console is at " + console.Path +
-			"; call methods with POST to a path such as " + granaryv1.EventService_Publish_FullMethodName})
+	path := answer.Text(r.URL.Path, 128)
+	message := "unknown path " + path + "; the console is at " + console.Path +
+		"; call methods with POST to a path such as " + granaryv1.EventService_Publish_FullMethodName
+	if strings.HasPrefix(path, app.RoutePrefix) {
+		message = "no route for " + answer.Text(r.Method, 16) + " " + path + "; " + app.Usage
+	}
+	refuse(w, &answer.Refusal{Code: codes.NotFound, Reason: answer.UnknownMethod, Message: message})
 }
 
 // connectStatus is a status in Connect's terms. What is to be tried again says when also in the words of HTTP.

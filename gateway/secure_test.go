@@ -30,6 +30,7 @@ import (
 	"github.com/granary-dev/granary/grains/catalog"
 	"github.com/granary-dev/granary/internal/auth"
 	"github.com/granary-dev/granary/internal/base/certs"
+	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/importlog"
 	"github.com/granary-dev/granary/internal/kinds/queue"
 	"github.com/granary-dev/granary/internal/nodetls"
@@ -87,7 +88,7 @@ func startSecured(t *testing.T, extra ...*grains.Definition) *secured {
 	s.catalog = orPanic(grains.NewCatalog(
 		append(catalog.Definitions(), importlog.Kind.MustDefine(), auth.Kind.MustDefine(),
 			retention.Kind.MustDefine())...))
-	s.catalog = orPanic(grains.NewCatalog(slices.Concat(queue.Kinds(), s.catalog.Kinds(), extra)...))
+	s.catalog = orPanic(grains.NewCatalog(slices.Concat(app.Kinds(), queue.Kinds(), s.catalog.Kinds(), extra)...))
 	if err := certs.Init(s.dir, []string{"127.0.0.1"}, 100*time.Hour); err != nil {
 		t.Fatal(err)
 	}
@@ -181,7 +182,8 @@ func (c caller) open(path string, req proto.Message) grpc.ClientStream {
 	if path[0] != '/' {
 		path = "/granary.v1." + path
 	}
-	bidi := strings.HasSuffix(path, "PublishStream") || strings.HasSuffix(path, "ReflectionInfo")
+	bidi := strings.HasSuffix(path, "PublishStream") || strings.HasSuffix(path, "ReflectionInfo") ||
+		strings.HasSuffix(path, "StreamEvents")
 	stream := orPanic(c.conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true, ClientStreams: bidi}, path))
 	_ = stream.SendMsg(req) // RecvMsg returns the status
 	return stream

@@ -49,17 +49,19 @@ type sample struct {
 
 func (s *sample) Methods() []api.Method {
 	echo := func(_ context.Context, req *text) (*text, error) { return req, nil }
+	parse := func(r *http.Request, body []byte, req *text) error {
+		if r.URL.RawQuery != "" {
+			return answer.Invalid(answer.MalformedRequest, "query", "must be empty")
+		}
+		req.Value = string(body) + r.PathValue("suffix")
+		return nil
+	}
+	render := func(_, res *text) (int, []byte) { return http.StatusOK, strconv.AppendQuote(nil, res.Value) }
 	return []api.Method{
 		api.Unary(appliedPath, "Applied", func(ctx context.Context, req *v1.GetRequest) (*v1.GetResponse, error) {
 			return appliedIndex.OnGrain(ctx, s.shards, orPanic(grains.ParseRef(req.Grain)), req)
 		}),
-		api.Unary(echoPath, "Echo", echo).AlsoAt(echoRoute, func(r *http.Request, req proto.Message) error {
-			if r.URL.RawQuery != "" {
-				return answer.Invalid(answer.MalformedRequest, "query", "must be empty")
-			}
-			req.(*text).Value += r.PathValue("suffix")
-			return nil
-		}),
+		api.Unary(echoPath, "Echo", echo).AlsoAt(api.NewRoute(echoRoute, parse, render)),
 		api.ServerStream(repeatPath, "Repeat", func(req *text, srv grpc.ServerStream) error { return srv.SendMsg(req) }),
 		api.Unary(holdPath, "Hold", func(_ context.Context, req *text) (*text, error) {
 			s.held <- struct{}{}
@@ -93,7 +95,7 @@ func TestMessagesWithoutVTProtobuf(t *testing.T) {
 		check("gRPC", "a", n.exchange(t, echoPath, req, res))
 		check("stream", "a", n.exchange(t, repeatPath, req, res))
 		check("JSON", "a", n.post(t, echoPath, `"a"`, res))
-		check("route", "ab", n.post(t, "/v1/echo/b", `"a"`, res))
+		check("route", "ab", n.post(t, "/v1/echo/b", "a", res))
 		check("route without a body", "b", n.post(t, "/v1/echo/b", "", res))
 		for wire, want := range map[string]string{"\x0a\x01a": "a", "": ""} {
 			_, data := n.postRaw(t, echoPath, "application/proto", reader(wire))
@@ -101,7 +103,6 @@ func TestMessagesWithoutVTProtobuf(t *testing.T) {
 		}
 		for name, f := range map[string]failure{
 			"invalid UTF-8": n.exchange(t, echoPath, wrapperspb.Bytes([]byte{0xff}), res),
-			"bad body":      n.post(t, "/v1/echo/b", "{}", nil),
 			"bad URL":       n.post(t, "/v1/echo/b?c", "", nil),
 		} {
 			if f.reason != answer.MalformedRequest {

@@ -37,8 +37,7 @@ type Method struct {
 	Gated, NoRetries, Urgent bool
 	Alternative              string
 	AuditDetail              func(req, res any) string
-	Route                    string
-	ParseRoute               func(*http.Request, proto.Message) error
+	Routes                   []Route
 }
 
 // Needs declares the method's access. Without it, every caller is denied once TLS is configured.
@@ -77,11 +76,27 @@ func (m Method) AuditedAs(detail func(req, res any) string) Method {
 	return m
 }
 
-// AlsoAt serves a unary method as plain JSON at a pattern of [http.ServeMux] too. The body, if any, is decoded into the
-// request, to which parse then adds the values of the URL.
-func (m Method) AlsoAt(pattern string, parse func(r *http.Request, req proto.Message) error) Method {
-	m.Route, m.ParseRoute = pattern, parse
+// AlsoAt serves a unary method as plain JSON too.
+func (m Method) AlsoAt(routes ...Route) Method {
+	m.Routes = routes
 	return m
+}
+
+// Route is a plain JSON form of a unary method. Make it with [NewRoute].
+type Route struct {
+	Pattern string
+	Parse   func(r *http.Request, body []byte, req proto.Message) error
+	Render  func(req, res any) (status int, body []byte)
+}
+
+// NewRoute returns a route at a pattern of [http.ServeMux]. parse fills the request before it is authorized, so it must
+// not read stored data. render returns the status and JSON of a response.
+func NewRoute[Req, Res any](pattern string, parse func(r *http.Request, body []byte, req *Req) error,
+	render func(*Req, *Res) (int, []byte),
+) Route {
+	return Route{Pattern: pattern,
+		Parse:  func(r *http.Request, body []byte, req proto.Message) error { return parse(r, body, any(req).(*Req)) },
+		Render: func(req, res any) (int, []byte) { return render(req.(*Req), res.(*Res)) }}
 }
 
 // Unary declares a method whose request is read by its generated decoder.

@@ -58,8 +58,8 @@ func keyCreateCommand(a *cli.App, t *cli.Target) *cobra.Command {
 		Long: `Creates a key and prints only its token to standard output. The cluster stores a hash, so the token
 cannot be shown again. To rotate a key, create another of the same name and then revoke the old one.
 
-Roles are publish, read, admin and monitor. Limit the first three to a kind as in publish:account, or read to a
-stream as in read:stream/NAME.
+Roles are publish, read, admin and monitor. Limit the first three to a kind as in publish:account, to a stream as in
+read:stream/NAME, or to an app as in publish:app/NAME.
 
 JSON output: token, ` + keyFields + ".",
 		Example: `  granary auth key create checkout --role publish:account --expires 90d --certs-dir certs
