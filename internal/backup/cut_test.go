@@ -75,6 +75,9 @@ func TestCutHasWhatCursorsHaveRead(t *testing.T) {
 		"granary.subscription": func(to *brokerv1.Point) proto.Message {
 			return &brokerv1.Claim{Scans: []*brokerv1.Scan{{Shard: 2, To: to}}}
 		},
+		"granary.subscription ack": func(to *brokerv1.Point) proto.Message {
+			return &brokerv1.Ack{Stored: points{{}, to}}
+		},
 		"granary.views": func(to *brokerv1.Point) proto.Message {
 			return &viewv1.Definition{Start: &brokerv1.Seek{Points: points{{}, to}}}
 		},
@@ -87,7 +90,7 @@ func TestCutHasWhatCursorsHaveRead(t *testing.T) {
 		b.Reset(0)
 		for _, to := range (points{{Index: 5}, {Index: 5, Item: 1}}) {
 			payload, _ := proto.Marshal(event(to))
-			b.Append(&entry.Record{Type: entry.Input, Kind: kind, Key: []byte("s"),
+			b.Append(&entry.Record{Type: entry.Input, Kind: strings.Fields(kind)[0], Key: []byte("s"),
 				Event: string(proto.MessageName(event(to))), Payload: payload})
 		}
 		got, err := findCut(shards, math.MaxInt64, func(shard uint64, fn func(*entry.Reader) error) error {

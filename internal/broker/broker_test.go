@@ -18,7 +18,8 @@ import (
 
 func TestExpiry(t *testing.T) {
 	const day = int64(24 * time.Hour / time.Microsecond)
-	e := expiry{now: 10 * day, lastID: 5, rules: map[uint64]rule{1: {}, 2: {before: 5 * day}, 3: {compacted: true}}}
+	e := expiry{now: 10 * day, lastID: 5,
+		rules: map[uint64]topicRule{1: {}, 2: {before: 5 * day}, 3: {compacted: true}}}
 	for _, c := range []struct {
 		key                        string
 		day                        int64

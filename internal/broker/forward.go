@@ -24,7 +24,7 @@ import (
 )
 
 const (
-	// feedBatch is small because each message is a turn over the whole window.
+	// feedBatch limits the batches of a kind. It is small because each message is a turn over the whole window.
 	feedBatch = 256
 	// deadLetterHops leaves room for the send to the topic within the limit of 64 hops.
 	deadLetterHops = 63
@@ -70,6 +70,8 @@ func (b *Broker) checkSink(ctx context.Context, s *pb.Subscription) error {
 	sink := s.GetKind()
 	if sink == nil {
 		return nil
+	} else if sink.App != "" {
+		return b.checkAppSink(ctx, s)
 	}
 	kind, ok := b.catalog.Kind(sink.Kind)
 	if !ok || kind.Reserved() {
@@ -90,17 +92,34 @@ func (b *Broker) checkSink(ctx context.Context, s *pb.Subscription) error {
 		kind.Name, strings.Join(types, ", "))
 }
 
-// Feed delivers the next batch of a subscription to its kind. Any number of nodes may call it at once.
+// Feed delivers the next batch of a subscription to its kind or app. Any number of nodes may call it at once.
 func (b *Broker) Feed(ctx context.Context, name, consumer string, wait time.Duration) error {
-	var kind *grains.Definition
-	req := &pb.PullRequest{Subscription: name, Consumer: consumer, MaxMessages: feedBatch, Wait: durationpb.New(wait)}
-	leased, err := b.lease(ctx, req, func(s *pb.Subscription) (err error) {
-		if kind, err = b.grains.Kind(s.GetKind().GetKind()); err != nil {
-			return err
+	req := &pb.PullRequest{Subscription: name, Consumer: consumer, MaxMessages: appBatch, Wait: durationpb.New(wait)}
+	leased, err := b.lease(ctx, req, func(s *pb.Subscription) error {
+		if AppOf(s) == "" {
+			if _, err := b.grains.Kind(s.GetKind().GetKind()); err != nil {
+				return err
+			}
 		}
 		return b.checkSink(ctx, s)
 	})
 	if leased == nil {
+		return err
+	}
+	if AppOf(leased.config.Settings) != "" {
+		err = b.feedApp(ctx, leased)
+	} else {
+		err = b.feedKind(ctx, leased)
+	}
+	if err != nil { // an expired lease would count as a failed attempt
+		_ = b.update(ctx, name, &brokerv1.Release{Consumer: consumer, Lease: leased.lease})
+	}
+	return err
+}
+
+func (b *Broker) feedKind(ctx context.Context, leased *batch) error {
+	kind, err := b.grains.Kind(leased.config.Settings.GetKind().GetKind())
+	if err != nil {
 		return err
 	}
 	forwards := make([]forward, len(leased.deliveries))
@@ -112,10 +131,7 @@ func (b *Broker) Feed(ctx context.Context, name, consumer string, wait time.Dura
 			forwards[i] = leased.deadLetter(d, d.Attempt, answer.Text(err.Error(), maxReasonBytes))
 		}
 	}
-	if err = b.forward(ctx, leased, forwards); err != nil { // an expired lease would count as a failed attempt
-		_ = b.update(ctx, name, &brokerv1.Release{Consumer: consumer, Lease: leased.lease})
-	}
-	return err
+	return b.forward(ctx, leased, forwards)
 }
 
 // convert makes an event of a message, and validates it like a client's.

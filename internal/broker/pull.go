@@ -160,6 +160,9 @@ func (p *pull) plan(ctx context.Context, last bool) (plan queue.Plan, _ error) {
 	if err := cmp.Or(p.permit(s.Config.Settings), err); err != nil {
 		return plan, err
 	}
+	if s.Config.Settings.GetKind().GetKind() != "" {
+		p.limit = min(p.limit, feedBatch)
+	}
 	if p.state == nil {
 		p.initial = s.Cursors
 	}

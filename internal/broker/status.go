@@ -27,9 +27,9 @@ func (b *Broker) GetSubscription(
 	return &pb.GetSubscriptionResponse{Status: status}, err
 }
 
-// ListSubscriptions returns the selected subscriptions.
+// ListSubscriptions returns the selected subscriptions. It first calls selects with only the stream set.
 func (b *Broker) ListSubscriptions(
-	ctx context.Context, selects func(stream string, push bool) bool,
+	ctx context.Context, selects func(*pb.Subscription) bool,
 ) (*pb.ListSubscriptionsResponse, error) {
 	registry, err := b.Registry(ctx)
 	if err != nil {
@@ -37,12 +37,12 @@ func (b *Broker) ListSubscriptions(
 	}
 	res := &pb.ListSubscriptionsResponse{}
 	listed := slices.DeleteFunc(slices.Clone(registry.Subscriptions), func(r *brokerv1.Registration) bool {
-		return !selects(r.Stream, r.Push)
+		return !selects(&pb.Subscription{Stream: r.Stream})
 	})
 	down := map[uint64]error{} // finding a shard down takes seconds
 	for _, r := range listed {
 		switch status, err := b.statusWith(ctx, r.Name, lagBytes/len(listed), down); {
-		case err == nil && selects(status.Subscription.Stream, status.Subscription.Push != nil):
+		case err == nil && selects(status.Subscription):
 			res.Subscriptions = append(res.Subscriptions, status)
 		case err != nil && answer.Of(err).Reason != queue.UnknownSubscription:
 			return nil, err
@@ -71,6 +71,11 @@ func (b *Broker) statusWith(
 	status.FilterFailures, status.FilterError = s.FilterFailures, s.FilterError
 	if s.LastError == "" && s.FilterError != "" {
 		status.LastError = "filter: " + s.FilterError
+	}
+	if AppOf(s.Config.Settings) != "" {
+		if err := b.checkSink(ctx, s.Config.Settings); err != nil {
+			status.LastError = answer.Text(err.Error(), maxReasonBytes)
+		}
 	}
 	for _, l := range s.Leases {
 		if l.Expires <= s.now {

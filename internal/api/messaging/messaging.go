@@ -94,11 +94,8 @@ func onTopic[Req, Res any](s *Service, name string, a api.Access, f brokerMethod
 func onSubscription[Req, Res any](s *Service, name string, a api.Access, f brokerMethod[Req, Res]) api.Method {
 	return api.Unary(subscriptions+name, name, func(ctx context.Context, req *Req) (*Res, error) {
 		if !s.Guard.IsAdmin(ctx) {
-			r, err := s.Broker.Registration(ctx, any(req).(interface{ GetSubscription() string }).GetSubscription())
-			if err != nil {
-				return nil, err
-			}
-			if err := s.authorizeSubscription(ctx, a.Action, r.Stream, r.Push); err != nil {
+			name := any(req).(interface{ GetSubscription() string }).GetSubscription()
+			if err := s.authorizeNamed(ctx, a.Action, name); err != nil {
 				return nil, err
 			}
 		}
@@ -106,10 +103,30 @@ func onSubscription[Req, Res any](s *Service, name string, a api.Access, f broke
 	}).Needs(a).HoldsShutdown()
 }
 
+func (s *Service) authorizeNamed(ctx context.Context, action auth.Action, name string) error {
+	r, err := s.Broker.Registration(ctx, name)
+	if err != nil {
+		return err
+	}
+	sub := &pb.Subscription{Stream: r.Stream}
+	if r.Push {
+		if sub, err = s.Broker.Settings(ctx, name); err != nil {
+			return err
+		}
+	}
+	return s.authorizeSubscription(ctx, action, sub.Stream, sub)
+}
+
 // authorizeSubscription reserves push subscriptions for administrators: they act with the cluster's own authority, and
-// their URLs may be secret.
-func (s *Service) authorizeSubscription(ctx context.Context, action auth.Action, stream string, push bool) error {
-	if push {
+// their URLs may be secret. One that delivers to an app does only what the app's publishers may do.
+func (s *Service) authorizeSubscription(ctx context.Context, action auth.Action, stream string, sub *pb.Subscription,
+) error {
+	if app := broker.AppOf(sub); app != "" {
+		if err := s.Guard.Authorize(ctx, auth.Publish, api.Target{App: app}); err != nil {
+			return err
+		}
+		action = auth.Admin
+	} else if sub.Push != nil {
 		action, stream = auth.Admin, ""
 	}
 	return s.Guard.Authorize(ctx, action, api.Target{Stream: stream})
@@ -121,7 +138,7 @@ func (s *Service) createSubscription(
 	sub := broker.WithDefaults(req.Subscription)
 	// The row has checked the stream. The subscription also creates and fills its dead-letter topic.
 	topic := cmp.Or(sub.DeadLetterTopic, sub.Stream)
-	if err := s.authorizeSubscription(ctx, auth.Admin, topic, sub.Push != nil); err != nil {
+	if err := s.authorizeSubscription(ctx, auth.Admin, topic, sub); err != nil {
 		return nil, err
 	}
 	if err := s.checkConnector(sub); err != nil {
@@ -139,10 +156,15 @@ func (s *Service) ListSubscriptions(
 			return nil, err
 		}
 	}
-	return s.Broker.ListSubscriptions(ctx, func(stream string, push bool) bool {
-		return cmp.Or(req.Stream, stream) == stream &&
-			(s.Guard.IsAdmin(ctx) || !push && s.Guard.Visible(ctx, api.Target{Stream: stream}))
+	return s.Broker.ListSubscriptions(ctx, func(sub *pb.Subscription) bool {
+		return cmp.Or(req.Stream, sub.Stream) == sub.Stream && (s.Guard.IsAdmin(ctx) || s.visible(ctx, sub))
 	})
+}
+
+func (s *Service) visible(ctx context.Context, sub *pb.Subscription) bool {
+	app := broker.AppOf(sub)
+	return s.Guard.Visible(ctx, api.Target{Stream: sub.Stream}) &&
+		(sub.Push == nil || app != "" && s.Guard.MayPublish(ctx, api.Target{App: app}))
 }
 
 func (s *Service) checkConnector(sub *pb.Subscription) error {

@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/apps"
 	"github.com/granary-dev/granary/internal/base/problem"
 	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/kinds/queue"
@@ -46,6 +47,10 @@ func (f feed) failing(err error) problem.Problem {
 	case pushFeed:
 		p.Message = fmt.Sprintf("push subscription %s is failing and delivers nothing", f.subject)
 		p.Remedy = "read the error in this node's log, or in granary subscription ls"
+		if reason := answer.Of(err).Reason; reason == apps.UnknownApp || reason == apps.UnknownEvent {
+			p.Message = fmt.Sprintf("push subscription %s is waiting, because its app or event does not exist", f.subject)
+			p.Remedy = "apply an app with that event, or delete the subscription"
+		}
 	case sourceFeed:
 		p.Message = fmt.Sprintf("source %s is failing: %v", f.subject, err)
 		p.Remedy = "check the connectors file, the Kafka cluster and the destination topic"

@@ -110,11 +110,12 @@ func subscriptionCreateCommand(a *cli.App, t *cli.Target) *cobra.Command {
 		Short: "Create a subscription",
 		Long: `Subscribes to a topic or to a stream of a kind. In key-shared mode, consumers share the keys and each
 key stays in order. In failover mode, one consumer at a time receives everything. Shared mode keeps no order.
-With --kind, --webhook or --kafka-topic, the cluster delivers the messages itself.
+With --kind, --app, --webhook or --kafka-topic, the cluster delivers the messages itself.
 
 JSON output: ` + subscriptionFields + ".",
 		Example: `  granary subscription create billing --stream orders --from beginning
   granary subscription create large --stream orders --filter 'data.total > 100' --max-attempts 5
+  granary subscription create feed --stream orders --from beginning --app shop --event order
   granary subscription create pager --stream fraud.alerts --webhook https://hooks.example.com/fraud`,
 		Args: oneSubscription,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -130,7 +131,9 @@ JSON output: ` + subscriptionFields + ".",
 			}
 			req := &messagingv1.CreateSubscriptionRequest{Subscription: s, Start: start}
 			r, err := messagingv1.NewSubscriptionServiceClient(t.For(cmd)).CreateSubscription(cmd.Context(), req)
-			if err != nil {
+			if push.app.App != "" && err != nil && answer.FromStatus(err).Reason == answer.UnknownKind {
+				return errors.New("the node's release has no apps; upgrade every node first")
+			} else if err != nil {
 				return err
 			}
 			if r.GetExisted() && cmd.Flags().Changed("from") {
@@ -154,6 +157,8 @@ JSON output: ` + subscriptionFields + ".",
 	f.StringVar(&push.kind.Kind, "kind", "", "deliver to the grains of this `kind`, exactly once")
 	f.StringVar(&push.kind.Type, "type", "", "event `type` for --kind; required for a topic")
 	f.StringVar(&push.kind.Key, "key", "", "`CEL` expression for the grain's key (default: the message's key)")
+	f.StringVar(&push.app.App, "app", "", "deliver to the app of this `name`, exactly once")
+	f.StringVar(&push.app.Type, "event", "", "`name` of the app's event that each message becomes")
 	f.StringVar(&push.webhook.Url, "webhook", "", "post the messages to this `URL`")
 	f.StringVar(&push.webhook.SecretName, "webhook-secret-name", "",
 		"`name` of the nodes' signing secret file (default \"default\")")
@@ -163,22 +168,28 @@ JSON output: ` + subscriptionFields + ".",
 
 // pushFlags select where the cluster delivers a subscription's messages.
 type pushFlags struct {
-	kind    messagingv1.KindSink
-	webhook messagingv1.Webhook
-	kafka   messagingv1.KafkaSink
+	kind, app messagingv1.KindSink
+	webhook   messagingv1.Webhook
+	kafka     messagingv1.KafkaSink
 }
 
 func (p *pushFlags) apply(cmd *cobra.Command, s *messagingv1.Subscription) error {
 	given := cmd.Flags().Changed
-	switch kind, webhook, kafka := given("kind"), given("webhook"), given("kafka-topic"); {
-	case kind && webhook, kind && kafka, webhook && kafka:
-		return cli.Usage(cmd, "use only one of --kind, --webhook and --kafka-topic")
+	destinations := slices.DeleteFunc([]string{"kind", "app", "webhook", "kafka-topic"},
+		func(flag string) bool { return !given(flag) })
+	switch kind, app, webhook, kafka := given("kind"), given("app"), given("webhook"), given("kafka-topic"); {
+	case len(destinations) > 1:
+		return cli.Usage(cmd, "use only one of --kind, --app, --webhook and --kafka-topic")
+	case (app || given("event")) && (p.app.App == "" || p.app.Type == ""):
+		return cli.Usage(cmd, "delivery to an app needs both --app and --event")
 	case !kind && (given("type") || given("key")):
 		return cli.Usage(cmd, "--type and --key need --kind; to select messages, use --filter")
 	case !webhook && given("webhook-secret-name"):
 		return cli.Usage(cmd, "--webhook-secret-name needs --webhook")
 	case kind:
 		s.Push = &messagingv1.Subscription_Kind{Kind: &p.kind}
+	case app:
+		s.Push = &messagingv1.Subscription_Kind{Kind: &p.app}
 	case webhook:
 		s.Push = &messagingv1.Subscription_Webhook{Webhook: &p.webhook}
 	case kafka:

@@ -26,7 +26,9 @@ type subscriptionView struct {
 
 func viewOfSubscription(s *messagingv1.Subscription) subscriptionView {
 	push := s.GetWebhook().GetUrl()
-	if s.GetKind() != nil {
+	if app := s.GetKind().GetApp(); app != "" {
+		push = "app:" + app + "/" + s.GetKind().GetType()
+	} else if s.GetKind() != nil {
 		push = "kind:" + s.GetKind().GetKind()
 	} else if s.GetKafka() != nil {
 		push = "kafka:" + s.GetKafka().GetTopic()

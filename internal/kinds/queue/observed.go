@@ -8,7 +8,7 @@ import (
 	viewv1 "github.com/granary-dev/granary/proto/granary/view/v1"
 )
 
-// Observed returns the ends of the entries that a record's cursors refer to. A consistent cut of the journals that
+// Observed returns the ends of the entries that a record's points refer to. A consistent cut of the journals that
 // contains the record must contain these too.
 func Observed(r *entry.Record) (ends []entry.Position, err error) {
 	add := func(shard uint64, p *brokerv1.Point) {
@@ -33,6 +33,10 @@ func Observed(r *entry.Record) (ends []entry.Position, err error) {
 		for _, scan := range claim.Scans {
 			add(scan.Shard, scan.To)
 		}
+	case r.Kind == SubscriptionKind && r.Event == "granary.broker.v1.Ack":
+		var ack brokerv1.Ack
+		err = ack.UnmarshalVT(r.Payload)
+		addAll(ack.Stored)
 	case r.Kind == SubscriptionKind && r.Event == "granary.broker.v1.Seek":
 		var seek brokerv1.Seek
 		err = seek.UnmarshalVT(r.Payload)

@@ -1540,7 +1540,9 @@ type Ack struct {
 	// Lease id.
 	Lease uint64 `protobuf:"varint,1,opt,name=lease,proto3" json:"lease,omitempty"`
 	// Ascending pairs of inclusive start and exclusive end of ack ids.
-	Ranges        []uint64 `protobuf:"varint,2,rep,packed,name=ranges,proto3" json:"ranges,omitempty"`
+	Ranges []uint64 `protobuf:"varint,2,rep,packed,name=ranges,proto3" json:"ranges,omitempty"`
+	// For each shard, a point after the events that the messages became. A restore keeps the Ack only with them.
+	Stored        []*Point `protobuf:"bytes,3,rep,name=stored,proto3" json:"stored,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1585,6 +1587,13 @@ func (x *Ack) GetLease() uint64 {
 func (x *Ack) GetRanges() []uint64 {
 	if x != nil {
 		return x.Ranges
+	}
+	return nil
+}
+
+func (x *Ack) GetStored() []*Point {
+	if x != nil {
+		return x.Stored
 	}
 	return nil
 }
@@ -2551,10 +2560,11 @@ const file_granary_broker_v1_broker_proto_rawDesc = "" +
 	"\x05shard\x18\x05 \x01(\x04R\x05shard\x12-\n" +
 	"\x04from\x18\x06 \x01(\v2\x19.granary.broker.v1.CursorR\x04from\x12(\n" +
 	"\x02to\x18\a \x01(\v2\x18.granary.broker.v1.PointR\x02to\x12\x1a\n" +
-	"\bmessages\x18\b \x01(\x04R\bmessages\"3\n" +
+	"\bmessages\x18\b \x01(\x04R\bmessages\"e\n" +
 	"\x03Ack\x12\x14\n" +
 	"\x05lease\x18\x01 \x01(\x04R\x05lease\x12\x16\n" +
-	"\x06ranges\x18\x02 \x03(\x04R\x06ranges\"\x92\x01\n" +
+	"\x06ranges\x18\x02 \x03(\x04R\x06ranges\x120\n" +
+	"\x06stored\x18\x03 \x03(\v2\x18.granary.broker.v1.PointR\x06stored\"\x92\x01\n" +
 	"\x04Nack\x12\x14\n" +
 	"\x05lease\x18\x01 \x01(\x04R\x05lease\x12\x16\n" +
 	"\x06ranges\x18\x02 \x03(\x04R\x06ranges\x12\x19\n" +
@@ -2698,17 +2708,18 @@ var file_granary_broker_v1_broker_proto_depIdxs = []int32{
 	14, // 27: granary.broker.v1.Expire.splits:type_name -> granary.broker.v1.Split
 	9,  // 28: granary.broker.v1.Expire.from:type_name -> granary.broker.v1.Cursor
 	8,  // 29: granary.broker.v1.Expire.to:type_name -> granary.broker.v1.Point
-	28, // 30: granary.broker.v1.Producer.checkpoint:type_name -> granary.broker.v1.Checkpoint
-	30, // 31: granary.broker.v1.Advance.produce:type_name -> granary.broker.v1.Produce
-	28, // 32: granary.broker.v1.Advance.checkpoint:type_name -> granary.broker.v1.Checkpoint
-	26, // 33: granary.broker.v1.Produce.envelopes:type_name -> granary.broker.v1.Envelope
-	26, // 34: granary.broker.v1.Forward.envelope:type_name -> granary.broker.v1.Envelope
-	8,  // 35: granary.broker.v1.Cursor.ParkedEntry.value:type_name -> granary.broker.v1.Point
-	36, // [36:36] is the sub-list for method output_type
-	36, // [36:36] is the sub-list for method input_type
-	36, // [36:36] is the sub-list for extension type_name
-	36, // [36:36] is the sub-list for extension extendee
-	0,  // [0:36] is the sub-list for field type_name
+	8,  // 30: granary.broker.v1.Ack.stored:type_name -> granary.broker.v1.Point
+	28, // 31: granary.broker.v1.Producer.checkpoint:type_name -> granary.broker.v1.Checkpoint
+	30, // 32: granary.broker.v1.Advance.produce:type_name -> granary.broker.v1.Produce
+	28, // 33: granary.broker.v1.Advance.checkpoint:type_name -> granary.broker.v1.Checkpoint
+	26, // 34: granary.broker.v1.Produce.envelopes:type_name -> granary.broker.v1.Envelope
+	26, // 35: granary.broker.v1.Forward.envelope:type_name -> granary.broker.v1.Envelope
+	8,  // 36: granary.broker.v1.Cursor.ParkedEntry.value:type_name -> granary.broker.v1.Point
+	37, // [37:37] is the sub-list for method output_type
+	37, // [37:37] is the sub-list for method input_type
+	37, // [37:37] is the sub-list for extension type_name
+	37, // [37:37] is the sub-list for extension extendee
+	0,  // [0:37] is the sub-list for field type_name
 }
 
 func init() { file_granary_broker_v1_broker_proto_init() }

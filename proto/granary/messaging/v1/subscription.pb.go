@@ -246,7 +246,7 @@ type isSubscription_Push interface {
 }
 
 type Subscription_Kind struct {
-	// Deliver to grains, exactly once.
+	// Deliver to the grains of a kind or to an app, exactly once.
 	Kind *KindSink `protobuf:"bytes,10,opt,name=kind,proto3,oneof"`
 }
 
@@ -266,15 +266,17 @@ func (*Subscription_Webhook) isSubscription_Push() {}
 
 func (*Subscription_Kafka) isSubscription_Push() {}
 
-// KindSink turns messages into events.
+// KindSink turns messages into the events of a kind or an app.
 type KindSink struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Kind that receives the events.
+	// Kind that receives the events. Set this or app.
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	// Event type. Required for a topic, whose payloads must be its JSON form. Defaults to a stream message's own type.
 	Type string `protobuf:"bytes,2,opt,name=type,proto3" json:"type,omitempty"`
 	// CEL expression for the grain's key, with the variables of a filter. Defaults to the message's key.
-	Key           string `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
+	Key string `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
+	// App that receives the events. It requires type, the name of one of its events, and takes no key.
+	App           string `protobuf:"bytes,4,opt,name=app,proto3" json:"app,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -326,6 +328,13 @@ func (x *KindSink) GetType() string {
 func (x *KindSink) GetKey() string {
 	if x != nil {
 		return x.Key
+	}
+	return ""
+}
+
+func (x *KindSink) GetApp() string {
+	if x != nil {
+		return x.App
 	}
 	return ""
 }
@@ -2017,11 +2026,12 @@ const file_granary_messaging_v1_subscription_proto_rawDesc = "" +
 	" \x01(\v2\x1e.granary.messaging.v1.KindSinkH\x00R\x04kind\x129\n" +
 	"\awebhook\x18\v \x01(\v2\x1d.granary.messaging.v1.WebhookH\x00R\awebhook\x127\n" +
 	"\x05kafka\x18\f \x01(\v2\x1f.granary.messaging.v1.KafkaSinkH\x00R\x05kafkaB\x06\n" +
-	"\x04push\"D\n" +
+	"\x04push\"V\n" +
 	"\bKindSink\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x10\n" +
-	"\x03key\x18\x03 \x01(\tR\x03key\"U\n" +
+	"\x03key\x18\x03 \x01(\tR\x03key\x12\x10\n" +
+	"\x03app\x18\x04 \x01(\tR\x03app\"U\n" +
 	"\x05Start\x12\x1c\n" +
 	"\tbeginning\x18\x01 \x01(\bR\tbeginning\x12.\n" +
 	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\xb0\x04\n" +

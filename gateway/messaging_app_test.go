@@ -1,0 +1,33 @@
+package gateway_test
+
+import (
+	"testing"
+
+	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/testkit/testapp"
+	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
+)
+
+func TestRolesOfASubscriptionToAnApp(t *testing.T) {
+	t.Parallel()
+	const service = "/granary.messaging.v1.SubscriptionService/"
+	s := startSecured(t, app.Kinds()...)
+	testapp.New(t, s.admin.conn).Apply(`
+app: shop
+events: {order: {fields: {user: string}}}
+entities: {user: {key: user, features: {orders: {count: order}}}}`)
+	s.admin.expect("", "/granary.messaging.v1.TopicService/CreateTopic",
+		&pb.CreateTopicRequest{Topic: &pb.Topic{Name: "t"}})
+	as := func(roles ...string) caller { return s.admin.withCertificate("").withToken(s.key("k", roles...)) }
+	owner := as("admin:stream/t", "admin:stream/s.dead", "publish:app/shop")
+	stranger := as("admin:stream/t", "admin:stream/s.dead", "publish:app/other", "read:app/shop")
+	reader := as("read:stream/t", "publish:app/shop")
+
+	create := &pb.CreateSubscriptionRequest{Subscription: &pb.Subscription{Name: "s", Stream: "t",
+		Push: &pb.Subscription_Kind{Kind: &pb.KindSink{App: "shop", Type: "order"}}}}
+	stranger.expect(denied, service+"CreateSubscription", create)
+	owner.expect("", service+"CreateSubscription", create)
+	reader.expect(denied, service+"Ack", &pb.AckRequest{Subscription: "s", Lease: 1, AckIds: []uint64{1}})
+	stranger.expect(denied, service+"Seek", &pb.SeekRequest{Subscription: "s", Start: &pb.Start{}})
+	owner.expect("", service+"DeleteSubscription", &pb.DeleteSubscriptionRequest{Subscription: "s"})
+}

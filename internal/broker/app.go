@@ -1,0 +1,165 @@
+package broker
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/encoding/protojson"
+
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/gateway/intake"
+	"github.com/granary-dev/granary/internal/base/pbjson"
+	"github.com/granary-dev/granary/internal/kinds/queue"
+	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
+	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
+)
+
+const (
+	// appBatch spreads the cost of a pull and an ack over several commits of events.
+	appBatch = 4 * intake.MaxEvents
+	// minAppLease leaves time to commit a batch.
+	minAppLease = 10 * time.Second
+)
+
+// Apps takes the events of subscriptions that deliver to an app.
+type Apps interface {
+	CheckEvent(ctx context.Context, app, event string) error
+	// Deliver returns a result for each event. It deduplicates an event without an id of its own by the one in ids.
+	Deliver(ctx context.Context, app, event string, events, ids []string) ([]actors.Result, error)
+}
+
+// AppOf returns the app that a subscription delivers to, or "". An app is named in a [pb.KindSink] without a kind,
+// because releases without apps refuse that, whereas they would ignore a new type of destination.
+func AppOf(s *pb.Subscription) string {
+	if s.GetKind().GetKind() != "" {
+		return ""
+	}
+	return s.GetKind().GetApp()
+}
+
+func (b *Broker) checkAppSink(ctx context.Context, s *pb.Subscription) error {
+	const invalid = answer.InvalidSubscription
+	switch sink := s.GetKind(); {
+	case sink.Kind != "" || sink.Key != "":
+		return answer.Invalid(invalid, "kind.app", "cannot be combined with a kind or a key")
+	case sink.Type == "":
+		return answer.Invalid(invalid, "kind.type", "is required; name an event of the app")
+	default:
+		return cmp.Or(checkDuration(invalid, "lease_duration", s.LeaseDuration, minAppLease, maxHold),
+			b.Apps.CheckEvent(ctx, sink.App, sink.Type))
+	}
+}
+
+// feedApp commits the events of a lease before it acknowledges their messages. Ids make a repetition harmless.
+func (b *Broker) feedApp(ctx context.Context, leased *batch) error {
+	s := &settlement{}
+	// One chunk at a time, so that none overtakes one that fails.
+	for chunk := range slices.Chunk(leased.deliveries, intake.MaxEvents) {
+		if err := b.commitToApp(ctx, leased, chunk, s); err != nil {
+			return err
+		}
+	}
+	err := b.settle(ctx, leased, s)
+	if err != nil && answer.Of(err).Reason == queue.LeaseExpired { // as after a seek
+		return nil
+	}
+	return err
+}
+
+// settlement is what became of the messages of a lease.
+type settlement struct {
+	stored []uint64
+	ends   []*brokerv1.Point // of the stored events, by shard
+	dead   []forward
+	failed []uint64
+	reason string // of the last failure
+}
+
+func (b *Broker) commitToApp(ctx context.Context, leased *batch, chunk []delivery, s *settlement) error {
+	var taken []delivery
+	var events, ids []string
+	size, settings := 0, leased.config.Settings
+	for _, d := range chunk {
+		if event, err := appEvent(d.Message); err != nil {
+			s.add(leased, d, actors.Result{Outcome: actors.Rejected, Reason: err.Error()})
+		} else {
+			taken, events, ids, size = append(taken, d), append(events, event), append(ids, d.Id), size+len(event)
+		}
+	}
+	if b.Admit != nil {
+		done, err := b.Admit(ctx, subscriptionGrain(settings.Name), len(events), size)
+		if err != nil {
+			return err
+		}
+		defer done()
+	}
+	results, err := b.Apps.Deliver(ctx, AppOf(settings), settings.GetKind().Type, events, ids)
+	if err != nil {
+		return err
+	}
+	for i, r := range results {
+		s.add(leased, taken[i], r)
+	}
+	return nil
+}
+
+func (s *settlement) add(leased *batch, d delivery, r actors.Result) {
+	switch r.Outcome {
+	case actors.Folded, actors.DeadLettered: // the grain has the dead letter, and can retry it
+		s.stored = append(s.stored, d.AckId)
+		for uint64(len(s.ends)) < r.Position.Lineage {
+			s.ends = append(s.ends, &brokerv1.Point{})
+		}
+		if p := r.Position; p.Lineage != 0 {
+			s.ends[p.Lineage-1].Index = max(s.ends[p.Lineage-1].Index, p.Index)
+		}
+	case actors.Rejected, actors.Conflict:
+		s.dead = append(s.dead, leased.deadLetter(d, d.Attempt, answer.Text(r.Reason, maxReasonBytes)))
+	default: // only this key waits, as for a suspended grain
+		s.failed, s.reason = append(s.failed, d.AckId), r.Reason
+	}
+}
+
+// settle nacks last, because a nack also returns the later messages of its key.
+func (b *Broker) settle(ctx context.Context, leased *batch, s *settlement) error {
+	name := leased.config.Settings.Name
+	if len(s.stored) > 0 { // first, because each dead letter is a turn over the whole window
+		ack := &brokerv1.Ack{Lease: leased.lease, Ranges: queue.NewRanges(s.stored), Stored: s.ends}
+		if err := b.update(ctx, name, ack); err != nil {
+			return err
+		}
+	}
+	if err := b.forward(ctx, leased, s.dead); err != nil || len(s.failed) == 0 {
+		return err
+	}
+	_, err := b.Nack(ctx, &pb.NackRequest{Subscription: name, Lease: leased.lease, AckIds: s.failed, Reason: s.reason})
+	return err
+}
+
+// appEvent returns a message's payload as JSON.
+func appEvent(m *pb.Message) (string, error) {
+	if m.Type == "" && m.Tombstone {
+		return "", errors.New("a tombstone is not an event")
+	} else if m.Type == "" {
+		return string(m.Data), nil
+	}
+	payload, err := typedPayload(m)
+	if err != nil {
+		return "", err
+	}
+	// To an app, an absent number is not 0.
+	text, err := pbjson.MarshalWith(protojson.MarshalOptions{EmitDefaultValues: true}, payload)
+	if err != nil {
+		return "", err
+	}
+	// protojson's spacing varies between builds, which would make a repeated event a conflict.
+	var compact bytes.Buffer
+	err = json.Compact(&compact, text)
+	return compact.String(), err
+}
