@@ -2,10 +2,13 @@ package topic
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
+	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/cli"
 	messagingv1 "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
