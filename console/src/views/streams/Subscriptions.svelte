@@ -17,7 +17,7 @@
       name: string;
       stream: string;
       deadLetterTopic?: string;
-      kind?: { kind: string };
+      kind?: { kind?: string; app?: string };
       webhook?: object;
       kafka?: object;
     };
@@ -37,6 +37,7 @@
   const page = $derived(localPage(list.value?.subscriptions?.filter(matches) ?? []));
 
   function destination({ subscription: { kind, webhook, kafka }, consumers = [] }: Status) {
+    if (kind?.app) return `app ${kind.app}`;
     return kind
       ? `kind ${kind.kind}`
       : webhook
