@@ -37,7 +37,7 @@ func (g *Gateway) Attach(all *grains.Catalog, router routing.Router, cluster Clu
 	b := &g.wiring.backend
 	*b = backend{all: all, catalog: publicCatalog(all), shards: shardcall.Caller{Router: router}, cluster: cluster,
 		broker: broker.New(all, router, shardcall.SystemClock{}), apps: apps.New(all, router, shardcall.SystemClock{})}
-	b.apps.Now, b.broker.Apps = g.opts.Now, b.apps
+	b.apps.Now, b.apps.StartClock, b.broker.Apps = g.opts.Now, b.broker.StartClock, b.apps
 	b.intake = intake.New(b.catalog, router.Table)
 	b.scanner = &scan.Cluster{Catalog: all, Router: router, Now: g.opts.Now, ExpiredBefore: b.broker.ExpiredBefore}
 	pub := g.publisher

@@ -56,6 +56,8 @@ type Service struct {
 	Grains shardcall.Grains
 	// Now may be replaced by the cluster's clock before the first use.
 	Now func() time.Time
+	// StartClock, if set, is called before a time to live is stored, so that retention can detect gaps in time.
+	StartClock func(context.Context) error
 
 	cache sync.Map // name to *cacheEntry, for apps that exist
 }

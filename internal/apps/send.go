@@ -28,9 +28,11 @@ type Batch struct {
 	app     string
 	// declared checks events, and routed finds their owners. They differ during a backfill.
 	declared, routed *plan.Event
-	template         actors.Event
-	events           []actors.Event
-	waitAll          bool
+	// source is the scope of ids. It differs from that of a deleted app, whose ids the shards still remember.
+	source   string
+	template actors.Event
+	events   []actors.Event
+	waitAll  bool
 
 	commits []*shardcall.Commit // that have not been awaited
 	results []actors.Result
@@ -49,6 +51,9 @@ func (s *Service) NewBatch(ctx context.Context, name, event string) (*Batch, err
 	} else if b.declared == nil {
 		b.declared = b.routed
 	}
+	if b.source = event; a.State.Deletions > 0 {
+		b.source += "@" + strconv.FormatUint(uint64(a.State.Deletions), 10)
+	}
 	b.template, err = s.Grains.Event(app.EntityGrain(name), &pb.Event{})
 	return b, err
 }
@@ -63,8 +68,8 @@ func (b *Batch) Add(json, fallbackID string) *plan.FieldError {
 		row = b.routed.Read(json)
 	}
 	e, message := b.template, &pb.Event{Type: b.routed.Name, Json: json}
-	if e.ID, e.Source = b.routed.ID(row), b.routed.Name; e.ID == "" && fallbackID != "" {
-		e.ID, e.Source = fallbackID, b.routed.Name+"#"
+	if e.ID, e.Source = b.routed.ID(row), b.source; e.ID == "" && fallbackID != "" {
+		e.ID, e.Source = fallbackID, b.source+"#"
 	}
 	spread := xxhash.Sum64String(e.ID)
 	if e.ID == "" {
