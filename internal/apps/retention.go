@@ -106,9 +106,9 @@ func (c Cleaner) Workers(ctx context.Context) (map[string]func(context.Context) 
 	workers := map[string]func(context.Context) error{}
 	for _, l := range index {
 		if l.Deleting {
-			workers[l.Name] = func(ctx context.Context) error { return c.Purge(ctx, l.Name) }
+			workers["deletion of "+l.Name] = func(ctx context.Context) error { return c.Purge(ctx, l.Name) }
 		} else if l.Ttl != 0 && l.Ttl <= shortTTL.Microseconds() {
-			workers[l.Name] = func(ctx context.Context) error { return c.ExpireSoon(ctx, l.Name) }
+			workers["TTL of "+l.Name] = func(ctx context.Context) error { return c.ExpireSoon(ctx, l.Name) }
 		}
 	}
 	return workers, err

@@ -3,6 +3,7 @@ package backup
 import (
 	"slices"
 
+	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/queue"
 	"github.com/granary-dev/granary/internal/storage/journal"
 	"github.com/granary-dev/granary/persistence/entry"
@@ -71,7 +72,11 @@ func (c cut) admit(shard uint64, r *entry.Reader, until int64, needs map[uint64]
 		if err != nil {
 			return err
 		}
-		if !rec.Cause.IsZero() {
+		read, err := app.Backfilled(rec)
+		if err != nil {
+			return err
+		}
+		if causes = append(causes, read...); !rec.Cause.IsZero() {
 			causes = append(causes, rec.Cause)
 		}
 		if !c.has(at) || rec.Time > until || slices.ContainsFunc(causes, func(p entry.Position) bool { return !c.has(p) }) {

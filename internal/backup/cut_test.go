@@ -12,6 +12,7 @@ import (
 
 	"github.com/granary-dev/granary/persistence/entry"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
+	entityv1 "github.com/granary-dev/granary/proto/granary/entity/v1"
 	viewv1 "github.com/granary-dev/granary/proto/granary/view/v1"
 )
 
@@ -78,6 +79,9 @@ func TestCutHasWhatCursorsHaveRead(t *testing.T) {
 		},
 		"granary.subscription ack": func(to *brokerv1.Point) proto.Message {
 			return &brokerv1.Ack{Stored: points{{}, to}}
+		},
+		"granary.backfill": func(to *brokerv1.Point) proto.Message {
+			return &entityv1.Advance{Shard: 2, Index: to.Index + uint64(to.Item)}
 		},
 		"granary.views": func(to *brokerv1.Point) proto.Message {
 			return &viewv1.Definition{Start: &brokerv1.Seek{Points: points{{}, to}}}

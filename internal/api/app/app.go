@@ -5,12 +5,16 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
+	"time"
 
 	"github.com/granary-dev/granary/internal/api"
 	"github.com/granary-dev/granary/internal/apps"
 	"github.com/granary-dev/granary/internal/auth"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
+
+// progressTimeout keeps an unavailable shard from holding up the status of an app.
+const progressTimeout = 2 * time.Second
 
 // Access rules. They never depend on whether an app exists, so a denial does not reveal that.
 var (
@@ -95,10 +99,7 @@ func (s *Service) listApps(ctx context.Context, _ *appv1.ListAppsRequest) (*appv
 		} else if a.App == nil && !a.State.Deleting {
 			continue
 		}
-		status, err := s.status(ctx, listing.Name, a)
-		if err != nil {
-			return nil, err
-		}
+		status := s.status(ctx, listing.Name, a)
 		for _, v := range []*appv1.AppVersion{status.Active, status.Pending} {
 			if v != nil {
 				v.Source = ""
@@ -109,8 +110,14 @@ func (s *Service) listApps(ctx context.Context, _ *appv1.ListAppsRequest) (*appv
 	return res, nil
 }
 
-func (s *Service) status(_ context.Context, name string, a *apps.App) (*appv1.App, error) {
-	return s.Apps.Status(name, a), nil
+func (s *Service) status(ctx context.Context, name string, a *apps.App) *appv1.App {
+	status := s.Apps.Status(name, a)
+	if b := status.Backfill; b != nil {
+		ctx, cancel := context.WithTimeout(ctx, progressTimeout)
+		defer cancel()
+		b.Events, b.Fraction = s.Apps.Progress(ctx, name, a)
+	}
+	return status
 }
 
 func (s *Service) getApp(ctx context.Context, req *appv1.GetAppRequest) (*appv1.GetAppResponse, error) {
@@ -124,8 +131,7 @@ func (s *Service) getApp(ctx context.Context, req *appv1.GetAppRequest) (*appv1.
 	if err != nil {
 		return nil, err
 	}
-	status, err := s.status(ctx, req.App, a)
-	return &appv1.GetAppResponse{App: status}, err
+	return &appv1.GetAppResponse{App: s.status(ctx, req.App, a)}, nil
 }
 
 func (s *Service) getAppVersion(ctx context.Context, req *appv1.GetAppVersionRequest,

@@ -2,12 +2,10 @@ package grain
 
 import (
 	"context"
-	"strings"
 	"time"
 
 	"google.golang.org/grpc/codes"
 
-	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/intake"
 	"github.com/granary-dev/granary/internal/api"
@@ -18,10 +16,7 @@ import (
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
-var (
-	adminPolicy  = api.Access{Action: auth.Admin, Target: policyTarget}
-	deleteMethod = shardcall.NewWrite(v1.RetentionService_DeleteGrain_FullMethodName, shardcall.Status, deleteIn)
-)
+var adminPolicy = api.Access{Action: auth.Admin, Target: policyTarget}
 
 // Retention serves RetentionService.
 type Retention struct {
@@ -125,23 +120,9 @@ func (s *Retention) deleteGrain(ctx context.Context, req *v1.DeleteGrainRequest)
 	if unknown == nil && kind.Reserved() {
 		return nil, reservedKind("grain", kind.Name)
 	}
-	res, err := deleteMethod.OnGrain(ctx, s.Shards, ref, req)
+	res, err := s.Shards.DeleteGrain(ctx, ref)
 	if err == nil && unknown != nil && res.GetRecords() == 0 {
 		return nil, unknown
 	}
 	return res, err
-}
-
-func deleteIn(w actors.Writer, req *v1.DeleteGrainRequest) (*v1.DeleteGrainResponse, error) {
-	kind, key, _ := strings.Cut(req.GetGrain(), "/")
-	switch r := w.Delete(kind, key); r.Outcome {
-	case actors.Folded:
-		return &v1.DeleteGrainResponse{Records: r.Seq - 1, Position: answer.Position(r.Position)}, nil
-	case actors.NotFound:
-		return &v1.DeleteGrainResponse{}, nil
-	case actors.Unrunnable:
-		return nil, &answer.Refusal{Code: codes.FailedPrecondition, Reason: answer.UpgradePending, Message: r.Reason}
-	default:
-		return nil, answer.Outcome(r.Outcome, r.Reason)
-	}
 }

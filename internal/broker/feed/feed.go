@@ -1,5 +1,5 @@
-// Package feed runs the long-lived workers of a node: push subscriptions, Kafka sources and views. Each is a
-// protoactor-go actor that is restarted after a failure.
+// Package feed runs the long-lived workers of a node: push subscriptions, Kafka sources, views and the work of
+// apps. Each is a protoactor-go actor that is restarted after a failure.
 //
 // Invariant: a worker runs on the node that leads the shard of its name. Two may overlap during a leader change.
 package feed
@@ -48,6 +48,8 @@ type Config struct {
 	// Connectors may be nil.
 	Connectors Connectors
 	RunView    func(context.Context, *viewv1.Definition) error
+	// Lists are further workers.
+	Lists []List
 	// Leads reports whether this node does the background work of a name.
 	Leads  func(name string) bool
 	Logger *slog.Logger
@@ -73,18 +75,21 @@ func (s *Service) Metrics() []prometheus.Collector { return []prometheus.Collect
 // Run returns when ctx has ended and all workers have stopped.
 func (s *Service) Run(ctx context.Context) {
 	var loops sync.WaitGroup
-	// The two lists come from different shards, and one may be unavailable.
+	// The lists come from different shards, and one may be unavailable.
 	loops.Go(func() { s.reconcile(ctx, s.feeds) })
 	loops.Go(func() { s.reconcile(ctx, s.views) })
+	for _, list := range s.Lists {
+		loops.Go(func() { s.reconcile(ctx, list.feeds) })
+	}
 	for pause := time.Second; retry.Sleep(ctx, pause); pause = lagInterval {
 		s.lag.Sample(ctx)
 	}
 	loops.Wait()
 }
 
-// feed is a push subscription, source or view.
+// feed is the work of one worker.
 type feed struct {
-	typ     feedType
+	typ     *Type
 	subject string
 	// run returns when its context ends or an error occurs.
 	run func(context.Context) error

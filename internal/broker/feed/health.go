@@ -24,41 +24,39 @@ const (
 	maxFailingAttempt = 2 * time.Minute
 )
 
-// feedType is a metric label.
-type feedType string
-
-const (
-	viewFeed   feedType = "view"
-	pushFeed   feedType = "push"
-	sourceFeed feedType = "source"
-)
-
-var conditions = map[feedType]string{
-	viewFeed: "view_failing", pushFeed: "push_failing", sourceFeed: "source_failing",
+// Type is a class of workers.
+type Type struct {
+	// Name is a metric label. The condition of a failing worker is NAME_failing.
+	Name string
+	// Describe returns the message and remedy for a failing worker. They must not quote payloads, as errors may.
+	Describe func(subject string, err error) (message, remedy string)
 }
 
-// failing describes a worker's failure. Only a source's error is quoted: the others may contain payloads.
+var (
+	viewFeed = &Type{"view", func(name string, _ error) (_, _ string) {
+		return "view " + name + " is failing and makes no progress", "read the error with granary view show " + name
+	}}
+	pushFeed = &Type{"push", func(name string, err error) (_, _ string) {
+		if reason := answer.Of(err).Reason; reason == apps.UnknownApp || reason == apps.UnknownEvent {
+			return "push subscription " + name + " is waiting, because its app or event does not exist",
+				"apply an app with that event, or delete the subscription"
+		}
+		return "push subscription " + name + " is failing and delivers nothing",
+			"read the error in this node's log, or in granary subscription ls"
+	}}
+	sourceFeed = &Type{"source", func(name string, err error) (_, _ string) {
+		return fmt.Sprintf("source %s is failing: %v", name, err),
+			"check the connectors file, the Kafka cluster and the destination topic"
+	}}
+)
+
 func (f feed) failing(err error) problem.Problem {
 	p := problem.Problem{Condition: f.condition(), Subject: f.subject}
-	switch f.typ {
-	case viewFeed:
-		p.Message = fmt.Sprintf("view %s is failing and makes no progress", f.subject)
-		p.Remedy = "read the error with granary view show " + f.subject
-	case pushFeed:
-		p.Message = fmt.Sprintf("push subscription %s is failing and delivers nothing", f.subject)
-		p.Remedy = "read the error in this node's log, or in granary subscription ls"
-		if reason := answer.Of(err).Reason; reason == apps.UnknownApp || reason == apps.UnknownEvent {
-			p.Message = fmt.Sprintf("push subscription %s is waiting, because its app or event does not exist", f.subject)
-			p.Remedy = "apply an app with that event, or delete the subscription"
-		}
-	case sourceFeed:
-		p.Message = fmt.Sprintf("source %s is failing: %v", f.subject, err)
-		p.Remedy = "check the connectors file, the Kafka cluster and the destination topic"
-	}
+	p.Message, p.Remedy = f.typ.Describe(f.subject, err)
 	return p
 }
 
-func (f feed) condition() string { return conditions[f.typ] }
+func (f feed) condition() string { return f.typ.Name + "_failing" }
 
 // health reports the failures of one worker.
 type health struct {
@@ -117,5 +115,6 @@ func transient(err error) bool {
 
 func newFailures() *prometheus.CounterVec {
 	return prometheus.NewCounterVec(prometheus.CounterOpts{Name: "granary_worker_failures_total",
-		Help: "Restarts of a view, push subscription or source after an error."}, []string{"type", "name"})
+		Help: "Restarts of a view, push subscription, source or app worker after an error."},
+		[]string{"type", "name"})
 }

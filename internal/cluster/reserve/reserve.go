@@ -13,6 +13,7 @@ import (
 	"github.com/granary-dev/granary/internal/kinds/queue"
 	"github.com/granary-dev/granary/internal/storage/retention"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
+	entityv1 "github.com/granary-dev/granary/proto/granary/entity/v1"
 	viewv1 "github.com/granary-dev/granary/proto/granary/view/v1"
 )
 
@@ -62,6 +63,10 @@ func consumes(e actors.Event) bool {
 }
 
 func addsData(e actors.Event) bool {
+	switch e.Message.(type) {
+	case *entityv1.Deletion, *entityv1.Flush: // they precede the deletion of an entity
+		return false
+	}
 	if kind := e.Kind.Name; kind == retention.Kind.Name || kind == auth.Kind.Name || kind == app.RegistryKind {
 		return false
 	} else if !queue.IsKind(kind) {

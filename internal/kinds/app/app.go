@@ -23,6 +23,10 @@ const (
 	EntityKind = "granary.entity"
 	// CombinerKind has the keys APP/N.
 	CombinerKind = "granary.combiner"
+	// BackfillKind has the keys APP/SINCE/PART.
+	BackfillKind = "granary.backfill"
+	// DeletionsKind has a grain for each app.
+	DeletionsKind = "granary.deletions"
 
 	// IndexGrain is the only grain of IndexKind.
 	IndexGrain = IndexKind + "/all"
@@ -39,12 +43,14 @@ const (
 
 // Kinds returns the kinds that apps need.
 func Kinds() []*grains.Definition {
-	return []*grains.Definition{registry.MustDefine(), index.MustDefine(), entity.MustDefine(), combiner.MustDefine()}
+	return []*grains.Definition{registry.MustDefine(), index.MustDefine(), entity.MustDefine(), combiner.MustDefine(),
+		part.MustDefine(), deletions.MustDefine()}
 }
 
 // Hidden reports whether a kind is one of [Kinds] that clients reach only through the app service.
 func Hidden(kind string) bool {
-	return kind == RegistryKind || kind == IndexKind || kind == CombinerKind
+	return kind == RegistryKind || kind == IndexKind || kind == CombinerKind || kind == BackfillKind ||
+		kind == DeletionsKind
 }
 
 // RegistryGrain returns the grain of an app.

@@ -126,6 +126,12 @@ func recheckDue(t *grains.Turn, _ *pb.Entity, e *pb.RecheckDue) error {
 }
 
 func update(t *grains.Turn, s *pb.Entity, e *pb.Update, v *pb.NewLayout) error {
+	if e.OnlyExisting && s.Born == 0 { // the key expired while the update was on its way
+		t.Delete()
+		return nil
+	} else if e.Arrived != 0 {
+		s.Born = min(cmp.Or(s.Born, e.Arrived), e.Arrived)
+	}
 	begin(t, s, v.Layout)
 	if aggregate.Of(s).Apply(e); !e.Backfill {
 		countRate(t, s, 1, becomesHot)

@@ -24,7 +24,7 @@ var OwnedKinds = sync.OnceValue(func() (names []string) {
 })
 
 // BookkeepingKinds are those whose history nothing reads. Their records copy samples and keys, so they expire soon.
-var BookkeepingKinds = []string{CombinerKind}
+var BookkeepingKinds = []string{CombinerKind, BackfillKind}
 
 // Expiring returns the entities that have a time to live. While a version is pending, the longer one applies.
 func Expiring(s *pb.App) (entities []*appv1.EntitySpec) {

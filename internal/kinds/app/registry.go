@@ -57,11 +57,13 @@ func apply(t *grains.Turn, s *pb.App, e *pb.Apply) error {
 	}
 	switch r.Since {
 	case 0:
-		s.Active, s.Pending, s.Backfill = v, nil, nil
+		s.Active, s.Pending = v, nil
+		setBackfill(t, s, nil)
 	case s.Backfill.GetSince():
 		s.Pending = v
 	default:
-		s.Pending, s.Backfill = v, &pb.Backfill{Since: r.Since, Bounds: e.Bounds, Done: make([]bool, len(e.Bounds))}
+		s.Pending = v
+		setBackfill(t, s, &pb.Backfill{Since: r.Since, Bounds: e.Bounds, Done: make([]bool, len(e.Bounds))})
 	}
 	return changed(t, s)
 }
@@ -77,10 +79,11 @@ func partFilled(t *grains.Turn, s *pb.App, e *pb.PartFilled) error {
 	}
 	for _, series := range s.Pending.Series {
 		if series.Since == b.Since {
-			series.IncompleteBefore = b.ExpiredBefore
+			series.IncompleteBefore = incompleteBefore(t, s, series)
 		}
 	}
-	s.Active, s.Pending, s.Backfill = s.Pending, nil, nil
+	s.Active, s.Pending = s.Pending, nil
+	setBackfill(t, s, nil)
 	return changed(t, s)
 }
 

@@ -117,15 +117,23 @@ func (c *Cluster) scanRange(
 			yield(nil, err)
 			return
 		}
-		if page.Next.LastHash < request.Cursor.LastHash {
-			rest := proto.CloneOf(request.Cursor)
-			rest.FirstHash = page.Next.LastHash + 1
-			fork(rest)
+		if other := rest(request.Cursor, page.Next); other != nil {
+			fork(other)
 		}
 		if request.Cursor = page.Next; !yield(rows, nil) || page.Done {
 			return
 		}
 	}
+}
+
+// rest returns the upper part of a requested range if the shard has only the lower one, and otherwise nil.
+func rest(requested, next *scanv1.Cursor) *scanv1.Cursor {
+	if next.LastHash >= requested.LastHash {
+		return nil
+	}
+	upper := proto.CloneOf(requested)
+	upper.FirstHash = next.LastHash + 1
+	return upper
 }
 
 func (c *Cluster) page(ctx context.Context, request *scanv1.PageRequest) (page *scanv1.Page, err error) {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/internal/storage/retention"
 	"github.com/granary-dev/granary/persistence"
 	scanv1 "github.com/granary-dev/granary/proto/granary/scan/v1"
 )
@@ -26,6 +27,24 @@ func (p *page) checkGaps(store *persistence.Store, shard uint64) error {
 		}
 	}
 	return nil
+}
+
+// findExpired bounds the times of the kind's records after an index that have expired or were abandoned.
+func (p *page) findExpired(store *persistence.Store, shard, after uint64) error {
+	m, err := store.Manifest(shard)
+	superseded := retention.Superseded(persistence.Filter{Kind: p.Name}).Stream
+	through := max(m.Marks["kind/"+p.Name], m.Marks["stream/"+superseded])
+	for _, s := range m.Segments {
+		if after < through && s.First <= through {
+			p.expiredBefore = max(p.expiredBefore, s.MaxTime)
+		}
+	}
+	for _, gap := range m.Abandoned() {
+		if after < gap.Last {
+			p.expiredBefore = max(p.expiredBefore, gap.MaxTime)
+		}
+	}
+	return err
 }
 
 // CheckGaps fails with HISTORY_EXPIRED if the shard that has a hash has abandoned a segment within the request's times.

@@ -26,7 +26,8 @@ const (
 )
 
 var pageMethod = shardcall.NewJob("granary.scan.v1/Page", func(m *scanv1.PageRequest) shardcall.Step[scanv1.Page] {
-	p := &page{Request: requestOf(m), cursor: m.Cursor, limit: max(1, int(m.Limit)), version: m.Version}
+	p := &page{Request: requestOf(m), cursor: m.Cursor, limit: max(1, int(m.Limit)), version: m.Version,
+		reportExpired: m.ReportExpired}
 	p.rows.Reset(0)
 	return p.step
 })
@@ -69,6 +70,9 @@ type page struct {
 	cursor  *scanv1.Cursor
 	limit   int
 	version uint32
+	// With reportExpired, missing history sets expiredBefore instead of failing the page.
+	reportExpired bool
+	expiredBefore int64
 
 	begun  bool
 	states *actors.StateScan
@@ -113,7 +117,7 @@ func (p *page) step(s *actors.Shard) (*scanv1.Page, *actors.Background, error) {
 		defer func() { p.read = 0 }()
 		return nil, &actors.Background{Cost: p.read / ReadDiscount}, nil
 	}
-	return &scanv1.Page{Rows: p.rows.Close(entry.Header{}), Next: c, Done: p.done}, nil, nil
+	return &scanv1.Page{Rows: p.rows.Close(entry.Header{}), Next: c, Done: p.done, ExpiredBefore: p.expiredBefore}, nil, nil
 }
 
 func (p *page) scanStates(s *actors.Shard) (*actors.Background, error) {
@@ -153,7 +157,7 @@ func (p *page) full() bool { return p.done || p.rows.Len() >= pageRows || p.rows
 
 func (p *page) readJournal(ctx context.Context, store *persistence.Store, shard uint64) error {
 	c := p.cursor
-	if c.Index == 0 { // to fail before any rows are sent
+	if c.Index == 0 && !p.reportExpired { // to fail before any rows are sent
 		if err := p.checkGaps(store, shard); err != nil {
 			return err
 		}
@@ -166,8 +170,11 @@ func (p *page) readJournal(ctx context.Context, store *persistence.Store, shard 
 	} else if err != nil {
 		return err
 	}
+	from := c.Index
 	c.Index, c.Data, p.read = j.At.Index, j.At.Data, j.Bytes
-	if p.done = p.done || c.Index >= c.End; p.done { // a segment may have been abandoned meanwhile
+	if p.done = p.done || c.Index >= c.End; p.reportExpired {
+		return p.findExpired(store, shard, from)
+	} else if p.done { // a segment may have been abandoned meanwhile
 		return p.checkGaps(store, shard)
 	}
 	return nil

@@ -31,7 +31,7 @@ type Entity struct {
 	Layout *Layout `protobuf:"bytes,1,opt,name=layout,proto3" json:"layout,omitempty"`
 	// Ordered by id.
 	Series []*Series `protobuf:"bytes,2,rep,name=series,proto3" json:"series,omitempty"`
-	// The journal time of the first record.
+	// The journal time of the first record, or of an earlier event that a backfill added.
 	Born int64 `protobuf:"varint,3,opt,name=born,proto3" json:"born,omitempty"`
 	// The provisional events that wait for a Recheck.
 	Rechecks uint32 `protobuf:"varint,4,opt,name=rechecks,proto3" json:"rechecks,omitempty"`
@@ -961,7 +961,11 @@ type Update struct {
 	// if it has a text. That difference and the value follow as zigzag varints, and the text after its length.
 	Samples []byte `protobuf:"bytes,1,opt,name=samples,proto3" json:"samples,omitempty"`
 	// The samples come from a backfill.
-	Backfill      bool `protobuf:"varint,2,opt,name=backfill,proto3" json:"backfill,omitempty"`
+	Backfill bool `protobuf:"varint,2,opt,name=backfill,proto3" json:"backfill,omitempty"`
+	// For an entity without a TTL, the journal time of a backfill's earliest event.
+	Arrived int64 `protobuf:"varint,3,opt,name=arrived,proto3" json:"arrived,omitempty"`
+	// Some events are older than the entity's TTL, so the update must not create it.
+	OnlyExisting  bool `protobuf:"varint,4,opt,name=only_existing,json=onlyExisting,proto3" json:"only_existing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1006,6 +1010,20 @@ func (x *Update) GetSamples() []byte {
 func (x *Update) GetBackfill() bool {
 	if x != nil {
 		return x.Backfill
+	}
+	return false
+}
+
+func (x *Update) GetArrived() int64 {
+	if x != nil {
+		return x.Arrived
+	}
+	return 0
+}
+
+func (x *Update) GetOnlyExisting() bool {
+	if x != nil {
+		return x.OnlyExisting
 	}
 	return false
 }
@@ -1635,10 +1653,12 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\battempts\x18\x04 \x01(\rR\battempts\"B\n" +
 	"\n" +
 	"RecheckDue\x124\n" +
-	"\arecheck\x18\x01 \x01(\v2\x1a.granary.entity.v1.RecheckR\arecheck\">\n" +
+	"\arecheck\x18\x01 \x01(\v2\x1a.granary.entity.v1.RecheckR\arecheck\"}\n" +
 	"\x06Update\x12\x18\n" +
 	"\asamples\x18\x01 \x01(\fR\asamples\x12\x1a\n" +
-	"\bbackfill\x18\x02 \x01(\bR\bbackfill\"O\n" +
+	"\bbackfill\x18\x02 \x01(\bR\bbackfill\x12\x18\n" +
+	"\aarrived\x18\x03 \x01(\x03R\aarrived\x12#\n" +
+	"\ronly_existing\x18\x04 \x01(\bR\fonlyExisting\"O\n" +
 	"\bDelivery\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x121\n" +
 	"\x06update\x18\x02 \x01(\v2\x19.granary.entity.v1.UpdateR\x06update\"\x9c\x01\n" +

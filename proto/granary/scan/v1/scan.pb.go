@@ -57,7 +57,9 @@ type PageRequest struct {
 	// The most states to return.
 	Limit uint32 `protobuf:"varint,16,opt,name=limit,proto3" json:"limit,omitempty"`
 	// If set, the shard must run this version of the kind.
-	Version       uint32 `protobuf:"varint,17,opt,name=version,proto3" json:"version,omitempty"`
+	Version uint32 `protobuf:"varint,17,opt,name=version,proto3" json:"version,omitempty"`
+	// Set expired_before, and do not fail at an abandoned segment.
+	ReportExpired bool `protobuf:"varint,18,opt,name=report_expired,json=reportExpired,proto3" json:"report_expired,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -211,6 +213,13 @@ func (x *PageRequest) GetVersion() uint32 {
 	return 0
 }
 
+func (x *PageRequest) GetReportExpired() bool {
+	if x != nil {
+		return x.ReportExpired
+	}
+	return false
+}
+
 // Cursor is the progress in a range of grain hashes. After a split it is valid in both halves.
 type Cursor struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -310,7 +319,9 @@ type Page struct {
 	// Where to continue. Its range is smaller than requested if the shard has only the lower part.
 	Next *Cursor `protobuf:"bytes,2,opt,name=next,proto3" json:"next,omitempty"`
 	// The range has no more rows.
-	Done          bool `protobuf:"varint,3,opt,name=done,proto3" json:"done,omitempty"`
+	Done bool `protobuf:"varint,3,opt,name=done,proto3" json:"done,omitempty"`
+	// On request, a journal time after which no record is missing from the page. 0 means that none is.
+	ExpiredBefore int64 `protobuf:"varint,4,opt,name=expired_before,json=expiredBefore,proto3" json:"expired_before,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -364,6 +375,13 @@ func (x *Page) GetDone() bool {
 		return x.Done
 	}
 	return false
+}
+
+func (x *Page) GetExpiredBefore() int64 {
+	if x != nil {
+		return x.ExpiredBefore
+	}
+	return 0
 }
 
 // ReplaceRequest gives a shard's leader the states that a rebuild computed.
@@ -617,7 +635,7 @@ var File_granary_scan_v1_scan_proto protoreflect.FileDescriptor
 
 const file_granary_scan_v1_scan_proto_rawDesc = "" +
 	"\n" +
-	"\x1agranary/scan/v1/scan.proto\x12\x0fgranary.scan.v1\"\xd6\x03\n" +
+	"\x1agranary/scan/v1/scan.proto\x12\x0fgranary.scan.v1\"\xfd\x03\n" +
 	"\vPageRequest\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\rR\x06source\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -636,7 +654,8 @@ const file_granary_scan_v1_scan_proto_rawDesc = "" +
 	"\adetails\x18\x0e \x01(\bR\adetails\x12/\n" +
 	"\x06cursor\x18\x0f \x01(\v2\x17.granary.scan.v1.CursorR\x06cursor\x12\x14\n" +
 	"\x05limit\x18\x10 \x01(\rR\x05limit\x12\x18\n" +
-	"\aversion\x18\x11 \x01(\rR\aversion\"\x92\x01\n" +
+	"\aversion\x18\x11 \x01(\rR\aversion\x12%\n" +
+	"\x0ereport_expired\x18\x12 \x01(\bR\rreportExpired\"\x92\x01\n" +
 	"\x06Cursor\x12\x1d\n" +
 	"\n" +
 	"first_hash\x18\x01 \x01(\x06R\tfirstHash\x12\x1b\n" +
@@ -644,11 +663,12 @@ const file_granary_scan_v1_scan_proto_rawDesc = "" +
 	"\x03key\x18\x03 \x01(\fR\x03key\x12\x14\n" +
 	"\x05index\x18\x04 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04data\x18\x05 \x01(\x04R\x04data\x12\x10\n" +
-	"\x03end\x18\x06 \x01(\x04R\x03end\"[\n" +
+	"\x03end\x18\x06 \x01(\x04R\x03end\"\x82\x01\n" +
 	"\x04Page\x12\x12\n" +
 	"\x04rows\x18\x01 \x01(\fR\x04rows\x12+\n" +
 	"\x04next\x18\x02 \x01(\v2\x17.granary.scan.v1.CursorR\x04next\x12\x12\n" +
-	"\x04done\x18\x03 \x01(\bR\x04done\"u\n" +
+	"\x04done\x18\x03 \x01(\bR\x04done\x12%\n" +
+	"\x0eexpired_before\x18\x04 \x01(\x03R\rexpiredBefore\"u\n" +
 	"\x0eReplaceRequest\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\rR\aversion\x125\n" +

@@ -1,0 +1,169 @@
+package apps
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
+	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/query/scan"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+// reloadPause is how long a worker waits before it reads its part again.
+const reloadPause = 50 * time.Millisecond
+
+// errStale makes a worker read its app and its part again.
+var errStale = errors.New("the app or the part has changed")
+
+// Admit waits until a source of bulk work may commit some events. Call done after the commit.
+type Admit func(ctx context.Context, source string, events, bytes int) (done func(), err error)
+
+// Backfills returns a function that lists a worker for each of [Service.Parts].
+func (s *Service) Backfills(admit Admit) func(context.Context) (map[string]func(context.Context) error, error) {
+	return func(ctx context.Context) (map[string]func(context.Context) error, error) {
+		parts, err := s.Parts(ctx)
+		workers := map[string]func(context.Context) error{}
+		for _, p := range parts {
+			workers["backfill "+p.String()] = func(ctx context.Context) error { return s.Backfill(ctx, p, admit) }
+		}
+		return workers, err
+	}
+}
+
+// worker fills one part. Several may run at once, because the part accepts only an advance from its current revision.
+type worker struct {
+	*Service
+	part  Part
+	admit Admit
+	// fence is when every turn knows the pending version, or is provisional.
+	fence   time.Time
+	app     *App
+	state   *pb.Part
+	markers markers
+	// sent covers the sends that may be on their way.
+	sent Barrier
+}
+
+// Backfill returns nil once a part is filled or its backfill has ended. After an error, it resumes where it stopped.
+func (s *Service) Backfill(ctx context.Context, p Part, admit Admit) error {
+	w := &worker{Service: s, part: p, admit: admit, markers: markers{times: map[uint64]int64{}}}
+	for {
+		var err error
+		if w.app, err = s.Read(ctx, p.App); err != nil || w.app.State.Backfill.GetSince() != p.Since {
+			return err
+		}
+		if w.fence.IsZero() {
+			w.fence = s.Grains.Clock.Now().Add(app.Fence)
+		}
+		if err := w.fill(ctx); !errors.Is(err, errStale) {
+			return err
+		}
+		if s.Grains.Clock.Wait(ctx, nil, reloadPause); ctx.Err() != nil {
+			return answer.Routing(context.Cause(ctx))
+		}
+	}
+}
+
+func (w *worker) fill(ctx context.Context) error {
+	w.state = &pb.Part{}
+	if err := w.Grains.Get(ctx, w.part.grain(), w.state); err != nil || w.state.Filled {
+		return err
+	} else if w.state.Revision == 0 {
+		return errStale
+	}
+	w.sent = Barrier{w.Grains.Table().Shard("", app.BackfillKind, w.part.String()): 0} // those of earlier workers
+	err := w.AwaitDelivery(ctx, w.sent)
+	if err == nil {
+		err = w.loadMarkers(ctx, w.part.App, &w.markers)
+	}
+	for err == nil && len(w.state.Ranges) > 0 {
+		err = w.fillPage(ctx)
+	}
+	if err == nil {
+		err = w.AwaitDelivery(ctx, w.sent)
+	}
+	if err != nil {
+		return err
+	}
+	return w.commit(ctx, &pb.Advance{})
+}
+
+// fillPage reads the next page of the first range, and commits its samples in as many turns as they need.
+func (w *worker) fillPage(ctx context.Context) error {
+	if a, err := w.Load(ctx, w.part.App); err != nil || a.State.Revision != w.app.State.Revision {
+		return errStale
+	}
+	clock, r, others := w.Grains.Clock, proto.CloneOf(w.state.Ranges[0]), w.state.Ranges[1:]
+	if !r.Final {
+		r.Cursor.End = 0
+	}
+	final := r.Final || !clock.Now().Before(w.fence)
+	page, err := scan.ReadPage(ctx, w.Grains.Caller, scan.Request{Source: scan.Events, Name: app.EntityKind,
+		Types: []string{app.EventType, app.RecheckType}, Keys: scan.Prefix(w.part.App + "/"), Details: true}, r.Cursor)
+	if err != nil {
+		return err
+	}
+	if page.Rest != nil {
+		rest := proto.CloneOf(r)
+		rest.Cursor, others = page.Rest, append(slices.Clip(others), rest)
+	}
+	r.Cursor.LastHash, r.Cursor.End, r.Final = page.Next.LastHash, page.Next.End, final
+	if page.ExpiredBefore < w.app.State.Created {
+		page.ExpiredBefore = 0
+	}
+	b, err := w.newRefill(ctx, page.Rows, r)
+	for last := false; err == nil && !last; {
+		e := &pb.Advance{Ranges: others, ExpiredBefore: page.ExpiredBefore, Shard: page.Shard, Index: page.Next.End}
+		if last = b.take(e, r, w.markers.times); last {
+			r.Cursor = page.Next
+		}
+		if !last || !page.Done || !final {
+			e.Ranges = append([]*pb.Range{r}, others...)
+		}
+		err = w.commit(ctx, e)
+		r = proto.CloneOf(r) // the shard may keep the event
+	}
+	if wait := w.fence.Sub(clock.Now()); err == nil && page.Done && !final && wait > 0 {
+		clock.Wait(ctx, nil, wait)
+	}
+	return err
+}
+
+// commit journals an advance, and then waits for the sends of the one before it.
+func (w *worker) commit(ctx context.Context, e *pb.Advance) error {
+	e.Revision, e.Deletions = w.state.Revision, w.markers.seq
+	event, err := w.Grains.Event(w.part.grain(), e)
+	if err != nil {
+		return err
+	}
+	done, err := w.admit(ctx, w.part.grain(), len(e.Deliveries), len(event.Payload))
+	if err != nil {
+		return err
+	}
+	options := shardcall.CommitOptions{Ask: true, Started: true}
+	results, err := w.Grains.StartCommit(ctx, []actors.Event{event}, options).Wait(ctx)
+	if done(); err != nil {
+		return err
+	}
+	result, earlier := results[0], w.sent
+	if refusal := answer.Outcome(result.Outcome, result.Reason); refusal != nil && result.Outcome != actors.Rejected {
+		return refusal
+	} else if refusal != nil || result.Reply == nil {
+		return errStale
+	}
+	w.state, w.sent = &pb.Part{}, Barrier{}.Add(result)
+	if err = shardcall.DecodeReply(result.Reply, w.state); err == nil && len(w.state.Deleted) > 0 {
+		err = w.loadMarkers(ctx, w.part.App, &w.markers)
+	}
+	if err != nil {
+		return err
+	}
+	return w.AwaitDelivery(ctx, earlier)
+}

@@ -1,0 +1,418 @@
+package apps_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/cluster/node"
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
+	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/testkit"
+	"github.com/granary-dev/granary/internal/testkit/testapp"
+	"github.com/granary-dev/granary/internal/testkit/testnode"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+// Cards own the sales. Every sale also reaches a shop.
+const (
+	cardsOnly = `
+app: a
+events: {sale: {fields: {card: string, shop: string}}}
+entities:
+  card: {key: card, features: {n: {count: sale}}}
+`
+	withShops = cardsOnly + "  shop: {key: shop, features: {n: {count: sale}}}\n"
+	// withCards adds a feature to the shops.
+	withCards = cardsOnly + "  shop: {key: shop, features: {n: {count: sale}, m: {count: sale, where: card != \"\"}}}\n"
+	// manyShops needs several turns for one page.
+	manyShops = 2500
+)
+
+// rig is a node without a gateway, so only the test runs workers. Waiting advances its clock instead of taking time.
+type rig struct {
+	*apps.Service
+	t      *testing.T
+	node   *node.Node
+	fs     *vfs.MemFS
+	shards int
+	ahead  atomic.Int64
+	// realTime makes waiting take time. Only that ages the shards' copies of the app.
+	realTime bool
+	// onFence, if set, runs before a wait of over a second.
+	onFence func()
+}
+
+func (r *rig) Now() time.Time { return time.Now().Add(time.Duration(r.ahead.Load())) }
+
+func (r *rig) Wait(ctx context.Context, c <-chan struct{}, d time.Duration) bool {
+	if c != nil || r.realTime || d < 100*time.Millisecond {
+		return shardcall.SystemClock{}.Wait(ctx, c, d)
+	}
+	if d > time.Second && r.onFence != nil {
+		r.onFence()
+	}
+	r.ahead.Add(int64(d))
+	return false
+}
+
+func newRig(t *testing.T, shards int, source string) *rig {
+	t.Parallel()
+	r := &rig{t: t, fs: vfs.NewCrashableMem(), shards: shards}
+	r.start()
+	r.apply(source)
+	return r
+}
+
+func (r *rig) start() {
+	catalog := testapp.Catalog()
+	r.node = testnode.Start(r.t, node.Options{Catalog: catalog, Shards: r.shards, DataDir: "data", FS: r.fs, Now: r.Now})
+	r.Service = apps.New(catalog, r.node.Router(), r)
+}
+
+func (r *rig) must(err error) {
+	r.t.Helper()
+	if err != nil {
+		r.t.Fatal(err)
+	}
+}
+
+func (r *rig) apply(source string) {
+	r.t.Helper()
+	spec, err := apps.Parse(source)
+	r.must(err)
+	_, err = r.Apply(r.t.Context(), &appv1.ApplyAppRequest{Source: source}, spec, "")
+	r.must(err)
+}
+
+func (r *rig) app() *apps.App {
+	r.t.Helper()
+	a, err := r.LoadFresh(r.t.Context(), "a")
+	r.must(err)
+	return a
+}
+
+func sale(card, shop any) string { return fmt.Sprintf(`{"card":"%v","shop":"%v"}`, card, shop) }
+
+func (r *rig) send(events ...string) {
+	r.t.Helper()
+	for chunk := range slices.Chunk(events, apps.MaxEvents) {
+		_, err := r.Send(r.t.Context(), &appv1.SendEventsRequest{App: "a", Event: "sale", Events: chunk, WaitAll: true})
+		r.must(err)
+	}
+}
+
+// sendToMany sends one sale to each of manyShops.
+func (r *rig) sendToMany() {
+	events := make([]string, manyShops)
+	for i := range events {
+		events[i] = sale(i%50, i)
+	}
+	r.send(events...)
+}
+
+func (r *rig) parts() (parts []apps.Part) {
+	b := r.app().State.Backfill
+	for i := range b.GetBounds() {
+		parts = append(parts, apps.Part{App: "a", Since: b.Since, Index: i})
+	}
+	return parts
+}
+
+// run runs a worker. before, which may be nil, gets the number of each commit with samples, from 1.
+func (r *rig) run(p apps.Part, before func(commit int) error) error {
+	commits := 0
+	return r.Backfill(r.t.Context(), p, func(_ context.Context, _ string, updates, _ int) (func(), error) {
+		if updates == 0 || before == nil {
+			return func() {}, nil
+		}
+		commits++
+		return func() {}, before(commits)
+	})
+}
+
+// commitOnce runs a worker of the first part, which fails before its second commit with samples.
+func (r *rig) commitOnce() {
+	r.t.Helper()
+	stop := errors.New("stop")
+	if err := r.run(r.parts()[0], func(n int) error { return map[int]error{2: stop}[n] }); !errors.Is(err, stop) {
+		r.t.Fatalf("the worker returned %v", err)
+	}
+}
+
+// fill finishes the backfill.
+func (r *rig) fill(before func(commit int) error) {
+	r.t.Helper()
+	for _, p := range r.parts() {
+		r.must(r.run(p, before))
+	}
+	testkit.Eventually(r.t, "the new version", func() bool { return r.app().Pending == nil })
+}
+
+// at runs f before one commit.
+func at(n int, f func()) func(int) error {
+	return func(commit int) error {
+		if commit == n {
+			f()
+		}
+		return nil
+	}
+}
+
+func (r *rig) want(feature string, want int64, shops ...string) {
+	r.t.Helper()
+	for keys := range slices.Chunk(shops, apps.MaxKeys) {
+		res, err := r.Features(r.t.Context(), &appv1.GetFeaturesRequest{App: "a", Entity: "shop", Keys: keys,
+			Features: []string{feature}})
+		r.must(err)
+		for i, row := range res.Rows {
+			if got := plan.FromProto(row.Values[0]); got != want {
+				r.t.Fatalf("shop %s has %s = %v, want %d", keys[i], feature, got, want)
+			}
+		}
+	}
+}
+
+func (r *rig) wantMany(feature string, want int64) {
+	r.t.Helper()
+	shops := make([]string, manyShops)
+	for i := range shops {
+		shops[i] = fmt.Sprint(i)
+	}
+	r.want(feature, want, shops...)
+}
+
+func (r *rig) exists(grain string) bool {
+	r.t.Helper()
+	get, err := r.Grains.StartGet(r.t.Context(), grain)()
+	r.must(err)
+	return get.Seq > 0
+}
+
+func (r *rig) delete(entity, key string) bool {
+	r.t.Helper()
+	res, err := r.DeleteEntity(r.t.Context(), &appv1.DeleteEntityRequest{App: "a", Entity: entity, Key: key})
+	r.must(err)
+	return res.Existed
+}
+
+func TestBackfillResumesAfterACrash(t *testing.T) {
+	r := newRig(t, 1, cardsOnly)
+	r.sendToMany()
+	r.apply(withShops)
+	part := r.parts()[0]
+	r.commitOnce()
+	if events, fraction := r.Progress(t.Context(), "a", r.app()); events == 0 || events >= manyShops || fraction >= 1 {
+		t.Errorf("progress after one commit: %d events, %v", events, fraction)
+	}
+	r.fs = r.fs.CrashClone(vfs.CrashCloneCfg{})
+	r.node.Kill()
+	r.start()
+	r.fill(nil)
+	r.wantMany("n", 1)
+	testkit.Eventually(t, "the deletion of the part", func() bool { return !r.exists(app.PartGrain("a", part.Since, 0)) })
+}
+
+func TestBackfillProgress(t *testing.T) {
+	r := newRig(t, 2, cardsOnly)
+	r.sendToMany()
+	r.apply(withShops)
+	if events, fraction := r.Progress(t.Context(), "a", r.app()); events != 0 || fraction != 0 {
+		t.Errorf("at the start: %d events, %v", events, fraction)
+	}
+	r.must(r.run(r.parts()[0], nil))
+	events, fraction := r.Progress(t.Context(), "a", r.app())
+	if events == 0 || events >= manyShops || fraction < 0.499 || fraction > 0.501 || r.app().Pending == nil {
+		t.Errorf("after one of two parts: %d events, %v", events, fraction)
+	}
+}
+
+func TestBackfillThroughSplits(t *testing.T) {
+	r := newRig(t, 1, cardsOnly)
+	r.sendToMany()
+	r.sendToMany()
+	r.apply(withShops)
+	// Each worker stops within a page, so both halves must skip what it has used.
+	for range 2 {
+		r.commitOnce()
+		_, err := r.node.Split(t.Context(), 1)
+		r.must(err)
+	}
+	r.fill(at(1, func() {
+		_, err := r.node.Split(t.Context(), 2)
+		r.must(err)
+	}))
+	r.wantMany("n", 2)
+}
+
+func TestOverlappingWorkersCountOnce(t *testing.T) {
+	r := newRig(t, 1, cardsOnly)
+	r.sendToMany()
+	r.apply(withShops)
+	r.fill(at(1, r.commitOnce))
+	r.wantMany("n", 1)
+}
+
+func TestBackfillReadsUntilTheFence(t *testing.T) {
+	r := newRig(t, 1, cardsOnly)
+	r.send(sale("ada", "x"))
+	// Without the wait of Service.Apply, the shard goes on routing with its copy of the first version.
+	spec, err := apps.Parse(withShops)
+	r.must(err)
+	r.must(r.Grains.Ask(t.Context(), app.RegistryGrain("a"), &pb.Apply{Spec: spec, Bounds: []uint64{0}},
+		&appv1.ApplyAppResponse{}))
+	sent := int64(1)
+	r.onFence = func() {
+		r.send(sale("ada", "x"))
+		sent++
+	}
+	r.fill(nil)
+	r.want("n", sent, "x")
+}
+
+func TestProvisionalEventsCountOnce(t *testing.T) {
+	r := newRig(t, 1, cardsOnly)
+	// An event of a type that the turn's copy lacks is provisional.
+	r.apply(strings.ReplaceAll(cardsOnly, "sale", "other"))
+	publish := func() {
+		e, err := r.Grains.Event(app.EntityGrain("a/card/ada"), &pb.Event{Type: "sale", Json: sale("ada", "x")})
+		r.must(err)
+		results, err := r.Grains.StartCommit(t.Context(), []actors.Event{e}, shardcall.CommitOptions{Ask: true}).
+			Wait(t.Context())
+		if r.must(err); results[0].Reply == nil {
+			t.Fatal("the event is not provisional")
+		}
+	}
+	recheck := func() {
+		testkit.Eventually(t, "the recheck", func() bool {
+			r.ahead.Add(int64(app.MaxAge))
+			owner := &pb.Entity{}
+			r.must(r.Grains.Get(t.Context(), app.EntityGrain("a/card/ada"), owner))
+			return owner.Rechecks == 0
+		})
+	}
+	publish()
+	recheck() // without the version, so the backfill must use the Recheck
+	publish()
+	r.realTime = true
+	r.apply(withShops)
+	r.realTime = false
+	recheck() // with the version, so the backfill must use neither record
+	r.fill(nil)
+	r.want("n", 2, "x")
+}
+
+func TestReplacedBackfillStops(t *testing.T) {
+	r := newRig(t, 1, cardsOnly)
+	r.sendToMany()
+	for _, next := range []string{cardsOnly, withCards} {
+		r.apply(withShops)
+		part := r.parts()[0]
+		r.must(r.run(part, func(commit int) error {
+			if commit == 2 {
+				r.apply(next)
+				r.must(r.AwaitDelivery(t.Context(), apps.Barrier{1: 0}))
+			} else if commit > 2 {
+				return errors.New("the worker goes on")
+			}
+			return nil
+		}))
+		testkit.Eventually(t, "the deletion of the part", func() bool { return !r.exists(app.PartGrain("a", part.Since, 0)) })
+	}
+	r.fill(nil)
+	r.wantMany("n", 1)
+	r.wantMany("m", 1)
+}
+
+func TestBackfillOmitsDeletedKeys(t *testing.T) {
+	r := newRig(t, 1, withShops)
+	r.send(sale("ada", "before"), sale("ada", "during"), sale("ada", "kept"), sale("bob", "kept"))
+	if !r.delete("shop", "before") || !r.delete("card", "bob") || r.delete("shop", "never") {
+		t.Error("DeleteEntity misreports whether a key existed")
+	}
+	r.send(sale("ada", "before"))
+	r.apply(withCards)
+	r.fill(at(1, func() { r.delete("shop", "during") })) // its sample is in the commit
+	r.want("m", 1, "before", "kept")
+	r.want("n", 2, "kept")
+	if r.exists(app.EntityGrain("a/shop/during")) {
+		t.Error("the backfill restored a key that was deleted while it ran")
+	}
+	deletions, err := r.Deletions(t.Context(), "a")
+	if r.must(err); len(deletions) != 4 || deletions[app.KeyHash("a/shop/before")] == 0 {
+		t.Errorf("deletions: %v", deletions)
+	}
+}
+
+func TestDeleteAKeyOfAPendingEntity(t *testing.T) {
+	r := newRig(t, 1, cardsOnly)
+	r.sendToMany()
+	r.send(sale("ada", "last"))
+	r.apply(withShops)
+	r.fill(at(2, func() {
+		if !r.delete("shop", "0") || r.delete("shop", "last") {
+			t.Error("the first commit must have created the first shop, and not the last")
+		}
+	}))
+	r.want("n", 0, "0", "last")
+	r.want("n", 1, "1", fmt.Sprint(manyShops-1))
+}
+
+func TestBackfillHonorsTheTTL(t *testing.T) {
+	withTTL := func(source string) string { return strings.Replace(source, "key: shop,", "key: shop, ttl: 3h,", 1) }
+	r := newRig(t, 1, withTTL(withShops))
+	expire := func(shop string) {
+		_, err := r.Grains.DeleteGrain(t.Context(), grains.Ref{Kind: app.EntityKind, Key: "a/shop/" + shop})
+		r.must(err)
+	}
+	r.send(sale("ada", "busy"), sale("ada", "reborn"), sale("ada", "expired"), sale("ada", "expiring"))
+	r.ahead.Add(int64(2 * time.Hour))
+	r.send(sale("ada", "busy"))
+	r.ahead.Add(int64(2 * time.Hour))
+	expire("reborn")
+	expire("expired")
+	r.send(sale("ada", "reborn"))
+	r.apply(withTTL(withCards))
+	r.fill(at(1, func() { expire("expiring") }))
+	r.want("m", 2, "busy")
+	r.want("m", 1, "reborn")
+	if r.exists(app.EntityGrain("a/shop/expired")) || r.exists(app.EntityGrain("a/shop/expiring")) {
+		t.Error("the backfill restored an expired key")
+	}
+	if incomplete := r.Status("a", r.app()).Incomplete; len(incomplete) > 0 {
+		t.Errorf("incomplete: %v", incomplete)
+	}
+
+	// A new entity gets only the events within its TTL, and says so.
+	r.apply(withTTL(withCards) + "  pair: {key: [card, shop], ttl: 3h, features: {n: {count: sale}}}\n")
+	r.fill(nil)
+	res, err := r.Features(t.Context(), &appv1.GetFeaturesRequest{App: "a", Entity: "pair", Keys: []string{"ada/busy"},
+		At: timestamppb.New(r.Now())})
+	if r.must(err); plan.FromProto(res.Rows[0].Values[0]) != int64(1) || len(res.Rows[0].Incomplete) != 1 {
+		t.Errorf("got %v", res.Rows[0])
+	}
+}
+
+func TestTTLAddedAfterABackfill(t *testing.T) {
+	r := newRig(t, 1, cardsOnly)
+	r.send(sale("ada", "x"))
+	r.ahead.Add(int64(4 * time.Hour))
+	r.apply(withShops)
+	r.fill(nil)
+	r.apply(strings.Replace(withCards, "key: shop,", "key: shop, ttl: 3h,", 1))
+	r.fill(nil)
+	r.want("m", 1, "x")
+}

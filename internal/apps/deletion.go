@@ -1,0 +1,151 @@
+package apps
+
+import (
+	"context"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
+	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	"github.com/granary-dev/granary/persistence/entry"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+	v1 "github.com/granary-dev/granary/proto/granary/v1"
+)
+
+// markers is the deletions of an app, up to a seq.
+type markers struct {
+	times map[uint64]int64
+	seq   uint64
+}
+
+// Deletions maps the [app.KeyHash] of each deleted grain key to the journal time of its last deletion. An event that
+// arrived up to that time must not count for the key.
+func (s *Service) Deletions(ctx context.Context, name string) (map[uint64]int64, error) {
+	m := &markers{times: map[uint64]int64{}}
+	return m.times, s.loadMarkers(ctx, name, m)
+}
+
+// loadMarkers adds the deletions after those that m has.
+func (s *Service) loadMarkers(ctx context.Context, name string, m *markers) error {
+	kind, err := s.Grains.Kind(app.DeletionsKind)
+	for more := true; more && err == nil; {
+		h := &actors.History{Kind: kind, Key: name, From: m.seq + 1, Limit: 1000}
+		if err := s.Grains.Fetch(ctx, s.Grains.Table().Shard("", kind.Name, name), &actors.Read{History: h}); err != nil {
+			return err
+		}
+		for i := 0; i < len(h.Records) && err == nil; i++ {
+			r, d := &h.Records[i], &pb.Deletion{}
+			if m.seq = r.Seq; r.Type == entry.Input {
+				err = d.UnmarshalVT(r.Payload)
+				m.times[d.Hash] = r.Time
+			}
+		}
+		more = h.More
+	}
+	return err
+}
+
+// DeleteEntity is AppService.DeleteEntity.
+func (s *Service) DeleteEntity(ctx context.Context, req *appv1.DeleteEntityRequest,
+) (*appv1.DeleteEntityResponse, error) {
+	a, err := s.LoadFresh(ctx, req.App)
+	if err != nil {
+		return nil, err
+	}
+	entity, err := a.EntityNamed(req.Entity)
+	if err != nil {
+		if entity = a.Newest().Entity(req.Entity); entity == nil {
+			return nil, err
+		}
+	}
+	key, err := entity.ParseKey(req.Key)
+	if err != nil {
+		return nil, answer.Invalid(InvalidKey, "key", "%v", err)
+	}
+	res, err := s.DeleteGrain(ctx, key)
+	return &appv1.DeleteEntityResponse{Existed: res.GetRecords() > 0}, err
+}
+
+// DeleteGrain deletes the entity with a grain key, so that no backfill restores it. After an error, call it again.
+func (s *Service) DeleteGrain(ctx context.Context, key string) (*v1.DeleteGrainResponse, error) {
+	name, _, _ := plan.SplitKey(key)
+	grain, a := grains.Ref{Kind: app.EntityKind, Key: key}, &App{}
+	var err error
+	if spec.ValidApp(name) {
+		if a, err = s.Read(ctx, name); err != nil {
+			return nil, err
+		}
+	}
+	if a.App == nil {
+		return s.Grains.DeleteGrain(ctx, grain)
+	}
+	mark := func() ([]actors.Result, error) {
+		return s.tell(ctx, &pb.Deletion{Hash: app.KeyHash(key)}, app.DeletionsKind+"/"+name)
+	}
+	marked, err := mark()
+	if err == nil {
+		err = s.drain(ctx, name, &pb.Deletion{Hash: app.KeyHash(key), Seq: marked[0].Seq})
+	}
+	if err != nil && answer.Of(err).RetryAfter > 0 {
+		return nil, answer.Outcome(actors.Unavailable, "the key is not deleted yet, because a shard is unavailable or "+
+			"has events on their way; check granary status and repeat the deletion")
+	} else if err != nil {
+		return nil, err
+	}
+	res, err := s.Grains.DeleteGrain(ctx, grain)
+	if err == nil {
+		_, err = mark() // the events that arrived meanwhile were deleted too
+	}
+	return res, err
+}
+
+// drain returns once no earlier event is on its way to a key, and no running backfill can send one.
+func (s *Service) drain(ctx context.Context, name string, d *pb.Deletion) error {
+	// A backfill that starts after this read loads the marker itself.
+	a, err := s.Read(ctx, name)
+	if err != nil {
+		return err
+	}
+	// The parts of its backfill must have started, and those of earlier ones must have ended.
+	if err := s.AwaitDelivery(ctx, Barrier{s.Grains.Table().Shard("", app.RegistryKind, name): 0}); err != nil {
+		return err
+	}
+	var parts []string
+	for _, p := range runningParts(name, a) {
+		parts = append(parts, p.grain())
+	}
+	if _, err := s.tell(ctx, d, parts...); err != nil {
+		return err
+	}
+	all := Barrier{}
+	for _, shard := range s.allShards() {
+		all[shard] = 0
+	}
+	if err := s.AwaitDelivery(ctx, all); err != nil {
+		return err
+	}
+	return s.FlushCombiners(ctx, name)
+}
+
+// tell journals a deletion in some grains.
+func (s *Service) tell(ctx context.Context, d *pb.Deletion, to ...string) (_ []actors.Result, err error) {
+	events := make([]actors.Event, len(to))
+	for i, grain := range to {
+		if events[i], err = s.Grains.Event(grain, proto.CloneOf(d)); err != nil {
+			return nil, err
+		}
+	}
+	results, err := s.Grains.StartCommit(ctx, events, shardcall.CommitOptions{Started: true}).Wait(ctx)
+	for _, r := range results {
+		if refusal := answer.Outcome(r.Outcome, r.Reason); refusal != nil {
+			return nil, refusal
+		}
+	}
+	return results, err
+}

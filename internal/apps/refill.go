@@ -1,0 +1,193 @@
+package apps
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
+	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	"github.com/granary-dev/granary/internal/query/scan"
+	"github.com/granary-dev/granary/persistence/entry"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+const (
+	// An advance ends with the event that reaches one of these.
+	maxAdvanceKeys  = grains.MaxEffects - spec.MaxEntities
+	maxAdvanceBytes = 256 << 10
+	// bornKeys bounds the states that one read loads.
+	bornKeys = 256
+)
+
+var bornMethod = shardcall.NewPeek("granary.entity.v1/Born",
+	func(p actors.Peeker, req *pb.BornRequest) (*pb.BornResponse, error) {
+		res := &pb.BornResponse{}
+		for _, key := range req.Keys {
+			state, _, _, err := p.State(app.EntityKind, key)
+			if err != nil {
+				return nil, err
+			}
+			res.Born = append(res.Born, state.(*pb.Entity).Born)
+		}
+		return res, nil
+	})
+
+// refill turns a page of the journal into the samples of a backfill.
+type refill struct {
+	since, now int64
+	events     []missedEvent
+	// born has the creation time, or 0, of each key with a TTL that an event older than the TTL reaches.
+	born map[string]int64
+}
+
+// missedEvent was routed without the series of the backfill.
+type missedEvent struct {
+	position    entry.Position
+	row         plan.Row
+	at, arrived int64
+	targets     []*plan.Target
+}
+
+// newRefill parses the rows that a range has not used yet.
+func (w *worker) newRefill(ctx context.Context, rows []scan.Row, r *pb.Range) (*refill, error) {
+	b := &refill{since: w.part.Since, now: w.Now().UnixMicro(), born: map[string]int64{}}
+	version, used := w.app.Pending, entry.Position{Index: r.UsedIndex, Ordinal: r.UsedOrdinal}
+	targets := newTargets(version, b.since)
+	for i := range rows {
+		row := &rows[i]
+		applied, provisional := routedWith(row.Value)
+		if row.Outcome != scan.Applied || provisional || applied < w.app.State.Created || applied >= b.since ||
+			!used.Less(row.Position) {
+			continue
+		}
+		stored, arrived, err := storedEvent(row)
+		if err != nil {
+			return nil, fmt.Errorf("the record at index %d is not a valid event: %w", row.Position.Index, err)
+		}
+		e := missedEvent{position: row.Position, arrived: arrived, targets: targets[stored.GetType()]}
+		if len(e.targets) == 0 {
+			continue
+		}
+		declared := version.Event(stored.Type)
+		e.row = declared.Read(stored.Json)
+		e.at = declared.Time(e.row, arrived)
+		b.events = append(b.events, e)
+		for _, t := range e.targets {
+			if b.predatesTTL(t, arrived) {
+				b.born[t.GrainKey(e.row)] = 0
+			}
+		}
+	}
+	delete(b.born, "")
+	return b, w.readBorn(ctx, b.born)
+}
+
+// newTargets returns, for each type of event, the entities in which it feeds a series of a backfill.
+func newTargets(v *plan.Version, since int64) map[string][]*plan.Target {
+	targets := map[string][]*plan.Target{}
+	for _, series := range v.Series {
+		event := spec.Find(v.Entity(series.Entity).Features, series.Features[0]).Event
+		t := spec.Find(v.Event(event).Targets, series.Entity)
+		if series.Since == since && !slices.Contains(targets[event], t) {
+			targets[event] = append(targets[event], t)
+		}
+	}
+	return targets
+}
+
+// routedWith reads two fields of a [pb.Routing] without decoding its samples.
+func routedWith(routing []byte) (applied int64, provisional bool) {
+	const appliedField, provisionalField = 1, 3
+	for {
+		number, _, n := protowire.ConsumeField(routing)
+		switch {
+		case n < 0:
+			return applied, provisional
+		case number == appliedField:
+			bits, _ := protowire.ConsumeFixed64(routing[1:n])
+			applied = int64(bits)
+		case number == provisionalField:
+			provisional = true
+		}
+		routing = routing[n:]
+	}
+}
+
+func storedEvent(row *scan.Row) (_ *pb.Event, arrived int64, _ error) {
+	if row.Type == app.EventType {
+		e := &pb.Event{}
+		return e, row.Time, e.UnmarshalVTUnsafe(row.Data)
+	}
+	recheck := &pb.Recheck{}
+	err := recheck.UnmarshalVTUnsafe(row.Data)
+	return recheck.Event, recheck.Arrived, err
+}
+
+func (b *refill) predatesTTL(t *plan.Target, arrived int64) bool {
+	return t.TtlMicros > 0 && arrived <= b.now-t.TtlMicros
+}
+
+// readBorn fills in the creation times of some keys.
+func (s *Service) readBorn(ctx context.Context, born map[string]int64) error {
+	table, keys := s.Grains.Table(), map[uint64][]string{}
+	for _, key := range slices.Sorted(maps.Keys(born)) {
+		shard := table.Shard("", app.EntityKind, key)
+		keys[shard] = append(keys[shard], key)
+	}
+	for _, shard := range slices.Sorted(maps.Keys(keys)) {
+		for chunk := range slices.Chunk(keys[shard], bornKeys) {
+			res, err := bornMethod.OnShard(ctx, s.Grains.Caller, shard, &pb.BornRequest{Keys: chunk})
+			if err != nil {
+				return err
+			}
+			for i, key := range chunk {
+				born[key] = res.Born[i]
+			}
+		}
+	}
+	return nil
+}
+
+// take moves the samples of the next events into an advance, and notes the last of them in a range. It reports whether
+// no events remain.
+func (b *refill) take(e *pb.Advance, r *pb.Range, deleted map[uint64]int64) (last bool) {
+	builders := map[string]*aggregate.Builder{}
+	for bytes := 0; len(b.events) > 0 && len(builders) <= maxAdvanceKeys && bytes < maxAdvanceBytes; {
+		event := &b.events[0]
+		b.events, e.Events = b.events[1:], e.Events+1
+		r.UsedIndex, r.UsedOrdinal = event.position.Index, event.position.Ordinal
+		for _, t := range event.targets {
+			key, old := t.GrainKey(event.row), b.predatesTTL(t, event.arrived)
+			// A life that the TTL ended had its last event at least that long before the next life began.
+			expired := old && event.arrived <= cmp.Or(b.born[key], b.now)-t.TtlMicros
+			if key == "" || expired || len(deleted) > 0 && event.arrived <= deleted[app.KeyHash(key)] {
+				continue
+			}
+			builder := cmp.Or(builders[key], &aggregate.Builder{})
+			before := len(builder.Update.GetSamples())
+			t.Sample(builder, event.row, event.at, b.since-1)
+			u := builder.Update
+			if len(u.GetSamples()) == before {
+				continue
+			} else if before == 0 {
+				builders[key], bytes = builder, bytes+len(key)
+				e.Deliveries = append(e.Deliveries, &pb.Delivery{Key: key, Update: u})
+			}
+			bytes += len(u.Samples) - before
+			if u.Backfill, u.OnlyExisting = true, u.OnlyExisting || old; t.TtlMicros == 0 {
+				u.Arrived = min(cmp.Or(u.Arrived, event.arrived), event.arrived)
+			}
+		}
+	}
+	return len(b.events) == 0
+}
