@@ -209,7 +209,7 @@ func (c *creation) copyTail(ctx context.Context, api granaryv1.BackupServiceClie
 	if err != nil {
 		return err
 	}
-	s.End = Place{j.GetIndex(), s.Checkpoint.Data}
+	s.End, s.LastRecord = Place{j.GetIndex(), s.Checkpoint.Data}, j.GetTime().AsTime().UnixMicro()
 	tail := c.chunker(ctx, s.ID)
 	err = receive(stream, func(m *granaryv1.ExportJournalResponse) error {
 		for _, data := range m.GetEntries() {

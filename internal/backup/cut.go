@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/granary-dev/granary/internal/kinds/app"
@@ -37,6 +38,7 @@ func findCut(shards []*Shard, until int64, entries func(shard uint64, fn func(*e
 	}
 	// The last send that each shard has from each other one. A shard is scanned again only if one of them is cut off.
 	needs := make([]map[uint64]entry.Position, len(shards))
+	apps := &revisions{shards: shards, until: until, entries: entries}
 	for changed := true; changed; {
 		changed = c.dropUnsplit(shards)
 		for i, s := range shards {
@@ -44,7 +46,8 @@ func findCut(shards []*Shard, until int64, entries func(shard uint64, fn func(*e
 				continue
 			}
 			changed, needs[i] = true, map[uint64]entry.Position{}
-			if err := entries(s.ID, func(r *entry.Reader) error { return c.admit(s.ID, r, until, needs[i]) }); err != nil {
+			err := entries(s.ID, func(r *entry.Reader) error { return c.admit(s.ID, r, until, apps, needs[i]) })
+			if err != nil {
 				return nil, err
 			}
 		}
@@ -62,22 +65,15 @@ func (c cut) hasAll(sends map[uint64]entry.Position) bool {
 }
 
 // admit notes the records that an entry depends on, or ends the shard at the first record that must stay out.
-func (c cut) admit(shard uint64, r *entry.Reader, until int64, needs map[uint64]entry.Position) error {
+func (c cut) admit(shard uint64, r *entry.Reader, until int64, apps *revisions, needs map[uint64]entry.Position) error {
 	for rec, err := range journal.Records(r) {
 		if err != nil {
 			return err
 		}
 		at := entry.Position{Lineage: shard, Index: r.Header.Index, Ordinal: rec.Ordinal}
-		causes, err := queue.Observed(rec)
+		causes, err := causesOf(rec, apps)
 		if err != nil {
 			return err
-		}
-		read, err := app.Backfilled(rec)
-		if err != nil {
-			return err
-		}
-		if causes = append(causes, read...); !rec.Cause.IsZero() {
-			causes = append(causes, rec.Cause)
 		}
 		if !c.has(at) || rec.Time > until || slices.ContainsFunc(causes, func(p entry.Position) bool { return !c.has(p) }) {
 			c.lower(at)
@@ -90,6 +86,15 @@ func (c cut) admit(shard uint64, r *entry.Reader, until int64, needs map[uint64]
 		}
 	}
 	return nil
+}
+
+// causesOf returns the positions that must be restored with a record.
+func causesOf(rec *entry.Record, apps *revisions) ([]entry.Position, error) {
+	observed, errObserved := queue.Observed(rec)
+	backfilled, errBackfilled := app.Backfilled(rec)
+	version, errVersion := apps.observed(rec)
+	causes := slices.DeleteFunc(append(backfilled, version, rec.Cause), entry.Position.IsZero)
+	return append(causes, observed...), cmp.Or(errObserved, errBackfilled, errVersion)
 }
 
 // dropUnsplit removes the shards whose split is cut off. Shard ids have no gaps, so all later splits go too.

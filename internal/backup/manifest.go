@@ -40,6 +40,8 @@ type Shard struct {
 	ID         uint64 `json:"id"`
 	Parent     uint64 `json:"parent,omitempty"`
 	SplitIndex uint64 `json:"splitIndex,omitempty"`
+	// LastRecord is the journal time at End, in Unix microseconds. Backups of earlier releases lack it.
+	LastRecord int64 `json:"lastRecord,omitempty"`
 	// Segments, Log and State are as of Checkpoint. Tail has the data entries from there to End.
 	Checkpoint Place     `json:"checkpoint"`
 	End        Place     `json:"end"`

@@ -1,0 +1,60 @@
+package backup
+
+import (
+	"errors"
+	"math"
+	"testing"
+
+	"github.com/granary-dev/granary/cluster/routing"
+	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/persistence/entry"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+func TestCutHasTheVersionsThatEntitiesHaveRead(t *testing.T) {
+	const applied = 100
+	home := routing.NewTable(2).Shard("", app.RegistryKind, "pay")
+	other := 3 - home
+	apply := entry.Record{Type: entry.Input, Kind: app.RegistryKind, Key: []byte("pay"), Time: applied}
+	orphan := entry.Record{Type: entry.Input, Time: applied - 1, Cause: entry.Position{Lineage: other, Index: 9}}
+	routed, _ := (&pb.Routing{Revised: applied}).MarshalVT()
+	layout, _ := (&pb.NewLayout{Revised: applied}).MarshalVT()
+	for event, value := range map[string][]byte{app.EventType: routed, app.UpdateType: layout} {
+		// The entity's clock is behind.
+		turn := entry.Record{Type: entry.Input, Kind: app.EntityKind, Key: []byte("pay/card/a"), Event: event, Time: 50}
+		turn.Extensions = []entry.Extension{{ID: entry.ExtensionValue, Data: value}}
+		for name, c := range map[string]struct {
+			tail        []entry.Record
+			last, until int64
+			restored    bool
+		}{
+			"in the checkpoint":    {nil, applied, math.MaxInt64, true},
+			"in the tail":          {[]entry.Record{apply}, applied, math.MaxInt64, true},
+			"after the end":        {nil, applied - 1, math.MaxInt64, false},
+			"after the time":       {[]entry.Record{apply}, applied, applied - 1, false},
+			"after a missing send": {[]entry.Record{orphan, apply}, applied, math.MaxInt64, false},
+		} {
+			shards := []*Shard{{ID: 1, End: Place{Index: 1}}, {ID: 2, End: Place{Index: 1}}}
+			shards[home-1].LastRecord = c.last
+			tails := map[uint64][]entry.Record{home: c.tail, other: {turn}}
+			got, err := findCut(shards, c.until, func(shard uint64, fn func(*entry.Reader) error) error {
+				if len(tails[shard]) == 0 {
+					return nil
+				}
+				var b entry.Builder
+				b.Reset(0)
+				for _, rec := range tails[shard] {
+					b.Append(&rec)
+				}
+				r, err := entry.Open(b.Close(entry.Header{Index: 1}))
+				if must(t, err); !errors.Is(fn(r), errStop) {
+					return err
+				}
+				return nil
+			})
+			if must(t, err); got.has(entry.Position{Lineage: other, Index: 1}) != c.restored {
+				t.Errorf("%s whose version is %s: the cut is %v", event, name, got)
+			}
+		}
+	}
+}
