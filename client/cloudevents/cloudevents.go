@@ -24,6 +24,7 @@
 package cloudevents
 
 import (
+	"bytes"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -75,29 +76,39 @@ func wrong(field, format string, args ...any) *Error {
 
 // Decode reads one event. Its errors are of type [*Error]. The event does not alias line.
 func Decode(line []byte) (*granaryv1.Event, error) {
-	if len(line) > MaxLine {
-		return nil, tooLong
-	}
-	d := decoder{event: &granaryv1.Event{}, seen: map[string]struct{}{}}
-	s := scanner{data: line}
-	if err := s.document(func(name string) error { return d.attribute(&s, name) }); err != nil {
-		return nil, err
-	}
-	if err := d.finish(); err != nil {
+	d, err := mode{}.decode(line)
+	if err != nil {
 		return nil, err
 	}
 	return d.event, nil
+}
+
+func (m mode) decode(line []byte) (*decoder, error) {
+	if len(line) > MaxLine {
+		return nil, tooLong
+	}
+	d, s := m.decoder(), m.scanner(line)
+	if err := s.document(func(name string) error { return d.attribute(s, name) }); err != nil {
+		return nil, err
+	}
+	return d, d.finish()
+}
+
+func (m mode) decoder() *decoder {
+	return &decoder{mode: m, event: &granaryv1.Event{}, seen: map[string]struct{}{}}
 }
 
 var tooLong = wrong("", "the line exceeds %d bytes; split the data into several events", MaxLine)
 
 // decoder gathers the attributes of one event. They come in any order, so what depends on another waits for finish.
 type decoder struct {
+	mode
 	event       *granaryv1.Event
 	seen        map[string]struct{}
 	version     string
 	contentType string
 	data        *structpb.Value
+	dataText    []byte
 	binary      *string
 }
 
@@ -107,9 +118,12 @@ func (d *decoder) attribute(s *scanner, name string) error {
 		return s.twice()
 	}
 	d.seen[name] = struct{}{}
+	start := s.at
 	v, err := s.value()
 	if err != nil {
 		return err
+	} else if name == "data" {
+		d.dataText = bytes.TrimSpace(s.data[start:s.at])
 	}
 	return d.take(name, v)
 }
@@ -239,6 +253,9 @@ func (d *decoder) finishAttributes() error {
 		return wrong("id", "is missing; set an id that is unique within the source, so that retries are deduplicated")
 	case d.event.Source == "":
 		return wrong("source", "is missing; set it to the issuer of the id, such as \"/checkout\"")
+	case d.verbatim && d.event.Type == "":
+		return wrong("type", "is missing")
+	case d.verbatim:
 	case d.event.Type == "":
 		return wrong("type", "is missing; set it to an event type of the grain's kind (see granary kind show KIND)")
 	case d.event.Grain == "":
@@ -247,8 +264,13 @@ func (d *decoder) finishAttributes() error {
 	return nil
 }
 
+var errNoObject = wrong("data", "must be an object with the fields of the event")
+
 func (d *decoder) finishData() error {
 	if _, null := d.data.GetKind().(*structpb.Value_NullValue); null || d.data == nil {
+		if d.verbatim {
+			return errNoObject
+		}
 		d.event.Payload = &granaryv1.Event_Json{Json: &structpb.Struct{}}
 		return nil
 	}
@@ -259,7 +281,7 @@ func (d *decoder) finishData() error {
 	}
 	object, ok := d.data.GetKind().(*structpb.Value_StructValue)
 	if !ok {
-		return wrong("data", "must be an object with the fields of the event")
+		return errNoObject
 	}
 	d.event.Payload = &granaryv1.Event_Json{Json: object.StructValue}
 	return nil
@@ -274,7 +296,9 @@ func (d *decoder) finishBinary() error {
 		return wrong("data_base64", "is not base64 (RFC 4648, standard alphabet, padded, on one line)")
 	}
 	switch {
-	case d.contentType == "" || len(raw) == 0 || isProtobuf(d.contentType):
+	case d.verbatim && !isJSON(d.contentType):
+		return wrong("datacontenttype", "must be \"application/json\"")
+	case !d.verbatim && (d.contentType == "" || len(raw) == 0 || isProtobuf(d.contentType)):
 		d.event.Payload = &granaryv1.Event_Protobuf{Protobuf: raw}
 		return nil
 	case isJSON(d.contentType):
@@ -285,12 +309,11 @@ func (d *decoder) finishBinary() error {
 }
 
 func (d *decoder) finishBinaryJSON(raw []byte) error {
-	s := scanner{data: raw, path: []step{{name: "data_base64"}}}
-	v, err := s.single()
+	v, err := d.scanner(raw, step{name: "data_base64"}).single()
 	if err != nil {
 		return err
 	}
-	d.binary, d.data = nil, v
+	d.binary, d.data, d.dataText = nil, v, bytes.TrimSpace(raw)
 	return d.finishData()
 }
 

@@ -30,6 +30,14 @@ const headerPrefix = "Ce-"
 // begin with the event's place: "[3].subject". The events do not alias the body. Outside binary mode, ce- headers
 // are copies of what the body says (section 3.2.3) and are ignored.
 func FromHTTP(header http.Header, body []byte, most int) (events []*granaryv1.Event, batched bool, err error) {
+	decoded, batched, err := mode{}.fromHTTP(header, body, most)
+	for _, d := range decoded {
+		events = append(events, d.event)
+	}
+	return events, batched, err
+}
+
+func (m mode) fromHTTP(header http.Header, body []byte, most int) (events []*decoder, batched bool, err error) {
 	contentType, err := single(header, "Content-Type")
 	if err != nil {
 		return nil, false, err
@@ -51,17 +59,22 @@ func FromHTTP(header http.Header, body []byte, most int) (events []*granaryv1.Ev
 		if s := (scanner{data: body}); s.peek() == '[' {
 			return nil, false, wrong("Content-Type", "is %s, but the body is an array; use %s", media, batchedType)
 		}
-		event, err := Decode(body)
-		return []*granaryv1.Event{event}, false, err
+		return one(m.decode(body))
 	case media == batchedType:
-		events, err = decodeBatch(body, most)
+		events, err = m.decodeBatch(body, most)
 		return events, true, err
 	case strings.HasPrefix(media, "application/cloudevents"):
 		return nil, false, wrong("Content-Type", "%q is not a supported event format; use %s or %s", clip(media),
 			structuredType, batchedType)
 	}
-	event, err := decodeBinary(header, contentType, body)
-	return []*granaryv1.Event{event}, false, err
+	return one(m.decodeBinary(header, contentType, body))
+}
+
+func one(d *decoder, err error) (events []*decoder, batched bool, _ error) {
+	if err != nil {
+		return nil, false, err
+	}
+	return []*decoder{d}, false, nil
 }
 
 // single is the value of a header that may be given once.
@@ -76,8 +89,8 @@ func single(header http.Header, name string) (string, error) {
 }
 
 // decodeBatch reads an array of events.
-func decodeBatch(body []byte, most int) (events []*granaryv1.Event, err error) {
-	s := scanner{data: body}
+func (m mode) decodeBatch(body []byte, most int) (events []*decoder, err error) {
+	s := m.scanner(body)
 	if s.peek() != '[' {
 		return nil, s.broken("expected an array of events, found %s", s.found())
 	}
@@ -95,14 +108,14 @@ func decodeBatch(body []byte, most int) (events []*granaryv1.Event, err error) {
 		if s.peek() != '{' {
 			return nil, s.broken("expected an event as a JSON object, found %s", s.found())
 		}
-		d := decoder{event: &granaryv1.Event{}, seen: map[string]struct{}{}}
-		if err := s.object(func(name string) error { return d.attribute(&s, name) }); err != nil {
+		d := m.decoder()
+		if err := s.object(func(name string) error { return d.attribute(s, name) }); err != nil {
 			return nil, inBatch(err, len(events))
 		}
 		if err := d.finish(); err != nil {
 			return nil, inBatch(err, len(events))
 		}
-		events = append(events, d.event)
+		events = append(events, d)
 	}
 	s.path, s.at = nil, s.at+1
 	if s.peek(); s.at < len(s.data) {
@@ -124,11 +137,12 @@ func inBatch(err error, index int) error {
 }
 
 // decodeBinary reads an event whose attributes are headers and whose data is the body.
-func decodeBinary(header http.Header, contentType string, body []byte) (*granaryv1.Event, error) {
+func (m mode) decodeBinary(header http.Header, contentType string, body []byte) (*decoder, error) {
 	if len(body) > MaxLine {
 		return nil, wrong("data", "exceeds %d bytes", MaxLine)
 	}
-	d := decoder{event: &granaryv1.Event{}, contentType: contentType}
+	d := m.decoder()
+	d.contentType = contentType
 	names := make([]string, 0, len(header))
 	for name := range header {
 		if strings.HasPrefix(name, headerPrefix) {
@@ -154,20 +168,22 @@ func decodeBinary(header http.Header, contentType string, body []byte) (*granary
 		}
 	}
 	if len(body) == 0 && !isProtobuf(contentType) {
-		return d.event, d.finish() // an event without data
+		return d, d.finish() // an event without data
 	}
 	switch {
+	case m.verbatim && contentType != "" && !isJSON(contentType):
+		return nil, wrong("Content-Type", "%q is not supported; use \"application/json\"", clip(contentType))
 	case isProtobuf(contentType):
 		d.event.Payload = &granaryv1.Event_Protobuf{Protobuf: slices.Clone(body)}
-		return d.event, d.finishAttributes()
+		return d, d.finishAttributes()
 	case contentType == "" || isJSON(contentType):
-		s := scanner{data: bytes.TrimPrefix(body, byteOrderMark), path: []step{{name: "data"}}}
-		v, err := s.single()
+		body = bytes.TrimPrefix(body, byteOrderMark)
+		v, err := m.scanner(body, step{name: "data"}).single()
 		if err != nil {
 			return nil, err
 		}
-		d.data, d.contentType = v, ""
-		return d.event, d.finish()
+		d.data, d.dataText, d.contentType = v, bytes.TrimSpace(body), ""
+		return d, d.finish()
 	}
 	return nil, wrong("Content-Type", "%q is not supported; use \"application/json\" or \"application/protobuf\"",
 		clip(contentType))

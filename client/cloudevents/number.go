@@ -14,7 +14,9 @@ func (s *scanner) number() (*structpb.Value, error) {
 		return nil, err
 	}
 	f, err := strconv.ParseFloat(text, 64)
-	if err != nil || math.IsInf(f, 0) {
+	if s.verbatim {
+		return structpb.NewNumberValue(f), nil
+	} else if err != nil || math.IsInf(f, 0) {
 		return nil, s.fail("the number %s is too large", clip(text))
 	}
 	const always = 15 // digits that a double always holds

@@ -16,6 +16,7 @@ const maxDepth = 64
 // scanner reads JSON (RFC 8259) and refuses what readers of JSON disagree about: members given twice, numbers that a
 // double cannot hold, broken UTF-8 and lone surrogates.
 type scanner struct {
+	mode
 	data []byte
 	at   int
 	// path to the value that is being read, for errors.

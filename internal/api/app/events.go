@@ -8,13 +8,14 @@ import (
 	"io"
 	"net/http"
 
+	"github.com/granary-dev/granary/client/cloudevents"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/api"
 	"github.com/granary-dev/granary/internal/apps"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
-// EventsRoute is SendEvents as plain JSON.
+// EventsRoute is SendEvents as plain JSON or CloudEvents.
 var EventsRoute = api.NewRoute("POST /apps/{app}/events/{event}", parseEvents, renderEvents)
 
 func parseEvents(r *http.Request, body []byte, req *appv1.SendEventsRequest) error {
@@ -25,7 +26,10 @@ func parseEvents(r *http.Request, body []byte, req *appv1.SendEventsRequest) err
 		return answer.Invalid(answer.InvalidWait, "wait", `must be "all", or be left out`)
 	}
 	req.App, req.Event = r.PathValue("app"), r.PathValue("event")
-	req.WaitAll, req.BatchId = query.Has("wait"), r.Header.Get("Idempotency-Key")
+	if req.WaitAll = query.Has("wait"); cloudevents.IsHTTP(r.Header) {
+		return parseCloudEvents(r.Header, body, req)
+	}
+	req.BatchId = r.Header.Get("Idempotency-Key")
 	req.Events, err = splitEvents(body)
 	return err
 }
