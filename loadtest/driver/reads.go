@@ -10,7 +10,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/granary-dev/granary/internal/base/retry"
-	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
 const (
@@ -22,26 +21,26 @@ const (
 
 var errReadBacklog = status.Error(codes.ResourceExhausted, "too many reads are waiting")
 
-// read is a linearizable Get. A zero due time means that it is unpaced.
-type read struct {
-	grain string
-	due   time.Time
+// read reads what an event went to. A zero due time means that it is unpaced.
+type read[T any] struct {
+	of  T
+	due time.Time
 }
 
 // mix chooses the reads that accompany one sender's events.
-type mix struct {
+type mix[T any] struct {
 	perEvent, owed float64
 }
 
-func newMix(o Options) mix { return mix{perEvent: o.Reads / (1 - o.Reads)} }
+func newMix[T any](o Options) mix[T] { return mix[T]{perEvent: o.Reads / (1 - o.Reads)} }
 
 // reads returns reads of the events' grains, spread evenly until the next batch is due.
-func (m *mix) reads(events []*granaryv1.Event, s slot) []read {
+func (m *mix[T]) reads(events []T, s slot) []read[T] {
 	m.owed += m.perEvent * float64(len(events))
-	reads := make([]read, int(m.owed+1e-9))
+	reads := make([]read[T], int(m.owed+1e-9))
 	m.owed -= float64(len(reads))
 	for i := range reads {
-		reads[i].grain = events[i%len(events)].GetGrain()
+		reads[i].of = events[i%len(events)]
 		if !s.unpaced {
 			reads[i].due = s.due.Add(s.next.Sub(s.due) / time.Duration(len(reads)) * time.Duration(i))
 		}
@@ -55,7 +54,7 @@ func (r *run[T]) startReaders(ctx context.Context) (finish func()) {
 	if r.o.Reads == 0 {
 		return func() {}
 	}
-	r.reads, r.readWindow = make(chan read, readBacklog), make(chan struct{}, readWorkers)
+	r.reads, r.readWindow = make(chan read[T], readBacklog), make(chan struct{}, readWorkers)
 	calls, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	var workers sync.WaitGroup
 	for i := range readWorkers {
@@ -79,7 +78,7 @@ func (r *run[T]) startReaders(ctx context.Context) (finish func()) {
 }
 
 // queueRead passes a read to the workers. An unpaced read waits for one, which keeps the mix at full speed.
-func (r *run[T]) queueRead(ctx context.Context, next read) {
+func (r *run[T]) queueRead(ctx context.Context, next read[T]) {
 	if next.due.IsZero() {
 		select {
 		case r.readWindow <- struct{}{}:
@@ -95,13 +94,12 @@ func (r *run[T]) queueRead(ctx context.Context, next read) {
 	}
 }
 
-func (r *run[T]) get(ctx context.Context, conn grpc.ClientConnInterface, next read) {
+func (r *run[T]) get(ctx context.Context, conn grpc.ClientConnInterface, next read[T]) {
 	if next.due.IsZero() {
 		next.due = time.Now()
 	}
 	ctx, cancel := context.WithTimeout(ctx, r.o.GiveUp)
 	defer cancel()
-	_, err := granaryv1.NewGrainServiceClient(conn).Get(ctx,
-		&granaryv1.GetRequest{Grain: next.grain, Format: granaryv1.StateFormat_STATE_FORMAT_PROTOBUF})
+	err := r.w.read(ctx, conn, r.o.Source, next.of)
 	r.tally.read(time.Since(next.due), err)
 }

@@ -24,7 +24,7 @@ type run[T any] struct {
 	tally *tally
 	sent  *ledger.Sent // nil if nothing is kept
 
-	reads      chan read
+	reads      chan read[T]
 	readWindow chan struct{} // holds a token for each unfinished unpaced read
 }
 
@@ -40,11 +40,11 @@ const ahead = 4
 // lane is one producer with the owners that are its own.
 type lane[T any] struct {
 	run      *run[T]
-	producer *client.Producer
+	producer Producer[T]
 	notes    *ledger.Lane // nil if nothing is kept
 	queue    chan batch[T]
 	filling  []T
-	mix      mix
+	mix      mix[T]
 	// window holds a token for each unanswered unpaced batch, so that its latency excludes the wait in the client's
 	// queue. For a paced batch, that wait counts.
 	window chan struct{}
@@ -56,11 +56,11 @@ func newRun[T any](w Workload[T], o Options) (*run[T], error) {
 		r.sent = ledger.NewSent(o.Source, o.Remember)
 	}
 	for i := range o.Streams {
-		producer, err := client.NewProducer(o.Conns[i%len(o.Conns)], client.ProducerOptions{Window: o.Window, GiveUp: o.GiveUp})
+		producer, err := w.connect(o.Conns[i%len(o.Conns)], o)
 		if err != nil {
 			return nil, errors.Join(err, r.close())
 		}
-		l := &lane[T]{run: r, producer: producer, queue: make(chan batch[T], ahead), mix: newMix(o)}
+		l := &lane[T]{run: r, producer: producer, queue: make(chan batch[T], ahead), mix: newMix[T](o)}
 		if r.sent != nil {
 			l.notes = r.sent.Lane()
 		}
@@ -207,9 +207,8 @@ func (l *lane[T]) publish(ctx context.Context, b batch[T]) error {
 		note = l.notes.Note(notes)
 	}
 	t.sent.Add(uint64(len(b.happenings)))
-	events := l.run.w.Events(l.run.o.Source, b.happenings)
-	reads := l.mix.reads(events, b.slot)
-	err := l.producer.PublishBatch(ctx, events, func(result client.BatchResult) {
+	reads := l.mix.reads(b.happenings, b.slot)
+	err := l.producer.Send(ctx, b.happenings, func(result client.BatchResult) {
 		if b.unpaced {
 			<-l.window
 		}

@@ -53,7 +53,7 @@ func RunUnary[T any](ctx context.Context, w Workload[T], o Options, callers int,
 
 // call is one caller.
 func (r *run[T]) call(ctx context.Context, conn grpc.ClientConnInterface, next func() (T, error)) error {
-	service, mix := granaryv1.NewEventServiceClient(conn), newMix(r.o)
+	service, mix := granaryv1.NewEventServiceClient(conn), newMix[T](r.o)
 	for ctx.Err() == nil {
 		h, err := next()
 		if errors.Is(err, io.EOF) {
@@ -75,7 +75,7 @@ func (r *run[T]) call(ctx context.Context, conn grpc.ClientConnInterface, next f
 			return fmt.Errorf("%s: code %d: %s", request.Events[0].GetGrain(), s.GetCode(), s.GetMessage())
 		}
 		r.tally.answer(time.Since(start), result)
-		for _, next := range mix.reads(request.Events, slot{unpaced: true}) {
+		for _, next := range mix.reads([]T{h}, slot{unpaced: true}) {
 			r.get(context.WithoutCancel(ctx), conn, next)
 		}
 	}

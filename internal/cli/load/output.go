@@ -45,6 +45,9 @@ func PrintResult(a *cli.App, report *loadreport.Result) error {
 	if err := a.PrintFigures(slices.Concat(figures, verificationFigures(report))...); err != nil {
 		return err
 	}
+	if report.Features != nil {
+		return showFeatureFindings(a, report.Features)
+	}
 	return showFindings(a, report.Ledger)
 }
 
@@ -68,6 +71,8 @@ func loadFigures(report *loadreport.Result) []cli.Figure {
 	if r.Reconnects > 0 {
 		figures = append(figures, cli.Figure{"reconnects",
 			fmt.Sprintf("%s, with %s", cli.Count(r.Reconnects), cli.Plural(r.Duplicates, "event")+" deduplicated")})
+	} else if r.Duplicates > 0 {
+		figures = append(figures, cli.Figure{"deduplicated", cli.Count(r.Duplicates)})
 	}
 	if x := r.Reads; x != nil {
 		figures = append(figures,
@@ -92,6 +97,9 @@ func loadFigures(report *loadreport.Result) []cli.Figure {
 func verificationFigures(report *loadreport.Result) (figures []cli.Figure) {
 	if l := report.Ledger; l != nil {
 		figures = append(figures, ledgerFigures(l)...)
+	}
+	if x := report.Features; x != nil {
+		figures = append(figures, featureFigures(x)...)
 	}
 	if x := report.Recount; x != nil {
 		figures = append(figures, cli.Figure{"recount",

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/status"
 
+	"github.com/granary-dev/granary/internal/appload"
 	"github.com/granary-dev/granary/internal/cli"
 	"github.com/granary-dev/granary/internal/cli/loadreport"
 	"github.com/granary-dev/granary/loadtest/driver"
@@ -31,6 +32,8 @@ type proof[T any] struct {
 	judge func(context.Context, grpc.ClientConnInterface) (*ratings.Quality, error)
 	// recount reads what a load without a ledger has left. May be nil.
 	recount func(context.Context, grpc.ClientConnInterface, *driver.Report) (*measurements.Recount, error)
+	// features is the ledger of an app. May be nil.
+	features func(context.Context, grpc.ClientConnInterface) (*appload.Report, error)
 	// asks beside the load, if their rate is above 0.
 	asks driver.AskOptions
 	// stopIfRefused ends the run early when the cluster refuses all of the first events.
@@ -70,7 +73,10 @@ func prove[T any](ctx context.Context, a *cli.App, t *cli.Target, s loadShape, p
 	// The ledger is drawn up even if the load was interrupted or given up: then it is most wanted.
 	late := context.WithoutCancel(ctx)
 	var checkErr, judgeErr error
-	if s.ledger != ledgerOff && (!p.stopIfRefused || report.Load.Refused < report.Load.Sent) {
+	verify := s.ledger != ledgerOff && (!p.stopIfRefused || report.Load.Refused < report.Load.Sent)
+	if verify && p.features != nil {
+		report.Features, checkErr = p.features(late, conns[0])
+	} else if verify {
 		report.Ledger, checkErr = CheckLedger(late, a, conns[0], report.Load.Ledger, s.ledger == ledgerSample, p.check)
 	}
 	if p.judge != nil && err == nil {
@@ -186,6 +192,13 @@ func Verdict(what, kinds string, report *loadreport.Result) error {
 		return cli.Fail("stop the node, keep its data directory, and run: granary verify --data-dir DIR",
 			"%s: verification failed: %s missing, %s duplicated (details above)",
 			what, cli.Count(l.Missing+l.PassedMissing), cli.Count(l.Twice+l.PassedTwice))
+	case report.Features != nil && report.Features.Wrong > 0:
+		return cli.Fail("stop the node, keep its data directory, and run: granary verify --data-dir DIR",
+			"%s: verification failed: %s wrong (details above)", what, cli.Plural(report.Features.Wrong, "value"))
+	case report.Features != nil && report.Features.Values == 0 && r.Acknowledged > 0:
+		return cli.Fail("pass --ledger off to run without verification", "%s: no feature could be verified", what)
+	case r.Sent > 0 && r.Acknowledged == 0 && what == loadApp:
+		return cli.Fail("granary status", "%s: no event was acknowledged: %s", what, cmp.Or(r.FirstRefusal, "no answer"))
 	case report.Recount != nil && report.Recount.Wrong(r.Acknowledged, r.Unknown) != "":
 		return cli.Fail("stop the node, keep its data directory, and run: granary verify --data-dir DIR", "%s: %s", what,
 			report.Recount.Wrong(r.Acknowledged, r.Unknown))

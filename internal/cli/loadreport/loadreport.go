@@ -13,6 +13,7 @@ import (
 	"golang.org/x/text/language"
 	"golang.org/x/text/message"
 
+	"github.com/granary-dev/granary/internal/appload"
 	"github.com/granary-dev/granary/loadtest/driver"
 	"github.com/granary-dev/granary/loadtest/ledger"
 	"github.com/granary-dev/granary/loadtest/measurements"
@@ -26,6 +27,8 @@ type Result struct {
 	Quality *ratings.Quality      `json:"quality,omitempty"`
 	Asks    *driver.AskReport     `json:"asks,omitempty"`
 	Recount *measurements.Recount `json:"recount,omitempty"`
+	// Features is the ledger of an app.
+	Features *appload.Report `json:"features,omitempty"`
 	// Settings holds the workload's name and the flags that shape the load.
 	Settings map[string]string `json:"settings,omitempty"`
 	Cluster  *Cluster          `json:"cluster,omitempty"`

@@ -1,0 +1,245 @@
+// Package appload generates events for any app, sends them, and verifies the features that result.
+//
+// Invariant: the keys of a run are its own, so other runs and real data do not affect its ledger.
+package appload
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/granary-dev/granary/internal/base/spelling"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	"github.com/granary-dev/granary/loadtest/driver"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+)
+
+// resendable is how many recent events a duplicate is chosen from.
+const resendable = 1024
+
+// Options shape the events of a run.
+type Options struct {
+	// Run makes keys and ids unique. Seed decides everything else but the event times.
+	Run  uint32
+	Seed uint64
+	// Keys is the number of values of a key field. Cardinality overrides it, or that of another field, by name.
+	Keys        int
+	Cardinality map[string]int
+	// Skew is the exponent of a Zipf distribution of keys, above 1. With 0, they are uniform.
+	Skew float64
+	// Hot is the fraction of events in which a field has its first value.
+	Hot map[string]float64
+	// Absent is a fraction of the fields. Duplicates and Late are fractions of the events.
+	Absent, Duplicates, Late float64
+	// Verify is the most keys of each entity that the ledger keeps.
+	Verify int
+}
+
+// Event is a generated event. A duplicate is the same *Event again.
+type Event struct {
+	kind *eventType
+	row  []any // a value or nil for each field
+	seq  uint32
+
+	mu sync.Mutex
+	// sent and acknowledged are the times of the first attempt and the first success, in Unix microseconds, or 0.
+	sent, acknowledged int64
+}
+
+type eventType struct {
+	*appv1.EventSpec
+	id, time int // indexes of fields, or -1
+	fields   []*field
+	members  []string // the JSON before each field's value
+	targets  []target
+}
+
+// target is an entity that a type of event reaches.
+type target struct {
+	*entity
+	key []int // indexes of fields
+}
+
+// Feed is an endless source of events, with the ledger of a sample of their keys.
+type Feed struct {
+	o        Options
+	spec     *appv1.Spec
+	random   *rand.Rand
+	started  time.Time
+	types    []*eventType
+	entities []*entity
+	windows  []int64
+	recent   []*Event
+	seq      int64
+	clock    int64 // the latest event time
+}
+
+// NewFeed fails if the options name a field that the app lacks.
+func NewFeed(s *appv1.Spec, o Options) (*Feed, error) {
+	f := &Feed{o: o, spec: s, random: rand.New(rand.NewPCG(o.Seed, 0)), started: time.Now()}
+	for _, e := range s.Entities {
+		f.entities = append(f.entities, newEntity(e, o.Verify, ledgerValues/len(s.Entities)))
+		for _, feature := range e.Features {
+			if feature.WindowMicros > 0 {
+				f.windows = append(f.windows, feature.WindowMicros)
+			}
+		}
+	}
+	if len(f.windows) == 0 {
+		f.windows = []int64{time.Hour.Microseconds()}
+	}
+	var names []string
+	for _, e := range s.Events {
+		f.types, names = append(f.types, f.newType(e)), append(names, spec.Names(e.Fields)...)
+	}
+	for _, name := range slices.Concat(slices.Sorted(maps.Keys(o.Cardinality)), slices.Sorted(maps.Keys(o.Hot))) {
+		if !slices.Contains(names, name) {
+			return nil, errors.New(spelling.Unknown("field", name, names))
+		}
+	}
+	return f, nil
+}
+
+func (f *Feed) newType(e *appv1.EventSpec) *eventType {
+	t := &eventType{EventSpec: e, id: spec.Index(e.Fields, e.Id), time: spec.Index(e.Fields, e.Time)}
+	for _, declared := range e.Fields {
+		name, _ := json.Marshal(declared.Name) // a string cannot fail
+		t.fields, t.members = append(t.fields, &field{Field: declared}), append(t.members, string(name)+":")
+	}
+	for _, entity := range f.entities {
+		if !spec.Reaches(e, entity.EntitySpec) {
+			continue
+		}
+		reached := target{entity: entity}
+		for _, part := range entity.Key {
+			i := spec.Index(e.Fields, part.Name)
+			reached.key, t.fields[i].key = append(reached.key, i), true
+		}
+		t.targets = append(t.targets, reached)
+		for _, feature := range entity.Features {
+			if feature.Event == e.Name && feature.Where != "" {
+				t.addLiterals(feature.Where)
+			}
+		}
+	}
+	for _, field := range t.fields {
+		f.setDistribution(field)
+	}
+	return t
+}
+
+// Next returns the next event. It never fails.
+func (f *Feed) Next() (*Event, error) {
+	if f.chance(f.o.Duplicates) && len(f.recent) > 0 {
+		return f.recent[f.random.IntN(len(f.recent))], nil
+	}
+	f.seq++
+	t := f.types[f.random.IntN(len(f.types))]
+	e := &Event{kind: t, row: make([]any, len(t.fields)), seq: uint32(f.seq)}
+	for i, field := range t.fields {
+		switch {
+		case i == t.id:
+			e.row[i] = f.unique(field.Type, f.seq)
+		case i == t.time:
+			e.row[i] = f.eventTime()
+		case !f.chance(f.o.Absent):
+			e.row[i] = f.value(field)
+		}
+	}
+	for _, target := range t.targets {
+		target.note(target.keyOf(e), e)
+	}
+	if t.id >= 0 && len(f.recent) < resendable {
+		f.recent = append(f.recent, e)
+	} else if t.id >= 0 {
+		f.recent[f.seq%resendable] = e
+	}
+	return e, nil
+}
+
+func (f *Feed) chance(p float64) bool { return f.random.Float64() < p }
+
+// eventTime puts late events on both sides of the start of a window.
+func (f *Feed) eventTime() time.Time {
+	f.clock = max(f.clock+1, time.Now().UnixMicro())
+	at := f.clock
+	if f.chance(f.o.Late) {
+		at -= f.random.Int64N(2 * f.windows[f.random.IntN(len(f.windows))])
+	}
+	return time.UnixMicro(at).UTC()
+}
+
+// keyOf returns "" if a part of the key is absent. Generated parts need no escaping.
+func (t target) keyOf(e *Event) string {
+	parts := make([]string, len(t.key))
+	for i, field := range t.key {
+		switch v := e.row[field].(type) {
+		case nil:
+			return ""
+		case string:
+			parts[i] = v
+		default:
+			parts[i] = fmt.Sprint(v)
+		}
+	}
+	return strings.Join(parts, "/")
+}
+
+func (e *Event) json() string {
+	b := append(make([]byte, 0, 32*len(e.row)+2), '{')
+	for i, value := range e.row {
+		if value == nil {
+			continue
+		} else if len(b) > 1 {
+			b = append(b, ',')
+		}
+		b = append(b, e.kind.members[i]...)
+		if n, ok := value.(int64); ok {
+			b = strconv.AppendInt(b, n, 10)
+		} else {
+			text, _ := json.Marshal(value) // the values are finite
+			b = append(b, text...)
+		}
+	}
+	return string(append(b, '}'))
+}
+
+// Workload returns the feed for [driver.Run]. A read gets the features of one of an event's entities.
+func (f *Feed) Workload() driver.Workload[*Event] {
+	return driver.Workload[*Event]{
+		Feed:  f,
+		Owner: func(e *Event) uint32 { return e.seq },
+		Connect: func(conn grpc.ClientConnInterface, o driver.Options) driver.Producer[*Event] {
+			return newProducer(conn, f.spec.App, o)
+		},
+		Read: f.read,
+	}
+}
+
+func (f *Feed) read(ctx context.Context, conn grpc.ClientConnInterface, e *Event) error {
+	if len(f.entities) == 0 {
+		return errors.New("the app has no entity")
+	}
+	// An event without any key reads one that has no events.
+	request := &appv1.GetFeaturesRequest{App: f.spec.App, Entity: f.entities[0].Name}
+	request.Keys = []string{strings.Repeat("/0", len(f.entities[0].Key))[1:]}
+	for i := range e.kind.targets {
+		t := e.kind.targets[(int(e.seq)+i)%len(e.kind.targets)]
+		if key := t.keyOf(e); key != "" {
+			request.Entity, request.Keys[0] = t.Name, key
+			break
+		}
+	}
+	_, err := appv1.NewAppServiceClient(conn).GetFeatures(ctx, request)
+	return err
+}

@@ -1,0 +1,234 @@
+package appload
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/granary-dev/granary/client"
+	"github.com/granary-dev/granary/internal/base/retry"
+	"github.com/granary-dev/granary/internal/base/rpcretry"
+	"github.com/granary-dev/granary/loadtest/driver"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+)
+
+var errConflict = status.Error(codes.AlreadyExists, "the event's id was used with another body")
+
+// producer sends batches over StreamEvents. After a failure it sends the unanswered requests again, and their ids or
+// batch ids make them count once.
+type producer struct {
+	service    appv1.AppServiceClient
+	app, id    string
+	giveUp     time.Duration
+	ctx        context.Context
+	stop       context.CancelCauseFunc
+	running    sync.WaitGroup
+	window     chan struct{} // a token for each unanswered batch
+	requests   int
+	reconnects atomic.Uint64
+
+	mu       sync.Mutex
+	pending  []*request    // oldest first
+	answered int           // requests that have left pending
+	added    chan struct{} // signals that pending grew
+}
+
+// batch is a batch of the driver. It takes one request for each type of event.
+type batch struct {
+	events  []*Event
+	result  client.BatchResult
+	waiting int // requests
+	timeout *time.Timer
+	done    func(client.BatchResult)
+}
+
+type request struct {
+	*batch
+	message *appv1.SendEventsRequest
+	indexes []int // in the batch
+}
+
+func newProducer(conn grpc.ClientConnInterface, app string, o driver.Options) *producer {
+	p := &producer{service: appv1.NewAppServiceClient(conn), app: app, id: rand.Text(), giveUp: o.GiveUp,
+		window: make(chan struct{}, o.Window), added: make(chan struct{}, 1)}
+	p.ctx, p.stop = context.WithCancelCause(context.Background())
+	p.running.Go(p.run)
+	return p
+}
+
+// Send implements [driver.Producer].
+func (p *producer) Send(ctx context.Context, events []*Event, done func(client.BatchResult)) error {
+	if err := p.acquire(ctx); err != nil {
+		return err
+	}
+	b := &batch{events: events, result: client.BatchResult{Events: len(events)}, done: done}
+	var requests []*request
+	byType, now := map[*eventType]*request{}, time.Now().UnixMicro()
+	for i, e := range events {
+		r := byType[e.kind]
+		if r == nil {
+			p.requests++
+			r = &request{batch: b, message: &appv1.SendEventsRequest{App: p.app, Event: e.kind.Name}}
+			if e.kind.id < 0 {
+				r.message.BatchId = p.id + "-" + strconv.Itoa(p.requests)
+			}
+			byType[e.kind], requests = r, append(requests, r)
+		}
+		r.indexes, r.message.Events = append(r.indexes, i), append(r.message.Events, e.json())
+		e.stamp(&e.sent, now)
+	}
+	b.waiting = len(requests)
+	b.timeout = time.AfterFunc(p.giveUp, func() { p.stop(client.ErrGaveUp) })
+	p.mu.Lock()
+	p.pending = append(p.pending, requests...)
+	p.mu.Unlock()
+	select {
+	case p.added <- struct{}{}:
+	default:
+	}
+	return nil
+}
+
+// stamp sets one of the event's times, unless a copy has done so.
+func (e *Event) stamp(field *int64, now int64) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	*field = cmp.Or(*field, now)
+}
+
+func (p *producer) acquire(ctx context.Context) error {
+	select {
+	case p.window <- struct{}{}:
+		return nil
+	case <-p.ctx.Done():
+		return context.Cause(p.ctx)
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// Flush implements [driver.Producer].
+func (p *producer) Flush(ctx context.Context) error {
+	for range cap(p.window) {
+		if err := p.acquire(ctx); err != nil {
+			return err
+		}
+		defer func() { <-p.window }()
+	}
+	return nil
+}
+
+// Close implements [driver.Producer].
+func (p *producer) Close() error {
+	p.stop(client.ErrClosed)
+	p.running.Wait()
+	for len(p.pending) > 0 {
+		p.answer(nil, client.ErrUnknown)
+	}
+	return nil
+}
+
+// Stats implements [driver.Producer].
+func (p *producer) Stats() client.Stats { return client.Stats{Reconnects: p.reconnects.Load()} }
+
+// await returns the pending request that index selects, once there is one, or nil when ctx ends.
+func (p *producer) await(ctx context.Context, index func() int) (r *request) {
+	for ctx.Err() == nil {
+		p.mu.Lock()
+		if i := index(); i < len(p.pending) {
+			r = p.pending[i]
+		}
+		p.mu.Unlock()
+		if r != nil {
+			return r
+		}
+		select {
+		case <-p.added:
+		case <-ctx.Done():
+		}
+	}
+	return nil
+}
+
+func (p *producer) run() {
+	backoff := retry.Backoff{Within: p.giveUp}
+	for p.await(p.ctx, func() int { return 0 }) != nil {
+		err := p.stream(&backoff)
+		switch st := status.Convert(err); {
+		case p.ctx.Err() != nil:
+		case errors.Is(err, io.EOF) || rpcretry.Allowed(st.Code()):
+			if p.reconnects.Add(1); !backoff.Wait(p.ctx, rpcretry.Delay(st.Proto())) {
+				p.stop(fmt.Errorf("%w: %w", client.ErrGaveUp, err))
+			}
+		default:
+			p.answer(nil, err)
+		}
+	}
+}
+
+// stream sends and receives until the stream fails.
+func (p *producer) stream(backoff *retry.Backoff) error {
+	var sender sync.WaitGroup
+	defer sender.Wait()
+	ctx, cancel := context.WithCancel(p.ctx)
+	defer cancel()
+	stream, err := p.service.StreamEvents(ctx)
+	if err != nil {
+		return err
+	}
+	first := p.answered // only this goroutine changes it
+	sender.Go(func() {
+		for next := first; ; next++ {
+			r := p.await(ctx, func() int { return next - p.answered })
+			if r == nil || stream.Send(&appv1.StreamEventsRequest{Batch: r.message}) != nil { // Recv returns the cause
+				return
+			}
+		}
+	})
+	for {
+		response, err := stream.Recv()
+		if err != nil {
+			return err
+		}
+		backoff.Restart()
+		p.answer(response.GetResult(), nil)
+	}
+}
+
+// answer ends the oldest request, if there is one.
+func (p *producer) answer(response *appv1.SendEventsResponse, err error) {
+	p.mu.Lock()
+	if len(p.pending) == 0 {
+		p.mu.Unlock()
+		return
+	}
+	r := p.pending[0]
+	p.pending, p.answered = p.pending[1:], p.answered+1
+	p.mu.Unlock()
+	now := time.Now().UnixMicro()
+	for n, i := range r.indexes {
+		if err != nil || slices.Contains(response.GetConflicts(), uint32(n)) {
+			r.result.Exceptions = append(r.result.Exceptions, client.Exception{Index: i, Err: cmp.Or(err, errConflict)})
+		} else {
+			r.events[i].stamp(&r.events[i].acknowledged, now)
+		}
+	}
+	r.result.Duplicates += len(response.GetDuplicates())
+	if r.waiting--; r.waiting == 0 {
+		r.timeout.Stop()
+		r.done(r.result)
+		<-p.window
+	}
+}

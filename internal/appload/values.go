@@ -1,0 +1,134 @@
+package appload
+
+import (
+	"cmp"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"time"
+	"unicode/utf8"
+
+	"cel.dev/cel-go/common/ast"
+	"cel.dev/cel-go/common/operators"
+
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	"github.com/granary-dev/granary/internal/kinds/rule"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+)
+
+const (
+	// MaxCardinality is the most values of a field.
+	MaxCardinality = 1_000_000_000
+	// A field that is no key has this many values, the lower ones more often.
+	defaultCardinality, valueSkew = 10_000, 1.1
+	// maxLiteralBytes is how much of a text a feature returns.
+	maxLiteralBytes = 256
+)
+
+var (
+	firstTime = time.Date(2024, time.January, 1, 0, 0, 0, 0, time.UTC)
+	syntax    = rule.NewLanguage(nil)
+)
+
+// field draws the values of one field.
+type field struct {
+	*appv1.Field
+	key  bool
+	hot  float64
+	draw func() int64
+	// literals are at and next to the constants that conditions compare the field with.
+	literals []any
+}
+
+func (f *Feed) setDistribution(field *field) {
+	n, skew := defaultCardinality, valueSkew
+	if field.key {
+		n, skew = f.o.Keys, f.o.Skew
+	}
+	n = cmp.Or(f.o.Cardinality[field.Name], n)
+	field.hot, field.draw = f.o.Hot[field.Name], func() int64 { return f.random.Int64N(int64(n)) }
+	if skew > 1 {
+		zipf := rand.NewZipf(f.random, skew, 1, uint64(n-1))
+		field.draw = func() int64 { return int64(zipf.Uint64()) }
+	}
+}
+
+func (f *Feed) value(field *field) any {
+	var n int64
+	if !f.chance(field.hot) {
+		if !field.key && len(field.literals) > 0 && f.chance(0.5) {
+			return field.literals[f.random.IntN(len(field.literals))]
+		}
+		n = field.draw()
+	}
+	switch {
+	case field.Type == appv1.Type_TYPE_BOOL:
+		return n%2 == 1
+	case field.key:
+		return f.unique(field.Type, n)
+	case field.Type == appv1.Type_TYPE_INT:
+		return n
+	case field.Type == appv1.Type_TYPE_DOUBLE:
+		return float64(n) / 100
+	case field.Type == appv1.Type_TYPE_TIME:
+		return firstTime.Add(time.Duration(n) * time.Second)
+	}
+	return "v" + strconv.FormatInt(n, 10)
+}
+
+// unique returns a string or integer that no other run has. Integers are negative, as real keys rarely are.
+func (f *Feed) unique(t appv1.Type, n int64) any {
+	if t == appv1.Type_TYPE_INT {
+		return math.MinInt64 + int64(f.o.Run)<<31 + n
+	}
+	return "load-" + strconv.FormatUint(uint64(f.o.Run), 36) + "-" + strconv.FormatInt(n, 10)
+}
+
+var logical = []string{operators.LogicalAnd, operators.LogicalOr, operators.LogicalNot}
+
+// addLiterals gives each field the constants of the comparisons in which it occurs.
+func (t *eventType) addLiterals(condition string) {
+	syntax.Visit(condition, func(comparison ast.Expr) {
+		if comparison.Kind() != ast.CallKind || slices.Contains(logical, comparison.AsCall().FunctionName()) {
+			return
+		}
+		var fields []*field
+		var constants []any
+		ast.PreOrderVisit(comparison, ast.NewExprVisitor(func(e ast.Expr) {
+			if e.Kind() == ast.LiteralKind {
+				constants = append(constants, e.AsLiteral().Value())
+			} else if i := spec.Index(t.Fields, e.AsIdent()); i >= 0 {
+				fields = append(fields, t.fields[i])
+			}
+		}))
+		for _, field := range fields {
+			for _, constant := range constants {
+				field.literals = append(field.literals, around(constant, field.Type)...)
+			}
+		}
+	})
+}
+
+// around returns values of a type that are below, at and above a constant.
+func around(constant any, t appv1.Type) []any {
+	switch c := constant.(type) {
+	case int64:
+		return around(float64(c), t)
+	case float64:
+		if t == appv1.Type_TYPE_INT && math.Abs(c) < 1<<53 {
+			return []any{int64(c) - 1, int64(c), int64(c) + 1}
+		} else if t == appv1.Type_TYPE_DOUBLE && math.Abs(c) < 1<<53 {
+			return []any{c - 0.5, c, c + 0.5}
+		}
+	case string:
+		if at, err := time.Parse(time.RFC3339, c); t == appv1.Type_TYPE_TIME && err == nil && at.Year() > 1 &&
+			at.Year() < 9999 {
+			at = time.UnixMicro(at.UnixMicro()).UTC()
+			return []any{at.Add(-time.Second), at, at.Add(time.Second)}
+		} else if t == appv1.Type_TYPE_STRING && len(c) <= maxLiteralBytes && utf8.ValidString(c) {
+			return []any{c}
+		}
+	}
+	return nil
+}
