@@ -231,6 +231,8 @@ test-peers: build/peers ## Test the benchmark, with short runs against the real 
 	cd loadtest/peers && $(go_test) .
 	build/peers -granary build/peers-granary -workloads streams,callers,cards,priority,working-set -rounds 1 \
 	  -for 100ms -warm-up 0s -keys 500 -out build/test-peers
+	build/peers -granary build/peers-granary -rounds 1 -for 100ms -keys 500 -events 4000 -out build/test-peers \
+	  -workloads features,features-read,features-backfill,features-memory,features-hot
 
 .PHONY: scale
 scale: build ## Scale from three nodes to five and back, then restart each, under load, COUNT (5) rounds

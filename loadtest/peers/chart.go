@@ -30,7 +30,7 @@ func (r *report) chart() string {
 	y := 0
 	for _, t := range r.Tables {
 		better, longest := "lower", 1e-9
-		if t.Figure == rate {
+		if t.Figure.higherIsBetter() {
 			better = "higher"
 		}
 		y += rowHeight

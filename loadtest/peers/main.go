@@ -27,6 +27,7 @@ type options struct {
 	long               time.Duration
 	rate               float64
 	keys, history      int
+	events             int
 	seed               uint64
 	dir, out           string
 	json, profile      bool
@@ -64,6 +65,7 @@ func parse(args []string) (*options, error) {
 	f.Float64Var(&o.rate, "rate", 0, "events per second of an aging run (default half of the measured peak)")
 	f.IntVar(&o.keys, "keys", 10_000, "`number` of keys; the many-* workloads use 1,000 times as many")
 	f.IntVar(&o.history, "history", 200_000, "`number` of events that the scale workload stores before it measures")
+	f.IntVar(&o.events, "events", 200_000, "`number` of events in a run of the features workloads")
 	f.Uint64Var(&o.seed, "seed", 1, "random `seed`")
 	f.StringVar(&o.dir, "dir", os.TempDir(), "parent `directory` of the servers' temporary data")
 	f.StringVar(&o.out, "out", "build/bench-peers", "`directory` for results.json, results.md and results.svg")
@@ -85,6 +87,8 @@ func parse(args []string) (*options, error) {
 		return nil, errors.New("-warm-up, -history and -rate must not be negative")
 	case o.keys < callers || o.keys > 1_000_000:
 		return nil, fmt.Errorf("-keys must be %d to 1000000", callers)
+	case o.events < 1000 || o.events > 100_000_000:
+		return nil, errors.New("-events must be 1000 to 100000000")
 	case len(o.binaries) == 0:
 		return o, o.addBinary("bin/granary")
 	}
@@ -101,7 +105,7 @@ func usage(f *flag.FlagSet, o *options) {
 		for _, v := range w.variants {
 			names = append(names, v.name)
 		}
-		fmt.Printf("  %-15s %s\n  %-15s %s\n", w.name, w.title, "", strings.Join(names, ", "))
+		fmt.Printf("  %-17s %s\n  %-17s %s\n", w.name, w.title, "", strings.Join(names, ", "))
 	}
 }
 

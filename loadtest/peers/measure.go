@@ -44,6 +44,9 @@ func measure(ctx context.Context, v variant) (r result, err error) {
 		return nil, err
 	}
 	syscall.Sync() // or this run would pay for the writes of the previous one
+	if v.features.measure != nil {
+		return driveFeatures(ctx, v, s.(featureServer), h)
+	}
 	return drive(ctx, v, s, h)
 }
 
@@ -155,17 +158,22 @@ func (l *load) send(ctx, sending context.Context, lane int) {
 			if err != nil {
 				l.fail(err)
 			}
-			took := min(time.Since(due), time.Hour)
-			l.mu.Lock()
-			_ = l.latency.RecordValue(took.Microseconds()) // within range
-			l.mu.Unlock()
-			l.acknowledged.Add(int64(len(b.events)))
+			l.record(due, len(b.events))
 			<-window
 		})
 	}
 	for range l.window {
 		acquire()
 	}
+}
+
+// record counts n events that are acknowledged now.
+func (l *load) record(due time.Time, n int) {
+	took := min(time.Since(due), time.Hour)
+	l.mu.Lock()
+	_ = l.latency.RecordValue(took.Microseconds()) // within range
+	l.mu.Unlock()
+	l.acknowledged.Add(int64(n))
 }
 
 // await waits until n events are acknowledged.

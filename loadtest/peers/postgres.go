@@ -51,6 +51,7 @@ var postgresSettings = []string{
 type postgresServer struct {
 	connections
 	conn *pgx.Conn
+	open func(context.Context) (*pgx.Conn, error)
 }
 
 func startPostgres(ctx context.Context, h *host, v variant) (server, error) {
@@ -65,7 +66,7 @@ func startPostgres(ctx context.Context, h *host, v variant) (server, error) {
 		}
 		return conn, err
 	}
-	s := &postgresServer{connections: connections{v: v}}
+	s := &postgresServer{connections: connections{v: v}, open: open}
 	if err := h.await(ctx, func(ctx context.Context) (err error) {
 		s.conn, err = open(ctx)
 		return err

@@ -74,7 +74,7 @@ func (r ratio) verdict() string {
 		return "-"
 	}
 	bound, verdict := "≤", "missed"
-	if r.Figure == rate {
+	if r.Figure.higherIsBetter() {
 		bound = "≥"
 	}
 	if *r.Met {

@@ -32,6 +32,16 @@ const (
 	refused      figure = "refused_calls"
 	reloaded     figure = "reloaded_percent"
 	grainBytes   figure = "resident_bytes_per_grain"
+
+	readP50          figure = "read_p50_ms"
+	readRate         figure = "reads_per_second"
+	busyP50          figure = "busy_read_p50_ms"
+	busyRate         figure = "busy_reads_per_second"
+	backfillRate     figure = "backfill_events_per_second"
+	backfillWait     figure = "backfill_fixed_seconds"
+	backfillRatio    figure = "backfill_to_ingest"
+	backfillNetRatio figure = "backfill_net_to_ingest"
+	stateMemory      figure = "resident_state_mib"
 )
 
 // in names the figure of one interval of a long run.
@@ -42,7 +52,14 @@ func (f figure) unit() string {
 		rate: "events/s", p50: "ms p50", p99: "ms p99", serverCPU: "server µs/event", cores: "cores",
 		allocs: "allocs/event", aging: "× early p99", sustainedCPU: "× burst CPU", backlog: "events behind",
 		askP99: "ms Authorize p99", refused: "refused calls", reloaded: "% reloaded",
+		readP50: "ms p50 per read", readRate: "reads/s", busyP50: "ms p50 per busy read", busyRate: "busy reads/s",
+		backfillRate: "backfilled events/s", backfillWait: "s of fixed waiting", backfillRatio: "× ingest",
+		backfillNetRatio: "× ingest without waiting", memory: "peak MiB", stateMemory: "MiB of states",
 	}[f]
+}
+
+func (f figure) higherIsBetter() bool {
+	return slices.Contains([]figure{rate, readRate, busyRate, backfillRatio, backfillNetRatio}, f)
 }
 
 // result holds the figures of one run. Those that do not apply are absent.
@@ -126,7 +143,7 @@ func newTable(w workload, runs map[rowID][]result) table {
 		}
 		r := ratio{Subject: subject, Reference: reference, Figure: f, summary: summarize(ratios)}
 		if target != nil {
-			r.Target, r.Met = *target, new(f == rate && r.Median >= *target || f != rate && r.Median <= *target)
+			r.Target, r.Met = *target, new(r.Median == *target || r.Median > *target == f.higherIsBetter())
 		}
 		t.Ratios = append(t.Ratios, r)
 	}
@@ -136,7 +153,14 @@ func newTable(w workload, runs map[rowID][]result) table {
 		}
 		t.Rows = append(t.Rows, newRow(v.label(), runsOf(v.label())))
 		for _, l := range v.limits {
-			compare(v.label(), "", l.figure, l.maximum)
+			compare(v.label(), "", l.figure, l.target)
+		}
+		compared := []figure{w.figure}
+		if v.figures != nil {
+			compared = v.figures
+			for _, f := range compared {
+				compare(v.label(), "", f, nil)
+			}
 		}
 		for _, g := range w.goals {
 			var target *float64
@@ -145,7 +169,9 @@ func newTable(w workload, runs map[rowID][]result) table {
 			}
 			for _, other := range w.variants {
 				if g.subject == v.name && g.reference == other.name && (!other.ab || other.binary.label == v.binary.label) {
-					compare(v.label(), other.label(), w.figure, target)
+					for _, f := range compared {
+						compare(v.label(), other.label(), f, target)
+					}
 				}
 			}
 		}

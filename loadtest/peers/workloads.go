@@ -31,10 +31,10 @@ type goal struct {
 	target             float64
 }
 
-// limit is the maximum of one of a variant's own figures. Without one, the figure is only reported.
+// limit is the target of one of a variant's own figures. Without one, the figure is only reported.
 type limit struct {
-	figure  figure
-	maximum *float64
+	figure figure
+	target *float64
 }
 
 // variant is one row of a table: a system and its load.
@@ -43,6 +43,9 @@ type variant struct {
 	binary binary
 	ab     bool // several binaries are compared
 	limits []limit
+	// figures are reported, and compared by the goals. The default is that of the workload.
+	figures  []figure
+	features featureLoad // zero in the other workloads
 
 	nodes    int // or stores of the bare pipeline
 	tls      bool
@@ -130,7 +133,7 @@ func workloads(o *options) []workload {
 			v.access = transactions.Access{Fill: true, Even: zipf == 0, Zipf: zipf}
 		}).as("granary")
 	}
-	return []workload{
+	return append([]workload{
 		{"streams", "Streams of 100 events", rate,
 			slices.Concat(streams.as("granary", "bare", "redis", "postgres"),
 				streams.with(func(v *variant) { v.indexed = true }).as("postgres-indexed")),
@@ -192,7 +195,7 @@ func workloads(o *options) []workload {
 			[]goal{{"granary-tls", "granary", 0}}},
 		{"many-uniform", "Many accounts on one node, uniform access", rate, many(0), nil},
 		{"many-zipf", "Many accounts on one node, Zipf 1.1", rate, many(1.1), nil},
-	}
+	}, featureWorkloads(o)...)
 }
 
 // selectWorkloads applies -workloads and -systems, and repeats Granary's variants for each binary.

@@ -1,0 +1,80 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"io"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+)
+
+type granaryFeatures struct {
+	service appv1.AppServiceClient
+	stream  appv1.AppService_StreamEventsClient
+}
+
+func (s *granaryServer) openFeatures(ctx context.Context, n int) (clients []featureClient, _ error) {
+	// Apps need a cluster version that a new cluster may not have activated yet.
+	if err := s.host.await(ctx, func(ctx context.Context) error {
+		_, err := s.apply(ctx, paymentsApp)
+		return err
+	}); err != nil {
+		return nil, err
+	}
+	for i := range n {
+		service := appv1.NewAppServiceClient(s.conns[i%len(s.conns)])
+		stream, err := service.StreamEvents(ctx)
+		if err != nil {
+			return nil, err
+		}
+		clients = append(clients, granaryFeatures{service, stream})
+	}
+	return clients, nil
+}
+
+// apply returns the time until an app file is served, which includes its backfill.
+func (s *granaryServer) apply(ctx context.Context, source string) (time.Duration, error) {
+	service, begin := appv1.NewAppServiceClient(s.conns[0]), time.Now()
+	applied, err := service.ApplyApp(ctx, &appv1.ApplyAppRequest{Source: source})
+	for err == nil {
+		var status *appv1.GetAppResponse
+		status, err = service.GetApp(ctx, &appv1.GetAppRequest{App: applied.App})
+		if err != nil || status.App.GetActive().GetNumber() == applied.Version {
+			break
+		}
+		err = sleep(ctx, 20*time.Millisecond)
+	}
+	return time.Since(begin), err
+}
+
+// write relies on the last batch to reach every shard that owns events. A shard delivers its sends in order, so waiting
+// for that batch waits for all.
+func (c granaryFeatures) write(_ context.Context, events []payment, last bool) error {
+	batch := &appv1.SendEventsRequest{App: paymentsSpec.App, Event: "payment", WaitAll: last}
+	batch.Events = make([]string, len(events))
+	for i, p := range events {
+		batch.Events[i] = p.json()
+	}
+	if err := c.stream.Send(&appv1.StreamEventsRequest{Batch: batch}); err != nil && !errors.Is(err, io.EOF) {
+		return err
+	}
+	_, err := c.stream.Recv()
+	return err
+}
+
+func (c granaryFeatures) read(ctx context.Context, entity *appv1.EntitySpec, key string, at int64) ([]any, error) {
+	response, err := c.service.GetFeatures(ctx, &appv1.GetFeaturesRequest{App: paymentsSpec.App, Entity: entity.Name,
+		Keys: []string{key}, At: timestamppb.New(time.UnixMicro(at))})
+	if err != nil {
+		return nil, err
+	}
+	values := make([]any, len(entity.Features))
+	for i, value := range response.Rows[0].Values {
+		values[i] = plan.FromProto(value)
+	}
+	return values, nil
+}
