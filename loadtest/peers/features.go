@@ -44,7 +44,7 @@ func featureWorkloads(o *options) []workload {
 	step := 2 * longestWindow / time.Duration(max(o.events, 1))
 	load := func(events int, measure func(*featureRun, context.Context) (result, error)) variant {
 		return variant{nodes: 1, dir: o.dir, lanes: 16, batch: 1000, window: 1, duration: o.duration,
-			features: featureLoad{payments{seed: o.seed, cards: o.keys, events: events, step: step}, measure}}
+			features: featureLoad{payments{seed: o.seed, cards: o.keys / 2, events: events, step: step}, measure}}
 	}
 	ingest := load(o.events, (*featureRun).ingest)
 	reads := load(o.events, (*featureRun).reads).with(func(v *variant) {
@@ -55,7 +55,7 @@ func featureWorkloads(o *options) []workload {
 	})
 	history := func(times int) variant {
 		return load(times*o.events/2, (*featureRun).ingest).with(func(v *variant) {
-			v.features.cards, v.features.step, v.figures = o.keys/2, 2*step, []figure{memory, stateMemory}
+			v.features.cards, v.features.step, v.figures = o.keys/4, 2*step, []figure{memory, stateMemory}
 		})
 	}
 	hot := func(entity string) variant {

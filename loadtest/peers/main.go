@@ -65,7 +65,7 @@ func parse(args []string) (*options, error) {
 	f.Float64Var(&o.rate, "rate", 0, "events per second of an aging run (default half of the measured peak)")
 	f.IntVar(&o.keys, "keys", 10_000, "`number` of keys; the many-* workloads use 1,000 times as many")
 	f.IntVar(&o.history, "history", 200_000, "`number` of events that the scale workload stores before it measures")
-	f.IntVar(&o.events, "events", 200_000, "`number` of events in a run of the features workloads")
+	f.IntVar(&o.events, "events", 100_000, "`number` of events in a run of the features workloads")
 	f.Uint64Var(&o.seed, "seed", 1, "random `seed`")
 	f.StringVar(&o.dir, "dir", os.TempDir(), "parent `directory` of the servers' temporary data")
 	f.StringVar(&o.out, "out", "build/bench-peers", "`directory` for results.json, results.md and results.svg")
