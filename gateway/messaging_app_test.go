@@ -3,7 +3,6 @@ package gateway_test
 import (
 	"testing"
 
-	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/testkit/testapp"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
@@ -11,7 +10,7 @@ import (
 func TestRolesOfASubscriptionToAnApp(t *testing.T) {
 	t.Parallel()
 	const service = "/granary.messaging.v1.SubscriptionService/"
-	s := startSecured(t, app.Kinds()...)
+	s := startSecured(t)
 	testapp.New(t, s.admin.conn).Apply(`
 app: shop
 events: {order: {fields: {user: string}}}
