@@ -26,6 +26,7 @@ import (
 	"github.com/granary-dev/granary/internal/testkit"
 	"github.com/granary-dev/granary/internal/testkit/testapp"
 	"github.com/granary-dev/granary/internal/testkit/testnode"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
@@ -212,6 +213,29 @@ func TestSubscriptionWaitsForItsEvent(t *testing.T) {
 	}
 	f.app.Apply(withRefunds)
 	f.await(1, 0)
+}
+
+func TestSubscriptionOutlastsItsApp(t *testing.T) {
+	t.Parallel()
+	var router routing.Router
+	f := newFixture(t, shop, node.ProcessOptions{WrapRouter: func(r routing.Router) routing.Router {
+		router = r
+		return r
+	}})
+	must(f.create(toApp("t", "shop", "order")))
+	f.publish(order("a", "ada", 1), order("", "ada", 2))
+	f.await(2, 0)
+	must(f.app.DeleteApp(t.Context(), &appv1.DeleteAppRequest{App: "shop"}))
+	f.publish(order("", "ada", 3))
+	must(0, apps.New(f.options.Catalog, router, shardcall.SystemClock{}).Purge(t.Context(), "shop"))
+	f.app.Apply(shop)
+	f.await(3, 0)
+	f.wantUser("ada", 1, 3)
+
+	// The new app does not know the ids of the old one.
+	must(f.Seek(t.Context(), &pb.SeekRequest{Subscription: "s", Start: &pb.Start{Beginning: true}}))
+	f.await(6, 0)
+	f.wantUser("ada", 3, 2, 1, 3)
 }
 
 // faultyRouter refuses one batch of events, and the first ack.
