@@ -45,7 +45,7 @@ var permitted = map[string]string{
 	// Opening the stream grants nothing. TestMultiplexedCallsAreAdmittedOneByOne checks its calls.
 	"admin admin:account admin:user admin:app/a publish publish:account publish:user publish:app/a": `
 		MultiplexService/Multiplex`,
-	"admin ": `TopicService/CreateTopic TopicService/DeleteTopic AppService/DeleteApp
+	"admin ": `TopicService/CreateTopic TopicService/DeleteTopic AppService/DeleteApp AppService/DeleteEntity
 		SubscriptionService/CreateSubscription ViewService/CreateView ViewService/DeleteView ViewService/SkipViewRows`,
 	"admin:app/a admin admin:account admin:user": `SubscriptionService/Seek SubscriptionService/DeleteSubscription
 		SubscriptionService/Resume`,

@@ -255,6 +255,7 @@ func TestAppRoles(t *testing.T) {
 			{"read", "GrainService/List", &v1.ListRequest{Kind: "granary.entity", Prefix: app + "/"}},
 			{"admin", applyApp, appFile(app)},
 			{"admin", "RetentionService/DeleteGrain", &v1.DeleteGrainRequest{Grain: grain}},
+			{"admin", appv1.AppService_DeleteEntity_FullMethodName, &appv1.DeleteEntityRequest{App: app}},
 			{"admin", appv1.AppService_DeleteApp_FullMethodName, &appv1.DeleteAppRequest{App: app}},
 		}
 	}

@@ -74,7 +74,8 @@ func (g *Gateway) wire() []api.Method {
 		return grain.Queries{Intake: b.intake, Shards: b.shards, Guard: g.guard, Now: o.Now, Log: g.log}
 	})
 	provide(w, func() grain.Retention {
-		return grain.Retention{Intake: b.intake, Shards: b.shards, Kinds: kinds, Broker: b.broker, Ask: b.ask, Now: o.Now}
+		return grain.Retention{Intake: b.intake, Shards: b.shards, Kinds: kinds, Broker: b.broker, Apps: b.apps,
+			Ask: b.ask, Now: o.Now}
 	})
 	provide(w, func() subscriptions {
 		return subscriptions{catalog: b.catalog, intake: b.intake, shards: b.shards, kinds: kinds, broker: b.broker,
@@ -108,10 +109,10 @@ func (g *Gateway) wire() []api.Method {
 	return w.methods
 }
 
-// startWorkers runs push subscriptions, sources and views until the gateway stops.
+// startWorkers runs push subscriptions, sources, views and the work of apps until the gateway stops.
 func (g *Gateway) startWorkers(b *backend, views *view.Service) {
 	workers := feed.New(feed.Config{Broker: b.broker, Connectors: g.opts.Connectors, RunView: views.Run,
-		Leads: b.leadsSubscription, Logger: g.log})
+		Lists: b.appWorkers(), Leads: b.leadsSubscription, Logger: g.log})
 	if g.opts.Metrics != nil {
 		g.opts.Metrics.MustRegister(append(workers.Metrics(), views.Metrics())...)
 	}

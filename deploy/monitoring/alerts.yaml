@@ -182,6 +182,13 @@ groups:
         annotations:
           summary: "View {{ $labels.subject }} is failing."
           description: Read the error with granary view show.
+      - alert: GranaryAppWorkerFailing
+        expr: max by (job, subject) (max_over_time(granary_problem{condition="app_failing"}[2m]))
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.subject }} is failing."
+          description: Run granary status.
       - alert: GranaryViewSkipping
         expr: |
           sum by (job, view) (increase(granary_view_skipped_messages_total[15m])) > 0

@@ -26,6 +26,7 @@ tests:
       - {series: 'granary_problem{job="granary",condition="segment_lost",subject="x"}', values: _x21 1+0x20}
       - {series: 'granary_problem{job="granary",condition="retention_paused",subject="x"}', values: _x21 1+0x20}
       - {series: 'granary_problem{job="granary",condition="view_failing",subject="x"}', values: _x21 1+0x20}
+      - {series: 'granary_problem{job="granary",condition="app_failing",subject="x"}', values: _x21 1+0x20}
       - {series: 'granary_problem{job="granary",condition="webhook_paused",subject="x"}', values: _x21 1+0x20}
       - {series: 'granary_problem{job="granary",condition="kafka_source_stalled",subject="x"}', values: _x21 1+0x20}
       - {series: 'granary_problem{job="granary",condition="kafka_source_gap",subject="x"}', values: _x21 1+0x20}
@@ -65,6 +66,7 @@ tests:
           - {labels: '{alertname="GranarySegmentLost"}', value: 1}
           - {labels: '{alertname="GranaryRetentionPaused"}', value: 1}
           - {labels: '{alertname="GranaryViewFailing"}', value: 1}
+          - {labels: '{alertname="GranaryAppWorkerFailing"}', value: 1}
           - {labels: '{alertname="GranaryViewSkipping"}', value: 2}
           - {labels: '{alertname="GranarySubscriptionLag"}', value: 1}
           - {labels: '{alertname="GranaryDeliveriesFailing"}', value: 1}

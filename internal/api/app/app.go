@@ -47,6 +47,8 @@ func (s *Service) Methods() []api.Method {
 		api.Unary(appv1.AppService_GetApp_FullMethodName, "GetApp", s.getApp).Needs(useApp),
 		api.Unary(appv1.AppService_GetAppVersion_FullMethodName, "GetAppVersion", s.getAppVersion).Needs(readApp),
 		api.Unary(appv1.AppService_DeleteApp_FullMethodName, "DeleteApp", s.deleteApp).Needs(adminApp).HoldsShutdown(),
+		api.Unary(appv1.AppService_DeleteEntity_FullMethodName, "DeleteEntity", s.deleteEntity).
+			Needs(adminApp).HoldsShutdown(),
 		api.Unary(appv1.AppService_GetFeatures_FullMethodName, "GetFeatures", s.getFeatures).
 			Needs(readApp).LatencySensitive().AlsoAt(featureRoutes...),
 		api.Unary(appv1.AppService_PreviewEvent_FullMethodName, "PreviewEvent", s.previewEvent).
@@ -142,6 +144,11 @@ func (s *Service) getAppVersion(ctx context.Context, req *appv1.GetAppVersionReq
 
 func (s *Service) deleteApp(ctx context.Context, req *appv1.DeleteAppRequest) (*appv1.DeleteAppResponse, error) {
 	return &appv1.DeleteAppResponse{}, s.Apps.Delete(ctx, req.App)
+}
+
+func (s *Service) deleteEntity(ctx context.Context, req *appv1.DeleteEntityRequest,
+) (*appv1.DeleteEntityResponse, error) {
+	return s.Apps.DeleteEntity(ctx, req)
 }
 
 func (s *Service) getFeatures(ctx context.Context, req *appv1.GetFeaturesRequest) (*appv1.GetFeaturesResponse, error) {

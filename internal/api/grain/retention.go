@@ -9,9 +9,11 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/intake"
 	"github.com/granary-dev/granary/internal/api"
+	"github.com/granary-dev/granary/internal/apps"
 	"github.com/granary-dev/granary/internal/auth"
 	"github.com/granary-dev/granary/internal/broker"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
+	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/storage/retention"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -24,6 +26,7 @@ type Retention struct {
 	Shards shardcall.Caller
 	Kinds  *Kinds
 	Broker *broker.Broker
+	Apps   *apps.Service
 	Ask    api.AskHidden
 	Now    func() time.Time
 }
@@ -117,7 +120,9 @@ func (s *Retention) deleteGrain(ctx context.Context, req *v1.DeleteGrainRequest)
 		return nil, err
 	}
 	kind, unknown := s.Intake.Kind("grain", ref.Kind)
-	if unknown == nil && kind.Reserved() {
+	if unknown == nil && kind.Name == app.EntityKind {
+		return s.Apps.DeleteGrain(ctx, ref.Key)
+	} else if unknown == nil && kind.Reserved() {
 		return nil, reservedKind("grain", kind.Name)
 	}
 	res, err := s.Shards.DeleteGrain(ctx, ref)

@@ -144,3 +144,37 @@ func TestStoppingWorkerLeavesItsSuccessorReported(t *testing.T) {
 		w.stop()
 	})
 }
+
+func TestListedWorkerRepeatsAndReportsItsFailure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var board problem.Board
+		var runs atomic.Int32
+		work := func(context.Context) error {
+			if runs.Add(1) <= 3 {
+				return nil
+			}
+			return errors.New("broken")
+		}
+		list := List{
+			Type: Type{"job", func(name string, _ error) (_, _ string) { return name + " is failing", "" }},
+			Workers: func(context.Context) (map[string]func(context.Context) error, error) {
+				return map[string]func(context.Context) error{"j": work}, nil
+			},
+		}
+		s := New(Config{Broker: &broker.Broker{Problems: &board}, Logger: slog.New(slog.DiscardHandler),
+			Leads: func(string) bool { return true }})
+		ctx, cancel := context.WithCancel(t.Context())
+		var running sync.WaitGroup
+		running.Go(func() { s.reconcile(ctx, list.feeds) })
+		if time.Sleep(3500 * time.Millisecond); runs.Load() != 3 || len(board.List()) != 0 {
+			t.Errorf("after %d successful runs: %v", runs.Load(), board.List())
+		}
+		time.Sleep(time.Second)
+		if p := board.List(); len(p) != 1 || p[0].Condition != "job_failing" || p[0].Message != "j is failing" {
+			t.Errorf("after a failure: %v", p)
+		}
+		cancel()
+		running.Wait()
+		time.Sleep(time.Minute) // as in supervise
+	})
+}

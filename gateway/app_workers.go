@@ -1,0 +1,19 @@
+package gateway
+
+import (
+	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/broker/feed"
+)
+
+var appWorker = feed.Type{Name: "app", Describe: func(work string, _ error) (message, remedy string) {
+	return "the " + work + " is failing; it resumes once the cause is gone",
+		"free disk space, bring back unavailable shards, or read the error in this node's log"
+}}
+
+// appWorkers lists the background work of apps.
+func (b *backend) appWorkers() []feed.List {
+	cleaner := apps.Cleaner{Service: b.apps, Time: b.broker.RetentionTime}
+	return []feed.List{
+		{Type: appWorker, Workers: b.apps.Backfills(b.broker.Admit)}, {Type: appWorker, Workers: cleaner.Workers},
+	}
+}
