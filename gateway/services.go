@@ -101,7 +101,7 @@ func (g *Gateway) wire() []api.Method {
 	provide(w, func() app.Service { return app.Service{Apps: b.apps, Guard: g.guard, Life: &g.life} })
 	tables := provide(w, func() sql.Service {
 		return sql.Service{Catalog: b.catalog, Scanner: b.scanner, Broker: b.broker, Guard: g.guard, Life: &g.life,
-			Grains: reads, Messaging: queues, Admin: cluster,
+			Apps: b.apps, Grains: reads, Messaging: queues, Admin: cluster,
 			Limits:  sqlengine.Limits{Timeout: l.SQLTimeout, Memory: l.SQLMemory, TempBytes: l.SQLTempSpace},
 			Queries: l.SQLQueries, BodyTimeout: l.BodyTimeout, SendTimeout: l.SendTimeout}
 	})

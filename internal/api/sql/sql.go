@@ -18,6 +18,7 @@ import (
 	"github.com/granary-dev/granary/internal/api/admin"
 	"github.com/granary-dev/granary/internal/api/grain"
 	"github.com/granary-dev/granary/internal/api/messaging"
+	"github.com/granary-dev/granary/internal/apps"
 	"github.com/granary-dev/granary/internal/auth"
 	"github.com/granary-dev/granary/internal/base/clusterversion"
 	"github.com/granary-dev/granary/internal/broker"
@@ -42,6 +43,7 @@ type Service struct {
 	Catalog *grains.Catalog
 	Scanner *scan.Cluster
 	Broker  *broker.Broker
+	Apps    *apps.Service
 	Guard   *api.Guard
 	Life    *api.Lifecycle
 	// These fill the system tables.
@@ -57,7 +59,7 @@ type Service struct {
 
 	// Views is set by Start.
 	Views   *view.Service
-	tables  *sql.Catalog // without the topics
+	tables  *sql.Catalog // without those of topics and apps
 	slots   chan struct{}
 	follows atomic.Int64
 }
@@ -84,21 +86,27 @@ func (s *Service) Methods() []api.Method {
 // Start makes the tables.
 func (s *Service) Start() {
 	s.tables, s.slots = sql.NewCatalog(s.Catalog, s.systemTables()...), make(chan struct{}, s.Queries)
-	s.Views = &view.Service{Broker: s.Broker, Scanner: s.Scanner, Catalog: s.sqlCatalog, Limits: s.Limits,
+	s.Views = &view.Service{Broker: s.Broker, Scanner: s.Scanner, Catalog: s.catalogFor, Limits: s.Limits,
 		Upgraded: func() bool {
 			return s.Admin.Cluster == nil || s.Admin.Cluster.View().ClusterVersion >= clusterversion.RowSegments
 		}}
 }
 
-// prepareSQL looks up the topics only if necessary, so that other tables do not depend on the registry's shard.
+// prepareSQL looks up topics and apps only if necessary, so that other tables do not depend on their shards.
 func (s *Service) prepareSQL(ctx context.Context, text string, allow func(*sql.Table) error) (*sql.Statement, error) {
 	opts := sql.Options{Limits: s.Limits, Allow: allow}
 	statement, err := sql.Prepare(ctx, s.tables, text, opts)
 	if !sql.IsMissingTable(err) {
 		return statement, err
 	}
-	catalog, err := s.sqlCatalog(ctx)
+	catalog, err := s.withTopics(ctx)
 	if err != nil {
+		return nil, err
+	}
+	if statement, err = sql.Prepare(ctx, catalog, text, opts); !sql.IsMissingTable(err) {
+		return statement, err
+	}
+	if catalog, err = s.withApps(ctx, catalog, text); err != nil {
 		return nil, err
 	}
 	return sql.Prepare(ctx, catalog, text, opts)

@@ -22,8 +22,37 @@ import (
 
 const shardTable = "system_shards"
 
-// sqlCatalog returns all tables, including those of the current topics.
-func (s *Service) sqlCatalog(ctx context.Context) (*sql.Catalog, error) {
+// catalogFor returns at least the tables that a statement may name, or all if it is empty.
+func (s *Service) catalogFor(ctx context.Context, statement string) (*sql.Catalog, error) {
+	catalog, err := s.withTopics(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return s.withApps(ctx, catalog, statement)
+}
+
+// withApps reads only the apps that a statement may name, or all if it is empty.
+func (s *Service) withApps(ctx context.Context, catalog *sql.Catalog, statement string) (*sql.Catalog, error) {
+	listings, err := s.Apps.Index(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var all []sql.App
+	for _, l := range listings {
+		if statement != "" && !sql.MayName(statement, l.Name) {
+			continue
+		}
+		if a, err := s.Apps.Read(ctx, l.Name); err != nil {
+			return nil, err
+		} else if a.App != nil {
+			all = append(all, sql.App{App: a, Service: s.Apps, Scanner: s.Scanner})
+		}
+	}
+	slices.SortStableFunc(all, func(a, b sql.App) int { return cmp.Compare(a.State.Created, b.State.Created) })
+	return catalog.WithApps(all...), nil
+}
+
+func (s *Service) withTopics(ctx context.Context) (*sql.Catalog, error) {
 	if !s.Broker.Available() {
 		return s.tables.WithTopics(), nil
 	}
@@ -42,6 +71,8 @@ func (s *Service) sqlCatalog(ctx context.Context) (*sql.Catalog, error) {
 // roleForTable returns what the RPCs for the same data need. Most system tables filter their rows instead.
 func roleForTable(t *sql.Table) (auth.Action, api.Target) {
 	switch {
+	case t.App != "":
+		return auth.Read, api.Target{App: t.App}
 	case t.Scan.Source == scan.Messages:
 		return auth.Read, api.Target{Stream: t.Scan.Name}
 	case t.Scan.Source != 0:
@@ -62,7 +93,7 @@ func (s *Service) allowTables(ctx context.Context) view.Allow {
 
 // listTables is SQLService.ListTables.
 func (s *Service) listTables(ctx context.Context, _ *sqlv1.ListTablesRequest) (*sqlv1.ListTablesResponse, error) {
-	catalog, err := s.sqlCatalog(ctx)
+	catalog, err := s.catalogFor(ctx, "")
 	if err != nil {
 		return nil, err
 	}

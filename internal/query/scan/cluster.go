@@ -51,9 +51,9 @@ func (c *Cluster) Scan(ctx context.Context, r Request) iter.Seq2[[]Row, error] {
 		if r.Source == Messages && c.ExpiredBefore != nil {
 			r.Time.From = max(r.Time.From, c.ExpiredBefore(ctx, r.messageSource()))
 		}
-		switch {
-		case r.At > c.Now().Add(clockSkew).UnixMicro():
-			yield(nil, answer.Invalid(answer.InvalidTime, "at", "must not be in the future"))
+		switch err := c.checkAt(r.At); {
+		case err != nil:
+			yield(nil, err)
 		case r.Keys.To != "" && r.Keys.From >= r.Keys.To:
 		case r.Source == Messages || !r.Keys.single():
 			c.scanShards(ctx, &r, yield)
@@ -64,6 +64,23 @@ func (c *Cluster) Scan(ctx context.Context, r Request) iter.Seq2[[]Row, error] {
 			c.scanRange(ctx, &r, &scanv1.Cursor{FirstHash: hash, LastHash: hash}, yield, nil)
 		}
 	}
+}
+
+func (c *Cluster) checkAt(at int64) error {
+	if at > c.Now().Add(clockSkew).UnixMicro() {
+		return answer.Invalid(answer.InvalidTime, "at", "must not be in the future")
+	}
+	return nil
+}
+
+// shardCursors returns a cursor at the start of each shard.
+func (c *Cluster) shardCursors() (cursors []*scanv1.Cursor) {
+	table := c.Router.Table()
+	for shard := range uint64(table.Len()) {
+		first, last := table.Range(shard + 1)
+		cursors = append(cursors, &scanv1.Cursor{FirstHash: first, LastHash: last})
+	}
+	return cursors
 }
 
 func (c *Cluster) scanShards(ctx context.Context, r *Request, yield func([]Row, error) bool) {
@@ -86,10 +103,8 @@ func (c *Cluster) scanShards(ctx context.Context, r *Request, yield func([]Row, 
 			}, start)
 		})
 	}
-	table := c.Router.Table()
-	for shard := range uint64(table.Len()) {
-		first, last := table.Range(shard + 1)
-		start(&scanv1.Cursor{FirstHash: first, LastHash: last})
+	for _, cursor := range c.shardCursors() {
+		start(cursor)
 	}
 	go func() {
 		workers.Wait()

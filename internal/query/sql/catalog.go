@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/query/scan"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 )
@@ -22,12 +23,16 @@ type Table struct {
 	Name        string
 	Description string
 	Type        sqlv1.TableType
-	// Scan selects all rows of the table, by Source, Name, Topic and Types. It is zero for a system table. A table with
-	// Types omits rejected and dead-lettered events.
+	// Source tells tables of the same Type apart. App is set for the tables of an app.
+	Source, App string
+	// Scan selects at least the rows of the table; see [Table.Has]. It is zero for a system table.
 	Scan scan.Request
+	// NeedsHistory is set if a row depends on earlier ones, so that the table cannot be followed.
+	NeedsHistory bool
 
 	columns []column
-	list    Lister
+	source  source               // nil means scanned
+	has     func(*scan.Row) bool // may be nil
 	// names are the names that the table wants, in order of preference. The last is the qualified one.
 	names []string
 }
@@ -37,14 +42,14 @@ type Lister func(context.Context) iter.Seq2[proto.Message, error]
 
 // SystemTable returns a table with a column for each field of row. The fields of the inline fields become columns too.
 func SystemTable(name, description string, row proto.Message, list Lister, inline ...protoreflect.Name) *Table {
-	t := &Table{Name: name, Description: description, Type: sqlv1.TableType_TABLE_TYPE_SYSTEM, list: list}
+	t := &Table{Name: name, Description: description, Type: sqlv1.TableType_TABLE_TYPE_SYSTEM, source: listed(list)}
 	t.addFields(row.ProtoReflect().Type(), inline...)
 	return t
 }
 
 // Describe returns the table as the API lists it, without its hidden columns.
 func (t *Table) Describe() *sqlv1.Table {
-	out := &sqlv1.Table{Name: t.Name, Type: t.Type, Source: t.Scan.Name, Description: t.Description}
+	out := &sqlv1.Table{Name: t.Name, Type: t.Type, Source: t.Source, Description: t.Description}
 	for _, c := range t.columns {
 		if !c.hidden {
 			out.Columns = append(out.Columns, &sqlv1.Column{Name: c.name, Type: declaredTypes[c.declared]})
@@ -54,7 +59,16 @@ func (t *Table) Describe() *sqlv1.Table {
 }
 
 // Is reports whether the table has the type and source of a description.
-func (t *Table) Is(o *sqlv1.Table) bool { return o.Type == t.Type && o.Source == t.Scan.Name }
+func (t *Table) Is(o *sqlv1.Table) bool { return o.Type == t.Type && o.Source == t.Source }
+
+// Has reports whether a row of Scan is in the table. A table with Types omits rejected and dead-lettered events.
+func (t *Table) Has(row *scan.Row) bool {
+	if types := t.Scan.Types; types != nil &&
+		(row.Outcome == scan.Rejected || row.Outcome == scan.DeadLettered || !slices.Contains(types, row.Type)) {
+		return false
+	}
+	return t.has == nil || t.has(row)
+}
 
 func (t *Table) declaration() string {
 	columns := make([]string, len(t.columns))
@@ -92,8 +106,12 @@ func NewCatalog(kinds *grains.Catalog, system ...*Table) *Catalog {
 	for _, t := range system {
 		c.add(t, t.Name)
 	}
+	// The records of all apps are in one kind. WithApps adds tables that show one app each.
+	public := slices.DeleteFunc(slices.Clone(kinds.Kinds()), func(k *grains.Definition) bool {
+		return k.Name == app.EntityKind
+	})
 	var streams []string
-	for _, k := range kinds.Kinds() {
+	for _, k := range public {
 		streams = append(streams, k.Streams()...)
 		if !k.Stateless() {
 			c.add(stateTable(k), "state:"+k.Name, k.Name)
@@ -103,7 +121,7 @@ func NewCatalog(kinds *grains.Catalog, system ...*Table) *Catalog {
 	for _, name := range slices.Compact(streams) {
 		c.add(c.streamTable(name), "stream:"+name, name)
 	}
-	for _, k := range kinds.Kinds() {
+	for _, k := range public {
 		c.addEvents(k)
 		c.add(c.journalTable(k), "events:"+k.Name, k.Name+"_events")
 		c.add(c.replyTable(k), "replies:"+k.Name, k.Name+"_replies")
@@ -114,8 +132,8 @@ func NewCatalog(kinds *grains.Catalog, system ...*Table) *Catalog {
 // Topic has the Name and Topic of a [scan.Request].
 type Topic struct{ Name, Prefix string }
 
-// WithTopics returns the complete catalog, with a table for each topic. Pass the oldest first, so that a new topic
-// takes no name from another.
+// WithTopics returns a catalog that also has a table for each topic. Pass the oldest first, so that a new topic takes
+// no name from another.
 func (c *Catalog) WithTopics(topics ...Topic) *Catalog {
 	out := c.clone()
 	for _, t := range topics {
@@ -175,6 +193,7 @@ var (
 
 // add adds a table with its qualified name and its short names.
 func (c *Catalog) add(t *Table, qualified string, short ...string) {
+	t.Source = cmp.Or(t.Source, t.Scan.Name)
 	for _, name := range short {
 		name = strings.ToLower(name)
 		t.names = append(t.names, identifier.Replace(name), name)

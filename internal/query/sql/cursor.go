@@ -7,11 +7,9 @@ import (
 	"fmt"
 	"hash/maphash"
 	"iter"
-	"slices"
 	"time"
 
 	"github.com/ncruces/go-sqlite3"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/internal/query/scan"
 )
@@ -39,6 +37,8 @@ type loop struct {
 	// common has the arguments that were the same in every read. They narrow the copy.
 	common []argument
 	copy   *tableCopy
+	// varies is set once the table has been computed for different arguments, so that no copy can serve all reads.
+	varies bool
 	// seeking and copying are the times spent on lookups in the cluster and on the copy.
 	seeking, copying time.Duration
 }
@@ -55,7 +55,7 @@ func (l *loop) observe(p *plan, arguments []argument) {
 		if c := &l.common[i]; !c.ignored && !c.equal(a.value) {
 			if c.ignored = true; p.table.columns[p.terms[i].column].dimension != 0 {
 				l.copy.stop()
-				l.copy = nil
+				l.copy, l.varies = nil, l.varies || p.table.isArgument(p.terms[i].column)
 			}
 		}
 	}
@@ -133,9 +133,9 @@ func (r *run) read(p *plan, arguments []argument) (_ rows, err error) {
 	}
 	request := p.request(arguments)
 	seek := l.reads <= maxSeeks && p.table.seekable() && request.Keys == scan.Key(request.Keys.From)
-	if l.reads > minSeeks || l.reads > 1 && !seek {
+	if !l.varies && (l.reads > minSeeks || l.reads > 1 && !seek) {
 		if l.copy == nil {
-			if l.copy, err = r.startCopy(p, p.request(l.common)); err != nil {
+			if l.copy, err = r.startCopy(p.request(l.common)); err != nil {
 				return nil, err
 			}
 		}
@@ -148,7 +148,7 @@ func (r *run) read(p *plan, arguments []argument) (_ rows, err error) {
 	if l.copy.complete() {
 		return l.copy.find(arguments)
 	}
-	found := r.scan(p.table, request)
+	found := r.scan(request)
 	found.waited = &l.seeking
 	return found, nil
 }
@@ -192,14 +192,14 @@ func (c *cursor) Close() error {
 	return nil
 }
 
-// scanRows streams a table from the cluster.
+// scanRows streams a table from its source.
 type scanRows struct {
 	run   *run
 	table *Table
-	pull  func() ([]scan.Row, error, bool)
+	pull  func() (batch, error, bool)
 	stop  func()
-	batch []scan.Row
-	row   *scan.Row
+	batch batch
+	index int // of the current row in batch
 	cells []cell
 	count uint64
 	// waited, if set, adds up the time spent in the scanner.
@@ -213,69 +213,50 @@ type cell struct {
 	buffer []byte
 }
 
-func (r *run) scan(t *Table, request scan.Request) *scanRows {
-	ctx, cancel := context.WithCancel(r.ctx)
-	batches := func(func([]scan.Row, error) bool) {}
-	if t.list != nil {
-		batches = listRows(ctx, t.list)
-	} else if keys := request.Keys; keys.To == "" || keys.From < keys.To {
-		batches = r.Scanner.Scan(ctx, request)
+func (r *run) scan(request *read) *scanRows {
+	t, rows := request.table, scanned
+	if t.source != nil {
+		rows = t.source
 	}
-	pull, stop := iter.Pull2(batches)
+	ctx, cancel := context.WithCancel(r.ctx)
+	pull, stop := iter.Pull2(rows(ctx, request))
 	return &scanRows{run: r, table: t, pull: pull, stop: func() { cancel(); stop() }, cells: make([]cell, len(t.columns))}
 }
 
-func listRows(ctx context.Context, list Lister) iter.Seq2[[]scan.Row, error] {
-	return func(yield func([]scan.Row, error) bool) {
-		var seq uint64
-		for m, err := range list(ctx) {
-			var data []byte
-			if seq++; err == nil {
-				data, err = proto.Marshal(m)
-			}
-			if !yield([]scan.Row{{Seq: seq, Data: data}}, err) {
-				return
-			}
-		}
-	}
-}
-
 func (s *scanRows) next() (bool, error) {
-	for {
-		for len(s.batch) == 0 {
-			start := time.Now()
-			batch, err, more := s.pull()
-			if s.waited != nil {
-				*s.waited += time.Since(start)
-			}
-			if err == nil {
-				err = context.Cause(s.run.ctx)
-			}
-			if err != nil || !more {
-				return false, err
-			}
-			s.batch = batch
-			s.run.Scanned.Add(uint64(len(batch)))
+	for s.index++; s.index >= len(s.batch.rows); {
+		start := time.Now()
+		b, err, more := s.pull()
+		if s.waited != nil {
+			*s.waited += time.Since(start)
 		}
-		s.row, s.batch = &s.batch[0], s.batch[1:]
-		s.count++
-		types, outcome := s.table.Scan.Types, s.row.Outcome
-		if types == nil || outcome != scan.Rejected && outcome != scan.DeadLettered && slices.Contains(types, s.row.Type) {
-			return true, nil
+		if err == nil {
+			err = context.Cause(s.run.ctx)
 		}
+		if err != nil || !more {
+			return false, err
+		}
+		s.batch, s.index = b, 0
 	}
+	s.count++
+	return true, nil
 }
 
 func (s *scanRows) column(index int) (_ value, err error) {
-	c := &s.cells[index]
-	if c.row != s.count {
-		column := &s.table.columns[index]
-		if c.value, err = column.get(s.row, &c.buffer); err != nil {
-			return value{}, fmt.Errorf("cannot decode %s.%s of key %q at seq %d: %w",
-				s.table.Name, column.name, s.row.Key, s.row.Seq, err)
+	c, column, row := &s.cells[index], &s.table.columns[index], &s.batch.rows[s.index]
+	switch {
+	case c.row == s.count:
+	case column.get == nil:
+		if c.value, err = computed(s.batch.values[s.index][column.slot], &c.buffer); err != nil {
+			return value{}, err
 		}
-		c.row = s.count
+	default:
+		if c.value, err = column.get(row, &c.buffer); err != nil {
+			return value{}, fmt.Errorf("cannot decode %s.%s of key %q at seq %d: %w",
+				s.table.Name, column.name, row.Key, row.Seq, err)
+		}
 	}
+	c.row = s.count
 	return c.value, nil
 }
 
@@ -283,14 +264,13 @@ var idSeed = maphash.MakeSeed()
 
 // id is the same in every scan. SQLite uses it to match rows in RIGHT JOIN and to merge the branches of an OR.
 func (s *scanRows) id() int64 {
-	r := s.row
-	identity := [6]uint64{maphash.Bytes(idSeed, r.Key)}
-	if source := s.table.Scan.Source; source != scan.States {
-		identity[1], identity[2], identity[3], identity[4] = r.Seq, r.Position.Lineage, r.Position.Index,
-			uint64(r.Position.Ordinal)
-		if source == scan.Messages {
-			identity[5] = maphash.Bytes(idSeed, r.ID)
-		}
+	r, source := &s.batch.rows[s.index], s.table.Scan.Source
+	identity := [6]uint64{maphash.Bytes(idSeed, r.Key), r.Position.Lineage, r.Position.Index, uint64(r.Position.Ordinal)}
+	if source != scan.States {
+		identity[4] = r.Seq
+	}
+	if source == scan.Messages {
+		identity[5] = maphash.Bytes(idSeed, r.ID)
 	}
 	return int64(maphash.Comparable(idSeed, identity))
 }

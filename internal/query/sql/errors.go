@@ -19,6 +19,7 @@ const (
 	InvalidSQL = "INVALID_SQL"
 	// LimitExceeded has the metadata "limit".
 	LimitExceeded = "SQL_LIMIT_EXCEEDED"
+	AppChanged    = "APP_CHANGED"
 )
 
 func invalid(format string, args ...any) *answer.Refusal {

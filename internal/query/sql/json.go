@@ -178,3 +178,22 @@ func appendString(b []byte, s string) []byte {
 	}
 	return append(b, '"')
 }
+
+// appendComputed writes a value of a batch as [appendMessage] writes a field.
+func appendComputed(b []byte, v any) []byte {
+	switch v := v.(type) {
+	case string:
+		return appendString(b, v)
+	case float64:
+		return appendFloat(b, v, 64)
+	case time.Time:
+		return append(appendTime(append(b, '"'), v), '"')
+	case []any:
+		b = append(b, '[')
+		for _, element := range v {
+			b = append(appendComputed(b, element), ',')
+		}
+		return closeWith(b, ']')
+	}
+	return fmt.Append(b, v)
+}

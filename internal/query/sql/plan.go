@@ -1,6 +1,7 @@
 package sql
 
 import (
+	"bytes"
 	"math"
 	"slices"
 	"strconv"
@@ -58,6 +59,9 @@ func (t term) isPattern() bool { return t.op == opLike || t.op == opGlob }
 // The sizes of tables and IN lists are unknown.
 const assumedRows, assumedList = 1e6, 20
 
+// impossibleCost makes SQLite prefer any other plan.
+const impossibleCost = 1e50
+
 // BestIndex takes the conditions that narrow a scan, and those that may join the table to another.
 func (v *virtualTable) BestIndex(info *sqlite3.IndexInfo) error {
 	p := &plan{s: v.s, table: v.table}
@@ -74,7 +78,7 @@ func (v *virtualTable) BestIndex(info *sqlite3.IndexInfo) error {
 		described = append(described, v.table.columns[t.column].name+" "+operators[t.op]+" ?")
 		cost, rows = cost*p.selectivity(t), rows*p.selectivity(t)
 	}
-	list, listTerm, narrowest := -1, term{}, 1.0
+	list, listTerm, narrowest, hasArgument := -1, term{}, 1.0, false
 	for i, c := range info.Constraint {
 		if c.Column < 0 || operators[c.Op] == "" {
 			continue
@@ -93,6 +97,11 @@ func (v *virtualTable) BestIndex(info *sqlite3.IndexInfo) error {
 			continue
 		}
 		switch rows /= 2; {
+		case column.dimension == byArgument:
+			if t.op == opEQ && !hasArgument {
+				t.time, t.exceptTimes, hasArgument, info.ConstraintUsage[i].Omit = true, false, true, true
+				take(i, t)
+			}
 		case t.isPattern():
 			if column.dimension == byKey {
 				take(i, t)
@@ -112,6 +121,9 @@ func (v *virtualTable) BestIndex(info *sqlite3.IndexInfo) error {
 		take(list, listTerm)
 		cost, rows = cost*assumedList, rows*assumedList
 	}
+	if !hasArgument && slices.ContainsFunc(p.columns, v.table.isArgument) {
+		cost = impossibleCost // the source refuses it
+	}
 	info.IdxNum, info.IdxStr = len(v.s.plans), strings.Join(described, " AND ")
 	info.EstimatedCost, info.EstimatedRows = 10+cost, 1+int64(rows)
 	v.s.plans = append(v.s.plans, p)
@@ -120,6 +132,8 @@ func (v *virtualTable) BestIndex(info *sqlite3.IndexInfo) error {
 
 func (p *plan) selectivity(t term) float64 {
 	switch {
+	case p.table.isArgument(t.column):
+		return 1
 	case t.op != opEQ:
 		return 0.6 // one scan is cheaper than an OR of two ranges
 	case p.table.columns[t.column].dimension != byKey:
@@ -129,6 +143,8 @@ func (p *plan) selectivity(t term) float64 {
 	}
 	return 1e-4
 }
+
+func (t *Table) isArgument(column int) bool { return t.columns[column].dimension == byArgument }
 
 // seekable reports whether a scan of one key is cheap.
 func (t *Table) seekable() bool { return t.Scan.Source == scan.States || t.Scan.Source == scan.Events }
@@ -158,11 +174,11 @@ func (p *plan) keyText(t term, a argument) (string, bool) {
 	return string(a.bytes), a.class == sqlite3.TEXT
 }
 
-// request returns the narrowest scan that has all rows for the arguments.
-func (p *plan) request(arguments []argument) scan.Request {
-	r := p.table.Scan
+// request returns the narrowest read that has all rows for the arguments.
+func (p *plan) request(arguments []argument) *read {
+	r := &read{Request: p.table.Scan, plan: p}
 	r.At, r.Project = p.s.run.At, true
-	r.Details = r.Source == scan.Messages // only the ID tells the messages of one record apart
+	r.Details = r.Details || r.Source == scan.Messages // only the ID tells the messages of one record apart
 	for _, i := range p.columns {
 		c := &p.table.columns[i]
 		r.Fields, r.Project, r.Details = append(r.Fields, c.fields...), r.Project && !c.payload, r.Details || c.details
@@ -172,6 +188,9 @@ func (p *plan) request(arguments []argument) scan.Request {
 	for i, t := range p.terms {
 		switch a, dimension := arguments[i], p.table.columns[t.column].dimension; {
 		case a.ignored:
+		case dimension == byArgument:
+			r.argument = a.value
+			r.argument.bytes = bytes.Clone(a.bytes) // the source runs after Filter has returned
 		case dimension == byKey:
 			if key, ok := p.keyText(t, a); ok {
 				r.Keys = r.Keys.Intersect(keyRange(t.op, key))

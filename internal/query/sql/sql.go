@@ -70,6 +70,8 @@ type Options struct {
 // Input is what one run reads.
 type Input struct {
 	Scanner scan.Scanner
+	// Overlays replace Scanner for some tables.
+	Overlays map[*Table]scan.Scanner
 	// Parameters may include names that the statement does not use.
 	Parameters []*sqlv1.Parameter
 	// At is passed on as [scan.Request.At].
@@ -239,7 +241,7 @@ type run struct {
 // the statement can run again.
 func (s *Statement) Run(ctx context.Context, in Input, yield func(*sqlv1.Row) error) error {
 	for _, t := range s.Tables {
-		if in.At != 0 && t.list != nil {
+		if in.At != 0 && t.Type == sqlv1.TableType_TABLE_TYPE_SYSTEM {
 			return invalid("%s has no history, so it cannot be read at a past time", t.Name)
 		}
 	}

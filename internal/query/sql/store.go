@@ -6,8 +6,6 @@ import (
 	"strings"
 
 	"github.com/ncruces/go-sqlite3"
-
-	"github.com/granary-dev/granary/internal/query/scan"
 )
 
 // storeShare is the store's part of the memory limit: one in this many bytes.
@@ -45,7 +43,8 @@ type tableCopy struct {
 }
 
 // startCopy returns an empty copy, which the caller must stop.
-func (r *run) startCopy(p *plan, request scan.Request) (*tableCopy, error) {
+func (r *run) startCopy(request *read) (*tableCopy, error) {
+	p := request.plan
 	if r.store == nil {
 		memory := p.s.opts.Limits.Memory / storeShare
 		conn, err := p.s.files.open(r.ctx, memory, memory/4)
@@ -71,7 +70,7 @@ func (r *run) startCopy(p *plan, request scan.Request) (*tableCopy, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.insert, c.source = insert, r.scan(p.table, request)
+	c.insert, c.source = insert, r.scan(request)
 	return c, nil
 }
 

@@ -46,6 +46,8 @@ const (
 	byKey dimension = iota + 1
 	byTime
 	byEventTime
+	// byArgument is not narrowed: the table computes its rows for the value that the column is equated with.
+	byArgument
 )
 
 // getter reads a column. It may build the value in buffer.
@@ -54,8 +56,11 @@ type getter func(r *scan.Row, buffer *[]byte) (value, error)
 type column struct {
 	name, declared string
 	hidden         bool
-	get            getter
-	dimension      dimension
+	// get is nil for a computed column, whose value is at slot among those of its batch.
+	get       getter
+	slot      int
+	dimension dimension
+	rank      int // see resolveNames
 
 	// What a scan must return for get.
 	fields           []int32

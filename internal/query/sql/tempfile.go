@@ -50,6 +50,15 @@ func (t *tempFiles) Open(name string, flags vfs.OpenFlag) (vfs.File, vfs.OpenFla
 	return &tempFile{File: f, all: t, linked: os.Remove(f.Name()) != nil}, flags, nil
 }
 
+// reserve counts bytes against the limit. A negative number releases them.
+func (t *tempFiles) reserve(bytes int64) error {
+	if t.size+bytes > t.limit {
+		return t.fail(exceededSetting("sql-temp-space", "temporary file", mebibytes(t.limit)))
+	}
+	t.size += bytes
+	return nil
+}
+
 func (t *tempFiles) unusable(err error) error {
 	return t.fail(Exceeded("TMPDIR", "cannot write a temporary file: %v; check the node's TMPDIR", err))
 }
@@ -66,12 +75,11 @@ type tempFile struct {
 }
 
 func (f *tempFile) resize(size int64) error {
-	limit := f.all.limit
-	if f.all.size+size-f.size > limit {
-		return f.all.fail(exceededSetting("sql-temp-space", "temporary file", mebibytes(limit)))
+	err := f.all.reserve(size - f.size)
+	if err == nil {
+		f.size = size
 	}
-	f.all.size, f.size = f.all.size+size-f.size, size
-	return nil
+	return err
 }
 
 func (f *tempFile) WriteAt(b []byte, offset int64) (int, error) {

@@ -35,6 +35,7 @@ type query struct {
 	settings  *sqlv1.ContinuousQuery // with defaults
 	statement *sql.Statement
 
+	table   *sql.Table
 	request scan.Request // selects the rows of the source
 	source  broker.Source
 	topic   *pb.Topic // nil unless the source is one
@@ -75,7 +76,7 @@ func (s *Service) prepare(ctx context.Context, settings *sqlv1.ContinuousQuery, 
 	if q.settings, err = withDefaults(settings); err != nil {
 		return nil, err
 	}
-	catalog, err := s.Catalog(ctx)
+	catalog, err := s.Catalog(ctx, q.settings.Sql)
 	if err != nil {
 		return nil, err
 	}
@@ -98,6 +99,10 @@ func (q *query) resolveSource(ctx context.Context, catalog *sql.Catalog) (err er
 	var table *sql.Table
 	var names []string
 	for _, t := range q.statement.Tables {
+		if t.NeedsHistory {
+			return invalid("sql", "%s is computed from the whole history, so a continuous query cannot read it; "+
+				"follow the table of its events and join those of the entities", t.Name)
+		}
 		if t.Type == sqlv1.TableType_TABLE_TYPE_STATE || t.Type == sqlv1.TableType_TABLE_TYPE_SYSTEM {
 			continue
 		}
@@ -111,7 +116,7 @@ func (q *query) resolveSource(ctx context.Context, catalog *sql.Catalog) (err er
 	case table == nil, len(names) > 1 && q.settings.Source == "":
 		return invalid("source", "must name the table to follow, one of: %s", strings.Join(names, ", "))
 	}
-	q.settings.Source, q.request = table.Name, table.Scan
+	q.settings.Source, q.table, q.request = table.Name, table, table.Scan
 	q.request.Details, q.source = true, broker.Source{Kind: table.Scan.Name}
 	if table.Type == sqlv1.TableType_TABLE_TYPE_TOPIC {
 		q.topic, err = q.Broker.Topic(ctx, table.Scan.Name)
@@ -146,21 +151,16 @@ func (q *query) parameters(w *window) []*sqlv1.Parameter {
 
 // evaluate runs the statement for a window, with the given rows as the source table.
 func (q *query) evaluate(ctx context.Context, w *window, yield func(*sqlv1.Row) error, rows ...*scan.Buffer) error {
-	return q.statement.Run(ctx, sql.Input{Scanner: overlay{q, rows}, Parameters: q.parameters(w)}, yield)
+	return q.statement.Run(ctx, sql.Input{Scanner: q.Scanner, Parameters: q.parameters(w),
+		Overlays: map[*sql.Table]scan.Scanner{q.table: buffers(rows)}}, yield)
 }
 
-// overlay serves a query's source from memory, and other tables from the cluster.
-type overlay struct {
-	*query
-	rows []*scan.Buffer
-}
+// buffers serves a query's source from memory.
+type buffers []*scan.Buffer
 
-func (o overlay) Scan(ctx context.Context, r scan.Request) iter.Seq2[[]scan.Row, error] {
-	if r.Source != o.request.Source || r.Name != o.request.Name || !slices.Equal(r.Types, o.request.Types) {
-		return o.Scanner.Scan(ctx, r)
-	}
+func (b buffers) Scan(ctx context.Context, r scan.Request) iter.Seq2[[]scan.Row, error] {
 	return func(yield func([]scan.Row, error) bool) {
-		for _, buffer := range o.rows {
+		for _, buffer := range b {
 			for rows, err := range buffer.Scan(ctx, r) {
 				if !yield(rows, err) {
 					return

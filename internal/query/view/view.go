@@ -38,8 +38,8 @@ type Allow = func(*sql.Table) error
 type Service struct {
 	Broker  *broker.Broker
 	Scanner scan.Scanner
-	// Catalog returns the current tables.
-	Catalog func(context.Context) (*sql.Catalog, error)
+	// Catalog returns the current tables, or at least those that a statement may name.
+	Catalog func(ctx context.Context, statement string) (*sql.Catalog, error)
 	// Limits apply to each run of a statement.
 	Limits sql.Limits
 	// Upgraded reports whether every node understands closed_ahead and skip in a checkpoint.
@@ -60,7 +60,7 @@ func (s *Service) Create(ctx context.Context, req *sqlv1.CreateViewRequest, allo
 		if t.Type == sqlv1.TableType_TABLE_TYPE_SYSTEM { // their rows depend on the caller
 			return invalid("sql", "a view cannot read the system table %s", t.Name)
 		}
-		d.Tables = append(d.Tables, &sqlv1.Table{Type: t.Type, Source: t.Scan.Name})
+		d.Tables = append(d.Tables, &sqlv1.Table{Type: t.Type, Source: t.Source})
 		return allow(t)
 	})
 	if err != nil {

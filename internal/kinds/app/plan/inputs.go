@@ -1,0 +1,25 @@
+package plan
+
+import (
+	"google.golang.org/protobuf/proto"
+
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+// IsDerived reports whether a column is a derived value.
+func (e *Event) IsDerived(column int) bool { return column >= len(e.Columns)-len(e.derived) }
+
+// Inputs returns the columns from which a derived column is computed. They all precede it. Other columns have none.
+func (e *Event) Inputs(column int) []int {
+	if !e.IsDerived(column) {
+		return nil
+	}
+	return e.derived[column-len(e.Columns)+len(e.derived)].Uses
+}
+
+// MissingBefore returns a copy of a query for a series that may lack the events before a time. With 0 it lacks none.
+func MissingBefore(q *pb.Query, before int64) *pb.Query {
+	q = proto.CloneOf(q)
+	q.IncompleteBefore = before
+	return q
+}
