@@ -122,13 +122,16 @@ func LacksRole(c auth.Call, need auth.Role) *answer.Refusal {
 	return r
 }
 
-// importedKind returns the kind whose import a target records. Its publishers may read and write that record.
-func importedKind(t Target) (string, bool) {
+// importerRole returns the role that may read and write a record of an import: that of publishing to its kind or app.
+func importerRole(t Target) (auth.Role, bool) {
 	if t.Kind != importlog.Kind.Name {
-		return "", false
+		return auth.Role{}, false
 	}
-	kind, _, ok := strings.Cut(t.Prefix, ":")
-	return kind, ok
+	scope, _, ok := strings.Cut(t.Prefix, ":")
+	if name, isApp := strings.CutPrefix(scope, "app/"); isApp {
+		return auth.Role{Action: auth.Publish, App: name}, ok
+	}
+	return auth.Role{Action: auth.Publish, Kind: scope}, ok
 }
 
 // mayRead also lets the readers of a kind read the reserved helper kinds that it requires.
@@ -136,8 +139,8 @@ func (g *Guard) mayRead(roles auth.Roles, t Target) bool {
 	if t.allowed(roles, auth.Read) {
 		return true
 	}
-	if kind, ok := importedKind(t); ok {
-		return roles.Allow(auth.Role{Action: auth.Publish, Kind: kind})
+	if role, ok := importerRole(t); ok {
+		return roles.Allow(role)
 	}
 	isTarget := func(helper *grains.Definition) bool { return helper.Reserved() && helper.Name == t.Kind }
 	return slices.ContainsFunc(g.Catalog.Kinds(), func(k *grains.Definition) bool {
@@ -164,8 +167,8 @@ func (g *Guard) Authorize(ctx context.Context, action auth.Action, t Target) err
 	if t.allowed(c.Principal.Roles, action) || action == auth.Read && g.mayRead(c.Principal.Roles, t) {
 		return nil
 	}
-	if kind, ok := importedKind(t); ok && action == auth.Read {
-		need = auth.Role{Action: auth.Publish, Kind: kind}
+	if role, ok := importerRole(t); ok && action == auth.Read {
+		need = role
 	}
 	return g.Deny(c, LacksRole(c, need))
 }
@@ -179,8 +182,8 @@ func roleFor(e *actors.Event) auth.Role {
 	if !e.Type.AdminOnly() && !e.Kind.Reserved() {
 		return auth.Role{Action: auth.Publish, Kind: e.Kind.Name}
 	}
-	if kind, ok := importedKind(Target{Kind: e.Kind.Name, Prefix: e.Key}); ok {
-		return auth.Role{Action: auth.Publish, Kind: kind}
+	if role, ok := importerRole(Target{Kind: e.Kind.Name, Prefix: e.Key}); ok {
+		return role
 	}
 	return auth.Role{Action: auth.Admin, Kind: e.Kind.Name}
 }

@@ -6,6 +6,7 @@
 package importer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,7 +25,7 @@ var ErrAlreadyImported = errors.New("already imported")
 // Options describe an import.
 type Options struct {
 	Conn grpc.ClientConnInterface
-	// Kind receives the events, and remembers their ids for IDWindow.
+	// Kind, or app/NAME, receives the events, and remembers their ids for IDWindow.
 	Kind     string
 	IDWindow time.Duration
 	// File is recorded for operators.
@@ -52,8 +53,9 @@ type Report struct {
 	Refused         int `json:"refused"`
 }
 
-// Run imports the events. When ctx ends it finishes the batch in flight. The report is valid with an error too.
+// Run imports the events. When ctx ends it finishes the batches in flight. The report is valid with an error too.
 func Run(ctx context.Context, in Input, o Options) (Report, error) {
+	o.Source = in.scope + o.Source
 	p, err := makePlan(ctx, in, o)
 	defer p.close()
 	if err != nil {
@@ -66,10 +68,12 @@ func Run(ctx context.Context, in Input, o Options) (Report, error) {
 		p.decisions.Close()
 		p.fallback.revision = p.importedAt.UnixMicro()
 	}
-	s := &sender{Options: o}
+	s := &sender{Options: o, transport: in.transport(o), next: &batch{}}
+	defer s.transport.close()
 	if err = execute(ctx, in, p, s); err == nil {
 		err = s.flush(ctx)
 	}
+	err = cmp.Or(err, s.finish(ctx, 0))
 	return s.report, err
 }
 

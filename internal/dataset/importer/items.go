@@ -15,6 +15,9 @@ import (
 type Input struct {
 	Summary *dataset.Summary
 	items   iter.Seq2[item, error]
+	// scope precedes the source in the log.
+	scope     string
+	transport func(Options) transport
 }
 
 // item is one event. Its hashes are stored in clusters, so what goes into them must never change.
@@ -26,7 +29,11 @@ type item struct {
 	identity, content int64
 	// revisable events replace an earlier version of themselves instead of adding to it.
 	revisable bool
-	event     func() *granaryv1.Event
+	// event makes the event of a kind. That of an app is json instead, which may have an id of its own.
+	event func() *granaryv1.Event
+	json  string
+	hasID bool
+	size  int
 }
 
 func hash(r extsort.Record) int64 { return int64(xxhash.Sum64(r)) }
@@ -34,13 +41,14 @@ func hash(r extsort.Record) int64 { return int64(xxhash.Sum64(r)) }
 func record() extsort.Record { return make(extsort.Record, 0, 128) }
 
 func newInput[T any](s *dataset.Summary, rows iter.Seq2[T, error], convert func(T) item) Input {
-	return Input{s, func(yield func(item, error) bool) {
+	items := func(yield func(item, error) bool) {
 		for row, err := range rows {
 			if !yield(convert(row), err) {
 				return
 			}
 		}
-	}}
+	}
+	return Input{Summary: s, items: items, transport: func(o Options) transport { return publisher{o} }}
 }
 
 // Transactions are charges, refunds and, after the delay, labels.
@@ -57,7 +65,8 @@ func Transactions(s *dataset.Set[dataset.Transaction], labelDelay time.Duration)
 		if t.Label {
 			content = record().Bool(t.Fraud)
 		}
-		return item{t.Line, t.Time, hash(identity.Bool(t.Cents < 0)), hash(content), t.Label, t.Event}
+		return item{line: t.Line, time: t.Time, identity: hash(identity.Bool(t.Cents < 0)), content: hash(content),
+			revisable: t.Label, event: t.Event}
 	})
 }
 
@@ -65,7 +74,8 @@ func Transactions(s *dataset.Set[dataset.Transaction], labelDelay time.Duration)
 func Ratings(s *dataset.Set[dataset.Rating]) Input {
 	return newInput(&s.Summary, s.All(), func(r dataset.Rating) item {
 		identity := record().Text(r.Action.String()).Text(r.User).Text(r.Product).Int(r.Time.UnixMicro())
-		return item{r.Line, r.Time, hash(identity), int64(r.HalfStars), r.Action == dataset.Rated, r.Event}
+		return item{line: r.Line, time: r.Time, identity: hash(identity), content: int64(r.HalfStars),
+			revisable: r.Action == dataset.Rated, event: r.Event}
 	})
 }
 
@@ -85,6 +95,7 @@ func Events(s *dataset.Set[dataset.Event], schema *dataset.Schema) Input {
 		}
 		content := append(record().Int(e.Time.UnixMicro()).Int(e.Occurrence), e.Payload...)
 		event := func() *granaryv1.Event { return schema.Event(e) }
-		return item{e.Line, e.Time, hash(identity), hash(content), false, event}
+		return item{line: e.Line, time: e.Time, identity: hash(identity), content: hash(content), event: event,
+			size: len(e.Payload)}
 	})
 }

@@ -13,6 +13,41 @@ import (
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
+// publisher sends the events of a kind, one batch at a time.
+type publisher struct{ Options }
+
+func (publisher) ahead() int                    { return 0 }
+func (publisher) start(context.Context, *batch) {}
+func (publisher) close()                        {}
+
+func (p publisher) wait(ctx context.Context, b *batch) ([]outcome, error) {
+	events, results := make([]*granaryv1.Event, len(b.items)), make([]*granaryv1.Result, len(b.items))
+	for i, it := range b.items {
+		if events[i] = it.event(); p.History {
+			setHistory(events[i], true)
+		}
+		events[i].Source, events[i].Id = "import:"+p.Source, b.ids[i]
+	}
+	if err := p.publish(ctx, events, results); err != nil {
+		return nil, err
+	}
+	if err := p.resolveConflicts(ctx, events, results); err != nil {
+		return nil, err
+	}
+	outcomes := make([]outcome, len(results))
+	for i, r := range results {
+		o, code := outcome{duplicate: r.GetDuplicate()}, codes.Code(r.GetStatus().GetCode())
+		if code != codes.OK {
+			o.problem = events[i].GetGrain() + ": " + r.GetStatus().GetMessage()
+		}
+		if code == codes.Internal && r.GetSeq() > 0 { // an operator may retry a dead letter
+			o.problem, o.delivered = o.problem+"; see granary deadletter ls", true
+		}
+		outcomes[i] = o
+	}
+	return outcomes, nil
+}
+
 // publish fills in the result of each event, or returns an error if any is unknown. It cannot use a producer session,
 // which deduplicates by sequence and ignores ids. A request is halved if it is too large, or to find the invalid event
 // for which the gateway refused all of it.

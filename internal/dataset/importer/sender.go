@@ -8,12 +8,9 @@ import (
 	"path"
 	"slices"
 
-	"google.golang.org/grpc/codes"
-
 	"github.com/granary-dev/granary/internal/base/excerpt"
 	"github.com/granary-dev/granary/internal/dataset/tabular"
 	importlogv1 "github.com/granary-dev/granary/proto/granary/importlog/v1"
-	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
 // A batch bounds how far one grain runs ahead of another, and how many outcomes a killed import leaves unknown.
@@ -22,16 +19,42 @@ const (
 	batchBytes  = 16 << 20
 )
 
-// sender publishes one logged batch at a time.
+// batch is the events of one entry in the log.
+type batch struct {
+	grain string
+	items []item
+	ids   []string
+	bytes int
+}
+
+// outcome is what became of an event.
+type outcome struct {
+	duplicate bool
+	// problem is why the row is refused. With delivered, it must still not be sent again.
+	problem   string
+	delivered bool
+}
+
+// transport takes batches to the cluster.
+type transport interface {
+	// ahead is how many batches may start after one that has not been waited for.
+	ahead() int
+	start(context.Context, *batch)
+	// wait is called in the order of start. It returns an error if any outcome is unknown.
+	wait(context.Context, *batch) ([]outcome, error)
+	close()
+}
+
+// sender logs and sends batches.
 type sender struct {
 	Options
-	report Report
+	transport transport
+	report    Report
 	// refusedLines is a bit set.
 	refusedLines big.Int
 
-	items  []item
-	events []*granaryv1.Event
-	bytes  int
+	next    *batch
+	started []*batch
 }
 
 func (s *sender) refuse(line int, problem string) error {
@@ -45,74 +68,67 @@ func (s *sender) add(ctx context.Context, it item, revision int64) error {
 		s.report.Published++
 		return nil
 	}
-	e := it.event()
-	if s.History {
-		setHistory(e, true)
-	}
-	id := record().Int(it.identity).Int(hash(record().Int(it.content).Int(revision)))
-	e.Source, e.Id = "import:"+s.Source, base64.RawURLEncoding.EncodeToString(id)
-	s.items, s.events = append(s.items, it), append(s.events, e)
-	if s.bytes += len(e.GetProtobuf()); len(s.events) < batchEvents && s.bytes < batchBytes {
+	b, id := s.next, record().Int(it.identity).Int(hash(record().Int(it.content).Int(revision)))
+	b.items, b.ids = append(b.items, it), append(b.ids, base64.RawURLEncoding.EncodeToString(id))
+	if b.bytes += it.size; len(b.items) < batchEvents && b.bytes < batchBytes {
 		return nil
 	}
 	return s.flush(ctx)
 }
 
 func (s *sender) flush(ctx context.Context) error {
-	if len(s.items) == 0 {
+	b := s.next
+	if len(b.items) == 0 {
 		return nil
 	}
 	ctx = context.WithoutCancel(ctx) // an interrupted import leaves no outcome unknown
-	grain, err := s.announce(ctx)
-	if err != nil {
+	if err := s.announce(ctx, b); err != nil {
 		return err
 	}
-	results := make([]*granaryv1.Result, len(s.events))
-	if err := s.publish(ctx, s.events, results); err != nil {
-		return err
-	}
-	if err := s.resolveConflicts(ctx, s.events, results); err != nil {
-		return err
-	}
-	var finished importlogv1.Finished
-	for i, r := range results {
-		// A dead letter counts as delivered, because an operator may retry it.
-		if r.GetStatus().GetCode() != 0 && !isDeadLetter(r) {
-			finished.Refused = append(finished.Refused, uint32(i))
-		}
-		err = cmp.Or(err, s.count(i, r))
-	}
-	s.items, s.events, s.bytes = s.items[:0], s.events[:0], 0
-	return cmp.Or(s.writeLog(ctx, grain, &finished), err)
+	s.transport.start(ctx, b)
+	s.next, s.started = &batch{}, append(s.started, b)
+	return s.finish(ctx, s.transport.ahead())
 }
 
-func isDeadLetter(r *granaryv1.Result) bool {
-	return codes.Code(r.GetStatus().GetCode()) == codes.Internal && r.GetSeq() > 0
-}
-
-func (s *sender) count(i int, r *granaryv1.Result) error {
-	switch {
-	case r.GetStatus().GetCode() != 0:
-		problem := s.events[i].GetGrain() + ": " + r.GetStatus().GetMessage()
-		if isDeadLetter(r) {
-			problem += "; see granary deadletter ls"
+// finish logs the outcomes of all but the latest batches. After an error, the rest stay unfinished.
+func (s *sender) finish(ctx context.Context, leave int) error {
+	for ; len(s.started) > leave; s.started = s.started[1:] {
+		if err := s.finishBatch(context.WithoutCancel(ctx), s.started[0]); err != nil {
+			s.started = nil
+			return err
 		}
-		return s.refuse(s.items[i].line, problem)
-	case r.GetDuplicate():
-		s.report.AlreadyImported++
-	default:
-		s.report.Published++
 	}
 	return nil
 }
 
-func (s *sender) announce(ctx context.Context) (grain string, err error) {
+func (s *sender) finishBatch(ctx context.Context, b *batch) error {
+	outcomes, err := s.transport.wait(ctx, b)
+	if err != nil {
+		return err
+	}
+	var finished importlogv1.Finished
+	for i, o := range outcomes {
+		switch {
+		case o.problem != "":
+			if err = cmp.Or(err, s.refuse(b.items[i].line, o.problem)); !o.delivered {
+				finished.Refused = append(finished.Refused, uint32(i))
+			}
+		case o.duplicate:
+			s.report.AlreadyImported++
+		default:
+			s.report.Published++
+		}
+	}
+	return cmp.Or(s.writeLog(ctx, b.grain, &finished), err)
+}
+
+func (s *sender) announce(ctx context.Context, b *batch) error {
 	started := &importlogv1.Started{File: excerpt.Of(path.Base(s.File))}
-	for _, it := range s.items {
+	for _, it := range b.items {
 		started.Identities = append(started.Identities, it.identity)
 		started.Contents = append(started.Contents, it.content)
 	}
 	byTime := func(a, b item) int { return a.time.Compare(b.time) }
-	grain = s.newBatchGrain(slices.MinFunc(s.items, byTime).time, slices.MaxFunc(s.items, byTime).time)
-	return grain, s.writeLog(ctx, grain, started)
+	b.grain = s.newBatchGrain(slices.MinFunc(b.items, byTime).time, slices.MaxFunc(b.items, byTime).time)
+	return s.writeLog(ctx, b.grain, started)
 }

@@ -239,13 +239,14 @@ func (t *Table) bindFields(fields []Field, header nameIndex) error {
 		List(fieldNames(missing)), List(t.Header), List(fieldNames(fields)), hint)
 }
 
-// Ignored returns the columns that neither a field nor Where uses.
+// Ignored returns the columns that are not kept, and that neither a field nor Where uses.
 func (t *Table) Ignored() []string {
 	names := []string{}
 	for i, name := range t.Header {
 		c := t.column(i)
 		isZone := func(of *Column) bool { return of.zone != nil && of.zone.column != nil && of.zone.column.Is(c) }
-		if name != "" && !t.isBound(i) && !slices.ContainsFunc(t.Columns, isZone) && !t.Where.Reads(c) {
+		used := t.isBound(i) || slices.ContainsFunc(t.Columns, isZone) || t.Where.Reads(c) || t.isKept(c)
+		if name != "" && !used {
 			names = append(names, name)
 		}
 	}

@@ -19,15 +19,23 @@ var (
 	stringOrNaN = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|NaN`)
 )
 
+// withoutNaN replaces Python's missing number with null.
+func withoutNaN(object []byte) []byte {
+	if !bytes.Contains(object, []byte("NaN")) {
+		return object
+	}
+	return stringOrNaN.ReplaceAllFunc(object, func(token []byte) []byte {
+		if token[0] == '"' {
+			return token
+		}
+		return []byte("null")
+	})
+}
+
 // flatten visits the members of an object, and those of nested objects as "outer.inner".
 func flatten(object []byte, prefix string, depth int, visit func(name string, value []byte)) error {
-	if depth == 1 && bytes.Contains(object, []byte("NaN")) { // Python's missing number
-		object = stringOrNaN.ReplaceAllFunc(object, func(token []byte) []byte {
-			if token[0] == '"' {
-				return token
-			}
-			return []byte("null")
-		})
+	if depth == 1 {
+		object = withoutNaN(object)
 	}
 	var members map[string]json.RawMessage
 	if err := json.Unmarshal(object, &members); err != nil {
@@ -66,7 +74,7 @@ func (t Table) openObjects(all objects) (*Table, error) {
 	case len(keys) == 0:
 		return nil, errors.New("no row is a valid JSON object with members; check the file with jq")
 	}
-	t.Header = slices.Sorted(maps.Keys(keys))
+	t.Header, t.isJSON = slices.Sorted(maps.Keys(keys)), true
 	t.read = func(yield func(*Row) bool) error { return t.jsonRows(all, yield) }
 	return t.bind()
 }
@@ -90,7 +98,7 @@ func (t *Table) jsonRows(all objects, yield func(*Row) bool) error {
 	r := t.newTypedRow()
 	return all(func(line int, text []byte) bool {
 		r.reset(line)
-		if text[0] != '{' {
+		if r.object = text; text[0] != '{' {
 			r.Fail(nil, "not a JSON object")
 		} else if err := flatten(text, "", 1, r.setMember); err != nil {
 			r.Fail(nil, "invalid JSON: %v", err)

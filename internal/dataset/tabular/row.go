@@ -31,8 +31,9 @@ type Row struct {
 	Cells []string
 	Err   *RowError
 
-	table *Table
-	typed []bool // values that the format marks as other than text
+	table  *Table
+	typed  []bool // values that the format marks as other than text
+	object []byte // the text of a JSON row
 }
 
 func (t *Table) newTypedRow() *Row {

@@ -54,6 +54,8 @@ type Table struct {
 	Header []string
 	// Columns has one entry for each field, in order.
 	Columns []*Column
+	// Kept has the columns of [Table.Keep].
+	Kept []*Column
 	// Where selects the rows that the user wants. [Table.Rows] does not apply it.
 	Where Filter
 	// Part names the sheet, file or array that is read, and OtherParts those that are not.
@@ -67,6 +69,8 @@ type Table struct {
 	read       func(yield func(*Row) bool) error
 	delimiter  string // empty for other formats than delimited text
 	headerLine int
+	isJSON     bool
+	keptByName map[string]*Column
 	// usable is Header with the names of Options.Ignore left empty.
 	usable []string
 	zones  map[string]*time.Location

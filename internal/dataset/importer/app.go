@@ -1,0 +1,163 @@
+package importer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/granary-dev/granary/internal/base/rpcretry"
+	"github.com/granary-dev/granary/internal/dataset"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+)
+
+const (
+	// appBatchesAhead keeps the node busy while earlier batches wait for their entities.
+	appBatchesAhead = 2
+	requestEvents   = 1000
+	requestBytes    = 1 << 20
+	// deliveryWait is how long a node may wait for the entities before it answers.
+	deliveryWait = 25 * time.Second
+)
+
+// AppEvents are identified by their id, or else by their owner and time.
+func AppEvents(s *dataset.Set[dataset.AppEvent], app *appv1.App, event string) Input {
+	in := newInput(&s.Summary, s.All(), func(e dataset.AppEvent) item {
+		identity := record().Text(e.ID).Text(e.Owner)
+		if e.ID == "" {
+			identity = identity.Int(e.Time.UnixMicro())
+		}
+		content := record().Int(e.Content).Int(e.Occurrence)
+		return item{line: e.Line, time: e.Time, identity: hash(identity), content: hash(content), json: e.JSON,
+			hasID: e.ID != "", size: len(e.JSON)}
+	})
+	// The rows that went into a deleted app of the same name do not count.
+	in.scope = fmt.Sprintf("%s/%d/", event, app.GetCreateTime().AsTime().UnixMicro())
+	in.transport = func(o Options) transport { return &appStream{Options: o, app: app.GetName(), event: event} }
+	return in
+}
+
+// appStream sends batches in order over one stream. After a failure it opens another, and sends again what has not
+// been answered. Every request waits for all entities, because a node's barrier covers only its own request.
+type appStream struct {
+	Options
+	app, event string
+
+	stream appv1.AppService_StreamEventsClient
+	// ctx is that of the stream.
+	ctx    context.Context
+	cancel context.CancelFunc
+	// open has the unanswered requests, of which the stream has taken the first sent.
+	open []appRequest
+	sent int
+}
+
+type appRequest struct {
+	*appv1.SendEventsRequest
+	batch *batch
+	first int
+}
+
+func (s *appStream) ahead() int { return appBatchesAhead }
+
+func (s *appStream) start(ctx context.Context, b *batch) {
+	size := 0
+	for i, it := range b.items {
+		if i == 0 || len(s.open[len(s.open)-1].Events) == requestEvents || size > requestBytes {
+			request := &appv1.SendEventsRequest{App: s.app, Event: s.event, WaitAll: true}
+			s.open, size = append(s.open, appRequest{request, b, i}), 0
+		}
+		r, id := s.open[len(s.open)-1], ""
+		if !it.hasID {
+			id = fmt.Sprintf("import:%x:%s", hash(record().Text(s.Source)), b.ids[i])
+		}
+		r.Events, r.FallbackIds, size = append(r.Events, it.json), append(r.FallbackIds, id), size+it.size
+	}
+	if s.stream != nil {
+		_ = s.limited(ctx, s.send) // a failed stream fails again in wait, which retries
+	}
+}
+
+func (s *appStream) wait(ctx context.Context, b *batch) ([]outcome, error) {
+	outcomes := make([]outcome, len(b.items))
+	for len(s.open) > 0 && s.open[0].batch == b {
+		var result *appv1.SendEventsResponse
+		err := rpcretry.Call(ctx, s.RetryFor, func() error {
+			err := s.limited(ctx, func() (err error) {
+				result, err = s.receive()
+				return err
+			})
+			if err != nil {
+				s.close()
+			}
+			return err
+		})
+		if err != nil {
+			return nil, err
+		}
+		first := uint32(s.open[0].first)
+		for _, i := range result.GetDuplicates() {
+			outcomes[first+i].duplicate = true
+		}
+		for _, i := range result.GetConflicts() {
+			if b.items[first+i].hasID {
+				outcomes[first+i] = outcome{problem: "its id has been used with other values, which still count"}
+			} else { // the id stands for the values, which another version has typed differently
+				outcomes[first+i].duplicate = true
+			}
+		}
+		s.open, s.sent = s.open[1:], s.sent-1
+	}
+	return outcomes, nil
+}
+
+// limited ends the stream if a call on it takes too long.
+func (s *appStream) limited(ctx context.Context, call func() error) error {
+	if s.stream == nil {
+		s.ctx, s.cancel = context.WithCancel(ctx)
+	}
+	timer := time.AfterFunc(s.Timeout+deliveryWait, s.cancel)
+	defer timer.Stop()
+	err := call()
+	if err != nil && s.ctx.Err() != nil {
+		return status.Error(codes.DeadlineExceeded, "the node did not answer")
+	}
+	return err
+}
+
+func (s *appStream) send() error {
+	for ; s.sent < len(s.open); s.sent++ {
+		if err := s.stream.Send(&appv1.StreamEventsRequest{Batch: s.open[s.sent].SendEventsRequest}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// receive returns the response to the oldest open request.
+func (s *appStream) receive() (_ *appv1.SendEventsResponse, err error) {
+	if s.stream == nil {
+		if s.stream, err = appv1.NewAppServiceClient(s.Conn).StreamEvents(s.ctx); err != nil {
+			return nil, err
+		}
+	}
+	if err := s.send(); err != nil && !errors.Is(err, io.EOF) { // Recv has the reason for io.EOF
+		return nil, err
+	}
+	response, err := s.stream.Recv()
+	if errors.Is(err, io.EOF) {
+		err = status.Error(codes.Unavailable, "the node ended the stream")
+	}
+	return response.GetResult(), err
+}
+
+func (s *appStream) close() {
+	if s.cancel != nil {
+		s.cancel()
+	}
+	s.stream, s.sent = nil, 0
+}
