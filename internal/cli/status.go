@@ -66,6 +66,12 @@ var ReasonHints = map[string]string{
 	"UNKNOWN_TOPIC":         "list the topics with granary topic ls, or add one with granary topic create",
 	"UNKNOWN_STREAM":        "list the topics with: granary topic ls",
 	"UNKNOWN_SUBSCRIPTION":  "list the subscriptions with: granary subscription ls",
+	"UNKNOWN_APP":           "create an app with: granary app apply FILE",
+	"UNKNOWN_VERSION":       "list the versions with: granary app history APP",
+	"UNKNOWN_EVENT":         appHint,
+	"UNKNOWN_ENTITY":        appHint,
+	"APP_DELETING":          "wait for the deletion with: granary app rm APP --yes",
+	"TOO_MANY_APPS":         "list the apps with: granary app ls",
 	"NAME_TAKEN":            "choose another name",
 	"TOPIC_IN_USE":          "delete its subscriptions first with: granary subscription rm NAME",
 	"PUSH_SUBSCRIPTION":     "create another subscription to the same stream",
@@ -80,6 +86,7 @@ var ReasonHints = map[string]string{
 
 // Hints for more than one reason.
 const (
+	appHint      = "list an app's events and entities with: granary app show APP"
 	kindHint     = "list a kind's events and example payloads with: granary kind show KIND"
 	TablesHint   = "granary sql .tables lists the tables, and granary sql '.schema TABLE' their columns"
 	positionHint = "use a position that granary tail printed for the same stream or kind, or --from beginning"

@@ -19,6 +19,7 @@ import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/cli"
 	"github.com/granary-dev/granary/internal/cli/admin"
+	"github.com/granary-dev/granary/internal/cli/app"
 	"github.com/granary-dev/granary/internal/cli/backup"
 	"github.com/granary-dev/granary/internal/cli/grain"
 	"github.com/granary-dev/granary/internal/cli/load"
@@ -151,6 +152,7 @@ a journal, so you can read its current state or any past state.`,
 		host.Limits = append(host.Limits, config.Limit(l))
 	}
 	addSection(root, "RUN NODES", run.Commands(a, host))
+	addSection(root, "APPS AND FEATURES", app.Commands(a))
 	addSection(root, "WORK WITH GRAINS", grain.Commands(a))
 	addSection(root, "ANALYZE", sql.Commands(a))
 	addSection(root, "MESSAGING", topic.Commands(a))
@@ -168,13 +170,20 @@ var synonyms = [][]string{{"ls", "list"}, {"rm", "delete", "remove"}}
 
 func addAliases(cmd *cobra.Command) {
 	for _, names := range synonyms {
-		if i := slices.Index(names, cmd.Name()); i >= 0 {
+		if i := slices.Index(names, cmd.Name()); i >= 0 && !siblingNamed(cmd, names) {
 			cmd.Aliases = slices.Concat(cmd.Aliases, names[:i], names[i+1:])
 		}
 	}
 	for _, c := range cmd.Commands() {
 		addAliases(c)
 	}
+}
+
+// siblingNamed reports whether another command of the same group has one of the names.
+func siblingNamed(cmd *cobra.Command, names []string) bool {
+	return slices.ContainsFunc(cmd.Parent().Commands(), func(c *cobra.Command) bool {
+		return c != cmd && slices.Contains(names, c.Name())
+	})
 }
 
 // NodeOptions say how a node is to run.

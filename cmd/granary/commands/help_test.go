@@ -128,6 +128,12 @@ func TestAliasesAreConsistent(t *testing.T) {
 				}
 				continue
 			}
+			if siblingNamed(cmd, names) {
+				if len(cmd.Aliases) > 0 {
+					t.Errorf("%s has the aliases %v, which could mean another command", cmd.CommandPath(), cmd.Aliases)
+				}
+				continue
+			}
 			for _, name := range names {
 				line := strings.TrimPrefix(cmd.Parent().CommandPath(), "granary") + " " + name + " --help"
 				want := "USAGE\n  " + cmd.CommandPath() + " "

@@ -35,7 +35,7 @@ func importCommand(a *cli.App) *cobra.Command {
 		Use:     "import",
 		Short:   "Import a CSV, JSON, Excel or Parquet file",
 		Example: "  granary import transactions payments.csv --dry-run",
-	}, importTransactionsCommand(a), importRatingsCommand(a), importEventsCommand(a))
+	}, importTransactionsCommand(a), importRatingsCommand(a), importEventsCommand(a), importAppCommand(a))
 }
 
 func importTransactionsCommand(a *cli.App) *cobra.Command {
@@ -111,12 +111,19 @@ type importRun struct {
 	options importer.Options
 	// useSchema is set if reading the file needs the kind's schema.
 	useSchema func(*granaryv1.DescribeResponse) error
+	// prepare replaces describe if the events are not those of a kind.
+	prepare func(context.Context) error
 }
 
 func (r *importRun) command(cmd *cobra.Command) *cobra.Command {
 	cmd.Long += importHelp
+	checkArgs := cmd.Args
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
-		if len(args) != 1 {
+		if checkArgs != nil {
+			if err := checkArgs(cmd, args); err != nil {
+				return err
+			}
+		} else if len(args) != 1 {
 			return cli.Usage(cmd, "%s requires one file, or - for standard input", cmd.CommandPath())
 		}
 		if len(r.options.Source) > 200 || !utf8.ValidString(r.options.Source) {
@@ -145,7 +152,7 @@ func runImport[T any](
 	defer in.Close()
 	err = r.describe(ctx)
 	f, _ := errors.AsType[*cli.Failure](err)
-	offline := f != nil && f.Exit == cli.ExitUnreachable && r.options.DryRun && r.useSchema == nil
+	offline := f != nil && f.Exit == cli.ExitUnreachable && r.options.DryRun && r.useSchema == nil && r.prepare == nil
 	if err != nil && !offline {
 		return err
 	}
@@ -163,6 +170,9 @@ func runImport[T any](
 
 // describe checks the cluster before a large file is read.
 func (r *importRun) describe(ctx context.Context) error {
+	if r.prepare != nil {
+		return r.prepare(ctx)
+	}
 	kinds := granaryv1.NewKindServiceClient(r.target.Call("import"))
 	kind, err := kinds.Describe(ctx, &granaryv1.DescribeRequest{Kind: r.options.Kind})
 	if err != nil {

@@ -23,6 +23,7 @@ type importJSON struct {
 	DryRun         bool              `json:"dryRun"`
 	Columns        []*tabular.Column `json:"columns"`
 	IgnoredColumns []string          `json:"ignoredColumns"`
+	KeptColumns    []*tabular.Column `json:"keptColumns,omitempty"`
 	First          time.Time         `json:"first,omitzero"`
 	Last           time.Time         `json:"last,omitzero"`
 	Rows           int               `json:"rows"`
@@ -43,7 +44,7 @@ func (r *importRun) show(in *datafile.File, s *dataset.Summary, events *importer
 		File: in.Name, DryRun: r.options.DryRun, Columns: s.Table.Columns, IgnoredColumns: s.Table.Ignored(),
 		First: s.First, Last: s.Last, Rows: s.Rows, Duplicates: s.Duplicates, Invalid: s.Bad, Skipped: s.Skipped,
 		Part: s.Table.Part, OtherParts: s.Table.OtherParts, Filtered: s.Filtered, UnpaidBy: s.Unpaid, Totals: s.Totals,
-		FirstRows: []map[string]any{}, Report: events,
+		FirstRows: []map[string]any{}, Report: events, KeptColumns: s.Table.Kept,
 	}
 	for _, n := range s.Unpaid {
 		report.Unpaid += n
@@ -103,6 +104,8 @@ func showPreview(a *cli.App, rows []dataset.Preview) error {
 
 func previewText(v dataset.Value) string {
 	switch value := v.Value.(type) {
+	case nil:
+		return ""
 	case time.Time:
 		return value.Format(time.RFC3339Nano)
 	case json.RawMessage:
@@ -114,7 +117,14 @@ func previewText(v dataset.Value) string {
 }
 
 func (r importJSON) fileFigures() []cli.Figure {
-	var matched, unset []string
+	var matched, kept, unset []string
+	for _, c := range r.KeptColumns {
+		if c.Field == c.Name {
+			kept = append(kept, c.Name)
+		} else {
+			kept = append(kept, c.Field+"="+c.Name)
+		}
+	}
 	for _, c := range r.Columns {
 		switch {
 		case c.Constant != "":
@@ -136,6 +146,7 @@ func (r importJSON) fileFigures() []cli.Figure {
 	figures := []cli.Figure{
 		{"read", cli.Plain(part)},
 		{"columns", cli.Plain(tabular.List(matched))},
+		{"kept columns", cli.Plain(tabular.List(kept))},
 		{"ignored columns", cli.Plain(tabular.List(r.IgnoredColumns))},
 		{"unset fields", cli.Plain(tabular.List(unset))},
 		{"rows", rows},

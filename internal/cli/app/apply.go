@@ -1,0 +1,211 @@
+package app
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"github.com/granary-dev/granary/internal/cli"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+)
+
+const applyHelp = `
+
+JSON output: app, version, dryRun, unchanged, backfill (the version needs one), active, warnings, and changes with
+action, item, name, detail and backfill.`
+
+// applier is what apply and rollback share.
+type applier struct {
+	app          *cli.App
+	target       *cli.Target
+	dryRun, wait bool
+	// origin says where the file came from, if not from the user.
+	origin string
+}
+
+func (p *applier) command(cmd *cobra.Command) *cobra.Command {
+	cmd.Long += applyHelp
+	cmd.Flags().BoolVar(&p.dryRun, "dry-run", false, "show what would change, and change nothing")
+	cmd.Flags().BoolVar(&p.wait, "wait", false, "wait until the backfill has ended and the version is active")
+	return cmd
+}
+
+func applyCommand(a *cli.App, t *cli.Target) *cobra.Command {
+	p := &applier{app: a, target: t}
+	return p.command(&cobra.Command{
+		Use:   "apply FILE",
+		Short: "Check an app file and apply it as a new version",
+		Long: `Checks an app file, prints what changes, and applies it; - is standard input. Applying the same file again
+changes nothing. New features are backfilled from the stored events, and the earlier version is served until then.`,
+		Example: `  granary app apply app.yaml --dry-run
+  granary app apply app.yaml --wait`,
+		Args: cli.ExactArgs(1, "one app file, or - for standard input"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			source, err := readSource(a, args[0])
+			if err != nil {
+				return err
+			}
+			return p.apply(cmd, source)
+		},
+	})
+}
+
+func rollbackCommand(a *cli.App, t *cli.Target) *cobra.Command {
+	p := &applier{app: a, target: t}
+	return p.command(&cobra.Command{
+		Use:   "rollback APP [VERSION]",
+		Short: "Apply an earlier version again",
+		Long: `Applies the file of an earlier version as a new version. The default is the version before the newest, which
+cancels a running backfill. Features that had been removed are backfilled again.`,
+		Example: `  granary app rollback payments
+  granary app rollback payments 3 --wait`,
+		Args:              argsBetween(1, 2, "an app name and optionally a version"),
+		ValidArgsFunction: Complete(t, nil),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			number, err := rollbackVersion(cmd, t, args)
+			if err != nil {
+				return err
+			}
+			v, err := fetchVersion(cmd, t, args[0], number)
+			if err != nil {
+				return err
+			}
+			p.origin = fmt.Sprintf(" (the file of version %d)", number)
+			return p.apply(cmd, v.GetSource())
+		},
+	})
+}
+
+func rollbackVersion(cmd *cobra.Command, t *cli.Target, args []string) (uint32, error) {
+	if len(args) == 2 {
+		number, err := strconv.ParseUint(args[1], 10, 32)
+		if err != nil {
+			return 0, cli.Usage(cmd, "invalid version %q: want a number from granary app history", args[1])
+		}
+		return uint32(number), nil
+	}
+	app, err := fetch(cmd.Context(), t.For(cmd), args[0])
+	if err != nil {
+		return 0, err
+	} else if Newest(app).GetNumber() < 2 {
+		return 0, cli.Fail("", "app rollback: %s has no earlier version", args[0])
+	}
+	return Newest(app).GetNumber() - 1, nil
+}
+
+func fetchVersion(cmd *cobra.Command, t *cli.Target, app string, number uint32) (*appv1.AppVersion, error) {
+	req := &appv1.GetAppVersionRequest{App: app, Version: number}
+	r, err := appv1.NewAppServiceClient(t.For(cmd)).GetAppVersion(cmd.Context(), req)
+	return r.GetVersion(), err
+}
+
+type applyView struct {
+	App       string       `json:"app"`
+	Version   uint32       `json:"version"`
+	DryRun    bool         `json:"dryRun"`
+	Unchanged bool         `json:"unchanged"`
+	Backfill  bool         `json:"backfill"`
+	Active    bool         `json:"active"`
+	Warnings  []string     `json:"warnings"`
+	Changes   []changeView `json:"changes"`
+}
+
+type changeView struct {
+	Action   string `json:"action"`
+	Item     string `json:"item"`
+	Name     string `json:"name"`
+	Detail   string `json:"detail"`
+	Backfill bool   `json:"backfill"`
+}
+
+func (p *applier) apply(cmd *cobra.Command, source string) error {
+	req := &appv1.ApplyAppRequest{Source: source, DryRun: p.dryRun}
+	r, err := appv1.NewAppServiceClient(p.target.For(cmd)).ApplyApp(cmd.Context(), req)
+	if err != nil {
+		return err
+	}
+	v := &applyView{App: r.App, Version: r.Version, DryRun: p.dryRun, Unchanged: r.Unchanged, Backfill: r.Backfill,
+		Active: !r.Backfill && (r.Unchanged || !p.dryRun), Warnings: orEmpty(r.Warnings), Changes: []changeView{}}
+	for _, c := range r.Changes {
+		v.Changes = append(v.Changes, changeView{c.Action, c.Item, c.Name, c.Detail, c.Backfill})
+	}
+	if !p.app.JSON() {
+		if err := p.print(v); err != nil {
+			return err
+		}
+	}
+	if p.wait && v.Backfill && !p.dryRun {
+		if err := p.awaitActive(cmd.Context(), v); err != nil {
+			return err
+		}
+		v.Active = true
+		return p.app.Resultf(v, "version %d of %s is active", v.Version, v.App)
+	} else if p.app.JSON() {
+		return p.app.PrintJSON(v)
+	}
+	return nil
+}
+
+func (p *applier) print(v *applyView) error {
+	a, text := p.app, fmt.Sprintf("version %d of %s%s", v.Version, v.App, p.origin)
+	switch {
+	case v.Unchanged:
+		text = fmt.Sprintf("%s is unchanged at version %d", v.App, v.Version)
+	case v.DryRun:
+		text = "would apply " + text
+	default:
+		text = "applied " + text
+	}
+	count, backfilled := map[string]int{}, 0
+	table := a.NewTable("ACTION", "ITEM", "NAME", "BACKFILL", "DEFINITION")
+	for _, c := range v.Changes {
+		backfill := "-"
+		if count[c.Item]++; c.Backfill {
+			backfill, backfilled = "yes", backfilled+1
+		}
+		if v.Version > 1 && !v.Unchanged {
+			if err := table.Row(c.Action, c.Item, c.Name, backfill, cli.Dash(c.Detail)); err != nil {
+				return err
+			}
+		}
+	}
+	switch {
+	case v.Version == 1 && !v.Unchanged:
+		text += fmt.Sprintf(" with %s and %s", cli.Plural(count["event"], "event type"),
+			cli.Plural(count["feature"], "feature"))
+	case v.Backfill:
+		text += "; it becomes active after the backfill of " + cli.Plural(backfilled, "feature")
+	case len(v.Changes) == 0 && !v.Unchanged:
+		text += "; no definition differs from the active version"
+	}
+	if err := table.Flush(); err != nil {
+		return err
+	}
+	if _, err := fmt.Fprintln(a.Out, text); err != nil {
+		return err
+	}
+	for _, warning := range v.Warnings {
+		fmt.Fprintln(a.Err, "warning:", cli.Plain(warning))
+	}
+	if v.Backfill && !v.DryRun && !p.wait {
+		fmt.Fprintln(a.Err, "next: granary app show", v.App)
+	}
+	return nil
+}
+
+func (p *applier) awaitActive(ctx context.Context, v *applyView) error {
+	return watch(ctx, p.app, p.target, v.App, "the backfill", func(app *appv1.App) (string, error) {
+		switch {
+		case app.GetActive().GetNumber() == v.Version:
+			return "", nil
+		case app.GetPending().GetNumber() == v.Version:
+			return "backfill: " + progressText(app.Backfill), nil
+		case Newest(app).GetNumber() < v.Version:
+			return "", cli.Fail("granary app ls", "%s was deleted during the backfill", v.App)
+		}
+		return "", cli.Fail("granary app history "+v.App, "another apply replaced version %d of %s with version %d",
+			v.Version, v.App, Newest(app).Number)
+	})
+}

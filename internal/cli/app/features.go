@@ -1,0 +1,132 @@
+package app
+
+import (
+	"math"
+	"slices"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/granary-dev/granary/internal/cli"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+)
+
+type featuresView struct {
+	Key         string         `json:"key,omitempty"`
+	Version     uint32         `json:"version"`
+	Features    map[string]any `json:"features"`
+	Approximate []string       `json:"approximate,omitempty"`
+	Incomplete  []string       `json:"incomplete,omitempty"`
+}
+
+func viewOfRow(key string, version uint32, names []string, row *appv1.FeatureRow) featuresView {
+	v := featuresView{Key: key, Version: version, Features: map[string]any{}}
+	for i, name := range names {
+		v.Features[name] = plan.FromProto(row.Values[i])
+	}
+	for _, i := range row.Approximate {
+		v.Approximate = append(v.Approximate, names[i])
+	}
+	for _, i := range row.Incomplete {
+		v.Incomplete = append(v.Incomplete, names[i])
+	}
+	return v
+}
+
+// addRows adds a row for each feature, after some leading cells. Values are JSON, so that "null" differs from null.
+func (v featuresView) addRows(table *cli.Table, names []string, leading ...string) error {
+	for _, name := range names {
+		text, err := cli.JSONText(v.Features[name], "")
+		if err != nil {
+			return err
+		}
+		if slices.Contains(v.Incomplete, name) {
+			text += " (incomplete)"
+		} else if slices.Contains(v.Approximate, name) {
+			text += " (approximate)"
+		}
+		if err := table.Row(slices.Concat(leading, []string{name, text})...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func getCommand(a *cli.App, t *cli.Target) *cobra.Command {
+	var at string
+	cmd := &cobra.Command{
+		Use:   "get APP ENTITY KEY...",
+		Short: "Read the features of one or more keys",
+		Long: `Reads features now, or with windows that end at a past event time. Write a composite key as A/B, with "/" and
+"%" in its parts as %2F and %25. A key without events has counts of 0, and null for the rest.
+
+A value is approximate if it was estimated from tiles, and incomplete if its window reaches events that have expired.
+
+JSON output, one object per line: key, version, features, approximate, incomplete.`,
+		Example: `  granary app get payments card c1 c2
+  granary app get payments card_merchant c1/grocer --at 2026-03-02T12:00:00Z`,
+		Args:              argsBetween(3, math.MaxInt, "an app, an entity and at least one key"),
+		ValidArgsFunction: Complete(t, entityNames),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			req := &appv1.GetFeaturesRequest{App: args[0], Entity: args[1], Keys: args[2:]}
+			if moment, err := cli.TimeFlag(cmd, "at", at); err != nil {
+				return err
+			} else if !moment.IsZero() {
+				req.At = timestamppb.New(moment)
+			}
+			r, err := appv1.NewAppServiceClient(t.For(cmd)).GetFeatures(cmd.Context(), req)
+			if err != nil {
+				return err
+			}
+			table := a.NewTable("KEY", "FEATURE", "VALUE")
+			for i, row := range r.Rows {
+				if v := viewOfRow(req.Keys[i], r.Version, r.Features, row); a.JSON() {
+					err = a.PrintJSONLine(v)
+				} else {
+					err = v.addRows(table, r.Features, v.Key)
+				}
+				if err != nil {
+					return err
+				}
+			}
+			return table.Flush()
+		},
+	}
+	cmd.Flags().StringVar(&at, "at", "", "event `time` at which the windows end, or an age such as 2d (default: now)")
+	return cmd
+}
+
+func previewCommand(a *cli.App, t *cli.Target) *cobra.Command {
+	return &cobra.Command{
+		Use:   "preview APP EVENT JSON",
+		Short: "Show the features and derived values for an event",
+		Long: `Shows the features of an event's entities at its time, and its derived values; - is standard input. The event
+is not stored and does not count.
+
+JSON output: version, features, approximate, incomplete.`,
+		Example:           `  granary app preview payments payment '{"card":"c1","merchant":"games","cents":9900}'`,
+		Args:              cli.ExactArgs(3, "an app, a type of event and one JSON object"),
+		ValidArgsFunction: Complete(t, EventNames),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			events, err := readEvents(cmd, a, args[2])
+			if err != nil {
+				return err
+			} else if len(events) != 1 {
+				return cli.Usage(cmd, "%s takes one event, but got %d", cmd.CommandPath(), len(events))
+			}
+			req := &appv1.PreviewEventRequest{App: args[0], Event: args[1], Json: events[0]}
+			r, err := appv1.NewAppServiceClient(t.For(cmd)).PreviewEvent(cmd.Context(), req)
+			if err != nil {
+				return err
+			}
+			v, table := viewOfRow("", r.Version, r.Features, r.Row), a.NewTable("FEATURE", "VALUE")
+			if a.JSON() {
+				return a.PrintJSON(v)
+			} else if err := v.addRows(table, r.Features); err != nil {
+				return err
+			}
+			return table.Flush()
+		},
+	}
+}

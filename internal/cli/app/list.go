@@ -1,0 +1,114 @@
+package app
+
+import (
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/granary-dev/granary/internal/cli"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+)
+
+const statusFields = "name, status (active, backfilling or deleting), version, pendingVersion, incomplete, and " +
+	"backfill\nwith features, events, fraction and startTime"
+
+type statusView struct {
+	Name           string        `json:"name"`
+	Status         string        `json:"status"`
+	Version        uint32        `json:"version"`
+	PendingVersion uint32        `json:"pendingVersion,omitempty"`
+	Incomplete     []string      `json:"incomplete"`
+	Backfill       *backfillView `json:"backfill,omitempty"`
+}
+
+type backfillView struct {
+	Features  []string `json:"features"`
+	Events    uint64   `json:"events"`
+	Fraction  float64  `json:"fraction"`
+	StartTime string   `json:"startTime"`
+}
+
+// statusOf returns an app's status as JSON and as text.
+func statusOf(app *appv1.App) (statusView, string) {
+	v := statusView{Name: app.Name, Status: "active", Version: app.Active.GetNumber(),
+		PendingVersion: app.Pending.GetNumber(), Incomplete: orEmpty(app.Incomplete)}
+	if b := app.Backfill; b != nil {
+		v.Status, v.Backfill = "backfilling", &backfillView{b.Features, b.Events, b.Fraction, cli.JSONTime(b.StartTime)}
+		return v, fmt.Sprintf("backfilling version %d: %s", v.PendingVersion, progressText(b))
+	} else if app.Deleting {
+		v.Status = "deleting"
+	}
+	return v, v.Status
+}
+
+func progressText(b *appv1.Backfill) string {
+	return fmt.Sprintf("%d%%, %s", int(100*b.GetFraction()), cli.Plural(b.GetEvents(), "event"))
+}
+
+func listCommand(a *cli.App, t *cli.Target) *cobra.Command {
+	return &cobra.Command{
+		Use:     "ls",
+		Short:   "List apps",
+		Long:    "Lists the apps by name.\n\nJSON output, one object per line: " + statusFields + ".",
+		Example: "  granary app ls",
+		Args:    cli.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			r, err := appv1.NewAppServiceClient(t.For(cmd)).ListApps(cmd.Context(), &appv1.ListAppsRequest{})
+			if err != nil {
+				return err
+			}
+			table := a.NewTable("NAME", ">VERSION", ">ENTITIES", ">FEATURES", "STATUS")
+			return cli.PrintList(table, "app", r.Apps, func(app *appv1.App) error {
+				entities, features := app.Active.GetSpec().GetEntities(), 0
+				for _, e := range entities {
+					features += len(e.Features)
+				}
+				v, status := statusOf(app)
+				return table.Item(v, v.Name, cli.CountOrDash(uint64(v.Version)), cli.Count(len(entities)),
+					cli.Count(features), status)
+			})
+		},
+	}
+}
+
+type versionView struct {
+	Version   uint32 `json:"version"`
+	ApplyTime string `json:"applyTime"`
+	Author    string `json:"author,omitempty"`
+	Status    string `json:"status"`
+}
+
+func viewOfVersion(app *appv1.App, v *appv1.AppVersion) versionView {
+	status := "replaced"
+	switch v.Number {
+	case app.Active.GetNumber():
+		status = "active"
+	case app.Pending.GetNumber():
+		status = "backfilling"
+	}
+	return versionView{v.Number, cli.JSONTime(v.ApplyTime), v.Author, status}
+}
+
+func historyCommand(a *cli.App, t *cli.Target) *cobra.Command {
+	return &cobra.Command{
+		Use:   "history APP",
+		Short: "Show the versions of an app",
+		Long: `Lists the latest 256 versions of an app, oldest first.
+
+JSON output, one object per line: version, applyTime, author, status (active, backfilling or replaced).`,
+		Example:           "  granary app history payments",
+		Args:              oneApp,
+		ValidArgsFunction: Complete(t, nil),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			app, err := fetch(cmd.Context(), t.For(cmd), args[0])
+			if err != nil {
+				return err
+			}
+			table := a.NewTable(">VERSION", "APPLIED", "AUTHOR", "STATUS")
+			return cli.PrintList(table, "version", app.History, func(version *appv1.AppVersion) error {
+				v := viewOfVersion(app, version)
+				return table.Item(v, fmt.Sprint(v.Version), cli.TimeText(version.ApplyTime), cli.Dash(v.Author), v.Status)
+			})
+		},
+	}
+}
