@@ -1,9 +1,11 @@
 package sql
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"path/filepath"
 	"regexp"
@@ -12,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/granary-dev/granary/internal/base/sqlvalue"
 	"github.com/granary-dev/granary/internal/cli"
 	"github.com/granary-dev/granary/internal/dataset/export"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
@@ -24,6 +27,7 @@ var bareTableName = regexp.MustCompile(`^[\w.:/-]+$`)
 type exportFlags struct {
 	path        string
 	force       bool
+	csv, raw    bool
 	nanoseconds bool
 	types       map[string]sqlv1.ColumnType
 }
@@ -32,7 +36,7 @@ func exportCommand(a *cli.App) *cobra.Command {
 	t, in, e := &cli.Target{}, &sqlInput{}, &exportFlags{types: map[string]sqlv1.ColumnType{}}
 	cmd := &cobra.Command{
 		Use:   "export [TABLE | STATEMENT] --to FILE",
-		Short: "Write a table or query to a Parquet file",
+		Short: "Write a table or query to a Parquet or CSV file",
 		Long: `Writes a table, or the result of a statement as for "granary sql", to a Parquet file. The file appears only
 when it is complete. Until then the rows are kept in TMPDIR.
 
@@ -40,16 +44,24 @@ Table columns keep their types, and an expression gets a type that holds all of 
 the export fails. --type sets a column's type: integer, unsigned, real, boolean, text, timestamp, json or blob.
 Timestamps are truncated to microseconds, with a warning if that drops digits.
 
+A FILE that ends in .csv gets CSV, as from "granary sql -o csv".
+
 JSON output: file, rows, bytes, columns (name, type).`,
 		Example: `  granary export account --to accounts.parquet
   granary export 'SELECT key, max(time) AS t FROM account_charged GROUP BY key' --type t=timestamp --to last.parquet
+  granary export payments_payment_features --to training.csv
   granary export -f training.sql -p until:timestamp=2026-03-01 --to training.parquet`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if e.path == "" || e.path == "-" {
-				return cli.Usage(cmd, "name the Parquet file with --to FILE")
+				return cli.Usage(cmd, "name the Parquet or CSV file with --to FILE")
 			}
-			if slices.Contains([]string{".csv", ".tsv", ".json", ".jsonl"}, strings.ToLower(filepath.Ext(e.path))) {
-				return cli.Usage(cmd, "export writes Parquet; for %s, use granary sql with -o csv or -o json", e.path)
+			switch extension := strings.ToLower(filepath.Ext(e.path)); {
+			case slices.Contains([]string{".tsv", ".json", ".jsonl"}, extension):
+				return cli.Usage(cmd, "export writes Parquet or CSV; for %s, use granary sql with -o json", e.path)
+			case extension == ".csv" && (e.nanoseconds || len(e.types) > 0):
+				return cli.Usage(cmd, "--type and --nanoseconds apply only to Parquet; CSV has every value as it is")
+			default:
+				e.csv = extension == ".csv"
 			}
 			return oneStatement(cmd, args)
 		},
@@ -75,7 +87,8 @@ JSON output: file, rows, bytes, columns (name, type).`,
 	t.AddTo(cmd)
 	in.addTo(cmd)
 	in.addAt(cmd)
-	cmd.Flags().StringVar(&e.path, "to", "", "Parquet `file` to write")
+	cmd.Flags().StringVar(&e.path, "to", "", "Parquet or CSV `file` to write")
+	cmd.Flags().BoolVar(&e.raw, "raw", false, "in CSV, do not put a ' before text that a spreadsheet would misread")
 	cmd.Flags().BoolVar(&e.force, "force", false, "replace the file if it exists")
 	cmd.Flags().BoolVar(&e.nanoseconds, "nanoseconds", false, "write timestamps in nanoseconds, which Spark cannot read")
 	cmd.Flags().Func("type", "set a column's type, as `column=type`; repeatable", e.setType)
@@ -98,16 +111,11 @@ func (c *sqlClient) export(ctx context.Context, request *sqlv1.StreamQueryReques
 	}
 	defer file.Discard()
 	c.BeforeExit(file.Discard)
-	spool, err := c.spool(ctx, request, e)
-	if err != nil {
-		return err
+	write := c.writeParquet
+	if e.csv {
+		write = c.writeCSV
 	}
-	defer spool.Close()
-	line := c.NewLiveLine()
-	err = spool.WriteParquet(ctx, file, func(rows int64) {
-		line.Show(fmt.Sprintf("writing row %s of %s", cli.Count(rows+1), cli.Count(spool.Rows())))
-	})
-	line.Clear()
+	rows, columns, err := write(ctx, request, e, file)
 	if err != nil {
 		return err
 	}
@@ -118,7 +126,54 @@ func (c *sqlClient) export(ctx context.Context, request *sqlv1.StreamQueryReques
 	if err := file.Commit(); err != nil {
 		return err
 	}
-	return reportExport(c.App, e.path, info.Size(), spool)
+	return reportExport(c.App, e.path, info.Size(), rows, columns)
+}
+
+func (c *sqlClient) writeCSV(ctx context.Context, request *sqlv1.StreamQueryRequest, e *exportFlags, file io.Writer,
+) (rows int64, columns []*sqlv1.Column, err error) {
+	line := c.NewLiveLine()
+	defer line.Clear()
+	var w *csvRows
+	err = c.stream(ctx, request, func(r *sqlv1.StreamQueryResponse) error {
+		if w == nil {
+			columns = r.Columns
+			w = newCSVRows(rowOutput{app: c.App, rawText: e.raw, columns: columns, buffer: bufio.NewWriter(file)})
+		}
+		line.Clear() // a row may print a note
+		for _, row := range r.Rows {
+			if err := w.row(row.Values); err != nil {
+				return err
+			}
+		}
+		rows += int64(len(r.Rows))
+		line.Show("received " + queryProgress(rows, r.Stats))
+		return w.flush()
+	})
+	return rows, columns, err
+}
+
+func (c *sqlClient) writeParquet(ctx context.Context, request *sqlv1.StreamQueryRequest, e *exportFlags, file io.Writer,
+) (int64, []*sqlv1.Column, error) {
+	spool, err := c.spool(ctx, request, e)
+	if err != nil {
+		return 0, nil, err
+	}
+	defer spool.Close()
+	line := c.NewLiveLine()
+	err = spool.WriteParquet(ctx, file, func(rows int64) {
+		line.Show(fmt.Sprintf("writing row %s of %s", cli.Count(rows+1), cli.Count(spool.Rows())))
+	})
+	if line.Clear(); err != nil {
+		return 0, nil, err
+	}
+	truncated := spool.Truncated()
+	for _, column := range spool.Columns() {
+		if n := truncated[column.Name]; n > 0 {
+			fmt.Fprintf(c.Err, "warning: column %q: %s truncated to microseconds; --nanoseconds keeps all digits\n",
+				column.Name, cli.Plural(n, "time"))
+		}
+	}
+	return spool.Rows(), spool.Columns(), nil
 }
 
 func (c *sqlClient) spool(ctx context.Context, request *sqlv1.StreamQueryRequest,
@@ -145,17 +200,12 @@ func (c *sqlClient) spool(ctx context.Context, request *sqlv1.StreamQueryRequest
 	return spool, err
 }
 
-func reportExport(a *cli.App, path string, size int64, spool *export.Spool) error {
+func reportExport(a *cli.App, path string, size, rows int64, written []*sqlv1.Column) error {
 	var columns []map[string]string
-	truncated := spool.Truncated()
-	for _, c := range spool.Columns() {
-		if n := truncated[c.Name]; n > 0 {
-			fmt.Fprintf(a.Err, "warning: column %q: %s truncated to microseconds; --nanoseconds keeps all digits\n",
-				c.Name, cli.Plural(n, "time"))
-		}
-		columns = append(columns, map[string]string{"name": c.Name, "type": export.TypeName(c.Type)})
+	for i, name := range sqlvalue.UniqueNames(written) {
+		columns = append(columns, map[string]string{"name": name, "type": export.TypeName(written[i].Type)})
 	}
-	return a.Resultf(map[string]any{"file": path, "rows": spool.Rows(), "bytes": size, "columns": columns},
+	return a.Resultf(map[string]any{"file": path, "rows": rows, "bytes": size, "columns": columns},
 		"wrote %s and %s to %s (%s)",
-		cli.Plural(spool.Rows(), "row"), cli.Plural(len(columns), "column"), cli.Plain(path), cli.BytesText(uint64(size)))
+		cli.Plural(rows, "row"), cli.Plural(len(columns), "column"), cli.Plain(path), cli.BytesText(uint64(size)))
 }

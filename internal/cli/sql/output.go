@@ -37,7 +37,7 @@ type rowWriter interface {
 }
 
 func (c *sqlClient) newRowWriter(columns []*sqlv1.Column) rowWriter {
-	out := rowOutput{c.App, c.rawText, columns, bufio.NewWriter(c.Out)}
+	out := rowOutput{c.App, c.rawText, c.Screen.OutTerminal, columns, bufio.NewWriter(c.Out)}
 	switch c.Format {
 	case cli.FormatJSON:
 		return newJSONRows(out)
@@ -48,10 +48,11 @@ func (c *sqlClient) newRowWriter(columns []*sqlv1.Column) rowWriter {
 }
 
 type rowOutput struct {
-	app     *cli.App
-	rawText bool
-	columns []*sqlv1.Column
-	buffer  *bufio.Writer
+	app      *cli.App
+	rawText  bool
+	terminal bool
+	columns  []*sqlv1.Column
+	buffer   *bufio.Writer
 }
 
 func (o rowOutput) flush() error { return o.buffer.Flush() }
@@ -90,7 +91,7 @@ func (w *tableRows) row(values []*sqlv1.Value) error {
 			w.table.AlignRight(i)
 		}
 		cells[i] = strings.ReplaceAll(cellText(cell), "\t", `\u0009`)
-		if w.app.Screen.OutTerminal && !w.rawText && len(values) > 1 {
+		if w.terminal && !w.rawText && len(values) > 1 {
 			cells[i] = cli.Clip(cells[i], maxCellWidth)
 		}
 	}
@@ -169,7 +170,7 @@ func (w *csvRows) quote(text string) string {
 		}
 		text = safe
 	}
-	if w.app.Screen.OutTerminal {
+	if w.terminal {
 		text = cli.Plain(text)
 	}
 	return cli.QuoteCSV(text)
