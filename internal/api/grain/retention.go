@@ -70,7 +70,10 @@ func (s *Retention) checkPolicyTarget(p *retention.Policy) *answer.Refusal {
 	}
 	kind, refusal := s.Intake.Kind("policy.kind", p.GetKind())
 	if refusal == nil && kind.Reserved() && p.GetIdleTtl() != nil {
-		return reservedKind("policy.idle_ttl", kind.Name)
+		if refusal = reservedKind("policy.idle_ttl", kind.Name); kind.Name == app.EntityKind {
+			return answer.InvalidCode(refusal.Code, refusal.Reason, "policy.idle_ttl",
+				"does not apply to %s; set the entity's ttl in the app file", kind.Name)
+		}
 	}
 	return refusal
 }

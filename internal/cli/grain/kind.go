@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/granary-dev/granary/internal/cli"
+	"github.com/granary-dev/granary/internal/kinds/app"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -171,6 +172,10 @@ func describeKind(a *cli.App, k kindJSON, t *cli.Target) error {
 		state = "stateless"
 	}
 	fmt.Fprintf(a.Out, "%s, deduplication window %s\n", state, k.IDWindow)
+	if k.Name == app.EntityKind {
+		_, err := fmt.Fprintln(a.Out, "its events cannot be published; use granary app send")
+		return err
+	}
 	if k.IgnoreUnknownJSON {
 		fmt.Fprintln(a.Out, "ignores unknown JSON fields in events")
 	}

@@ -43,6 +43,7 @@ func TestRollingUpgrade(t *testing.T) {
 			must(t, c.hasVersion(old.clusterVersion))
 		}
 		counters.check(1)
+		c.expectNoApps(c.nodes[0])
 
 		last := c.nodes[2]
 		replace(last, current)
@@ -50,6 +51,7 @@ func TestRollingUpgrade(t *testing.T) {
 		testkit.SucceedsSoon(c.t, func() error { return counters.query(2) })
 		c.compact(last)
 		afterUpgrade()
+		c.expectApps(last)
 		counters.check(2)
 		c.awaitConsistencyChecks()
 
