@@ -101,8 +101,8 @@ func (s *AppSchema) Read(ctx context.Context, in io.ReaderAt, o Options) (*Set[A
 func (s *AppSchema) fields() (fields []*appField, err error) {
 	for _, f := range s.declared.Fields {
 		isKey := func(t *plan.Target) bool { return spec.Index(t.Key, f.Name) >= 0 }
-		fields = append(fields,
-			&appField{Field: f, isID: f.Name == s.declared.Id || slices.ContainsFunc(s.declared.Targets, isKey)})
+		fields = append(fields, &appField{Field: f, isTime: f.Name == s.declared.EventSpec.Time,
+			isID: f.Name == s.declared.Id || slices.ContainsFunc(s.declared.Targets, isKey)})
 	}
 	for name, text := range s.Multiply {
 		f := spec.Find(fields, name)
@@ -117,7 +117,7 @@ func (s *AppSchema) fields() (fields []*appField, err error) {
 
 // wanted lets a field take a column with another usual name, unless that is the name of a field too.
 func (s *AppSchema) wanted(f *appField) tabular.Field {
-	w := tabular.Field{Name: f.Name, Optional: true, Time: f.Name == s.declared.EventSpec.Time}
+	w := tabular.Field{Name: f.Name, Optional: true, Time: f.isTime}
 	if w.Time {
 		w.Aliases = append([]string{"time"}, timeAliases...)
 	} else if f.isID {

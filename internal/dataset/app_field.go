@@ -14,14 +14,17 @@ type appField struct {
 	*appv1.Field
 	column *tabular.Column
 	factor *big.Rat
-	// isID marks the event's id and the keys of entities.
-	isID bool
+	// isID marks the event's id and the keys of entities, and isTime the event time.
+	isID, isTime bool
 }
 
 // json returns a cell as a JSON value, or "" if it is missing.
 func (f *appField) json(r *tabular.Row) string {
 	c, isText := f.column, f.Type == appv1.Type_TYPE_STRING
 	switch {
+	case f.isTime && c.Present() && r.Missing(c): // the current time would put an old row into live windows
+		r.FailCell(c, "the event time is missing")
+		return ""
 	case r.MissingText(c) || !isText && r.Missing(c):
 		return ""
 	case f.isID && r.Missing(c):

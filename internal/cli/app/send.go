@@ -3,6 +3,7 @@ package app
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 
@@ -87,9 +88,9 @@ func readEvents(cmd *cobra.Command, a *cli.App, arg string) (events []string, er
 			err = json.Unmarshal(value, &values)
 		}
 		switch {
-		case err == io.EOF && len(events) > 0:
+		case errors.Is(err, io.EOF) && len(events) > 0:
 			return events, nil
-		case err == io.EOF:
+		case errors.Is(err, io.EOF):
 			return nil, cli.Usage(cmd, "the input has no events")
 		case err != nil:
 			f := cli.Usage(cmd, "event %d is not valid JSON: %w", len(events)+1, err)
