@@ -101,7 +101,7 @@ console/node_modules: console/package-lock.json
 .PHONY: test-sql
 test-sql: ## Compare SQL answers and exports with DuckDB's (needs duckdb: see scripts/sql-tools.sh)
 	PATH="$$PATH:$(CURDIR)/build/sql-tools/bin" $(go_test) -tags sql -count=1 -v -timeout=3h \
-	  -run '^TestSQL(EqualsDuckDB|Scale)' ./e2e
+	  -run '^Test(SQL(EqualsDuckDB|Scale)|AppEqualsDuckDB)' ./e2e
 
 .PHONY: dist
 dist: ## Build archives, Debian packages and checksums for PLATFORMS (Linux, macOS) in dist/

@@ -5,6 +5,7 @@ package e2e
 
 import (
 	"os/exec"
+	"regexp"
 	"testing"
 )
 
@@ -12,6 +13,16 @@ func TestQuickStart(t *testing.T)     { followPage(t, "README.md") }
 func TestBackupPage(t *testing.T)     { followPage(t, "docs/backup.md") }
 func TestFraudPage(t *testing.T)      { followPage(t, "docs/fraud.md") }
 func TestOperationsPage(t *testing.T) { followPage(t, "docs/operations.md") }
+
+func TestAppsPage(t *testing.T) {
+	t.Parallel()
+	out := newPageShell(t).run(shellBlocks(t, "docs/apps.md"))
+	for _, want := range []string{`cards\s+2\n`, `games\W+49900`, `shop\.largest.*backfill`} {
+		if !regexp.MustCompile(want).MatchString(out) {
+			t.Errorf("the output does not match %s", want)
+		}
+	}
+}
 
 func followPage(t *testing.T, page string) {
 	t.Parallel()
