@@ -17,7 +17,7 @@ func TestOperationsPage(t *testing.T) { followPage(t, "docs/operations.md") }
 func TestAppsPage(t *testing.T) {
 	t.Parallel()
 	out := newPageShell(t).run(shellBlocks(t, "docs/apps.md"))
-	for _, want := range []string{`cards\s+2\n`, `games\W+49900`, `shop\.largest.*backfill`} {
+	for _, want := range []string{`cards\s+2\n`, `games\W+49900`, `shop\.largest\s+yes`} {
 		if !regexp.MustCompile(want).MatchString(out) {
 			t.Errorf("the output does not match %s", want)
 		}
