@@ -32,7 +32,9 @@ entities:
 `
 )
 
-func visit(user int, page string) string { return fmt.Sprintf(`{"user":"u%d","page":%q,"ms":3}`, user, page) }
+func visit(user int, page string) string {
+	return fmt.Sprintf(`{"user":"u%d","page":%q,"ms":3}`, user, page)
+}
 
 func sealHistory(t *testing.T, conn grpc.ClientConnInterface) {
 	t.Helper()
