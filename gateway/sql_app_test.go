@@ -1,0 +1,41 @@
+package gateway_test
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/granary-dev/granary/gateway"
+	"github.com/granary-dev/granary/internal/query/sql"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
+)
+
+func TestSQLTablesOfAppsNeedTheirRole(t *testing.T) {
+	t.Parallel()
+	s := startSecured(t)
+	client := appv1.NewAppServiceClient(s.admin.conn)
+	for _, name := range []string{"mine", "other"} {
+		orPanic(client.ApplyApp(t.Context(), &appv1.ApplyAppRequest{Source: "{app: " + name +
+			", events: {e: {fields: {k: string}}}, entities: {k: {key: k, features: {n: {count: e}}}}}"}))
+		orPanic(client.SendEvents(t.Context(), &appv1.SendEventsRequest{App: name, Event: "e",
+			Events: []string{`{"k":"a"}`}}))
+	}
+	reader := s.admin.withToken(s.key("reader", "read:app/mine")).withCertificate("")
+	for _, table := range []string{"_k", "_e", "_e_features"} {
+		reader.expectSQL("SELECT k FROM mine"+table, "a")
+		reader.expectSQL("SELECT k FROM other"+table, denied+"*")
+	}
+	list := orPanic(sqlv1.NewSQLServiceClient(reader.conn).ListTables(reader.sqlContext(), &sqlv1.ListTablesRequest{}))
+	var names []string
+	for _, table := range list.Tables {
+		if table.Type != sqlv1.TableType_TABLE_TYPE_SYSTEM {
+			names = append(names, table.Name)
+		}
+	}
+	if want := []string{"mine_e", "mine_e_features", "mine_k"}; !slices.Equal(names, want) {
+		t.Errorf("listed %v, want %v", names, want)
+	}
+
+	small := s.serve(func(o *gateway.Options) { o.Limits.SQLTempSpace = 64 }).withCertificate(s.dir)
+	small.expectSQL("SELECT * FROM mine_e_features", sql.LimitExceeded+" the query exceeded the temporary file limit*")
+}
