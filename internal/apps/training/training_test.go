@@ -92,6 +92,7 @@ var history = []Event{
 	{Type: "move", JSON: `{"at":90,"user":"ada","city":"Oslo"}`, Arrived: 6},
 	{Type: "order", JSON: `{"at":160,"user":"ada","cents":1}`, Arrived: 1},
 	{Type: "order", JSON: `{"user":"ada","store":1,"cents":10}`, Arrived: 170 * second},
+	{Type: "move", JSON: `{"at":95,"user":"abe","city":"Rome"}`, Arrived: 7},
 	{Type: "retired", JSON: `{"at":1,"user":"ada"}`},
 }
 
