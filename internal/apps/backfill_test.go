@@ -52,8 +52,6 @@ type rig struct {
 	ahead  atomic.Int64
 	// realTime makes waiting take time. Only that ages the shards' copies of the app.
 	realTime bool
-	// onFence, if set, runs before a wait of over a second.
-	onFence func()
 }
 
 func (r *rig) Now() time.Time { return time.Now().Add(time.Duration(r.ahead.Load())) }
@@ -61,9 +59,6 @@ func (r *rig) Now() time.Time { return time.Now().Add(time.Duration(r.ahead.Load
 func (r *rig) Wait(ctx context.Context, c <-chan struct{}, d time.Duration) bool {
 	if c != nil || r.realTime || d < 100*time.Millisecond {
 		return shardcall.SystemClock{}.Wait(ctx, c, d)
-	}
-	if d > time.Second && r.onFence != nil {
-		r.onFence()
 	}
 	r.ahead.Add(int64(d))
 	return false
@@ -274,13 +269,8 @@ func TestBackfillReadsUntilTheFence(t *testing.T) {
 	r.must(err)
 	r.must(r.Grains.Ask(t.Context(), app.RegistryGrain("a"), &pb.Apply{Spec: spec, Bounds: []uint64{0}},
 		&appv1.ApplyAppResponse{}))
-	sent := int64(1)
-	r.onFence = func() {
-		r.send(sale("ada", "x"))
-		sent++
-	}
-	r.fill(nil)
-	r.want("n", sent, "x")
+	r.fill(at(1, func() { r.send(sale("ada", "x")) })) // after the worker has reached the end once
+	r.want("n", 2, "x")
 }
 
 func TestProvisionalEventsCountOnce(t *testing.T) {

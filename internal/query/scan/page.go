@@ -117,7 +117,8 @@ func (p *page) step(s *actors.Shard) (*scanv1.Page, *actors.Background, error) {
 		defer func() { p.read = 0 }()
 		return nil, &actors.Background{Cost: p.read / ReadDiscount}, nil
 	}
-	return &scanv1.Page{Rows: p.rows.Close(entry.Header{}), Next: c, Done: p.done, ExpiredBefore: p.expiredBefore}, nil, nil
+	return &scanv1.Page{Rows: p.rows.Close(entry.Header{}), Next: c, Done: p.done,
+		ExpiredBefore: p.expiredBefore}, nil, nil
 }
 
 func (p *page) scanStates(s *actors.Shard) (*actors.Background, error) {
