@@ -46,8 +46,7 @@ const (
 // see [Credentials]. Options override what Dial sets.
 //
 // Calls that fail for a while are repeated, see [RetryServiceConfig]; Publish and Ask only if every event has an id,
-// and SendEvents only with a batch id or fallback ids. Frequent Publish and Ask calls share a stream; see
-// [Multiplex].
+// and SendEvents only with a batch id or fallback ids. Frequent calls share a stream; see [Multiplex].
 func Dial(target string, options ...grpc.DialOption) (*grpc.ClientConn, error) {
 	if !strings.Contains(target, ",") {
 		return dial(target, options)

@@ -22,6 +22,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/internal/base/retry"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -42,9 +43,8 @@ const (
 // who lose a node spread over all others. When home answers again they return, or all of them would be with one node after the
 // others were restarted: a producer's stream ends with what is answered and goes on at home, other streams stay where they are.
 //
-// Unary calls that name a grain (Publish by its first event, Ask, Get, History and Query) go to the node that leads the grain's
-// shard, as far as that is known; that saves a hop and nothing else, since any node takes any call: where the leader does not
-// answer or is none any more, home is asked.
+// Unary calls that name a grain (Ask, Get, History, Query, and Publish and GetFeatures by their first) go to the leader
+// of its shard, if that is known. This only saves a hop: if the leader fails or has changed, the call goes home.
 //
 // Everything else goes home: other calls, subscriptions, and the streams of producers. The stream of a producer cannot be
 // split over leaders: its session has one epoch and one order of batches, which one node keeps. That node forwards. To spread
@@ -225,6 +225,10 @@ func grainOf(req any) string {
 		return r.GetGrain()
 	case *granaryv1.QueryRequest:
 		return r.GetGrain()
+	case *appv1.GetFeaturesRequest:
+		if len(r.GetKeys()) > 0 {
+			return "granary.entity/" + r.GetApp() + "/" + r.GetEntity() + "/" + r.GetKeys()[0]
+		}
 	}
 	return ""
 }

@@ -114,7 +114,7 @@ func TestFailoverOfAppCalls(t *testing.T) {
 		req    proto.Message
 		served bool
 	}{
-		{appv1.AppService_GetFeatures_FullMethodName, &appv1.GetFeaturesRequest{}, true},
+		{appv1.AppService_GetFeatures_FullMethodName, &appv1.GetFeaturesRequest{Keys: []string{"a"}}, true},
 		{send, &appv1.SendEventsRequest{BatchId: "1"}, true},
 		{send, &appv1.SendEventsRequest{FallbackIds: []string{"1"}}, true},
 		{send, &appv1.SendEventsRequest{FallbackIds: []string{"1", ""}}, false},

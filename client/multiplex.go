@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -26,9 +27,9 @@ const (
 	maxMultiplexed = 16 << 10
 )
 
-// Multiplex is an option for [Dial] and [DialCluster] that decides whether Publish and Ask calls share a stream, which
-// takes much less CPU time on both sides. Each call keeps its own result, deadline, cancellation and retries, and none
-// waits for another.
+// Multiplex is an option for [Dial] and [DialCluster] that decides whether Publish, Ask, SendEvents and GetFeatures
+// calls share a stream, which takes much less CPU time on both sides. Each call keeps its own result, deadline,
+// cancellation and retries, and none waits for another.
 //
 // Multiplexing is on by default, unless there are other options than those of [Credentials]: unary interceptors see
 // each multiplexed call, but stats handlers, service configs and per-RPC credentials see only the stream, and
@@ -136,6 +137,10 @@ func callMethod(method string) granaryv1.CallMethod {
 		return granaryv1.CallMethod_CALL_METHOD_PUBLISH
 	case granaryv1.EventService_Ask_FullMethodName:
 		return granaryv1.CallMethod_CALL_METHOD_ASK
+	case appv1.AppService_SendEvents_FullMethodName:
+		return granaryv1.CallMethod_CALL_METHOD_SEND_EVENTS
+	case appv1.AppService_GetFeatures_FullMethodName:
+		return granaryv1.CallMethod_CALL_METHOD_GET_FEATURES
 	}
 	return granaryv1.CallMethod_CALL_METHOD_UNSPECIFIED
 }

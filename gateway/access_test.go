@@ -32,7 +32,7 @@ var permitted = map[string]string{
 	everyone: "/ui/ /healthz /readyz Health/Check Health/List Health/Watch",
 	everyRole: `/ KindService/List KindService/Describe StreamService/List TopicService/ListTopics ClusterService/Table
 		ClusterService/ListNodes AuthService/WhoAmI ServerReflection/ServerReflectionInfo RetentionService/ListPolicies
-		AppService/ListApps`,
+		AppService/ListApps MultiplexService/Multiplex`, // TestMultiplexedCallsAreAdmittedOneByOne checks its calls
 	// These requests name no stream or subscription. TestQueueRoles checks their scopes.
 	"admin publish": "TopicService/Publish",
 	// These requests name no app, or another one. TestAppRoles checks their scopes.
@@ -42,10 +42,7 @@ var permitted = map[string]string{
 	"admin read publish": "AppService/GetApp",
 	// The file is invalid, so it names no app.
 	"admin admin:account admin:user admin:app/a": "AppService/ApplyApp",
-	// Opening the stream grants nothing. TestMultiplexedCallsAreAdmittedOneByOne checks its calls.
-	"admin admin:account admin:user admin:app/a publish publish:account publish:user publish:app/a": `
-		MultiplexService/Multiplex`,
-	"admin ": `TopicService/CreateTopic TopicService/DeleteTopic AppService/DeleteApp AppService/DeleteEntity
+	"admin ": `TopicService/CreateTopic TopicService/DeleteTopic AppService/DeleteApp
 		SubscriptionService/CreateSubscription ViewService/CreateView ViewService/DeleteView ViewService/SkipViewRows`,
 	"admin:app/a admin admin:account admin:user": `SubscriptionService/Seek SubscriptionService/DeleteSubscription
 		SubscriptionService/Resume`,

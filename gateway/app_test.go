@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -18,6 +19,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/client"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway"
 	"github.com/granary-dev/granary/internal/cluster/flow"
@@ -287,6 +289,32 @@ func TestAppRoles(t *testing.T) {
 	if log := s.logged(); !strings.Contains(log, `app:\"ab\" version:1`) || strings.Contains(log, "confidential") {
 		t.Errorf("audit log: %s", log)
 	}
+}
+
+func TestClientMultiplexesAppCalls(t *testing.T) {
+	t.Parallel()
+	s, log := startApp(t), &callLog{}
+	addr := s.serve(log.install).addr
+	dial := func(role string) appv1.AppServiceClient {
+		options := orPanic(client.Credentials{CAFile: filepath.Join(s.dir, "ca.crt"), Token: s.key("k", role)}.DialOptions())
+		conn := orPanic(client.Dial(addr, options...))
+		t.Cleanup(func() { _ = conn.Close() })
+		return appv1.NewAppServiceClient(conn)
+	}
+	writer, reader := dial("publish:app/a"), dial("read:app/a")
+	testkit.Eventually(t, "a write is multiplexed", func() bool {
+		orPanic(writer.SendEvents(t.Context(), visits(0, 2)))
+		return log.multiplexed.Load()
+	})
+	testkit.Eventually(t, "a read is multiplexed", func() bool {
+		res := orPanic(reader.GetFeatures(t.Context(), readVisits("a")))
+		return res.Rows[0].Values[0].GetIntValue() == 2 && log.multiplexed.Load()
+	})
+	testkit.Eventually(t, "a reader's multiplexed write is denied", func() bool {
+		_, err := reader.SendEvents(t.Context(), visits(2, 1))
+		return grpcFailure(err).reason == denied && log.multiplexed.Load()
+	})
+	s.expectVisits(2)
 }
 
 func TestAppMetrics(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/api"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -29,6 +30,9 @@ const (
 var multiplexed = map[v1.CallMethod]string{
 	v1.CallMethod_CALL_METHOD_PUBLISH: v1.EventService_Publish_FullMethodName,
 	v1.CallMethod_CALL_METHOD_ASK:     v1.EventService_Ask_FullMethodName,
+
+	v1.CallMethod_CALL_METHOD_SEND_EVENTS:  appv1.AppService_SendEvents_FullMethodName,
+	v1.CallMethod_CALL_METHOD_GET_FEATURES: appv1.AppService_GetFeatures_FullMethodName,
 }
 
 // multiplexRequest counts the calls before it decodes them: an empty one takes two bytes on the wire.

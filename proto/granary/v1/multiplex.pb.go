@@ -34,6 +34,10 @@ const (
 	CallMethod_CALL_METHOD_ASK CallMethod = 2
 	// Cancels the running call with the same id, which is still answered. Does nothing if there is none.
 	CallMethod_CALL_METHOD_CANCEL CallMethod = 3
+	// granary.app.v1.AppService.SendEvents.
+	CallMethod_CALL_METHOD_SEND_EVENTS CallMethod = 4
+	// granary.app.v1.AppService.GetFeatures.
+	CallMethod_CALL_METHOD_GET_FEATURES CallMethod = 5
 )
 
 // Enum value maps for CallMethod.
@@ -43,12 +47,16 @@ var (
 		1: "CALL_METHOD_PUBLISH",
 		2: "CALL_METHOD_ASK",
 		3: "CALL_METHOD_CANCEL",
+		4: "CALL_METHOD_SEND_EVENTS",
+		5: "CALL_METHOD_GET_FEATURES",
 	}
 	CallMethod_value = map[string]int32{
-		"CALL_METHOD_UNSPECIFIED": 0,
-		"CALL_METHOD_PUBLISH":     1,
-		"CALL_METHOD_ASK":         2,
-		"CALL_METHOD_CANCEL":      3,
+		"CALL_METHOD_UNSPECIFIED":  0,
+		"CALL_METHOD_PUBLISH":      1,
+		"CALL_METHOD_ASK":          2,
+		"CALL_METHOD_CANCEL":       3,
+		"CALL_METHOD_SEND_EVENTS":  4,
+		"CALL_METHOD_GET_FEATURES": 5,
 	}
 )
 
@@ -359,13 +367,15 @@ const file_granary_v1_multiplex_proto_rawDesc = "" +
 	"CallResult\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12*\n" +
 	"\x06status\x18\x02 \x01(\v2\x12.google.rpc.StatusR\x06status\x12\x1a\n" +
-	"\bresponse\x18\x03 \x01(\fR\bresponse*o\n" +
+	"\bresponse\x18\x03 \x01(\fR\bresponse*\xaa\x01\n" +
 	"\n" +
 	"CallMethod\x12\x1b\n" +
 	"\x17CALL_METHOD_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13CALL_METHOD_PUBLISH\x10\x01\x12\x13\n" +
 	"\x0fCALL_METHOD_ASK\x10\x02\x12\x16\n" +
-	"\x12CALL_METHOD_CANCEL\x10\x032`\n" +
+	"\x12CALL_METHOD_CANCEL\x10\x03\x12\x1b\n" +
+	"\x17CALL_METHOD_SEND_EVENTS\x10\x04\x12\x1c\n" +
+	"\x18CALL_METHOD_GET_FEATURES\x10\x052`\n" +
 	"\x10MultiplexService\x12L\n" +
 	"\tMultiplex\x12\x1c.granary.v1.MultiplexRequest\x1a\x1d.granary.v1.MultiplexResponse(\x010\x01B;Z9github.com/granary-dev/granary/proto/granary/v1;granaryv1b\x06proto3"
 

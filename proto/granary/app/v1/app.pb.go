@@ -944,7 +944,7 @@ type SendEventsRequest struct {
 	App string `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
 	// The type of the events.
 	Event string `protobuf:"bytes,2,opt,name=event,proto3" json:"event,omitempty"`
-	// Up to 1,000 JSON objects.
+	// Up to 10,000 JSON objects, of 4 MiB in all.
 	Events []string `protobuf:"bytes,3,rep,name=events,proto3" json:"events,omitempty"`
 	// Answer only once every entity has the events.
 	WaitAll bool `protobuf:"varint,4,opt,name=wait_all,json=waitAll,proto3" json:"wait_all,omitempty"`
