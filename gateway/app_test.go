@@ -22,6 +22,7 @@ import (
 	"github.com/granary-dev/granary/client"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway"
+	"github.com/granary-dev/granary/internal/apps"
 	"github.com/granary-dev/granary/internal/cluster/flow"
 	"github.com/granary-dev/granary/internal/testkit"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -315,6 +316,28 @@ func TestClientMultiplexesAppCalls(t *testing.T) {
 		return grpcFailure(err).reason == denied && log.multiplexed.Load()
 	})
 	s.expectVisits(2)
+}
+
+// deadlineRecorder is a response whose connection has a write deadline.
+type deadlineRecorder struct {
+	*httptest.ResponseRecorder
+	deadline time.Time
+}
+
+func (r *deadlineRecorder) SetWriteDeadline(t time.Time) error {
+	r.deadline = t
+	return nil
+}
+
+func TestWaitForAllExtendsTheHTTPDeadline(t *testing.T) {
+	t.Parallel()
+	s := startApp(t)
+	_, mux := start(t, func(o *gateway.Options) { o.Catalog, o.Router, o.Now = s.catalog, s, nil }).gateway.Servers()
+	w, began := &deadlineRecorder{ResponseRecorder: httptest.NewRecorder()}, time.Now()
+	mux.ServeHTTP(w, httptest.NewRequest(http.MethodPost, "/apps/a/events/visit?wait=all", reader(`{"user":"u"}`)))
+	if w.Code != http.StatusOK || w.deadline.Sub(began) < apps.MaxDeliveryWait {
+		t.Errorf("%s, with the deadline %v", w.Body, w.deadline)
+	}
 }
 
 func TestAppMetrics(t *testing.T) {

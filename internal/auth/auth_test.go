@@ -185,7 +185,9 @@ func TestNamespaceIsStable(t *testing.T) {
 }
 
 func FuzzParsers(f *testing.F) {
-	for _, seed := range []string{"admin", "read:stream/a.b", "publish:", ":x", "monitor:x", `{"a":{"b":1}}`} {
+	for _, seed := range []string{
+		"admin", "read:stream/a.b", "admin:app/a", "read:app/", "publish:", ":x", "monitor:x", `{"a":{"b":1}}`,
+	} {
 		f.Add(seed)
 	}
 	f.Add(strings.Repeat("aB", 32))
