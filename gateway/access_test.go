@@ -42,7 +42,8 @@ var permitted = map[string]string{
 	"admin read publish": "AppService/GetApp",
 	// The file is invalid, so it names no app.
 	"admin admin:account admin:user admin:app/a": "AppService/ApplyApp",
-	"admin ": `TopicService/CreateTopic TopicService/DeleteTopic AppService/DeleteApp
+	"admin ": `TopicService/CreateTopic TopicService/DeleteTopic
+		AppService/DeleteApp AppService/DeleteEntity DELETE:/apps/{app}/entities/{entity}/{key}
 		SubscriptionService/CreateSubscription ViewService/CreateView ViewService/DeleteView ViewService/SkipViewRows`,
 	"admin:app/a admin admin:account admin:user": `SubscriptionService/Seek SubscriptionService/DeleteSubscription
 		SubscriptionService/Resume`,
@@ -69,7 +70,7 @@ var permitted = map[string]string{
 }
 
 func permittedFor(t *testing.T, route string) []string {
-	route = strings.Replace(route, "...}", "}", 1)
+	route = strings.NewReplacer("...}", "}", "DELETE ", " DELETE:").Replace(route)
 	name := route[strings.LastIndexAny(route, ". ")+1:]
 	if strings.HasSuffix(name, "Service/") { // unknown methods of a service
 		name = "/"

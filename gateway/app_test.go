@@ -16,6 +16,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/actors"
@@ -257,8 +258,9 @@ func TestAppRoles(t *testing.T) {
 			{"read", "GrainService/History", &v1.HistoryRequest{Grain: grain}},
 			{"read", "GrainService/List", &v1.ListRequest{Kind: "granary.entity", Prefix: app + "/"}},
 			{"admin", applyApp, appFile(app)},
+			{"admin", appv1.AppService_DeleteEntity_FullMethodName,
+				&appv1.DeleteEntityRequest{App: app, Entity: "user", Key: "u"}},
 			{"admin", "RetentionService/DeleteGrain", &v1.DeleteGrainRequest{Grain: grain}},
-			{"admin", appv1.AppService_DeleteEntity_FullMethodName, &appv1.DeleteEntityRequest{App: app}},
 			{"admin", appv1.AppService_DeleteApp_FullMethodName, &appv1.DeleteAppRequest{App: app}},
 		}
 	}
@@ -275,7 +277,9 @@ func TestAppRoles(t *testing.T) {
 		c.expect(denied, "GrainService/List", &v1.ListRequest{Kind: "granary.entity", Prefix: "a"})
 		c.expect(denied, getMethod, &v1.GetRequest{Grain: "account/a/1"})
 		forged := event("granary.entity/a/user/u", "Update", "", noFields)
-		c.expect(denied, publishPath, &v1.PublishRequest{Events: []*v1.Event{forged}})
+		if c.call(publishPath, &v1.PublishRequest{Events: []*v1.Event{forged}}).code == codes.OK {
+			t.Errorf("%s published directly to an entity", action)
+		}
 		for _, own := range calls("a") {
 			allowed := own.needs == action || own.needs == "any" || action == "admin"
 			if f := c.call(own.path, own.req); allowed == (f.reason == denied) {

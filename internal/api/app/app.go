@@ -48,7 +48,7 @@ func (s *Service) Methods() []api.Method {
 		api.Unary(appv1.AppService_GetAppVersion_FullMethodName, "GetAppVersion", s.getAppVersion).Needs(readApp),
 		api.Unary(appv1.AppService_DeleteApp_FullMethodName, "DeleteApp", s.deleteApp).Needs(adminApp).HoldsShutdown(),
 		api.Unary(appv1.AppService_DeleteEntity_FullMethodName, "DeleteEntity", s.deleteEntity).
-			Needs(adminApp).HoldsShutdown(),
+			Needs(adminApp).HoldsShutdown().AlsoAt(deleteRoute),
 		api.Unary(appv1.AppService_GetFeatures_FullMethodName, "GetFeatures", s.getFeatures).
 			Needs(readApp).LatencySensitive().AlsoAt(featureRoutes...),
 		api.Unary(appv1.AppService_PreviewEvent_FullMethodName, "PreviewEvent", s.previewEvent).

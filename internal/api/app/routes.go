@@ -24,7 +24,8 @@ const (
 	// RoutePrefix starts the path of every route.
 	RoutePrefix = "/apps/"
 	// Usage is the advice for a request under [RoutePrefix] that matches no route.
-	Usage = "use POST /apps/APP/events/EVENT, POST /apps/APP/preview/EVENT, or GET /apps/APP/entities/ENTITY/KEY"
+	Usage = "use POST /apps/APP/events/EVENT, POST /apps/APP/preview/EVENT, " +
+		"or GET or DELETE /apps/APP/entities/ENTITY/KEY"
 
 	entityPath = "/apps/{app}/entities/{entity}"
 	keyPath    = entityPath + "/{key...}"
@@ -37,6 +38,7 @@ var (
 		api.NewRoute("POST "+entityPath, parseKeys, renderKeys),
 	}
 	previewRoute = api.NewRoute("POST /apps/{app}/preview/{event}", parsePreview, renderPreview)
+	deleteRoute  = api.NewRoute("DELETE "+keyPath, parseDelete, renderDelete)
 )
 
 // EscapeKey keeps [http.ServeMux] from redirecting a key with "//" or ".." to another key.
@@ -161,4 +163,14 @@ func parsePreview(r *http.Request, body []byte, req *appv1.PreviewEventRequest) 
 
 func renderPreview(_ *appv1.PreviewEventRequest, res *appv1.PreviewEventResponse) (int, []byte) {
 	return http.StatusOK, object{}.withRow(res.Features, res.Row).with("version", int64(res.Version)).close()
+}
+
+func parseDelete(r *http.Request, _ []byte, req *appv1.DeleteEntityRequest) error {
+	req.App, req.Entity, req.Key = r.PathValue("app"), r.PathValue("entity"), r.PathValue("key")
+	_, err := parseQuery(r.URL.RawQuery)
+	return err
+}
+
+func renderDelete(_ *appv1.DeleteEntityRequest, res *appv1.DeleteEntityResponse) (int, []byte) {
+	return http.StatusOK, object{}.with("existed", res.Existed).close()
 }

@@ -142,7 +142,8 @@ func TestGetFeatures(t *testing.T) {
 	w := serveShop(t)
 	w.expect(sales+"?wait=all", `{"user":"a","item":"x/%","cents":9007199254740993,"at":"2024-03-01T12:00:00Z"}`,
 		200, stored(1, 0))
-	w.expect(users+"/a", "", 200, `{"features":{"sales":1,"biggest":9007199254740993,"day":0,"items":["x/%"]},"version":1}`)
+	w.expect(users+"/a", "", 200,
+		`{"features":{"sales":1,"biggest":9007199254740993,"day":0,"items":["x/%"]},"version":1}`)
 	w.expect(users+"/b?features=biggest,sales", "", 200, `{"features":{"biggest":null,"sales":0},"version":1}`)
 	w.expect("GET /entities/pair/a/x%252F%2525", "", 200, counted(1))
 	for at, n := range map[string]int{
@@ -168,6 +169,16 @@ func TestGetFeatures(t *testing.T) {
 
 	w.expect("POST /preview/sale", `{"user":"b","cents":4}`, 200, `{"features":{"user.sales":0,"user.biggest":null,`+
 		`"user.day":0,"user.items":null,"pair.sales":null,"double_cents":8},"version":1}`)
+}
+
+func TestDeleteRoute(t *testing.T) {
+	w := serveShop(t)
+	w.expect(sales, `[{"user":"b"},{"user":"a/../b"}]`, 200, stored(2, 0))
+	w.expect("DELETE /entities/user/b?dry_run=1", "", 400, "unknown parameter")
+	w.expect("DELETE /entities/user/a/../b", "", 200, `{"existed":true}`)
+	w.expect("DELETE /entities/user/c", "", 200, `{"existed":false}`)
+	w.expect(users+"/a/../b?features=sales", "", 200, counted(0))
+	w.expect(users+"/b?features=sales", "", 200, counted(1))
 }
 
 func TestAnyKeyFitsInAPath(t *testing.T) {
