@@ -191,8 +191,10 @@ func (m *mutant) simulate(flags ...string) (out []byte, failed bool, err error) 
 		return nil, false, fmt.Errorf("does not build: %w\n%s", err, out)
 	}
 	run := exec.Command(binary, append([]string{"-test.run", "TestSeeds", "-test.timeout", "30m", "-seed", fmt.Sprint(firstSeed), "-timeline", "0", "-nodes", m.nodes}, flags...)...)
-	if strings.HasPrefix(m.name, "queue-") { // these need the messaging workload
-		run.Args = append(run.Args, "-test.run", "TestMessaging")
+	for prefix, test := range map[string]string{"queue-": "TestMessaging", "app-": "TestApps"} {
+		if strings.HasPrefix(m.name, prefix) { // it needs that test's workload
+			run.Args = append(run.Args, "-test.run", test)
+		}
 	}
 	out, err = run.CombinedOutput()
 	var exit *exec.ExitError

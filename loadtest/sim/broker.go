@@ -66,6 +66,15 @@ func (c *coroutines) sleep(longest time.Duration) {
 	c.await(func() bool { return c.world.now >= end })
 }
 
+// join runs the world until all coroutines have returned. stuck says what it means if they do not.
+func (c *coroutines) join(stuck string) bool {
+	w := c.world
+	if w.until(w.now+5*time.Minute, func() bool { return c.alive == 0 }); c.alive > 0 && !w.over {
+		w.fail("no progress: five minutes after the faults ended, %s", stuck)
+	}
+	return !w.over
+}
+
 func (c *coroutines) stop() {
 	for _, stop := range c.stops {
 		stop()

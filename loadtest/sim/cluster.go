@@ -536,14 +536,20 @@ func (c *cluster) isolate(machine int) {
 	if c.healed {
 		return
 	}
+	c.sever("cut off at a hand-over", machine, func(int) bool { return true }, time.Second, 3*time.Second)
+}
+
+// sever replaces any partition with one between a machine and some others, for a time between two bounds.
+func (c *cluster) sever(fault string, machine int, from func(other int) bool, shortest, longest time.Duration) {
 	c.mend()
-	c.count("cut off at a hand-over")
+	c.count(fault)
 	for i := range c.nodes {
-		c.cut[machine][i], c.cut[i][machine] = i != machine, i != machine
+		cut := i != machine && from(i)
+		c.cut[machine][i], c.cut[i][machine] = cut, cut
 	}
 	c.changed()
 	stir := c.stir
-	c.after(c.between(time.Second, 3*time.Second), func() {
+	c.after(c.between(shortest, longest), func() {
 		if c.stir == stir {
 			c.mend()
 		}

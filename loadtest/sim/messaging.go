@@ -251,10 +251,7 @@ func (m *messaging) drain() bool {
 	if m.histories == nil {
 		return true
 	}
-	if w.until(w.now+5*time.Minute, func() bool { return m.alive == 0 }); m.alive > 0 && !w.over {
-		w.fail("no progress: five minutes after the faults ended, a subscription still lags")
-	}
-	if w.over {
+	if !m.join("a subscription still lags") {
 		return false
 	}
 	dead := map[judge.QueueMessage]bool{}

@@ -236,13 +236,16 @@ func (w *world) run() {
 	w.browse()
 	messaging := w.startMessaging()
 	defer messaging.stop()
+	apps := w.startApps()
+	defer apps.stop()
 	w.trouble()
 	w.until(w.o.Virtual, never)
 	w.until(4*w.o.Virtual, func() bool {
 		return w.acked >= w.o.Operations && w.report.Crashes > 0 && len(w.report.Faults) >= 3 && (w.cluster == nil || w.report.LeaderChanges > 0)
 	})
 	w.heal()
-	if messaging.drain() && w.settle() && w.askAgain() && w.forget() && w.storage.compact() {
+	if messaging.drain() && apps.drain() && w.settle() && w.askAgain() && w.forget() && apps.verify() &&
+		w.storage.compact() {
 		w.finish()
 	}
 }

@@ -1,0 +1,289 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/kinds/app"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+)
+
+// maxWaitAll bounds the sends that wait for all entities, because they poll throughout an outage.
+const maxWaitAll = 4
+
+// appWorkload sends events to an app, changes its versions and reads its features. It runs if the catalog has the kinds
+// of apps.
+type appWorkload struct {
+	coroutines
+	ledger
+	hosts   map[*node]*appHost
+	workers map[apps.Part]int
+	// writers counts the operator and the unfinished sends, and waiting those with wait_all.
+	writers, waiting int
+	drained          bool
+}
+
+// appHost runs the app service for one life of a node.
+type appHost struct {
+	brokerHost
+	service *apps.Service
+	ctx     context.Context //nolint:containedctx // ends with the life
+	cancel  context.CancelFunc
+	working map[apps.Part]bool
+}
+
+// Now implements [shardcall.Clock]. Like the monotonic clock, it does not jump.
+func (h *appHost) Now() time.Time { return h.node.world.clock() }
+
+// Wait implements [shardcall.Clock].
+func (h *appHost) Wait(ctx context.Context, c <-chan struct{}, timeout time.Duration) bool {
+	received := h.brokerHost.Wait(ctx, c, timeout)
+	if !h.node.alive {
+		h.cancel()
+	}
+	return received
+}
+
+func (w *world) startApps() *appWorkload {
+	a := &appWorkload{coroutines: coroutines{world: w}}
+	if _, ok := w.catalog.Kind(app.EntityKind); ok {
+		a.hosts, a.workers = map[*node]*appHost{}, map[apps.Part]int{}
+		a.spawn(a.run)
+	}
+	return a
+}
+
+// call runs f on a random node. It reports whether f succeeded and its response arrived.
+func (a *appWorkload) call(what string, f func(*appHost) error) bool {
+	n := a.world.gateway(0, true)
+	if !n.serves() {
+		return false
+	}
+	if a.hosts[n] == nil {
+		h := &appHost{brokerHost: brokerHost{n.requests, n, &a.coroutines}, working: map[apps.Part]bool{}}
+		h.ctx, h.cancel = context.WithCancel(context.Background())
+		h.service = apps.New(a.world.catalog, h, h)
+		h.service.Now, a.hosts[n] = h.brokerHost.Now, h
+	}
+	return a.succeeded(n, what, f(a.hosts[n])) && (a.world.healed || !a.world.chance(0.02))
+}
+
+// succeeded fails the run for an error that neither a fault nor a change of version explains.
+func (a *appWorkload) succeeded(n *node, what string, err error) bool {
+	w := a.world
+	if w.trace("n%d %s: %v", n.self, what, err); err == nil || !n.alive {
+		return n.alive
+	}
+	r := answer.Of(err)
+	if r.RetryAfter == 0 && r.Reason != apps.UnknownEvent && !w.storage.explains(err.Error()) {
+		w.fail("%s failed: %v", what, err)
+	}
+	return false
+}
+
+func (a *appWorkload) retry(what string, f func(*appHost) error) {
+	for !a.call(what, f) {
+		a.sleep(200 * time.Millisecond)
+	}
+}
+
+func (a *appWorkload) run() {
+	w := a.world
+	a.apply(a.firstVersion())
+	a.writers++
+	a.spawn(a.operate)
+	a.spawn(a.supervise)
+	a.spawn(a.watch)
+	for ; w.now < w.o.Virtual; a.sleep(100 * time.Millisecond) {
+		a.writers++
+		a.spawn(a.send)
+	}
+	a.await(func() bool { return a.writers == 0 })
+	for a.load().Pending != nil {
+		a.sleep(time.Second)
+	}
+	a.drained = true
+}
+
+func (a *appWorkload) load() (state *apps.App) {
+	a.retry("load", func(h *appHost) (err error) {
+		state, err = h.service.LoadFresh(h.ctx, appName)
+		return err
+	})
+	return state
+}
+
+func (a *appWorkload) apply(v appVersion) {
+	req := &appv1.ApplyAppRequest{Source: v.source()}
+	a.versions = append(a.versions, v)
+	a.retry("apply "+v.String(), func(h *appHost) error {
+		spec, err := apps.Parse(req.Source)
+		if err == nil {
+			_, err = h.service.Apply(h.ctx, req, spec, "")
+		}
+		return err
+	})
+}
+
+// operate applies versions, often before the last one is active. It also times faults to hit their backfills.
+func (a *appWorkload) operate() {
+	w := a.world
+	for a.sleep(time.Second); w.now < w.o.Virtual; a.sleep(7 * time.Second) {
+		if c := w.cluster; c != nil && w.chance(0.3) {
+			c.split()
+		} else if c != nil && w.chance(0.7) {
+			c.hideApp()
+		}
+		a.apply(a.nextVersion(w.rnd))
+	}
+	a.writers--
+}
+
+// hideApp cuts one node off from the leader of the app's grain, for long enough that its copy outlives a fence.
+func (c *cluster) hideApp() {
+	n := c.nodes[c.machine()]
+	if n == nil || !n.alive {
+		return
+	}
+	if leader := c.holder(n.replicas.Table().Shard("", app.RegistryKind, appName)); leader != nil && leader.node != n {
+		c.sever("cut off from the app", n.id, func(other int) bool { return other == leader.node.id }, app.Fence, 3*app.Fence)
+	}
+}
+
+// send sends one batch, and gives up after a few attempts.
+func (a *appWorkload) send() {
+	w := a.world
+	req := &appv1.SendEventsRequest{App: appName, WaitAll: a.waiting < maxWaitAll && w.chance(0.7)}
+	events := a.newEvents(w.rnd)
+	for _, e := range events {
+		req.Event, req.Events = eventName(e.kind), append(req.Events, e.json())
+	}
+	if req.WaitAll {
+		a.waiting++
+		defer func() { a.waiting-- }()
+	}
+	send := func(h *appHost) error {
+		res, err := h.service.Send(h.ctx, req)
+		if len(res.GetConflicts()) > 0 {
+			return errors.New("a repeated event is reported as a conflict")
+		}
+		w.report.Faults["repeated event"] += len(res.GetDuplicates())
+		return err
+	}
+	for attempts := 1 + w.rnd.IntN(5); attempts > 0; attempts-- {
+		if a.call("send "+describe(events), send) {
+			a.acknowledge(events, req.WaitAll, w.now)
+			break
+		}
+		a.sleep(time.Second)
+	}
+	a.writers--
+}
+
+// supervise starts workers on random nodes, without regard to those on other nodes.
+func (a *appWorkload) supervise() {
+	for ; !a.drained; a.sleep(200 * time.Millisecond) {
+		a.spawn(func() {
+			a.call("parts", func(h *appHost) error {
+				parts, err := h.service.Parts(h.ctx)
+				for _, p := range parts {
+					if !h.working[p] && (a.workers[p] == 0 || a.world.chance(0.2)) {
+						h.working[p] = true
+						a.workers[p]++
+						a.spawn(func() { a.work(h, p) })
+					}
+				}
+				return err
+			})
+		})
+	}
+}
+
+func (a *appWorkload) work(h *appHost, p apps.Part) {
+	w := a.world
+	admit := func(context.Context, string, int, int) (func(), error) {
+		if a.workers[p] > 1 {
+			w.count("workers overlap")
+		}
+		if !w.healed && w.chance(0.05) {
+			w.count("worker paused")
+			a.sleep(4 * time.Second)
+		}
+		return func() {}, nil
+	}
+	if h.node.alive {
+		if a.succeeded(h.node, "backfill "+p.String(), h.service.Backfill(h.ctx, p, admit)); !h.node.alive {
+			w.count("crash during a backfill")
+		}
+	}
+	a.workers[p]--
+	delete(h.working, p)
+}
+
+// watch reads features at random, and all of them as soon as another version is active.
+func (a *appWorkload) watch() {
+	for checked := uint32(0); !a.drained; a.sleep(100 * time.Millisecond) {
+		a.spawn(func() {
+			a.call("watch", func(h *appHost) error {
+				load := h.service.LoadFresh
+				if a.world.chance(0.3) {
+					load = h.service.Load
+				}
+				state, err := load(h.ctx, appName)
+				if err != nil {
+					return err
+				}
+				all := state.Active.Number > checked
+				checked = max(checked, state.Active.Number)
+				for _, e := range state.Active.Entities {
+					for _, key := range a.keys(e.Name) {
+						if all || a.world.chance(0.03) {
+							a.spawn(func() { a.succeeded(h.node, "read "+e.Name+" "+key, a.read(h, e.Name, key)) })
+						}
+					}
+				}
+				return nil
+			})
+		})
+	}
+}
+
+// read checks the features of one key.
+func (a *appWorkload) read(h *appHost, entity, key string) error {
+	if !h.node.alive {
+		return answer.Stopping()
+	}
+	start := a.world.now
+	res, err := h.service.Features(h.ctx, &appv1.GetFeaturesRequest{App: appName, Entity: entity, Keys: []string{key}})
+	if err != nil && answer.Of(err).Reason == apps.UnknownEntity && !a.final {
+		return nil // a newer version has removed it
+	} else if err != nil {
+		return err
+	}
+	return a.checkRead(entity, key, res, start)
+}
+
+// drain waits for the last sends and backfills.
+func (a *appWorkload) drain() bool {
+	return a.join("a send or a backfill has not ended")
+}
+
+// verify reads every feature of every key, once nothing is on its way.
+func (a *appWorkload) verify() bool {
+	if a.hosts == nil {
+		return true
+	}
+	a.final = true
+	a.spawn(func() {
+		for _, e := range a.load().Active.Entities {
+			for _, key := range a.keys(e.Name) {
+				a.retry("final read of "+e.Name+" "+key, func(h *appHost) error { return a.read(h, e.Name, key) })
+			}
+		}
+	})
+	a.world.countBackfillCases()
+	return a.join("the features cannot be read") && a.world.settle()
+}

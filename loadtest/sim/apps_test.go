@@ -1,0 +1,58 @@
+package sim
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/kinds/app"
+)
+
+// TestApps runs an app's events, versions and backfills through the faults. Every eighth seed has one node.
+func TestApps(t *testing.T) {
+	catalog, err := grains.NewCatalog(slices.Concat(binaries()[0].Kinds(), app.Kinds())...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	all, least, faults := fresh(*seeds, max(3, *nodes)), *seeds, map[string]int{}
+	var missing []string
+	if *seeds == usualSeeds {
+		// Any change to the code changes what a seed does, so seeds run until they have met every case.
+		least, missing = 3, []string{"provisional event with a stale copy", "backfill across a split",
+			"crash during a backfill", "workers overlap", "repeated event"}
+		for i := range all {
+			all[i] = run{uint64(i + 1), 3}
+		}
+	}
+	for i, s := range all {
+		if i >= least && len(missing) == 0 {
+			break
+		}
+		o := options(s)
+		o.Catalog, o.Raised, o.Clients, o.Operations, o.Virtual = catalog, nil, 2, 1, 15*time.Second
+		if o.Verify != nil {
+			o.Verify = func(disk *Disk, dir string) error { return verifyDisk(catalog, disk, dir) }
+		}
+		if s.seed%8 == 0 {
+			o.Nodes = 1
+		}
+		r := Run(t, o)
+		if err := r.Problem(again("TestApps", s)); err != nil {
+			t.Fatal(err)
+		}
+		if i == 0 && *seeds == usualSeeds {
+			if other := Run(t, o); other.Hash != r.Hash {
+				t.Errorf("two runs of seed %d differ (-timeline 1000000 shows where): %s", s.seed,
+					firstDifference(r.Timeline, other.Timeline))
+			}
+		}
+		for fault, n := range r.Faults {
+			faults[fault] += n
+		}
+		missing = slices.DeleteFunc(missing, func(name string) bool { return faults[name] > 0 })
+	}
+	if t.Log(faults); len(missing) > 0 {
+		t.Errorf("no seed met these cases: %q", missing)
+	}
+}
