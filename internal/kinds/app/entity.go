@@ -15,14 +15,14 @@ import (
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
-// The first recheck must find a copy that was read after the event.
+// By the first recheck, a short outage of the app's shard has usually ended.
 const firstRecheck, lastRecheck = 2 * MaxAge, 10 * time.Minute
 
 var entity = grains.Kind[*pb.Entity]{
 	Name: EntityKind, Version: 1, Doc: "An entity of an app, with the key APP/ENTITY/KEY. See granary app.",
 	Handlers: grains.Handlers[*pb.Entity]{
 		grains.OnRead(readApp[*pb.Event], routeEvent, event),
-		grains.OnRead(readApp[*pb.Recheck], routeRecheck, recheck),
+		grains.OnRead(rereadApp, routeRecheck, recheck),
 		grains.On(recheckDue),
 		grains.OnRead(readApp[*pb.Update], newLayout[*pb.Update], update),
 		grains.OnRead(readApp[*pb.Combined], newLayout[*pb.Combined], combined),
@@ -37,6 +37,9 @@ func appRef(key string) grains.Ref {
 func readApp[E proto.Message](key string, _ E) []grains.Lookup {
 	return []grains.Lookup{{Grain: appRef(key), MaxAge: MaxAge, IgnoreEventTime: true}}
 }
+
+// rereadApp accepts no cached copy: after a clock jump, that may be the one that made the event provisional.
+func rereadApp(key string, _ *pb.Recheck) []grains.Lookup { return []grains.Lookup{{Grain: appRef(key)}} }
 
 func newLayout[E proto.Message](r *grains.Reader, s *pb.Entity, _ E) (*pb.NewLayout, error) {
 	return layoutAfter(grains.Other[*pb.App](r, appRef(r.Key())).State, r.Key(), s.Layout)
