@@ -191,7 +191,7 @@ func (m *mutant) simulate(flags ...string) (out []byte, failed bool, err error) 
 		return nil, false, fmt.Errorf("does not build: %w\n%s", err, out)
 	}
 	run := exec.Command(binary, append([]string{"-test.run", "TestSeeds", "-test.timeout", "30m", "-seed", fmt.Sprint(firstSeed), "-timeline", "0", "-nodes", m.nodes}, flags...)...)
-	for prefix, test := range map[string]string{"queue-": "TestMessaging", "app-": "TestApps"} {
+	for prefix, test := range map[string]string{"queue-": "TestMessaging", "app-": "TestAppWorkload"} {
 		if strings.HasPrefix(m.name, prefix) { // it needs that test's workload
 			run.Args = append(run.Args, "-test.run", test)
 		}

@@ -9,8 +9,8 @@ import (
 	"github.com/granary-dev/granary/internal/kinds/app"
 )
 
-// TestApps runs an app's events, versions and backfills through the faults. Every eighth seed has one node.
-func TestApps(t *testing.T) {
+// TestAppWorkload runs an app's events, versions and backfills through the faults. Every eighth seed has one node.
+func TestAppWorkload(t *testing.T) {
 	catalog, err := grains.NewCatalog(slices.Concat(binaries()[0].Kinds(), app.Kinds())...)
 	if err != nil {
 		t.Fatal(err)
@@ -38,7 +38,7 @@ func TestApps(t *testing.T) {
 			o.Nodes = 1
 		}
 		r := Run(t, o)
-		if err := r.Problem(again("TestApps", s)); err != nil {
+		if err := r.Problem(again("TestAppWorkload", s)); err != nil {
 			t.Fatal(err)
 		}
 		if i == 0 && *seeds == usualSeeds {
