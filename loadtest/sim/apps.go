@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/apps"
 	"github.com/granary-dev/granary/internal/kinds/app"
@@ -51,6 +52,7 @@ func (w *world) startApps() *appWorkload {
 	a := &appWorkload{coroutines: coroutines{world: w}}
 	if _, ok := w.catalog.Kind(app.EntityKind); ok {
 		a.hosts, a.workers = map[*node]*appHost{}, map[apps.Part]int{}
+		w.stalled = map[[2]uint64]time.Duration{}
 		a.spawn(a.run)
 	}
 	return a
@@ -204,13 +206,17 @@ func (a *appWorkload) supervise() {
 
 func (a *appWorkload) work(h *appHost, p apps.Part) {
 	w := a.world
-	admit := func(context.Context, string, int, int) (func(), error) {
+	admit := func(_ context.Context, _ string, updates, _ int) (func(), error) {
 		if a.workers[p] > 1 {
 			w.count("workers overlap")
 		}
 		if !w.healed && w.chance(0.05) {
 			w.count("worker paused")
 			a.sleep(4 * time.Second)
+		}
+		// A part's last samples are usually few.
+		if updates > 0 && !w.healed && h.node.alive && w.chance(1/float64(updates)) {
+			w.stallSamples(h.Table(), p)
 		}
 		return func() {}, nil
 	}
@@ -221,6 +227,17 @@ func (a *appWorkload) work(h *appHost, p apps.Part) {
 	}
 	a.workers[p]--
 	delete(h.working, p)
+}
+
+// stallSamples lets a part's report to the app's grain overtake its samples.
+func (w *world) stallSamples(table routing.Table, p apps.Part) {
+	w.count("samples stalled")
+	from, until := table.Shard("", app.BackfillKind, p.String()), w.now+w.between(time.Second, 4*time.Second)
+	for to := uint64(1); to <= uint64(table.Len()); to++ {
+		if to != table.Shard("", app.RegistryKind, appName) {
+			w.stalled[[2]uint64{from, to}] = until
+		}
+	}
 }
 
 // watch reads features at random, and all of them as soon as another version is active.

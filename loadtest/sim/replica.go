@@ -100,6 +100,9 @@ func (s *shard) step() {
 		s.advance(fx.Copy)
 	}
 	for _, in := range fx.Sends {
+		if w.now < w.stalled[[2]uint64{in.From, in.To}] {
+			continue
+		}
 		w.carry(n, func() { n.replicas.Send(in) }, fmt.Sprintf("s%d to s%d %d sends", in.From, in.To, len(in.Sends)))
 	}
 	for _, a := range fx.Acks {

@@ -57,6 +57,8 @@ type world struct {
 	clients     []client
 	subscribers []*subscriber
 	subscribed  bool // the messaging workload has created its subscriptions
+	// stalled has the time until which the sends from one shard to another are lost.
+	stalled map[[2]uint64]time.Duration
 
 	storage *storage
 	notes   *notes
