@@ -45,7 +45,7 @@ const (
 // [DialCluster] also learns of nodes that it was not given. The connection is not encrypted unless the options say so;
 // see [Credentials]. Options override what Dial sets.
 //
-// Calls that fail for a while are repeated, see [RetryServiceConfig]; Publish and Ask only if every event has an id,
+// Calls that fail for a while are repeated, see [RetryConfig]; Publish and Ask only if every event has an id,
 // and SendEvents only with a batch id or fallback ids. Frequent calls share a stream; see [Multiplex].
 func Dial(target string, options ...grpc.DialOption) (*grpc.ClientConn, error) {
 	if !strings.Contains(target, ",") {

@@ -37,7 +37,7 @@ func TestRetryFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	var a, b any
-	if err := errors.Join(json.Unmarshal(file, &a), json.Unmarshal([]byte(RetryServiceConfig), &b)); err != nil || !reflect.DeepEqual(a, b) {
+	if err := errors.Join(json.Unmarshal(file, &a), json.Unmarshal([]byte(RetryConfig()), &b)); err != nil || !reflect.DeepEqual(a, b) {
 		t.Errorf("they differ, or are no JSON: %v", err)
 	}
 }

@@ -1,19 +1,39 @@
 package client
 
-// RetryServiceConfig is the gRPC service config for stock clients in any language; docs/retry.json is the same as a
+import "strings"
+
+// RetryConfig returns the gRPC service config for stock clients in any language; docs/retry.json is the same as a
 // file. It makes five attempts over about four seconds, for idempotent methods only, and on another node where the
 // target resolves to several. A node may ask for another delay with the trailer grpc-retry-pushback-ms.
 //
 // Publish, Ask and SendEvents are idempotent only if every event has an id: a stock client that sends events without
 // ids must remove them from the list. [Dial] does that by itself. gRPC does not retry streams; [Producer] and
 // [Subscription] do.
+func RetryConfig() string { return withLaterMethods(RetryServiceConfig) }
+
+// withLaterMethods adds the methods that a released constant cannot gain.
+func withLaterMethods(config string) string {
+	const names = "\"name\": [\n"
+	return strings.Replace(config, names, names+laterMethods, 1)
+}
+
+const laterMethods = `      {"service": "granary.app.v1.AppService", "method": "ApplyApp"},
+      {"service": "granary.app.v1.AppService", "method": "ListApps"},
+      {"service": "granary.app.v1.AppService", "method": "GetApp"},
+      {"service": "granary.app.v1.AppService", "method": "GetAppVersion"},
+      {"service": "granary.app.v1.AppService", "method": "SendEvents"},
+      {"service": "granary.app.v1.AppService", "method": "GetFeatures"},
+      {"service": "granary.app.v1.AppService", "method": "PreviewEvent"},
+`
+
+// RetryServiceConfig is [RetryConfig] without the methods of apps.
 const RetryServiceConfig = `{
   "loadBalancingConfig": [{"round_robin": {}}],
   ` + methodConfig + `
 }`
 
 // ownConfig is what [Dial] uses: it stays with the node that it has.
-const ownConfig = "{" + methodConfig + "}"
+var ownConfig = withLaterMethods("{" + methodConfig + "}")
 
 // methodConfig names methods, never whole services, so that a new RPC is not retried by accident.
 const methodConfig = `"methodConfig": [{
@@ -29,13 +49,6 @@ const methodConfig = `"methodConfig": [{
       {"service": "granary.messaging.v1.SubscriptionService", "method": "Ack"},
       {"service": "granary.messaging.v1.SubscriptionService", "method": "Extend"},
       {"service": "granary.messaging.v1.SubscriptionService", "method": "Release"},
-      {"service": "granary.app.v1.AppService", "method": "ApplyApp"},
-      {"service": "granary.app.v1.AppService", "method": "ListApps"},
-      {"service": "granary.app.v1.AppService", "method": "GetApp"},
-      {"service": "granary.app.v1.AppService", "method": "GetAppVersion"},
-      {"service": "granary.app.v1.AppService", "method": "SendEvents"},
-      {"service": "granary.app.v1.AppService", "method": "GetFeatures"},
-      {"service": "granary.app.v1.AppService", "method": "PreviewEvent"},
       {"service": "granary.sql.v1.SQLService", "method": "Query"},
       {"service": "granary.sql.v1.SQLService", "method": "ListTables"},
       {"service": "granary.sql.v1.ViewService", "method": "CreateView"},
@@ -86,7 +99,7 @@ const retryPolicy = `"retryPolicy": {
 
 // ServiceConfig is a retry policy that covers whole services.
 //
-// Deprecated: Use [RetryServiceConfig]. This one also retries SplitShard, which is not idempotent; nodes
+// Deprecated: Use [RetryConfig]. This one also retries SplitShard, which is not idempotent; nodes
 // refuse those retries with the reason NOT_IDEMPOTENT.
 const ServiceConfig = `{
   "loadBalancingConfig": [{"round_robin": {}}],

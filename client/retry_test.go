@@ -41,7 +41,7 @@ func TestEveryRPCIsClassifiedForRetries(t *testing.T) {
 			Name []struct{ Service, Method string }
 		}
 	}
-	if err := json.Unmarshal([]byte(RetryServiceConfig), &config); err != nil {
+	if err := json.Unmarshal([]byte(RetryConfig()), &config); err != nil {
 		t.Fatal(err)
 	}
 	retried := map[string]bool{}
@@ -58,7 +58,7 @@ func TestEveryRPCIsClassifiedForRetries(t *testing.T) {
 				name := string(m.FullName())
 				once := m.IsStreamingClient() || m.IsStreamingServer() || slices.Contains(notIdempotent, name)
 				if retried[name] == once {
-					t.Errorf("%s must be either in methodConfig, or a stream or in notIdempotent", name)
+					t.Errorf("%s must be either in RetryConfig, or a stream or in notIdempotent", name)
 				}
 				delete(retried, name)
 			}

@@ -224,7 +224,8 @@ func (c *sqlCluster) compareFeatures(entity, at string) {
 			}
 		}
 	}
-	t.Logf("%s at %s: %d values are exact; %d are estimates, off by at most %.2f%%", entity, at, exact, approximate, 100*worst)
+	t.Logf("%s at %s: %d values are exact; %d are estimates, off by at most %.2f%%",
+		entity, at, exact, approximate, 100*worst)
 }
 
 func cellOf(value any) string {

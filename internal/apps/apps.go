@@ -124,7 +124,8 @@ func (s *Service) LoadFresh(ctx context.Context, name string) (*App, error) {
 
 func existing(name string, a *App, err error) (*App, error) {
 	if err == nil && a.App == nil {
-		return nil, answer.InvalidCode(codes.NotFound, UnknownApp, "app", "unknown app %q; granary app ls lists the apps", name)
+		return nil, answer.InvalidCode(codes.NotFound, UnknownApp, "app",
+			"unknown app %q; granary app ls lists the apps", name)
 	}
 	return a, err
 }

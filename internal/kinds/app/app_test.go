@@ -130,7 +130,9 @@ func TestVersionBecomesActiveWithItsLastPart(t *testing.T) {
 	if app := c.apply(withSums + "derive: {twice: 2 * cents}"); app.Backfill.Since != since || app.Pending.Number != 3 {
 		t.Fatalf("a version without further features must continue the backfill: %v", app)
 	}
-	for _, e := range []*pb.PartFilled{{Since: since}, {Since: since}, {Since: since - 1, Part: 1}, {Since: since, Part: 1}} {
+	for _, e := range []*pb.PartFilled{
+		{Since: since}, {Since: since}, {Since: since - 1, Part: 1}, {Since: since, Part: 1},
+	} {
 		if c.app().Active.Number != 1 {
 			t.Fatalf("active before %v", e)
 		}

@@ -72,7 +72,9 @@ func combinerOf(t *grains.Turn) string {
 
 var combiner = grains.Kind[*pb.Combiner]{
 	Name: CombinerKind, Version: 1, Doc: "Collects the updates of an app's hot keys.",
-	Handlers: grains.Handlers[*pb.Combiner]{grains.OnRead(readApp[*pb.Delivery], combinerLayout, collect), grains.On(flush)},
+	Handlers: grains.Handlers[*pb.Combiner]{
+		grains.OnRead(readApp[*pb.Delivery], combinerLayout, collect), grains.On(flush),
+	},
 }
 
 func pendingOf(s *pb.Combiner, key string) *pb.Combined {

@@ -49,14 +49,14 @@ var (
 	changedVersion = regexp.MustCompile(`^- \S+(?:Version|Format): value changed from (\d+) to (\d+)$`)
 )
 
-// allowed accepts new RPCs in generated interfaces and in the retry policy, and raised version constants.
+// allowed accepts new RPCs in generated interfaces and raised version constants.
 func allowed(change string) bool {
 	if m := changedVersion.FindStringSubmatch(change); m != nil {
 		from, _ := strconv.Atoi(m[1])
 		to, _ := strconv.Atoi(m[2])
 		return to > from
 	}
-	return newRPC.MatchString(change) || strings.HasPrefix(change, "- ./client.RetryServiceConfig: value changed")
+	return newRPC.MatchString(change)
 }
 
 func TestAllowedChanges(t *testing.T) {
@@ -66,8 +66,6 @@ func TestAllowedChanges(t *testing.T) {
 		"- ./cluster/transport.Receiver.Fragment: added":            false,
 		"- ./persistence/entry.Version: value changed from 9 to 10": true,
 		"- ./persistence/entry.Version: value changed from 2 to 1":  false,
-		"- ./client.RetryServiceConfig: value changed from a to b":  true,
-		"- ./client.RetryServiceConfig: removed":                    false,
 		"- ./grains.MaxEffects: value changed from 1024 to 2048":    false,
 	} {
 		if allowed(change) != want {

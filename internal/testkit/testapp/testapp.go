@@ -80,7 +80,8 @@ func (c *Client) AwaitBackfill() (status *appv1.App) {
 // Send returns once every entity has the events.
 func (c *Client) Send(event string, events ...string) *appv1.SendEventsResponse {
 	c.T.Helper()
-	res, err := c.SendEvents(c.T.Context(), &appv1.SendEventsRequest{App: c.App, Event: event, Events: events, WaitAll: true})
+	req := &appv1.SendEventsRequest{App: c.App, Event: event, Events: events, WaitAll: true}
+	res, err := c.SendEvents(c.T.Context(), req)
 	c.check(err)
 	return res
 }

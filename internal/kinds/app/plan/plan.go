@@ -174,7 +174,8 @@ func (v *Version) compileEvent(declared *appv1.EventSpec) (*Event, *rule.Fault) 
 		if fault != nil {
 			return nil, fault
 		}
-		e.derived, variables = append(e.derived, expression), append(variables, rule.Variable{Name: d.Name, Type: expression.Type})
+		e.derived = append(e.derived, expression)
+		variables = append(variables, rule.Variable{Name: d.Name, Type: expression.Type})
 		e.Columns = append(e.Columns, Column{Name: d.Name, Type: spec.TypeOf(expression)})
 	}
 	return e, nil

@@ -43,10 +43,11 @@ func compileSource(t testing.TB) *Version {
 func TestCheckConverts(t *testing.T) {
 	e := compileSource(t).Event("e")
 	for text, want := range map[string]Row{
-		`{"n":"9007199254740993","x":1,"ok":true,"user":"\u00e9","more":{"n":[1]}}`: {nil, nil, "é", int64(1<<53 + 1), 1.0, true},
-		` {"at":"2026-03-01T13:00:00.0000009+01:00","n":1e3,"id":null}`:             {nil, now, nil, int64(1000), nil, nil},
-		`{"at":"2026-03-01 12:00:00"}`:                                              {nil, now, nil, nil, nil, nil},
-		fmt.Sprintf(`{"\u0061t":%d}`, now.Unix()):                                   {nil, now, nil, nil, nil, nil},
+		`{"n":"9007199254740993","x":1,"ok":true,"user":"\u00e9","more":{"n":[1]}}`: {
+			nil, nil, "é", int64(1<<53 + 1), 1.0, true},
+		` {"at":"2026-03-01T13:00:00.0000009+01:00","n":1e3,"id":null}`: {nil, now, nil, int64(1000), nil, nil},
+		`{"at":"2026-03-01 12:00:00"}`:                                  {nil, now, nil, nil, nil, nil},
+		fmt.Sprintf(`{"\u0061t":%d}`, now.Unix()):                       {nil, now, nil, nil, nil, nil},
 	} {
 		if got, fault := e.Check(text, now); fault != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: got %v, %v; want %v", text, got, fault, want)

@@ -82,7 +82,8 @@ func Resolve(app *pb.App, s *appv1.Spec, now int64) Resolution {
 	r := Resolution{Version: &pb.Version{Applied: max(now, app.Changed+1), Spec: s}}
 	features, active, known := featuresOf(s), seriesOf(app.Active), seriesOf(app.Pending)
 	since := app.Backfill.GetSince()
-	if slices.ContainsFunc(features, func(f feature) bool { return cmp.Or(active[f.definition], known[f.definition]) == nil }) {
+	isNew := func(f feature) bool { return cmp.Or(active[f.definition], known[f.definition]) == nil }
+	if slices.ContainsFunc(features, isNew) {
 		// One backfill runs at a time, so a half-filled series starts again together with the new ones.
 		known, since = map[string]*pb.SeriesSpec{}, r.Version.Applied
 	}

@@ -42,18 +42,20 @@ var (
 	anyType   = []appv1.Type{typeString, typeInt, typeDouble, typeBool, typeTime}
 
 	signatures = map[string]signature{
-		"count":       {aggregate: appv1.Aggregate_AGGREGATE_COUNT, inputs: anyType, result: typeInt, ofEvents: true},
-		"sum":         {aggregate: appv1.Aggregate_AGGREGATE_SUM, inputs: summable},
-		"avg":         {aggregate: appv1.Aggregate_AGGREGATE_AVG, inputs: summable, result: typeDouble},
-		"min":         {aggregate: appv1.Aggregate_AGGREGATE_MIN, inputs: orderable},
-		"max":         {aggregate: appv1.Aggregate_AGGREGATE_MAX, inputs: orderable},
-		"stddev":      {aggregate: appv1.Aggregate_AGGREGATE_STDDEV, inputs: numbers, result: typeDouble},
-		"distinct":    {aggregate: appv1.Aggregate_AGGREGATE_DISTINCT, inputs: anyType, result: typeInt},
-		"quantile":    {aggregate: appv1.Aggregate_AGGREGATE_QUANTILE, inputs: numbers, result: typeDouble},
-		"top":         {aggregate: appv1.Aggregate_AGGREGATE_TOP, inputs: anyType, maxN: MaxTop},
-		"last":        {aggregate: appv1.Aggregate_AGGREGATE_LAST, inputs: anyType, maxN: MaxLast},
-		"since_first": {aggregate: appv1.Aggregate_AGGREGATE_SINCE_FIRST, inputs: anyType, result: typeDouble, ofEvents: true},
-		"since_last":  {aggregate: appv1.Aggregate_AGGREGATE_SINCE_LAST, inputs: anyType, result: typeDouble, ofEvents: true},
+		"count":    {aggregate: appv1.Aggregate_AGGREGATE_COUNT, inputs: anyType, result: typeInt, ofEvents: true},
+		"sum":      {aggregate: appv1.Aggregate_AGGREGATE_SUM, inputs: summable},
+		"avg":      {aggregate: appv1.Aggregate_AGGREGATE_AVG, inputs: summable, result: typeDouble},
+		"min":      {aggregate: appv1.Aggregate_AGGREGATE_MIN, inputs: orderable},
+		"max":      {aggregate: appv1.Aggregate_AGGREGATE_MAX, inputs: orderable},
+		"stddev":   {aggregate: appv1.Aggregate_AGGREGATE_STDDEV, inputs: numbers, result: typeDouble},
+		"distinct": {aggregate: appv1.Aggregate_AGGREGATE_DISTINCT, inputs: anyType, result: typeInt},
+		"quantile": {aggregate: appv1.Aggregate_AGGREGATE_QUANTILE, inputs: numbers, result: typeDouble},
+		"top":      {aggregate: appv1.Aggregate_AGGREGATE_TOP, inputs: anyType, maxN: MaxTop},
+		"last":     {aggregate: appv1.Aggregate_AGGREGATE_LAST, inputs: anyType, maxN: MaxLast},
+		"since_first": {aggregate: appv1.Aggregate_AGGREGATE_SINCE_FIRST, inputs: anyType, result: typeDouble,
+			ofEvents: true},
+		"since_last": {aggregate: appv1.Aggregate_AGGREGATE_SINCE_LAST, inputs: anyType, result: typeDouble,
+			ofEvents: true},
 	}
 	aggregateNames = slices.Sorted(maps.Keys(signatures))
 )

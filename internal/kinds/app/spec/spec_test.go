@@ -53,16 +53,17 @@ func repeat(n int, format string) (text string) {
 func TestLimits(t *testing.T) {
 	wide := "  e%d: {key: card, features: {" + strings.ReplaceAll(repeat(200, "f%d: {count: payment}, "), "%", "") + "}}\n"
 	for want, source := range map[string]string{
-		"at most 262144":         strings.Repeat("#", spec.MaxSourceBytes+1),
-		"at most 64 entries":     "app: a\nentities: {a: b}\nevents:\n" + repeat(65, "  e%d: {fields: {a: int}}\n"),
-		"at most 16 entries":     events + "entities:\n" + repeat(17, "  e%d: {}\n"),
-		"at most 256 entries":    card + repeat(257, "      f%d: {count: payment}\n"),
-		"at most 256 features":   card + repeat(129, "      f%d: {count: payment, over: [1m, 1h]}\n"),
-		"16 different windows":   card + repeat(17, "      f%[1]d: {count: payment, over: %[1]dm}\n"),
-		"at most 1024 features":  events + "entities:\n" + repeat(6, wide),
-		"that return text":       card + repeat(129, "      f%d: {last: payment.type}\n"),
-		"nested more than 32":    card + "      f: {count: payment, where: '" + strings.Repeat("(", 33) + "'}",
-		"more than 10000 names":  card + repeat(60, "      f%d: {count: payment, where: cents > 1"+strings.Repeat(" + 1", 100)+"}\n"),
+		"at most 262144":        strings.Repeat("#", spec.MaxSourceBytes+1),
+		"at most 64 entries":    "app: a\nentities: {a: b}\nevents:\n" + repeat(65, "  e%d: {fields: {a: int}}\n"),
+		"at most 16 entries":    events + "entities:\n" + repeat(17, "  e%d: {}\n"),
+		"at most 256 entries":   card + repeat(257, "      f%d: {count: payment}\n"),
+		"at most 256 features":  card + repeat(129, "      f%d: {count: payment, over: [1m, 1h]}\n"),
+		"16 different windows":  card + repeat(17, "      f%[1]d: {count: payment, over: %[1]dm}\n"),
+		"at most 1024 features": events + "entities:\n" + repeat(6, wide),
+		"that return text":      card + repeat(129, "      f%d: {last: payment.type}\n"),
+		"nested more than 32":   card + "      f: {count: payment, where: '" + strings.Repeat("(", 33) + "'}",
+		"more than 10000 names": card + repeat(60, "      f%d: {count: payment, where: cents > 1"+
+			strings.Repeat(" + 1", 100)+"}\n"),
 		"expression code point":  card + "      f: {count: payment, where: cents > 1" + strings.Repeat(" + 1", 600) + "}",
 		"aliases expand to more": "a0: &a0 " + strings.Repeat("x", 1e5) + "\n" + repeat(20, "b%d: *a0\n"),
 	} {
