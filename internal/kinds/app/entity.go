@@ -39,7 +39,9 @@ func readApp[E proto.Message](key string, _ E) []grains.Lookup {
 }
 
 // rereadApp accepts no cached copy: after a clock jump, that may be the one that made the event provisional.
-func rereadApp(key string, _ *pb.Recheck) []grains.Lookup { return []grains.Lookup{{Grain: appRef(key)}} }
+func rereadApp(key string, _ *pb.Recheck) []grains.Lookup {
+	return []grains.Lookup{{Grain: appRef(key)}}
+}
 
 func newLayout[E proto.Message](r *grains.Reader, s *pb.Entity, _ E) (*pb.NewLayout, error) {
 	return layoutAfter(grains.Other[*pb.App](r, appRef(r.Key())).State, r.Key(), s.Layout)
