@@ -93,12 +93,17 @@ func (r *reader) pairs(n *yaml.Node, what string, limit int) (pairs []pair) {
 	return pairs
 }
 
+// reservedKeys are part of the file format, but not supported. They map the place of a key to its names.
+var reservedKeys = map[string][]string{"the file": {"labels", "models", "decide"}, "a feature": {"rate"}}
+
 // options reads a mapping with known keys.
 func (r *reader) options(n *yaml.Node, what string, known ...string) map[string]*yaml.Node {
 	const anyLength = 1000
 	values := map[string]*yaml.Node{}
 	for _, p := range r.pairs(n, what, anyLength) {
 		switch {
+		case slices.Contains(reservedKeys[what], p.key.Value):
+			r.fail(p.key, "this release does not support %s; remove it", p.key.Value)
 		case !slices.Contains(known, p.key.Value) && isNull(p.value) && n.Style == yaml.FlowStyle:
 			r.fail(p.key, "%s (a value with a comma needs quotes here)", spelling.Unknown("key", p.key.Value, known))
 		case !slices.Contains(known, p.key.Value):
