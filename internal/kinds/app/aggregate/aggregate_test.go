@@ -320,6 +320,8 @@ func TestExtremeValues(t *testing.T) {
 	}{
 		{[]any{int64(1<<62 + 1), int64(2)}, appv1.Aggregate_AGGREGATE_SUM, int64(1<<62 + 3)},
 		{[]any{int64(math.MaxInt64), int64(math.MaxInt64)}, appv1.Aggregate_AGGREGATE_SUM, float64(1 << 64)},
+		{[]any{int64(math.MaxInt64)}, appv1.Aggregate_AGGREGATE_SUM, int64(math.MaxInt64)},
+		{[]any{int64(math.MinInt64), int64(-1)}, appv1.Aggregate_AGGREGATE_SUM, float64(math.MinInt64)},
 		{[]any{math.MaxFloat64, math.MaxFloat64}, appv1.Aggregate_AGGREGATE_SUM, nil},
 		{[]any{1e9 + 1, 1e9 + 2, 1e9 + 3}, appv1.Aggregate_AGGREGATE_STDDEV, 1.0},
 		{[]any{0.1, 0.1, 0.1, 0.1}, appv1.Aggregate_AGGREGATE_STDDEV, 0.0},
@@ -334,8 +336,10 @@ func TestExtremeValues(t *testing.T) {
 		for _, v := range c.values {
 			aggregate.Of(e).Add(1, aggregate.NewSample(shape, epoch, v))
 		}
-		if got, _ := aggregate.Evaluate(e, q, epoch); got != c.want {
-			t.Errorf("%v of %v: got %v, want %v", c.aggregate, c.values, got, c.want)
+		got, precision := aggregate.Evaluate(e, q, epoch)
+		_, isDouble := got.(float64)
+		if overflow := isDouble && !shape.Doubles; got != c.want || (precision == aggregate.Approximate) != overflow {
+			t.Errorf("%v of %v: got %v with precision %d, want %v", c.aggregate, c.values, got, precision, c.want)
 		}
 	}
 }

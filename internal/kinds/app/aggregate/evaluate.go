@@ -170,12 +170,14 @@ func (w *window) moment(shape *pb.Shape) any {
 		m := momentsOf(shape, w.series.Values[w.from:w.to], w.query.Aggregate == appv1.Aggregate_AGGREGATE_STDDEV)
 		mergeMoments(t, shape, &m)
 	}
-	whole := !shape.Doubles && math.Abs(t.Sum) < 1<<63-1<<32 // otherwise WholeSum may have wrapped
 	switch w.query.Aggregate {
 	case appv1.Aggregate_AGGREGATE_SUM:
-		if whole {
+		if shape.Doubles {
+			return t.Sum
+		} else if math.Abs(t.Sum-float64(t.WholeSum)) < 1<<63 { // a sum that has wrapped is off by a multiple of 2^64
 			return t.WholeSum
 		}
+		w.precision = max(w.precision, Approximate)
 		return t.Sum
 	case appv1.Aggregate_AGGREGATE_AVG:
 		return t.Sum / float64(t.Count)
