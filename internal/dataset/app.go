@@ -89,7 +89,8 @@ func (s *AppSchema) Read(ctx context.Context, in io.ReaderAt, o Options) (*Set[A
 	if err := s.checkMatched(t); err != nil {
 		return nil, err
 	}
-	p := &appParser{AppSchema: s, fields: fields}
+	p := &appParser{AppSchema: s, fields: fields,
+		timed: slices.ContainsFunc(fields, func(f *appField) bool { return f.isTime && f.column.Present() })}
 	return read(ctx, t, o, format[AppEvent]{
 		idName: "id", parse: p.parse, preview: p.preview,
 		decode: func(at position, r extsort.Record) AppEvent {
@@ -166,6 +167,8 @@ func suggestColumn(field string, columns []string) string {
 type appParser struct {
 	*AppSchema
 	fields []*appField
+	// timed means that the file has the event time.
+	timed bool
 	// These are reused for each row.
 	members []tabular.Member
 	buffer  []byte
@@ -176,6 +179,9 @@ func (a *appParser) parse(r *tabular.Row, p *parsed) bool {
 	for _, f := range a.fields {
 		if value := f.json(r); value != "" {
 			a.members = append(a.members, tabular.Member{Name: f.Name, JSON: value})
+			if !a.timed {
+				f.checkTotal(r, value)
+			}
 		}
 	}
 	if a.members = r.Kept(a.members); r.Err != nil {

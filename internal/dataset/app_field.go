@@ -1,6 +1,7 @@
 package dataset
 
 import (
+	"math"
 	"math/big"
 	"strconv"
 	"time"
@@ -16,6 +17,21 @@ type appField struct {
 	factor *big.Rat
 	// isID marks the event's id and the keys of entities, and isTime the event time.
 	isID, isTime bool
+	// total is the sum of the rows so far.
+	total float64
+}
+
+// checkTotal refuses a total row, which has no missing time to give it away. A label alone does not suffice, because a
+// shop can be named Total.
+func (f *appField) checkTotal(r *tabular.Row, value string) {
+	n, err := strconv.ParseFloat(value, 64)
+	if err != nil || n == 0 || f.isID {
+		return
+	}
+	if math.Abs(n-f.total) <= 1e-9*math.Abs(n) && r.HasTotalLabel() {
+		r.Fail(f.column, "is the sum of the rows above")
+	}
+	f.total += n
 }
 
 // json returns a cell as a JSON value, or "" if it is missing.

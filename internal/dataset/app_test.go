@@ -86,3 +86,17 @@ func TestAppContentIgnoresDeclarationsAndFormat(t *testing.T) {
 		}
 	}
 }
+
+func TestAppTotalRowWithoutTime(t *testing.T) {
+	for rows, want := range map[string]string{
+		"a,1,0.1\nb,2,0.2\nTotal,3,":    `line 4, column i: "3" is the sum of the rows above (this looks like a total row`,
+		"a,1,0.1\nb,2,0.2\nSumme:,,0.3": `line 4, column d: "0.3" is the sum`,
+		"a,1,0.1\nb,2,0.2\nTotal,5,0.5": "<nil>",
+		"a,1,0.1\nb,2,0.2\nc,3,0.3":     "<nil>",
+	} {
+		_, err := readAppEvents(t, "i: int, d: double", "k,i,d\n"+rows, tabular.Options{})
+		if !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%q: got %v, want %s", rows, err, want)
+		}
+	}
+}

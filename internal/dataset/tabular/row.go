@@ -67,10 +67,13 @@ func (r *Row) FailCell(c *Column, problem string) {
 	if c != nil {
 		r.Err.Column, r.Err.NeedsOption = cmp.Or(c.Name, c.Field+" (from --set)"), c.Constant != ""
 	}
-	if slices.ContainsFunc(r.Cells, totalLabel.MatchString) {
+	if r.HasTotalLabel() {
 		r.Err.Problem += " (this looks like a total row; if so, delete it)"
 	}
 }
+
+// HasTotalLabel reports whether a cell is a word such as "Total".
+func (r *Row) HasTotalLabel() bool { return slices.ContainsFunc(r.Cells, totalLabel.MatchString) }
 
 // NeedOption is like Fail, for a problem that an option solves for the whole file.
 func (r *Row) NeedOption(c *Column, format string, args ...any) {
