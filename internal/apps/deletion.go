@@ -1,13 +1,16 @@
 package apps
 
 import (
+	"cmp"
 	"context"
 
+	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/base/spelling"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -58,15 +61,16 @@ func (s *Service) DeleteEntity(ctx context.Context, req *appv1.DeleteEntityReque
 	if err != nil {
 		return nil, err
 	}
-	entity, err := a.EntityNamed(req.Entity)
-	if err != nil {
-		if entity = a.Newest().Entity(req.Entity); entity == nil {
-			return nil, err
-		}
+	// The grains of an earlier version may store events that have to be erased.
+	const earlier = "to delete a key of an earlier version, use granary grain delete " + app.EntityKind + "/APP/ENTITY/KEY"
+	entity := cmp.Or(a.Active.Entity(req.Entity), a.Newest().Entity(req.Entity))
+	if entity == nil {
+		return nil, answer.InvalidCode(codes.NotFound, UnknownEntity, "entity", "%s; %s",
+			spelling.Unknown("entity", req.Entity, spec.Names(a.Active.Entities)), earlier)
 	}
 	key, err := entity.ParseKey(req.Key)
 	if err != nil {
-		return nil, answer.Invalid(InvalidKey, "key", "%v", err)
+		return nil, answer.Invalid(InvalidKey, "key", "%v; %s", err, earlier)
 	}
 	res, err := s.DeleteGrain(ctx, key)
 	return &appv1.DeleteEntityResponse{Existed: res.GetRecords() > 0}, err

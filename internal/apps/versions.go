@@ -51,12 +51,6 @@ func (s *Service) Apply(ctx context.Context, req *appv1.ApplyAppRequest, parsed 
 	e := &pb.Apply{Source: req.Source, Spec: parsed, Author: author, Bounds: s.partBounds()}
 	res, r := app.Outcome(a.State, e, s.Now().UnixMicro())
 	res.Changes, res.Warnings = plan.Changes(a.State.Active.GetSpec(), r), plan.Warnings(a.State, r)
-	for _, entity := range a.State.Active.GetSpec().GetEntities() {
-		if spec.Find(parsed.Entities, entity.Name) == nil {
-			res.Warnings = append(res.Warnings, fmt.Sprintf("the grains of %s stay until the app is deleted, without a "+
-				"ttl, because they may store events", entity.Name))
-		}
-	}
 	if req.DryRun {
 		return res, nil
 	}

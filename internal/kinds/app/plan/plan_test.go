@@ -172,3 +172,19 @@ func TestOwners(t *testing.T) {
 		}
 	}
 }
+
+func TestWarningsAboutOldGrains(t *testing.T) {
+	app := &pb.App{Active: resolve(t, &pb.App{}, file).Version}
+	for _, c := range []struct{ from, to, want string }{
+		{"total:", "renamed:", ""},
+		{"key: user,", "key: id,", "the key of user changes"},
+		{"user: string", "user: int", "the key of user changes"},
+		{"[user, n]", "[n, user]", "the key of pair changes"},
+		{"  pair:", "  couple:", "the grains of pair stay"},
+	} {
+		got := strings.Join(Warnings(app, resolve(t, app, strings.Replace(file, c.from, c.to, 1))), "\n")
+		if !strings.Contains(got, c.want) || c.want == "" && got != "" {
+			t.Errorf("%s to %s: got %q, want %q", c.from, c.to, got, c.want)
+		}
+	}
+}

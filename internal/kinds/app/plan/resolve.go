@@ -202,6 +202,17 @@ func Warnings(app *pb.App, r Resolution) (warnings []string) {
 				strings.Join(o.Entities, ", ")))
 		}
 	}
+	for _, before := range app.Active.GetSpec().GetEntities() {
+		sameField := func(a, b *appv1.Field) bool { return proto.Equal(a, b) }
+		if after := spec.Find(r.Version.Spec.Entities, before.Name); after == nil {
+			warnings = append(warnings, fmt.Sprintf("the grains of %s stay until the app is deleted, without a ttl, "+
+				"because they may store events", before.Name))
+		} else if !slices.EqualFunc(before.Key, after.Key, sameField) {
+			warnings = append(warnings, fmt.Sprintf("the key of %s changes, but its old keys stay with their events: "+
+				"deleting an equal new key erases those, and an event that is sent again may count twice; "+
+				"rename the entity to keep old and new keys apart", before.Name))
+		}
+	}
 	if app.Pending != nil && r.Since != app.Backfill.GetSince() {
 		warnings = append(warnings, fmt.Sprintf("this cancels the backfill of version %d", app.Pending.Number))
 	}
