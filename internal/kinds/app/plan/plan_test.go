@@ -173,10 +173,11 @@ func TestOwners(t *testing.T) {
 	}
 }
 
-func TestWarningsAboutOldGrains(t *testing.T) {
+func TestWarningsAboutStoredEvents(t *testing.T) {
 	app := &pb.App{Active: resolve(t, &pb.App{}, file).Version}
 	for _, c := range []struct{ from, to, want string }{
 		{"total:", "renamed:", ""},
+		{"id: id,", "id: n,", "the id of e events changes"},
 		{"key: user,", "key: id,", "the key of user changes"},
 		{"user: string", "user: int", "the key of user changes"},
 		{"[user, n]", "[n, user]", "the key of pair changes"},

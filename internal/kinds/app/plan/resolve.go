@@ -202,6 +202,12 @@ func Warnings(app *pb.App, r Resolution) (warnings []string) {
 				strings.Join(o.Entities, ", ")))
 		}
 	}
+	for _, before := range app.Active.GetSpec().GetEvents() {
+		if after := spec.Find(r.Version.Spec.Events, before.Name); after != nil && after.Id != before.Id {
+			warnings = append(warnings, fmt.Sprintf("the id of %s events changes; an event that is sent both before and "+
+				"after that may count twice", before.Name))
+		}
+	}
 	for _, before := range app.Active.GetSpec().GetEntities() {
 		sameField := func(a, b *appv1.Field) bool { return proto.Equal(a, b) }
 		if after := spec.Find(r.Version.Spec.Entities, before.Name); after == nil {
