@@ -22,6 +22,7 @@ type appWorkload struct {
 	ledger
 	hosts   map[*node]*appHost
 	workers map[apps.Part]int
+	newest  uint32 // version
 	// writers counts the operator and the unfinished sends, and waiting those with wait_all.
 	writers, waiting int
 	drained          bool
@@ -120,12 +121,15 @@ func (a *appWorkload) load() (state *apps.App) {
 
 func (a *appWorkload) apply(v appVersion) {
 	req := &appv1.ApplyAppRequest{Source: v.source()}
+	v.applied, v.follows = a.world.now, a.newest
 	a.versions = append(a.versions, v)
 	a.retry("apply "+v.String(), func(h *appHost) error {
 		spec, err := apps.Parse(req.Source)
-		if err == nil {
-			_, err = h.service.Apply(h.ctx, req, spec, "")
+		if err != nil {
+			return err
 		}
+		res, err := h.service.Apply(h.ctx, req, spec, "")
+		a.newest = max(a.newest, res.GetVersion())
 		return err
 	})
 }

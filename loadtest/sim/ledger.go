@@ -52,6 +52,9 @@ type appFeature struct {
 type appVersion struct {
 	kinds    int
 	features []appFeature
+	// applied is when its apply began, and follows the number of the version before it.
+	applied time.Duration
+	follows uint32
 }
 
 func eventName(kind int) string { return fmt.Sprint("e", kind) }
@@ -103,7 +106,7 @@ func (v appVersion) source() string {
 func (l *ledger) with(v appVersion, entity string, kind int) appVersion {
 	f := appFeature{entity, kind, 10 + len(l.features)}
 	l.features = append(l.features, f)
-	return appVersion{max(v.kinds, kind+1), append(slices.Clip(v.features), f)}
+	return appVersion{kinds: max(v.kinds, kind+1), features: append(slices.Clip(v.features), f)}
 }
 
 func (l *ledger) firstVersion() appVersion {
@@ -122,7 +125,7 @@ func (l *ledger) nextVersion(rnd *rand.Rand) appVersion {
 		return l.versions[rnd.IntN(len(l.versions)-1)]
 	case draw < 4 && len(l.versions) > 1 && len(v.features) > 1:
 		i := 1 + rnd.IntN(len(v.features)-1)
-		return appVersion{v.kinds, slices.Delete(slices.Clone(v.features), i, i+1)}
+		return appVersion{kinds: v.kinds, features: slices.Delete(slices.Clone(v.features), i, i+1)}
 	case draw == 4:
 		l.kinds++
 		return l.with(l.with(v, appEntities[0], l.kinds-1), entity, l.kinds-1)
@@ -160,7 +163,13 @@ func (l *ledger) checkRead(entity, key string, res *appv1.GetFeaturesResponse, s
 	}
 	for i, name := range res.Features {
 		f := l.features[slices.IndexFunc(l.features, func(f appFeature) bool { return f.String() == name })]
-		counts := map[int]int{}
+		counts, due := map[int]int{}, start
+		for _, v := range l.versions {
+			// A node with an old copy of the app still serves a removed feature, which gets no more events.
+			if v.follows >= res.Version && !slices.Contains(v.features, f) {
+				due = min(due, v.applied)
+			}
+		}
 		for _, v := range row.Values[i].GetListValue().GetValues() {
 			counts[int(v.GetIntValue())]++
 		}
@@ -168,7 +177,7 @@ func (l *ledger) checkRead(entity, key string, res *appv1.GetFeaturesResponse, s
 			if e.kind != f.kind || e.number%f.skip == 0 {
 				continue
 			}
-			if problem := l.checkCount(e, counts[e.number], start); problem != "" {
+			if problem := l.checkCount(e, counts[e.number], due); problem != "" {
 				return fmt.Errorf("event %d %s %s of version %d", e.number, problem, name, res.Version)
 			}
 			delete(counts, e.number)
@@ -180,7 +189,7 @@ func (l *ledger) checkRead(entity, key string, res *appv1.GetFeaturesResponse, s
 	return nil
 }
 
-func (l *ledger) checkCount(e *appEvent, count int, start time.Duration) (problem string) {
+func (l *ledger) checkCount(e *appEvent, count int, due time.Duration) (problem string) {
 	switch {
 	case count > 1:
 		return fmt.Sprintf("counts %d times in", count)
@@ -188,7 +197,7 @@ func (l *ledger) checkCount(e *appEvent, count int, start time.Duration) (proble
 		return "is missing from another feature, but counts in"
 	case count == 0 && l.final && e.stored:
 		return "is stored, but is missing from"
-	case count == 0 && e.visible != 0 && e.visible < start:
+	case count == 0 && e.visible != 0 && e.visible < due:
 		return fmt.Sprintf("was acknowledged with wait_all at %v, but is missing from", e.visible)
 	}
 	e.stored, e.absent = e.stored || count == 1, l.final && count == 0
