@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/base/retry"
@@ -48,6 +50,15 @@ func (s *Service) poll(ctx context.Context, done func() (bool, error)) error {
 // Barrier has, for some shards, the index of an entry. The index 0 stands for all that the shard has committed.
 type Barrier map[uint64]uint64
 
+// everything returns a barrier for all that the shards have committed.
+func everything(shards ...uint64) Barrier {
+	b := Barrier{}
+	for _, shard := range shards {
+		b[shard] = 0
+	}
+	return b
+}
+
 // Add extends the barrier to the records of some results.
 func (b Barrier) Add(results ...actors.Result) Barrier {
 	for _, r := range results {
@@ -85,21 +96,25 @@ func (s *Service) AwaitDelivery(ctx context.Context, b Barrier) error {
 
 // awaitEntities follows the events through rechecks, sends and combiners.
 func (b *Batch) awaitEntities(ctx context.Context, results []actors.Result) error {
-	s, barrier := b.service, Barrier{}.Add(results...)
+	s, barrier, owners := b.service, Barrier{}.Add(results...), map[string]*pb.Entity{}
 	for i, r := range results {
-		if r.Reply == nil {
-			continue
+		if r.Reply != nil || r.Duplicate { // a duplicate lacks the reply of its first turn
+			owners[b.events[i].Key] = nil
 		}
-		key := b.events[i].Key
-		err := s.poll(ctx, func() (bool, error) {
-			owner := &pb.Entity{}
-			err := s.Grains.Get(ctx, app.EntityGrain(key), owner)
-			return owner.Rechecks == 0, err
-		})
-		if err != nil {
-			return err
+	}
+	keys := slices.Collect(maps.Keys(owners))
+	err := s.poll(ctx, func() (bool, error) {
+		if err := s.inspect(ctx, owners); err != nil {
+			return false, err
 		}
-		barrier[s.Grains.Table().Shard("", app.EntityKind, key)] = 0
+		maps.DeleteFunc(owners, func(_ string, e *pb.Entity) bool { return e.Rechecks == 0 })
+		return len(owners) == 0, nil
+	})
+	if err != nil {
+		return err
+	}
+	for _, g := range s.groupByShard(keys) {
+		barrier[g.shard] = 0
 	}
 	if err := s.AwaitDelivery(ctx, barrier); err != nil {
 		return err
@@ -113,15 +128,30 @@ func (s *Service) FlushCombiners(ctx context.Context, name string) error {
 	if err != nil || !app.MayCombine(a.State, s.Now()) {
 		return err
 	}
-	flushes := make([]actors.Event, app.Combiners)
-	for i := range flushes {
-		if flushes[i], err = s.Grains.Event(app.CombinerGrain(name, i), &pb.Flush{}); err != nil {
-			return err
-		}
+	combiners := make([]string, app.Combiners)
+	for i := range combiners {
+		combiners[i] = app.CombinerGrain(name, i)
 	}
-	results, err := s.Grains.StartCommit(ctx, flushes, shardcall.CommitOptions{Started: true}).Wait(ctx)
+	results, err := s.commitToAll(ctx, &pb.Flush{}, combiners...)
 	if err != nil {
 		return err
 	}
 	return s.AwaitDelivery(ctx, Barrier{}.Add(results...))
+}
+
+// commitToAll journals an event in each of some grains.
+func (s *Service) commitToAll(ctx context.Context, e proto.Message, to ...string) (_ []actors.Result, err error) {
+	events := make([]actors.Event, len(to))
+	for i, grain := range to {
+		if events[i], err = s.Grains.Event(grain, proto.Clone(e)); err != nil {
+			return nil, err
+		}
+	}
+	results, err := s.Grains.StartCommit(ctx, events, shardcall.CommitOptions{Started: true}).Wait(ctx)
+	for _, r := range results {
+		if refusal := answer.Outcome(r.Outcome, r.Reason); refusal != nil {
+			return nil, refusal
+		}
+	}
+	return results, err
 }

@@ -5,13 +5,11 @@ import (
 	"context"
 
 	"google.golang.org/grpc/codes"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/base/spelling"
-	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
@@ -90,7 +88,7 @@ func (s *Service) DeleteGrain(ctx context.Context, key string) (*v1.DeleteGrainR
 		return s.Grains.DeleteGrain(ctx, grain)
 	}
 	mark := func() ([]actors.Result, error) {
-		return s.tell(ctx, &pb.Deletion{Hash: app.KeyHash(key)}, app.DeletionsKind+"/"+name)
+		return s.commitToAll(ctx, &pb.Deletion{Hash: app.KeyHash(key)}, app.DeletionsKind+"/"+name)
 	}
 	marked, err := mark()
 	if err == nil {
@@ -124,32 +122,11 @@ func (s *Service) drain(ctx context.Context, name string, d *pb.Deletion) error 
 	for _, p := range runningParts(name, a) {
 		parts = append(parts, p.grain())
 	}
-	if _, err := s.tell(ctx, d, parts...); err != nil {
+	if _, err := s.commitToAll(ctx, d, parts...); err != nil {
 		return err
 	}
-	all := Barrier{}
-	for _, shard := range s.allShards() {
-		all[shard] = 0
-	}
-	if err := s.AwaitDelivery(ctx, all); err != nil {
+	if err := s.AwaitDelivery(ctx, everything(s.allShards()...)); err != nil {
 		return err
 	}
 	return s.FlushCombiners(ctx, name)
-}
-
-// tell journals a deletion in some grains.
-func (s *Service) tell(ctx context.Context, d *pb.Deletion, to ...string) (_ []actors.Result, err error) {
-	events := make([]actors.Event, len(to))
-	for i, grain := range to {
-		if events[i], err = s.Grains.Event(grain, proto.CloneOf(d)); err != nil {
-			return nil, err
-		}
-	}
-	results, err := s.Grains.StartCommit(ctx, events, shardcall.CommitOptions{Started: true}).Wait(ctx)
-	for _, r := range results {
-		if refusal := answer.Outcome(r.Outcome, r.Reason); refusal != nil {
-			return nil, refusal
-		}
-	}
-	return results, err
 }

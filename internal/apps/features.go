@@ -3,8 +3,6 @@ package apps
 import (
 	"context"
 	"fmt"
-	"maps"
-	"slices"
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
@@ -21,6 +19,8 @@ import (
 const (
 	// MaxValues bounds the keys of a read times its features.
 	MaxValues = 64_000
+	// peekValues bounds the values that one call computes, because its shard runs no turn meanwhile.
+	peekValues = 1024
 	// maxReplayed is the longest history from which a past value is computed again.
 	maxReplayed = 200_000
 )
@@ -129,28 +129,37 @@ func (a *App) selectFeatures(entity *plan.Entity, names []string) ([]string, []*
 // startRead returns a function that waits for a row for each key, and for the newest revision among the entities.
 func (s *Service) startRead(layout *pb.Layout, req *pb.ReadRequest,
 ) func(context.Context) ([]*appv1.FeatureRow, uint64, error) {
-	table, keys, rows := s.Grains.Table(), map[uint64][]string{}, make(map[string]*appv1.FeatureRow, len(req.Keys))
+	keys, rows := make([]string, 0, len(req.Keys)), make(map[string]*appv1.FeatureRow, len(req.Keys))
 	for _, key := range req.Keys {
 		if _, seen := rows[key]; !seen {
-			shard := table.Shard("", app.EntityKind, key)
-			keys[shard], rows[key] = append(keys[shard], key), nil
+			keys, rows[key] = append(keys, key), nil
 		}
 	}
-	shards := slices.Sorted(maps.Keys(keys))
-	waits := make([]func(context.Context) (*pb.ReadResponse, error), len(shards))
-	for i, shard := range shards {
-		part := &pb.ReadRequest{Keys: keys[shard], Queries: req.Queries, At: req.At, Now: req.Now}
-		waits[i] = readMethod.Start(s.Grains.Caller, shard, part)
+	type call struct {
+		shardKeys
+		wait func(context.Context) (*pb.ReadResponse, error)
+	}
+	size := max(1, min(peekKeys, peekValues/max(1, len(req.Queries))))
+	start := func(g shardKeys) call {
+		part := &pb.ReadRequest{Keys: g.keys[:min(size, len(g.keys))], Queries: req.Queries, At: req.At, Now: req.Now}
+		return call{g, readMethod.Start(s.Grains.Caller, g.shard, part)}
+	}
+	var calls []call // at most one runs on each shard
+	for _, g := range s.groupByShard(keys) {
+		calls = append(calls, start(g))
 	}
 	return func(ctx context.Context) (_ []*appv1.FeatureRow, revision uint64, _ error) {
-		for i, shard := range shards {
-			res, err := waits[i](ctx)
+		for i := 0; i < len(calls); i++ {
+			c := calls[i]
+			res, err := c.wait(ctx)
 			if err != nil {
 				return nil, 0, err
+			} else if len(c.keys) > size {
+				calls = append(calls, start(shardKeys{c.shard, c.keys[size:]}))
 			}
 			revision = max(revision, res.Revision)
-			for j, key := range keys[shard] {
-				if rows[key], err = s.replay(ctx, key, res.Replay[j], layout, req, res.Rows[j]); err != nil {
+			for j, row := range res.Rows {
+				if rows[c.keys[j]], err = s.replay(ctx, c.keys[j], res.Replay[j], layout, req, row); err != nil {
 					return nil, 0, err
 				}
 			}

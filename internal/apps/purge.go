@@ -71,11 +71,8 @@ func (s *Service) allShards() []uint64 {
 }
 
 func (s *Service) purgeRound(ctx context.Context, name string) (found bool, _ error) {
-	shards, barrier := s.allShards(), Barrier{}
-	for _, shard := range shards {
-		barrier[shard] = 0
-	}
-	if err := s.AwaitDelivery(ctx, barrier); err != nil {
+	shards := s.allShards()
+	if err := s.AwaitDelivery(ctx, everything(shards...)); err != nil {
 		return false, err
 	}
 	for _, shard := range shards {

@@ -4,14 +4,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -25,29 +22,14 @@ const (
 	// An advance ends with the event that reaches one of these.
 	maxAdvanceKeys  = grains.MaxEffects - spec.MaxEntities
 	maxAdvanceBytes = 256 << 10
-	// bornKeys bounds the states that one read loads.
-	bornKeys = 256
 )
-
-var bornMethod = shardcall.NewPeek("granary.entity.v1/Born",
-	func(p actors.Peeker, req *pb.BornRequest) (*pb.BornResponse, error) {
-		res := &pb.BornResponse{}
-		for _, key := range req.Keys {
-			state, _, _, err := p.State(app.EntityKind, key)
-			if err != nil {
-				return nil, err
-			}
-			res.Born = append(res.Born, state.(*pb.Entity).Born)
-		}
-		return res, nil
-	})
 
 // refill turns a page of the journal into the samples of a backfill.
 type refill struct {
 	since, now int64
 	events     []missedEvent
-	// born has the creation time, or 0, of each key with a TTL that an event older than the TTL reaches.
-	born map[string]int64
+	// aged has each key with a TTL that an event older than the TTL reaches.
+	aged map[string]*pb.Entity
 }
 
 // missedEvent was routed without the series of the backfill.
@@ -60,7 +42,7 @@ type missedEvent struct {
 
 // newRefill parses the rows that a range has not used yet.
 func (w *worker) newRefill(ctx context.Context, rows []scan.Row, r *pb.Range) (*refill, error) {
-	b := &refill{since: w.part.Since, now: w.Now().UnixMicro(), born: map[string]int64{}}
+	b := &refill{since: w.part.Since, now: w.Now().UnixMicro(), aged: map[string]*pb.Entity{}}
 	version, used := w.app.Pending, entry.Position{Index: r.UsedIndex, Ordinal: r.UsedOrdinal}
 	targets := newTargets(version, b.since)
 	for i := range rows {
@@ -84,12 +66,12 @@ func (w *worker) newRefill(ctx context.Context, rows []scan.Row, r *pb.Range) (*
 		b.events = append(b.events, e)
 		for _, t := range e.targets {
 			if b.predatesTTL(t, arrived) {
-				b.born[t.GrainKey(e.row)] = 0
+				b.aged[t.GrainKey(e.row)] = nil
 			}
 		}
 	}
-	delete(b.born, "")
-	return b, w.readBorn(ctx, b.born)
+	delete(b.aged, "")
+	return b, w.inspect(ctx, b.aged)
 }
 
 // newTargets returns, for each type of event, the entities in which it feeds a series of a backfill.
@@ -137,27 +119,6 @@ func (b *refill) predatesTTL(t *plan.Target, arrived int64) bool {
 	return t.TtlMicros > 0 && arrived <= b.now-t.TtlMicros
 }
 
-// readBorn fills in the creation times of some keys.
-func (s *Service) readBorn(ctx context.Context, born map[string]int64) error {
-	table, keys := s.Grains.Table(), map[uint64][]string{}
-	for _, key := range slices.Sorted(maps.Keys(born)) {
-		shard := table.Shard("", app.EntityKind, key)
-		keys[shard] = append(keys[shard], key)
-	}
-	for _, shard := range slices.Sorted(maps.Keys(keys)) {
-		for chunk := range slices.Chunk(keys[shard], bornKeys) {
-			res, err := bornMethod.OnShard(ctx, s.Grains.Caller, shard, &pb.BornRequest{Keys: chunk})
-			if err != nil {
-				return err
-			}
-			for i, key := range chunk {
-				born[key] = res.Born[i]
-			}
-		}
-	}
-	return nil
-}
-
 // take moves the samples of the next events into an advance, and notes the last of them in a range. It reports whether
 // no events remain.
 func (b *refill) take(e *pb.Advance, r *pb.Range, deleted map[uint64]int64) (last bool) {
@@ -169,7 +130,7 @@ func (b *refill) take(e *pb.Advance, r *pb.Range, deleted map[uint64]int64) (las
 		for _, t := range event.targets {
 			key, old := t.GrainKey(event.row), b.predatesTTL(t, event.arrived)
 			// A life that the TTL ended had its last event at least that long before the next life began.
-			expired := old && event.arrived <= cmp.Or(b.born[key], b.now)-t.TtlMicros
+			expired := old && event.arrived <= cmp.Or(b.aged[key].GetBorn(), b.now)-t.TtlMicros
 			if key == "" || expired || len(deleted) > 0 && event.arrived <= deleted[app.KeyHash(key)] {
 				continue
 			}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/grainstest"
+	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -164,4 +165,25 @@ func TestHotKeyGetsBatches(t *testing.T) {
 	c.Advance(2 * hotFor)
 	c.sell("a")
 	c.expect("till", "t", fmt.Sprint([]int{10 * (becomesHot + 1001), becomesHot + 1001}))
+}
+
+func TestCombinerBoundsItsBatch(t *testing.T) {
+	c := newMemoryCluster(t)
+	c.apply(shop)
+	var b aggregate.Builder
+	for range 100 {
+		b.Add(2, aggregate.Sample{Time: 1, Text: strings.Repeat("x", aggregate.MaxTextBytes)})
+	}
+	const keys = 30
+	for i := range keys {
+		c.publish(CombinerGrain("shop", 0),
+			grainstest.Event{Message: &pb.Delivery{Key: fmt.Sprint("shop/till/", i), Update: b.Update}})
+		if size := proto.Size(c.State(CombinerGrain("shop", 0))); size > 2*flushBytes {
+			t.Fatalf("the combiner has %d bytes", size)
+		}
+	}
+	c.Advance(flushAfter)
+	for i := range keys {
+		c.expect("till", fmt.Sprint(i), "[100]")
+	}
 }

@@ -24,6 +24,9 @@ const (
 	maxHotKeys = 64
 	flushAfter = 100 * time.Millisecond
 
+	// flushBytes of updates are sent at once, which bounds the size of a turn.
+	flushBytes = 256 << 10
+
 	forever = math.MaxInt64
 )
 
@@ -102,6 +105,9 @@ func collect(t *grains.Turn, s *pb.Combiner, e *pb.Delivery, v *pb.NewLayout) er
 	}
 	c.Updates, c.Layout = c.Updates+1, cmp.Or(sharedLayout(v.Layout), c.Layout)
 	aggregate.Set{Series: &c.Series, Layout: c.Layout, Collecting: true}.Apply(e.Update)
+	if s.Bytes += uint32(len(e.Update.GetSamples())); s.Bytes >= flushBytes {
+		sendPending(t, s)
+	}
 	return nil
 }
 
@@ -114,5 +120,5 @@ func sendPending(t *grains.Turn, s *pb.Combiner) {
 	for _, c := range s.Pending {
 		t.Send(EntityGrain(c.Key), &pb.Combined{Series: c.Series, Updates: c.Updates})
 	}
-	s.Pending = nil
+	s.Pending, s.Bytes = nil, 0
 }

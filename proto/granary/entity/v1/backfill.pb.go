@@ -444,98 +444,6 @@ func (*Discard) Descriptor() ([]byte, []int) {
 	return file_granary_entity_v1_backfill_proto_rawDescGZIP(), []int{5}
 }
 
-// BornRequest asks a shard's leader when entities were created.
-type BornRequest struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// The grain keys.
-	Keys          []string `protobuf:"bytes,1,rep,name=keys,proto3" json:"keys,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *BornRequest) Reset() {
-	*x = BornRequest{}
-	mi := &file_granary_entity_v1_backfill_proto_msgTypes[6]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *BornRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*BornRequest) ProtoMessage() {}
-
-func (x *BornRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_backfill_proto_msgTypes[6]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use BornRequest.ProtoReflect.Descriptor instead.
-func (*BornRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_backfill_proto_rawDescGZIP(), []int{6}
-}
-
-func (x *BornRequest) GetKeys() []string {
-	if x != nil {
-		return x.Keys
-	}
-	return nil
-}
-
-// BornResponse is the response to a BornRequest.
-type BornResponse struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Entity.born for each key, or 0 if it does not exist.
-	Born          []int64 `protobuf:"varint,1,rep,packed,name=born,proto3" json:"born,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *BornResponse) Reset() {
-	*x = BornResponse{}
-	mi := &file_granary_entity_v1_backfill_proto_msgTypes[7]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *BornResponse) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*BornResponse) ProtoMessage() {}
-
-func (x *BornResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_backfill_proto_msgTypes[7]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use BornResponse.ProtoReflect.Descriptor instead.
-func (*BornResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_backfill_proto_rawDescGZIP(), []int{7}
-}
-
-func (x *BornResponse) GetBorn() []int64 {
-	if x != nil {
-		return x.Born
-	}
-	return nil
-}
-
 var File_granary_entity_v1_backfill_proto protoreflect.FileDescriptor
 
 const file_granary_entity_v1_backfill_proto_rawDesc = "" +
@@ -572,11 +480,7 @@ const file_granary_entity_v1_backfill_proto_rawDesc = "" +
 	"\bDeletion\x12\x12\n" +
 	"\x04hash\x18\x01 \x01(\x06R\x04hash\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\"\t\n" +
-	"\aDiscard\"!\n" +
-	"\vBornRequest\x12\x12\n" +
-	"\x04keys\x18\x01 \x03(\tR\x04keys\"\"\n" +
-	"\fBornResponse\x12\x12\n" +
-	"\x04born\x18\x01 \x03(\x03R\x04bornBAZ?github.com/granary-dev/granary/proto/granary/entity/v1;entityv1b\x06proto3"
+	"\aDiscardBAZ?github.com/granary-dev/granary/proto/granary/entity/v1;entityv1b\x06proto3"
 
 var (
 	file_granary_entity_v1_backfill_proto_rawDescOnce sync.Once
@@ -590,25 +494,23 @@ func file_granary_entity_v1_backfill_proto_rawDescGZIP() []byte {
 	return file_granary_entity_v1_backfill_proto_rawDescData
 }
 
-var file_granary_entity_v1_backfill_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_granary_entity_v1_backfill_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_granary_entity_v1_backfill_proto_goTypes = []any{
-	(*Part)(nil),         // 0: granary.entity.v1.Part
-	(*Range)(nil),        // 1: granary.entity.v1.Range
-	(*StartPart)(nil),    // 2: granary.entity.v1.StartPart
-	(*Advance)(nil),      // 3: granary.entity.v1.Advance
-	(*Deletion)(nil),     // 4: granary.entity.v1.Deletion
-	(*Discard)(nil),      // 5: granary.entity.v1.Discard
-	(*BornRequest)(nil),  // 6: granary.entity.v1.BornRequest
-	(*BornResponse)(nil), // 7: granary.entity.v1.BornResponse
-	(*v1.Cursor)(nil),    // 8: granary.scan.v1.Cursor
-	(*Delivery)(nil),     // 9: granary.entity.v1.Delivery
+	(*Part)(nil),      // 0: granary.entity.v1.Part
+	(*Range)(nil),     // 1: granary.entity.v1.Range
+	(*StartPart)(nil), // 2: granary.entity.v1.StartPart
+	(*Advance)(nil),   // 3: granary.entity.v1.Advance
+	(*Deletion)(nil),  // 4: granary.entity.v1.Deletion
+	(*Discard)(nil),   // 5: granary.entity.v1.Discard
+	(*v1.Cursor)(nil), // 6: granary.scan.v1.Cursor
+	(*Delivery)(nil),  // 7: granary.entity.v1.Delivery
 }
 var file_granary_entity_v1_backfill_proto_depIdxs = []int32{
 	1, // 0: granary.entity.v1.Part.ranges:type_name -> granary.entity.v1.Range
 	4, // 1: granary.entity.v1.Part.deleted:type_name -> granary.entity.v1.Deletion
-	8, // 2: granary.entity.v1.Range.cursor:type_name -> granary.scan.v1.Cursor
+	6, // 2: granary.entity.v1.Range.cursor:type_name -> granary.scan.v1.Cursor
 	1, // 3: granary.entity.v1.Advance.ranges:type_name -> granary.entity.v1.Range
-	9, // 4: granary.entity.v1.Advance.deliveries:type_name -> granary.entity.v1.Delivery
+	7, // 4: granary.entity.v1.Advance.deliveries:type_name -> granary.entity.v1.Delivery
 	5, // [5:5] is the sub-list for method output_type
 	5, // [5:5] is the sub-list for method input_type
 	5, // [5:5] is the sub-list for extension type_name
@@ -628,7 +530,7 @@ func file_granary_entity_v1_backfill_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_entity_v1_backfill_proto_rawDesc), len(file_granary_entity_v1_backfill_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   8,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

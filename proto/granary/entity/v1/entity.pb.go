@@ -1160,7 +1160,9 @@ func (x *Combined) GetLayout() *Layout {
 type Combiner struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// What the next Flush sends.
-	Pending       []*Combined `protobuf:"bytes,1,rep,name=pending,proto3" json:"pending,omitempty"`
+	Pending []*Combined `protobuf:"bytes,1,rep,name=pending,proto3" json:"pending,omitempty"`
+	// The size of the updates that pending was made from.
+	Bytes         uint32 `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1200,6 +1202,13 @@ func (x *Combiner) GetPending() []*Combined {
 		return x.Pending
 	}
 	return nil
+}
+
+func (x *Combiner) GetBytes() uint32 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
 }
 
 // Flush makes a combiner send what it has.
@@ -1476,6 +1485,98 @@ func (x *ReadResponse) GetReplay() []uint64 {
 	return nil
 }
 
+// InspectRequest asks a shard's leader for some fields of entities.
+type InspectRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The grain keys.
+	Keys          []string `protobuf:"bytes,1,rep,name=keys,proto3" json:"keys,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *InspectRequest) Reset() {
+	*x = InspectRequest{}
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *InspectRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*InspectRequest) ProtoMessage() {}
+
+func (x *InspectRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use InspectRequest.ProtoReflect.Descriptor instead.
+func (*InspectRequest) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *InspectRequest) GetKeys() []string {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
+// InspectResponse is the response to an InspectRequest.
+type InspectResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// One for each key, with only born and rechecks.
+	Entities      []*Entity `protobuf:"bytes,1,rep,name=entities,proto3" json:"entities,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *InspectResponse) Reset() {
+	*x = InspectResponse{}
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *InspectResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*InspectResponse) ProtoMessage() {}
+
+func (x *InspectResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use InspectResponse.ProtoReflect.Descriptor instead.
+func (*InspectResponse) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *InspectResponse) GetEntities() []*Entity {
+	if x != nil {
+		return x.Entities
+	}
+	return nil
+}
+
 // SentRequest asks a shard's leader how far its sends have been delivered.
 type SentRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1485,7 +1586,7 @@ type SentRequest struct {
 
 func (x *SentRequest) Reset() {
 	*x = SentRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[19]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1497,7 +1598,7 @@ func (x *SentRequest) String() string {
 func (*SentRequest) ProtoMessage() {}
 
 func (x *SentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[19]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1510,7 +1611,7 @@ func (x *SentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SentRequest.ProtoReflect.Descriptor instead.
 func (*SentRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{19}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{21}
 }
 
 // SentResponse is the response to a SentRequest.
@@ -1526,7 +1627,7 @@ type SentResponse struct {
 
 func (x *SentResponse) Reset() {
 	*x = SentResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[20]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1538,7 +1639,7 @@ func (x *SentResponse) String() string {
 func (*SentResponse) ProtoMessage() {}
 
 func (x *SentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[20]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1551,7 +1652,7 @@ func (x *SentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SentResponse.ProtoReflect.Descriptor instead.
 func (*SentResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{20}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *SentResponse) GetApplied() uint64 {
@@ -1666,9 +1767,10 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x121\n" +
 	"\x06series\x18\x02 \x03(\v2\x19.granary.entity.v1.SeriesR\x06series\x12\x18\n" +
 	"\aupdates\x18\x03 \x01(\rR\aupdates\x121\n" +
-	"\x06layout\x18\x04 \x01(\v2\x19.granary.entity.v1.LayoutR\x06layout\"A\n" +
+	"\x06layout\x18\x04 \x01(\v2\x19.granary.entity.v1.LayoutR\x06layout\"W\n" +
 	"\bCombiner\x125\n" +
-	"\apending\x18\x01 \x03(\v2\x1b.granary.entity.v1.CombinedR\apending\"\a\n" +
+	"\apending\x18\x01 \x03(\v2\x1b.granary.entity.v1.CombinedR\apending\x12\x14\n" +
+	"\x05bytes\x18\x02 \x01(\rR\x05bytes\"\a\n" +
 	"\x05Flush\"\xe5\x01\n" +
 	"\x05Query\x12\x16\n" +
 	"\x06series\x18\x01 \x01(\rR\x06series\x127\n" +
@@ -1686,7 +1788,11 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\fReadResponse\x12.\n" +
 	"\x04rows\x18\x01 \x03(\v2\x1a.granary.app.v1.FeatureRowR\x04rows\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x16\n" +
-	"\x06replay\x18\x03 \x03(\x04R\x06replay\"\r\n" +
+	"\x06replay\x18\x03 \x03(\x04R\x06replay\"$\n" +
+	"\x0eInspectRequest\x12\x12\n" +
+	"\x04keys\x18\x01 \x03(\tR\x04keys\"H\n" +
+	"\x0fInspectResponse\x125\n" +
+	"\bentities\x18\x01 \x03(\v2\x19.granary.entity.v1.EntityR\bentities\"\r\n" +
 	"\vSentRequest\"F\n" +
 	"\fSentResponse\x12\x18\n" +
 	"\aapplied\x18\x01 \x01(\x04R\aapplied\x12\x1c\n" +
@@ -1704,32 +1810,34 @@ func file_granary_entity_v1_entity_proto_rawDescGZIP() []byte {
 	return file_granary_entity_v1_entity_proto_rawDescData
 }
 
-var file_granary_entity_v1_entity_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
+var file_granary_entity_v1_entity_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
 var file_granary_entity_v1_entity_proto_goTypes = []any{
-	(*Entity)(nil),        // 0: granary.entity.v1.Entity
-	(*Layout)(nil),        // 1: granary.entity.v1.Layout
-	(*Shape)(nil),         // 2: granary.entity.v1.Shape
-	(*Series)(nil),        // 3: granary.entity.v1.Series
-	(*Tile)(nil),          // 4: granary.entity.v1.Tile
-	(*Event)(nil),         // 5: granary.entity.v1.Event
-	(*Routing)(nil),       // 6: granary.entity.v1.Routing
-	(*NewLayout)(nil),     // 7: granary.entity.v1.NewLayout
-	(*Provisional)(nil),   // 8: granary.entity.v1.Provisional
-	(*Recheck)(nil),       // 9: granary.entity.v1.Recheck
-	(*RecheckDue)(nil),    // 10: granary.entity.v1.RecheckDue
-	(*Update)(nil),        // 11: granary.entity.v1.Update
-	(*Delivery)(nil),      // 12: granary.entity.v1.Delivery
-	(*Combined)(nil),      // 13: granary.entity.v1.Combined
-	(*Combiner)(nil),      // 14: granary.entity.v1.Combiner
-	(*Flush)(nil),         // 15: granary.entity.v1.Flush
-	(*Query)(nil),         // 16: granary.entity.v1.Query
-	(*ReadRequest)(nil),   // 17: granary.entity.v1.ReadRequest
-	(*ReadResponse)(nil),  // 18: granary.entity.v1.ReadResponse
-	(*SentRequest)(nil),   // 19: granary.entity.v1.SentRequest
-	(*SentResponse)(nil),  // 20: granary.entity.v1.SentResponse
-	(v1.Aggregate)(0),     // 21: granary.app.v1.Aggregate
-	(v1.Type)(0),          // 22: granary.app.v1.Type
-	(*v1.FeatureRow)(nil), // 23: granary.app.v1.FeatureRow
+	(*Entity)(nil),          // 0: granary.entity.v1.Entity
+	(*Layout)(nil),          // 1: granary.entity.v1.Layout
+	(*Shape)(nil),           // 2: granary.entity.v1.Shape
+	(*Series)(nil),          // 3: granary.entity.v1.Series
+	(*Tile)(nil),            // 4: granary.entity.v1.Tile
+	(*Event)(nil),           // 5: granary.entity.v1.Event
+	(*Routing)(nil),         // 6: granary.entity.v1.Routing
+	(*NewLayout)(nil),       // 7: granary.entity.v1.NewLayout
+	(*Provisional)(nil),     // 8: granary.entity.v1.Provisional
+	(*Recheck)(nil),         // 9: granary.entity.v1.Recheck
+	(*RecheckDue)(nil),      // 10: granary.entity.v1.RecheckDue
+	(*Update)(nil),          // 11: granary.entity.v1.Update
+	(*Delivery)(nil),        // 12: granary.entity.v1.Delivery
+	(*Combined)(nil),        // 13: granary.entity.v1.Combined
+	(*Combiner)(nil),        // 14: granary.entity.v1.Combiner
+	(*Flush)(nil),           // 15: granary.entity.v1.Flush
+	(*Query)(nil),           // 16: granary.entity.v1.Query
+	(*ReadRequest)(nil),     // 17: granary.entity.v1.ReadRequest
+	(*ReadResponse)(nil),    // 18: granary.entity.v1.ReadResponse
+	(*InspectRequest)(nil),  // 19: granary.entity.v1.InspectRequest
+	(*InspectResponse)(nil), // 20: granary.entity.v1.InspectResponse
+	(*SentRequest)(nil),     // 21: granary.entity.v1.SentRequest
+	(*SentResponse)(nil),    // 22: granary.entity.v1.SentResponse
+	(v1.Aggregate)(0),       // 23: granary.app.v1.Aggregate
+	(v1.Type)(0),            // 24: granary.app.v1.Type
+	(*v1.FeatureRow)(nil),   // 25: granary.app.v1.FeatureRow
 }
 var file_granary_entity_v1_entity_proto_depIdxs = []int32{
 	1,  // 0: granary.entity.v1.Entity.layout:type_name -> granary.entity.v1.Layout
@@ -1743,15 +1851,16 @@ var file_granary_entity_v1_entity_proto_depIdxs = []int32{
 	3,  // 8: granary.entity.v1.Combined.series:type_name -> granary.entity.v1.Series
 	1,  // 9: granary.entity.v1.Combined.layout:type_name -> granary.entity.v1.Layout
 	13, // 10: granary.entity.v1.Combiner.pending:type_name -> granary.entity.v1.Combined
-	21, // 11: granary.entity.v1.Query.aggregate:type_name -> granary.app.v1.Aggregate
-	22, // 12: granary.entity.v1.Query.input:type_name -> granary.app.v1.Type
+	23, // 11: granary.entity.v1.Query.aggregate:type_name -> granary.app.v1.Aggregate
+	24, // 12: granary.entity.v1.Query.input:type_name -> granary.app.v1.Type
 	16, // 13: granary.entity.v1.ReadRequest.queries:type_name -> granary.entity.v1.Query
-	23, // 14: granary.entity.v1.ReadResponse.rows:type_name -> granary.app.v1.FeatureRow
-	15, // [15:15] is the sub-list for method output_type
-	15, // [15:15] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	25, // 14: granary.entity.v1.ReadResponse.rows:type_name -> granary.app.v1.FeatureRow
+	0,  // 15: granary.entity.v1.InspectResponse.entities:type_name -> granary.entity.v1.Entity
+	16, // [16:16] is the sub-list for method output_type
+	16, // [16:16] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_granary_entity_v1_entity_proto_init() }
@@ -1765,7 +1874,7 @@ func file_granary_entity_v1_entity_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_entity_v1_entity_proto_rawDesc), len(file_granary_entity_v1_entity_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   21,
+			NumMessages:   23,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
