@@ -60,6 +60,7 @@ type Service struct {
 	StartClock func(context.Context) error
 
 	cache sync.Map // name to *cacheEntry, for apps that exist
+	index atomic.Pointer[pb.Index]
 }
 
 // New returns a service. Its calls fail unless the catalog has [app.Kinds].
@@ -180,13 +181,32 @@ func (s *Service) remember(name string, a *App) {
 }
 
 // Index returns the apps, including those that are being deleted. A cluster that cannot run apps has none.
-func (s *Service) Index(ctx context.Context) ([]*pb.Listing, error) {
-	if _, err := s.Grains.Kind(app.IndexKind); err != nil {
+func (s *Service) Index(ctx context.Context) ([]*pb.Listing, error) { return s.readIndex(ctx, 0) }
+
+// LoadIndex is [Service.Index], but returns the node's last copy while the index's shard is unavailable.
+func (s *Service) LoadIndex(ctx context.Context) ([]*pb.Listing, error) {
+	if s.index.Load() == nil {
+		return s.Index(ctx)
+	} else if index, err := s.readIndex(ctx, refreshTimeout); err == nil || ctx.Err() != nil {
+		return index, err
+	}
+	return s.index.Load().Apps, nil
+}
+
+func (s *Service) readIndex(ctx context.Context, timeout time.Duration) ([]*pb.Listing, error) {
+	kind, err := s.Grains.Kind(app.IndexKind)
+	if err != nil {
 		return nil, nil
 	}
-	index := &pb.Index{}
-	err := s.Grains.Get(ctx, app.IndexGrain, index)
-	return index.Apps, err
+	index, get := &pb.Index{}, &actors.Get{Kind: kind, Key: app.IndexKey}
+	pending := s.Grains.Start(s.Grains.Table().Shard("", kind.Name, get.Key), &actors.Read{Get: get})
+	if err := pending.WaitAtMost(ctx, timeout); err != nil {
+		return nil, err
+	} else if err := index.UnmarshalVT(get.State); err != nil {
+		return nil, err
+	}
+	s.index.Store(index)
+	return index.Apps, nil
 }
 
 func unknown(reason, field, name string, known []string) error {

@@ -67,6 +67,12 @@ func (s *Service) Apply(ctx context.Context, req *appv1.ApplyAppRequest, parsed 
 		}
 		res.Version, res.Backfill, res.Unchanged = journaled.Version, journaled.Backfill, journaled.Unchanged
 	}
+	if a.App == nil { // lists and SQL find an app through the index; if that fails, they do so later
+		_ = s.poll(ctx, func() (bool, error) {
+			index, err := s.Index(ctx)
+			return spec.Find(index, res.App) != nil, err
+		})
+	}
 	_, err = s.Settled(ctx, res.App)
 	return res, err
 }

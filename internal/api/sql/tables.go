@@ -33,7 +33,7 @@ func (s *Service) catalogFor(ctx context.Context, statement string) (*sql.Catalo
 
 // withApps reads only the apps that a statement may name, or all if it is empty.
 func (s *Service) withApps(ctx context.Context, catalog *sql.Catalog, statement string) (*sql.Catalog, error) {
-	listings, err := s.Apps.Index(ctx)
+	listings, err := s.Apps.LoadIndex(ctx) // a query that uses no app must not need the index's shard
 	if err != nil {
 		return nil, err
 	}

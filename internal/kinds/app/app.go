@@ -28,8 +28,9 @@ const (
 	// DeletionsKind has a grain for each app.
 	DeletionsKind = "granary.deletions"
 
-	// IndexGrain is the only grain of IndexKind.
-	IndexGrain = IndexKind + "/all"
+	// IndexGrain, with the key IndexKey, is the only grain of IndexKind.
+	IndexGrain = IndexKind + "/" + IndexKey
+	IndexKey   = "all"
 )
 
 const (
