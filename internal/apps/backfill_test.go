@@ -15,6 +15,7 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/node"
+	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/apps"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
@@ -405,4 +406,53 @@ func TestTTLAddedAfterABackfill(t *testing.T) {
 	r.apply(strings.Replace(withCards, "key: shop,", "key: shop, ttl: 3h,", 1))
 	r.fill(nil)
 	r.want("m", 1, "x")
+}
+
+func TestBackfillReportsEventsOfExpiredOwners(t *testing.T) {
+	withTTL := func(source string) string { return strings.Replace(source, "key: card,", "key: card, ttl: 30d,", 1) }
+	r := newRig(t, 1, withTTL(cardsOnly))
+	expect := func(source, want string) {
+		t.Helper()
+		r.apply(source)
+		r.fill(nil)
+		if got := strings.Join(r.Status("a", r.app()).Incomplete, " "); got != want {
+			t.Errorf("incomplete: %q, want %q", got, want)
+		}
+	}
+	expect(withTTL(withShops), "") // no card is old enough
+	r.ahead.Add(int64(31 * 24 * time.Hour))
+	more := strings.Replace(withCards, "{n:", "{day: {count: sale, over: 1d}, old: {count: sale.shop}, n:", 2)
+	expect(withTTL(more), "shop.old shop.m")
+	r.apply(withShops)
+	expect(withCards, "shop.m") // the loss outlasts the TTL
+}
+
+func TestWaitAllCoversTheRecheckOfADuplicate(t *testing.T) {
+	r := newRig(t, 1, strings.ReplaceAll(cardsOnly, "sale", "other"))
+	e, err := r.Grains.Event(app.EntityGrain("a/card/ada"), &pb.Event{Type: "sale", Json: sale("ada", "x")})
+	r.must(err)
+	e.Source, e.ID = "sale#", "1"
+	_, err = r.Grains.StartCommit(t.Context(), []actors.Event{e}, shardcall.CommitOptions{}).Wait(t.Context())
+	r.must(err) // provisional, because the app lacks its type
+	r.apply(withShops)
+	res, err := r.Send(t.Context(), &appv1.SendEventsRequest{App: "a", Event: "sale", Events: []string{sale("ada", "x")},
+		FallbackIds: []string{"1"}, WaitAll: true})
+	r.must(err)
+	owner := &pb.Entity{}
+	r.must(r.Grains.Get(t.Context(), app.EntityGrain("a/card/ada"), owner))
+	if len(res.Duplicates) != 1 || owner.Rechecks != 0 {
+		t.Errorf("got %v, with %d rechecks to come", res, owner.Rechecks)
+	}
+}
+
+type unreadableRouter struct{ routing.Router }
+
+func (unreadableRouter) Read(uint64, *actors.Read) error { return routing.ErrStopping }
+
+func TestLoadIndexOutlastsItsShard(t *testing.T) {
+	r := newRig(t, 1, cardsOnly)
+	r.Grains.Router = unreadableRouter{r.Grains.Router}
+	if index, err := r.LoadIndex(t.Context()); err != nil || len(index) != 1 {
+		t.Errorf("got %v, %v", index, err)
+	}
 }

@@ -53,9 +53,9 @@ type Query struct {
 	// From and To select the rows by event time, from From up to but excluding To. A bound of 0 is absent.
 	From, To int64
 
-	// ExpiredBefore, if set, returns a time before which events may be missing, or 0. Windows that reach it are
-	// incomplete. It is called after the events have been read, because they may expire meanwhile.
-	ExpiredBefore func() int64
+	// ExpiredBefore, if set, returns a time before which events of a series may be missing, or 0. Windows that reach it
+	// are incomplete. It is called after the events have been read, because they may expire meanwhile.
+	ExpiredBefore func(*pb.SeriesSpec) int64
 	// Deleted, if set, returns when a grain key was last deleted, or 0. Events that arrived until then lack that key.
 	Deleted func(key string) int64
 	// Reserve, if set, is called before temporary space is used, and with a negative size to release it.
@@ -82,8 +82,8 @@ func (q Query) Rows(ctx context.Context, events iter.Seq2[Event, error]) iter.Se
 	}
 }
 
-// eventPart sorts before the indexes of entities.
-const eventPart = -1
+// eventPart and arrivalPart sort before the indexes of entities.
+const eventPart, arrivalPart = -1, -1
 
 type computation struct {
 	Query
@@ -92,7 +92,8 @@ type computation struct {
 	entities []*entity
 	series   map[uint32]bool
 
-	// byKey has: grain key, order, index of the entity, whether the event is a row, and samples.
+	// byKey has: grain key, and either arrivalPart with the arguments of [lives.arrive] or the index of the entity with
+	// the order, whether the event is a row, and samples.
 	// byTime has: order, and either eventPart with the event or the index of an entity with its features.
 	byKey, byTime sorter
 	record        extsort.Record
@@ -159,15 +160,12 @@ func (c *computation) distribute(ctx context.Context, events iter.Seq2[Event, er
 		}
 		fields := declared.Read(e.JSON)
 		o := order{declared.Time(fields, e.Arrived), e.Arrived, int64(xxhash.Sum64String(e.Owner)), int64(e.Seq)}
-		if c.To != 0 && o.time >= c.To {
-			continue
-		}
-		isRow := declared == c.Event && o.time >= c.From
+		isRow := declared == c.Event && o.time >= c.From && !c.late(o)
 		if isRow {
 			err = c.addEvent(e, fields, o)
 		}
 		for i := 0; err == nil && i < len(declared.Targets); i++ {
-			err = c.addSamples(declared.Targets[i], fields, o, isRow)
+			err = c.addSamples(declared.Targets[i], e.Owner, fields, o, isRow)
 		}
 		if err != nil {
 			return err
@@ -175,6 +173,9 @@ func (c *computation) distribute(ctx context.Context, events iter.Seq2[Event, er
 	}
 	return nil
 }
+
+// late reports whether an event follows all rows.
+func (c *computation) late(o order) bool { return c.To != 0 && o.time >= c.To }
 
 func (c *computation) addEvent(e Event, fields plan.Row, o order) error {
 	c.record = o.appendTo(c.record[:0]).Int(eventPart).Text(e.Owner)
@@ -187,9 +188,9 @@ func (c *computation) addEvent(e Event, fields plan.Row, o order) error {
 	return c.byTime.add(c.record)
 }
 
-func (c *computation) addSamples(t *plan.Target, fields plan.Row, o order, isRow bool) error {
+func (c *computation) addSamples(t *plan.Target, owner string, fields plan.Row, o order, isRow bool) error {
 	index := slices.IndexFunc(c.entities, func(e *entity) bool { return e.name == t.Name })
-	if index < 0 {
+	if index < 0 || c.late(o) && t.TtlMicros == 0 {
 		return nil
 	}
 	key := t.GrainKey(fields)
@@ -207,10 +208,17 @@ func (c *computation) addSamples(t *plan.Target, fields plan.Row, o order, isRow
 			needed.Add(series, s)
 		}
 	})
-	if !isRow && needed.Update == nil {
+	renews, replayed := all.Update != nil || key == owner, isRow || needed.Update != nil && !c.late(o)
+	if t.TtlMicros != 0 && (renews || replayed) {
+		c.record = c.record[:0].Text(key).Int(arrivalPart).Int(o.arrived).Int(t.TtlMicros).Bool(renews).Bool(replayed)
+		if err := c.byKey.add(c.record); err != nil {
+			return err
+		}
+	}
+	if !replayed {
 		return nil
 	}
-	c.record = append(o.appendTo(c.record[:0].Text(key)).Int(int64(index)).Bool(isRow), needed.Update.GetSamples()...)
+	c.record = append(o.appendTo(c.record[:0].Text(key).Int(int64(index))).Bool(isRow), needed.Update.GetSamples()...)
 	return c.byKey.add(c.record)
 }
 
@@ -221,25 +229,32 @@ func (c *computation) noteExpiry() {
 	}
 	for _, e := range c.entities {
 		for i, q := range e.queries {
-			e.queries[i] = plan.MissingBefore(q, max(c.ExpiredBefore(), q.IncompleteBefore))
+			all := c.App.Active.Series
+			series := all[slices.IndexFunc(all, func(s *pb.SeriesSpec) bool { return s.Shape.Id == q.Series })]
+			e.queries[i] = plan.MissingBefore(q, max(c.ExpiredBefore(series), q.IncompleteBefore))
 		}
 	}
 }
 
 // evaluate replays each key, and adds the features before each row's event to byTime.
 func (c *computation) evaluate(ctx context.Context) error {
-	var state *pb.Entity
-	var stateKey string
+	var current lives
+	var currentKey string
 	for record, err := range c.byKey.All() {
 		if err = cmp.Or(err, context.Cause(ctx)); err != nil {
 			return err
 		}
 		r := extsort.Record(record)
-		key, o, index, isRow := r.NextText(), nextOrder(&r), r.NextInt(), r.NextBool()
-		e := c.entities[index]
-		if key != stateKey {
-			state, stateKey = &pb.Entity{Layout: e.layout}, key
+		key, index := r.NextText(), r.NextInt()
+		if key != currentKey {
+			current, currentKey = lives{}, key
 		}
+		if index == arrivalPart {
+			current.arrive(r.NextInt(), r.NextInt(), r.NextBool(), r.NextBool())
+			continue
+		}
+		o, isRow, e := nextOrder(&r), r.NextBool(), c.entities[index]
+		state := current.stateAt(o.arrived, e.layout)
 		if isRow {
 			c.record = o.appendTo(c.record[:0]).Int(index)
 			for _, q := range e.queries {

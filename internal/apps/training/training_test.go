@@ -31,6 +31,7 @@ entities:
       cities: {last: move.city, n: 2}
   store:
     key: store
+    ttl: 1d
     features:
       mean: {avg: order.cents, over: 1h, where: "!gift"}
 derive:
@@ -107,7 +108,7 @@ func TestRows(t *testing.T) {
 		"inputs of a derived value": {"large", func(*Query) {}, "<nil>; true; <nil>; false"},
 		"a range keeps its history": {"user.spend", func(q *Query) { q.From, q.To = 160*second, 170*second }, "50"},
 		"expired history": {"user.orders user.spend large", func(q *Query) {
-			q.ExpiredBefore = func() int64 { return 100 * second }
+			q.ExpiredBefore = func(*pb.SeriesSpec) int64 { return 100 * second }
 		}, "0? <nil>? <nil>?; 1? 20? true?; 0 50? <nil>; 1 51? false?"},
 		"deleted key": {"user.spend store.mean", func(q *Query) {
 			q.Deleted = func(key string) int64 { return map[string]int64{"shop/user/ada": 4}[key] }
@@ -117,6 +118,25 @@ func TestRows(t *testing.T) {
 		c.change(&q)
 		if got := strings.Join(lines(t, q, history), "; "); got != c.want {
 			t.Errorf("%s:\n got %s\nwant %s", name, got, c.want)
+		}
+	}
+}
+
+func TestTTLEndsALife(t *testing.T) {
+	const hour = 3600 * second
+	order := func(at, arrived int64, cents int, gift bool) Event {
+		return Event{Type: "order", Arrived: arrived * hour,
+			JSON: fmt.Sprintf(`{"at":%d,"store":1,"cents":%d,"gift":%t}`, at, cents, gift)}
+	}
+	events := []Event{
+		order(1, 1, 10, false), order(9, 20, 0, false), order(3, 40, 20, false), // the second keeps the store alive
+		order(4, 60, 0, true), order(5, 70, 0, true), // a gift gives the store no sample, so it expires in between
+		order(2, 80, 7, false), order(6, 81, 0, true),
+	}
+	q := query(t, "store.mean")
+	for _, q.To = range []int64{0, 7 * second} {
+		if got, want := strings.Join(lines(t, q, events)[:6], " "), "<nil> <nil> 10 15 <nil> 7"; got != want {
+			t.Errorf("to %d: got %s, want %s", q.To, got, want)
 		}
 	}
 }

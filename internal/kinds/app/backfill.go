@@ -60,13 +60,13 @@ func setBackfill(t *grains.Turn, s *pb.App, next *pb.Backfill) {
 
 // incompleteBefore returns the journal time before which the backfill of a pending series has missed events, or 0.
 func incompleteBefore(t *grains.Turn, s *pb.App, series *pb.SeriesSpec) int64 {
-	// A new entity has no keys that show which older events its TTL would have kept.
-	ttl := spec.Find(s.Pending.Spec.Entities, series.Entity).TtlMicros
-	oldest := t.Now().UnixMicro() - ttl
-	if ttl > 0 && oldest > s.Created && spec.Find(s.Active.Spec.Entities, series.Entity) == nil {
-		return max(s.Backfill.ExpiredBefore, oldest)
+	now := t.Now().UnixMicro()
+	before := max(s.Backfill.ExpiredBefore, ExpiredWithOwners(s, s.Pending, series, now))
+	if spec.Find(s.Active.Spec.Entities, series.Entity) == nil {
+		// A new entity has no keys that show which older events its TTL would have kept.
+		return max(before, idleBefore(s, ttlOf(s.Pending, series.Entity), now))
 	}
-	return s.Backfill.ExpiredBefore
+	return before
 }
 
 func discard(t *grains.Turn, _ *pb.Part, _ *pb.Discard) error {

@@ -57,7 +57,7 @@ func apply(t *grains.Turn, s *pb.App, e *pb.Apply) error {
 	}
 	switch r.Since {
 	case 0:
-		s.Active, s.Pending = v, nil
+		activate(s, v, t.Now().UnixMicro())
 		setBackfill(t, s, nil)
 	case s.Backfill.GetSince():
 		s.Pending = v
@@ -82,7 +82,7 @@ func partFilled(t *grains.Turn, s *pb.App, e *pb.PartFilled) error {
 			series.IncompleteBefore = incompleteBefore(t, s, series)
 		}
 	}
-	s.Active, s.Pending = s.Pending, nil
+	activate(s, s.Pending, t.Now().UnixMicro())
 	setBackfill(t, s, nil)
 	return changed(t, s)
 }

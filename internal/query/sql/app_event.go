@@ -118,7 +118,10 @@ func (a App) trainingTable(e *appplan.Event) *Table {
 func (a App) trainingSet(ctx context.Context, r *read, e *appplan.Event, yield func(batch, error) bool) error {
 	flagger, history := newFlagger(r), &appHistory{App: a, read: r}
 	q := training.Query{App: a.App.App, Event: e, WithJSON: r.uses(jsonSlot), From: r.EventTime.From / 1000,
-		ExpiredBefore: func() int64 { return history.expiredBefore }, Reserve: r.s.files.reserve}
+		Reserve: r.s.files.reserve}
+	q.ExpiredBefore = func(series *pb.SeriesSpec) int64 {
+		return max(history.expiredBefore, app.ExpiredWithOwners(a.State, a.State.Active, series, a.Service.Now().UnixMicro()))
+	}
 	if r.EventTime.To != 0 {
 		q.To = max(0, r.EventTime.To/1000) + 1
 	}

@@ -52,7 +52,9 @@ type App struct {
 	// How often the app has been deleted.
 	Deletions uint32 `protobuf:"varint,13,opt,name=deletions,proto3" json:"deletions,omitempty"`
 	// The journal time of the record that made the revision. Unlike changed, it may repeat.
-	Revised       int64 `protobuf:"varint,14,opt,name=revised,proto3" json:"revised,omitempty"`
+	Revised int64 `protobuf:"varint,14,opt,name=revised,proto3" json:"revised,omitempty"`
+	// An owner's time to live that has since changed may have deleted the events up to this journal time.
+	ExpiredBefore int64 `protobuf:"varint,15,opt,name=expired_before,json=expiredBefore,proto3" json:"expired_before,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -181,6 +183,13 @@ func (x *App) GetDeletions() uint32 {
 func (x *App) GetRevised() int64 {
 	if x != nil {
 		return x.Revised
+	}
+	return 0
+}
+
+func (x *App) GetExpiredBefore() int64 {
+	if x != nil {
+		return x.ExpiredBefore
 	}
 	return 0
 }
@@ -966,7 +975,7 @@ var File_granary_entity_v1_registry_proto protoreflect.FileDescriptor
 
 const file_granary_entity_v1_registry_proto_rawDesc = "" +
 	"\n" +
-	" granary/entity/v1/registry.proto\x12\x11granary.entity.v1\x1a\x18granary/app/v1/app.proto\x1a\x19granary/app/v1/spec.proto\x1a\x1egranary/entity/v1/entity.proto\"\x89\x04\n" +
+	" granary/entity/v1/registry.proto\x12\x11granary.entity.v1\x1a\x18granary/app/v1/app.proto\x1a\x19granary/app/v1/spec.proto\x1a\x1egranary/entity/v1/entity.proto\"\xb0\x04\n" +
 	"\x03App\x122\n" +
 	"\x06active\x18\x01 \x01(\v2\x1a.granary.entity.v1.VersionR\x06active\x124\n" +
 	"\apending\x18\x02 \x01(\v2\x1a.granary.entity.v1.VersionR\apending\x127\n" +
@@ -984,7 +993,8 @@ const file_granary_entity_v1_registry_proto_rawDesc = "" +
 	"\vevent_types\x18\f \x03(\tR\n" +
 	"eventTypes\x12\x1c\n" +
 	"\tdeletions\x18\r \x01(\rR\tdeletions\x12\x18\n" +
-	"\arevised\x18\x0e \x01(\x03R\arevised\"\xe7\x01\n" +
+	"\arevised\x18\x0e \x01(\x03R\arevised\x12%\n" +
+	"\x0eexpired_before\x18\x0f \x01(\x03R\rexpiredBefore\"\xe7\x01\n" +
 	"\aVersion\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x18\n" +
 	"\aapplied\x18\x02 \x01(\x03R\aapplied\x12\x16\n" +

@@ -51,6 +51,11 @@ func (m *App) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.ExpiredBefore != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.ExpiredBefore))
+		i--
+		dAtA[i] = 0x78
+	}
 	if m.Revised != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Revised))
 		i--
@@ -889,6 +894,9 @@ func (m *App) SizeVT() (n int) {
 	if m.Revised != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.Revised))
 	}
+	if m.ExpiredBefore != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.ExpiredBefore))
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -1522,6 +1530,25 @@ func (m *App) UnmarshalVT(dAtA []byte) error {
 				b := dAtA[iNdEx]
 				iNdEx++
 				m.Revised |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 15:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field ExpiredBefore", wireType)
+			}
+			m.ExpiredBefore = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.ExpiredBefore |= int64(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}
@@ -3533,6 +3560,25 @@ func (m *App) UnmarshalVTUnsafe(dAtA []byte) error {
 				b := dAtA[iNdEx]
 				iNdEx++
 				m.Revised |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 15:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field ExpiredBefore", wireType)
+			}
+			m.ExpiredBefore = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.ExpiredBefore |= int64(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}
