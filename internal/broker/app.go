@@ -14,6 +14,7 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/intake"
+	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/base/pbjson"
 	"github.com/granary-dev/granary/internal/kinds/queue"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
@@ -25,13 +26,16 @@ const (
 	appBatch = 4 * intake.MaxEvents
 	// minAppLease leaves time to commit a batch.
 	minAppLease = 10 * time.Second
+	// idsLast is how long the shards certainly remember the id of a stored event.
+	idsLast = grains.DefaultIDWindow / 2
 )
 
 // Apps takes the events of subscriptions that deliver to an app.
 type Apps interface {
 	CheckEvent(ctx context.Context, app, event string) error
 	// Deliver returns a result for each event. It deduplicates an event without an id of its own by the one in ids.
-	Deliver(ctx context.Context, app, event string, events, ids []string) ([]actors.Result, error)
+	// Unless storedSince is 0, it also looks for the ids in the journal from that time on.
+	Deliver(ctx context.Context, app, event string, events, ids []string, storedSince int64) ([]actors.Result, error)
 }
 
 // AppOf returns the app that a subscription delivers to, or "". An app is named in a [pb.KindSink] without a kind,
@@ -56,17 +60,32 @@ func (b *Broker) checkAppSink(ctx context.Context, s *pb.Subscription) error {
 	}
 }
 
+// appFeed is what a node knows of its deliveries for one subscription.
+type appFeed struct {
+	// settled is when it last finished a lease.
+	settled time.Time
+	// Up to this ack id, the messages are from before a restart or an outage, so their events may be stored already.
+	inherited uint64
+}
+
 // feedApp commits the events of a lease before it acknowledges their messages. Ids make a repetition harmless.
 func (b *Broker) feedApp(ctx context.Context, leased *batch) error {
-	s := &settlement{}
+	s, name := &settlement{}, leased.config.Settings.Name
+	found, _ := b.appFeeds.Load(name)
+	feed, _ := found.(appFeed)
+	if b.Now().Sub(feed.settled) > idsLast {
+		feed.inherited = leased.known
+	}
 	// One chunk at a time, so that none overtakes one that fails.
 	for chunk := range slices.Chunk(leased.deliveries, intake.MaxEvents) {
-		if err := b.commitToApp(ctx, leased, chunk, s); err != nil {
+		if err := b.commitToApp(ctx, leased, chunk, feed.inherited, s); err != nil {
 			return err
 		}
 	}
 	err := b.settle(ctx, leased, s)
-	if err != nil && answer.Of(err).Reason == queue.LeaseExpired { // as after a seek
+	if err == nil {
+		b.appFeeds.Store(name, appFeed{b.Now(), feed.inherited})
+	} else if answer.Of(err).Reason == queue.LeaseExpired { // as after a seek
 		return nil
 	}
 	return err
@@ -81,11 +100,16 @@ type settlement struct {
 	reason string // of the last failure
 }
 
-func (b *Broker) commitToApp(ctx context.Context, leased *batch, chunk []delivery, s *settlement) error {
+func (b *Broker) commitToApp(ctx context.Context, leased *batch, chunk []delivery, inherited uint64, s *settlement,
+) error {
 	var taken []delivery
 	var events, ids []string
 	size, settings := 0, leased.config.Settings
+	storedSince, old := int64(0), b.Now().Add(-idsLast).UnixMicro()
 	for _, d := range chunk {
+		if d.AckId <= inherited && d.time < old {
+			storedSince = min(cmp.Or(storedSince, d.time), d.time)
+		}
 		if event, err := appEvent(d.Message); err != nil {
 			s.add(leased, d, actors.Result{Outcome: actors.Rejected, Reason: err.Error()})
 		} else {
@@ -99,7 +123,7 @@ func (b *Broker) commitToApp(ctx context.Context, leased *batch, chunk []deliver
 		}
 		defer done()
 	}
-	results, err := b.Apps.Deliver(ctx, AppOf(settings), settings.GetKind().Type, events, ids)
+	results, err := b.Apps.Deliver(ctx, AppOf(settings), settings.GetKind().Type, events, ids, storedSince)
 	if err != nil {
 		return err
 	}

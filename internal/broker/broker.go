@@ -52,11 +52,12 @@ type Broker struct {
 	// Now may be replaced by the cluster's clock before the first use. Ages are measured with it.
 	Now func() time.Time
 
-	catalog *grains.Catalog
-	router  shardcall.Caller
-	grains  shardcall.Grains
-	clock   shardcall.Clock
-	intake  func() *intake.Intake
+	catalog  *grains.Catalog
+	router   shardcall.Caller
+	grains   shardcall.Grains
+	clock    shardcall.Clock
+	intake   func() *intake.Intake
+	appFeeds sync.Map // subscription to appFeed
 
 	registry atomic.Pointer[cachedRegistry]
 	limits   atomic.Pointer[cachedLimits]

@@ -23,6 +23,8 @@ type batch struct {
 	*reader
 	lease      uint64
 	deliveries []delivery
+	// known is the highest ack id that the subscription had assigned before this lease.
+	known uint64
 }
 
 type delivery struct {
@@ -45,7 +47,7 @@ func (p *pull) deliver(ctx context.Context, lease *brokerv1.Result, scanned map[
 	} else if err != nil {
 		return nil, err
 	}
-	leased := &batch{reader: p.reader, lease: lease.Id, deliveries: all[:0]}
+	leased := &batch{reader: p.reader, lease: lease.Id, deliveries: all[:0], known: p.state.LastAckId}
 	var removed []uint64
 	var dead []forward
 	for _, span := range lease.Spans {

@@ -123,10 +123,7 @@ func (f *fixture) await(acked, dead uint64) {
 // wantUser takes the recent amounts with the newest first.
 func (f *fixture) wantUser(user string, orders int64, recent ...int64) {
 	f.Helper()
-	got := f.app.Features("user", user, time.Now().Add(time.Minute))
-	if got["orders"] != orders || fmt.Sprint(got["recent"]) != fmt.Sprint(recent) {
-		f.Errorf("%s has %v, want %d orders and %v", user, got, orders, recent)
-	}
+	f.app.AwaitFeatures("user", user, map[string]any{"orders": orders, "recent": recent})
 }
 
 func TestTopicFeedsAnApp(t *testing.T) {
@@ -185,9 +182,7 @@ entities: {value: {key: value, features: {mean: {avg: echo.amount}}}}`, node.Pro
 		}}))
 	}
 	f.await(2, 0)
-	if got := f.app.Features("value", "7", time.Now().Add(time.Minute))["mean"]; got != 5.0 {
-		t.Errorf("the mean is %v, want 5", got)
-	}
+	f.app.AwaitFeatures("value", "7", map[string]any{"mean": 5})
 }
 
 func TestSubscriptionWaitsForItsEvent(t *testing.T) {
@@ -285,6 +280,42 @@ func TestEventsCountOnceThroughFaults(t *testing.T) {
 	for user := range users {
 		f.wantUser(fmt.Sprint(user), 3*perRound, 3*perRound-1, 3*perRound-2, 3*perRound-3)
 	}
+}
+
+// acklessRouter refuses acks while refusing is set.
+type acklessRouter struct {
+	routing.Router
+	refusing, refused *atomic.Bool
+}
+
+func (r acklessRouter) Publish(ctx context.Context, shard uint64, b *actors.Batch, wait bool) error {
+	if _, ok := b.Events[0].Message.(*brokerv1.Ack); ok && r.refusing.Load() {
+		r.refused.Store(true)
+		return routing.ErrStopping
+	}
+	return r.Router.Publish(ctx, shard, b, wait)
+}
+
+func TestEventsCountOnceAfterALongOutage(t *testing.T) {
+	t.Parallel()
+	var refusing, refused atomic.Bool
+	refusing.Store(true)
+	f := newFixture(t, shop, node.ProcessOptions{WrapRouter: func(r routing.Router) routing.Router {
+		return acklessRouter{r, &refusing, &refused}
+	}})
+	f.publish(order("a", "ada", 1), order("", "ada", 2))
+	must(f.create(toApp("t", "shop", "order")))
+	testkit.Eventually(t, "the refused ack", refused.Load)
+	f.wantUser("ada", 2, 2, 1)
+	f.publish(order("", "bob", 3))
+	f.server.Stop()
+	refusing.Store(false)
+	f.options.Now = func() time.Time { return time.Now().Add(2 * grains.DefaultIDWindow) }
+	f.start()
+	f.await(3, 0)
+	f.app.Send("order", order("last", "ada", 4).Text)
+	f.wantUser("ada", 3, 4, 2, 1)
+	f.wantUser("bob", 1, 3)
 }
 
 func TestAppSubscriptionWaitsForTheUpgrade(t *testing.T) {

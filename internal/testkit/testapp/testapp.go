@@ -2,6 +2,7 @@
 package testapp
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -100,4 +101,16 @@ func (c *Client) Features(entity, key string, at time.Time) map[string]any {
 		values[name] = plan.FromProto(res.Rows[0].Values[i])
 	}
 	return values
+}
+
+// AwaitFeatures waits until a key's features print as want does. Use it for events that were sent without wait=all:
+// on a slow machine, even their owner may count them late.
+func (c *Client) AwaitFeatures(entity, key string, want map[string]any) {
+	c.T.Helper()
+	testkit.SucceedsSoon(c.T, func() error {
+		if got := c.Features(entity, key, time.Time{}); fmt.Sprint(got) != fmt.Sprint(want) {
+			return fmt.Errorf("%s %s has %v, want %v", entity, key, got, want)
+		}
+		return nil
+	})
 }
