@@ -136,7 +136,8 @@ race_test = CGO_ENABLED=1 $(go_test) -race -timeout=$(race_timeout) $(if $(all_p
 # To fit in CI, `make race` tests whole nodes, their network, storage, queries and the client, with one long test for
 # each way that replicas start, move and stop.
 race_packages := ./cluster/node ./gateway ./client ./cluster/membership ./cluster/transport ./internal/auth \
-  ./internal/cluster/admission ./internal/broker/... ./persistence ./internal/query/... ./internal/cli/replay
+  ./internal/cluster/admission ./internal/broker/... ./persistence ./internal/query/... ./internal/cli/replay \
+  ./internal/api/app
 race_long := TestDrain TestHangingTurnOfADeposedLeader TestMend TestPublishWhileClosing TestReadWhileClosing TestSplitShard
 other_long = $(shell grep '^Test' scripts/long-tests.txt | grep -vx $(addprefix -e ,$(race_long)) | paste -sd '|' -)
 

@@ -5,7 +5,6 @@ package e2e
 import (
 	"fmt"
 	"testing"
-	"time"
 
 	"github.com/granary-dev/granary/internal/testkit"
 	"github.com/granary-dev/granary/internal/testkit/testapp"
@@ -43,8 +42,6 @@ granary subscription ls`, users*perUser, users)), "needs both --app and --event"
 	c := testapp.New(t, conn)
 	c.App = "shop"
 	for user := range users {
-		if got := c.Features("user", fmt.Sprint(user), time.Now().Add(time.Minute))["orders"]; got != int64(perUser) {
-			t.Errorf("user %d has %v orders, want %d", user, got, perUser)
-		}
+		c.AwaitFeatures("user", fmt.Sprint(user), map[string]any{"orders": perUser})
 	}
 }

@@ -26,6 +26,7 @@ import (
 	"github.com/granary-dev/granary/internal/apps"
 	"github.com/granary-dev/granary/internal/cluster/flow"
 	"github.com/granary-dev/granary/internal/testkit"
+	"github.com/granary-dev/granary/internal/testkit/testapp"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -66,10 +67,9 @@ func readVisits(app string) *appv1.GetFeaturesRequest {
 
 func (s *secured) expectVisits(want int64) {
 	s.t.Helper()
-	res := orPanic(appv1.NewAppServiceClient(s.admin.conn).GetFeatures(s.t.Context(), readVisits("a")))
-	if got := res.Rows[0].Values[0].GetIntValue(); got != want {
-		s.t.Errorf("%d visits, want %d", got, want)
-	}
+	c := testapp.New(s.t, s.admin.conn)
+	c.App = "a"
+	c.AwaitFeatures("user", "u", map[string]any{"visits": want})
 }
 
 // streamBatches sends the batches on a stream that stays open.

@@ -18,7 +18,7 @@ func TestSQLTablesOfAppsNeedTheirRole(t *testing.T) {
 		orPanic(client.ApplyApp(t.Context(), &appv1.ApplyAppRequest{Source: "{app: " + name +
 			", events: {e: {fields: {k: string}}}, entities: {k: {key: k, features: {n: {count: e}}}}}"}))
 		orPanic(client.SendEvents(t.Context(), &appv1.SendEventsRequest{App: name, Event: "e",
-			Events: []string{`{"k":"a"}`}}))
+			Events: []string{`{"k":"a"}`}, WaitAll: true}))
 	}
 	reader := s.admin.withToken(s.key("reader", "read:app/mine")).withCertificate("")
 	for _, table := range []string{"_k", "_e", "_e_features"} {

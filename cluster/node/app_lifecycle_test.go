@@ -58,15 +58,23 @@ func newAppCluster(t *testing.T, nodes int, tune func(*ProcessOptions)) appClust
 
 func (c appCluster) api() appv1.AppServiceClient { return appv1.NewAppServiceClient(c.conn) }
 
-// apply gives the shops some options, such as "ttl: 1s,".
-func (c appCluster) apply(name, shopOptions string) {
-	c.t.Helper()
-	source := fmt.Sprintf(`
+// appSource gives the shops some options, such as "ttl: 1s,".
+func appSource(name, shopOptions string) string {
+	return fmt.Sprintf(`
 app: %s
 events: {payment: {fields: {id: string, at: time, card: string, shop: string}, id: id, time: at}}
 entities:
   card: {key: card, features: {all: {count: payment}, recent: {count: payment, over: 1h}}}
   shop: {key: shop, %s features: {all: {count: payment}}}`, name, shopOptions)
+}
+
+func (c appCluster) apply(name, shopOptions string) {
+	c.t.Helper()
+	c.applySource(name, appSource(name, shopOptions))
+}
+
+func (c appCluster) applySource(name, source string) {
+	c.t.Helper()
 	testkit.SucceedsSoon(c.t, func() error {
 		return errorOf(c.api().ApplyApp(c.t.Context(), &appv1.ApplyAppRequest{Source: source}))
 	})
@@ -171,6 +179,33 @@ func TestAppShortTTLNeedsNoPass(t *testing.T) {
 	if cards, shops := c.count("pay", "card", "ada"), c.count("pay", "shop", "s"); cards != 3 || shops > 1 {
 		t.Errorf("the card has %d payments and the shop %d, want 3 and at most 1", cards, shops)
 	}
+}
+
+func TestAppWorkersReachOtherNodes(t *testing.T) {
+	c := newAppCluster(t, 3, nil)
+	c.split(0, 1)
+	c.apply("pay", "")
+	keys := strings.Split("abcdefghijklmnop", "")
+	var events []string
+	for _, key := range keys {
+		events = append(events, appPayment(1, key, key))
+	}
+	c.send("pay", events...)
+
+	c.applySource("pay", appSource("pay", "")+"\n  pair: {key: [card, shop], features: {all: {count: payment}}}")
+	c.kill(1)
+	c.start(1)
+	testkit.Eventually(t, "the end of the backfill", func() bool {
+		res, err := c.api().GetApp(t.Context(), &appv1.GetAppRequest{App: "pay"})
+		return err == nil && res.App.Pending == nil
+	})
+	for _, key := range keys {
+		c.expect(fmt.Sprint(c.count("pay", "pair", key+"/"+key)), "1")
+	}
+
+	c.apply("pay", "ttl: 1s,")
+	testkit.Eventually(t, "the shops expire", func() bool { return c.count("pay", "shop", keys...) == 0 })
+	c.expect(fmt.Sprint(c.count("pay", "card", keys...)), fmt.Sprint(len(keys)))
 }
 
 func TestAppDeletion(t *testing.T) {

@@ -38,6 +38,9 @@ derive:
 
 const sales, users = "POST /events/sale", "GET /entities/user"
 
+// awaitedSales is for events that a read follows. On a slow machine, even their owner may count them late.
+const awaitedSales = sales + "?wait=all"
+
 // web calls the routes of the app shop as curl -d does.
 type web struct {
 	t    *testing.T
@@ -86,15 +89,15 @@ func counted(sales int) string { return fmt.Sprintf(`{"features":{"sales":%d},"v
 func TestPostEvents(t *testing.T) {
 	w := serveShop(t)
 	const first = "{ \"id\":\"1\",\n \"user\" : \"\\u0061\", \"extra\": [1.50, {\"<\": \"]\"}] }"
-	w.expect(sales, "\ufeff"+first+"\r\n", 200, stored(1, 0))
-	w.expect(sales, `[ `+first+` , {"id":"2","user":"a"}]`, 200, stored(1, 1))
-	w.expect(sales, first+"\r\n"+`{"id":"3","user":"a"}{"user":"a"}`, 200, stored(2, 1))
+	w.expect(awaitedSales, "\ufeff"+first+"\r\n", 200, stored(1, 0))
+	w.expect(awaitedSales, `[ `+first+` , {"id":"2","user":"a"}]`, 200, stored(1, 1))
+	w.expect(awaitedSales, first+"\r\n"+`{"id":"3","user":"a"}{"user":"a"}`, 200, stored(2, 1))
 	w.expect(sales, `[]`, 200, stored(0, 0))
-	w.expect(sales, `[{"id":"4","user":"a"}, {"id":"1","user":"a"}]`, 409,
+	w.expect(awaitedSales, `[{"id":"4","user":"a"}, {"id":"1","user":"a"}]`, 409,
 		`{"accepted":1,"duplicates":0,"conflicts":[1],"code":"already_exists","reason":"ID_CONFLICT","message":`+
 			`"events[1] was not stored: its id was used before with another body; the other events were stored"}`)
-	w.expect(sales, `[{"user":"a"},{"user":"a"}]`, 200, stored(2, 0), "Idempotency-Key", "k")
-	w.expect(sales, `[{"user":"a"},{"user":"a"}]`, 200, stored(0, 2), "Idempotency-Key", "k")
+	w.expect(awaitedSales, `[{"user":"a"},{"user":"a"}]`, 200, stored(2, 0), "Idempotency-Key", "k")
+	w.expect(awaitedSales, `[{"user":"a"},{"user":"a"}]`, 200, stored(0, 2), "Idempotency-Key", "k")
 
 	for body, want := range map[string]string{
 		`[{"user":"a"},{"cents":"x"}]`: `events[1].cents: want a 64-bit integer`,
@@ -132,15 +135,15 @@ func TestPostManyEvents(t *testing.T) {
 	for i := range 10_000 {
 		fmt.Fprintf(&lines, `{"id":"%d","user":"%d"}`+"\n", i, i%100)
 	}
-	w.expect(sales, `{"id":"9999","user":"99","cents":1}`, 200, stored(1, 0))
+	w.expect(awaitedSales, `{"id":"9999","user":"99","cents":1}`, 200, stored(1, 0))
 	w.expect(sales, lines.String()+"{}", 400, "at most 10000")
-	w.expect(sales, lines.String(), 409, `{"accepted":9999,"duplicates":0,"conflicts":[9999],`)
+	w.expect(awaitedSales, lines.String(), 409, `{"accepted":9999,"duplicates":0,"conflicts":[9999],`)
 	w.expect(users+"/7?features=sales", "", 200, counted(100))
 }
 
 func TestGetFeatures(t *testing.T) {
 	w := serveShop(t)
-	w.expect(sales+"?wait=all", `{"user":"a","item":"x/%","cents":9007199254740993,"at":"2024-03-01T12:00:00Z"}`,
+	w.expect(awaitedSales, `{"user":"a","item":"x/%","cents":9007199254740993,"at":"2024-03-01T12:00:00Z"}`,
 		200, stored(1, 0))
 	w.expect(users+"/a", "", 200,
 		`{"features":{"sales":1,"biggest":9007199254740993,"day":0,"items":["x/%"]},"version":1}`)
@@ -173,7 +176,7 @@ func TestGetFeatures(t *testing.T) {
 
 func TestDeleteRoute(t *testing.T) {
 	w := serveShop(t)
-	w.expect(sales, `[{"user":"b"},{"user":"a/../b"}]`, 200, stored(2, 0))
+	w.expect(awaitedSales, `[{"user":"b"},{"user":"a/../b"}]`, 200, stored(2, 0))
 	w.expect("DELETE /entities/user/b?dry_run=1", "", 400, "unknown parameter")
 	w.expect("DELETE /entities/user/a/../b", "", 200, `{"existed":true}`)
 	w.expect("DELETE /entities/user/c", "", 200, `{"existed":false}`)
@@ -186,7 +189,7 @@ func TestDeleteRoute(t *testing.T) {
 func TestAnyKeyFitsInAPath(t *testing.T) {
 	w := serveShop(t)
 	for _, key := range []string{"b", "a/b", "a//b", "a/../b", "..", ".", "/", "b/", "/b", "a b+c", "100%", "%2F", "é?#"} {
-		w.expect(sales, fmt.Sprintf(`{"user":%q,"item":%[1]q}`, key), 200, stored(1, 0))
+		w.expect(awaitedSales, fmt.Sprintf(`{"user":%q,"item":%[1]q}`, key), 200, stored(1, 0))
 		escaped := url.PathEscape(key)
 		for _, path := range []string{escaped, strings.ReplaceAll(escaped, "%2F", "/")} {
 			w.expect(users+"/"+path+"?features=items", "", 200, fmt.Sprintf(`{"features":{"items":[%q]},"version":1}`, key))
