@@ -98,7 +98,7 @@ func (s *Service) AwaitDelivery(ctx context.Context, b Barrier) error {
 func (b *Batch) awaitEntities(ctx context.Context, results []actors.Result) error {
 	s, barrier, owners := b.service, Barrier{}.Add(results...), map[string]*pb.Entity{}
 	for i, r := range results {
-		if r.Reply != nil || r.Duplicate { // a duplicate lacks the reply of its first turn
+		if r.Reply != nil { // the turn was provisional
 			owners[b.events[i].Key] = nil
 		}
 	}
