@@ -42,7 +42,8 @@ const (
 // Limits of a request and of a cluster.
 const (
 	// MaxEvents is the size of a full batch. A request may have several, up to MaxRequestEvents.
-	MaxEvents, MaxRequestEvents = 1000, 10_000
+	MaxEvents        = 1000
+	MaxRequestEvents = 10_000
 
 	MaxKeys = 1000
 	MaxApps = 256

@@ -156,15 +156,13 @@ type binder struct {
 	fault        *Fault
 }
 
-func (b *binder) fail(e ast.Expr, message string) *Fault {
+func (b *binder) fail(e ast.Expr, message string) {
 	for e.Kind() == ast.SelectKind {
 		e = e.AsSelect().Operand()
 	}
-	fault := faultAt(b.positions.GetStartLocation(e.ID()), message)
 	if b.fault == nil {
-		b.fault = fault
+		b.fault = faultAt(b.positions.GetStartLocation(e.ID()), message)
 	}
-	return fault
 }
 
 func (b *binder) bind(e ast.Expr) {
@@ -220,7 +218,8 @@ func (b *binder) replace(e, named ast.Expr, presence bool) {
 		return
 	}
 	if b.fault == nil {
-		b.fail(named, spelling.Unknown("name", name, names)).Unknown = name
+		b.fail(named, spelling.Unknown("name", name, names))
+		b.fault.Unknown = name
 	}
 }
 

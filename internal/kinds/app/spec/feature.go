@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/internal/base/duration"
+	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/rule"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
@@ -163,9 +164,9 @@ func (p *parser) addFeature(entity *appv1.EntitySpec, f *appv1.Feature, at *yaml
 	}
 	p.unique(at, f.Name, Names(entity.Features))
 	entity.Features = append(entity.Features, f)
-	windows := map[int64]bool{0: true}
+	windows, bytes := map[int64]bool{0: true}, 0
 	for _, f := range entity.Features {
-		windows[f.WindowMicros] = true
+		windows[f.WindowMicros], bytes = true, bytes+aggregate.MaxBytes(f)
 	}
 	if p.features++; KeepsText(f) {
 		p.textFeatures++
@@ -175,6 +176,9 @@ func (p *parser) addFeature(entity *appv1.EntitySpec, f *appv1.Feature, at *yaml
 		p.fail(at, "an entity may have at most %d features, counting each window; remove some", MaxFeatures)
 	case len(windows)-1 > MaxWindows:
 		p.fail(at, "an entity may have at most %d different windows; reuse some", MaxWindows)
+	case bytes > MaxStateBytes:
+		p.fail(at, "the state of a very busy %s could exceed %d MiB; remove some windows of top or quantile",
+			entity.Name, MaxStateBytes>>20)
 	case p.features > MaxAppFeatures:
 		p.fail(at, "an app may have at most %d features, counting each window; remove some", MaxAppFeatures)
 	case p.textFeatures > MaxTextFeatures:

@@ -26,6 +26,8 @@ const (
 	// MaxFeatures and MaxWindows apply to each entity.
 	MaxFeatures = 256
 	MaxWindows  = 16
+	// MaxStateBytes bounds the worst case of an entity, below the default of max_state_size.
+	MaxStateBytes = 60 << 20
 	// MaxAppFeatures applies to the app. MaxTextFeatures of them may be the top or last of a string.
 	MaxAppFeatures  = 1024
 	MaxTextFeatures = 128

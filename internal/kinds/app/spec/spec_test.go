@@ -60,6 +60,7 @@ func TestLimits(t *testing.T) {
 		"at most 256 features":  card + repeat(129, "      f%d: {count: payment, over: [1m, 1h]}\n"),
 		"16 different windows":  card + repeat(17, "      f%[1]d: {count: payment, over: %[1]dm}\n"),
 		"at most 1024 features": events + "entities:\n" + repeat(6, wide),
+		"could exceed 60 MiB":   card + repeat(20, "      f%d: {top: payment.type, over: 1d}\n"),
 		"that return text":      card + repeat(129, "      f%d: {last: payment.type}\n"),
 		"nested more than 32":   card + "      f: {count: payment, where: '" + strings.Repeat("(", 33) + "'}",
 		"more than 10000 names": card + repeat(60, "      f%d: {count: payment, where: cents > 1"+
