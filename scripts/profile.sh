@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Profiles a node under three loads: streams of 100, and 64 unary callers with and without multiplexing. The compiler
-# optimizes for the result, cmd/granary/default.pgo.
+# Profiles a node under four loads: streams of 100, 64 unary callers with and without multiplexing, and an app's events.
+# The compiler optimizes for the result, cmd/granary/default.pgo.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 seconds=${1:-20}
@@ -19,10 +19,13 @@ trap stop EXIT
 
 # without what an older profile has made of it
 go build -trimpath -pgo=off -o "$folder/granary" ./cmd/granary
-for mode in streams unary multiplex; do
-	load=()
-	[ "$mode" = streams ] || load=(--unary 64)
-	[ "$mode" != multiplex ] || load+=(--multiplex)
+for mode in streams unary multiplex app; do
+	case $mode in
+	streams) load=(transactions --customers 10000) ;;
+	unary) load=(transactions --customers 10000 --unary 64) ;;
+	multiplex) load=(transactions --customers 10000 --unary 64 --multiplex) ;;
+	app) load=(app payments) ;;
+	esac
 	echo "profiling $mode for ${seconds}s"
 	"$folder/granary" dev --listen "$target" --data-dir "$folder/$mode" --profiles >"$folder/node.log" 2>&1 </dev/null &
 	node=$!
@@ -30,7 +33,9 @@ for mode in streams unary multiplex; do
 		"$folder/granary" kind ls --target "$target" >/dev/null 2>&1 && break
 		sleep 0.1
 	done
-	"$folder/granary" load run transactions --target "$target" --customers 10000 --for "$((seconds + 4))s" --ledger off -o json "${load[@]}" >"$folder/$mode.json" 2>/dev/null &
+	[ "$mode" != app ] || "$folder/granary" app apply examples/apps/payments/app.yaml --target "$target" >/dev/null 2>&1
+	"$folder/granary" load run "${load[@]}" --target "$target" --for "$((seconds + 4))s" --ledger off -o json \
+		>"$folder/$mode.json" 2>/dev/null &
 	loads=$!
 	sleep 2
 	go tool pprof -proto -output "$folder/$mode.pb.gz" "http://$target/debug/pprof/profile?seconds=$seconds" >/dev/null 2>&1
