@@ -40,7 +40,9 @@ func TestMonitoringMatchesLiveMetrics(t *testing.T) {
 until granary topic create t; do sleep 0.2; done
 granary subscription create s --stream t
 granary view create v "SELECT hex(zeroblob(2000000)) FROM t"
-echo x | granary topic publish t`)
+echo x | granary topic publish t
+echo "{app: a, events: {e: {fields: {k: int}}}, entities: {k: {key: k, features: {n: {count: e}}}}}" >app.yaml
+until granary app apply app.yaml; do sleep 0.2; done`)
 
 	var live string
 	testkit.Eventually(t, "shard metrics", func() bool {
