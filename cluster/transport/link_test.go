@@ -365,9 +365,10 @@ func TestNoSilentLoss(t *testing.T) {
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 1))
+	var answering sync.WaitGroup
+	t.Cleanup(answering.Wait) // after the nodes have closed, because requests arrive until then
 	w := newWorld(t)
 	a, b := w.start(hello(1, 1)), w.start(hello(2, 1))
-	var answering sync.WaitGroup
 	var unanswered atomic.Int64
 	b.rec.onRequest = func(from, id uint64, data []byte) {
 		answering.Go(func() { // late, so that links fall in between
@@ -377,7 +378,6 @@ func TestNoSilentLoss(t *testing.T) {
 			}
 		})
 	}
-	defer answering.Wait()
 	linkUp(a, b)
 	type request struct{ downs int }
 	taken := map[uint64]request{}
@@ -419,7 +419,6 @@ func TestNoSilentLoss(t *testing.T) {
 		return lost
 	}
 	a.rec.wait("an answer or Down for each request", func() bool { return len(missing()) == 0 })
-	answering.Wait()
 	a.rec.mu.Lock()
 	answered := len(a.rec.answers)
 	a.rec.mu.Unlock()
