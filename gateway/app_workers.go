@@ -5,7 +5,7 @@ import (
 	"github.com/granary-dev/granary/internal/broker/feed"
 )
 
-var appWorker = feed.Type{Name: "app", Describe: func(work string, _ error) (message, remedy string) {
+var appWorker = feed.Type{Condition: "app_failing", Describe: func(work string, _ error) (message, remedy string) {
 	return "the " + work + " is failing; it resumes once the cause is gone",
 		"free disk space, bring back unavailable shards, or read the error in this node's log"
 }}

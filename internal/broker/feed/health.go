@@ -3,6 +3,7 @@ package feed
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
@@ -26,17 +27,17 @@ const (
 
 // Type is a class of workers.
 type Type struct {
-	// Name is a metric label. The condition of a failing worker is NAME_failing.
-	Name string
+	// Condition is the problem of a failing worker. Without its suffix "_failing", it is a metric label.
+	Condition string
 	// Describe returns the message and remedy for a failing worker. They must not quote payloads, as errors may.
 	Describe func(subject string, err error) (message, remedy string)
 }
 
 var (
-	viewFeed = &Type{"view", func(name string, _ error) (_, _ string) {
+	viewFeed = &Type{"view_failing", func(name string, _ error) (_, _ string) {
 		return "view " + name + " is failing and makes no progress", "read the error with granary view show " + name
 	}}
-	pushFeed = &Type{"push", func(name string, err error) (_, _ string) {
+	pushFeed = &Type{"push_failing", func(name string, err error) (_, _ string) {
 		if reason := answer.Of(err).Reason; reason == apps.UnknownApp || reason == apps.UnknownEvent {
 			return "push subscription " + name + " is waiting, because its app or event does not exist",
 				"apply an app with that event, or delete the subscription"
@@ -44,7 +45,7 @@ var (
 		return "push subscription " + name + " is failing and delivers nothing",
 			"read the error in this node's log, or in granary subscription ls"
 	}}
-	sourceFeed = &Type{"source", func(name string, err error) (_, _ string) {
+	sourceFeed = &Type{"source_failing", func(name string, err error) (_, _ string) {
 		return fmt.Sprintf("source %s is failing: %v", name, err),
 			"check the connectors file, the Kafka cluster and the destination topic"
 	}}
@@ -56,7 +57,9 @@ func (f feed) failing(err error) problem.Problem {
 	return p
 }
 
-func (f feed) condition() string { return f.typ.Name + "_failing" }
+func (f feed) condition() string { return f.typ.Condition }
+
+func (t *Type) label() string { return strings.TrimSuffix(t.Condition, "_failing") }
 
 // health reports the failures of one worker.
 type health struct {

@@ -43,7 +43,7 @@ func (w *worker) Receive(c actor.Context) {
 		}
 		if err := w.attempt(w.ctx, w.runOnce); w.ctx.Err() == nil {
 			if !transient(err) {
-				w.log.Warn("a worker failed", "type", w.typ.Name, "name", w.name, "error", err)
+				w.log.Warn("a worker failed", "type", w.typ.label(), "name", w.name, "error", err)
 			}
 			panic(err)
 		}
@@ -83,7 +83,7 @@ func (s strategy) HandleFailure(
 // spawn starts the worker of a feed. The returned function stops it without waiting.
 func (s *Service) spawn(ctx context.Context, name string, f feed, running *sync.WaitGroup) func() {
 	ctx, cancel := context.WithCancel(ctx)
-	h := &health{feed: f, board: s.Broker.Problems, failures: s.failures.WithLabelValues(f.typ.Name, f.subject)}
+	h := &health{feed: f, board: s.Broker.Problems, failures: s.failures.WithLabelValues(f.typ.label(), f.subject)}
 	running.Add(1)
 	w := &worker{h, ctx, name, s.Logger, running.Done}
 	root := s.system().Root
@@ -94,7 +94,7 @@ func (s *Service) spawn(ctx context.Context, name string, f feed, running *sync.
 		cancel()
 		// Not when the worker has stopped: by then a successor may report under the same name.
 		h.clear()
-		s.failures.DeleteLabelValues(f.typ.Name, f.subject)
+		s.failures.DeleteLabelValues(f.typ.label(), f.subject)
 		root.Stop(pid)
 	}
 }
