@@ -156,7 +156,7 @@ func TestListedWorkerRepeatsAndReportsItsFailure(t *testing.T) {
 			return errors.New("broken")
 		}
 		list := List{
-			Type: Type{"job", func(name string, _ error) (_, _ string) { return name + " is failing", "" }},
+			Type: Type{"job_failing", func(name string, _ error) (_, _ string) { return name + " is failing", "" }},
 			Workers: func(context.Context) (map[string]func(context.Context) error, error) {
 				return map[string]func(context.Context) error{"j": work}, nil
 			},
