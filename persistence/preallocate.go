@@ -1,14 +1,24 @@
 package persistence
 
-import "github.com/cockroachdb/pebble/v2/vfs"
+import (
+	"errors"
 
-const (
-	walCategory     vfs.DiskWriteCategory = "pebble-wal"
-	preallocateStep                       = 4 << 20
+	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// preallocatingFS reserves disk space for WAL files in small steps. Pebble would reserve more than a full memtable for
-// each of up to seven files, even in an almost empty store.
+const (
+	walCategory vfs.DiskWriteCategory = "pebble-wal"
+	// preallocateStep is how far a WAL file is filled with zeros ahead of its records.
+	preallocateStep = 256 << 10
+	// smallSync is the size from which on a sync gains too little to pay for writing its bytes twice.
+	smallSync = preallocateStep / 8
+)
+
+var zeros [preallocateStep]byte
+
+// preallocatingFS fills WAL files with zeros ahead of small writes. Their syncs then overwrite blocks and need not
+// update the file's metadata, which takes about as long as the data. Pebble's preallocation does not save that update,
+// and would reserve more than a memtable for each of up to seven files, even in an almost empty store.
 type preallocatingFS struct{ vfs.FS }
 
 func (fs preallocatingFS) Unwrap() vfs.FS { return fs.FS }
@@ -26,19 +36,32 @@ func (fs preallocatingFS) ReuseForWrite(old, name string, category vfs.DiskWrite
 	if err != nil {
 		return nil, err
 	}
-	return &preallocatingFile{File: f}, nil
+	info, err := f.Stat()
+	if err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return &preallocatingFile{File: f, filled: info.Size()}, nil
 }
 
+// preallocatingFile is written and synced by one goroutine at a time.
 type preallocatingFile struct {
 	vfs.File
-	written, reserved int64
+	written, synced, filled int64
 }
 
 func (*preallocatingFile) Preallocate(int64, int64) error { return nil }
 
 func (f *preallocatingFile) Write(p []byte) (int, error) {
-	for f.written += int64(len(p)); f.reserved < f.written; f.reserved += preallocateStep {
-		_ = f.File.Preallocate(f.reserved, preallocateStep) // best effort, as in Pebble: the write reports a full disk
+	n, err := f.File.Write(p)
+	f.written += int64(n)
+	return n, err
+}
+
+func (f *preallocatingFile) SyncData() error {
+	if f.written > f.filled && f.written-f.synced < smallSync {
+		_, _ = f.WriteAt(zeros[:], f.written) // best effort: the write of a record reports a full disk
+		f.filled = f.written + preallocateStep
 	}
-	return f.File.Write(p)
+	f.synced = f.written
+	return f.File.SyncData()
 }

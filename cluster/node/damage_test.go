@@ -10,12 +10,15 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strconv"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/granary-dev/granary/grains/catalog"
+	"github.com/granary-dev/granary/persistence/chunk"
 	"github.com/granary-dev/granary/persistence/verify"
 )
 
@@ -29,12 +32,18 @@ func (c *three) files(node int, ending string) (paths []string) {
 	return paths
 }
 
-// largest is the longest of some files.
-func (c *three) largest(paths []string) (path string, size int64) {
+// largestWAL returns a node's WAL with the most records, and where they end. Zeros or recycled bytes may follow.
+func (c *three) largestWAL(node int) (path string, size int64) {
 	c.t.Helper()
-	for _, p := range paths {
-		if info, err := os.Stat(p); err == nil && info.Size() > size {
-			path, size = p, info.Size()
+	for _, p := range c.files(node, ".log") {
+		data, readErr := os.ReadFile(p)
+		number, nameErr := strconv.ParseUint(strings.TrimSuffix(filepath.Base(p), ".log"), 10, 32)
+		intact, _, err := chunk.Intact(bytes.NewReader(data), int64(len(data)), uint32(number))
+		if err := errors.Join(readErr, nameErr, err); err != nil {
+			c.t.Fatal(err)
+		}
+		if intact > size {
+			path, size = p, intact
 		}
 	}
 	return path, size
@@ -269,7 +278,7 @@ func TestFlippedBitInALog(t *testing.T) {
 	c.count(0, 0, 2000)
 	bad, leader := c.follower(1)
 	c.kill(bad)
-	path, size := c.largest(c.files(bad, ".log"))
+	path, size := c.largestWAL(bad)
 	c.flip(path, size/2)
 	log := c.logged(bad)
 	c.count(leader, 2000, 20)
