@@ -23,11 +23,13 @@ plugins:
       granary.inbox.v1, granary.instrument.v1, granary.job.v1, granary.lane.v1, granary.merchant.v1,
       granary.messaging.v1, granary.meta.v1, granary.monitor.v1, granary.peer.v1, granary.portfolio.v1,
       granary.probe.v1, granary.product.v1, granary.remote.v1, granary.retention.v1, granary.scan.v1,
-      granary.shipment.v1, granary.sql.v1, granary.user.v1, granary.v1, granary.view.v1, granary.window.v1]
+      granary.shipment.v1, granary.sql.v1, granary.trees.v1, granary.user.v1, granary.v1, granary.view.v1,
+      granary.window.v1]
   - local: [go, tool, -modfile=tools/gen.mod, protoc-gen-connect-go]
     out: proto
     opt: paths=source_relative
     strategy: all
     exclude_types: [granary.peer.v1.PeerService, granary.peer.v1.ArchiveService, granary.baseline.v1.BaselineService,
       granary.messaging.v1.TopicService, granary.messaging.v1.SubscriptionService,
-      granary.sql.v1.SQLService, granary.sql.v1.ViewService, granary.app.v1.AppService]
+      granary.sql.v1.SQLService, granary.sql.v1.ViewService, granary.app.v1.AppService, granary.app.v1.BacktestService,
+      granary.review.v1.ReviewService]

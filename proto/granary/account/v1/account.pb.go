@@ -932,7 +932,11 @@ type Ledger struct {
 	// The latest 1,024 authorization requests of 120 days that have not become charges, in order of arrival.
 	Attempts []*Ledger_Attempt `protobuf:"bytes,8,rep,name=attempts,proto3" json:"attempts,omitempty"`
 	// Bytes that each record of charges has beyond those of version 3 of the kind.
-	ExtraBytes    uint32 `protobuf:"varint,9,opt,name=extra_bytes,json=extraBytes,proto3" json:"extra_bytes,omitempty"`
+	ExtraBytes uint32 `protobuf:"varint,9,opt,name=extra_bytes,json=extraBytes,proto3" json:"extra_bytes,omitempty"`
+	// Hashed ids of the latest 1,024 transactions in the review queue.
+	ReviewIds []uint64 `protobuf:"fixed64,10,rep,packed,name=review_ids,json=reviewIds,proto3" json:"review_ids,omitempty"`
+	// The keys of their cases.
+	ReviewKeys    []string `protobuf:"bytes,11,rep,name=review_keys,json=reviewKeys,proto3" json:"review_keys,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1028,6 +1032,20 @@ func (x *Ledger) GetExtraBytes() uint32 {
 		return x.ExtraBytes
 	}
 	return 0
+}
+
+func (x *Ledger) GetReviewIds() []uint64 {
+	if x != nil {
+		return x.ReviewIds
+	}
+	return nil
+}
+
+func (x *Ledger) GetReviewKeys() []string {
+	if x != nil {
+		return x.ReviewKeys
+	}
+	return nil
 }
 
 // Authorize asks whether to approve a transaction; only Charged records that it took place. The event time is the
@@ -1600,7 +1618,9 @@ func (x *Window) GetMeanCents() int64 {
 type Suspected struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The alert.
-	Alert         *Alert `protobuf:"bytes,1,opt,name=alert,proto3" json:"alert,omitempty"`
+	Alert *Alert `protobuf:"bytes,1,opt,name=alert,proto3" json:"alert,omitempty"`
+	// The feature values of its decision, as in granary.fraud.v1.Score.
+	Features      []float32 `protobuf:"fixed32,2,rep,packed,name=features,proto3" json:"features,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1638,6 +1658,13 @@ func (*Suspected) Descriptor() ([]byte, []int) {
 func (x *Suspected) GetAlert() *Alert {
 	if x != nil {
 		return x.Alert
+	}
+	return nil
+}
+
+func (x *Suspected) GetFeatures() []float32 {
+	if x != nil {
+		return x.Features
 	}
 	return nil
 }
@@ -2084,7 +2111,7 @@ const file_granary_account_v1_account_proto_rawDesc = "" +
 	"\x05cents\x18\x03 \x01(\x03R\x05cents\x12!\n" +
 	"\frefund_count\x18\x04 \x01(\x04R\vrefundCount\x12%\n" +
 	"\x0erefunded_cents\x18\x05 \x01(\x03R\rrefundedCents\x12\x1b\n" +
-	"\tmax_cents\x18\x06 \x01(\x03R\bmaxCents\"\xa4\x06\n" +
+	"\tmax_cents\x18\x06 \x01(\x03R\bmaxCents\"\xe4\x06\n" +
 	"\x06Ledger\x12\x18\n" +
 	"\acharges\x18\x01 \x01(\fR\acharges\x12\x1c\n" +
 	"\tmerchants\x18\x02 \x01(\fR\tmerchants\x12\x10\n" +
@@ -2096,7 +2123,12 @@ const file_granary_account_v1_account_proto_rawDesc = "" +
 	"\x11attempt_at_micros\x18\x06 \x03(\x03R\x0fattemptAtMicros\x12>\n" +
 	"\battempts\x18\b \x03(\v2\".granary.account.v1.Ledger.AttemptR\battempts\x12\x1f\n" +
 	"\vextra_bytes\x18\t \x01(\rR\n" +
-	"extraBytes\x1a\x8c\x01\n" +
+	"extraBytes\x12\x1d\n" +
+	"\n" +
+	"review_ids\x18\n" +
+	" \x03(\x06R\treviewIds\x12\x1f\n" +
+	"\vreview_keys\x18\v \x03(\tR\n" +
+	"reviewKeys\x1a\x8c\x01\n" +
 	"\aAttempt\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x1a\n" +
 	"\bmerchant\x18\x02 \x01(\tR\bmerchant\x12\x1b\n" +
@@ -2166,9 +2198,10 @@ const file_granary_account_v1_account_proto_rawDesc = "" +
 	"\x05count\x18\x01 \x01(\x04R\x05count\x12\x14\n" +
 	"\x05cents\x18\x02 \x01(\x03R\x05cents\x12\x1d\n" +
 	"\n" +
-	"mean_cents\x18\x03 \x01(\x03R\tmeanCents\"<\n" +
+	"mean_cents\x18\x03 \x01(\x03R\tmeanCents\"X\n" +
 	"\tSuspected\x12/\n" +
-	"\x05alert\x18\x01 \x01(\v2\x19.granary.account.v1.AlertR\x05alert\"\xd5\x02\n" +
+	"\x05alert\x18\x01 \x01(\v2\x19.granary.account.v1.AlertR\x05alert\x12\x1a\n" +
+	"\bfeatures\x18\x02 \x03(\x02R\bfeatures\"\xd5\x02\n" +
 	"\x05Alert\x12%\n" +
 	"\x0etransaction_id\x18\x01 \x01(\tR\rtransactionId\x12\x1a\n" +
 	"\bmerchant\x18\x02 \x01(\tR\bmerchant\x12!\n" +

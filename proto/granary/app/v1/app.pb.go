@@ -31,9 +31,9 @@ type AppVersion struct {
 	ApplyTime *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=apply_time,json=applyTime,proto3" json:"apply_time,omitempty"`
 	// The credential that applied it, if any.
 	Author string `protobuf:"bytes,3,opt,name=author,proto3" json:"author,omitempty"`
-	// The file. The entries of a history omit it.
+	// The file. It is omitted from a history, and for a caller that may only publish.
 	Source string `protobuf:"bytes,4,opt,name=source,proto3" json:"source,omitempty"`
-	// The checked file. The entries of a history omit it.
+	// The checked file. A history omits it, and a publisher gets no features, rules or inputs of models.
 	Spec          *Spec `protobuf:"bytes,5,opt,name=spec,proto3" json:"spec,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -280,7 +280,7 @@ func (x *Ownership) GetEntities() []string {
 // Backfill is the progress of filling new features from the journal.
 type Backfill struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The features, as ENTITY.FEATURE.
+	// The labels, and the features as ENTITY.FEATURE.
 	Features []string `protobuf:"bytes,1,rep,name=features,proto3" json:"features,omitempty"`
 	// The events read so far.
 	Events uint64 `protobuf:"varint,2,opt,name=events,proto3" json:"events,omitempty"`
@@ -438,9 +438,14 @@ type ApplyAppRequest struct {
 	// The app file, in YAML.
 	Source string `protobuf:"bytes,1,opt,name=source,proto3" json:"source,omitempty"`
 	// Only check the file and report what would change.
-	DryRun        bool `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	DryRun bool `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// The files that the models name. For one that is left out, the newest version's file of that path is kept.
+	Files []*ModelFile `protobuf:"bytes,3,rep,name=files,proto3" json:"files,omitempty"`
+	// If set, the call fails with VERSION_CONFLICT unless this is the newest version, or the file equals that version.
+	// 0 means that the app must not exist.
+	ExpectedVersion *uint32 `protobuf:"varint,4,opt,name=expected_version,json=expectedVersion,proto3,oneof" json:"expected_version,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ApplyAppRequest) Reset() {
@@ -487,6 +492,84 @@ func (x *ApplyAppRequest) GetDryRun() bool {
 	return false
 }
 
+func (x *ApplyAppRequest) GetFiles() []*ModelFile {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+func (x *ApplyAppRequest) GetExpectedVersion() uint32 {
+	if x != nil && x.ExpectedVersion != nil {
+		return *x.ExpectedVersion
+	}
+	return 0
+}
+
+// ModelFile is the file of an imported model.
+type ModelFile struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As the app file spells it.
+	Path string `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	// Its contents, which may be compressed with gzip.
+	Data []byte `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`
+	// Instead of data, the digest of a model that an earlier version had.
+	Digest        string `protobuf:"bytes,3,opt,name=digest,proto3" json:"digest,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ModelFile) Reset() {
+	*x = ModelFile{}
+	mi := &file_granary_app_v1_app_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ModelFile) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ModelFile) ProtoMessage() {}
+
+func (x *ModelFile) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_app_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ModelFile.ProtoReflect.Descriptor instead.
+func (*ModelFile) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *ModelFile) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *ModelFile) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+func (x *ModelFile) GetDigest() string {
+	if x != nil {
+		return x.Digest
+	}
+	return ""
+}
+
 // ApplyAppResponse is the response of ApplyApp.
 type ApplyAppResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -508,7 +591,7 @@ type ApplyAppResponse struct {
 
 func (x *ApplyAppResponse) Reset() {
 	*x = ApplyAppResponse{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[6]
+	mi := &file_granary_app_v1_app_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -520,7 +603,7 @@ func (x *ApplyAppResponse) String() string {
 func (*ApplyAppResponse) ProtoMessage() {}
 
 func (x *ApplyAppResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[6]
+	mi := &file_granary_app_v1_app_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -533,7 +616,7 @@ func (x *ApplyAppResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyAppResponse.ProtoReflect.Descriptor instead.
 func (*ApplyAppResponse) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{6}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ApplyAppResponse) GetApp() string {
@@ -587,7 +670,7 @@ type ListAppsRequest struct {
 
 func (x *ListAppsRequest) Reset() {
 	*x = ListAppsRequest{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[7]
+	mi := &file_granary_app_v1_app_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -599,7 +682,7 @@ func (x *ListAppsRequest) String() string {
 func (*ListAppsRequest) ProtoMessage() {}
 
 func (x *ListAppsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[7]
+	mi := &file_granary_app_v1_app_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -612,7 +695,7 @@ func (x *ListAppsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAppsRequest.ProtoReflect.Descriptor instead.
 func (*ListAppsRequest) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{7}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{8}
 }
 
 // ListAppsResponse is the response of ListApps.
@@ -626,7 +709,7 @@ type ListAppsResponse struct {
 
 func (x *ListAppsResponse) Reset() {
 	*x = ListAppsResponse{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[8]
+	mi := &file_granary_app_v1_app_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -638,7 +721,7 @@ func (x *ListAppsResponse) String() string {
 func (*ListAppsResponse) ProtoMessage() {}
 
 func (x *ListAppsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[8]
+	mi := &file_granary_app_v1_app_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -651,7 +734,7 @@ func (x *ListAppsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAppsResponse.ProtoReflect.Descriptor instead.
 func (*ListAppsResponse) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{8}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ListAppsResponse) GetApps() []*App {
@@ -672,7 +755,7 @@ type GetAppRequest struct {
 
 func (x *GetAppRequest) Reset() {
 	*x = GetAppRequest{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[9]
+	mi := &file_granary_app_v1_app_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -684,7 +767,7 @@ func (x *GetAppRequest) String() string {
 func (*GetAppRequest) ProtoMessage() {}
 
 func (x *GetAppRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[9]
+	mi := &file_granary_app_v1_app_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -697,7 +780,7 @@ func (x *GetAppRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetAppRequest.ProtoReflect.Descriptor instead.
 func (*GetAppRequest) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{9}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *GetAppRequest) GetApp() string {
@@ -718,7 +801,7 @@ type GetAppResponse struct {
 
 func (x *GetAppResponse) Reset() {
 	*x = GetAppResponse{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[10]
+	mi := &file_granary_app_v1_app_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -730,7 +813,7 @@ func (x *GetAppResponse) String() string {
 func (*GetAppResponse) ProtoMessage() {}
 
 func (x *GetAppResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[10]
+	mi := &file_granary_app_v1_app_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -743,7 +826,7 @@ func (x *GetAppResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetAppResponse.ProtoReflect.Descriptor instead.
 func (*GetAppResponse) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{10}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *GetAppResponse) GetApp() *App {
@@ -766,7 +849,7 @@ type GetAppVersionRequest struct {
 
 func (x *GetAppVersionRequest) Reset() {
 	*x = GetAppVersionRequest{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[11]
+	mi := &file_granary_app_v1_app_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -778,7 +861,7 @@ func (x *GetAppVersionRequest) String() string {
 func (*GetAppVersionRequest) ProtoMessage() {}
 
 func (x *GetAppVersionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[11]
+	mi := &file_granary_app_v1_app_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -791,7 +874,7 @@ func (x *GetAppVersionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetAppVersionRequest.ProtoReflect.Descriptor instead.
 func (*GetAppVersionRequest) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{11}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GetAppVersionRequest) GetApp() string {
@@ -819,7 +902,7 @@ type GetAppVersionResponse struct {
 
 func (x *GetAppVersionResponse) Reset() {
 	*x = GetAppVersionResponse{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[12]
+	mi := &file_granary_app_v1_app_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -831,7 +914,7 @@ func (x *GetAppVersionResponse) String() string {
 func (*GetAppVersionResponse) ProtoMessage() {}
 
 func (x *GetAppVersionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[12]
+	mi := &file_granary_app_v1_app_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -844,7 +927,7 @@ func (x *GetAppVersionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetAppVersionResponse.ProtoReflect.Descriptor instead.
 func (*GetAppVersionResponse) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{12}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *GetAppVersionResponse) GetVersion() *AppVersion {
@@ -865,7 +948,7 @@ type DeleteAppRequest struct {
 
 func (x *DeleteAppRequest) Reset() {
 	*x = DeleteAppRequest{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[13]
+	mi := &file_granary_app_v1_app_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -877,7 +960,7 @@ func (x *DeleteAppRequest) String() string {
 func (*DeleteAppRequest) ProtoMessage() {}
 
 func (x *DeleteAppRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[13]
+	mi := &file_granary_app_v1_app_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -890,7 +973,7 @@ func (x *DeleteAppRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteAppRequest.ProtoReflect.Descriptor instead.
 func (*DeleteAppRequest) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{13}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *DeleteAppRequest) GetApp() string {
@@ -909,7 +992,7 @@ type DeleteAppResponse struct {
 
 func (x *DeleteAppResponse) Reset() {
 	*x = DeleteAppResponse{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[14]
+	mi := &file_granary_app_v1_app_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -921,7 +1004,7 @@ func (x *DeleteAppResponse) String() string {
 func (*DeleteAppResponse) ProtoMessage() {}
 
 func (x *DeleteAppResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[14]
+	mi := &file_granary_app_v1_app_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -934,7 +1017,7 @@ func (x *DeleteAppResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteAppResponse.ProtoReflect.Descriptor instead.
 func (*DeleteAppResponse) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{14}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{15}
 }
 
 // SendEventsRequest is the request of SendEvents.
@@ -946,19 +1029,23 @@ type SendEventsRequest struct {
 	Event string `protobuf:"bytes,2,opt,name=event,proto3" json:"event,omitempty"`
 	// Up to 10,000 JSON objects, of 4 MiB in all.
 	Events []string `protobuf:"bytes,3,rep,name=events,proto3" json:"events,omitempty"`
-	// Answer only once every entity has the events.
+	// Answer only once every entity has the events. Each decision then also sees the earlier events of the request.
 	WaitAll bool `protobuf:"varint,4,opt,name=wait_all,json=waitAll,proto3" json:"wait_all,omitempty"`
 	// If set, an event without an id is deduplicated by this and its index in the request.
 	BatchId string `protobuf:"bytes,5,opt,name=batch_id,json=batchId,proto3" json:"batch_id,omitempty"`
 	// Instead of batch_id, a value for each event by which it is deduplicated if it has no id.
-	FallbackIds   []string `protobuf:"bytes,6,rep,name=fallback_ids,json=fallbackIds,proto3" json:"fallback_ids,omitempty"`
+	FallbackIds []string `protobuf:"bytes,6,rep,name=fallback_ids,json=fallbackIds,proto3" json:"fallback_ids,omitempty"`
+	// Leave the decisions out of the response.
+	OmitDecisions bool `protobuf:"varint,7,opt,name=omit_decisions,json=omitDecisions,proto3" json:"omit_decisions,omitempty"`
+	// The events are history, so their decisions are not published. Retries must have the same value.
+	History       bool `protobuf:"varint,8,opt,name=history,proto3" json:"history,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SendEventsRequest) Reset() {
 	*x = SendEventsRequest{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[15]
+	mi := &file_granary_app_v1_app_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -970,7 +1057,7 @@ func (x *SendEventsRequest) String() string {
 func (*SendEventsRequest) ProtoMessage() {}
 
 func (x *SendEventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[15]
+	mi := &file_granary_app_v1_app_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -983,7 +1070,7 @@ func (x *SendEventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendEventsRequest.ProtoReflect.Descriptor instead.
 func (*SendEventsRequest) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{15}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *SendEventsRequest) GetApp() string {
@@ -1028,6 +1115,20 @@ func (x *SendEventsRequest) GetFallbackIds() []string {
 	return nil
 }
 
+func (x *SendEventsRequest) GetOmitDecisions() bool {
+	if x != nil {
+		return x.OmitDecisions
+	}
+	return false
+}
+
+func (x *SendEventsRequest) GetHistory() bool {
+	if x != nil {
+		return x.History
+	}
+	return false
+}
+
 // SendEventsResponse is the response of SendEvents.
 type SendEventsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1036,14 +1137,17 @@ type SendEventsResponse struct {
 	// The indexes of the events that had been stored before.
 	Duplicates []uint32 `protobuf:"varint,2,rep,packed,name=duplicates,proto3" json:"duplicates,omitempty"`
 	// The indexes of the events that were not stored, because their id had been used with another body.
-	Conflicts     []uint32 `protobuf:"varint,3,rep,packed,name=conflicts,proto3" json:"conflicts,omitempty"`
+	Conflicts []uint32 `protobuf:"varint,3,rep,packed,name=conflicts,proto3" json:"conflicts,omitempty"`
+	// If the app decides on the events, one for each, in order. It is empty for an event that got none: a conflict, or
+	// one that was stored under a version without decisions.
+	Decisions     []*Decision `protobuf:"bytes,4,rep,name=decisions,proto3" json:"decisions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SendEventsResponse) Reset() {
 	*x = SendEventsResponse{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[16]
+	mi := &file_granary_app_v1_app_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1055,7 +1159,7 @@ func (x *SendEventsResponse) String() string {
 func (*SendEventsResponse) ProtoMessage() {}
 
 func (x *SendEventsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[16]
+	mi := &file_granary_app_v1_app_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1068,7 +1172,7 @@ func (x *SendEventsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendEventsResponse.ProtoReflect.Descriptor instead.
 func (*SendEventsResponse) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{16}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *SendEventsResponse) GetAccepted() uint32 {
@@ -1092,6 +1196,13 @@ func (x *SendEventsResponse) GetConflicts() []uint32 {
 	return nil
 }
 
+func (x *SendEventsResponse) GetDecisions() []*Decision {
+	if x != nil {
+		return x.Decisions
+	}
+	return nil
+}
+
 // StreamEventsRequest is a message of StreamEvents.
 type StreamEventsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1103,7 +1214,7 @@ type StreamEventsRequest struct {
 
 func (x *StreamEventsRequest) Reset() {
 	*x = StreamEventsRequest{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[17]
+	mi := &file_granary_app_v1_app_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1115,7 +1226,7 @@ func (x *StreamEventsRequest) String() string {
 func (*StreamEventsRequest) ProtoMessage() {}
 
 func (x *StreamEventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[17]
+	mi := &file_granary_app_v1_app_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1128,7 +1239,7 @@ func (x *StreamEventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StreamEventsRequest.ProtoReflect.Descriptor instead.
 func (*StreamEventsRequest) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{17}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *StreamEventsRequest) GetBatch() *SendEventsRequest {
@@ -1149,7 +1260,7 @@ type StreamEventsResponse struct {
 
 func (x *StreamEventsResponse) Reset() {
 	*x = StreamEventsResponse{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[18]
+	mi := &file_granary_app_v1_app_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1161,7 +1272,7 @@ func (x *StreamEventsResponse) String() string {
 func (*StreamEventsResponse) ProtoMessage() {}
 
 func (x *StreamEventsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[18]
+	mi := &file_granary_app_v1_app_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1174,7 +1285,7 @@ func (x *StreamEventsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StreamEventsResponse.ProtoReflect.Descriptor instead.
 func (*StreamEventsResponse) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{18}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *StreamEventsResponse) GetResult() *SendEventsResponse {
@@ -1203,7 +1314,7 @@ type GetFeaturesRequest struct {
 
 func (x *GetFeaturesRequest) Reset() {
 	*x = GetFeaturesRequest{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[19]
+	mi := &file_granary_app_v1_app_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1215,7 +1326,7 @@ func (x *GetFeaturesRequest) String() string {
 func (*GetFeaturesRequest) ProtoMessage() {}
 
 func (x *GetFeaturesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[19]
+	mi := &file_granary_app_v1_app_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1228,7 +1339,7 @@ func (x *GetFeaturesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFeaturesRequest.ProtoReflect.Descriptor instead.
 func (*GetFeaturesRequest) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{19}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *GetFeaturesRequest) GetApp() string {
@@ -1281,7 +1392,7 @@ type GetFeaturesResponse struct {
 
 func (x *GetFeaturesResponse) Reset() {
 	*x = GetFeaturesResponse{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[20]
+	mi := &file_granary_app_v1_app_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1293,7 +1404,7 @@ func (x *GetFeaturesResponse) String() string {
 func (*GetFeaturesResponse) ProtoMessage() {}
 
 func (x *GetFeaturesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[20]
+	mi := &file_granary_app_v1_app_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1306,7 +1417,7 @@ func (x *GetFeaturesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFeaturesResponse.ProtoReflect.Descriptor instead.
 func (*GetFeaturesResponse) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{20}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *GetFeaturesResponse) GetVersion() uint32 {
@@ -1326,70 +1437,6 @@ func (x *GetFeaturesResponse) GetFeatures() []string {
 func (x *GetFeaturesResponse) GetRows() []*FeatureRow {
 	if x != nil {
 		return x.Rows
-	}
-	return nil
-}
-
-// FeatureRow is the features of one key or event.
-type FeatureRow struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// One value for each feature, in order.
-	Values []*Value `protobuf:"bytes,1,rep,name=values,proto3" json:"values,omitempty"`
-	// The indexes of the values that were estimated from tiles.
-	Approximate []uint32 `protobuf:"varint,2,rep,packed,name=approximate,proto3" json:"approximate,omitempty"`
-	// The indexes of the values whose windows reach events that are no longer available.
-	Incomplete    []uint32 `protobuf:"varint,3,rep,packed,name=incomplete,proto3" json:"incomplete,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *FeatureRow) Reset() {
-	*x = FeatureRow{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[21]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *FeatureRow) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*FeatureRow) ProtoMessage() {}
-
-func (x *FeatureRow) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[21]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use FeatureRow.ProtoReflect.Descriptor instead.
-func (*FeatureRow) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{21}
-}
-
-func (x *FeatureRow) GetValues() []*Value {
-	if x != nil {
-		return x.Values
-	}
-	return nil
-}
-
-func (x *FeatureRow) GetApproximate() []uint32 {
-	if x != nil {
-		return x.Approximate
-	}
-	return nil
-}
-
-func (x *FeatureRow) GetIncomplete() []uint32 {
-	if x != nil {
-		return x.Incomplete
 	}
 	return nil
 }
@@ -1466,7 +1513,9 @@ type PreviewEventResponse struct {
 	// The names of the features, as ENTITY.FEATURE, and then of the derived values.
 	Features []string `protobuf:"bytes,2,rep,name=features,proto3" json:"features,omitempty"`
 	// Their values at the event's time.
-	Row           *FeatureRow `protobuf:"bytes,3,opt,name=row,proto3" json:"row,omitempty"`
+	Row *FeatureRow `protobuf:"bytes,3,opt,name=row,proto3" json:"row,omitempty"`
+	// If the app decides on the event, what it would decide now. It has no features of its own.
+	Decision      *Decision `protobuf:"bytes,4,opt,name=decision,proto3" json:"decision,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1518,6 +1567,13 @@ func (x *PreviewEventResponse) GetFeatures() []string {
 func (x *PreviewEventResponse) GetRow() *FeatureRow {
 	if x != nil {
 		return x.Row
+	}
+	return nil
+}
+
+func (x *PreviewEventResponse) GetDecision() *Decision {
+	if x != nil {
+		return x.Decision
 	}
 	return nil
 }
@@ -1636,7 +1692,7 @@ var File_granary_app_v1_app_proto protoreflect.FileDescriptor
 
 const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\n" +
-	"\x18granary/app/v1/app.proto\x12\x0egranary.app.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19granary/app/v1/spec.proto\"\xb9\x01\n" +
+	"\x18granary/app/v1/app.proto\x12\x0egranary.app.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dgranary/app/v1/decision.proto\x1a\x1cgranary/app/v1/explain.proto\x1a\x1agranary/app/v1/lists.proto\x1a\x19granary/app/v1/spec.proto\x1a\x1agranary/app/v1/stats.proto\"\xb9\x01\n" +
 	"\n" +
 	"AppVersion\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x129\n" +
@@ -1672,10 +1728,17 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\x04item\x18\x02 \x01(\tR\x04item\x12\x12\n" +
 	"\x04name\x18\x03 \x01(\tR\x04name\x12\x16\n" +
 	"\x06detail\x18\x04 \x01(\tR\x06detail\x12\x1a\n" +
-	"\bbackfill\x18\x05 \x01(\bR\bbackfill\"B\n" +
+	"\bbackfill\x18\x05 \x01(\bR\bbackfill\"\xb8\x01\n" +
 	"\x0fApplyAppRequest\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x17\n" +
-	"\adry_run\x18\x02 \x01(\bR\x06dryRun\"\xc6\x01\n" +
+	"\adry_run\x18\x02 \x01(\bR\x06dryRun\x12/\n" +
+	"\x05files\x18\x03 \x03(\v2\x19.granary.app.v1.ModelFileR\x05files\x12.\n" +
+	"\x10expected_version\x18\x04 \x01(\rH\x00R\x0fexpectedVersion\x88\x01\x01B\x13\n" +
+	"\x11_expected_version\"K\n" +
+	"\tModelFile\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x12\n" +
+	"\x04data\x18\x02 \x01(\fR\x04data\x12\x16\n" +
+	"\x06digest\x18\x03 \x01(\tR\x06digest\"\xc6\x01\n" +
 	"\x10ApplyAppResponse\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\rR\aversion\x120\n" +
@@ -1697,20 +1760,23 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\aversion\x18\x01 \x01(\v2\x1a.granary.app.v1.AppVersionR\aversion\"$\n" +
 	"\x10DeleteAppRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\"\x13\n" +
-	"\x11DeleteAppResponse\"\xac\x01\n" +
+	"\x11DeleteAppResponse\"\xed\x01\n" +
 	"\x11SendEventsRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x14\n" +
 	"\x05event\x18\x02 \x01(\tR\x05event\x12\x16\n" +
 	"\x06events\x18\x03 \x03(\tR\x06events\x12\x19\n" +
 	"\bwait_all\x18\x04 \x01(\bR\awaitAll\x12\x19\n" +
 	"\bbatch_id\x18\x05 \x01(\tR\abatchId\x12!\n" +
-	"\ffallback_ids\x18\x06 \x03(\tR\vfallbackIds\"n\n" +
+	"\ffallback_ids\x18\x06 \x03(\tR\vfallbackIds\x12%\n" +
+	"\x0eomit_decisions\x18\a \x01(\bR\romitDecisions\x12\x18\n" +
+	"\ahistory\x18\b \x01(\bR\ahistory\"\xa6\x01\n" +
 	"\x12SendEventsResponse\x12\x1a\n" +
 	"\baccepted\x18\x01 \x01(\rR\baccepted\x12\x1e\n" +
 	"\n" +
 	"duplicates\x18\x02 \x03(\rR\n" +
 	"duplicates\x12\x1c\n" +
-	"\tconflicts\x18\x03 \x03(\rR\tconflicts\"N\n" +
+	"\tconflicts\x18\x03 \x03(\rR\tconflicts\x126\n" +
+	"\tdecisions\x18\x04 \x03(\v2\x18.granary.app.v1.DecisionR\tdecisions\"N\n" +
 	"\x13StreamEventsRequest\x127\n" +
 	"\x05batch\x18\x01 \x01(\v2!.granary.app.v1.SendEventsRequestR\x05batch\"R\n" +
 	"\x14StreamEventsResponse\x12:\n" +
@@ -1724,41 +1790,39 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\x13GetFeaturesResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x1a\n" +
 	"\bfeatures\x18\x02 \x03(\tR\bfeatures\x12.\n" +
-	"\x04rows\x18\x03 \x03(\v2\x1a.granary.app.v1.FeatureRowR\x04rows\"}\n" +
-	"\n" +
-	"FeatureRow\x12-\n" +
-	"\x06values\x18\x01 \x03(\v2\x15.granary.app.v1.ValueR\x06values\x12 \n" +
-	"\vapproximate\x18\x02 \x03(\rR\vapproximate\x12\x1e\n" +
-	"\n" +
-	"incomplete\x18\x03 \x03(\rR\n" +
-	"incomplete\"Q\n" +
+	"\x04rows\x18\x03 \x03(\v2\x1a.granary.app.v1.FeatureRowR\x04rows\"Q\n" +
 	"\x13PreviewEventRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x14\n" +
 	"\x05event\x18\x02 \x01(\tR\x05event\x12\x12\n" +
-	"\x04json\x18\x03 \x01(\tR\x04json\"z\n" +
+	"\x04json\x18\x03 \x01(\tR\x04json\"\xb0\x01\n" +
 	"\x14PreviewEventResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x1a\n" +
 	"\bfeatures\x18\x02 \x03(\tR\bfeatures\x12,\n" +
-	"\x03row\x18\x03 \x01(\v2\x1a.granary.app.v1.FeatureRowR\x03row\"Q\n" +
+	"\x03row\x18\x03 \x01(\v2\x1a.granary.app.v1.FeatureRowR\x03row\x124\n" +
+	"\bdecision\x18\x04 \x01(\v2\x18.granary.app.v1.DecisionR\bdecision\"Q\n" +
 	"\x13DeleteEntityRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x16\n" +
 	"\x06entity\x18\x02 \x01(\tR\x06entity\x12\x10\n" +
 	"\x03key\x18\x03 \x01(\tR\x03key\"0\n" +
 	"\x14DeleteEntityResponse\x12\x18\n" +
-	"\aexisted\x18\x01 \x01(\bR\aexisted2\xe5\x06\n" +
+	"\aexisted\x18\x01 \x01(\bR\aexisted2\xc8\t\n" +
 	"\n" +
 	"AppService\x12M\n" +
 	"\bApplyApp\x12\x1f.granary.app.v1.ApplyAppRequest\x1a .granary.app.v1.ApplyAppResponse\x12M\n" +
 	"\bListApps\x12\x1f.granary.app.v1.ListAppsRequest\x1a .granary.app.v1.ListAppsResponse\x12G\n" +
 	"\x06GetApp\x12\x1d.granary.app.v1.GetAppRequest\x1a\x1e.granary.app.v1.GetAppResponse\x12\\\n" +
-	"\rGetAppVersion\x12$.granary.app.v1.GetAppVersionRequest\x1a%.granary.app.v1.GetAppVersionResponse\x12P\n" +
+	"\rGetAppVersion\x12$.granary.app.v1.GetAppVersionRequest\x1a%.granary.app.v1.GetAppVersionResponse\x12V\n" +
+	"\vGetAppStats\x12\".granary.app.v1.GetAppStatsRequest\x1a#.granary.app.v1.GetAppStatsResponse\x12P\n" +
 	"\tDeleteApp\x12 .granary.app.v1.DeleteAppRequest\x1a!.granary.app.v1.DeleteAppResponse\x12S\n" +
 	"\n" +
 	"SendEvents\x12!.granary.app.v1.SendEventsRequest\x1a\".granary.app.v1.SendEventsResponse\x12]\n" +
 	"\fStreamEvents\x12#.granary.app.v1.StreamEventsRequest\x1a$.granary.app.v1.StreamEventsResponse(\x010\x01\x12V\n" +
 	"\vGetFeatures\x12\".granary.app.v1.GetFeaturesRequest\x1a#.granary.app.v1.GetFeaturesResponse\x12Y\n" +
 	"\fPreviewEvent\x12#.granary.app.v1.PreviewEventRequest\x1a$.granary.app.v1.PreviewEventResponse\x12Y\n" +
-	"\fDeleteEntity\x12#.granary.app.v1.DeleteEntityRequest\x1a$.granary.app.v1.DeleteEntityResponseB;Z9github.com/granary-dev/granary/proto/granary/app/v1;appv1b\x06proto3"
+	"\fDeleteEntity\x12#.granary.app.v1.DeleteEntityRequest\x1a$.granary.app.v1.DeleteEntityResponse\x12b\n" +
+	"\x0fExplainDecision\x12&.granary.app.v1.ExplainDecisionRequest\x1a'.granary.app.v1.ExplainDecisionResponse\x12V\n" +
+	"\vChangeLists\x12\".granary.app.v1.ChangeListsRequest\x1a#.granary.app.v1.ChangeListsResponse\x12M\n" +
+	"\bGetLists\x12\x1f.granary.app.v1.GetListsRequest\x1a .granary.app.v1.GetListsResponseB;Z9github.com/granary-dev/granary/proto/granary/app/v1;appv1b\x06proto3"
 
 var (
 	file_granary_app_v1_app_proto_rawDescOnce sync.Once
@@ -1774,35 +1838,44 @@ func file_granary_app_v1_app_proto_rawDescGZIP() []byte {
 
 var file_granary_app_v1_app_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
 var file_granary_app_v1_app_proto_goTypes = []any{
-	(*AppVersion)(nil),            // 0: granary.app.v1.AppVersion
-	(*App)(nil),                   // 1: granary.app.v1.App
-	(*Ownership)(nil),             // 2: granary.app.v1.Ownership
-	(*Backfill)(nil),              // 3: granary.app.v1.Backfill
-	(*Change)(nil),                // 4: granary.app.v1.Change
-	(*ApplyAppRequest)(nil),       // 5: granary.app.v1.ApplyAppRequest
-	(*ApplyAppResponse)(nil),      // 6: granary.app.v1.ApplyAppResponse
-	(*ListAppsRequest)(nil),       // 7: granary.app.v1.ListAppsRequest
-	(*ListAppsResponse)(nil),      // 8: granary.app.v1.ListAppsResponse
-	(*GetAppRequest)(nil),         // 9: granary.app.v1.GetAppRequest
-	(*GetAppResponse)(nil),        // 10: granary.app.v1.GetAppResponse
-	(*GetAppVersionRequest)(nil),  // 11: granary.app.v1.GetAppVersionRequest
-	(*GetAppVersionResponse)(nil), // 12: granary.app.v1.GetAppVersionResponse
-	(*DeleteAppRequest)(nil),      // 13: granary.app.v1.DeleteAppRequest
-	(*DeleteAppResponse)(nil),     // 14: granary.app.v1.DeleteAppResponse
-	(*SendEventsRequest)(nil),     // 15: granary.app.v1.SendEventsRequest
-	(*SendEventsResponse)(nil),    // 16: granary.app.v1.SendEventsResponse
-	(*StreamEventsRequest)(nil),   // 17: granary.app.v1.StreamEventsRequest
-	(*StreamEventsResponse)(nil),  // 18: granary.app.v1.StreamEventsResponse
-	(*GetFeaturesRequest)(nil),    // 19: granary.app.v1.GetFeaturesRequest
-	(*GetFeaturesResponse)(nil),   // 20: granary.app.v1.GetFeaturesResponse
-	(*FeatureRow)(nil),            // 21: granary.app.v1.FeatureRow
-	(*PreviewEventRequest)(nil),   // 22: granary.app.v1.PreviewEventRequest
-	(*PreviewEventResponse)(nil),  // 23: granary.app.v1.PreviewEventResponse
-	(*DeleteEntityRequest)(nil),   // 24: granary.app.v1.DeleteEntityRequest
-	(*DeleteEntityResponse)(nil),  // 25: granary.app.v1.DeleteEntityResponse
-	(*timestamppb.Timestamp)(nil), // 26: google.protobuf.Timestamp
-	(*Spec)(nil),                  // 27: granary.app.v1.Spec
-	(*Value)(nil),                 // 28: granary.app.v1.Value
+	(*AppVersion)(nil),              // 0: granary.app.v1.AppVersion
+	(*App)(nil),                     // 1: granary.app.v1.App
+	(*Ownership)(nil),               // 2: granary.app.v1.Ownership
+	(*Backfill)(nil),                // 3: granary.app.v1.Backfill
+	(*Change)(nil),                  // 4: granary.app.v1.Change
+	(*ApplyAppRequest)(nil),         // 5: granary.app.v1.ApplyAppRequest
+	(*ModelFile)(nil),               // 6: granary.app.v1.ModelFile
+	(*ApplyAppResponse)(nil),        // 7: granary.app.v1.ApplyAppResponse
+	(*ListAppsRequest)(nil),         // 8: granary.app.v1.ListAppsRequest
+	(*ListAppsResponse)(nil),        // 9: granary.app.v1.ListAppsResponse
+	(*GetAppRequest)(nil),           // 10: granary.app.v1.GetAppRequest
+	(*GetAppResponse)(nil),          // 11: granary.app.v1.GetAppResponse
+	(*GetAppVersionRequest)(nil),    // 12: granary.app.v1.GetAppVersionRequest
+	(*GetAppVersionResponse)(nil),   // 13: granary.app.v1.GetAppVersionResponse
+	(*DeleteAppRequest)(nil),        // 14: granary.app.v1.DeleteAppRequest
+	(*DeleteAppResponse)(nil),       // 15: granary.app.v1.DeleteAppResponse
+	(*SendEventsRequest)(nil),       // 16: granary.app.v1.SendEventsRequest
+	(*SendEventsResponse)(nil),      // 17: granary.app.v1.SendEventsResponse
+	(*StreamEventsRequest)(nil),     // 18: granary.app.v1.StreamEventsRequest
+	(*StreamEventsResponse)(nil),    // 19: granary.app.v1.StreamEventsResponse
+	(*GetFeaturesRequest)(nil),      // 20: granary.app.v1.GetFeaturesRequest
+	(*GetFeaturesResponse)(nil),     // 21: granary.app.v1.GetFeaturesResponse
+	(*PreviewEventRequest)(nil),     // 22: granary.app.v1.PreviewEventRequest
+	(*PreviewEventResponse)(nil),    // 23: granary.app.v1.PreviewEventResponse
+	(*DeleteEntityRequest)(nil),     // 24: granary.app.v1.DeleteEntityRequest
+	(*DeleteEntityResponse)(nil),    // 25: granary.app.v1.DeleteEntityResponse
+	(*timestamppb.Timestamp)(nil),   // 26: google.protobuf.Timestamp
+	(*Spec)(nil),                    // 27: granary.app.v1.Spec
+	(*Decision)(nil),                // 28: granary.app.v1.Decision
+	(*FeatureRow)(nil),              // 29: granary.app.v1.FeatureRow
+	(*GetAppStatsRequest)(nil),      // 30: granary.app.v1.GetAppStatsRequest
+	(*ExplainDecisionRequest)(nil),  // 31: granary.app.v1.ExplainDecisionRequest
+	(*ChangeListsRequest)(nil),      // 32: granary.app.v1.ChangeListsRequest
+	(*GetListsRequest)(nil),         // 33: granary.app.v1.GetListsRequest
+	(*GetAppStatsResponse)(nil),     // 34: granary.app.v1.GetAppStatsResponse
+	(*ExplainDecisionResponse)(nil), // 35: granary.app.v1.ExplainDecisionResponse
+	(*ChangeListsResponse)(nil),     // 36: granary.app.v1.ChangeListsResponse
+	(*GetListsResponse)(nil),        // 37: granary.app.v1.GetListsResponse
 }
 var file_granary_app_v1_app_proto_depIdxs = []int32{
 	26, // 0: granary.app.v1.AppVersion.apply_time:type_name -> google.protobuf.Timestamp
@@ -1814,41 +1887,51 @@ var file_granary_app_v1_app_proto_depIdxs = []int32{
 	2,  // 6: granary.app.v1.App.owners:type_name -> granary.app.v1.Ownership
 	26, // 7: granary.app.v1.App.create_time:type_name -> google.protobuf.Timestamp
 	26, // 8: granary.app.v1.Backfill.start_time:type_name -> google.protobuf.Timestamp
-	4,  // 9: granary.app.v1.ApplyAppResponse.changes:type_name -> granary.app.v1.Change
-	1,  // 10: granary.app.v1.ListAppsResponse.apps:type_name -> granary.app.v1.App
-	1,  // 11: granary.app.v1.GetAppResponse.app:type_name -> granary.app.v1.App
-	0,  // 12: granary.app.v1.GetAppVersionResponse.version:type_name -> granary.app.v1.AppVersion
-	15, // 13: granary.app.v1.StreamEventsRequest.batch:type_name -> granary.app.v1.SendEventsRequest
-	16, // 14: granary.app.v1.StreamEventsResponse.result:type_name -> granary.app.v1.SendEventsResponse
-	26, // 15: granary.app.v1.GetFeaturesRequest.at:type_name -> google.protobuf.Timestamp
-	21, // 16: granary.app.v1.GetFeaturesResponse.rows:type_name -> granary.app.v1.FeatureRow
-	28, // 17: granary.app.v1.FeatureRow.values:type_name -> granary.app.v1.Value
-	21, // 18: granary.app.v1.PreviewEventResponse.row:type_name -> granary.app.v1.FeatureRow
-	5,  // 19: granary.app.v1.AppService.ApplyApp:input_type -> granary.app.v1.ApplyAppRequest
-	7,  // 20: granary.app.v1.AppService.ListApps:input_type -> granary.app.v1.ListAppsRequest
-	9,  // 21: granary.app.v1.AppService.GetApp:input_type -> granary.app.v1.GetAppRequest
-	11, // 22: granary.app.v1.AppService.GetAppVersion:input_type -> granary.app.v1.GetAppVersionRequest
-	13, // 23: granary.app.v1.AppService.DeleteApp:input_type -> granary.app.v1.DeleteAppRequest
-	15, // 24: granary.app.v1.AppService.SendEvents:input_type -> granary.app.v1.SendEventsRequest
-	17, // 25: granary.app.v1.AppService.StreamEvents:input_type -> granary.app.v1.StreamEventsRequest
-	19, // 26: granary.app.v1.AppService.GetFeatures:input_type -> granary.app.v1.GetFeaturesRequest
-	22, // 27: granary.app.v1.AppService.PreviewEvent:input_type -> granary.app.v1.PreviewEventRequest
-	24, // 28: granary.app.v1.AppService.DeleteEntity:input_type -> granary.app.v1.DeleteEntityRequest
-	6,  // 29: granary.app.v1.AppService.ApplyApp:output_type -> granary.app.v1.ApplyAppResponse
-	8,  // 30: granary.app.v1.AppService.ListApps:output_type -> granary.app.v1.ListAppsResponse
-	10, // 31: granary.app.v1.AppService.GetApp:output_type -> granary.app.v1.GetAppResponse
-	12, // 32: granary.app.v1.AppService.GetAppVersion:output_type -> granary.app.v1.GetAppVersionResponse
-	14, // 33: granary.app.v1.AppService.DeleteApp:output_type -> granary.app.v1.DeleteAppResponse
-	16, // 34: granary.app.v1.AppService.SendEvents:output_type -> granary.app.v1.SendEventsResponse
-	18, // 35: granary.app.v1.AppService.StreamEvents:output_type -> granary.app.v1.StreamEventsResponse
-	20, // 36: granary.app.v1.AppService.GetFeatures:output_type -> granary.app.v1.GetFeaturesResponse
-	23, // 37: granary.app.v1.AppService.PreviewEvent:output_type -> granary.app.v1.PreviewEventResponse
-	25, // 38: granary.app.v1.AppService.DeleteEntity:output_type -> granary.app.v1.DeleteEntityResponse
-	29, // [29:39] is the sub-list for method output_type
-	19, // [19:29] is the sub-list for method input_type
-	19, // [19:19] is the sub-list for extension type_name
-	19, // [19:19] is the sub-list for extension extendee
-	0,  // [0:19] is the sub-list for field type_name
+	6,  // 9: granary.app.v1.ApplyAppRequest.files:type_name -> granary.app.v1.ModelFile
+	4,  // 10: granary.app.v1.ApplyAppResponse.changes:type_name -> granary.app.v1.Change
+	1,  // 11: granary.app.v1.ListAppsResponse.apps:type_name -> granary.app.v1.App
+	1,  // 12: granary.app.v1.GetAppResponse.app:type_name -> granary.app.v1.App
+	0,  // 13: granary.app.v1.GetAppVersionResponse.version:type_name -> granary.app.v1.AppVersion
+	28, // 14: granary.app.v1.SendEventsResponse.decisions:type_name -> granary.app.v1.Decision
+	16, // 15: granary.app.v1.StreamEventsRequest.batch:type_name -> granary.app.v1.SendEventsRequest
+	17, // 16: granary.app.v1.StreamEventsResponse.result:type_name -> granary.app.v1.SendEventsResponse
+	26, // 17: granary.app.v1.GetFeaturesRequest.at:type_name -> google.protobuf.Timestamp
+	29, // 18: granary.app.v1.GetFeaturesResponse.rows:type_name -> granary.app.v1.FeatureRow
+	29, // 19: granary.app.v1.PreviewEventResponse.row:type_name -> granary.app.v1.FeatureRow
+	28, // 20: granary.app.v1.PreviewEventResponse.decision:type_name -> granary.app.v1.Decision
+	5,  // 21: granary.app.v1.AppService.ApplyApp:input_type -> granary.app.v1.ApplyAppRequest
+	8,  // 22: granary.app.v1.AppService.ListApps:input_type -> granary.app.v1.ListAppsRequest
+	10, // 23: granary.app.v1.AppService.GetApp:input_type -> granary.app.v1.GetAppRequest
+	12, // 24: granary.app.v1.AppService.GetAppVersion:input_type -> granary.app.v1.GetAppVersionRequest
+	30, // 25: granary.app.v1.AppService.GetAppStats:input_type -> granary.app.v1.GetAppStatsRequest
+	14, // 26: granary.app.v1.AppService.DeleteApp:input_type -> granary.app.v1.DeleteAppRequest
+	16, // 27: granary.app.v1.AppService.SendEvents:input_type -> granary.app.v1.SendEventsRequest
+	18, // 28: granary.app.v1.AppService.StreamEvents:input_type -> granary.app.v1.StreamEventsRequest
+	20, // 29: granary.app.v1.AppService.GetFeatures:input_type -> granary.app.v1.GetFeaturesRequest
+	22, // 30: granary.app.v1.AppService.PreviewEvent:input_type -> granary.app.v1.PreviewEventRequest
+	24, // 31: granary.app.v1.AppService.DeleteEntity:input_type -> granary.app.v1.DeleteEntityRequest
+	31, // 32: granary.app.v1.AppService.ExplainDecision:input_type -> granary.app.v1.ExplainDecisionRequest
+	32, // 33: granary.app.v1.AppService.ChangeLists:input_type -> granary.app.v1.ChangeListsRequest
+	33, // 34: granary.app.v1.AppService.GetLists:input_type -> granary.app.v1.GetListsRequest
+	7,  // 35: granary.app.v1.AppService.ApplyApp:output_type -> granary.app.v1.ApplyAppResponse
+	9,  // 36: granary.app.v1.AppService.ListApps:output_type -> granary.app.v1.ListAppsResponse
+	11, // 37: granary.app.v1.AppService.GetApp:output_type -> granary.app.v1.GetAppResponse
+	13, // 38: granary.app.v1.AppService.GetAppVersion:output_type -> granary.app.v1.GetAppVersionResponse
+	34, // 39: granary.app.v1.AppService.GetAppStats:output_type -> granary.app.v1.GetAppStatsResponse
+	15, // 40: granary.app.v1.AppService.DeleteApp:output_type -> granary.app.v1.DeleteAppResponse
+	17, // 41: granary.app.v1.AppService.SendEvents:output_type -> granary.app.v1.SendEventsResponse
+	19, // 42: granary.app.v1.AppService.StreamEvents:output_type -> granary.app.v1.StreamEventsResponse
+	21, // 43: granary.app.v1.AppService.GetFeatures:output_type -> granary.app.v1.GetFeaturesResponse
+	23, // 44: granary.app.v1.AppService.PreviewEvent:output_type -> granary.app.v1.PreviewEventResponse
+	25, // 45: granary.app.v1.AppService.DeleteEntity:output_type -> granary.app.v1.DeleteEntityResponse
+	35, // 46: granary.app.v1.AppService.ExplainDecision:output_type -> granary.app.v1.ExplainDecisionResponse
+	36, // 47: granary.app.v1.AppService.ChangeLists:output_type -> granary.app.v1.ChangeListsResponse
+	37, // 48: granary.app.v1.AppService.GetLists:output_type -> granary.app.v1.GetListsResponse
+	35, // [35:49] is the sub-list for method output_type
+	21, // [21:35] is the sub-list for method input_type
+	21, // [21:21] is the sub-list for extension type_name
+	21, // [21:21] is the sub-list for extension extendee
+	0,  // [0:21] is the sub-list for field type_name
 }
 
 func init() { file_granary_app_v1_app_proto_init() }
@@ -1856,7 +1939,12 @@ func file_granary_app_v1_app_proto_init() {
 	if File_granary_app_v1_app_proto != nil {
 		return
 	}
+	file_granary_app_v1_decision_proto_init()
+	file_granary_app_v1_explain_proto_init()
+	file_granary_app_v1_lists_proto_init()
 	file_granary_app_v1_spec_proto_init()
+	file_granary_app_v1_stats_proto_init()
+	file_granary_app_v1_app_proto_msgTypes[5].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

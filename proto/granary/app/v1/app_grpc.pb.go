@@ -19,16 +19,20 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	AppService_ApplyApp_FullMethodName      = "/granary.app.v1.AppService/ApplyApp"
-	AppService_ListApps_FullMethodName      = "/granary.app.v1.AppService/ListApps"
-	AppService_GetApp_FullMethodName        = "/granary.app.v1.AppService/GetApp"
-	AppService_GetAppVersion_FullMethodName = "/granary.app.v1.AppService/GetAppVersion"
-	AppService_DeleteApp_FullMethodName     = "/granary.app.v1.AppService/DeleteApp"
-	AppService_SendEvents_FullMethodName    = "/granary.app.v1.AppService/SendEvents"
-	AppService_StreamEvents_FullMethodName  = "/granary.app.v1.AppService/StreamEvents"
-	AppService_GetFeatures_FullMethodName   = "/granary.app.v1.AppService/GetFeatures"
-	AppService_PreviewEvent_FullMethodName  = "/granary.app.v1.AppService/PreviewEvent"
-	AppService_DeleteEntity_FullMethodName  = "/granary.app.v1.AppService/DeleteEntity"
+	AppService_ApplyApp_FullMethodName        = "/granary.app.v1.AppService/ApplyApp"
+	AppService_ListApps_FullMethodName        = "/granary.app.v1.AppService/ListApps"
+	AppService_GetApp_FullMethodName          = "/granary.app.v1.AppService/GetApp"
+	AppService_GetAppVersion_FullMethodName   = "/granary.app.v1.AppService/GetAppVersion"
+	AppService_GetAppStats_FullMethodName     = "/granary.app.v1.AppService/GetAppStats"
+	AppService_DeleteApp_FullMethodName       = "/granary.app.v1.AppService/DeleteApp"
+	AppService_SendEvents_FullMethodName      = "/granary.app.v1.AppService/SendEvents"
+	AppService_StreamEvents_FullMethodName    = "/granary.app.v1.AppService/StreamEvents"
+	AppService_GetFeatures_FullMethodName     = "/granary.app.v1.AppService/GetFeatures"
+	AppService_PreviewEvent_FullMethodName    = "/granary.app.v1.AppService/PreviewEvent"
+	AppService_DeleteEntity_FullMethodName    = "/granary.app.v1.AppService/DeleteEntity"
+	AppService_ExplainDecision_FullMethodName = "/granary.app.v1.AppService/ExplainDecision"
+	AppService_ChangeLists_FullMethodName     = "/granary.app.v1.AppService/ChangeLists"
+	AppService_GetLists_FullMethodName        = "/granary.app.v1.AppService/GetLists"
 )
 
 // AppServiceClient is the client API for AppService service.
@@ -45,6 +49,8 @@ type AppServiceClient interface {
 	GetApp(ctx context.Context, in *GetAppRequest, opts ...grpc.CallOption) (*GetAppResponse, error)
 	// GetAppVersion returns the file of any recent version.
 	GetAppVersion(ctx context.Context, in *GetAppVersionRequest, opts ...grpc.CallOption) (*GetAppVersionResponse, error)
+	// GetAppStats returns the counts of an app's decisions, and the quality and drift of its models.
+	GetAppStats(ctx context.Context, in *GetAppStatsRequest, opts ...grpc.CallOption) (*GetAppStatsResponse, error)
 	// DeleteApp deletes an app with all its entities and events.
 	DeleteApp(ctx context.Context, in *DeleteAppRequest, opts ...grpc.CallOption) (*DeleteAppResponse, error)
 	// SendEvents journals events. If one is invalid, none is stored.
@@ -57,6 +63,12 @@ type AppServiceClient interface {
 	PreviewEvent(ctx context.Context, in *PreviewEventRequest, opts ...grpc.CallOption) (*PreviewEventResponse, error)
 	// DeleteEntity deletes one key of an entity, with the events that it owns.
 	DeleteEntity(ctx context.Context, in *DeleteEntityRequest, opts ...grpc.CallOption) (*DeleteEntityResponse, error)
+	// ExplainDecision returns a past decision with its event, rules and labels.
+	ExplainDecision(ctx context.Context, in *ExplainDecisionRequest, opts ...grpc.CallOption) (*ExplainDecisionResponse, error)
+	// ChangeLists blocks, allows or unlists keys. It returns once every node uses the change.
+	ChangeLists(ctx context.Context, in *ChangeListsRequest, opts ...grpc.CallOption) (*ChangeListsResponse, error)
+	// GetLists returns a page of the blocked and allowed keys.
+	GetLists(ctx context.Context, in *GetListsRequest, opts ...grpc.CallOption) (*GetListsResponse, error)
 }
 
 type appServiceClient struct {
@@ -101,6 +113,16 @@ func (c *appServiceClient) GetAppVersion(ctx context.Context, in *GetAppVersionR
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(GetAppVersionResponse)
 	err := c.cc.Invoke(ctx, AppService_GetAppVersion_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *appServiceClient) GetAppStats(ctx context.Context, in *GetAppStatsRequest, opts ...grpc.CallOption) (*GetAppStatsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetAppStatsResponse)
+	err := c.cc.Invoke(ctx, AppService_GetAppStats_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -170,6 +192,36 @@ func (c *appServiceClient) DeleteEntity(ctx context.Context, in *DeleteEntityReq
 	return out, nil
 }
 
+func (c *appServiceClient) ExplainDecision(ctx context.Context, in *ExplainDecisionRequest, opts ...grpc.CallOption) (*ExplainDecisionResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ExplainDecisionResponse)
+	err := c.cc.Invoke(ctx, AppService_ExplainDecision_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *appServiceClient) ChangeLists(ctx context.Context, in *ChangeListsRequest, opts ...grpc.CallOption) (*ChangeListsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ChangeListsResponse)
+	err := c.cc.Invoke(ctx, AppService_ChangeLists_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *appServiceClient) GetLists(ctx context.Context, in *GetListsRequest, opts ...grpc.CallOption) (*GetListsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetListsResponse)
+	err := c.cc.Invoke(ctx, AppService_GetLists_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // AppServiceServer is the server API for AppService service.
 // All implementations must embed UnimplementedAppServiceServer
 // for forward compatibility.
@@ -184,6 +236,8 @@ type AppServiceServer interface {
 	GetApp(context.Context, *GetAppRequest) (*GetAppResponse, error)
 	// GetAppVersion returns the file of any recent version.
 	GetAppVersion(context.Context, *GetAppVersionRequest) (*GetAppVersionResponse, error)
+	// GetAppStats returns the counts of an app's decisions, and the quality and drift of its models.
+	GetAppStats(context.Context, *GetAppStatsRequest) (*GetAppStatsResponse, error)
 	// DeleteApp deletes an app with all its entities and events.
 	DeleteApp(context.Context, *DeleteAppRequest) (*DeleteAppResponse, error)
 	// SendEvents journals events. If one is invalid, none is stored.
@@ -196,6 +250,12 @@ type AppServiceServer interface {
 	PreviewEvent(context.Context, *PreviewEventRequest) (*PreviewEventResponse, error)
 	// DeleteEntity deletes one key of an entity, with the events that it owns.
 	DeleteEntity(context.Context, *DeleteEntityRequest) (*DeleteEntityResponse, error)
+	// ExplainDecision returns a past decision with its event, rules and labels.
+	ExplainDecision(context.Context, *ExplainDecisionRequest) (*ExplainDecisionResponse, error)
+	// ChangeLists blocks, allows or unlists keys. It returns once every node uses the change.
+	ChangeLists(context.Context, *ChangeListsRequest) (*ChangeListsResponse, error)
+	// GetLists returns a page of the blocked and allowed keys.
+	GetLists(context.Context, *GetListsRequest) (*GetListsResponse, error)
 	mustEmbedUnimplementedAppServiceServer()
 }
 
@@ -218,6 +278,9 @@ func (UnimplementedAppServiceServer) GetApp(context.Context, *GetAppRequest) (*G
 func (UnimplementedAppServiceServer) GetAppVersion(context.Context, *GetAppVersionRequest) (*GetAppVersionResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetAppVersion not implemented")
 }
+func (UnimplementedAppServiceServer) GetAppStats(context.Context, *GetAppStatsRequest) (*GetAppStatsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetAppStats not implemented")
+}
 func (UnimplementedAppServiceServer) DeleteApp(context.Context, *DeleteAppRequest) (*DeleteAppResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DeleteApp not implemented")
 }
@@ -235,6 +298,15 @@ func (UnimplementedAppServiceServer) PreviewEvent(context.Context, *PreviewEvent
 }
 func (UnimplementedAppServiceServer) DeleteEntity(context.Context, *DeleteEntityRequest) (*DeleteEntityResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DeleteEntity not implemented")
+}
+func (UnimplementedAppServiceServer) ExplainDecision(context.Context, *ExplainDecisionRequest) (*ExplainDecisionResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ExplainDecision not implemented")
+}
+func (UnimplementedAppServiceServer) ChangeLists(context.Context, *ChangeListsRequest) (*ChangeListsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ChangeLists not implemented")
+}
+func (UnimplementedAppServiceServer) GetLists(context.Context, *GetListsRequest) (*GetListsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetLists not implemented")
 }
 func (UnimplementedAppServiceServer) mustEmbedUnimplementedAppServiceServer() {}
 func (UnimplementedAppServiceServer) testEmbeddedByValue()                    {}
@@ -325,6 +397,24 @@ func _AppService_GetAppVersion_Handler(srv interface{}, ctx context.Context, dec
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(AppServiceServer).GetAppVersion(ctx, req.(*GetAppVersionRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _AppService_GetAppStats_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetAppStatsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AppServiceServer).GetAppStats(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AppService_GetAppStats_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AppServiceServer).GetAppStats(ctx, req.(*GetAppStatsRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -426,6 +516,60 @@ func _AppService_DeleteEntity_Handler(srv interface{}, ctx context.Context, dec 
 	return interceptor(ctx, in, info, handler)
 }
 
+func _AppService_ExplainDecision_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ExplainDecisionRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AppServiceServer).ExplainDecision(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AppService_ExplainDecision_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AppServiceServer).ExplainDecision(ctx, req.(*ExplainDecisionRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _AppService_ChangeLists_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ChangeListsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AppServiceServer).ChangeLists(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AppService_ChangeLists_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AppServiceServer).ChangeLists(ctx, req.(*ChangeListsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _AppService_GetLists_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetListsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AppServiceServer).GetLists(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AppService_GetLists_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AppServiceServer).GetLists(ctx, req.(*GetListsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // AppService_ServiceDesc is the grpc.ServiceDesc for AppService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -450,6 +594,10 @@ var AppService_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _AppService_GetAppVersion_Handler,
 		},
 		{
+			MethodName: "GetAppStats",
+			Handler:    _AppService_GetAppStats_Handler,
+		},
+		{
 			MethodName: "DeleteApp",
 			Handler:    _AppService_DeleteApp_Handler,
 		},
@@ -468,6 +616,18 @@ var AppService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "DeleteEntity",
 			Handler:    _AppService_DeleteEntity_Handler,
+		},
+		{
+			MethodName: "ExplainDecision",
+			Handler:    _AppService_ExplainDecision_Handler,
+		},
+		{
+			MethodName: "ChangeLists",
+			Handler:    _AppService_ChangeLists_Handler,
+		},
+		{
+			MethodName: "GetLists",
+			Handler:    _AppService_GetLists_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -117,6 +117,14 @@ const (
 	Aggregate_AGGREGATE_SINCE_FIRST Aggregate = 11
 	// The seconds since the latest event.
 	Aggregate_AGGREGATE_SINCE_LAST Aggregate = 12
+	// The share of the events that are labelled true.
+	Aggregate_AGGREGATE_RATE Aggregate = 13
+	// The number of consecutive events that are labelled true, up to the latest such event.
+	Aggregate_AGGREGATE_STREAK Aggregate = 14
+	// The seconds since the first of those.
+	Aggregate_AGGREGATE_SINCE_STREAK Aggregate = 15
+	// The number of events after the streak whose label would have arrived by now, with the delay of its last label.
+	Aggregate_AGGREGATE_CLEAN Aggregate = 16
 )
 
 // Enum value maps for Aggregate.
@@ -135,21 +143,29 @@ var (
 		10: "AGGREGATE_LAST",
 		11: "AGGREGATE_SINCE_FIRST",
 		12: "AGGREGATE_SINCE_LAST",
+		13: "AGGREGATE_RATE",
+		14: "AGGREGATE_STREAK",
+		15: "AGGREGATE_SINCE_STREAK",
+		16: "AGGREGATE_CLEAN",
 	}
 	Aggregate_value = map[string]int32{
-		"AGGREGATE_UNSPECIFIED": 0,
-		"AGGREGATE_COUNT":       1,
-		"AGGREGATE_SUM":         2,
-		"AGGREGATE_AVG":         3,
-		"AGGREGATE_MIN":         4,
-		"AGGREGATE_MAX":         5,
-		"AGGREGATE_STDDEV":      6,
-		"AGGREGATE_DISTINCT":    7,
-		"AGGREGATE_QUANTILE":    8,
-		"AGGREGATE_TOP":         9,
-		"AGGREGATE_LAST":        10,
-		"AGGREGATE_SINCE_FIRST": 11,
-		"AGGREGATE_SINCE_LAST":  12,
+		"AGGREGATE_UNSPECIFIED":  0,
+		"AGGREGATE_COUNT":        1,
+		"AGGREGATE_SUM":          2,
+		"AGGREGATE_AVG":          3,
+		"AGGREGATE_MIN":          4,
+		"AGGREGATE_MAX":          5,
+		"AGGREGATE_STDDEV":       6,
+		"AGGREGATE_DISTINCT":     7,
+		"AGGREGATE_QUANTILE":     8,
+		"AGGREGATE_TOP":          9,
+		"AGGREGATE_LAST":         10,
+		"AGGREGATE_SINCE_FIRST":  11,
+		"AGGREGATE_SINCE_LAST":   12,
+		"AGGREGATE_RATE":         13,
+		"AGGREGATE_STREAK":       14,
+		"AGGREGATE_SINCE_STREAK": 15,
+		"AGGREGATE_CLEAN":        16,
 	}
 )
 
@@ -190,7 +206,13 @@ type Spec struct {
 	// The entities and their features.
 	Entities []*EntitySpec `protobuf:"bytes,3,rep,name=entities,proto3" json:"entities,omitempty"`
 	// The derived values.
-	Derived       []*Derived `protobuf:"bytes,4,rep,name=derived,proto3" json:"derived,omitempty"`
+	Derived []*Derived `protobuf:"bytes,4,rep,name=derived,proto3" json:"derived,omitempty"`
+	// The labels.
+	Labels []*LabelSpec `protobuf:"bytes,5,rep,name=labels,proto3" json:"labels,omitempty"`
+	// The models.
+	Models []*ModelSpec `protobuf:"bytes,6,rep,name=models,proto3" json:"models,omitempty"`
+	// The rules for each type of event that is decided.
+	Decide        []*DecideSpec `protobuf:"bytes,7,rep,name=decide,proto3" json:"decide,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -249,6 +271,27 @@ func (x *Spec) GetEntities() []*EntitySpec {
 func (x *Spec) GetDerived() []*Derived {
 	if x != nil {
 		return x.Derived
+	}
+	return nil
+}
+
+func (x *Spec) GetLabels() []*LabelSpec {
+	if x != nil {
+		return x.Labels
+	}
+	return nil
+}
+
+func (x *Spec) GetModels() []*ModelSpec {
+	if x != nil {
+		return x.Models
+	}
+	return nil
+}
+
+func (x *Spec) GetDecide() []*DecideSpec {
+	if x != nil {
+		return x.Decide
 	}
 	return nil
 }
@@ -320,7 +363,9 @@ type EventSpec struct {
 	// The field with the event time. Without one, that is the time of arrival.
 	Time string `protobuf:"bytes,4,opt,name=time,proto3" json:"time,omitempty"`
 	// The entity in whose history the events are stored, if the file names one.
-	Owner         string `protobuf:"bytes,5,opt,name=owner,proto3" json:"owner,omitempty"`
+	Owner string `protobuf:"bytes,5,opt,name=owner,proto3" json:"owner,omitempty"`
+	// The file does not declare it: it is the event that every label gets.
+	Implicit      bool `protobuf:"varint,6,opt,name=implicit,proto3" json:"implicit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -388,6 +433,13 @@ func (x *EventSpec) GetOwner() string {
 		return x.Owner
 	}
 	return ""
+}
+
+func (x *EventSpec) GetImplicit() bool {
+	if x != nil {
+		return x.Implicit
+	}
+	return false
 }
 
 // EntitySpec declares a type of entity.
@@ -492,7 +544,9 @@ type Feature struct {
 	// If not 0, the value is a list of at most this many.
 	N uint32 `protobuf:"varint,8,opt,name=n,proto3" json:"n,omitempty"`
 	// The type of the value, or of the list's elements.
-	Type          Type `protobuf:"varint,9,opt,name=type,proto3,enum=granary.app.v1.Type" json:"type,omitempty"`
+	Type Type `protobuf:"varint,9,opt,name=type,proto3,enum=granary.app.v1.Type" json:"type,omitempty"`
+	// If set, it covers the events for which this label is true.
+	Label         string `protobuf:"bytes,10,opt,name=label,proto3" json:"label,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -590,6 +644,13 @@ func (x *Feature) GetType() Type {
 	return Type_TYPE_UNSPECIFIED
 }
 
+func (x *Feature) GetLabel() string {
+	if x != nil {
+		return x.Label
+	}
+	return ""
+}
+
 // Derived is a value computed from an event and the features of its entities.
 type Derived struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -654,6 +715,416 @@ func (x *Derived) GetEvents() []string {
 	return nil
 }
 
+// LabelSpec declares a truth about events that becomes known later.
+type LabelSpec struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its name.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The type of event that it is about.
+	Event string `protobuf:"bytes,2,opt,name=event,proto3" json:"event,omitempty"`
+	// The events that give it. The first is the implicit one.
+	Sources []*LabelSource `protobuf:"bytes,3,rep,name=sources,proto3" json:"sources,omitempty"`
+	// An event without a label counts as false once it is mature.
+	OtherwiseFalse bool `protobuf:"varint,4,opt,name=otherwise_false,json=otherwiseFalse,proto3" json:"otherwise_false,omitempty"`
+	// The age of maturity. 0 means 14 days, or less if the labels arrive sooner.
+	AfterMicros   int64 `protobuf:"varint,5,opt,name=after_micros,json=afterMicros,proto3" json:"after_micros,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LabelSpec) Reset() {
+	*x = LabelSpec{}
+	mi := &file_granary_app_v1_spec_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LabelSpec) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LabelSpec) ProtoMessage() {}
+
+func (x *LabelSpec) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_spec_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LabelSpec.ProtoReflect.Descriptor instead.
+func (*LabelSpec) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *LabelSpec) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *LabelSpec) GetEvent() string {
+	if x != nil {
+		return x.Event
+	}
+	return ""
+}
+
+func (x *LabelSpec) GetSources() []*LabelSource {
+	if x != nil {
+		return x.Sources
+	}
+	return nil
+}
+
+func (x *LabelSpec) GetOtherwiseFalse() bool {
+	if x != nil {
+		return x.OtherwiseFalse
+	}
+	return false
+}
+
+func (x *LabelSpec) GetAfterMicros() int64 {
+	if x != nil {
+		return x.AfterMicros
+	}
+	return 0
+}
+
+// LabelSource is a type of event that gives a label.
+type LabelSource struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The type of event.
+	Event string `protobuf:"bytes,1,opt,name=event,proto3" json:"event,omitempty"`
+	// Its field with the id of the labelled event.
+	Field string `protobuf:"bytes,2,opt,name=field,proto3" json:"field,omitempty"`
+	// A CEL condition on its fields that is the label's value. Empty means true.
+	Value         string `protobuf:"bytes,3,opt,name=value,proto3" json:"value,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LabelSource) Reset() {
+	*x = LabelSource{}
+	mi := &file_granary_app_v1_spec_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LabelSource) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LabelSource) ProtoMessage() {}
+
+func (x *LabelSource) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_spec_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LabelSource.ProtoReflect.Descriptor instead.
+func (*LabelSource) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *LabelSource) GetEvent() string {
+	if x != nil {
+		return x.Event
+	}
+	return ""
+}
+
+func (x *LabelSource) GetField() string {
+	if x != nil {
+		return x.Field
+	}
+	return ""
+}
+
+func (x *LabelSource) GetValue() string {
+	if x != nil {
+		return x.Value
+	}
+	return ""
+}
+
+// ModelSpec declares a model.
+type ModelSpec struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its name.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The label from which it is learnt, or empty if it is imported.
+	Label string `protobuf:"bytes,2,opt,name=label,proto3" json:"label,omitempty"`
+	// The path of an imported model, as the app file spells it.
+	File string `protobuf:"bytes,3,opt,name=file,proto3" json:"file,omitempty"`
+	// Identifies the contents of that file.
+	Digest string `protobuf:"bytes,4,opt,name=digest,proto3" json:"digest,omitempty"`
+	// The fields, features and derived values that it takes, in order.
+	Inputs []string `protobuf:"bytes,5,rep,name=inputs,proto3" json:"inputs,omitempty"`
+	// Only shadow rules may use it.
+	Shadow bool `protobuf:"varint,6,opt,name=shadow,proto3" json:"shadow,omitempty"`
+	// The types of events that it scores.
+	Events []string `protobuf:"bytes,7,rep,name=events,proto3" json:"events,omitempty"`
+	// The file lists no inputs for a learnt model, so it takes all numbers.
+	AllInputs     bool `protobuf:"varint,8,opt,name=all_inputs,json=allInputs,proto3" json:"all_inputs,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ModelSpec) Reset() {
+	*x = ModelSpec{}
+	mi := &file_granary_app_v1_spec_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ModelSpec) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ModelSpec) ProtoMessage() {}
+
+func (x *ModelSpec) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_spec_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ModelSpec.ProtoReflect.Descriptor instead.
+func (*ModelSpec) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *ModelSpec) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ModelSpec) GetLabel() string {
+	if x != nil {
+		return x.Label
+	}
+	return ""
+}
+
+func (x *ModelSpec) GetFile() string {
+	if x != nil {
+		return x.File
+	}
+	return ""
+}
+
+func (x *ModelSpec) GetDigest() string {
+	if x != nil {
+		return x.Digest
+	}
+	return ""
+}
+
+func (x *ModelSpec) GetInputs() []string {
+	if x != nil {
+		return x.Inputs
+	}
+	return nil
+}
+
+func (x *ModelSpec) GetShadow() bool {
+	if x != nil {
+		return x.Shadow
+	}
+	return false
+}
+
+func (x *ModelSpec) GetEvents() []string {
+	if x != nil {
+		return x.Events
+	}
+	return nil
+}
+
+func (x *ModelSpec) GetAllInputs() bool {
+	if x != nil {
+		return x.AllInputs
+	}
+	return false
+}
+
+// DecideSpec says how a type of event is decided.
+type DecideSpec struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The type of event.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The first live rule that matches decides.
+	Rules []*RuleSpec `protobuf:"bytes,2,rep,name=rules,proto3" json:"rules,omitempty"`
+	// The outcome if none matches.
+	Otherwise string `protobuf:"bytes,3,opt,name=otherwise,proto3" json:"otherwise,omitempty"`
+	// The outcome for a blocked key.
+	Blocked string `protobuf:"bytes,4,opt,name=blocked,proto3" json:"blocked,omitempty"`
+	// The outcome for an allowed key.
+	Allowed       string `protobuf:"bytes,5,opt,name=allowed,proto3" json:"allowed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DecideSpec) Reset() {
+	*x = DecideSpec{}
+	mi := &file_granary_app_v1_spec_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DecideSpec) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DecideSpec) ProtoMessage() {}
+
+func (x *DecideSpec) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_spec_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DecideSpec.ProtoReflect.Descriptor instead.
+func (*DecideSpec) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *DecideSpec) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *DecideSpec) GetRules() []*RuleSpec {
+	if x != nil {
+		return x.Rules
+	}
+	return nil
+}
+
+func (x *DecideSpec) GetOtherwise() string {
+	if x != nil {
+		return x.Otherwise
+	}
+	return ""
+}
+
+func (x *DecideSpec) GetBlocked() string {
+	if x != nil {
+		return x.Blocked
+	}
+	return ""
+}
+
+func (x *DecideSpec) GetAllowed() string {
+	if x != nil {
+		return x.Allowed
+	}
+	return ""
+}
+
+// RuleSpec declares a rule.
+type RuleSpec struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its name.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The CEL condition, in canonical form.
+	When string `protobuf:"bytes,2,opt,name=when,proto3" json:"when,omitempty"`
+	// The outcome.
+	Then string `protobuf:"bytes,3,opt,name=then,proto3" json:"then,omitempty"`
+	// It is evaluated and journaled without effect.
+	Shadow        bool `protobuf:"varint,4,opt,name=shadow,proto3" json:"shadow,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RuleSpec) Reset() {
+	*x = RuleSpec{}
+	mi := &file_granary_app_v1_spec_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RuleSpec) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RuleSpec) ProtoMessage() {}
+
+func (x *RuleSpec) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_spec_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RuleSpec.ProtoReflect.Descriptor instead.
+func (*RuleSpec) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *RuleSpec) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *RuleSpec) GetWhen() string {
+	if x != nil {
+		return x.When
+	}
+	return ""
+}
+
+func (x *RuleSpec) GetThen() string {
+	if x != nil {
+		return x.Then
+	}
+	return ""
+}
+
+func (x *RuleSpec) GetShadow() bool {
+	if x != nil {
+		return x.Shadow
+	}
+	return false
+}
+
 // Value is the value of a feature. It is null if no member is set.
 type Value struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -674,7 +1145,7 @@ type Value struct {
 
 func (x *Value) Reset() {
 	*x = Value{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[6]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -686,7 +1157,7 @@ func (x *Value) String() string {
 func (*Value) ProtoMessage() {}
 
 func (x *Value) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[6]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -699,7 +1170,7 @@ func (x *Value) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Value.ProtoReflect.Descriptor instead.
 func (*Value) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{6}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Value) GetKind() isValue_Kind {
@@ -820,7 +1291,7 @@ type ValueList struct {
 
 func (x *ValueList) Reset() {
 	*x = ValueList{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[7]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -832,7 +1303,7 @@ func (x *ValueList) String() string {
 func (*ValueList) ProtoMessage() {}
 
 func (x *ValueList) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[7]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -845,7 +1316,7 @@ func (x *ValueList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ValueList.ProtoReflect.Descriptor instead.
 func (*ValueList) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{7}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ValueList) GetValues() []*Value {
@@ -855,25 +1326,93 @@ func (x *ValueList) GetValues() []*Value {
 	return nil
 }
 
+// FeatureRow is the features of one key or event.
+type FeatureRow struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// One value for each feature, in order.
+	Values []*Value `protobuf:"bytes,1,rep,name=values,proto3" json:"values,omitempty"`
+	// The indexes of the values that were estimated from tiles.
+	Approximate []uint32 `protobuf:"varint,2,rep,packed,name=approximate,proto3" json:"approximate,omitempty"`
+	// The indexes of the values whose windows reach events that are no longer available.
+	Incomplete    []uint32 `protobuf:"varint,3,rep,packed,name=incomplete,proto3" json:"incomplete,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FeatureRow) Reset() {
+	*x = FeatureRow{}
+	mi := &file_granary_app_v1_spec_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FeatureRow) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FeatureRow) ProtoMessage() {}
+
+func (x *FeatureRow) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_spec_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FeatureRow.ProtoReflect.Descriptor instead.
+func (*FeatureRow) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *FeatureRow) GetValues() []*Value {
+	if x != nil {
+		return x.Values
+	}
+	return nil
+}
+
+func (x *FeatureRow) GetApproximate() []uint32 {
+	if x != nil {
+		return x.Approximate
+	}
+	return nil
+}
+
+func (x *FeatureRow) GetIncomplete() []uint32 {
+	if x != nil {
+		return x.Incomplete
+	}
+	return nil
+}
+
 var File_granary_app_v1_spec_proto protoreflect.FileDescriptor
 
 const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\n" +
-	"\x19granary/app/v1/spec.proto\x12\x0egranary.app.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb6\x01\n" +
+	"\x19granary/app/v1/spec.proto\x12\x0egranary.app.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd0\x02\n" +
 	"\x04Spec\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x121\n" +
 	"\x06events\x18\x02 \x03(\v2\x19.granary.app.v1.EventSpecR\x06events\x126\n" +
 	"\bentities\x18\x03 \x03(\v2\x1a.granary.app.v1.EntitySpecR\bentities\x121\n" +
-	"\aderived\x18\x04 \x03(\v2\x17.granary.app.v1.DerivedR\aderived\"E\n" +
+	"\aderived\x18\x04 \x03(\v2\x17.granary.app.v1.DerivedR\aderived\x121\n" +
+	"\x06labels\x18\x05 \x03(\v2\x19.granary.app.v1.LabelSpecR\x06labels\x121\n" +
+	"\x06models\x18\x06 \x03(\v2\x19.granary.app.v1.ModelSpecR\x06models\x122\n" +
+	"\x06decide\x18\a \x03(\v2\x1a.granary.app.v1.DecideSpecR\x06decide\"E\n" +
 	"\x05Field\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12(\n" +
-	"\x04type\x18\x02 \x01(\x0e2\x14.granary.app.v1.TypeR\x04type\"\x88\x01\n" +
+	"\x04type\x18\x02 \x01(\x0e2\x14.granary.app.v1.TypeR\x04type\"\xa4\x01\n" +
 	"\tEventSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12-\n" +
 	"\x06fields\x18\x02 \x03(\v2\x15.granary.app.v1.FieldR\x06fields\x12\x0e\n" +
 	"\x02id\x18\x03 \x01(\tR\x02id\x12\x12\n" +
 	"\x04time\x18\x04 \x01(\tR\x04time\x12\x14\n" +
-	"\x05owner\x18\x05 \x01(\tR\x05owner\"\xc0\x01\n" +
+	"\x05owner\x18\x05 \x01(\tR\x05owner\x12\x1a\n" +
+	"\bimplicit\x18\x06 \x01(\bR\bimplicit\"\xc0\x01\n" +
 	"\n" +
 	"EntitySpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12'\n" +
@@ -881,7 +1420,7 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\n" +
 	"ttl_micros\x18\x03 \x01(\x03R\tttlMicros\x12!\n" +
 	"\fstale_micros\x18\x04 \x01(\x03R\vstaleMicros\x123\n" +
-	"\bfeatures\x18\x05 \x03(\v2\x17.granary.app.v1.FeatureR\bfeatures\"\x9a\x02\n" +
+	"\bfeatures\x18\x05 \x03(\v2\x17.granary.app.v1.FeatureR\bfeatures\"\xb0\x02\n" +
 	"\aFeature\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x127\n" +
 	"\taggregate\x18\x02 \x01(\x0e2\x19.granary.app.v1.AggregateR\taggregate\x12\x14\n" +
@@ -891,13 +1430,47 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\x05where\x18\x06 \x01(\tR\x05where\x12\f\n" +
 	"\x01q\x18\a \x01(\x01R\x01q\x12\f\n" +
 	"\x01n\x18\b \x01(\rR\x01n\x12(\n" +
-	"\x04type\x18\t \x01(\x0e2\x14.granary.app.v1.TypeR\x04type\"U\n" +
+	"\x04type\x18\t \x01(\x0e2\x14.granary.app.v1.TypeR\x04type\x12\x14\n" +
+	"\x05label\x18\n" +
+	" \x01(\tR\x05label\"U\n" +
 	"\aDerived\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
 	"\n" +
 	"expression\x18\x02 \x01(\tR\n" +
 	"expression\x12\x16\n" +
-	"\x06events\x18\x03 \x03(\tR\x06events\"\x92\x02\n" +
+	"\x06events\x18\x03 \x03(\tR\x06events\"\xb8\x01\n" +
+	"\tLabelSpec\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
+	"\x05event\x18\x02 \x01(\tR\x05event\x125\n" +
+	"\asources\x18\x03 \x03(\v2\x1b.granary.app.v1.LabelSourceR\asources\x12'\n" +
+	"\x0fotherwise_false\x18\x04 \x01(\bR\x0eotherwiseFalse\x12!\n" +
+	"\fafter_micros\x18\x05 \x01(\x03R\vafterMicros\"O\n" +
+	"\vLabelSource\x12\x14\n" +
+	"\x05event\x18\x01 \x01(\tR\x05event\x12\x14\n" +
+	"\x05field\x18\x02 \x01(\tR\x05field\x12\x14\n" +
+	"\x05value\x18\x03 \x01(\tR\x05value\"\xc8\x01\n" +
+	"\tModelSpec\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
+	"\x05label\x18\x02 \x01(\tR\x05label\x12\x12\n" +
+	"\x04file\x18\x03 \x01(\tR\x04file\x12\x16\n" +
+	"\x06digest\x18\x04 \x01(\tR\x06digest\x12\x16\n" +
+	"\x06inputs\x18\x05 \x03(\tR\x06inputs\x12\x16\n" +
+	"\x06shadow\x18\x06 \x01(\bR\x06shadow\x12\x16\n" +
+	"\x06events\x18\a \x03(\tR\x06events\x12\x1d\n" +
+	"\n" +
+	"all_inputs\x18\b \x01(\bR\tallInputs\"\xa2\x01\n" +
+	"\n" +
+	"DecideSpec\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12.\n" +
+	"\x05rules\x18\x02 \x03(\v2\x18.granary.app.v1.RuleSpecR\x05rules\x12\x1c\n" +
+	"\totherwise\x18\x03 \x01(\tR\totherwise\x12\x18\n" +
+	"\ablocked\x18\x04 \x01(\tR\ablocked\x12\x18\n" +
+	"\aallowed\x18\x05 \x01(\tR\aallowed\"^\n" +
+	"\bRuleSpec\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04when\x18\x02 \x01(\tR\x04when\x12\x12\n" +
+	"\x04then\x18\x03 \x01(\tR\x04then\x12\x16\n" +
+	"\x06shadow\x18\x04 \x01(\bR\x06shadow\"\x92\x02\n" +
 	"\x05Value\x12#\n" +
 	"\fstring_value\x18\x01 \x01(\tH\x00R\vstringValue\x12\x1d\n" +
 	"\tint_value\x18\x02 \x01(\x03H\x00R\bintValue\x12#\n" +
@@ -910,14 +1483,21 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"list_value\x18\x06 \x01(\v2\x19.granary.app.v1.ValueListH\x00R\tlistValueB\x06\n" +
 	"\x04kind\":\n" +
 	"\tValueList\x12-\n" +
-	"\x06values\x18\x01 \x03(\v2\x15.granary.app.v1.ValueR\x06values*j\n" +
+	"\x06values\x18\x01 \x03(\v2\x15.granary.app.v1.ValueR\x06values\"}\n" +
+	"\n" +
+	"FeatureRow\x12-\n" +
+	"\x06values\x18\x01 \x03(\v2\x15.granary.app.v1.ValueR\x06values\x12 \n" +
+	"\vapproximate\x18\x02 \x03(\rR\vapproximate\x12\x1e\n" +
+	"\n" +
+	"incomplete\x18\x03 \x03(\rR\n" +
+	"incomplete*j\n" +
 	"\x04Type\x12\x14\n" +
 	"\x10TYPE_UNSPECIFIED\x10\x00\x12\x0f\n" +
 	"\vTYPE_STRING\x10\x01\x12\f\n" +
 	"\bTYPE_INT\x10\x02\x12\x0f\n" +
 	"\vTYPE_DOUBLE\x10\x03\x12\r\n" +
 	"\tTYPE_BOOL\x10\x04\x12\r\n" +
-	"\tTYPE_TIME\x10\x05*\xa9\x02\n" +
+	"\tTYPE_TIME\x10\x05*\x84\x03\n" +
 	"\tAggregate\x12\x19\n" +
 	"\x15AGGREGATE_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fAGGREGATE_COUNT\x10\x01\x12\x11\n" +
@@ -932,7 +1512,11 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\x0eAGGREGATE_LAST\x10\n" +
 	"\x12\x19\n" +
 	"\x15AGGREGATE_SINCE_FIRST\x10\v\x12\x18\n" +
-	"\x14AGGREGATE_SINCE_LAST\x10\fB;Z9github.com/granary-dev/granary/proto/granary/app/v1;appv1b\x06proto3"
+	"\x14AGGREGATE_SINCE_LAST\x10\f\x12\x12\n" +
+	"\x0eAGGREGATE_RATE\x10\r\x12\x14\n" +
+	"\x10AGGREGATE_STREAK\x10\x0e\x12\x1a\n" +
+	"\x16AGGREGATE_SINCE_STREAK\x10\x0f\x12\x13\n" +
+	"\x0fAGGREGATE_CLEAN\x10\x10B;Z9github.com/granary-dev/granary/proto/granary/app/v1;appv1b\x06proto3"
 
 var (
 	file_granary_app_v1_spec_proto_rawDescOnce sync.Once
@@ -947,7 +1531,7 @@ func file_granary_app_v1_spec_proto_rawDescGZIP() []byte {
 }
 
 var file_granary_app_v1_spec_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_granary_app_v1_spec_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_granary_app_v1_spec_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 var file_granary_app_v1_spec_proto_goTypes = []any{
 	(Type)(0),                     // 0: granary.app.v1.Type
 	(Aggregate)(0),                // 1: granary.app.v1.Aggregate
@@ -957,29 +1541,41 @@ var file_granary_app_v1_spec_proto_goTypes = []any{
 	(*EntitySpec)(nil),            // 5: granary.app.v1.EntitySpec
 	(*Feature)(nil),               // 6: granary.app.v1.Feature
 	(*Derived)(nil),               // 7: granary.app.v1.Derived
-	(*Value)(nil),                 // 8: granary.app.v1.Value
-	(*ValueList)(nil),             // 9: granary.app.v1.ValueList
-	(*timestamppb.Timestamp)(nil), // 10: google.protobuf.Timestamp
+	(*LabelSpec)(nil),             // 8: granary.app.v1.LabelSpec
+	(*LabelSource)(nil),           // 9: granary.app.v1.LabelSource
+	(*ModelSpec)(nil),             // 10: granary.app.v1.ModelSpec
+	(*DecideSpec)(nil),            // 11: granary.app.v1.DecideSpec
+	(*RuleSpec)(nil),              // 12: granary.app.v1.RuleSpec
+	(*Value)(nil),                 // 13: granary.app.v1.Value
+	(*ValueList)(nil),             // 14: granary.app.v1.ValueList
+	(*FeatureRow)(nil),            // 15: granary.app.v1.FeatureRow
+	(*timestamppb.Timestamp)(nil), // 16: google.protobuf.Timestamp
 }
 var file_granary_app_v1_spec_proto_depIdxs = []int32{
 	4,  // 0: granary.app.v1.Spec.events:type_name -> granary.app.v1.EventSpec
 	5,  // 1: granary.app.v1.Spec.entities:type_name -> granary.app.v1.EntitySpec
 	7,  // 2: granary.app.v1.Spec.derived:type_name -> granary.app.v1.Derived
-	0,  // 3: granary.app.v1.Field.type:type_name -> granary.app.v1.Type
-	3,  // 4: granary.app.v1.EventSpec.fields:type_name -> granary.app.v1.Field
-	3,  // 5: granary.app.v1.EntitySpec.key:type_name -> granary.app.v1.Field
-	6,  // 6: granary.app.v1.EntitySpec.features:type_name -> granary.app.v1.Feature
-	1,  // 7: granary.app.v1.Feature.aggregate:type_name -> granary.app.v1.Aggregate
-	3,  // 8: granary.app.v1.Feature.field:type_name -> granary.app.v1.Field
-	0,  // 9: granary.app.v1.Feature.type:type_name -> granary.app.v1.Type
-	10, // 10: granary.app.v1.Value.time_value:type_name -> google.protobuf.Timestamp
-	9,  // 11: granary.app.v1.Value.list_value:type_name -> granary.app.v1.ValueList
-	8,  // 12: granary.app.v1.ValueList.values:type_name -> granary.app.v1.Value
-	13, // [13:13] is the sub-list for method output_type
-	13, // [13:13] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	8,  // 3: granary.app.v1.Spec.labels:type_name -> granary.app.v1.LabelSpec
+	10, // 4: granary.app.v1.Spec.models:type_name -> granary.app.v1.ModelSpec
+	11, // 5: granary.app.v1.Spec.decide:type_name -> granary.app.v1.DecideSpec
+	0,  // 6: granary.app.v1.Field.type:type_name -> granary.app.v1.Type
+	3,  // 7: granary.app.v1.EventSpec.fields:type_name -> granary.app.v1.Field
+	3,  // 8: granary.app.v1.EntitySpec.key:type_name -> granary.app.v1.Field
+	6,  // 9: granary.app.v1.EntitySpec.features:type_name -> granary.app.v1.Feature
+	1,  // 10: granary.app.v1.Feature.aggregate:type_name -> granary.app.v1.Aggregate
+	3,  // 11: granary.app.v1.Feature.field:type_name -> granary.app.v1.Field
+	0,  // 12: granary.app.v1.Feature.type:type_name -> granary.app.v1.Type
+	9,  // 13: granary.app.v1.LabelSpec.sources:type_name -> granary.app.v1.LabelSource
+	12, // 14: granary.app.v1.DecideSpec.rules:type_name -> granary.app.v1.RuleSpec
+	16, // 15: granary.app.v1.Value.time_value:type_name -> google.protobuf.Timestamp
+	14, // 16: granary.app.v1.Value.list_value:type_name -> granary.app.v1.ValueList
+	13, // 17: granary.app.v1.ValueList.values:type_name -> granary.app.v1.Value
+	13, // 18: granary.app.v1.FeatureRow.values:type_name -> granary.app.v1.Value
+	19, // [19:19] is the sub-list for method output_type
+	19, // [19:19] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_granary_app_v1_spec_proto_init() }
@@ -987,7 +1583,7 @@ func file_granary_app_v1_spec_proto_init() {
 	if File_granary_app_v1_spec_proto != nil {
 		return
 	}
-	file_granary_app_v1_spec_proto_msgTypes[6].OneofWrappers = []any{
+	file_granary_app_v1_spec_proto_msgTypes[11].OneofWrappers = []any{
 		(*Value_StringValue)(nil),
 		(*Value_IntValue)(nil),
 		(*Value_DoubleValue)(nil),
@@ -1001,7 +1597,7 @@ func file_granary_app_v1_spec_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_app_v1_spec_proto_rawDesc), len(file_granary_app_v1_spec_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   8,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

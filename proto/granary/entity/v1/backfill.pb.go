@@ -260,7 +260,11 @@ type Advance struct {
 	// An index that this shard had committed. It bounds the records and the cursor's end.
 	Index uint64 `protobuf:"varint,7,opt,name=index,proto3" json:"index,omitempty"`
 	// The samples.
-	Deliveries    []*Delivery `protobuf:"bytes,8,rep,name=deliveries,proto3" json:"deliveries,omitempty"`
+	Deliveries []*Delivery `protobuf:"bytes,8,rep,name=deliveries,proto3" json:"deliveries,omitempty"`
+	// The events that can get a new label.
+	Openings []*Opening `protobuf:"bytes,9,rep,name=openings,proto3" json:"openings,omitempty"`
+	// The values of new labels.
+	Labels        []*Labelling `protobuf:"bytes,10,rep,name=labels,proto3" json:"labels,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -351,8 +355,77 @@ func (x *Advance) GetDeliveries() []*Delivery {
 	return nil
 }
 
-// Deletion records that an entity was deleted. It is the event of granary.deletions/APP, and is also given to the
-// running parts.
+func (x *Advance) GetOpenings() []*Opening {
+	if x != nil {
+		return x.Openings
+	}
+	return nil
+}
+
+func (x *Advance) GetLabels() []*Labelling {
+	if x != nil {
+		return x.Labels
+	}
+	return nil
+}
+
+// Opening is an Open with its target.
+type Opening struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The grain key of the case.
+	Key string `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	// The event.
+	Open          *Open `protobuf:"bytes,2,opt,name=open,proto3" json:"open,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Opening) Reset() {
+	*x = Opening{}
+	mi := &file_granary_entity_v1_backfill_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Opening) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Opening) ProtoMessage() {}
+
+func (x *Opening) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_backfill_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Opening.ProtoReflect.Descriptor instead.
+func (*Opening) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_backfill_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *Opening) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *Opening) GetOpen() *Open {
+	if x != nil {
+		return x.Open
+	}
+	return nil
+}
+
+// Deletion records that an entity was deleted. It is the event of granary.deletions/APP and
+// granary.deletions/APP/HASH, and is also given to the running parts.
 type Deletion struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The hash of the entity's grain key.
@@ -365,7 +438,7 @@ type Deletion struct {
 
 func (x *Deletion) Reset() {
 	*x = Deletion{}
-	mi := &file_granary_entity_v1_backfill_proto_msgTypes[4]
+	mi := &file_granary_entity_v1_backfill_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -377,7 +450,7 @@ func (x *Deletion) String() string {
 func (*Deletion) ProtoMessage() {}
 
 func (x *Deletion) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_backfill_proto_msgTypes[4]
+	mi := &file_granary_entity_v1_backfill_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -390,7 +463,7 @@ func (x *Deletion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deletion.ProtoReflect.Descriptor instead.
 func (*Deletion) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_backfill_proto_rawDescGZIP(), []int{4}
+	return file_granary_entity_v1_backfill_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Deletion) GetHash() uint64 {
@@ -407,6 +480,52 @@ func (x *Deletion) GetSeq() uint64 {
 	return 0
 }
 
+// Deleted is the state of granary.deletions.
+type Deleted struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The journal time of the last Deletion.
+	Time          int64 `protobuf:"varint,1,opt,name=time,proto3" json:"time,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Deleted) Reset() {
+	*x = Deleted{}
+	mi := &file_granary_entity_v1_backfill_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Deleted) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Deleted) ProtoMessage() {}
+
+func (x *Deleted) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_backfill_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Deleted.ProtoReflect.Descriptor instead.
+func (*Deleted) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_backfill_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *Deleted) GetTime() int64 {
+	if x != nil {
+		return x.Time
+	}
+	return 0
+}
+
 // Discard deletes a part. The app's grain sends it.
 type Discard struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -416,7 +535,7 @@ type Discard struct {
 
 func (x *Discard) Reset() {
 	*x = Discard{}
-	mi := &file_granary_entity_v1_backfill_proto_msgTypes[5]
+	mi := &file_granary_entity_v1_backfill_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -428,7 +547,7 @@ func (x *Discard) String() string {
 func (*Discard) ProtoMessage() {}
 
 func (x *Discard) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_backfill_proto_msgTypes[5]
+	mi := &file_granary_entity_v1_backfill_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -441,14 +560,14 @@ func (x *Discard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Discard.ProtoReflect.Descriptor instead.
 func (*Discard) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_backfill_proto_rawDescGZIP(), []int{5}
+	return file_granary_entity_v1_backfill_proto_rawDescGZIP(), []int{7}
 }
 
 var File_granary_entity_v1_backfill_proto protoreflect.FileDescriptor
 
 const file_granary_entity_v1_backfill_proto_rawDesc = "" +
 	"\n" +
-	" granary/entity/v1/backfill.proto\x12\x11granary.entity.v1\x1a\x1egranary/entity/v1/entity.proto\x1a\x1agranary/scan/v1/scan.proto\"\xe2\x01\n" +
+	" granary/entity/v1/backfill.proto\x12\x11granary.entity.v1\x1a granary/entity/v1/decision.proto\x1a\x1egranary/entity/v1/entity.proto\x1a\x1agranary/scan/v1/scan.proto\"\xe2\x01\n" +
 	"\x04Part\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x120\n" +
 	"\x06ranges\x18\x02 \x03(\v2\x18.granary.entity.v1.RangeR\x06ranges\x12\x16\n" +
@@ -465,7 +584,7 @@ const file_granary_entity_v1_backfill_proto_rawDesc = "" +
 	"\tStartPart\x12\x1d\n" +
 	"\n" +
 	"first_hash\x18\x01 \x01(\x06R\tfirstHash\x12\x1b\n" +
-	"\tlast_hash\x18\x02 \x01(\x06R\blastHash\"\x9d\x02\n" +
+	"\tlast_hash\x18\x02 \x01(\x06R\blastHash\"\x8b\x03\n" +
 	"\aAdvance\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x120\n" +
 	"\x06ranges\x18\x02 \x03(\v2\x18.granary.entity.v1.RangeR\x06ranges\x12\x16\n" +
@@ -476,10 +595,18 @@ const file_granary_entity_v1_backfill_proto_rawDesc = "" +
 	"\x05index\x18\a \x01(\x04R\x05index\x12;\n" +
 	"\n" +
 	"deliveries\x18\b \x03(\v2\x1b.granary.entity.v1.DeliveryR\n" +
-	"deliveries\"0\n" +
+	"deliveries\x126\n" +
+	"\bopenings\x18\t \x03(\v2\x1a.granary.entity.v1.OpeningR\bopenings\x124\n" +
+	"\x06labels\x18\n" +
+	" \x03(\v2\x1c.granary.entity.v1.LabellingR\x06labels\"H\n" +
+	"\aOpening\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12+\n" +
+	"\x04open\x18\x02 \x01(\v2\x17.granary.entity.v1.OpenR\x04open\"0\n" +
 	"\bDeletion\x12\x12\n" +
 	"\x04hash\x18\x01 \x01(\x06R\x04hash\x12\x10\n" +
-	"\x03seq\x18\x02 \x01(\x04R\x03seq\"\t\n" +
+	"\x03seq\x18\x02 \x01(\x04R\x03seq\"\x1d\n" +
+	"\aDeleted\x12\x12\n" +
+	"\x04time\x18\x01 \x01(\x03R\x04time\"\t\n" +
 	"\aDiscardBAZ?github.com/granary-dev/granary/proto/granary/entity/v1;entityv1b\x06proto3"
 
 var (
@@ -494,28 +621,35 @@ func file_granary_entity_v1_backfill_proto_rawDescGZIP() []byte {
 	return file_granary_entity_v1_backfill_proto_rawDescData
 }
 
-var file_granary_entity_v1_backfill_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_granary_entity_v1_backfill_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 var file_granary_entity_v1_backfill_proto_goTypes = []any{
 	(*Part)(nil),      // 0: granary.entity.v1.Part
 	(*Range)(nil),     // 1: granary.entity.v1.Range
 	(*StartPart)(nil), // 2: granary.entity.v1.StartPart
 	(*Advance)(nil),   // 3: granary.entity.v1.Advance
-	(*Deletion)(nil),  // 4: granary.entity.v1.Deletion
-	(*Discard)(nil),   // 5: granary.entity.v1.Discard
-	(*v1.Cursor)(nil), // 6: granary.scan.v1.Cursor
-	(*Delivery)(nil),  // 7: granary.entity.v1.Delivery
+	(*Opening)(nil),   // 4: granary.entity.v1.Opening
+	(*Deletion)(nil),  // 5: granary.entity.v1.Deletion
+	(*Deleted)(nil),   // 6: granary.entity.v1.Deleted
+	(*Discard)(nil),   // 7: granary.entity.v1.Discard
+	(*v1.Cursor)(nil), // 8: granary.scan.v1.Cursor
+	(*Delivery)(nil),  // 9: granary.entity.v1.Delivery
+	(*Labelling)(nil), // 10: granary.entity.v1.Labelling
+	(*Open)(nil),      // 11: granary.entity.v1.Open
 }
 var file_granary_entity_v1_backfill_proto_depIdxs = []int32{
-	1, // 0: granary.entity.v1.Part.ranges:type_name -> granary.entity.v1.Range
-	4, // 1: granary.entity.v1.Part.deleted:type_name -> granary.entity.v1.Deletion
-	6, // 2: granary.entity.v1.Range.cursor:type_name -> granary.scan.v1.Cursor
-	1, // 3: granary.entity.v1.Advance.ranges:type_name -> granary.entity.v1.Range
-	7, // 4: granary.entity.v1.Advance.deliveries:type_name -> granary.entity.v1.Delivery
-	5, // [5:5] is the sub-list for method output_type
-	5, // [5:5] is the sub-list for method input_type
-	5, // [5:5] is the sub-list for extension type_name
-	5, // [5:5] is the sub-list for extension extendee
-	0, // [0:5] is the sub-list for field type_name
+	1,  // 0: granary.entity.v1.Part.ranges:type_name -> granary.entity.v1.Range
+	5,  // 1: granary.entity.v1.Part.deleted:type_name -> granary.entity.v1.Deletion
+	8,  // 2: granary.entity.v1.Range.cursor:type_name -> granary.scan.v1.Cursor
+	1,  // 3: granary.entity.v1.Advance.ranges:type_name -> granary.entity.v1.Range
+	9,  // 4: granary.entity.v1.Advance.deliveries:type_name -> granary.entity.v1.Delivery
+	4,  // 5: granary.entity.v1.Advance.openings:type_name -> granary.entity.v1.Opening
+	10, // 6: granary.entity.v1.Advance.labels:type_name -> granary.entity.v1.Labelling
+	11, // 7: granary.entity.v1.Opening.open:type_name -> granary.entity.v1.Open
+	8,  // [8:8] is the sub-list for method output_type
+	8,  // [8:8] is the sub-list for method input_type
+	8,  // [8:8] is the sub-list for extension type_name
+	8,  // [8:8] is the sub-list for extension extendee
+	0,  // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_granary_entity_v1_backfill_proto_init() }
@@ -523,6 +657,7 @@ func file_granary_entity_v1_backfill_proto_init() {
 	if File_granary_entity_v1_backfill_proto != nil {
 		return
 	}
+	file_granary_entity_v1_decision_proto_init()
 	file_granary_entity_v1_entity_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -530,7 +665,7 @@ func file_granary_entity_v1_backfill_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_entity_v1_backfill_proto_rawDesc), len(file_granary_entity_v1_backfill_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   6,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

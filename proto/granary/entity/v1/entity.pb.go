@@ -210,7 +210,10 @@ type Shape struct {
 	// This many of the latest samples never expire.
 	KeepLast uint32 `protobuf:"varint,9,opt,name=keep_last,json=keepLast,proto3" json:"keep_last,omitempty"`
 	// Samples keep their text, and not only its hash.
-	Texts         bool `protobuf:"varint,10,opt,name=texts,proto3" json:"texts,omitempty"`
+	Texts bool `protobuf:"varint,10,opt,name=texts,proto3" json:"texts,omitempty"`
+	// The samples are events, with the value 0, and the marks of one label. A mark has the time of its event. Its value
+	// is the label's time times 4, plus 2 if that is a journal time, plus 1 if it withdraws an earlier mark.
+	Labels        bool `protobuf:"varint,11,opt,name=labels,proto3" json:"labels,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -311,6 +314,13 @@ func (x *Shape) GetKeepLast() uint32 {
 func (x *Shape) GetTexts() bool {
 	if x != nil {
 		return x.Texts
+	}
+	return false
+}
+
+func (x *Shape) GetLabels() bool {
+	if x != nil {
+		return x.Labels
 	}
 	return false
 }
@@ -447,7 +457,9 @@ type Tile struct {
 	// A lower bound of each one's count.
 	TopCounts []uint64 `protobuf:"varint,14,rep,packed,name=top_counts,json=topCounts,proto3" json:"top_counts,omitempty"`
 	// Their texts, if the shape keeps them.
-	TopTexts      []string `protobuf:"bytes,15,rep,name=top_texts,json=topTexts,proto3" json:"top_texts,omitempty"`
+	TopTexts []string `protobuf:"bytes,15,rep,name=top_texts,json=topTexts,proto3" json:"top_texts,omitempty"`
+	// The marks among the samples, if there are any.
+	Marks         *Marks `protobuf:"bytes,16,opt,name=marks,proto3" json:"marks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -587,20 +599,122 @@ func (x *Tile) GetTopTexts() []string {
 	return nil
 }
 
+func (x *Tile) GetMarks() *Marks {
+	if x != nil {
+		return x.Marks
+	}
+	return nil
+}
+
+// Marks summarizes the marks of a label.
+type Marks struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The number that set the label.
+	Set uint64 `protobuf:"varint,1,opt,name=set,proto3" json:"set,omitempty"`
+	// The number that withdraw it.
+	Withdrawn uint64 `protobuf:"varint,2,opt,name=withdrawn,proto3" json:"withdrawn,omitempty"`
+	// The earliest event time of those that set it.
+	First int64 `protobuf:"varint,3,opt,name=first,proto3" json:"first,omitempty"`
+	// The latest event time of those that set it.
+	Last int64 `protobuf:"varint,4,opt,name=last,proto3" json:"last,omitempty"`
+	// The latest time of a label that has its own time.
+	Timed int64 `protobuf:"varint,5,opt,name=timed,proto3" json:"timed,omitempty"`
+	// The latest journal time of a label that has none.
+	Untimed       int64 `protobuf:"varint,6,opt,name=untimed,proto3" json:"untimed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Marks) Reset() {
+	*x = Marks{}
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Marks) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Marks) ProtoMessage() {}
+
+func (x *Marks) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Marks.ProtoReflect.Descriptor instead.
+func (*Marks) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *Marks) GetSet() uint64 {
+	if x != nil {
+		return x.Set
+	}
+	return 0
+}
+
+func (x *Marks) GetWithdrawn() uint64 {
+	if x != nil {
+		return x.Withdrawn
+	}
+	return 0
+}
+
+func (x *Marks) GetFirst() int64 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *Marks) GetLast() int64 {
+	if x != nil {
+		return x.Last
+	}
+	return 0
+}
+
+func (x *Marks) GetTimed() int64 {
+	if x != nil {
+		return x.Timed
+	}
+	return 0
+}
+
+func (x *Marks) GetUntimed() int64 {
+	if x != nil {
+		return x.Untimed
+	}
+	return 0
+}
+
 // Event is an app's event as it came. Its record is in the history of its owner.
 type Event struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The type of event.
 	Type string `protobuf:"bytes,1,opt,name=type,proto3" json:"type,omitempty"`
 	// The JSON object.
-	Json          string `protobuf:"bytes,2,opt,name=json,proto3" json:"json,omitempty"`
+	Json string `protobuf:"bytes,2,opt,name=json,proto3" json:"json,omitempty"`
+	// Its decision is not published.
+	History bool `protobuf:"varint,3,opt,name=history,proto3" json:"history,omitempty"`
+	// If set, the record is not an event of its own: the case of a stored event reports a change of its label.
+	Mark          *Mark `protobuf:"bytes,4,opt,name=mark,proto3" json:"mark,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[5]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -612,7 +726,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[5]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -625,7 +739,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{5}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Event) GetType() string {
@@ -642,6 +756,349 @@ func (x *Event) GetJson() string {
 	return ""
 }
 
+func (x *Event) GetHistory() bool {
+	if x != nil {
+		return x.History
+	}
+	return false
+}
+
+func (x *Event) GetMark() *Mark {
+	if x != nil {
+		return x.Mark
+	}
+	return nil
+}
+
+// Label is a value of a label. It is sent to a case.
+type Label struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The label's id, which is a hash of its definition.
+	Id uint32 `protobuf:"fixed32,1,opt,name=id,proto3" json:"id,omitempty"`
+	// Its name.
+	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	// Its value.
+	Value bool `protobuf:"varint,3,opt,name=value,proto3" json:"value,omitempty"`
+	// The event time of the event that gave it.
+	Time int64 `protobuf:"varint,4,opt,name=time,proto3" json:"time,omitempty"`
+	// That event had no time of its own, so time is a journal time.
+	Untimed bool `protobuf:"varint,5,opt,name=untimed,proto3" json:"untimed,omitempty"`
+	// The journal time of that event.
+	Arrived int64 `protobuf:"varint,6,opt,name=arrived,proto3" json:"arrived,omitempty"`
+	// In a mark, the since of the label. A label that is added again ignores the marks from before.
+	Since         int64 `protobuf:"varint,7,opt,name=since,proto3" json:"since,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Label) Reset() {
+	*x = Label{}
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Label) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Label) ProtoMessage() {}
+
+func (x *Label) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Label.ProtoReflect.Descriptor instead.
+func (*Label) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *Label) GetId() uint32 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *Label) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Label) GetValue() bool {
+	if x != nil {
+		return x.Value
+	}
+	return false
+}
+
+func (x *Label) GetTime() int64 {
+	if x != nil {
+		return x.Time
+	}
+	return 0
+}
+
+func (x *Label) GetUntimed() bool {
+	if x != nil {
+		return x.Untimed
+	}
+	return false
+}
+
+func (x *Label) GetArrived() int64 {
+	if x != nil {
+		return x.Arrived
+	}
+	return 0
+}
+
+func (x *Label) GetSince() int64 {
+	if x != nil {
+		return x.Since
+	}
+	return 0
+}
+
+// Mark says that an event's label has become true, or is true no longer.
+type Mark struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The new value.
+	Label *Label `protobuf:"bytes,1,opt,name=label,proto3" json:"label,omitempty"`
+	// The journal time of the labelled event.
+	Arrived       int64 `protobuf:"varint,2,opt,name=arrived,proto3" json:"arrived,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Mark) Reset() {
+	*x = Mark{}
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Mark) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Mark) ProtoMessage() {}
+
+func (x *Mark) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Mark.ProtoReflect.Descriptor instead.
+func (*Mark) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *Mark) GetLabel() *Label {
+	if x != nil {
+		return x.Label
+	}
+	return nil
+}
+
+func (x *Mark) GetArrived() int64 {
+	if x != nil {
+		return x.Arrived
+	}
+	return 0
+}
+
+// Labelling is a label with its target.
+type Labelling struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The grain key of the case.
+	Key string `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	// The label.
+	Label         *Label `protobuf:"bytes,2,opt,name=label,proto3" json:"label,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Labelling) Reset() {
+	*x = Labelling{}
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Labelling) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Labelling) ProtoMessage() {}
+
+func (x *Labelling) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Labelling.ProtoReflect.Descriptor instead.
+func (*Labelling) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *Labelling) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *Labelling) GetLabel() *Label {
+	if x != nil {
+		return x.Label
+	}
+	return nil
+}
+
+// Expected is a label that an event can get.
+type Expected struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The label's id.
+	Label uint32 `protobuf:"fixed32,1,opt,name=label,proto3" json:"label,omitempty"`
+	// The event's score from the label's first trained model, or 0.
+	Probability float32 `protobuf:"fixed32,2,opt,name=probability,proto3" json:"probability,omitempty"`
+	// As in LabelVersion.
+	Since         int64 `protobuf:"varint,3,opt,name=since,proto3" json:"since,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Expected) Reset() {
+	*x = Expected{}
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Expected) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Expected) ProtoMessage() {}
+
+func (x *Expected) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Expected.ProtoReflect.Descriptor instead.
+func (*Expected) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *Expected) GetLabel() uint32 {
+	if x != nil {
+		return x.Label
+	}
+	return 0
+}
+
+func (x *Expected) GetProbability() float32 {
+	if x != nil {
+		return x.Probability
+	}
+	return 0
+}
+
+func (x *Expected) GetSince() int64 {
+	if x != nil {
+		return x.Since
+	}
+	return 0
+}
+
+// Judgment is a decision as it is journaled.
+type Judgment struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The decision, without its features.
+	Decision *v1.Decision `protobuf:"bytes,1,opt,name=decision,proto3" json:"decision,omitempty"`
+	// The features, derived values and numeric fields, as package plan encodes them.
+	Values        []byte `protobuf:"bytes,2,opt,name=values,proto3" json:"values,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Judgment) Reset() {
+	*x = Judgment{}
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Judgment) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Judgment) ProtoMessage() {}
+
+func (x *Judgment) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Judgment.ProtoReflect.Descriptor instead.
+func (*Judgment) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *Judgment) GetDecision() *v1.Decision {
+	if x != nil {
+		return x.Decision
+	}
+	return nil
+}
+
+func (x *Judgment) GetValues() []byte {
+	if x != nil {
+		return x.Values
+	}
+	return nil
+}
+
 // Routing is the value of an Event or Recheck: what each entity takes from the event.
 type Routing struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -655,18 +1112,37 @@ type Routing struct {
 	Layout []byte `protobuf:"bytes,4,opt,name=layout,proto3" json:"layout,omitempty"`
 	// The owner's samples, as in Update.
 	Own []byte `protobuf:"bytes,5,opt,name=own,proto3" json:"own,omitempty"`
-	// For each other entity: a byte that is 1 if it is hot, then its grain key and its samples, each after its length
-	// as a varint. Nested messages would cost a fifth of the turn.
+	// For each other entity: a byte of flags, then its grain key and its samples, each after its length as a varint.
+	// The flags are 1 if it is hot, and 2 if it must exist; then its Update's born_before follows as a varint. Nested
+	// messages would cost a fifth of the turn.
 	Deliveries []byte `protobuf:"bytes,6,opt,name=deliveries,proto3" json:"deliveries,omitempty"`
-	// As in NewLayout.
-	Revised       int64 `protobuf:"fixed64,7,opt,name=revised,proto3" json:"revised,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// As in NewLayout, but also set while the owner defers the new layout.
+	Revised int64 `protobuf:"fixed64,7,opt,name=revised,proto3" json:"revised,omitempty"`
+	// The decision, if this turn made one.
+	Judgment *Judgment `protobuf:"bytes,8,opt,name=judgment,proto3" json:"judgment,omitempty"`
+	// The id of the event's case if the turn opens it, or if the id was generated.
+	Id string `protobuf:"bytes,9,opt,name=id,proto3" json:"id,omitempty"`
+	// The labels for which the turn opens the case.
+	Expected []*Expected `protobuf:"bytes,10,rep,name=expected,proto3" json:"expected,omitempty"`
+	// The labels that the event gives.
+	Labels []*Labelling `protobuf:"bytes,11,rep,name=labels,proto3" json:"labels,omitempty"`
+	// The turn had no copy of the app, so a Recheck decides.
+	Undecided bool `protobuf:"varint,12,opt,name=undecided,proto3" json:"undecided,omitempty"`
+	// The record is a mark of an event that was deleted with its owner.
+	Orphaned bool `protobuf:"varint,13,opt,name=orphaned,proto3" json:"orphaned,omitempty"`
+	// Set if the decision goes to the review queue.
+	Flag *Flag `protobuf:"bytes,14,opt,name=flag,proto3" json:"flag,omitempty"`
+	// The event's id in the pending version, if that differs. It names a second case.
+	PendingId string `protobuf:"bytes,15,opt,name=pending_id,json=pendingId,proto3" json:"pending_id,omitempty"`
+	// The labels of that case.
+	PendingExpected []*Expected `protobuf:"bytes,16,rep,name=pending_expected,json=pendingExpected,proto3" json:"pending_expected,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Routing) Reset() {
 	*x = Routing{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[6]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -678,7 +1154,7 @@ func (x *Routing) String() string {
 func (*Routing) ProtoMessage() {}
 
 func (x *Routing) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[6]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -691,7 +1167,7 @@ func (x *Routing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Routing.ProtoReflect.Descriptor instead.
 func (*Routing) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{6}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Routing) GetApplied() int64 {
@@ -743,6 +1219,142 @@ func (x *Routing) GetRevised() int64 {
 	return 0
 }
 
+func (x *Routing) GetJudgment() *Judgment {
+	if x != nil {
+		return x.Judgment
+	}
+	return nil
+}
+
+func (x *Routing) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *Routing) GetExpected() []*Expected {
+	if x != nil {
+		return x.Expected
+	}
+	return nil
+}
+
+func (x *Routing) GetLabels() []*Labelling {
+	if x != nil {
+		return x.Labels
+	}
+	return nil
+}
+
+func (x *Routing) GetUndecided() bool {
+	if x != nil {
+		return x.Undecided
+	}
+	return false
+}
+
+func (x *Routing) GetOrphaned() bool {
+	if x != nil {
+		return x.Orphaned
+	}
+	return false
+}
+
+func (x *Routing) GetFlag() *Flag {
+	if x != nil {
+		return x.Flag
+	}
+	return nil
+}
+
+func (x *Routing) GetPendingId() string {
+	if x != nil {
+		return x.PendingId
+	}
+	return ""
+}
+
+func (x *Routing) GetPendingExpected() []*Expected {
+	if x != nil {
+		return x.PendingExpected
+	}
+	return nil
+}
+
+// Flag puts a decision into the review queue.
+type Flag struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The key of its granary.review.
+	Review string `protobuf:"bytes,1,opt,name=review,proto3" json:"review,omitempty"`
+	// The grain keys of the event's entities, starting with its owner.
+	Entities []string `protobuf:"bytes,2,rep,name=entities,proto3" json:"entities,omitempty"`
+	// The id of the label that resolves the review. With 0, any label does.
+	Label uint32 `protobuf:"fixed32,3,opt,name=label,proto3" json:"label,omitempty"`
+	// The name of that label, which a redefinition keeps.
+	LabelName     string `protobuf:"bytes,4,opt,name=label_name,json=labelName,proto3" json:"label_name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Flag) Reset() {
+	*x = Flag{}
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Flag) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Flag) ProtoMessage() {}
+
+func (x *Flag) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Flag.ProtoReflect.Descriptor instead.
+func (*Flag) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *Flag) GetReview() string {
+	if x != nil {
+		return x.Review
+	}
+	return ""
+}
+
+func (x *Flag) GetEntities() []string {
+	if x != nil {
+		return x.Entities
+	}
+	return nil
+}
+
+func (x *Flag) GetLabel() uint32 {
+	if x != nil {
+		return x.Label
+	}
+	return 0
+}
+
+func (x *Flag) GetLabelName() string {
+	if x != nil {
+		return x.LabelName
+	}
+	return ""
+}
+
 // NewLayout is the value of the other turns that add samples.
 type NewLayout struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -756,7 +1368,7 @@ type NewLayout struct {
 
 func (x *NewLayout) Reset() {
 	*x = NewLayout{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[7]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -768,7 +1380,7 @@ func (x *NewLayout) String() string {
 func (*NewLayout) ProtoMessage() {}
 
 func (x *NewLayout) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[7]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -781,7 +1393,7 @@ func (x *NewLayout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NewLayout.ProtoReflect.Descriptor instead.
 func (*NewLayout) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{7}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *NewLayout) GetLayout() []byte {
@@ -798,28 +1410,34 @@ func (x *NewLayout) GetRevised() int64 {
 	return 0
 }
 
-// Provisional is the reply to an Event that a Recheck follows.
-type Provisional struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+// Stored is the reply to an Event that is decided or provisional.
+type Stored struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The decision, if the turn made one.
+	Judgment *Judgment `protobuf:"bytes,1,opt,name=judgment,proto3" json:"judgment,omitempty"`
+	// A Recheck follows.
+	Provisional bool `protobuf:"varint,2,opt,name=provisional,proto3" json:"provisional,omitempty"`
+	// If set, that Recheck decides, under this id unless the event has its own.
+	UndecidedId   string `protobuf:"bytes,3,opt,name=undecided_id,json=undecidedId,proto3" json:"undecided_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *Provisional) Reset() {
-	*x = Provisional{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[8]
+func (x *Stored) Reset() {
+	*x = Stored{}
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *Provisional) String() string {
+func (x *Stored) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*Provisional) ProtoMessage() {}
+func (*Stored) ProtoMessage() {}
 
-func (x *Provisional) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[8]
+func (x *Stored) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -830,9 +1448,30 @@ func (x *Provisional) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use Provisional.ProtoReflect.Descriptor instead.
-func (*Provisional) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{8}
+// Deprecated: Use Stored.ProtoReflect.Descriptor instead.
+func (*Stored) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *Stored) GetJudgment() *Judgment {
+	if x != nil {
+		return x.Judgment
+	}
+	return nil
+}
+
+func (x *Stored) GetProvisional() bool {
+	if x != nil {
+		return x.Provisional
+	}
+	return false
+}
+
+func (x *Stored) GetUndecidedId() string {
+	if x != nil {
+		return x.UndecidedId
+	}
+	return ""
 }
 
 // Recheck adds an event to the series that its provisional turn did not know.
@@ -845,14 +1484,18 @@ type Recheck struct {
 	// The journal time of the Event.
 	Arrived int64 `protobuf:"varint,3,opt,name=arrived,proto3" json:"arrived,omitempty"`
 	// The rechecks before this one.
-	Attempts      uint32 `protobuf:"varint,4,opt,name=attempts,proto3" json:"attempts,omitempty"`
+	Attempts uint32 `protobuf:"varint,4,opt,name=attempts,proto3" json:"attempts,omitempty"`
+	// As in the last Routing.
+	Id string `protobuf:"bytes,5,opt,name=id,proto3" json:"id,omitempty"`
+	// As in the last Routing.
+	Undecided     bool `protobuf:"varint,6,opt,name=undecided,proto3" json:"undecided,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Recheck) Reset() {
 	*x = Recheck{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[9]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -864,7 +1507,7 @@ func (x *Recheck) String() string {
 func (*Recheck) ProtoMessage() {}
 
 func (x *Recheck) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[9]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -877,7 +1520,7 @@ func (x *Recheck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recheck.ProtoReflect.Descriptor instead.
 func (*Recheck) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{9}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Recheck) GetEvent() *Event {
@@ -908,6 +1551,20 @@ func (x *Recheck) GetAttempts() uint32 {
 	return 0
 }
 
+func (x *Recheck) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *Recheck) GetUndecided() bool {
+	if x != nil {
+		return x.Undecided
+	}
+	return false
+}
+
 // RecheckDue is the reminder that sends a Recheck.
 type RecheckDue struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -919,7 +1576,7 @@ type RecheckDue struct {
 
 func (x *RecheckDue) Reset() {
 	*x = RecheckDue{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[10]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -931,7 +1588,7 @@ func (x *RecheckDue) String() string {
 func (*RecheckDue) ProtoMessage() {}
 
 func (x *RecheckDue) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[10]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -944,7 +1601,7 @@ func (x *RecheckDue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecheckDue.ProtoReflect.Descriptor instead.
 func (*RecheckDue) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{10}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RecheckDue) GetRecheck() *Recheck {
@@ -965,14 +1622,16 @@ type Update struct {
 	// For an entity without a TTL, the journal time of a backfill's earliest event.
 	Arrived int64 `protobuf:"varint,3,opt,name=arrived,proto3" json:"arrived,omitempty"`
 	// Some events are older than the entity's TTL, so the update must not create it.
-	OnlyExisting  bool `protobuf:"varint,4,opt,name=only_existing,json=onlyExisting,proto3" json:"only_existing,omitempty"`
+	OnlyExisting bool `protobuf:"varint,4,opt,name=only_existing,json=onlyExisting,proto3" json:"only_existing,omitempty"`
+	// If set, an entity that was born at this journal time or later has expired since the event, and ignores the update.
+	BornBefore    int64 `protobuf:"varint,5,opt,name=born_before,json=bornBefore,proto3" json:"born_before,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Update) Reset() {
 	*x = Update{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[11]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -984,7 +1643,7 @@ func (x *Update) String() string {
 func (*Update) ProtoMessage() {}
 
 func (x *Update) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[11]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -997,7 +1656,7 @@ func (x *Update) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Update.ProtoReflect.Descriptor instead.
 func (*Update) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{11}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Update) GetSamples() []byte {
@@ -1028,6 +1687,13 @@ func (x *Update) GetOnlyExisting() bool {
 	return false
 }
 
+func (x *Update) GetBornBefore() int64 {
+	if x != nil {
+		return x.BornBefore
+	}
+	return 0
+}
+
 // Delivery is an update with its target. It is the event of a combiner.
 type Delivery struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1041,7 +1707,7 @@ type Delivery struct {
 
 func (x *Delivery) Reset() {
 	*x = Delivery{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[12]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1053,7 +1719,7 @@ func (x *Delivery) String() string {
 func (*Delivery) ProtoMessage() {}
 
 func (x *Delivery) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[12]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1066,7 +1732,7 @@ func (x *Delivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivery.ProtoReflect.Descriptor instead.
 func (*Delivery) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{12}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Delivery) GetKey() string {
@@ -1100,7 +1766,7 @@ type Combined struct {
 
 func (x *Combined) Reset() {
 	*x = Combined{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[13]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1112,7 +1778,7 @@ func (x *Combined) String() string {
 func (*Combined) ProtoMessage() {}
 
 func (x *Combined) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[13]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1125,7 +1791,7 @@ func (x *Combined) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Combined.ProtoReflect.Descriptor instead.
 func (*Combined) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{13}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Combined) GetKey() string {
@@ -1169,7 +1835,7 @@ type Combiner struct {
 
 func (x *Combiner) Reset() {
 	*x = Combiner{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[14]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1181,7 +1847,7 @@ func (x *Combiner) String() string {
 func (*Combiner) ProtoMessage() {}
 
 func (x *Combiner) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[14]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1194,7 +1860,7 @@ func (x *Combiner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Combiner.ProtoReflect.Descriptor instead.
 func (*Combiner) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{14}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Combiner) GetPending() []*Combined {
@@ -1220,7 +1886,7 @@ type Flush struct {
 
 func (x *Flush) Reset() {
 	*x = Flush{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[15]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1232,7 +1898,7 @@ func (x *Flush) String() string {
 func (*Flush) ProtoMessage() {}
 
 func (x *Flush) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[15]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1245,7 +1911,7 @@ func (x *Flush) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flush.ProtoReflect.Descriptor instead.
 func (*Flush) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{15}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{22}
 }
 
 // Query is a feature with its series.
@@ -1265,13 +1931,15 @@ type Query struct {
 	Input v1.Type `protobuf:"varint,6,opt,name=input,proto3,enum=granary.app.v1.Type" json:"input,omitempty"`
 	// A window that starts before this time misses expired history.
 	IncompleteBefore int64 `protobuf:"varint,7,opt,name=incomplete_before,json=incompleteBefore,proto3" json:"incomplete_before,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// The feature covers the events whose label is true.
+	Labels        bool `protobuf:"varint,8,opt,name=labels,proto3" json:"labels,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Query) Reset() {
 	*x = Query{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[16]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1283,7 +1951,7 @@ func (x *Query) String() string {
 func (*Query) ProtoMessage() {}
 
 func (x *Query) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[16]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1296,7 +1964,7 @@ func (x *Query) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Query.ProtoReflect.Descriptor instead.
 func (*Query) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{16}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Query) GetSeries() uint32 {
@@ -1348,6 +2016,13 @@ func (x *Query) GetIncompleteBefore() int64 {
 	return 0
 }
 
+func (x *Query) GetLabels() bool {
+	if x != nil {
+		return x.Labels
+	}
+	return false
+}
+
 // ReadRequest asks a shard's leader for features.
 type ReadRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1358,14 +2033,16 @@ type ReadRequest struct {
 	// The end of the windows.
 	At int64 `protobuf:"varint,3,opt,name=at,proto3" json:"at,omitempty"`
 	// At is the present, which is never before an entity's last record.
-	Now           bool `protobuf:"varint,4,opt,name=now,proto3" json:"now,omitempty"`
+	Now bool `protobuf:"varint,4,opt,name=now,proto3" json:"now,omitempty"`
+	// If it is after at, labels without a time count up to this journal time, as they do in a decision.
+	Arrived       int64 `protobuf:"varint,5,opt,name=arrived,proto3" json:"arrived,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReadRequest) Reset() {
 	*x = ReadRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[17]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1377,7 +2054,7 @@ func (x *ReadRequest) String() string {
 func (*ReadRequest) ProtoMessage() {}
 
 func (x *ReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[17]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1390,7 +2067,7 @@ func (x *ReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadRequest.ProtoReflect.Descriptor instead.
 func (*ReadRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{17}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ReadRequest) GetKeys() []string {
@@ -1421,6 +2098,13 @@ func (x *ReadRequest) GetNow() bool {
 	return false
 }
 
+func (x *ReadRequest) GetArrived() int64 {
+	if x != nil {
+		return x.Arrived
+	}
+	return 0
+}
+
 // ReadResponse is the response to a ReadRequest.
 type ReadResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1436,7 +2120,7 @@ type ReadResponse struct {
 
 func (x *ReadResponse) Reset() {
 	*x = ReadResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[18]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1448,7 +2132,7 @@ func (x *ReadResponse) String() string {
 func (*ReadResponse) ProtoMessage() {}
 
 func (x *ReadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[18]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1461,7 +2145,7 @@ func (x *ReadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadResponse.ProtoReflect.Descriptor instead.
 func (*ReadResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{18}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ReadResponse) GetRows() []*v1.FeatureRow {
@@ -1496,7 +2180,7 @@ type InspectRequest struct {
 
 func (x *InspectRequest) Reset() {
 	*x = InspectRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[19]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1508,7 +2192,7 @@ func (x *InspectRequest) String() string {
 func (*InspectRequest) ProtoMessage() {}
 
 func (x *InspectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[19]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1521,7 +2205,7 @@ func (x *InspectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectRequest.ProtoReflect.Descriptor instead.
 func (*InspectRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{19}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *InspectRequest) GetKeys() []string {
@@ -1542,7 +2226,7 @@ type InspectResponse struct {
 
 func (x *InspectResponse) Reset() {
 	*x = InspectResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[20]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1554,7 +2238,7 @@ func (x *InspectResponse) String() string {
 func (*InspectResponse) ProtoMessage() {}
 
 func (x *InspectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[20]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1567,7 +2251,7 @@ func (x *InspectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectResponse.ProtoReflect.Descriptor instead.
 func (*InspectResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{20}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *InspectResponse) GetEntities() []*Entity {
@@ -1586,7 +2270,7 @@ type SentRequest struct {
 
 func (x *SentRequest) Reset() {
 	*x = SentRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[21]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1598,7 +2282,7 @@ func (x *SentRequest) String() string {
 func (*SentRequest) ProtoMessage() {}
 
 func (x *SentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[21]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1611,7 +2295,7 @@ func (x *SentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SentRequest.ProtoReflect.Descriptor instead.
 func (*SentRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{21}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{28}
 }
 
 // SentResponse is the response to a SentRequest.
@@ -1627,7 +2311,7 @@ type SentResponse struct {
 
 func (x *SentResponse) Reset() {
 	*x = SentResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[22]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1639,7 +2323,7 @@ func (x *SentResponse) String() string {
 func (*SentResponse) ProtoMessage() {}
 
 func (x *SentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[22]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1652,7 +2336,7 @@ func (x *SentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SentResponse.ProtoReflect.Descriptor instead.
 func (*SentResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{22}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *SentResponse) GetApplied() uint64 {
@@ -1673,7 +2357,7 @@ var File_granary_entity_v1_entity_proto protoreflect.FileDescriptor
 
 const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\n" +
-	"\x1egranary/entity/v1/entity.proto\x12\x11granary.entity.v1\x1a\x18granary/app/v1/app.proto\x1a\x19granary/app/v1/spec.proto\"\xf9\x01\n" +
+	"\x1egranary/entity/v1/entity.proto\x12\x11granary.entity.v1\x1a\x1dgranary/app/v1/decision.proto\x1a\x19granary/app/v1/spec.proto\"\xf9\x01\n" +
 	"\x06Entity\x121\n" +
 	"\x06layout\x18\x01 \x01(\v2\x19.granary.entity.v1.LayoutR\x06layout\x121\n" +
 	"\x06series\x18\x02 \x03(\v2\x19.granary.entity.v1.SeriesR\x06series\x12\x12\n" +
@@ -1688,7 +2372,7 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x12\x1f\n" +
 	"\vlast_series\x18\x02 \x01(\rR\n" +
 	"lastSeries\x120\n" +
-	"\x06shapes\x18\x03 \x03(\v2\x18.granary.entity.v1.ShapeR\x06shapes\"\xff\x01\n" +
+	"\x06shapes\x18\x03 \x03(\v2\x18.granary.entity.v1.ShapeR\x06shapes\"\x97\x02\n" +
 	"\x05Shape\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x18\n" +
 	"\awindows\x18\x02 \x03(\x03R\awindows\x12\x19\n" +
@@ -1700,7 +2384,8 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\x03top\x18\b \x01(\bR\x03top\x12\x1b\n" +
 	"\tkeep_last\x18\t \x01(\rR\bkeepLast\x12\x14\n" +
 	"\x05texts\x18\n" +
-	" \x01(\bR\x05texts\"\xd0\x01\n" +
+	" \x01(\bR\x05texts\x12\x16\n" +
+	"\x06labels\x18\v \x01(\bR\x06labels\"\xd0\x01\n" +
 	"\x06Series\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x14\n" +
 	"\x05times\x18\x02 \x03(\x10R\x05times\x12\x16\n" +
@@ -1708,7 +2393,7 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\x05texts\x18\x04 \x03(\tR\x05texts\x12-\n" +
 	"\x05tiles\x18\x05 \x03(\v2\x17.granary.entity.v1.TileR\x05tiles\x12+\n" +
 	"\x04rest\x18\x06 \x01(\v2\x17.granary.entity.v1.TileR\x04rest\x12\x16\n" +
-	"\x06newest\x18\a \x01(\x03R\x06newest\"\x85\x03\n" +
+	"\x06newest\x18\a \x01(\x03R\x06newest\"\xb5\x03\n" +
 	"\x04Tile\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x03R\x05first\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\x03R\x04last\x12\x14\n" +
@@ -1729,10 +2414,41 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"top_values\x18\r \x03(\x12R\ttopValues\x12\x1d\n" +
 	"\n" +
 	"top_counts\x18\x0e \x03(\x04R\ttopCounts\x12\x1b\n" +
-	"\ttop_texts\x18\x0f \x03(\tR\btopTexts\"/\n" +
+	"\ttop_texts\x18\x0f \x03(\tR\btopTexts\x12.\n" +
+	"\x05marks\x18\x10 \x01(\v2\x18.granary.entity.v1.MarksR\x05marks\"\x91\x01\n" +
+	"\x05Marks\x12\x10\n" +
+	"\x03set\x18\x01 \x01(\x04R\x03set\x12\x1c\n" +
+	"\twithdrawn\x18\x02 \x01(\x04R\twithdrawn\x12\x14\n" +
+	"\x05first\x18\x03 \x01(\x03R\x05first\x12\x12\n" +
+	"\x04last\x18\x04 \x01(\x03R\x04last\x12\x14\n" +
+	"\x05timed\x18\x05 \x01(\x03R\x05timed\x12\x18\n" +
+	"\auntimed\x18\x06 \x01(\x03R\auntimed\"v\n" +
 	"\x05Event\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x12\n" +
-	"\x04json\x18\x02 \x01(\tR\x04json\"\xbd\x01\n" +
+	"\x04json\x18\x02 \x01(\tR\x04json\x12\x18\n" +
+	"\ahistory\x18\x03 \x01(\bR\ahistory\x12+\n" +
+	"\x04mark\x18\x04 \x01(\v2\x17.granary.entity.v1.MarkR\x04mark\"\x9f\x01\n" +
+	"\x05Label\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\aR\x02id\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
+	"\x05value\x18\x03 \x01(\bR\x05value\x12\x12\n" +
+	"\x04time\x18\x04 \x01(\x03R\x04time\x12\x18\n" +
+	"\auntimed\x18\x05 \x01(\bR\auntimed\x12\x18\n" +
+	"\aarrived\x18\x06 \x01(\x03R\aarrived\x12\x14\n" +
+	"\x05since\x18\a \x01(\x03R\x05since\"P\n" +
+	"\x04Mark\x12.\n" +
+	"\x05label\x18\x01 \x01(\v2\x18.granary.entity.v1.LabelR\x05label\x12\x18\n" +
+	"\aarrived\x18\x02 \x01(\x03R\aarrived\"M\n" +
+	"\tLabelling\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12.\n" +
+	"\x05label\x18\x02 \x01(\v2\x18.granary.entity.v1.LabelR\x05label\"X\n" +
+	"\bExpected\x12\x14\n" +
+	"\x05label\x18\x01 \x01(\aR\x05label\x12 \n" +
+	"\vprobability\x18\x02 \x01(\x02R\vprobability\x12\x14\n" +
+	"\x05since\x18\x03 \x01(\x03R\x05since\"X\n" +
+	"\bJudgment\x124\n" +
+	"\bdecision\x18\x01 \x01(\v2\x18.granary.app.v1.DecisionR\bdecision\x12\x16\n" +
+	"\x06values\x18\x02 \x01(\fR\x06values\"\xc3\x04\n" +
 	"\aRouting\x12\x18\n" +
 	"\aapplied\x18\x01 \x01(\x10R\aapplied\x12\x12\n" +
 	"\x04time\x18\x02 \x01(\x10R\x04time\x12 \n" +
@@ -1742,24 +2458,48 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\n" +
 	"deliveries\x18\x06 \x01(\fR\n" +
 	"deliveries\x12\x18\n" +
-	"\arevised\x18\a \x01(\x10R\arevised\"=\n" +
+	"\arevised\x18\a \x01(\x10R\arevised\x127\n" +
+	"\bjudgment\x18\b \x01(\v2\x1b.granary.entity.v1.JudgmentR\bjudgment\x12\x0e\n" +
+	"\x02id\x18\t \x01(\tR\x02id\x127\n" +
+	"\bexpected\x18\n" +
+	" \x03(\v2\x1b.granary.entity.v1.ExpectedR\bexpected\x124\n" +
+	"\x06labels\x18\v \x03(\v2\x1c.granary.entity.v1.LabellingR\x06labels\x12\x1c\n" +
+	"\tundecided\x18\f \x01(\bR\tundecided\x12\x1a\n" +
+	"\borphaned\x18\r \x01(\bR\borphaned\x12+\n" +
+	"\x04flag\x18\x0e \x01(\v2\x17.granary.entity.v1.FlagR\x04flag\x12\x1d\n" +
+	"\n" +
+	"pending_id\x18\x0f \x01(\tR\tpendingId\x12F\n" +
+	"\x10pending_expected\x18\x10 \x03(\v2\x1b.granary.entity.v1.ExpectedR\x0fpendingExpected\"o\n" +
+	"\x04Flag\x12\x16\n" +
+	"\x06review\x18\x01 \x01(\tR\x06review\x12\x1a\n" +
+	"\bentities\x18\x02 \x03(\tR\bentities\x12\x14\n" +
+	"\x05label\x18\x03 \x01(\aR\x05label\x12\x1d\n" +
+	"\n" +
+	"label_name\x18\x04 \x01(\tR\tlabelName\"=\n" +
 	"\tNewLayout\x12\x16\n" +
 	"\x06layout\x18\x01 \x01(\fR\x06layout\x12\x18\n" +
-	"\arevised\x18\x02 \x01(\x10R\arevised\"\r\n" +
-	"\vProvisional\"\x89\x01\n" +
+	"\arevised\x18\x02 \x01(\x10R\arevised\"\x86\x01\n" +
+	"\x06Stored\x127\n" +
+	"\bjudgment\x18\x01 \x01(\v2\x1b.granary.entity.v1.JudgmentR\bjudgment\x12 \n" +
+	"\vprovisional\x18\x02 \x01(\bR\vprovisional\x12!\n" +
+	"\fundecided_id\x18\x03 \x01(\tR\vundecidedId\"\xb7\x01\n" +
 	"\aRecheck\x12.\n" +
 	"\x05event\x18\x01 \x01(\v2\x18.granary.entity.v1.EventR\x05event\x12\x18\n" +
 	"\aapplied\x18\x02 \x01(\x03R\aapplied\x12\x18\n" +
 	"\aarrived\x18\x03 \x01(\x03R\aarrived\x12\x1a\n" +
-	"\battempts\x18\x04 \x01(\rR\battempts\"B\n" +
+	"\battempts\x18\x04 \x01(\rR\battempts\x12\x0e\n" +
+	"\x02id\x18\x05 \x01(\tR\x02id\x12\x1c\n" +
+	"\tundecided\x18\x06 \x01(\bR\tundecided\"B\n" +
 	"\n" +
 	"RecheckDue\x124\n" +
-	"\arecheck\x18\x01 \x01(\v2\x1a.granary.entity.v1.RecheckR\arecheck\"}\n" +
+	"\arecheck\x18\x01 \x01(\v2\x1a.granary.entity.v1.RecheckR\arecheck\"\x9e\x01\n" +
 	"\x06Update\x12\x18\n" +
 	"\asamples\x18\x01 \x01(\fR\asamples\x12\x1a\n" +
 	"\bbackfill\x18\x02 \x01(\bR\bbackfill\x12\x18\n" +
 	"\aarrived\x18\x03 \x01(\x03R\aarrived\x12#\n" +
-	"\ronly_existing\x18\x04 \x01(\bR\fonlyExisting\"O\n" +
+	"\ronly_existing\x18\x04 \x01(\bR\fonlyExisting\x12\x1f\n" +
+	"\vborn_before\x18\x05 \x01(\x03R\n" +
+	"bornBefore\"O\n" +
 	"\bDelivery\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x121\n" +
 	"\x06update\x18\x02 \x01(\v2\x19.granary.entity.v1.UpdateR\x06update\"\x9c\x01\n" +
@@ -1771,7 +2511,7 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\bCombiner\x125\n" +
 	"\apending\x18\x01 \x03(\v2\x1b.granary.entity.v1.CombinedR\apending\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\rR\x05bytes\"\a\n" +
-	"\x05Flush\"\xe5\x01\n" +
+	"\x05Flush\"\xfd\x01\n" +
 	"\x05Query\x12\x16\n" +
 	"\x06series\x18\x01 \x01(\rR\x06series\x127\n" +
 	"\taggregate\x18\x02 \x01(\x0e2\x19.granary.app.v1.AggregateR\taggregate\x12\x16\n" +
@@ -1779,12 +2519,14 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\x01q\x18\x04 \x01(\x01R\x01q\x12\f\n" +
 	"\x01n\x18\x05 \x01(\rR\x01n\x12*\n" +
 	"\x05input\x18\x06 \x01(\x0e2\x14.granary.app.v1.TypeR\x05input\x12+\n" +
-	"\x11incomplete_before\x18\a \x01(\x03R\x10incompleteBefore\"w\n" +
+	"\x11incomplete_before\x18\a \x01(\x03R\x10incompleteBefore\x12\x16\n" +
+	"\x06labels\x18\b \x01(\bR\x06labels\"\x91\x01\n" +
 	"\vReadRequest\x12\x12\n" +
 	"\x04keys\x18\x01 \x03(\tR\x04keys\x122\n" +
 	"\aqueries\x18\x02 \x03(\v2\x18.granary.entity.v1.QueryR\aqueries\x12\x0e\n" +
 	"\x02at\x18\x03 \x01(\x03R\x02at\x12\x10\n" +
-	"\x03now\x18\x04 \x01(\bR\x03now\"r\n" +
+	"\x03now\x18\x04 \x01(\bR\x03now\x12\x18\n" +
+	"\aarrived\x18\x05 \x01(\x03R\aarrived\"r\n" +
 	"\fReadResponse\x12.\n" +
 	"\x04rows\x18\x01 \x03(\v2\x1a.granary.app.v1.FeatureRowR\x04rows\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x16\n" +
@@ -1810,34 +2552,42 @@ func file_granary_entity_v1_entity_proto_rawDescGZIP() []byte {
 	return file_granary_entity_v1_entity_proto_rawDescData
 }
 
-var file_granary_entity_v1_entity_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
+var file_granary_entity_v1_entity_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
 var file_granary_entity_v1_entity_proto_goTypes = []any{
 	(*Entity)(nil),          // 0: granary.entity.v1.Entity
 	(*Layout)(nil),          // 1: granary.entity.v1.Layout
 	(*Shape)(nil),           // 2: granary.entity.v1.Shape
 	(*Series)(nil),          // 3: granary.entity.v1.Series
 	(*Tile)(nil),            // 4: granary.entity.v1.Tile
-	(*Event)(nil),           // 5: granary.entity.v1.Event
-	(*Routing)(nil),         // 6: granary.entity.v1.Routing
-	(*NewLayout)(nil),       // 7: granary.entity.v1.NewLayout
-	(*Provisional)(nil),     // 8: granary.entity.v1.Provisional
-	(*Recheck)(nil),         // 9: granary.entity.v1.Recheck
-	(*RecheckDue)(nil),      // 10: granary.entity.v1.RecheckDue
-	(*Update)(nil),          // 11: granary.entity.v1.Update
-	(*Delivery)(nil),        // 12: granary.entity.v1.Delivery
-	(*Combined)(nil),        // 13: granary.entity.v1.Combined
-	(*Combiner)(nil),        // 14: granary.entity.v1.Combiner
-	(*Flush)(nil),           // 15: granary.entity.v1.Flush
-	(*Query)(nil),           // 16: granary.entity.v1.Query
-	(*ReadRequest)(nil),     // 17: granary.entity.v1.ReadRequest
-	(*ReadResponse)(nil),    // 18: granary.entity.v1.ReadResponse
-	(*InspectRequest)(nil),  // 19: granary.entity.v1.InspectRequest
-	(*InspectResponse)(nil), // 20: granary.entity.v1.InspectResponse
-	(*SentRequest)(nil),     // 21: granary.entity.v1.SentRequest
-	(*SentResponse)(nil),    // 22: granary.entity.v1.SentResponse
-	(v1.Aggregate)(0),       // 23: granary.app.v1.Aggregate
-	(v1.Type)(0),            // 24: granary.app.v1.Type
-	(*v1.FeatureRow)(nil),   // 25: granary.app.v1.FeatureRow
+	(*Marks)(nil),           // 5: granary.entity.v1.Marks
+	(*Event)(nil),           // 6: granary.entity.v1.Event
+	(*Label)(nil),           // 7: granary.entity.v1.Label
+	(*Mark)(nil),            // 8: granary.entity.v1.Mark
+	(*Labelling)(nil),       // 9: granary.entity.v1.Labelling
+	(*Expected)(nil),        // 10: granary.entity.v1.Expected
+	(*Judgment)(nil),        // 11: granary.entity.v1.Judgment
+	(*Routing)(nil),         // 12: granary.entity.v1.Routing
+	(*Flag)(nil),            // 13: granary.entity.v1.Flag
+	(*NewLayout)(nil),       // 14: granary.entity.v1.NewLayout
+	(*Stored)(nil),          // 15: granary.entity.v1.Stored
+	(*Recheck)(nil),         // 16: granary.entity.v1.Recheck
+	(*RecheckDue)(nil),      // 17: granary.entity.v1.RecheckDue
+	(*Update)(nil),          // 18: granary.entity.v1.Update
+	(*Delivery)(nil),        // 19: granary.entity.v1.Delivery
+	(*Combined)(nil),        // 20: granary.entity.v1.Combined
+	(*Combiner)(nil),        // 21: granary.entity.v1.Combiner
+	(*Flush)(nil),           // 22: granary.entity.v1.Flush
+	(*Query)(nil),           // 23: granary.entity.v1.Query
+	(*ReadRequest)(nil),     // 24: granary.entity.v1.ReadRequest
+	(*ReadResponse)(nil),    // 25: granary.entity.v1.ReadResponse
+	(*InspectRequest)(nil),  // 26: granary.entity.v1.InspectRequest
+	(*InspectResponse)(nil), // 27: granary.entity.v1.InspectResponse
+	(*SentRequest)(nil),     // 28: granary.entity.v1.SentRequest
+	(*SentResponse)(nil),    // 29: granary.entity.v1.SentResponse
+	(*v1.Decision)(nil),     // 30: granary.app.v1.Decision
+	(v1.Aggregate)(0),       // 31: granary.app.v1.Aggregate
+	(v1.Type)(0),            // 32: granary.app.v1.Type
+	(*v1.FeatureRow)(nil),   // 33: granary.app.v1.FeatureRow
 }
 var file_granary_entity_v1_entity_proto_depIdxs = []int32{
 	1,  // 0: granary.entity.v1.Entity.layout:type_name -> granary.entity.v1.Layout
@@ -1845,22 +2595,33 @@ var file_granary_entity_v1_entity_proto_depIdxs = []int32{
 	2,  // 2: granary.entity.v1.Layout.shapes:type_name -> granary.entity.v1.Shape
 	4,  // 3: granary.entity.v1.Series.tiles:type_name -> granary.entity.v1.Tile
 	4,  // 4: granary.entity.v1.Series.rest:type_name -> granary.entity.v1.Tile
-	5,  // 5: granary.entity.v1.Recheck.event:type_name -> granary.entity.v1.Event
-	9,  // 6: granary.entity.v1.RecheckDue.recheck:type_name -> granary.entity.v1.Recheck
-	11, // 7: granary.entity.v1.Delivery.update:type_name -> granary.entity.v1.Update
-	3,  // 8: granary.entity.v1.Combined.series:type_name -> granary.entity.v1.Series
-	1,  // 9: granary.entity.v1.Combined.layout:type_name -> granary.entity.v1.Layout
-	13, // 10: granary.entity.v1.Combiner.pending:type_name -> granary.entity.v1.Combined
-	23, // 11: granary.entity.v1.Query.aggregate:type_name -> granary.app.v1.Aggregate
-	24, // 12: granary.entity.v1.Query.input:type_name -> granary.app.v1.Type
-	16, // 13: granary.entity.v1.ReadRequest.queries:type_name -> granary.entity.v1.Query
-	25, // 14: granary.entity.v1.ReadResponse.rows:type_name -> granary.app.v1.FeatureRow
-	0,  // 15: granary.entity.v1.InspectResponse.entities:type_name -> granary.entity.v1.Entity
-	16, // [16:16] is the sub-list for method output_type
-	16, // [16:16] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	5,  // 5: granary.entity.v1.Tile.marks:type_name -> granary.entity.v1.Marks
+	8,  // 6: granary.entity.v1.Event.mark:type_name -> granary.entity.v1.Mark
+	7,  // 7: granary.entity.v1.Mark.label:type_name -> granary.entity.v1.Label
+	7,  // 8: granary.entity.v1.Labelling.label:type_name -> granary.entity.v1.Label
+	30, // 9: granary.entity.v1.Judgment.decision:type_name -> granary.app.v1.Decision
+	11, // 10: granary.entity.v1.Routing.judgment:type_name -> granary.entity.v1.Judgment
+	10, // 11: granary.entity.v1.Routing.expected:type_name -> granary.entity.v1.Expected
+	9,  // 12: granary.entity.v1.Routing.labels:type_name -> granary.entity.v1.Labelling
+	13, // 13: granary.entity.v1.Routing.flag:type_name -> granary.entity.v1.Flag
+	10, // 14: granary.entity.v1.Routing.pending_expected:type_name -> granary.entity.v1.Expected
+	11, // 15: granary.entity.v1.Stored.judgment:type_name -> granary.entity.v1.Judgment
+	6,  // 16: granary.entity.v1.Recheck.event:type_name -> granary.entity.v1.Event
+	16, // 17: granary.entity.v1.RecheckDue.recheck:type_name -> granary.entity.v1.Recheck
+	18, // 18: granary.entity.v1.Delivery.update:type_name -> granary.entity.v1.Update
+	3,  // 19: granary.entity.v1.Combined.series:type_name -> granary.entity.v1.Series
+	1,  // 20: granary.entity.v1.Combined.layout:type_name -> granary.entity.v1.Layout
+	20, // 21: granary.entity.v1.Combiner.pending:type_name -> granary.entity.v1.Combined
+	31, // 22: granary.entity.v1.Query.aggregate:type_name -> granary.app.v1.Aggregate
+	32, // 23: granary.entity.v1.Query.input:type_name -> granary.app.v1.Type
+	23, // 24: granary.entity.v1.ReadRequest.queries:type_name -> granary.entity.v1.Query
+	33, // 25: granary.entity.v1.ReadResponse.rows:type_name -> granary.app.v1.FeatureRow
+	0,  // 26: granary.entity.v1.InspectResponse.entities:type_name -> granary.entity.v1.Entity
+	27, // [27:27] is the sub-list for method output_type
+	27, // [27:27] is the sub-list for method input_type
+	27, // [27:27] is the sub-list for extension type_name
+	27, // [27:27] is the sub-list for extension extendee
+	0,  // [0:27] is the sub-list for field type_name
 }
 
 func init() { file_granary_entity_v1_entity_proto_init() }
@@ -1874,7 +2635,7 @@ func file_granary_entity_v1_entity_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_entity_v1_entity_proto_rawDesc), len(file_granary_entity_v1_entity_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   23,
+			NumMessages:   30,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

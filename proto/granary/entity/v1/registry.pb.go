@@ -55,6 +55,8 @@ type App struct {
 	Revised int64 `protobuf:"varint,14,opt,name=revised,proto3" json:"revised,omitempty"`
 	// An owner's time to live that has since changed may have deleted the events up to this journal time.
 	ExpiredBefore int64 `protobuf:"varint,15,opt,name=expired_before,json=expiredBefore,proto3" json:"expired_before,omitempty"`
+	// A version since created has had a label or a decision.
+	HasCases      bool `protobuf:"varint,16,opt,name=has_cases,json=hasCases,proto3" json:"has_cases,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -194,6 +196,13 @@ func (x *App) GetExpiredBefore() int64 {
 	return 0
 }
 
+func (x *App) GetHasCases() bool {
+	if x != nil {
+		return x.HasCases
+	}
+	return false
+}
+
 // Version is a file with the series that serve its features.
 type Version struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -208,7 +217,9 @@ type Version struct {
 	// Ordered by id.
 	Series []*SeriesSpec `protobuf:"bytes,5,rep,name=series,proto3" json:"series,omitempty"`
 	// One for each type of event.
-	Owners        []*v1.Ownership `protobuf:"bytes,6,rep,name=owners,proto3" json:"owners,omitempty"`
+	Owners []*v1.Ownership `protobuf:"bytes,6,rep,name=owners,proto3" json:"owners,omitempty"`
+	// One for each label of the spec.
+	Labels        []*LabelVersion `protobuf:"bytes,7,rep,name=labels,proto3" json:"labels,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -285,6 +296,68 @@ func (x *Version) GetOwners() []*v1.Ownership {
 	return nil
 }
 
+func (x *Version) GetLabels() []*LabelVersion {
+	if x != nil {
+		return x.Labels
+	}
+	return nil
+}
+
+// LabelVersion identifies a label across versions.
+type LabelVersion struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A hash of its definition.
+	Id uint32 `protobuf:"fixed32,1,opt,name=id,proto3" json:"id,omitempty"`
+	// As in SeriesSpec.
+	Since         int64 `protobuf:"varint,2,opt,name=since,proto3" json:"since,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LabelVersion) Reset() {
+	*x = LabelVersion{}
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LabelVersion) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LabelVersion) ProtoMessage() {}
+
+func (x *LabelVersion) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LabelVersion.ProtoReflect.Descriptor instead.
+func (*LabelVersion) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *LabelVersion) GetId() uint32 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *LabelVersion) GetSince() int64 {
+	if x != nil {
+		return x.Since
+	}
+	return 0
+}
+
 // SeriesSpec says which samples a series takes.
 type SeriesSpec struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -304,7 +377,7 @@ type SeriesSpec struct {
 
 func (x *SeriesSpec) Reset() {
 	*x = SeriesSpec{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[2]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -316,7 +389,7 @@ func (x *SeriesSpec) String() string {
 func (*SeriesSpec) ProtoMessage() {}
 
 func (x *SeriesSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[2]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -329,7 +402,7 @@ func (x *SeriesSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeriesSpec.ProtoReflect.Descriptor instead.
 func (*SeriesSpec) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{2}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *SeriesSpec) GetShape() *Shape {
@@ -384,7 +457,7 @@ type Applied struct {
 
 func (x *Applied) Reset() {
 	*x = Applied{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[3]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -396,7 +469,7 @@ func (x *Applied) String() string {
 func (*Applied) ProtoMessage() {}
 
 func (x *Applied) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[3]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -409,7 +482,7 @@ func (x *Applied) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Applied.ProtoReflect.Descriptor instead.
 func (*Applied) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{3}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Applied) GetNumber() uint32 {
@@ -457,7 +530,7 @@ type Backfill struct {
 
 func (x *Backfill) Reset() {
 	*x = Backfill{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[4]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -469,7 +542,7 @@ func (x *Backfill) String() string {
 func (*Backfill) ProtoMessage() {}
 
 func (x *Backfill) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[4]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -482,7 +555,7 @@ func (x *Backfill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backfill.ProtoReflect.Descriptor instead.
 func (*Backfill) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{4}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Backfill) GetSince() int64 {
@@ -526,7 +599,7 @@ type HotKey struct {
 
 func (x *HotKey) Reset() {
 	*x = HotKey{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[5]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -538,7 +611,7 @@ func (x *HotKey) String() string {
 func (*HotKey) ProtoMessage() {}
 
 func (x *HotKey) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[5]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -551,7 +624,7 @@ func (x *HotKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HotKey.ProtoReflect.Descriptor instead.
 func (*HotKey) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{5}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *HotKey) GetHash() uint64 {
@@ -578,14 +651,18 @@ type Apply struct {
 	// The credential of the caller.
 	Author string `protobuf:"bytes,3,opt,name=author,proto3" json:"author,omitempty"`
 	// The parts of a backfill, as in Backfill.
-	Bounds        []uint64 `protobuf:"fixed64,4,rep,packed,name=bounds,proto3" json:"bounds,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Bounds []uint64 `protobuf:"fixed64,4,rep,packed,name=bounds,proto3" json:"bounds,omitempty"`
+	// The entries that stored its imported models.
+	Models []*EntryRef `protobuf:"bytes,5,rep,name=models,proto3" json:"models,omitempty"`
+	// As in ApplyAppRequest.
+	ExpectedVersion *uint32 `protobuf:"varint,6,opt,name=expected_version,json=expectedVersion,proto3,oneof" json:"expected_version,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Apply) Reset() {
 	*x = Apply{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[6]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -597,7 +674,7 @@ func (x *Apply) String() string {
 func (*Apply) ProtoMessage() {}
 
 func (x *Apply) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[6]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -610,7 +687,7 @@ func (x *Apply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Apply.ProtoReflect.Descriptor instead.
 func (*Apply) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{6}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Apply) GetSource() string {
@@ -641,6 +718,75 @@ func (x *Apply) GetBounds() []uint64 {
 	return nil
 }
 
+func (x *Apply) GetModels() []*EntryRef {
+	if x != nil {
+		return x.Models
+	}
+	return nil
+}
+
+func (x *Apply) GetExpectedVersion() uint32 {
+	if x != nil && x.ExpectedVersion != nil {
+		return *x.ExpectedVersion
+	}
+	return 0
+}
+
+// EntryRef locates a journal entry.
+type EntryRef struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The shard.
+	Shard uint64 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
+	// The index.
+	Index         uint64 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EntryRef) Reset() {
+	*x = EntryRef{}
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EntryRef) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EntryRef) ProtoMessage() {}
+
+func (x *EntryRef) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EntryRef.ProtoReflect.Descriptor instead.
+func (*EntryRef) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *EntryRef) GetShard() uint64 {
+	if x != nil {
+		return x.Shard
+	}
+	return 0
+}
+
+func (x *EntryRef) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
 // PartFilled reports that the entities have all samples of one part of a backfill.
 type PartFilled struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -656,7 +802,7 @@ type PartFilled struct {
 
 func (x *PartFilled) Reset() {
 	*x = PartFilled{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[7]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -668,7 +814,7 @@ func (x *PartFilled) String() string {
 func (*PartFilled) ProtoMessage() {}
 
 func (x *PartFilled) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[7]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -681,7 +827,7 @@ func (x *PartFilled) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartFilled.ProtoReflect.Descriptor instead.
 func (*PartFilled) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{7}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *PartFilled) GetSince() int64 {
@@ -716,7 +862,7 @@ type ReportHot struct {
 
 func (x *ReportHot) Reset() {
 	*x = ReportHot{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[8]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -728,7 +874,7 @@ func (x *ReportHot) String() string {
 func (*ReportHot) ProtoMessage() {}
 
 func (x *ReportHot) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[8]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -741,7 +887,7 @@ func (x *ReportHot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportHot.ProtoReflect.Descriptor instead.
 func (*ReportHot) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{8}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ReportHot) GetHash() uint64 {
@@ -760,7 +906,7 @@ type Remove struct {
 
 func (x *Remove) Reset() {
 	*x = Remove{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[9]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -772,7 +918,7 @@ func (x *Remove) String() string {
 func (*Remove) ProtoMessage() {}
 
 func (x *Remove) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[9]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -785,7 +931,7 @@ func (x *Remove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Remove.ProtoReflect.Descriptor instead.
 func (*Remove) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{9}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{11}
 }
 
 // Removed reports that a deleted app has no entities left.
@@ -799,7 +945,7 @@ type Removed struct {
 
 func (x *Removed) Reset() {
 	*x = Removed{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[10]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -811,7 +957,7 @@ func (x *Removed) String() string {
 func (*Removed) ProtoMessage() {}
 
 func (x *Removed) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[10]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -824,7 +970,7 @@ func (x *Removed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Removed.ProtoReflect.Descriptor instead.
 func (*Removed) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{10}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Removed) GetRevision() uint64 {
@@ -845,7 +991,7 @@ type Index struct {
 
 func (x *Index) Reset() {
 	*x = Index{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[11]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -857,7 +1003,7 @@ func (x *Index) String() string {
 func (*Index) ProtoMessage() {}
 
 func (x *Index) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[11]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -870,7 +1016,7 @@ func (x *Index) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Index.ProtoReflect.Descriptor instead.
 func (*Index) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{11}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Index) GetApps() []*Listing {
@@ -901,7 +1047,7 @@ type Listing struct {
 
 func (x *Listing) Reset() {
 	*x = Listing{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[12]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -913,7 +1059,7 @@ func (x *Listing) String() string {
 func (*Listing) ProtoMessage() {}
 
 func (x *Listing) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[12]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -926,7 +1072,7 @@ func (x *Listing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Listing.ProtoReflect.Descriptor instead.
 func (*Listing) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{12}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Listing) GetName() string {
@@ -975,7 +1121,7 @@ var File_granary_entity_v1_registry_proto protoreflect.FileDescriptor
 
 const file_granary_entity_v1_registry_proto_rawDesc = "" +
 	"\n" +
-	" granary/entity/v1/registry.proto\x12\x11granary.entity.v1\x1a\x18granary/app/v1/app.proto\x1a\x19granary/app/v1/spec.proto\x1a\x1egranary/entity/v1/entity.proto\"\xb0\x04\n" +
+	" granary/entity/v1/registry.proto\x12\x11granary.entity.v1\x1a\x18granary/app/v1/app.proto\x1a\x19granary/app/v1/spec.proto\x1a\x1egranary/entity/v1/entity.proto\"\xcd\x04\n" +
 	"\x03App\x122\n" +
 	"\x06active\x18\x01 \x01(\v2\x1a.granary.entity.v1.VersionR\x06active\x124\n" +
 	"\apending\x18\x02 \x01(\v2\x1a.granary.entity.v1.VersionR\apending\x127\n" +
@@ -994,14 +1140,19 @@ const file_granary_entity_v1_registry_proto_rawDesc = "" +
 	"eventTypes\x12\x1c\n" +
 	"\tdeletions\x18\r \x01(\rR\tdeletions\x12\x18\n" +
 	"\arevised\x18\x0e \x01(\x03R\arevised\x12%\n" +
-	"\x0eexpired_before\x18\x0f \x01(\x03R\rexpiredBefore\"\xe7\x01\n" +
+	"\x0eexpired_before\x18\x0f \x01(\x03R\rexpiredBefore\x12\x1b\n" +
+	"\thas_cases\x18\x10 \x01(\bR\bhasCases\"\xa0\x02\n" +
 	"\aVersion\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x18\n" +
 	"\aapplied\x18\x02 \x01(\x03R\aapplied\x12\x16\n" +
 	"\x06source\x18\x03 \x01(\tR\x06source\x12(\n" +
 	"\x04spec\x18\x04 \x01(\v2\x14.granary.app.v1.SpecR\x04spec\x125\n" +
 	"\x06series\x18\x05 \x03(\v2\x1d.granary.entity.v1.SeriesSpecR\x06series\x121\n" +
-	"\x06owners\x18\x06 \x03(\v2\x19.granary.app.v1.OwnershipR\x06owners\"\xb3\x01\n" +
+	"\x06owners\x18\x06 \x03(\v2\x19.granary.app.v1.OwnershipR\x06owners\x127\n" +
+	"\x06labels\x18\a \x03(\v2\x1f.granary.entity.v1.LabelVersionR\x06labels\"4\n" +
+	"\fLabelVersion\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\aR\x02id\x12\x14\n" +
+	"\x05since\x18\x02 \x01(\x03R\x05since\"\xb3\x01\n" +
 	"\n" +
 	"SeriesSpec\x12.\n" +
 	"\x05shape\x18\x01 \x01(\v2\x18.granary.entity.v1.ShapeR\x05shape\x12\x14\n" +
@@ -1021,12 +1172,18 @@ const file_granary_entity_v1_registry_proto_rawDesc = "" +
 	"\x0eexpired_before\x18\x04 \x01(\x03R\rexpiredBefore\"8\n" +
 	"\x06HotKey\x12\x12\n" +
 	"\x04hash\x18\x01 \x01(\x06R\x04hash\x12\x1a\n" +
-	"\breported\x18\x02 \x01(\x03R\breported\"y\n" +
+	"\breported\x18\x02 \x01(\x03R\breported\"\xf3\x01\n" +
 	"\x05Apply\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12(\n" +
 	"\x04spec\x18\x02 \x01(\v2\x14.granary.app.v1.SpecR\x04spec\x12\x16\n" +
 	"\x06author\x18\x03 \x01(\tR\x06author\x12\x16\n" +
-	"\x06bounds\x18\x04 \x03(\x06R\x06bounds\"]\n" +
+	"\x06bounds\x18\x04 \x03(\x06R\x06bounds\x123\n" +
+	"\x06models\x18\x05 \x03(\v2\x1b.granary.entity.v1.EntryRefR\x06models\x12.\n" +
+	"\x10expected_version\x18\x06 \x01(\rH\x00R\x0fexpectedVersion\x88\x01\x01B\x13\n" +
+	"\x11_expected_version\"6\n" +
+	"\bEntryRef\x12\x14\n" +
+	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x14\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\"]\n" +
 	"\n" +
 	"PartFilled\x12\x14\n" +
 	"\x05since\x18\x01 \x01(\x03R\x05since\x12\x12\n" +
@@ -1059,42 +1216,46 @@ func file_granary_entity_v1_registry_proto_rawDescGZIP() []byte {
 	return file_granary_entity_v1_registry_proto_rawDescData
 }
 
-var file_granary_entity_v1_registry_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
+var file_granary_entity_v1_registry_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_granary_entity_v1_registry_proto_goTypes = []any{
 	(*App)(nil),          // 0: granary.entity.v1.App
 	(*Version)(nil),      // 1: granary.entity.v1.Version
-	(*SeriesSpec)(nil),   // 2: granary.entity.v1.SeriesSpec
-	(*Applied)(nil),      // 3: granary.entity.v1.Applied
-	(*Backfill)(nil),     // 4: granary.entity.v1.Backfill
-	(*HotKey)(nil),       // 5: granary.entity.v1.HotKey
-	(*Apply)(nil),        // 6: granary.entity.v1.Apply
-	(*PartFilled)(nil),   // 7: granary.entity.v1.PartFilled
-	(*ReportHot)(nil),    // 8: granary.entity.v1.ReportHot
-	(*Remove)(nil),       // 9: granary.entity.v1.Remove
-	(*Removed)(nil),      // 10: granary.entity.v1.Removed
-	(*Index)(nil),        // 11: granary.entity.v1.Index
-	(*Listing)(nil),      // 12: granary.entity.v1.Listing
-	(*v1.Spec)(nil),      // 13: granary.app.v1.Spec
-	(*v1.Ownership)(nil), // 14: granary.app.v1.Ownership
-	(*Shape)(nil),        // 15: granary.entity.v1.Shape
+	(*LabelVersion)(nil), // 2: granary.entity.v1.LabelVersion
+	(*SeriesSpec)(nil),   // 3: granary.entity.v1.SeriesSpec
+	(*Applied)(nil),      // 4: granary.entity.v1.Applied
+	(*Backfill)(nil),     // 5: granary.entity.v1.Backfill
+	(*HotKey)(nil),       // 6: granary.entity.v1.HotKey
+	(*Apply)(nil),        // 7: granary.entity.v1.Apply
+	(*EntryRef)(nil),     // 8: granary.entity.v1.EntryRef
+	(*PartFilled)(nil),   // 9: granary.entity.v1.PartFilled
+	(*ReportHot)(nil),    // 10: granary.entity.v1.ReportHot
+	(*Remove)(nil),       // 11: granary.entity.v1.Remove
+	(*Removed)(nil),      // 12: granary.entity.v1.Removed
+	(*Index)(nil),        // 13: granary.entity.v1.Index
+	(*Listing)(nil),      // 14: granary.entity.v1.Listing
+	(*v1.Spec)(nil),      // 15: granary.app.v1.Spec
+	(*v1.Ownership)(nil), // 16: granary.app.v1.Ownership
+	(*Shape)(nil),        // 17: granary.entity.v1.Shape
 }
 var file_granary_entity_v1_registry_proto_depIdxs = []int32{
 	1,  // 0: granary.entity.v1.App.active:type_name -> granary.entity.v1.Version
 	1,  // 1: granary.entity.v1.App.pending:type_name -> granary.entity.v1.Version
-	4,  // 2: granary.entity.v1.App.backfill:type_name -> granary.entity.v1.Backfill
-	3,  // 3: granary.entity.v1.App.history:type_name -> granary.entity.v1.Applied
-	5,  // 4: granary.entity.v1.App.hot:type_name -> granary.entity.v1.HotKey
-	13, // 5: granary.entity.v1.Version.spec:type_name -> granary.app.v1.Spec
-	2,  // 6: granary.entity.v1.Version.series:type_name -> granary.entity.v1.SeriesSpec
-	14, // 7: granary.entity.v1.Version.owners:type_name -> granary.app.v1.Ownership
-	15, // 8: granary.entity.v1.SeriesSpec.shape:type_name -> granary.entity.v1.Shape
-	13, // 9: granary.entity.v1.Apply.spec:type_name -> granary.app.v1.Spec
-	12, // 10: granary.entity.v1.Index.apps:type_name -> granary.entity.v1.Listing
-	11, // [11:11] is the sub-list for method output_type
-	11, // [11:11] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	5,  // 2: granary.entity.v1.App.backfill:type_name -> granary.entity.v1.Backfill
+	4,  // 3: granary.entity.v1.App.history:type_name -> granary.entity.v1.Applied
+	6,  // 4: granary.entity.v1.App.hot:type_name -> granary.entity.v1.HotKey
+	15, // 5: granary.entity.v1.Version.spec:type_name -> granary.app.v1.Spec
+	3,  // 6: granary.entity.v1.Version.series:type_name -> granary.entity.v1.SeriesSpec
+	16, // 7: granary.entity.v1.Version.owners:type_name -> granary.app.v1.Ownership
+	2,  // 8: granary.entity.v1.Version.labels:type_name -> granary.entity.v1.LabelVersion
+	17, // 9: granary.entity.v1.SeriesSpec.shape:type_name -> granary.entity.v1.Shape
+	15, // 10: granary.entity.v1.Apply.spec:type_name -> granary.app.v1.Spec
+	8,  // 11: granary.entity.v1.Apply.models:type_name -> granary.entity.v1.EntryRef
+	14, // 12: granary.entity.v1.Index.apps:type_name -> granary.entity.v1.Listing
+	13, // [13:13] is the sub-list for method output_type
+	13, // [13:13] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_granary_entity_v1_registry_proto_init() }
@@ -1103,13 +1264,14 @@ func file_granary_entity_v1_registry_proto_init() {
 		return
 	}
 	file_granary_entity_v1_entity_proto_init()
+	file_granary_entity_v1_registry_proto_msgTypes[7].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_entity_v1_registry_proto_rawDesc), len(file_granary_entity_v1_registry_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   13,
+			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

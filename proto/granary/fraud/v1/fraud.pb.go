@@ -294,6 +294,263 @@ func (*GetPolicy) Descriptor() ([]byte, []int) {
 	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{2}
 }
 
+// ReplacePolicy applies a policy unless another has been applied since it was read. The reply is the ActivePolicy.
+type ReplacePolicy struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The new policy.
+	Policy *Policy `protobuf:"bytes,1,opt,name=policy,proto3" json:"policy,omitempty"`
+	// The version that it replaces.
+	ExpectedVersion uint64 `protobuf:"varint,2,opt,name=expected_version,json=expectedVersion,proto3" json:"expected_version,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *ReplacePolicy) Reset() {
+	*x = ReplacePolicy{}
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReplacePolicy) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReplacePolicy) ProtoMessage() {}
+
+func (x *ReplacePolicy) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReplacePolicy.ProtoReflect.Descriptor instead.
+func (*ReplacePolicy) Descriptor() ([]byte, []int) {
+	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *ReplacePolicy) GetPolicy() *Policy {
+	if x != nil {
+		return x.Policy
+	}
+	return nil
+}
+
+func (x *ReplacePolicy) GetExpectedVersion() uint64 {
+	if x != nil {
+		return x.ExpectedVersion
+	}
+	return 0
+}
+
+// GetPolicyFile queries "granary.policy/fraud" for the PolicyFile.
+type GetPolicyFile struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetPolicyFile) Reset() {
+	*x = GetPolicyFile{}
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetPolicyFile) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetPolicyFile) ProtoMessage() {}
+
+func (x *GetPolicyFile) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetPolicyFile.ProtoReflect.Descriptor instead.
+func (*GetPolicyFile) Descriptor() ([]byte, []int) {
+	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{4}
+}
+
+// PolicyFile is a policy as text.
+type PolicyFile struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in ActivePolicy.
+	Version uint64 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
+	// The policy in YAML.
+	Source        string `protobuf:"bytes,2,opt,name=source,proto3" json:"source,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PolicyFile) Reset() {
+	*x = PolicyFile{}
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PolicyFile) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PolicyFile) ProtoMessage() {}
+
+func (x *PolicyFile) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PolicyFile.ProtoReflect.Descriptor instead.
+func (*PolicyFile) Descriptor() ([]byte, []int) {
+	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *PolicyFile) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *PolicyFile) GetSource() string {
+	if x != nil {
+		return x.Source
+	}
+	return ""
+}
+
+// CheckPolicyFile queries "granary.policy/fraud" for a CheckedPolicy. It changes nothing.
+type CheckPolicyFile struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A policy in YAML or JSON.
+	Source        string `protobuf:"bytes,1,opt,name=source,proto3" json:"source,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckPolicyFile) Reset() {
+	*x = CheckPolicyFile{}
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckPolicyFile) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckPolicyFile) ProtoMessage() {}
+
+func (x *CheckPolicyFile) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckPolicyFile.ProtoReflect.Descriptor instead.
+func (*CheckPolicyFile) Descriptor() ([]byte, []int) {
+	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *CheckPolicyFile) GetSource() string {
+	if x != nil {
+		return x.Source
+	}
+	return ""
+}
+
+// CheckedPolicy is the reply to CheckPolicyFile.
+type CheckedPolicy struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The policy, if the file is valid.
+	Policy *Policy `protobuf:"bytes,1,opt,name=policy,proto3" json:"policy,omitempty"`
+	// Otherwise its first error, usually with the line.
+	Error string `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
+	// The entries that probably never match, with their lines.
+	Warnings      []string `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckedPolicy) Reset() {
+	*x = CheckedPolicy{}
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckedPolicy) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckedPolicy) ProtoMessage() {}
+
+func (x *CheckedPolicy) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckedPolicy.ProtoReflect.Descriptor instead.
+func (*CheckedPolicy) Descriptor() ([]byte, []int) {
+	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *CheckedPolicy) GetPolicy() *Policy {
+	if x != nil {
+		return x.Policy
+	}
+	return nil
+}
+
+func (x *CheckedPolicy) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+func (x *CheckedPolicy) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
 // ActivePolicy is the state of the policy grain.
 type ActivePolicy struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -307,7 +564,7 @@ type ActivePolicy struct {
 
 func (x *ActivePolicy) Reset() {
 	*x = ActivePolicy{}
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[3]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -319,7 +576,7 @@ func (x *ActivePolicy) String() string {
 func (*ActivePolicy) ProtoMessage() {}
 
 func (x *ActivePolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[3]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -332,7 +589,7 @@ func (x *ActivePolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActivePolicy.ProtoReflect.Descriptor instead.
 func (*ActivePolicy) Descriptor() ([]byte, []int) {
-	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{3}
+	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ActivePolicy) GetVersion() uint64 {
@@ -362,7 +619,7 @@ type PolicyChanged struct {
 
 func (x *PolicyChanged) Reset() {
 	*x = PolicyChanged{}
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[4]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -374,7 +631,7 @@ func (x *PolicyChanged) String() string {
 func (*PolicyChanged) ProtoMessage() {}
 
 func (x *PolicyChanged) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[4]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -387,7 +644,7 @@ func (x *PolicyChanged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PolicyChanged.ProtoReflect.Descriptor instead.
 func (*PolicyChanged) Descriptor() ([]byte, []int) {
-	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{4}
+	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *PolicyChanged) GetActive() *ActivePolicy {
@@ -417,7 +674,7 @@ type PolicySpread struct {
 
 func (x *PolicySpread) Reset() {
 	*x = PolicySpread{}
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[5]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -429,7 +686,7 @@ func (x *PolicySpread) String() string {
 func (*PolicySpread) ProtoMessage() {}
 
 func (x *PolicySpread) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[5]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -442,7 +699,7 @@ func (x *PolicySpread) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PolicySpread.ProtoReflect.Descriptor instead.
 func (*PolicySpread) Descriptor() ([]byte, []int) {
-	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{5}
+	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *PolicySpread) GetActive() *ActivePolicy {
@@ -494,7 +751,7 @@ type Assessment struct {
 
 func (x *Assessment) Reset() {
 	*x = Assessment{}
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[6]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -506,7 +763,7 @@ func (x *Assessment) String() string {
 func (*Assessment) ProtoMessage() {}
 
 func (x *Assessment) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[6]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -519,7 +776,7 @@ func (x *Assessment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assessment.ProtoReflect.Descriptor instead.
 func (*Assessment) Descriptor() ([]byte, []int) {
-	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{6}
+	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Assessment) GetAccountFeatures() []float32 {
@@ -638,7 +895,7 @@ type Score struct {
 
 func (x *Score) Reset() {
 	*x = Score{}
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[7]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -650,7 +907,7 @@ func (x *Score) String() string {
 func (*Score) ProtoMessage() {}
 
 func (x *Score) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[7]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -663,7 +920,7 @@ func (x *Score) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Score.ProtoReflect.Descriptor instead.
 func (*Score) Descriptor() ([]byte, []int) {
-	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{7}
+	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Score) GetTransactionId() string {
@@ -733,7 +990,7 @@ type Explain struct {
 
 func (x *Explain) Reset() {
 	*x = Explain{}
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[8]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -745,7 +1002,7 @@ func (x *Explain) String() string {
 func (*Explain) ProtoMessage() {}
 
 func (x *Explain) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[8]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -758,7 +1015,7 @@ func (x *Explain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Explain.ProtoReflect.Descriptor instead.
 func (*Explain) Descriptor() ([]byte, []int) {
-	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{8}
+	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Explain) GetScore() *Score {
@@ -781,7 +1038,7 @@ type Explanation struct {
 
 func (x *Explanation) Reset() {
 	*x = Explanation{}
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[9]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -793,7 +1050,7 @@ func (x *Explanation) String() string {
 func (*Explanation) ProtoMessage() {}
 
 func (x *Explanation) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[9]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -806,7 +1063,7 @@ func (x *Explanation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Explanation.ProtoReflect.Descriptor instead.
 func (*Explanation) Descriptor() ([]byte, []int) {
-	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{9}
+	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Explanation) GetDecision() *v1.Decision {
@@ -842,7 +1099,7 @@ type Scorer struct {
 
 func (x *Scorer) Reset() {
 	*x = Scorer{}
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[10]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -854,7 +1111,7 @@ func (x *Scorer) String() string {
 func (*Scorer) ProtoMessage() {}
 
 func (x *Scorer) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[10]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -867,7 +1124,7 @@ func (x *Scorer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Scorer.ProtoReflect.Descriptor instead.
 func (*Scorer) Descriptor() ([]byte, []int) {
-	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{10}
+	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Scorer) GetPolicy() *ActivePolicy {
@@ -919,7 +1176,7 @@ type Sampler struct {
 
 func (x *Sampler) Reset() {
 	*x = Sampler{}
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[11]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -931,7 +1188,7 @@ func (x *Sampler) String() string {
 func (*Sampler) ProtoMessage() {}
 
 func (x *Sampler) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[11]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -944,7 +1201,7 @@ func (x *Sampler) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sampler.ProtoReflect.Descriptor instead.
 func (*Sampler) Descriptor() ([]byte, []int) {
-	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{11}
+	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Sampler) GetMass() float64 {
@@ -986,7 +1243,7 @@ type Model struct {
 
 func (x *Model) Reset() {
 	*x = Model{}
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[12]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -998,7 +1255,7 @@ func (x *Model) String() string {
 func (*Model) ProtoMessage() {}
 
 func (x *Model) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[12]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1011,7 +1268,7 @@ func (x *Model) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Model.ProtoReflect.Descriptor instead.
 func (*Model) Descriptor() ([]byte, []int) {
-	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{12}
+	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Model) GetVersion() uint64 {
@@ -1081,7 +1338,7 @@ type MaturityChanged struct {
 
 func (x *MaturityChanged) Reset() {
 	*x = MaturityChanged{}
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[13]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1093,7 +1350,7 @@ func (x *MaturityChanged) String() string {
 func (*MaturityChanged) ProtoMessage() {}
 
 func (x *MaturityChanged) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[13]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1106,7 +1363,7 @@ func (x *MaturityChanged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MaturityChanged.ProtoReflect.Descriptor instead.
 func (*MaturityChanged) Descriptor() ([]byte, []int) {
-	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{13}
+	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *MaturityChanged) GetDays() uint32 {
@@ -1141,7 +1398,7 @@ type Example struct {
 
 func (x *Example) Reset() {
 	*x = Example{}
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[14]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1153,7 +1410,7 @@ func (x *Example) String() string {
 func (*Example) ProtoMessage() {}
 
 func (x *Example) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[14]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1166,7 +1423,7 @@ func (x *Example) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Example.ProtoReflect.Descriptor instead.
 func (*Example) Descriptor() ([]byte, []int) {
-	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{14}
+	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Example) GetId() uint64 {
@@ -1236,7 +1493,7 @@ type Train struct {
 
 func (x *Train) Reset() {
 	*x = Train{}
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[15]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1248,7 +1505,7 @@ func (x *Train) String() string {
 func (*Train) ProtoMessage() {}
 
 func (x *Train) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[15]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1261,7 +1518,7 @@ func (x *Train) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Train.ProtoReflect.Descriptor instead.
 func (*Train) Descriptor() ([]byte, []int) {
-	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{15}
+	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Train) GetFresh() uint32 {
@@ -1299,14 +1556,16 @@ type Trainer struct {
 	// The charge_sampler that the scorer has.
 	PublishedSampler *Sampler `protobuf:"bytes,12,opt,name=published_sampler,json=publishedSampler,proto3" json:"published_sampler,omitempty"`
 	// The current model.
-	Model         *Model `protobuf:"bytes,13,opt,name=model,proto3" json:"model,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Model *Model `protobuf:"bytes,13,opt,name=model,proto3" json:"model,omitempty"`
+	// If not 0, the maturity period in microseconds, instead of maturity_days.
+	MaturityMicros int64 `protobuf:"varint,14,opt,name=maturity_micros,json=maturityMicros,proto3" json:"maturity_micros,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Trainer) Reset() {
 	*x = Trainer{}
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[16]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1318,7 +1577,7 @@ func (x *Trainer) String() string {
 func (*Trainer) ProtoMessage() {}
 
 func (x *Trainer) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[16]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1331,7 +1590,7 @@ func (x *Trainer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trainer.ProtoReflect.Descriptor instead.
 func (*Trainer) Descriptor() ([]byte, []int) {
-	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{16}
+	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Trainer) GetCharges() []*Example {
@@ -1425,6 +1684,13 @@ func (x *Trainer) GetModel() *Model {
 	return nil
 }
 
+func (x *Trainer) GetMaturityMicros() int64 {
+	if x != nil {
+		return x.MaturityMicros
+	}
+	return 0
+}
+
 // GetStatus queries "granary.trainer/fraud" for its Status.
 type GetStatus struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1434,7 +1700,7 @@ type GetStatus struct {
 
 func (x *GetStatus) Reset() {
 	*x = GetStatus{}
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[17]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1446,7 +1712,7 @@ func (x *GetStatus) String() string {
 func (*GetStatus) ProtoMessage() {}
 
 func (x *GetStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[17]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1459,7 +1725,7 @@ func (x *GetStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatus.ProtoReflect.Descriptor instead.
 func (*GetStatus) Descriptor() ([]byte, []int) {
-	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{17}
+	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{22}
 }
 
 // Status is the reply to GetStatus.
@@ -1489,7 +1755,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[18]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1501,7 +1767,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[18]
+	mi := &file_granary_fraud_v1_fraud_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1514,7 +1780,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{18}
+	return file_granary_fraud_v1_fraud_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Status) GetModelVersion() uint64 {
@@ -1601,7 +1867,21 @@ const file_granary_fraud_v1_fraud_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04when\x18\x02 \x01(\tR\x04when\x125\n" +
 	"\aoutcome\x18\x03 \x01(\x0e2\x1b.granary.account.v1.OutcomeR\aoutcome\"\v\n" +
-	"\tGetPolicy\"Z\n" +
+	"\tGetPolicy\"l\n" +
+	"\rReplacePolicy\x120\n" +
+	"\x06policy\x18\x01 \x01(\v2\x18.granary.fraud.v1.PolicyR\x06policy\x12)\n" +
+	"\x10expected_version\x18\x02 \x01(\x04R\x0fexpectedVersion\"\x0f\n" +
+	"\rGetPolicyFile\">\n" +
+	"\n" +
+	"PolicyFile\x12\x18\n" +
+	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x16\n" +
+	"\x06source\x18\x02 \x01(\tR\x06source\")\n" +
+	"\x0fCheckPolicyFile\x12\x16\n" +
+	"\x06source\x18\x01 \x01(\tR\x06source\"s\n" +
+	"\rCheckedPolicy\x120\n" +
+	"\x06policy\x18\x01 \x01(\v2\x18.granary.fraud.v1.PolicyR\x06policy\x12\x14\n" +
+	"\x05error\x18\x02 \x01(\tR\x05error\x12\x1a\n" +
+	"\bwarnings\x18\x03 \x03(\tR\bwarnings\"Z\n" +
 	"\fActivePolicy\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x120\n" +
 	"\x06policy\x18\x02 \x01(\v2\x18.granary.fraud.v1.PolicyR\x06policy\"]\n" +
@@ -1677,7 +1957,7 @@ const file_granary_fraud_v1_fraud_proto_rawDesc = "" +
 	"\vdelay_hours\x18\b \x01(\rR\n" +
 	"delayHours\"\x1d\n" +
 	"\x05Train\x12\x14\n" +
-	"\x05fresh\x18\x01 \x01(\rR\x05fresh\"\xf4\x04\n" +
+	"\x05fresh\x18\x01 \x01(\rR\x05fresh\"\x9d\x05\n" +
 	"\aTrainer\x123\n" +
 	"\acharges\x18\x01 \x03(\v2\x19.granary.fraud.v1.ExampleR\acharges\x121\n" +
 	"\x06frauds\x18\x02 \x03(\v2\x19.granary.fraud.v1.ExampleR\x06frauds\x12\x14\n" +
@@ -1692,7 +1972,8 @@ const file_granary_fraud_v1_fraud_proto_rawDesc = "" +
 	" \x01(\v2\x19.granary.fraud.v1.SamplerR\rchargeSampler\x12>\n" +
 	"\rfraud_sampler\x18\v \x01(\v2\x19.granary.fraud.v1.SamplerR\ffraudSampler\x12F\n" +
 	"\x11published_sampler\x18\f \x01(\v2\x19.granary.fraud.v1.SamplerR\x10publishedSampler\x12-\n" +
-	"\x05model\x18\r \x01(\v2\x17.granary.fraud.v1.ModelR\x05modelB\x10\n" +
+	"\x05model\x18\r \x01(\v2\x17.granary.fraud.v1.ModelR\x05model\x12'\n" +
+	"\x0fmaturity_micros\x18\x0e \x01(\x03R\x0ematurityMicrosB\x10\n" +
 	"\x0e_maturity_days\"\v\n" +
 	"\tGetStatus\"\xb3\x02\n" +
 	"\x06Status\x12#\n" +
@@ -1726,60 +2007,67 @@ func file_granary_fraud_v1_fraud_proto_rawDescGZIP() []byte {
 }
 
 var file_granary_fraud_v1_fraud_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_granary_fraud_v1_fraud_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
+var file_granary_fraud_v1_fraud_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
 var file_granary_fraud_v1_fraud_proto_goTypes = []any{
 	(Label)(0),              // 0: granary.fraud.v1.Label
 	(*Policy)(nil),          // 1: granary.fraud.v1.Policy
 	(*Rule)(nil),            // 2: granary.fraud.v1.Rule
 	(*GetPolicy)(nil),       // 3: granary.fraud.v1.GetPolicy
-	(*ActivePolicy)(nil),    // 4: granary.fraud.v1.ActivePolicy
-	(*PolicyChanged)(nil),   // 5: granary.fraud.v1.PolicyChanged
-	(*PolicySpread)(nil),    // 6: granary.fraud.v1.PolicySpread
-	(*Assessment)(nil),      // 7: granary.fraud.v1.Assessment
-	(*Score)(nil),           // 8: granary.fraud.v1.Score
-	(*Explain)(nil),         // 9: granary.fraud.v1.Explain
-	(*Explanation)(nil),     // 10: granary.fraud.v1.Explanation
-	(*Scorer)(nil),          // 11: granary.fraud.v1.Scorer
-	(*Sampler)(nil),         // 12: granary.fraud.v1.Sampler
-	(*Model)(nil),           // 13: granary.fraud.v1.Model
-	(*MaturityChanged)(nil), // 14: granary.fraud.v1.MaturityChanged
-	(*Example)(nil),         // 15: granary.fraud.v1.Example
-	(*Train)(nil),           // 16: granary.fraud.v1.Train
-	(*Trainer)(nil),         // 17: granary.fraud.v1.Trainer
-	(*GetStatus)(nil),       // 18: granary.fraud.v1.GetStatus
-	(*Status)(nil),          // 19: granary.fraud.v1.Status
-	(v1.Outcome)(0),         // 20: granary.account.v1.Outcome
-	(v1.Reason)(0),          // 21: granary.account.v1.Reason
-	(*v1.Decision)(nil),     // 22: granary.account.v1.Decision
-	(*v1.Contribution)(nil), // 23: granary.account.v1.Contribution
+	(*ReplacePolicy)(nil),   // 4: granary.fraud.v1.ReplacePolicy
+	(*GetPolicyFile)(nil),   // 5: granary.fraud.v1.GetPolicyFile
+	(*PolicyFile)(nil),      // 6: granary.fraud.v1.PolicyFile
+	(*CheckPolicyFile)(nil), // 7: granary.fraud.v1.CheckPolicyFile
+	(*CheckedPolicy)(nil),   // 8: granary.fraud.v1.CheckedPolicy
+	(*ActivePolicy)(nil),    // 9: granary.fraud.v1.ActivePolicy
+	(*PolicyChanged)(nil),   // 10: granary.fraud.v1.PolicyChanged
+	(*PolicySpread)(nil),    // 11: granary.fraud.v1.PolicySpread
+	(*Assessment)(nil),      // 12: granary.fraud.v1.Assessment
+	(*Score)(nil),           // 13: granary.fraud.v1.Score
+	(*Explain)(nil),         // 14: granary.fraud.v1.Explain
+	(*Explanation)(nil),     // 15: granary.fraud.v1.Explanation
+	(*Scorer)(nil),          // 16: granary.fraud.v1.Scorer
+	(*Sampler)(nil),         // 17: granary.fraud.v1.Sampler
+	(*Model)(nil),           // 18: granary.fraud.v1.Model
+	(*MaturityChanged)(nil), // 19: granary.fraud.v1.MaturityChanged
+	(*Example)(nil),         // 20: granary.fraud.v1.Example
+	(*Train)(nil),           // 21: granary.fraud.v1.Train
+	(*Trainer)(nil),         // 22: granary.fraud.v1.Trainer
+	(*GetStatus)(nil),       // 23: granary.fraud.v1.GetStatus
+	(*Status)(nil),          // 24: granary.fraud.v1.Status
+	(v1.Outcome)(0),         // 25: granary.account.v1.Outcome
+	(v1.Reason)(0),          // 26: granary.account.v1.Reason
+	(*v1.Decision)(nil),     // 27: granary.account.v1.Decision
+	(*v1.Contribution)(nil), // 28: granary.account.v1.Contribution
 }
 var file_granary_fraud_v1_fraud_proto_depIdxs = []int32{
 	2,  // 0: granary.fraud.v1.Policy.rules:type_name -> granary.fraud.v1.Rule
-	20, // 1: granary.fraud.v1.Rule.outcome:type_name -> granary.account.v1.Outcome
-	1,  // 2: granary.fraud.v1.ActivePolicy.policy:type_name -> granary.fraud.v1.Policy
-	4,  // 3: granary.fraud.v1.PolicyChanged.active:type_name -> granary.fraud.v1.ActivePolicy
-	4,  // 4: granary.fraud.v1.PolicySpread.active:type_name -> granary.fraud.v1.ActivePolicy
-	20, // 5: granary.fraud.v1.Assessment.outcome:type_name -> granary.account.v1.Outcome
-	21, // 6: granary.fraud.v1.Assessment.reason:type_name -> granary.account.v1.Reason
-	8,  // 7: granary.fraud.v1.Explain.score:type_name -> granary.fraud.v1.Score
-	22, // 8: granary.fraud.v1.Explanation.decision:type_name -> granary.account.v1.Decision
-	23, // 9: granary.fraud.v1.Explanation.features:type_name -> granary.account.v1.Contribution
-	4,  // 10: granary.fraud.v1.Scorer.policy:type_name -> granary.fraud.v1.ActivePolicy
-	13, // 11: granary.fraud.v1.Scorer.model:type_name -> granary.fraud.v1.Model
-	12, // 12: granary.fraud.v1.Scorer.charges:type_name -> granary.fraud.v1.Sampler
-	12, // 13: granary.fraud.v1.Scorer.frauds:type_name -> granary.fraud.v1.Sampler
-	0,  // 14: granary.fraud.v1.Example.label:type_name -> granary.fraud.v1.Label
-	15, // 15: granary.fraud.v1.Trainer.charges:type_name -> granary.fraud.v1.Example
-	15, // 16: granary.fraud.v1.Trainer.frauds:type_name -> granary.fraud.v1.Example
-	12, // 17: granary.fraud.v1.Trainer.charge_sampler:type_name -> granary.fraud.v1.Sampler
-	12, // 18: granary.fraud.v1.Trainer.fraud_sampler:type_name -> granary.fraud.v1.Sampler
-	12, // 19: granary.fraud.v1.Trainer.published_sampler:type_name -> granary.fraud.v1.Sampler
-	13, // 20: granary.fraud.v1.Trainer.model:type_name -> granary.fraud.v1.Model
-	21, // [21:21] is the sub-list for method output_type
-	21, // [21:21] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	25, // 1: granary.fraud.v1.Rule.outcome:type_name -> granary.account.v1.Outcome
+	1,  // 2: granary.fraud.v1.ReplacePolicy.policy:type_name -> granary.fraud.v1.Policy
+	1,  // 3: granary.fraud.v1.CheckedPolicy.policy:type_name -> granary.fraud.v1.Policy
+	1,  // 4: granary.fraud.v1.ActivePolicy.policy:type_name -> granary.fraud.v1.Policy
+	9,  // 5: granary.fraud.v1.PolicyChanged.active:type_name -> granary.fraud.v1.ActivePolicy
+	9,  // 6: granary.fraud.v1.PolicySpread.active:type_name -> granary.fraud.v1.ActivePolicy
+	25, // 7: granary.fraud.v1.Assessment.outcome:type_name -> granary.account.v1.Outcome
+	26, // 8: granary.fraud.v1.Assessment.reason:type_name -> granary.account.v1.Reason
+	13, // 9: granary.fraud.v1.Explain.score:type_name -> granary.fraud.v1.Score
+	27, // 10: granary.fraud.v1.Explanation.decision:type_name -> granary.account.v1.Decision
+	28, // 11: granary.fraud.v1.Explanation.features:type_name -> granary.account.v1.Contribution
+	9,  // 12: granary.fraud.v1.Scorer.policy:type_name -> granary.fraud.v1.ActivePolicy
+	18, // 13: granary.fraud.v1.Scorer.model:type_name -> granary.fraud.v1.Model
+	17, // 14: granary.fraud.v1.Scorer.charges:type_name -> granary.fraud.v1.Sampler
+	17, // 15: granary.fraud.v1.Scorer.frauds:type_name -> granary.fraud.v1.Sampler
+	0,  // 16: granary.fraud.v1.Example.label:type_name -> granary.fraud.v1.Label
+	20, // 17: granary.fraud.v1.Trainer.charges:type_name -> granary.fraud.v1.Example
+	20, // 18: granary.fraud.v1.Trainer.frauds:type_name -> granary.fraud.v1.Example
+	17, // 19: granary.fraud.v1.Trainer.charge_sampler:type_name -> granary.fraud.v1.Sampler
+	17, // 20: granary.fraud.v1.Trainer.fraud_sampler:type_name -> granary.fraud.v1.Sampler
+	17, // 21: granary.fraud.v1.Trainer.published_sampler:type_name -> granary.fraud.v1.Sampler
+	18, // 22: granary.fraud.v1.Trainer.model:type_name -> granary.fraud.v1.Model
+	23, // [23:23] is the sub-list for method output_type
+	23, // [23:23] is the sub-list for method input_type
+	23, // [23:23] is the sub-list for extension type_name
+	23, // [23:23] is the sub-list for extension extendee
+	0,  // [0:23] is the sub-list for field type_name
 }
 
 func init() { file_granary_fraud_v1_fraud_proto_init() }
@@ -1788,14 +2076,14 @@ func file_granary_fraud_v1_fraud_proto_init() {
 		return
 	}
 	file_granary_fraud_v1_fraud_proto_msgTypes[0].OneofWrappers = []any{}
-	file_granary_fraud_v1_fraud_proto_msgTypes[16].OneofWrappers = []any{}
+	file_granary_fraud_v1_fraud_proto_msgTypes[21].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_fraud_v1_fraud_proto_rawDesc), len(file_granary_fraud_v1_fraud_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   19,
+			NumMessages:   24,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
