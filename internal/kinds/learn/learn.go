@@ -33,15 +33,26 @@ type Learner struct {
 	AwaitPause bool
 	// Trees says how to fit.
 	Trees boost.Params
-	// Inputs unpacks the features of an example.
-	Inputs func(features []byte) []float32
-	// Trained receives each new model.
-	Trained func(t *grains.Turn, s *fraudv1.Trainer, model *fraudv1.Model)
+	// Train is called for each training, and fits any number of models.
+	Train func(t Turn, s *fraudv1.Trainer, fit Fit)
+	// Postpone, if set, is called instead of a training. Its owner calls [Learner.Retrain] later.
+	Postpone func()
+}
+
+// Fit trains a model on the current examples. Inputs unpacks the features of one.
+type Fit func(inputs func(features []byte) []float32) *fraudv1.Model
+
+// Turn is the part of [grains.Turn] that a learner uses. A backtest learns without a grain.
+type Turn interface {
+	Now() time.Time
+	EventTime() time.Time
+	After(time.Duration, proto.Message) uint64
+	Send(to string, msg proto.Message)
 }
 
 // Offer samples an example that has an importance, and then adds it. It returns the sampler that the callers of
 // [Learner.Preselect] should use from now on, or nil if theirs is still good.
-func (l *Learner) Offer(t *grains.Turn, s *fraudv1.Trainer, offered *fraudv1.Example) (changed *fraudv1.Sampler) {
+func (l *Learner) Offer(t Turn, s *fraudv1.Trainer, offered *fraudv1.Example) (changed *fraudv1.Sampler) {
 	e := &fraudv1.Example{
 		Id: offered.Id, AtMicros: offered.AtMicros, Features: offered.Features, Label: offered.Label, Weight: offered.Weight,
 	}
@@ -73,7 +84,7 @@ func changesSample(s *fraudv1.Trainer, label *fraudv1.Example) bool {
 }
 
 // Add stores a sampled example, or the label of one, and trains when enough are new.
-func (l *Learner) Add(t *grains.Turn, s *fraudv1.Trainer, e *fraudv1.Example) {
+func (l *Learner) Add(t Turn, s *fraudv1.Trainer, e *fraudv1.Example) {
 	l.store(s, e)
 	// The clock takes two events to move and restarts after each training, so misdated events do not mature charges.
 	at := t.EventTime().UnixMicro()
@@ -86,13 +97,13 @@ func (l *Learner) Add(t *grains.Turn, s *fraudv1.Trainer, e *fraudv1.Example) {
 	// without waiting for the reminder, and more often while the model is young.
 	switch fresh, size := int(s.Fresh), len(s.Charges)+len(s.Frauds); {
 	case fresh >= min(size/8, 100*int(s.ModelVersion+1)):
-		l.train(t, s)
+		l.Retrain(t, s)
 	case !s.Scheduled && len(s.Frauds) >= l.MinPositives && (fresh >= size/100 || s.ModelVersion == 0):
 		l.schedule(t, s)
 	}
 }
 
-func (l *Learner) schedule(t *grains.Turn, s *fraudv1.Trainer) {
+func (l *Learner) schedule(t Turn, s *fraudv1.Trainer) {
 	reminder := &fraudv1.Train{}
 	if l.AwaitPause {
 		reminder.Fresh = s.Fresh
@@ -137,48 +148,74 @@ func insert(sample []*fraudv1.Example, e *fraudv1.Example, limit int) []*fraudv1
 func (l *Learner) SetMaturity(t *grains.Turn, s *fraudv1.Trainer, e *fraudv1.MaturityChanged) error {
 	if e.Days != maturityDays(s) {
 		s.MaturityDays = new(e.Days)
-		l.train(t, s)
+		l.Retrain(t, s)
 	}
 	return nil
 }
 
 // TrainDue is the handler of the reminder that [Learner.Add] sets.
 func (l *Learner) TrainDue(t *grains.Turn, s *fraudv1.Trainer, e *fraudv1.Train) error {
-	if s.Scheduled && s.Fresh > 0 {
-		if l.AwaitPause && e.Fresh != s.Fresh {
-			l.schedule(t, s)
-			return nil
-		}
-		l.train(t, s)
-	}
-	s.Scheduled = false
+	l.Remind(t, s, e)
 	return nil
 }
 
-func (l *Learner) train(t *grains.Turn, s *fraudv1.Trainer) {
+// Remind is [Learner.TrainDue] for any turn.
+func (l *Learner) Remind(t Turn, s *fraudv1.Trainer, e *fraudv1.Train) {
+	if s.Scheduled && s.Fresh > 0 {
+		if l.AwaitPause && e.Fresh != s.Fresh {
+			l.schedule(t, s)
+			return
+		}
+		l.Retrain(t, s)
+	}
+	s.Scheduled = false
+}
+
+// Retrain trains at once, if there are enough examples.
+func (l *Learner) Retrain(t Turn, s *fraudv1.Trainer) {
+	if l.Postpone != nil {
+		l.Postpone()
+		return
+	}
 	s.Fresh = 0
+	examples, rows := l.Rows(s)
+	if rows == nil {
+		return
+	}
+	s.ModelVersion, s.TrainedAtMicros = s.ModelVersion+1, t.Now().UnixMicro()
+	l.Train(t, s, func(inputs func([]byte) []float32) *fraudv1.Model {
+		for i, e := range examples {
+			rows[i].Inputs = inputs(e.Features)
+		}
+		model := boost.Fit(rows, l.Trees)
+		model.Version = s.ModelVersion
+		return model
+	})
+}
+
+// Rows returns the examples of a training, positives first, and their rows without inputs. It returns nil if they are
+// too few.
+func (l *Learner) Rows(s *fraudv1.Trainer) ([]*fraudv1.Example, []boost.Row) {
 	frauds, genuine := l.trainingSet(s)
 	if len(frauds) < l.MinPositives || len(genuine) < l.MinNegatives {
-		return
+		return nil, nil
 	}
 	var unit float64
 	for _, e := range frauds {
 		unit += float64(e.Weight) / float64(len(frauds))
 	}
-	rows := make([]boost.Row, len(frauds)+len(genuine))
-	for i, e := range slices.Concat(frauds, genuine) {
-		rows[i] = boost.Row{Inputs: l.Inputs(e.Features), Positive: i < len(frauds), Weight: float64(e.Weight) / unit}
+	examples := slices.Concat(frauds, genuine)
+	rows := make([]boost.Row, len(examples))
+	for i, e := range examples {
+		rows[i] = boost.Row{Positive: i < len(frauds), Weight: float64(e.Weight) / unit}
 	}
-	model := boost.Fit(rows, l.Trees)
-	s.ModelVersion, s.TrainedAtMicros = s.ModelVersion+1, t.Now().UnixMicro()
-	model.Version = s.ModelVersion
-	l.Trained(t, s, model)
+	return examples, rows
 }
 
 // Status is the handler of the trainer's query.
 func (l *Learner) Status(_ *grains.View, s *fraudv1.Trainer, _ *fraudv1.GetStatus) (*fraudv1.Status, error) {
 	frauds, genuine := l.trainingSet(s)
-	mature := maturity(s)
+	mature := Maturity(s)
 	out := &fraudv1.Status{
 		ModelVersion: s.ModelVersion, TrainedAtMicros: s.TrainedAtMicros,
 		Frauds: uint32(len(frauds)), Genuine: uint32(len(genuine)),

@@ -25,9 +25,12 @@ func maturityDays(s *fraudv1.Trainer) uint32 {
 	return *s.MaturityDays
 }
 
-// maturity returns the age at which an unlabelled charge counts as genuine, or 0 for never. The default shrinks to the
+// Maturity returns the age at which an unlabelled charge counts as genuine, or 0 for never. The default shrinks to the
 // delay of 95% of the frauds, but to no less than a day.
-func maturity(s *fraudv1.Trainer) int64 {
+func Maturity(s *fraudv1.Trainer) int64 {
+	if s.MaturityMicros != 0 {
+		return s.MaturityMicros
+	}
 	configured := int64(maturityDays(s)) * day
 	var delays []uint32
 	for _, e := range s.Frauds {
@@ -63,7 +66,7 @@ func (l *Learner) trainingSet(s *fraudv1.Trainer) (frauds, genuine []*fraudv1.Ex
 		from = max(from, s.Frauds[0].AtMicros)
 	}
 	var all, known float64
-	mature := maturity(s)
+	mature := Maturity(s)
 	for _, e := range s.Charges[countBefore(s.Charges, from):] {
 		all += float64(e.Weight)
 		if resolved(s, e, mature) {

@@ -52,7 +52,7 @@ func TestMaturityFollowsTheLabels(t *testing.T) {
 		for range minDelays {
 			s.Frauds = append(s.Frauds, &fraudv1.Example{DelayHours: uint32(c.delay)})
 		}
-		if got := maturity(s) / hour; got != c.want {
+		if got := Maturity(s) / hour; got != c.want {
 			t.Errorf("%s: %d hours, want %d", name, got, c.want)
 		}
 	}

@@ -79,10 +79,32 @@ type fitter struct {
 	spare  []histogram // by depth
 }
 
+// Column is one input of all rows, as the number of each value's quantile.
+type Column struct {
+	// Edges are those of [Edges].
+	Edges []float32
+	Bins  []uint8
+}
+
 // Fit trains a model. The rows must include both labels.
 func Fit(rows []Row, params Params) *fraudv1.Model {
-	f := fitter{Params: params, model: &fraudv1.Model{}}
-	points := f.bin(rows)
+	columns, values := make([]Column, len(rows[0].Inputs)), make([]float32, len(rows))
+	for input := range columns {
+		for i, row := range rows {
+			values[i] = row.Inputs[input]
+		}
+		edges := Edges(values)
+		columns[input] = Column{edges, Bins(values, edges)}
+	}
+	model := &fraudv1.Model{}
+	Extend(model, rows, columns, params)
+	return model
+}
+
+// Extend adds trees to a model, which may be empty, until it has the number in params. It ignores the rows' inputs.
+func Extend(model *fraudv1.Model, rows []Row, columns []Column, params Params) {
+	f := fitter{Params: params, model: model}
+	points := f.newPoints(rows, columns)
 	var weights [2]float64
 	for _, p := range points {
 		weights[int(p.label)] += p.weight
@@ -92,8 +114,11 @@ func Fit(rows []Row, params Params) *fraudv1.Model {
 		f.spare = append(f.spare, make(histogram, len(f.edges)))
 	}
 	random := rand.NewPCG(uint64(len(rows)), 0)
-	for range f.Trees {
-		f.chooseInputs(random)
+	for tree := range f.Trees {
+		if f.chooseInputs(random); tree < len(model.Roots) {
+			f.addOutputs(model.Roots[tree], points)
+			continue
+		}
 		for i := range points {
 			p := &points[i]
 			probability := portable.Sigmoid(f.model.Bias + p.logOdds)
@@ -103,7 +128,22 @@ func Fit(rows []Row, params Params) *fraudv1.Model {
 		f.model.Roots = append(f.model.Roots, root)
 		f.grow(root, points, f.count(points, 0), 0)
 	}
-	return f.model
+}
+
+// addOutputs applies a tree that an earlier call has grown.
+func (f *fitter) addOutputs(root uint32, points []point) {
+	m := f.model
+	for i := range points {
+		p, node := &points[i], root
+		for m.Children[node] != 0 {
+			input, next := m.Features[node], m.Children[node]
+			if bin := p.bins[input]; bin > 0 && f.edges[input][bin-1] >= m.Thresholds[node] {
+				next++
+			}
+			node = next
+		}
+		p.logOdds += float64(m.Values[node])
+	}
 }
 
 func (f *fitter) chooseInputs(random *rand.PCG) {
@@ -124,8 +164,10 @@ func (f *fitter) inputsAt(depth int) []int {
 	return f.inputs
 }
 
-// edgesOf returns the lower bound of each bin but the first. Missing values have the first bin to themselves.
-func edgesOf(sorted []float32) []float32 {
+// Edges returns the lower bound of each bin but the first. Missing values have the first bin to themselves.
+func Edges(column []float32) []float32 {
+	sorted := slices.Clone(column)
+	slices.Sort(sorted)
 	values := sorted[sort.Search(len(sorted), func(i int) bool { return !math.IsNaN(float64(sorted[i])) }):]
 	if len(values) == 0 {
 		return nil
@@ -140,28 +182,31 @@ func edgesOf(sorted []float32) []float32 {
 	return edges[1:]
 }
 
-// bin replaces each input by the number of its quantile.
-func (f *fitter) bin(rows []Row) []point {
-	column := make([]float32, len(rows))
-	for input := range rows[0].Inputs {
-		for i, row := range rows {
-			column[i] = row.Inputs[input]
+// Bins returns the bin of each value.
+func Bins(column, edges []float32) []uint8 {
+	bins := make([]uint8, len(column))
+	for i, value := range column {
+		bin, onEdge := slices.BinarySearch(edges, value)
+		if onEdge {
+			bin++
 		}
-		slices.Sort(column)
-		f.edges = append(f.edges, edgesOf(column))
+		bins[i] = uint8(bin)
+	}
+	return bins
+}
+
+func (f *fitter) newPoints(rows []Row, columns []Column) []point {
+	for _, c := range columns {
+		f.edges = append(f.edges, c.Edges)
 	}
 	points := make([]point, len(rows))
 	for i, row := range rows {
-		points[i] = point{bins: make([]uint8, len(f.edges)), weight: row.Weight}
+		points[i] = point{bins: make([]uint8, len(columns)), weight: row.Weight}
 		if row.Positive {
 			points[i].label = 1
 		}
-		for input, value := range row.Inputs {
-			bin, onEdge := slices.BinarySearch(f.edges[input], value)
-			if onEdge {
-				bin++
-			}
-			points[i].bins[input] = uint8(bin)
+		for input, c := range columns {
+			points[i].bins[input] = c.Bins[i]
 		}
 	}
 	return points

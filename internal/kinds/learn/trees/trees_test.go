@@ -1,0 +1,55 @@
+package trees
+
+import (
+	"math"
+	"math/rand/v2"
+	"testing"
+
+	treesv1 "github.com/granary-dev/granary/proto/granary/trees/v1"
+)
+
+// randomModel builds full trees of depth 6 over inputs between 0 and 1.
+func randomModel(trees, inputs int) (*treesv1.Ensemble, error) {
+	random := rand.New(rand.NewPCG(1, 2))
+	b := builder{Ensemble: &treesv1.Ensemble{Transform: treesv1.Transform_TRANSFORM_SIGMOID, SinglePrecision: true}}
+	b.setInputs(float64(inputs), nil)
+	for range trees {
+		nodes := make([]node, 127)
+		for i := range nodes {
+			nodes[i] = node{leaf: i >= 63, value: random.NormFloat64(), cover: random.Float64(),
+				left: float64(2*i + 1), right: float64(2*i + 2), input: float64(random.IntN(inputs)),
+				threshold: random.Float64(), flags: byte(random.IntN(2))}
+		}
+		b.addTree(nodes, 0.1)
+	}
+	return b.finish()
+}
+
+func TestTransformsStayFinite(t *testing.T) {
+	for value := range treesv1.Transform_name {
+		for _, sum := range []float64{-maxOutput * maxNodes, 0, maxOutput * maxNodes} {
+			if got := transform(treesv1.Transform(value), sum); notFinite(got) {
+				t.Errorf("%v of %v is %v", treesv1.Transform(value), sum, got)
+			}
+		}
+	}
+}
+
+// BenchmarkScore uses 200 trees and many different rows, so that the CPU cannot learn the paths.
+func BenchmarkScore(b *testing.B) {
+	const inputs, rows = 30, 1024
+	m, err := randomModel(200, inputs)
+	if err != nil {
+		b.Fatal(err)
+	}
+	random := rand.New(rand.NewPCG(3, 4))
+	values, effects := make([]float64, inputs*rows), make([]float64, inputs)
+	for i := range values {
+		if values[i] = random.Float64(); random.IntN(20) == 0 {
+			values[i] = math.NaN()
+		}
+	}
+	for i := 0; b.Loop(); i++ {
+		Score(m, values[i%rows*inputs:][:inputs], effects)
+	}
+}
