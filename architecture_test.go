@@ -122,7 +122,7 @@ var confined = map[string][]string{
 		"internal/storage/datadir"},
 	// Users' programs link these.
 	"client": {"internal/base", "proto"},
-	"grains": {"internal/kinds/fraud", "internal/kinds/recommend", "proto"},
+	"grains": {"internal/kinds/fraud", "internal/kinds/recommend", "internal/kinds/review", "proto"},
 	"proto":  {},
 }
 

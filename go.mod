@@ -2,8 +2,11 @@ module github.com/granary-dev/granary
 
 go 1.26.0
 
-// An npm package ships Go files.
-ignore ./console/node_modules
+// Some npm packages ship Go files.
+ignore (
+	./client/typescript/node_modules
+	./console/node_modules
+)
 
 require (
 	cel.dev/cel-go v0.33.4

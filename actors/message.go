@@ -107,7 +107,8 @@ type Batch struct {
 	Ask bool
 	// Replies adds each turn's own reply to its result. Unlike Ask it suits any batch, and awaits no deferred reply.
 	Replies bool
-	// Bulk is set by a router that retries until the shard has room, so that the leader does not count it as a call.
+	// Bulk is set by a router that waits until the shard has room. The leader does not count the batch as a call, and
+	// waits longer for its lookups.
 	Bulk bool
 	// Events, at least one, rising in sequence where there is a link.
 	Events []Event

@@ -96,6 +96,9 @@ type Config struct {
 	Condemned *Condemned
 	// Tracer may be nil.
 	Tracer Tracer
+	// Observe, if set, is called for each committed record that this replica made as leader, so for no record twice.
+	// It must not block, or keep the record.
+	Observe func(*entry.Record)
 }
 
 // Shard is the machine of one shard. See the package documentation.
@@ -104,6 +107,7 @@ type Shard struct {
 	index    *persistence.Index
 	term     uint64 // in which this replica was elected; 0: it follows
 	round    uint64 // of that term
+	ledTerm  uint64 // the last term in which this replica took events
 	leading  bool
 	idWindow int64 // the longest of all kinds, µs
 	journal  journalClock
@@ -462,7 +466,7 @@ func (s *Shard) begin(fx *Effects) error {
 	if err := s.recallDeletions(); err != nil {
 		return err
 	}
-	s.leading = true
+	s.leading, s.ledTerm = true, s.term
 	applied, _ := s.index.Applied()
 	s.next, s.prev, s.time = applied+1, s.index.LastData(), s.index.LastTime()
 	s.open.index = s.next
@@ -604,6 +608,14 @@ func (s *Shard) apply(now int64, e *raftpb.Entry, fx *Effects) error {
 		}
 	case s.residents.count > 0:
 		visit = func(r *entry.Record) { s.follow(e.GetIndex(), r) }
+	}
+	if s.cfg.Observe != nil && e.GetTerm() == s.ledTerm { // also if the next leader has committed the entry
+		apply := visit
+		visit = func(r *entry.Record) {
+			if s.cfg.Observe(r); apply != nil {
+				apply(r)
+			}
+		}
 	}
 	division, splits, err := s.prepareSplit(e)
 	if err != nil {

@@ -21,9 +21,16 @@ const laterMethods = `      {"service": "granary.app.v1.AppService", "method": "
       {"service": "granary.app.v1.AppService", "method": "ListApps"},
       {"service": "granary.app.v1.AppService", "method": "GetApp"},
       {"service": "granary.app.v1.AppService", "method": "GetAppVersion"},
+      {"service": "granary.app.v1.AppService", "method": "GetAppStats"},
       {"service": "granary.app.v1.AppService", "method": "SendEvents"},
       {"service": "granary.app.v1.AppService", "method": "GetFeatures"},
       {"service": "granary.app.v1.AppService", "method": "PreviewEvent"},
+      {"service": "granary.app.v1.AppService", "method": "ExplainDecision"},
+      {"service": "granary.app.v1.AppService", "method": "ChangeLists"},
+      {"service": "granary.app.v1.AppService", "method": "GetLists"},
+      {"service": "granary.review.v1.ReviewService", "method": "ListCases"},
+      {"service": "granary.review.v1.ReviewService", "method": "GetCase"},
+      {"service": "granary.review.v1.ReviewService", "method": "MarkCase"},
 `
 
 // RetryServiceConfig is [RetryConfig] without the methods of apps.

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
+	reviewv1 "github.com/granary-dev/granary/proto/granary/review/v1"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 )
 
@@ -69,6 +70,7 @@ func TestEveryRPCIsClassifiedForRetries(t *testing.T) {
 	protoregistry.GlobalFiles.RangeFilesByPackage("granary.messaging.v1", check)
 	protoregistry.GlobalFiles.RangeFilesByPackage("granary.app.v1", check)
 	protoregistry.GlobalFiles.RangeFilesByPackage(sqlv1.File_granary_sql_v1_view_proto.Package(), check)
+	protoregistry.GlobalFiles.RangeFilesByPackage(reviewv1.File_granary_review_v1_review_proto.Package(), check)
 	if len(retried) > 0 {
 		t.Errorf("methodConfig names whole services or unknown methods: %v", retried)
 	}

@@ -36,13 +36,16 @@ var permitted = map[string]string{
 	// These requests name no stream or subscription. TestQueueRoles checks their scopes.
 	"admin publish": "TopicService/Publish",
 	// These requests name no app, or another one. TestAppRoles checks their scopes.
-	"publish admin": "AppService/SendEvents AppService/StreamEvents /apps/{app}/events/{event}",
+	"publish admin": "AppService/SendEvents AppService/StreamEvents /apps/{app}/events/{event} ReviewService/MarkCase",
 	"read admin": `AppService/GetAppVersion AppService/GetFeatures AppService/PreviewEvent /apps/{app}/preview/{event}
+		AppService/ExplainDecision /apps/{app}/events/{event}/{id} ReviewService/GetCase
+		AppService/GetAppStats /apps/{app}/stats AppService/GetLists /apps/{app}/lists /apps/{app}/lists/{name}
 		/apps/{app}/entities/{entity} /apps/{app}/entities/{entity}/{key}`,
 	"admin read publish": "AppService/GetApp",
 	// The file is invalid, so it names no app.
 	"admin admin:account admin:user admin:app/a": "AppService/ApplyApp",
 	"admin ": `TopicService/CreateTopic TopicService/DeleteTopic
+		AppService/ChangeLists POST:/apps/{app}/lists/{name}
 		AppService/DeleteApp AppService/DeleteEntity DELETE:/apps/{app}/entities/{entity}/{key}
 		SubscriptionService/CreateSubscription ViewService/CreateView ViewService/DeleteView ViewService/SkipViewRows`,
 	"admin:app/a admin admin:account admin:user": `SubscriptionService/Seek SubscriptionService/DeleteSubscription
@@ -51,7 +54,8 @@ var permitted = map[string]string{
 		SubscriptionService/Pull
 		SubscriptionService/Ack SubscriptionService/Nack SubscriptionService/Extend SubscriptionService/Release
 		SubscriptionService/Attach SubscriptionService/GetSubscription SubscriptionService/ListSubscriptions
-		SQLService/Query SQLService/StreamQuery SQLService/ListTables ViewService/Follow ViewService/ListViews`,
+		SQLService/Query SQLService/StreamQuery SQLService/ListTables ViewService/Follow ViewService/ListViews
+		BacktestService/BacktestApp FeastService/GetOnlineFeatures /get-online-features ReviewService/ListCases`,
 	"admin read monitor node": `/metrics ClusterService/Status ClusterService/ListShards ClusterService/Plan
 		ClusterService/ListHotGrains StorageService/GetStorage TuningService/GetTuning`,
 	"admin admin:account publish publish:account": `/v1/events EventService/Publish EventService/Ask
@@ -70,7 +74,8 @@ var permitted = map[string]string{
 }
 
 func permittedFor(t *testing.T, route string) []string {
-	route = strings.NewReplacer("...}", "}", "DELETE ", " DELETE:").Replace(route)
+	route = strings.NewReplacer("...}", "}", "DELETE ", " DELETE:",
+		"POST /apps/{app}/lists", " POST:/apps/{app}/lists").Replace(route)
 	name := route[strings.LastIndexAny(route, ". ")+1:]
 	if strings.HasSuffix(name, "Service/") { // unknown methods of a service
 		name = "/"

@@ -47,7 +47,7 @@ func (pub *publisher) sendEvents(ctx context.Context, req *appv1.SendEventsReque
 	if refusal != nil {
 		return nil, refusal
 	}
-	batch.Start(ctx, false, req.WaitAll)
+	batch.Start(ctx, n >= bulkEvents, req.WaitAll)
 	batch.AwaitCommit(ctx)
 	pub.finish(ticket) // flow control measures commits, not the wait for the other entities
 	return batch.Wait(ctx)

@@ -44,7 +44,10 @@ var (
 	}}
 	readSource = api.Access{Action: auth.Read, Target: func(req any) api.Target {
 		r := req.(*granaryv1.SubscribeRequest)
-		return api.Target{Kind: r.GetKind(), Stream: r.GetStream()}
+		if r.GetStream() != "" {
+			return api.Target{Stream: r.GetStream(), Prefix: r.GetKeyPrefix()}
+		}
+		return api.Target{Kind: r.GetKind()}
 	}}
 )
 

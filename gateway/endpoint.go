@@ -102,14 +102,14 @@ func (e *endpoint) serveRoute(route api.Route) http.HandlerFunc {
 			return
 		}
 		req := e.NewMessage()
-		unreadable := route.Parse(r, body, req)
+		render, unreadable := route.Parse(r, body, req)
 		in := e.inputOf(req)
 		res, err := e.serveUnary(api.WithResponse(e.g.callContext(r), w), in, unreadable)
 		if err != nil {
 			refuse(w, answer.Of(err))
 			return
 		}
-		status, text := route.Render(in.(decoded).Message(), res)
+		status, text := render(in.(decoded).Message(), res)
 		w.Header().Set("Content-Type", "application/json")
 		w.Header().Set("Cache-Control", "no-store")
 		w.WriteHeader(status)
@@ -122,6 +122,10 @@ func (e *endpoint) bindStream(s *grpc.ServiceDesc) {
 		StreamName: path.Base(e.Path), ServerStreams: true, ClientStreams: e.Bidi,
 		Handler: func(_ any, s grpc.ServerStream) error { return e.handleStream(forHandler(s)) },
 	})
+	if e.ServerSent {
+		e.g.routes.handle(e.Path, e.Access, http.HandlerFunc(e.postForEvents))
+		return
+	}
 	e.g.routes.handle(e.Path, e.Access, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		refuse(w, &answer.Refusal{Code: codes.Unimplemented, Reason: answer.StreamNeedsHTTP2,
 			Message: e.Name + " requires HTTP/2: use gRPC on the same port" + e.Alternative})

@@ -112,8 +112,7 @@ func (g *Gateway) front(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodPost {
 			w.Header().Set("Allow", http.MethodPost)
-			refuse(w, &answer.Refusal{Code: codes.Unimplemented, Reason: answer.UnsupportedContent,
-				Message: "methods must be called with POST"})
+			refuse(w, notPosted())
 			return
 		}
 		if refusal := canonicalContentType(r.Header); refusal != nil {
@@ -133,6 +132,11 @@ func (g *Gateway) front(next http.Handler) http.Handler {
 		next.ServeHTTP(d, r)
 		d.finish(r)
 	})
+}
+
+func notPosted() *answer.Refusal {
+	return &answer.Refusal{Code: codes.Unimplemented, Reason: answer.UnsupportedContent,
+		Message: "methods must be called with POST"}
 }
 
 func tooLarge() *answer.Refusal {

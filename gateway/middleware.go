@@ -138,9 +138,9 @@ func (e *endpoint) authorize(ctx context.Context, in api.Input) error {
 	return e.g.guard.Authorize(ctx, e.Access.Action, e.Access.Target(in.(decoded).Message()))
 }
 
-// audit records the outcome of an admin method.
+// audit records the outcome of an admin method, and of any other that has an audit detail.
 func (e *endpoint) audit(ctx context.Context, in api.Input, res any, err error) {
-	if e.g.guard == nil || e.Access.Action != auth.Admin {
+	if e.g.guard == nil || e.Access.Action != auth.Admin && e.AuditDetail == nil {
 		return
 	}
 	req := in.(decoded).Message()

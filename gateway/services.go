@@ -8,11 +8,14 @@ import (
 	"github.com/granary-dev/granary/internal/api"
 	"github.com/granary-dev/granary/internal/api/admin"
 	"github.com/granary-dev/granary/internal/api/app"
+	"github.com/granary-dev/granary/internal/api/feast"
 	"github.com/granary-dev/granary/internal/api/grain"
 	"github.com/granary-dev/granary/internal/api/history"
 	"github.com/granary-dev/granary/internal/api/messaging"
+	"github.com/granary-dev/granary/internal/api/review"
 	"github.com/granary-dev/granary/internal/api/sql"
 	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/apps/reviews"
 	"github.com/granary-dev/granary/internal/broker"
 	"github.com/granary-dev/granary/internal/broker/feed"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
@@ -99,10 +102,17 @@ func (g *Gateway) wire() []api.Method {
 			Delivered: g.metrics.subscriptionItems, BodyTimeout: l.BodyTimeout}
 	})
 	provide(w, func() app.Service { return app.Service{Apps: b.apps, Guard: g.guard, Life: &g.life} })
+	provide(w, func() feast.Service { return feast.Service{Apps: b.apps, Guard: g.guard} })
+	provide(w, func() review.Service { return review.Service{Reviews: reviews.Service{Apps: b.apps}, Guard: g.guard} })
+	queries := func() sqlengine.Limits {
+		return sqlengine.Limits{Timeout: l.SQLTimeout, Memory: l.SQLMemory, TempBytes: l.SQLTempSpace}
+	}
+	provide(w, func() app.Backtests {
+		return app.Backtests{Apps: b.apps, Scanner: b.scanner, Guard: g.guard, Life: &g.life, Limits: queries()}
+	})
 	tables := provide(w, func() sql.Service {
 		return sql.Service{Catalog: b.catalog, Scanner: b.scanner, Broker: b.broker, Guard: g.guard, Life: &g.life,
-			Apps: b.apps, Grains: reads, Messaging: queues, Admin: cluster,
-			Limits:  sqlengine.Limits{Timeout: l.SQLTimeout, Memory: l.SQLMemory, TempBytes: l.SQLTempSpace},
+			Apps: b.apps, Grains: reads, Messaging: queues, Admin: cluster, Limits: queries(),
 			Queries: l.SQLQueries, BodyTimeout: l.BodyTimeout, SendTimeout: l.SendTimeout}
 	})
 	w.starts = append(w.starts, func() { g.startWorkers(b, tables.Views) })

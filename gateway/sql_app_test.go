@@ -14,9 +14,12 @@ func TestSQLTablesOfAppsNeedTheirRole(t *testing.T) {
 	t.Parallel()
 	s := startSecured(t)
 	client := appv1.NewAppServiceClient(s.admin.conn)
+	source := func(name, more string) string {
+		return "{app: " + name + ", events: {e: {fields: {k: string}}}, entities: {k: {key: k, features: {n: {count: e}}}}" +
+			more + "}"
+	}
 	for _, name := range []string{"mine", "other"} {
-		orPanic(client.ApplyApp(t.Context(), &appv1.ApplyAppRequest{Source: "{app: " + name +
-			", events: {e: {fields: {k: string}}}, entities: {k: {key: k, features: {n: {count: e}}}}}"}))
+		orPanic(client.ApplyApp(t.Context(), &appv1.ApplyAppRequest{Source: source(name, "")}))
 		orPanic(client.SendEvents(t.Context(), &appv1.SendEventsRequest{App: name, Event: "e",
 			Events: []string{`{"k":"a"}`}, WaitAll: true}))
 	}
@@ -25,6 +28,8 @@ func TestSQLTablesOfAppsNeedTheirRole(t *testing.T) {
 		reader.expectSQL("SELECT k FROM mine"+table, "a")
 		reader.expectSQL("SELECT k FROM other"+table, denied+"*")
 	}
+	reader.expectSQL("SELECT count(*) FROM mine_e_decisions", "0")
+	reader.expectSQL("SELECT count(*) FROM other_e_decisions", denied+"*")
 	list := orPanic(sqlv1.NewSQLServiceClient(reader.conn).ListTables(reader.sqlContext(), &sqlv1.ListTablesRequest{}))
 	var names []string
 	for _, table := range list.Tables {
@@ -35,6 +40,14 @@ func TestSQLTablesOfAppsNeedTheirRole(t *testing.T) {
 	if want := []string{"mine_e", "mine_e_features", "mine_k"}; !slices.Equal(names, want) {
 		t.Errorf("listed %v, want %v", names, want)
 	}
+
+	const backtest = appv1.BacktestService_BacktestApp_FullMethodName
+	file := func(name string) *appv1.BacktestAppRequest {
+		return &appv1.BacktestAppRequest{Source: source(name, ", decide: {e: {otherwise: pass}}")}
+	}
+	reader.expect("", backtest, file("mine"))
+	reader.expect(denied, backtest, file("other"))
+	reader.expect(denied, backtest, file("absent"))
 
 	small := s.serve(func(o *gateway.Options) { o.Limits.SQLTempSpace = 64 }).withCertificate(s.dir)
 	small.expectSQL("SELECT * FROM mine_e_features", sql.LimitExceeded+" the query exceeded the temporary file limit*")

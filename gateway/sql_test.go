@@ -181,6 +181,31 @@ func TestSQLResultSizes(t *testing.T) {
 	}
 }
 
+// The Python and TypeScript clients read results in this way.
+func TestSQLAsServerSentEvents(t *testing.T) {
+	t.Parallel()
+	s := startSecured(t)
+	c, path := s.admin, sqlv1.SQLService_StreamQuery_FullMethodName
+	eventsOf := func(text string) string {
+		res := orPanic(c.web.Post("https://"+c.addr+path, "application/json", reader(fmt.Sprintf(`{"sql":%q}`, text))))
+		defer res.Body.Close()
+		return string(orPanic(io.ReadAll(res.Body)))
+	}
+	const end = "\n\nevent: end\ndata: {}\n\n"
+	large := eventsOf("SELECT zeroblob(1000) FROM generate_series(1, 4000)") // more than one response holds
+	if rows := strings.Count(large, `"blob"`); rows != 4000 || !strings.HasSuffix(large, end) {
+		t.Errorf("got %d rows in %.300s", rows, large)
+	}
+	if failed := eventsOf("SELECT zeroblob(3500000)"); !strings.Contains(failed, "\n\nevent: error\n") ||
+		!strings.Contains(failed, sql.LimitExceeded) || strings.Contains(failed, end) {
+		t.Errorf("a query that failed after its start: %.300s", failed)
+	}
+	other := c.withToken(s.key("k", "read:probe")).withCertificate("")
+	if f := other.fetch(path, "application/json", `{"sql":"SELECT 1 FROM account"}`); f.reason != denied {
+		t.Errorf("without the role: %+v", f)
+	}
+}
+
 func TestSQLSlotsAndStop(t *testing.T) {
 	t.Parallel()
 	s := startSecured(t)

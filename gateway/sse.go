@@ -11,11 +11,13 @@ import (
 	"sync/atomic"
 	"time"
 
+	"connectrpc.com/connect"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/auth"
 	"github.com/granary-dev/granary/internal/base/pbjson"
 	"github.com/granary-dev/granary/internal/broker"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
@@ -27,18 +29,48 @@ const (
 	tailKeepAlive = 15 * time.Second
 )
 
-// tail serves StreamService.Subscribe as server-sent events, through the same middleware and interceptors.
+// tail serves StreamService.Subscribe as server-sent events.
 func (g *Gateway) tail(w http.ResponseWriter, r *http.Request) {
+	req, unreadable := tailRequest(r)
+	g.endpoints[v1.StreamService_Subscribe_FullMethodName].serveEvents(w, r, req, unreadable, tailEvents)
+}
+
+// postForEvents serves a method that is marked by [api.Method.AlsoAsEvents].
+func (e *endpoint) postForEvents(w http.ResponseWriter, r *http.Request) {
+	body, refusal := readBody(w, r)
+	if refusal != nil {
+		refuse(w, refusal)
+		return
+	}
+	req := e.NewMessage()
+	var unreadable error
+	if r.Method != http.MethodPost {
+		w.Header().Set("Allow", http.MethodPost)
+		unreadable = notPosted()
+	} else if err := decodeJSON(body, req); err != nil {
+		unreadable = undressed(r, http.StatusBadRequest, connect.CodeInvalidArgument.String(), err.Error())
+	}
+	e.serveEvents(w, r, req, unreadable, func(res proto.Message) ([]byte, error) {
+		data, err := pbjson.Marshal(res)
+		return fmt.Appendf(nil, "data: %s\n\n", data), err
+	})
+}
+
+// serveEvents runs a server stream through the same middleware and interceptors as over gRPC.
+func (e *endpoint) serveEvents(w http.ResponseWriter, r *http.Request, req proto.Message, unreadable error,
+	encode func(proto.Message) ([]byte, error),
+) {
 	ctx, cancel := context.WithCancelCause(withCallInfo(r))
 	defer cancel(nil)
-	e := g.endpoints[v1.StreamService_Subscribe_FullMethodName]
-	req, unreadable := tailRequest(r)
-	s := &eventStream{ctx: ctx, req: req, w: w, timeout: g.opts.Limits.SendTimeout}
+	g := e.g
+	s := &eventStream{ctx: ctx, req: req, encode: encode, w: w, timeout: g.opts.Limits.SendTimeout}
 	var watcher sync.WaitGroup
-	watcher.Go(func() { cancel(g.watchTail(s)) })
+	watcher.Go(func() { cancel(g.watchTail(s, e.Access.Fallback)) })
 	err := e.serve(ctx, unreadable, func() error { return e.interceptTail(s, g.opts.StreamInterceptors) })
 	cancel(err)
 	watcher.Wait()
+	s.mu.Lock() // a handler may leave a goroutine in SendMsg, which must not use the response from here on
+	defer s.mu.Unlock()
 	switch refusal := answer.Of(context.Cause(ctx)); {
 	case err == nil:
 		_ = s.write([]byte("event: end\ndata: {}\n\n"))
@@ -88,7 +120,7 @@ func (e *endpoint) interceptTail(s grpc.ServerStream, interceptors []grpc.Stream
 }
 
 // watchTail sends keep-alives until the stream ends or its credential is no longer valid.
-func (g *Gateway) watchTail(s *eventStream) (err error) {
+func (g *Gateway) watchTail(s *eventStream, fallback auth.Fallback) (err error) {
 	var recheck <-chan time.Time
 	if g.guard != nil {
 		recheck = time.Tick(recheckEvery)
@@ -99,19 +131,20 @@ func (g *Gateway) watchTail(s *eventStream) (err error) {
 			err = s.ctx.Err()
 		case <-keepAlive:
 			if s.opened.Load() {
-				err = s.write([]byte(":\n\n"))
+				err = s.send([]byte(":\n\n"))
 			}
 		case <-recheck:
-			err = g.guard.Recheck(s.ctx, readSource.Fallback)
+			err = g.guard.Recheck(s.ctx, fallback)
 		}
 	}
 	return err
 }
 
-// eventStream presents an HTTP response as the stream of a Subscribe call.
+// eventStream presents an HTTP response as a server stream.
 type eventStream struct {
 	ctx     context.Context
-	req     *v1.SubscribeRequest
+	req     proto.Message
+	encode  func(proto.Message) ([]byte, error)
 	timeout time.Duration
 	opened  atomic.Bool
 
@@ -129,22 +162,36 @@ func (s *eventStream) RecvMsg(m any) error {
 	return nil
 }
 
-// SendMsg puts the id on the last event, because a position covers a whole response.
 func (s *eventStream) SendMsg(m any) error {
+	events, err := s.encode(m.(proto.Message))
+	if err != nil {
+		return err
+	}
+	return s.send(events)
+}
+
+// send writes unless the stream has ended.
+func (s *eventStream) send(events []byte) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	if err := s.ctx.Err(); err != nil {
 		return err
 	}
+	return s.write(events)
+}
+
+// tailEvents puts the id on the last event, because a position covers a whole response.
+func tailEvents(m proto.Message) (out []byte, _ error) {
 	res := m.(*v1.SubscribeResponse)
-	var out []byte
 	for i, item := range res.GetItems() {
 		message, err := broker.MessageOf(item)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		broker.AsJSON(message)
 		data, err := pbjson.Marshal(message)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		if i > 0 {
 			out = append(out, '\n')
@@ -157,13 +204,11 @@ func (s *eventStream) SendMsg(m any) error {
 	if n := res.GetExpired(); n > 0 {
 		out = append(fmt.Appendf(nil, "event: expired\ndata: {\"messages\":%d}\n\n", n), out...)
 	}
-	return s.write(fmt.Appendf(out, "id: %s\n\n", res.GetPosition()))
+	return fmt.Appendf(out, "id: %s\n\n", res.GetPosition()), nil
 }
 
-// write replaces the server's time limit for a request by one for each write.
+// write replaces the server's time limit for a request by one for each write. The caller holds mu.
 func (s *eventStream) write(events []byte) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	control := http.NewResponseController(s.w)
 	if !s.opened.Swap(true) {
 		s.w.Header().Set("Content-Type", "text/event-stream")

@@ -2,7 +2,6 @@ package gateway
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -101,13 +100,4 @@ func (g *Gateway) starting() *answer.Refusal {
 }
 
 // publicCatalog omits the hidden kinds, so that no handler can expose them, with or without TLS.
-func publicCatalog(all *grains.Catalog) *grains.Catalog {
-	kinds := slices.DeleteFunc(slices.Clone(all.Kinds()), func(k *grains.Definition) bool {
-		return api.HiddenKind(k.Name)
-	})
-	public, _ := grains.NewCatalog(kinds...) // part of a valid catalog
-	return public.WithActive(func(name string) uint32 {
-		kind, _ := all.Kind(name)
-		return all.ActiveVersion(kind)
-	})
-}
+func publicCatalog(all *grains.Catalog) *grains.Catalog { return all.Without(api.HiddenKind) }

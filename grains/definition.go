@@ -268,6 +268,17 @@ func NewCatalog(kinds ...*Definition) (*Catalog, error) {
 	return c, nil
 }
 
+// Without returns a catalog that lacks the kinds that omit selects, even if other kinds require them.
+func (c *Catalog) Without(omit func(kind string) bool) *Catalog {
+	rest := &Catalog{byName: map[string]*Definition{}, active: c.active}
+	for _, k := range c.kinds {
+		if !omit(k.Name) {
+			rest.kinds, rest.byName[k.Name] = append(rest.kinds, k), k
+		}
+	}
+	return rest
+}
+
 // Kinds are the kinds in the order of their names.
 func (c *Catalog) Kinds() []*Definition { return c.kinds }
 

@@ -10,7 +10,7 @@ import (
 
 // Limits of a turn that reads other grains. A turn that exceeds one is dead-lettered.
 const (
-	// MaxLookups is the number of grains that one event may read.
+	// MaxLookups is the number of grains that one event may name, and that each [Lookup.Then] may add.
 	MaxLookups = 32
 	// MaxValueBytes is the encoded size of the value that the turn journals.
 	MaxValueBytes = 256 << 10
@@ -36,8 +36,27 @@ type Lookup struct {
 	// leader may return an old state.
 	Stale bool
 	// Timeout is how long the event waits before its turn runs with a degraded [Copy]. 0 means
-	// [DefaultLookupTimeout], and more than [MaxLookupTimeout] means that.
+	// [DefaultLookupTimeout], or [MaxLookupTimeout] for bulk events, such as streamed ones. That is also the most.
 	Timeout time.Duration
+	// Then, if set, names further grains from this one's state, such as a configuration. It is not called for a grain
+	// without a state, must return quickly, and must modify nothing. The Then of its results is ignored.
+	Then func(key string, event, state proto.Message) []Lookup
+}
+
+// Further returns the result of Then for a copy. It returns none if that panics or is invalid; the turn reports it.
+func (l Lookup) Further(key string, event proto.Message, c Copy[proto.Message]) (lookups []Lookup) {
+	if l.Then == nil || c.State == nil {
+		return nil
+	}
+	defer dropInvalid(&lookups)
+	return l.Then(key, event, c.State)
+}
+
+// dropInvalid must be deferred.
+func dropInvalid(lookups *[]Lookup) {
+	if recover() != nil || checkLookups(*lookups) != nil {
+		*lookups = nil
+	}
 }
 
 // Copy is the state of another grain. Turns share it, so it must not be modified.
@@ -125,6 +144,9 @@ type Reader struct {
 // Key is [Turn.Key].
 func (r *Reader) Key() string { return r.turn.Key() }
 
+// Seq is [Turn.Seq].
+func (r *Reader) Seq() uint64 { return r.turn.Seq() }
+
 // Now is [Turn.Now].
 func (r *Reader) Now() time.Time { return r.turn.Now() }
 
@@ -145,17 +167,13 @@ func (r *Reader) Sender() (Ref, bool) { return r.turn.Sender() }
 // Other returns a grain that the event's lookups named. Any other grain is an error of the handler: it panics, and the
 // event is dead-lettered.
 func Other[S proto.Message](r *Reader, grain Ref) (c Copy[S]) {
-	var found Copy[proto.Message]
-	ok := false
+	var copies map[Ref]Copy[proto.Message]
 	if reads := r.turn.in.Reads; reads != nil {
-		found, ok = reads.Copies[grain]
+		copies = reads.Copies
 	}
+	found, ok := copies[grain]
 	if !ok {
-		lookups := r.reads.lookups(r.Key(), r.event)
-		if err := checkLookups(lookups); err != nil {
-			panic(fmt.Sprintf("Other: %v", err))
-		}
-		if !slices.ContainsFunc(lookups, func(l Lookup) bool { return l.Grain == grain }) {
+		if !r.names(grain, r.reads.lookups(r.Key(), r.event), copies) {
 			panic(fmt.Sprintf("Other: %q is not among the event's lookups", clip(grain.String())))
 		}
 		found.Degraded = true
@@ -168,6 +186,17 @@ func Other[S proto.Message](r *Reader, grain Ref) (c Copy[S]) {
 	}
 	c.Seq, c.Degraded = found.Seq, found.Degraded
 	return c
+}
+
+// names reports whether a grain is among some lookups, or among those that follow from their copies.
+func (r *Reader) names(grain Ref, lookups []Lookup, copies map[Ref]Copy[proto.Message]) bool {
+	if err := checkLookups(lookups); err != nil {
+		panic(fmt.Sprintf("Other: %v", err))
+	}
+	return slices.ContainsFunc(lookups, func(l Lookup) bool {
+		state := copies[l.Grain].State
+		return l.Grain == grain || l.Then != nil && state != nil && r.names(grain, l.Then(r.Key(), r.event, state), nil)
+	})
 }
 
 func checkLookups(lookups []Lookup) error {
@@ -207,10 +236,6 @@ func (e *EventType) Lookups(key string, event proto.Message) (lookups []Lookup) 
 	if e.reads == nil {
 		return nil
 	}
-	defer func() {
-		if recover() != nil || checkLookups(lookups) != nil {
-			lookups = nil
-		}
-	}()
+	defer dropInvalid(&lookups)
 	return e.reads.lookups(key, event)
 }

@@ -111,3 +111,32 @@ func TestOtherChecksTheStateType(t *testing.T) {
 		t.Errorf("error %v", out.Err)
 	}
 }
+
+func TestOtherFollowsThen(t *testing.T) {
+	further := grains.Ref{Kind: "counter", Key: "further"}
+	for want, c := range map[string]struct {
+		state proto.Message
+		then  func() []grains.Lookup
+	}{
+		"":                              {&number{}, func() []grains.Lookup { return []grains.Lookup{{Grain: further}} }},
+		"not among the event's lookups": {nil, func() []grains.Lookup { return []grains.Lookup{{Grain: further}} }},
+		"at most 32 are allowed":        {&number{}, neighbours(grains.MaxLookups + 1)},
+		"no lookups today":              {&number{}, func() []grains.Lookup { panic("no lookups today") }},
+	} {
+		first, copied := grains.Lookup{Grain: neighbour}, grains.Copy[proto.Message]{State: c.state}
+		first.Then = func(string, proto.Message, proto.Message) []grains.Lookup { return c.then() }
+		degraded := false
+		e := reading(func() []grains.Lookup { return []grains.Lookup{first} }, func(r *grains.Reader) (string, error) {
+			degraded = grains.Other[*number](r, further).Degraded
+			return "", nil
+		})
+		reads := &grains.TurnReads{Copies: map[grains.Ref]grains.Copy[proto.Message]{neighbour: copied}}
+		out := new(grains.Runner).Run(e, grains.Input{Reads: reads}, &number{}, &number{})
+		if want == "" && !degraded || want != "" && (out.Err == nil || !strings.Contains(out.Err.Error(), want)) {
+			t.Errorf("got the error %v, want %q", out.Err, want)
+		}
+		if got := first.Further("1", &number{}, copied); (len(got) == 1) != (want == "") {
+			t.Errorf("%q: Further returned %v", want, got)
+		}
+	}
+}

@@ -7,7 +7,10 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing"
+	"github.com/granary-dev/granary/internal/apps"
 	"github.com/granary-dev/granary/internal/cluster/metrics"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
+	"github.com/granary-dev/granary/internal/decisionmetrics"
 	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/entry"
 )
@@ -79,7 +82,8 @@ func (n *Node) Store() *persistence.Store { return n.store }
 
 // Collector of the node's metrics.
 func (n *Node) Collector() prometheus.Collector {
-	all := metrics.Collectors{n.meter, n.engine.Admission, metrics.Archiver{Archiver: n.engine.Archiver}}
+	all := metrics.Collectors{n.meter, n.engine.Admission, metrics.Archiver{Archiver: n.engine.Archiver},
+		decisionmetrics.Collector{Counter: &n.decisions, Apps: apps.New(n.opts.Catalog, n.Router(), shardcall.SystemClock{})}}
 	if n.tuner != nil {
 		all = append(all, n.tuner)
 	}

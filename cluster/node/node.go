@@ -31,6 +31,7 @@ import (
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/cluster/tasks"
 	"github.com/granary-dev/granary/internal/cluster/tuner"
+	"github.com/granary-dev/granary/internal/decisionmetrics"
 	"github.com/granary-dev/granary/persistence"
 )
 
@@ -50,6 +51,8 @@ type Node struct {
 	tuner   *tuner.Tuner // nil without tuning options
 	admin   gateway.Cluster
 	cluster *cluster // nil on a standalone node
+
+	decisions decisionmetrics.Counter
 
 	closed, corruptionLogged sync.Once
 }
@@ -86,7 +89,7 @@ func newNode(o Options, store *persistence.Store) *Node {
 	n.system = actorsystem.New()
 	cfg := engine.Config{Store: store, Directory: n.dir, Tasks: n.tasks, Logger: o.Logger, DataDir: o.DataDir,
 		Admission: admission.New(admission.Sampler(store.Metrics)), RecordTurns: o.FS == nil, TurnLimit: o.TurnLimit,
-		Machine: n.machineConfig, Router: n.Router}
+		Machine: n.machineConfig, Router: n.Router, MinLookupTimeout: o.MinLookupTimeout}
 	if o.Cluster != nil {
 		cfg.CheckInterval = cmp.Or(o.Cluster.AgreeEvery, agreement.Every)
 	}
@@ -105,6 +108,7 @@ func (n *Node) machineConfig(index *persistence.Index, shards int) actors.Config
 	o := &n.opts
 	cfg := actors.Config{Catalog: o.Catalog, System: n.system, MaxStateBytes: o.MaxStateBytes, Tracer: o.Tracer,
 		Pool:              n.pool,
+		Observe:           n.decisions.Observe,
 		CheckpointRecords: cmp.Or(o.CheckpointRecords, min(max(128<<10/shards, 4<<10), 16<<10)),
 		ClusterVersion:    func() uint32 { return clusterversion.Latest }}
 	if n.tuner != nil {

@@ -49,6 +49,8 @@ type Options struct {
 	// TurnLimit is how long the handler of an event may run before it is given up and the event dead-lettered; 10 s by
 	// default.
 	TurnLimit time.Duration
+	// MinLookupTimeout extends the shorter timeouts of lookups, so that a slow machine degrades no turn of a test.
+	MinLookupTimeout time.Duration
 	// MaxStateBytes is the largest encoded state that a grain may grow to; 64 MiB by default.
 	MaxStateBytes int64
 	// Waiting is called with the reason while Start waits for other nodes; may be nil.

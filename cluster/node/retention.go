@@ -3,9 +3,11 @@ package node
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/apps/reviews"
 	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/broker"
 	"github.com/granary-dev/granary/internal/cluster/archiver"
@@ -38,10 +40,11 @@ func connectRetention(cfg *archiver.Config, b *broker.Broker, shards shardcall.C
 	cfg.DeleteIdle = func(ctx context.Context, shard uint64, p retention.Policies, now int64) error {
 		ctx, cancel := context.WithTimeout(ctx, enforceTimeout)
 		defer cancel()
+		p = slices.Concat(p, apps.CasePolicies(p, now))
 		if _, err := expiry.DeleteIdle(ctx, shards, shard, p, now); err != nil {
 			return err
 		}
-		return cleaner.Sweep(ctx, shard)
+		return errors.Join(cleaner.Sweep(ctx, shard), reviews.Service{Apps: cleaner.Service}.Expire(ctx, shard, p, now))
 	}
 	cfg.Forward = func(ctx context.Context, shard uint64, due []retention.Erasure) error {
 		ctx, cancel := context.WithTimeout(ctx, enforceTimeout)

@@ -13,6 +13,7 @@ import (
 	"github.com/granary-dev/granary/grains/window"
 	"github.com/granary-dev/granary/internal/kinds/fraud"
 	"github.com/granary-dev/granary/internal/kinds/fraud/feature"
+	"github.com/granary-dev/granary/internal/kinds/review"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 )
 
@@ -32,10 +33,11 @@ var Kind = grains.Kind[*accountv1.Account]{
 	Handlers: handlers{
 		grains.On(current.charged), grains.On(current.labelled), grains.On(refunded),
 		grains.OnRead(fraud.AuthorizeLookups, assess, authorize),
-		fraud.OnSent(publishAlert), grains.Query(profile),
+		fraud.OnSent(suspected), grains.Query(profile),
 	},
-	Streams: []string{alertStream, decisionStream},
-	Earlier: earlier,
+	Streams:  []string{alertStream, decisionStream},
+	Earlier:  earlier,
+	Requires: []*grains.Definition{review.Kind.MustDefine()},
 }
 
 type handlers = grains.Handlers[*accountv1.Account]

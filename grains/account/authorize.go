@@ -8,6 +8,7 @@ import (
 	"github.com/granary-dev/granary/internal/kinds/fraud"
 	"github.com/granary-dev/granary/internal/kinds/fraud/feature"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
+	entityv1 "github.com/granary-dev/granary/proto/granary/entity/v1"
 	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
 	merchantv1 "github.com/granary-dev/granary/proto/granary/merchant/v1"
 )
@@ -37,12 +38,16 @@ func authorize(t *grains.Turn, s *accountv1.Account, e *accountv1.Authorize, a *
 		})
 	}
 
-	decision := fraud.Decision(fraud.Authorization(t.Key(), e, a), a)
-	t.Reply(decision)
-	t.Publish(decisionStream, &accountv1.Decided{
+	score := fraud.Authorization(t.Key(), e, a)
+	decided := &accountv1.Decided{
 		TransactionId: e.TransactionId, Account: t.Key(), Merchant: e.Merchant, AmountCents: tx.cents,
-		Currency: tx.total().Currency, AtMicros: tx.at, Decision: decision,
-	})
+		Currency: tx.total().Currency, AtMicros: tx.at, Decision: fraud.Decision(score, a),
+	}
+	t.Reply(decided.Decision)
+	t.Publish(decisionStream, decided)
+	if !decided.Decision.Approved {
+		openReview(t, s, &entityv1.OpenReview{Payment: decided, Features: score.Features})
+	}
 	t.Send("merchant/"+e.Merchant, &merchantv1.Attempted{TransactionId: e.TransactionId, Outcome: a.Outcome})
 	return nil
 }

@@ -36,10 +36,17 @@ func TestAuthorizeIsWhatChargedWouldBe(t *testing.T) {
 			before := proto.CloneOf(s)
 			out := run(ask, e.At, &accountv1.Authorize{TransactionId: c.TransactionId, Merchant: c.Merchant, AmountCents: c.AmountCents})
 			var told accountv1.Decided
-			if out.Err == nil && (len(out.Effects) != 2 || out.Reply == nil || told.UnmarshalVT(out.Effects[0].Payload) != nil) {
+			if out.Err == nil && (len(out.Effects) == 0 || out.Reply == nil || told.UnmarshalVT(out.Effects[0].Payload) != nil) {
 				rt.Fatalf("%+v", out)
 			}
 			if out.Err == nil {
+				effects := 2
+				if !told.Decision.Approved {
+					effects++ // its case in the review queue
+				}
+				if len(out.Effects) != effects {
+					rt.Fatalf("want %d effects: %+v", effects, out)
+				}
 				before.AuthorizeCount, before.Ledger = before.AuthorizeCount+1, s.Ledger
 			}
 			if !proto.Equal(s, before) {

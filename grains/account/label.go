@@ -29,10 +29,12 @@ func (g logic) labelled(t *grains.Turn, s *accountv1.Account, e *accountv1.Label
 	}
 
 	s.Ledger = l.Ledger
+	l.markReview(t, id, label)
 	if previous == nil {
 		s.LabelledCount++
 	}
-	if c != nil && !e.Fraud && !previous.GetFraud() && l.dispute(id) == nil {
+	// A cleared charge has the label's time only in seconds, and would order labels differently from its case.
+	if c != nil && !e.Fraud && !previous.GetFraud() && l.dispute(id) == nil && !slices.Contains(l.ReviewIds, id) {
 		c.setCleared(label.LabelledAtMicros) // most labels are of this sort, and take no space
 	} else {
 		l.setDispute(label)

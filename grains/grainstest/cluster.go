@@ -170,7 +170,7 @@ func (c *Cluster) turn(d delivery) grains.Outcome {
 	r.seq++
 	out := c.runner.Run(event, grains.Input{
 		Grain: d.To, Seq: r.seq, Now: c.now, EventTime: d.eventTime, Sender: d.from,
-		Seed: uint64(crc32.ChecksumIEEE([]byte(d.To.Key))), Reads: c.read(event.Lookups(d.To.Key, msg)),
+		Seed: uint64(crc32.ChecksumIEEE([]byte(d.To.Key))), Reads: c.read(d.To.Key, msg, event.Lookups(d.To.Key, msg)),
 	}, r.state, msg)
 	if _, rejected := grains.Rejection(out.Err); out.Err != nil && !rejected {
 		c.t.Fatalf("%v: %s was dead-lettered: %v", d.To, d.Type, out.Err)
@@ -190,14 +190,20 @@ func (c *Cluster) turn(d delivery) grains.Outcome {
 func (c *Cluster) SetUnavailable(names ...string) { c.down = names }
 
 // read returns the current states, whatever age the lookups allow.
-func (c *Cluster) read(lookups []grains.Lookup) *grains.TurnReads {
+func (c *Cluster) read(key string, event proto.Message, lookups []grains.Lookup) *grains.TurnReads {
 	if len(lookups) == 0 {
 		return nil
 	}
 	reads := &grains.TurnReads{Copies: map[grains.Ref]grains.Copy[proto.Message]{}}
-	for _, l := range lookups {
+	read := func(l grains.Lookup) grains.Copy[proto.Message] {
 		if r := c.resident(l.Grain); !slices.Contains(c.down, l.Grain.String()) {
 			reads.Copies[l.Grain] = grains.Copy[proto.Message]{State: r.state, Seq: r.seq}
+		}
+		return reads.Copies[l.Grain]
+	}
+	for _, l := range lookups {
+		for _, further := range l.Further(key, event, read(l)) {
+			read(further)
 		}
 	}
 	return reads

@@ -33,16 +33,18 @@ type Access struct {
 // Target is a stream, an app, or the grains of a kind whose keys have a prefix. The zero value is everything.
 type Target struct{ Kind, Prefix, Stream, App string }
 
-// role returns the narrowest role for an action. The entities of an app belong to the app.
+// role returns the narrowest role for an action. The entities and decisions of an app belong to the app.
 func (t Target) role(action auth.Action) auth.Role {
-	if name, _, ok := strings.Cut(t.Prefix, "/"); ok && t.Kind == app.EntityKind {
+	name, _, ok := strings.Cut(t.Prefix, "/")
+	if ok && (t.Kind == app.EntityKind || t.Stream == app.DecisionStream) {
 		return auth.Role{Action: action, App: name}
 	}
 	return auth.Role{Action: action, Kind: t.Kind, Stream: t.Stream, App: t.App}
 }
 
 func (t Target) allowed(roles auth.Roles, action auth.Action) bool {
-	return roles.Allow(t.role(action)) || t.Prefix != "" && roles.Allow(auth.Role{Action: action, Kind: t.Kind})
+	return roles.Allow(t.role(action)) ||
+		t.Prefix != "" && roles.Allow(auth.Role{Action: action, Kind: t.Kind, Stream: t.Stream})
 }
 
 // Access rules that several services share.

@@ -35,6 +35,7 @@ type Method struct {
 	// The methods below set these.
 	Access                   Access
 	Gated, NoRetries, Urgent bool
+	ServerSent               bool
 	Alternative              string
 	AuditDetail              func(req, res any) string
 	Routes                   []Route
@@ -70,6 +71,12 @@ func (m Method) OverHTTP1(advice string) Method {
 	return m
 }
 
+// AlsoAsEvents lets HTTP clients post a server stream's request as JSON, and read its responses as server-sent events.
+func (m Method) AlsoAsEvents() Method {
+	m.ServerSent = true
+	return m
+}
+
 // AuditedAs replaces the request's text in the audit log of an admin method. res is nil after an error.
 func (m Method) AuditedAs(detail func(req, res any) string) Method {
 	m.AuditDetail = detail
@@ -82,21 +89,24 @@ func (m Method) AlsoAt(routes ...Route) Method {
 	return m
 }
 
-// Route is a plain JSON form of a unary method. Make it with [NewRoute].
+// Route is a plain JSON form of a unary method. Most are made with [NewRoute].
 type Route struct {
 	Pattern string
-	Parse   func(r *http.Request, body []byte, req proto.Message) error
-	Render  func(req, res any) (status int, body []byte)
+	// Parse fills the request before it is authorized, so it must not read stored data.
+	Parse func(r *http.Request, body []byte, req proto.Message) (Render, error)
 }
 
-// NewRoute returns a route at a pattern of [http.ServeMux]. parse fills the request before it is authorized, so it must
-// not read stored data. render returns the status and JSON of a response.
+// Render returns the status and JSON of a response.
+type Render func(req, res any) (status int, body []byte)
+
+// NewRoute returns a route at a pattern of [http.ServeMux], whose responses all have one form.
 func NewRoute[Req, Res any](pattern string, parse func(r *http.Request, body []byte, req *Req) error,
 	render func(*Req, *Res) (int, []byte),
 ) Route {
-	return Route{Pattern: pattern,
-		Parse:  func(r *http.Request, body []byte, req proto.Message) error { return parse(r, body, any(req).(*Req)) },
-		Render: func(req, res any) (int, []byte) { return render(req.(*Req), res.(*Res)) }}
+	untyped := func(req, res any) (int, []byte) { return render(req.(*Req), res.(*Res)) }
+	return Route{Pattern: pattern, Parse: func(r *http.Request, body []byte, req proto.Message) (Render, error) {
+		return untyped, parse(r, body, any(req).(*Req))
+	}}
 }
 
 // Unary declares a method whose request is read by its generated decoder.

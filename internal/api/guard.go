@@ -134,7 +134,8 @@ func importerRole(t Target) (auth.Role, bool) {
 	return auth.Role{Action: auth.Publish, Kind: scope}, ok
 }
 
-// mayRead also lets the readers of a kind read the reserved helper kinds that it requires.
+// mayRead also lets the readers of a kind read the reserved helper kinds that it requires. A hidden one
+// may be shared with apps.
 func (g *Guard) mayRead(roles auth.Roles, t Target) bool {
 	if t.allowed(roles, auth.Read) {
 		return true
@@ -143,7 +144,7 @@ func (g *Guard) mayRead(roles auth.Roles, t Target) bool {
 		return roles.Allow(role)
 	}
 	isTarget := func(helper *grains.Definition) bool { return helper.Reserved() && helper.Name == t.Kind }
-	return slices.ContainsFunc(g.Catalog.Kinds(), func(k *grains.Definition) bool {
+	return !HiddenKind(t.Kind) && slices.ContainsFunc(g.Catalog.Kinds(), func(k *grains.Definition) bool {
 		return slices.ContainsFunc(k.Requires(), isTarget) && roles.Allow(auth.Role{Action: auth.Read, Kind: k.Name})
 	})
 }

@@ -37,6 +37,8 @@ const (
 	UnknownFeature = "UNKNOWN_FEATURE"
 	AppDeleting    = "APP_DELETING"
 	TooManyApps    = "TOO_MANY_APPS"
+	// VersionConflict refuses an apply whose expected version is not the newest.
+	VersionConflict = "VERSION_CONFLICT"
 )
 
 // Limits of a request and of a cluster.

@@ -89,10 +89,28 @@ func (w *worker) fill(ctx context.Context) error {
 	if err == nil {
 		err = w.AwaitDelivery(ctx, w.sent)
 	}
+	if err == nil && len(w.app.Pending.Labels) > 0 {
+		err = w.awaitLabels(ctx)
+	}
 	if err != nil {
 		return err
 	}
 	return w.commit(ctx, &pb.Advance{})
+}
+
+// awaitLabels returns once the entities have the marks of the labels that have been stored so far.
+func (w *worker) awaitLabels(ctx context.Context) error {
+	const hops = 3 // from an owner to the case, to the labelled event's owner, and to the entities
+	for range hops {
+		err := w.awaitProvisional(ctx, w.part.App, func(*pb.Event) bool { return true })
+		if err == nil {
+			err = w.AwaitDelivery(ctx, everything(w.allShards()...))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return w.FlushCombiners(ctx, w.part.App)
 }
 
 // fillPage reads the next page of the first range, and commits its samples in as many turns as they need.
@@ -143,7 +161,7 @@ func (w *worker) commit(ctx context.Context, e *pb.Advance) error {
 	if err != nil {
 		return err
 	}
-	done, err := w.admit(ctx, w.part.grain(), len(e.Deliveries), len(event.Payload))
+	done, err := w.admit(ctx, w.part.grain(), sendsOf(e), len(event.Payload))
 	if err != nil {
 		return err
 	}

@@ -53,6 +53,8 @@ type rig struct {
 	ahead  atomic.Int64
 	// realTime makes waiting take time. Only that ages the shards' copies of the app.
 	realTime bool
+	// settles does so during each apply.
+	settles bool
 }
 
 func (r *rig) Now() time.Time { return time.Now().Add(time.Duration(r.ahead.Load())) }
@@ -88,9 +90,13 @@ func (r *rig) must(err error) {
 
 func (r *rig) apply(source string) {
 	r.t.Helper()
-	spec, err := apps.Parse(source)
+	file, err := r.Parse(r.t.Context(), source, nil, apps.Anyone)
 	r.must(err)
-	_, err = r.Apply(r.t.Context(), &appv1.ApplyAppRequest{Source: source}, spec, "")
+	if r.settles {
+		r.realTime = true
+		defer func() { r.realTime = false }()
+	}
+	_, err = r.Apply(r.t.Context(), file, false, "")
 	r.must(err)
 }
 
@@ -266,9 +272,9 @@ func TestBackfillReadsUntilTheFence(t *testing.T) {
 	r := newRig(t, 1, cardsOnly)
 	r.send(sale("ada", "x"))
 	// Without the wait of Service.Apply, the shard goes on routing with its copy of the first version.
-	spec, err := apps.Parse(withShops)
+	file, err := r.Parse(t.Context(), withShops, nil, apps.Anyone)
 	r.must(err)
-	r.must(r.Grains.Ask(t.Context(), app.RegistryGrain("a"), &pb.Apply{Spec: spec, Bounds: []uint64{0}},
+	r.must(r.Grains.Ask(t.Context(), app.RegistryGrain("a"), &pb.Apply{Spec: file.Spec, Bounds: []uint64{0}},
 		&appv1.ApplyAppResponse{}))
 	r.fill(at(1, func() { r.send(sale("ada", "x")) })) // after the worker has reached the end once
 	r.want("n", 2, "x")
@@ -298,9 +304,8 @@ func TestProvisionalEventsCountOnce(t *testing.T) {
 	publish()
 	recheck() // without the version, so the backfill must use the Recheck
 	publish()
-	r.realTime = true
+	r.settles = true
 	r.apply(withShops)
-	r.realTime = false
 	recheck() // with the version, so the backfill must use neither record
 	r.fill(nil)
 	r.want("n", 2, "x")

@@ -13,6 +13,7 @@ import (
 	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
@@ -94,32 +95,99 @@ func (s *Service) AwaitDelivery(ctx context.Context, b Barrier) error {
 	})
 }
 
-// awaitEntities follows the events through rechecks, sends and combiners.
-func (b *Batch) awaitEntities(ctx context.Context, results []actors.Result) error {
-	s, barrier, owners := b.service, Barrier{}.Add(results...), map[string]*pb.Entity{}
-	for i, r := range results {
-		if r.Reply != nil { // the turn was provisional
-			owners[b.events[i].Key] = nil
+// awaitEntities follows some events through rechecks, sends and combiners, and their labels through cases and owners.
+func (b *Batch) awaitEntities(ctx context.Context, indexes []int) error {
+	s, barrier := b.service, Barrier{}
+	var owners []string
+	for _, i := range indexes {
+		barrier.Add(b.results[i])
+		if stored, err := storedOf(b.results[i]); err != nil {
+			return err
+		} else if stored.Provisional {
+			owners = append(owners, b.events[i].Key)
 		}
 	}
-	keys := slices.Collect(maps.Keys(owners))
-	err := s.poll(ctx, func() (bool, error) {
+	if err := s.awaitRechecks(ctx, owners); err != nil {
+		return err
+	}
+	for _, g := range s.groupByShard(app.EntityKind, owners) {
+		barrier[g.shard] = 0
+	}
+	err := s.AwaitDelivery(ctx, barrier)
+	marked := len(b.routed.Gives)+len(b.declared.Gives) > 0
+	if err == nil && !marked {
+		marked, err = s.anyLabelled(ctx, b.caseKeys(indexes))
+	}
+	if err == nil && marked {
+		err = s.awaitMarks(ctx, b.app)
+	}
+	if err == nil && marked && b.history {
+		err = s.awaitFirstModels(ctx, b.app)
+	}
+	if err != nil {
+		return err
+	}
+	return s.FlushCombiners(ctx, b.app)
+}
+
+// caseKeys returns the cases that a label may have reached before some events did.
+func (b *Batch) caseKeys(indexes []int) (keys []string) {
+	for _, i := range indexes {
+		if e := &b.events[i]; len(b.routed.Labels)+len(b.declared.Labels) > 0 && e.Source == b.source {
+			keys = append(keys, plan.CaseKey(b.app, b.routed.Name, e.ID))
+		}
+	}
+	return keys
+}
+
+// awaitMarks follows the marks that cases have sent to their owners, and on to the entities.
+func (s *Service) awaitMarks(ctx context.Context, name string) error {
+	if err := s.AwaitDelivery(ctx, everything(s.allShards()...)); err != nil {
+		return err
+	}
+	if err := s.awaitProvisional(ctx, name, func(e *pb.Event) bool { return e.GetMark() != nil }); err != nil {
+		return err
+	}
+	return s.AwaitDelivery(ctx, everything(s.allShards()...))
+}
+
+// awaitRechecks returns once some owners have no provisional event.
+func (s *Service) awaitRechecks(ctx context.Context, keys []string) error {
+	owners := map[string]*pb.Entity{}
+	for _, key := range keys {
+		owners[key] = nil
+	}
+	return s.poll(ctx, func() (bool, error) {
 		if err := s.inspect(ctx, owners); err != nil {
 			return false, err
 		}
 		maps.DeleteFunc(owners, func(_ string, e *pb.Entity) bool { return e.Rechecks == 0 })
 		return len(owners) == 0, nil
 	})
-	if err != nil {
-		return err
+}
+
+// awaitProvisional returns once some of an app's provisional events have had their rechecks.
+func (s *Service) awaitProvisional(ctx context.Context, name string, selects func(*pb.Event) bool) error {
+	var owners []string
+	for _, shard := range s.allShards() {
+		for after, more := (actors.PendingReminder{}), true; more; {
+			page := &actors.Reminders{Kind: app.EntityKind, Prefix: name + "/", AfterKey: after.Key, AfterID: after.ID,
+				Limit: 1000, Bytes: 1 << 20}
+			if err := s.Grains.Fetch(ctx, shard, &actors.Read{Reminders: page}); err != nil {
+				return err
+			}
+			for _, after = range page.Pending {
+				due := &pb.RecheckDue{}
+				if err := due.UnmarshalVTUnsafe(after.Payload); err != nil {
+					return err
+				} else if selects(due.Recheck.GetEvent()) {
+					owners = append(owners, after.Key)
+				}
+			}
+			more = page.More
+		}
 	}
-	for _, g := range s.groupByShard(keys) {
-		barrier[g.shard] = 0
-	}
-	if err := s.AwaitDelivery(ctx, barrier); err != nil {
-		return err
-	}
-	return s.FlushCombiners(ctx, b.app)
+	return s.awaitRechecks(ctx, owners)
 }
 
 // FlushCombiners returns once the entities have all that an app's combiners had received.
@@ -147,6 +215,11 @@ func (s *Service) commitToAll(ctx context.Context, e proto.Message, to ...string
 			return nil, err
 		}
 	}
+	return s.commitAll(ctx, events)
+}
+
+// commitAll fails unless every event takes effect.
+func (s *Service) commitAll(ctx context.Context, events []actors.Event) ([]actors.Result, error) {
 	results, err := s.Grains.StartCommit(ctx, events, shardcall.CommitOptions{Started: true}).Wait(ctx)
 	for _, r := range results {
 		if refusal := answer.Outcome(r.Outcome, r.Reason); refusal != nil {

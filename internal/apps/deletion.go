@@ -74,7 +74,8 @@ func (s *Service) DeleteEntity(ctx context.Context, req *appv1.DeleteEntityReque
 	return &appv1.DeleteEntityResponse{Existed: res.GetRecords() > 0}, err
 }
 
-// DeleteGrain deletes the entity with a grain key, so that no backfill restores it. After an error, call it again.
+// DeleteGrain deletes the entity with a grain key and the cases of its events, so that no backfill or label restores
+// it. After an error, call it again.
 func (s *Service) DeleteGrain(ctx context.Context, key string) (*v1.DeleteGrainResponse, error) {
 	name, _, _ := plan.SplitKey(key)
 	grain, a := grains.Ref{Kind: app.EntityKind, Key: key}, &App{}
@@ -88,22 +89,26 @@ func (s *Service) DeleteGrain(ctx context.Context, key string) (*v1.DeleteGrainR
 		return s.Grains.DeleteGrain(ctx, grain)
 	}
 	mark := func() ([]actors.Result, error) {
-		return s.commitToAll(ctx, &pb.Deletion{Hash: app.KeyHash(key)}, app.DeletionsKind+"/"+name)
+		return s.commitToAll(ctx, &pb.Deletion{Hash: app.KeyHash(key)}, app.DeletionsKind+"/"+name,
+			app.DeletionRef(key).String())
 	}
 	marked, err := mark()
 	if err == nil {
 		err = s.drain(ctx, name, &pb.Deletion{Hash: app.KeyHash(key), Seq: marked[0].Seq})
 	}
+	var res *v1.DeleteGrainResponse
+	if err == nil && a.State.HasCases {
+		res, err = s.deleteOwner(ctx, a.App, key)
+	} else if err == nil {
+		res, err = s.Grains.DeleteGrain(ctx, grain)
+	}
 	if err != nil && answer.Of(err).RetryAfter > 0 {
-		return nil, answer.Outcome(actors.Unavailable, "the key is not deleted yet, because a shard is unavailable or "+
+		return nil, answer.Outcome(actors.Unavailable, "the key may not be deleted yet, because a shard is unavailable or "+
 			"has events on their way; check granary status and repeat the deletion")
 	} else if err != nil {
 		return nil, err
 	}
-	res, err := s.Grains.DeleteGrain(ctx, grain)
-	if err == nil {
-		_, err = mark() // the events that arrived meanwhile were deleted too
-	}
+	_, err = mark() // the events that arrived meanwhile were deleted too
 	return res, err
 }
 

@@ -12,6 +12,12 @@ import (
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
+// CheckApp returns an error unless an app exists.
+func (s *Service) CheckApp(ctx context.Context, name string) error {
+	_, err := s.LoadFresh(ctx, name)
+	return err
+}
+
 // CheckEvent returns an error unless an app takes a type of event.
 func (s *Service) CheckEvent(ctx context.Context, name, event string) error {
 	_, err := s.NewBatch(ctx, name, event)

@@ -38,7 +38,7 @@ var readMethod = shardcall.NewPeek("granary.entity.v1/Read",
 			if req.Now {
 				at = max(at, last)
 			}
-			row := evaluate(e, req.Queries, at)
+			row := evaluate(e, req, at)
 			if !req.Now && len(row.Approximate)+len(row.Incomplete) > 0 && aggregate.Superseded(e, at) {
 				res.Replay[i] = seq
 			}
@@ -47,10 +47,10 @@ var readMethod = shardcall.NewPeek("granary.entity.v1/Read",
 		return res, nil
 	})
 
-func evaluate(e *pb.Entity, queries []*pb.Query, at int64) *appv1.FeatureRow {
-	row := &appv1.FeatureRow{Values: make([]*appv1.Value, 0, len(queries))}
-	for _, q := range queries {
-		value, precision := plan.Evaluate(e, q, at)
+func evaluate(e *pb.Entity, req *pb.ReadRequest, at int64) *appv1.FeatureRow {
+	row := &appv1.FeatureRow{Values: make([]*appv1.Value, 0, len(req.Queries))}
+	for _, q := range req.Queries {
+		value, precision := plan.EvaluateFor(e, q, at, max(at, req.Arrived))
 		plan.Append(row, value, precision)
 	}
 	return row
@@ -141,11 +141,12 @@ func (s *Service) startRead(layout *pb.Layout, req *pb.ReadRequest,
 	}
 	size := max(1, min(peekKeys, peekValues/max(1, len(req.Queries))))
 	start := func(g shardKeys) call {
-		part := &pb.ReadRequest{Keys: g.keys[:min(size, len(g.keys))], Queries: req.Queries, At: req.At, Now: req.Now}
+		part := &pb.ReadRequest{Keys: g.keys[:min(size, len(g.keys))], Queries: req.Queries, At: req.At, Now: req.Now,
+			Arrived: req.Arrived}
 		return call{g, readMethod.Start(s.Grains.Caller, g.shard, part)}
 	}
 	var calls []call // at most one runs on each shard
-	for _, g := range s.groupByShard(keys) {
+	for _, g := range s.groupByShard(app.EntityKind, keys) {
 		calls = append(calls, start(g))
 	}
 	return func(ctx context.Context) (_ []*appv1.FeatureRow, revision uint64, _ error) {
@@ -188,14 +189,14 @@ func (s *Service) replay(ctx context.Context, key string, seq uint64, layout *pb
 		for i := 0; err == nil && i < len(records); i++ {
 			r := &records[i]
 			if from = r.Seq + 1; r.Type == entry.Input {
-				err = app.ReplayUntil(e, req.At, r.Event, r.Payload, r.Value())
+				err = app.ReplayUntil(e, req.At, req.Arrived, r.Event, r.Payload, r.Value())
 			}
 		}
 		if err != nil {
 			return nil, err
 		}
 	}
-	return evaluate(e, req.Queries, req.At), nil
+	return evaluate(e, req, req.At), nil
 }
 
 // Preview is AppService.PreviewEvent.
@@ -217,12 +218,16 @@ func (s *Service) Preview(ctx context.Context, req *appv1.PreviewEventRequest) (
 		if revision, err = s.readTargets(ctx, a, event, row, precisions); err != nil {
 			return 0, err
 		}
-		event.Derive(row)
+		event.DefaultTime(row, s.Now().UnixMicro())
+		event.DeriveWith(row, precisions)
 		for i := len(event.Fields); i < len(row); i++ {
 			res.Features = append(res.Features, event.Columns[i].Name)
 			plan.Append(res.Row, row[i], precisions[i])
 		}
-		return revision, nil
+		if event.Decider != nil {
+			res.Decision, err = s.previewDecision(ctx, req.App, event.Decider, row)
+		}
+		return revision, err
 	})
 	return res, err
 }
@@ -236,7 +241,7 @@ func (s *Service) readTargets(ctx context.Context, a *App, event *plan.Event, ro
 	waits := make([]func(context.Context) ([]*appv1.FeatureRow, uint64, error), len(event.Targets))
 	for i, t := range event.Targets {
 		if key := t.GrainKey(row); key != "" {
-			read := &pb.ReadRequest{Keys: []string{key}, Queries: t.Queries, At: at, Now: at == now}
+			read := &pb.ReadRequest{Keys: []string{key}, Queries: t.Queries, At: at, Now: at == now, Arrived: now}
 			waits[i] = s.startRead(a.Layout(t.Name), read)
 		}
 	}

@@ -7,8 +7,10 @@ import (
 	"slices"
 
 	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
@@ -31,7 +33,7 @@ var inspectMethod = shardcall.NewPeek("granary.entity.v1/Inspect",
 
 // inspect sets each grain key's value to the fields of its state that [pb.InspectResponse] has.
 func (s *Service) inspect(ctx context.Context, entities map[string]*pb.Entity) error {
-	for _, g := range s.groupByShard(slices.Sorted(maps.Keys(entities))) {
+	for _, g := range s.groupByShard(app.EntityKind, slices.Sorted(maps.Keys(entities))) {
 		for keys := range slices.Chunk(g.keys, peekKeys) {
 			res, err := inspectMethod.OnShard(ctx, s.Grains.Caller, g.shard, &pb.InspectRequest{Keys: keys})
 			if err != nil {
@@ -45,17 +47,76 @@ func (s *Service) inspect(ctx context.Context, entities map[string]*pb.Entity) e
 	return nil
 }
 
-// shardKeys is the grain keys of some entities in one shard.
+// labelledMethod sets only Applied, if one of the cases has passed on a true label.
+var labelledMethod = shardcall.NewPeek("granary.entity.v1/Labelled",
+	func(p actors.Peeker, req *pb.InspectRequest) (*pb.Verdict, error) {
+		for _, key := range req.Keys {
+			state, _, _, err := p.State(app.CaseKind, key)
+			if err != nil {
+				return nil, err
+			} else if slices.ContainsFunc(state.(*pb.Case).Verdicts, (*pb.Verdict).GetApplied) {
+				return &pb.Verdict{Applied: new(true)}, nil
+			}
+		}
+		return &pb.Verdict{}, nil
+	})
+
+// anyLabelled reports whether one of some cases has sent a mark to its owner.
+func (s *Service) anyLabelled(ctx context.Context, cases []string) (found bool, _ error) {
+	err := s.poll(ctx, func() (_ bool, failed error) {
+		var waits []func(context.Context) (*pb.Verdict, error)
+		for _, g := range s.groupByShard(app.CaseKind, cases) {
+			for keys := range slices.Chunk(g.keys, peekKeys) {
+				waits = append(waits, labelledMethod.Start(s.Grains.Caller, g.shard, &pb.InspectRequest{Keys: keys}))
+			}
+		}
+		for _, wait := range waits {
+			res, err := wait(ctx)
+			found, failed = found || res.GetApplied(), cmp.Or(failed, err)
+		}
+		return true, failed
+	})
+	return found, err
+}
+
+// firstTrainingMethod sets only an empty Fitting, if a trainer is in its first training.
+var firstTrainingMethod = shardcall.NewPeek("granary.entity.v1/FirstTraining",
+	func(p actors.Peeker, req *pb.ModelsRequest) (*pb.Trainer, error) {
+		state, _, _, err := p.State(app.LearnerKind, req.Key)
+		if s, _ := state.(*pb.Trainer); s.GetFitting() != nil && s.Sample.ModelVersion == 1 {
+			return &pb.Trainer{Fitting: &pb.Fitting{}}, err
+		}
+		return &pb.Trainer{}, err
+	})
+
+// awaitFirstModels keeps an import of history from ending while the training of its first models has turns left.
+func (s *Service) awaitFirstModels(ctx context.Context, name string) error {
+	a, err := s.Load(ctx, name)
+	for i := 0; err == nil && i < len(a.Active.Labels); i++ {
+		trainer, waited := grains.Ref{Kind: app.LearnerKind, Key: plan.LabelKey(name, a.Active.Labels[i].Id)}, false
+		err = s.poll(ctx, func() (bool, error) {
+			res, err := firstTrainingMethod.OnGrain(ctx, s.Grains.Caller, trainer, &pb.ModelsRequest{Key: trainer.Key})
+			waited = waited || res.GetFitting() != nil
+			return res.GetFitting() == nil, err
+		})
+		if err == nil && waited {
+			err = s.AwaitDelivery(ctx, everything(s.Grains.Table().Shard("", trainer.Kind, trainer.Key)))
+		}
+	}
+	return err
+}
+
+// shardKeys is the keys of some grains in one shard.
 type shardKeys struct {
 	shard uint64
 	keys  []string
 }
 
 // groupByShard returns the groups in order of their shards.
-func (s *Service) groupByShard(keys []string) (groups []shardKeys) {
+func (s *Service) groupByShard(kind string, keys []string) (groups []shardKeys) {
 	table := s.Grains.Table()
 	for _, key := range keys {
-		shard := table.Shard("", app.EntityKind, key)
+		shard := table.Shard("", kind, key)
 		i, found := slices.BinarySearchFunc(groups, shard, func(g shardKeys, shard uint64) int {
 			return cmp.Compare(g.shard, shard)
 		})

@@ -30,11 +30,13 @@ func runningParts(name string, a *App) (parts []Part) {
 	return parts
 }
 
-// Parts returns the parts that need a worker. It omits an app that cannot be read, so that the others go on.
+// Parts returns the parts that need a worker. It omits an app that cannot be read, so that the others go on. Each node
+// polls it, so it also renews outdated copies: in an outage, an idle node must know whether its app decides.
 func (s *Service) Parts(ctx context.Context) (parts []Part, _ error) {
 	index, err := s.Index(ctx)
 	for _, listing := range index {
-		if !listing.Busy {
+		cached, ok := s.cache.Load(listing.Name)
+		if !listing.Busy && (!ok || cached.(*cacheEntry).app.Load().State.Revision >= listing.Revision) {
 			continue
 		}
 		if a, err := s.Load(ctx, listing.Name); err == nil {

@@ -29,7 +29,7 @@ type purgeResponse struct {
 var purgeMethod = shardcall.NewWrite("granary.entity.v1/Purge", shardcall.JSON,
 	func(w actors.Writer, q *purgeRequest) (_ *purgeResponse, err error) {
 		res, prefix := &purgeResponse{Gave: w.Ancestry().Gave}, q.App
-		if q.Kind == app.EntityKind { // saves listing the entities of apps with longer names
+		if q.Kind == app.EntityKind || q.Kind == app.CaseKind { // saves listing those of apps with longer names
 			prefix += "/"
 		}
 		res.Next, err = w.DeleteIf(q.Kind, prefix, q.After, func(key string, last uint64) bool {
@@ -99,6 +99,9 @@ func (s *Service) purgeShard(ctx context.Context, name string, shard uint64) (al
 		return all, err
 	}
 	for _, kind := range app.OwnedKinds() {
+		if kind == app.ModelKind && !a.State.Deleting { // a new app stores its models first
+			continue
+		}
 		q := &purgeRequest{App: name, Kind: kind, Through: sent.Applied}
 		for more := true; more; more = q.After != "" {
 			res, err := purgeMethod.OnShard(ctx, s.Grains.Caller, shard, q)

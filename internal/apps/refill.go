@@ -18,13 +18,10 @@ import (
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
-const (
-	// An advance ends with the event that reaches one of these.
-	maxAdvanceKeys  = grains.MaxEffects - spec.MaxEntities
-	maxAdvanceBytes = 256 << 10
-)
+// An advance ends with the event that reaches maxAdvanceBytes.
+const maxAdvanceBytes = 256 << 10
 
-// refill turns a page of the journal into the samples of a backfill.
+// refill turns a page of the journal into the samples and labels of a backfill.
 type refill struct {
 	since, now int64
 	events     []missedEvent
@@ -37,14 +34,29 @@ type missedEvent struct {
 	position    entry.Position
 	row         plan.Row
 	at, arrived int64
+	label       *pb.Label // of a mark
 	targets     []*plan.Target
+	// opening is nil unless the event can get a new label. given has the new labels that it gives.
+	opening *pb.Opening
+	given   []*pb.Labelling
+}
+
+// maxSends bounds what the event adds to an advance.
+func (e *missedEvent) maxSends() int { return len(e.targets) + 1 + len(e.given) }
+
+func sendsOf(e *pb.Advance) int { return len(e.Deliveries) + len(e.Openings) + len(e.Labels) }
+
+// fillsLabels reports whether an app's backfill has labels to send to cases.
+func (a *App) fillsLabels() bool {
+	return slices.ContainsFunc(a.State.Pending.GetLabels(),
+		func(l *pb.LabelVersion) bool { return l.Since == a.State.Backfill.Since })
 }
 
 // newRefill parses the rows that a range has not used yet.
 func (w *worker) newRefill(ctx context.Context, rows []scan.Row, r *pb.Range) (*refill, error) {
 	b := &refill{since: w.part.Since, now: w.Now().UnixMicro(), aged: map[string]*pb.Entity{}}
 	version, used := w.app.Pending, entry.Position{Index: r.UsedIndex, Ordinal: r.UsedOrdinal}
-	targets := newTargets(version, b.since)
+	targets, labels := newTargets(version, b.since), w.app.fillsLabels()
 	for i := range rows {
 		row := &rows[i]
 		applied, provisional := routedWith(row.Value)
@@ -56,12 +68,19 @@ func (w *worker) newRefill(ctx context.Context, rows []scan.Row, r *pb.Range) (*
 		if err != nil {
 			return nil, fmt.Errorf("the record at index %d is not a valid event: %w", row.Position.Index, err)
 		}
-		e := missedEvent{position: row.Position, arrived: arrived, targets: targets[stored.GetType()]}
-		if len(e.targets) == 0 {
+		arrived = cmp.Or(stored.GetMark().GetArrived(), arrived)
+		e := missedEvent{position: row.Position, arrived: arrived, label: stored.GetMark().GetLabel(),
+			targets: targets[stored.GetType()]}
+		if labels && stored != nil {
+			if err := w.addLabels(&e, stored, row); err != nil {
+				return nil, fmt.Errorf("the record at index %d has no valid routing: %w", row.Position.Index, err)
+			}
+		}
+		if len(e.targets) == 0 && e.opening == nil && len(e.given) == 0 {
 			continue
 		}
 		declared := version.Event(stored.Type)
-		e.row = declared.Read(stored.Json)
+		e.row = declared.DefaultTime(declared.Read(stored.Json), arrived)
 		e.at = declared.Time(e.row, arrived)
 		b.events = append(b.events, e)
 		for _, t := range e.targets {
@@ -72,6 +91,22 @@ func (w *worker) newRefill(ctx context.Context, rows []scan.Row, r *pb.Range) (*
 	}
 	delete(b.aged, "")
 	return b, w.inspect(ctx, b.aged)
+}
+
+// addLabels adds what the owner's turn would have sent to cases for the labels of the backfill.
+func (w *worker) addLabels(e *missedEvent, event *pb.Event, row *scan.Row) error {
+	stored := w.app.Read(event, e.arrived)
+	id, expected, given := stored.Labels(w.part.Since - 1)
+	if e.given = given; len(expected) == 0 {
+		return nil
+	}
+	routing := &pb.Routing{}
+	err := routing.UnmarshalVT(row.Value)
+	if id = cmp.Or(id, routing.Id); id != "" {
+		e.opening = &pb.Opening{Key: plan.CaseKey(w.part.App, event.Type, id), Open: &pb.Open{Event: event, Time: stored.Time,
+			Arrived: e.arrived, Owner: string(row.Key), Judgment: routing.Judgment, Labels: expected, Backfill: true}}
+	}
+	return err
 }
 
 // newTargets returns, for each type of event, the entities in which it feeds a series of a backfill.
@@ -119,14 +154,23 @@ func (b *refill) predatesTTL(t *plan.Target, arrived int64) bool {
 	return t.TtlMicros > 0 && arrived <= b.now-t.TtlMicros
 }
 
-// take moves the samples of the next events into an advance, and notes the last of them in a range. It reports whether
+// take moves the sends of the next events into an advance, and notes the last of them in a range. It reports whether
 // no events remain.
 func (b *refill) take(e *pb.Advance, r *pb.Range, deleted map[uint64]int64) (last bool) {
 	builders := map[string]*aggregate.Builder{}
-	for bytes := 0; len(b.events) > 0 && len(builders) <= maxAdvanceKeys && bytes < maxAdvanceBytes; {
+	for bytes := 0; len(b.events) > 0 && bytes < maxAdvanceBytes; {
 		event := &b.events[0]
+		if sendsOf(e)+event.maxSends() >= grains.MaxEffects { // the reply is an effect too
+			break
+		}
 		b.events, e.Events = b.events[1:], e.Events+1
 		r.UsedIndex, r.UsedOrdinal = event.position.Index, event.position.Ordinal
+		if o := event.opening; o != nil && event.arrived > deleted[app.KeyHash(o.Open.Owner)] {
+			e.Openings, bytes = append(e.Openings, o), bytes+o.SizeVT()
+		}
+		for _, l := range event.given {
+			e.Labels, bytes = append(e.Labels, l), bytes+l.SizeVT()
+		}
 		for _, t := range event.targets {
 			key, old := t.GrainKey(event.row), b.predatesTTL(t, event.arrived)
 			// A life that the TTL ended had its last event at least that long before the next life began.
@@ -136,7 +180,7 @@ func (b *refill) take(e *pb.Advance, r *pb.Range, deleted map[uint64]int64) (las
 			}
 			builder := cmp.Or(builders[key], &aggregate.Builder{})
 			before := len(builder.Update.GetSamples())
-			t.Sample(builder, event.row, event.at, b.since-1)
+			t.Sample(builder, event.row, event.label, event.at, b.since-1)
 			u := builder.Update
 			if len(u.GetSamples()) == before {
 				continue

@@ -18,6 +18,8 @@ import (
 const (
 	// bookkeepingAge is how long the records of [app.BookkeepingKinds] are kept.
 	bookkeepingAge = time.Hour
+	// orphanAge is how long the model of an app that does not exist waits for its version.
+	orphanAge = time.Hour
 	// A time to live up to shortTTL does not wait for the retention pass. It is checked checksPerTTL times in its
 	// length, so the work for each key does not depend on that length.
 	shortTTL     = 2 * time.Hour
@@ -44,6 +46,17 @@ func (c Cleaner) Policies(ctx context.Context) (policies retention.Policies, _ e
 	return policies, nil
 }
 
+// CasePolicies returns the policy that deletes cases whose events have expired under some policies, if they do.
+func CasePolicies(policies retention.Policies, now int64) retention.Policies {
+	for _, p := range policies {
+		if before := retention.ExpiredBefore(p, now); p.Kind == app.EntityKind && before > 0 && before < now {
+			ttl := time.Duration(now-before) * time.Microsecond
+			return retention.Policies{{Kind: app.CaseKind, IdleTtl: durationpb.New(ttl)}}
+		}
+	}
+	return nil
+}
+
 // Sweep is the part of a shard's retention pass that deletes idle entities, and what a late write or a restore has left
 // of deleted apps.
 func (c Cleaner) Sweep(ctx context.Context, shard uint64) error {
@@ -64,9 +77,12 @@ func (c Cleaner) Sweep(ctx context.Context, shard uint64) error {
 	listed := spec.Names(index)
 	for _, kind := range app.OwnedKinds() {
 		err := expiry.EachOwner(ctx, c.Grains.Caller, shard, kind, func(name, _ string) (err error) {
-			if !slices.Contains(listed, name) && spec.ValidApp(name) {
-				_, err = c.purgeShard(ctx, name, shard)
+			if slices.Contains(listed, name) || !spec.ValidApp(name) {
+				return nil
+			} else if kind == app.ModelKind {
+				return c.deleteOrphanedModels(ctx, name, shard)
 			}
+			_, err = c.purgeShard(ctx, name, shard)
 			return err
 		})
 		if err != nil {
@@ -74,6 +90,16 @@ func (c Cleaner) Sweep(ctx context.Context, shard uint64) error {
 		}
 	}
 	return nil
+}
+
+// deleteOrphanedModels deletes what a failed first apply has stored.
+func (c Cleaner) deleteOrphanedModels(ctx context.Context, name string, shard uint64) error {
+	now := c.Now().UnixMicro()
+	a, err := c.Read(ctx, name)
+	if err == nil && a.App == nil {
+		_, err = expiry.DeleteIdleUnder(ctx, c.Grains.Caller, shard, app.ModelKind, name+"/", orphanAge, now)
+	}
+	return err
 }
 
 // deleteIdle deletes the idle grains of some entities, or of all if names is nil.
@@ -91,8 +117,12 @@ func (c Cleaner) deleteIdle(ctx context.Context, name string, shards []uint64, n
 			continue
 		}
 		for _, shard := range shards {
-			_, err := expiry.DeleteIdleUnder(ctx, c.Grains.Caller, shard, app.EntityKind, name+"/"+e.Name+"/",
-				time.Duration(e.TtlMicros)*time.Microsecond, now)
+			if prefix := name + "/" + e.Name + "/"; app.OwnsCases(a.State, e.Name) {
+				err = c.deleteIdleOwners(ctx, name, shard, prefix, now-e.TtlMicros)
+			} else {
+				_, err = expiry.DeleteIdleUnder(ctx, c.Grains.Caller, shard, app.EntityKind, prefix,
+					time.Duration(e.TtlMicros)*time.Microsecond, now)
+			}
 			failed = cmp.Or(failed, err)
 		}
 	}

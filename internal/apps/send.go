@@ -32,9 +32,18 @@ type Batch struct {
 	source   string
 	template actors.Event
 	events   []actors.Event
-	waitAll  bool
+	// version is the number of the active one.
+	version uint32
+	// history, decides and waves must be set before the first event.
+	history, decides bool
+	waves            *waves
 
-	commits []*shardcall.Commit // that have not been awaited
+	caller  shardcall.Caller
+	options shardcall.CommitOptions
+	waitAll bool
+	// running has the indexes of the events in commits, which have not been awaited.
+	running []int
+	commits []*shardcall.Commit
 	results []actors.Result
 	err     error
 }
@@ -45,7 +54,8 @@ func (s *Service) NewBatch(ctx context.Context, name, event string) (*Batch, err
 	if err != nil {
 		return nil, err
 	}
-	b := &Batch{service: s, app: name, declared: a.Newest().Event(event), routed: a.Event(event)}
+	b := &Batch{service: s, app: name, declared: a.Newest().Event(event), routed: a.Event(event),
+		version: a.Active.Number}
 	if b.routed == nil {
 		return nil, unknown(UnknownEvent, "event", event, spec.Names(a.Newest().Events))
 	} else if b.declared == nil {
@@ -67,7 +77,7 @@ func (b *Batch) Add(json, fallbackID string) *plan.FieldError {
 	} else if b.routed != b.declared {
 		row = b.routed.Read(json)
 	}
-	e, message := b.template, &pb.Event{Type: b.routed.Name, Json: json}
+	e, message := b.template, &pb.Event{Type: b.routed.Name, Json: json, History: b.history}
 	if e.ID, e.Source = b.routed.ID(row), b.source; e.ID == "" && fallbackID != "" {
 		e.ID, e.Source = fallbackID, b.source+"#"
 	}
@@ -80,6 +90,9 @@ func (b *Batch) Add(json, fallbackID string) *plan.FieldError {
 	}
 	e.Key, e.Message = b.routed.OwnerKey(row, spread), message
 	e.Payload, _ = message.MarshalVT() // it cannot fail
+	if b.waves != nil {
+		b.waves.add(len(b.events), b.routed, row, e.Key, e.Time/1000)
+	}
 	b.events = append(b.events, e)
 	return nil
 }
@@ -98,7 +111,9 @@ func (s *Service) Prepare(ctx context.Context, req *appv1.SendEventsRequest) (*B
 	if err != nil {
 		return nil, err
 	}
-	b.events = make([]actors.Event, 0, len(req.Events))
+	if err := b.configure(req); err != nil {
+		return nil, err
+	}
 	var refusal *answer.Refusal
 	for i, json := range req.Events {
 		id := ""
@@ -117,6 +132,22 @@ func (s *Service) Prepare(ctx context.Context, req *appv1.SendEventsRequest) (*B
 		return nil, refusal
 	}
 	return b, nil
+}
+
+func (b *Batch) configure(req *appv1.SendEventsRequest) error {
+	b.events = make([]actors.Event, 0, len(req.Events))
+	if b.history = req.History; b.routed.Decider == nil {
+		return nil
+	}
+	b.decides = !req.OmitDecisions
+	if b.decides && len(req.Events)*len(b.routed.Columns) > maxDecisionValues {
+		return answer.Invalid(answer.TooManyEvents, "events", "their decisions would have more than %d values; send at "+
+			"most %d, or omit the decisions", maxDecisionValues, maxDecisionValues/len(b.routed.Columns))
+	}
+	if req.WaitAll && len(req.Events) > 1 {
+		b.waves = &waves{keys: map[string]*keyWaves{}}
+	}
+	return nil
 }
 
 // TooManyEvents refuses a request with more than [MaxRequestEvents].
@@ -169,26 +200,60 @@ func (b *Batch) Start(ctx context.Context, bulk, waitAll bool) {
 
 // StartVia is [Batch.Start] with another router, which may delay the events.
 func (b *Batch) StartVia(ctx context.Context, router routing.Router, bulk, waitAll bool) {
-	b.waitAll = waitAll
-	caller := shardcall.Caller{Router: router, Clock: b.service.Grains.Clock}
-	options := shardcall.CommitOptions{Replies: waitAll, Started: bulk || len(b.events) > MaxEvents}
-	for events := range slices.Chunk(b.events, MaxEvents) {
-		b.commits = append(b.commits, caller.StartCommit(ctx, events, options))
+	b.waitAll, b.caller = waitAll, shardcall.Caller{Router: router, Clock: b.service.Grains.Clock}
+	b.options = shardcall.CommitOptions{Replies: waitAll || b.routed.Decider != nil,
+		Started: bulk || len(b.events) > MaxEvents}
+	if b.waves != nil {
+		b.results = make([]actors.Result, len(b.events))
+		b.startWave(ctx)
+		return
+	}
+	b.startCommits(ctx, b.events)
+}
+
+func (b *Batch) startCommits(ctx context.Context, all []actors.Event) {
+	for events := range slices.Chunk(all, MaxEvents) {
+		b.commits = append(b.commits, b.caller.StartCommit(ctx, events, b.options))
 	}
 }
 
-// AwaitCommit returns when the owners have committed the events, or have failed to. [Batch.Wait] has the outcome.
+func (b *Batch) startWave(ctx context.Context) {
+	b.running, b.waves.all = b.waves.all[0], b.waves.all[1:]
+	events := make([]actors.Event, len(b.running))
+	for n, i := range b.running {
+		events[n] = b.events[i]
+	}
+	b.startCommits(ctx, events)
+	b.options.Started = true
+}
+
+// AwaitCommit returns when the owners have committed the events that have started, or have failed to. [Batch.Wait] has
+// the outcome.
 func (b *Batch) AwaitCommit(ctx context.Context) {
-	for ; len(b.commits) > 0 && b.err == nil; b.commits = b.commits[1:] {
+	for done := 0; len(b.commits) > 0 && b.err == nil; b.commits = b.commits[1:] {
 		var results []actors.Result
-		results, b.err = b.commits[0].Wait(ctx)
-		b.results = append(b.results, results...)
+		if results, b.err = b.commits[0].Wait(ctx); b.waves == nil {
+			b.results = append(b.results, results...)
+			continue
+		}
+		for _, r := range results {
+			b.results[b.running[done]], done = r, done+1
+		}
 	}
 }
 
 // Wait returns the outcome of the events. Call it once.
 func (b *Batch) Wait(ctx context.Context) (_ *appv1.SendEventsResponse, err error) {
-	if b.AwaitCommit(ctx); b.err != nil {
+	for b.AwaitCommit(ctx); b.err == nil && b.waves != nil && len(b.waves.all) > 0; b.AwaitCommit(ctx) {
+		if err := b.awaitEntities(ctx, b.running); err != nil && ctx.Err() != nil {
+			return nil, err
+		} else if err != nil {
+			return nil, answer.Outcome(actors.Unavailable,
+				"only some of the events are stored, because a shard of their entities is unavailable; send them again")
+		}
+		b.startWave(ctx)
+	}
+	if b.err != nil {
 		return nil, b.err
 	}
 	res := &appv1.SendEventsResponse{}
@@ -208,7 +273,13 @@ func (b *Batch) Wait(ctx context.Context) (_ *appv1.SendEventsResponse, err erro
 	b.service.count(b.app, duplicate, len(res.Duplicates))
 	b.service.count(b.app, conflict, len(res.Conflicts))
 	if b.waitAll {
-		err = b.awaitEntities(ctx, b.results)
+		for i := 0; b.waves == nil && i < len(b.events); i++ {
+			b.running = append(b.running, i)
+		}
+		err = b.awaitEntities(ctx, b.running)
+	}
+	if b.decides && err == nil {
+		res.Decisions, err = b.decisions(ctx)
 	}
 	return res, err
 }

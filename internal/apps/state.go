@@ -11,7 +11,7 @@ import (
 // Evaluate returns what [Service.Features] would for the only key of a request, from the entity's state after a seq.
 func (s *Service) Evaluate(ctx context.Context, layout *pb.Layout, req *pb.ReadRequest, state *pb.Entity, seq uint64,
 ) (*appv1.FeatureRow, error) {
-	row := evaluate(state, req.Queries, req.At)
+	row := evaluate(state, req, req.At)
 	if req.Now || len(row.Approximate)+len(row.Incomplete) == 0 || !aggregate.Superseded(state, req.At) {
 		return row, nil
 	}

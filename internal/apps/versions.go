@@ -1,8 +1,8 @@
 package apps
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -22,25 +22,9 @@ import (
 // maxParts bounds the parts of a backfill.
 const maxParts = 256
 
-// Parse checks an app file. Each violation of its error has the field "line L, column C".
-func Parse(source string) (*appv1.Spec, error) {
-	s, err := spec.Parse(source)
-	problems, ok := errors.AsType[spec.Problems](err)
-	if !ok {
-		return s, err
-	}
-	refusal := &answer.Refusal{Code: codes.InvalidArgument, Reason: InvalidApp, Message: problems[0].String()}
-	for _, p := range problems {
-		refusal.Violations = append(refusal.Violations,
-			answer.Violation{Field: fmt.Sprintf("line %d, column %d", p.Line, p.Column), Description: p.Message})
-	}
-	return nil, refusal
-}
-
-// Apply journals a file and its spec from [Parse], which it takes ownership of. It returns once every node uses the
-// version.
-func (s *Service) Apply(ctx context.Context, req *appv1.ApplyAppRequest, parsed *appv1.Spec, author string,
-) (*appv1.ApplyAppResponse, error) {
+// Apply journals a file from [Service.Parse], which it takes ownership of. It returns once every node uses the version.
+func (s *Service) Apply(ctx context.Context, f *File, dryRun bool, author string) (*appv1.ApplyAppResponse, error) {
+	parsed := f.Spec
 	a, err := s.Read(ctx, parsed.App)
 	if err == nil {
 		err = s.checkRoom(ctx, a)
@@ -48,10 +32,13 @@ func (s *Service) Apply(ctx context.Context, req *appv1.ApplyAppRequest, parsed 
 	if err != nil {
 		return nil, err
 	}
-	e := &pb.Apply{Source: req.Source, Spec: parsed, Author: author, Bounds: s.partBounds()}
+	e := &pb.Apply{Source: f.Source, Spec: parsed, Author: author, Bounds: s.partBounds(), ExpectedVersion: f.Replaces}
 	res, r := app.Outcome(a.State, e, s.Now().UnixMicro())
+	if err := checkVersion(a, e); err != nil && !res.Unchanged {
+		return nil, err
+	}
 	res.Changes, res.Warnings = plan.Changes(a.State.Active.GetSpec(), r), plan.Warnings(a.State, r)
-	if req.DryRun {
+	if dryRun {
 		return res, nil
 	}
 	expires := func(e *appv1.EntitySpec) bool { return e.TtlMicros != 0 }
@@ -60,9 +47,17 @@ func (s *Service) Apply(ctx context.Context, req *appv1.ApplyAppRequest, parsed 
 			return nil, err
 		}
 	}
+	if e.Models, err = s.storeModels(ctx, a, f); err != nil {
+		return nil, err
+	}
 	if !res.Unchanged {
 		journaled := &appv1.ApplyAppResponse{}
 		if err := s.Grains.Ask(ctx, app.RegistryGrain(res.App), e, journaled); err != nil {
+			if answer.Of(err).Reason != answer.Rejected {
+				return nil, err
+			} else if a, unread := s.Read(ctx, res.App); unread == nil { // another apply may have come first
+				err = cmp.Or(checkVersion(a, e), err)
+			}
 			return nil, err
 		}
 		res.Version, res.Backfill, res.Unchanged = journaled.Version, journaled.Backfill, journaled.Unchanged
@@ -75,6 +70,13 @@ func (s *Service) Apply(ctx context.Context, req *appv1.ApplyAppRequest, parsed 
 	}
 	_, err = s.Settled(ctx, res.App)
 	return res, err
+}
+
+func checkVersion(a *App, e *pb.Apply) error {
+	if conflict := app.Conflict(a.State, e); conflict != "" {
+		return &answer.Refusal{Code: codes.FailedPrecondition, Reason: VersionConflict, Message: conflict}
+	}
+	return nil
 }
 
 func (s *Service) checkRoom(ctx context.Context, a *App) error {
@@ -160,6 +162,11 @@ func (s *Service) Status(name string, a *App) *appv1.App {
 	since := a.State.Backfill.Since
 	status.Pending = describe(a.State, a.State.Pending)
 	status.Backfill = &appv1.Backfill{StartTime: timestamppb.New(time.UnixMicro(since))}
+	for _, label := range a.Pending.Labels {
+		if label.Since == since {
+			status.Backfill.Features = append(status.Backfill.Features, label.Name)
+		}
+	}
 	for _, series := range a.Pending.Series {
 		for i := 0; series.Since == since && i < len(series.Features); i++ {
 			status.Backfill.Features = append(status.Backfill.Features, series.Entity+"."+series.Features[i])

@@ -37,24 +37,42 @@ func TestCutHasTheVersionsThatEntitiesHaveRead(t *testing.T) {
 			shards := []*Shard{{ID: 1, End: Place{Index: 1}}, {ID: 2, End: Place{Index: 1}}}
 			shards[home-1].LastRecord = c.last
 			tails := map[uint64][]entry.Record{home: c.tail, other: {turn}}
-			got, err := findCut(shards, c.until, func(shard uint64, fn func(*entry.Reader) error) error {
-				if len(tails[shard]) == 0 {
-					return nil
-				}
-				var b entry.Builder
-				b.Reset(0)
-				for _, rec := range tails[shard] {
-					b.Append(&rec)
-				}
-				r, err := entry.Open(b.Close(entry.Header{Index: 1}))
-				if must(t, err); !errors.Is(fn(r), errStop) {
-					return err
-				}
-				return nil
-			})
+			got, err := findCut(shards, c.until, entriesOf(t, tails))
 			if must(t, err); got.has(entry.Position{Lineage: other, Index: 1}) != c.restored {
 				t.Errorf("%s whose version is %s: the cut is %v", event, name, got)
 			}
 		}
+	}
+}
+
+func TestCutHasTheModelsOfAVersion(t *testing.T) {
+	for stored, restored := range map[uint64]bool{1: true, 2: false} {
+		payload, _ := (&pb.Apply{Models: []*pb.EntryRef{{Shard: 2, Index: stored}}}).MarshalVT()
+		apply := entry.Record{Type: entry.Input, Kind: app.RegistryKind, Key: []byte("pay"), Event: "granary.entity.v1.Apply",
+			Payload: payload}
+		shards := []*Shard{{ID: 1, End: Place{Index: 1}}, {ID: 2, End: Place{Index: 1}}}
+		got, err := findCut(shards, math.MaxInt64, entriesOf(t, map[uint64][]entry.Record{1: {apply}}))
+		if must(t, err); got.has(entry.Position{Lineage: 1, Index: 1}) != restored {
+			t.Errorf("with the model at index %d, the cut is %v", stored, got)
+		}
+	}
+}
+
+// entriesOf gives each shard one entry with its records.
+func entriesOf(t *testing.T, tails map[uint64][]entry.Record) func(uint64, func(*entry.Reader) error) error {
+	return func(shard uint64, fn func(*entry.Reader) error) error {
+		if len(tails[shard]) == 0 {
+			return nil
+		}
+		var b entry.Builder
+		b.Reset(0)
+		for _, rec := range tails[shard] {
+			b.Append(&rec)
+		}
+		r, err := entry.Open(b.Close(entry.Header{Index: 1}))
+		if must(t, err); !errors.Is(fn(r), errStop) {
+			return err
+		}
+		return nil
 	}
 }

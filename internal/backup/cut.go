@@ -91,10 +91,10 @@ func (c cut) admit(shard uint64, r *entry.Reader, until int64, apps *revisions, 
 // causesOf returns the positions that must be restored with a record.
 func causesOf(rec *entry.Record, apps *revisions) ([]entry.Position, error) {
 	observed, errObserved := queue.Observed(rec)
-	backfilled, errBackfilled := app.Backfilled(rec)
+	ofApp, errApp := app.Observed(rec)
 	version, errVersion := apps.observed(rec)
-	causes := slices.DeleteFunc(append(backfilled, version, rec.Cause), entry.Position.IsZero)
-	return append(causes, observed...), cmp.Or(errObserved, errBackfilled, errVersion)
+	causes := slices.DeleteFunc(append(ofApp, version, rec.Cause), entry.Position.IsZero)
+	return append(causes, observed...), cmp.Or(errObserved, errApp, errVersion)
 }
 
 // dropUnsplit removes the shards whose split is cut off. Shard ids have no gaps, so all later splits go too.

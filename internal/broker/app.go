@@ -32,6 +32,7 @@ const (
 
 // Apps takes the events of subscriptions that deliver to an app.
 type Apps interface {
+	CheckApp(ctx context.Context, app string) error
 	CheckEvent(ctx context.Context, app, event string) error
 	// Deliver returns a result for each event. It deduplicates an event without an id of its own by the one in ids.
 	// Unless storedSince is 0, it also looks for the ids in the journal from that time on.

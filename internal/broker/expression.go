@@ -14,6 +14,7 @@ import (
 
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/kinds/rule"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
 
@@ -117,14 +118,23 @@ func (v *variables) ResolveName(name string) (any, bool) {
 }
 
 // dataOf returns nil for a payload that cannot be decoded.
-func dataOf(m *pb.Message) (data any) {
-	if m.Type != "" {
-		if payload, err := typedPayload(m); err == nil {
-			return fieldsOf(payload.ProtoReflect())
-		}
+func dataOf(m *pb.Message) any {
+	if m.Type == "" {
+		return parseJSON(m.Data)
+	}
+	payload, err := typedPayload(m)
+	if err != nil {
 		return nil
 	}
-	decoder := json.NewDecoder(bytes.NewReader(m.Data))
+	data := fieldsOf(payload.ProtoReflect())
+	if decided, ok := payload.(*appv1.Decided); ok {
+		data["fields"] = parseJSON([]byte(decided.Json))
+	}
+	return data
+}
+
+func parseJSON(text []byte) (data any) {
+	decoder := json.NewDecoder(bytes.NewReader(text))
 	if decoder.UseNumber(); decoder.Decode(&data) != nil {
 		return nil
 	}

@@ -81,7 +81,8 @@ func (b *Broker) checkSink(ctx context.Context, s *pb.Subscription) error {
 	if _, ok := kind.Event(sink.Type); ok {
 		return nil
 	}
-	if typed, err := b.isKindStream(ctx, s.Stream); err != nil || typed && sink.Type == "" {
+	stream, _ := SplitStream(s.Stream)
+	if typed, err := b.isKindStream(ctx, stream); err != nil || typed && sink.Type == "" {
 		return err
 	}
 	var types []string

@@ -26,6 +26,7 @@ import (
 	"github.com/granary-dev/granary/gateway/intake"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/base/pbjson"
+	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/queue"
 	"github.com/granary-dev/granary/persistence/entry"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
@@ -36,15 +37,25 @@ const appendEvent = "granary.broker.v1.Append"
 
 // Source selects the journal records that hold a stream's messages.
 type Source struct {
-	// Stream is set for a stream of kinds, Kind and Prefix for a topic.
+	// Stream is set for a stream of kinds, and Kind for a topic. Prefix selects the keys of the grains.
 	Stream, Kind, Prefix string
 	topic                *pb.Topic
+}
+
+// SplitStream takes a subscription's stream. For the decisions of one app, it returns their stream and the prefix of
+// the grains that publish them.
+func SplitStream(name string) (stream, prefix string) {
+	if one, ok := strings.CutPrefix(name, app.DecisionStream+"/"); ok {
+		return app.DecisionStream, one + "/"
+	}
+	return name, ""
 }
 
 // NewSource returns the source of a topic, or else of a stream of kinds.
 func NewSource(stream string, topic *pb.Topic) Source {
 	if topic == nil {
-		return Source{Stream: stream}
+		stream, prefix := SplitStream(stream)
+		return Source{Stream: stream, Prefix: prefix}
 	}
 	return Source{Kind: queue.TopicKind, Prefix: KeyPrefix(topic), topic: topic}
 }
@@ -63,7 +74,10 @@ func (b *Broker) Source(ctx context.Context, stream string) (Source, error) {
 }
 
 func (s Source) filter(notBefore int64) routing.Filter {
-	return routing.Filter{Stream: s.Stream, Kind: s.Kind, Prefix: s.Prefix, NotBefore: notBefore, NoSnapshots: true}
+	if s.Kind == "" {
+		return routing.Filter{Stream: s.Stream, NotBefore: notBefore, NoSnapshots: true}
+	}
+	return routing.Filter{Kind: s.Kind, Prefix: s.Prefix, NotBefore: notBefore, NoSnapshots: true}
 }
 
 // shards returns the shards that can hold messages, in order.
@@ -100,7 +114,8 @@ func (s Source) decode(lineage, index uint64, r *entry.Record) (_ *record, err e
 	switch {
 	case s.Kind == "":
 		for i := range r.Effects {
-			if e := &r.Effects[i]; e.Type == entry.Publish && e.Stream == s.Stream {
+			if e := &r.Effects[i]; e.Type == entry.Publish && e.Stream == s.Stream &&
+				bytes.HasPrefix(r.Key, []byte(s.Prefix)) {
 				grain := r.Kind + "/" + string(r.Key)
 				m := &pb.Message{Grain: grain, Key: streamKey(e.Token, grain[len(r.Kind)+1:]), Type: e.Event,
 					Data: e.Payload, Tombstone: e.Timer == grains.TombstoneMark}

@@ -3,6 +3,7 @@ package broker
 import (
 	"cmp"
 	"context"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -26,6 +27,9 @@ const (
 // WithDefaults returns a copy of the settings with the defaults filled in.
 func WithDefaults(settings *pb.Subscription) *pb.Subscription {
 	s := proto.CloneOf(cmp.Or(settings, &pb.Subscription{}))
+	if _, prefix := SplitStream(s.Stream); prefix != "" { // as granary tail takes it
+		s.Stream = strings.TrimSuffix(s.Stream, "/")
+	}
 	s.Mode = cmp.Or(s.Mode, pb.Mode_MODE_KEY_SHARED)
 	s.LeaseDuration = cmp.Or(s.LeaseDuration, durationpb.New(defaultLease))
 	s.MaxBackoff = cmp.Or(s.MaxBackoff, durationpb.New(max(defaultMaxBackoff, s.MinBackoff.AsDuration())))
@@ -43,7 +47,7 @@ func (b *Broker) checkSettings(ctx context.Context, s *pb.Subscription) error {
 		_, badExpression = newReader(&brokerv1.Config{Settings: s})
 	}
 	switch err := cmp.Or(
-		checkName(invalid, "name", s.Name), checkName(invalid, "stream", s.Stream), badExpression,
+		checkName(invalid, "name", s.Name), b.checkStream(ctx, s.Stream), badExpression,
 		checkDuration(invalid, "lease_duration", s.LeaseDuration, minLease, maxHold),
 		checkDuration(invalid, "min_backoff", s.MinBackoff, 0, maxHold),
 		checkDuration(invalid, "max_backoff", s.MaxBackoff, s.MinBackoff.AsDuration(), maxHold),
@@ -63,6 +67,16 @@ func (b *Broker) checkSettings(ctx context.Context, s *pb.Subscription) error {
 	return nil
 }
 
+func (b *Broker) checkStream(ctx context.Context, name string) error {
+	stream, prefix := SplitStream(name)
+	if prefix == "" {
+		return checkName(answer.InvalidSubscription, "stream", name)
+	} else if typed, err := b.isKindStream(ctx, stream); err != nil || !typed {
+		return cmp.Or(err, error(answer.Invalid(answer.InvalidSubscription, "stream", "%s is no stream of apps", stream)))
+	}
+	return b.Apps.CheckApp(ctx, strings.TrimSuffix(prefix, "/"))
+}
+
 // CreateSubscription implements SubscriptionService.CreateSubscription.
 func (b *Broker) CreateSubscription(
 	ctx context.Context, req *pb.CreateSubscriptionRequest,
@@ -71,7 +85,8 @@ func (b *Broker) CreateSubscription(
 	if err := b.checkSettings(ctx, s); err != nil {
 		return nil, err
 	}
-	source, err := b.Source(ctx, s.Stream)
+	stream, _ := SplitStream(s.Stream)
+	source, err := b.Source(ctx, stream)
 	if err != nil {
 		return nil, err
 	}

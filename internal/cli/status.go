@@ -70,6 +70,8 @@ var ReasonHints = map[string]string{
 	"UNKNOWN_VERSION":       "list the versions with: granary app history APP",
 	"UNKNOWN_EVENT":         appHint,
 	"UNKNOWN_ENTITY":        appHint,
+	"UNKNOWN_LIST":          appHint,
+	"UNKNOWN_DECISION":      "list the decisions with: granary sql 'SELECT * FROM APP_EVENT_decisions'",
 	"APP_DELETING":          "wait for the deletion with: granary app rm APP --yes",
 	"TOO_MANY_APPS":         "list the apps with: granary app ls",
 	"NAME_TAKEN":            "choose another name",

@@ -37,6 +37,10 @@ type AppEvent struct {
 	JSON    string
 	// Occurrence numbers identical rows without an id, from 0.
 	Occurrence int64
+	// CaseID is the id by which labels name the event. A labelled row without an ID gets one, which JSON has too.
+	CaseID string
+
+	truths string
 }
 
 // AppSchema says what events of an app the rows of a file are.
@@ -45,6 +49,12 @@ type AppSchema struct {
 	Multiply map[string]string
 	// Warn receives a message for each declared field that the file lacks.
 	Warn func(string)
+	// Labels are read from their own columns, and never become fields.
+	Labels []string
+	// Required names the fields and labels that need a column.
+	Required []string
+	// Source keeps the derived ids of one data set apart from those of another.
+	Source string
 
 	// declared converts and checks events, and routed finds their owners, as on the node.
 	declared, routed *plan.Event
@@ -57,7 +67,9 @@ func (s *AppSchema) Use(app *appv1.App, event string) error {
 	if err != nil {
 		return err
 	}
-	active, err := plan.Compile(&entityv1.Version{Spec: app.Active.Spec, Owners: app.Owners})
+	version := plan.Resolve(&entityv1.App{}, app.Active.Spec, 1).Version
+	version.Owners = app.Owners
+	active, err := plan.Compile(version)
 	if err != nil {
 		return err
 	}
@@ -67,6 +79,12 @@ func (s *AppSchema) Use(app *appv1.App, event string) error {
 	s.routed = cmp.Or(active.Event(event), s.declared)
 	return nil
 }
+
+// UseDraft selects a type of event of an app that no cluster has.
+func (s *AppSchema) UseDraft(event *plan.Event) { s.declared, s.routed = event, event }
+
+// Event returns the selected type of event.
+func (s *AppSchema) Event() *plan.Event { return s.declared }
 
 // Read reads events, ordered by time and line. Columns without a declared field are kept as they are.
 func (s *AppSchema) Read(ctx context.Context, in io.ReaderAt, o Options) (*Set[AppEvent], error) {
@@ -78,6 +96,12 @@ func (s *AppSchema) Read(ctx context.Context, in io.ReaderAt, o Options) (*Set[A
 	for _, f := range fields {
 		wanted = append(wanted, s.wanted(f))
 	}
+	for _, name := range s.Labels {
+		wanted = append(wanted, s.labelField(name))
+	}
+	for i, w := range wanted {
+		wanted[i].Optional = !slices.Contains(s.Required, w.Name)
+	}
 	t, err := tabular.Open(ctx, in, wanted, o.Options)
 	if err != nil {
 		return nil, err
@@ -86,24 +110,25 @@ func (s *AppSchema) Read(ctx context.Context, in io.ReaderAt, o Options) (*Set[A
 	for i, f := range fields {
 		f.column = t.Columns[i]
 	}
-	if err := s.checkMatched(t); err != nil {
+	p := &appParser{AppSchema: s, labels: slices.Clone(t.Columns[len(fields):])}
+	p.fields = s.withoutLabels(t, fields, p.labels)
+	p.labelled = slices.ContainsFunc(p.labels, (*tabular.Column).Present)
+	p.timed = slices.ContainsFunc(p.fields, func(f *appField) bool { return f.isTime && f.column.Present() })
+	if err := p.checkMatched(t); err != nil {
 		return nil, err
 	}
-	p := &appParser{AppSchema: s, fields: fields,
-		timed: slices.ContainsFunc(fields, func(f *appField) bool { return f.isTime && f.column.Present() })}
-	return read(ctx, t, o, format[AppEvent]{
-		idName: "id", parse: p.parse, preview: p.preview,
-		decode: func(at position, r extsort.Record) AppEvent {
-			return AppEvent{at.line, at.time, r.NextText(), r.NextText(), r.NextInt(), r.NextText(), at.occurrence}
-		},
-	})
+	return read(ctx, t, o, format[AppEvent]{idName: "id", parse: p.parse, preview: p.preview, decode: p.decode})
 }
 
 func (s *AppSchema) fields() (fields []*appField, err error) {
 	for _, f := range s.declared.Fields {
+		if slices.Contains(s.Labels, f.Name) {
+			continue
+		}
 		isKey := func(t *plan.Target) bool { return spec.Index(t.Key, f.Name) >= 0 }
 		fields = append(fields, &appField{Field: f, isTime: f.Name == s.declared.EventSpec.Time,
-			isID: f.Name == s.declared.Id || slices.ContainsFunc(s.declared.Targets, isKey)})
+			isTruth: s.declared.Implicit && f.Name == spec.LabelValueField,
+			isID:    f.Name == s.declared.Id || slices.ContainsFunc(s.declared.Targets, isKey)})
 	}
 	for name, text := range s.Multiply {
 		f := spec.Find(fields, name)
@@ -121,6 +146,9 @@ func (s *AppSchema) wanted(f *appField) tabular.Field {
 	w := tabular.Field{Name: f.Name, Optional: true, Time: f.isTime}
 	if w.Time {
 		w.Aliases = append([]string{"time"}, timeAliases...)
+	} else if f.isTruth {
+		label := s.declared.Gives[0].Name
+		w.Aliases = append(s.labelField(label).Aliases, label, "label")
 	} else if f.isID {
 		w.Aliases = []string{tabular.Normalize(f.Name) + "id"}
 	}
@@ -131,8 +159,12 @@ func (s *AppSchema) wanted(f *appField) tabular.Field {
 }
 
 // checkMatched refuses a file that has no declared field, and warns about each that it lacks.
-func (s *AppSchema) checkMatched(t *tabular.Table) error {
-	if !slices.ContainsFunc(t.Columns, (*tabular.Column).Present) {
+func (a *appParser) checkMatched(t *tabular.Table) error {
+	s := a.AppSchema
+	if a.labelled && s.declared.Id == "" {
+		return fmt.Errorf("labels name their events by id, but %s has none; add a string field and \"id: FIELD\" to the "+
+			"event, even if the file has no such column, or pass --label ''", s.declared.Name)
+	} else if !slices.ContainsFunc(a.fields, func(f *appField) bool { return f.column.Present() }) {
 		return fmt.Errorf("no column matches a field of %s; found: %s; wanted: %s; pass --map FIELD=COLUMN, "+
 			"or --columns if the file has no header", s.declared.Name, tabular.List(t.Header),
 			tabular.List(spec.Names(s.declared.Fields)))
@@ -141,13 +173,19 @@ func (s *AppSchema) checkMatched(t *tabular.Table) error {
 	for _, c := range t.Kept {
 		spare = append(spare, c.Name)
 	}
+	if f := spec.Find(a.fields, spec.LabelValueField); f != nil && f.isTruth && !f.column.Present() && spare != nil {
+		return fmt.Errorf("no column for the label's value; found: %s; pass --map value=COLUMN, or --set value=true if "+
+			"every row is true", tabular.List(t.Header))
+	}
 	for _, c := range t.Columns {
-		if c.Present() || t.Given(c.Field) {
+		if c.Present() || t.Given(c.Field) || a.labelled && c.Field == s.declared.Id || slices.Contains(a.labels, c) {
 			continue
 		}
 		effect := "the events lack it"
 		if c.Field == s.declared.EventSpec.Time {
 			effect = "the events get the current time"
+		} else if s.declared.Implicit && c.Field == spec.LabelValueField {
+			effect = "every label is true"
 		}
 		s.Warn(fmt.Sprintf("no column for the field %s, so %s; pass --map %[1]s=%[3]s, or --map %[1]s= if the file has none",
 			c.Field, effect, tabular.Quote(suggestColumn(c.Field, spare))))
@@ -167,8 +205,9 @@ func suggestColumn(field string, columns []string) string {
 type appParser struct {
 	*AppSchema
 	fields []*appField
-	// timed means that the file has the event time.
-	timed bool
+	labels []*tabular.Column
+	// timed means that the file has the event time, and labelled that it has a label.
+	timed, labelled bool
 	// These are reused for each row.
 	members []tabular.Member
 	buffer  []byte
@@ -177,13 +216,16 @@ type appParser struct {
 func (a *appParser) parse(r *tabular.Row, p *parsed) bool {
 	a.members = a.members[:0]
 	for _, f := range a.fields {
-		if value := f.json(r); value != "" {
+		if f.isTruth && f.column.Present() && r.Missing(f.column) { // an event without a value would be true
+			return false
+		} else if value := f.json(r); value != "" {
 			a.members = append(a.members, tabular.Member{Name: f.Name, JSON: value})
 			if !a.timed {
 				f.checkTotal(r, value)
 			}
 		}
 	}
+	truths := a.truths(r)
 	if a.members = r.Kept(a.members); r.Err != nil {
 		return false
 	}
@@ -205,11 +247,18 @@ func (a *appParser) parse(r *tabular.Row, p *parsed) bool {
 	id, owner := a.routed.ID(row), ""
 	if id != "" {
 		p.id = p.id.Text(id)
-	} else {
-		owner = a.routed.OwnerKey(row, 0)
+	} else if owner = a.routed.OwnerKey(row, 0); len(a.routed.Targets) == 0 {
+		owner += labelledIDs(a.routed, row) // nothing else tells these rows from those of another file
 	}
-	p.body, p.labels = p.body.Text(id).Text(owner).Int(a.content()), p.labels.Text(text)
+	p.body, p.labels = p.body.Text(id).Text(owner).Int(a.content()), p.labels.Text(text).Text(truths)
 	return true
+}
+
+func (a *appParser) decode(at position, r extsort.Record) AppEvent {
+	e := AppEvent{Line: at.line, Time: at.time, ID: r.NextText(), Owner: r.NextText(), Content: r.NextInt(),
+		JSON: r.NextText(), Occurrence: at.occurrence, truths: r.NextText()}
+	a.deriveID(&e)
+	return e
 }
 
 // object sorts the members, so that the order of the columns does not matter.
@@ -268,6 +317,9 @@ func (a *appParser) preview(e AppEvent) (values []Value) {
 			value = json.RawMessage(member.Raw)
 		}
 		values = append(values, Value{f.Name, value})
+	}
+	for i, name := range a.Labels {
+		values = append(values, Value{name, [...]any{Unknown: nil, False: false, True: true}[e.Truth(i)]})
 	}
 	return values
 }

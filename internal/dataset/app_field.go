@@ -15,8 +15,8 @@ type appField struct {
 	*appv1.Field
 	column *tabular.Column
 	factor *big.Rat
-	// isID marks the event's id and the keys of entities, and isTime the event time.
-	isID, isTime bool
+	// isID marks the event's id and the keys of entities, isTime the event time, and isTruth a label's value.
+	isID, isTime, isTruth bool
 	// total is the sum of the rows so far.
 	total float64
 }
@@ -43,6 +43,8 @@ func (f *appField) json(r *tabular.Row) string {
 		return ""
 	case r.MissingText(c) || !isText && r.Missing(c):
 		return ""
+	case f.isTruth:
+		return strconv.FormatBool(isFraud(r, c))
 	case f.isID && r.Missing(c):
 		r.NeedOption(c, "may mark a missing value; pass --null %s if it does, and otherwise --null ''", r.Text(c))
 	case f.isID:

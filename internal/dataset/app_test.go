@@ -100,3 +100,40 @@ func TestAppTotalRowWithoutTime(t *testing.T) {
 		}
 	}
 }
+
+func TestLabelFilesNeverDefaultToTrue(t *testing.T) {
+	parsed, err := spec.Parse("{app: a, events: {e: {fields: {k: string}, id: k}}, labels: {bad: {of: e}}, " +
+		"entities: {x: {key: k, features: {n: {count: e}}}}}")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for file, want := range map[string]string{
+		"id\n1":                    `{"id":"1"}`,
+		"id,is_bad\n1,0\n2,1":      `{"id":"1","value":false}{"id":"2","value":true}`,
+		"id,Bad\n1,no":             `{"id":"1","value":false}`,
+		"id,label\n1,genuine":      `{"id":"1","value":false}`,
+		"id,value\n1,\n2,NA\n3,no": `{"id":"3","value":false}`,
+		"id,verdict\n1,fine": "no column for the label's value; found: id, verdict; pass --map value=COLUMN, or " +
+			"--set value=true if every row is true",
+	} {
+		schema := &AppSchema{Warn: func(string) {}}
+		if err := schema.Use(&appv1.App{Active: &appv1.AppVersion{Spec: parsed}}, "bad_label"); err != nil {
+			t.Fatal(err)
+		}
+		got := ""
+		if set, err := schema.Read(t.Context(), strings.NewReader(file), Options{}); err != nil {
+			got = err.Error()
+		} else {
+			for e, err := range set.All() {
+				if err != nil {
+					t.Fatal(err)
+				}
+				got += e.JSON
+			}
+			set.Close()
+		}
+		if got != want {
+			t.Errorf("%q: got %s, want %s", file, got, want)
+		}
+	}
+}

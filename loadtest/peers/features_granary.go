@@ -18,11 +18,7 @@ type granaryFeatures struct {
 }
 
 func (s *granaryServer) openFeatures(ctx context.Context, n int) (clients []featureClient, _ error) {
-	// Apps need a cluster version that a new cluster may not have activated yet.
-	if err := s.host.await(ctx, func(ctx context.Context) error {
-		_, err := s.apply(ctx, paymentsApp)
-		return err
-	}); err != nil {
+	if err := s.applyFirst(ctx, paymentsApp); err != nil {
 		return nil, err
 	}
 	for i := range n {
@@ -34,6 +30,14 @@ func (s *granaryServer) openFeatures(ctx context.Context, n int) (clients []feat
 		clients = append(clients, granaryFeatures{service, stream})
 	}
 	return clients, nil
+}
+
+// applyFirst waits for the cluster version that apps need, which a new cluster may not have activated yet.
+func (s *granaryServer) applyFirst(ctx context.Context, source string) error {
+	return s.host.await(ctx, func(ctx context.Context) error {
+		_, err := s.apply(ctx, source)
+		return err
+	})
 }
 
 // apply returns the time until an app file is served, which includes its backfill.

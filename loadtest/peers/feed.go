@@ -16,12 +16,14 @@ const terminals = 10_000
 type batch struct {
 	events []measurements.Measurement
 	cards  []transactions.Happening
+	// payments and labels are the JSON events of an app. events then has the cards and amounts, without duplicates.
+	payments, labels []string
 	// position counts the events of all lanes before the batch. It paces the lanes, whose shares may differ.
 	position int
 }
 
-// feed returns the next batch of one lane, or an empty one if it would have to wait after stop is closed. Lanes have
-// disjoint keys, so each key's events have one order.
+// feed returns the next batch of one lane, or an empty one if it would have to wait after stop is closed. Except for an
+// app, lanes have disjoint keys, so each key's events have one order.
 type feed func(stop <-chan struct{}) batch
 
 func newFeeds(ctx context.Context, v variant) []feed {

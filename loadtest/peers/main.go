@@ -27,7 +27,7 @@ type options struct {
 	long               time.Duration
 	rate               float64
 	keys, history      int
-	events             int
+	events, appNodes   int
 	seed               uint64
 	dir, out           string
 	json, profile      bool
@@ -66,6 +66,7 @@ func parse(args []string) (*options, error) {
 	f.IntVar(&o.keys, "keys", 10_000, "`number` of keys; the many-* workloads use 1,000 times as many")
 	f.IntVar(&o.history, "history", 200_000, "`number` of events that the scale workload stores before it measures")
 	f.IntVar(&o.events, "events", 100_000, "`number` of events in a run of the features workloads")
+	f.IntVar(&o.appNodes, "app-nodes", 3, "`number` of nodes in the app-* workloads")
 	f.Uint64Var(&o.seed, "seed", 1, "random `seed`")
 	f.StringVar(&o.dir, "dir", os.TempDir(), "parent `directory` of the servers' temporary data")
 	f.StringVar(&o.out, "out", "build/bench-peers", "`directory` for results.json, results.md and results.svg")
@@ -89,6 +90,8 @@ func parse(args []string) (*options, error) {
 		return nil, fmt.Errorf("-keys must be %d to 1000000", callers)
 	case o.events < 1000 || o.events > 100_000_000:
 		return nil, errors.New("-events must be 1000 to 100000000")
+	case o.appNodes < 1 || o.appNodes > 8:
+		return nil, errors.New("-app-nodes must be 1 to 8")
 	case len(o.binaries) == 0:
 		return o, o.addBinary("bin/granary")
 	}

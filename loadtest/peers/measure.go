@@ -88,18 +88,34 @@ func drive(ctx context.Context, v variant, s server, h *host) (result, error) {
 			return nil, err
 		}
 	}
-	l.feeds = newFeeds(ctx, v)
+	feeds := func() []feed { return newFeeds(ctx, v) }
+	app, _ := s.(*appServer)
+	if app != nil {
+		feeds = func() []feed { return app.feeds(v.lanes, v.batch) }
+	}
+	if v.trained {
+		if err := app.train(ctx, l); err != nil {
+			return nil, err
+		}
+	}
+	l.feeds = feeds()
 	if v.history > 0 || v.warmUp > 0 {
 		warmUp := func() error { return cmp.Or(l.await(ctx, int64(v.history)), sleep(ctx, v.warmUp)) }
 		if err := l.during(ctx, warmUp); err != nil {
 			return nil, err
 		}
+		if v.rate > 0 {
+			l.feeds = feeds() // pacing starts again at position 0
+		}
 	}
 	r, err := l.observe(ctx, s, h)
+	if err == nil && app != nil {
+		err = app.finish(ctx, r)
+	}
 	if err != nil {
 		return nil, err
 	}
-	return r, recount(ctx, s, l.sent, !v.cards)
+	return r, recount(ctx, s, l.sent, !v.cards && !v.app)
 }
 
 // during sends until wait returns, and then waits for all answers.
@@ -144,9 +160,11 @@ func (l *load) send(ctx, sending context.Context, lane int) {
 		if len(b.events) == 0 || !acquire() {
 			break
 		}
+		l.mu.Lock() // the lanes of an app share their keys
 		for _, m := range b.events {
 			l.sent[m.Probe].add(m.Amount)
 		}
+		l.mu.Unlock()
 		due := time.Now()
 		if l.rate > 0 {
 			due = begin.Add(time.Duration(float64(b.position) / l.rate * float64(time.Second)))

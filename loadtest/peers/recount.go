@@ -16,8 +16,8 @@ func (t *total) add(amount int64) {
 // maxRecount bounds the keys that are read. Above it, the recount takes an evenly spaced sample.
 const maxRecount = 100_000
 
-// recount compares the server's state with what was sent. Accounts keep no last amount and journal more than their
-// transactions, so without exact only counts and sums are compared.
+// recount compares the server's state with what was sent. Accounts and an app's cards keep no last amount and journal
+// more than their payments, so without exact only counts and sums are compared.
 func recount(ctx context.Context, s server, sent []total, exact bool) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Minute)
 	defer cancel()

@@ -33,6 +33,10 @@ const (
 	reloaded     figure = "reloaded_percent"
 	grainBytes   figure = "resident_bytes_per_grain"
 
+	degraded  figure = "degraded_decisions"
+	trainings figure = "trainings"
+	countLag  figure = "count_lag_seconds"
+
 	readP50          figure = "read_p50_ms"
 	readRate         figure = "reads_per_second"
 	busyP50          figure = "busy_read_p50_ms"
@@ -52,6 +56,7 @@ func (f figure) unit() string {
 		rate: "events/s", p50: "ms p50", p99: "ms p99", serverCPU: "server µs/event", cores: "cores",
 		allocs: "allocs/event", aging: "× early p99", sustainedCPU: "× burst CPU", backlog: "events behind",
 		askP99: "ms Authorize p99", refused: "refused calls", reloaded: "% reloaded",
+		degraded: "degraded decisions", trainings: "trainings", countLag: "s until all are counted",
 		readP50: "ms p50 per read", readRate: "reads/s", busyP50: "ms p50 per busy read", busyRate: "busy reads/s",
 		backfillRate: "backfilled events/s", backfillWait: "s of fixed waiting", backfillRatio: "× ingest",
 		backfillNetRatio: "× ingest without waiting", memory: "peak MiB", stateMemory: "MiB of states",

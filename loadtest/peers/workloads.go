@@ -62,6 +62,7 @@ type variant struct {
 	lanes, batch, window int // senders, events per request, and unanswered requests per sender
 	keys, payload        int
 	cards                bool                // card transactions instead of measurements
+	app, trained         bool                // payments to decidingApp instead; it first gets a history and a model
 	access               transactions.Access // Fill first creates every key; the rest applies to cards
 	seed                 uint64
 	rate                 float64 // 0 is a closed loop
@@ -127,6 +128,9 @@ func workloads(o *options) []workload {
 		v.lanes, v.window = 6, 16
 	})
 	asking := cards.with(func(v *variant) { v.asks = 200 })
+	deciding := calls.with(func(v *variant) { v.nodes, v.app, v.lanes, v.batch = o.appNodes, true, 24, appBatch })
+	decisions := []limit{{degraded, new(0.0)}, {refused, nil}, {trainings, nil}, {countLag, nil}}
+	paced := calls.with(func(v *variant) { v.nodes, v.lanes, v.rate, v.figures = o.appNodes, 48, 200, []figure{p50, p99} })
 	many := func(zipf float64) []variant {
 		return cards.with(func(v *variant) {
 			v.nodes, v.keys, v.history = 1, 1000*o.keys, 1000*o.keys
@@ -169,6 +173,13 @@ func workloads(o *options) []workload {
 			cards.with(long(limit{aging, new(2.0)}, limit{sustainedCPU, new(1.4)}, limit{backlog, nil})).as("granary"), nil},
 		{"aging-streams", "Streams on one node at half load, late against early", aging,
 			streams.with(long(limit{aging, new(1.3)}, limit{sustainedCPU, nil}, limit{backlog, nil})).as("granary"), nil},
+		{"app-aging", "Decisions of an app at half load, late against early", aging,
+			deciding.with(long(append([]limit{{aging, new(2.0)}, {sustainedCPU, nil}, {backlog, nil}}, decisions...)...)).
+				as("granary"), nil},
+		{"app-decide", "An app's decision against a plain event on idle nodes", p50,
+			slices.Concat(paced.with(func(v *variant) { v.app, v.trained, v.limits = true, true, decisions }).as("granary"),
+				paced.as("granary-plain")),
+			[]goal{{"granary", "granary-plain", 0}}},
 		{"scale-out", "Card transactions on three and six nodes with equal CPU quotas", rate,
 			slices.Concat(limited.as("granary"), limited.with(func(v *variant) { v.nodes = 6 }).as("granary-six")),
 			[]goal{{"granary-six", "granary", 1.7}}},

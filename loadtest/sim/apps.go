@@ -15,8 +15,8 @@ import (
 // maxWaitAll bounds the sends that wait for all entities, because they poll throughout an outage.
 const maxWaitAll = 4
 
-// appWorkload sends events to an app, changes its versions and reads its features. It runs if the catalog has the kinds
-// of apps.
+// appWorkload sends events and labels to an app, changes its versions and reads its features. It runs if the catalog
+// has the kinds of apps.
 type appWorkload struct {
 	coroutines
 	ledger
@@ -102,7 +102,10 @@ func (a *appWorkload) run() {
 	a.spawn(a.watch)
 	for ; w.now < w.o.Virtual; a.sleep(100 * time.Millisecond) {
 		a.writers++
-		a.spawn(a.send)
+		if a.spawn(a.send); w.chance(0.4) {
+			a.writers++
+			a.spawn(a.label)
+		}
 	}
 	a.await(func() bool { return a.writers == 0 })
 	for a.load().Pending != nil {
@@ -120,15 +123,15 @@ func (a *appWorkload) load() (state *apps.App) {
 }
 
 func (a *appWorkload) apply(v appVersion) {
-	req := &appv1.ApplyAppRequest{Source: v.source()}
+	source := v.source()
 	v.applied, v.follows = a.world.now, a.newest
 	a.versions = append(a.versions, v)
 	a.retry("apply "+v.String(), func(h *appHost) error {
-		spec, err := apps.Parse(req.Source)
+		file, err := h.service.Parse(h.ctx, source, nil, apps.Anyone)
 		if err != nil {
 			return err
 		}
-		res, err := h.service.Apply(h.ctx, req, spec, "")
+		res, err := h.service.Apply(h.ctx, file, false, "")
 		a.newest = max(a.newest, res.GetVersion())
 		return err
 	})
@@ -176,13 +179,16 @@ func (a *appWorkload) send() {
 		if len(res.GetConflicts()) > 0 {
 			return errors.New("a repeated event is reported as a conflict")
 		}
-		w.report.Faults["repeated event"] += len(res.GetDuplicates())
-		return err
+		if w.report.Faults["repeated event"] += len(res.GetDuplicates()); err != nil {
+			return err
+		}
+		return noteDecisions(events, res.Decisions)
 	}
 	for attempts := 1 + w.rnd.IntN(5); attempts > 0; attempts-- {
 		if a.call("send "+describe(events), send) {
-			a.acknowledge(events, req.WaitAll, w.now)
-			break
+			if a.acknowledge(events, req.WaitAll, w.now); !w.chance(0.2) {
+				break
+			}
 		}
 		a.sleep(time.Second)
 	}
@@ -297,7 +303,9 @@ func (a *appWorkload) verify() bool {
 	if a.hosts == nil {
 		return true
 	}
-	a.final = true
+	if a.final = true; !a.checkDecisions() {
+		return false
+	}
 	a.spawn(func() {
 		for _, e := range a.load().Active.Entities {
 			for _, key := range a.keys(e.Name) {

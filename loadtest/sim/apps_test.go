@@ -9,7 +9,8 @@ import (
 	"github.com/granary-dev/granary/internal/kinds/app"
 )
 
-// TestAppWorkload runs an app's events, versions and backfills through the faults. Every eighth seed has one node.
+// TestAppWorkload runs an app's events, decisions, labels, versions and backfills through the faults. Every eighth seed
+// has one node.
 func TestAppWorkload(t *testing.T) {
 	catalog, err := grains.NewCatalog(slices.Concat(binaries()[0].Kinds(), app.Kinds())...)
 	if err != nil {
@@ -20,7 +21,8 @@ func TestAppWorkload(t *testing.T) {
 	if *seeds == usualSeeds {
 		// Any change to the code changes what a seed does, so seeds run until they have met every case.
 		least, missing = 3, []string{"provisional event with a stale copy", "backfill across a split",
-			"crash during a backfill", "workers overlap", "samples stalled", "repeated event"}
+			"crash during a backfill", "workers overlap", "samples stalled", "repeated event", "decision by a recheck",
+			"label withdrawn"}
 		for i := range all {
 			all[i] = run{uint64(i + 1), 3}
 		}

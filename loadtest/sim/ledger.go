@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -26,11 +27,13 @@ var appEntities = []string{"card", "shop", "device", "city"}
 // ledger knows what an app's features must hold. Every feature lists the numbers of its events, so a read shows which
 // event is missing or repeated.
 type ledger struct {
-	events   int
 	byKey    map[string]map[string][]*appEvent // by entity
 	features []appFeature
 	versions []appVersion
 	kinds    int // of events
+	// sent has the events by number, and labels the labels that were sent, in order of their times.
+	sent   []*appEvent
+	labels []*appLabel
 	// final means that nothing is on its way, so all features must agree.
 	final bool
 }
@@ -41,6 +44,8 @@ type appEvent struct {
 	stored, absent bool
 	// visible is when it was acknowledged with wait_all, or 0.
 	visible time.Duration
+	// decision is the first that a node returned.
+	decision *appv1.Decision
 }
 
 // appFeature takes the events of one kind, except for multiples of a number that no other feature has.
@@ -91,7 +96,7 @@ func (v appVersion) source() string {
 	}
 	source += "entities:\n"
 	for _, entity := range appEntities {
-		header := fmt.Sprintf("  %s:\n    key: %[1]s\n    features:\n", entity)
+		header := fmt.Sprintf("  %s:\n    key: %[1]s\n    features:\n      %s: {rate: bad}\n", entity, rateFeature)
 		for _, f := range v.features {
 			if f.entity == entity {
 				source += header + fmt.Sprintf("      %v: {last: %s.number, n: %d, where: number %% %d != 0}\n", f,
@@ -99,6 +104,11 @@ func (v appVersion) source() string {
 				header = ""
 			}
 		}
+	}
+	source += "labels: {bad: {of: e0, otherwise: false}}\nmodels: {own: {learn: bad}}\ndecide:\n"
+	for kind := range v.kinds {
+		source += fmt.Sprintf("  %s: {rules: [{name: some, when: number %% %d == 0, then: decline}]}\n", eventName(kind),
+			len(v.features))
 	}
 	return source
 }
@@ -136,8 +146,8 @@ func (l *ledger) nextVersion(rnd *rand.Rand) appVersion {
 func (l *ledger) newEvents(rnd *rand.Rand) (events []*appEvent) {
 	kind := rnd.IntN(l.kinds)
 	for range 1 + rnd.IntN(3) {
-		e := &appEvent{number: l.events, kind: kind}
-		l.events, events = l.events+1, append(events, e)
+		e := &appEvent{number: len(l.sent), kind: kind}
+		l.sent, events = append(l.sent, e), append(events, e)
 		for entity, keys := range l.byKey {
 			keys[e.key(entity)] = append(keys[e.key(entity)], e)
 		}
@@ -148,12 +158,16 @@ func (l *ledger) newEvents(rnd *rand.Rand) (events []*appEvent) {
 func (l *ledger) acknowledge(events []*appEvent, waitAll bool, now time.Duration) {
 	for _, e := range events {
 		if e.stored = true; waitAll {
-			e.visible = now
+			e.visible = cmp.Or(e.visible, now)
 		}
 	}
 }
 
 func (l *ledger) keys(entity string) []string { return sorted(l.byKey[entity]) }
+
+func (l *ledger) feature(name string) appFeature {
+	return l.features[slices.IndexFunc(l.features, func(f appFeature) bool { return f.String() == name })]
+}
 
 // checkRead checks the features of a key, from a read that began at start.
 func (l *ledger) checkRead(entity, key string, res *appv1.GetFeaturesResponse, start time.Duration) error {
@@ -162,7 +176,13 @@ func (l *ledger) checkRead(entity, key string, res *appv1.GetFeaturesResponse, s
 		return fmt.Errorf("version %d is not exact: %v", res.Version, row)
 	}
 	for i, name := range res.Features {
-		f := l.features[slices.IndexFunc(l.features, func(f appFeature) bool { return f.String() == name })]
+		if name == rateFeature {
+			if err := l.checkRate(entity, key, row.Values[i]); err != nil {
+				return err
+			}
+			continue
+		}
+		f := l.feature(name)
 		counts, due := map[int]int{}, start
 		for _, v := range l.versions {
 			// A node with an old copy of the app still serves a removed feature, which gets no more events.

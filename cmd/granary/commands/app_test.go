@@ -32,7 +32,8 @@ var (
 	// longFraction may differ in its last digits between processors.
 	longFraction = regexp.MustCompile(`\d+\.\d{9,}`)
 	// progressLine appears only on a slow machine.
-	progressLine = regexp.MustCompile(`(?m)^(backfill: |deleting the |the cluster is unavailable|reading earlier).*\n`)
+	progressLine = regexp.MustCompile(
+		`(?m)^(back(fill|test): |deleting the |the cluster is unavailable|reading earlier|[0-9hm]*[0-9]s: ).*\n`)
 )
 
 const tinyApp = "{app: a, events: {e: {fields: {k: int}}}, entities: {x: {key: k, features: {n: {count: e}}}}}"
@@ -153,6 +154,7 @@ func TestImportAppNeedsOnlyItsPublishRole(t *testing.T) {
 	s.expect("app apply -"+flags, tinyApp, "applied version 1")
 	publisher, stranger := as("publish:app/a"), as("publish:app/b")
 	s.expect("import app a e -"+as("read:app/a"), "k\n1", "lacks the role publish:app/a")
+	s.expect("app show a --source"+publisher, "", "a publisher may not read the file of a")
 	s.expect("import app a e -"+stranger, "k\n1", "UNKNOWN_APP")
 	s.expect("import app a e - -o json"+publisher, "k\n1", `"published": 1`)
 	s.expect("import app a e - -o json"+publisher, "k\n1", `"alreadyImported": 1`)

@@ -46,6 +46,8 @@ func (s *Service) Methods() []api.Method {
 		api.Unary(appv1.AppService_ListApps_FullMethodName, "ListApps", s.listApps).Needs(useApp),
 		api.Unary(appv1.AppService_GetApp_FullMethodName, "GetApp", s.getApp).Needs(useApp),
 		api.Unary(appv1.AppService_GetAppVersion_FullMethodName, "GetAppVersion", s.getAppVersion).Needs(readApp),
+		api.Unary(appv1.AppService_GetAppStats_FullMethodName, "GetAppStats", s.getAppStats).
+			Needs(readApp).AlsoAt(statsRoute),
 		api.Unary(appv1.AppService_DeleteApp_FullMethodName, "DeleteApp", s.deleteApp).Needs(adminApp).HoldsShutdown(),
 		api.Unary(appv1.AppService_DeleteEntity_FullMethodName, "DeleteEntity", s.deleteEntity).
 			Needs(adminApp).HoldsShutdown().AlsoAt(deleteRoute),
@@ -53,22 +55,27 @@ func (s *Service) Methods() []api.Method {
 			Needs(readApp).LatencySensitive().AlsoAt(featureRoutes...),
 		api.Unary(appv1.AppService_PreviewEvent_FullMethodName, "PreviewEvent", s.previewEvent).
 			Needs(readApp).LatencySensitive().AlsoAt(previewRoute),
+		api.Unary(appv1.AppService_ExplainDecision_FullMethodName, "ExplainDecision", s.explainDecision).
+			Needs(readApp).AlsoAt(explainRoute),
+		api.Unary(appv1.AppService_ChangeLists_FullMethodName, "ChangeLists", s.changeLists).
+			Needs(adminApp).HoldsShutdown().AuditedAs(withFewKeys).AlsoAt(changeListsRoute),
+		api.Unary(appv1.AppService_GetLists_FullMethodName, "GetLists", s.getLists).Needs(readApp).AlsoAt(getListsRoutes...),
 	}
 }
 
 func (s *Service) applyApp(ctx context.Context, req *appv1.ApplyAppRequest) (*appv1.ApplyAppResponse, error) {
-	spec, err := apps.Parse(req.Source)
+	file, err := s.Apps.Parse(ctx, req.Source, req.Files, func(name string) error {
+		return s.Guard.Authorize(ctx, auth.Admin, api.Target{App: name})
+	})
 	if err != nil {
 		return nil, err
 	}
-	if err := s.Guard.Authorize(ctx, auth.Admin, api.Target{App: spec.App}); err != nil {
-		return nil, err
-	}
+	file.Replaces = req.ExpectedVersion
 	author := ""
 	if s.Guard != nil {
 		author = api.CallerOf(ctx).Principal.String()
 	}
-	return s.Apps.Apply(ctx, req, spec, author)
+	return s.Apps.Apply(ctx, file, req.DryRun, author)
 }
 
 // withoutFile identifies an applied file by its hash. The app's history has the text.
@@ -114,6 +121,10 @@ func (s *Service) listApps(ctx context.Context, _ *appv1.ListAppsRequest) (*appv
 
 func (s *Service) status(ctx context.Context, name string, a *apps.App) *appv1.App {
 	status := s.Apps.Status(name, a)
+	if !s.Guard.Visible(ctx, api.Target{App: name}) {
+		forPublisher(status.Active)
+		forPublisher(status.Pending)
+	}
 	if b := status.Backfill; b != nil {
 		ctx, cancel := context.WithTimeout(ctx, progressTimeout)
 		defer cancel()

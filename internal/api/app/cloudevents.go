@@ -14,15 +14,15 @@ import (
 )
 
 // parseCloudEvents makes an event of the data of each CloudEvent, with its source and id as the fallback id.
-func parseCloudEvents(header http.Header, body []byte, req *appv1.SendEventsRequest) error {
-	events, _, err := cloudevents.DataFromHTTP(header, body, apps.MaxRequestEvents)
+func parseCloudEvents(header http.Header, body []byte, req *appv1.SendEventsRequest) (batched bool, _ error) {
+	events, batched, err := cloudevents.DataFromHTTP(header, body, apps.MaxRequestEvents)
 	if bad, ok := errors.AsType[*cloudevents.Error](err); ok {
-		return answer.Invalid(answer.MalformedRequest, cmp.Or(bad.Field, "body"), "%s", bad.Problem)
+		return false, answer.Invalid(answer.MalformedRequest, cmp.Or(bad.Field, "body"), "%s", bad.Problem)
 	}
 	for _, e := range events {
 		// The hash fits attributes of any length into an id. They cannot contain a line break.
 		hash := sha256.Sum256([]byte(e.Source + "\n" + e.ID))
 		req.Events, req.FallbackIds = append(req.Events, e.JSON), append(req.FallbackIds, fmt.Sprintf("ce-%x", hash[:16]))
 	}
-	return err
+	return batched, err
 }

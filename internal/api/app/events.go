@@ -6,32 +6,57 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
+	"regexp"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/client/cloudevents"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/api"
 	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/apps/appjson"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
 // EventsRoute is SendEvents as plain JSON or CloudEvents.
-var EventsRoute = api.NewRoute("POST /apps/{app}/events/{event}", parseEvents, renderEvents)
+var EventsRoute = api.Route{Pattern: "POST /apps/{app}/events/{event}",
+	Parse: func(r *http.Request, body []byte, req proto.Message) (api.Render, error) {
+		batched, err := parseEvents(r, body, req.(*appv1.SendEventsRequest))
+		return func(_, res any) (int, []byte) { return renderEvents(res.(*appv1.SendEventsResponse), batched) }, err
+	}}
 
-func parseEvents(r *http.Request, body []byte, req *appv1.SendEventsRequest) error {
-	query, err := parseQuery(r.URL.RawQuery, "wait")
+// eventParameters has the values that each parameter may have.
+var eventParameters = map[string][]string{"wait": {"all"}, "decisions": {"none"}, "history": {"true", "false"}}
+
+// jsonLines matches the media types of NDJSON. Only they tell one line of it from a single object.
+var jsonLines = regexp.MustCompile(`(?i)^application/(x-)?(ndjson|jsonl|json-?lines)\b`)
+
+// parseEvents also reports whether the body has the form of a batch, whatever its length.
+func parseEvents(r *http.Request, body []byte, req *appv1.SendEventsRequest) (batched bool, _ error) {
+	query, err := parseQuery(r.URL.RawQuery, "wait", "decisions", "history")
 	if err != nil {
-		return err
-	} else if query.Has("wait") && query.Get("wait") != "all" {
-		return answer.Invalid(answer.InvalidWait, "wait", `must be "all", or be left out`)
+		return false, err
+	}
+	for _, name := range slices.Sorted(maps.Keys(query)) {
+		if values := eventParameters[name]; !slices.Contains(values, query.Get(name)) {
+			reason := answer.MalformedRequest
+			if name == "wait" {
+				reason = answer.InvalidWait
+			}
+			return false, answer.Invalid(reason, name, "must be %q, or be left out", values[0])
+		}
 	}
 	req.App, req.Event = r.PathValue("app"), r.PathValue("event")
-	if req.WaitAll = query.Has("wait"); cloudevents.IsHTTP(r.Header) {
+	req.WaitAll, req.OmitDecisions, req.History = query.Has("wait"), query.Has("decisions"), query.Get("history") == "true"
+	if cloudevents.IsHTTP(r.Header) {
 		return parseCloudEvents(r.Header, body, req)
 	}
 	req.BatchId = r.Header.Get("Idempotency-Key")
 	req.Events, err = splitEvents(body)
-	return err
+	return len(req.Events) != 1 || trimBody(body)[0] == '[' || jsonLines.MatchString(r.Header.Get("Content-Type")), err
 }
 
 // splitEvents returns the unchanged text of each value in a JSON array, or in a sequence such as NDJSON.
@@ -67,10 +92,15 @@ func trimBody(body []byte) []byte {
 	return bytes.Trim(bytes.TrimPrefix(body, []byte("\ufeff")), " \t\r\n")
 }
 
-func renderEvents(_ *appv1.SendEventsRequest, res *appv1.SendEventsResponse) (int, []byte) {
-	out := object{}.with("accepted", int64(res.Accepted)).with("duplicates", int64(len(res.Duplicates)))
+func renderEvents(res *appv1.SendEventsResponse, batched bool) (int, []byte) {
+	out := appjson.Object{}.With("accepted", int64(res.Accepted)).With("duplicates", int64(len(res.Duplicates)))
+	if len(res.Decisions) > 0 && batched {
+		out = out.With("decisions", appjson.Decisions(res.Decisions))
+	} else if len(res.Decisions) > 0 {
+		out = out.WithDecision(res.Decisions[0])
+	}
 	if len(res.Conflicts) == 0 {
-		return http.StatusOK, out.close()
+		return http.StatusOK, out.Close()
 	}
 	message := fmt.Sprintf("events[%d] was not stored: its id was used before with another body", res.Conflicts[0])
 	if n := len(res.Conflicts); n > 1 {
@@ -79,6 +109,6 @@ func renderEvents(_ *appv1.SendEventsRequest, res *appv1.SendEventsResponse) (in
 	if res.Accepted > 0 || len(res.Duplicates) > 0 {
 		message += "; the other events were stored"
 	}
-	return http.StatusConflict, out.with("conflicts", res.Conflicts).
-		with("code", "already_exists").with("reason", answer.IDConflict).with("message", message).close()
+	return http.StatusConflict, out.With("conflicts", res.Conflicts).
+		With("code", "already_exists").With("reason", answer.IDConflict).With("message", message).Close()
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/api"
+	"github.com/granary-dev/granary/internal/apps/appjson"
 	"github.com/granary-dev/granary/internal/base/excerpt"
 	"github.com/granary-dev/granary/internal/base/spelling"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -24,8 +25,8 @@ const (
 	// RoutePrefix starts the path of every route.
 	RoutePrefix = "/apps/"
 	// Usage is the advice for a request under [RoutePrefix] that matches no route.
-	Usage = "use POST /apps/APP/events/EVENT, POST /apps/APP/preview/EVENT, " +
-		"or GET or DELETE /apps/APP/entities/ENTITY/KEY"
+	Usage = "use POST /apps/APP/events/EVENT, GET /apps/APP/events/EVENT/ID, POST /apps/APP/preview/EVENT, " +
+		"GET or DELETE /apps/APP/entities/ENTITY/KEY, GET or POST /apps/APP/lists/NAME, or GET /apps/APP/stats"
 
 	entityPath = "/apps/{app}/entities/{entity}"
 	keyPath    = entityPath + "/{key...}"
@@ -101,17 +102,24 @@ func parseKeys(r *http.Request, body []byte, req *appv1.GetFeaturesRequest) erro
 	return parseRead(r, query, req)
 }
 
+func decodeStrictly(body []byte, object any) error {
+	d := json.NewDecoder(bytes.NewReader(body))
+	d.DisallowUnknownFields()
+	if err := d.Decode(object); err != nil {
+		return err
+	} else if d.InputOffset() < int64(len(body)) {
+		return errors.New("unexpected text after the object")
+	}
+	return nil
+}
+
 func formOf(body []byte) (string, error) {
 	var in struct {
 		Keys, Features []string
 		At             *json.RawMessage
 	}
-	d := json.NewDecoder(bytes.NewReader(body))
-	d.DisallowUnknownFields()
-	if err := d.Decode(&in); err != nil {
+	if err := decodeStrictly(body, &in); err != nil {
 		return "", err
-	} else if d.InputOffset() < int64(len(body)) {
-		return "", errors.New("unexpected text after the object")
 	}
 	form := url.Values{"key": in.Keys, "features": in.Features}
 	if in.At != nil {
@@ -144,15 +152,15 @@ func parseRead(r *http.Request, query url.Values, req *appv1.GetFeaturesRequest)
 }
 
 func renderKey(_ *appv1.GetFeaturesRequest, res *appv1.GetFeaturesResponse) (int, []byte) {
-	return http.StatusOK, object{}.withRow(res.Features, res.Rows[0]).with("version", int64(res.Version)).close()
+	return http.StatusOK, appjson.Object{}.WithRow(res.Features, res.Rows[0]).With("version", int64(res.Version)).Close()
 }
 
 func renderKeys(req *appv1.GetFeaturesRequest, res *appv1.GetFeaturesResponse) (int, []byte) {
-	entities := make([]object, len(res.Rows))
+	entities := make([]appjson.Object, len(res.Rows))
 	for i, row := range res.Rows {
-		entities[i] = object{}.with("key", req.Keys[i]).withRow(res.Features, row)
+		entities[i] = appjson.Object{}.With("key", req.Keys[i]).WithRow(res.Features, row)
 	}
-	return http.StatusOK, object{}.with("entities", entities).with("version", int64(res.Version)).close()
+	return http.StatusOK, appjson.Object{}.With("entities", entities).With("version", int64(res.Version)).Close()
 }
 
 func parsePreview(r *http.Request, body []byte, req *appv1.PreviewEventRequest) error {
@@ -162,7 +170,7 @@ func parsePreview(r *http.Request, body []byte, req *appv1.PreviewEventRequest) 
 }
 
 func renderPreview(_ *appv1.PreviewEventRequest, res *appv1.PreviewEventResponse) (int, []byte) {
-	return http.StatusOK, object{}.withRow(res.Features, res.Row).with("version", int64(res.Version)).close()
+	return http.StatusOK, appjson.Preview(res).Close()
 }
 
 func parseDelete(r *http.Request, _ []byte, req *appv1.DeleteEntityRequest) error {
@@ -172,5 +180,5 @@ func parseDelete(r *http.Request, _ []byte, req *appv1.DeleteEntityRequest) erro
 }
 
 func renderDelete(_ *appv1.DeleteEntityRequest, res *appv1.DeleteEntityResponse) (int, []byte) {
-	return http.StatusOK, object{}.with("existed", res.Existed).close()
+	return http.StatusOK, appjson.Object{}.With("existed", res.Existed).Close()
 }

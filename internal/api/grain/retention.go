@@ -10,10 +10,12 @@ import (
 	"github.com/granary-dev/granary/gateway/intake"
 	"github.com/granary-dev/granary/internal/api"
 	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/apps/reviews"
 	"github.com/granary-dev/granary/internal/auth"
 	"github.com/granary-dev/granary/internal/broker"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/review"
 	"github.com/granary-dev/granary/internal/storage/retention"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -67,6 +69,10 @@ func (s *Retention) setPolicy(ctx context.Context, req *v1.SetPolicyRequest) (*v
 func (s *Retention) checkPolicyTarget(p *retention.Policy) *answer.Refusal {
 	if p.GetStream() != "" {
 		return s.Kinds.CheckStream(p.GetStream())
+	} else if name := p.GetKind(); name == app.CaseKind || name == review.KindName {
+		if _, ok := s.Apps.Grains.Catalog.Kind(name); ok {
+			return nil // it is hidden, but holds copies of users' events
+		}
 	}
 	kind, refusal := s.Intake.Kind("policy.kind", p.GetKind())
 	if refusal == nil && kind.Reserved() && p.GetIdleTtl() != nil {
@@ -125,6 +131,8 @@ func (s *Retention) deleteGrain(ctx context.Context, req *v1.DeleteGrainRequest)
 	kind, unknown := s.Intake.Kind("grain", ref.Kind)
 	if unknown == nil && kind.Name == app.EntityKind {
 		return s.Apps.DeleteGrain(ctx, ref.Key)
+	} else if unknown == nil && kind.Name == reviews.Accounts {
+		return reviews.Service{Apps: s.Apps}.DeleteAccount(ctx, ref.Key)
 	} else if unknown == nil && kind.Reserved() {
 		return nil, reservedKind("grain", kind.Name)
 	}

@@ -40,7 +40,7 @@ func (s *Service) mayConsume(ctx context.Context, sub *pb.Subscription) error {
 	if err := s.Guard.Recheck(ctx, consume.Fallback); err != nil {
 		return err
 	}
-	if err := s.Guard.Authorize(ctx, auth.Read, api.Target{Stream: sub.Stream}); err != nil || sub.Push == nil {
+	if err := s.Guard.Authorize(ctx, auth.Read, targetOf(sub.Stream)); err != nil || sub.Push == nil {
 		return err
 	}
 	return &answer.Refusal{Code: codes.FailedPrecondition, Reason: broker.PushSubscription,

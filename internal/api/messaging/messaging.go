@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"net/url"
+	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -55,7 +56,7 @@ func (s *Service) Methods() []api.Method {
 		onTopic(s, "DeleteTopic", adminStream, (*broker.Broker).DeleteTopic),
 
 		api.Unary(subscriptions+"CreateSubscription", "CreateSubscription", s.createSubscription).
-			Needs(adminStream).HoldsShutdown().AuditedAs(redactWebhook),
+			Needs(consume).HoldsShutdown().AuditedAs(redactWebhook),
 		api.Unary(subscriptions+"ListSubscriptions", "ListSubscriptions", s.ListSubscriptions).Needs(consume),
 		api.Unary(subscriptions+"Pull", "Pull", s.pull).Needs(consume).HoldsShutdown(),
 		api.ServerStream(subscriptions+"Attach", "Attach", s.attachConsumer).Needs(consume).
@@ -72,13 +73,16 @@ func (s *Service) Methods() []api.Method {
 }
 
 func streamTarget(req any) api.Target {
-	switch r := req.(type) {
-	case *pb.CreateTopicRequest:
+	if r, ok := req.(*pb.CreateTopicRequest); ok {
 		return api.Target{Stream: r.Topic.GetName()}
-	case *pb.CreateSubscriptionRequest:
-		return api.Target{Stream: r.Subscription.GetStream()}
 	}
 	return api.Target{Stream: req.(interface{ GetTopic() string }).GetTopic()}
+}
+
+// targetOf takes a subscription's stream.
+func targetOf(name string) api.Target {
+	stream, prefix := broker.SplitStream(name)
+	return api.Target{Stream: stream, Prefix: prefix}
 }
 
 type brokerMethod[Req, Res any] = func(*broker.Broker, context.Context, *Req) (*Res, error)
@@ -129,17 +133,25 @@ func (s *Service) authorizeSubscription(ctx context.Context, action auth.Action,
 	} else if sub.Push != nil {
 		action, stream = auth.Admin, ""
 	}
-	return s.Guard.Authorize(ctx, action, api.Target{Stream: stream})
+	return s.Guard.Authorize(ctx, action, targetOf(stream))
 }
 
 func (s *Service) createSubscription(
 	ctx context.Context, req *pb.CreateSubscriptionRequest,
 ) (*pb.CreateSubscriptionResponse, error) {
 	sub := broker.WithDefaults(req.Subscription)
-	// The row has checked the stream. The subscription also creates and fills its dead-letter topic.
-	topic := cmp.Or(sub.DeadLetterTopic, sub.Stream)
-	if err := s.authorizeSubscription(ctx, auth.Admin, topic, sub); err != nil {
+	action, target := auth.Admin, targetOf(sub.Stream)
+	if name, one := strings.CutSuffix(target.Prefix, "/"); one && sub.Push == nil {
+		action, target = auth.Read, api.Target{App: name}
+	}
+	if err := s.Guard.Authorize(ctx, action, target); err != nil {
 		return nil, err
+	}
+	// The subscription also creates and fills its dead-letter topic.
+	if sub.DeadLetterTopic != "" || sub.Push != nil {
+		if err := s.authorizeSubscription(ctx, auth.Admin, cmp.Or(sub.DeadLetterTopic, sub.Stream), sub); err != nil {
+			return nil, err
+		}
 	}
 	if err := s.checkConnector(sub); err != nil {
 		return nil, err
@@ -151,19 +163,20 @@ func (s *Service) createSubscription(
 func (s *Service) ListSubscriptions(
 	ctx context.Context, req *pb.ListSubscriptionsRequest,
 ) (*pb.ListSubscriptionsResponse, error) {
-	if req.Stream != "" {
-		if _, err := s.Broker.Source(ctx, req.Stream); err != nil {
+	if stream, _ := broker.SplitStream(req.Stream); stream != "" {
+		if _, err := s.Broker.Source(ctx, stream); err != nil {
 			return nil, err
 		}
 	}
 	return s.Broker.ListSubscriptions(ctx, func(sub *pb.Subscription) bool {
-		return cmp.Or(req.Stream, sub.Stream) == sub.Stream && (s.Guard.IsAdmin(ctx) || s.visible(ctx, sub))
+		return (cmp.Or(req.Stream, sub.Stream) == sub.Stream || req.Stream == targetOf(sub.Stream).Stream) &&
+			(s.Guard.IsAdmin(ctx) || s.visible(ctx, sub))
 	})
 }
 
 func (s *Service) visible(ctx context.Context, sub *pb.Subscription) bool {
 	app := broker.AppOf(sub)
-	return s.Guard.Visible(ctx, api.Target{Stream: sub.Stream}) &&
+	return s.Guard.Visible(ctx, targetOf(sub.Stream)) &&
 		(sub.Push == nil || app != "" && s.Guard.MayPublish(ctx, api.Target{App: app}))
 }
 

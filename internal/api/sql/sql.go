@@ -69,7 +69,7 @@ func (s *Service) Methods() []api.Method {
 	return []api.Method{
 		api.Unary(sqlv1.SQLService_Query_FullMethodName, "QuerySQL", s.querySQL).Needs(readTables),
 		api.ServerStream(sqlv1.SQLService_StreamQuery_FullMethodName, "StreamSQL", s.streamSQL).Needs(readTables).
-			OverHTTP1("call " + sqlv1.SQLService_Query_FullMethodName),
+			AlsoAsEvents(),
 		api.Unary(sqlv1.SQLService_ListTables_FullMethodName, "ListTables", s.listTables).Needs(readTables),
 
 		api.ServerStream(sqlv1.ViewService_Follow_FullMethodName, "Follow", s.follow).Needs(readTables).

@@ -1,8 +1,8 @@
 // Package training computes point-in-time training sets: each event with the features that its entities had just
 // before it. It needs no cluster, and uses the code that computes live values.
 //
-// Samples are sorted by entity key and event time, and the features that they give are sorted back by event time. Both
-// sorts spill to temporary files, and one entity is in memory at a time.
+// Samples are sorted by entity key and event time, and the features that they give are sorted back by event time.
+// Labels meet their events in a sort by id. The sorts spill to temporary files, and one entity is in memory at a time.
 //
 // Invariant: the result does not depend on the order in which the events are read.
 package training
@@ -29,6 +29,12 @@ type Event struct {
 	// Owner and Seq identify the event. After Arrived, they order events of the same time.
 	Owner string
 	Seq   uint64
+	// Judgment is the event's decision, if it had one. Its values replace the computed ones of the same definition.
+	Judgment *pb.Judgment
+}
+
+func (e Event) id(declared *plan.Event, fields plan.Row) string {
+	return cmp.Or(e.Judgment.GetDecision().GetId(), declared.ID(fields))
 }
 
 // Row is an event with its features.
@@ -39,6 +45,12 @@ type Row struct {
 	// Values and Precisions have an element for each of [plan.Event.Columns]. Only the selected ones are valid.
 	Values     plan.Row
 	Precisions []aggregate.Precision
+	// ID is the event's own or generated id, or "".
+	ID string
+	// Labels has the latest value of each of [plan.Event.Labels], or nil. Changes has the values that they took, in order.
+	Labels, Changes []*pb.Label
+
+	now int64 // as in computation
 }
 
 // Query selects a training set.
@@ -50,6 +62,8 @@ type Query struct {
 	Columns []int
 	// WithJSON keeps the JSON of each row's event.
 	WithJSON bool
+	// WithLabels gives each row its labels, also those from after To.
+	WithLabels bool
 	// From and To select the rows by event time, from From up to but excluding To. A bound of 0 is absent.
 	From, To int64
 
@@ -68,8 +82,12 @@ func (q Query) Rows(ctx context.Context, events iter.Seq2[Event, error]) iter.Se
 		c := newComputation(q)
 		defer c.byKey.close()
 		defer c.byTime.close()
+		defer c.byID.close()
 		err := c.distribute(ctx, events)
 		if err == nil {
+			err = c.join(ctx)
+		}
+		if c.byID.close(); err == nil {
 			c.noteExpiry()
 			err = c.evaluate(ctx)
 		}
@@ -82,8 +100,8 @@ func (q Query) Rows(ctx context.Context, events iter.Seq2[Event, error]) iter.Se
 	}
 }
 
-// eventPart and arrivalPart sort before the indexes of entities.
-const eventPart, arrivalPart = -1, -1
+// These sort before the indexes of entities.
+const eventPart, labelsPart, arrivalPart = -2, -1, -1
 
 type computation struct {
 	Query
@@ -91,12 +109,19 @@ type computation struct {
 	fields   []int
 	entities []*entity
 	series   map[uint32]bool
+	// marked has the types of events whose labels those series need.
+	marked map[string]bool
+	// now is the latest time of an event of the rows' type, or of a label for one that has a time of its own. Unlike the
+	// wall clock, it leaves the end of an imported history immature.
+	now int64
 
 	// byKey has: grain key, and either arrivalPart with the arguments of [lives.arrive] or the index of the entity with
-	// the order, whether the event is a row, and samples.
-	// byTime has: order, and either eventPart with the event or the index of an entity with its features.
-	byKey, byTime sorter
-	record        extsort.Record
+	// the order, the event's arrival, whether the event is a row, and samples.
+	// byTime has: order, and eventPart with the event, labelsPart with its labels, or the index of an entity with its
+	// features.
+	// byID has: id, type of event, and the labels or the event.
+	byKey, byTime, byID sorter
+	record              extsort.Record
 }
 
 // entity is a target of the rows' type of event.
@@ -108,8 +133,8 @@ type entity struct {
 }
 
 func newComputation(q Query) *computation {
-	c := &computation{Query: q, series: map[uint32]bool{}}
-	c.byKey.reserve, c.byTime.reserve = q.Reserve, q.Reserve
+	c := &computation{Query: q, series: map[uint32]bool{}, marked: map[string]bool{}}
+	c.byKey.reserve, c.byTime.reserve, c.byID.reserve = q.Reserve, q.Reserve, q.Reserve
 	needed := make([]bool, len(q.Event.Columns))
 	for _, i := range q.Columns {
 		needed[i] = true
@@ -127,7 +152,9 @@ func newComputation(q Query) *computation {
 		for i, query := range t.Queries {
 			if needed[t.FirstColumn+i] {
 				e.columns, c.series[query.Series] = append(e.columns, t.FirstColumn+i), true
-				e.queries = append(e.queries, query)
+				if e.queries = append(e.queries, query); query.Labels {
+					c.marked[t.Features[i].Event] = true
+				}
 			}
 		}
 		if e.columns != nil {
@@ -148,24 +175,28 @@ func nextOrder(r *extsort.Record) order {
 	return order{r.NextInt(), r.NextInt(), r.NextInt(), r.NextInt()}
 }
 
-// distribute fills byKey, and adds the events of the rows to byTime.
+// distribute fills byKey and byID, and adds the events of the rows to byTime.
 func (c *computation) distribute(ctx context.Context, events iter.Seq2[Event, error]) error {
 	for e, err := range events {
 		if err = cmp.Or(err, context.Cause(ctx)); err != nil {
 			return err
 		}
 		declared := c.App.Active.Event(e.Type)
-		if declared == nil || declared != c.Event && c.entities == nil {
+		if declared == nil || declared != c.Event && c.entities == nil && !c.WithLabels {
 			continue
 		}
 		fields := declared.Read(e.JSON)
 		o := order{declared.Time(fields, e.Arrived), e.Arrived, int64(xxhash.Sum64String(e.Owner)), int64(e.Seq)}
-		isRow := declared == c.Event && o.time >= c.From && !c.late(o)
-		if isRow {
+		if declared == c.Event {
+			c.now = max(c.now, o.time)
+		}
+		from := contribution{event: o, order: o, owner: e.Owner, isRow: c.isRow(declared, o)}
+		err = c.addToJoin(e, declared, fields, o)
+		if declared.DefaultTime(fields, e.Arrived); err == nil && from.isRow {
 			err = c.addEvent(e, fields, o)
 		}
 		for i := 0; err == nil && i < len(declared.Targets); i++ {
-			err = c.addSamples(declared.Targets[i], e.Owner, fields, o, isRow)
+			err = c.addSamples(declared.Targets[i], fields, from)
 		}
 		if err != nil {
 			return err
@@ -174,11 +205,16 @@ func (c *computation) distribute(ctx context.Context, events iter.Seq2[Event, er
 	return nil
 }
 
+func (c *computation) isRow(declared *plan.Event, o order) bool {
+	return declared == c.Event && o.time >= c.From && !c.late(o)
+}
+
 // late reports whether an event follows all rows.
 func (c *computation) late(o order) bool { return c.To != 0 && o.time >= c.To }
 
 func (c *computation) addEvent(e Event, fields plan.Row, o order) error {
-	c.record = o.appendTo(c.record[:0]).Int(eventPart).Text(e.Owner)
+	judgment, _ := e.Judgment.MarshalVT() // it cannot fail
+	c.record = o.appendTo(c.record[:0]).Int(eventPart).Text(e.Owner).Text(e.id(c.Event, fields)).Text(string(judgment))
 	if c.WithJSON {
 		c.record = c.record.Text(e.JSON)
 	}
@@ -188,7 +224,17 @@ func (c *computation) addEvent(e Event, fields plan.Row, o order) error {
 	return c.byTime.add(c.record)
 }
 
-func (c *computation) addSamples(t *plan.Target, owner string, fields plan.Row, o order, isRow bool) error {
+// contribution is an event, or the mark of its label, on the way to its entities.
+type contribution struct {
+	// order is that of the event, unless there is a label.
+	event, order order
+	label        *pb.Label
+	owner        string
+	isRow        bool
+}
+
+func (c *computation) addSamples(t *plan.Target, fields plan.Row, from contribution) error {
+	o, arrived, isRow := from.order, from.event.arrived, from.isRow
 	index := slices.IndexFunc(c.entities, func(e *entity) bool { return e.name == t.Name })
 	if index < 0 || c.late(o) && t.TtlMicros == 0 {
 		return nil
@@ -197,20 +243,21 @@ func (c *computation) addSamples(t *plan.Target, owner string, fields plan.Row, 
 	if key == "" {
 		return nil
 	} else if c.Deleted != nil {
-		if deleted := c.Deleted(key); deleted != 0 && o.arrived <= deleted {
+		if deleted := c.Deleted(key); deleted != 0 && arrived <= deleted {
 			return nil
 		}
 	}
 	var all, needed aggregate.Builder
-	t.Sample(&all, fields, o.time, 0)
+	t.Sample(&all, fields, from.label, from.event.time, 0)
 	aggregate.Samples(all.Update, func(series uint32, s aggregate.Sample) {
 		if c.series[series] {
 			needed.Add(series, s)
 		}
 	})
-	renews, replayed := all.Update != nil || key == owner, isRow || needed.Update != nil && !c.late(o)
+	renews := from.label == nil && (all.Update != nil || key == from.owner)
+	replayed := isRow || needed.Update != nil && !c.late(o)
 	if t.TtlMicros != 0 && (renews || replayed) {
-		c.record = c.record[:0].Text(key).Int(arrivalPart).Int(o.arrived).Int(t.TtlMicros).Bool(renews).Bool(replayed)
+		c.record = c.record[:0].Text(key).Int(arrivalPart).Int(arrived).Int(t.TtlMicros).Bool(renews).Bool(replayed)
 		if err := c.byKey.add(c.record); err != nil {
 			return err
 		}
@@ -218,7 +265,8 @@ func (c *computation) addSamples(t *plan.Target, owner string, fields plan.Row, 
 	if !replayed {
 		return nil
 	}
-	c.record = append(o.appendTo(c.record[:0].Text(key).Int(int64(index))).Bool(isRow), needed.Update.GetSamples()...)
+	c.record = o.appendTo(c.record[:0].Text(key).Int(int64(index))).Int(arrived).Bool(isRow)
+	c.record = append(c.record, needed.Update.GetSamples()...)
 	return c.byKey.add(c.record)
 }
 
@@ -253,12 +301,12 @@ func (c *computation) evaluate(ctx context.Context) error {
 			current.arrive(r.NextInt(), r.NextInt(), r.NextBool(), r.NextBool())
 			continue
 		}
-		o, isRow, e := nextOrder(&r), r.NextBool(), c.entities[index]
-		state := current.stateAt(o.arrived, e.layout)
+		o, arrived, isRow, e := nextOrder(&r), r.NextInt(), r.NextBool(), c.entities[index]
+		state := current.stateAt(arrived, e.layout)
 		if isRow {
 			c.record = o.appendTo(c.record[:0]).Int(index)
 			for _, q := range e.queries {
-				value, precision := plan.Evaluate(state, q, o.time)
+				value, precision := plan.EvaluateFor(state, q, o.time, o.arrived)
 				c.record = appendValue(append(c.record, byte(precision)), value)
 			}
 			if err := c.byTime.add(c.record); err != nil {
@@ -268,56 +316,4 @@ func (c *computation) evaluate(ctx context.Context) error {
 		aggregate.Of(state).Apply(&pb.Update{Samples: r})
 	}
 	return nil
-}
-
-// assemble joins each event with the features that follow it in byTime.
-func (c *computation) assemble(ctx context.Context, yield func(*Row, error) bool) error {
-	var row *Row
-	for record, err := range c.byTime.All() {
-		if err = cmp.Or(err, context.Cause(ctx)); err != nil {
-			return err
-		}
-		r := extsort.Record(record)
-		o, part := nextOrder(&r), r.NextInt()
-		if part != eventPart {
-			for _, i := range c.entities[part].columns {
-				row.Precisions[i], row.Values[i] = aggregate.Precision(nextByte(&r)), nextValue(&r)
-			}
-			continue
-		}
-		if row != nil && !yield(c.derive(row), nil) {
-			return nil
-		}
-		row = c.newRow(o, r)
-	}
-	if row != nil {
-		yield(c.derive(row), nil)
-	}
-	return nil
-}
-
-func (c *computation) newRow(o order, r extsort.Record) *Row {
-	n := len(c.Event.Columns)
-	row := &Row{Event: Event{Type: c.Event.Name, Arrived: o.arrived, Owner: r.NextText(), Seq: uint64(o.seq)},
-		Time: o.time, Values: make(plan.Row, n), Precisions: make([]aggregate.Precision, n)}
-	if c.WithJSON {
-		row.JSON = r.NextText()
-	}
-	for _, i := range c.fields {
-		row.Values[i] = nextValue(&r)
-	}
-	return row
-}
-
-// derive adds the derived values. Each is as precise as its worst input.
-func (c *computation) derive(row *Row) *Row {
-	if slices.ContainsFunc(c.Columns, c.Event.IsDerived) {
-		c.Event.Derive(row.Values)
-	}
-	for i := range row.Precisions {
-		for _, input := range c.Event.Inputs(i) {
-			row.Precisions[i] = max(row.Precisions[i], row.Precisions[input])
-		}
-	}
-	return row
 }

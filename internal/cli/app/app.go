@@ -26,8 +26,10 @@ func Commands(a *cli.App) []*cobra.Command {
 		Example: `  granary app apply app.yaml
   granary import app payments payment payments.csv
   granary app get payments card c1`,
-	}, applyCommand(a, t), listCommand(a, t), showCommand(a, t), historyCommand(a, t), rollbackCommand(a, t),
-		removeCommand(a, t), sendCommand(a, t), getCommand(a, t), previewCommand(a, t), deleteCommand(a, t))}
+	}, initCommand(a), applyCommand(a, t), listCommand(a, t), showCommand(a, t), historyCommand(a, t),
+		rollbackCommand(a, t), removeCommand(a, t), sendCommand(a, t), getCommand(a, t), previewCommand(a, t),
+		deleteCommand(a, t), explainCommand(a, t), labelCommand(a, t), blockCommand(a, t), allowCommand(a, t),
+		unlistCommand(a, t), listsCommand(a, t), backtestCommand(a, t))}
 }
 
 var oneApp = cli.ExactArgs(1, "one app name, for example payments")

@@ -38,16 +38,22 @@ func applyCommand(a *cli.App, t *cli.Target) *cobra.Command {
 		Use:   "apply FILE",
 		Short: "Check an app file and apply it as a new version",
 		Long: `Checks an app file, prints what changes, and applies it; - is standard input. Applying the same file again
-changes nothing. New features are backfilled from the stored events, and the earlier version is served until then.`,
+changes nothing. New features are backfilled from the stored events, and the earlier version is served until then.
+
+The files of imported models are read relative to FILE, or for - to the working directory.`,
 		Example: `  granary app apply app.yaml --dry-run
   granary app apply app.yaml --wait`,
 		Args: cli.ExactArgs(1, "one app file, or - for standard input"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			source, err := readSource(a, args[0])
+			file, err := ReadFile(a, args[0])
 			if err != nil {
 				return err
 			}
-			return p.apply(cmd, source)
+			models, err := file.ModelFiles(cmd.Context(), t.For(cmd))
+			if err != nil {
+				return err
+			}
+			return p.apply(cmd, file.Source, models)
 		},
 	})
 }
@@ -58,7 +64,8 @@ func rollbackCommand(a *cli.App, t *cli.Target) *cobra.Command {
 		Use:   "rollback APP [VERSION]",
 		Short: "Apply an earlier version again",
 		Long: `Applies the file of an earlier version as a new version. The default is the version before the newest, which
-cancels a running backfill. Features that had been removed are backfilled again.`,
+cancels a running backfill. Features that had been removed are backfilled again. The cluster keeps the
+imported models, so their files are not needed.`,
 		Example: `  granary app rollback payments
   granary app rollback payments 3 --wait`,
 		Args:              argsBetween(1, 2, "an app name and optionally a version"),
@@ -73,7 +80,13 @@ cancels a running backfill. Features that had been removed are backfilled again.
 				return err
 			}
 			p.origin = fmt.Sprintf(" (the file of version %d)", number)
-			return p.apply(cmd, v.GetSource())
+			var models []*appv1.ModelFile
+			for _, m := range v.GetSpec().GetModels() {
+				if m.Digest != "" {
+					models = append(models, &appv1.ModelFile{Path: m.File, Digest: m.Digest})
+				}
+			}
+			return p.apply(cmd, v.GetSource(), models)
 		},
 	})
 }
@@ -120,8 +133,8 @@ type changeView struct {
 	Backfill bool   `json:"backfill"`
 }
 
-func (p *applier) apply(cmd *cobra.Command, source string) error {
-	req := &appv1.ApplyAppRequest{Source: source, DryRun: p.dryRun}
+func (p *applier) apply(cmd *cobra.Command, source string, models []*appv1.ModelFile) error {
+	req := &appv1.ApplyAppRequest{Source: source, Files: models, DryRun: p.dryRun}
 	r, err := appv1.NewAppServiceClient(p.target.For(cmd)).ApplyApp(cmd.Context(), req)
 	if err != nil {
 		return err

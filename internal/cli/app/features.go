@@ -1,19 +1,21 @@
 package app
 
 import (
+	"fmt"
 	"math"
 	"slices"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/granary-dev/granary/internal/apps/appjson"
 	"github.com/granary-dev/granary/internal/cli"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
 type featuresView struct {
-	Key         string         `json:"key,omitempty"`
+	Key         string         `json:"key"`
 	Version     uint32         `json:"version"`
 	Features    map[string]any `json:"features"`
 	Approximate []string       `json:"approximate,omitempty"`
@@ -100,11 +102,12 @@ JSON output, one object per line: key, version, features, approximate, incomplet
 func previewCommand(a *cli.App, t *cli.Target) *cobra.Command {
 	return &cobra.Command{
 		Use:   "preview APP EVENT JSON",
-		Short: "Show the features and derived values for an event",
-		Long: `Shows the features of an event's entities at its time, and its derived values; - is standard input. The event
-is not stored and does not count.
+		Short: "Show the features and the decision for an event",
+		Long: `Shows the features of an event's entities at its time, its derived values, and what the app would decide; - is
+standard input. The event is not stored and does not count.
 
-JSON output: version, features, approximate, incomplete.`,
+JSON output: version, features, approximate, incomplete, and for a decided event the other members of a decision, as
+in "granary app send".`,
 		Example:           `  granary app preview payments payment '{"card":"c1","merchant":"games","cents":9900}'`,
 		Args:              cli.ExactArgs(3, "an app, a type of event and one JSON object"),
 		ValidArgsFunction: Complete(t, EventNames),
@@ -120,13 +123,23 @@ JSON output: version, features, approximate, incomplete.`,
 			if err != nil {
 				return err
 			}
-			v, table := viewOfRow("", r.Version, r.Features, r.Row), a.NewTable("FEATURE", "VALUE")
 			if a.JSON() {
-				return a.PrintJSON(v)
-			} else if err := v.addRows(table, r.Features); err != nil {
-				return err
+				return a.PrintJSON(appjson.Preview(r))
+			} else if r.Decision != nil {
+				if err := printDecision(a, r.Decision); err != nil {
+					return err
+				}
+				fmt.Fprintln(a.Out)
 			}
-			return table.Flush()
+			return printFeatures(a, r.Features, r.Row)
 		},
 	}
+}
+
+func printFeatures(a *cli.App, names []string, row *appv1.FeatureRow) error {
+	table := a.NewTable("FEATURE", "VALUE")
+	if err := viewOfRow("", 0, names, row).addRows(table, names); err != nil {
+		return err
+	}
+	return table.Flush()
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/granary-dev/granary/client"
+	"github.com/granary-dev/granary/internal/apps/appjson"
 	"github.com/granary-dev/granary/internal/cli"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
@@ -26,7 +27,8 @@ read from standard input. If one is invalid, none is stored. For files, use "gra
 
 The command fails if an id has been used with other values; the remaining events are stored.
 
-JSON output: accepted, duplicates, conflicts. The last two are indexes of events, from 0.`,
+JSON output: accepted, duplicates, conflicts (both indexes of events, from 0), and if the app decides on the events,
+decisions with ` + decisionFields + ".",
 		Example: `  granary app send payments payment '{"id":"p1","card":"c1","cents":1250}' --wait
   granary app send payments payment < events.jsonl`,
 		Args:              argsBetween(2, 3, "an app, a type of event and optionally JSON in single quotes"),
@@ -54,6 +56,11 @@ func reportSent(a *cli.App, r *appv1.SendEventsResponse) error {
 		text += " (" + cli.Count(n) + " already stored)"
 	}
 	view := map[string]any{"accepted": r.Accepted, "duplicates": orEmpty(r.Duplicates), "conflicts": orEmpty(r.Conflicts)}
+	if a.JSON() && len(r.Decisions) > 0 {
+		view["decisions"] = appjson.Decisions(r.Decisions)
+	} else if err := printDecisions(a, r.Decisions); err != nil {
+		return err
+	}
 	if err := a.Result(view, text); err != nil || len(r.Conflicts) == 0 {
 		return err
 	}

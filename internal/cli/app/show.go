@@ -1,6 +1,7 @@
 package app
 
 import (
+	"encoding/json"
 	"fmt"
 	"io"
 	"slices"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/granary-dev/granary/internal/apps/stats"
 	"github.com/granary-dev/granary/internal/cli"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -20,6 +22,9 @@ type showView struct {
 	Entities []entityView `json:"entities"`
 	Derived  []itemView   `json:"derived"`
 	Source   string       `json:"source"`
+	// An app with decisions or labels has one of these.
+	Stats      json.RawMessage `json:"stats,omitempty"`
+	StatsError string          `json:"statsError,omitempty"`
 }
 
 type eventView struct {
@@ -45,16 +50,23 @@ type itemView struct {
 }
 
 func showCommand(a *cli.App, t *cli.Target) *cobra.Command {
-	var source bool
+	var source, quality bool
+	var by string
 	var number uint32
 	cmd := &cobra.Command{
 		Use:   "show APP",
-		Short: "Show an app's status, events and features",
+		Short: "Show an app's status, features, decisions and models",
 		Long: `Shows the active version of an app, and the progress of a backfill. An event is stored with the first of its
 owners whose key it has. A feature is incomplete while its window reaches history that expired before its backfill.
 
-JSON output: ` + statusFields + `; of the version in shown: events, entities, derived, source.`,
+It counts the version's decisions by outcome and rule, and compares the shadow rules with the live ones. A model's
+row covers its mature days: the mean score beside the observed rate, average precision (AP) and AUC. Its drift is the
+population stability index of the latest 7 days' scores against the 30 days before.
+
+JSON output: ` + statusFields + `; of the version in shown: events, entities, derived, source; stats, which is the
+message granary.app.v1.GetAppStatsResponse, or else statsError.`,
 		Example: `  granary app show payments
+  granary app show payments --quality --by week
   granary app show payments --version 2 --source > app.yaml`,
 		Args:              oneApp,
 		ValidArgsFunction: Complete(t, nil),
@@ -74,17 +86,39 @@ JSON output: ` + statusFields + `; of the version in shown: events, entities, de
 				return cli.Fail("", "app show: %s is being deleted", app.Name)
 			case version == nil:
 				return a.Result(status, app.Name+" is being deleted")
-			case a.JSON():
-				return a.PrintJSON(describe(app, version))
-			case source:
+			case source && version.Source == "":
+				return cli.Fail("use a credential with the role read:app/"+app.Name,
+					"app show: a publisher may not read the file of %s", app.Name)
+			case source && !a.JSON():
 				_, err = io.WriteString(a.Out, version.Source)
 				return err
 			}
-			return printApp(a, app, version)
+			view, counted := describe(app, version), &appv1.GetAppStatsResponse{}
+			if quality = quality || by != ""; quality || len(version.Spec.Decide)+len(version.Spec.Labels) > 0 {
+				req := &appv1.GetAppStatsRequest{App: app.Name, By: by}
+				if counted, err = appv1.NewAppServiceClient(t.For(cmd)).GetAppStats(cmd.Context(), req); err == nil {
+					view.Stats = stats.JSON(counted)
+				} else if view.StatsError = err.Error(); quality || cmd.Context().Err() != nil {
+					return err
+				}
+			}
+			if a.JSON() {
+				return a.PrintJSON(view)
+			} else if quality {
+				return printQuality(a, app.Name, counted)
+			} else if err := printApp(a, app, version); err != nil {
+				return err
+			} else if view.StatsError != "" { // a publisher may see the app's events, but not its figures
+				return a.PrintFigures(cli.Figure{}, cli.Figure{"decisions", "not shown: " + cli.Plain(view.StatsError)})
+			}
+			return printStats(a, app.Name, version, counted)
 		},
 	}
+	cmd.Flags().BoolVar(&quality, "quality", false, "print the models' quality and drift over time, and their inputs")
+	cli.ChoiceFlag(cmd, &by, "by", "`unit` of the periods of --quality", stats.Lengths...)
 	cmd.Flags().BoolVar(&source, "source", false, "print the version's file")
 	cmd.Flags().Uint32Var(&number, "version", 0, "`number` of the version (default: the active one)")
+	cmd.MarkFlagsMutuallyExclusive("source", "quality")
 	return cmd
 }
 
@@ -92,6 +126,9 @@ func describe(app *appv1.App, version *appv1.AppVersion) showView {
 	v := showView{Shown: viewOfVersion(app, version), Derived: []itemView{}, Source: version.Source}
 	v.statusView, _ = statusOf(app)
 	for _, e := range version.Spec.Events {
+		if e.Implicit {
+			continue
+		}
 		event := eventView{Name: e.Name, ID: e.Id, Time: e.Time}
 		for _, o := range app.Owners {
 			if o.Event == e.Name && version.Number == v.Version {

@@ -4,37 +4,43 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path/filepath"
 	"strings"
 
 	"github.com/granary-dev/granary/internal/cli"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	treesv1 "github.com/granary-dev/granary/proto/granary/trees/v1"
 )
 
-// readSource reads an app file and checks it without a node.
-func readSource(a *cli.App, path string) (string, error) {
+// ReadFile reads an app file with its imported models, and checks them without a node. It prints the problems of an
+// invalid file. The paths of models are relative to the file, or for "-" to the working directory.
+func ReadFile(a *cli.App, path string) (*File, error) {
 	in, err := a.Open(path)
 	if err != nil {
-		return "", cli.Fail("pass an app file in YAML, or - for standard input", "%w", err)
+		return nil, cli.Fail("pass an app file in YAML, or - for standard input", "%w", err)
 	}
 	defer in.Close()
+	dir := filepath.Dir(path)
 	if path == "-" {
 		path = "<stdin>"
 	}
 	data, err := io.ReadAll(io.LimitReader(in, spec.MaxSourceBytes+1))
 	if err != nil {
-		return "", err
+		return nil, err
 	} else if len(data) > spec.MaxSourceBytes {
-		return "", cli.Fail("pass an app file in YAML", "%s is larger than %d KiB", path, spec.MaxSourceBytes>>10)
+		return nil, cli.Fail("pass an app file in YAML", "%s is larger than %d KiB", path, spec.MaxSourceBytes>>10)
 	}
-	source := string(data)
-	_, err = spec.Parse(source)
+	file := &File{Source: string(data), Models: map[string]*treesv1.Ensemble{}, contents: map[string][]byte{}}
+	file.Spec, err = spec.ParseWith(file.Source, func(_, model string) (string, []*treesv1.Input, error) {
+		return file.readModel(dir, model)
+	})
 	problems, ok := errors.AsType[spec.Problems](err)
 	if !ok {
-		return source, err
+		return file, err
 	}
 	f := cli.Fail("", "%s has %s; nothing was applied", path, cli.Plural(len(problems), "problem"))
 	f.Reason = "INVALID_APP"
-	lines := strings.Split(strings.TrimPrefix(source, "\ufeff"), "\n")
+	lines := strings.Split(strings.TrimPrefix(file.Source, "\ufeff"), "\n")
 	for _, p := range problems {
 		if a.JSON() {
 			place := fmt.Sprintf("line %d, column %d", p.Line, p.Column)
@@ -46,7 +52,7 @@ func readSource(a *cli.App, path string) (string, error) {
 			fmt.Fprint(a.Err, pointAt(lines[p.Line-1], p.Column))
 		}
 	}
-	return "", f
+	return nil, f
 }
 
 // pointAt returns the part of a line around a column, and a caret below that column.

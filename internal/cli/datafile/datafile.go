@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"os"
 	"slices"
@@ -86,6 +87,9 @@ func Open(a *cli.App, path string, flags *Flags) (in *File, err error) {
 	}
 	return in, nil
 }
+
+// Reader returns the contents of the file.
+func (in *File) Reader() io.ReaderAt { return in.file }
 
 // Close releases the file and its list of bad rows.
 func (in *File) Close() {

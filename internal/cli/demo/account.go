@@ -33,6 +33,9 @@ func accountPayments(r *rand.Rand) Generator {
 			charge.AmountCents *= 5 + r.Int64N(95)
 		}
 		events := []Event{{Grain: grain, Payload: charge}}
+		if stolen && sent%5 == 0 {
+			return events // stays open in the review queue
+		}
 		label := &accountv1.Labelled{TransactionId: charge.TransactionId, Fraud: stolen}
 		if labels = append(labels, Event{Grain: grain, Payload: label}); len(labels) > 200 {
 			events, labels = append(events, labels[0]), labels[1:]

@@ -23,7 +23,16 @@ type Band struct {
 	Observed int     `json:"observed"`
 }
 
+// hasProbabilities is false without a model, and for a regression.
+func (s *scoredSet) hasProbabilities() bool {
+	outside := func(c scoredCase) bool { return c.probability < 0 || c.probability > 1 }
+	return !s.unscored && !slices.ContainsFunc(s.cases, outside)
+}
+
 func (s *scoredSet) calibrate() Calibration {
+	if !s.hasProbabilities() {
+		return Calibration{Bands: []Band{}}
+	}
 	bands := []Band{{To: 0.01}, {From: 0.01, To: 0.05}, {From: 0.05, To: 0.2}, {From: 0.2, To: 0.5},
 		{From: 0.5, To: 0.8}, {From: 0.8, To: 1}}
 	squares, positives := make([]float64, len(s.cases)), 0

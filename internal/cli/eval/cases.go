@@ -13,6 +13,9 @@ const (
 	decline outcome = "decline"
 )
 
+// ungrouped starts the group of a case that has no key, and so is a group of its own.
+const ungrouped = "\x00"
+
 // scoredCase is a tested event with its label and Granary's decision. It is all that the metrics know of an event.
 type scoredCase struct {
 	line int
@@ -41,14 +44,39 @@ type scoredSet struct {
 	// entities names the keys of a case.
 	entities []string
 	// priced reports whether the cases have amounts.
-	priced              bool
-	reviewAt, declineAt float64
-	baselines           []ranker
-	detectors           []detector
+	priced bool
+	// unscored means that no model gives the cases a probability.
+	unscored bool
+	// declining is the outcome that the verdict reports.
+	declining outcome
+	marks     []mark
+	// models are ranked before the baselines. The default is the cases' probability.
+	models, baselines []ranker
+	detectors         []detector
 }
 
-// terms are the plural nouns of a report.
-type terms struct{ cases, positives, negatives, groups string }
+// mark is the probability from which a policy gives an outcome.
+type mark struct {
+	probability float64
+	outcome     outcome
+}
+
+// terms are the words of a report that depend on the domain.
+type terms struct {
+	title string
+	// These are plural nouns.
+	rows, cases, positives, negatives, groups, merchants string
+	// These are singular nouns.
+	positive, account, group string
+	// declined and untrained start sentences that go on with a number of cases.
+	declined, untrained string
+	declining, refused  string
+}
+
+var fraudTerms = terms{title: "Fraud evaluation", rows: "transactions", cases: "charges", positives: "frauds",
+	negatives: "genuine charges", groups: "accounts", merchants: "merchants", positive: "fraud", account: "account",
+	group: "Card", declined: "The policy would have declined", untrained: "The starter rules, not a model, decided",
+	declining: "Declining", refused: "refused"}
 
 // ranker is a method that gives each case a score.
 type ranker struct {

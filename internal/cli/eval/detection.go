@@ -43,13 +43,21 @@ type Threshold struct {
 	Review  bool `json:"review"`
 	Decline bool `json:"decline"`
 	Effect
+
+	outcomes []outcome
 }
 
 // detect returns the effects of the detectors, and of round thresholds and the policy's.
 func (s *scoredSet) detect() (detections []Detection, thresholds []Threshold) {
-	probabilities := []float64{0.01, 0.02, 0.05, 0.1, 0.2, 0.3, 0.5, 0.7, 0.9, s.reviewAt, s.declineAt}
+	probabilities := []float64{0.01, 0.02, 0.05, 0.1, 0.2, 0.3, 0.5, 0.7, 0.9}
+	marked := map[float64][]outcome{}
+	for _, m := range s.marks {
+		probabilities, marked[m.probability] = append(probabilities, m.probability), append(marked[m.probability], m.outcome)
+	}
 	slices.Sort(probabilities)
-	probabilities = slices.Compact(probabilities)
+	if probabilities, thresholds = slices.Compact(probabilities), []Threshold{}; !s.hasProbabilities() {
+		probabilities = nil
+	}
 	flags := column(s.detectors, func(d detector) []bool { return d.flags })
 	for _, p := range probabilities {
 		flags = append(flags, column(s.cases, func(c scoredCase) bool { return c.probability >= p }))
@@ -59,7 +67,8 @@ func (s *scoredSet) detect() (detections []Detection, thresholds []Threshold) {
 		detections = append(detections, Detection{d.method, effects[i]})
 	}
 	for i, p := range probabilities {
-		thresholds = append(thresholds, Threshold{p, p == s.reviewAt, p == s.declineAt, effects[len(s.detectors)+i]})
+		thresholds = append(thresholds, Threshold{p, slices.Contains(marked[p], review),
+			slices.Contains(marked[p], s.declining), effects[len(s.detectors)+i], marked[p]})
 	}
 	return detections, thresholds
 }

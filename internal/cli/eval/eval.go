@@ -1,5 +1,6 @@
 // Package eval measures fraud decisions and recommendations by replaying a data set through an empty node, using only
-// the public API. Evaluation is prequential: a row is predicted before the node learns from it.
+// the public API. An app is measured by a backtest instead. Evaluation is prequential: a row is predicted before it
+// is learned from.
 //
 // A plan reads the data once to select the tested rows and compute the baselines. Running it reads the data again.
 package eval

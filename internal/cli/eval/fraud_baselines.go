@@ -6,6 +6,24 @@ import (
 	"github.com/granary-dev/granary/internal/dataset"
 )
 
+const twoLineRule = "two-line rule"
+
+// addBaselines leaves out those that need what the cases lack.
+func (s *scoredSet) addBaselines(cases []fraudCase, withRule, withAccounts bool) {
+	add := func(wanted bool, method string, score func(fraudCase) float64) {
+		if wanted {
+			s.baselines = append(s.baselines, ranker{method, column(cases, score)})
+		}
+	}
+	add(withRule, twoLineRule, func(c fraudCase) float64 { return float64(indicator(c.flagged)) })
+	add(s.priced, "amount", func(c fraudCase) float64 { return float64(c.cents) })
+	add(true, "chance", func(fraudCase) float64 { return 0 })
+	add(withAccounts, s.terms.cases+" in 24 h", func(c fraudCase) float64 { return float64(c.dailyCharges) })
+	if withRule {
+		s.detectors = append(s.detectors, detector{twoLineRule, column(cases, func(c fraudCase) bool { return c.flagged })})
+	}
+}
+
 // fraudRule flags a charge above three times the account's mean, or at a merchant whose latest label is fraud.
 type fraudRule struct {
 	delay       time.Duration
@@ -29,7 +47,7 @@ func (r *fraudRule) next(t dataset.Transaction) bool {
 	key, cents := [2]string{t.Account, t.Currency}, float64(t.Cents)
 	s := r.spent[key]
 	r.spent[key] = spending{s.count + 1, s.cents + cents}
-	return cents*s.count > 3*s.cents || r.compromised[t.Merchant]
+	return cents*s.count > 3*s.cents || t.Merchant != "" && r.compromised[t.Merchant]
 }
 
 // dailyCharges holds the times of each account's charges in the last 24 hours.

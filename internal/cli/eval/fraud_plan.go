@@ -21,6 +21,9 @@ type FraudProtocol struct {
 	// ExcludeKnownFrom, if set, leaves an account untested from the first UTC day after a label revealed a fraud that
 	// took place at or after this time.
 	ExcludeKnownFrom time.Time `json:"excludeKnownFrom,omitzero"`
+
+	// onlyLabelled leaves a row without a label untested, instead of counting it as genuine.
+	onlyLabelled bool
 }
 
 // FraudPlan is a fraud evaluation that is ready to run once.
@@ -28,6 +31,8 @@ type FraudPlan struct {
 	data   Data[dataset.Transaction]
 	result FraudResult
 	cases  []fraudCase
+	// unlabelled counts the rows of the test period that onlyLabelled leaves out.
+	unlabelled int
 }
 
 // fraudCase is a tested charge, with what the baselines and the alerts say of it.
@@ -61,14 +66,19 @@ func (q *labelQueue) until(t time.Time) []dataset.Transaction {
 }
 
 // PlanFraud selects the tested transactions. It fails unless they include both frauds and genuine charges.
-func PlanFraud(ctx context.Context, data Data[dataset.Transaction], protocol FraudProtocol) (_ *FraudPlan, err error) {
+func PlanFraud(ctx context.Context, data Data[dataset.Transaction], protocol FraudProtocol) (*FraudPlan, error) {
+	return planCases(ctx, data, protocol, fraudTerms)
+}
+
+func planCases(ctx context.Context, data Data[dataset.Transaction], protocol FraudProtocol, t terms,
+) (_ *FraudPlan, err error) {
 	if protocol.From.IsZero() {
 		if protocol.From, err = lastFifth(ctx, data, protocol.Period); err != nil {
 			return nil, err
 		}
 	}
 	p := &FraudPlan{data: data, result: FraudResult{Replay: Replay{Data: data.Name}, FraudProtocol: protocol,
-		LabelDelaySeconds: protocol.LabelDelay.Seconds()}}
+		LabelDelaySeconds: protocol.LabelDelay.Seconds(), terms: t}}
 	if err := p.selectCases(ctx); err != nil {
 		return nil, err
 	}
@@ -106,6 +116,8 @@ func (p *FraudPlan) selectCases(ctx context.Context) error {
 		since, known := revealed[t.Account]
 		switch {
 		case t.Time.Before(r.From):
+		case r.onlyLabelled && !t.Labelled:
+			p.unlabelled++
 		case known && since.Before(t.Time.Truncate(day)):
 			r.Excluded++
 		default:
@@ -127,8 +139,8 @@ func (p *FraudPlan) countCases() error {
 		r.Frauds += indicator(c.positive)
 	}
 	if r.Frauds == 0 || r.Frauds == r.Tested {
-		return fmt.Errorf("the test period (%s) has %d fraudulent and %d genuine charges, but needs both",
-			r.describe(), r.Frauds, r.Tested-r.Frauds)
+		return fmt.Errorf("the test period (%s) has %d %s and %d %s, but needs both",
+			r.describe(), r.Frauds, r.terms.positives, r.Tested-r.Frauds, r.terms.negatives)
 	}
 	return nil
 }

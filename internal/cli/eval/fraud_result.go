@@ -7,7 +7,7 @@ import (
 	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
 )
 
-// FraudResult is the outcome of a fraud evaluation.
+// FraudResult is the outcome of the evaluation of fraud decisions, or of an app.
 type FraudResult struct {
 	Replay
 	FraudProtocol
@@ -17,56 +17,56 @@ type FraudResult struct {
 	// Excluded counts the charges that ExcludeKnownFrom left untested.
 	Excluded int `json:"excluded"`
 	Quality
+
+	terms terms
+	notes []string
 }
 
 func (r *FraudResult) measure(cases []fraudCase, policy *fraudv1.Policy) {
 	s := &scoredSet{
 		cases:    column(cases, func(c fraudCase) scoredCase { return c.scoredCase }),
-		terms:    terms{cases: "charges", positives: "frauds", negatives: "genuine charges", groups: "accounts"},
+		terms:    r.terms,
 		entities: []string{"account", "merchant"},
-		priced:   true,
-		reviewAt: policy.GetReviewThreshold(), declineAt: policy.GetDeclineThreshold(),
-		baselines: []ranker{
-			{"two-line rule", column(cases, func(c fraudCase) float64 { return float64(indicator(c.flagged)) })},
-			{"amount", column(cases, func(c fraudCase) float64 { return float64(c.cents) })},
-			{"chance", make([]float64, len(cases))},
-			{"charges in 24 h", column(cases, func(c fraudCase) float64 { return float64(c.dailyCharges) })},
-		},
+		priced:   true, declining: decline,
+		marks: []mark{{policy.GetReviewThreshold(), review}, {policy.GetDeclineThreshold(), decline}},
 	}
 	s.detectors = []detector{
 		{"granary alerts", column(cases, func(c fraudCase) bool { return c.alerted })},
 		{"granary declines", s.declined()},
-		{"two-line rule", column(cases, func(c fraudCase) bool { return c.flagged })},
 	}
+	s.addBaselines(cases, true, true)
 	r.Quality = s.measure()
 	r.Verdict = r.verdict()
 }
 
 // Report presents the result.
 func (r *FraudResult) Report() Report {
-	report := Report{Title: "Fraud evaluation", Verdict: r.Verdict, Facts: r.facts(), Notes: append(r.rejections(),
-		"The two-line rule flags amounts above 3 times the account's mean, and merchants whose latest label is fraud.")}
+	report := Report{Title: r.terms.title, Verdict: r.Verdict, Facts: r.facts(), Notes: append(r.rejections(), r.notes...)}
+	if r.set.baselines[0].method == twoLineRule {
+		report.Notes = append(report.Notes, fmt.Sprintf("The two-line rule flags amounts above 3 times the %s's mean, "+
+			"and %s whose latest label is %s.", r.terms.account, r.terms.merchants, r.terms.positive))
+	}
 	r.addTo(&report)
 	return report
 }
 
 func (r *FraudResult) facts() []Fact {
-	delay := r.LabelDelay.String()
+	t, delay := r.terms, r.LabelDelay.String()
 	if r.LabelDelay%day == 0 {
 		delay = fmt.Sprintf("%dd", r.LabelDelay/day)
 	}
 	if r.FraudsOnly {
-		delay += ", frauds only"
+		delay += ", " + t.positives + " only"
 	}
 	facts := []Fact{
 		{"data", r.Data},
-		{"replayed", english.Sprintf("%d transactions, %d labels (delay %s)", r.Replayed, r.Labels, delay)},
+		{"replayed", english.Sprintf("%d %s, %d labels (delay %s)", r.Replayed, t.rows, r.Labels, delay)},
 		{"test period", r.describe()},
-		{"tested", english.Sprintf("%d charges, %d of them fraud", r.Tested, r.Frauds)},
+		{"tested", english.Sprintf("%d %s, %d of them %s", r.Tested, t.cases, r.Frauds, t.positive)},
 	}
 	if !r.ExcludeKnownFrom.IsZero() {
-		facts = append(facts, Fact{"excluded", english.Sprintf("%d charges of accounts with a known fraud since %s",
-			r.Excluded, r.ExcludeKnownFrom.UTC().Format(time.DateOnly))})
+		facts = append(facts, Fact{"excluded", english.Sprintf("%d %s of %s with a known %s since %s",
+			r.Excluded, t.cases, t.groups, t.positive, r.ExcludeKnownFrom.UTC().Format(time.DateOnly))})
 	}
 	return facts
 }

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/granary-dev/granary/client"
+	reviewkind "github.com/granary-dev/granary/internal/kinds/review"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -100,7 +101,8 @@ func (p *publisher) observe(items []*granaryv1.SubscribeItem) {
 			p.reach(r.GetSender())
 		}
 		for _, effect := range r.GetEffects() {
-			if send := effect.GetSend(); send != nil {
+			// The review queue is hidden from clients, and changes no decision.
+			if send := effect.GetSend(); send != nil && !strings.HasPrefix(send.GetGrain(), reviewkind.Grain("")) {
 				p.adjust(r.GetPosition(), 1)
 				p.reach(send.GetGrain())
 			}

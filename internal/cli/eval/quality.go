@@ -45,13 +45,15 @@ func (s *scoredSet) measure() Quality {
 	}
 	q.positiveGroups = len(positiveGroups)
 
-	granary := s.rank(ranker{"granary", column(s.cases, func(c scoredCase) float64 { return c.probability })})
-	baselines := column(s.baselines, s.rank)
+	if s.models == nil {
+		s.models = []ranker{{"granary", column(s.cases, func(c scoredCase) float64 { return c.probability })}}
+	}
+	models, baselines := column(s.models, s.rank), column(s.baselines, s.rank)
 	best := slices.MaxFunc(baselines, func(a, b Ranking) int {
 		return cmp.Compare(a.AveragePrecision, b.AveragePrecision)
 	})
-	q.Rankings = append([]Ranking{granary}, baselines...)
-	q.Comparison = compare(granary.averagePrecision, best.Method, best.averagePrecision)
+	q.Rankings = append(models, baselines...)
+	q.Comparison = compare(models[0].averagePrecision, best.Method, best.averagePrecision)
 	q.Detections, q.Thresholds = s.detect()
 	q.declines = s.effects([][]bool{s.declined()})[0]
 	q.Calibration = s.calibrate()
@@ -59,5 +61,5 @@ func (s *scoredSet) measure() Quality {
 }
 
 func (s *scoredSet) declined() []bool {
-	return column(s.cases, func(c scoredCase) bool { return c.outcome == decline })
+	return column(s.cases, func(c scoredCase) bool { return c.outcome == s.declining })
 }

@@ -29,9 +29,9 @@ func (q *Quality) verdict() string {
 		sentences = append(sentences,
 			english.Sprintf("The data is small: with %d %s tested, the figures are rough.", q.Frauds, t.positives))
 	}
-	if q.Untrained > 0 {
-		sentences = append(sentences, english.Sprintf("The starter rules, not a model, decided %d of the %d tested %s: "+
-			"a model needs more labelled history, or a shorter label delay.", q.Untrained, tested, t.cases))
+	if q.Untrained > 0 && !q.set.unscored {
+		sentences = append(sentences, english.Sprintf("%s %d of the %d tested %s: "+
+			"a model needs more labelled history, or a shorter label delay.", t.untrained, q.Untrained, tested, t.cases))
 	}
 	return strings.Join(sentences, " ")
 }
@@ -39,7 +39,7 @@ func (q *Quality) verdict() string {
 func (q *Quality) policySentence() string {
 	t, d, negatives := q.set.terms, q.declines, len(q.set.cases)-q.Frauds
 	if d.Flagged == 0 {
-		return english.Sprintf("The policy would have declined none of the %d tested %s.", len(q.set.cases), t.cases)
+		return english.Sprintf("%s none of the %d tested %s.", t.declined, len(q.set.cases), t.cases)
 	}
 	var saved, refused []string
 	for _, m := range d.Money[:min(len(d.Money), shownCurrencies)] {
@@ -54,7 +54,7 @@ func (q *Quality) policySentence() string {
 		}
 		return ", worth " + strings.Join(amounts, " + ")
 	}
-	return english.Sprintf("The policy would have declined %d of %d %s (%s%s) and %d of %d %s (%s%s).",
+	return english.Sprintf("%s %d of %d %s (%s%s) and %d of %d %s (%s%s).", t.declined,
 		d.Caught, q.Frauds, t.positives, percent(d.Recall), worth(saved),
 		d.Refused, negatives, t.negatives, percent(d.RefusedShare), worth(refused))
 }
@@ -78,7 +78,7 @@ func money(cents int64, currency string) string {
 
 // addTo appends the tables, charts and notes to a report.
 func (q *Quality) addTo(r *Report) {
-	rankings := Table{Header: []string{"Ranked by", "Average precision", "AUC", "Card precision@100"}}
+	rankings := Table{Header: []string{"Ranked by", "Average precision", "AUC", q.set.terms.group + " precision@100"}}
 	precision := chart{Title: "Precision and recall", X: axis{"Recall", 1}, Y: axis{"Precision", 1}}
 	roc := chart{Title: "ROC curve", X: axis{"False positive rate", 1}, Y: axis{"Recall", 1}}
 	for _, m := range q.Rankings {
@@ -96,7 +96,10 @@ func (q *Quality) addTo(r *Report) {
 		detections.add(m.Method, english.Sprint(m.Flagged), english.Sprint(m.Caught), precision,
 			withInterval(m.Recall, m.RecallInterval))
 	}
-	r.Tables = append(r.Tables, rankings, detections, q.thresholdTable(), q.calibrationTable())
+	r.Tables = append(r.Tables, rankings, detections)
+	if q.set.hasProbabilities() {
+		r.Tables = append(r.Tables, q.thresholdTable(), q.calibrationTable())
+	}
 	r.Charts = append(r.Charts, precision, roc)
 	r.Notes = append(r.Notes, q.notes()...)
 }
@@ -106,19 +109,16 @@ func capital(noun string) string { return strings.ToUpper(noun[:1]) + noun[1:] }
 func (q *Quality) thresholdTable() Table {
 	t := q.set.terms
 	table := Table{
-		Title:  "Declining every probability from a threshold, without lists or rules",
-		Header: []string{"Threshold", capital(t.positives) + " caught", capital(t.negatives) + " refused"},
+		Title:  t.declining + " every probability from a threshold, without lists or rules",
+		Header: []string{"Threshold", capital(t.positives) + " caught", capital(t.negatives) + " " + t.refused},
 	}
 	if q.set.priced {
-		table.Header = append(table.Header, "Money saved", "Money refused")
+		table.Header = append(table.Header, "Money saved", "Money "+t.refused)
 	}
 	for _, m := range q.Thresholds {
 		name := fmt.Sprint(m.Probability)
-		if m.Review {
-			name += " " + string(review)
-		}
-		if m.Decline {
-			name += " " + string(decline)
+		for _, o := range m.outcomes {
+			name += " " + string(o)
 		}
 		cells := []string{name, english.Sprintf("%d (%s)", m.Caught, percent(m.Recall)),
 			english.Sprintf("%d (%s)", m.Refused, percent(m.RefusedShare))}

@@ -17,8 +17,10 @@ func caseOf(probability float64, positive bool, group string, days int) scoredCa
 }
 
 func setOf(cases ...scoredCase) *scoredSet {
-	return &scoredSet{cases: cases, terms: terms{"claims", "abuses", "honest claims", "members"},
-		entities: []string{"member"}, reviewAt: 0.15, declineAt: 0.5,
+	words := fraudTerms
+	words.cases, words.positives, words.negatives, words.groups = "claims", "abuses", "honest claims", "members"
+	return &scoredSet{cases: cases, terms: words, entities: []string{"member"},
+		declining: decline, marks: []mark{{0.15, review}, {0.5, decline}},
 		baselines: []ranker{{"chance", make([]float64, len(cases))}}}
 }
 

@@ -6,6 +6,8 @@ import (
 	"strconv"
 
 	"github.com/cespare/xxhash/v2"
+
+	"github.com/granary-dev/granary/internal/kinds/learn/metric"
 )
 
 // cardsPerDay is the k of card precision@k.
@@ -86,13 +88,13 @@ func (o scoreOrder) steps(weights []int, visit func(above, at tally)) tally {
 
 // areas returns the average precision, as a step sum without interpolation, and the area under the ROC curve.
 func (o scoreOrder) areas(weights []int) (averagePrecision, auc float64) {
-	var precisions, misordered float64
-	all := o.steps(weights, func(above, at tally) {
-		added := float64(at.positives - above.positives)
-		precisions += added * at.precision()
-		misordered += added * float64(above.negatives+at.negatives) / 2
-	})
-	return precisions / float64(all.positives), 1 - misordered/float64(all.positives)/float64(all.negatives)
+	var r metric.Ranking
+	advance := func(to tally) { r.Add(int64(to.positives)-r.Positives, int64(to.negatives)-r.Negatives) }
+	advance(o.steps(weights, func(above, at tally) {
+		advance(above)
+		advance(at)
+	}))
+	return r.AveragePrecision(), r.AUC()
 }
 
 func (o scoreOrder) curves(weights []int) (precisionRecall, roc []point) {

@@ -18,6 +18,12 @@ import (
 func (q *Quality) WriteScores(w io.Writer) error {
 	out, s := bufio.NewWriter(w), q.set
 	text := func(s string) string { return cli.QuoteCSV(cli.SpreadsheetSafe(s)) }
+	key := func(s string) string {
+		if strings.HasPrefix(s, ungrouped) {
+			return ""
+		}
+		return text(s)
+	}
 	header := slices.Concat([]string{"line", "id", "time"}, s.entities)
 	if s.priced {
 		header = append(header, "amount", "currency")
@@ -32,7 +38,7 @@ func (q *Quality) WriteScores(w io.Writer) error {
 		if c.labelled {
 			label = strconv.Itoa(indicator(c.positive))
 		}
-		row := slices.Concat([]string{line, text(c.id), c.time.UTC().Format(time.RFC3339Nano)}, column(c.entities, text))
+		row := slices.Concat([]string{line, text(c.id), c.time.UTC().Format(time.RFC3339Nano)}, column(c.entities, key))
 		if s.priced {
 			row = append(row, dataset.MajorUnits(big.NewInt(c.cents), c.currency), text(c.currency))
 		}

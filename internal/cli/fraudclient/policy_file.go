@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/granary-dev/granary/internal/cli"
+	"github.com/granary-dev/granary/internal/kinds/fraud"
 	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
 )
 
@@ -18,7 +19,7 @@ func LoadPolicy(a *cli.App, path string) (*fraudv1.Policy, error) {
 	if path == "-" {
 		name = "standard input"
 	}
-	policy, warnings, err := ReadPolicy(in)
+	policy, warnings, err := fraud.ReadPolicy(in)
 	if err != nil {
 		return nil, cli.Fail("granary fraud policy apply --help lists the keys and features", "%s: %w", name, err)
 	}

@@ -53,7 +53,8 @@ Pass --history for past transactions. Otherwise their fraud alerts reach live su
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return runImport(cmd.Context(), r, args[0], dataset.ReadTransactions,
 				func(s *dataset.Set[dataset.Transaction]) importer.Input {
-					r.suggestHistory(s)
+					suggestHistory(r, s, func(t dataset.Transaction) time.Time { return t.Time }, "fraud alerts",
+						"train the model without alerts")
 					return importer.Transactions(s, delay)
 				})
 		},

@@ -21,21 +21,22 @@ func (r *importRun) checkHistory(account *granaryv1.Kind) error {
 		historyVersion, account.GetVersion())
 }
 
-func (r *importRun) suggestHistory(s *dataset.Set[dataset.Transaction]) {
-	if !r.options.History && mostlyBefore(s, time.Now().Add(-24*time.Hour)) {
-		fmt.Fprintln(r.app.Err, "warning: most rows are more than a day old, and their fraud alerts will reach live "+
-			"subscriptions and webhooks; pass --history to train the model without alerts")
+// suggestHistory warns if old rows would have the effects of live ones.
+func suggestHistory[T any](r *importRun, s *dataset.Set[T], timeOf func(T) time.Time, effect, remedy string) {
+	if !r.options.History && !s.Last.IsZero() && mostlyBefore(s, timeOf, time.Now().Add(-24*time.Hour)) {
+		fmt.Fprintf(r.app.Err, "warning: most rows are more than a day old, and their %s will reach live "+
+			"subscriptions and webhooks; pass --history to %s\n", effect, remedy)
 	}
 }
 
-// mostlyBefore reports whether more than half of the transactions precede a time.
-func mostlyBefore(s *dataset.Set[dataset.Transaction], cutoff time.Time) bool {
+// mostlyBefore reports whether more than half of the rows precede a time.
+func mostlyBefore[T any](s *dataset.Set[T], timeOf func(T) time.Time, cutoff time.Time) bool {
 	if s.Last.Before(cutoff) {
 		return s.Len > 0
 	}
 	old := 0
 	for t, err := range s.All() { // in time order; the import reports a read error
-		if err != nil || !t.Time.Before(cutoff) {
+		if err != nil || !timeOf(t).Before(cutoff) {
 			break
 		}
 		old++

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/granary-dev/granary/grains/catalog"
+	"github.com/granary-dev/granary/internal/api"
 	"github.com/granary-dev/granary/internal/cli/demo"
 	"github.com/granary-dev/granary/internal/testkit"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
@@ -63,7 +64,7 @@ func TestBuiltinKindsDoNotDiffer(t *testing.T) {
 		r.publish(traffic(20)...)
 		return r.replay("granary.monitor", "").Events > 0
 	})
-	for _, kind := range catalog.Builtin().Kinds() {
+	for _, kind := range catalog.Builtin().Without(api.HiddenKind).Kinds() {
 		for _, source := range []string{"", r.fromArchive()} {
 			got := r.replay(kind.Name+" --exit-code"+source, "")
 			if got.exit != 0 || source == "" && (got.Events == 0 || got.UnverifiedStates > 0) {

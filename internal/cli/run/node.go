@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -22,7 +23,9 @@ import (
 	"github.com/granary-dev/granary/internal/base/certs"
 	"github.com/granary-dev/granary/internal/base/netaddr"
 	"github.com/granary-dev/granary/internal/cli"
+	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/persistence/entry"
+	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
 // shutdownTime is how long a node may take to commit what is in flight.
@@ -228,11 +231,20 @@ func firstTryTLS(address, dir string) string {
 	return "  granary status --target " + address + " --certs-dir " + cli.ShellQuote(dir) + "\n"
 }
 
-// firstTry are commands that work with this node: an event for one of its kinds, and two ways to look at the grain.
+// firstApp counts the visits of each user.
+const firstApp = "{app: try, events: {visit: {fields: {user: string}}}, " +
+	"entities: {user: {key: user, features: {visits: {count: visit}}}}}"
+
+// firstTry returns commands that work with this node: an event for one of its kinds, two ways to look at the grain, and
+// an app.
 func firstTry(ctx context.Context, address string) string {
 	t := &cli.Target{Addresses: []string{address}, Timeout: 2 * time.Second}
 	suffix := cli.TargetFlag(address)
 	kinds, _ := cli.FetchKinds(ctx, t.Call("dev")) // a suggestion does not need them
+	apply := ""
+	if slices.ContainsFunc(kinds, func(k *granaryv1.Kind) bool { return k.GetName() == app.EntityKind }) {
+		apply = "  echo '" + firstApp + "' | granary app apply -" + suffix + "\n"
+	}
 	for _, k := range kinds {
 		for _, e := range k.GetEvents() {
 			if !json.Valid([]byte(e.GetExample())) || strings.HasPrefix(k.GetName(), "granary.") {
@@ -242,10 +254,11 @@ func firstTry(ctx context.Context, address string) string {
 			return "  " + cli.ExampleLine(grain, e.GetName(), json.RawMessage(e.GetExample()), address) + "\n" +
 				"  granary grain get " + grain + suffix + "\n" +
 				"  curl -s http://" + address +
-				"/granary.v1.GrainService/Get -H 'Content-Type: application/json' -d '{\"grain\":\"" + grain + "\"}'\n"
+				"/granary.v1.GrainService/Get -H 'Content-Type: application/json' -d '{\"grain\":\"" + grain + "\"}'\n" +
+				apply
 		}
 	}
-	return "  granary kind ls" + suffix + "\n"
+	return "  granary kind ls" + suffix + "\n" + apply
 }
 
 // StartTemporaryNode starts a node on loopback in this process. Stopping it removes its data.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/granary-dev/granary/internal/base/duration"
 	"github.com/granary-dev/granary/internal/cli"
 	"github.com/granary-dev/granary/internal/cli/datafile"
 	"github.com/granary-dev/granary/internal/cli/eval"
@@ -23,12 +24,13 @@ const fraudShards, recommendShards = 1, 1
 func evalCommand(a *cli.App, h *run.Host) *cobra.Command {
 	return cli.Group(&cobra.Command{
 		Use:   "eval",
-		Short: "Measure fraud detection or recommendations on your data",
-		Long: `Replays a file through a temporary local node and prints quality metrics beside simple baselines. No running
-cluster is needed or changed. Files are read as by "granary import".`,
-		Example: `  granary eval fraud transactions.csv --report fraud.html
+		Short: "Measure an app, fraud detection or recommendations on your data",
+		Long: `Replays a file locally and prints quality metrics beside simple baselines. No running cluster is needed or
+changed. Files are read as by "granary import".`,
+		Example: `  granary eval app app.yaml payments.csv
+  granary eval fraud transactions.csv --report fraud.html
   granary eval recommend ratings.csv`,
-	}, evalFraudCommand(a, h), evalRecommendCommand(a, h))
+	}, evalAppCommand(a), evalFraudCommand(a, h), evalRecommendCommand(a, h))
 }
 
 // evalResult is also the JSON output.
@@ -51,18 +53,15 @@ func evaluate(ctx context.Context, a *cli.App, h *run.Host, shards int, reportPa
 		return err
 	}
 	defer conn.Close()
-	live, start, shown := a.NewLiveLine(), time.Now(), time.Now()
-	result, err := replay(ctx, t, conn, func(done, total int) {
-		if time.Since(shown) >= 200*time.Millisecond {
-			shown = time.Now()
-			live.Show(fmt.Sprintf("%v: replayed %s of %s (%d%%)", time.Since(start).Round(time.Second), cli.Count(done),
-				cli.Plural(total, "row"), 100*done/total))
-		}
-	})
-	live.Clear()
-	if err != nil {
+	progress := startProgress(a)
+	result, err := replay(ctx, t, conn, func(done, total int) { progress.set("replayed", done, total) })
+	if progress.stop(); err != nil {
 		return cmp.Or(ctx.Err(), err)
 	}
+	return present(a, result, reportPath)
+}
+
+func present(a *cli.App, result evalResult, reportPath string) error {
 	return cmp.Or(showEvaluation(a, result), saveOutput(a, output{"--report", reportPath}, result.Report().WriteHTML))
 }
 
@@ -112,17 +111,60 @@ func (e *evalFlags) addTo(cmd *cobra.Command, defaultFrom string) {
 	f := cmd.Flags()
 	f.Func("test-from", "test the rows from this UTC `time` on (default: "+defaultFrom+")", setMoment(&e.period.From))
 	f.Func("test-until", "stop before this UTC `time`", setMoment(&e.period.Until))
-	f.Uint64Var(&e.seed, "seed", 0, "instead of a file, use simulated data from this `seed`")
 	f.StringVar(&e.report, "report", "", "also write an HTML report with curves to this `file`")
+}
+
+// addSeed lets simulated data replace the file.
+func (e *evalFlags) addSeed(cmd *cobra.Command) {
+	cmd.Flags().Uint64Var(&e.seed, "seed", 0, "instead of a file, use simulated data from this `seed`")
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
-		switch {
-		case len(args) > 1 || (len(args) == 1) == f.Changed("seed"):
+		if len(args) > 1 || (len(args) == 1) == cmd.Flags().Changed("seed") {
 			return cli.Usage(cmd, "%s takes either one FILE or --seed", cmd.CommandPath())
-		case !e.period.Until.IsZero() && !e.period.From.Before(e.period.Until):
-			return cli.Usage(cmd, "%s: --test-from must be before --test-until", cmd.CommandPath())
 		}
-		return nil
+		return e.checkPeriod(cmd)
 	}
+}
+
+func (e *evalFlags) checkPeriod(cmd *cobra.Command) error {
+	if !e.period.Until.IsZero() && !e.period.From.Before(e.period.Until) {
+		return cli.Usage(cmd, "%s: --test-from must be before --test-until", cmd.CommandPath())
+	}
+	return nil
+}
+
+const otherPeriod = "use more data, or change --test-from or --test-until"
+
+// labelledFlags are the flags of the evaluations of decisions.
+type labelledFlags struct {
+	evalFlags
+	protocol      eval.FraudProtocol
+	delay, labels string
+	scores        output
+}
+
+func (e *labelledFlags) addLabelledTo(cmd *cobra.Command, row, groups string) {
+	e.addTo(cmd, "the last 20%")
+	f := cmd.Flags()
+	f.StringVar(&e.delay, "label-delay", "7d", "`duration` from each "+row+" to its label")
+	f.StringVar(&e.labels, "labels", "all", "which labels are sent; `mode` is all or frauds")
+	f.Func("exclude-known-from", "do not test "+groups+" already known to have had a fraud since this `time`",
+		setMoment(&e.protocol.ExcludeKnownFrom))
+	e.scores.flag = "--scores"
+	f.StringVar(&e.scores.path, "scores", "", "also write each tested "+row+" and its decision to this CSV `file`")
+}
+
+func (e *labelledFlags) parse(cmd *cobra.Command) error {
+	delay, err := duration.Parse(e.delay)
+	switch {
+	case err != nil || delay <= 0:
+		return cli.Usage(cmd, "%s: --label-delay must be a positive duration such as 7d or 12h", cmd.CommandPath())
+	case e.labels != "all" && e.labels != "frauds":
+		return cli.Usage(cmd, "%s: --labels must be all or frauds", cmd.CommandPath())
+	case e.scores.path == "-":
+		return cli.Usage(cmd, "%s: --scores needs a file, because standard output has the report", cmd.CommandPath())
+	}
+	e.protocol.Period, e.protocol.LabelDelay, e.protocol.FraudsOnly = e.period, delay, e.labels == "frauds"
+	return nil
 }
 
 func setMoment(t *time.Time) func(string) error {

@@ -7,7 +7,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/granary-dev/granary/internal/base/duration"
 	"github.com/granary-dev/granary/internal/cli"
 	"github.com/granary-dev/granary/internal/cli/datafile"
 	"github.com/granary-dev/granary/internal/cli/eval"
@@ -19,15 +18,13 @@ import (
 )
 
 type fraudEvaluation struct {
-	evalFlags
-	protocol              eval.FraudProtocol
-	delay, labels, policy string
-	scores                output
-	days                  int
+	labelledFlags
+	policy string
+	days   int
 }
 
 func evalFraudCommand(a *cli.App, h *run.Host) *cobra.Command {
-	e := &fraudEvaluation{scores: output{flag: "--scores"}}
+	e := &fraudEvaluation{}
 	cmd := &cobra.Command{
 		Use:   "fraud [FILE|-]",
 		Short: "Measure fraud decisions on labelled transactions",
@@ -46,7 +43,7 @@ thresholds and calibration. A metric's interval is the member with the suffix In
   granary eval fraud transactions.csv --scores scores.csv
   granary eval fraud --seed 1`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			err := cmp.Or(e.parse(cmd), a.RequireKinds(cmd, "account", "merchant"),
+			err := cmp.Or(e.parse(cmd), e.checkDays(cmd), a.RequireKinds(cmd, "account", "merchant"),
 				e.checkOutputs(a, append(args, e.policy), e.scores))
 			if err != nil {
 				return err
@@ -54,32 +51,19 @@ thresholds and calibration. A metric's interval is the member with the suffix In
 			return evalFraud(cmd.Context(), a, h, e, args)
 		},
 	}
-	e.addTo(cmd, "the last 20%")
+	e.addLabelledTo(cmd, "charge", "accounts")
+	e.addSeed(cmd)
 	e.input.AddTransactionFlags(cmd)
 	f := cmd.Flags()
-	f.StringVar(&e.delay, "label-delay", "7d", "`duration` from a charge to its label")
-	f.StringVar(&e.labels, "labels", "all", "which labels the node gets; `mode` is all or frauds")
-	f.Func("exclude-known-from", "do not test accounts already known to have had a fraud since this `time`",
-		setMoment(&e.protocol.ExcludeKnownFrom))
 	f.StringVar(&e.policy, "policy", "", "apply this fraud policy `file` first")
-	f.StringVar(&e.scores.path, "scores", "", "also write each tested charge and its decision to this CSV `file`")
 	f.IntVar(&e.days, "days", 40, "with --seed, the `number` of days to simulate from 2018-04-01")
 	return cmd
 }
 
-func (e *fraudEvaluation) parse(cmd *cobra.Command) error {
-	delay, err := duration.Parse(e.delay)
-	switch {
-	case err != nil || delay <= 0:
-		return cli.Usage(cmd, "%s: --label-delay must be a positive duration such as 7d or 12h", cmd.CommandPath())
-	case e.labels != "all" && e.labels != "frauds":
-		return cli.Usage(cmd, "%s: --labels must be all or frauds", cmd.CommandPath())
-	case e.scores.path == "-":
-		return cli.Usage(cmd, "%s: --scores needs a file, because standard output has the report", cmd.CommandPath())
-	case e.days < 1 || e.days > 1000 || cmd.Flags().Changed("days") && !cmd.Flags().Changed("seed"):
+func (e *fraudEvaluation) checkDays(cmd *cobra.Command) error {
+	if e.days < 1 || e.days > 1000 || cmd.Flags().Changed("days") && !cmd.Flags().Changed("seed") {
 		return cli.Usage(cmd, "%s: --days must be from 1 to 1000, and needs --seed", cmd.CommandPath())
 	}
-	e.protocol.Period, e.protocol.LabelDelay, e.protocol.FraudsOnly = e.period, delay, e.labels == "frauds"
 	return nil
 }
 
@@ -104,8 +88,7 @@ func evalFraud(ctx context.Context, a *cli.App, h *run.Host, e *fraudEvaluation,
 	}
 	plan, err := eval.PlanFraud(ctx, data, e.protocol)
 	if err != nil {
-		return cmp.Or[error](ctx.Err(), cli.Fail("use more data, or change --test-from or --test-until", "eval fraud: %w",
-			err))
+		return cmp.Or[error](ctx.Err(), cli.Fail(otherPeriod, "eval fraud: %w", err))
 	}
 	var result *eval.FraudResult
 	err = evaluate(ctx, a, h, fraudShards, e.report, func(ctx context.Context, t *cli.Target, conn *cli.Conn,

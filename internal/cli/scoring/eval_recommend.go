@@ -45,6 +45,7 @@ difference, interval) and rankings (method, recallAt1, recallAt5, recallAt10, mr
 		},
 	}
 	e.addTo(cmd, "the start")
+	e.addSeed(cmd)
 	e.input.AddRatingFlags(cmd)
 	f := cmd.Flags()
 	f.Float64Var(&protocol.MinRating, "min-rating", 4, "replay only ratings with at least this `number` of stars out of 5")

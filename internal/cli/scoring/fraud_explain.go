@@ -14,6 +14,7 @@ import (
 
 	"github.com/granary-dev/granary/internal/cli"
 	"github.com/granary-dev/granary/internal/cli/fraudclient"
+	"github.com/granary-dev/granary/internal/kinds/fraud"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 )
 
@@ -114,7 +115,7 @@ func decisionFigures(past fraudclient.PastDecision) []cli.Figure {
 	}
 	var names []string
 	for _, reason := range d.GetReasons() {
-		names = append(names, fraudclient.Words(reason))
+		names = append(names, fraud.Words(reason))
 	}
 	reasons := cli.Figure{"reasons", cmp.Or(strings.Join(names, ", "), "none")}
 	if d.GetOutcome() == accountv1.Outcome_OUTCOME_UNSPECIFIED {
@@ -128,7 +129,7 @@ func decisionFigures(past fraudclient.PastDecision) []cli.Figure {
 	if d.GetRule() != "" {
 		policy = fmt.Sprintf("rule %q of %s", d.GetRule(), policy)
 	}
-	lines = append(lines, cli.Figure{"outcome", fmt.Sprintf("%s (%s)", fraudclient.Words(d.GetOutcome()), policy)},
+	lines = append(lines, cli.Figure{"outcome", fmt.Sprintf("%s (%s)", fraud.Words(d.GetOutcome()), policy)},
 		cli.Figure{"probability", fmt.Sprintf("%.4f (%s)", d.GetProbability(), model)}, reasons)
 	if d.GetDegraded() {
 		lines = append(lines, cli.Figure{"degraded", cli.Plain(strings.Join(d.GetUnavailable(), " and ")) +

@@ -122,7 +122,7 @@ func policyShowCommand(a *cli.App, t *cli.Target) *cobra.Command {
 			if a.JSON() {
 				return a.PrintJSON(protoJSON(active.GetPolicy()))
 			}
-			return fraudclient.WritePolicy(a.Out, &active)
+			return fraud.WritePolicy(a.Out, &active)
 		},
 	}
 }

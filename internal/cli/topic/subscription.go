@@ -119,6 +119,7 @@ JSON output: ` + subscriptionFields + ".",
 		Example: `  granary subscription create billing --stream orders --from beginning
   granary subscription create large --stream orders --filter 'data.total > 100' --max-attempts 5
   granary subscription create feed --stream orders --from beginning --app shop --event order
+  granary subscription create declined --stream app.decisions/shop --filter 'data.decision.outcome == "decline"'
   granary subscription create pager --stream fraud.alerts --webhook https://hooks.example.com/fraud`,
 		Args: oneSubscription,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -147,7 +148,7 @@ JSON output: ` + subscriptionFields + ".",
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&s.Stream, "stream", "", "`name` of the topic or stream; required")
+	f.StringVar(&s.Stream, "stream", "", "`name` of the topic or stream, or app.decisions/APP; required")
 	f.StringVar(&from, "from", "now", "where to start: beginning, now, a `time`, or an age such as 2h")
 	f.Var(cli.EnumFlag(&s.Mode, cli.SubscriptionModes), "mode", "`mode`: failover, shared or key-shared")
 	f.StringVar(&s.Filter, "filter", "", "`CEL` condition over key, headers, text, data and message_type")

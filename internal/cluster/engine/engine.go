@@ -43,6 +43,8 @@ type Config struct {
 	// RecordTurns keeps the running turns in a file, to detect events that crash the process.
 	RecordTurns              bool
 	TurnLimit, CheckInterval time.Duration
+	// MinLookupTimeout is [lookup.Config.MinTimeout].
+	MinLookupTimeout time.Duration
 	// Machine is [replica.Config.Machine].
 	Machine func(index *persistence.Index, shards int) actors.Config
 	// Router returns the router of the whole cluster. It is not called before Start.

@@ -12,7 +12,7 @@ import (
 func (e *Engine) lookupConfig(catalog *grains.Catalog) lookup.Config {
 	start := time.Now()
 	return lookup.Config{Catalog: catalog, CacheIdle: sharedstate.CacheIdle, After: e.after,
-		Now: func() time.Duration { return time.Since(start) }}
+		MinTimeout: e.MinLookupTimeout, Now: func() time.Duration { return time.Since(start) }}
 }
 
 func (e *Engine) after(d time.Duration, f func()) {

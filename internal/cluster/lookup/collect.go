@@ -3,6 +3,7 @@ package lookup
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -19,16 +20,27 @@ type DeadLetters interface {
 // need merges an input's lookups of one grain: the strictest of each setting, and the newest event time.
 type need struct {
 	grains.Lookup
-	eventTime int64 // Unix microseconds
+	eventTime int64         // Unix microseconds
+	notBefore time.Duration // the earliest start of a read that serves it
 }
 
 func (n *need) key() cacheKey { return cacheKey{n.Grain, n.Stale} }
+
+// chain is a lookup with a Then, and its event.
+type chain struct {
+	need
+	key   string
+	event proto.Message
+}
 
 // collector finds the needs of one input at a time.
 type collector struct {
 	reader *Reader
 	needs  []need
 	index  map[grains.Ref]int // into needs
+	chains []chain
+	// timeout is the default for the input's lookups.
+	timeout time.Duration
 
 	// The handlers of the previous event, which most events of a batch share.
 	kind, event string
@@ -54,11 +66,7 @@ func reads(e *grains.EventType) bool { return e.ValueType() != "" }
 
 // collect sets the needs of an input, and returns the sends that it decoded for that.
 func (c *collector) collect(now int64, input any, letters DeadLetters) (decoded []actors.Decoded) {
-	for i := range c.needs {
-		delete(c.index, c.needs[i].Grain) // clear would take as long as for the largest batch so far
-	}
-	clear(c.needs)
-	c.needs, c.kind = c.needs[:0], ""
+	c.reset(input)
 	switch in := input.(type) {
 	case *actors.Batch:
 		for i := range in.Events {
@@ -100,6 +108,35 @@ func (c *collector) collect(now int64, input any, letters DeadLetters) (decoded 
 	return decoded
 }
 
+// reset prepares for an input. Flow control lets bulk work queue for about as long as a call waits for a copy, so the
+// same timeout would degrade the turns of any fast stream.
+func (c *collector) reset(input any) {
+	c.timeout = grains.DefaultLookupTimeout
+	if b, ok := input.(*actors.Batch); ok && b.Bulk {
+		c.timeout = grains.MaxLookupTimeout
+	}
+	for i := range c.needs {
+		delete(c.index, c.needs[i].Grain) // clear would take as long as for the largest batch so far
+	}
+	clear(c.needs)
+	clear(c.chains)
+	c.needs, c.chains, c.kind = c.needs[:0], c.chains[:0], ""
+}
+
+// follow sets the needs that follow from an input's copies. A grain that has a copy is not read again. The others must
+// be no older than the last change of the states that name them, which may rely on their contents.
+func (c *collector) follow(chains []chain, copies map[grains.Ref]grains.Copy[proto.Message], changed time.Duration) {
+	for i := range chains {
+		from := &chains[i]
+		for _, l := range from.Further(from.key, from.event, copies[from.Grain]) {
+			if _, ok := copies[l.Grain]; !ok {
+				c.merge(l, from.eventTime)
+				c.needs[c.index[l.Grain]].notBefore = changed
+			}
+		}
+	}
+}
+
 // handlersOf returns the OnRead handlers that may run an event. Versions after the active one count, because one may
 // be activated while the event waits.
 func (c *collector) handlersOf(kind, event string) []*grains.EventType {
@@ -126,20 +163,27 @@ func (c *collector) add(h *grains.EventType, key string, event proto.Message, ev
 		return
 	}
 	for _, l := range h.Lookups(key, event) {
-		if l.Timeout = min(l.Timeout, grains.MaxLookupTimeout); l.Timeout <= 0 {
-			l.Timeout = grains.DefaultLookupTimeout
+		if c.merge(l, eventTime); l.Then != nil {
+			c.chains = append(c.chains, chain{need{Lookup: l, eventTime: eventTime}, key, event})
 		}
-		eventTime := eventTime
-		if l.IgnoreEventTime {
-			eventTime = 0
-		}
-		i, ok := c.index[l.Grain]
-		if !ok {
-			c.index[l.Grain], c.needs = len(c.needs), append(c.needs, need{l, eventTime})
-			continue
-		}
-		n := &c.needs[i]
-		n.MaxAge, n.Timeout, n.Stale = min(n.MaxAge, l.MaxAge), min(n.Timeout, l.Timeout), n.Stale && l.Stale
-		n.eventTime = max(n.eventTime, eventTime)
+	}
+}
+
+func (c *collector) merge(l grains.Lookup, eventTime int64) {
+	if l.Timeout = min(l.Timeout, grains.MaxLookupTimeout); l.Timeout <= 0 {
+		l.Timeout = c.timeout
+	}
+	if l.IgnoreEventTime {
+		eventTime = 0
+	}
+	i, ok := c.index[l.Grain]
+	if !ok {
+		c.index[l.Grain], c.needs = len(c.needs), append(c.needs, need{Lookup: l, eventTime: eventTime})
+		return
+	}
+	n := &c.needs[i]
+	n.MaxAge, n.Timeout, n.Stale = min(n.MaxAge, l.MaxAge), min(n.Timeout, l.Timeout), n.Stale && l.Stale
+	if n.eventTime = max(n.eventTime, eventTime); l.Then != nil {
+		n.Then = l.Then
 	}
 }

@@ -18,6 +18,8 @@ const (
 	maxBackoff = 200 * time.Millisecond
 	// hedgeAfter is the age at which a read gets a successor without having ended: it may have gone to a dead node.
 	hedgeAfter = time.Second
+	// smallState is the size in bytes up to which decoding a state is quicker than starting a goroutine for it.
+	smallState = 16 << 10
 )
 
 // fetch is the reading of one grain. It sends one read at a time, and the next one serves all lookups that came too
@@ -89,25 +91,29 @@ func (r *Reader) send(a *attempt) {
 	}
 }
 
-// answered runs on the goroutine of a shard or a peer link, so it leaves decoding to another.
+// answered runs on the goroutine of a shard or a peer link, so it leaves large states to another.
 func (r *Reader) answered(a *attempt) {
-	switch c := (&cached{freshness: a.freshness, revision: a.get.Revision()}); {
+	switch c := (&cached{freshness: a.freshness, revision: a.get.Revision(), changed: r.cfg.Now()}); {
 	case a.read.Failed != actors.Folded:
 		r.failed(a, transient(a.read.Failed))
 	case a.get.Unchanged():
-		c.state, c.size = a.known.state, a.known.size
+		c.state, c.size, c.changed = a.known.state, a.known.size, a.known.changed
 		r.succeeded(a, c)
 	case len(a.get.State) == 0:
 		r.succeeded(a, c)
+	case len(a.get.State) <= smallState:
+		r.decode(a, c)
 	default:
-		r.cfg.After(0, func() {
-			var err error
-			if c.state, c.size, err = sharedstate.Decode(a.fetch.kind, slices.Clone(a.get.State)); err != nil {
-				r.failed(a, false)
-			} else {
-				r.succeeded(a, c)
-			}
-		})
+		r.cfg.After(0, func() { r.decode(a, c) })
+	}
+}
+
+func (r *Reader) decode(a *attempt, c *cached) {
+	var err error
+	if c.state, c.size, err = sharedstate.Decode(a.fetch.kind, slices.Clone(a.get.State)); err != nil {
+		r.failed(a, false)
+	} else {
+		r.succeeded(a, c)
 	}
 }
 

@@ -36,6 +36,8 @@ type Config struct {
 	After func(time.Duration, func())
 	// CacheIdle is how long an unused copy stays, at least. With 0 it stays until it is displaced.
 	CacheIdle time.Duration
+	// MinTimeout extends the shorter timeouts of lookups.
+	MinTimeout time.Duration
 }
 
 // Shards is the part of [routing.Router] that a [Reader] uses.
@@ -75,6 +77,7 @@ type cacheKey struct {
 type cached struct {
 	freshness
 	revision actors.Revision
+	changed  time.Duration // when the node first saw the revision
 	state    proto.Message // nil for the empty state
 	size     int64
 }
@@ -94,13 +97,14 @@ type freshness struct {
 }
 
 func (f freshness) satisfies(n *need, now time.Duration) bool {
-	return now-f.started < n.MaxAge && n.eventTime-f.eventTime <= n.MaxAge.Microseconds()
+	return f.started >= n.notBefore && now-f.started < n.MaxAge && n.eventTime-f.eventTime <= n.MaxAge.Microseconds()
 }
 
 // request is the copies of one input. The reader's lock guards it until pending is 0.
 type request struct {
 	copies  map[grains.Ref]grains.Copy[proto.Message]
 	waits   []*wait
+	changed time.Duration // the latest of the copies that have a Then
 	pending atomic.Int32
 	wake    func()
 }
@@ -109,7 +113,8 @@ type request struct {
 type wait struct {
 	request  *request
 	grain    grains.Ref
-	attempt  int // the first one that is fresh enough
+	chained  bool // its lookup has a Then
+	attempt  int  // the first one that is fresh enough
 	deadline time.Duration
 	ended    bool
 }
@@ -118,13 +123,18 @@ type wait struct {
 func (r *Reader) acquire(req *request, needs []need) (deadline time.Duration) {
 	var start []*attempt
 	now := r.cfg.Now()
-	req.copies, deadline = make(map[grains.Ref]grains.Copy[proto.Message], len(needs)), now+grains.MaxLookupTimeout
+	if deadline = now + grains.MaxLookupTimeout; req.copies == nil {
+		req.copies = make(map[grains.Ref]grains.Copy[proto.Message], len(needs))
+	}
 	r.mu.Lock()
 	for i := range needs {
 		n := &needs[i]
 		last := r.cache.Get(n.key())
 		fresh := last != nil && last.satisfies(n, now)
 		if req.copies[n.Grain] = last.copy(!fresh); fresh {
+			if n.Then != nil {
+				req.changed = max(req.changed, last.changed)
+			}
 			if r.Hits.Add(1); now-last.started <= n.MaxAge/2 {
 				continue
 			}
@@ -133,12 +143,13 @@ func (r *Reader) acquire(req *request, needs []need) (deadline time.Duration) {
 		if a != nil {
 			start = append(start, a)
 		}
-		switch {
+		switch timeout := max(n.Timeout, r.cfg.MinTimeout); {
 		case fresh: // the read only refreshes the copy
-		case f == nil || now-f.since >= n.Timeout: // waiting again would stall every event of an outage
+		case f == nil || now-f.since >= timeout: // waiting again would stall every event of an outage
 			r.Degraded.Add(1)
 		default:
-			w := &wait{request: req, grain: n.Grain, attempt: f.newest.number, deadline: now + n.Timeout}
+			w := &wait{request: req, grain: n.Grain, chained: n.Then != nil, attempt: f.newest.number,
+				deadline: now + timeout}
 			if a == nil && !f.newest.satisfies(n, now) {
 				w.attempt++
 			}
@@ -174,7 +185,9 @@ func (r *Reader) end(w *wait, c *cached) bool {
 		return false
 	}
 	if w.ended = true; c != nil {
-		w.request.copies[w.grain] = c.copy(false)
+		if w.request.copies[w.grain] = c.copy(false); w.chained {
+			w.request.changed = max(w.request.changed, c.changed)
+		}
 	} else {
 		r.Degraded.Add(1)
 	}

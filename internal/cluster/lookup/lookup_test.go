@@ -152,6 +152,21 @@ func TestEachLookupHasItsTimeout(t *testing.T) {
 	}
 }
 
+func TestBulkEventsWaitLonger(t *testing.T) {
+	r, short := newRig(t), of("y", 0)
+	short.Timeout = 100 * ms
+	bulk := batch(r.event("a", config(0, 0), short))
+	bulk.Bulk = true
+	r.admit("bulk", bulk)
+	r.ask("call", of("z", 0))
+	r.advance(grains.MaxLookupTimeout - ms)
+	r.want("call z=0?", 3)
+	r.answer("c", 1)
+	r.advance(grains.MaxLookupTimeout - ms)
+	r.answer("x1", 2)
+	r.want("bulk c=1 x1=2 y=0?", 2)
+}
+
 func TestOutageDelaysOnlyItsFirstEvents(t *testing.T) {
 	r, x := newRig(t), of("x", 0)
 	r.ask("a", x)

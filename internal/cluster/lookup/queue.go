@@ -28,6 +28,7 @@ type parked struct {
 	request
 	admitted      time.Duration
 	deadline      time.Duration
+	chains        []chain // that wait for their first copies
 	keys          []uint64
 	predecessors  int
 	successors    []*parked
@@ -61,11 +62,25 @@ func (q *Queue) Admit(now int64, input any, letters DeadLetters) any {
 		p.deadline = q.reader.acquire(&p.request, q.needs)
 		p.Reads.Copies = p.copies
 	}
-	if !blocked && p.pending.Load() == 0 {
+	if p.pending.Load() == 0 {
+		q.acquireFurther(p, q.chains)
+	} else {
+		p.chains = slices.Clone(q.chains)
+	}
+	if !blocked && p.pending.Load() == 0 && len(p.chains) == 0 {
 		return &p.Prepared
 	}
 	q.park(p)
 	return nil
+}
+
+// acquireFurther starts the lookups that follow from the copies of an input, which must have them all.
+func (q *Queue) acquireFurther(p *parked, chains []chain) {
+	first := len(q.needs) // they have copies, so follow adds no need twice
+	if q.follow(chains, p.copies, p.changed); len(q.needs) > first {
+		p.deadline = q.reader.acquire(&p.request, q.needs[first:])
+	}
+	p.chains = nil
 }
 
 func (q *Queue) blocked(input any) (blocked bool) {
@@ -131,7 +146,13 @@ func (q *Queue) Ready() iter.Seq[*actors.Prepared] {
 			if p.pending.Load() > 0 && now >= p.deadline {
 				p.deadline = q.reader.expire(&p.request, now)
 			}
-			if p.pending.Load() > 0 {
+			ready := p.pending.Load() == 0
+			if ready && len(p.chains) > 0 {
+				q.reset(p.Input)
+				q.acquireFurther(p, p.chains)
+				ready = p.pending.Load() == 0
+			}
+			if !ready {
 				next = min(next, p.deadline)
 			} else if p.predecessors == 0 && more {
 				p.Reads.Waited = now - p.admitted
@@ -157,7 +178,7 @@ func (q *Queue) release(p *parked) *actors.Prepared {
 	}
 	q.events, q.bytes = q.events-p.events, q.bytes-p.bytes
 	prepared := p.Prepared
-	p.Prepared, p.successors = actors.Prepared{}, nil // a read that timed out still refers to p
+	p.Prepared, p.successors, p.chains = actors.Prepared{}, nil, nil // a read that timed out still refers to p
 	return &prepared
 }
 

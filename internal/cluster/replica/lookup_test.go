@@ -148,6 +148,16 @@ func TestUnavailableShardDegradesAndKeepsOrder(t *testing.T) {
 	}
 }
 
+func TestStandaloneNodeMarksBulkBatches(t *testing.T) {
+	l := newLeader(t)
+	reused := l.waiting(0)
+	for _, streamed := range []bool{true, false} {
+		if l.must(l.set.Publish(t.Context(), 1, reused, streamed)); reused.Bulk != streamed {
+			t.Errorf("streamed: %v, but Bulk: %v", streamed, reused.Bulk)
+		}
+	}
+}
+
 func TestLostLeadershipRefusesParkedInputsFirst(t *testing.T) {
 	l := newLeader(t)
 	parked, later := l.waiting(0), l.batch(0, &probev1.Measured{})

@@ -196,6 +196,9 @@ func (s *Set) Table() routing.Table { return *s.routes.Load() }
 
 // Publish implements [routing.Router].
 func (s *Set) Publish(ctx context.Context, shard uint64, b *actors.Batch, block bool) error {
+	if s.cfg.Standalone { // otherwise the router has set it, on whichever node
+		b.Bulk = block && !b.Ask
+	}
 	r := s.Get(shard)
 	if err := r.admit(b); err != nil {
 		return err

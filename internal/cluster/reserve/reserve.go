@@ -63,9 +63,11 @@ func consumes(e actors.Event) bool {
 }
 
 func addsData(e actors.Event) bool {
-	switch e.Message.(type) {
-	case *entityv1.Deletion, *entityv1.Flush: // they precede the deletion of an entity
+	switch m := e.Message.(type) {
+	case *entityv1.Deletion, *entityv1.Flush, *entityv1.Close, *entityv1.RemoveReview: // they precede a deletion
 		return false
+	case *entityv1.ChangeLists:
+		return !m.Remove
 	}
 	if kind := e.Kind.Name; kind == retention.Kind.Name || kind == auth.Kind.Name || kind == app.RegistryKind {
 		return false

@@ -12,14 +12,15 @@ import (
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
-var deleteMethod = NewWrite(v1.RetentionService_DeleteGrain_FullMethodName, Status, deleteIn)
+var deleteMethod = NewWrite(v1.RetentionService_DeleteGrain_FullMethodName, Status, DeleteIn)
 
 // DeleteGrain deletes a grain of any kind. The response is empty if the grain does not exist.
 func (c Caller) DeleteGrain(ctx context.Context, grain grains.Ref) (*v1.DeleteGrainResponse, error) {
 	return deleteMethod.OnGrain(ctx, c, grain, &v1.DeleteGrainRequest{Grain: grain.String()})
 }
 
-func deleteIn(w actors.Writer, req *v1.DeleteGrainRequest) (*v1.DeleteGrainResponse, error) {
+// DeleteIn is [Caller.DeleteGrain] for a method that runs on the grain's shard.
+func DeleteIn(w actors.Writer, req *v1.DeleteGrainRequest) (*v1.DeleteGrainResponse, error) {
 	kind, key, _ := strings.Cut(req.GetGrain(), "/")
 	switch r := w.Delete(kind, key); r.Outcome {
 	case actors.Folded:

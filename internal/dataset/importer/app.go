@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/granary-dev/granary/internal/base/rpcretry"
 	"github.com/granary-dev/granary/internal/dataset"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
@@ -20,24 +22,38 @@ const (
 	appBatchesAhead = 2
 	requestEvents   = 1000
 	requestBytes    = 1 << 20
+	// decidedEvents is lower, because the decisions of one key each wait for the one before.
+	decidedEvents = 250
 	// deliveryWait is how long a node may wait for the entities before it answers.
 	deliveryWait = 25 * time.Second
 )
 
-// AppEvents are identified by their id, or else by their owner and time.
-func AppEvents(s *dataset.Set[dataset.AppEvent], app *appv1.App, event string) Input {
-	in := newInput(&s.Summary, s.All(), func(e dataset.AppEvent) item {
+// AppEvents are the rows that a schema has read, and their labels. A row is identified by its id, or else by its owner
+// and time.
+func AppEvents(s *dataset.Set[dataset.AppEvent], app *appv1.App, schema *dataset.AppSchema, p dataset.LabelProtocol,
+) Input {
+	event := schema.Event()
+	onlyLabels := len(event.Gives) > 0 && len(event.Targets) == 0
+	in := newInput(&s.Summary, schema.Timeline(s, p, time.Now()), func(e dataset.AppStep) item {
+		if e.Label != "" {
+			json := e.LabelJSON()
+			return item{line: e.Line, time: e.Time, identity: hash(record().Text("").Text(e.Label).Text(e.CaseID)),
+				content: hash(record().Bool(e.Value)), revisable: true, json: json, size: len(json), label: e.Label,
+				positive: e.Value}
+		}
 		identity := record().Text(e.ID).Text(e.Owner)
 		if e.ID == "" {
 			identity = identity.Int(e.Time.UnixMicro())
 		}
 		content := record().Int(e.Content).Int(e.Occurrence)
 		return item{line: e.Line, time: e.Time, identity: hash(identity), content: hash(content), json: e.JSON,
-			hasID: e.ID != "", size: len(e.JSON)}
+			hasID: e.ID != "", size: len(e.JSON), revisable: onlyLabels && e.ID == ""}
 	})
 	// The rows that went into a deleted app of the same name do not count.
-	in.scope = fmt.Sprintf("%s/%d/", event, app.GetCreateTime().AsTime().UnixMicro())
-	in.transport = func(o Options) transport { return &appStream{Options: o, app: app.GetName(), event: event} }
+	in.scope = fmt.Sprintf("%s/%d/", event.Name, app.GetCreateTime().AsTime().UnixMicro())
+	in.transport = func(o Options) transport {
+		return &appStream{Options: o, app: app.GetName(), event: event.Name, decided: event.Decider != nil}
+	}
 	return in
 }
 
@@ -46,37 +62,66 @@ func AppEvents(s *dataset.Set[dataset.AppEvent], app *appv1.App, event string) I
 type appStream struct {
 	Options
 	app, event string
+	// decided events go one request at a time, so that each decision sees the earlier rows and labels.
+	decided bool
 
 	stream appv1.AppService_StreamEventsClient
 	// ctx is that of the stream.
 	ctx    context.Context
 	cancel context.CancelFunc
 	// open has the unanswered requests, of which the stream has taken the first sent.
-	open []appRequest
+	open []*appRequest
 	sent int
 }
 
 type appRequest struct {
 	*appv1.SendEventsRequest
 	batch *batch
-	first int
+	// items has the index in the batch of each event.
+	items []int
+	bytes int
 }
 
-func (s *appStream) ahead() int { return appBatchesAhead }
+func (s *appStream) ahead() int {
+	if s.decided {
+		return 0
+	}
+	return appBatchesAhead
+}
 
-func (s *appStream) start(ctx context.Context, b *batch) {
-	size := 0
+// split returns the requests of a batch. A label never overtakes a row. A row overtakes only false labels, which change
+// no feature; without that, almost every row would need a request of its own.
+func (s *appStream) split(b *batch) (requests []*appRequest) {
+	var rows, labels []*appRequest
+	due := false
 	for i, it := range b.items {
-		if i == 0 || len(s.open[len(s.open)-1].Events) == requestEvents || size > requestBytes {
-			request := &appv1.SendEventsRequest{App: s.app, Event: s.event, WaitAll: true}
-			s.open, size = append(s.open, appRequest{request, b, i}), 0
+		to, event, limit := &rows, s.event, requestEvents
+		if it.label != "" {
+			to, event, due = &labels, spec.LabelEvent(it.label), due || it.positive
+		} else if s.decided {
+			if limit = decidedEvents; due {
+				requests, rows, labels, due = slices.Concat(requests, rows, labels), nil, nil, false
+			}
 		}
-		r, id := s.open[len(s.open)-1], ""
+		n := slices.IndexFunc(*to, func(r *appRequest) bool {
+			return r.Event == event && len(r.items) < limit && r.bytes <= requestBytes
+		})
+		if n < 0 {
+			n, *to = len(*to), append(*to, &appRequest{batch: b, SendEventsRequest: &appv1.SendEventsRequest{
+				App: s.app, Event: event, WaitAll: true, History: s.History, OmitDecisions: true}})
+		}
+		r, id := (*to)[n], ""
 		if !it.hasID {
 			id = fmt.Sprintf("import:%x:%s", hash(record().Text(s.Source)), b.ids[i])
 		}
-		r.Events, r.FallbackIds, size = append(r.Events, it.json), append(r.FallbackIds, id), size+it.size
+		r.Events, r.FallbackIds = append(r.Events, it.json), append(r.FallbackIds, id)
+		r.items, r.bytes = append(r.items, i), r.bytes+it.size
 	}
+	return slices.Concat(requests, rows, labels)
+}
+
+func (s *appStream) start(ctx context.Context, b *batch) {
+	s.open = append(s.open, s.split(b)...)
 	if s.stream != nil {
 		_ = s.limited(ctx, s.send) // a failed stream fails again in wait, which retries
 	}
@@ -99,15 +144,15 @@ func (s *appStream) wait(ctx context.Context, b *batch) ([]outcome, error) {
 		if err != nil {
 			return nil, err
 		}
-		first := uint32(s.open[0].first)
+		items := s.open[0].items
 		for _, i := range result.GetDuplicates() {
-			outcomes[first+i].duplicate = true
+			outcomes[items[i]].duplicate = true
 		}
 		for _, i := range result.GetConflicts() {
-			if b.items[first+i].hasID {
-				outcomes[first+i] = outcome{problem: "its id has been used with other values, which still count"}
-			} else { // the id stands for the values, which another version has typed differently
-				outcomes[first+i].duplicate = true
+			if b.items[items[i]].hasID {
+				outcomes[items[i]] = outcome{problem: "its id has been used with other values, which still count"}
+			} else { // the id stands for the values, which another version has typed, or another run has dated
+				outcomes[items[i]].duplicate = true
 			}
 		}
 		s.open, s.sent = s.open[1:], s.sent-1
@@ -130,7 +175,7 @@ func (s *appStream) limited(ctx context.Context, call func() error) error {
 }
 
 func (s *appStream) send() error {
-	for ; s.sent < len(s.open); s.sent++ {
+	for ; s.sent < len(s.open) && (s.sent == 0 || !s.decided); s.sent++ {
 		if err := s.stream.Send(&appv1.StreamEventsRequest{Batch: s.open[s.sent].SendEventsRequest}); err != nil {
 			return err
 		}

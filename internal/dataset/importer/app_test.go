@@ -56,14 +56,15 @@ func (s lossyStream) RecvMsg(m any) error {
 
 type appFixture struct {
 	*testapp.Client
-	conn grpc.ClientConnInterface
+	conn  grpc.ClientConnInterface
+	event string
 }
 
 func startApp(t *testing.T) appFixture {
 	t.Parallel()
 	s := testnode.Serve(t, node.ProcessOptions{
 		Options: node.Options{Catalog: testapp.Catalog(importlog.Kind.MustDefine()), Shards: 2}})
-	f := appFixture{testapp.New(t, s.Conn), s.Conn}
+	f := appFixture{testapp.New(t, s.Conn), s.Conn, "sale"}
 	f.Apply(salesApp)
 	return f
 }
@@ -73,9 +74,10 @@ func (f appFixture) run(ctx context.Context, file string, hook func() error) (Re
 	f.T.Helper()
 	r, err := f.GetApp(ctx, &appv1.GetAppRequest{App: f.App})
 	schema := &dataset.AppSchema{Warn: func(string) {}}
-	if err != nil || schema.Use(r.App, "sale") != nil {
+	if err != nil || schema.Use(r.App, f.event) != nil {
 		f.T.Fatal(err)
 	}
+	schema.Labels = dataset.LabelsOf(schema.Event())
 	set, err := schema.Read(ctx, strings.NewReader(file), dataset.Options{})
 	if err != nil {
 		f.T.Fatal(err)
@@ -86,7 +88,7 @@ func (f appFixture) run(ctx context.Context, file string, hook func() error) (Re
 	if hook != nil {
 		o.Conn = lossyConn{f.conn, hook}
 	}
-	return Run(ctx, AppEvents(set, r.App, "sale"), o)
+	return Run(ctx, AppEvents(set, r.App, schema, dataset.LabelProtocol{Delay: dataset.DefaultLabelDelay}), o)
 }
 
 // expect imports a file, and reads at once from an entity that does not own the events.
@@ -160,4 +162,54 @@ func TestInterruptedAppImportFinishesItsBatches(t *testing.T) {
 		t.Fatalf("%+v, %v", report, err)
 	}
 	f.expect(file, Report{Published: 5, AlreadyImported: started}, started+5)
+}
+
+const labelledApp = `
+app: shop
+events:
+  sale: {fields: {id: string, at: time, user: string, shop: string}, id: id, time: at}
+  dispute: {fields: {sale: string}}
+labels: {fraud: {of: sale, by: dispute.sale}}
+entities:
+  user: {key: user, features: {sales: {count: sale}}}
+  shop: {key: shop, features: {sales: {count: sale}, frauds: {count: fraud}}}
+decide: {sale: {otherwise: ship}}
+`
+
+func TestLabelsCountOnce(t *testing.T) {
+	f := startApp(t)
+	f.Apply(labelledApp)
+	f.AwaitBackfill()
+	expect := func(event, file string, want Report, frauds int64) {
+		t.Helper()
+		f.event = event
+		got, err := f.run(t.Context(), file, nil)
+		if stored := f.Features("shop", "s", time.Time{})["frauds"]; err != nil || got != want || stored != frauds {
+			t.Fatalf("%q: %+v, %v and %v frauds; want %+v and %d", file, got, err, stored, want, frauds)
+		}
+	}
+	// The label of c is not due for a week, so each run dates it differently.
+	file := "id,at,user,shop,fraud\na,2020-01-01,u,s,1\nb,2020-02-01,u,s,0\n" +
+		"c," + time.Now().UTC().Add(-time.Hour).Format(time.DateTime) + ",u,s,1\nd,2020-03-01,u,s,\ne,2020-03-01,u,s,\n"
+	if _, err := f.run(t.Context(), file, failAt(4, errKilled)); !errors.Is(err, errKilled) {
+		t.Fatal(err)
+	}
+	expect("sale", file, Report{AlreadyImported: 8}, 2)
+	expect("sale", strings.Replace(file, "s,0", "s,1", 1), Report{Published: 1, AlreadyImported: 7}, 3)
+	expect("sale", file, Report{Published: 1, AlreadyImported: 7}, 2)
+	expect("dispute", "sale\nd\n", Report{Published: 1}, 3)
+	expect("dispute", "sale\ne\n", Report{Published: 1}, 4)
+	expect("dispute", "sale\nd\ne\n", Report{AlreadyImported: 2}, 4)
+}
+
+func TestLabelsNeverOvertakeRows(t *testing.T) {
+	row, negative, positive := item{json: "r"}, item{json: "n", label: "l"}, item{json: "p", label: "l", positive: true}
+	var got []string
+	for _, r := range (&appStream{decided: true}).split(&batch{
+		items: []item{row, negative, row, positive, negative, row, negative}, ids: make([]string, 7)}) {
+		got = append(got, strings.Join(r.Events, ""))
+	}
+	if want := "rr npn r n"; strings.Join(got, " ") != want {
+		t.Errorf("got %q, want %s", got, want)
+	}
 }

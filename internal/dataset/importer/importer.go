@@ -34,7 +34,7 @@ type Options struct {
 	Source string
 	// Force publishes what would be refused because it may count twice.
 	Force bool
-	// History marks charges and labels as past ones, which raise no alerts.
+	// History marks the events as past ones, which raise no alerts and publish no decisions.
 	History bool
 	// DryRun only counts.
 	DryRun bool

@@ -34,6 +34,9 @@ type item struct {
 	json  string
 	hasID bool
 	size  int
+	// label names the label that the event gives to its row, and positive is its value.
+	label    string
+	positive bool
 }
 
 func hash(r extsort.Record) int64 { return int64(xxhash.Sum64(r)) }

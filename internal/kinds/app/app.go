@@ -1,12 +1,14 @@
 // Package app has the kinds that run apps: the registry of each app's versions, its entities, and their helpers.
 //
 // An event is journaled by its owner, one of the entities that it reaches. That turn reads the app's grain, journals
-// what each entity takes from the event, and sends it to them.
+// what each entity takes from the event, and sends it to them. It also reads the other entities and the models, and
+// decides. The event's case then keeps the decision, and passes its labels on to the entities and to a trainer.
 //
 // Invariant: an entity replays from its own records, without any version of its app.
 package app
 
 import (
+	"slices"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -27,6 +29,18 @@ const (
 	BackfillKind = "granary.backfill"
 	// DeletionsKind has a grain for each app.
 	DeletionsKind = "granary.deletions"
+	// CaseKind has the keys APP/EVENT/ID.
+	CaseKind = "granary.case"
+	// LearnerKind has a grain for each label, and ModelKind one for each label and imported model.
+	LearnerKind = "granary.learner"
+	ModelKind   = "granary.model"
+	// ListsKind has a grain for each app.
+	ListsKind = "granary.lists"
+	// TallyKind has the keys APP/N.
+	TallyKind = "granary.tally"
+
+	// DecisionStream has the decisions of all apps.
+	DecisionStream = "app.decisions"
 
 	// IndexGrain, with the key IndexKey, is the only grain of IndexKind.
 	IndexGrain = IndexKind + "/" + IndexKey
@@ -45,13 +59,13 @@ const (
 // Kinds returns the kinds that apps need.
 func Kinds() []*grains.Definition {
 	return []*grains.Definition{registry.MustDefine(), index.MustDefine(), entity.MustDefine(), combiner.MustDefine(),
-		part.MustDefine(), deletions.MustDefine()}
+		part.MustDefine(), deletions.MustDefine(), cases.MustDefine(), trainer.MustDefine(), models.MustDefine(),
+		lists.MustDefine(), tallies.MustDefine()}
 }
 
 // Hidden reports whether a kind is one of [Kinds] that clients reach only through the app service.
 func Hidden(kind string) bool {
-	return kind == RegistryKind || kind == IndexKind || kind == CombinerKind || kind == BackfillKind ||
-		kind == DeletionsKind
+	return kind == RegistryKind || kind == IndexKind || kind != EntityKind && slices.Contains(OwnedKinds(), kind)
 }
 
 // RegistryGrain returns the grain of an app.

@@ -143,11 +143,14 @@ func TestVersionBecomesActiveWithItsLastPart(t *testing.T) {
 		t.Fatalf("got %v", app)
 	}
 	c.apply(shop)
-	c.sell("a")
-	c.expect("till", "t", "[2]")
-	if series := c.State(EntityGrain("shop/till/t")).(*pb.Entity).Series; len(series) != 1 {
-		t.Errorf("the removed feature keeps its series: %v", series)
+	for _, want := range []int{2, 1} { // a node with an older copy may still decide with the removed feature
+		c.sell("a")
+		if series := c.State(EntityGrain("shop/till/t")).(*pb.Entity).Series; len(series) != want {
+			t.Errorf("got the series %v, want %d", series, want)
+		}
+		c.Advance(Fence)
 	}
+	c.expect("till", "t", "[3]")
 }
 
 func TestHotKeyGetsBatches(t *testing.T) {

@@ -25,14 +25,6 @@ var part = grains.Kind[*pb.Part]{
 	},
 }
 
-// deletions keeps its markers in its history, so that its state does not grow. That history must never expire.
-var deletions = grains.Kind[grains.NoState]{
-	Name: DeletionsKind, Version: 1, Doc: "The hashes of an app's deleted keys.",
-	Handlers: grains.Handlers[grains.NoState]{
-		grains.On(func(*grains.Turn, grains.NoState, *pb.Deletion) error { return nil }),
-	},
-}
-
 // PartGrain returns the grain of one part of a backfill.
 func PartGrain(app string, since int64, index int) string {
 	return fmt.Sprintf("%s/%s/%d/%d", BackfillKind, app, since, index)
@@ -83,7 +75,8 @@ func advance(t *grains.Turn, s *pb.Part, e *pb.Advance) error {
 	loaded := func(d *pb.Deletion) bool { return d.Seq <= e.Deletions }
 	restored := func(d *pb.Deletion) bool {
 		return !loaded(d) &&
-			slices.ContainsFunc(e.Deliveries, func(to *pb.Delivery) bool { return KeyHash(to.Key) == d.Hash })
+			(slices.ContainsFunc(e.Deliveries, func(to *pb.Delivery) bool { return KeyHash(to.Key) == d.Hash }) ||
+				slices.ContainsFunc(e.Openings, func(o *pb.Opening) bool { return KeyHash(o.Open.Owner) == d.Hash }))
 	}
 	switch {
 	case s.Revision == 0: // the backfill has ended, and the event must not create the grain again
@@ -104,6 +97,12 @@ func advance(t *grains.Turn, s *pb.Part, e *pb.Advance) error {
 	for _, d := range e.Deliveries {
 		t.Send(EntityGrain(d.Key), d.Update)
 	}
+	for _, o := range e.Openings {
+		t.Send(CaseGrain(o.Key), o.Open)
+	}
+	for _, l := range e.Labels {
+		t.Send(CaseGrain(l.Key), l.Label)
+	}
 	s.Revision, s.Ranges, s.Events = s.Revision+1, e.Ranges, s.Events+e.Events
 	s.ExpiredBefore, s.Deleted = max(s.ExpiredBefore, e.ExpiredBefore), slices.DeleteFunc(s.Deleted, loaded)
 	t.Reply(s)
@@ -119,17 +118,24 @@ func noteDeletion(t *grains.Turn, s *pb.Part, e *pb.Deletion) error {
 	return nil
 }
 
-var advanceType = string(proto.MessageName(&pb.Advance{}))
+var advanceType, applyType = string(proto.MessageName(&pb.Advance{})), string(proto.MessageName(&pb.Apply{}))
 
-// Backfilled returns the end of the entries that a part had read when it wrote a record. A consistent cut of the
-// journals that contains the record must contain these too.
-func Backfilled(r *entry.Record) ([]entry.Position, error) {
-	if r.Kind != BackfillKind || r.Event != advanceType {
-		return nil, nil
+// Observed returns the ends of the entries that a consistent cut of the journals must contain with a record: those
+// that a part had read, and those that stored the models of a version.
+func Observed(r *entry.Record) (ends []entry.Position, err error) {
+	var entries []*pb.EntryRef
+	if r.Kind == BackfillKind && r.Event == advanceType {
+		var e pb.Advance
+		if err = e.UnmarshalVTUnsafe(r.Payload); e.Index != 0 {
+			entries = []*pb.EntryRef{{Shard: e.Shard, Index: e.Index}}
+		}
+	} else if r.Kind == RegistryKind && r.Event == applyType {
+		var e pb.Apply
+		err = e.UnmarshalVTUnsafe(r.Payload)
+		entries = e.Models
 	}
-	var e pb.Advance
-	if err := e.UnmarshalVTUnsafe(r.Payload); err != nil || e.Index == 0 {
-		return nil, err
+	for _, e := range entries {
+		ends = append(ends, entry.Position{Lineage: e.Shard, Index: e.Index, Ordinal: math.MaxUint32})
 	}
-	return []entry.Position{{Lineage: e.Shard, Index: e.Index, Ordinal: math.MaxUint32}}, nil
+	return ends, err
 }

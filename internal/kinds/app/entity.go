@@ -20,10 +20,11 @@ const firstRecheck, lastRecheck = 2 * MaxAge, 10 * time.Minute
 
 var entity = grains.Kind[*pb.Entity]{
 	Name: EntityKind, Version: 1, Doc: "An entity of an app, with the key APP/ENTITY/KEY. See granary app.",
+	Streams: []string{DecisionStream},
 	Handlers: grains.Handlers[*pb.Entity]{
-		grains.OnRead(readApp[*pb.Event], routeEvent, event),
-		grains.OnRead(rereadApp, routeRecheck, recheck),
-		grains.On(recheckDue),
+		grains.OnRead(eventLookups, routeEvent, event),
+		grains.OnRead(recheckLookups, routeRecheck, recheck),
+		grains.On(recheckDue), grains.On(returnCase),
 		grains.OnRead(readApp[*pb.Update], newLayout[*pb.Update], update),
 		grains.OnRead(readApp[*pb.Combined], newLayout[*pb.Combined], combined),
 	},
@@ -38,13 +39,35 @@ func readApp[E proto.Message](key string, _ E) []grains.Lookup {
 	return []grains.Lookup{{Grain: appRef(key), MaxAge: MaxAge, IgnoreEventTime: true}}
 }
 
-// rereadApp accepts no cached copy: after a clock jump, that may be the one that made the event provisional.
-func rereadApp(key string, _ *pb.Recheck) []grains.Lookup {
-	return []grains.Lookup{{Grain: appRef(key)}}
+func eventLookups(key string, e *pb.Event) []grains.Lookup {
+	lookups := readApp(key, e)
+	if lookups[0].Then = decisionLookups; e.Mark != nil {
+		lookups[0].Then = markLookups
+	}
+	return lookups
+}
+
+// eventOf takes an Event or a Recheck.
+func eventOf(message proto.Message) *pb.Event {
+	if e, ok := message.(*pb.Event); ok {
+		return e
+	}
+	return message.(*pb.Recheck).Event
+}
+
+// recheckLookups accepts no cached copy: after a clock jump, that may be the one that made the event provisional.
+func recheckLookups(key string, e *pb.Recheck) []grains.Lookup {
+	lookups := []grains.Lookup{{Grain: appRef(key)}}
+	if e.Undecided {
+		lookups[0].Then = decisionLookups
+	} else if e.Event.GetMark() != nil {
+		lookups[0].Then = markLookups
+	}
+	return lookups
 }
 
 func newLayout[E proto.Message](r *grains.Reader, s *pb.Entity, _ E) (*pb.NewLayout, error) {
-	return layoutAfter(grains.Other[*pb.App](r, appRef(r.Key())).State, r.Key(), s.Layout)
+	return layoutAfter(grains.Other[*pb.App](r, appRef(r.Key())).State, r.Key(), s.Layout, r.Now())
 }
 
 // begin starts every turn that adds samples.
@@ -54,43 +77,92 @@ func begin(t *grains.Turn, s *pb.Entity, layout []byte) {
 }
 
 func routeEvent(r *grains.Reader, s *pb.Entity, e *pb.Event) (*pb.Routing, error) {
-	routing, known, err := route(r, s, &pb.Recheck{Event: e, Arrived: r.Now().UnixMicro()})
-	routing.Provisional = routing.Provisional || !known // the gateway's copy was newer
+	if e.Mark != nil && (s.Born == 0 || s.Born > e.Mark.Arrived) {
+		return &pb.Routing{Orphaned: true}, nil
+	}
+	routing, known, err := route(r, s, &pb.Recheck{Event: e, Arrived: r.Now().UnixMicro(), Undecided: e.Mark == nil})
+	routing.Provisional = routing.Provisional || !known && e.Mark == nil // the gateway's copy was newer
 	return routing, err
 }
 
 func routeRecheck(r *grains.Reader, s *pb.Entity, e *pb.Recheck) (*pb.Routing, error) {
 	routing, _, err := route(r, s, e)
+	routing.Undecided = routing.Undecided && routing.Provisional
 	return routing, err
 }
+
+// Flags of a delivery in a [pb.Routing].
+const (
+	toHotKey = 1 << iota
+	toExisting
+)
 
 // route also reports whether the app has the event's type.
 func route(r *grains.Reader, s *pb.Entity, e *pb.Recheck) (_ *pb.Routing, known bool, err error) {
 	app := grains.Other[*pb.App](r, appRef(r.Key()))
-	routing := &pb.Routing{Applied: e.Applied, Time: e.Arrived, Provisional: app.Degraded || r.Waited() > maxWaited}
+	routing := &pb.Routing{Applied: e.Applied, Time: e.Arrived, Id: e.Id,
+		Provisional: app.Degraded || r.Waited() > maxWaited}
 	p, err := plan.Of(app.State)
-	if p == nil || e.Applied != 0 && e.Applied < app.State.Created { // the event is of a deleted app
+	if p != nil && e.Applied != 0 && e.Applied < app.State.Created { // the event is of a deleted app
+		return routing, false, nil
+	} else if p == nil {
+		routing.Undecided = e.Undecided
+	} else if event := p.Event(e.Event.GetType()); event == nil || routing.Provisional && !p.Decides(event.Name) {
+		routing.Undecided = e.Undecided // a newer version may decide
+	}
+	if routing.Undecided && routing.Id == "" {
+		routing.Id = generateID(r)
+	}
+	if p == nil {
 		return routing, false, err
 	}
-	routing.Applied = max(e.Applied, p.Newest().Applied)
-	deliveries, at := p.Route(e.Event, e.Arrived, e.Applied)
-	routing.Time, routing.Deliveries = at, make([]byte, 0, 96*len(deliveries))
+	stored := p.Read(e.Event, e.Arrived)
+	deliveries := stored.Deliveries(e.Applied)
+	if mark := e.Event.Mark; mark != nil {
+		if deliveries, known = toSameLife(r, p, mark, deliveries); !known {
+			routing.Provisional = true
+			return routing, false, nil
+		}
+	}
+	routing.Applied, routing.Time = max(e.Applied, p.Newest().Applied), stored.Time
+	routing.Deliveries = make([]byte, 0, 96*len(deliveries))
 	for _, d := range deliveries {
 		if d.Key == r.Key() {
 			routing.Own = d.Update.Samples
 			continue
 		}
-		data := protowire.AppendVarint(routing.Deliveries, protowire.EncodeBool(isHot(app.State, d.Key, r.Now())))
-		routing.Deliveries = protowire.AppendBytes(protowire.AppendString(data, d.Key), d.Update.Samples)
+		var flags byte
+		if d.Update.OnlyExisting {
+			flags = toExisting
+		} else if isHot(app.State, d.Key, r.Now()) {
+			flags = toHotKey
+		}
+		data := protowire.AppendString(append(routing.Deliveries, flags), d.Key)
+		if routing.Deliveries = protowire.AppendBytes(data, d.Update.Samples); flags == toExisting {
+			routing.Deliveries = protowire.AppendVarint(routing.Deliveries, uint64(d.Update.BornBefore))
+		}
 	}
-	layout, err := layoutAfter(app.State, r.Key(), s.Layout)
-	routing.Layout, routing.Revised = layout.GetLayout(), layout.GetRevised()
+	if !routing.Undecided {
+		routeCase(r, s, e, &stored, routing)
+		routePendingCase(p, e, &stored, routing)
+	}
+	layout, err := layoutAfter(app.State, r.Key(), s.Layout, r.Now())
+	if routing.Layout = layout.GetLayout(); app.State.Revision > s.Layout.GetRevision() {
+		routing.Revised = app.State.Revised
+	}
 	return routing, p.Event(e.Event.GetType()) != nil, err
 }
 
 func event(t *grains.Turn, s *pb.Entity, e *pb.Event, routing *pb.Routing) error {
-	if routing.Provisional {
-		t.Reply(&pb.Provisional{})
+	if routing.Orphaned {
+		dropOrphan(t, s, e.Mark)
+		return nil
+	}
+	if reply := (&pb.Stored{Judgment: routing.Judgment, Provisional: routing.Provisional}); routing.Undecided {
+		reply.UndecidedId = routing.Id
+		t.Reply(reply)
+	} else if reply.Provisional || reply.Judgment != nil {
+		t.Reply(reply)
 	}
 	deliver(t, s, &pb.Recheck{Event: e, Arrived: t.Now().UnixMicro()}, routing)
 	return nil
@@ -112,15 +184,20 @@ func deliver(t *grains.Turn, s *pb.Entity, next *pb.Recheck, routing *pb.Routing
 	for data := routing.Deliveries; len(data) > 0; {
 		key, n := protowire.ConsumeBytes(data[1:])
 		samples, m := protowire.ConsumeBytes(data[1+n:])
-		if u.Samples = samples; data[0] == 1 {
+		if u.Samples, u.OnlyExisting, u.BornBefore = samples, data[0] == toExisting, 0; u.OnlyExisting {
+			born, size := protowire.ConsumeVarint(data[1+n+m:])
+			u.BornBefore, m = int64(born), m+size
+		}
+		if data[0] == toHotKey {
 			t.Send(combinerOf(t), &pb.Delivery{Key: string(key), Update: u})
 		} else {
 			t.Send(EntityGrain(string(key)), u)
 		}
 		data = data[1+n+m:]
 	}
+	deliverCase(t, next, routing)
 	if routing.Provisional {
-		s.Rechecks, next.Applied = s.Rechecks+1, routing.Applied
+		s.Rechecks, next.Applied, next.Id, next.Undecided = s.Rechecks+1, routing.Applied, routing.Id, routing.Undecided
 		t.After(retry.Nth(int(next.Attempts), firstRecheck, lastRecheck), &pb.RecheckDue{Recheck: next})
 	}
 }
@@ -134,6 +211,8 @@ func update(t *grains.Turn, s *pb.Entity, e *pb.Update, v *pb.NewLayout) error {
 	if e.OnlyExisting && s.Born == 0 { // the key expired while the update was on its way
 		t.Delete()
 		return nil
+	} else if e.BornBefore != 0 && s.Born >= e.BornBefore {
+		return grains.Reject("the key has expired since the labelled event")
 	} else if e.Arrived != 0 {
 		s.Born = min(cmp.Or(s.Born, e.Arrived), e.Arrived)
 	}

@@ -88,7 +88,8 @@ func pendingOf(s *pb.Combiner, key string) *pb.Combined {
 }
 
 func combinerLayout(r *grains.Reader, s *pb.Combiner, e *pb.Delivery) (*pb.NewLayout, error) {
-	return layoutAfter(grains.Other[*pb.App](r, appRef(r.Key())).State, e.Key, pendingOf(s, e.Key).GetLayout())
+	return layoutAfter(grains.Other[*pb.App](r, appRef(r.Key())).State, e.Key, pendingOf(s, e.Key).GetLayout(),
+		r.Now())
 }
 
 func collect(t *grains.Turn, s *pb.Combiner, e *pb.Delivery, v *pb.NewLayout) error {

@@ -1,9 +1,12 @@
 package app
 
 import (
+	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
+	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
@@ -18,7 +21,7 @@ var (
 )
 
 // layoutAfter returns the layout for a grain key if it is newer than known.
-func layoutAfter(app *pb.App, key string, known *pb.Layout) (*pb.NewLayout, error) {
+func layoutAfter(app *pb.App, key string, known *pb.Layout, now time.Time) (*pb.NewLayout, error) {
 	if app.Revision <= known.GetRevision() || app.Active == nil {
 		return sameLayout, nil
 	}
@@ -27,6 +30,12 @@ func layoutAfter(app *pb.App, key string, known *pb.Layout) (*pb.NewLayout, erro
 		return nil, err
 	}
 	_, name, _ := plan.SplitKey(key)
+	// Until every node has the new version, decisions may still read the series that it retires.
+	next := aggregate.Set{Layout: p.Layout(name)}
+	if now.UnixMicro()-app.Revised < Fence.Microseconds() &&
+		slices.ContainsFunc(known.GetShapes(), func(s *pb.Shape) bool { return next.Retired(s.Id) }) {
+		return sameLayout, nil
+	}
 	return &pb.NewLayout{Layout: p.EncodedLayout(name), Revised: app.Revised}, nil
 }
 

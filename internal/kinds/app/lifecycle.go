@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	"github.com/granary-dev/granary/internal/kinds/review"
 	"github.com/granary-dev/granary/persistence/entry"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -20,11 +21,11 @@ var OwnedKinds = sync.OnceValue(func() (names []string) {
 			names = append(names, k.Name)
 		}
 	}
-	return names
+	return append(names, review.KindName)
 })
 
-// BookkeepingKinds are those whose history nothing reads. Their records copy samples and keys, so they expire soon.
-var BookkeepingKinds = []string{CombinerKind, BackfillKind}
+// BookkeepingKinds are those whose history nothing reads. Their records are many or copy keys, so they expire soon.
+var BookkeepingKinds = []string{CombinerKind, BackfillKind, TallyKind, LearnerKind, ModelKind}
 
 // Expiring returns the entities that have a time to live. While a version is pending, the longer one applies.
 func Expiring(s *pb.App) (entities []*appv1.EntitySpec) {

@@ -15,8 +15,9 @@ var (
 	CombinedType = string(proto.MessageName(&pb.Combined{}))
 )
 
-// ReplayUntil adds the samples of an entity's applied record to a state, except those after an event time.
-func ReplayUntil(s *pb.Entity, until int64, messageType string, payload, value []byte) (err error) {
+// ReplayUntil adds the samples of an entity's applied record to a state, except those after an event time. A
+// label without a time counts up to arrived, if that is later.
+func ReplayUntil(s *pb.Entity, until, arrived int64, messageType string, payload, value []byte) (err error) {
 	u := &pb.Update{}
 	switch messageType {
 	case EventType, RecheckType:
@@ -35,9 +36,7 @@ func ReplayUntil(s *pb.Entity, until int64, messageType string, payload, value [
 		return err
 	}
 	aggregate.Samples(u, func(series uint32, sample aggregate.Sample) {
-		if sample.Time <= until {
-			aggregate.Of(s).Add(series, sample)
-		}
+		aggregate.Of(s).AddUntil(until, max(until, arrived), series, sample)
 	})
 	return nil
 }

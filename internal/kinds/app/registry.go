@@ -2,6 +2,7 @@ package app
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -37,11 +38,29 @@ func Outcome(s *pb.App, e *pb.Apply, now int64) (*appv1.ApplyAppResponse, plan.R
 	return res, r
 }
 
+// Conflict explains that an app is not at the version that an apply expects, or returns "".
+func Conflict(s *pb.App, e *pb.Apply) string {
+	switch newest := Newest(s).GetNumber(); {
+	case e.ExpectedVersion == nil || *e.ExpectedVersion == newest:
+		return ""
+	case newest == 0:
+		return fmt.Sprintf("the app %s does not exist, so it is not at version %d", e.Spec.App, *e.ExpectedVersion)
+	case *e.ExpectedVersion == 0:
+		return fmt.Sprintf("the app %s already exists; choose another name", e.Spec.App)
+	default:
+		return fmt.Sprintf("the app %s is at version %d, not %d; review that version and apply again",
+			e.Spec.App, newest, *e.ExpectedVersion)
+	}
+}
+
 func apply(t *grains.Turn, s *pb.App, e *pb.Apply) error {
 	if s.Deleting {
 		return grains.Reject("the app is still being deleted")
 	}
 	res, r := Outcome(s, e, t.Now().UnixMicro())
+	if conflict := Conflict(s, e); conflict != "" && !res.Unchanged {
+		return grains.Reject(conflict)
+	}
 	if t.Reply(res); res.Unchanged {
 		return nil
 	}
@@ -55,6 +74,7 @@ func apply(t *grains.Turn, s *pb.App, e *pb.Apply) error {
 			s.EventTypes = append(s.EventTypes, event.Name)
 		}
 	}
+	s.HasCases = s.HasCases || len(v.Spec.Labels)+len(v.Spec.Decide) > 0
 	switch r.Since {
 	case 0:
 		activate(s, v, t.Now().UnixMicro())
@@ -110,6 +130,7 @@ func changed(t *grains.Turn, s *pb.App) error {
 	versions := &pb.App{Active: s.Active, Pending: s.Pending, Revision: s.Revision, LastSeries: s.LastSeries}
 	data, err := versions.MarshalVT()
 	s.Digest = xxhash.Sum64(data)
+	configureTrainers(t, s)
 	t.Send(IndexGrain, &pb.Listing{Name: t.Key(), Revision: s.Revision, Busy: s.Pending != nil || s.Deleting,
 		Gone: s.Active == nil && !s.Deleting, Deleting: s.Deleting, Ttl: shortestTTL(s)})
 	return err

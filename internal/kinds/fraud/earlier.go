@@ -44,9 +44,9 @@ func ScorerOf(account string) string {
 
 var learnerV1 = &learn.Learner{
 	MaxExamples: 10240, MaxPositives: 4096, MinPositives: 30, MinNegatives: 200,
-	Trees:  boost.Params{Trees: 40, Depth: 4, LearningRate: 0.25, L2: 5, MinGain: 10, MinRows: 10, InputShare: 1},
-	Inputs: func(features []byte) []float32 { return unpack(features)[feature.Amount:feature.CountV1] },
-	Trained: func(t *grains.Turn, _ *fraudv1.Trainer, model *fraudv1.Model) {
+	Trees: boost.Params{Trees: 40, Depth: 4, LearningRate: 0.25, L2: 5, MinGain: 10, MinRows: 10, InputShare: 1},
+	Train: func(t learn.Turn, _ *fraudv1.Trainer, fit learn.Fit) {
+		model := fit(func(features []byte) []float32 { return unpack(features)[feature.Amount:feature.CountV1] })
 		for _, name := range scorers {
 			t.Send(name, model)
 		}
@@ -71,7 +71,7 @@ func scoreV1(t *grains.Turn, s *fraudv1.Scorer, e *fraudv1.Score) error {
 		return nil
 	}
 	if a.Outcome != approve {
-		alert(t, e, a)
+		alert(t, e, a, nil)
 	}
 
 	s.Charges = cmp.Or(s.Charges, &fraudv1.Sampler{})

@@ -40,7 +40,7 @@ var policy = grains.Kind[*fraudv1.ActivePolicy]{
 	Name:     policyKind,
 	Version:  3,
 	Doc:      "helper: the thresholds, lists and rules of fraud decisions",
-	Handlers: policyHandlers(CompletePolicy),
+	Handlers: append(policyHandlers(CompletePolicy), grains.On(replacePolicy)),
 	Earlier: []grains.Logic[*fraudv1.ActivePolicy]{
 		{Version: 1, Handlers: policyHandlers(completeIn(rulesV1))},
 		{Version: 2, Handlers: policyHandlers(bounded(completeIn(rulesV1)))},
@@ -52,7 +52,9 @@ var rulesV1 = language(feature.CountV1)
 type completion func(*fraudv1.Policy) (*fraudv1.Policy, error)
 
 func policyHandlers(complete completion) grains.Handlers[*fraudv1.ActivePolicy] {
-	return grains.Handlers[*fraudv1.ActivePolicy]{grains.On(complete.apply), grains.Query(getPolicy)}
+	return grains.Handlers[*fraudv1.ActivePolicy]{
+		grains.On(complete.apply), grains.Query(getPolicy), grains.Query(getPolicyFile), grains.Query(checkPolicyFile),
+	}
 }
 
 func policyOf(active *fraudv1.ActivePolicy) *fraudv1.Policy {
@@ -61,6 +63,32 @@ func policyOf(active *fraudv1.ActivePolicy) *fraudv1.Policy {
 
 func getPolicy(_ *grains.View, s *fraudv1.ActivePolicy, _ *fraudv1.GetPolicy) (*fraudv1.ActivePolicy, error) {
 	return &fraudv1.ActivePolicy{Version: s.Version, Policy: proto.CloneOf(policyOf(s))}, nil
+}
+
+func getPolicyFile(_ *grains.View, s *fraudv1.ActivePolicy, _ *fraudv1.GetPolicyFile) (*fraudv1.PolicyFile, error) {
+	var source strings.Builder
+	err := writePolicy(&source, policyOf(s), "")
+	return &fraudv1.PolicyFile{Version: s.Version, Source: source.String()}, err
+}
+
+func checkPolicyFile(_ *grains.View, _ *fraudv1.ActivePolicy, q *fraudv1.CheckPolicyFile,
+) (*fraudv1.CheckedPolicy, error) {
+	p, warnings, err := ReadPolicy(strings.NewReader(q.Source))
+	checked := &fraudv1.CheckedPolicy{Policy: p, Warnings: warnings}
+	if err != nil {
+		checked.Error = strings.ToValidUTF8(err.Error(), "\uFFFD")
+	}
+	return checked, nil
+}
+
+func replacePolicy(t *grains.Turn, s *fraudv1.ActivePolicy, e *fraudv1.ReplacePolicy) error {
+	if e.Policy == nil {
+		return grains.Reject("the policy is missing")
+	} else if e.ExpectedVersion != s.Version {
+		return grains.Rejectf("the policy is at version %d, not %d; review that version and apply again",
+			s.Version, e.ExpectedVersion)
+	}
+	return completion(CompletePolicy).apply(t, s, e.Policy)
 }
 
 func (complete completion) apply(t *grains.Turn, s *fraudv1.ActivePolicy, e *fraudv1.Policy) error {

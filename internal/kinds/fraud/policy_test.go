@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/granary-dev/granary/grains/account"
 	"github.com/granary-dev/granary/grains/grainstest"
 	"github.com/granary-dev/granary/grains/merchant"
@@ -40,6 +42,32 @@ func TestPolicyDecides(t *testing.T) {
 	p.DeclineThreshold = new(1e-6)
 	b.send(fraud.PolicyGrain, 0, p)
 	b.want("threshold over a review rule", "OUTCOME_DECLINE", b.ask("a", "m", 100_000_001, 0).Outcome)
+}
+
+func TestPolicyIsEditedAsAFile(t *testing.T) {
+	b := newBank(t)
+	query := func(q proto.Message) proto.Message {
+		reply, err := b.Query(fraud.PolicyGrain, q)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return reply
+	}
+	source := query(&fraudv1.GetPolicyFile{}).(*fraudv1.PolicyFile).Source
+	edit := func(when string) *fraudv1.CheckedPolicy {
+		edited := strings.Replace(source, "attempts_10m >= 10", when, 1)
+		return query(&fraudv1.CheckPolicyFile{Source: edited}).(*fraudv1.CheckedPolicy)
+	}
+	b.want("error", "true", strings.HasPrefix(edit("nothing > 1").Error, "line 10, column 11: "))
+	checked := edit(`currency == "eur"`)
+	b.want("warnings", "1", len(checked.Warnings))
+
+	replace := &fraudv1.ReplacePolicy{Policy: checked.Policy}
+	b.send(fraud.PolicyGrain, 0, replace)
+	b.rejects(fraud.PolicyGrain, replace, "at version 1, not 0")
+	b.rejects(fraud.PolicyGrain, &fraudv1.ReplacePolicy{ExpectedVersion: 1}, "missing")
+	file := query(&fraudv1.GetPolicyFile{}).(*fraudv1.PolicyFile)
+	b.want("applied", "1 true", file.Version, strings.Contains(file.Source, `currency == "eur"`))
 }
 
 var (

@@ -101,7 +101,8 @@ func charge(merchant string, e *merchantv1.Seen, v *feature.Vector) *fraudv1.Sco
 // Alert raises an alert for a live charge that would not be approved.
 func Alert(t *grains.Turn, e *merchantv1.Seen, a *fraudv1.Assessment) {
 	if a.Outcome != approve && !e.History {
-		alert(t, Charge(t.Key(), e, a), a)
+		tx := Charge(t.Key(), e, a)
+		alert(t, tx, a, tx.Features)
 	}
 }
 
@@ -114,9 +115,9 @@ func Unlabelled(id uint64, at int64, inputs *feature.Vector, a *fraudv1.Assessme
 }
 
 // alert has the account publish, because subscribers identify the account by the grain of the message.
-func alert(t *grains.Turn, tx *fraudv1.Score, a *fraudv1.Assessment) {
+func alert(t *grains.Turn, tx *fraudv1.Score, a *fraudv1.Assessment, features []float32) {
 	d := Decision(tx, a)
-	t.Send("account/"+tx.Account, &accountv1.Suspected{Alert: &accountv1.Alert{
+	t.Send("account/"+tx.Account, &accountv1.Suspected{Features: features, Alert: &accountv1.Alert{
 		TransactionId: tx.TransactionId, Account: tx.Account, Merchant: tx.Merchant,
 		AmountCents: tx.AmountCents, Currency: tx.Currency, ChargedAtMicros: t.EventTime().UnixMicro(),
 		Score: d.Score, Reasons: d.Reasons, Decision: d,

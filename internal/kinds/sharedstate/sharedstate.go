@@ -21,6 +21,8 @@ func Decode(kind *grains.Definition, data []byte) (state proto.Message, size int
 	state = kind.NewState()
 	if fast, ok := state.(interface{ UnmarshalVTUnsafe([]byte) error }); ok && mayAlias(kind.StateDescriptor()) {
 		err = fast.UnmarshalVTUnsafe(data)
+	} else if fast, ok := state.(interface{ UnmarshalVT([]byte) error }); ok {
+		err = fast.UnmarshalVT(data)
 	} else {
 		state, err = kind.DecodeState(data)
 	}

@@ -2,8 +2,6 @@ package sql
 
 import (
 	"fmt"
-	"slices"
-	"strconv"
 	"strings"
 
 	"google.golang.org/grpc/codes"
@@ -11,6 +9,8 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/apps"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
+	appplan "github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	"github.com/granary-dev/granary/internal/query/scan"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
@@ -28,19 +28,25 @@ func (a App) name() string { return a.Active.Spec.App }
 // app first, so that no table loses its name to a new app.
 func (c *Catalog) WithApps(all ...App) *Catalog {
 	out := c.clone()
+	add := func(a App, t *Table, qualifier, name, suffix string) {
+		t.App, t.Source = a.name(), qualifier+":"+a.name()+"/"+name
+		out.add(t, t.Source, a.name()+"_"+name+suffix)
+	}
 	for _, a := range all {
-		add := func(t *Table, qualifier, name, suffix string) {
-			t.App, t.Source = a.name(), qualifier+":"+a.name()+"/"+name
-			out.add(t, t.Source, a.name()+"_"+name+suffix)
-		}
 		for _, e := range a.Active.Entities {
-			add(a.entityTable(e), "entity", e.Name, "")
+			add(a, a.entityTable(e), "entity", e.Name, "")
 		}
 		for _, e := range a.Active.Events {
-			add(a.eventTable(e), "app", e.Name, "")
+			add(a, a.eventTable(e), "app", e.Name, "")
 		}
 		for _, e := range a.Active.Events {
-			add(a.trainingTable(e), "features", e.Name, "_features")
+			add(a, a.trainingTable(e), "features", e.Name, "_features")
+		}
+	}
+	// These come last for the reason of addedLate. An event that is not decided may have been by an earlier version.
+	for _, a := range all {
+		for _, e := range a.Active.Events {
+			add(a, a.decisionTable(e), "decisions", e.Name, "_decisions")
 		}
 	}
 	return out
@@ -58,43 +64,39 @@ var appTypes = map[appv1.Type]string{
 
 // Where two columns want a name, the lower rank gets it.
 const (
-	fileRank   = iota - 2 // a name from the app's file
-	joinedRank            // ENTITY_FEATURE
+	decisionRank = iota - 3 // a part of a decision
+	fileRank                // a field, feature or derived value
+	addedRank               // a label or model
 )
 
 // appColumn is a computed column that an app declares.
 func appColumn(name string, t appv1.Type, list bool, slot int) column {
-	c := column{name: strings.ReplaceAll(name, ".", "_"), declared: appTypes[t], slot: slot, rank: fileRank}
+	c := column{name: name, declared: appTypes[t], slot: slot, rank: fileRank}
 	if list {
 		c.declared = typeJSON
-	}
-	if c.name != name {
-		c.rank = joinedRank
 	}
 	return c
 }
 
+// planColumns returns the fields, features and derived values of an event, under the names that models bind.
+func planColumns(e *appplan.Event, firstSlot int) (columns []column) {
+	for i, name := range spec.ColumnNames(spec.Names(e.Columns)) {
+		columns = append(columns, appColumn(name, e.Columns[i].Type, e.Columns[i].List, firstSlot+i))
+	}
+	return columns
+}
+
 // resolveNames adds a suffix to each column whose name another has a better right to.
 func resolveNames(columns []column) []column {
-	ranked := make([]*column, len(columns))
-	for i := range columns {
-		ranked[i] = &columns[i]
-	}
-	slices.SortStableFunc(ranked, func(a, b *column) int { return a.rank - b.rank })
-	taken := map[string]bool{}
-	take := func(name string) bool {
-		name = strings.ToLower(name)
-		free := !taken[name]
-		taken[name] = true
-		return free
-	}
-	for _, c := range slices.DeleteFunc(ranked, func(c *column) bool { return take(c.name) }) {
-		n := 2
-		for !take(c.name + "_" + strconv.Itoa(n)) {
-			n++
+	var names []*string
+	for rank := decisionRank; rank <= 0; rank++ {
+		for i := range columns {
+			if columns[i].rank == rank {
+				names = append(names, &columns[i].name)
+			}
 		}
-		c.name += "_" + strconv.Itoa(n)
 	}
+	spec.Disambiguate(names)
 	return columns
 }
 

@@ -33,6 +33,10 @@ type Table struct {
 	columns []column
 	source  source               // nil means scanned
 	has     func(*scan.Row) bool // may be nil
+	// eventTime, if set, replaces that of the records.
+	eventTime func(*scan.Row) int64
+	// unlisted keeps a table that is usually empty out of [Catalog.Tables].
+	unlisted bool
 	// names are the names that the table wants, in order of preference. The last is the qualified one.
 	names []string
 }
@@ -70,6 +74,14 @@ func (t *Table) Has(row *scan.Row) bool {
 	return t.has == nil || t.has(row)
 }
 
+// EventTime returns the event time of one of the table's rows, in Unix nanoseconds.
+func (t *Table) EventTime(row *scan.Row) int64 {
+	if t.eventTime != nil {
+		return t.eventTime(row)
+	}
+	return row.EventTime
+}
+
 func (t *Table) declaration() string {
 	columns := make([]string, len(t.columns))
 	for i, c := range t.columns {
@@ -97,6 +109,7 @@ type Catalog struct {
 var addedLate = []string{
 	"stream:fraud.decisions", "event:user/granary.user.v1.Purchased", "event:merchant/granary.merchant.v1.Attempted",
 	"event:granary.scorer/granary.fraud.v1.Sampler", "event:granary.scorer/granary.fraud.v1.PolicySpread",
+	"event:granary.policy/granary.fraud.v1.ReplacePolicy",
 }
 
 // NewCatalog returns the system tables and those of the kinds and their streams, except the ones whose names depend on
@@ -218,7 +231,8 @@ func (c *Catalog) register(t *Table) {
 
 // Tables returns the tables ordered by name.
 func (c *Catalog) Tables() []*Table {
-	return slices.SortedFunc(slices.Values(c.tables), func(a, b *Table) int { return cmp.Compare(a.Name, b.Name) })
+	all := slices.SortedFunc(slices.Values(c.tables), func(a, b *Table) int { return cmp.Compare(a.Name, b.Name) })
+	return slices.DeleteFunc(all, func(t *Table) bool { return t.unlisted })
 }
 
 // Table returns the table with any of its names, or nil.

@@ -2,7 +2,9 @@ package sql
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"sync/atomic"
 
@@ -10,18 +12,40 @@ import (
 	"github.com/ncruces/go-sqlite3/vfs"
 )
 
+// TempSpace counts the temporary bytes of one query against limits.sql-temp-space.
+type TempSpace struct {
+	Limit int64
+	size  int64
+}
+
+// Reserve counts bytes against the limit. A negative number releases them.
+func (t *TempSpace) Reserve(bytes int64) error {
+	if t.size+bytes > t.Limit {
+		return exceededSetting("sql-temp-space", "temporary file", mebibytes(t.Limit))
+	}
+	t.size += bytes
+	return nil
+}
+
+// TempFileError explains the failure of a temporary file, and returns any other error unchanged.
+func TempFileError(err error) error {
+	if _, onDisk := errors.AsType[*fs.PathError](err); onDisk {
+		return Exceeded("TMPDIR", "cannot write a temporary file: %v; check the node's TMPDIR", err)
+	}
+	return err
+}
+
 // tempFiles is the only file system that a statement sees. It opens no file by name.
 type tempFiles struct {
-	name  string
-	limit int64
-	fail  func(error) error
-	size  int64
+	TempSpace
+	name string
+	fail func(error) error
 }
 
 var fileSystems atomic.Uint64
 
 func newTempFiles(limit int64, fail func(error) error) *tempFiles {
-	t := &tempFiles{name: fmt.Sprint("granary", fileSystems.Add(1)), limit: limit, fail: fail}
+	t := &tempFiles{name: fmt.Sprint("granary", fileSystems.Add(1)), TempSpace: TempSpace{Limit: limit}, fail: fail}
 	vfs.Register(t.name, t)
 	return t
 }
@@ -44,23 +68,17 @@ func (t *tempFiles) Open(name string, flags vfs.OpenFlag) (vfs.File, vfs.OpenFla
 	}
 	f, err := os.CreateTemp("", "granary-sql-")
 	if err != nil {
-		return nil, 0, t.unusable(err)
+		return nil, 0, t.fail(TempFileError(err))
 	}
 	// An unlinked file is private and does not outlive a crash. Windows refuses, so Close tries again.
 	return &tempFile{File: f, all: t, linked: os.Remove(f.Name()) != nil}, flags, nil
 }
 
-// reserve counts bytes against the limit. A negative number releases them.
 func (t *tempFiles) reserve(bytes int64) error {
-	if t.size+bytes > t.limit {
-		return t.fail(exceededSetting("sql-temp-space", "temporary file", mebibytes(t.limit)))
+	if err := t.Reserve(bytes); err != nil {
+		return t.fail(err)
 	}
-	t.size += bytes
 	return nil
-}
-
-func (t *tempFiles) unusable(err error) error {
-	return t.fail(Exceeded("TMPDIR", "cannot write a temporary file: %v; check the node's TMPDIR", err))
 }
 
 func (*tempFiles) Delete(string, bool) error                   { return sqlite3.IOERR_DELETE }
@@ -88,7 +106,7 @@ func (f *tempFile) WriteAt(b []byte, offset int64) (int, error) {
 	}
 	n, err := f.File.WriteAt(b, offset)
 	if err != nil {
-		err = f.all.unusable(err)
+		err = f.all.fail(TempFileError(err))
 	}
 	return n, err
 }

@@ -212,7 +212,7 @@ func (r *runner) admit(row *scan.Row, hops uint64, repeated bool) (w *window) {
 	if !r.table.Has(row) {
 		return nil
 	}
-	p, now := r.progress, row.Time*1000
+	p, now, at := r.progress, row.Time*1000, r.table.EventTime(row)
 	if repeated { // it has been counted
 		p = &sqlv1.Progress{}
 	}
@@ -223,10 +223,10 @@ func (r *runner) admit(row *scan.Row, hops uint64, repeated bool) (w *window) {
 		p.Looped++
 	case r.windows == nil:
 		return &r.batch
-	case row.EventTime < 0 || row.EventTime > now+int64(maxAhead):
+	case at < 0 || at > now+int64(maxAhead):
 		p.OutOfRange++
 	default:
-		if w = r.windows.assign(row.EventTime, now); w == nil {
+		if w = r.windows.assign(at, now); w == nil {
 			p.Late++
 		} else if w.rows.Len() == 0 {
 			r.bytes += windowBytes

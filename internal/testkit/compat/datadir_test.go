@@ -176,8 +176,8 @@ func compare(got, want object) error {
 
 // addedDefaults are the JSON fields whose default values this tree writes and the releases do not.
 var addedDefaults = map[string]string{
-	"approved": "false", "history": "false", "degraded": "false", "unavailable": "[]",
-	"attempts": "[]", "attempt": "false", "extra_bytes": "0",
+	"approved": "false", "history": "false", "degraded": "false", "unavailable": "[]", "features": "[]",
+	"attempts": "[]", "attempt": "false", "extra_bytes": "0", "review_ids": "[]", "review_keys": "[]",
 }
 
 // withoutAdditions returns a copy of a JSON value without addedDefaults, also in text that holds a JSON object.

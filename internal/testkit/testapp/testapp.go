@@ -87,6 +87,21 @@ func (c *Client) Send(event string, events ...string) *appv1.SendEventsResponse 
 	return res
 }
 
+// Decide sends one event, and returns its decision once every entity has the event.
+func (c *Client) Decide(event, json string) *appv1.Decision {
+	c.T.Helper()
+	return c.Send(event, json).Decisions[0]
+}
+
+// FeaturesOf returns the features of a decision by name.
+func FeaturesOf(d *appv1.Decision) map[string]any {
+	values := map[string]any{}
+	for i, name := range d.Features {
+		values[name] = plan.FromProto(d.Row.Values[i])
+	}
+	return values
+}
+
 // Features returns a key's features by name. The zero time means now.
 func (c *Client) Features(entity, key string, at time.Time) map[string]any {
 	c.T.Helper()

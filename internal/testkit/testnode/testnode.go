@@ -90,6 +90,8 @@ func withDefaults(o node.Options) node.Options {
 	if o.Catalog == nil {
 		o.Catalog = catalog.Builtin()
 	}
-	o.Shards = cmp.Or(o.Shards, 2)
+	if o.Shards = cmp.Or(o.Shards, 2); o.Cluster == nil { // on its own, a node has no outages
+		o.MinLookupTimeout = cmp.Or(o.MinLookupTimeout, testkit.Timeout)
+	}
 	return o
 }

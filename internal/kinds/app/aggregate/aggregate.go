@@ -48,13 +48,14 @@ func NewSample(shape *pb.Shape, at int64, value any) Sample {
 		}
 	case string:
 		if s.Value = int64(xxhash.Sum64String(v)); shape.Texts {
-			s.Text = truncate(v)
+			s.Text = Truncate(v)
 		}
 	}
 	return s
 }
 
-func truncate(text string) string {
+// Truncate returns the whole characters within the first [MaxTextBytes] of a text.
+func Truncate(text string) string {
 	end := min(len(text), MaxTextBytes)
 	for end < len(text) && end > 0 && !utf8.RuneStart(text[end]) {
 		end--
@@ -98,10 +99,7 @@ func SetLayout(e *pb.Entity, layout *pb.Layout) {
 		return
 	}
 	e.Layout = layout
-	e.Series = slices.DeleteFunc(e.Series, func(s *pb.Series) bool {
-		_, retired := Of(e).shape(s.Id)
-		return retired
-	})
+	e.Series = slices.DeleteFunc(e.Series, func(s *pb.Series) bool { return Of(e).Retired(s.Id) })
 }
 
 func (set Set) shape(id uint32) (_ *pb.Shape, retired bool) {
@@ -136,6 +134,19 @@ func (set Set) Add(id uint32, sample Sample) {
 		s.add(sample)
 		s.trim(!set.Collecting)
 	}
+}
+
+// AddUntil adds a sample unless [EvaluateFor] with these times would ignore it as too new.
+func (set Set) AddUntil(at, arrived int64, id uint32, sample Sample) {
+	if shape, _ := set.shape(id); sample.Time <= at && (!shape.GetLabels() || known(sample.Value, at, arrived)) {
+		set.Add(id, sample)
+	}
+}
+
+// Retired reports whether the layout has dropped a series.
+func (set Set) Retired(id uint32) bool {
+	_, retired := set.shape(id)
+	return retired
 }
 
 // Apply adds the samples of an update, which may be nil.

@@ -28,6 +28,7 @@ type window struct {
 	series     *pb.Series
 	query      *pb.Query
 	start, end int64 // (start, end]
+	arrived    int64 // the journal time by which a label without a time must have arrived
 	from, to   int   // the samples
 	tiles      []*pb.Tile
 	precision  Precision
@@ -37,8 +38,12 @@ var noSeries = &pb.Series{}
 
 // Evaluate returns a feature for the window that ends at an event time. The value is nil, an int64, float64, string,
 // bool or time.Time, or a []any of one of those. Evaluate does not modify the entity.
-func Evaluate(e *pb.Entity, q *pb.Query, at int64) (any, Precision) {
-	w := window{series: noSeries, query: q, start: math.MinInt64, end: at}
+func Evaluate(e *pb.Entity, q *pb.Query, at int64) (any, Precision) { return EvaluateFor(e, q, at, at) }
+
+// EvaluateFor is [Evaluate] for an event that arrived at a journal time. A label without a time of its own counts if it
+// arrived by then.
+func EvaluateFor(e *pb.Entity, q *pb.Query, at, arrived int64) (any, Precision) {
+	w := window{series: noSeries, query: q, start: math.MinInt64, end: at, arrived: arrived}
 	if i, ok := Of(e).search(q.Series); ok {
 		w.series = e.Series[i]
 	}
@@ -61,9 +66,12 @@ func Evaluate(e *pb.Entity, q *pb.Query, at int64) (any, Precision) {
 	return value, w.precision
 }
 
-// Superseded reports whether an entity has samples after an event time.
+// Superseded reports whether an entity has samples or summarized labels after an event time.
 func Superseded(e *pb.Entity, at int64) bool {
-	return slices.ContainsFunc(e.Series, func(s *pb.Series) bool { return s.Newest > at })
+	return slices.ContainsFunc(e.Series, func(s *pb.Series) bool {
+		return s.Newest > at || labelledAfter(s.Rest, at) ||
+			slices.ContainsFunc(s.Tiles, func(t *pb.Tile) bool { return labelledAfter(t, at) })
+	})
 }
 
 // consider takes a tile on an edge of the window if its middle is inside.
@@ -83,6 +91,9 @@ func (w *window) consider(t *pb.Tile) {
 }
 
 func (w *window) value() any {
+	if w.query.Labels {
+		return w.labelValue()
+	}
 	q, values := w.query, w.series.Values[w.from:w.to]
 	shape := &pb.Shape{Doubles: q.Input == appv1.Type_TYPE_DOUBLE}
 	switch q.Aggregate {

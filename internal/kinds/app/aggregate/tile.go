@@ -10,6 +10,9 @@ func addSample(t *pb.Tile, shape *pb.Shape, s Sample) {
 	x := number(shape, s.Value)
 	mergeMoments(t, shape, &moments{first: s.Time, last: s.Time, count: 1, wholeSum: s.Value, sum: x,
 		min: s.Value, max: s.Value})
+	if shape.Labels {
+		mergeMarks(t, marksOf(s))
+	}
 	if shape.Distinct {
 		addHash(t, mix(s.Value))
 	}
@@ -25,6 +28,9 @@ func addSample(t *pb.Tile, shape *pb.Shape, s Sample) {
 func mergeTile(t *pb.Tile, shape *pb.Shape, from *pb.Tile) {
 	mergeMoments(t, shape, &moments{from.First, from.Last, from.Count, from.WholeSum, from.Sum, from.Squares,
 		from.Min, from.Max})
+	if shape.Labels {
+		mergeMarks(t, from.Marks)
+	}
 	if shape.Distinct {
 		mergeHashes(t, from.Hashes)
 	}

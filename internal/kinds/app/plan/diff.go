@@ -17,7 +17,8 @@ func Changes(before *appv1.Spec, r Resolution) (changes []*appv1.Change) {
 	}
 	for _, c := range items(r.Version.Spec) {
 		detail, existed := old[id{c.Item, c.Name}]
-		kept[id{c.Item, c.Name}], c.Backfill = true, c.Item == "feature" && slices.Contains(r.Backfilled, c.Name)
+		kept[id{c.Item, c.Name}], c.Backfill = true, (c.Item == "feature" || c.Item == "label") &&
+			slices.Contains(r.Backfilled, c.Name)
 		if c.Action = "add"; existed {
 			c.Action = "change"
 		}
@@ -45,6 +46,9 @@ func items(s *appv1.Spec) (all []*appv1.Change) {
 		return spec.FormatMicros(micros)
 	}
 	for _, e := range s.GetEvents() {
+		if e.Implicit {
+			continue
+		}
 		add("event", e.Name, "id: "+e.Id, "time: "+e.Time, "owner: "+e.Owner)
 		for _, f := range e.Fields {
 			add("field", e.Name+"."+f.Name, spec.TypeName(f.Type))
@@ -60,5 +64,32 @@ func items(s *appv1.Spec) (all []*appv1.Change) {
 	for _, d := range s.GetDerived() {
 		add("derive", d.Name, d.Expression)
 	}
+	for _, l := range s.GetLabels() {
+		details := []string{"of: " + l.Event}
+		for _, source := range l.Sources[1:] {
+			details = append(details, "by: "+source.Event+"."+source.Field, "value: "+source.Value)
+		}
+		add("label", l.Name, append(details, "otherwise: "+textIf(l.OtherwiseFalse, "false"),
+			"after: "+length(l.AfterMicros))...)
+	}
+	for _, m := range s.GetModels() {
+		add("model", m.Name, "learn: "+m.Label, "file: "+m.File, "digest: "+m.Digest,
+			"inputs: "+textIf(!m.AllInputs, strings.Join(m.Inputs, " ")), "shadow: "+textIf(m.Shadow, "true"))
+	}
+	for _, d := range s.GetDecide() {
+		add("decide", d.Name, "order: "+strings.Join(spec.Names(d.Rules), " "), "otherwise: "+d.Otherwise,
+			"blocked: "+textIf(d.Blocked != spec.DefaultBlocked, d.Blocked),
+			"allowed: "+textIf(d.Allowed != d.Otherwise, d.Allowed))
+		for _, r := range d.Rules {
+			add("rule", d.Name+"."+r.Name, "when: "+r.When, "then: "+r.Then, "shadow: "+textIf(r.Shadow, "true"))
+		}
+	}
 	return all
+}
+
+func textIf(set bool, text string) string {
+	if set {
+		return text
+	}
+	return ""
 }

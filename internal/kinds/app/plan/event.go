@@ -25,20 +25,18 @@ type Event struct {
 	Targets []*Target
 	// Columns are the event's fields, the features of its targets, and its derived values, in that order.
 	Columns []Column
+	// Decider is nil unless the event is decided.
+	Decider *Decider
+	// Labels are those that the event can get, and Gives those that it gives.
+	Labels []*Label
+	Gives  []*LabelSource
 
+	byID     map[uint32]int
 	app      string
 	fields   map[string]int
 	id, time int // indexes of fields, or -1
 	owners   []*Target
 	derived  []*rule.Expression
-}
-
-// Column describes one value of a [Row].
-type Column struct {
-	// Name is as in expressions.
-	Name string
-	Type appv1.Type
-	List bool
 }
 
 // Row has a value for each field of an event, or for each of its columns. A value is nil, or of a type that
@@ -60,6 +58,12 @@ type source struct {
 	*pb.SeriesSpec
 	field int // or -1
 	where *rule.Expression
+	label *Label // or nil
+}
+
+// takes reports whether a label counts in the series. Only a mark has a since.
+func (s *source) takes(l *pb.Label) bool {
+	return s.label != nil && l.Id == s.label.Id && (l.Since == 0 || l.Since == s.label.Since)
 }
 
 // ID returns the event's id, or "".
@@ -76,6 +80,15 @@ func (e *Event) Time(row Row, arrived int64) int64 {
 		return arrived
 	}
 	return row[e.time].(time.Time).UnixMicro()
+}
+
+// DefaultTime gives a row without a time its event time, and returns it. Otherwise a model that has learnt from the
+// hours of imported events would lack that input for live ones.
+func (e *Event) DefaultTime(row Row, at int64) Row {
+	if e.time >= 0 && row[e.time] == nil {
+		row[e.time] = time.UnixMicro(at).UTC()
+	}
+	return row
 }
 
 // OwnerKey returns the key of the grain that stores an event. spread chooses one for an event without an owner.
@@ -98,67 +111,33 @@ func (e *Event) Derive(row Row) {
 	}
 }
 
-// Sample adds an event to the series that were added after an apply time. With 0, those are all.
-func (t *Target) Sample(b *aggregate.Builder, row Row, at, after int64) {
+// Sample adds an event to the series that were added after an apply time. With 0, those are all. With a label, it adds
+// the mark of that label instead.
+func (t *Target) Sample(b *aggregate.Builder, row Row, label *pb.Label, at, after int64) {
 	for _, s := range t.sources {
 		var value any
 		if s.field >= 0 {
 			value = row[s.field]
 		}
-		if s.Since > after && (s.field < 0 || value != nil) && (s.where == nil || s.where.Evaluate(row) == true) {
+		switch {
+		case s.Since <= after || s.field >= 0 && value == nil || label != nil && !s.takes(label):
+		case s.where != nil && s.where.Evaluate(row) != true:
+		case label != nil:
+			b.Add(s.Shape.Id, aggregate.NewMark(at, label))
+		default:
 			b.Add(s.Shape.Id, aggregate.NewSample(s.Shape, at, value))
 		}
 	}
 }
 
-// Route returns what each entity takes from a stored event, for the series that were added after an apply time. It
-// also returns the event time.
-func (a *App) Route(event *pb.Event, arrived, after int64) (deliveries []*pb.Delivery, at int64) {
-	type collected struct {
-		key string
-		aggregate.Builder
-	}
-	all := make([]collected, 0, 4)
-	at = arrived
-	for _, v := range [...]*Version{a.Active, a.Pending} {
-		if v == a.Pending { // it shares its older series with the active version
-			after = max(after, a.Active.Applied)
-		}
-		e := v.Event(event.Type)
-		if e == nil || v.Applied <= after {
-			continue
-		}
-		row := e.Read(event.Json)
-		own := e.Time(row, arrived)
-		if e == a.Event(event.Type) {
-			at = own
-		}
-		for _, t := range e.Targets {
-			key := t.GrainKey(row)
-			if key == "" {
-				continue
-			}
-			i := 0
-			for i < len(all) && all[i].key != key {
-				i++
-			}
-			if i == len(all) {
-				all = append(all, collected{key: key})
-			}
-			t.Sample(&all[i].Builder, row, own, after)
-		}
-	}
-	for _, c := range all {
-		if c.Update != nil {
-			deliveries = append(deliveries, &pb.Delivery{Key: c.key, Update: c.Update})
-		}
-	}
-	return deliveries, at
-}
-
 // Evaluate returns a feature as [aggregate.Evaluate] does, and also knows what its backfill missed.
 func Evaluate(e *pb.Entity, q *pb.Query, at int64) (any, aggregate.Precision) {
-	value, precision := aggregate.Evaluate(e, q, at)
+	return EvaluateFor(e, q, at, at)
+}
+
+// EvaluateFor is [Evaluate] with [aggregate.EvaluateFor].
+func EvaluateFor(e *pb.Entity, q *pb.Query, at, arrived int64) (any, aggregate.Precision) {
+	value, precision := aggregate.EvaluateFor(e, q, at, arrived)
 	if MissesHistory(q, at) {
 		precision = aggregate.Incomplete
 	}

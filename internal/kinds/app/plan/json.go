@@ -3,14 +3,13 @@ package plan
 import (
 	"math"
 	"strconv"
-	"strings"
 	"time"
-	"unicode"
 	"unicode/utf8"
 
 	"github.com/tidwall/gjson"
 
 	"github.com/granary-dev/granary/internal/base/excerpt"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
@@ -44,8 +43,21 @@ func (e *Event) Check(text string, now time.Time) (Row, *FieldError) {
 		return nil, fieldError(e.EventSpec.Time, "is more than %v in the future; check the sender's clock and time zone",
 			MaxAhead)
 	}
-	if id := e.ID(row); len(id) > MaxIDBytes || strings.ContainsFunc(id, unicode.IsControl) {
+	if !ValidID(e.ID(row)) {
 		return nil, fieldError(e.Id, "an id must be at most %d bytes without control characters", MaxIDBytes)
+	}
+	for _, s := range e.Gives {
+		if id := row[s.field]; id != nil && !ValidID(keyText(id)) {
+			return nil, fieldError(e.Fields[s.field].Name, "an id must be at most %d bytes without control characters",
+				MaxIDBytes)
+		} else if e.Implicit && (id == nil || id == "") {
+			return nil, fieldError(e.Fields[s.field].Name, "is missing; give the id of the %s", s.Event)
+		}
+	}
+	if e.Implicit && row[e.fields[spec.LabelValueField]] == nil {
+		if fault := checkDefaultValue(text); fault != nil {
+			return nil, fault
+		}
 	}
 	for _, t := range e.Targets {
 		if key := t.rawKey(row); key != "" {
@@ -55,6 +67,20 @@ func (e *Event) Check(text string, now time.Time) (Row, *FieldError) {
 		}
 	}
 	return row, nil
+}
+
+// checkDefaultValue lets a label default to true only if no other member could be its value, as in {"fraud": false}.
+func checkDefaultValue(text string) (fault *FieldError) {
+	gjson.Parse(text).ForEach(func(key, _ gjson.Result) bool {
+		if key.Str == spec.LabelValueField {
+			fault = fieldError(spec.LabelValueField, "want true or false, got null")
+		} else if key.Str != spec.LabelIDField && key.Str != spec.LabelTimeField {
+			fault = fieldError(spec.LabelValueField, "is missing; give true or false, because the member %q is not read",
+				excerpt.Of(key.Str))
+		}
+		return fault == nil
+	})
+	return fault
 }
 
 // Read reads a stored event, which an earlier version may have checked. A value that does not convert is absent.

@@ -1,4 +1,4 @@
-// Package plan compiles the versions of an app: it reads events, routes them to entities and derives values. Live
+// Package plan compiles the versions of an app: it reads events, routes them to entities and decides on them. Live
 // turns, backfills and training sets all use it.
 //
 // Invariant: a compiled plan is immutable, and safe for concurrent use.
@@ -33,6 +33,7 @@ type Version struct {
 	// Events and Entities are in the order of the file.
 	Events   []*Event
 	Entities []*Entity
+	Labels   []*Label
 }
 
 // Entity is a type of entity.
@@ -56,6 +57,23 @@ func Of(state *pb.App) (*App, error) {
 	} else if a, ok := cache.Load(state.Digest); ok {
 		return a.(*App), nil
 	}
+	a, err := compileApp(state)
+	if err != nil {
+		return nil, err
+	}
+	if compiled.Add(1)%maxCached == 0 {
+		cache.Clear()
+	}
+	cache.Store(state.Digest, a)
+	return a, nil
+}
+
+// Draft returns the plan of an app that has only one spec, without applying it.
+func Draft(s *appv1.Spec) (*App, error) {
+	return compileApp(&pb.App{Active: Resolve(&pb.App{}, s, 1).Version})
+}
+
+func compileApp(state *pb.App) (*App, error) {
 	a := &App{layouts: map[string]*pb.Layout{}, encoded: map[string][]byte{}}
 	var err error
 	if a.Active, err = Compile(state.Active); err == nil && state.Pending != nil {
@@ -77,10 +95,6 @@ func Of(state *pb.App) (*App, error) {
 	for entity, layout := range a.layouts {
 		a.encoded[entity], _ = layout.MarshalVT() // it cannot fail
 	}
-	if compiled.Add(1)%maxCached == 0 {
-		cache.Clear()
-	}
-	cache.Store(state.Digest, a)
 	return a, nil
 }
 
@@ -115,6 +129,9 @@ func (v *Version) Entity(name string) *Entity { return spec.Find(v.Entities, nam
 // Compile compiles a version from [Resolve].
 func Compile(version *pb.Version) (*Version, error) {
 	v := &Version{Version: version}
+	for i, l := range version.Spec.Labels {
+		v.Labels = append(v.Labels, &Label{l, version.Labels[i]})
+	}
 	for _, e := range version.Spec.Entities {
 		entity := &Entity{EntitySpec: e, Prefix: version.Spec.App + "/" + e.Name + "/",
 			Queries: make([]*pb.Query, len(e.Features))}
@@ -126,7 +143,7 @@ func Compile(version *pb.Version) (*Version, error) {
 			i := spec.Index(entity.Features, name)
 			f := entity.Features[i]
 			entity.Queries[i] = &pb.Query{Series: s.Shape.Id, Aggregate: f.Aggregate, Window: f.WindowMicros, Q: f.Q,
-				N: f.N, Input: f.Field.GetType(), IncompleteBefore: s.IncompleteBefore}
+				N: f.N, Input: f.Field.GetType(), IncompleteBefore: s.IncompleteBefore, Labels: f.Label != ""}
 		}
 	}
 	for _, e := range version.Spec.Events {
@@ -178,7 +195,7 @@ func (v *Version) compileEvent(declared *appv1.EventSpec) (*Event, *rule.Fault) 
 		variables = append(variables, rule.Variable{Name: d.Name, Type: expression.Type})
 		e.Columns = append(e.Columns, Column{Name: d.Name, Type: spec.TypeOf(expression)})
 	}
-	return e, nil
+	return e, cmp.Or(e.identifyColumns(v.Spec), v.compileLabels(e), v.compileDecider(e, variables))
 }
 
 func (v *Version) compileSeries(e *Event, t *Target) (fault *rule.Fault) {
@@ -188,6 +205,9 @@ func (v *Version) compileSeries(e *Event, t *Target) (fault *rule.Fault) {
 			continue
 		}
 		source := source{SeriesSpec: s, field: spec.Index(e.Fields, f.Field.GetName())}
+		if f.Label != "" {
+			source.label = v.Label(f.Label)
+		}
 		if f.Where != "" {
 			if source.where, fault = rule.NewExpression(f.Where, spec.FieldVariables(e.EventSpec)); fault != nil {
 				return fault

@@ -83,6 +83,43 @@ func TestCheckNamesTheField(t *testing.T) {
 	}
 }
 
+const labelled = file + `
+labels: {bad: {of: e, otherwise: false}}
+models: {risk: {learn: bad}}
+decide: {e: {rules: []}}
+`
+
+func TestLabelDefaultsToTrueOnlyWithoutOtherMembers(t *testing.T) {
+	v, err := Compile(resolve(t, &pb.App{}, labelled).Version)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for text, want := range map[string]string{
+		`{"id":"1","at":null}`:                "<nil>",
+		`{"id":"1","value":false,"by":"ann"}`: "<nil>",
+		`{"id":"1","value":null}`:             "value: want true or false, got null",
+		`{"id":"1","bad":false}`:              `value: is missing; give true or false, because the member "bad" is not read`,
+	} {
+		if _, fault := v.Event("bad_label").Check(text, now); fmt.Sprint(fault) != want {
+			t.Errorf("%s: got %v, want %s", text, fault, want)
+		}
+	}
+}
+
+func TestWarningsAboutLabels(t *testing.T) {
+	app := &pb.App{Active: resolve(t, &pb.App{}, labelled).Version}
+	for _, c := range []struct{ from, to, want string }{
+		{"false}", "false, after: 1d}", ""},
+		{"bad", "worse", "the values that were sent as bad_label do not count for worse"},
+		{"of: e,", "of: e, by: e.user,", "the definition of bad changes, so risk is trained anew"},
+	} {
+		got := strings.Join(Warnings(app, resolve(t, app, strings.ReplaceAll(labelled, c.from, c.to))), "\n")
+		if !strings.Contains(got, c.want) || c.want == "" && got != "" {
+			t.Errorf("%s to %s: got %q, want %q", c.from, c.to, got, c.want)
+		}
+	}
+}
+
 func TestReadConvertsWhatWasUndeclared(t *testing.T) {
 	got := compileSource(t).Event("e").Read(`{"user":5,"x":"2.5","ok":"1","n":"many","at":"1960-01-01"}`)
 	if want := (Row{nil, nil, "5", nil, 2.5, true}); !reflect.DeepEqual(got, want) {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -28,39 +27,8 @@ type Resolution struct {
 	Version *pb.Version
 	// Since identifies the backfill that the version needs, which may be the running one. 0 means none.
 	Since int64
-	// Backfilled has the features that need it, as ENTITY.FEATURE.
+	// Backfilled has the labels that need it, and the features as ENTITY.FEATURE.
 	Backfilled []string
-}
-
-// feature is a feature with its identity.
-type feature struct {
-	*appv1.Feature
-	entity string
-	// source is equal for features of the same samples, and definition for those of the same value.
-	source, definition string
-}
-
-var word = regexp.MustCompile(`\w+`)
-
-func featuresOf(s *appv1.Spec) (all []feature) {
-	for _, entity := range s.GetEntities() {
-		for _, f := range entity.Features {
-			event := spec.Find(s.Events, f.Event)
-			fields := append(slices.Clip(entity.Key), f.Field, spec.Find(event.Fields, event.Time))
-			for _, name := range word.FindAllString(f.Where, -1) {
-				if field := spec.Find(event.Fields, name); field != nil {
-					fields = append(fields, field)
-				}
-			}
-			source := fmt.Sprintf("%s %d %s %q", entity.Name, len(entity.Key), f.Event, f.Where)
-			for _, field := range fields {
-				source += fmt.Sprintf(" %s:%d", field.GetName(), field.GetType())
-			}
-			definition := fmt.Sprintf("%s %d %d %v %d", source, f.Aggregate, f.WindowMicros, f.Q, f.N)
-			all = append(all, feature{f, entity.Name, source, definition})
-		}
-	}
-	return all
 }
 
 // seriesOf maps the definitions of a version's features to their series. The version may be nil.
@@ -83,10 +51,14 @@ func Resolve(app *pb.App, s *appv1.Spec, now int64) Resolution {
 	features, active, known := featuresOf(s), seriesOf(app.Active), seriesOf(app.Pending)
 	since := app.Backfill.GetSince()
 	isNew := func(f feature) bool { return cmp.Or(active[f.definition], known[f.definition]) == nil }
-	if slices.ContainsFunc(features, isNew) {
+	isNewLabel := func(l *appv1.LabelSpec) bool {
+		return cmp.Or(labelIn(app.Active, labelID(s, l)), labelIn(app.Pending, labelID(s, l))) == nil
+	}
+	if slices.ContainsFunc(features, isNew) || slices.ContainsFunc(s.Labels, isNewLabel) {
 		// One backfill runs at a time, so a half-filled series starts again together with the new ones.
 		known, since = map[string]*pb.SeriesSpec{}, r.Version.Applied
 	}
+	r.resolveLabels(app, since)
 	maps.Copy(known, active)
 	byID, bySource := map[uint32]*pb.SeriesSpec{}, map[string]*pb.SeriesSpec{}
 	for _, f := range features {
@@ -105,8 +77,7 @@ func Resolve(app *pb.App, s *appv1.Spec, now int64) Resolution {
 			byID[id].Features = nil
 		}
 		byID[id].Features = append(byID[id].Features, f.Name)
-		mayHaveEvents := len(app.EventTypes) >= MaxEventTypes || slices.Contains(app.EventTypes, f.Event)
-		if active[f.definition] == nil && mayHaveEvents {
+		if active[f.definition] == nil && mayHaveEvents(app, f.Event) {
 			r.Since, r.Backfilled = since, append(r.Backfilled, f.entity+"."+f.Name)
 		}
 	}
@@ -120,6 +91,32 @@ func Resolve(app *pb.App, s *appv1.Spec, now int64) Resolution {
 	return r
 }
 
+func mayHaveEvents(app *pb.App, event string) bool {
+	return len(app.EventTypes) >= MaxEventTypes || slices.Contains(app.EventTypes, event)
+}
+
+func labelIn(v *pb.Version, id uint32) *pb.LabelVersion {
+	if i := slices.IndexFunc(v.GetLabels(), func(l *pb.LabelVersion) bool { return l.Id == id }); i >= 0 {
+		return v.Labels[i]
+	}
+	return nil
+}
+
+// resolveLabels gives the labels that the active version lacks to the backfill since.
+func (r *Resolution) resolveLabels(app *pb.App, since int64) {
+	s := r.Version.Spec
+	for _, l := range s.Labels {
+		version := &pb.LabelVersion{Id: labelID(s, l), Since: since}
+		hasEvents := func(source *appv1.LabelSource) bool { return mayHaveEvents(app, source.Event) }
+		if known := labelIn(app.Active, version.Id); known != nil {
+			version.Since = known.Since
+		} else if mayHaveEvents(app, l.Event) || slices.ContainsFunc(l.Sources, hasEvents) {
+			r.Since, r.Backfilled = since, append(r.Backfilled, l.Name)
+		}
+		r.Version.Labels = append(r.Version.Labels, version)
+	}
+}
+
 // require makes a shape keep what a feature needs.
 func require(shape *pb.Shape, f *appv1.Feature) {
 	shape.Doubles, shape.Texts = f.Field.GetType() == appv1.Type_TYPE_DOUBLE, shape.Texts || spec.KeepsText(f)
@@ -127,6 +124,9 @@ func require(shape *pb.Shape, f *appv1.Feature) {
 		shape.AllTime = true
 	} else if !found {
 		shape.Windows = slices.Insert(shape.Windows, i, f.WindowMicros)
+	}
+	if shape.Labels = f.Label != ""; shape.Labels {
+		return
 	}
 	switch f.Aggregate {
 	case appv1.Aggregate_AGGREGATE_COUNT, appv1.Aggregate_AGGREGATE_SINCE_FIRST, appv1.Aggregate_AGGREGATE_SINCE_LAST:
@@ -219,8 +219,34 @@ func Warnings(app *pb.App, r Resolution) (warnings []string) {
 				"rename the entity to keep old and new keys apart", before.Name))
 		}
 	}
+	warnings = append(warnings, labelWarnings(app.Active.GetSpec(), r.Version.Spec)...)
 	if app.Pending != nil && r.Since != app.Backfill.GetSince() {
 		warnings = append(warnings, fmt.Sprintf("this cancels the backfill of version %d", app.Pending.Number))
+	}
+	return warnings
+}
+
+// labelWarnings takes the active spec, which may be nil, and the new one.
+func labelWarnings(before, after *appv1.Spec) (warnings []string) {
+	warn := func(format string, args ...any) { warnings = append(warnings, fmt.Sprintf(format, args...)) }
+	for _, old := range before.GetLabels() {
+		for _, label := range after.Labels {
+			if label.Event == old.Event && spec.Index(after.Labels, old.Name) < 0 && spec.Index(before.Labels, label.Name) < 0 {
+				warn("the values that were sent as %s do not count for %s, so its features and models start without them; "+
+					"to keep them, keep the name %s", spec.LabelEvent(old.Name), label.Name, old.Name)
+			}
+		}
+	}
+	for _, m := range after.Models {
+		label, old := spec.Find(after.Labels, m.Label), spec.Find(before.GetLabels(), m.Label)
+		if label != nil && old != nil && labelID(after, label) != labelID(before, old) {
+			warn("the definition of %s changes, so %s is trained anew from the stored decisions, and at first without the "+
+				"features of %[1]s", label.Name, m.Name)
+		}
+		if label != nil && !label.OtherwiseFalse {
+			warn("%s learns only from events that are labelled true or false; if only the true ones are reported, add "+
+				"otherwise: false to %s", m.Name, label.Name)
+		}
 	}
 	return warnings
 }

@@ -1,6 +1,7 @@
 package spec
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strconv"
@@ -23,9 +24,11 @@ type signature struct {
 	inputs    []appv1.Type
 	// result is 0 for the type of the input.
 	result appv1.Type
-	// ofEvents means that the field is optional.
+	// ofEvents means that the field is optional, and that a label may stand for the event.
 	ofEvents bool
-	maxN     float64
+	// ofLabel means that it takes only a label.
+	ofLabel bool
+	maxN    float64
 }
 
 const (
@@ -43,16 +46,20 @@ var (
 	anyType   = []appv1.Type{typeString, typeInt, typeDouble, typeBool, typeTime}
 
 	signatures = map[string]signature{
-		"count":    {aggregate: appv1.Aggregate_AGGREGATE_COUNT, inputs: anyType, result: typeInt, ofEvents: true},
-		"sum":      {aggregate: appv1.Aggregate_AGGREGATE_SUM, inputs: summable},
-		"avg":      {aggregate: appv1.Aggregate_AGGREGATE_AVG, inputs: summable, result: typeDouble},
-		"min":      {aggregate: appv1.Aggregate_AGGREGATE_MIN, inputs: orderable},
-		"max":      {aggregate: appv1.Aggregate_AGGREGATE_MAX, inputs: orderable},
-		"stddev":   {aggregate: appv1.Aggregate_AGGREGATE_STDDEV, inputs: numbers, result: typeDouble},
-		"distinct": {aggregate: appv1.Aggregate_AGGREGATE_DISTINCT, inputs: anyType, result: typeInt},
-		"quantile": {aggregate: appv1.Aggregate_AGGREGATE_QUANTILE, inputs: numbers, result: typeDouble},
-		"top":      {aggregate: appv1.Aggregate_AGGREGATE_TOP, inputs: anyType, maxN: MaxTop},
-		"last":     {aggregate: appv1.Aggregate_AGGREGATE_LAST, inputs: anyType, maxN: MaxLast},
+		"count":        {aggregate: appv1.Aggregate_AGGREGATE_COUNT, inputs: anyType, result: typeInt, ofEvents: true},
+		"sum":          {aggregate: appv1.Aggregate_AGGREGATE_SUM, inputs: summable},
+		"avg":          {aggregate: appv1.Aggregate_AGGREGATE_AVG, inputs: summable, result: typeDouble},
+		"min":          {aggregate: appv1.Aggregate_AGGREGATE_MIN, inputs: orderable},
+		"max":          {aggregate: appv1.Aggregate_AGGREGATE_MAX, inputs: orderable},
+		"stddev":       {aggregate: appv1.Aggregate_AGGREGATE_STDDEV, inputs: numbers, result: typeDouble},
+		"distinct":     {aggregate: appv1.Aggregate_AGGREGATE_DISTINCT, inputs: anyType, result: typeInt},
+		"quantile":     {aggregate: appv1.Aggregate_AGGREGATE_QUANTILE, inputs: numbers, result: typeDouble},
+		"top":          {aggregate: appv1.Aggregate_AGGREGATE_TOP, inputs: anyType, maxN: MaxTop},
+		"last":         {aggregate: appv1.Aggregate_AGGREGATE_LAST, inputs: anyType, maxN: MaxLast},
+		"rate":         {aggregate: appv1.Aggregate_AGGREGATE_RATE, result: typeDouble, ofLabel: true},
+		"streak":       {aggregate: appv1.Aggregate_AGGREGATE_STREAK, result: typeInt, ofLabel: true},
+		"since_streak": {aggregate: appv1.Aggregate_AGGREGATE_SINCE_STREAK, result: typeDouble, ofLabel: true},
+		"clean":        {aggregate: appv1.Aggregate_AGGREGATE_CLEAN, result: typeInt, ofLabel: true},
 		"since_first": {aggregate: appv1.Aggregate_AGGREGATE_SINCE_FIRST, inputs: anyType, result: typeDouble,
 			ofEvents: true},
 		"since_last": {aggregate: appv1.Aggregate_AGGREGATE_SINCE_LAST, inputs: anyType, result: typeDouble,
@@ -100,17 +107,30 @@ func (p *parser) feature(entity *appv1.EntitySpec, def pair) *appv1.EventSpec {
 	return event
 }
 
-// input reads EVENT or EVENT.FIELD.
+// input reads EVENT, EVENT.FIELD or LABEL.
 func (p *parser) input(f *appv1.Feature, n *yaml.Node, s signature) *appv1.EventSpec {
 	what := AggregateName(s.aggregate)
 	name, field, hasField := strings.Cut(p.text(n, what), ".")
-	for _, event := range p.spec.Events {
-		if !hasField && Index(p.spec.Events, name) < 0 && Index(event.Fields, name) >= 0 {
+	isEvent, isLabel := Index(p.declaredEvents(), name) >= 0, Index(p.spec.Labels, name) >= 0
+	switch {
+	case s.ofLabel && len(p.spec.Labels) == 0:
+		p.fail(n, "%s needs a label; declare one under labels, or use avg for the share of a bool field", what)
+		return nil
+	case s.ofLabel || isLabel && !isEvent && s.ofEvents:
+		label := lookup(&p.reader, n, "label", n.Value, p.spec.Labels)
+		f.Event, f.Label = label.GetEvent(), label.GetName()
+		return Find(p.spec.Events, f.Event)
+	case isLabel && !isEvent:
+		p.fail(n, "%s is a label, but %s needs a field; use rate or count", name, what)
+		return nil
+	}
+	for _, event := range p.declaredEvents() {
+		if !hasField && !isEvent && Index(event.Fields, name) >= 0 {
 			p.fail(n, "%s is a field, not an event; did you mean %q?", name, event.Name+"."+name)
 			return nil
 		}
 	}
-	event := lookup(&p.reader, n, "event", name, p.spec.Events)
+	event := lookup(&p.reader, n, "event", name, p.declaredEvents())
 	if event == nil {
 		return nil
 	} else if !hasField && !s.ofEvents {
@@ -146,16 +166,23 @@ func (p *parser) parameters(f *appv1.Feature, o map[string]*yaml.Node, s signatu
 
 // condition returns a condition in canonical form.
 func (p *parser) condition(n *yaml.Node, what string, variables []rule.Variable) string {
-	text := p.expression(n, what)
-	if text == "" {
-		return ""
+	text, _ := p.conditionUsing(n, what, variables)
+	return text
+}
+
+// conditionUsing also returns the indexes of the variables that the condition names.
+func (p *parser) conditionUsing(n *yaml.Node, what string, variables []rule.Variable) (text string, uses []int) {
+	if text = p.expression(n, what); text == "" {
+		return "", nil
 	}
-	if e, fault := rule.NewExpression(text, variables); fault != nil {
+	e, fault := rule.NewExpression(text, variables)
+	if fault != nil {
 		p.fault(n, fault)
+		return "", nil
 	} else if !e.Type.IsExactType(cel.BoolType) {
 		p.fail(n, "%s has the type %s; write a condition, such as a comparison", what, e.Type)
 	}
-	return rule.Canonical(text)
+	return rule.Canonical(text), e.Uses
 }
 
 func (p *parser) addFeature(entity *appv1.EntitySpec, f *appv1.Feature, at *yaml.Node) {
@@ -188,7 +215,7 @@ func (p *parser) addFeature(entity *appv1.EntitySpec, f *appv1.Feature, at *yaml
 
 // Describe returns a feature's definition as a file would have it, without braces.
 func Describe(f *appv1.Feature) string {
-	text := AggregateName(f.Aggregate) + ": " + f.Event
+	text := AggregateName(f.Aggregate) + ": " + cmp.Or(f.Label, f.Event)
 	if f.Field != nil {
 		text += "." + f.Field.Name
 	}

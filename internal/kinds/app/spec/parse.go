@@ -15,13 +15,17 @@ import (
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
-// Parse checks an app file. Its error is [Problems].
-func Parse(source string) (*appv1.Spec, error) {
+// Parse is [ParseWith] for a file without imported models.
+func Parse(source string) (*appv1.Spec, error) { return ParseWith(source, nil) }
+
+// ParseWith checks an app file. Its error is [Problems].
+func ParseWith(source string, files Files) (*appv1.Spec, error) {
 	root, problem := decode(source)
 	if problem != nil {
 		return nil, Problems{*problem}
 	}
-	p := &parser{reader: reader{lines: strings.Split(source, "\n")}, spec: &appv1.Spec{}}
+	p := &parser{reader: reader{lines: strings.Split(source, "\n")}, spec: &appv1.Spec{}, files: files,
+		variables: map[string][]rule.Variable{}}
 	if p.file(root); len(p.problems) > 0 {
 		slices.SortStableFunc(p.problems, func(a, b Problem) int { return cmp.Or(a.Line-b.Line, a.Column-b.Column) })
 		return nil, p.problems
@@ -33,11 +37,14 @@ type parser struct {
 	reader
 	spec                   *appv1.Spec
 	features, textFeatures int
+	files                  Files
+	// variables has the fields, features and derived values of each declared event.
+	variables map[string][]rule.Variable
 }
 
 // file stops after a section with problems, which would cause more in the sections that refer to it.
 func (p *parser) file(root *yaml.Node) {
-	sections := p.options(root, "the file", "app", "events", "entities", "derive")
+	sections := p.options(root, "the file", "app", "events", "entities", "labels", "derive", "models", "decide")
 	for _, key := range []string{"app", "events", "entities"} {
 		if n := sections[key]; len(p.problems) == 0 && (n == nil || n.Kind == yaml.MappingNode && len(n.Content) == 0) {
 			p.fail(root, "%s is missing; a file needs app, events and entities", key)
@@ -54,6 +61,13 @@ func (p *parser) file(root *yaml.Node) {
 	if len(p.problems) > 0 {
 		return
 	}
+	var labelled []*yaml.Node
+	for _, l := range p.pairs(sections["labels"], "labels", MaxLabels) {
+		labelled = append(labelled, p.label(l))
+	}
+	if len(p.problems) > 0 {
+		return
+	}
 	for _, e := range p.pairs(sections["entities"], "entities", MaxEntities) {
 		p.entity(e)
 	}
@@ -63,7 +77,31 @@ func (p *parser) file(root *yaml.Node) {
 	for i, owner := range owners {
 		p.owner(p.spec.Events[i], owner)
 	}
-	p.derive(p.pairs(sections["derive"], "derive", MaxDerived))
+	if p.derive(p.pairs(sections["derive"], "derive", MaxDerived)); len(p.problems) == 0 {
+		p.decisions(sections, labelled)
+	}
+}
+
+func (p *parser) decisions(sections map[string]*yaml.Node, labelled []*yaml.Node) {
+	var rules [][]*yaml.Node
+	for _, d := range p.pairs(sections["decide"], "decide", MaxEvents) {
+		rules = append(rules, p.decision(d))
+	}
+	if len(p.problems) > 0 {
+		return
+	}
+	for i, n := range labelled {
+		p.labelledEvent(p.spec.Labels[i], n)
+	}
+	for _, m := range p.pairs(sections["models"], "models", MaxModels) {
+		p.model(m)
+	}
+	if len(p.problems) > 0 {
+		return
+	}
+	for i, d := range p.spec.Decide {
+		p.rules(d, rules[i])
+	}
 }
 
 var typeNames = []string{"string", "int", "double", "bool", "time"}
@@ -175,10 +213,9 @@ func (p *parser) owner(event *appv1.EventSpec, n *yaml.Node) {
 
 // derive gives each value to the events that have all its names.
 func (p *parser) derive(pairs []pair) {
-	variables := make([][]rule.Variable, len(p.spec.Events))
 	var taken []string
-	for i, event := range p.spec.Events {
-		variables[i], taken = Variables(p.spec, event), append(taken, Names(event.Fields)...)
+	for _, event := range p.declaredEvents() {
+		p.variables[event.Name], taken = Variables(p.spec, event), append(taken, Names(event.Fields)...)
 	}
 	for _, d := range pairs {
 		derived := &appv1.Derived{Name: p.name(d.key, "a derived value", plainName, taken)}
@@ -187,15 +224,15 @@ func (p *parser) derive(pairs []pair) {
 			return
 		}
 		var furthest *rule.Fault
-		for i, event := range p.spec.Events {
-			e, fault := rule.NewExpression(text, variables[i])
+		for _, event := range p.declaredEvents() {
+			e, fault := rule.NewExpression(text, p.variables[event.Name])
 			if fault == nil && TypeOf(e) == 0 {
 				fault = &rule.Fault{Line: 1, Column: 1, Message: fmt.Sprintf("the expression has the type %s; "+
 					"convert it to string, int, double, bool or timestamp", e.Type)}
 			}
 			if fault == nil {
 				derived.Events = append(derived.Events, event.Name)
-				variables[i] = append(variables[i], rule.Variable{Name: derived.Name, Type: e.Type})
+				p.variables[event.Name] = append(p.variables[event.Name], rule.Variable{Name: derived.Name, Type: e.Type})
 				p.tokens += rule.CountTokens(text) * min(1, len(derived.Events)-1) // each event compiles it again
 			} else if fault.Unknown == "" {
 				p.fault(d.value, fault)

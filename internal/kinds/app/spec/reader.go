@@ -48,10 +48,14 @@ type reader struct {
 	lines    []string
 	problems Problems
 	tokens   int
+	// notText is the last node that was no single value. Its empty text would cause a second problem.
+	notText *yaml.Node
 }
 
 func (r *reader) fail(n *yaml.Node, format string, args ...any) {
-	r.add(Problem{max(1, n.Line), max(1, n.Column), fmt.Sprintf(format, args...)})
+	if n != r.notText {
+		r.add(Problem{max(1, n.Line), max(1, n.Column), fmt.Sprintf(format, args...)})
+	}
 }
 
 func (r *reader) add(p Problem) {
@@ -93,17 +97,12 @@ func (r *reader) pairs(n *yaml.Node, what string, limit int) (pairs []pair) {
 	return pairs
 }
 
-// reservedKeys are part of the file format, but not supported. They map the place of a key to its names.
-var reservedKeys = map[string][]string{"the file": {"labels", "models", "decide"}, "a feature": {"rate"}}
-
 // options reads a mapping with known keys.
 func (r *reader) options(n *yaml.Node, what string, known ...string) map[string]*yaml.Node {
 	const anyLength = 1000
 	values := map[string]*yaml.Node{}
 	for _, p := range r.pairs(n, what, anyLength) {
 		switch {
-		case slices.Contains(reservedKeys[what], p.key.Value):
-			r.fail(p.key, "this release does not support %s; remove it", p.key.Value)
 		case !slices.Contains(known, p.key.Value) && isNull(p.value) && n.Style == yaml.FlowStyle:
 			r.fail(p.key, "%s (a value with a comma needs quotes here)", spelling.Unknown("key", p.key.Value, known))
 		case !slices.Contains(known, p.key.Value):
@@ -122,6 +121,7 @@ func (r *reader) text(n *yaml.Node, what string) string {
 		return ""
 	} else if n.Kind != yaml.ScalarNode {
 		r.fail(n, "%s must be a single value; put it in quotes if it starts with a bracket", what)
+		r.notText = n
 	} else if n.Value == "" && n.Tag != "" && !strings.HasPrefix(n.Tag, "!!") || strings.HasPrefix(r.rest(n), "!") {
 		r.fail(n, "YAML reads a leading ! as a tag; put %s in quotes", what)
 	}
@@ -168,6 +168,9 @@ var (
 
 // ValidApp reports whether text can name an app.
 func ValidApp(text string) bool { return appName.MatchString(text) }
+
+// ValidName reports whether text can name an event.
+func ValidName(text string) bool { return plainName.MatchString(text) }
 
 // name checks a new name. SQL ignores case, so the name must differ from its siblings in more than that.
 func (r *reader) name(n *yaml.Node, what string, pattern *regexp.Regexp, siblings []string) string {
@@ -222,6 +225,13 @@ func (r *reader) number(n *yaml.Node, what string, low, high float64, whole bool
 	kind := map[bool]string{false: "a number", true: "a whole number"}[whole]
 	r.fail(n, "%s must be %s from %v to %v; got %q", what, kind, low, high, excerpt.Of(n.Value))
 	return low
+}
+
+func (r *reader) flag(n *yaml.Node, what string) (value bool) {
+	if n != nil && (n.Tag != "!!bool" || n.Decode(&value) != nil) {
+		r.fail(n, "%s must be true or false; got %q", what, excerpt.Of(n.Value))
+	}
+	return value
 }
 
 // expression returns the text of an expression, or "" if the file has too many to compile quickly.

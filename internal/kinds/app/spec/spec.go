@@ -74,7 +74,7 @@ func AggregateName(a appv1.Aggregate) string {
 
 // Reaches reports whether a type of event has the key of an entity.
 func Reaches(event *appv1.EventSpec, entity *appv1.EntitySpec) bool {
-	return !slices.ContainsFunc(entity.Key, func(key *appv1.Field) bool {
+	return !event.Implicit && !slices.ContainsFunc(entity.Key, func(key *appv1.Field) bool {
 		return Find(event.Fields, key.Name).GetType() != key.Type
 	})
 }

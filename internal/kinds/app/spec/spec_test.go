@@ -1,8 +1,10 @@
 package spec_test
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -10,7 +12,9 @@ import (
 
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+	treesv1 "github.com/granary-dev/granary/proto/granary/trees/v1"
 )
 
 const events = `app: shop
@@ -25,17 +29,47 @@ const card = events + "entities:\n  card:\n    key: card\n    features:\n"
 var prefixes = map[string]string{
 	"file": "", "entities": events + "entities:\n", "features": card,
 	"derive": card + "      spend: {avg: payment.cents}\n      types: {last: payment.type, n: 2}\nderive:\n",
+	"labels": spend + "labels:\n",
+	"decide": spend + "models: {m: {file: named, shadow: true}}\ndecide:\n",
+	"models": spend + "labels: {fraud: {of: payment}}\ndecide: {payment: {}}\nmodels:\n",
+}
+
+// printed has the items that a directive prints, if not features and derived values.
+var printed = map[string]string{"derive": "derive", "labels": "label", "models": "model", "decide": "decide rule"}
+
+const spend = card + "      spend: {avg: payment.cents}\n"
+
+// parse knows the model files named, unnamed and text.
+func parse(source string) (*appv1.Spec, error) {
+	return spec.ParseWith(source, func(_, path string) (string, []*treesv1.Input, error) {
+		inputs := map[string][]*treesv1.Input{"named": {{Name: "cents"}, {Name: "card_spend"}}, "unnamed": {{}, {}},
+			"text": {{Name: "type", Categories: []string{"sale"}}}}[path]
+		if inputs == nil {
+			return "", nil, errors.New("no such file")
+		}
+		return "d", inputs, nil
+	})
+}
+
+func sourceOf(d *datadriven.TestData) string {
+	indent := "  "
+	switch d.Cmd {
+	case "file":
+		return d.Input
+	case "features":
+		indent = "      "
+	}
+	return prefixes[d.Cmd] + indent + strings.ReplaceAll(d.Input, "\n", "\n"+indent)
 }
 
 func TestParse(t *testing.T) {
 	datadriven.RunTest(t, "testdata/parse.txt", func(_ *testing.T, d *datadriven.TestData) (out string) {
-		indent := map[string]string{"entities": "  ", "features": "      ", "derive": "  "}[d.Cmd]
-		s, err := spec.Parse(prefixes[d.Cmd] + indent + strings.ReplaceAll(d.Input, "\n", "\n"+indent))
+		s, err := parse(sourceOf(d))
 		if err != nil {
 			return err.Error()
 		}
 		for _, c := range plan.Changes(nil, plan.Resolve(&pb.App{}, s, 1)) {
-			if c.Item == "feature" && d.Cmd != "derive" || c.Item == "derive" {
+			if slices.Contains(strings.Fields(cmp.Or(printed[d.Cmd], "feature derive")), c.Item) {
 				out += c.Name + " = " + c.Detail + "\n"
 			}
 		}
@@ -79,8 +113,12 @@ func FuzzParse(f *testing.F) {
 	f.Add(prefixes["derive"] + "  x: has(card.spend) ? cents / card.spend : 0.0\n  y: type in card.types\n")
 	f.Add(card + "      f: &f {quantile: payment.rate, q: 0.5, over: [1m, 2d], where: at.getHours() < 6}\n      g: *f\n")
 	f.Add(events + "entities: {pair: {key: [card, type], ttl: 1d, stale: 1s, features: {n: {top: payment.at, n: 2}}}}")
+	f.Add(prefixes["labels"] + "  f: {of: payment, by: [login.card], value: user > 1, otherwise: false, after: 1d}\n")
+	f.Add(prefixes["models"] + "  a: {learn: fraud}\n  b: {file: unnamed, inputs: [cents, card.spend]}\n  c: {file: text}")
+	f.Add(prefixes["decide"] + "  payment: {entity: card, blocked: no, rules: [{name: r, when: m > 0.5, then: x, " +
+		"shadow: true}]}\n  login: {}\n")
 	f.Fuzz(func(t *testing.T, source string) {
-		s, err := spec.Parse(source)
+		s, err := parse(source)
 		if err != nil {
 			if problems, _ := errors.AsType[spec.Problems](err); problems[0].Line < 1 || problems[0].Column < 1 {
 				t.Fatalf("no position: %v", err)
@@ -92,7 +130,10 @@ func FuzzParse(f *testing.F) {
 			t.Fatal(err)
 		}
 		for _, e := range v.Events {
-			e.Derive(e.Widen(e.Read(`{"card":"1","cents":2,"rate":0.5,"type":"t","at":5}`)))
+			row := e.Widen(e.Read(`{"card":"1","cents":2,"rate":0.5,"type":"t","at":5}`))
+			if e.Derive(row); e.Decider != nil {
+				e.Decider.Decide(row, make([]*pb.Model, len(e.Decider.Models)), nil, 0)
+			}
 		}
 	})
 }

@@ -65,5 +65,5 @@ func syntaxProblem(source string, err error) *Problem {
 	})
 	return &Problem{i + 1, 1 + len(lines[i]) - len(strings.TrimLeft(lines[i], " ")),
 		"invalid YAML: " + excerpt.Message(yamlError.FindStringSubmatch(err.Error())[2], 100) +
-			"; indent with spaces, and put an expression in quotes if it has one of : , [ ] { } ? #"}
+			"; indent with spaces, and put an expression in quotes if it has one of : , [ ] { } ? # ! ' \""}
 }

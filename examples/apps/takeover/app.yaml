@@ -1,0 +1,46 @@
+# Challenges or denies logins that look like an account takeover. README.md runs it.
+app: logins
+
+events:
+  login:
+    fields: {id: string, at: time, user: string, ip: string, device: string, country: string, password_ok: bool}
+    id: id
+    time: at
+  report: {fields: {login: string, was_me: bool}}  # the user's answer to "Was this you?"
+
+labels:
+  takeover: {of: login, by: report.login, value: "!was_me", otherwise: false, after: 3d}
+
+entities:
+  user:
+    key: user
+    features:
+      failures: {count: login, over: 15m, where: "!password_ok"}
+      home: {top: login.country, over: 90d, where: password_ok}
+      devices: {last: login.device, n: 10, where: password_ok}
+      idle: {since_last: login, where: password_ok}
+  ip:
+    key: ip
+    ttl: 30d
+    features:
+      users: {distinct: login.user, over: 1h}
+      failures: {count: login, over: 1h, where: "!password_ok"}
+      takeovers: {count: takeover, over: 30d}
+
+derive:
+  abroad: country != user.home
+  new_device: "!(device in user.devices)"
+
+models:
+  risk: {learn: takeover, shadow: true}  # compare it with the rules before it may decide
+
+decide:
+  login:
+    entity: user
+    rules:
+      - {name: stuffing, when: ip.users >= 10, then: deny}
+      - {name: guessing, when: user.failures >= 5, then: deny}
+      - {name: model, when: risk > 0.5, then: challenge, shadow: true}
+      - {name: stranger, when: new_device && abroad, then: challenge}
+    otherwise: allow
+    blocked: deny

@@ -1,0 +1,58 @@
+package gateway_test
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/granary-dev/granary/internal/kinds/review"
+	"github.com/granary-dev/granary/internal/testkit"
+	reviewv1 "github.com/granary-dev/granary/proto/granary/review/v1"
+	v1 "github.com/granary-dev/granary/proto/granary/v1"
+)
+
+func TestReviewRoles(t *testing.T) {
+	t.Parallel()
+	const list, get, mark = reviewv1.ReviewService_ListCases_FullMethodName, reviewv1.ReviewService_GetCase_FullMethodName,
+		reviewv1.ReviewService_MarkCase_FullMethodName
+	s := startSecured(t)
+	for _, name := range []string{"a", "account"} {
+		file, batch := appFile(name), visits(0, 1)
+		file.Source += "decide: {visit: {rules: [{name: first, when: user.visits == 0, then: review}]}}"
+		batch.App = name
+		s.admin.expect("", applyApp, file)
+		s.admin.expect("", sendEvents, batch)
+	}
+	listed := func(c caller) *reviewv1.ListCasesResponse {
+		res := &reviewv1.ListCasesResponse{}
+		return orPanic(res, c.open(list, &reviewv1.ListCasesRequest{}).RecvMsg(res))
+	}
+	testkit.Eventually(t, "both cases", func() bool { return len(listed(s.admin).Cases) == 2 })
+	as := func(role string) caller { return s.admin.withToken(s.key("kim", role)) }
+
+	if res := listed(as("read:account")); fmt.Sprint(res.Sources, res.Cases) != "[account] []" {
+		t.Errorf("a reader of accounts gets %v", res)
+	}
+	as("read:account").expect(denied, v1.DeadLetterService_List_FullMethodName,
+		&v1.DeadLetterServiceListRequest{Kind: review.KindName, Prefix: "a/"})
+	reader := as("read:app/a")
+	own := listed(reader).Cases
+	if len(own) != 1 || own[0].Source != "app/a" {
+		t.Fatalf("a reader of one app gets %v", own)
+	}
+	reading, marking := &reviewv1.GetCaseRequest{Name: own[0].Name},
+		&reviewv1.MarkCaseRequest{Name: own[0].Name, State: reviewv1.State_STATE_FRAUD}
+	for _, source := range []string{"account", "app/account", "app/absent"} {
+		reader.expect(denied, list, &reviewv1.ListCasesRequest{Source: source})
+	}
+	reader.expect("", get, reading)
+	reader.expect(denied, get, &reviewv1.GetCaseRequest{Name: "_account/1"})
+	reader.expect(denied, mark, marking)
+	as("read:app/account").expect(denied, get, reading)
+	as("publish:account").expect(denied, mark, marking)
+	as("publish:account").expect("UNKNOWN_CASE", mark, &reviewv1.MarkCaseRequest{Name: "_account/1", State: marking.State})
+	as("publish:app/a").expect(denied, get, reading)
+	as("publish:app/a").expect("", mark, marking)
+	if c := listed(reader).Cases[0]; c.Reviewer != "key:kim" {
+		t.Errorf("the case is %v", c)
+	}
+}

@@ -1,0 +1,211 @@
+package app
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/api"
+	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/apps/backtest"
+	"github.com/granary-dev/granary/internal/apps/history"
+	"github.com/granary-dev/granary/internal/auth"
+	"github.com/granary-dev/granary/internal/base/spelling"
+	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	"github.com/granary-dev/granary/internal/query/scan"
+	"github.com/granary-dev/granary/internal/query/sql"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+const (
+	// maxBacktests run on a node at once. Each keeps one CPU busy.
+	maxBacktests          = 2
+	backtestProgressEvery = 500 * time.Millisecond
+	changedBatchBytes     = 128 << 10
+)
+
+// Backtests serves BacktestService.
+type Backtests struct {
+	Apps    *apps.Service
+	Scanner *scan.Cluster
+	Guard   *api.Guard
+	Life    *api.Lifecycle
+	// Limits bound the time and temporary space of a backtest, as they do for a training set.
+	Limits sql.Limits
+
+	running atomic.Int32
+}
+
+// Methods implements [api.Service]. The handler checks the app that the file names.
+func (s *Backtests) Methods() []api.Method {
+	return []api.Method{
+		api.ServerStream(appv1.BacktestService_BacktestApp_FullMethodName, "BacktestApp", s.backtestApp).
+			Needs(api.Access{Action: auth.Read, PerEvent: true}).AlsoAsEvents(),
+	}
+}
+
+// backtestApp sends from another goroutine, so a client that does not read holds no slot beyond the time limit.
+func (s *Backtests) backtestApp(req *appv1.BacktestAppRequest, srv grpc.ServerStream) error {
+	if s.running.Add(1) > maxBacktests {
+		s.running.Add(-1)
+		return &answer.Refusal{Code: codes.ResourceExhausted, Reason: answer.GatewayOverloaded, RetryAfter: time.Second,
+			Message: "this node is running too many backtests; retry when one has ended, or use another node"}
+	}
+	defer s.running.Add(-1)
+	ctx, stop := s.Life.UntilStopping(srv.Context())
+	defer stop()
+	ctx, cancel := s.Limits.WithTimeout(ctx)
+	defer cancel()
+	b := &backtestCall{responses: make(chan *appv1.BacktestAppResponse)}
+	err := s.prepare(ctx, req, b)
+	if err == nil {
+		sent := make(chan error, 1)
+		s.Life.Go(func() { sent <- b.send(srv) })
+		err = sql.TempFileError(b.run(ctx))
+		close(b.responses)
+		select {
+		case failed := <-sent:
+			err = cmp.Or(err, failed)
+		case <-ctx.Done():
+			err = ctx.Err()
+		}
+	}
+	if err != nil {
+		return answer.FromStatus(cmp.Or(context.Cause(ctx), err))
+	}
+	return nil
+}
+
+// backtestCall is one running backtest.
+type backtestCall struct {
+	query        backtest.Query
+	label        int
+	events       *history.Reader
+	read, tested atomic.Uint64
+	responses    chan *appv1.BacktestAppResponse
+}
+
+func (s *Backtests) prepare(ctx context.Context, req *appv1.BacktestAppRequest, b *backtestCall) error {
+	file, err := s.Apps.Parse(ctx, req.Source, req.Files, func(name string) error {
+		return s.Guard.Authorize(ctx, auth.Read, api.Target{App: name})
+	})
+	if err != nil {
+		return err
+	}
+	q := &b.query
+	if q.App, err = plan.Draft(file.Spec); err != nil {
+		return answer.Invalid(apps.InvalidApp, "source", "%v", err)
+	} else if err := b.choose(req); err != nil {
+		return err
+	}
+	a, err := s.Apps.LoadFresh(ctx, file.Spec.App)
+	if err != nil {
+		return err
+	}
+	b.events = &history.Reader{App: a, Service: s.Apps, Scanner: s.Scanner, Scanned: &b.read}
+	q.Models, q.Journaled, q.WithJSON = file.Models, backtest.Unchanged(a.Active, q.App.Active), req.WithChanged
+	q.SpecOf = func(number uint32) (*appv1.Spec, error) {
+		v, err := s.Apps.Version(ctx, file.Spec.App, number)
+		if err != nil && answer.Of(err).Reason == apps.UnknownVersion {
+			return nil, nil
+		}
+		return v.GetSpec(), err
+	}
+	q.ExpiredBefore = b.events.ExpiredBefore(q.App.Active.Version)
+	q.Reserve, q.Lists = (&sql.TempSpace{Limit: s.Limits.TempBytes}).Reserve, &pb.Lists{}
+	if q.Deleted, err = b.events.Deleted(ctx); err == nil {
+		err = s.Apps.Grains.Get(ctx, app.ListsGrain(file.Spec.App), q.Lists)
+	}
+	q.ListsAt = s.Apps.Now().UnixMicro()
+	return err
+}
+
+// choose selects the events and their label.
+func (b *backtestCall) choose(req *appv1.BacktestAppRequest) (err error) {
+	q := &b.query
+	decided := spec.Names(q.App.Active.Spec.Decide)
+	switch {
+	case len(decided) == 0:
+		return answer.Invalid(apps.InvalidApp, "source", "the file decides on no event; add decide")
+	case req.Event == "" && len(decided) > 1:
+		return answer.Invalid(apps.UnknownEvent, "event", "choose one of %s", strings.Join(decided, ", "))
+	case req.Event != "" && !slices.Contains(decided, req.Event):
+		return answer.Invalid(apps.UnknownEvent, "event", "%s", spelling.Unknown("decided event", req.Event, decided))
+	}
+	q.Event = q.App.Active.Event(cmp.Or(req.Event, decided[0]))
+	if b.label = spec.Index(q.Event.Labels, req.Label); req.Label == "" {
+		b.label = min(0, len(q.Event.Labels)-1)
+	} else if b.label < 0 {
+		return answer.Invalid(apps.InvalidApp, "label", "%s",
+			spelling.Unknown("label of "+q.Event.Name, req.Label, spec.Names(q.Event.Labels)))
+	}
+	if q.From, err = boundOf("from", req.From); err == nil {
+		q.To, err = boundOf("until", req.Until)
+	}
+	if q.To != 0 && q.From >= q.To {
+		return answer.Invalid(answer.InvalidTime, "until", "must be after from")
+	}
+	return err
+}
+
+func boundOf(field string, t *timestamppb.Timestamp) (int64, error) {
+	if t == nil {
+		return 0, nil
+	} else if !t.IsValid() || t.AsTime().UnixMicro() <= 0 {
+		return 0, answer.Invalid(answer.InvalidTime, field, "must be a time after 1970")
+	}
+	return t.AsTime().UnixMicro(), nil
+}
+
+func (b *backtestCall) run(ctx context.Context) error {
+	reporter, next, size := backtest.NewReporter(b.query, b.label), &appv1.BacktestAppResponse{}, 0
+	flush := func() {
+		select {
+		case b.responses <- next:
+		case <-ctx.Done(): // the next result is that error
+		}
+		next, size = &appv1.BacktestAppResponse{}, 0
+	}
+	for result, err := range backtest.Run(ctx, b.query, b.events.Events(ctx)) {
+		if err != nil {
+			return err
+		}
+		b.tested.Add(1)
+		if changed := reporter.Add(result); changed != nil && b.query.WithJSON {
+			if next.Changed, size = append(next.Changed, changed), size+changed.SizeVT(); size >= changedBatchBytes {
+				flush()
+			}
+		}
+	}
+	next.Report = reporter.Report()
+	flush()
+	return ctx.Err()
+}
+
+// send also reports progress while no response is ready. A failure ends the stream's context.
+func (b *backtestCall) send(srv grpc.ServerStream) error {
+	tick := time.Tick(backtestProgressEvery)
+	for res, more := (&appv1.BacktestAppResponse{}), true; more; {
+		res.Read, res.Tested = b.read.Load(), b.tested.Load()
+		if err := srv.SendMsg(res); err != nil || res.Report != nil {
+			return err
+		}
+		select {
+		case res, more = <-b.responses:
+		case <-tick:
+			res = &appv1.BacktestAppResponse{}
+		}
+	}
+	return nil
+}

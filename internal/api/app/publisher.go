@@ -1,0 +1,24 @@
+package app
+
+import appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+
+// forPublisher reduces a version to what a sender needs: the events with their labels, the keys that route them, and
+// which are decided. Rules, inputs and features would show how to evade the decisions.
+func forPublisher(v *appv1.AppVersion) {
+	if v == nil {
+		return
+	}
+	s := &appv1.Spec{App: v.Spec.App, Events: v.Spec.Events, Labels: v.Spec.Labels}
+	for _, e := range v.Spec.Entities {
+		s.Entities = append(s.Entities, &appv1.EntitySpec{Name: e.Name, Key: e.Key})
+	}
+	for _, m := range v.Spec.Models {
+		if m.Label != "" { // an import takes the label of the first learnt model for the main one
+			s.Models = append(s.Models, &appv1.ModelSpec{Name: m.Name, Label: m.Label, Events: m.Events, Shadow: m.Shadow})
+		}
+	}
+	for _, d := range v.Spec.Decide {
+		s.Decide = append(s.Decide, &appv1.DecideSpec{Name: d.Name})
+	}
+	v.Source, v.Spec = "", s
+}

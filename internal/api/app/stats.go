@@ -1,0 +1,26 @@
+package app
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/granary-dev/granary/internal/api"
+	"github.com/granary-dev/granary/internal/apps/stats"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+)
+
+var statsRoute = api.NewRoute("GET /apps/{app}/stats", parseStats, renderStats)
+
+func parseStats(r *http.Request, _ []byte, req *appv1.GetAppStatsRequest) error {
+	query, err := parseQuery(r.URL.RawQuery, "by")
+	req.App, req.By = r.PathValue("app"), query.Get("by")
+	return err
+}
+
+func renderStats(_ *appv1.GetAppStatsRequest, res *appv1.GetAppStatsResponse) (int, []byte) {
+	return http.StatusOK, stats.JSON(res)
+}
+
+func (s *Service) getAppStats(ctx context.Context, req *appv1.GetAppStatsRequest) (*appv1.GetAppStatsResponse, error) {
+	return s.Apps.Stats(ctx, req)
+}

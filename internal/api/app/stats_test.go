@@ -1,0 +1,28 @@
+package app_test
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"testing"
+
+	"github.com/granary-dev/granary/internal/testkit"
+)
+
+func TestStatsRoute(t *testing.T) {
+	w := serveShop(t)
+	const want = `{"version":1,"decisions":[],"models":[],"unmatchedLabels":[],"repeatedIds":[],"unavailable":[]}`
+	testkit.SucceedsSoon(t, func() error { // a slow shard is reported as unavailable
+		res, err := http.Get("http://" + w.addr + "/apps/shop/stats?by=week")
+		if err != nil {
+			return err
+		}
+		defer res.Body.Close()
+		if got, _ := io.ReadAll(res.Body); string(got) != want+"\n" {
+			return fmt.Errorf("got %s", got)
+		}
+		return nil
+	})
+	w.expect("GET /stats?by=weak", "", http.StatusBadRequest, "did you mean")
+	w.expect("GET /stats?since=1", "", http.StatusBadRequest, "unknown parameter")
+}

@@ -1,0 +1,112 @@
+package feast_test
+
+import (
+	"encoding/json"
+	"io"
+	"net/http"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/granary-dev/granary/internal/testkit/testapp"
+)
+
+const shop = `
+app: web-shop
+events:
+  sale: {fields: {at: time, user: int, item: string, price: double}, time: at}
+entities:
+  user:
+    key: user
+    features:
+      sales: {count: sale}
+      spend: {avg: sale.price}
+      prices: {last: sale.price, n: 2}
+      latest: {max: sale.at}
+  pair: {key: [user, item], features: {sales: {count: sale}}}
+`
+
+// other has the entity web.shop_pair, whose short name is that of web-shop.pair.
+const other = `
+app: web
+events: {e: {fields: {k: string}}}
+entities: {shop_pair: {key: k, features: {n: {count: e}}}}
+`
+
+var timestamps = regexp.MustCompile(`,"event_timestamps":\[("20[-\dT:]+Z",?)+\]`)
+
+func TestOnlineFeatures(t *testing.T) {
+	s, c := testapp.Serve(t)
+	c.Apply(shop)
+	c.Send("sale", `{"at":100,"user":9007199254740993,"item":"a/b%","price":1.5}`,
+		`{"at":200,"user":9007199254740993,"item":"c","price":4.5}`, `{"at":300,"user":2,"item":"c","price":7}`)
+	// expect checks the whole body of a success, or a part of an error's message.
+	expect := func(body string, status int, want string, headers ...string) {
+		t.Helper()
+		req, _ := http.NewRequestWithContext(t.Context(), "POST", "http://"+s.Addr()+"/get-online-features",
+			strings.NewReader(body))
+		for i := 0; i < len(headers); i += 2 {
+			req.Header.Set(headers[i], headers[i+1])
+		}
+		res, err := http.DefaultClient.Do(req)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer res.Body.Close()
+		text, _ := io.ReadAll(res.Body)
+		var failure struct{ Message string }
+		_ = json.Unmarshal(text, &failure)
+		ok := strings.Contains(failure.Message, want)
+		if status == 200 {
+			ok = timestamps.ReplaceAllString(string(text), "") == strings.Join(strings.Fields(want), "")+"\n"
+		}
+		if res.StatusCode != status || !ok {
+			t.Errorf("%.200s: got %d %s, want %d %s", body, res.StatusCode, text, status, want)
+		}
+	}
+	request := func(features, entities string) string {
+		return `{"features":["` + strings.ReplaceAll(features, " ", `","`) + `"],"entities":{` + entities + `}}`
+	}
+
+	expect(request("web_shop_user:sales web_shop_user:spend web_shop_user:prices web_shop_user:latest",
+		`"user":[9007199254740993,"2",3]`), 200, `
+		{"metadata": {"feature_names": ["user", "sales", "spend", "prices", "latest"]}, "results": [
+			{"values": [9007199254740993, "2", 3], "statuses": ["PRESENT", "PRESENT", "PRESENT"]},
+			{"values": [2, 1, 0], "statuses": ["PRESENT", "PRESENT", "PRESENT"]},
+			{"values": [3.0, 7.0, null], "statuses": ["PRESENT", "PRESENT", "NULL_VALUE"]},
+			{"values": [[4.5, 1.5], [7.0], null], "statuses": ["PRESENT", "PRESENT", "NULL_VALUE"]},
+			{"values": [200, 300, null], "statuses": ["PRESENT", "PRESENT", "NULL_VALUE"]}]}`)
+	expect(`{"features": ["web_shop_pair:sales", "web-shop.user:sales"], "full_feature_names": true, "future": 1,
+		"feature_service": null, "entities": {"user": [9007199254740993], "item": ["a/b%"]}}`, 200, `
+		{"metadata": {"feature_names": ["item", "user", "web_shop_pair__sales", "web-shop.user__sales"]}, "results": [
+			{"values": ["a/b%"], "statuses": ["PRESENT"]}, {"values": [9007199254740993], "statuses": ["PRESENT"]},
+			{"values": [1], "statuses": ["PRESENT"]}, {"values": [2], "statuses": ["PRESENT"]}]}`)
+	expect(request("web_shop_pair:sales", `"pair_key":["2/c"]`), 200, `
+		{"metadata": {"feature_names": ["pair_key", "sales"]}, "results": [
+			{"values": ["2/c"], "statuses": ["PRESENT"]}, {"values": [1], "statuses": ["PRESENT"]}]}`)
+
+	const sales, ada = "web_shop_user:sales", `"user":[1]`
+	expect(request("web_shop_usr:sales", ada), 404, `did you mean "web_shop_user"`)
+	expect(request("store_user:sales", ada), 404, "name it APP_ENTITY")
+	expect(request("web_shop_user:sale", ada), 404, `did you mean "sales"`)
+	expect(request("sales", ada), 400, "want VIEW:FEATURE")
+	expect(request(sales+" web_shop_pair:sales", ada), 400, "set full_feature_names")
+	expect(request("web_shop_pair:sales", ada), 400, "pair needs the join key user and item, or pair_key")
+	expect(request(sales, `"user":["x"]`), 400, "not a valid int")
+	expect(request(sales, ada+`,"item":[]`), 400, "entities")
+	expect(request(sales, ada+`,"z":[1,2]`), 400, "the same length")
+	expect(request(sales, `"user":1`), 400, "want a list")
+	for _, key := range []string{"null", "1.5", "[1]", "{}", "9223372036854775808"} {
+		expect(request(sales, `"user":[1,`+key+`]`), 400, "entities.user[1]")
+	}
+	for _, rows := range []int{1001, 100_000} {
+		expect(request(sales, `"user":[1`+strings.Repeat(",1", rows-1)+`]`), 400, "at most 1000 rows")
+	}
+	expect(`{"feature_service":"s","entities":{"user":[1]}}`, 400, "list features")
+	expect(`{"entities":{"user":[1]}}`, 400, "features")
+	expect(`[`, 400, `want {"features"`)
+	expect(request(sales, ada), 403, "trusted_origins", "Origin", "http://other.test")
+
+	c.Apply(other)
+	expect(request("web_shop_pair:sales", ada), 400, "could be web.shop_pair or web-shop.pair")
+}

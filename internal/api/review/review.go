@@ -1,0 +1,120 @@
+// Package review serves ReviewService.
+package review
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/api"
+	"github.com/granary-dev/granary/internal/apps/reviews"
+	"github.com/granary-dev/granary/internal/auth"
+	"github.com/granary-dev/granary/internal/base/excerpt"
+	"github.com/granary-dev/granary/internal/kinds/review"
+	reviewv1 "github.com/granary-dev/granary/proto/granary/review/v1"
+)
+
+var (
+	readCase = api.Access{Action: auth.Read, Target: caseTarget}
+	markCase = api.Access{Action: auth.Publish, Target: caseTarget}
+	// The handler checks the sources.
+	readSources = api.Access{Action: auth.Read, PerEvent: true}
+)
+
+func sourceTarget(source string) api.Target {
+	if name, isApp := strings.CutPrefix(source, reviews.AppPrefix); isApp {
+		return api.Target{App: name}
+	}
+	return api.Target{Kind: reviews.Accounts}
+}
+
+func caseTarget(req any) api.Target {
+	return sourceTarget(reviews.SourceOf(req.(interface{ GetName() string }).GetName()))
+}
+
+// Service serves ReviewService.
+type Service struct {
+	Reviews reviews.Service
+	Guard   *api.Guard
+}
+
+// Methods implements [api.Service].
+func (s *Service) Methods() []api.Method {
+	return []api.Method{
+		api.Unary(reviewv1.ReviewService_ListCases_FullMethodName, "ListCases", s.listCases).Needs(readSources),
+		api.Unary(reviewv1.ReviewService_GetCase_FullMethodName, "GetCase", s.getCase).Needs(readCase),
+		api.Unary(reviewv1.ReviewService_MarkCase_FullMethodName, "MarkCase", s.markCase).Needs(markCase).HoldsShutdown(),
+	}
+}
+
+func (s *Service) listCases(ctx context.Context, req *reviewv1.ListCasesRequest) (*reviewv1.ListCasesResponse, error) {
+	if reviewv1.State_name[int32(req.State)] == "" {
+		return nil, answer.Invalid(reviews.InvalidState, "state", "%d is not a state", req.State)
+	}
+	var after string
+	scope := fmt.Sprintf("cases %d %q", req.State, []string{req.Source, req.Rule, req.Outcome, req.Key, req.Entity})
+	page, err := api.OpenPage(req, api.ListToken, scope, api.KeyCursor(&after))
+	if err != nil {
+		return nil, err
+	}
+	res := &reviewv1.ListCasesResponse{}
+	if res.Sources, err = s.sources(ctx, req.Source); err != nil {
+		return nil, err
+	} else if _, err := s.Reviews.Apps.Grains.Kind(review.KindName); err != nil {
+		return nil, err
+	}
+	if res.Cases, after, err = s.Reviews.List(ctx, res.Sources, req, after, page.Limit); err != nil {
+		return nil, err
+	}
+	for i, size := 0, 0; i < len(res.Cases); i++ {
+		if size += proto.Size(res.Cases[i]); size > api.MaxPageBytes {
+			res.Cases, after = res.Cases[:i], reviews.PositionOf(res.Cases[i-1].Name)
+		}
+	}
+	if after != "" {
+		res.NextPageToken = page.Token([]byte(after))
+	}
+	return res, nil
+}
+
+// sources checks the source of a request. Without one, it returns all that the caller may read.
+func (s *Service) sources(ctx context.Context, source string) (sources []string, _ error) {
+	name, isApp := strings.CutPrefix(source, reviews.AppPrefix)
+	switch {
+	case source == "":
+		index, err := s.Reviews.Apps.Index(ctx)
+		if _, ok := s.Reviews.Apps.Grains.Catalog.Kind(reviews.Accounts); ok {
+			sources = []string{reviews.Accounts}
+		}
+		for _, listing := range index {
+			if !listing.Deleting {
+				sources = append(sources, reviews.AppPrefix+listing.Name)
+			}
+		}
+		hidden := func(source string) bool { return !s.Guard.Visible(ctx, sourceTarget(source)) }
+		return slices.DeleteFunc(sources, hidden), err
+	case !isApp && source != reviews.Accounts:
+		return nil, answer.Invalid(reviews.InvalidSource, "source", "want account or app/NAME; got %q", excerpt.Of(source))
+	}
+	err := s.Guard.Authorize(ctx, auth.Read, sourceTarget(source))
+	if err == nil && isApp {
+		_, err = s.Reviews.Apps.LoadFresh(ctx, name)
+	}
+	return []string{source}, err
+}
+
+func (s *Service) getCase(ctx context.Context, req *reviewv1.GetCaseRequest) (*reviewv1.GetCaseResponse, error) {
+	return s.Reviews.Get(ctx, req.Name)
+}
+
+func (s *Service) markCase(ctx context.Context, req *reviewv1.MarkCaseRequest) (*reviewv1.MarkCaseResponse, error) {
+	reviewer := "anonymous"
+	if s.Guard != nil {
+		reviewer = api.CallerOf(ctx).Principal.String()
+	}
+	return &reviewv1.MarkCaseResponse{}, s.Reviews.Mark(ctx, req, reviewer)
+}

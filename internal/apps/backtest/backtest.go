@@ -1,0 +1,146 @@
+// Package backtest decides on past events as a version of an app would have. It needs no cluster, and uses the code of
+// live decisions and of the trainers.
+//
+// Invariant: a decision depends on no event or label from after its own time.
+package backtest
+
+import (
+	"context"
+	"iter"
+	"slices"
+
+	"github.com/granary-dev/granary/internal/apps/training"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+	treesv1 "github.com/granary-dev/granary/proto/granary/trees/v1"
+)
+
+// Query selects a backtest.
+type Query struct {
+	App *plan.App
+	// Event is a decided type of event of the active version.
+	Event *plan.Event
+	// From and To are as in [training.Query]. The events before From still train the models, as often as an import would.
+	From, To int64
+	// Models has the imported models by digest.
+	Models map[string]*treesv1.Ensemble
+	// Lists may be nil. The entries that last at the journal time ListsAt apply to all events.
+	Lists   *pb.Lists
+	ListsAt int64
+	// Journaled names the learnt models that take the score that a decision has journaled, where there is one.
+	Journaled map[string]bool
+	// SpecOf returns an earlier version, or nil if it is gone. A score counts only if its version had the same model.
+	SpecOf func(version uint32) (*appv1.Spec, error)
+
+	// These are as in [training.Query].
+	WithJSON      bool
+	ExpiredBefore func(*pb.SeriesSpec) int64
+	Deleted       func(key string) int64
+	Reserve       func(bytes int64) error
+}
+
+// Result is an event with its features, its labels, and what the version decides.
+type Result struct {
+	*training.Row
+	// Decision has no features of its own.
+	Decision *appv1.Decision
+}
+
+// Run reads the app's events of all types, and then yields the results in order of event time.
+func Run(ctx context.Context, q Query, events iter.Seq2[training.Event, error]) iter.Seq2[Result, error] {
+	return func(yield func(Result, error) bool) {
+		rows := training.Query{App: q.App, Event: q.Event, To: q.To, WithLabels: true, WithJSON: q.WithJSON,
+			ExpiredBefore: q.ExpiredBefore, Deleted: q.Deleted, Reserve: q.Reserve}
+		for i := range q.Event.Columns {
+			rows.Columns = append(rows.Columns, i)
+		}
+		r := newRun(q)
+		if len(r.trainers) == 0 {
+			rows.From = q.From
+		}
+		for row, err := range rows.Rows(ctx, events) {
+			if err == nil {
+				err = r.compareVersion(row.Judgment.GetDecision().GetVersion())
+			}
+			if err != nil {
+				yield(Result{}, err)
+				return
+			}
+			if decision := r.decide(row); row.Time >= q.From && !yield(Result{row, decision}, nil) {
+				return
+			}
+		}
+	}
+}
+
+type run struct {
+	Query
+	trainers []*trainer
+	// held has, for each model, what its grain would hold.
+	held    []*pb.Models
+	trained []*pb.Model
+	// unchanged has the result of [Unchanged] for each version that has decided.
+	unchanged map[uint32]map[string]bool
+}
+
+func (r *run) compareVersion(number uint32) error {
+	if _, known := r.unchanged[number]; known || number == 0 || len(r.Journaled) == 0 {
+		return nil
+	}
+	earlier, err := r.SpecOf(number)
+	if r.unchanged[number] = nil; earlier == nil || err != nil {
+		return err
+	}
+	draft, err := plan.Draft(earlier)
+	if err == nil {
+		r.unchanged[number] = Unchanged(draft.Active, r.App.Active)
+	}
+	return err
+}
+
+func newRun(q Query) *run {
+	r, v := &run{Query: q, trained: make([]*pb.Model, len(q.Event.Decider.Models))}, q.App.Active
+	r.unchanged = map[uint32]map[string]bool{}
+	for _, m := range q.Event.Decider.Models {
+		if m.Label == "" {
+			r.held = append(r.held, &pb.Models{Models: []*pb.Model{{Trees: q.Models[m.Digest]}}})
+			continue
+		}
+		i := slices.IndexFunc(r.trainers, func(t *trainer) bool { return t.label == m.LabelID })
+		if i < 0 {
+			i, r.trainers = len(r.trainers), append(r.trainers, newTrainer(v, v.Label(m.Label)))
+		}
+		r.held = append(r.held, &r.trainers[i].held)
+	}
+	return r
+}
+
+func (r *run) decide(row *training.Row) *appv1.Decision {
+	for _, t := range r.trainers {
+		t.advance(row.Time, row.Time >= r.From)
+	}
+	d, actual := r.Event.Decider, row.Judgment.GetDecision()
+	for i, m := range d.Models {
+		if r.trained[i] = m.In(r.held[i]); r.Journaled[m.Name] && r.unchanged[actual.GetVersion()][m.Name] {
+			r.takeJournaled(i, actual.Scores)
+		}
+	}
+	decision := d.Decide(row.Values, r.trained, r.Lists, r.ListsAt)
+	decision.Id = row.ID
+	for _, t := range r.trainers {
+		t.add(r.Event, row, d.Probability(decision, t.label))
+	}
+	return decision
+}
+
+// takeJournaled replaces a model by one without trees, which returns its journaled score.
+func (r *run) takeJournaled(i int, scores []*appv1.Score) {
+	for _, score := range scores {
+		if score.Model == r.Event.Decider.Models[i].Name && score.Value != nil {
+			r.trained[i] = &pb.Model{Training: score.Training, Trees: &treesv1.Ensemble{Bias: *score.Value}}
+		} else if score.Model == r.Event.Decider.Models[i].Name {
+			r.trained[i] = nil
+		}
+	}
+}

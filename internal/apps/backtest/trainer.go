@@ -1,0 +1,95 @@
+package backtest
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/granary-dev/granary/internal/apps/training"
+	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
+)
+
+// trainer plays the cases, the trainer and the model grain of one label, with event time as its clock.
+type trainer struct {
+	app   string
+	label uint32
+	state pb.Trainer
+	held  pb.Models
+	// pending has the labels that are not known yet, in order of time.
+	pending []*pb.Offer
+
+	now, remindAt int64
+	reminder      *fraudv1.Train
+}
+
+func newTrainer(v *plan.Version, label *plan.Label) *trainer {
+	t := &trainer{app: v.Spec.App, label: label.Id, state: pb.Trainer{Offline: true}}
+	app.Configure(t, t.app, &t.state, plan.Training(v.Spec, label.LabelSpec))
+	return t
+}
+
+// Now implements learn.Turn, as do EventTime, After and Send.
+func (t *trainer) Now() time.Time       { return time.UnixMicro(t.now) }
+func (t *trainer) EventTime() time.Time { return t.Now() }
+
+func (t *trainer) After(d time.Duration, msg proto.Message) uint64 {
+	t.remindAt, t.reminder = t.now+d.Microseconds(), msg.(*fraudv1.Train)
+	return 0
+}
+
+func (t *trainer) Send(_ string, msg proto.Message) {
+	switch msg := msg.(type) {
+	case *pb.SetModels:
+		t.held.Models = msg.Models
+	case *fraudv1.Sampler:
+		t.held.Sampler = msg
+	}
+}
+
+// advance delivers the labels up to a time. A live trainer also trains in the pauses between examples.
+func (t *trainer) advance(until int64, live bool) {
+	for ; len(t.pending) > 0 && t.pending[0].Time <= until; t.pending[0], t.pending = nil, t.pending[1:] {
+		t.now = max(t.now, t.pending[0].Time)
+		app.Offer(t, t.app, &t.state, t.pending[0])
+	}
+	for live && t.reminder != nil && t.remindAt <= until {
+		reminder := t.reminder
+		t.now, t.reminder = max(t.now, t.remindAt), nil
+		app.Learner(t.app, &t.state).Remind(t, t.state.Sample, reminder)
+	}
+	t.now = until
+}
+
+// add offers a decided event, and schedules its labels.
+func (t *trainer) add(event *plan.Event, row *training.Row, probability float32) {
+	key := plan.CaseKey(t.app, event.Name, row.ID)
+	if row.ID == "" {
+		key += fmt.Sprint(row.Owner, " ", row.Seq)
+	}
+	weight := app.Preselect(t.held.Sampler, key, row.Time, probability)
+	var values []byte
+	if weight > 0 {
+		values = event.EncodeValues(row.Values, row.Precisions)
+		app.Offer(t, t.app, &t.state, &pb.Offer{Example: app.Unlabelled(key, row.Time, values, probability, weight),
+			Time: row.Time})
+	}
+	was := false
+	for _, label := range row.Changes {
+		if label.Id != t.label || weight == 0 && !was && !label.Value {
+			continue
+		} else if values == nil {
+			values = event.EncodeValues(row.Values, row.Precisions)
+		}
+		offer := &pb.Offer{Example: app.Labelled(key, row.Time, values, label.Value), Time: label.Time}
+		i, _ := slices.BinarySearchFunc(t.pending, label.Time+1, func(o *pb.Offer, at int64) int {
+			return cmp.Compare(o.Time, at)
+		})
+		t.pending, was = slices.Insert(t.pending, i, offer), label.Value
+	}
+}

@@ -1,0 +1,113 @@
+package apps
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
+	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/persistence/entry"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+// maxDecisionValues bounds the features in one response.
+const maxDecisionValues = 1_000_000
+
+func storedOf(r actors.Result) (*pb.Stored, error) {
+	stored := &pb.Stored{}
+	return stored, shardcall.DecodeReply(r.Reply, stored)
+}
+
+// decisions returns one for each result.
+func (b *Batch) decisions(ctx context.Context) ([]*appv1.Decision, error) {
+	out, events := make([]*appv1.Decision, len(b.results)), map[uint32]*plan.Event{b.version: b.routed}
+	for i, r := range b.results {
+		stored, err := storedOf(r)
+		if err == nil && stored.UndecidedId != "" {
+			stored.Judgment, err = b.service.lateJudgment(ctx, b.events[i].Key, r.Seq, stored.UndecidedId)
+		}
+		if err != nil {
+			return nil, err
+		}
+		if out[i] = stored.Judgment.GetDecision(); out[i] == nil {
+			out[i] = &appv1.Decision{}
+			continue
+		}
+		if number := out[i].Version; events[number] == nil {
+			if events[number], err = b.service.EventAt(ctx, b.app, b.routed.Name, number); err != nil {
+				return nil, err
+			}
+		}
+		events[out[i].Version].AddFeatures(out[i], stored.Judgment.Values)
+	}
+	return out, nil
+}
+
+// lateJudgment waits for the Recheck that decides on the event at a seq. The case cannot tell: it may belong to another
+// event with the same id.
+func (s *Service) lateJudgment(ctx context.Context, owner string, seq uint64, id string) (*pb.Judgment, error) {
+	var routing *pb.Routing
+	err := s.poll(ctx, func() (bool, error) {
+		records, err := s.history(ctx, app.EntityKind, owner, seq, 0)
+		for _, r := range records {
+			recheck := &pb.Recheck{}
+			if seq = r.Seq; r.Type != entry.Input || r.Event != app.RecheckType {
+				continue
+			} else if err := recheck.UnmarshalVT(r.Payload); err != nil {
+				return false, err
+			} else if recheck.Id != id {
+				continue
+			}
+			routing = &pb.Routing{}
+			if err := routing.UnmarshalVT(r.Value()); err != nil || !routing.Undecided {
+				return true, err
+			}
+		}
+		return false, err
+	})
+	if err != nil && answer.Of(err).RetryAfter > 0 {
+		err = answer.Outcome(actors.Unavailable,
+			"the event is stored, but its decision waits for the shard of the app; send it again with the same id")
+	}
+	return routing.GetJudgment(), err
+}
+
+// EventAt returns a type of event as a version declares it, which has the names of that version's features. If the app
+// no longer lists the version, the active one stands in.
+func (s *Service) EventAt(ctx context.Context, name, event string, number uint32) (*plan.Event, error) {
+	a, err := s.LoadFresh(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	version := a.Active
+	if number != version.Number && appliedOf(a.State, number) != nil {
+		earlier, err := s.Version(ctx, name, number)
+		if err != nil {
+			return nil, err
+		}
+		draft, err := plan.Draft(earlier.Spec)
+		if err != nil {
+			return nil, err
+		}
+		version = draft.Active
+	}
+	return cmp.Or(version.Event(event), &plan.Event{EventSpec: &appv1.EventSpec{Name: event}}), nil
+}
+
+// previewDecision decides on a row of all columns with the current models and lists.
+func (s *Service) previewDecision(ctx context.Context, name string, d *plan.Decider, row plan.Row,
+) (*appv1.Decision, error) {
+	lists := &pb.Lists{}
+	trained, err := s.Models(ctx, d)
+	if err == nil {
+		err = s.Grains.Get(ctx, app.ListsGrain(name), lists)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return d.Decide(row, trained, lists, s.Now().UnixMicro()), nil
+}

@@ -1,0 +1,149 @@
+package apps
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/base/excerpt"
+	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+// Error reasons of explanations.
+const (
+	InvalidID       = "INVALID_ID"
+	AmbiguousID     = "AMBIGUOUS_ID"
+	UnknownDecision = "UNKNOWN_DECISION"
+)
+
+// Explain is AppService.ExplainDecision.
+func (s *Service) Explain(ctx context.Context, req *appv1.ExplainDecisionRequest,
+) (*appv1.ExplainDecisionResponse, error) {
+	if req.Id == "" || !utf8.ValidString(req.Id) || !plan.ValidID(req.Id) {
+		return nil, answer.Invalid(InvalidID, "id", "must be 1 to %d bytes of UTF-8 without control characters",
+			plan.MaxIDBytes)
+	}
+	a, err := s.LoadFresh(ctx, req.App)
+	if err != nil {
+		return nil, err
+	}
+	events := a.eventsWithCases()
+	if spec.ValidName(req.Event) {
+		events = []string{req.Event}
+	} else if req.Event != "" {
+		return nil, unknown(UnknownEvent, "event", req.Event, events)
+	}
+	cases, opened, err := s.readCases(ctx, req, events)
+	if err == nil && len(opened) == 0 && len(events) > 0 {
+		// The case follows the decision by a send, from a shard that the id does not reveal.
+		if err = s.AwaitDelivery(ctx, everything(s.allShards()...)); err == nil {
+			cases, opened, err = s.readCases(ctx, req, events)
+		} else if ctx.Err() == nil {
+			err = answer.Outcome(actors.Unavailable, "the id is unknown so far, but an unavailable shard may have it")
+		}
+	}
+	switch {
+	case err != nil:
+		return nil, err
+	case len(opened) == 0:
+		return nil, a.errNoDecision(req, cases)
+	case len(opened) > 1:
+		return nil, answer.Invalid(AmbiguousID, "event", "is needed, because the id is that of %s",
+			strings.Join(opened, " and "))
+	}
+	return s.ExplainCase(ctx, a, cases[opened[0]])
+}
+
+// eventsWithCases returns the types of events that are decided or can be labelled.
+func (a *App) eventsWithCases() (names []string) {
+	for _, e := range slices.Concat(a.Active.Events, a.Newest().Events) {
+		if (e.Decider != nil || len(e.Labels) > 0) && !slices.Contains(names, e.Name) {
+			names = append(names, e.Name)
+		}
+	}
+	return names
+}
+
+// readCases returns an id's case for each type of event, and the types whose cases have their event.
+func (s *Service) readCases(ctx context.Context, req *appv1.ExplainDecisionRequest, events []string,
+) (_ map[string]*pb.Case, opened []string, _ error) {
+	cases := map[string]*pb.Case{}
+	for _, event := range events {
+		c := &pb.Case{}
+		if err := s.Grains.Get(ctx, app.CaseGrain(plan.CaseKey(req.App, event, req.Id)), c); err != nil {
+			return nil, nil, err
+		} else if cases[event] = c; c.Opened != nil {
+			opened = append(opened, event)
+		}
+	}
+	return cases, opened, nil
+}
+
+func (a *App) errNoDecision(req *appv1.ExplainDecisionRequest, cases map[string]*pb.Case) error {
+	id, events := excerpt.Of(req.Id), slices.Sorted(maps.Keys(cases))
+	message := fmt.Sprintf("no %s with the id %q is known; it was not sent, came before the app decided on it, "+
+		"or was deleted", strings.Join(events, " or "), id)
+	for _, event := range events {
+		if labels := a.labelsOf(cases[event]); len(labels) > 0 {
+			message = fmt.Sprintf("only a label has arrived for the %s %q (%s is %t); it applies once the event arrives",
+				event, id, labels[0].Name, labels[0].Value)
+		}
+	}
+	switch {
+	case req.Event != "" && a.Event(req.Event) == nil:
+		return unknown(UnknownEvent, "event", req.Event, spec.Names(a.Newest().Events))
+	case len(events) == 0:
+		message = req.App + " decides on no event; name the type of an event that an earlier version decided on"
+	}
+	return &answer.Refusal{Code: codes.NotFound, Reason: UnknownDecision, Message: message}
+}
+
+// labelsOf leaves out the values of labels that the active version has dropped or redefined.
+func (a *App) labelsOf(c *pb.Case) (labels []*appv1.GivenLabel) {
+	for _, label := range a.Active.Labels {
+		for _, v := range c.Verdicts {
+			if v.Label == label.Id && v.Latest != nil {
+				labels = append(labels, &appv1.GivenLabel{Name: label.Name, Value: v.Latest.Value,
+					Time: timestamppb.New(time.UnixMicro(v.Latest.Time))})
+			}
+		}
+	}
+	return labels
+}
+
+// ExplainCase explains a case that has its event.
+func (s *Service) ExplainCase(ctx context.Context, a *App, c *pb.Case) (*appv1.ExplainDecisionResponse, error) {
+	o := c.Opened
+	res := &appv1.ExplainDecisionResponse{Event: o.Event.Type, Json: o.Event.Json, Decision: o.Judgment.GetDecision(),
+		Time: timestamppb.New(time.UnixMicro(o.Time)), ArriveTime: timestamppb.New(time.UnixMicro(o.Arrived)),
+		Labels: a.labelsOf(c), Repeats: c.Repeats}
+	name, entity, key := plan.SplitKey(o.Owner)
+	if entity != plan.Unowned {
+		res.Owner = entity + "/" + key
+	}
+	if res.Decision == nil {
+		return res, nil
+	}
+	event, err := s.EventAt(ctx, name, res.Event, res.Decision.Version)
+	if err != nil {
+		return nil, err
+	}
+	event.AddFeatures(res.Decision, o.Judgment.Values)
+	if event.Decider != nil && appliedOf(a.State, res.Decision.Version) != nil { // otherwise another version stands in
+		res.Rules = event.Decider.Rules
+	}
+	return res, nil
+}

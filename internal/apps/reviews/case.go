@@ -1,0 +1,112 @@
+package reviews
+
+import (
+	"context"
+	"encoding/json"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	"github.com/granary-dev/granary/internal/kinds/review"
+	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+	reviewv1 "github.com/granary-dev/granary/proto/granary/review/v1"
+)
+
+// accountLabel names the label and the model of the built-in fraud kinds.
+const accountLabel = "fraud"
+
+func timestamp(micros int64) *timestamppb.Timestamp { return timestamppb.New(time.UnixMicro(micros)) }
+
+func summarize(name string, r *pb.Review) *reviewv1.Case {
+	c := &reviewv1.Case{Name: name, Source: SourceOf(name), State: reviewv1.State_STATE_OPEN}
+	if r.Mark != nil {
+		c.State, c.Reviewer, c.MarkTime = reviewv1.State_STATE_GENUINE, r.Mark.Reviewer, timestamp(r.Marked)
+		if r.Mark.Fraud {
+			c.State = reviewv1.State_STATE_FRAUD
+		}
+	}
+	if p := r.Opened.Payment; p != nil {
+		if c.Event = "Authorize"; r.Opened.Charged {
+			c.Event = "Charged"
+		}
+		c.Id, c.Time, c.AmountCents, c.Currency = p.TransactionId, timestamp(p.AtMicros), &p.AmountCents, p.Currency
+		c.Outcome, c.Rule = review.Verdict(p.Decision)
+		c.Entities = []*reviewv1.Entity{{Name: "account", Key: p.Account}, {Name: "merchant", Key: p.Merchant}}
+		return c
+	}
+	e := r.Opened.Event
+	d := e.Judgment.Decision
+	c.Event, c.Id, c.Time, c.Outcome, c.Rule = e.Event.Type, d.Id, timestamp(e.Time), d.Outcome, d.Rule
+	for _, grainKey := range e.Flag.Entities {
+		_, entity, key := plan.SplitKey(grainKey)
+		c.Entities = append(c.Entities, &reviewv1.Entity{Name: entity, Key: key})
+	}
+	return c
+}
+
+// Get is ReviewService.GetCase.
+func (s Service) Get(ctx context.Context, name string) (*reviewv1.GetCaseResponse, error) {
+	r, err := s.read(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	res := &reviewv1.GetCaseResponse{Case: summarize(name, r)}
+	if r.Opened.Payment != nil {
+		explainPayment(res, r.Opened)
+		return res, nil
+	}
+	a, err := s.Apps.LoadFresh(ctx, strings.TrimPrefix(res.Case.Source, AppPrefix))
+	if err != nil {
+		return nil, err
+	}
+	explained, err := s.Apps.ExplainCase(ctx, a, &pb.Case{Opened: r.Opened.Event})
+	if err != nil {
+		return nil, err
+	}
+	res.Json, res.Decision, res.Label = explained.Json, explained.Decision, labelOf(a, r.Opened)
+	if rule := spec.Find(explained.Rules, res.Case.Rule); rule != nil {
+		res.Reasons = []string{rule.When}
+	}
+	return res, nil
+}
+
+// explainPayment gives an account's decision the form of an app's.
+func explainPayment(res *reviewv1.GetCaseResponse, o *pb.OpenReview) {
+	p, c := o.Payment, res.Case
+	res.Json, res.Label = toJSON(struct {
+		ID       string `json:"transactionId"`
+		Merchant string `json:"merchant"`
+		Amount   int64  `json:"amountCents"`
+		Currency string `json:"currency,omitempty"`
+	}{p.TransactionId, p.Merchant, p.AmountCents, p.Currency}), accountLabel
+	from := p.GetDecision()
+	d := &appv1.Decision{Id: c.Id, Outcome: c.Outcome, Rule: c.Rule, Version: uint32(from.GetPolicyVersion()),
+		Unavailable: from.GetUnavailable(), Row: &appv1.FeatureRow{},
+		Scores: []*appv1.Score{{Model: accountLabel, Value: new(from.GetProbability()), Training: from.GetModelVersion()}}}
+	for _, f := range from.GetContributions() {
+		d.Contributions = append(d.Contributions, &appv1.Contribution{Model: accountLabel, Feature: f.Feature,
+			Value: plan.ToProto(f.Value), Effect: float32(f.LogOdds)})
+	}
+	var values []float64
+	d.Features, values = review.PaymentFeatures(o)
+	for _, value := range values {
+		d.Row.Values = append(d.Row.Values, plan.ToProto(value))
+	}
+	for _, r := range from.GetReasons() {
+		if r != accountv1.Reason_REASON_RULE && r != accountv1.Reason_REASON_MODEL {
+			words := strings.ReplaceAll(strings.TrimPrefix(r.String(), "REASON_"), "_", " ")
+			res.Reasons = append(res.Reasons, strings.ToLower(words))
+		}
+	}
+	res.Decision = d
+}
+
+func toJSON(value any) string {
+	text, _ := json.Marshal(value) // only strings, integers and bools
+	return string(text)
+}

@@ -1,0 +1,72 @@
+package reviews
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	"github.com/granary-dev/granary/internal/kinds/review"
+	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+	reviewv1 "github.com/granary-dev/granary/proto/granary/review/v1"
+)
+
+// Mark is ReviewService.MarkCase. The label goes first and also resolves the case, so a failure loses only the
+// reviewer's name. Both carry one time, so the case agrees with the labels even if two reviewers mark it at once.
+func (s Service) Mark(ctx context.Context, req *reviewv1.MarkCaseRequest, reviewer string) error {
+	if req.State != reviewv1.State_STATE_FRAUD && req.State != reviewv1.State_STATE_GENUINE {
+		return answer.Invalid(InvalidState, "state", "must be STATE_FRAUD or STATE_GENUINE")
+	}
+	r, err := s.read(ctx, req.Name)
+	if err != nil {
+		return err
+	}
+	// Event times may be ahead of the clock, and the mark must follow the event and its last label.
+	m := &pb.MarkReview{Fraud: req.State == reviewv1.State_STATE_FRAUD, Reviewer: reviewer,
+		Time: max(s.Apps.Now().UnixMicro(), r.Opened.Payment.GetAtMicros(), r.Mark.GetTime()+1)}
+	if r.Opened.Payment != nil {
+		err = s.labelPayment(ctx, r.Opened.Payment, m)
+	} else {
+		err = s.labelEvent(ctx, strings.TrimPrefix(SourceOf(req.Name), AppPrefix), r.Opened, m)
+	}
+	if err != nil {
+		return err
+	}
+	return s.commit(ctx, m, m.Time, review.Grain(req.Name))
+}
+
+func (s Service) labelPayment(ctx context.Context, p *accountv1.Decided, m *pb.MarkReview) error {
+	// The id alone comes first, because the charge may name another merchant than its Authorize did.
+	grain := Accounts + "/" + p.Account
+	err := s.commit(ctx, &accountv1.Labelled{TransactionId: p.TransactionId, Fraud: m.Fraud}, m.Time, grain)
+	if err != nil && answer.Of(err).Reason == answer.Rejected {
+		err = s.commit(ctx, &accountv1.Labelled{TransactionId: p.TransactionId, Fraud: m.Fraud, Merchant: p.Merchant,
+			ChargedAtMicros: p.AtMicros}, m.Time, grain)
+	}
+	return err
+}
+
+// labelOf returns the name of the label that a mark sends, or "".
+func labelOf(a *apps.App, o *pb.OpenReview) string {
+	if label := app.ReviewLabel(a.Active.Event(o.Event.Event.Type)); label != nil && !o.Repeat {
+		return label.Name
+	}
+	return ""
+}
+
+func (s Service) labelEvent(ctx context.Context, name string, o *pb.OpenReview, m *pb.MarkReview) error {
+	a, err := s.Apps.LoadFresh(ctx, name)
+	if err != nil || labelOf(a, o) == "" {
+		return err
+	}
+	event := toJSON(map[string]any{spec.LabelIDField: o.Event.Judgment.Decision.Id, spec.LabelValueField: m.Fraud,
+		spec.LabelTimeField: time.UnixMicro(m.Time).UTC().Format(time.RFC3339Nano)})
+	_, err = s.Apps.Send(ctx, &appv1.SendEventsRequest{App: name, Event: spec.LabelEvent(labelOf(a, o)),
+		Events: []string{event}})
+	return err
+}

@@ -1,0 +1,202 @@
+package stats
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/tally"
+	"github.com/granary-dev/granary/internal/kinds/learn"
+	"github.com/granary-dev/granary/internal/kinds/learn/metric"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+	treesv1 "github.com/granary-dev/granary/proto/granary/trees/v1"
+)
+
+const (
+	maxPeriods = 31
+	recentDays = 7
+)
+
+// Lengths are the lengths of a period.
+var Lengths = []string{"day", "week", "month"}
+
+// Model is a model of the active version, with what could be read of it.
+type Model struct {
+	*plan.Model
+	Event *plan.Event
+	// Against is the label that measures it, if any.
+	Against *plan.Label
+	// Held is the state of its grain, and Sample that of the label's trainer. Either may be nil.
+	Held   *pb.Models
+	Sample *pb.SampleResponse
+}
+
+// Models returns a learnt model with its label, and an imported one with each label of the event.
+func Models(active *plan.Version) (all []*Model) {
+	for _, e := range active.Events {
+		if e.Decider == nil {
+			continue
+		}
+		for _, m := range e.Decider.Models {
+			if len(e.Labels) == 0 {
+				all = append(all, &Model{Model: m, Event: e})
+			}
+			for _, l := range e.Labels {
+				if m.Label == "" || m.Label == l.Name {
+					all = append(all, &Model{Model: m, Event: e, Against: l})
+				}
+			}
+		}
+	}
+	return all
+}
+
+// Report measures the model. by is one of [Lengths], or empty.
+func (m *Model) Report(t *pb.Tally, by string, now time.Time) *appv1.ModelStats {
+	trained := m.In(m.Held)
+	out := &appv1.ModelStats{Model: m.Name, Event: m.Event.Name, Shadow: m.Shadow, Imported: m.Label == "",
+		Probability: m.Label != "" || trained.GetTrees().GetTransform() == treesv1.Transform_TRANSFORM_SIGMOID}
+	s := series{probability: out.Probability, mature: len(t.Days)}
+	var label uint32
+	if m.Against != nil {
+		out.Label, label, s.otherwiseFalse = m.Against.Name, m.Against.Id, m.Against.OtherwiseFalse
+	}
+	s.collect(t, m.Event.Name, m.Name, label)
+	examples := m.newSample(t)
+	if s.drift = s.journaledDrift(m.filledDay(t)); m.Label != "" {
+		s.drift = func(from, to int) *appv1.Drift {
+			return examples.scoreDrift(trained, s.days[from]*tally.DayMicros, (s.days[to-1]+1)*tally.DayMicros)
+		}
+	}
+	if s.otherwiseFalse {
+		maturity := cmp.Or(m.Against.AfterMicros, m.Sample.GetMaturity(), learn.DefaultMaturityDays*tally.DayMicros)
+		s.mature, _ = slices.BinarySearch(s.days, (now.UnixMicro()-maturity)/tally.DayMicros)
+	}
+	if n := len(s.days); n > 0 {
+		out.Overall = s.period(0, cmp.Or(min(n, s.mature), n))
+		out.Recent = s.period(n-min(recentDays, max(1, n/2)), n)
+	}
+	for _, length := range Lengths {
+		if out.By = length; length == by || by == "" && len(s.starts(length)) <= maxPeriods {
+			break
+		}
+	}
+	bounds := append(s.starts(out.By), len(s.days))
+	for i, end := range bounds[1:] {
+		out.Periods = append(out.Periods, s.period(bounds[i], end))
+	}
+	if m.Label != "" && m.Sample != nil {
+		out.Trainer, out.Inputs = trainerOf(m.Sample), m.inputs(trained, examples)
+	}
+	return out
+}
+
+// The histograms of a day.
+const (
+	scored = iota
+	labelledTrue
+	labelledFalse
+	classes
+)
+
+// series is the scores of one model on the days that have some.
+type series struct {
+	days       []int64
+	histograms [][classes]*pb.Histogram
+	// mature is the index of the first immature day.
+	mature                      int
+	otherwiseFalse, probability bool
+	// drift measures the days of a period.
+	drift func(from, to int) *appv1.Drift
+}
+
+func (s *series) collect(t *pb.Tally, event, model string, label uint32) {
+	for _, day := range t.Days {
+		var found [classes]*pb.Histogram
+		for _, h := range day.Histograms {
+			switch {
+			case h.Event != event || h.Model != model:
+			case h.Label == 0:
+				found[scored] = h
+			case h.Label == label && h.Value:
+				found[labelledTrue] = h
+			case h.Label == label:
+				found[labelledFalse] = h
+			}
+		}
+		if found[scored] != nil {
+			s.days, s.histograms = append(s.days, day.Day), append(s.histograms, found)
+		}
+	}
+}
+
+func dateOf(day int64) time.Time { return time.UnixMicro(day * tally.DayMicros).UTC() }
+
+// starts returns the index of each period's first day.
+func (s *series) starts(length string) (indexes []int) {
+	period := func(day int64) int64 {
+		switch length {
+		case "week":
+			return (day + 3) / 7 // 1970 began on a Thursday
+		case "month":
+			return day - int64(dateOf(day).Day())
+		}
+		return day
+	}
+	for i, day := range s.days {
+		if i == 0 || period(day) != period(s.days[i-1]) {
+			indexes = append(indexes, i)
+		}
+	}
+	return indexes
+}
+
+// scores is the sum of some histograms.
+type scores struct {
+	buckets map[int32]int64
+	count   int64
+	sum     float64
+}
+
+func (s *series) sum(class, from, to int) scores {
+	out := scores{buckets: map[int32]int64{}}
+	for _, day := range s.histograms[from:to] {
+		h := day[class]
+		for i, bucket := range h.GetBuckets() {
+			out.buckets[bucket] += h.Counts[i]
+			out.count += h.Counts[i]
+		}
+		out.sum += h.GetSum()
+	}
+	return out
+}
+
+func (s *series) period(from, to int) *appv1.Period {
+	all, positives := s.sum(scored, from, to), s.sum(labelledTrue, from, to)
+	negatives := s.sum(labelledFalse, from, to)
+	var ranking metric.Ranking
+	for _, bucket := range slices.Backward(slices.Sorted(maps.Keys(all.buckets))) {
+		if s.otherwiseFalse { // a label may reach its tally before the decision does
+			negatives.buckets[bucket] = max(0, all.buckets[bucket]-positives.buckets[bucket])
+		}
+		ranking.Add(positives.buckets[bucket], negatives.buckets[bucket])
+	}
+	p := &appv1.Period{FirstDay: dateOf(s.days[from]).Format(time.DateOnly), Decisions: all.count,
+		LastDay: dateOf(s.days[to-1]).Format(time.DateOnly), MeanScore: all.sum / float64(all.count),
+		Positives: ranking.Positives, Negatives: ranking.Negatives, Immature: to > s.mature}
+	known := float64(p.Positives + p.Negatives)
+	if known > 0 && !s.otherwiseFalse {
+		p.MeanScore = (positives.sum + negatives.sum) / float64(positives.count+negatives.count)
+	}
+	if known > 0 && s.probability {
+		p.ObservedRate = new(float64(p.Positives) / known)
+	}
+	if p.Positives > 0 && p.Negatives > 0 {
+		p.AveragePrecision, p.Auc = new(ranking.AveragePrecision()), new(ranking.AUC())
+	}
+	p.Drift = s.drift(from, to)
+	return p
+}

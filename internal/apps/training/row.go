@@ -1,0 +1,72 @@
+package training
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/granary-dev/granary/internal/base/extsort"
+	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+// assemble joins each event with the labels and features that follow it in byTime.
+func (c *computation) assemble(ctx context.Context, yield func(*Row, error) bool) error {
+	var row *Row
+	for record, err := range c.byTime.All() {
+		if err = cmp.Or(err, context.Cause(ctx)); err != nil {
+			return err
+		}
+		r := extsort.Record(record)
+		switch o, part := nextOrder(&r), r.NextInt(); part {
+		case eventPart:
+			if row != nil && !yield(c.complete(row), nil) {
+				return nil
+			}
+			row, err = c.newRow(o, r)
+		case labelsPart:
+			err = c.setLabels(row, r)
+		default:
+			for _, i := range c.entities[part].columns {
+				row.Precisions[i], row.Values[i] = aggregate.Precision(nextByte(&r)), nextValue(&r)
+			}
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if row != nil {
+		yield(c.complete(row), nil)
+	}
+	return nil
+}
+
+func (c *computation) newRow(o order, r extsort.Record) (_ *Row, err error) {
+	n := len(c.Event.Columns)
+	row := &Row{Event: Event{Type: c.Event.Name, Arrived: o.arrived, Owner: r.NextText(), Seq: uint64(o.seq)},
+		ID: r.NextText(), Time: o.time, Values: make(plan.Row, n), Precisions: make([]aggregate.Precision, n),
+		Labels: make([]*pb.Label, len(c.Event.Labels)), now: c.now}
+	if judgment := r.NextText(); judgment != "" {
+		row.Judgment = &pb.Judgment{}
+		err = row.Judgment.UnmarshalVT([]byte(judgment))
+	}
+	if c.WithJSON {
+		row.JSON = r.NextText()
+	}
+	for _, i := range c.fields {
+		row.Values[i] = nextValue(&r)
+	}
+	return row, err
+}
+
+// complete lets a row's decision override what was computed, before and after the derived values: a new one must follow
+// from what the decision saw, and an old one must stay as it was.
+func (c *computation) complete(row *Row) *Row {
+	if slices.ContainsFunc(c.Columns, c.Event.IsDerived) {
+		c.Event.SetJournaled(row.Values, row.Precisions, row.Judgment.GetValues())
+		c.Event.DeriveWith(row.Values, row.Precisions)
+	}
+	c.Event.SetJournaled(row.Values, row.Precisions, row.Judgment.GetValues())
+	return row
+}

@@ -1,0 +1,147 @@
+package app
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/granary-dev/granary/internal/apps/appjson"
+	"github.com/granary-dev/granary/internal/cli"
+	"github.com/granary-dev/granary/internal/cli/datafile"
+	"github.com/granary-dev/granary/internal/dataset"
+	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+)
+
+const listHelp = `
+
+NAME is an entity of a decided event, or one of its string, int or bool fields. A key has one entry, which replaces its
+earlier one. If an event has a blocked and an allowed key, it is blocked. The command returns once every node uses the
+change.
+
+JSON output: changed, the number of keys whose entry was added, changed or removed.`
+
+func blockCommand(a *cli.App, t *cli.Target) *cobra.Command {
+	return changeListsCommand(a, t, appv1.ListAction_LIST_ACTION_BLOCK, &cobra.Command{
+		Short: "Put keys on an app's block list",
+		Long:  `Gives the events of some keys the outcome "blocked" of the app file, whatever the rules say.`,
+		Example: `  granary app block payments card c1 c2 --for 24h
+  granary app block payments device --from devices.txt
+  granary app block payments card --from chargebacks.csv --column "Card No"`,
+	})
+}
+
+func allowCommand(a *cli.App, t *cli.Target) *cobra.Command {
+	return changeListsCommand(a, t, appv1.ListAction_LIST_ACTION_ALLOW, &cobra.Command{
+		Short:   "Put keys on an app's allow list",
+		Long:    `Gives the events of some keys the outcome "allowed" of the app file, whatever the rules say.`,
+		Example: "  granary app allow payments card c1 --for 7d",
+	})
+}
+
+func unlistCommand(a *cli.App, t *cli.Target) *cobra.Command {
+	return changeListsCommand(a, t, appv1.ListAction_LIST_ACTION_UNLIST, &cobra.Command{
+		Short:   "Take keys off an app's block or allow list",
+		Long:    "Removes the entries of some keys, also those of a name that the app no longer has.",
+		Example: "  granary app unlist payments card c1",
+	})
+}
+
+func changeListsCommand(a *cli.App, t *cli.Target, action appv1.ListAction, cmd *cobra.Command) *cobra.Command {
+	var from, column string
+	req, verb := &appv1.ChangeListsRequest{Action: action}, cli.EnumName(action.String(), "LIST_ACTION_")
+	cmd.Use, cmd.Long = verb+" APP NAME [KEY...]", cmd.Long+listHelp
+	cmd.Args = argsBetween(2, math.MaxInt, "an app, an entity or field, and keys")
+	cmd.ValidArgsFunction = Complete(t, entityNames)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if req.App, req.Name, req.Keys = args[0], args[1], args[2:]; from != "" {
+			keys, err := readKeys(cmd.Context(), a, from, req.Name, column)
+			if err != nil {
+				return err
+			}
+			req.Keys = append(req.Keys, keys...)
+		}
+		if from == "" && column != "" {
+			return cli.Usage(cmd, "--column needs --from FILE")
+		} else if len(req.Keys) == 0 {
+			return cli.Usage(cmd, "no keys; give them as arguments, or in the file of --from")
+		}
+		r, err := appv1.NewAppServiceClient(t.For(cmd)).ChangeLists(cmd.Context(), req)
+		if err != nil {
+			return err
+		}
+		if action == appv1.ListAction_LIST_ACTION_BLOCK && !a.JSON() {
+			status, _ := fetch(cmd.Context(), t.For(cmd), req.App) // the change has succeeded
+			warnOfBlocked(a, status.GetActive().GetSpec())
+		}
+		text := verb + "ed " + cli.Plural(r.Changed, "key")
+		if same := len(req.Keys) - int(r.Changed); same > 0 {
+			text += " (" + cli.Count(same) + " unchanged)"
+		}
+		return a.Result(map[string]uint32{"changed": r.Changed}, text)
+	}
+	cmd.Flags().StringVar(&from, "from", "", "`file` with one key on each line; - is standard input")
+	cmd.Flags().StringVar(&column, "column", "", "read the keys from this `column` of a CSV, JSON, xlsx or Parquet file")
+	if action != appv1.ListAction_LIST_ACTION_UNLIST {
+		cmd.Flags().Var(cli.DurationFlag(&req.Duration), "for", "how long the entries last (default: until unlisted)")
+	}
+	return cmd
+}
+
+// readKeys reads a column of a data file, or without one a key from each line.
+func readKeys(ctx context.Context, a *cli.App, path, name, column string) ([]string, error) {
+	in, err := datafile.Open(a, path, &datafile.Flags{})
+	if err != nil {
+		return nil, err
+	}
+	defer in.Close()
+	keys, err := dataset.ReadKeys(ctx, in.Reader(), name, column, app.MaxListed)
+	if err != nil {
+		return nil, cli.Fail("list one key on each line, or name a column of the file with --column", "%s: %w", in.Name, err)
+	}
+	return keys, nil
+}
+
+// warnOfBlocked covers an app with outcomes of its own, whose callers would not know the default one for a blocked key.
+func warnOfBlocked(a *cli.App, s *appv1.Spec) {
+	for _, d := range s.GetDecide() {
+		gives := func(r *appv1.RuleSpec) bool { return r.Then == d.Blocked }
+		if d.Blocked == spec.DefaultBlocked && d.Otherwise != d.Blocked && !slices.ContainsFunc(d.Rules, gives) {
+			fmt.Fprintf(a.Err, "warning: a blocked %s gets the outcome %s, which no rule gives; \"blocked\" under decide "+
+				"sets another\n", d.Name, d.Blocked)
+		}
+	}
+}
+
+func listsCommand(a *cli.App, t *cli.Target) *cobra.Command {
+	return &cobra.Command{
+		Use:   "lists APP [NAME]",
+		Short: "Show an app's blocked and allowed keys",
+		Long: `Lists the blocked and allowed keys of an app, or those of one entity or field. An entry is unused if no decided
+event of the active version can have its key.
+
+JSON output, one object per line: name, key, list (block or allow), expireTime, unused.`,
+		Example:           "  granary app lists payments",
+		Args:              argsBetween(1, 2, "an app and optionally an entity or field"),
+		ValidArgsFunction: Complete(t, entityNames),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			table := a.NewTable("NAME", "KEY", "LIST", "EXPIRES")
+			page := func(size uint32, token string) ([]*appv1.ListEntry, string, error) {
+				req := &appv1.GetListsRequest{App: args[0], Name: append(args, "")[1], PageSize: size, PageToken: token}
+				r, err := appv1.NewAppServiceClient(t.For(cmd)).GetLists(cmd.Context(), req)
+				return r.GetEntries(), r.GetNextPageToken(), err
+			}
+			return cli.PrintPages(table, 0, "listed key", page, func(e *appv1.ListEntry) error {
+				list := appjson.ListOf(e)
+				if e.Unused {
+					list += " (unused)"
+				}
+				return table.Item(appjson.ListEntry(e), e.Name, e.Key, list, cli.ExpiryText(e.ExpireTime))
+			})
+		},
+	}
+}

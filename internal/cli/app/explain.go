@@ -1,0 +1,79 @@
+package app
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/granary-dev/granary/internal/apps/appjson"
+	"github.com/granary-dev/granary/internal/cli"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+)
+
+func explainCommand(a *cli.App, t *cli.Target) *cobra.Command {
+	var event string
+	cmd := &cobra.Command{
+		Use:   "explain APP ID",
+		Short: "Show a past decision with its rules, features and labels",
+		Long: `Shows the decision on an event as it was made, with the rules and features of its version, and the labels that
+have arrived since. ID is the event's id, or for an event without one, the id of its decision.
+
+JSON output: the members of a decision, as in "granary app send", and event, data, time, arriveTime, owner, rules,
+labels and repeats.`,
+		Example:           "  granary app explain payments p17",
+		Args:              cli.ExactArgs(2, "an app and the id of an event"),
+		ValidArgsFunction: Complete(t, nil),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			req := &appv1.ExplainDecisionRequest{App: args[0], Event: event, Id: args[1]}
+			r, err := appv1.NewAppServiceClient(t.For(cmd)).ExplainDecision(cmd.Context(), req)
+			if err != nil {
+				return err
+			} else if a.JSON() {
+				return a.PrintJSON(appjson.Explanation(req.Id, r))
+			}
+			return printExplanation(a, req.Id, r)
+		},
+	}
+	cmd.Flags().StringVar(&event, "event", "", "`type` of the event, if several have the id")
+	return cmd
+}
+
+func printExplanation(a *cli.App, id string, r *appv1.ExplainDecisionResponse) error {
+	var labels []string
+	for _, l := range r.Labels {
+		labels = append(labels, fmt.Sprintf("%s is %t since %s", l.Name, l.Value, cli.TimeText(l.Time)))
+	}
+	data := strings.NewReplacer("\n", " ", "\r", "", "\t", " ").Replace(r.Json)
+	figures := []cli.Figure{{"event", r.Event + " " + id}, {"time", cli.TimeText(r.Time)}, {"owner", r.Owner},
+		{"data", data}, {"labels", strings.Join(labels, ", ")}}
+	if r.Repeats > 0 {
+		figures = append(figures,
+			cli.Figure{"note", cli.Plural(r.Repeats, "later event") + " had the same id; this is the first"})
+	}
+	d := r.Decision
+	if d == nil {
+		return printDecision(a, &appv1.Decision{Outcome: "none: the event was stored without a decision"}, figures...)
+	} else if err := printDecision(a, d, append(figures, cli.Figure{"version", fmt.Sprint(d.Version)})...); err != nil {
+		return err
+	}
+	rules := [][]string{{"RULE", "MATCHED", "THEN", "WHEN"}}
+	for _, rule := range r.Rules {
+		matched, then := "no", rule.Then
+		if slices.Contains(d.Failed, rule.Name) {
+			matched = "failed"
+		} else if slices.Contains(d.Matched, rule.Name) || slices.Contains(d.Shadow.GetMatched(), rule.Name) {
+			matched = "yes"
+		}
+		if rule.Shadow {
+			then += " (shadow)"
+		}
+		rules = append(rules, []string{rule.Name, matched, then, rule.When})
+	}
+	if err := printTables(a, rules); err != nil {
+		return err
+	}
+	fmt.Fprintln(a.Out)
+	return printFeatures(a, d.Features, d.Row)
+}

@@ -1,0 +1,152 @@
+package app
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/granary-dev/granary/internal/cli"
+	"github.com/granary-dev/granary/internal/cli/datafile"
+	"github.com/granary-dev/granary/internal/dataset/starter"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+)
+
+type initView struct {
+	App         string             `json:"app"`
+	Event       string             `json:"event"`
+	Source      string             `json:"source"`
+	ImportFlags []string           `json:"importFlags"`
+	Omitted     []starter.Omission `json:"omitted"`
+	Warnings    []string           `json:"warnings"`
+}
+
+type initializer struct {
+	app     *cli.App
+	path    string
+	choices starter.Choices
+	file    datafile.Flags
+	// fileFlags has the arguments that describe the file, which an import needs too.
+	fileFlags []string
+}
+
+func initCommand(a *cli.App) *cobra.Command {
+	in := &initializer{app: a, choices: starter.Choices{Types: map[string]string{}}}
+	cmd := &cobra.Command{
+		Use:   "init --from FILE [--label COLUMN]",
+		Short: "Print an app that fits a data file",
+		Long: `Finds the id, time, entity and numeric columns of a file, and prints a commented app with standard features and
+starter rules. With --label, the app also learns a model. Columns that would leak the label are left out. It reads
+the files that "granary import app" reads, and needs no node.
+
+JSON output: app, event, source, importFlags, warnings, and omitted with column and reason.`,
+		Example: `  granary app init --from payments.csv --label is_fraud > app.yaml
+  granary app init --from logins.parquet --event login --entity user --entity ip`,
+		Args: cli.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return in.run(cmd) },
+	}
+	f, c := cmd.Flags(), &in.choices
+	in.file.AddFileFlags(cmd)
+	f.VisitAll(func(flag *pflag.Flag) { flag.Value = recordedValue{flag.Value, flag.Name, &in.fileFlags} })
+	f.Lookup("map").Hidden, f.Lookup("set").Hidden = true, true
+	optional := func(to **string, name, what string) {
+		f.Func(name, "`column` with "+what+", or '' for none (default: detected)", func(text string) error {
+			*to = &text
+			return nil
+		})
+	}
+	f.StringVar(&in.path, "from", "", "the data `file`, or - for standard input")
+	f.StringVar(&c.Label, "label", "", "`column` with the yes or no that a model should learn")
+	f.StringVar(&c.App, "name", "", "`name` of the app (default: that of the file)")
+	f.StringVar(&c.Event, "event", "", "`name` of the event (default: payment or event)")
+	optional(&c.ID, "id", "the event's id")
+	optional(&c.Time, "time", "the event time")
+	optional(&c.Amount, "amount", "the number to aggregate")
+	f.StringArrayVar(&c.Entities, "entity", nil, "key `column` of an entity; repeatable, and the first one decides")
+	f.Func("type", "declare a column, even one that is left out, as `column=type`; repeatable", in.setType)
+	return cmd
+}
+
+// recordedValue notes each use of a flag.
+type recordedValue struct {
+	pflag.Value
+	name string
+	to   *[]string
+}
+
+func (v recordedValue) Set(text string) error {
+	*v.to = append(*v.to, "--"+v.name, text)
+	return v.Value.Set(text)
+}
+
+func (in *initializer) setType(text string) error {
+	i := strings.LastIndexByte(text, '=')
+	if i < 1 || !slices.Contains([]string{"string", "int", "double", "bool", "time"}, text[i+1:]) {
+		return errors.New("want a column, =, and string, int, double, bool or time")
+	}
+	in.choices.Types[text[:i]] = text[i+1:]
+	return nil
+}
+
+func (in *initializer) run(cmd *cobra.Command) error {
+	switch c := in.choices; {
+	case in.path == "":
+		return cli.Usage(cmd, "%s needs --from FILE", cmd.CommandPath())
+	case len(in.file.Map)+len(in.file.Set) > 0:
+		return cli.Usage(cmd, "--map and --set need an existing app; choose columns with --id, --time, --amount and --entity")
+	case c.App != "" && !spec.ValidApp(c.App):
+		return cli.Usage(cmd, "invalid --name %q: use up to 64 of a-z, 0-9, '-' and '_', starting with a letter", c.App)
+	case len(c.Entities) > spec.MaxEntities:
+		return cli.Usage(cmd, "--entity may be given at most %d times", spec.MaxEntities)
+	}
+	in.choices.App = cmp.Or(in.choices.App, starter.AppName(filepath.Base(in.path)))
+	file, err := datafile.Open(in.app, in.path, &in.file)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	d := starter.New(in.choices)
+	events, err := datafile.ReadSet(cmd.Context(), file, d.Read)
+	if err != nil {
+		return err
+	}
+	events.Close()
+	if events.Bad > 0 {
+		d.Warnings = append(d.Warnings, fmt.Sprintf("skipped %s; see %s", cli.Plural(events.Bad, "bad row"), in.file.Rejects))
+	}
+	return in.print(d)
+}
+
+func (in *initializer) print(d *starter.Draft) error {
+	a, flags := in.app, in.fileFlags
+	for _, field := range slices.Sorted(maps.Keys(d.Map)) {
+		flags = append(flags, "--map", field+"="+d.Map[field])
+	}
+	load := "granary import app " + d.App + " " + d.Event
+	for _, argument := range append([]string{in.path}, flags...) {
+		load += " " + cli.Plain(cli.ShellQuote(argument))
+	}
+	load += " --history"
+	source := d.Source(load)
+	if a.JSON() {
+		return a.PrintJSON(initView{d.App, d.Event, source, orEmpty(flags), orEmpty(d.Omitted), orEmpty(d.Warnings)})
+	}
+	if _, err := fmt.Fprint(a.Out, source); err != nil {
+		return err
+	}
+	for _, warning := range d.Warnings {
+		fmt.Fprintln(a.Err, "warning:", cli.Plain(warning))
+	}
+	if len(d.Omitted) > 0 {
+		fmt.Fprintf(a.Err, "left out %s; the app's comments say why, and --type COLUMN=TYPE declares one\n",
+			cli.Plural(len(d.Omitted), "column"))
+	}
+	fmt.Fprintf(a.Err, "next: save the app as app.yaml, and run\n  granary app apply app.yaml\n  %s\n", load)
+	return nil
+}

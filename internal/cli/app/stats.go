@@ -1,0 +1,127 @@
+package app
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/granary-dev/granary/internal/cli"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+)
+
+// printStats prints the decisions of one version in full, and one line for each of the others.
+func printStats(a *cli.App, name string, version *appv1.AppVersion, s *appv1.GetAppStatsResponse) error {
+	others := [][]string{{"OTHER VERSION", "EVENT", "DECISIONS", "OUTCOMES"}}
+	for _, d := range s.Decisions {
+		if d.Version == version.Number {
+			if err := printDecisionStats(a, d, spec.Find(version.Spec.Decide, d.Event)); err != nil {
+				return err
+			}
+		} else if d.Total.Count > 0 {
+			others = append(others, []string{fmt.Sprint(d.Version), d.Event, hitsText(d.Total), outcomesText(d.Outcomes)})
+		}
+	}
+	if err := printTables(a, others, modelTable(s.Models)); err != nil {
+		return err
+	}
+	var figures []cli.Figure
+	for _, m := range s.Models {
+		figures = append(figures, trainerFigures(m)...)
+	}
+	if len(s.Models) > 0 {
+		figures = append(figures, cli.Figure{}, cli.Figure{"over time", "granary app show " + name + " --quality"})
+	}
+	return a.PrintFigures(append(figures, warnings(s)...)...)
+}
+
+func printDecisionStats(a *cli.App, d *appv1.DecisionStats, declared *appv1.DecideSpec) error {
+	figures := []cli.Figure{{},
+		{"decisions", fmt.Sprintf("%s on %s by version %d", hitsText(d.Total), d.Event, d.Version)}}
+	if labelled(d.Total) {
+		var names []string
+		for _, l := range d.Total.Labels {
+			names = append(names, l.Label)
+		}
+		figures = append(figures, cli.Figure{"labels", "(+true -false) so far, of " + strings.Join(names, ", ")})
+	}
+	if d.Degraded.Count > 0 {
+		figures = append(figures, cli.Figure{"degraded", hitsText(d.Degraded) + " could not read all their inputs in time"})
+	}
+	if err := a.PrintFigures(figures...); err != nil {
+		return err
+	}
+	outcomes := [][]string{{"OUTCOME", ">SHARE", "DECISIONS"}}
+	for _, o := range d.Outcomes {
+		share := fmt.Sprintf("%.2f%%", 100*float64(o.Hits.Count)/float64(max(1, d.Total.Count)))
+		outcomes = append(outcomes, []string{o.Outcome, share, hitsText(o.Hits)})
+	}
+	rules := [][]string{{"RULE", "THEN", "DECIDED", "MATCHED", "FAILED", "?WHEN"}}
+	shadowRules := [][]string{{"SHADOW RULE", "THEN", "MATCHED", "FAILED", "WOULD CHANGE", "?WHEN"}}
+	for _, l := range d.Lists {
+		then := declared.GetAllowed()
+		if l.Rule == spec.BlockList {
+			then = declared.GetBlocked()
+		}
+		rules = append(rules, []string{l.Rule, then, hitsText(l.Hits), "-", "-", l.Listed + " is listed"})
+	}
+	for _, r := range declared.GetRules() {
+		counts := &appv1.RuleStats{}
+		if i := slices.IndexFunc(d.Rules, func(s *appv1.RuleStats) bool { return s.Rule == r.Name }); i >= 0 {
+			counts = d.Rules[i]
+		}
+		matched, failed := hitsText(counts.Matched), hitsText(counts.Failed)
+		if r.Shadow {
+			shadowRules = append(shadowRules, []string{r.Name, r.Then, matched, failed, outcomesText(counts.Changed), r.When})
+		} else {
+			rules = append(rules, []string{r.Name, r.Then, hitsText(counts.Decided), matched, failed, r.When})
+		}
+	}
+	shadow := [][]string{{"LIVE", "SHADOW", "DECISIONS"}}
+	for _, s := range d.Shadow {
+		shadow = append(shadow, []string{s.Live, s.Shadow, hitsText(s.Hits)})
+	}
+	return printTables(a, outcomes, rules, shadowRules, shadow)
+}
+
+func labelled(h *appv1.Hits) bool {
+	return slices.ContainsFunc(h.GetLabels(), func(l *appv1.LabelHits) bool { return l.Positives+l.Negatives > 0 })
+}
+
+func hitsText(h *appv1.Hits) string {
+	if !labelled(h) {
+		return cli.Count(h.GetCount())
+	}
+	var labels []string
+	for _, l := range h.Labels {
+		labels = append(labels, "+"+cli.Count(l.Positives)+" -"+cli.Count(l.Negatives))
+	}
+	return cli.Count(h.Count) + " (" + strings.Join(labels, ", ") + ")"
+}
+
+func outcomesText(outcomes []*appv1.OutcomeStats) string {
+	var parts []string
+	for _, o := range outcomes {
+		parts = append(parts, o.Outcome+" "+hitsText(o.Hits))
+	}
+	return cli.Dash(strings.Join(parts, ", "))
+}
+
+func warnings(s *appv1.GetAppStatsResponse) (figures []cli.Figure) {
+	for _, c := range s.UnmatchedLabels {
+		figures = append(figures, cli.Figure{"unmatched", fmt.Sprintf(
+			"%s of %s without an event so far; check the ids", cli.Plural(c.Count, "label"), c.Name)})
+	}
+	for _, c := range s.RepeatedIds {
+		figures = append(figures, cli.Figure{"repeated", fmt.Sprintf(
+			"%s with the id of an earlier one; labels apply only to the first", cli.Plural(c.Count, c.Name+" event"))})
+	}
+	if len(s.Unavailable) > 0 {
+		figures = append(figures, cli.Figure{"incomplete", "the figures lack " + strings.Join(s.Unavailable, ", ") +
+			"; granary status shows the unavailable shards"})
+	}
+	if figures == nil {
+		return nil
+	}
+	return append([]cli.Figure{{}}, figures...)
+}

@@ -1,0 +1,160 @@
+package eval
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"slices"
+	"strconv"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/granary-dev/granary/internal/apps/backtest"
+	"github.com/granary-dev/granary/internal/apps/training"
+	"github.com/granary-dev/granary/internal/base/spelling"
+	"github.com/granary-dev/granary/internal/dataset"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	treesv1 "github.com/granary-dev/granary/proto/granary/trees/v1"
+)
+
+// rowID is the id field of an event that declares none. It stands for the id that a node would generate.
+const rowID = "generated_id"
+
+// App is an app under evaluation.
+type App struct {
+	// Event is the type of the tested events.
+	Event *plan.Event
+	// Labels are those to read from the file. The first is the truth to measure against.
+	Labels []string
+
+	plan   *plan.App
+	models map[string]*treesv1.Ensemble
+}
+
+// NewApp selects a decided type of event, by default the only one. The imported models are given by digest.
+func NewApp(s *appv1.Spec, models map[string]*treesv1.Ensemble, event string) (*App, error) {
+	switch decided := spec.Names(s.Decide); {
+	case len(decided) == 0:
+		return nil, fmt.Errorf("the app %s decides on no event; add a section decide", s.App)
+	case event == "" && len(decided) > 1:
+		return nil, fmt.Errorf("the app decides on %s; choose one with --event", strings.Join(decided, ", "))
+	case event == "":
+		event = decided[0]
+	case !slices.Contains(decided, event):
+		return nil, fmt.Errorf("--event: %s", spelling.Unknown("decided event", event, decided))
+	}
+	s = proto.CloneOf(s)
+	if e := spec.Find(s.Events, event); e.Id == "" {
+		e.Id, e.Fields = rowID, append(e.Fields, &appv1.Field{Name: rowID, Type: appv1.Type_TYPE_STRING})
+	}
+	p, err := plan.Draft(s)
+	if err != nil {
+		return nil, err
+	}
+	a := &App{Event: p.Active.Event(event), plan: p, models: models}
+	if a.Labels = dataset.LabelsOf(a.Event); len(a.Labels) == 0 {
+		a.Labels = []string{"fraud"}
+	}
+	return a, nil
+}
+
+// AppPlan is the evaluation of an app, ready to run once.
+type AppPlan struct {
+	*App
+	selection *FraudPlan
+	view      *dataset.PaymentView
+	steps     iter.Seq2[dataset.AppStep, error]
+	// ranked has the indexes of the models to rank, and decisions an element for each case.
+	ranked    []int
+	decisions []*appv1.Decision
+}
+
+// Plan selects the tested rows as [PlanFraud] does. The schema has read the rows.
+func (a *App) Plan(ctx context.Context, name string, schema *dataset.AppSchema, rows *dataset.Set[dataset.AppEvent],
+	protocol FraudProtocol,
+) (_ *AppPlan, err error) {
+	labels := dataset.LabelProtocol{Delay: protocol.LabelDelay, PositivesOnly: protocol.FraudsOnly}
+	p := &AppPlan{App: a, view: dataset.NewPaymentView(a.plan.Active, a.Event), ranked: a.rankedModels(),
+		steps: schema.Timeline(rows, labels, rows.Last.Add(labels.Delay))}
+	transactions := func(yield func(dataset.Transaction, error) bool) {
+		for e, err := range rows.All() {
+			var t dataset.Transaction
+			if err == nil {
+				t = p.view.Transaction(e)
+			}
+			if t.Account == "" {
+				t.Account = ungrouped + strconv.Itoa(t.Line)
+			}
+			if !yield(t, err) {
+				return
+			}
+		}
+	}
+	if label := spec.Find(a.Event.Labels, a.Labels[0]); label != nil {
+		protocol.onlyLabelled = !label.OtherwiseFalse
+	}
+	p.selection, err = planCases(ctx, Data[dataset.Transaction]{name, transactions}, protocol, p.terms())
+	return p, err
+}
+
+// rankedModels puts the live models first, and leaves out those that learn another label.
+func (a *App) rankedModels() (indexes []int) {
+	for _, shadow := range []bool{false, true} {
+		for i, m := range a.Event.Decider.Models {
+			if m.Shadow == shadow && (m.Label == "" || m.Label == a.Labels[0]) {
+				indexes = append(indexes, i)
+			}
+		}
+	}
+	return indexes
+}
+
+// Run decides on the rows, and trains the models as their labels arrive. It reports each phase with its share done.
+func (p *AppPlan) Run(ctx context.Context, progress func(phase string, done, total int)) (*FraudResult, error) {
+	r, cases := &p.selection.result, p.selection.cases
+	for result, err := range p.backtest(ctx, progress) {
+		if err != nil {
+			return nil, err
+		}
+		progress("decided", int(result.Seq)+1, r.Replayed)
+		if n := len(p.decisions); n < len(cases) && cases[n].row == int(result.Seq) {
+			result.Decision.Contributions = nil // to save memory
+			p.decisions = append(p.decisions, result.Decision)
+		}
+	}
+	if len(p.decisions) != len(cases) {
+		return nil, fmt.Errorf("the backtest decided on %d of the %d tested rows", len(p.decisions), len(cases))
+	}
+	progress("measuring", 0, 0)
+	p.measure()
+	return r, nil
+}
+
+func (p *AppPlan) backtest(ctx context.Context, progress func(string, int, int)) iter.Seq2[backtest.Result, error] {
+	r := &p.selection.result
+	// Each row arrives at its own time, and its number orders the rows of equal times as in the file.
+	events := func(yield func(training.Event, error) bool) {
+		defer progress("computing features", 0, 0)
+		row := 0
+		for s, err := range p.steps {
+			e := training.Event{Type: p.Event.Name, JSON: s.JSON, Arrived: s.At.UnixMicro(), Seq: uint64(row)}
+			if row == r.Replayed {
+				return
+			} else if s.Label != "" {
+				e.Type, e.JSON = spec.LabelEvent(s.Label), s.LabelJSON()
+				r.Labels++
+			} else {
+				row++
+				progress("prepared", row, r.Replayed)
+			}
+			if !yield(e, err) {
+				return
+			}
+		}
+	}
+	return backtest.Run(ctx, backtest.Query{App: p.plan, Event: p.Event, From: r.From.UnixMicro(), Models: p.models},
+		events)
+}

@@ -1,0 +1,169 @@
+package eval
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/granary-dev/granary/cluster/node"
+	"github.com/granary-dev/granary/internal/dataset"
+	"github.com/granary-dev/granary/internal/dataset/importer"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	"github.com/granary-dev/granary/internal/kinds/importlog"
+	"github.com/granary-dev/granary/internal/testkit"
+	"github.com/granary-dev/granary/internal/testkit/testapp"
+	"github.com/granary-dev/granary/internal/testkit/testnode"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+)
+
+const loginsApp = `
+app: logins
+events:
+  login: {fields: {id: int, at: time, user: string, ip: string, tries: int, bad: bool}, id: id, time: at}
+labels: {bad: {of: login, otherwise: false}}
+entities:
+  user: {key: user, features: {logins: {count: login, over: 1d}, bad: {count: bad}}}
+  ip: {key: ip, features: {users: {distinct: login.user, over: 2d}, rate: {rate: bad, over: 7d}}}
+models: {risk: {learn: bad}}
+decide:
+  login:
+    entity: user
+    rules: [{name: likely, when: risk > 0.5, then: challenge}]
+    otherwise: allow
+`
+
+// loginsFile has no ids, and four rows for each time, so that labels fall on the times of rows.
+func loginsFile(rows int) string {
+	random, lines := rand.New(rand.NewPCG(1, 1)), []string{"at,user,ip,tries,is_bad"}
+	for i := range rows {
+		ip, tries := random.IntN(60), random.IntN(100)
+		lines = append(lines, fmt.Sprintf("%s,u%d,ip%d,%d,%t", epoch.Add(time.Duration(i/4)*time.Hour).Format(time.DateTime),
+			random.IntN(200), ip, tries, ip < 3 || tries >= 92))
+	}
+	return strings.Join(lines, "\n")
+}
+
+func readLogins(t *testing.T, schema *dataset.AppSchema, file string) *dataset.Set[dataset.AppEvent] {
+	schema.Labels, schema.Warn = []string{"bad"}, func(text string) { t.Error(text) }
+	set, err := schema.Read(t.Context(), strings.NewReader(file), dataset.Options{})
+	check(t, err)
+	t.Cleanup(set.Close)
+	return set
+}
+
+func planLogins(t *testing.T, file string, protocol FraudProtocol) (*AppPlan, *dataset.Set[dataset.AppEvent]) {
+	parsed, err := spec.Parse(loginsApp)
+	check(t, err)
+	app, err := NewApp(parsed, nil, "")
+	check(t, err)
+	schema := &dataset.AppSchema{}
+	schema.UseDraft(app.Event)
+	set := readLogins(t, schema, file)
+	p, err := app.Plan(t.Context(), "logins", schema, set, protocol)
+	check(t, err)
+	return p, set
+}
+
+func noProgress(string, int, int) {}
+
+func TestAppDoesNotSeeLabelsEarly(t *testing.T) {
+	p, _ := planLogins(t, loginsFile(800), FraudProtocol{LabelDelay: 30 * day})
+	for row, err := range p.backtest(t.Context(), noProgress) {
+		check(t, err)
+		if field := row.Values[spec.Index(p.Event.Columns, "bad")]; field != nil || row.Decision.Scores[0].Value != nil {
+			t.Fatalf("row %d has the field %v and the decision %v", row.Seq, field, row.Decision)
+		}
+	}
+}
+
+func TestUnlabelledRowsAreNegativeOnlyWithOtherwise(t *testing.T) {
+	for otherwise, want := range map[string]int{", otherwise: false": 3, "": 2} {
+		parsed, err := spec.Parse(strings.Replace(loginsApp, ", otherwise: false", otherwise, 1))
+		check(t, err)
+		app, err := NewApp(parsed, nil, "")
+		check(t, err)
+		schema := &dataset.AppSchema{}
+		schema.UseDraft(app.Event)
+		set := readLogins(t, schema, "at,user,ip,tries,bad\n2024-01-01,a,i,1,1\n2024-01-02,a,i,1,\n2024-01-03,a,i,1,0")
+		p, err := app.Plan(t.Context(), "logins", schema, set, FraudProtocol{Period: Period{From: set.First}})
+		check(t, err)
+		result, err := p.Run(t.Context(), noProgress)
+		check(t, err)
+		if result.Tested != want {
+			t.Errorf("with %q, tested %d rows, want %d", otherwise, result.Tested, want)
+		}
+	}
+}
+
+func TestImportMatchesEvaluation(t *testing.T) {
+	t.Parallel()
+	const imported, rows = 600, 800
+	file, protocol := loginsFile(rows), FraudProtocol{Period: Period{From: epoch}, LabelDelay: 5 * time.Hour}
+	s := testnode.Serve(t, node.ProcessOptions{
+		Options: node.Options{Catalog: testapp.Catalog(importlog.Kind.MustDefine()), Shards: 2}})
+	c, schema := testapp.New(t, s.Conn), &dataset.AppSchema{}
+	c.Apply(loginsApp)
+	app := c.AwaitBackfill()
+	check(t, schema.Use(app, "login"))
+	input := importer.AppEvents(readLogins(t, schema, loginsFile(imported)), app, schema,
+		dataset.LabelProtocol{Delay: protocol.LabelDelay})
+	report, err := importer.Run(t.Context(), input, importer.Options{Conn: s.Conn, Kind: "app/logins", History: true,
+		IDWindow: time.Hour, RetryFor: time.Minute, Timeout: time.Minute, Progress: noProgress})
+	if err != nil || report != (importer.Report{Published: 2 * imported}) {
+		t.Fatal(report, err)
+	}
+
+	p, set := planLogins(t, file, protocol)
+	var events []string
+	for e, err := range set.All() {
+		check(t, err)
+		events = append(events, e.JSON)
+	}
+	// A repeated event returns the decision that it has journaled.
+	decide := func(events []string) []*appv1.Decision {
+		r, err := c.SendEvents(t.Context(),
+			&appv1.SendEventsRequest{App: "logins", Event: "login", Events: events, History: true})
+		check(t, err)
+		return r.Decisions
+	}
+	journaled, compared := decide(events[:imported]), 0
+	for row, err := range p.backtest(t.Context(), noProgress) {
+		check(t, err)
+		// On a busy machine, a read may time out, which the decision then reports.
+		if row.Seq >= imported || len(journaled[row.Seq].Unavailable) > 0 {
+			continue
+		}
+		got := plan.Row{}
+		for _, v := range journaled[row.Seq].Row.Values {
+			got = append(got, plan.FromProto(v))
+		}
+		if compared++; !reflect.DeepEqual(got, row.Values[len(p.Event.Fields):]) {
+			t.Fatalf("row %d has journaled %v, but was evaluated as %v", row.Seq, got, row.Values)
+		}
+	}
+	if compared == 0 {
+		t.Fatal("no decision could read its entities")
+	}
+
+	protocol.From = epoch.Add(imported / 4 * time.Hour)
+	p, _ = planLogins(t, file, protocol)
+	evaluated, err := p.Run(t.Context(), noProgress)
+	check(t, err)
+	live, probe := evaluated.set, 0
+	testkit.Eventually(t, "a model", func() bool {
+		probe++
+		return decide([]string{fmt.Sprintf(`{"id":%d,"user":"probe%[1]d"}`, probe)})[0].Scores[0].Value != nil
+	})
+	scores := column(decide(events[imported:]), func(d *appv1.Decision) float64 { return d.Scores[0].GetValue() })
+	_, auc := live.sortByScore(scores).areas(live.unweighted())
+	methods := column(evaluated.Rankings, func(r Ranking) string { return r.Method })
+	if want := evaluated.Rankings[0].AUC; want < 0.9 || auc < want-0.15 ||
+		!slices.Equal(methods, []string{"risk", "chance", "events in 24 h"}) {
+		t.Errorf("AUC %v in the cluster and %v in the evaluation, which ranks %q", auc, want, methods)
+	}
+}

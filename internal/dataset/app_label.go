@@ -1,0 +1,166 @@
+package dataset
+
+import (
+	"cmp"
+	"fmt"
+	"iter"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+	"github.com/granary-dev/granary/internal/base/extsort"
+	"github.com/granary-dev/granary/internal/dataset/tabular"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+)
+
+// Truth is the value of a label in a row.
+type Truth byte
+
+// The values of a label.
+const (
+	Unknown Truth = iota
+	False
+	True
+)
+
+// LabelsOf returns the names of an event's labels. The one that its main model learns is first.
+func LabelsOf(e *plan.Event) []string {
+	names := spec.Names(e.Labels)
+	if e.Decider == nil {
+		return names
+	}
+	for _, shadow := range []bool{false, true} {
+		for _, m := range e.Decider.Models {
+			if i := slices.Index(names, m.Label); i >= 0 && m.Shadow == shadow {
+				names[0], names[i] = names[i], names[0]
+				return names
+			}
+		}
+	}
+	return names
+}
+
+// labelField takes the usual names of a fraud column only for a label about fraud.
+func (s *AppSchema) labelField(name string) tabular.Field {
+	word := tabular.Normalize(name)
+	f := tabular.Field{Name: name, Optional: true,
+		Aliases: []string{"is" + word, "has" + word, word + "flag", word + "label"}}
+	if fraud := UsualNames("fraud"); slices.Contains(fraud, word) {
+		f.Aliases = append(f.Aliases, fraud...)
+	}
+	if len(s.Labels) == 1 && spec.Index(s.declared.Fields, "label") < 0 {
+		f.Aliases = append(f.Aliases, "label")
+	}
+	return f
+}
+
+// withoutLabels drops the fields that read a label's column, through which a decision would see its own label.
+func (s *AppSchema) withoutLabels(t *tabular.Table, fields []*appField, labels []*tabular.Column) []*appField {
+	return slices.DeleteFunc(fields, func(f *appField) bool {
+		if f.column.Name == "" || !slices.ContainsFunc(labels, f.column.Is) {
+			return false
+		}
+		s.Warn(fmt.Sprintf("the column %s is a label, so the events lack the field %s", tabular.Quote(f.column.Name), f.Name))
+		t.Columns = slices.DeleteFunc(t.Columns, func(c *tabular.Column) bool { return c == f.column })
+		return true
+	})
+}
+
+func (a *appParser) truths(r *tabular.Row) string {
+	truths := make([]byte, len(a.labels))
+	for i, c := range a.labels {
+		if r.Missing(c) {
+			continue
+		} else if truths[i] = byte(False); isFraud(r, c) {
+			truths[i] = byte(True)
+		}
+	}
+	return string(truths)
+}
+
+// Truth returns the row's value of the label with an index in [AppSchema.Labels].
+func (e AppEvent) Truth(label int) Truth { return Truth(e.truths[label]) }
+
+// deriveID gives a row without an id one that its labels can name. It is the same in every run.
+func (a *appParser) deriveID(e *AppEvent) {
+	field := spec.Find(a.declared.Fields, a.declared.Id)
+	if e.CaseID = e.ID; e.ID != "" || field == nil || !a.labelled {
+		return
+	}
+	sum := xxhash.Sum64(extsort.Record{}.Text(a.Source).Text(e.Owner).Int(e.Time.UnixMicro()).Int(e.Content).
+		Int(e.Occurrence))
+	e.CaseID = strconv.FormatUint(sum&math.MaxInt64, 10)
+	member, rest := e.CaseID, e.JSON[1:]
+	if field.Type == appv1.Type_TYPE_STRING {
+		member = `"` + member + `"`
+	}
+	if rest != "}" {
+		member += ","
+	}
+	e.JSON = "{" + tabular.JSONString(field.Name) + ":" + member + rest
+}
+
+// labelledIDs returns the ids of the events to which a row gives labels.
+func labelledIDs(e *plan.Event, row plan.Row) (ids string) {
+	for _, source := range e.Gives {
+		id, _ := source.Read(row, 0)
+		ids += "\x00" + id
+	}
+	return ids
+}
+
+// LabelProtocol says when the labels of a file arrive, and which.
+type LabelProtocol struct {
+	Delay         time.Duration
+	PositivesOnly bool
+}
+
+// AppStep is a row of an app, or the arrival of one of its labels.
+type AppStep struct {
+	AppEvent
+	// Label is the name of the label, or "" for the row itself.
+	Label string
+	Value bool
+	At    time.Time
+}
+
+// LabelJSON returns the implicit event of the step's label.
+func (s AppStep) LabelJSON() string {
+	var b strings.Builder
+	fmt.Fprintf(&b, `{%q:%s,%q:%t`, spec.LabelIDField, tabular.JSONString(s.CaseID), spec.LabelValueField, s.Value)
+	if !s.Time.IsZero() {
+		fmt.Fprintf(&b, `,%q:%q`, spec.LabelTimeField, s.At.Format(time.RFC3339Nano))
+	}
+	return b.String() + "}"
+}
+
+// Timeline is like [Timeline]. A label precedes the later rows of its own time, because their features count it.
+func (s *AppSchema) Timeline(set *Set[AppEvent], p LabelProtocol, now time.Time) iter.Seq2[AppStep, error] {
+	labels := func(yield func(AppStep, error) bool) {
+		if !slices.ContainsFunc(s.Labels, set.Has) {
+			return
+		}
+		for e, err := range set.All() {
+			if err != nil {
+				yield(AppStep{}, err)
+				return
+			}
+			for i, name := range s.Labels {
+				due := e.Truth(i) == True || e.Truth(i) == False && !p.PositivesOnly
+				step := AppStep{e, name, e.Truth(i) == True, labelTime(e.Time, p.Delay, now)}
+				if due && spec.Index(s.declared.Labels, name) >= 0 && !yield(step, nil) {
+					return
+				}
+			}
+		}
+	}
+	return interleave(set, labels, func(e AppEvent) AppStep { return AppStep{AppEvent: e, At: e.Time} },
+		func(label, row AppStep) bool {
+			return !label.At.After(row.At) && cmp.Or(label.Time.Compare(row.Time), label.Line-row.Line) < 0
+		})
+}

@@ -1,0 +1,78 @@
+package starter
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+
+	"golang.org/x/text/unicode/norm"
+
+	"github.com/granary-dev/granary/internal/dataset/tabular"
+)
+
+// maxNameBytes leaves room for the suffixes of features and tables.
+const maxNameBytes = 48
+
+// reserved has the words that CEL does not accept as names.
+var reserved = strings.Fields("as break const continue else false for function if import in let loop namespace null " +
+	"package return true var void while")
+
+// names is the set of the names in use.
+type names map[string]bool
+
+// add returns the name, with a number if it is taken.
+func (n names) add(name string) string {
+	free := name
+	for i := 2; n[free]; i++ {
+		free = name + "_" + strconv.Itoa(i)
+	}
+	n[free] = true
+	return free
+}
+
+// identifier returns text in snake case and ASCII, or the fallback if nothing remains.
+func identifier(text, fallback string) string {
+	ascii := strings.Map(func(r rune) rune {
+		if unicode.Is(unicode.Mn, r) {
+			return -1
+		} else if r > unicode.MaxASCII {
+			return ' '
+		}
+		return r
+	}, norm.NFKD.String(strings.ReplaceAll(text, "ß", "ss")))
+	name := cmp.Or(strings.Join(tabular.Words(ascii), "_"), fallback)
+	if name[0] <= '9' {
+		name = fallback + "_" + name
+	} else if slices.Contains(reserved, name) {
+		name += "_"
+	}
+	return name[:min(len(name), maxNameBytes)]
+}
+
+// AppName returns a name for the app of a file.
+func AppName(fileName string) string {
+	stem, _, _ := strings.Cut(fileName, ".")
+	return identifier(stem, "app")
+}
+
+func (d *Draft) assignNames() {
+	d.App, d.Event, d.names = cmp.Or(d.choices.App, "app"), "event", names{}
+	if d.amount != nil && d.amount.namesAmount() {
+		d.Event = "payment"
+	}
+	roles := map[*column]string{d.id: "id", d.time: "at", d.label: "label", d.amount: "amount"}
+	for _, c := range d.declared() {
+		c.Field = d.names.add(identifier(c.Name, cmp.Or(roles[c], "column")))
+	}
+	// Events, entities and labels name tables, and features refer to events and labels alike.
+	tables := names{}
+	if d.label != nil {
+		tables[d.label.Field], tables[d.label.Field+"_label"] = true, true
+	}
+	d.Event = tables.add(identifier(d.choices.Event, d.Event))
+	for _, e := range d.entities {
+		e.name = tables.add(identifier(strings.TrimSuffix(e.Field, "_id"), "entity"))
+	}
+}

@@ -1,0 +1,121 @@
+// Package starter writes a first app for the rows of a user's file.
+//
+// Invariant: the app parses, imports the file with the reported mappings, and has no input that reveals the label.
+package starter
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"maps"
+
+	"github.com/granary-dev/granary/internal/dataset"
+	"github.com/granary-dev/granary/internal/dataset/tabular"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+)
+
+// Choices override what is otherwise detected. They name columns as tabular.Options.Map does.
+type Choices struct {
+	// App and Event are names for the file to use.
+	App, Event string
+	// Label is the column that a model learns.
+	Label string
+	// ID, Time and Amount are nil to detect the column, and empty if there is none.
+	ID, Time, Amount *string
+	// Entities has the keys. The first one decides.
+	Entities []string
+	// Types declares columns with a type of the app file, even those that would be left out.
+	Types map[string]string
+}
+
+// Omission is a column that the app does not declare.
+type Omission struct {
+	Column string `json:"column"`
+	Reason string `json:"reason"`
+}
+
+// Draft is an app that fits a file.
+type Draft struct {
+	// App and Event are their names.
+	App, Event string
+	// Map has the columns of the fields that an import would not find by name.
+	Map map[string]string
+	// Omitted has the columns that are left out.
+	Omitted []Omission
+	// Warnings say what the file lacks.
+	Warnings []string
+
+	choices                 Choices
+	columns                 []*column
+	id, time, label, amount *column
+	entities                []*entity
+	// names has those of the fields.
+	names names
+	// Few events exceed the amount large, or follow burst others of their key within an hour.
+	burst int
+	large float64
+}
+
+// New returns a draft for [Draft.Read] to complete.
+func New(c Choices) *Draft { return &Draft{choices: c, Map: map[string]string{}} }
+
+// Read examines all rows to design the app. It then reads them as an import of that app would, and returns its events.
+func (d *Draft) Read(ctx context.Context, in io.ReaderAt, o dataset.Options) (*dataset.Set[dataset.AppEvent], error) {
+	t, err := tabular.Open(ctx, in, nil, o.Options)
+	if err != nil {
+		return nil, err
+	}
+	if err := d.listColumns(t); err != nil {
+		return nil, err
+	}
+	if err := profile(t, d.columns, d.label); err != nil {
+		return nil, err
+	}
+	if err := d.assignRoles(); err != nil {
+		return nil, err
+	}
+	d.assignNames()
+	schema, err := d.schema()
+	if err != nil {
+		return nil, err
+	}
+	d.mapColumns(t, schema)
+	o.Map = maps.Clone(d.Map)
+	events, err := schema.Read(ctx, in, o)
+	if err != nil {
+		return nil, err
+	}
+	if err := d.measure(ctx, events); err != nil {
+		events.Close()
+		return nil, err
+	}
+	return events, nil
+}
+
+func (d *Draft) schema() (*dataset.AppSchema, error) {
+	parsed, err := spec.Parse(d.Source(""))
+	if err != nil {
+		return nil, fmt.Errorf("the generated app is invalid: %w", err)
+	}
+	schema := &dataset.AppSchema{Labels: spec.Names(parsed.Labels), Warn: func(string) {}}
+	return schema, schema.Use(&appv1.App{Active: &appv1.AppVersion{Spec: parsed}}, d.Event)
+}
+
+func (d *Draft) mapColumns(t *tabular.Table, schema *dataset.AppSchema) {
+	for _, c := range d.declared() {
+		if found := schema.Column(t, c.Field); found == nil || !found.Is(c.Column) {
+			d.Map[c.Field] = c.Name
+		}
+	}
+}
+
+// declared returns the columns that are fields or the label.
+func (d *Draft) declared() (fields []*column) {
+	for _, c := range d.columns {
+		if c.omitted == "" {
+			fields = append(fields, c)
+		}
+	}
+	return fields
+}

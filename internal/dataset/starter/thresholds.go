@@ -1,0 +1,102 @@
+package starter
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+	"github.com/tidwall/gjson"
+
+	"github.com/granary-dev/granary/internal/dataset"
+)
+
+const (
+	// rare is the share of the events that a starter rule should match at most.
+	rare = 0.005
+	// maxMeasured and maxRecent bound the memory of the thresholds.
+	maxMeasured = 100_000
+	maxRecent   = 1_000_000
+	// minBurst applies where a file has no bursts, and defaultBurst where it has no times.
+	minBurst     = 3
+	defaultBurst = 10
+)
+
+// lastHour counts the events of each key in a sliding hour.
+type lastHour struct {
+	events []keyedTime
+	counts map[uint64]int
+}
+
+type keyedTime struct {
+	key    uint64
+	micros int64
+}
+
+// add takes events in time order, and returns the number of earlier ones.
+func (h *lastHour) add(key uint64, at time.Time) int {
+	for len(h.events) >= maxRecent || len(h.events) > 0 && h.events[0].micros <= at.Add(-time.Hour).UnixMicro() {
+		oldest := h.events[0].key
+		if h.counts[oldest]--; h.counts[oldest] == 0 {
+			delete(h.counts, oldest)
+		}
+		h.events = h.events[1:]
+	}
+	h.events = append(h.events, keyedTime{key, at.UnixMicro()})
+	h.counts[key]++
+	return h.counts[key] - 1
+}
+
+// measure sets the thresholds of the starter rules.
+func (d *Draft) measure(ctx context.Context, events *dataset.Set[dataset.AppEvent]) error {
+	var amounts, bursts []float64
+	hour, key := lastHour{counts: map[uint64]int{}}, d.bursting()
+	step, n := 1+events.Len/maxMeasured, 0
+	for e, err := range events.All() {
+		if err = cmp.Or(err, ctx.Err()); err != nil {
+			return err
+		}
+		n++
+		if value := gjson.Get(e.JSON, key.Field); value.Exists() {
+			if earlier := hour.add(xxhash.Sum64String(value.Str), e.Time); n%step == 0 {
+				bursts = append(bursts, float64(earlier))
+			}
+		}
+		if d.amount != nil && n%step == 0 {
+			if value := gjson.Get(e.JSON, d.amount.Field); value.Exists() {
+				amounts = append(amounts, value.Num)
+			}
+		}
+	}
+	if d.burst = defaultBurst; d.time != nil {
+		d.burst = max(minBurst, int(rarelyExceeded(bursts))+1)
+	}
+	d.large = roundUp(rarelyExceeded(amounts))
+	return nil
+}
+
+// bursting returns the entity of the rule on bursts. In a file of sign-ups, the first one has a single event per key.
+func (d *Draft) bursting() *entity {
+	return d.entities[max(0, slices.IndexFunc(d.entities, func(e *entity) bool { return !e.unique() && !e.category }))]
+}
+
+func rarelyExceeded(values []float64) float64 {
+	if len(values) == 0 {
+		return 0
+	}
+	slices.Sort(values)
+	return values[len(values)-1-int(rare*float64(len(values)))]
+}
+
+// roundUp keeps two significant digits.
+func roundUp(x float64) float64 {
+	if x <= 0 {
+		return 0
+	}
+	unit := math.Pow(10, math.Floor(math.Log10(x))-1)
+	rounded, _ := strconv.ParseFloat(strconv.FormatFloat(math.Ceil(x/unit)*unit, 'e', 1, 64), 64)
+	return min(rounded, math.MaxFloat64)
+}

@@ -1,0 +1,86 @@
+package starter
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/granary-dev/granary/internal/dataset"
+	"github.com/granary-dev/granary/internal/dataset/tabular"
+)
+
+// kind is what the values of a key stand for. Entities are listed in this order.
+type kind int
+
+const (
+	person kind = iota
+	// instrument is something that one person uses.
+	instrument
+	// counterpart is something that many people deal with.
+	counterpart
+	origin
+	unknown
+)
+
+var (
+	kindWords = map[kind][]string{
+		person: strings.Fields("user username login customer cust client account acct member player buyer payer sender " +
+			"person subscriber visitor applicant employee cardholder uid"),
+		instrument:  strings.Fields("card cc pan email mail phone mobile msisdn iban wallet"),
+		counterpart: strings.Fields("merchant terminal shop store seller vendor payee recipient receiver beneficiary"),
+		origin:      strings.Fields("device fingerprint ip cookie browser host"),
+	}
+	// idWords end the name of an identifier, and keySuffixes that of a key.
+	idWords     = strings.Fields("id uuid guid key ref reference")
+	keySuffixes = append(strings.Fields("no nr num number code hash token name address addr"), idWords...)
+	// codeWords end the name of digits that are no quantity.
+	codeWords = append(strings.Fields("no nr num number code zip zipcode postcode bin mcc asn"), idWords...)
+	timeWords = strings.Fields("time timestamp datetime date ts at created epoch")
+	// plannedWords name a time that lies after the event.
+	plannedWords = strings.Fields("estimated expected planned scheduled due deadline expiry expires expiration until")
+	amountWords  = strings.Fields("amount amt cents price total")
+	outcomeWord  = regexp.MustCompile(`^(is|has)?(fraud.*|chargebacks?|chargedback|cbk|disputed?|refunded|label(l?ed)?)$`)
+)
+
+func (c *column) isUsual(field string) bool {
+	return slices.Contains(dataset.UsualNames(field), tabular.Normalize(c.Name))
+}
+
+func (c *column) hasWord(words []string) bool {
+	return slices.ContainsFunc(c.words, func(word string) bool { return slices.Contains(words, word) })
+}
+
+func (c *column) endsWith(words []string) bool {
+	return len(c.words) > 0 && slices.Contains(words, c.words[len(c.words)-1])
+}
+
+func (c *column) namesTime() bool { return c.isUsual("time") || c.hasWord(timeWords) }
+
+func (c *column) namesAmount() bool { return c.isUsual("amount") || c.hasWord(amountWords) }
+
+func (c *column) namesCode() bool {
+	return c.isUsual("id") || c.endsWith(codeWords) || c.kind() != unknown && c.distinct() > 2 && !c.fractional
+}
+
+// kind takes "Card No" for a card, but not "card_type".
+func (c *column) kind() kind {
+	words := c.words
+	for len(words) > 1 && slices.Contains(keySuffixes, words[len(words)-1]) {
+		words = words[:len(words)-1]
+	}
+	for k := range unknown {
+		isLast := func(word string) bool {
+			return len(words) > 0 && (words[len(words)-1] == word || words[len(words)-1] == word+"id")
+		}
+		if slices.ContainsFunc(kindWords[k], isLast) {
+			return k
+		}
+	}
+	switch {
+	case c.isUsual("account"):
+		return person
+	case c.isUsual("merchant"):
+		return counterpart
+	}
+	return unknown
+}

@@ -1,0 +1,127 @@
+package app
+
+import (
+	"cmp"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/review"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
+)
+
+// A label names only the id of its event, so the case is where the two meet, in either order. Both messages may be
+// repeated without effect, which lets a backfill send them again.
+var cases = grains.Kind[*pb.Case]{
+	Name: CaseKind, Version: 1, Doc: "An event of an app with its decision and labels.",
+	Requires: []*grains.Definition{review.Kind.MustDefine()},
+	Handlers: grains.Handlers[*pb.Case]{
+		grains.OnRead(openLookups, preselect, open), grains.On(label), grains.On(closeCase), grains.On(restoreCase),
+	},
+}
+
+// CaseGrain returns the grain with a key from [plan.CaseKey].
+func CaseGrain(key string) string { return CaseKind + "/" + key }
+
+func labelKey(key string, label uint32) string { return plan.LabelKey(appRef(key).Key, label) }
+
+func openLookups(key string, e *pb.Open) (lookups []grains.Lookup) {
+	for _, l := range e.Labels {
+		lookups = append(lookups,
+			grains.Lookup{Grain: modelRef(labelKey(key, l.Label)), MaxAge: MaxAge, IgnoreEventTime: true})
+	}
+	return lookups
+}
+
+func preselect(r *grains.Reader, _ *pb.Case, e *pb.Open) (*pb.Preselection, error) {
+	p := &pb.Preselection{}
+	for _, l := range e.Labels {
+		sampler := grains.Other[*pb.Models](r, modelRef(labelKey(r.Key(), l.Label))).State.Sampler
+		p.Weights = append(p.Weights, Preselect(sampler, r.Key(), e.Time, l.Probability))
+	}
+	return p, nil
+}
+
+func verdictOf(s *pb.Case, label uint32) *pb.Verdict {
+	i := slices.IndexFunc(s.Verdicts, func(v *pb.Verdict) bool { return v.Label == label })
+	if i < 0 {
+		i, s.Verdicts = len(s.Verdicts), append(s.Verdicts, &pb.Verdict{Label: label})
+	}
+	return s.Verdicts[i]
+}
+
+func open(t *grains.Turn, s *pb.Case, e *pb.Open, p *pb.Preselection) error {
+	if e.Flag != nil {
+		openReview(t, s, e)
+	}
+	labels := e.Labels
+	if s.Opened == nil {
+		s.Opened, e.Labels = e, nil
+	} else if s.Opened.Owner != e.Owner || s.Opened.Arrived != e.Arrived {
+		if !e.Backfill && (e.Judgment != nil || s.Opened.Judgment == nil) {
+			s.Repeats++
+			countMismatch(t, 0, 1)
+		}
+		return nil
+	}
+	for i, l := range labels {
+		v := verdictOf(s, l.Label)
+		again := l.Since > v.Since
+		if v.Since = max(v.Since, l.Since); v.Open {
+			if again && v.GetApplied() { // the label was added again, and its new series are empty
+				sendMark(t, s, v)
+			}
+			continue
+		} else if v.Latest != nil {
+			countMismatch(t, v.Label, -1)
+		}
+		if v.Open, v.Sampled = true, p.Weights[i] > 0 && s.Opened.Judgment != nil; v.Sampled {
+			e := Unlabelled(t.Key(), s.Opened.Time, s.Opened.Judgment.Values, l.Probability, p.Weights[i])
+			offer(t, v, e, s.Opened.Time)
+		}
+		applyLabel(t, s, v)
+	}
+	return nil
+}
+
+func label(t *grains.Turn, s *pb.Case, e *pb.Label) error {
+	v := verdictOf(s, e.Id)
+	if !v.Open && v.Latest == nil {
+		countMismatch(t, v.Label, 1)
+	}
+	if v.Latest == nil || cmp.Or(cmp.Compare(e.Time, v.Latest.Time), cmp.Compare(e.Arrived, v.Latest.Arrived)) >= 0 {
+		v.Latest = e
+		markReview(t, s.Flag, e)
+		applyLabel(t, s, v)
+	}
+	return nil
+}
+
+// applyLabel passes a new value on. The owner routes its mark to the entities, as it does with any event.
+func applyLabel(t *grains.Turn, s *pb.Case, v *pb.Verdict) {
+	if !v.Open || v.Latest == nil || v.Applied != nil && *v.Applied == v.Latest.Value {
+		return
+	}
+	countLabel(t, s.Opened, v)
+	opened, was, is := s.Opened, v.GetApplied(), v.Latest.Value
+	if v.Applied = &is; was != is {
+		sendMark(t, s, v)
+	}
+	if opened.Judgment != nil && (was || is || v.Sampled) {
+		offer(t, v, Labelled(t.Key(), opened.Time, opened.Judgment.Values, is), v.Latest.Time)
+	}
+}
+
+func sendMark(t *grains.Turn, s *pb.Case, v *pb.Verdict) {
+	opened, label := s.Opened, proto.CloneOf(v.Latest)
+	label.Since = v.Since
+	t.Send(EntityGrain(opened.Owner), &pb.Event{Type: opened.Event.Type, Json: opened.Event.Json,
+		Mark: &pb.Mark{Label: label, Arrived: opened.Arrived}})
+}
+
+func offer(t *grains.Turn, v *pb.Verdict, e *fraudv1.Example, at int64) {
+	t.Send(LearnerKind+"/"+labelKey(t.Key(), v.Label), &pb.Offer{Example: e, Time: at})
+}

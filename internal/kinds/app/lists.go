@@ -1,0 +1,83 @@
+package app
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/granary-dev/granary/grains"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+// Limits of an app's lists together, which keep them within what a node caches.
+const (
+	MaxListed      = 100_000
+	MaxListedBytes = 4 << 20
+)
+
+var lists = grains.Kind[*pb.Lists]{
+	Name: ListsKind, Version: 1, Doc: "The blocked and allowed keys of an app.",
+	Handlers: grains.Handlers[*pb.Lists]{grains.On(changeLists)},
+}
+
+// ListsGrain returns the grain with an app's lists.
+func ListsGrain(app string) string { return ListsKind + "/" + app }
+
+// changeLists also drops the entries that have ended.
+func changeLists(t *grains.Turn, s *pb.Lists, e *pb.ChangeLists) error {
+	all := slices.Clone(s.Lists)
+	i, found := slices.BinarySearchFunc(all, e.Name, func(l *pb.ListedKeys, name string) int {
+		return strings.Compare(l.Name, name)
+	})
+	if !found {
+		all = slices.Insert(all, i, &pb.ListedKeys{Name: e.Name})
+	}
+	reply, keys, bytes := &pb.ListsChanged{}, 0, 0
+	for i, list := range all {
+		change := e
+		if list.Name != e.Name {
+			change = &pb.ChangeLists{}
+		}
+		all[i] = mergeList(list, change, t.Now().UnixMicro(), reply)
+		for _, key := range all[i].Keys {
+			keys, bytes = keys+1, bytes+len(key)
+		}
+	}
+	if keys > MaxListed || bytes > MaxListedBytes {
+		return grains.Reject(fmt.Sprintf("the lists of an app may have at most %d keys and %d MiB; remove some",
+			MaxListed, MaxListedBytes>>20))
+	}
+	s.Lists = slices.DeleteFunc(all, func(l *pb.ListedKeys) bool { return len(l.Keys) == 0 })
+	t.Reply(reply)
+	return nil
+}
+
+func mergeList(old *pb.ListedKeys, e *pb.ChangeLists, now int64, reply *pb.ListsChanged) *pb.ListedKeys {
+	merged, i := &pb.ListedKeys{Name: old.Name}, 0
+	add := func(key string, blocked bool, until int64) {
+		if until == 0 || until > now {
+			merged.Keys, merged.Blocked = append(merged.Keys, key), append(merged.Blocked, blocked)
+			merged.Until = append(merged.Until, until)
+		}
+	}
+	for _, key := range e.Keys {
+		for ; i < len(old.Keys) && old.Keys[i] < key; i++ {
+			add(old.Keys[i], old.Blocked[i], old.Until[i])
+		}
+		present := i < len(old.Keys) && old.Keys[i] == key
+		listed := present && (old.Until[i] == 0 || old.Until[i] > now)
+		if e.Remove && listed || !e.Remove && (!listed || old.Blocked[i] != e.Blocked || old.Until[i] != e.Until) {
+			reply.Changed++
+		}
+		if present {
+			i++
+		}
+		if !e.Remove {
+			add(key, e.Blocked, e.Until)
+		}
+	}
+	for ; i < len(old.Keys); i++ {
+		add(old.Keys[i], old.Blocked[i], old.Until[i])
+	}
+	return merged
+}

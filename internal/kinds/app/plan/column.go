@@ -1,0 +1,67 @@
+package plan
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	"github.com/granary-dev/granary/internal/kinds/rule"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+)
+
+// Column describes one value of a [Row].
+type Column struct {
+	// Name is as in expressions.
+	Name string
+	Type appv1.Type
+	List bool
+	// ID is a hash of its definition, so it stays the same through versions and under another name.
+	ID uint32
+	// sampled columns are kept in the examples of trainers.
+	sampled bool
+	// twin is the index of the previous column with the same id, or -1.
+	twin int
+}
+
+// GetName returns the name, for [spec.Find].
+func (c Column) GetName() string { return c.Name }
+
+// ColumnByID returns the index of a column, or -1.
+func (e *Event) ColumnByID(id uint32) int {
+	if i, ok := e.byID[id]; ok {
+		return i
+	}
+	return -1
+}
+
+// identifyColumns also samples the numbers that no model takes yet, as far as there is room. A model that a later
+// version adds can then learn from the earlier decisions.
+func (e *Event) identifyColumns(s *appv1.Spec) *rule.Fault {
+	hashes, needed := columnHashes(s, e.EventSpec), spec.LearntInputs(s.Models, e.Name)
+	room := spec.MaxLearntInputs - len(needed)
+	e.byID = make(map[uint32]int, len(e.Columns))
+	for i := range e.Columns {
+		c := &e.Columns[i]
+		c.ID, c.sampled = uint32(hashes[c.Name]), slices.Contains(needed, c.Name)
+		if c.twin = e.ColumnByID(c.ID); c.twin >= 0 && hashes[e.Columns[c.twin].Name] != hashes[c.Name] {
+			return &rule.Fault{Line: 1, Column: 1, Message: fmt.Sprintf("the definitions of %s and %s happen to have the "+
+				"same hash; change one slightly", e.Columns[c.twin].Name, c.Name)}
+		}
+		numeric := !c.List && c.Type != appv1.Type_TYPE_STRING && c.Type != appv1.Type_TYPE_TIME
+		if e.byID[c.ID] = i; !c.sampled && numeric && room > 0 {
+			c.sampled, room = true, room-1
+		}
+	}
+	return nil
+}
+
+// DeriveWith computes the derived values of a row of all columns. Each is as precise as its worst input.
+func (e *Event) DeriveWith(row Row, precisions []aggregate.Precision) {
+	e.Derive(row)
+	for i := len(row) - len(e.derived); i < len(row); i++ {
+		for _, input := range e.Inputs(i) {
+			precisions[i] = max(precisions[i], precisions[input])
+		}
+	}
+}

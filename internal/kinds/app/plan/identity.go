@@ -1,0 +1,110 @@
+package plan
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+// Features, labels and columns are identified by their definitions, which must never be spelled differently: the
+// journal has their hashes.
+
+// feature is a feature with its identity.
+type feature struct {
+	*appv1.Feature
+	entity string
+	// source is equal for features of the same samples, and definition for those of the same value.
+	source, definition string
+}
+
+func featuresOf(s *appv1.Spec) (all []feature) {
+	for _, entity := range s.GetEntities() {
+		for _, f := range entity.Features {
+			event := spec.Find(s.Events, f.Event)
+			fields := append(slices.Clip(entity.Key), f.Field, spec.Find(event.Fields, event.Time))
+			source := fmt.Sprintf("%s %d %s %q%s", entity.Name, len(entity.Key), f.Event, f.Where,
+				describeFields(append(fields, fieldsIn(f.Where, event)...)))
+			if f.Label != "" {
+				source += fmt.Sprintf(" label %d", labelID(s, spec.Find(s.Labels, f.Label)))
+			}
+			definition := fmt.Sprintf("%s %d %d %v %d", source, f.Aggregate, f.WindowMicros, f.Q, f.N)
+			all = append(all, feature{f, entity.Name, source, definition})
+		}
+	}
+	return all
+}
+
+func fieldsIn(expression string, event *appv1.EventSpec) (fields []*appv1.Field) {
+	for _, name := range spec.Words.FindAllString(expression, -1) {
+		if field := spec.Find(event.Fields, name); field != nil {
+			fields = append(fields, field)
+		}
+	}
+	return fields
+}
+
+func describeFields(fields []*appv1.Field) (text string) {
+	for _, field := range fields {
+		text += fmt.Sprintf(" %s:%d", field.GetName(), field.GetType())
+	}
+	return text
+}
+
+func labelID(s *appv1.Spec, label *appv1.LabelSpec) uint32 {
+	definition := label.Event + " " + spec.Find(s.Events, label.Event).Id
+	for _, source := range label.Sources {
+		event := spec.Find(s.Events, source.Event)
+		definition += fmt.Sprintf(" %s.%s %s %q%s", source.Event, source.Field, event.Time, source.Value,
+			describeFields(fieldsIn(source.Value, event)))
+	}
+	return max(1, uint32(xxhash.Sum64String(definition)))
+}
+
+var qualifiedName = regexp.MustCompile(`\w+(\.\w+)?`)
+
+// columnHashes returns the hashes of an event's columns by name. Their low half is the id. It compiles nothing, so
+// turns may use it.
+func columnHashes(s *appv1.Spec, event *appv1.EventSpec) map[string]uint64 {
+	ids, hash := map[string]uint64{}, xxhash.Sum64String
+	for _, f := range event.Fields {
+		ids[f.Name] = hash(describeFields([]*appv1.Field{f}))
+	}
+	for _, f := range featuresOf(s) {
+		ids[f.entity+"."+f.Name] = hash(f.definition)
+	}
+	for _, d := range s.Derived {
+		ids[d.Name] = hash(qualifiedName.ReplaceAllStringFunc(d.Expression, func(name string) string {
+			if id, ok := ids[name]; ok {
+				return fmt.Sprint("#", id)
+			}
+			receiver, _, _ := strings.Cut(name, ".")
+			return fmt.Sprint(name, ids[receiver])
+		}))
+	}
+	return ids
+}
+
+// Training returns what the trainer of a label must do.
+func Training(s *appv1.Spec, label *appv1.LabelSpec) *pb.Training {
+	t := &pb.Training{OtherwiseFalse: label.OtherwiseFalse, After: label.AfterMicros}
+	hashes := columnHashes(s, spec.Find(s.Events, label.Event))
+	for _, m := range s.Models {
+		if m.Label == label.Name {
+			model := &pb.Model{Name: m.Name}
+			for _, name := range m.Inputs {
+				if id := uint32(hashes[name]); !slices.Contains(model.Columns, id) {
+					model.Columns = append(model.Columns, id)
+				}
+			}
+			t.Models = append(t.Models, model)
+		}
+	}
+	return t
+}

@@ -1,0 +1,180 @@
+package plan
+
+import (
+	"encoding/binary"
+	"iter"
+	"math"
+	"time"
+
+	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+)
+
+// A decision journals each value as its column's id, a byte with the precision and whether trainers sample the column,
+// and the value itself. The ids let any later version find the columns that it has kept.
+
+// maxValuesBytes keeps a turn's value within its limit. Only long lists of long texts can reach it.
+const maxValuesBytes = 128 << 10
+
+const sampledFlag = 0x80
+
+// A value starts with its type.
+const (
+	nullTag byte = iota
+	stringTag
+	intTag
+	doubleTag
+	falseTag
+	trueTag
+	timeTag
+	listTag
+)
+
+// AppendValue encodes a value of a [Row].
+func AppendValue(data []byte, value any) []byte {
+	switch v := value.(type) {
+	case string:
+		return protowire.AppendString(append(data, stringTag), v)
+	case int64:
+		return binary.AppendVarint(append(data, intTag), v)
+	case float64:
+		return binary.LittleEndian.AppendUint64(append(data, doubleTag), math.Float64bits(v))
+	case bool:
+		return append(data, falseTag+byte(protowire.EncodeBool(v)))
+	case time.Time:
+		return binary.AppendVarint(append(data, timeTag), v.UnixMicro())
+	case []any:
+		data = binary.AppendUvarint(append(data, listTag), uint64(len(v)))
+		for _, element := range v {
+			data = AppendValue(data, element)
+		}
+		return data
+	}
+	return append(data, nullTag)
+}
+
+// ConsumeValue reverses [AppendValue], and returns the remaining bytes. It may panic on other bytes.
+func ConsumeValue(data []byte) (value any, rest []byte) {
+	switch tag, data := data[0], data[1:]; tag {
+	case stringTag:
+		text, n := protowire.ConsumeString(data)
+		return text, data[n:]
+	case intTag:
+		v, n := binary.Varint(data)
+		return v, data[n:]
+	case doubleTag:
+		return math.Float64frombits(binary.LittleEndian.Uint64(data)), data[8:]
+	case falseTag, trueTag:
+		return tag == trueTag, data
+	case timeTag:
+		v, n := binary.Varint(data)
+		return time.UnixMicro(v).UTC(), data[n:]
+	case listTag:
+		length, n := binary.Uvarint(data)
+		list, data := make([]any, length), data[n:]
+		for i := range list {
+			list[i], data = ConsumeValue(data)
+		}
+		return list, data
+	default:
+		return nil, data
+	}
+}
+
+// EncodeValues returns what a decision journals of a row of all columns. The other fields are in the event.
+func (e *Event) EncodeValues(row Row, precisions []aggregate.Precision) []byte {
+	data := make([]byte, 0, 14*len(row))
+	for i, c := range e.Columns {
+		if i < len(e.Fields) && !c.sampled {
+			continue
+		}
+		flags := byte(precisions[i])
+		if c.sampled {
+			flags |= sampledFlag
+		}
+		data = binary.LittleEndian.AppendUint32(data, c.ID)
+		start := len(data)
+		if data = AppendValue(append(data, flags), row[i]); len(data) > maxValuesBytes && !c.sampled {
+			data = AppendValue(append(data[:start], byte(aggregate.Incomplete)), nil)
+		}
+	}
+	return data
+}
+
+// Journaled is one value that a decision has journaled.
+type Journaled struct {
+	// ID is that of its column.
+	ID        uint32
+	Value     any
+	Precision aggregate.Precision
+	sampled   bool
+}
+
+// DecodeValues reverses [Event.EncodeValues].
+func DecodeValues(data []byte) iter.Seq[Journaled] {
+	return func(yield func(Journaled) bool) {
+		for len(data) > 0 {
+			j := Journaled{ID: binary.LittleEndian.Uint32(data), Precision: aggregate.Precision(data[4] &^ sampledFlag),
+				sampled: data[4]&sampledFlag != 0}
+			if j.Value, data = ConsumeValue(data[5:]); !yield(j) {
+				return
+			}
+		}
+	}
+}
+
+// SetJournaled copies journaled values into a row of all columns, wherever a column has their definition.
+func (e *Event) SetJournaled(row Row, precisions []aggregate.Precision, values []byte) {
+	for j := range DecodeValues(values) {
+		for i := e.ColumnByID(j.ID); i >= 0; i = e.Columns[i].twin {
+			row[i], precisions[i] = j.Value, j.Precision
+		}
+	}
+}
+
+// AddFeatures gives a decision the journaled values of the event's features and derived values.
+func (e *Event) AddFeatures(d *appv1.Decision, values []byte) {
+	byID := make(map[uint32]Journaled, len(e.Columns))
+	for j := range DecodeValues(values) {
+		byID[j.ID] = j
+	}
+	n := len(e.Columns) - len(e.Fields)
+	d.Features, d.Row = make([]string, 0, n), &appv1.FeatureRow{Values: make([]*appv1.Value, 0, n)}
+	for _, c := range e.Columns[len(e.Fields):] {
+		if j, ok := byID[c.ID]; ok {
+			d.Features = append(d.Features, c.Name)
+			Append(d.Row, j.Value, j.Precision)
+		}
+	}
+}
+
+// Example returns the journaled values that trainers sample, as pairs of a column's id and a float32.
+func Example(values []byte) (features []byte) {
+	for j := range DecodeValues(values) {
+		if x := inputOf(j.Value, nil); j.sampled && !math.IsNaN(x) {
+			features = binary.LittleEndian.AppendUint32(features, j.ID)
+			features = binary.LittleEndian.AppendUint32(features, math.Float32bits(float32(x)))
+		}
+	}
+	return features
+}
+
+// ExampleReader returns a function that unpacks some columns of an [Example]. A missing one is NaN.
+func ExampleReader(columns []uint32) func(features []byte) []float32 {
+	indexes := make(map[uint32]int, len(columns))
+	missing := make([]float32, len(columns))
+	for i, id := range columns {
+		indexes[id], missing[i] = i, float32(math.NaN())
+	}
+	return func(features []byte) []float32 {
+		inputs := append([]float32(nil), missing...)
+		for ; len(features) >= 8; features = features[8:] {
+			if i, ok := indexes[binary.LittleEndian.Uint32(features)]; ok {
+				inputs[i] = math.Float32frombits(binary.LittleEndian.Uint32(features[4:]))
+			}
+		}
+		return inputs
+	}
+}

@@ -1,0 +1,80 @@
+package plan
+
+import (
+	"strconv"
+	"strings"
+	"unicode"
+
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	"github.com/granary-dev/granary/internal/kinds/rule"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+// Label is a label of one version.
+type Label struct {
+	*appv1.LabelSpec
+	*pb.LabelVersion
+}
+
+// LabelSource is a label as a type of event gives it.
+type LabelSource struct {
+	*Label
+	event *Event
+	field int
+	value *rule.Expression // nil for true
+}
+
+// LabelKey returns the key of a label's trainer, and of the grain with its models.
+func LabelKey(app string, label uint32) string {
+	return app + "/" + strconv.FormatUint(uint64(label), 16)
+}
+
+// CaseKey returns the key of an event's case.
+func CaseKey(app, event, id string) string { return app + "/" + event + "/" + id }
+
+// ValidID reports whether a text can be the id of an event.
+func ValidID(id string) bool {
+	return len(id) <= MaxIDBytes && !strings.ContainsFunc(id, unicode.IsControl)
+}
+
+// Label returns a label, or nil.
+func (v *Version) Label(name string) *Label { return spec.Find(v.Labels, name) }
+
+func (v *Version) compileLabels(e *Event) (fault *rule.Fault) {
+	for _, label := range v.Labels {
+		if label.Event == e.Name {
+			e.Labels = append(e.Labels, label)
+		}
+		for _, s := range label.Sources {
+			if s.Event != e.Name {
+				continue
+			}
+			source := &LabelSource{Label: label, event: e, field: e.fields[s.Field]}
+			if s.Value != "" {
+				if source.value, fault = rule.NewExpression(s.Value, spec.FieldVariables(e.EventSpec)); fault != nil {
+					return fault
+				}
+			}
+			e.Gives = append(e.Gives, source)
+		}
+	}
+	return nil
+}
+
+// Read returns the label that an event gives, with the id of the labelled event. It returns nil if the event lacks a
+// valid id, or if the value is null.
+func (s *LabelSource) Read(row Row, arrived int64) (id string, _ *pb.Label) {
+	var value any = true
+	if s.value != nil {
+		value = s.value.Evaluate(row)
+	}
+	if row[s.field] != nil {
+		id = keyText(row[s.field])
+	}
+	if id == "" || value == nil || !ValidID(id) {
+		return "", nil
+	}
+	return id, &pb.Label{Id: s.Id, Name: s.Name, Value: value == true, Time: s.event.Time(row, arrived),
+		Untimed: s.event.Time(row, -1) < 0, Arrived: arrived}
+}

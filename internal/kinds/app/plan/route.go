@@ -1,0 +1,124 @@
+package plan
+
+import (
+	"iter"
+	"slices"
+
+	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+// Stored is a stored event, as the versions of its app read it.
+type Stored struct {
+	// Time is the event time.
+	Time int64
+	// Event is nil unless the active version declares the event. Row has its fields.
+	Event *Event
+	Row   Row
+
+	app     *App
+	mark    *pb.Mark
+	arrived int64
+	pending *Event
+	json    string
+}
+
+// Decides reports whether the active version decides on a type of event.
+func (a *App) Decides(event string) bool {
+	e := a.Active.Event(event)
+	return e != nil && e.Decider != nil
+}
+
+// Read reads a stored event that arrived at a journal time.
+func (a *App) Read(event *pb.Event, arrived int64) Stored {
+	if event.Mark != nil {
+		arrived = event.Mark.Arrived
+	}
+	s := Stored{Time: arrived, Event: a.Active.Event(event.Type), pending: a.Pending.Event(event.Type), app: a,
+		mark: event.Mark, arrived: arrived, json: event.Json}
+	if s.Event != nil {
+		s.Row = s.Event.DefaultTime(s.Event.Read(event.Json), arrived)
+		s.Time = s.Event.Time(s.Row, arrived)
+	} else if s.pending != nil {
+		s.Time = s.pending.Time(s.pending.Read(event.Json), arrived)
+	}
+	return s
+}
+
+// reading is an event in one version. What the version had by the apply time after has the event already.
+type reading struct {
+	*Event
+	row   Row
+	after int64
+}
+
+// readings yields the versions that were applied after a time.
+func (s *Stored) readings(after int64) iter.Seq[reading] {
+	return func(yield func(reading) bool) {
+		if s.Event != nil && s.app.Active.Applied > after && !yield(reading{s.Event, s.Row, after}) {
+			return
+		}
+		// The pending version shares its older series and labels with the active one.
+		if s.pending != nil && s.app.Pending.Applied > after {
+			row := s.pending.DefaultTime(s.pending.Read(s.json), s.arrived)
+			yield(reading{s.pending, row, max(after, s.app.Active.Applied)})
+		}
+	}
+}
+
+// Deliveries returns what each entity takes from the event, for the series that were added after an apply time.
+func (s *Stored) Deliveries(after int64) (deliveries []*pb.Delivery) {
+	type collected struct {
+		key string
+		aggregate.Builder
+	}
+	all := make([]collected, 0, 4)
+	for r := range s.readings(after) {
+		at := r.Time(r.row, s.arrived)
+		for _, t := range r.Targets {
+			key := t.GrainKey(r.row)
+			if key == "" {
+				continue
+			}
+			i := 0
+			for i < len(all) && all[i].key != key {
+				i++
+			}
+			if i == len(all) {
+				all = append(all, collected{key: key})
+			}
+			t.Sample(&all[i].Builder, r.row, s.mark.GetLabel(), at, r.after)
+		}
+	}
+	for _, c := range all {
+		if c.Update != nil {
+			deliveries = append(deliveries, &pb.Delivery{Key: c.key, Update: c.Update})
+		}
+	}
+	return deliveries
+}
+
+// Labels covers the labels that were added after an apply time. It returns the event's id, if it has one, the labels
+// that it can get, and those that it gives.
+func (s *Stored) Labels(after int64) (id string, expected []*pb.Expected, given []*pb.Labelling) {
+	if s.mark != nil || s.Event.unlabelled() && s.pending.unlabelled() {
+		return "", nil, nil
+	}
+	for r := range s.readings(after) {
+		for _, label := range r.Labels {
+			// A case has one id, so the active version's labels keep a version with another id from taking effect.
+			if own := r.ID(r.row); label.Since > r.after && (expected == nil || own == id) && ValidID(own) {
+				id, expected = own, append(expected, &pb.Expected{Label: label.Id, Since: label.Since})
+			}
+		}
+		for _, source := range r.Gives { // a label records whether its time was given
+			if target, label := source.Read(r.Read(s.json), s.arrived); label != nil && source.Since > r.after {
+				given = append(given, &pb.Labelling{Key: CaseKey(r.app, source.Event, target), Label: label})
+			}
+		}
+	}
+	return id, slices.Clip(expected), given
+}
+
+// unlabelled accepts nil.
+func (e *Event) unlabelled() bool { return e == nil || len(e.Labels) == 0 && len(e.Gives) == 0 }

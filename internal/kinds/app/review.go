@@ -1,0 +1,86 @@
+package app
+
+import (
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	"github.com/granary-dev/granary/internal/kinds/review"
+	"github.com/granary-dev/granary/persistence/entry"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+// ReviewLabel returns the label that resolves the reviews of a type of event, or nil.
+func ReviewLabel(e *plan.Event) *plan.Label {
+	if e == nil || len(e.Labels) == 0 {
+		return nil
+	}
+	return e.Labels[max(0, spec.Index(e.Labels, "fraud"))]
+}
+
+// needsReview guesses from the defaults what an app's own outcomes mean. A default may itself be review or decline.
+func needsReview(d *appv1.DecideSpec, outcome string) bool {
+	return outcome == "review" || outcome == "decline" ||
+		outcome != "approve" && outcome != d.Otherwise && outcome != d.Allowed
+}
+
+// flag returns nil unless a live decision needs a review.
+func flag(r *grains.Reader, stored *plan.Stored, d *appv1.Decision) *pb.Flag {
+	if !needsReview(stored.Event.Decider.DecideSpec, d.Outcome) {
+		return nil
+	}
+	f := &pb.Flag{}
+	if _, owner, _ := plan.SplitKey(r.Key()); owner != plan.Unowned {
+		f.Entities = []string{r.Key()}
+	}
+	for _, t := range stored.Event.Targets {
+		if key := t.GrainKey(stored.Row); key != "" && key != r.Key() {
+			f.Entities = append(f.Entities, key)
+		}
+	}
+	terms := review.Terms{Outcome: d.Outcome, Rule: d.Rule, Keys: []string{d.Id}}
+	for _, entity := range f.Entities {
+		_, _, key := plan.SplitKey(entity)
+		terms.Keys = append(terms.Keys, key)
+	}
+	f.Review = review.NewKey(r, appRef(r.Key()).Key, stored.Time, terms)
+	if label := ReviewLabel(stored.Event); label != nil {
+		f.Label, f.LabelName = label.Id, label.Name
+	}
+	return f
+}
+
+// openReview runs in the case rather than the owner, so that the case's labels and its Close arrive afterwards.
+func openReview(t *grains.Turn, s *pb.Case, e *pb.Open) {
+	repeat := s.Opened != nil && (s.Opened.Owner != e.Owner || s.Opened.Arrived != e.Arrived)
+	t.Send(review.Grain(e.Flag.Review), &pb.OpenReview{Event: e, Repeat: repeat})
+	if !repeat {
+		s.Flag = e.Flag
+		for _, v := range s.Verdicts {
+			markReview(t, s.Flag, v.Latest)
+		}
+	}
+	e.Flag = nil
+}
+
+func markReview(t *grains.Turn, f *pb.Flag, l *pb.Label) {
+	if f != nil && l != nil && (f.Label == 0 || f.Label == l.Id || f.LabelName == l.Name) {
+		t.Send(review.Grain(f.Review), &pb.MarkReview{Fraud: l.Value, Time: l.Time})
+	}
+}
+
+func removeReview(t *grains.Turn, key string) {
+	if key != "" {
+		t.Send(review.Grain(key), &pb.RemoveReview{})
+	}
+}
+
+// ReviewOf returns the key of the review that a record of an owner has opened, or "".
+func ReviewOf(r *entry.Record) (string, error) {
+	if r.Type != entry.Input || r.Event != EventType && r.Event != RecheckType {
+		return "", nil
+	}
+	routing := &pb.Routing{}
+	err := routing.UnmarshalVT(r.Value())
+	return routing.Flag.GetReview(), err
+}

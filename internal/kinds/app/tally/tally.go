@@ -1,0 +1,195 @@
+// Package tally counts an app's decisions, their labels and their scores in a bounded state.
+//
+// Invariant: the merge of any tallies has the same counts as one tally that got all their events, in any order.
+package tally
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"strings"
+
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+// A tally keeps the latest versions and days that it has counts for, so a misdated event displaces only one day.
+const (
+	MaxVersions = 5
+	MaxDays     = 400
+
+	maxMismatches = 256
+)
+
+// DayMicros is the length of a day.
+const DayMicros = 86_400_000_000
+
+// Add counts a decision, or the change of its label.
+func Add(s *pb.Tally, e *pb.Count) {
+	d, decisions, labels := e.Decision, int64(1), []*pb.LabelCount(nil)
+	if e.Change != nil {
+		decisions, labels = 0, []*pb.LabelCount{e.Change}
+	}
+	v := versionOf(s, d.Version)
+	addCell(v, &pb.Cell{Event: e.Event, Measure: pb.Measure_MEASURE_DECIDED, Rule: d.Rule, Outcome: d.Outcome,
+		Listed: d.Listed, ShadowRule: d.Shadow.GetRule(), ShadowOutcome: d.Shadow.GetOutcome(), Decisions: decisions,
+		Labels: labels})
+	count := func(measure pb.Measure, rules ...string) {
+		for _, rule := range rules {
+			addCell(v, &pb.Cell{Event: e.Event, Measure: measure, Rule: rule, Decisions: decisions, Labels: labels})
+		}
+	}
+	count(pb.Measure_MEASURE_MATCHED, d.Matched...)
+	count(pb.Measure_MEASURE_SHADOW_MATCHED, d.Shadow.GetMatched()...)
+	count(pb.Measure_MEASURE_FAILED, d.Failed...)
+	if len(d.Unavailable) > 0 {
+		count(pb.Measure_MEASURE_DEGRADED, "")
+	}
+	for _, score := range d.Scores {
+		add := func(value bool, n int64) {
+			if n != 0 && score.Value != nil {
+				h := histogramOf(dayOf(s, e.Day), e.Event, score.Model, e.Change.GetLabel(), value)
+				addBucket(h, Bucket(*score.Value), n)
+				h.Sum += float64(float64(n) * *score.Value)
+			}
+		}
+		add(false, decisions+e.Change.GetNegatives())
+		add(true, e.Change.GetPositives())
+	}
+	trim(s)
+}
+
+// AddMismatch adds to the count of a mismatch.
+func AddMismatch(s *pb.Tally, e *pb.Mismatch) {
+	sum := &pb.Mismatch{Event: e.Event, Label: e.Label, Count: e.Count}
+	same := func(m *pb.Mismatch) bool { return m.Event == e.Event && m.Label == e.Label }
+	if i := slices.IndexFunc(s.Mismatches, same); i >= 0 {
+		sum.Count += s.Mismatches[i].Count
+		s.Mismatches = slices.Delete(s.Mismatches, i, i+1)
+	}
+	if sum.Count != 0 {
+		s.Mismatches = append(s.Mismatches[max(0, len(s.Mismatches)-maxMismatches+1):], sum)
+	}
+}
+
+// Merge adds another tally. It keeps only the days that both have kept.
+func Merge(s, other *pb.Tally) {
+	for _, from := range other.Versions {
+		v := versionOf(s, from.Number)
+		for _, c := range from.Cells {
+			addCell(v, c)
+		}
+	}
+	for _, from := range other.Days {
+		day := dayOf(s, from.Day)
+		for _, h := range from.Histograms {
+			MergeHistogram(histogramOf(day, h.Event, h.Model, h.Label, h.Value), h)
+		}
+	}
+	for _, m := range other.Mismatches {
+		AddMismatch(s, m)
+	}
+	s.FirstDay = max(s.FirstDay, other.FirstDay)
+	trim(s)
+}
+
+// Shrink drops the oldest days until the tally has at most a size in bytes.
+func Shrink(s *pb.Tally, size int) {
+	for excess := s.SizeVT() - size; excess > 0 && len(s.Days) > 0; s.Days = s.Days[1:] {
+		excess, s.FirstDay = excess-s.Days[0].SizeVT(), s.Days[0].Day+1
+	}
+}
+
+func trim(s *pb.Tally) {
+	s.Versions = s.Versions[max(0, len(s.Versions)-MaxVersions):]
+	for len(s.Days) > MaxDays || len(s.Days) > 0 && s.Days[0].Day < s.FirstDay {
+		s.Days = s.Days[1:]
+	}
+}
+
+// element returns the element of a sorted list for which compare is 0, and inserts it if there is none.
+func element[T any](list *[]*T, compare func(*T) int, create func() *T) *T {
+	i, found := slices.BinarySearchFunc(*list, 0, func(e *T, _ int) int { return compare(e) })
+	if !found {
+		*list = slices.Insert(*list, i, create())
+	}
+	return (*list)[i]
+}
+
+func versionOf(s *pb.Tally, number uint32) *pb.VersionTally {
+	return element(&s.Versions, func(v *pb.VersionTally) int { return cmp.Compare(v.Number, number) },
+		func() *pb.VersionTally { return &pb.VersionTally{Number: number} })
+}
+
+func dayOf(s *pb.Tally, day int64) *pb.DayTally {
+	return element(&s.Days, func(d *pb.DayTally) int { return cmp.Compare(d.Day, day) },
+		func() *pb.DayTally { return &pb.DayTally{Day: day} })
+}
+
+func histogramOf(d *pb.DayTally, event, model string, label uint32, value bool) *pb.Histogram {
+	return element(&d.Histograms, func(h *pb.Histogram) int {
+		order := cmp.Or(strings.Compare(h.Event, event), strings.Compare(h.Model, model), cmp.Compare(h.Label, label))
+		if order != 0 || h.Value == value {
+			return order
+		} else if value {
+			return -1
+		}
+		return 1
+	}, func() *pb.Histogram { return &pb.Histogram{Event: event, Model: model, Label: label, Value: value} })
+}
+
+func addCell(v *pb.VersionTally, from *pb.Cell) {
+	c := element(&v.Cells, func(c *pb.Cell) int {
+		if order := cmp.Or(cmp.Compare(c.Measure, from.Measure), strings.Compare(c.Rule, from.Rule)); order != 0 {
+			return order
+		}
+		return cmp.Or(strings.Compare(c.Event, from.Event), strings.Compare(c.Outcome, from.Outcome),
+			strings.Compare(c.Listed, from.Listed), strings.Compare(c.ShadowRule, from.ShadowRule),
+			strings.Compare(c.ShadowOutcome, from.ShadowOutcome))
+	}, func() *pb.Cell {
+		return &pb.Cell{Event: from.Event, Measure: from.Measure, Rule: from.Rule, Outcome: from.Outcome,
+			Listed: from.Listed, ShadowRule: from.ShadowRule, ShadowOutcome: from.ShadowOutcome}
+	})
+	c.Decisions += from.Decisions
+	for _, change := range from.Labels {
+		l := element(&c.Labels, func(l *pb.LabelCount) int { return cmp.Compare(l.Label, change.Label) },
+			func() *pb.LabelCount { return &pb.LabelCount{Label: change.Label} })
+		l.Positives, l.Negatives = l.Positives+change.Positives, l.Negatives+change.Negatives
+	}
+}
+
+// MergeHistogram adds the scores of another histogram.
+func MergeHistogram(h, other *pb.Histogram) {
+	for i, bucket := range other.Buckets {
+		addBucket(h, bucket, other.Counts[i])
+	}
+	h.Sum += other.Sum
+}
+
+func addBucket(h *pb.Histogram, bucket int32, n int64) {
+	i, found := slices.BinarySearch(h.Buckets, bucket)
+	if !found {
+		h.Buckets, h.Counts = slices.Insert(h.Buckets, i, bucket), slices.Insert(h.Counts, i, 0)
+	}
+	h.Counts[i] += n
+}
+
+// Bucket never decreases with the score. A bucket spans at most 1/16 of the score, and between 0.5 and 1 of its
+// distance from 1, which resolves probabilities at both ends. The buckets are stored.
+func Bucket(score float64) int32 {
+	switch half := magnitude(0.5); {
+	case score < 0:
+		return -magnitude(-score)
+	case score <= 0.5:
+		return magnitude(score)
+	case score <= 1:
+		return 2*half - magnitude(1-score)
+	default:
+		return 2*half + 1 + magnitude(score) - magnitude(1)
+	}
+}
+
+// magnitude takes the exponent and four bits of the mantissa, which unlike a logarithm are the same on every CPU.
+func magnitude(x float64) int32 {
+	const least, most = 0x1p-30, 0x1p60
+	return int32((math.Float64bits(min(max(x, least), most)) - math.Float64bits(least)) >> 48)
+}

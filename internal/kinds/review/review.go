@@ -1,0 +1,100 @@
+// Package review is the kind that holds the review queue, with one grain for each decision that was not approved.
+//
+// A key is SOURCE/TIME/ID/TAGS. It sorts by newest event time, and its tags are hashes of the values that filters
+// compare, so a search reads only the states that it is likely to return.
+//
+// Invariant: a grain gets one OpenReview, as its first event, and every later event resolves or deletes it. A listing
+// therefore tells an open case by its seq. Moving cases between keys instead would cost a deletion for each label.
+package review
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/granary-dev/granary/grains"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+const (
+	// KindName is the name of [Kind].
+	KindName = "granary.review"
+	// Accounts is the source of the accounts' cases. Any other source is the name of an app.
+	Accounts = "_account"
+	// OpenSeq is the seq of an open case.
+	OpenSeq = 1
+
+	maxTime = 1<<56 - 1
+)
+
+// Kind is the declaration of the kind.
+var Kind = grains.Kind[*pb.Review]{
+	Name: KindName, Version: 1, Doc: "A case of the review queue.",
+	Handlers: grains.Handlers[*pb.Review]{grains.On(open), grains.On(mark), grains.On(remove)},
+}
+
+// Grain returns the grain with a key.
+func Grain(key string) string { return KindName + "/" + key }
+
+// Terms is what a case can be found by. In a search, empty values match all.
+type Terms struct {
+	Outcome, Rule string
+	// Keys has the case's id and the keys of its entities.
+	Keys []string
+}
+
+// Tags returns the texts that the key of a case with these terms contains.
+func (t Terms) Tags() (tags []string) {
+	add := func(field, value string) {
+		if value != "" {
+			tags = append(tags, fmt.Sprintf(".%08x", uint32(xxhash.Sum64String(field+value))))
+		}
+	}
+	add("o", t.Outcome)
+	add("r", t.Rule)
+	for _, key := range t.Keys {
+		add("k", key)
+	}
+	return tags
+}
+
+// Turn is a [grains.Turn] or a [grains.Reader].
+type Turn interface {
+	Key() string
+	Seq() uint64
+	Now() time.Time
+}
+
+// NewKey returns a key that only this turn makes, for a decision with an event time in Unix microseconds.
+func NewKey(t Turn, source string, at int64, terms Terms) string {
+	id := xxhash.Sum64(fmt.Append(nil, t.Key(), " ", t.Seq(), " ", t.Now().UnixMicro()))
+	return fmt.Sprintf("%s/%014x/%016x/%s", source, maxTime-min(max(at, 0), maxTime), id, strings.Join(terms.Tags(), ""))
+}
+
+func open(_ *grains.Turn, s *pb.Review, e *pb.OpenReview) error {
+	s.Opened = e
+	return nil
+}
+
+// mark keeps the reviewer when a label agrees, because the reviewer's own label may arrive after the mark. At equal
+// times only a label changes the value, because marks may arrive in another order than their labels.
+func mark(t *grains.Turn, s *pb.Review, e *pb.MarkReview) error {
+	switch {
+	case s.Opened == nil: // the case has expired
+		t.Delete()
+	case s.Mark != nil && e.Time < s.Mark.Time:
+	case s.Mark != nil && e.Time == s.Mark.Time && e.Fraud != s.Mark.Fraud && e.Reviewer != "":
+	case s.Mark != nil && e.Fraud == s.Mark.Fraud && e.Reviewer == "":
+		s.Mark.Time = e.Time
+	default:
+		s.Mark, s.Marked = e, t.Now().UnixMicro()
+	}
+	return nil
+}
+
+func remove(t *grains.Turn, _ *pb.Review, _ *pb.RemoveReview) error {
+	t.Delete()
+	return nil
+}

@@ -1,0 +1,34 @@
+package review_test
+
+import (
+	"slices"
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/granary-dev/granary/grains/grainstest"
+	"github.com/granary-dev/granary/internal/kinds/review"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+// The labels of two reviewers arrive in the order in which they were applied, and their marks at any point.
+func TestConcurrentMarksAgreeWithTheLastLabel(t *testing.T) {
+	for _, later := range []int64{5, 6} {
+		for i := range 3 * 4 {
+			events := []proto.Message{&pb.MarkReview{Time: 5}, &pb.MarkReview{Time: later, Fraud: true}}
+			events = slices.Insert(events, i%3, proto.Message(&pb.MarkReview{Time: 5, Reviewer: "ada"}))
+			events = slices.Insert(events, i/3, proto.Message(&pb.MarkReview{Time: later, Fraud: true, Reviewer: "bob"}))
+
+			c, grain := grainstest.NewCluster(t, review.Kind.MustDefine()), review.Grain("a")
+			for _, e := range append([]proto.Message{&pb.OpenReview{}}, events...) {
+				if _, err := c.Publish(grain, grainstest.Event{Message: e}); err != nil {
+					t.Fatal(err)
+				}
+			}
+			m := c.State(grain).(*pb.Review).Mark
+			if !m.Fraud || m.Reviewer == "ada" || later > 5 && m.Reviewer != "bob" {
+				t.Errorf("%v ends with %v", events, m)
+			}
+		}
+	}
+}

@@ -1,0 +1,192 @@
+package sql
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/granary-dev/granary/internal/apps/history"
+	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
+	appplan "github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	"github.com/granary-dev/granary/internal/query/scan"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
+)
+
+var (
+	judgmentField  = wireFieldNamed(&pb.Routing{}, "judgment")
+	routedAtField  = wireFieldNamed(&pb.Routing{}, "time")
+	recheckedField = wireFieldNamed(&pb.Recheck{}, "event")
+)
+
+// decisionPart is a column that is computed from a decision.
+type decisionPart struct {
+	column
+	of func(*appv1.Decision) any
+}
+
+func part(name, declared string, of func(*appv1.Decision) any) decisionPart {
+	return decisionPart{column{name: name, declared: declared, rank: decisionRank}, of}
+}
+
+func (p decisionPart) hidden() decisionPart { return decisionPart{p.hide(), p.of} }
+
+var decisionParts = []decisionPart{
+	part("id", typeText, func(d *appv1.Decision) any { return d.Id }),
+	part("version", typeInteger, func(d *appv1.Decision) any { return int64(d.Version) }),
+	part("outcome", typeText, func(d *appv1.Decision) any { return d.Outcome }),
+	part("rule", typeText, func(d *appv1.Decision) any { return orNull(d.Rule) }),
+	part("shadow_outcome", typeText, func(d *appv1.Decision) any { return orNull(d.Shadow.GetOutcome()) }),
+	part("shadow_rule", typeText, func(d *appv1.Decision) any { return orNull(d.Shadow.GetRule()) }),
+	part("degraded", typeBoolean, func(d *appv1.Decision) any { return len(d.Unavailable) > 0 }),
+	part("matched", typeJSON, func(d *appv1.Decision) any { return list(d.Matched) }),
+	part("failed", typeJSON, func(d *appv1.Decision) any { return list(d.Failed) }),
+	part("contributions", typeJSON, contributions),
+	part("shadow_matched", typeJSON, func(d *appv1.Decision) any { return list(d.Shadow.GetMatched()) }).hidden(),
+	part("unavailable", typeJSON, func(d *appv1.Decision) any { return list(d.Unavailable) }).hidden(),
+	part("listed", typeText, func(d *appv1.Decision) any { return orNull(d.Listed) }).hidden(),
+	part("scores", typeJSON, scores).hidden(),
+}
+
+func orNull(s string) any {
+	if s == "" {
+		return nil
+	}
+	return s
+}
+
+func list(names []string) []any {
+	all := make([]any, len(names))
+	for i, name := range names {
+		all[i] = name
+	}
+	return all
+}
+
+func encoded(v any) any {
+	data, err := json.Marshal(v)
+	if err != nil {
+		return err
+	}
+	return string(data)
+}
+
+func contributions(d *appv1.Decision) any {
+	all := []map[string]any{}
+	for _, c := range d.Contributions {
+		all = append(all,
+			map[string]any{"model": c.Model, "feature": c.Feature, "value": appplan.FromProto(c.Value), "effect": c.Effect})
+	}
+	return encoded(all)
+}
+
+func scores(d *appv1.Decision) any {
+	all := map[string]*float64{}
+	for _, s := range d.Scores {
+		all[s.Model] = s.Value
+	}
+	return encoded(all)
+}
+
+func scorePart(model string) decisionPart {
+	return decisionPart{column{name: model, declared: typeReal, rank: addedRank}, func(d *appv1.Decision) any {
+		for _, s := range d.Scores {
+			if s.Model == model && s.Value != nil {
+				return *s.Value
+			}
+		}
+		return nil
+	}}
+}
+
+// decidedEvent returns the encoded Event of a record. A Recheck decides if the event's own turn could not.
+func decidedEvent(row *scan.Row) []byte {
+	if row.Type == app.RecheckType {
+		return recheckedField.bytesIn(row.Data)
+	}
+	return row.Data
+}
+
+// decidedTime returns the time of the event in Unix nanoseconds, which the record of a Recheck lacks.
+func decidedTime(row *scan.Row) int64 {
+	at, _ := routedAtField.find(row.Value)
+	return int64(at.number) * 1000
+}
+
+// The values of a decision are the flags, the parts, and the columns of the event's plan.
+func (a App) decisionTable(e *appplan.Event) *Table {
+	parts := slices.Clip(decisionParts)
+	for _, m := range a.Active.Spec.Models {
+		if slices.Contains(m.Events, e.Name) {
+			parts = append(parts, scorePart(m.Name))
+		}
+	}
+	columns := append(slices.Clip(flagColumns), ownerColumn, positionColumn, timeColumn,
+		metadata("event_time", typeTimestamp, func(r *scan.Row, b *[]byte) value {
+			return timestamp(b, time.Unix(0, decidedTime(r)))
+		}),
+		metadata("json", typeJSON, func(r *scan.Row, _ *[]byte) value {
+			return text(eventJSONField.bytesIn(decidedEvent(r)))
+		}).hide())
+	for i, p := range parts {
+		p.slot = flagSlots + i
+		columns = append(columns, p.column)
+	}
+	planned := planColumns(e, flagSlots+len(parts))
+	if i := spec.Index(e.Fields, e.Id); e.Id == "id" { // the decision has it
+		planned = slices.Delete(planned, i, i+1)
+	}
+	return &Table{
+		Description: fmt.Sprintf("Decisions of the app %s on each %s, with the features that they saw", a.name(), e.Name),
+		Type:        sqlv1.TableType_TABLE_TYPE_EVENT, Scan: history.Request(a.name(), app.EventType, app.RecheckType),
+		columns: resolveNames(append(columns, planned...)), unlisted: e.Decider == nil, eventTime: decidedTime,
+		has: func(row *scan.Row) bool {
+			return len(judgmentField.bytesIn(row.Value)) > 0 && a.owns(row) &&
+				string(eventTypeField.bytesIn(decidedEvent(row))) == e.Name
+		},
+		source: func(ctx context.Context, r *read) iter.Seq2[batch, error] {
+			return computedBy(ctx, r, decisionValues(r, e, parts))
+		},
+	}
+}
+
+// decisionValues computes only what the statement uses. A journaled value is what the decision saw, so reading an
+// incomplete one does not fail.
+func decisionValues(r *read, e *appplan.Event, parts []decisionPart) func(*scan.Row) ([]any, error) {
+	flagger, first := newFlagger(r), flagSlots+len(parts)
+	flagger.allowIncomplete = true
+	used := make([]bool, first+len(e.Columns))
+	for slot := range used {
+		used[slot] = r.uses(slot)
+	}
+	parse := slices.Contains(used[first:first+len(e.Fields)], true)
+	features := flagger.all || slices.Contains(used[first+len(e.Fields):], true)
+	return func(row *scan.Row) ([]any, error) {
+		values, judgment := make([]any, len(used)), &pb.Judgment{}
+		if err := judgment.UnmarshalVT(judgmentField.bytesIn(row.Value)); err != nil {
+			return nil, err
+		}
+		for i, p := range parts {
+			if used[flagSlots+i] {
+				values[flagSlots+i] = p.of(judgment.Decision)
+			}
+		}
+		if parse {
+			copy(values[first:], e.Read(string(eventJSONField.bytesIn(decidedEvent(row)))))
+		}
+		if features {
+			precisions := make([]aggregate.Precision, len(e.Columns))
+			e.SetJournaled(values[first:], precisions, judgment.Values)
+			for i, precision := range precisions {
+				flagger.flag(values, first+i, precision)
+			}
+		}
+		return values, nil
+	}
+}

@@ -1,0 +1,118 @@
+package sql
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/granary-dev/granary/internal/apps/history"
+	"github.com/granary-dev/granary/internal/apps/training"
+	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
+	appplan "github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	"github.com/granary-dev/granary/internal/query/scan"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
+)
+
+// The values of a training set are the flags, these, the columns of the event's plan, and each label with its time.
+const (
+	jsonSlot = flagSlots + iota
+	eventTimeSlot
+	idSlot
+	firstFieldSlot
+)
+
+func labelSlot(e *appplan.Event, label int) int { return firstFieldSlot + len(e.Columns) + 2*label }
+
+func (a App) trainingTable(e *appplan.Event) *Table {
+	columns := append(slices.Clip(flagColumns), column{name: "json", declared: typeJSON, slot: jsonSlot}.hide(),
+		ownerColumn, timeColumn.by(0).hide(), column{name: "id", declared: typeText, slot: idSlot}.hide(),
+		column{name: "event_time", declared: typeTimestamp, slot: eventTimeSlot}.by(byEventTime))
+	for i, c := range planColumns(e, firstFieldSlot) {
+		if i < len(e.Fields) && e.Fields[i].Name == e.EventSpec.Time {
+			c.dimension = byEventTime
+		}
+		columns = append(columns, c)
+	}
+	for i, l := range e.Labels {
+		label := appColumn(l.Name, appv1.Type_TYPE_INT, false, labelSlot(e, i))
+		if label.rank = addedRank; spec.Index(e.Fields, l.Name) >= 0 {
+			label.rank = decisionRank // such a field is a file's label column, which an import leaves empty
+		}
+		columns = append(columns, label, column{name: l.Name + "_time", declared: typeTimestamp, slot: label.slot + 1}.hide())
+	}
+	return &Table{
+		Description: fmt.Sprintf("Training set of the app %s: each %s with the features before it", a.name(), e.Name),
+		Type:        sqlv1.TableType_TABLE_TYPE_EVENT, Scan: history.Request(a.name(), app.EventType), NeedsHistory: true,
+		columns: resolveNames(columns),
+		source: func(ctx context.Context, r *read) iter.Seq2[batch, error] {
+			return func(yield func(batch, error) bool) {
+				if err := a.trainingSet(ctx, r, e, yield); err != nil {
+					yield(batch{}, TempFileError(err))
+				}
+			}
+		},
+	}
+}
+
+// trainingSet reads all events, whatever the conditions of the read, because a row needs the earlier ones.
+func (a App) trainingSet(ctx context.Context, r *read, e *appplan.Event, yield func(batch, error) bool) (err error) {
+	flagger := newFlagger(r)
+	events := &history.Reader{App: a.App, Service: a.Service, Scanner: a.Scanner, At: r.At, Scanned: r.s.run.Scanned}
+	q := training.Query{App: a.App.App, Event: e, WithJSON: r.uses(jsonSlot), From: r.EventTime.From / 1000,
+		ExpiredBefore: events.ExpiredBefore(a.State.Active), Reserve: r.s.files.reserve}
+	if r.EventTime.To != 0 {
+		q.To = max(0, r.EventTime.To/1000) + 1
+	}
+	for i := range e.Columns {
+		if flagger.all && i >= len(e.Fields) || r.uses(firstFieldSlot+i) {
+			q.Columns = append(q.Columns, i)
+		}
+	}
+	for i := range e.Labels {
+		q.WithLabels = q.WithLabels || r.uses(labelSlot(e, i)) || r.uses(labelSlot(e, i)+1)
+	}
+	if q.Deleted, err = events.Deleted(ctx); err != nil {
+		return err
+	}
+	for row, err := range q.Rows(ctx, events.Events(ctx)) {
+		if err != nil {
+			return err
+		}
+		values := make([]any, labelSlot(e, len(e.Labels)))
+		values[jsonSlot], values[eventTimeSlot], values[idSlot] = row.JSON, time.UnixMicro(row.Time), orNull(row.ID)
+		copy(values[firstFieldSlot:], row.Values)
+		for _, i := range q.Columns {
+			f := flagger
+			f.allowIncomplete = f.allowIncomplete || row.Precisions[i] == aggregate.Incomplete && journaled(row, e.Columns[i])
+			f.flag(values, firstFieldSlot+i, row.Precisions[i])
+		}
+		for i, label := range row.Labels {
+			if value, known := row.Truth(e, i); known {
+				values[labelSlot(e, i)] = value
+			}
+			if label != nil {
+				values[labelSlot(e, i)+1] = time.UnixMicro(label.Time)
+			}
+		}
+		if !yield(batch{[]scan.Row{{Key: []byte(row.Owner), Seq: row.Seq, Time: row.Arrived}}, [][]any{values}}, nil) {
+			break
+		}
+	}
+	return nil
+}
+
+// journaled reports whether a value is the one that the row's decision saw. Even an incomplete one is then right for
+// training, and one degraded decision must not fail every export.
+func journaled(row *training.Row, c appplan.Column) bool {
+	for j := range appplan.DecodeValues(row.Judgment.GetValues()) {
+		if j.ID == c.ID {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,226 @@
+package sim
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tidwall/gjson"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/persistence/entry"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+// Every entity has rateFeature, which covers the events of kind 0.
+const rateFeature, labelEvent = "risk", "bad_label"
+
+type appLabel struct {
+	number        int // of the event
+	value, stored bool
+}
+
+// label labels a recent event, or one that is yet to be sent. Retries deliver labels repeatedly and out of order.
+func (a *appWorkload) label() {
+	w := a.world
+	l := &appLabel{number: max(0, len(a.sent)+5-w.rnd.IntN(30)), value: w.chance(0.7)}
+	if len(a.labels) > 0 && w.chance(0.3) {
+		l.number, l.value = a.labels[w.rnd.IntN(len(a.labels))].number, w.chance(0.3)
+	}
+	a.labels = append(a.labels, l)
+	json := fmt.Sprintf(`{"id":"%d","value":%v,"at":%d}`, l.number, l.value, len(a.labels))
+	for attempts := 3; attempts > 0 && !l.stored; attempts-- {
+		l.stored = a.call("label "+json, func(h *appHost) error {
+			_, err := h.service.Send(h.ctx, &appv1.SendEventsRequest{App: appName, Event: labelEvent, Events: []string{json}})
+			return err
+		})
+		a.sleep(time.Second)
+	}
+	a.writers--
+}
+
+func noteDecisions(events []*appEvent, decisions []*appv1.Decision) error {
+	for i, d := range decisions {
+		e := events[i]
+		if e.decision != nil && !proto.Equal(e.decision, d) {
+			return fmt.Errorf("event %d got the decision %v, and on a retry %v", e.number, e.decision, d)
+		}
+		e.decision = d
+	}
+	if events[0].kind == 0 && len(decisions) != len(events) {
+		return errors.New("the response has no decisions")
+	}
+	return nil
+}
+
+// journaledEvent is what the journal has of one event.
+type journaledEvent struct {
+	// first, settled and decided are the seqs of its Event, of its last routing, and of its judgment.
+	first, settled, decided     uint64
+	judgments, published, cases []*appv1.Decision
+}
+
+// readDecisions also marks the events and labels that are stored without an acknowledgement.
+func (a *appWorkload) readDecisions() ([]journaledEvent, error) {
+	all := make([]journaledEvent, len(a.sent))
+	of := func(json string) *journaledEvent { return &all[gjson.Get(json, "number").Int()] }
+	for _, r := range a.world.journal.records {
+		recheck, routing, open := &pb.Recheck{Event: &pb.Event{}}, &pb.Routing{}, &pb.Open{}
+		var err error
+		switch {
+		case r.Type == entry.DeadLetter && slices.Contains(app.OwnedKinds(), r.Kind):
+			return nil, fmt.Errorf("%s has a dead letter: %s", r.grain(), r.Reason)
+		case r.Type != entry.Input:
+			continue
+		case r.Event == string(proto.MessageName(open)):
+			if err := open.UnmarshalVT(r.Payload); err != nil {
+				return nil, err
+			} else if j := of(open.Event.Json); open.Judgment != nil {
+				j.cases = append(j.cases, open.Judgment.Decision)
+			}
+			continue
+		case r.Event == app.EventType:
+			err = recheck.Event.UnmarshalVT(r.Payload)
+		case r.Event == app.RecheckType:
+			err = recheck.UnmarshalVT(r.Payload)
+		default:
+			continue
+		}
+		if err = errors.Join(err, routing.UnmarshalVT(r.Value())); err != nil {
+			return nil, err
+		}
+		switch e := recheck.Event; {
+		case e.Mark != nil && !e.Mark.Label.Value:
+			a.world.count("label withdrawn")
+		case e.Mark != nil:
+		case e.Type == labelEvent:
+			a.labels[gjson.Get(e.Json, "at").Int()-1].stored = true
+		default:
+			a.sent[gjson.Get(e.Json, "number").Int()].stored = true
+			if err := a.noteRouting(of(e.Json), r, routing); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return all, nil
+}
+
+func (a *appWorkload) noteRouting(j *journaledEvent, r *journaled, routing *pb.Routing) error {
+	if r.Event == app.EventType {
+		j.first = r.Seq
+	} else if routing.Judgment != nil {
+		a.world.count("decision by a recheck")
+	}
+	if j.settled = r.Seq; routing.Judgment != nil {
+		j.decided, j.judgments = r.Seq, append(j.judgments, routing.Judgment.Decision)
+	}
+	for _, effect := range r.Effects {
+		if decided := (&appv1.Decided{}); effect.Stream == app.DecisionStream {
+			if err := decided.UnmarshalVT(effect.Payload); err != nil {
+				return err
+			}
+			j.published = append(j.published, decided.Decision)
+		}
+	}
+	return nil
+}
+
+// checkDecisions compares the responses with the journal, once nothing is on its way.
+func (a *appWorkload) checkDecisions() bool {
+	all, err := a.readDecisions()
+	for i := 0; err == nil && i < len(all); i++ {
+		if err = all[i].check(a.sent[i]); err == nil {
+			err = a.checkOwnFeatures(a.sent[i], all)
+		}
+		if err != nil {
+			err = fmt.Errorf("event %d: %w", i, err)
+		}
+	}
+	if err != nil {
+		a.world.fail("%v", err)
+	}
+	return err == nil
+}
+
+func (j *journaledEvent) check(e *appEvent) error {
+	want := j.judgments[:min(1, len(j.judgments))]
+	if e.decision.GetOutcome() != "" {
+		want = []*appv1.Decision{proto.CloneOf(e.decision)}
+		want[0].Features, want[0].Row = nil, nil
+	} else if e.decision != nil { // only a pending version had its type
+		want = nil
+	}
+	if e.kind == 0 && e.stored && len(want) == 0 {
+		return errors.New("it is stored without a decision")
+	}
+	for i, got := range [][]*appv1.Decision{j.judgments, j.published, j.cases} {
+		if !slices.EqualFunc(got, want, func(a, b *appv1.Decision) bool { return proto.Equal(a, b) }) {
+			return fmt.Errorf("the %s has the decisions %v, want %v", []string{"owner", "stream", "case"}[i], got, want)
+		}
+	}
+	return nil
+}
+
+// checkOwnFeatures checks that a decision saw its owner's earlier events, each once, and no later ones. An event that
+// waited for a Recheck may be missing.
+func (l *ledger) checkOwnFeatures(e *appEvent, all []journaledEvent) error {
+	owner, own := appEntities[0], all[e.number]
+	for i, name := range e.decision.GetFeatures() {
+		name, ok := strings.CutPrefix(name, owner+".")
+		if !ok || name == rateFeature {
+			continue
+		}
+		f, counts := l.feature(name), map[int]int{}
+		for _, v := range e.decision.Row.Values[i].GetListValue().GetValues() {
+			counts[int(v.GetIntValue())]++
+		}
+		// A node with an old copy of the app still decides with a removed feature, which gets no more events.
+		has := func(v appVersion) bool { return slices.Contains(v.features, f) }
+		since := l.versions[slices.IndexFunc(l.versions, has):]
+		removed := slices.ContainsFunc(since, func(v appVersion) bool { return !has(v) })
+		for _, other := range l.byKey[owner][e.key(owner)] {
+			j, least, most := all[other.number], 0, 0
+			if other != e && other.kind == f.kind && other.number%f.skip != 0 && j.first != 0 && j.first < own.decided {
+				if most = 1; j.settled < own.first && !removed {
+					least = 1
+				}
+			}
+			if n := counts[other.number]; n < least || n > most {
+				return fmt.Errorf("its decision saw event %d %d times in %s", other.number, n, name)
+			}
+		}
+	}
+	return nil
+}
+
+// checkRate compares a final read with the latest stored label of each stored event.
+func (l *ledger) checkRate(entity, key string, got *appv1.Value) error {
+	if !l.final {
+		return nil
+	}
+	bad := map[int]bool{}
+	for _, label := range l.labels {
+		if label.stored {
+			bad[label.number] = label.value
+		}
+	}
+	var events, positives float64
+	var want any
+	for _, e := range l.byKey[entity][key] {
+		if e.kind == 0 && e.stored {
+			if events++; bad[e.number] {
+				positives++
+			}
+			want = positives / events
+		}
+	}
+	if plan.FromProto(got) != want {
+		return fmt.Errorf("%s is %v, want %v of %v events", rateFeature, plan.FromProto(got), positives, events)
+	}
+	return nil
+}
