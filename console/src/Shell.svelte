@@ -6,13 +6,18 @@
   import { param, view } from './lib/router';
   import { session } from './lib/session.svelte';
   import { theme, toggleTheme } from './lib/theme.svelte';
+  import App from './views/apps/App.svelte';
+  import Apps from './views/apps/Apps.svelte';
+  import NewApp from './views/apps/NewApp.svelte';
+  import Policy from './views/apps/Policy.svelte';
   import Overview from './views/cluster/Overview.svelte';
-  import Alerts from './views/decisions/Alerts.svelte';
   import Model from './views/decisions/Model.svelte';
   import Recommendations from './views/decisions/Recommendations.svelte';
+  import Entity from './views/entity/Entity.svelte';
   import Follow from './views/grain/Follow.svelte';
   import Grain from './views/grain/Grain.svelte';
   import Grains from './views/grain/Grains.svelte';
+  import Queue from './views/review/Queue.svelte';
   import Sql from './views/sql/Sql.svelte';
   import DeadLetters from './views/streams/DeadLetters.svelte';
   import LiveTail from './views/streams/LiveTail.svelte';
@@ -24,17 +29,24 @@
     { name: 'grain', title: 'Grain', View: Grain, under: 'grains' },
     { name: 'follow', title: 'Follow a send', View: Follow, under: 'grains' },
     { name: 'sql', title: 'SQL', View: Sql },
-    { name: 'alerts', title: 'Fraud alerts', View: Alerts, heading: 'Decisions' },
+    { name: 'review', title: 'Review queue', View: Queue, heading: 'Decisions' },
+    { name: 'alerts', title: 'Review queue', View: Queue, under: 'review' }, // its address in earlier releases
+    { name: 'apps', title: 'Rules and apps', View: Apps },
+    { name: 'app', title: 'App', View: App, under: 'apps' },
+    { name: 'new-app', title: 'New app', View: NewApp, under: 'apps' },
+    { name: 'policy', title: 'Fraud policy', View: Policy, under: 'apps' },
+    { name: 'entity', title: 'Entity', View: Entity, under: 'apps' },
     { name: 'model', title: 'Model quality', View: Model },
     { name: 'recommendations', title: 'Recommendations', View: Recommendations },
-    { name: 'tail', title: 'Live tail', View: LiveTail, heading: 'Streams' },
+    { name: 'tail', title: 'Live feed', View: LiveTail, heading: 'Streams' },
     { name: 'subscriptions', title: 'Subscriptions', View: Subscriptions },
     { name: 'dead-letters', title: 'Dead letters', View: DeadLetters },
   ];
 
   const cluster = new Cluster();
   const current = $derived(views.find((v) => v.name === view()));
-  const page = $derived(`${view()} ${param('name')}`);
+  const subject = $derived(view() === 'entity' ? `${param('entity')}/${param('key')}` : param('name'));
+  const page = $derived(`${view()} ${subject}`);
   const lost = $derived(isTransient(cluster.nodes.error));
   const status = $derived(cluster.status.value);
   const others = $derived(
@@ -52,7 +64,7 @@
   });
 </script>
 
-<svelte:head><title>{param('name') || current?.title || 'Not found'} · Granary</title></svelte:head>
+<svelte:head><title>{subject || current?.title || 'Not found'} · Granary</title></svelte:head>
 
 <div class="shell">
   <header>

@@ -9,14 +9,22 @@
   let token = $state('');
   const signIn = new Action();
 
+  type Identity = { principal?: string; roles?: string[] };
+
+  /** Without TLS, or while migrating to it, no credential is needed. */
+  const anonymous = (signal?: AbortSignal) => call('StreamService/List', {}, signal).then((): Identity => ({}));
+
+  function identify(signal?: AbortSignal): Promise<Identity> {
+    // Plain HTTP carries no client certificate, and a node without TLS refuses WhoAmI.
+    if (!session.token && location.protocol === 'http:') return anonymous(signal);
+    return call<Identity>('AuthService/WhoAmI', {}, signal).catch((error) => {
+      if (session.token || isTransient(error)) throw error;
+      return anonymous(signal);
+    });
+  }
+
   async function begin(signal?: AbortSignal) {
-    const me = await call<{ principal?: string; roles?: string[] }>('AuthService/WhoAmI', {}, signal).catch(
-      async (error) => {
-        if (session.token || isTransient(error)) throw error;
-        await call('StreamService/List', {}, signal); // without TLS, or while migrating to it, no credential is needed
-        return { principal: '', roles: [] };
-      },
-    );
+    const me = await identify(signal);
     session.begin(me.principal, me.roles);
   }
 

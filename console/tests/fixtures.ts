@@ -1,6 +1,6 @@
 import { test as base, expect, type Page } from '@playwright/test';
 import axe from 'axe-core';
-import { Client, granary, start } from './granary';
+import { Client, granary, start, stopped } from './granary';
 import { seed } from './seed';
 
 export { expect };
@@ -11,7 +11,10 @@ interface Demo {
   control: (verb: 'kill' | 'restart', node: string) => Promise<unknown>;
 }
 
-export const test = base.extend<object, { demo: Demo }>({
+/** A busy machine can cause these at any time, and the console retries. */
+const transientStatuses = [429, 503, 504];
+
+export const test = base.extend<{ expectedFailures: RegExp[] }, { demo: Demo }>({
   demo: [
     // eslint-disable-next-line no-empty-pattern -- Playwright reads a fixture's dependencies from the pattern
     async ({}, use) => {
@@ -29,6 +32,30 @@ export const test = base.extend<object, { demo: Demo }>({
   ],
 
   baseURL: ({ demo }, use) => use(`${demo.client.origin}/ui/`),
+
+  // A console error or failed request fails the test, unless the test adds a pattern for it, such as /403 .*Status/.
+  expectedFailures: [
+    async ({ context }, use) => {
+      const [expected, failures]: [RegExp[], string[]] = [[], []];
+      const failed = (why: unknown, url: string) => stopped.has(new URL(url).host) || failures.push(`${why} ${url}`);
+      context.on('response', (response) => {
+        const status = response.status();
+        if (status >= 400 && !transientStatuses.includes(status)) failed(status, response.url());
+      });
+      context.on('requestfailed', (request) => {
+        const why = request.failure()?.errorText;
+        if (!/ERR_ABORTED|ERR_NETWORK_CHANGED/.test(why ?? '')) failed(why, request.url());
+      });
+      context.on('console', (message) => {
+        const text = message.text();
+        if (message.type() === 'error' && !text.startsWith('Failed to load resource')) failures.push(text);
+      });
+      await use(expected);
+      const unexpected = failures.filter((failure) => !expected.some((pattern) => pattern.test(failure)));
+      expect([...new Set(unexpected)], 'fix these failures, or add patterns to expectedFailures').toEqual([]);
+    },
+    { auto: true },
+  ],
 
   // Every test also fails on a script error, a violation of the content security policy, or markup that took effect.
   page: async ({ page }, use) => {
@@ -68,4 +95,25 @@ export async function expectAccessible(page: Page, rule?: string) {
 export async function screenshot(page: Page, name: string) {
   if (process.env.SCREENSHOTS)
     await page.screenshot({ path: `${process.env.SCREENSHOTS}/${name}.png`, fullPage: true });
+}
+
+/** Checks the page as it is with axe in both themes, and that it fits a phone. `narrow` runs at that width. */
+export async function expectPresentable(page: Page, name: string, narrow?: () => Promise<void>) {
+  const viewport = page.viewportSize()!;
+  await expect(page.getByText('Loading…')).toHaveCount(0);
+  await expect(page.locator('html')).toHaveAttribute('data-theme', 'light');
+  await expectAccessible(page);
+  await screenshot(page, `${name}-light`);
+
+  await page.emulateMedia({ colorScheme: 'dark' });
+  await expect(page.locator('html')).toHaveAttribute('data-theme', 'dark');
+  await expectAccessible(page, 'color-contrast');
+  await screenshot(page, `${name}-dark`);
+
+  await page.setViewportSize({ width: 390, height: 800 });
+  await expect.poll(() => page.evaluate(() => document.documentElement.scrollWidth)).toBeLessThanOrEqual(390);
+  await narrow?.();
+  await screenshot(page, `${name}-narrow`);
+  await page.emulateMedia({ colorScheme: 'light' });
+  await page.setViewportSize(viewport);
 }

@@ -2,7 +2,7 @@ import { button, expect, panel, test, url } from './fixtures';
 import { exec } from './granary';
 import { markup, maxUint64 } from './seed';
 
-test('grains are paged and searched', async ({ page }) => {
+test('grains are paged and searched', async ({ page, expectedFailures }) => {
   await page.goto('grains');
   const first = page.locator('tbody a').first();
   await expect(page.locator('tbody tr')).toHaveCount(50);
@@ -17,6 +17,7 @@ test('grains are paged and searched', async ({ page }) => {
   await page.getByRole('link', { name: `probe/${markup}` }).click();
   await expect(page.getByRole('heading', { level: 1 })).toHaveText(`probe/${markup}`);
 
+  expectedFailures.push(/^40[04] /);
   await page.goto(url('grain', { name: 'nothing/1' }));
   await expect(page.getByRole('alert')).toContainText('nothing');
 });
@@ -53,7 +54,8 @@ test('the cause is found among many events of the same moment', async ({ page, d
   await expect(panel(page, 'Events').locator('[aria-current=true]')).toHaveCount(1);
 });
 
-test('forms, JSON and curl send exact values', async ({ page, context, demo }) => {
+test('forms, JSON and curl send exact values', async ({ page, context, demo, expectedFailures }) => {
+  expectedFailures.push(/^400 .*Ask$/);
   const grain = `probe/form ${markup}\u202e`;
   await context.grantPermissions(['clipboard-read', 'clipboard-write']);
   await page.goto(url('grain', { name: grain, tab: 'event', type: 'Append' }));
@@ -86,7 +88,7 @@ test('an event whose response was lost is applied once, and an edited one is ano
     ['1', '1'],
     ['2', '3'],
   ]) {
-    await page.route('**/Ask', (route) => route.fetch().then(() => route.abort()), { times: 1 });
+    await page.route('**/Ask', (route) => route.fetch().then(() => route.abort('aborted')), { times: 1 });
     await send(lost);
     await expect(page.getByRole('alert')).toContainText('does not respond');
     await send(next);

@@ -11,6 +11,9 @@ const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !n
 export const exec = promisify(execFile);
 export const granary = async (...args: string[]) => (await exec(binary, args, { env })).stdout;
 
+/** The addresses of nodes that were stopped. A page that is still open can no longer reach them. */
+export const stopped = new Set<string>();
+
 /** Starts a command that runs until it is stopped, and returns its first line of JSON. */
 export async function start<Ready>(...args: string[]) {
   const child = spawn(binary, [...args, '--output', 'json'], { env });
@@ -23,7 +26,9 @@ export async function start<Ready>(...args: string[]) {
     once(createInterface(child.stdout), 'line'),
     exited.then(() => Promise.reject(new Error(`granary ${args[0]} exited: ${log}`))),
   ]);
-  return { ...(JSON.parse(line) as Ready), stop: () => (terminate(), exited) };
+  const ready: Ready & { listen: string } = JSON.parse(line);
+  stopped.delete(ready.listen);
+  return { ...(ready as Ready), stop: () => (stopped.add(ready.listen), terminate(), exited) };
 }
 
 /** Calls the API of a node without TLS. */

@@ -16,7 +16,12 @@ const screens: [name: string, address: string, text: string | RegExp, step?: (pa
     'Add',
     (page) => page.getByLabel('Add to rules').click(),
   ],
-  ['alerts', 'alerts', 'Account history', (page) => page.getByRole('link', { name: markup }).first().click()],
+  [
+    'queue',
+    url('review', { source: 'account', key: markup }),
+    'Latest payments',
+    (page) => page.getByRole('link', { name: markup }).first().click(),
+  ],
   ['model', 'model', 'Mean probability'],
   ['recommendations', 'recommendations?user=ben', markup],
   [
@@ -27,6 +32,7 @@ const screens: [name: string, address: string, text: string | RegExp, step?: (pa
   ],
   ['subscriptions', 'subscriptions', 'billing'],
   ['dead-letters', 'dead-letters', markup],
+  ['sql-starters', 'sql', 'Accounts that spend most'],
   ['sql', statement('SELECT key, count, cents, reasons FROM account ORDER BY cents DESC LIMIT 8'), markup, run],
   [
     'sql-chart',
@@ -36,6 +42,11 @@ const screens: [name: string, address: string, text: string | RegExp, step?: (pa
   ],
   ['not-found', 'nowhere', 'no such view'],
 ];
+
+/** The screens whose tables must fit a phone without scrolling sideways. */
+const unscrolled = ['cluster', 'grains', 'queue', 'recommendations', 'tail', 'subscriptions', 'dead-letters'];
+const scrolling = (boxes: Element[]) =>
+  boxes.filter((box) => box.scrollWidth > box.clientWidth).map((box) => box.textContent);
 
 // One page for all screens, because loading axe costs more than running it.
 test('every screen is accessible in both themes and fits a phone', async ({ page, viewport }) => {
@@ -63,6 +74,8 @@ test('every screen is accessible in both themes and fits a phone', async ({ page
 
       await page.setViewportSize({ width: 390, height: 800 });
       await expect.poll(() => page.evaluate(() => document.documentElement.scrollWidth)).toBeLessThanOrEqual(390);
+      if (unscrolled.includes(name))
+        await expect.poll(() => page.locator('.scroll').evaluateAll(scrolling)).toEqual([]);
       await screenshot(page, `${name}-narrow`);
     });
   }

@@ -34,7 +34,14 @@ const test = base.extend<{ otherSite: string; secured: { ui: string; auth: (...a
   },
 });
 
-test('another site cannot call, frame or embed the node', async ({ page, context, demo, otherSite }) => {
+test('another site cannot call, frame or embed the node', async ({
+  page,
+  context,
+  demo,
+  otherSite,
+  expectedFailures,
+}) => {
+  expectedFailures.push(/EventService.Publish|streams.orders|ui.cluster|X-Frame-Options|frame-ancestors|favicon/);
   const node = demo.client.origin;
   const site = await context.newPage();
   await site.goto(otherSite);
@@ -74,7 +81,8 @@ test('another site cannot call, frame or embed the node', async ({ page, context
   await expect(panel(page, 'Result')).toContainText('Run the statement');
 });
 
-test('a page whose host name was pointed at the node gets no data', async ({ page, demo }) => {
+test('a page whose host name was pointed at the node gets no data', async ({ page, demo, expectedFailures }) => {
+  expectedFailures.push(/^403 |Cross-Origin-Opener-Policy/);
   await page.goto(`${demo.client.origin.replace('127.0.0.1', 'rebound.test')}/ui/`);
   await expect(page.getByRole('alert')).toContainText('trusted_origins');
   const statuses = await page.evaluate(() => {
@@ -87,7 +95,8 @@ test('a page whose host name was pointed at the node gets no data', async ({ pag
   expect(statuses).toEqual([403, 403]);
 });
 
-test('a key signs in with its roles until it is revoked', async ({ page, secured }) => {
+test('a key signs in with its roles until it is revoked', async ({ page, secured, expectedFailures }) => {
+  expectedFailures.push(/^40[13] /);
   const created = await secured.auth(
     'key',
     'create',
@@ -115,6 +124,9 @@ test('a key signs in with its roles until it is revoked', async ({ page, secured
   await expect(panel(page, 'Health')).toContainText('Permission denied: key:analyst lacks the role monitor');
   await expect(panel(page, 'Nodes')).toContainText('up');
   await screenshot(page, 'denied');
+
+  await page.goto(secured.ui + 'review');
+  await expect(panel(page, 'Cases')).toContainText('You can read no source of cases');
 
   await page.goto(secured.ui + url('grain', { name: 'probe/1', tab: 'event' }));
   await button(page, 'Send event').click();

@@ -9,7 +9,8 @@ async function run(page: Page, statement: string) {
   await page.keyboard.press('Control+Enter');
 }
 
-test('tables are browsed, and results are paged and charted', async ({ page }) => {
+test('tables are browsed, and results are paged and charted', async ({ page, expectedFailures }) => {
+  expectedFailures.push(/^400 .*Query$/);
   await page.goto('sql');
   await page.getByLabel('Filter tables').fill('account');
   await button(page, 'account').click();
@@ -37,6 +38,40 @@ test('tables are browsed, and results are paged and charted', async ({ page }) =
   await screenshot(page, 'sql-bars');
 });
 
+test('starter queries run on the tables in use, and the other tables are hidden', async ({ page, demo }) => {
+  // The name comes first among the apps that other specs leave, of which only a few get starters.
+  const source = `
+app: a-start
+events: {order: {id: id, fields: {id: string, time: string, group: string}}}
+entities: {group: {key: group, features: {orders: {count: order}}}}
+decide: {order: {rules: [{name: always, when: 'true', then: review}]}}`;
+  await demo.client.call('app.v1.AppService/ApplyApp', { source });
+  const events = [JSON.stringify({ id: '1', time: '0', group: markup })];
+  await demo.client.call('app.v1.AppService/SendEvents', { app: 'a-start', event: 'order', events, waitAll: true });
+  const json = { transactionId: 'starter', merchant: 'shop-1', amountCents: 1000, currency: 'EUR' };
+  await demo.client.publish([{ grain: 'account/219', type: 'Authorize', json }]);
+
+  await page.goto('sql');
+  const tables = panel(page, 'Tables');
+  await expect(tables.getByRole('heading', { name: 'App a-start' })).toBeVisible();
+  const hidden = tables.getByRole('button', { name: /^(granary_trainer|shipment|shipment_delays)$/ });
+  await expect(hidden).toHaveCount(0);
+  await tables.getByRole('checkbox').check();
+  await expect(hidden).toHaveCount(3);
+
+  const links = panel(page, 'Starter queries').getByRole('link');
+  await expect(links.filter({ hasText: 'a_start_' })).toHaveCount(4);
+  await expect(links.filter({ hasText: 'shipment' })).toHaveCount(0);
+  await screenshot(page, 'sql-app');
+  for (const link of await links.filter({ hasText: /a_start_|fraud|account|product|user|orders|nodes/ }).all()) {
+    await link.click();
+    await expect(panel(page, 'Result').locator('tbody tr').first()).toBeVisible();
+    await expect(panel(page, 'Result').locator('tbody tr').first().getByRole('cell').first()).not.toHaveText('NULL');
+    await page.getByRole('link', { name: 'Starter queries' }).click();
+  }
+  await demo.client.call('app.v1.AppService/DeleteApp', { app: 'a-start' });
+});
+
 test('values stay exact, and downloads equal the output of granary sql', async ({ page, demo }) => {
   const statement = `SELECT 9223372036854775807 AS n, -1 AS n, 2.0 AS "=real", NULL AS N_2, x'00ff' AS blob, '' AS empty,
     '=1+1' AS formula, '007' AS padded, 'a,"b"' || char(10) AS quoted, * FROM probe WHERE key LIKE '<img%'`;
@@ -56,4 +91,19 @@ test('values stay exact, and downloads equal the output of granary sql', async (
     );
     expect(await readFile(await (await download).path(), 'utf8')).toBe(expected);
   }
+});
+
+test('a chart draws every label within its canvas', async ({ page }) => {
+  await page.addInitScript(() => {
+    const { fillText } = CanvasRenderingContext2D.prototype;
+    CanvasRenderingContext2D.prototype.fillText = function (text, x, y) {
+      const { actualBoundingBoxLeft: left, actualBoundingBoxRight: right } = this.measureText(text);
+      if (x - left < 0 || x + right > this.canvas.width) console.error(`the label ${text} is clipped`);
+      if (text === '2026-03-07') this.canvas.dataset.complete = '';
+      fillText.call(this, text, x, y);
+    };
+  });
+  await page.goto('sql?as=chart');
+  await run(page, "SELECT date('2026-03-01', value || ' days'), value * -1e19 FROM generate_series(0, 6)");
+  await expect(page.locator('canvas')).toHaveAttribute('data-complete');
 });

@@ -2,7 +2,7 @@ import { alwaysLoadEarlier, button, expect, panel, test } from './fixtures';
 import { markup, maxUint64 } from './seed';
 
 test('the tail shows earlier and new messages verbatim, and subscriptions their lag', async ({ page, demo }) => {
-  await page.route(/from=beginning/, (route) => route.abort(), { times: 1 }); // as if the scan took too long
+  await page.route(/from=beginning/, (route) => route.abort('aborted'), { times: 1 }); // as if the scan took too long
   await page.goto('tail?stream=orders');
   await button(page, 'Load earlier').click();
   await alwaysLoadEarlier(page);
@@ -28,7 +28,7 @@ test('a tab opened in the background holds no stream until it is shown', async (
   const streams: string[] = [];
   page.on('request', (request) => request.url().includes('/v1/streams/') && streams.push(request.url()));
   await page.addInitScript(() => Object.defineProperty(document, 'hidden', { value: true, configurable: true }));
-  await page.goto('alerts');
+  await page.goto('tail');
   await expect(page.getByRole('banner')).toContainText(/healthy|degraded/);
   expect(streams).toEqual([]);
 
@@ -36,7 +36,7 @@ test('a tab opened in the background holds no stream until it is shown', async (
     Object.defineProperty(document, 'hidden', { value: false });
     document.dispatchEvent(new Event('visibilitychange', { bubbles: true }));
   });
-  await expect(panel(page, 'Alerts').getByText('live', { exact: true })).toBeVisible();
+  await expect(panel(page, 'Messages').getByText('live', { exact: true })).toBeVisible();
 });
 
 test('dead letters are retried and dropped', async ({ page }) => {

@@ -1,6 +1,7 @@
 import { alwaysLoadEarlier, button, expect, expectAccessible, panel, screenshot, test } from './fixtures';
 
-test('the cluster view works by keyboard, and a drain needs confirmation', async ({ page }) => {
+test('the cluster view works by keyboard, and a drain needs confirmation', async ({ page, expectedFailures }) => {
+  expectedFailures.push(/^400 .*DrainNode$/);
   await page.goto('grains');
   await expect(button(page, 'Open')).toBeVisible();
   for (let i = 0; i < 3; i++) await page.keyboard.press('Tab');
@@ -39,6 +40,28 @@ test('a move shows its progress', async ({ page }) => {
   await expect(panel(page, 'Moves')).toContainText(/Shard 1 to demo-.: receiving a Raft snapshot\s+1 MiB of 4 MiB/);
 });
 
+test('idle grains are not hot, and a slow one has a short bar', async ({ page }) => {
+  const grains = [0.25, 0.04, undefined].map((turnsPerSecond, i) => ({
+    grain: `probe/${i}`,
+    shard: '1',
+    node: '1',
+    turnsPerSecond,
+  }));
+  await page.route('**/ListHotGrains', (route) => route.fulfill({ json: { grains } }));
+  await page.goto('cluster');
+  await expect(panel(page, 'Hot grains').getByRole('link')).toHaveText(['probe/0']);
+  await expect(panel(page, 'Hot grains').locator('[aria-hidden] span')).toHaveAttribute('style', /width: 25%/);
+});
+
+test('a sole node offers no drain', async ({ page }) => {
+  await page.route('**/ListNodes', (route) =>
+    route.fulfill({ json: { nodes: [{ id: '1', status: 'NODE_STATUS_UP' }] } }),
+  );
+  await page.goto('cluster');
+  await expect(panel(page, 'Nodes').getByRole('row', { name: 'node 1' })).toBeVisible();
+  await expect(panel(page, 'Nodes').getByRole('button')).toHaveCount(0);
+});
+
 // A real drain would also end before the clicks.
 test('stopping a drain cancels it', async ({ page }) => {
   const nodes = [{ id: '2', name: 'demo-b', drain: 'DRAIN_STATE_UNDER_WAY' }];
@@ -56,8 +79,10 @@ test('a killed node is reported, and its own console reconnects without losing m
   page,
   context,
   demo,
+  expectedFailures,
 }) => {
   const victim = demo.nodes[2];
+  expectedFailures.push(new RegExp(`^net::.*//${victim.listen}/`));
   await demo.client.call('messaging.v1.TopicService/CreateTopic', { topic: { name: 'outage', partitions: 1 } });
   const own = await context.newPage();
   await alwaysLoadEarlier(own);

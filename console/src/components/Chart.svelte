@@ -19,8 +19,10 @@
     /** The y axis reaches at least this far. */
     top?: number;
     height?: number;
+    /** Only the points are known, so they are marked and the lines are dashed. */
+    sampled?: boolean;
   }
-  const { label, x, series, format, axis = 'local', exact, span = 0, top = 0, height = 150 }: Props = $props();
+  const { label, x, series, format, axis = 'local', exact, span = 0, top = 0, height = 150, sampled }: Props = $props();
 
   let box: HTMLElement;
   let width = $state(0);
@@ -57,10 +59,14 @@
       font: `11px ${getComputedStyle(box).fontFamily}`,
       ticks: { show: false },
     };
+    const ruler = Object.assign(document.createElement('canvas').getContext('2d')!, { font: common.font });
+    const widest = (labels: string[]) => Math.ceil(Math.max(0, ...labels.map((text) => ruler.measureText(text).width)));
+    let xLabels: string[] = [];
     return {
       width,
       height,
-      padding: [8, 24, 0, 0],
+      // A label is centered on its tick, and the last tick can be on the right edge.
+      padding: [8, () => widest(xLabels) / 2 + 4, 0, 0],
       legend: { show: false },
       cursor: { y: false, drag: { x: false } },
       hooks: { setCursor: [(u) => (hovered = u.cursor.idx)] },
@@ -72,18 +78,24 @@
           size: 26,
           space: 90,
           grid: { show: false },
-          values: (_, ticks, _axis, _space, step) => ticks.map((t) => (axis === 'number' ? format(t) : tick(t, step))),
+          values: (_, ticks, _axis, _space, step) =>
+            (xLabels = ticks.map((t) => (axis === 'number' ? format(t) : tick(t, step)))),
         },
         {
           ...common,
-          size: 56,
+          size: (_, labels: string[] | null) => Math.max(56, widest(labels ?? []) + 12),
           grid: { stroke: color('--line'), width: 1 },
           values: (_, ticks) => ticks.map((t) => format(t)),
         },
       ],
       series: [
         {},
-        ...series.map((_, i) => ({ stroke: color(colorName(i)), width: 1.5, points: { show: () => x.length < 3 } })),
+        ...series.map((_, i) => ({
+          stroke: color(colorName(i)),
+          width: sampled ? 0.75 : 1.5,
+          dash: sampled ? [3, 3] : undefined,
+          points: { show: () => sampled || x.length < 3, size: 4, fill: color(colorName(i)) },
+        })),
       ],
     };
   }

@@ -7,10 +7,12 @@
     /** Identifies a row, so that focus stays with it when others arrive. Defaults to its index. */
     key?: (row: T) => unknown;
     empty?: string;
+    /** On a phone, wraps each row instead of scrolling. A cell's data-label then stands in for its header. */
+    stacked?: boolean;
     head: Snippet;
     row: Snippet<[T, number]>;
   }
-  const { rows, key, empty, head, row }: Props = $props();
+  const { rows, key, empty, stacked, head, row }: Props = $props();
 
   function focusableIfScrolling(box: HTMLElement) {
     const observer = new ResizeObserver(() =>
@@ -25,7 +27,7 @@
 
 {#if rows.length}
   <div class="scroll" {@attach focusableIfScrolling}>
-    <table>
+    <table class={{ stacked }}>
       <thead><tr>{@render head()}</tr></thead>
       <tbody>
         {#each rows as item, i (key ? key(item) : i)}{@render row(item, i)}{/each}
@@ -47,5 +49,33 @@
     top: 0;
     background: var(--panel);
     box-shadow: 0 1px var(--line);
+  }
+  @media (width < 600px) {
+    .stacked,
+    .stacked tbody {
+      display: block;
+    }
+    .stacked thead {
+      display: none;
+    }
+    .stacked :global(tr) {
+      display: flex;
+      flex-wrap: wrap;
+      align-items: baseline;
+      gap: 4px 14px;
+      padding: 8px 14px;
+    }
+    .stacked :global(tr + tr) {
+      border-top: 1px solid var(--line);
+    }
+    .stacked :global(tr > td) {
+      max-width: 100%;
+      padding: 0;
+      border: 0;
+    }
+    .stacked :global(td[data-label]::before) {
+      content: attr(data-label) ' ';
+      color: var(--muted);
+    }
   }
 </style>

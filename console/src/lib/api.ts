@@ -2,11 +2,17 @@ import { session } from './session.svelte';
 
 const transientCodes = ['disconnected', 'unavailable', 'deadline_exceeded', 'resource_exhausted', 'aborted'];
 
+interface Details {
+  reason?: string;
+  fieldViolations?: { field: string; description: string }[];
+}
+
 export class ApiError extends Error {
   /** The code is one of Connect's, or "disconnected". */
   constructor(
     readonly code: string,
     message: string,
+    readonly details: Details = {},
   ) {
     super(message);
   }
@@ -25,9 +31,12 @@ export async function request(path: string, init: RequestInit, headers: Record<s
     throw disconnected();
   });
   if (response.ok) return response;
-  const body: { code?: string; message?: string } = await response.json().catch(() => ({}));
+  const body: { code?: string; message?: string; details?: { debug?: Details }[] } = await response
+    .json()
+    .catch(() => ({}));
   if (!body.code && response.status > 500) throw disconnected(); // a proxy answered
-  const error = new ApiError(body.code ?? 'unknown', body.message ?? `HTTP status ${response.status}`);
+  const details: Details = Object.assign({}, ...(body.details ?? []).map((detail) => detail.debug));
+  const error = new ApiError(body.code ?? 'unknown', body.message ?? `HTTP status ${response.status}`, details);
   if (error.code === 'unauthenticated' && session.active) session.end(error.message);
   throw error;
 }

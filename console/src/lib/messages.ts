@@ -62,6 +62,7 @@ export interface MessageType {
 export interface Kind {
   name: string;
   description?: string;
+  state?: string;
   events?: MessageType[];
   queries?: MessageType[];
 }
@@ -95,6 +96,7 @@ export interface HistoryRecord extends Partial<Typed> {
   reason?: string;
   effects?: Effect[];
   reply?: Typed;
+  value?: Typed;
 }
 
 export interface Result {
@@ -120,19 +122,4 @@ export interface Payment {
   merchant?: string;
   amountCents?: Int64;
   currency?: string;
-}
-
-export interface Alert extends Payment {
-  chargedAtMicros?: Int64;
-  score?: number;
-  reasons?: string[];
-  decision?: {
-    outcome?: string;
-    probability?: number;
-    modelVersion?: Int64;
-    rule?: string;
-    degraded?: boolean;
-    unavailable?: string[];
-    contributions?: { feature: string; value?: number; logOdds?: number }[];
-  };
 }

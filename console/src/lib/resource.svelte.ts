@@ -11,6 +11,8 @@ export async function pause(millis: number) {
 interface Options {
   /** Seconds between refreshes. */
   every?: number;
+  /** Pause for at least this multiple of the last load's duration, so that a costly one is repeated less often. */
+  pausePerLoad?: number;
   /** Keep the previous value while one for new inputs loads. */
   keep?: boolean;
 }
@@ -23,29 +25,30 @@ export class Resource<T> {
   loading = false;
   #reloads = $state(0);
 
-  constructor(load: (signal: AbortSignal) => Promise<T>, { every, keep }: Options = {}) {
+  constructor(load: (signal: AbortSignal) => Promise<T>, { keep, ...pacing }: Options = {}) {
     let loaded = 0;
     $effect(() => {
       if (!keep && loaded === this.#reloads) this.value = undefined;
       loaded = this.#reloads;
       this.error = undefined;
       const controller = new AbortController();
-      void this.#run(load, controller.signal, every);
+      void this.#run(load, controller.signal, pacing);
       return () => controller.abort();
     });
   }
 
   reload = () => void this.#reloads++;
 
-  async #run(load: (signal: AbortSignal) => Promise<T>, signal: AbortSignal, every = 0) {
+  async #run(load: (signal: AbortSignal) => Promise<T>, signal: AbortSignal, { every, pausePerLoad = 0 }: Options) {
     while (!signal.aborted) {
       try {
         this.loading = true;
+        const start = performance.now();
         const value = await load(signal).finally(() => signal.aborted || (this.loading = false));
         if (signal.aborted) return;
         [this.value, this.error] = [value, undefined];
         if (!every) return;
-        await pause(every * 1000);
+        await pause(Math.max(every * 1000, pausePerLoad * (performance.now() - start)));
       } catch (error) {
         if (signal.aborted) return;
         this.error = error;

@@ -22,16 +22,18 @@
 <Panel title="Hot grains">
   <Load from={hot}>
     {#snippet children({ grains = [], silentNodes })}
-      <Table rows={grains} key={(g) => `${g.node} ${g.shard} ${g.grain}`} empty="No grain is busy.">
+      {const busy = $derived(grains.filter((g) => rate(g.turnsPerSecond) !== '0'))}
+      {const hottest = $derived(Math.max(1, ...busy.map((g) => g.turnsPerSecond ?? 0)))}
+      <Table rows={busy} key={(g) => `${g.node} ${g.shard} ${g.grain}`} empty="No grain is busy.">
         {#snippet head()}<th>Grain</th><th>Leader</th><th class="number">Shard</th><th colspan="2" class="number">
             Turns/s
           </th>{/snippet}
         {#snippet row(g)}
           <tr>
-            <td class="clip"><GrainLink name={g.grain} /></td>
+            <td class="clip" style:max-width="min(220px, 28vw)"><GrainLink name={g.grain} /></td>
             <td class="muted">{cluster.name(g.node)}</td>
             <td class="number muted">{g.shard}</td>
-            <td><Bar share={(g.turnsPerSecond ?? 0) / (grains[0].turnsPerSecond ?? 1)} /></td>
+            <td><Bar share={(g.turnsPerSecond ?? 0) / hottest} /></td>
             <td class="number">{rate(g.turnsPerSecond)}</td>
           </tr>
         {/snippet}

@@ -22,13 +22,15 @@
 <Panel title="Nodes">
   <Load from={cluster.nodes}>
     {#snippet children(nodes)}
-      <Table rows={nodes} key={(node) => node.id} empty="The cluster has no members yet.">
+      <!-- A sole node has nowhere to move its replicas. -->
+      {const drainable = $derived(nodes.length > 1 || nodes.some((node) => node.drain))}
+      <Table stacked rows={nodes} key={(node) => node.id} empty="The cluster has no members yet.">
         {#snippet head()}
           <th>Node</th><th>Status</th><th>Address</th>
           {#each ['Leads', 'Replicas', 'Events/s', 'CPU', 'Memory', 'Disk'] as title (title)}<th class="number">
               {title}
             </th>{/each}
-          <th><span class="hidden">Actions</span></th>
+          {#if drainable}<th><span class="hidden">Actions</span></th>{/if}
         {/snippet}
         {#snippet row(node)}
           {const load = $derived(isUp(node) ? node.load : undefined)}
@@ -42,21 +44,21 @@
               {#if load?.refusesEvents}<span class="badge bad">refuses events</span>{/if}
             </td>
             <td class="mono muted">{node.apiAddress}</td>
-            <td class="number">{integer(node.shardsLed)}</td>
-            <td class="number">{integer(node.shardsHeld)}</td>
-            <td class="number">{load ? rate(load.work?.eventsPerSecond) : '–'}</td>
-            <td class="number">{load ? percent(load.cpu) : '–'}</td>
-            <td class="number">{load?.memoryBytes ? bytes(load.memoryBytes) : '–'}</td>
-            <td class="number">{load ? bytes(load.diskBytes) : '–'}</td>
-            <td class="number">
-              <button
-                class="small"
-                aria-label="{verb(node)} {nodeName(node)}"
-                onclick={() => ([chosen, force] = [node, false])}
-              >
-                {verb(node)}…
-              </button>
-            </td>
+            <td class="number" data-label="Leads">{integer(node.shardsLed)}</td>
+            <td class="number" data-label="Replicas">{integer(node.shardsHeld)}</td>
+            <td class="number" data-label="Events/s">{load ? rate(load.work?.eventsPerSecond) : '–'}</td>
+            <td class="number" data-label="CPU">{load ? percent(load.cpu) : '–'}</td>
+            <td class="number" data-label="Memory">{load?.memoryBytes ? bytes(load.memoryBytes) : '–'}</td>
+            <td class="number" data-label="Disk">{load ? bytes(load.diskBytes) : '–'}</td>
+            {#if drainable}<td class="number">
+                <button
+                  class="small"
+                  aria-label="{verb(node)} {nodeName(node)}"
+                  onclick={() => ([chosen, force] = [node, false])}
+                >
+                  {verb(node)}…
+                </button>
+              </td>{/if}
           </tr>
         {/snippet}
       </Table>

@@ -60,7 +60,7 @@
         {#if !t.modelVersion}
           <p class="notice muted">
             The starter rules decide until there are {t.minFrauds} frauds and {t.minGenuine} genuine charges to train on.
-            Labels on <a href="alerts">alerts</a> count.
+            Marks in the <a href="review">review queue</a> count.
           </p>
         {/if}
         <dl class="stats">

@@ -45,6 +45,7 @@
       <Load from={reply}>
         {#snippet children({ products = [] })}
           <Table
+            stacked
             rows={products}
             empty="Nothing to recommend: no unseen product {category ? 'of this category ' : ''}is liked by anyone."
           >
@@ -61,7 +62,7 @@
                 <td class="score">
                   <Bar share={score / products[0].score} tone={because ? 'series-0' : 'series-5'} />
                 </td>
-                <td class="number">{integer(score)}</td>
+                <td class="number" data-label="Score">{integer(score)}</td>
               </tr>
             {/snippet}
           </Table>
@@ -107,5 +108,10 @@
 <style>
   .score {
     width: 25%;
+  }
+  @media (width < 600px) {
+    .score {
+      display: none;
+    }
   }
 </style>

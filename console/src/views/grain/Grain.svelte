@@ -1,4 +1,5 @@
 <script lang="ts">
+  import { entityKind, splitEntity } from '../../lib/apps';
   import { splitGrain } from '../../lib/kinds';
   import { amend, link, param } from '../../lib/router';
   import Send from './Send.svelte';
@@ -15,6 +16,7 @@
   {#each Object.entries(tabs) as [name, title] (name)}
     <a href={amend({ tab: name, type: '' })} aria-current={name === tab}>{title}</a>
   {/each}
+  {#if kind === entityKind}<a href={link('entity', splitEntity(key))}>Entity page</a>{/if}
 </nav>
 {#if tab === 'event' || tab === 'query'}
   {#key tab}<Send {grain} {kind} isQuery={tab === 'query'} />{/key}

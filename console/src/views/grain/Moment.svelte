@@ -8,9 +8,15 @@
   import { curl, hasCode } from '../../lib/api';
   import { count } from '../../lib/format';
   import { get, getRequest, range } from '../../lib/journal';
+  import { splitGrain } from '../../lib/kinds';
+  import type { JsonObject } from '../../lib/messages';
   import { Resource } from '../../lib/resource.svelte';
+  import { param, replace } from '../../lib/router';
   import { diff, excerpts } from './diff';
+  import Plain from './Plain.svelte';
+  import { inline, readable } from './readable';
   import Record from './Record.svelte';
+  import { describeKind } from './schema';
 
   /** Seq 0 stands for the current state of a grain without history. */
   const { grain, seq }: { grain: string; seq: bigint } = $props();
@@ -23,13 +29,21 @@
       seq ? get(getRequest(grain, { atSeq: String(seq - 1n) }), signal).catch(unlessExpired) : undefined,
       seq ? range(grain, seq, seq, signal) : [],
     ]);
-    const state = after.json ?? {};
-    return { request, state, record: records.at(0), changes: before && diff(before.json ?? {}, state) };
+    return { request, state: after.json ?? {}, before: before && (before.json ?? {}), record: records.at(0) };
   }
 
   function unlessExpired(error: unknown) {
     if (!hasCode(error, 'out_of_range')) throw error;
     return undefined;
+  }
+
+  const raw = $derived(param('raw') !== '');
+  const schema = new Resource((signal) => describeKind(splitGrain(grain).kind, signal));
+
+  /** Returns a message in plain form, unless the user wants raw JSON or its schema is unknown. */
+  function plain(type: string | undefined, json: JsonObject) {
+    const desc = raw ? undefined : schema.value?.registry.getMessage(type ?? '');
+    return desc && readable(desc, json);
   }
 
   const moment = new Resource((signal) => load(seq, signal), { keep: true });
@@ -38,20 +52,26 @@
 
 <div class="moment">
   <Load from={moment}>
-    {#snippet children({ request, state, record, changes })}
+    {#snippet children({ request, state, record, before })}
+      {const [old, shown] = $derived([before, state].map((json) => json && plain(schema.value?.state, json)))}
+      {const changes = $derived(before && diff(old ?? before, shown ?? state))}
       <div class={record ? 'columns' : 'stack'}>
         {#if record}
           <div class="stack">
-            <Record {record} />
+            <Record {record} {plain} />
             <Panel title="Changes">
               <Table
                 rows={changes?.slice(0, maxChanges) ?? []}
-                empty={changes ? 'The state did not change.' : 'The previous state has expired.'}
+                empty={!before
+                  ? 'The previous state has expired.'
+                  : diff(before, state).length
+                    ? 'The change shows only in the raw JSON.'
+                    : 'The state did not change.'}
               >
                 {#snippet head()}<th>Field</th><th>Before and after</th>{/snippet}
                 {#snippet row(change)}
-                  {const [before, after] = $derived(excerpts(change))}
-                  <tr class="mono">
+                  {const [before, after] = $derived(excerpts(change, shown && inline))}
+                  <tr class={{ mono: !shown }}>
                     <td class="wrap">{change.path}</td>
                     <td class="wrap">
                       {#if before}<del class="bad">{after ? '' : '− '}{before}</del>{/if}
@@ -69,12 +89,19 @@
         {/if}
         <Panel title="State">
           {#snippet tools()}
+            <label>
+              <input type="checkbox" checked={raw} onchange={() => replace({ raw: raw ? '' : '1' })} /> Raw JSON
+            </label>
             <Copy small label="Copy JSON" text={() => JSON.stringify(state, null, 2)} />
             <Copy small text={() => curl('GrainService/Get', request)} />
           {/snippet}
-          {#if Object.keys(state).length}<div class="pad"><Json value={state} /></div>{:else}<p class="empty">
-              The state is empty.
-            </p>{/if}
+          {#if !Object.keys(state).length}
+            <p class="empty">The state is empty.</p>
+          {:else}
+            <div class="pad">
+              {#if shown}<Plain value={shown} />{:else}<Json value={state} />{/if}
+            </div>
+          {/if}
         </Panel>
       </div>
     {/snippet}

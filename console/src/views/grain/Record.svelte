@@ -4,11 +4,21 @@
   import Panel from '../../components/Panel.svelte';
   import Time from '../../components/Time.svelte';
   import { clock, shortType } from '../../lib/format';
-  import type { HistoryRecord } from '../../lib/messages';
+  import type { HistoryRecord, JsonObject } from '../../lib/messages';
   import { link } from '../../lib/router';
   import Outcome from './Outcome.svelte';
+  import Plain from './Plain.svelte';
 
-  const { record }: { record: HistoryRecord } = $props();
+  interface Props {
+    record: HistoryRecord;
+    plain: (type: string | undefined, json: JsonObject) => JsonObject | undefined;
+  }
+  const { record, plain }: Props = $props();
+  const parts = $derived([
+    ['Payload', record.type, record.payload],
+    ['Headers', undefined, record.headers],
+    ['Reply', record.reply?.type, record.reply?.payload],
+  ] as const);
   const near = $derived(record.time);
 </script>
 
@@ -33,11 +43,14 @@
       {#if record.source}<dt>Source</dt>
         <dd>{record.source}</dd>{/if}
     </dl>
-    {#each Object.entries( { Payload: record.payload, Headers: record.headers, Reply: record.reply?.payload } ) as [title, value] (title)}
-      {#if value}<div class="stack tight">
+    {#each parts as [title, type, value] (title)}
+      {#if value}
+        {const shown = $derived(plain(type, value))}
+        <div class="stack tight">
           <h3>{title}</h3>
-          <Json {value} />
-        </div>{/if}
+          {#if shown && Object.keys(shown).length}<Plain value={shown} />{:else}<Json {value} />{/if}
+        </div>
+      {/if}
     {/each}
     {#if record.effects}
       <div class="stack tight wrap">

@@ -1,20 +1,17 @@
 <script lang="ts">
   import Choice from '../../components/Choice.svelte';
   import Load from '../../components/Load.svelte';
-  import { call } from '../../lib/api';
   import { shortType } from '../../lib/format';
-  import type { Kind } from '../../lib/messages';
   import { Resource } from '../../lib/resource.svelte';
   import { param } from '../../lib/router';
   import Form from './Form.svelte';
-  import { messageShape, parseDescriptors } from './schema';
+  import { describeKind, messageShape } from './schema';
 
   const { grain, kind, isQuery }: { grain: string; kind: string; isQuery: boolean } = $props();
 
   const schema = new Resource(async (signal) => {
-    const described = await call<{ kind: Kind; fileDescriptorSet: string }>('KindService/Describe', { kind }, signal);
-    const types = (isQuery ? described.kind.queries : described.kind.events) ?? [];
-    return { types, registry: parseDescriptors(described.fileDescriptorSet) };
+    const { events, queries, registry } = await describeKind(kind, signal);
+    return { types: (isQuery ? queries : events) ?? [], registry };
   });
   const chosen = $derived(param('type'));
 </script>

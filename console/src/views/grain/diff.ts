@@ -49,9 +49,9 @@ function diffLists(before: Json[], after: Json[], path: string): Change[] {
 }
 
 /** Returns both sides of a change as short text. Long values start near their first difference. */
-export function excerpts({ before, after }: Change): string[] {
+export function excerpts({ before, after }: Change, write: (value: Json) => string = literal): string[] {
   const width = 28;
-  const [a, b] = [before, after].map((value) => (value === undefined ? '' : literal(value)));
+  const [a, b] = [before, after].map((value) => (value === undefined ? '' : write(value)));
   let same = 0;
   while (same < a.length && a[same] === b[same]) same++;
   const skip = Math.max(a.length, b.length) > width && same > width / 2 ? same - 6 : 0;

@@ -8,7 +8,8 @@ import {
 } from '@bufbuild/protobuf';
 import { base64Decode } from '@bufbuild/protobuf/wire';
 import { FileDescriptorSetSchema, isWrapperDesc } from '@bufbuild/protobuf/wkt';
-import type { Json } from '../../lib/messages';
+import { call } from '../../lib/api';
+import type { Json, Kind } from '../../lib/messages';
 
 /** How a value is edited. The hint is its type, or an example of it. */
 export type Shape = { hint: string } & (
@@ -33,8 +34,12 @@ const wellKnown: Record<string, Shape> = {
   FieldMask: { form: 'text', hint: 'field,other.field' },
 };
 
-export const parseDescriptors = (base64: string) =>
-  createFileRegistry(fromBinary(FileDescriptorSetSchema, base64Decode(base64)));
+/** Returns a kind with the schemas of its messages. */
+export async function describeKind(kind: string, signal: AbortSignal) {
+  const described = await call<{ kind: Kind; fileDescriptorSet: string }>('KindService/Describe', { kind }, signal);
+  const registry = createFileRegistry(fromBinary(FileDescriptorSetSchema, base64Decode(described.fileDescriptorSet)));
+  return { ...described.kind, registry };
+}
 
 export function messageShape(message: DescMessage): Shape {
   if (isWrapperDesc(message)) return fieldShape(message.fields[0]);

@@ -83,6 +83,6 @@
     padding-block: 4px;
   }
   td.clip {
-    max-width: 340px;
+    max-width: min(340px, 40vw);
   }
 </style>

@@ -1,33 +1,35 @@
 <script lang="ts">
   import Load from '../../components/Load.svelte';
   import Panel from '../../components/Panel.svelte';
-  import { call } from '../../lib/api';
-  import { sentence, words } from '../../lib/format';
-  import { Resource } from '../../lib/resource.svelte';
-  import type { Column } from './result';
+  import { words } from '../../lib/format';
+  import type { Resource } from '../../lib/resource.svelte';
+  import { identifier, type Table } from './tables';
 
-  type Table = { name: string; type: string; description?: string; columns?: Column[] };
-
-  const { insert, run }: { insert: (text: string) => void; run: (sql: string) => void } = $props();
-  const schema = new Resource((signal) => call<{ tables?: Table[] }>('sql.v1.SQLService/ListTables', {}, signal));
+  interface Props {
+    tables: Resource<Table[]>;
+    insert: (text: string) => void;
+    run: (sql: string) => void;
+  }
+  const { tables, insert, run }: Props = $props();
   let filter = $state('');
+  let showAll = $state(false);
   let open = $state('');
-  const tables = $derived(
-    schema.value?.tables?.filter((t) => t.name.toLowerCase().includes(filter.toLowerCase())) ?? [],
-  );
-  const types = $derived([...new Set(['TABLE_TYPE_STATE', ...tables.map((table) => table.type)])]);
-
-  // Always quoted, because a name may be a keyword.
-  const identifier = (name = '') => `"${name.replaceAll('"', '""')}"`;
+  const matching = $derived(tables.value?.filter((t) => t.name.toLowerCase().includes(filter.toLowerCase())) ?? []);
+  const hidden = $derived(matching.filter((table) => table.hidden).length);
+  const shown = $derived(matching.filter((table) => showAll || !table.hidden));
+  const groups = $derived([...new Set(shown.map((table) => table.group))]);
 </script>
 
 <Panel title="Tables">
-  <Load from={schema}>
-    <div class="pad"><input type="search" aria-label="Filter tables" placeholder="Filter" bind:value={filter} /></div>
+  <Load from={tables}>
+    <div class="pad stack tight">
+      <input type="search" aria-label="Filter tables" placeholder="Filter" bind:value={filter} />
+      <label><input type="checkbox" bind:checked={showAll} /> Internal and unused tables ({hidden})</label>
+    </div>
     <div class="scroll list">
-      {#each types as type (type)}
-        {#each tables.filter((table) => table.type === type) as { name, description, columns = [] }, i (name)}
-          {#if i === 0}<h3>{sentence(words(type, 'TABLE_TYPE_'))} tables</h3>{/if}
+      {#each groups as group (group)}
+        <h3 class="clip">{group}</h3>
+        {#each shown.filter((table) => table.group === group) as { name, description, columns = [] } (name)}
           <button
             class="item mono"
             aria-expanded={open === name}
@@ -54,17 +56,23 @@
           {/if}
         {/each}
       {/each}
-      {#if !tables.length}<p class="empty">{filter ? 'No table matches.' : 'Your roles allow no table.'}</p>{/if}
+      {#if !shown.length}<p class="empty">
+          {hidden
+            ? 'Only internal or unused tables match.'
+            : filter
+              ? 'No table matches.'
+              : 'Your roles allow no table.'}
+        </p>{/if}
     </div>
   </Load>
 </Panel>
 
 <style>
-  input {
+  input[type='search'] {
     width: 100%;
   }
   .list {
-    max-height: max(240px, 100vh - 190px);
+    max-height: max(240px, 100vh - 216px);
     padding: 0 8px 10px;
   }
   h3 {

@@ -5,13 +5,17 @@
   import Problem from '../../components/Problem.svelte';
   import { call, curl } from '../../lib/api';
   import { integer } from '../../lib/format';
+  import { Resource } from '../../lib/resource.svelte';
   import { amend, go, isInternal, param } from '../../lib/router';
   import type { QueryResponse } from './result';
   import Result from './Result.svelte';
   import Schema from './Schema.svelte';
+  import Starters from './Starters.svelte';
+  import { listTables } from './tables';
 
   const method = 'sql.v1.SQLService/Query';
   const limits = [1000, 10_000, 100_000];
+  const tables = new Resource(listTables);
   const inURL = $derived(param('q'));
 
   let sql = $derived(inURL);
@@ -72,10 +76,13 @@
 
 <h1>SQL</h1>
 <div class="split" style:--columns="270px 1fr">
-  <Schema {insert} {run} />
+  <Schema {tables} {insert} {run} />
   <div class="stack">
     <Panel title="Query">
-      {#snippet tools()}<Copy small text={() => curl(method, { sql, maxRows })} />{/snippet}
+      {#snippet tools()}
+        {#if inURL}<a href="sql">Starter queries</a>{/if}
+        <Copy small text={() => curl(method, { sql, maxRows })} />
+      {/snippet}
       <div class="pad stack">
         <textarea
           aria-label="Statement"
@@ -99,6 +106,8 @@
     </Panel>
     {#if response}
       <Result {response} />
+    {:else if !inURL}
+      <Starters {tables} />
     {:else}
       <Panel title="Result">
         {#if error}
@@ -106,7 +115,7 @@
         {:else if running}
           <p class="empty">Running for {seconds} s… <button class="small" onclick={clear}>Cancel</button></p>
         {:else}
-          <p class="empty">{sql ? 'Run the statement to see its result.' : 'Write a statement, or preview a table.'}</p>
+          <p class="empty">Run the statement to see its result.</p>
         {/if}
       </Panel>
     {/if}

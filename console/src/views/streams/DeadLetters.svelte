@@ -69,7 +69,7 @@
   {/snippet}
   <Load from={page}>
     {#snippet children({ deadLetters = [] })}
-      <Table rows={deadLetters} key={(l) => `${l.seq} ${l.grain}`} empty="No open dead letters.">
+      <Table stacked rows={deadLetters} key={(l) => `${l.seq} ${l.grain}`} empty="No open dead letters.">
         {#snippet head()}<th>Time</th><th>Grain</th><th>Event</th><th>Reason</th><th>
             <span class="hidden">Actions</span>
           </th>{/snippet}

@@ -22,7 +22,7 @@
   const prefix = $derived(param('prefix'));
 </script>
 
-<h1>Live tail</h1>
+<h1>Live feed</h1>
 <Load from={names}>
   {#snippet children(options)}
     {#if stream}

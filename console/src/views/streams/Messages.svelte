@@ -22,7 +22,7 @@
 </script>
 
 <Feed title="Messages" {tail} empty="No messages yet. New ones appear here.">
-  <Table rows={tail.messages.toReversed()} key={(m) => m.id}>
+  <Table stacked rows={tail.messages.toReversed()} key={(m) => m.id}>
     {#snippet head()}<th>Time</th><th>Key</th><th>Type</th><th>Payload</th>{/snippet}
     {#snippet row(m)}
       <tr>

@@ -56,6 +56,7 @@
   {#snippet tools()}<Pager next={page.next} /><button class="small" onclick={list.reload}>Refresh</button>{/snippet}
   <Load from={list}>
     <Table
+      stacked
       rows={page.rows}
       key={(s) => s.subscription.name}
       empty={filter ? 'No subscription matches.' : 'No subscriptions. Create one with “granary subscription create”.'}
@@ -73,16 +74,16 @@
           <td class="clip"><strong>{name}</strong></td>
           <td class="clip"><a href={link('tail', { stream })}>{stream}</a></td>
           <td class="muted" title={s.consumers?.join(', ')}>{destination(s)}</td>
-          <td class={['number', { warn: s.lag }]}>{s.lagTruncated ? '≥ ' : ''}{integer(s.lag)}</td>
-          <td class="number muted"><Time at={s.oldestTime} /></td>
-          <td class="number">{integer(s.leased)}</td>
-          <td class="number">{integer(s.acked)}</td>
-          <td class="number">
+          <td class={['number', { warn: s.lag }]} data-label="Lag">{s.lagTruncated ? '≥ ' : ''}{integer(s.lag)}</td>
+          <td class="number muted" data-label="Oldest waiting"><Time at={s.oldestTime} /></td>
+          <td class="number" data-label="Leased">{integer(s.leased)}</td>
+          <td class="number" data-label="Acked">{integer(s.acked)}</td>
+          <td class="number" data-label="Dead letters">
             {#if s.deadLettered}<a href={link('tail', { stream: deadLetterTopic })}>
                 {integer(s.deadLettered)}
               </a>{:else}0{/if}
           </td>
-          <td class={['wrap', s.lastError ? 'bad' : 'muted']}>{s.lastError ?? '–'}</td>
+          <td class={['wrap', s.lastError ? 'bad' : 'muted']} data-label="Last error">{s.lastError ?? '–'}</td>
         </tr>
       {/snippet}
     </Table>

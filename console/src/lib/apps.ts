@@ -1,0 +1,80 @@
+// The messages and calls of AppService that several views share.
+import { call } from './api';
+import type { Int64 } from './messages';
+
+export interface Field {
+  name: string;
+  type: string;
+}
+
+export interface Feature {
+  name: string;
+  aggregate: string;
+  event: string;
+  field?: Field;
+  label?: string;
+  windowMicros?: Int64;
+  where?: string;
+  q?: number;
+  n?: number;
+  type: string;
+}
+
+export interface EntitySpec {
+  name: string;
+  key: Field[];
+  features?: Feature[];
+}
+
+export interface Spec {
+  events?: { name: string; fields?: Field[]; time?: string; implicit?: boolean }[];
+  entities?: EntitySpec[];
+  models?: { file?: string; digest?: string }[];
+  decide?: { name: string; otherwise?: string; rules?: { name: string; when: string; then: string }[] }[];
+}
+
+export interface AppVersion {
+  number: number;
+  applyTime: string;
+  author?: string;
+  /** Omitted for a caller that may only publish. */
+  source?: string;
+  spec?: Spec;
+}
+
+export interface App {
+  name: string;
+  /** Unset while the app is being deleted. */
+  active?: AppVersion;
+  pending?: AppVersion;
+  backfill?: { features?: string[]; events?: Int64; fraction?: number; startTime: string };
+  history?: AppVersion[];
+  incomplete?: string[];
+}
+
+export const callApps = <T>(method: string, message: object, signal?: AbortSignal) =>
+  call<T>(`app.v1.AppService/${method}`, message, signal);
+
+export const getApp = async (app: string, signal: AbortSignal) =>
+  (await callApps<{ app: App }>('GetApp', { app }, signal)).app;
+
+export const entityKind = 'granary.entity';
+export const entityGrain = (app: string, entity: string, key: string) => `${entityKind}/${app}/${entity}/${key}`;
+
+/** Splits the key of an entity's grain. */
+export function splitEntity(grainKey: string) {
+  const [app, entity, ...rest] = grainKey.split('/');
+  return { app, entity, key: rest.join('/') };
+}
+
+/** Returns the events that have all fields of an entity's key. */
+export const eventsOf = ({ events = [] }: Spec, entity: EntitySpec) =>
+  events.filter((e) => !e.implicit && entity.key.every((k) => e.fields?.some((f) => f.name === k.name)));
+
+/** Returns the entities and fields that the block and allow lists take. */
+export function listNames(spec: Spec): string[] {
+  const decided = spec.events?.filter((e) => spec.decide?.some((d) => d.name === e.name));
+  const entities = spec.entities?.filter((entity) => eventsOf({ events: decided }, entity).length) ?? [];
+  const fields = decided?.flatMap((e) => e.fields ?? []).filter((f) => !/DOUBLE|TIME/.test(f.type)) ?? [];
+  return [...new Set([...entities, ...fields].map(({ name }) => name))];
+}

@@ -1,0 +1,87 @@
+<script lang="ts">
+  import Load from '../../components/Load.svelte';
+  import Panel from '../../components/Panel.svelte';
+  import Time from '../../components/Time.svelte';
+  import { getApp, type Spec } from '../../lib/apps';
+  import { count, percent } from '../../lib/format';
+  import { Resource } from '../../lib/resource.svelte';
+  import { link, param } from '../../lib/router';
+  import Lookup from '../entity/Lookup.svelte';
+  import Backtest from './Backtest.svelte';
+  import Editor from './Editor.svelte';
+  import Lists from './Lists.svelte';
+  import Overview from './Overview.svelte';
+  import { appVersions, type Change, checkApp, withLF } from './subject';
+  import Versions from './Versions.svelte';
+
+  const name = param('name'); // the shell creates the view again for another name
+  const tab = $derived(param('tab'));
+  const tabs = { '': 'Overview', edit: 'Edit', versions: 'Versions', lists: 'Lists', entities: 'Entities' };
+  const app = new Resource((signal) => getApp(name, signal), { every: 2 });
+  const check = checkApp(name);
+
+  function decidedEvents({ decide = [] }: Spec, changes: Change[] = []) {
+    const changed = (action: string) =>
+      changes.filter((c) => c.item === 'decide' && c.action === action).map((c) => c.name);
+    return [...new Set([...decide.map((d) => d.name), ...changed('add')])].filter(
+      (e) => !changed('remove').includes(e),
+    );
+  }
+</script>
+
+<div class="row">
+  <h1><a href="apps">Apps</a><span class="muted">/</span><bdi>{name}</bdi></h1>
+  <span role="status">
+    {#if app.value?.active}<span class="badge good">version {app.value.active.number} is active</span>{/if}
+  </span>
+</div>
+<nav class="tabs" aria-label="App">
+  {#each Object.entries(tabs) as [to, title] (to)}
+    <a href={link('app', { name, tab: to })} aria-current={to === tab}>{title}</a>
+  {/each}
+</nav>
+<Load from={app}>
+  {#snippet children(status)}
+    {const { active, pending, backfill, incomplete } = $derived(status)}
+    {#if !active}
+      <p class="notice muted">The app is being deleted.</p>
+    {:else}
+      {const { number, source } = $derived(pending ?? active)}
+      {const newest = $derived({ version: number, source: withLF(source ?? '') })}
+      {const spec = $derived(active.spec ?? {})}
+      {#if pending && backfill}
+        <Panel title="Backfill of version {pending.number}">
+          {#snippet tools()}<span class="muted">started <Time at={backfill.startTime} /></span>{/snippet}
+          <div class="pad stack tight">
+            <p class="row">
+              <progress class="grow" aria-label="Backfill" value={backfill.fraction ?? 0}></progress>
+              {percent(backfill.fraction)}, {count(backfill.events ?? 0, 'event')}
+            </p>
+            <p class="muted wrap">
+              Filling {backfill.features?.join(', ')}. Version {active.number} serves until that ends; a
+              <a href={link('app', { name, tab: 'versions', version: String(active.number) })}>rollback</a> cancels it.
+            </p>
+          </div>
+        </Panel>
+      {/if}
+      {#if incomplete}<p class="notice warn">The windows of {incomplete.join(', ')} reach expired history.</p>{/if}
+      {#if source === undefined}
+        <p class="notice warn">Your roles only let you send events. This page needs the role read:app/{name}.</p>
+      {:else if tab === 'edit'}
+        <Editor name="app/{name}" {newest} {check} onapplied={app.reload}>
+          {#snippet children(text, checked)}
+            <Backtest source={text} events={decidedEvents(spec, checked?.changes)} valid={!checked?.errors.length} />
+          {/snippet}
+        </Editor>
+      {:else if tab === 'versions'}
+        <Versions versions={appVersions(status)} {newest} {check} onapplied={app.reload} />
+      {:else if tab === 'lists'}
+        <Lists app={name} {spec} />
+      {:else if tab === 'entities'}
+        <Lookup app={name} {spec} />
+      {:else}
+        <Overview {name} {active} />
+      {/if}
+    {/if}
+  {/snippet}
+</Load>

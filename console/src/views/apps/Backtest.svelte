@@ -1,0 +1,71 @@
+<script lang="ts">
+  import { onDestroy } from 'svelte';
+  import Panel from '../../components/Panel.svelte';
+  import Problem from '../../components/Problem.svelte';
+  import { count } from '../../lib/format';
+  import { Action } from '../../lib/resource.svelte';
+  import { backtest, type Progress, type Report } from './backtest';
+  import BacktestReport from './BacktestReport.svelte';
+
+  /** The events are those on which the source decides. */
+  const { source, events, valid }: { source: string; events: string[]; valid: boolean } = $props();
+  const periods = { 'All events': 0, 'Last day': 1, 'Last 7 days': 7, 'Last 30 days': 30 };
+  const action = new Action();
+  let days = $state(0);
+  let event = $state<string>();
+  let progress = $state.raw<Progress>({});
+  let result = $state.raw<{ source: string; report: Report }>();
+  let running = $state.raw<AbortController>();
+  let canceled = $state(false);
+
+  async function run() {
+    const from = days ? new Date(Date.now() - days * 86_400_000).toISOString() : undefined;
+    const message = { source, from, event: events.length > 1 ? event : undefined };
+    const { signal } = (running = new AbortController());
+    [progress, result, canceled] = [{}, undefined, false];
+    try {
+      result = { source: message.source, report: await backtest(message, signal, (p) => (progress = p)) };
+    } catch (error) {
+      if (!signal.aborted) throw error;
+      canceled = true;
+    }
+  }
+  onDestroy(() => running?.abort());
+</script>
+
+<Panel title="Backtest">
+  {#snippet tools()}
+    {#if events.length > 1}
+      <select aria-label="Event" bind:value={event}>
+        {#each events as name (name)}<option>{name}</option>{/each}
+      </select>
+    {/if}
+    <select aria-label="Period" bind:value={days}>
+      {#each Object.entries(periods) as [title, value] (title)}<option {value}>{title}</option>{/each}
+    </select>
+    <button
+      aria-disabled={!valid && !action.busy}
+      onclick={() => (action.busy ? running?.abort() : valid && action.run(run))}
+    >
+      {action.busy ? 'Cancel backtest' : 'Run backtest'}
+    </button>
+  {/snippet}
+  {#if action.error}
+    <div class="pad"><Problem error={action.error} /></div>
+  {:else if action.busy}
+    <p class="pad row">
+      <progress aria-label="Backtest"></progress>
+      Read {count(progress.read ?? 0, 'record')}, tested {count(progress.tested ?? 0, 'event')}
+    </p>
+  {:else if result}
+    {#if result.source !== source}<p class="pad warn">The file has changed since this backtest.</p>{/if}
+    <BacktestReport report={result.report} />
+  {:else}
+    <p class="empty">
+      {canceled
+        ? 'The backtest was canceled.'
+        : 'Decides on the stored events as this file would have, and changes nothing.'}
+    </p>
+  {/if}
+  <span class="hidden" role="status">{result ? 'The backtest has ended.' : ''}</span>
+</Panel>

@@ -1,0 +1,57 @@
+<script lang="ts">
+  import Choice from '../../components/Choice.svelte';
+  import Load from '../../components/Load.svelte';
+  import { type AppVersion, callApps } from '../../lib/apps';
+  import { count } from '../../lib/format';
+  import { Resource } from '../../lib/resource.svelte';
+  import { amend, param } from '../../lib/router';
+  import Decisions from './Decisions.svelte';
+  import Quality from './Quality.svelte';
+  import type { Stats } from './stats';
+
+  const { name, active }: { name: string; active: AppVersion } = $props();
+  const number = $derived(active.number);
+  const stats = new Resource(
+    (signal) => {
+      void number;
+      return callApps<Stats>('GetAppStats', { app: name }, signal);
+    },
+    { every: 5, keep: true },
+  );
+  const version = $derived(param('version') || String(number));
+</script>
+
+<Load from={stats}>
+  {#snippet children({ decisions = [], models = [], unmatchedLabels = [], repeatedIds = [], unavailable })}
+    {const versions = $derived([...new Set(decisions.map((d) => String(d.version)))])}
+    {#if unavailable}
+      <p class="notice warn">These figures lack {unavailable.join(', ')}, which could not be read in time.</p>
+    {/if}
+    {#each unmatchedLabels as label (label.name)}
+      <p class="notice warn">No event has arrived for {count(label.count, `${label.name} label`)}. Check their ids.</p>
+    {/each}
+    {#each repeatedIds as event (event.name)}
+      <p class="notice warn">
+        The id of an earlier event was repeated by {count(event.count, `${event.name} event`)}. Labels go to the first.
+      </p>
+    {/each}
+    {#if versions.length > 1}
+      <Choice
+        label="Decisions of"
+        name="version"
+        value={version}
+        options={versions}
+        text={(v) => `version ${v}${v === String(number) ? ' (active)' : ''}`}
+      />
+    {/if}
+    {#each decisions.filter((d) => String(d.version) === version) as stats (stats.event)}
+      <Decisions {stats} spec={stats.version === number ? active.spec : undefined} />
+    {:else}
+      <p class="notice muted">
+        Version {version} decides on no event. See the app’s <a href={amend({ tab: 'entities' })}>entities</a>, or add
+        <code>decide</code> to <a href={amend({ tab: 'edit' })}>its file</a>.
+      </p>
+    {/each}
+    {#each models as model, i (i)}<Quality {model} />{/each}
+  {/snippet}
+</Load>

@@ -1,0 +1,78 @@
+<!-- @component What a file changes in the newest version, and the button that applies it. -->
+<script lang="ts">
+  import Confirm from '../../components/Confirm.svelte';
+  import Panel from '../../components/Panel.svelte';
+  import { count } from '../../lib/format';
+  import Diff from './Diff.svelte';
+  import { type Change, type Checked, discarding, type Result, type Revision } from './subject';
+
+  interface Props {
+    /** Unset for a new app. */
+    newest?: Revision;
+    source: string;
+    checked?: Checked;
+    /** The check is of this source and this version. */
+    ready: boolean;
+    verb: string;
+    onapplied: (result: Result, source: string) => void;
+  }
+  const { newest, source, checked, ready, verb, onapplied }: Props = $props();
+  const enabled = $derived(ready && checked?.apply !== undefined);
+  const tones: Record<string, string> = { add: 'good', change: 'warn', remove: 'bad' };
+
+  // The dialog applies what the user has seen, even if another version arrives meanwhile.
+  let asked = $state.raw<Checked & { replaces: number; source: string }>();
+  const ask = () => enabled && (asked = { ...checked!, source, replaces: newest?.version ?? 0 });
+
+  async function act() {
+    const { apply, replaces, source } = asked!;
+    onapplied(await apply!(replaces), source);
+  }
+
+  const names = (changes: Change[]) => changes.map((c) => c.name).join(', ');
+</script>
+
+<Panel title={newest ? `Changes to version ${newest.version}` : 'Contents'}>
+  {#snippet tools()}<button class="small primary" aria-disabled={!enabled} onclick={ask}>{verb}…</button>{/snippet}
+  {#if checked?.changes?.length}
+    <ul class="pad stack tight" aria-label="Summary">
+      {#each checked.changes as { action, item, name, detail, backfill }, i (i)}
+        <li class="wrap">
+          <span class={['badge', tones[action]]}>{action}</span>
+          {item} <strong>{name}</strong>
+          {#if backfill}<span class="badge muted">backfill</span>{/if}
+          <p class="mono muted">{detail}</p>
+        </li>
+      {/each}
+    </ul>
+  {:else if !newest}
+    <p class="empty">A valid file is summarized here.</p>
+  {/if}
+  {#if newest}<div class={{ rule: checked?.changes?.length }}><Diff before={newest.source} after={source} /></div>{/if}
+</Panel>
+
+{#if asked}
+  {const { replaces, changes = [], warnings = [] } = $derived(asked)}
+  {const [discarded, backfilled] = $derived([discarding(changes), changes.filter((c) => c.backfill)])}
+  <Confirm
+    title="{verb} as version {replaces + 1}?"
+    verb={discarded.length ? 'Discard and apply' : verb}
+    {act}
+    onclose={() => (asked = undefined)}
+  >
+    {#if discarded.length}
+      <p class="notice bad">
+        <strong>This discards the stored values of {names(discarded)}.</strong> A rollback can compute them again only from
+        the events that are still stored.
+      </p>
+    {/if}
+    {#each warnings as { message }, i (i)}<p class="notice warn">{message}</p>{/each}
+    <p>
+      {#if backfilled.length}
+        It takes effect after the backfill of {count(backfilled.length, 'item')}: {names(backfilled)}.
+      {:else}
+        It takes effect at once, on every node.
+      {/if}
+    </p>
+  </Confirm>
+{/if}

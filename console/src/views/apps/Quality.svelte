@@ -1,0 +1,124 @@
+<!-- @component A model's quality, drift and training. -->
+<script lang="ts">
+  import Bar from '../../components/Bar.svelte';
+  import Chart from '../../components/Chart.svelte';
+  import Panel from '../../components/Panel.svelte';
+  import Table from '../../components/Table.svelte';
+  import Time from '../../components/Time.svelte';
+  import { decimal, integer, percent } from '../../lib/format';
+  import type { Drift, ModelStats } from './stats';
+
+  const { model }: { model: ModelStats } = $props();
+  const { overall, recent, trainer, periods = [], inputs = [] } = $derived(model);
+  const measured = $derived(periods.filter((p) => p.auc !== undefined));
+  const optional = (n?: number) => (n === undefined ? '–' : decimal(n));
+  const tones: Record<string, string> = { moderate: 'warn', major: 'bad' };
+</script>
+
+{#snippet drift(d?: Drift)}
+  {#if d}<span class={['badge', tones[d.level] ?? 'good']}>{d.level}</span> {(d.psi ?? 0).toFixed(2)}{:else}–{/if}
+{/snippet}
+
+<Panel title="Model {model.model} on {model.event}">
+  {#snippet tools()}
+    {#if model.shadow}<span class="badge muted">shadow</span>{/if}
+    <span class="muted">
+      {model.imported ? 'Imported' : 'Learnt'}{model.label ? `, measured by ${model.label}` : ''}
+      {#if trainer?.trainTime}· trained <Time at={trainer.trainTime} />{/if}
+    </span>
+  {/snippet}
+  {#if trainer && !trainer.trainings}
+    <p class="pad muted">
+      Not trained yet. It has {integer(trainer.positives)} of {integer(trainer.minPositives)} true and
+      {integer(trainer.negatives)} of {integer(trainer.minNegatives)} false examples;
+      {integer(trainer.waiting)} more wait for a label.
+    </p>
+  {:else if !overall}
+    <p class="pad muted">No decision has a score yet.</p>
+  {/if}
+  {#if overall}
+    <dl class="stats pad">
+      <div>
+        <dt>Average precision</dt>
+        <dd>{optional(overall.averagePrecision)} <small>recently {optional(recent?.averagePrecision)}</small></dd>
+      </div>
+      <div>
+        <dt>AUC</dt>
+        <dd>{optional(overall.auc)} <small>recently {optional(recent?.auc)}</small></dd>
+      </div>
+      <div>
+        <dt>Scored</dt>
+        <dd>
+          {integer(overall.decisions)}
+          <small>{integer(overall.positives)} true{overall.immature ? ' so far' : ''}</small>
+        </dd>
+      </div>
+      <div>
+        <dt>Drift of scores (PSI)</dt>
+        <dd>{@render drift(recent?.drift)}</dd>
+      </div>
+    </dl>
+  {/if}
+  {#if measured.length > 1}
+    <Chart
+      label="Quality of {model.model} by {model.by}"
+      x={measured.map((p) => Date.parse(p.firstDay) / 1000)}
+      series={[
+        { label: 'Average precision', values: measured.map((p) => p.averagePrecision ?? null) },
+        { label: 'AUC', values: measured.map((p) => p.auc ?? null) },
+      ]}
+      exact={(column, i) =>
+        [
+          measured[i].firstDay + (measured[i].immature ? ' (immature)' : ''),
+          optional(measured[i].averagePrecision),
+          optional(measured[i].auc),
+        ][column]}
+      format={decimal}
+      axis="utc"
+      top={1}
+    />
+  {/if}
+  {#if periods.length}
+    <details class="rule">
+      <summary class="pad">By {model.by}</summary>
+      <Table rows={periods.toReversed()}>
+        {#snippet head()}
+          <th>From (UTC)</th>
+          {#each ['Scored', 'True', 'Mean score', 'Observed rate', 'Average precision', 'AUC', 'Drift'] as title (title)}
+            <th class="number">{title}</th>
+          {/each}
+        {/snippet}
+        {#snippet row(p)}
+          <tr>
+            <td>
+              {p.firstDay}
+              {#if p.immature}<span class="badge muted">immature</span>{/if}
+            </td>
+            <td class="number">{integer(p.decisions)}</td>
+            <td class="number">{integer(p.positives)}</td>
+            {#each [p.meanScore ?? 0, p.observedRate, p.averagePrecision, p.auc] as value, i (i)}
+              <td class="number">{optional(value)}</td>
+            {/each}
+            <td class="number">{@render drift(p.drift)}</td>
+          </tr>
+        {/snippet}
+      </Table>
+    </details>
+  {/if}
+  {#if trainer?.trainings && inputs.length}
+    <details class="rule" open={inputs.some((i) => i.drift?.level === 'major')}>
+      <summary class="pad">Inputs</summary>
+      <Table rows={inputs}>
+        {#snippet head()}<th>Input</th><th colspan="2">Importance</th><th class="number">Drift</th>{/snippet}
+        {#snippet row(input)}
+          <tr>
+            <td class="wrap">{input.input}</td>
+            <td>{percent(input.importance)}</td>
+            <td style:width="30%"><Bar share={input.importance ?? 0} /></td>
+            <td class="number">{@render drift(input.drift)}</td>
+          </tr>
+        {/snippet}
+      </Table>
+    </details>
+  {/if}
+</Panel>

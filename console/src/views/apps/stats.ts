@@ -1,0 +1,62 @@
+// The response of GetAppStats.
+import type { Int64 } from '../../lib/messages';
+
+export interface Hits {
+  count?: Int64;
+  labels?: { label: string; positives?: Int64; negatives?: Int64 }[];
+}
+
+type Outcomes = { outcome: string; hits?: Hits }[];
+
+export interface DecisionStats {
+  version: number;
+  event: string;
+  total?: Hits;
+  degraded?: Hits;
+  outcomes?: Outcomes;
+  rules?: { rule: string; shadow?: boolean; decided?: Hits; matched?: Hits; failed?: Hits; changed?: Outcomes }[];
+  lists?: { rule: string; listed: string; hits?: Hits }[];
+  shadow?: { live: string; shadow: string; hits?: Hits }[];
+}
+
+export interface Drift {
+  psi?: number;
+  level: string;
+}
+
+export interface Period {
+  firstDay: string;
+  lastDay: string;
+  decisions?: Int64;
+  positives?: Int64;
+  meanScore?: number;
+  observedRate?: number;
+  averagePrecision?: number;
+  auc?: number;
+  immature?: boolean;
+  drift?: Drift;
+}
+
+export interface ModelStats {
+  model: string;
+  event: string;
+  label?: string;
+  shadow?: boolean;
+  imported?: boolean;
+  overall?: Period;
+  recent?: Period;
+  by?: string;
+  periods?: Period[];
+  trainer?: { trainTime?: string } & Partial<
+    Record<'trainings' | 'positives' | 'negatives' | 'minPositives' | 'minNegatives' | 'waiting', Int64>
+  >;
+  inputs?: { input: string; importance?: number; drift?: Drift }[];
+}
+
+export interface Stats {
+  decisions?: DecisionStats[];
+  models?: ModelStats[];
+  unmatchedLabels?: { name: string; count: Int64 }[];
+  repeatedIds?: { name: string; count: Int64 }[];
+  unavailable?: string[];
+}

@@ -1,0 +1,58 @@
+<script lang="ts">
+  import Load from '../../components/Load.svelte';
+  import { getApp } from '../../lib/apps';
+  import { Resource } from '../../lib/resource.svelte';
+  import { go, link, param } from '../../lib/router';
+  import Profile from './Profile.svelte';
+
+  const app = $derived(param('app'));
+  const entity = $derived(param('entity'));
+  const key = $derived(param('key'));
+  const status = new Resource(async (signal) => (app ? getApp(app, signal) : undefined));
+
+  $effect(() => {
+    if (!app) go('apps', 'replaceState');
+    else if (!entity || !key) go(link('app', { name: app, tab: 'entities', entity }), 'replaceState');
+  });
+
+  function open(event: SubmitEvent & { currentTarget: HTMLFormElement }) {
+    event.preventDefault();
+    go(link('entity', { app, ...Object.fromEntries(new FormData(event.currentTarget)) }));
+  }
+</script>
+
+<div class="row">
+  <h1>
+    <a href={link('app', { name: app })}>{app}</a><span class="muted">/</span><a
+      href={link('app', { name: app, tab: 'entities', entity })}
+    >
+      {entity}
+    </a><span class="muted">/</span><bdi>{key}</bdi>
+  </h1>
+  <form class="row" role="search" onsubmit={open}>
+    <select name="entity" aria-label="Entity" value={entity}>
+      {#each status.value?.active?.spec?.entities ?? [] as { name } (name)}<option>{name}</option>{/each}
+    </select>
+    <input name="key" aria-label="Key" placeholder="Another key" autocomplete="off" spellcheck="false" required />
+    <button>Open</button>
+  </form>
+</div>
+<Load from={status}>
+  {#snippet children({ active, pending })}
+    {const found = $derived(active?.spec?.entities?.find((e) => e.name === entity))}
+    {#if found && key}
+      {#key `${entity}/${key}`}<Profile of={{ app, entity, key }} spec={active!.spec!} entity={found} />{/key}
+    {:else if pending?.spec?.entities?.some((e) => e.name === entity)}
+      <p class="notice muted">This entity appears when the <a href={link('app', { name: app })}>backfill</a> ends.</p>
+    {:else}
+      <p class="notice bad" role="alert">The app has no entity “{entity}”.</p>
+    {/if}
+  {/snippet}
+</Load>
+
+<style>
+  form {
+    margin-left: auto;
+    gap: 8px;
+  }
+</style>

@@ -1,0 +1,87 @@
+<script lang="ts">
+  import Table from '../../components/Table.svelte';
+  import Time from '../../components/Time.svelte';
+  import { type EntitySpec, eventsOf, type Spec } from '../../lib/apps';
+  import { literal, shorten } from '../../lib/format';
+  import type { JsonObject } from '../../lib/messages';
+  import { link } from '../../lib/router';
+  import { parseJson } from '../grain/schema';
+  import type { Key } from './features';
+  import type { RecentEvent } from './recent';
+
+  const { of, spec, entity, events }: { of: Key; spec: Spec; entity: EntitySpec; events: RecentEvent[] } = $props();
+
+  /** Returns an event's members, except its time and this key. Those that are another entity's key link to it. */
+  function members({ type, json }: { type: string; json: string }) {
+    const time = spec.events?.find((e) => e.name === type)?.time;
+    return Object.entries(parseJson(json) as JsonObject)
+      .filter(([name]) => name !== time && !(entity.key.length === 1 && entity.key[0].name === name))
+      .map(([name, value]) => {
+        const text = typeof value === 'string' ? value : literal(value);
+        const other = spec.entities?.find((e) => e.key.length === 1 && e.key[0].name === name);
+        const isKey = other && value !== null && value !== '';
+        return { name, text, href: isKey && link('entity', { app: of.app, entity: other.name, key: text }) };
+      });
+  }
+
+  function statement(event: string) {
+    const parts =
+      entity.key.length > 1 ? of.key.split('/').map((p) => p.replace(/%2[5F]/g, decodeURIComponent)) : [of.key];
+    const conditions = entity.key.map(({ name, type }, i) => {
+      const isPlain = type !== 'TYPE_STRING' && /^(-?\d+|true|false)$/.test(parts[i]);
+      return `"${name}" = ${isPlain ? parts[i] : `'${parts[i]?.replaceAll("'", "''")}'`}`;
+    });
+    return `SELECT * FROM "app:${of.app}/${event}"\nWHERE ${conditions.join(' AND ')}\nORDER BY event_time DESC`;
+  }
+</script>
+
+<Table stacked rows={events} key={(e) => e.seq} empty="This key has no events.">
+  {#snippet head()}<th>Event time</th><th>Event</th><th>Fields</th>{/snippet}
+  {#snippet row({ time, stored, origin, decision })}
+    <tr>
+      <td class="muted"><Time at={time} /></td>
+      {#if stored}
+        <td class="wrap">
+          {stored.type}
+          {#if stored.mark}
+            <span class="badge warn">labelled {stored.mark.label.name}: {stored.mark.label.value ?? false}</span>
+          {:else if decision}
+            {const isUsual = $derived(spec.decide?.find((d) => d.name === stored.type)?.otherwise === decision.outcome)}
+            <span class={['badge', isUsual ? 'muted' : 'warn']}>{decision.outcome}</span>
+            {#if decision.rule}<span class="muted">by {decision.rule}</span>{/if}
+          {/if}
+        </td>
+        <td class="wrap">
+          <ul class="row">
+            {#each members(stored) as { name, text, href } (name)}
+              <li>
+                <bdi class="muted">{name}</bdi>
+                {#if href}<a {href}>{text}</a>{:else}<bdi title={text}>{shorten(text, 200)}</bdi>{/if}
+              </li>
+            {/each}
+          </ul>
+        </td>
+      {:else}
+        <td class="wrap muted" colspan="2">{origin}</td>
+      {/if}
+    </tr>
+  {/snippet}
+</Table>
+<p class="pad rule muted">
+  The latest arrivals come first. Find all events with this key in SQL:
+  {#each eventsOf(spec, entity) as { name }, i (name)}{i ? ', ' : ''}<a href={link('sql', { q: statement(name) })}>
+      {name}
+    </a>{/each}.
+</p>
+
+<style>
+  td {
+    vertical-align: top;
+  }
+  ul {
+    gap: 0 14px;
+  }
+  li a {
+    text-decoration: underline;
+  }
+</style>

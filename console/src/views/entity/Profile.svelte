@@ -1,0 +1,93 @@
+<!-- @component One key of an entity: its place on the lists, its features and its events. -->
+<script lang="ts">
+  import GrainLink from '../../components/GrainLink.svelte';
+  import Load from '../../components/Load.svelte';
+  import Pager from '../../components/Pager.svelte';
+  import Panel from '../../components/Panel.svelte';
+  import Problem from '../../components/Problem.svelte';
+  import Table from '../../components/Table.svelte';
+  import Time from '../../components/Time.svelte';
+  import { entityGrain, type EntitySpec, listNames, type Spec } from '../../lib/apps';
+  import { Resource } from '../../lib/resource.svelte';
+  import { param } from '../../lib/router';
+  import ChangeList from '../apps/ChangeList.svelte';
+  import { getLists, type ListChange } from '../apps/lists';
+  import Events from './Events.svelte';
+  import { describe, formatValue, type Key, readFeatures } from './features';
+  import { recentEvents } from './recent';
+  import Trends from './Trends.svelte';
+
+  const { of, spec, entity }: { of: Key; spec: Spec; entity: EntitySpec } = $props();
+  const features = $derived(entity.features ?? []);
+  const listable = $derived(listNames(spec).includes(entity.name));
+  const pageToken = $derived(param('page'));
+
+  const current = new Resource((signal) => readFeatures(of, signal), { every: 5 });
+  const recent = new Resource((signal) => recentEvents(of, pageToken, signal));
+  const listed = new Resource(async (signal) => {
+    if (!listable) return undefined;
+    const { entries } = await getLists({ app: of.app, name: of.entity, keyPrefix: of.key, pageSize: 1 }, signal);
+    return entries?.find((entry) => entry.key === of.key) ?? null;
+  });
+  let action = $state<ListChange['action']>();
+</script>
+
+<div class="row">
+  {#if listed.value !== undefined}
+    {const entry = $derived(listed.value)}
+    <span class={['badge', !entry ? 'muted' : entry.blocked ? 'bad' : 'good']} role="status">
+      {!entry ? 'not listed' : entry.blocked ? 'blocked' : 'allowed'}
+      {#if entry?.expireTime}until <Time at={entry.expireTime} />{/if}
+    </span>
+    <button class="small" onclick={() => (action = entry?.blocked ? 'Unlist' : 'Block')}>
+      {entry?.blocked ? 'Unlist' : 'Block'}…
+    </button>
+    <button class="small" onclick={() => (action = entry && !entry.blocked ? 'Unlist' : 'Allow')}>
+      {entry && !entry.blocked ? 'Unlist' : 'Allow'}…
+    </button>
+  {/if}
+  <GrainLink name={entityGrain(of.app, of.entity, of.key)} text="Raw grain" />
+</div>
+<Problem error={listed.error} retry={listed.reload} />
+{#if action}
+  <ChangeList
+    app={of.app}
+    change={{ action, name: of.entity, key: of.key }}
+    onclose={() => ((action = undefined), listed.reload())}
+  />
+{/if}
+
+<Panel title="Features now">
+  <Load from={current}>
+    {#snippet children(readings)}
+      <Table rows={features} empty="This entity has no features.">
+        {#snippet head()}<th>Feature</th><th>Value</th><th>Definition</th>{/snippet}
+        {#snippet row(feature)}
+          {const reading = $derived(readings.get(feature.name))}
+          <tr>
+            <td>{feature.name}</td>
+            <td class="wrap">
+              <bdi>{reading ? formatValue(feature, reading.value) : '–'}</bdi>
+              {#if reading?.doubt}<span class="badge warn">{reading.doubt}</span>{/if}
+            </td>
+            <td class="wrap muted">{describe(feature)}</td>
+          </tr>
+        {/snippet}
+      </Table>
+    {/snippet}
+  </Load>
+</Panel>
+
+{#if recent.value?.events.length && current.value}
+  <Trends {of} {features} events={recent.value.events} records={recent.value.records} />
+{/if}
+
+<Panel title="Recent events">
+  {#snippet tools()}
+    <button class="small" onclick={recent.reload}>Refresh</button>
+    <Pager next={recent.value?.next} />
+  {/snippet}
+  <Load from={recent}>
+    {#snippet children({ events })}<Events {of} {spec} {entity} {events} />{/snippet}
+  </Load>
+</Panel>

@@ -1,0 +1,68 @@
+import { callApps, type Feature } from '../../lib/apps';
+import { clock, integer, words } from '../../lib/format';
+import type { Int64 } from '../../lib/messages';
+
+export interface Key {
+  app: string;
+  entity: string;
+  key: string;
+}
+
+export interface Value {
+  stringValue?: string;
+  intValue?: Int64;
+  doubleValue?: number | string;
+  boolValue?: boolean;
+  timeValue?: string;
+  listValue?: { values?: Value[] };
+}
+
+export interface Reading {
+  value: Value;
+  doubt?: 'approximate' | 'incomplete';
+}
+
+/** Returns a key's features by name, now or with the windows ending at a time in Unix milliseconds. */
+export async function readFeatures({ app, entity, key }: Key, signal: AbortSignal, millis?: number) {
+  type Response = { features?: string[]; rows: { values: Value[]; approximate?: number[]; incomplete?: number[] }[] };
+  // The end of the millisecond, so that an event within it counts.
+  const at = millis === undefined ? undefined : new Date(millis).toISOString().replace('Z', '999Z');
+  const { features = [], rows } = await callApps<Response>('GetFeatures', { app, entity, keys: [key], at }, signal);
+  const doubt = (i: number) => (['incomplete', 'approximate'] as const).find((list) => rows[0][list]?.includes(i));
+  return new Map<string, Reading>(features.map((name, i) => [name, { value: rows[0].values[i], doubt: doubt(i) }]));
+}
+
+const units = { d: 86_400, h: 3600, m: 60, s: 1 };
+
+function elapsed(seconds: number) {
+  const [unit, length] = Object.entries(units).find(([, length]) => Math.abs(seconds) >= length) ?? ['s', 1];
+  return `${(seconds / length).toLocaleString('en-US', { maximumFractionDigits: 1 })} ${unit === 'm' ? 'min' : unit}`;
+}
+
+export const formatNumber = (feature: Feature, n: number) =>
+  feature.aggregate.includes('SINCE')
+    ? elapsed(n)
+    : n.toLocaleString('en-US', Math.abs(n) < 1 ? { maximumSignificantDigits: 3 } : { maximumFractionDigits: 2 });
+
+export function formatValue(feature: Feature, v: Value = {}): string {
+  if (v.listValue) return v.listValue.values?.map((element) => formatValue(feature, element)).join(', ') ?? 'null';
+  if (v.intValue !== undefined) return integer(v.intValue);
+  if (v.doubleValue !== undefined) return formatNumber(feature, Number(v.doubleValue));
+  return v.timeValue ? clock(v.timeValue) : String(v.stringValue ?? v.boolValue ?? null);
+}
+
+export const isNumeric = (feature: Feature) => !feature.n && /INT|DOUBLE|BOOL/.test(feature.type);
+
+/** Returns a point of a chart. A value that lacks events would be a wrong one. */
+export function toPoint({ value, doubt }: Reading = { value: {} }) {
+  const n = value.intValue ?? value.doubleValue ?? value.boolValue;
+  return n === undefined || doubt === 'incomplete' || !Number.isFinite(Number(n)) ? null : Number(n);
+}
+
+/** Describes a feature, as in "avg of payment.cents over 30d". */
+export function describe({ aggregate, event, field, label, windowMicros, where, q, n }: Feature) {
+  const seconds = Number(windowMicros ?? 0) / 1e6;
+  const [unit, length] = Object.entries(units).find(([, length]) => seconds % length === 0) ?? ['s', 1];
+  const parts = [words(aggregate, 'AGGREGATE_'), q ?? n, 'of', label ?? (field ? `${event}.${field.name}` : event)];
+  return [...parts, seconds && `over ${seconds / length}${unit}`, where && `where ${where}`].filter(Boolean).join(' ');
+}

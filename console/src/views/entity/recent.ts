@@ -1,0 +1,71 @@
+// An entity stores the events that it owns. Of the others it has only samples, whose records point to the owner's.
+import { entityGrain } from '../../lib/apps';
+import { history, search } from '../../lib/journal';
+import type { HistoryRecord } from '../../lib/messages';
+import type { Key } from './features';
+
+const pageSize = 25;
+
+interface Stored {
+  type: string;
+  json: string;
+  mark?: { label: { name: string; value?: boolean } };
+}
+
+interface Routing {
+  judgment?: { decision: { outcome: string; rule?: string } };
+}
+
+export interface RecentEvent {
+  seq: string;
+  time: string;
+  /** Unset if only the samples are known. */
+  stored?: Stored;
+  /** Where the samples came from in that case. */
+  origin?: string;
+  decision?: { outcome: string; rule?: string };
+}
+
+const isType = (r: HistoryRecord, name: string) => r.type === `granary.entity.v1.${name}`;
+
+function storedIn(r?: HistoryRecord) {
+  const stored = (r && isType(r, 'Recheck') ? r.payload?.event : r?.payload) as Stored | undefined;
+  const routing = r?.value?.payload as Routing | undefined;
+  return stored?.json === undefined ? undefined : { stored, decision: routing?.judgment?.decision };
+}
+
+/** Returns a page of a key's events, the latest arrival first, and the number of its records. */
+export async function recentEvents({ app, entity, key }: Key, pageToken: string, signal: AbortSignal) {
+  const page = await history(entityGrain(app, entity, key), { newestFirst: true, pageSize, pageToken }, signal);
+  const applied = page.records.filter((r) => r.outcome === 'RECORD_OUTCOME_FOLDED');
+
+  const latest = new Map<string, Promise<{ records: HistoryRecord[] }>>();
+  async function causeOf({ sender, cause, time }: HistoryRecord) {
+    if (!sender?.startsWith(entityGrain(app, '', '').slice(0, -1))) return undefined;
+    if (!latest.has(sender)) latest.set(sender, history(sender, { newestFirst: true, pageSize }, signal));
+    const wanted = (r: HistoryRecord) => r.position === cause;
+    const { records } = await latest.get(sender)!;
+    return records.find(wanted) ?? (records.length ? search(sender, time, wanted, signal) : undefined);
+  }
+
+  async function eventOf(r: HistoryRecord): Promise<RecentEvent> {
+    const place = { seq: r.seq, time: r.eventTime ?? r.time };
+    if (isType(r, 'Event')) {
+      // An event that arrives during a change of version is decided by its recheck.
+      const own = storedIn(r);
+      const rechecks = applied.filter((other) => isType(other, 'Recheck')).map(storedIn);
+      const late = rechecks.find((other) => other?.decision && other.stored.json === own?.stored.json);
+      return { ...place, ...own, decision: own?.decision ?? late?.decision };
+    }
+    if (isType(r, 'Combined')) return { ...place, origin: 'A batch of events of this hot key' };
+    if (r.payload?.backfill) return { ...place, origin: 'Earlier events, added by a backfill' };
+    return { ...place, origin: 'An event that was deleted or has expired', ...storedIn(await causeOf(r)) };
+  }
+
+  const wanted = applied.filter((r) => ['Event', 'Update', 'Combined'].some((name) => isType(r, name)));
+  return {
+    events: await Promise.all(wanted.map(eventOf)),
+    records: Number(page.records.at(0)?.seq ?? 0),
+    next: page.nextPageToken,
+  };
+}

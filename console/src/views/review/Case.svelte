@@ -1,0 +1,156 @@
+<script lang="ts">
+  import Bar from '../../components/Bar.svelte';
+  import Panel from '../../components/Panel.svelte';
+  import Table from '../../components/Table.svelte';
+  import Time from '../../components/Time.svelte';
+  import { decimal, money, sentence } from '../../lib/format';
+  import { link } from '../../lib/router';
+  import { appOf, type Details, fieldsOf, valueText } from './cases';
+  import Outcome from './Outcome.svelte';
+  import Payments from './Payments.svelte';
+  import Related from './Related.svelte';
+  import State from './State.svelte';
+
+  const { details }: { details: Details } = $props();
+  const { case: c, decision, reasons = [], label } = $derived(details);
+  const { scores = [], contributions = [], unavailable = [], features = [] } = $derived(decision);
+  const [app, source, name] = $derived([appOf(c.source), c.source, c.name]);
+  const largest = $derived(Math.max(...contributions.map(({ effect = 0 }) => Math.abs(effect))));
+  const model = $derived(Number(scores[0]?.training) ? `Model ${scores[0].training}` : 'The starter rules');
+</script>
+
+{#snippet pairs(all: string[][])}
+  <dl class="pad pairs">
+    {#each all as [name, text] (name)}
+      <div>
+        <dt class="mono muted wrap">{name}</dt>
+        <dd class="wrap"><bdi>{text}</bdi></dd>
+      </div>
+    {/each}
+  </dl>
+{/snippet}
+
+<Panel title="Decision">
+  {#snippet tools()}
+    <State state={c.state} />
+    {#if c.markTime}
+      <span class="muted wrap">by <bdi>{c.reviewer ?? 'a label'}</bdi> at <Time at={c.markTime} /></span>
+    {/if}
+  {/snippet}
+  <div class="pad stack">
+    <dl class="stats">
+      <div>
+        <dt>Outcome</dt>
+        <dd class="outcome"><Outcome outcome={c.outcome} /></dd>
+      </div>
+      {#if c.amountCents}
+        <div>
+          <dt>Amount</dt>
+          <dd class="wrap">{money(c.amountCents, c.currency)}</dd>
+        </div>
+      {/if}
+      {#each scores as { model, value, shadow } (model)}
+        <div>
+          <dt class="wrap">{app ? `Score of ${model}` : 'Probability of fraud'}{shadow ? ' (shadow)' : ''}</dt>
+          <dd>{value === undefined ? '–' : app ? decimal(value) : `${decimal(value * 100)}%`}</dd>
+        </div>
+      {/each}
+    </dl>
+    <dl class="facts prose">
+      <dt>Event</dt>
+      <dd>{c.event} <bdi>{c.id}</bdi> at <Time at={c.time} /></dd>
+      <dt>Decided by</dt>
+      <dd>
+        {#if c.rule === 'block_list'}The block list{decision.listed ? ` of ${decision.listed}` : ''}
+        {:else if c.rule}The rule <bdi>{c.rule}</bdi>
+        {:else}{model}{/if}
+        {#if app}in <a href={link('app', { name: app })}>{app}</a>, version {decision.version}{/if}
+      </dd>
+      {#if reasons.length}
+        <dt>{app ? 'Condition' : 'Signs'}</dt>
+        <dd class={{ mono: app }}>{app ? reasons[0] : sentence(reasons.join(', '))}</dd>
+      {/if}
+      {#if unavailable.length}
+        <dt>Degraded</dt>
+        <dd><bdi>{unavailable.join(' and ')}</bdi> could not be read in time</dd>
+      {/if}
+      <dt>Marking</dt>
+      <dd>{label ? `Sends the label ${label}, from which models learn` : 'Sends no label for this event'}</dd>
+    </dl>
+  </div>
+  {#if contributions.length}
+    <div class="rule">
+      <Table rows={contributions}>
+        {#snippet head()}
+          <th>Feature</th><th class="number">Value</th><th class="direction">← genuine · fraud →</th>
+          <th class="number">Effect</th>
+        {/snippet}
+        {#snippet row({ model, feature, value, effect = 0 })}
+          <tr>
+            <td class="mono wrap">{scores.length > 1 ? `${model}: ` : ''}{feature}</td>
+            <td class="number clip"><bdi>{valueText(value)}</bdi></td>
+            <td class="direction"><Bar signed share={effect / largest} tone={effect > 0 ? 'bad' : 'good'} /></td>
+            <td class="number">{effect > 0 ? '+' : ''}{effect.toFixed(2)}</td>
+          </tr>
+        {/snippet}
+      </Table>
+    </div>
+  {/if}
+</Panel>
+
+{#if c.entities}
+  <Panel title="Entities">
+    {#each c.entities as entity, i (name + entity.name)}
+      <Related {source} {name} entity={entity.name} key={entity.key} decides={i === 0} />
+    {/each}
+  </Panel>
+{/if}
+
+{#if app}
+  <Panel title="Event">{@render pairs(fieldsOf(details.json))}</Panel>
+{:else}
+  <Payments account={c.entities![0].key} id={c.id} />
+{/if}
+
+{#if features.length}
+  <Panel title="Features at the decision">
+    {@render pairs(features.map((feature, i) => [feature, valueText(decision.row?.values?.[i])]))}
+  </Panel>
+{/if}
+
+<style>
+  .outcome :global(.badge) {
+    font-size: 15px;
+    font-weight: 600;
+  }
+  .direction {
+    width: 36%;
+    text-align: center;
+  }
+  td.clip {
+    max-width: 110px;
+  }
+  .pairs {
+    display: grid;
+    grid-template-columns: repeat(auto-fill, minmax(230px, 1fr));
+    gap: 3px 28px;
+  }
+  .pairs div {
+    display: flex;
+    align-items: baseline;
+    justify-content: space-between;
+    gap: 12px;
+  }
+  .pairs dt {
+    flex: none;
+    max-width: 75%;
+  }
+  .pairs dd {
+    text-align: right;
+  }
+  @media (width < 500px) {
+    .direction {
+      display: none;
+    }
+  }
+</style>

@@ -1,0 +1,106 @@
+// The messages and calls of ReviewService.
+import { call } from '../../lib/api';
+import { clock, decimal, integer } from '../../lib/format';
+import type { Int64, Paged } from '../../lib/messages';
+import { link } from '../../lib/router';
+
+export interface Entity {
+  name: string;
+  key: string;
+}
+
+export interface Case {
+  name: string;
+  source: string;
+  event: string;
+  id: string;
+  time: string;
+  outcome: string;
+  rule?: string;
+  entities?: Entity[];
+  amountCents?: Int64;
+  currency?: string;
+  state: string;
+  reviewer?: string;
+  markTime?: string;
+}
+
+interface Value {
+  stringValue?: string;
+  intValue?: Int64;
+  doubleValue?: number;
+  boolValue?: boolean;
+  timeValue?: string;
+  listValue?: { values?: Value[] };
+}
+
+export interface Details {
+  case: Case;
+  json: string;
+  decision: {
+    version?: number;
+    scores?: { model: string; value?: number; training?: Int64; shadow?: boolean }[];
+    contributions?: { model: string; feature: string; value?: Value; effect?: number }[];
+    unavailable?: string[];
+    listed?: string;
+    features?: string[];
+    row?: { values?: Value[] };
+  };
+  reasons?: string[];
+  label?: string;
+}
+
+export type Page = Paged & { cases?: Case[]; sources?: string[] };
+export type Mark = 'fraud' | 'genuine';
+
+const callReviews = <T>(method: string, message: object, signal?: AbortSignal) =>
+  call<T>(`review.v1.ReviewService/${method}`, message, signal);
+
+export const toState = (word: string) => `STATE_${word.toUpperCase()}`;
+export const isOpen = (c: Case) => c.state === toState('open');
+
+export const listCases = (filter: object, signal: AbortSignal) => callReviews<Page>('ListCases', filter, signal);
+export const getCase = (name: string, signal?: AbortSignal) => callReviews<Details>('GetCase', { name }, signal);
+export const markCase = (name: string, mark: Mark) => callReviews('MarkCase', { name, state: toState(mark) });
+
+/** Fills a page, which a node cuts short when few cases match. Reports what it has after each such request. */
+export async function fillPage(filter: object, pageToken: string, signal: AbortSignal, report: (page: Page) => void) {
+  const size = 50;
+  const page: Page & { cases: Case[] } = { cases: [], nextPageToken: pageToken };
+  for (;;) {
+    const part = await listCases(
+      { ...filter, pageSize: size - page.cases.length, pageToken: page.nextPageToken },
+      signal,
+    );
+    Object.assign(page, part, { cases: [...page.cases, ...(part.cases ?? [])], nextPageToken: part.nextPageToken });
+    if (!page.nextPageToken || page.cases.length === size) return page;
+    report({ ...page });
+  }
+}
+
+export const newestFirst = (a: Case, b: Case) => Date.parse(b.time) - Date.parse(a.time) || (a.name < b.name ? -1 : 1);
+
+/** Returns the name of a source's app, or '' for the accounts. */
+export const appOf = (source: string) => source.split('/')[1] ?? '';
+
+export function entityLink(source: string, { name, key }: Entity): string {
+  const app = appOf(source);
+  return app ? link('entity', { app, entity: name, key }) : link('grain', { name: `${name}/${key}` });
+}
+
+export function valueText(v: Value = {}): string {
+  if (v.listValue) return (v.listValue.values ?? []).map(valueText).join(', ');
+  if (v.doubleValue !== undefined) return decimal(v.doubleValue);
+  if (v.intValue !== undefined) return integer(v.intValue);
+  return v.timeValue ? clock(v.timeValue) : String(v.stringValue ?? v.boolValue ?? '–');
+}
+
+/** Returns an event's members as text. A number keeps its digits in browsers that pass them on. */
+export function fieldsOf(json: string): [string, string][] {
+  const exact = (_: string, value: unknown, context?: { source?: string }) =>
+    typeof value === 'number' && !Number.isSafeInteger(value) ? (context?.source ?? value) : value;
+  return Object.entries(JSON.parse(json, exact)).map(([name, value]) => [
+    name,
+    typeof value === 'string' ? value : JSON.stringify(value),
+  ]);
+}

@@ -1,0 +1,89 @@
+// Statements to start from, for the tables that are in use.
+import { identifier, type Table } from './tables';
+
+export interface Starter {
+  title: string;
+  table: string;
+  sql: string;
+  chart?: boolean;
+}
+
+/** The names of a table and of its journal time. An app's tables start with that column, which a field can rename. */
+type Names = { table: string; time: string };
+
+interface Template {
+  title: string;
+  /** Matches "TYPE SOURCE", because a table can lose its usual name to another. */
+  for: RegExp;
+  sql: (names: Names) => string;
+  chart?: boolean;
+}
+
+const tablesPerTemplate = 4;
+
+// A range of journal time spares the scan most of a long history.
+const recent = ({ table, time }: Names) => `FROM ${table}\nWHERE ${time} > datetime('now', '-7 days')`;
+const latest = (names: Names) => `SELECT *\n${recent(names)}\nORDER BY ${names.time} DESC LIMIT 100`;
+const top = (columns: string, by: string) => (names: Names) =>
+  `SELECT ${columns}\nFROM ${names.table}\nORDER BY ${by} DESC LIMIT 100`;
+
+const templates: Template[] = [
+  {
+    title: 'Decisions by outcome and rule, last 7 days',
+    for: /^EVENT decisions:/,
+    sql: (names) => `SELECT outcome, rule, count(*) AS decisions\n${recent(names)}\nGROUP BY 1, 2 ORDER BY 3 DESC`,
+  },
+  {
+    title: 'Decisions per hour, last 7 days',
+    for: /^EVENT decisions:/,
+    sql: (names) =>
+      `SELECT strftime('%Y-%m-%d %H:00', ${names.time}) AS hour, count(*) AS decisions, count(rule) AS by_a_rule\n` +
+      `${recent(names)}\nGROUP BY 1 ORDER BY 1`,
+    chart: true,
+  },
+  // Without _incomplete, a feature whose history has expired would fail the statement.
+  { title: 'Features of recently active keys', for: /^STATE entity:/, sql: top('*, _incomplete', '_time') },
+  { title: 'Latest events, last 7 days', for: /^EVENT app:(?!.*_label$)/, sql: latest },
+  {
+    title: 'Fraud decisions by outcome and rule, last 7 days',
+    for: /^STREAM fraud\.decisions$/,
+    sql: (names) =>
+      `SELECT data ->> '$.decision.outcome' AS outcome, data ->> '$.decision.rule' AS rule, count(*) AS decisions\n` +
+      `${recent(names)}\nGROUP BY 1, 2 ORDER BY 3 DESC`,
+  },
+  {
+    title: 'Latest fraud alerts, last 7 days',
+    for: /^STREAM fraud\.alerts$/,
+    sql: (names) =>
+      `SELECT event_time, key AS account, data ->> 'merchant' AS merchant,\n` +
+      `  data ->> 'amount_cents' AS amount_cents, data ->> 'score' AS score\n` +
+      `${recent(names)}\nORDER BY time DESC LIMIT 100`,
+  },
+  { title: 'Accounts that spend most', for: /^STATE account$/, sql: top('key, count, cents, fraud_count', 'cents') },
+  { title: 'Merchants with most frauds', for: /^STATE merchant$/, sql: top('key, count, fraud_count', 'fraud_count') },
+  {
+    title: 'Most rated products',
+    for: /^STATE product$/,
+    sql: top('key, count, mean_centistars / 100.0 AS stars', 'count'),
+  },
+  { title: 'Recently active grains', for: /^STATE (?!account$|merchant$|product$)[^:]+$/, sql: top('*', '_time') },
+  { title: 'Latest messages, last 7 days', for: /^TOPIC /, sql: latest },
+  {
+    title: 'Nodes and their shards',
+    for: /^SYSTEM system_nodes$/,
+    sql: top('id, name, status, shards_led, shards_held', 'shards_led'),
+  },
+];
+
+export function starters(tables: Table[]): Starter[] {
+  const subject = ({ type, source, name }: Table) => `${type.replace('TABLE_TYPE_', '')} ${source || name}`;
+  return templates.flatMap(({ title, for: pattern, sql, chart }) =>
+    tables
+      .filter((table) => !table.hidden && pattern.test(subject(table)))
+      .slice(0, tablesPerTemplate)
+      .map(({ name, columns }) => {
+        const time = columns?.[0].name === 'key' ? 'time' : identifier(columns?.[0].name);
+        return { title, table: name, chart, sql: sql({ table: identifier(name), time }) };
+      }),
+  );
+}

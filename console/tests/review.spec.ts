@@ -1,0 +1,135 @@
+import type { Page } from '@playwright/test';
+import { button, expect, expectAccessible, panel, screenshot, test, url } from './fixtures';
+import { markup } from './seed';
+
+const rows = (page: Page) => panel(page, 'Cases').locator('tbody tr');
+const decision = (page: Page) => panel(page, 'Decision');
+
+test('a charge arrives in the queue, is explained, and is marked', async ({ page, demo }) => {
+  await page.goto(url('review', { key: 'stolen' }));
+  await expect(panel(page, 'Cases')).toContainText('No case matches');
+  await demo.client.publish(
+    [1000, 1100, 900, 1000, 1200, 950, 500_000].map((amountCents, i) => ({
+      grain: 'account/stolen',
+      type: 'Charged',
+      json: { transactionId: `stolen-${i}`, merchant: 'kiosk', amountCents, currency: 'JPY' },
+    })),
+  );
+  await expect(rows(page).filter({ hasText: '500,000 JPY' })).toBeVisible();
+
+  await page.goto(url('alerts', { account: 'stolen', transaction: 'stolen-6', at: '2026-01-01T00:00:00Z' }));
+  await expect(
+    decision(page)
+      .getByRole('row', { name: /^amount_/ })
+      .first(),
+  ).toContainText('+');
+  await expect(panel(page, 'Features at the decision')).toContainText('500,000');
+  await expect(panel(page, 'Latest payments').locator('tbody tr')).toHaveCount(7);
+
+  // A real degraded decision needs an outage of the scorer's shard alone.
+  await page.route('**/GetCase', async (route) => {
+    const json = await (await route.fetch()).json();
+    await route.fulfill({ json: { ...json, decision: { ...json.decision, unavailable: ['granary.scorer/0'] } } });
+  });
+  await expect(decision(page)).toContainText('granary.scorer/0 could not be read in time');
+  await page.unrouteAll({ behavior: 'wait' });
+
+  const observed = async () => Number((await demo.client.query('granary.monitor/fraud', 'Status')).count);
+  const before = await observed();
+  await button(page, 'Mark as fraud').click();
+  await expect(decision(page)).toContainText(/fraud\s*by anonymous/);
+  expect(await demo.client.state('account/stolen')).toHaveProperty('fraudCount', '1');
+  await expect.poll(observed).toBeGreaterThan(before); // the label reached the model
+
+  await button(page, 'Mark as genuine').click();
+  await expect(decision(page)).toContainText(/genuine\s*by anonymous/);
+  expect(await demo.client.state('account/stolen')).not.toHaveProperty('fraudCount');
+
+  await page.getByRole('link', { name: 'Model quality' }).click();
+  await expect(panel(page, 'Quality on confirmed frauds')).toContainText(`${await observed()} frauds`);
+});
+
+const source = `
+app: desk
+events:
+  payment: {fields: {id: string, at: time, card: string, device: string, cents: int}, id: id, time: at}
+entities:
+  card: {key: card, features: {tries: {count: payment, over: 1d}}}
+  device: {key: device, features: {cards: {distinct: payment.card, over: 1d}}}
+labels: {fraud: {of: payment}}
+decide:
+  payment:
+    entity: card
+    rules:
+      - {name: huge, when: cents >= 100000, then: decline}
+      - {name: large, when: cents >= 1000, then: review}`;
+
+test('two reviewers work the cases of an app by keyboard', async ({ page, context, demo }) => {
+  await demo.client.call('app.v1.AppService/ApplyApp', { source });
+  const send = (event: string, events: object[]) =>
+    demo.client.call('app.v1.AppService/SendEvents', {
+      app: 'desk',
+      event,
+      events: events.map((e) => JSON.stringify(e)),
+      waitAll: true,
+    });
+  const payment = (i: number, card: string, device: string, cents: number) => ({
+    id: `p-${i}`,
+    at: 1_700_000_000 - i,
+    ...{ card, device, cents, note: markup },
+  });
+  await send('payment', [
+    payment(0, markup, 'laptop', 250_000),
+    payment(1, 'bob', 'laptop', 2000),
+    ...Array.from({ length: 53 }, (_, i) => payment(i + 2, `card-${i}`, `phone-${i}`, 1500)),
+    payment(99, 'approved', 'laptop', 5),
+  ]);
+  const queue = url('review', { source: 'app/desk' });
+  const other = await context.newPage();
+  await other.goto(`${queue}&state=any`);
+  await page.goto(queue);
+  await expect(rows(page)).toHaveCount(50);
+
+  await page.keyboard.press('j');
+  await expect(decision(page)).toContainText('cents >= 100000');
+  await expect(panel(page, 'Event')).toContainText(markup);
+  const entities = panel(page, 'Entities');
+  await expect(entities.getByRole('link', { name: 'approved' })).toHaveAttribute(
+    'href',
+    'entity?app=desk&entity=card&key=approved',
+  );
+  await expect(entities.getByRole('link', { name: '1 other case' })).toBeVisible();
+  await expectAccessible(page);
+  await screenshot(page, 'queue-app');
+
+  await page.keyboard.press('g');
+  await expect(decision(page)).toContainText('p-1 at');
+  await page.keyboard.press('k');
+  await expect(decision(page)).toContainText(/genuine\s*by anonymous/);
+  await page.keyboard.press('f');
+  await expect(decision(page)).toContainText('p-1 at');
+  await expect(rows(other).first()).toContainText('fraud');
+  await send('fraud_label', [{ id: 'p-1', value: false }]);
+  await expect(decision(page)).toContainText(/genuine\s*by a label/);
+  await page.keyboard.press('j');
+  await expect(decision(page)).toContainText('p-2 at');
+
+  await rows(other).last().getByRole('link').click();
+  await expect(decision(other)).toContainText('p-49 at');
+  await other.keyboard.press('j');
+  await expect(decision(other)).toContainText('p-50 at');
+  await expect(rows(other)).toHaveCount(5);
+
+  await page.getByLabel('Key or id').pressSequentially('fg'); // these keys must not mark
+  await page.getByLabel('Key or id').fill('laptop');
+  await page.getByLabel('State').selectOption('any');
+  await expect(rows(page)).toHaveText([/fraud$/, /genuine$/]);
+  await expect(decision(page).locator('.badge').first()).toHaveText('open');
+  await page.getByLabel('Outcome').fill('decline');
+  await expect(rows(page)).toHaveCount(1);
+  await page.setViewportSize({ width: 390, height: 800 });
+  await page.goto(page.url().replace(/&?case=[^&]*/, ''));
+  await expect(rows(page)).toHaveCount(1);
+  await expect(rows(page).getByText('decline')).toBeInViewport({ ratio: 1 });
+  await screenshot(page, 'queue-list-narrow');
+});
