@@ -47,7 +47,7 @@ quick-build: ## Build bin/granary from the same compiled packages as the tests
 	go build -o bin/granary ./cmd/granary
 
 .PHONY: demo
-demo: quick-build ## Show a declined payment, an alert, a recommendation and crash recovery
+demo: quick-build ## Show a declined payment, an alert, a changed app, a recommendation and crash recovery
 	scripts/demo.sh
 
 .PHONY: demo-cluster
@@ -68,8 +68,17 @@ test-long: ## Run the long simulation and fault tests
 	$(go_test) -timeout=20m -run '^($(long_tests))$$' ./loadtest/sim $(addprefix ./,$(long_packages))
 
 .PHONY: test-examples
-test-examples: ## Run the Node.js, Python and Kafka examples (needs protoc, npm, kcat, and grpcio-tools for PYTHON)
+test-examples: ## Test the exported .proto files and the Kafka examples (needs protoc and kcat)
 	$(go_test) -tags examples -count=1 -run '^TestExample' ./e2e
+
+.PHONY: test-clients
+test-clients: export PATH := $(CURDIR)/build/client-tools/bin:$(PATH)
+test-clients: client/typescript/node_modules ## Check and test the Python and TypeScript clients, and the tutorial (needs micromamba, npm)
+	scripts/python-tools.sh client
+	cd client/python && ruff check --no-cache --quiet . && ruff format --no-cache --check --quiet . && mypy --cache-dir ../../build/mypy
+	cd client/python && PYTHONPATH=. python3 -B -m unittest discover --quiet -s tests
+	cd client/typescript && npm run --silent build && npm run --silent lint && npm run --silent test
+	$(go_test) -tags examples -count=1 -run '^Test(Clients|Tutorial)$$' ./e2e
 
 .PHONY: test-deploy
 test-deploy: ## Test the Helm chart and alert rules (needs Linux, helm and promtool: see scripts/deploy-tools.sh)
@@ -94,14 +103,26 @@ test-console: console/node_modules ## Test the console of GRANARY_BINARY (a new 
 	$(if $(GRANARY_BINARY),,go build -o build/console/granary ./cmd/granary)
 	cd console && GRANARY_BINARY="$(abspath $(GRANARY_BINARY))" npm run --silent test
 
-console/node_modules: console/package-lock.json
-	cd console && npm ci --ignore-scripts --no-audit --no-fund --loglevel error
+console/node_modules client/typescript/node_modules: %/node_modules: %/package-lock.json
+	cd $* && npm ci --ignore-scripts --no-audit --no-fund --loglevel error
 	@touch $@
 
 .PHONY: test-sql
 test-sql: ## Compare SQL answers and exports with DuckDB's (needs duckdb: see scripts/sql-tools.sh)
 	PATH="$$PATH:$(CURDIR)/build/sql-tools/bin" $(go_test) -tags sql -count=1 -v -timeout=3h \
 	  -run '^Test(SQL(EqualsDuckDB|Scale)|AppEqualsDuckDB)' ./e2e
+
+.PHONY: test-models
+test-models: ## Compare imported models with XGBoost and LightGBM, which it installs (needs micromamba)
+	scripts/python-tools.sh model
+	build/model-tools/bin/ruff check --no-cache --quiet $$(git ls-files --cached --others --exclude-standard '*.py')
+	MODELS_PYTHON="$(CURDIR)/build/model-tools/bin/python" $(go_test) -tags models -count=1 -run '^TestModels' \
+	  ./internal/kinds/learn/trees ./e2e
+
+.PHONY: test-feast
+test-feast: ## Read features with Feast's client, which it installs (needs micromamba)
+	scripts/python-tools.sh feast
+	FEAST_PYTHON="$(CURDIR)/build/feast-tools/bin/python" $(go_test) -tags feast -count=1 -run '^TestFeast' ./e2e
 
 .PHONY: dist
 dist: ## Build archives, Debian packages and checksums for PLATFORMS (Linux, macOS) in dist/
@@ -167,7 +188,7 @@ lint: build/proto ## Run buf lint, gofmt, the line length check and golangci-lin
 	  if [ -n "$$unformatted" ]; then echo "these files are not formatted; run gofmt -w on them:"; echo "$$unformatted"; exit 1; fi
 	scripts/line-length.sh
 	cd examples/ownkind && go vet ./...
-	$(golangci) run --allow-serial-runners --build-tags compat,deploy,dist,examples,s3,sql ./...
+	$(golangci) run --allow-serial-runners --build-tags compat,deploy,dist,examples,feast,models,s3,sql ./...
 	lint=$$($(subst go tool,go tool -n,$(golangci))) && cd loadtest/peers && $$lint run --allow-serial-runners
 
 .PHONY: portable-math
@@ -234,6 +255,8 @@ test-peers: build/peers ## Test the benchmark, with short runs against the real 
 	  -for 100ms -warm-up 0s -keys 500 -out build/test-peers
 	build/peers -granary build/peers-granary -rounds 1 -for 100ms -keys 500 -events 4000 -out build/test-peers \
 	  -workloads features,features-read,features-backfill,features-memory,features-hot
+	build/peers -granary build/peers-granary -workloads app-aging,app-decide -app-nodes 1 -rounds 1 -for 100ms \
+	  -warm-up 100ms -long 1s -rate 1000 -keys 400 -out build/test-peers
 
 .PHONY: scale
 scale: build ## Scale from three nodes to five and back, then restart each, under load, COUNT (5) rounds

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# A tour of one node: a declined payment, an alert, a recommendation and a crash. It fails if any of them is missing.
+# A tour of one node: a declined payment, an alert, an app, a recommendation and a crash. It fails if one is missing.
 # Usage: scripts/demo.sh [duration of the load during the crash] [binary]. `make demo` builds bin/granary first.
 set -euo pipefail
 run_for=${1:-3s}
@@ -94,6 +94,33 @@ show granary ask account/42 Charged "$payment" | grep -E '^$|^\$'
 await '"tv"' granary tail fraud.alerts/42 --from beginning --until-live -o json
 show granary tail fraud.alerts/42 --from beginning --until-live 2>/dev/null
 
+step "Your own logic: an app approves each payment of a device that tries one card after another"
+cat >app.yaml <<'YAML'
+app: shop
+events:
+  payment: {fields: {card: string, device: string, cents: int}}
+entities:
+  card: {key: card, features: {tries: {count: payment, over: 10m}}}
+decide:
+  payment:
+    rules:
+      - {name: burst, when: card.tries >= 5, then: decline}
+YAML
+show cat app.yaml
+show granary app apply app.yaml >/dev/null
+pay() { show granary app send shop payment '{"card":"'$1'","device":"laptop","cents":100}'; }
+for card in a b; do pay $card >/dev/null; done
+pay c | tee decision.txt
+grep -q approve decision.txt
+
+step "Add a feature and a rule while the node runs. The feature is filled from the stored payments"
+sed -i.old 's/^entities:/&\
+  device: {key: device, features: {cards: {distinct: payment.card, over: 1d}}}/' app.yaml
+echo '      - {name: ring, when: device.cards >= 3, then: decline}' >>app.yaml
+show granary app apply app.yaml --wait
+pay d | tee decision.txt
+grep -q 'decline.*ring' decision.txt
+
 step "A recommendation: Alice has just liked Alien"
 ratings >ratings.csv
 show granary import ratings ratings.csv
@@ -119,6 +146,7 @@ cat <<EOF
 ${bold}Nothing was lost or counted twice, and the decision on card 42 is still in the journal.${normal}
 
 Next:
+  bin/granary app init --from FILE # write an app for your own events
   bin/granary eval fraud FILE      # measure the model on your own transactions
   bin/granary demo --app demand    # watch a stream application
   bin/granary demo --nodes 3       # try failover on a local cluster

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds release archives, Debian packages and their checksums. Usage: dist.sh DIR OS/ARCH...
+# Builds release archives, Debian packages, the clients and their checksums. Usage: dist.sh DIR OS/ARCH...
 set -euo pipefail
 cd "$(dirname "$0")/.."
 mkdir -p "${1:?usage: dist.sh DIR OS/ARCH...}"
@@ -11,7 +11,7 @@ umask 022
 if [[ $(tar --version) == *GNU* ]]; then owner=(--owner=0 --group=0); else owner=(--uid 0 --gid 0); fi
 stage=$(mktemp -d)
 trap 'rm -rf "$stage"' EXIT
-rm -f "$out"/granary_*.tar.gz "$out"/granary_*.deb "$out/SHA256SUMS"
+rm -f "$out"/granary_*.tar.gz "$out"/granary_*.deb "$out"/granary?client-*.{whl,tgz} "$out/SHA256SUMS"
 
 # notices prints the licenses of the modules linked into the binary.
 notices() {
@@ -45,5 +45,12 @@ for platform in "$@"; do
 	fi
 done
 
+if command -v python3 >/dev/null && command -v npm >/dev/null; then
+	echo "building the clients"
+	scripts/dist-clients.sh "$out" "$version"
+else
+	echo "warning: skipping the Python and TypeScript clients, which need python3 and npm" >&2
+fi
+
 cd "$out"
-if command -v sha256sum >/dev/null; then sha256sum granary_*; else shasum -a 256 granary_*; fi | tee SHA256SUMS
+if command -v sha256sum >/dev/null; then sha256sum granary[_-]*; else shasum -a 256 granary[_-]*; fi | tee SHA256SUMS

@@ -2,7 +2,8 @@
 # Fails if a kind could compute different results on different CPUs. It reads the arm64 assembly, where the compiler
 # fuses x*y + z. Arguments are package patterns; the default is all built-in kinds.
 set -eu
-[ $# -gt 0 ] || set -- ./grains/... ./internal/kinds/fraud/... ./internal/kinds/recommend
+[ $# -gt 0 ] || set -- ./grains/... ./internal/kinds/app/... ./internal/kinds/fraud/... ./internal/kinds/learn \
+	./internal/kinds/learn/boost ./internal/kinds/learn/trees ./internal/kinds/recommend ./internal/kinds/rule
 
 assembly=$(mktemp)
 trap 'rm -f "$assembly"' EXIT

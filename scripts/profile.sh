@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Profiles a node under four loads: streams of 100, 64 unary callers with and without multiplexing, and an app's events.
-# The compiler optimizes for the result, cmd/granary/default.pgo.
+# Profiles a node under four loads: streams of 100, 64 unary callers with and without multiplexing, and an app's
+# decisions. The compiler optimizes for the result, cmd/granary/default.pgo.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 seconds=${1:-20}
@@ -24,7 +24,7 @@ for mode in streams unary multiplex app; do
 	streams) load=(transactions --customers 10000) ;;
 	unary) load=(transactions --customers 10000 --unary 64) ;;
 	multiplex) load=(transactions --customers 10000 --unary 64 --multiplex) ;;
-	app) load=(app payments) ;;
+	app) load=(app cards) ;;
 	esac
 	echo "profiling $mode for ${seconds}s"
 	"$folder/granary" dev --listen "$target" --data-dir "$folder/$mode" --profiles >"$folder/node.log" 2>&1 </dev/null &
@@ -33,7 +33,7 @@ for mode in streams unary multiplex app; do
 		"$folder/granary" kind ls --target "$target" >/dev/null 2>&1 && break
 		sleep 0.1
 	done
-	[ "$mode" != app ] || "$folder/granary" app apply examples/apps/payments/app.yaml --target "$target" >/dev/null 2>&1
+	[ "$mode" != app ] || "$folder/granary" app apply examples/apps/card-fraud/app.yaml --target "$target" >/dev/null 2>&1
 	"$folder/granary" load run "${load[@]}" --target "$target" --for "$((seconds + 4))s" --ledger off -o json \
 		>"$folder/$mode.json" 2>/dev/null &
 	loads=$!

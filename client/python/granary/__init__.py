@@ -1,0 +1,56 @@
+"""Python client for Granary. Start with `granary.Client`."""
+
+from ._app import App, Contribution, Decision, Explanation, Features, Label, Rule, SendResult, Shadow
+from ._client import Client
+from ._consumer import Message
+from ._credentials import Credentials
+from ._errors import (
+    Aborted,
+    AlreadyExists,
+    DeadlineExceeded,
+    FailedPrecondition,
+    GranaryError,
+    Internal,
+    InvalidArgument,
+    NotFound,
+    OutOfRange,
+    PermissionDenied,
+    ResourceExhausted,
+    Unauthenticated,
+    Unavailable,
+)
+from ._events import Event, Result, TopicMessage
+from ._sql import Column, Table
+
+__all__ = [
+    "Aborted",
+    "AlreadyExists",
+    "App",
+    "Client",
+    "Column",
+    "Contribution",
+    "Credentials",
+    "DeadlineExceeded",
+    "Decision",
+    "Event",
+    "Explanation",
+    "FailedPrecondition",
+    "Features",
+    "GranaryError",
+    "Internal",
+    "InvalidArgument",
+    "Label",
+    "Message",
+    "NotFound",
+    "OutOfRange",
+    "PermissionDenied",
+    "ResourceExhausted",
+    "Result",
+    "Rule",
+    "SendResult",
+    "Shadow",
+    "Table",
+    "TopicMessage",
+    "Unauthenticated",
+    "Unavailable",
+]

@@ -1,0 +1,299 @@
+"""Events, decisions and features of an app."""
+
+import json
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from typing import TYPE_CHECKING, Any
+from urllib.parse import quote
+from uuid import UUID
+
+from . import _batch
+from ._errors import AlreadyExists, FailedPrecondition, GranaryError
+from ._json import dumps, parse_time
+from ._transport import Request, Transport
+
+if TYPE_CHECKING:
+    import pandas
+
+Id = str | int | UUID
+Key = Id | Sequence[Id]
+
+# A read may return 64,000 values, and an entity has up to 256 features.
+_MAX_KEYS = 250
+
+
+class Features(dict[str, Any]):
+    """Feature values by name. A time is RFC 3339 text."""
+
+    version: int = 0
+    approximate: Sequence[str] = ()
+    """The names of the values that are estimates."""
+    incomplete: Sequence[str] = ()
+    """The names of the values whose window needs events that are no longer available."""
+
+
+@dataclass(frozen=True)
+class Contribution:
+    """How far an input moved a model's score."""
+
+    model: str
+    feature: str
+    value: Any
+    effect: float
+
+
+@dataclass(frozen=True)
+class Shadow:
+    """The decision if the shadow rules were live, and the scores of the shadow models."""
+
+    outcome: str
+    rule: str
+    matched: list[str]
+    scores: dict[str, float | None]
+
+
+@dataclass(frozen=True)
+class Decision:
+    """An outcome with its reasons."""
+
+    id: str
+    outcome: str
+    rule: str
+    """The rule that decided: "" if none matched, and "block_list" or "allow_list" for a list."""
+    scores: dict[str, float | None]
+    features: Features
+    contributions: list[Contribution]
+    shadow: Shadow | None
+    version: int
+    degraded: bool
+    """True if the things in `unavailable` could not be read in time."""
+    unavailable: list[str]
+    matched: list[str]
+    failed: list[str]
+    listed: str | None
+
+
+@dataclass(frozen=True)
+class SendResult:
+    """Stored events. The duplicates include those that an earlier attempt of the same call stored."""
+
+    accepted: int
+    duplicates: int
+    decisions: list[Decision | None]
+    """One for each event, if they were requested."""
+
+
+@dataclass(frozen=True)
+class Rule:
+    """A rule of the version that decided."""
+
+    name: str
+    when: str
+    then: str
+    shadow: bool
+
+
+@dataclass(frozen=True)
+class Label:
+    """The current value of a label."""
+
+    value: bool
+    time: datetime
+
+
+@dataclass(frozen=True)
+class Explanation:
+    """A past event with its decision and labels."""
+
+    id: str
+    event: str
+    data: dict[str, Any]
+    time: datetime
+    arrive_time: datetime
+    owner: str
+    decision: Decision | None
+    rules: list[Rule]
+    labels: dict[str, Label]
+    repeats: int
+
+
+class App:
+    """An app of the cluster. Get one from `Client.app`."""
+
+    def __init__(self, transport: Transport, name: str) -> None:
+        self.name = name
+        self._transport = transport
+
+    def decide(
+        self,
+        event: str,
+        data: Mapping[str, object],
+        *,
+        wait_all: bool = False,
+        idempotency_key: str | None = None,
+        timeout: float | None = None,
+    ) -> Decision:
+        """Store one event, and return the decision on it."""
+        result = self.send(
+            event, [data], wait_all=wait_all, decisions=True, idempotency_key=idempotency_key, timeout=timeout
+        )
+        if result.decisions[0] is None:
+            message = f"the event was stored without a decision; add {event!r} under `decide` in the app, or use send"
+            raise FailedPrecondition(message, "NOT_DECIDED")
+        return result.decisions[0]
+
+    def send(
+        self,
+        event: str,
+        data: "Mapping[str, object] | Iterable[Mapping[str, object]] | pandas.DataFrame",
+        *,
+        wait_all: bool = False,
+        history: bool = False,
+        decisions: bool = False,
+        idempotency_key: str | None = None,
+        timeout: float | None = None,
+    ) -> SendResult:
+        """Store one event, or any number of them in batches.
+
+        `wait_all` waits until every entity has them, and `history` keeps their decisions out of the stream. If an id
+        was used before with another body, the other events are stored, and `AlreadyExists` lists the failures.
+        """
+        key, deadline = _batch.key_or_new(idempotency_key), self._transport.deadlines(timeout)
+        items = [dumps(row, protobuf=False) for row in _rows(data)]
+        options = {"wait=all": wait_all, "history=true": history, "decisions=none": not decisions}
+        path = self._path("events", event) + "?" + "&".join(option for option, on in options.items() if on)
+        responses = []
+        decided: list[Decision | None] = []
+
+        def send_batch(batch: range, outcomes: dict[int, GranaryError | None]) -> None:
+            request = Request(path, _batch.join(items, batch), f"{key}-{batch.start}")
+            response = self._transport.retry(lambda send: send(request), deadline())
+            responses.append(response)
+            if decisions:
+                decided.extend(_decision(fields) for fields in response.get("decisions", [None] * len(batch)))
+            outcomes.update(dict.fromkeys(batch))
+            for i in (batch[n] for n in response.get("conflicts", ())):
+                message = f"events[{i}] was not stored: its id was used before with another body"
+                outcomes[i] = AlreadyExists(message, response["reason"])
+
+        _batch.write(items, key, send_batch)
+        return SendResult(sum(r["accepted"] for r in responses), sum(r["duplicates"] for r in responses), decided)
+
+    def label(
+        self, name: str, id: Id, value: bool = True, *, at: datetime | None = None, timeout: float | None = None
+    ) -> None:
+        """Report the truth about the event with this id. The value with the latest time wins."""
+        self.send(f"{name}_label", {"id": _text(id), "value": value, "at": at}, timeout=timeout)
+
+    def features(
+        self,
+        entity: str,
+        key: Key,
+        *,
+        at: datetime | None = None,
+        names: Sequence[str] | None = None,
+        timeout: float | None = None,
+    ) -> Features:
+        """Read the features of a key, now or at a past time. Give a composite key as a tuple."""
+        return self.features_many(entity, [key], at=at, names=names, timeout=timeout)[0]
+
+    def features_many(
+        self,
+        entity: str,
+        keys: Iterable[Key],
+        *,
+        at: datetime | None = None,
+        names: Sequence[str] | None = None,
+        timeout: float | None = None,
+    ) -> list[Features]:
+        """Read the features of any number of keys, in their order."""
+        if isinstance(keys, (str, bytes)):
+            raise TypeError("keys must be a list; use features for one key")
+        if isinstance(names, str):
+            raise TypeError("names must be a list")
+        deadline, texts = self._transport.deadlines(timeout), [_key_text(key) for key in keys]
+
+        def read(batch: list[str]) -> list[Features]:
+            request = Request(self._path("entities", entity), dumps({"keys": batch, "at": at, "features": names}))
+            response = self._transport.retry(lambda send: send(request), deadline())
+            return [_features(fields, response["version"]) for fields in response["entities"]]
+
+        return [row for i in range(0, len(texts), _MAX_KEYS) for row in read(texts[i : i + _MAX_KEYS])]
+
+    def explain(self, event: str, id: Id, *, timeout: float | None = None) -> Explanation:
+        """Return a past event with its decision and labels."""
+        fields = self._transport.call(Request(self._path("events", event, _text(id))), timeout)
+        return Explanation(
+            id=fields["id"],
+            event=fields["event"],
+            data=fields["data"],
+            time=parse_time(fields["time"]),
+            arrive_time=parse_time(fields["arriveTime"]),
+            owner=fields["owner"],
+            decision=_decision(fields),
+            rules=[Rule(r["name"], r["when"], r["then"], r["shadow"]) for r in fields["rules"]],
+            labels={name: Label(label["value"], parse_time(label["time"])) for name, label in fields["labels"].items()},
+            repeats=fields["repeats"],
+        )
+
+    def _path(self, *parts: str) -> str:
+        return "/apps/" + "/".join(quote(part, safe="").replace(".", "%2E") for part in (self.name, *parts))
+
+
+def _rows(data: Any) -> Iterable[object]:
+    if isinstance(data, (str, bytes)):
+        raise TypeError("an event must be a mapping; parse JSON text first")
+    if isinstance(data, Mapping):
+        return [data]
+    rows: Iterable[object] = data.to_dict("records") if hasattr(data, "columns") else data
+    return rows
+
+
+def _key_text(key: Key) -> str:
+    if isinstance(key, (list, tuple)):
+        parts = [_key_text(part) for part in key]
+        return parts[0] if len(parts) == 1 else "/".join(p.replace("%", "%25").replace("/", "%2F") for p in parts)
+    return _text(key)
+
+
+def _text(value: Any) -> str:
+    """Spell a key or an id. The text of another type, such as 5.0 or None, would silently name another one."""
+    plain = value.item() if getattr(value, "shape", None) == () and value.dtype.kind in "biu" else value  # NumPy
+    if isinstance(plain, str):
+        return str.__str__(plain)  # str() gives the name of an enum's member
+    if isinstance(plain, int):
+        return json.dumps(plain)
+    if isinstance(plain, UUID):
+        return str(plain)
+    raise TypeError(f"a key or id must be a str, int, bool or UUID; got {value!r}")
+
+
+def _features(fields: Mapping[str, Any], version: int) -> Features:
+    features = Features(fields["features"])
+    features.version = version
+    features.approximate, features.incomplete = fields.get("approximate", []), fields.get("incomplete", [])
+    return features
+
+
+def _decision(fields: Mapping[str, Any] | None) -> Decision | None:
+    if not fields or "outcome" not in fields:
+        return None
+    shadow = fields["shadow"]
+    return Decision(
+        id=fields.get("id", ""),
+        outcome=fields["outcome"],
+        rule=fields["rule"],
+        scores=fields["scores"],
+        features=_features(fields, fields["version"]),
+        contributions=[
+            Contribution(c["model"], c["feature"], c["value"], c["effect"]) for c in fields["contributions"]
+        ],
+        shadow=shadow and Shadow(shadow["outcome"], shadow["rule"], shadow["matched"], shadow["scores"]),
+        version=fields["version"],
+        degraded=fields.get("degraded", False),
+        unavailable=fields.get("unavailable", []),
+        matched=fields.get("matched", []),
+        failed=fields.get("failed", []),
+        listed=fields.get("listed"),
+    )

@@ -1,0 +1,153 @@
+"""SQL parameters and results."""
+
+import base64
+import contextlib
+import json
+import numbers
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from decimal import Decimal
+from typing import TYPE_CHECKING, Any
+
+from ._errors import GranaryError, ResourceExhausted, Unavailable, from_status
+from ._json import dumps, parse_time
+from ._transport import Request, Transport
+
+if TYPE_CHECKING:
+    import pandas
+
+Parameters = Sequence[object] | Mapping[str, object]
+
+_SERVICE = "/granary.sql.v1.SQLService"
+_DTYPES = {"REAL": "float64", "INTEGER": "int64", "UNSIGNED": "uint64", "BOOLEAN": "bool"}
+
+
+@dataclass(frozen=True)
+class Column:
+    """A column of a result. Its type is a name such as "INTEGER" or "TIMESTAMP", or "" for an expression."""
+
+    name: str
+    type: str
+
+
+@dataclass(frozen=True)
+class Table:
+    """The complete result of a query. Iterating over it yields the rows."""
+
+    columns: list[Column]
+    rows: list[tuple[Any, ...]]
+
+    def __iter__(self) -> Iterator[tuple[Any, ...]]:
+        return iter(self.rows)
+
+    def __len__(self) -> int:
+        return len(self.rows)
+
+    def to_dicts(self) -> list[dict[str, Any]]:
+        """Return each row as a dictionary by column name."""
+        names = [column.name for column in self.columns]
+        if len(set(names)) < len(names):
+            raise ValueError(f"the column names {names} repeat; rename them with AS")
+        return [dict(zip(names, row, strict=True)) for row in self.rows]
+
+    def to_pandas(self) -> "pandas.DataFrame":
+        """Return a DataFrame. Integers and booleans with NULLs get nullable types, so that they stay exact."""
+        try:
+            import pandas
+        except ImportError as error:
+            raise ImportError("to_pandas needs pandas; run pip install pandas") from error
+        series = {}
+        for i, column in enumerate(self.columns):
+            values = [row[i] for row in self.rows]
+            series[i] = pandas.Series(values, dtype=_dtype(column, values))
+        return pandas.DataFrame(series).set_axis([column.name for column in self.columns], axis="columns")
+
+
+def query(transport: Transport, sql: str, parameters: Parameters, at: datetime | None, timeout: float) -> Table:
+    """Run a statement."""
+    if isinstance(parameters, (str, bytes)):
+        raise TypeError("parameters must be a list or a mapping")
+    named = parameters.items() if isinstance(parameters, Mapping) else [("", value) for value in parameters]
+    bound = [{"name": name, "value": _encode(value)} for name, value in named]
+    fields, deadline = {"sql": sql, "parameters": bound, "at": at}, transport.deadlines(timeout)()
+    try:
+        stream = Request(f"{_SERVICE}/StreamQuery", dumps(fields), parse=_parse_events)
+        table: Table = transport.retry(lambda send: send(stream), deadline)
+        return table
+    except GranaryError as error:
+        if error.reason != "STREAM_NEEDS_HTTP2":
+            raise
+    # A node of an earlier release returns only the first rows.
+    unary = Request(f"{_SERVICE}/Query", dumps({**fields, "maxRows": 100_000}))
+    response = transport.retry(lambda send: send(unary), deadline, wait=timeout)
+    if response.get("truncated"):
+        message = "this node returns at most 100,000 rows and 3 MiB; narrow the query, or upgrade the node"
+        raise ResourceExhausted(message, "RESULT_TOO_LARGE")
+    return _extend(Table([], []), response)
+
+
+def _parse_events(body: bytes) -> Table:
+    """Read server-sent events. Only the event `end` shows that the result is complete."""
+    table = Table([], [])
+    for match in re.finditer(rb"^(?:event: (\w+)\n)?data: (.*)\n\n", body, re.MULTILINE):
+        if match[1] == b"end":
+            return table
+        if match[1] == b"error":
+            raise from_status(json.loads(match[2]))
+        _extend(table, json.loads(match[2]))
+    raise Unavailable("the result of the query ended early", "UNEXPECTED_RESPONSE")
+
+
+def _extend(table: Table, response: Mapping[str, Any]) -> Table:
+    for column in response.get("columns", ()):
+        table.columns.append(Column(column.get("name", ""), column.get("type", "").removeprefix("COLUMN_TYPE_")))
+    table.rows.extend(tuple(map(_decode, table.columns, row["values"])) for row in response.get("rows", ()))
+    return table
+
+
+def _encode(value: object) -> dict[str, object] | None:
+    if hasattr(value, "dtype") and value.dtype.kind == "b":  # NumPy's bool is not a number
+        value = bool(value)
+    if value is None:
+        return None
+    if isinstance(value, numbers.Integral):
+        return {"integer" if -(2**63) <= int(value) < 2**63 else "text": str(int(value))}
+    if isinstance(value, (numbers.Real, Decimal)):
+        return {"real": json.dumps(float(value))}  # as text, which can also be Infinity
+    if isinstance(value, (bytes, bytearray)):
+        return {"blob": value}
+    if isinstance(value, (Mapping, list, tuple)):
+        return {"text": dumps(value, protobuf=False).decode()}
+    return {"text": value}
+
+
+def _decode(column: Column, value: Mapping[str, Any]) -> Any:
+    if "integer" in value:
+        number = int(value["integer"])
+        return bool(number) if column.type == "BOOLEAN" and number in (0, 1) else number
+    if "real" in value:
+        return float(value["real"])
+    if "blob" in value:
+        return base64.b64decode(value["blob"])
+    text = value.get("text")
+    if text is not None and column.type in ("TIMESTAMP", "UNSIGNED"):
+        with contextlib.suppress(ValueError):  # a UNION may put any text in the column
+            return parse_time(text) if column.type == "TIMESTAMP" else int(text)
+    return text
+
+
+def _dtype(column: Column, values: Sequence[Any]) -> str | None:
+    """Choose the type by the values, because pandas would round integers that are mixed with NULLs or floats."""
+    present = [value for value in values if value is not None]
+    types, nullable = set(map(type, present)), len(present) < len(values)
+    if not types:
+        return "float64" if column.type == "REAL" else None if values else _DTYPES.get(column.type)
+    if types == {bool}:
+        return "boolean" if nullable else "bool"
+    if types == {int} and max(present) < 2**63:
+        return "Int64" if nullable else "int64"
+    if types == {int} and min(present) >= 0:
+        return "UInt64" if nullable else "uint64"
+    return "object" if any(type(value) is int and abs(value) > 2**53 for value in present) else None

@@ -1,0 +1,53 @@
+import threading
+from unittest.mock import patch
+
+from mock_node import DROP, TestCase, refusal
+
+
+def batch(keys, duration="3600s"):
+    messages = [{"id": str(i), "ackId": str(i), "key": k, "time": "2026-03-01T12:00:00Z"} for i, k in enumerate(keys)]
+    return {"messages": messages, "lease": "7", "leaseDuration": duration, "ordered": True}
+
+
+def calls(node):
+    return " ".join(call.method + "".join(call.body.get("ackIds", ())) for call in node.calls)
+
+
+@patch("granary._consumer._CLOSE_TIMEOUT", 120)  # on a slow machine, a call would be repeated
+class Consumer(TestCase):
+    def test_an_unacknowledged_message_holds_back_its_key(self):
+        node = self.node(batch("aab"), {})
+        for message in self.client(node).consume("s", idle_timeout=0):
+            if message.key == "b":
+                self.assertTrue(message.ack())
+        self.assertEqual(calls(node), "Pull Nack0 Ack2 Pull Release")
+
+    def test_leaving_the_loop_nacks_the_current_message_and_releases_the_rest(self):
+        node = self.node(batch("ab"), {})
+        for _ in self.client(node).consume("s"):
+            break
+        self.assertEqual(calls(node), "Pull Nack0 Release")
+
+    def test_stop(self):
+        node, stop = self.node(batch("ab"), {}), threading.Event()
+        for message in self.client(node).consume("s", stop=stop):
+            message.ack()
+            stop.set()
+        self.assertEqual(calls(node), "Pull Ack0 Release")
+
+    def test_a_lost_response_or_lease_is_released(self):
+        node = self.node(DROP, {}, batch("ab"), refusal("failed_precondition", "LEASE_EXPIRED"), {})
+        self.assertEqual([message.ack() for message in self.client(node).consume("s", idle_timeout=0)], [False])
+        self.assertEqual(calls(node), "Pull Release Pull Ack0 Release Pull Release")
+
+    def test_the_lease_is_extended_during_slow_work(self):
+        extended = threading.Semaphore(0)
+
+        def answer(call):
+            if call.method == "Extend" and call.body["lease"] == "7":
+                extended.release()
+            return {}
+
+        for message in self.client(self.node(batch("a", "0.3s"), answer)).consume("s", idle_timeout=0):
+            self.assertTrue(extended.acquire(timeout=60) and extended.acquire(timeout=60))
+            message.ack()

@@ -1,0 +1,66 @@
+import json
+from datetime import datetime, timezone
+from enum import Enum
+from http import HTTPStatus
+from uuid import UUID
+
+import numpy
+import pandas
+from mock_node import TestCase, refusal
+
+import granary
+
+END = "event: end\ndata: {}\n\n"
+TYPES = "INTEGER", "UNSIGNED", "BOOLEAN", "TIMESTAMP", "REAL", "BLOB"
+COLUMNS = {"columns": [{"name": name.lower(), "type": f"COLUMN_TYPE_{name}"} for name in TYPES]}
+VALUES = [
+    {"integer": str(2**63 - 1)},
+    {"text": str(2**64 - 1)},
+    {"integer": "1"},
+    {"text": "2026-03-01 12:00:00.25"},
+    {"real": "Infinity"},
+    {"blob": "/w=="},
+]
+ROWS = {"rows": [{"values": VALUES}, {"values": [{}] * 6}]}
+ROW = 2**63 - 1, 2**64 - 1, True, datetime(2026, 3, 1, 12, 0, 0, 250_000, timezone.utc), float("inf"), b"\xff"
+EVENTS = f"data: {json.dumps(COLUMNS)}\n\n:\n\ndata: {json.dumps(ROWS)}\n\n"
+
+
+class Reads(TestCase):
+    def test_sql_values_are_exact(self):
+        table = self.client(self.node(EVENTS + END)).sql("")
+        self.assertEqual(list(table), [ROW, (None,) * 6])
+        frame = table.to_pandas()
+        self.assertEqual([str(dtype) for dtype in frame.dtypes[:3]], ["Int64", "UInt64", "boolean"])
+        self.assertEqual(tuple(frame.iloc[0]), ROW)
+
+    def test_sql_never_returns_a_part(self):
+        self.assertEqual(len(self.client(self.node(EVENTS, EVENTS + END)).sql("")), 2)
+        failed = self.node(EVENTS + 'event: error\ndata: {"code": 10}\n\n')
+        self.failure(granary.Aborted, self.client(failed).sql, "")
+
+    def test_sql_on_a_node_of_an_earlier_release(self):
+        old = refusal("unimplemented", "STREAM_NEEDS_HTTP2")
+        client = self.client(self.node(old, COLUMNS | ROWS, old, COLUMNS | ROWS | {"truncated": True}))
+        self.assertEqual(client.sql("").rows[0], ROW)
+        self.assertEqual(self.failure(granary.ResourceExhausted, client.sql, "").reason, "RESULT_TOO_LARGE")
+
+    def test_features_of_many_keys(self):
+        node = self.node(lambda call: {"entities": [{"features": {"k": k}} for k in call.body["keys"]], "version": 1})
+        app = self.client(node).app("a")
+        rows = app.features_many("e", [("a", "b/%", True), *range(300)])
+        self.assertEqual([row["k"] for row in rows], ["a/b%2F%25/true", *map(str, range(300))])
+        self.assertEqual(len(node.calls), 2)
+
+    def test_keys_and_ids_are_spelled_as_in_events(self):
+        class Shop(str, Enum):
+            GAMES = "games"
+
+        node = self.node({"entities": [], "version": 1})
+        app = self.client(node).app("a")
+        app.features_many("e", [Shop.GAMES, HTTPStatus.OK, numpy.int64(2**63 - 1), numpy.True_, UUID(int=0)])
+        self.assertEqual(node.calls[0].body["keys"], ["games", "200", str(2**63 - 1), "true", str(UUID(int=0))])
+        for value in (None, 5.0, numpy.float32(5), numpy.datetime64(1, "ns"), pandas.NA, b"a", {"card": "a"}):
+            for method in (app.features, app.label, app.explain):
+                self.failure(TypeError, method, "e", value)
+        self.assertEqual(len(node.calls), 1)

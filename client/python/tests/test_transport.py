@@ -1,0 +1,124 @@
+import json
+import os
+import tempfile
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from unittest.mock import patch
+
+from mock_node import DROP, HANG, TestCase, refusal
+
+import granary
+from granary import _transport
+
+STATE = {"json": {"n": 1}}
+
+
+class Retries(TestCase):
+    def setUp(self):
+        self.pauses = []
+        patcher = patch("time.sleep", self.pauses.append)
+        patcher.start()
+        self.addCleanup(patcher.stop)
+
+    def assert_pauses(self, *want):
+        self.assertEqual(len(self.pauses), len(want))
+        for got, seconds in zip(self.pauses, want, strict=True):
+            self.assertAlmostEqual(got, seconds, delta=0.21 * seconds)
+
+    def test_follows_the_published_policy(self):
+        config = json.loads(Path(__file__).parents[3].joinpath("docs/retry.json").read_text())
+        policy = config["methodConfig"][0]["retryPolicy"]
+        node = self.node(refusal("unavailable", "NO_LEADER"))
+        error = self.failure(granary.Unavailable, self.client(node).get, "a/b")
+        self.assertEqual((error.code, error.reason, error.metadata), ("UNAVAILABLE", "NO_LEADER", {"shard": "1"}))
+        first, factor = float(policy["initialBackoff"][:-1]), policy["backoffMultiplier"]
+        self.assert_pauses(*(first * factor**n for n in range(policy["maxAttempts"] - 1)))
+        self.assertEqual(_transport.MAX_BACKOFF, float(policy["maxBackoff"][:-1]))
+
+    def test_waits_as_the_node_or_a_proxy_asks(self):
+        node = self.node(refusal("resource_exhausted", "DISK_FULL", "10s"), (502, "<p>", ("Retry-After", "7")), STATE)
+        self.assertEqual(self.client(node).get("a/b"), {"n": 1})
+        self.assert_pauses(10, 7)
+
+    def test_reports_the_cause_if_the_pause_would_pass_the_deadline(self):
+        node = self.node(refusal("resource_exhausted", "DISK_FULL", "1000s"))
+        self.assertEqual(self.failure(granary.ResourceExhausted, self.client(node).get, "a/b").retry_after, 1000)
+        self.assert_pauses()
+
+    def test_does_not_retry_final_errors(self):
+        for reply in (refusal("resource_exhausted", "LIMIT"), refusal("data_loss", "CORRUPT"), (200, "<p>")):
+            node = self.node(reply)
+            self.failure(granary.GranaryError, self.client(node).get, "a/b")
+            self.assertEqual(len(node.calls), 1)
+
+    def test_fails_over_at_once_and_stays(self):
+        *dead, live = [self.node(DROP) for _ in range(6)] + [self.node(STATE)]
+        client = self.client(*dead, live)
+        client.get("a/b")
+        client.get("a/b")
+        self.assertEqual([len(node.calls) for node in dead], [1] * 6)
+        self.assertEqual(live.calls[0].peer, live.calls[1].peer)
+        self.assert_pauses()
+
+    def test_replaces_a_stale_connection_on_the_same_node(self):
+        client = self.client(self.node(STATE, DROP, STATE), other := self.node(STATE))
+        client.get("a/b")
+        client.get("a/b")
+        self.assertEqual(other.calls, [])
+        self.assert_pauses()
+
+    def test_a_hung_node_costs_one_short_call(self):
+        hung = self.node(HANG)
+        client = self.client(hung, self.node(STATE))
+        self.failure(granary.DeadlineExceeded, client.get, "a/b", timeout=0.2)
+        with patch.object(client._transport._nodes[0], "request", side_effect=AssertionError):
+            self.assertEqual(client.get("a/b"), {"n": 1})
+
+    def test_a_long_call_leaves_a_hung_node(self):
+        limits = _transport.Limits
+        silences = iter([0.05, 60])
+        with patch.object(_transport, "Limits", lambda deadline, _: limits(deadline, next(silences))):
+            self.assertEqual(self.client(self.node(HANG), self.node(STATE)).get("a/b"), {"n": 1})
+
+    def test_threads_get_their_own_responses(self):
+        client = self.client(self.node(lambda call: {"json": call.body}))
+        grains = [f"a/{i}" for i in range(200)]
+        with ThreadPoolExecutor(4) as pool:
+            self.assertEqual([state["grain"] for state in pool.map(client.get, grains)], grains)
+
+
+class Settings(TestCase):
+    def test_refuses_bad_settings(self):
+        for target in ("", "http://a:1", "a", "a:0", "a:1,", []):
+            self.failure(ValueError, granary.Client, target)
+        for credentials in (
+            {"token": "a b"},
+            {"token": "a", "token_file": __file__},
+            {"cert_file": __file__},
+            {"ca_file": __file__},
+            {"certs_dir": "missing"},
+        ):
+            self.failure(ValueError, granary.Client, "127.0.0.1:1", granary.Credentials(**credentials))
+
+    def test_sends_a_token_without_tls_to_loopback_only(self):
+        token = granary.Credentials(token="secret")
+        granary.Client("localhost:1,[::1]:1,127.0.0.2:1", token)
+        self.failure(granary.Unauthenticated, granary.Client, "127.0.0.1:1,127.0.0.1.invalid:1", token)
+        self.assertNotIn("secret", repr(token))
+
+    def test_reads_the_environment_and_a_renewed_token(self):
+        node = self.node(STATE)
+        with tempfile.TemporaryDirectory() as directory:
+            file = Path(directory, "token")
+            file.write_text("one\r\n", encoding="utf-16")
+            with patch.dict(os.environ, {"GRANARY_TARGET": node.target, "GRANARY_TOKEN_FILE": str(file)}, clear=True):
+                client = granary.Client()
+            for minutes, text in enumerate(("", "two"), 1):
+                file.write_text(text)
+                with patch("time.monotonic", return_value=time.monotonic() + 60 * minutes):
+                    client.get("a/b")
+            client.close()
+        self.assertEqual([call.headers["Authorization"] for call in node.calls], ["Bearer one", "Bearer two"])
+        with patch.dict(os.environ, GRANARY_TLS="ture"):
+            self.assertTrue(granary.Credentials.from_env().tls)

@@ -1,0 +1,193 @@
+// Events, decisions and features of an app.
+import { join, keyOrNew, write } from './batch.js';
+import { AlreadyExists, FailedPrecondition } from './errors.js';
+import { stringify, type Json, type JsonObject } from './json.js';
+import type { CallOptions, WriteOptions } from './options.js';
+import type { Transport } from './transport.js';
+
+/** A read may return 64,000 values, and an entity has up to 256 features. */
+const maxKeys = 250;
+
+type KeyPart = string | number | bigint | boolean;
+/** The key of an entity. A composite key is an array. */
+export type Key = KeyPart | readonly KeyPart[];
+
+export interface Features {
+  /** Values by name. A time is RFC 3339 text. */
+  features: JsonObject;
+  /** The names of the values that are estimates. */
+  approximate: string[];
+  /** The names of the values whose window needs events that are no longer available. */
+  incomplete: string[];
+  /** The app's version. */
+  version: number;
+}
+
+/** An outcome with its reasons. */
+export interface Decision extends Features {
+  id: string;
+  outcome: string;
+  /** The rule that decided: '' if none matched, and "block_list" or "allow_list" for a list. */
+  rule: string;
+  scores: Record<string, number | null>;
+  /** How far the main inputs moved each model's score. */
+  contributions: { model: string; feature: string; value: Json; effect: number }[];
+  /** The decision if the shadow rules were live, and the scores of the shadow models. */
+  shadow: { outcome: string; rule: string; matched: string[]; scores: Record<string, number | null> } | null;
+  /** True if the things in `unavailable` could not be read in time. */
+  degraded: boolean;
+  unavailable: string[];
+  matched: string[];
+  failed: string[];
+  listed?: string;
+}
+
+/** A past event with its decision and labels. */
+export interface Explanation {
+  id: string;
+  event: string;
+  data: JsonObject;
+  time: Date;
+  arriveTime: Date;
+  owner: string;
+  decision: Decision | null;
+  rules: { name: string; when: string; then: string; shadow: boolean }[];
+  labels: Record<string, { value: boolean; time: Date }>;
+  repeats: number;
+}
+
+export interface SendOptions extends WriteOptions {
+  /** Waits until every entity has the events. */
+  waitAll?: boolean;
+  /** Keeps their decisions out of the stream. */
+  history?: boolean;
+  /** Returns their decisions. */
+  decisions?: boolean;
+}
+
+export interface SendResult {
+  accepted: number;
+  /** Includes the events that an earlier attempt of the same call stored. */
+  duplicates: number;
+  /** One for each event, if they were requested. */
+  decisions: (Decision | null)[];
+}
+
+export interface ReadOptions extends CallOptions {
+  /** A past time. */
+  at?: Date;
+  /** The features to read. The default is all. */
+  names?: readonly string[];
+}
+
+type SendResponse = Omit<SendResult, 'decisions'> & { decisions?: (Decision | null)[]; conflicts?: number[] };
+
+/** An app of the cluster. Get one from `Client.app`. */
+export class App {
+  readonly name: string;
+  readonly #transport: Transport;
+
+  /** @internal */
+  constructor(transport: Transport, name: string) {
+    this.name = name;
+    this.#transport = transport;
+  }
+
+  /** Stores one event, and returns the decision on it. */
+  async decide(event: string, data: object, options: WriteOptions & { waitAll?: boolean } = {}): Promise<Decision> {
+    const [decision] = (await this.send(event, [data], { ...options, decisions: true })).decisions;
+    if (decision) return decision;
+    const message = `the event was stored without a decision; add "${event}" under decide in the app, or use send`;
+    throw new FailedPrecondition(message, 'NOT_DECIDED');
+  }
+
+  /**
+   * Stores one event, or any number of them in batches. If an id was used before with another body, the other events
+   * are stored, and `AlreadyExists` lists the failures.
+   */
+  async send(event: string, data: object | Iterable<object>, options: SendOptions = {}): Promise<SendResult> {
+    if (typeof data !== 'object' || Symbol.asyncIterator in data || data instanceof Promise) {
+      throw new TypeError('the data must be an object, or an array or synchronous iterable of them');
+    }
+    const call = this.#transport.start(options);
+    const key = keyOrNew(options);
+    const items = Array.from(Symbol.iterator in data && !(data instanceof Map) ? data : [data], (row) =>
+      stringify(row),
+    );
+    const { waitAll, history, decisions } = options;
+    const query = [waitAll && 'wait=all', history && 'history=true', !decisions && 'decisions=none'].filter(Boolean);
+    const path = `${this.#path('events', event)}?${query.join('&')}`;
+    const result: SendResult = { accepted: 0, duplicates: 0, decisions: [] };
+    await write(items, key, async (batch, outcomes) => {
+      const request = { path, body: join(items, batch), idempotencyKey: `${key}-${batch[0]}` };
+      const response = await call.send<SendResponse>(request);
+      result.accepted += response.accepted;
+      result.duplicates += response.duplicates;
+      for (const [n, i] of batch.entries()) {
+        if (decisions) result.decisions.push(toDecision(response.decisions?.[n]));
+        const message = `events[${i}] was not stored: its id was used before with another body`;
+        outcomes.set(i, response.conflicts?.includes(n) ? new AlreadyExists(message, 'ID_CONFLICT') : null);
+      }
+    });
+    return result;
+  }
+
+  /** Reports the truth about the event with this id. `value` defaults to true, and the latest one wins. */
+  async label(name: string, id: string | number | bigint, options: CallOptions & { value?: boolean; at?: Date } = {}) {
+    const { value = true, at, ...rest } = options;
+    await this.send(`${name}_label`, { id: keyText(id), value, at }, rest);
+  }
+
+  /** Reads the features of a key. */
+  async features(entity: string, key: Key, options: ReadOptions = {}): Promise<Features> {
+    return (await this.featuresMany(entity, [key], options))[0]!;
+  }
+
+  /** Reads the features of any number of keys, in their order. */
+  async featuresMany(entity: string, keys: readonly Key[], options: ReadOptions = {}): Promise<Features[]> {
+    const call = this.#transport.start(options);
+    const texts = keys.map(keyText);
+    const path = this.#path('entities', entity);
+    const rows: Features[] = [];
+    for (let i = 0; i < texts.length; i += maxKeys) {
+      const body = stringify({ keys: texts.slice(i, i + maxKeys), at: options.at, features: options.names });
+      const { entities, version } = await call.send<{ entities: Features[]; version: number }>({ path, body });
+      for (const { features, approximate = [], incomplete = [] } of entities) {
+        rows.push({ features, approximate, incomplete, version });
+      }
+    }
+    return rows;
+  }
+
+  /** Returns a past event with its decision and labels. */
+  async explain(event: string, id: string | number | bigint, options: CallOptions = {}): Promise<Explanation> {
+    const path = this.#path('events', event, keyText(id));
+    const response = await this.#transport.start(options).send<Explanation & Partial<Decision>>({ path });
+    const { event: name, data, time, arriveTime, owner, rules, labels, repeats, ...decision } = response;
+    for (const label of Object.values(labels)) label.time = new Date(label.time);
+    const times = { time: new Date(time), arriveTime: new Date(arriveTime) };
+    const { id: text } = decision;
+    return { id: text, event: name, data, ...times, owner, decision: toDecision(decision), rules, labels, repeats };
+  }
+
+  #path(...parts: string[]): string {
+    return `/apps/${[this.name, ...parts].map((part) => encodeURIComponent(part).replaceAll('.', '%2E')).join('/')}`;
+  }
+}
+
+function keyText(key: Key): string {
+  if (Array.isArray(key)) {
+    const parts = key.map(keyText);
+    return parts.length === 1 ? parts[0]! : parts.map((part) => part.replace(/[%/]/g, encodeURIComponent)).join('/');
+  }
+  // The text of anything else would silently name another key.
+  if (['string', 'bigint', 'boolean'].includes(typeof key) || Number.isSafeInteger(key)) return String(key);
+  throw new TypeError(`a key or id must be a string, boolean, bigint or safe integer; got ${String(key)}`);
+}
+
+/** Fills in the members that the node omits when they are empty. */
+function toDecision(fields?: Partial<Decision> | null): Decision | null {
+  if (!fields?.outcome) return null;
+  const { approximate = [], incomplete = [], degraded = false, unavailable = [], matched = [], failed = [] } = fields;
+  return { ...(fields as Decision), approximate, incomplete, degraded, unavailable, matched, failed };
+}

@@ -1,0 +1,54 @@
+import assert from 'node:assert/strict';
+import { EventEmitter, once } from 'node:events';
+import { test } from 'node:test';
+import { whileClosing } from '../dist/consumer.js';
+import { clientOf, drop, refusal, startNode } from './mock-node.js';
+
+whileClosing.timeoutMs = 120_000; // on a slow machine, a call would be repeated
+
+const untilEmpty = { idleTimeoutMs: 0 };
+const calls = (node) => node.calls.map(({ method, body }) => method + (body.ackIds ?? '')).join(' ');
+
+function batch(keys, leaseDuration = '3600s') {
+  const messages = [...keys].map((key, i) => ({ id: `${i}`, ackId: `${i}`, key, time: '2026-03-01T12:00:00Z' }));
+  return { messages, lease: '7', leaseDuration, ordered: true };
+}
+
+test('an unacknowledged message holds back its key', async (t) => {
+  const node = await startNode(t, batch('aab'), {});
+  for await (const message of clientOf(node).consume('s', untilEmpty)) {
+    if (message.key === 'b') assert.ok(await message.ack());
+  }
+  assert.equal(calls(node), 'Pull Nack0 Ack2 Pull Release');
+});
+
+test('leaving the loop nacks the current message and releases the rest', async (t) => {
+  const node = await startNode(t, batch('ab'), {});
+  for await (const message of clientOf(node).consume('s')) if (message) break;
+  assert.equal(calls(node), 'Pull Nack0 Release');
+});
+
+test('a signal stops the loop', async (t) => {
+  const node = await startNode(t, batch('ab'), {});
+  const stop = new AbortController();
+  for await (const message of clientOf(node).consume('s', { signal: stop.signal })) {
+    stop.abort();
+    await message.ack();
+  }
+  assert.equal(calls(node), 'Pull Ack0 Release');
+});
+
+test('a lost response or lease is released', async (t) => {
+  const node = await startNode(t, drop, {}, batch('ab'), refusal('failed_precondition', 'LEASE_EXPIRED'), {});
+  for await (const message of clientOf(node).consume('s', untilEmpty)) assert.equal(await message.ack(), false);
+  assert.equal(calls(node), 'Pull Release Pull Ack0 Release Pull Release');
+});
+
+test('the lease is extended during slow work', { timeout: 60_000 }, async (t) => {
+  const received = new EventEmitter();
+  const node = await startNode(t, batch('a', '0.3s'), (call) => (received.emit(call.method, call.body), {}));
+  for await (const message of clientOf(node).consume('s', untilEmpty)) {
+    for (let i = 0; i < 2; i++) assert.equal((await once(received, 'Extend'))[0].lease, '7');
+    await message.ack();
+  }
+});
