@@ -30,6 +30,12 @@ grep '^==== go.etcd.io/raft' NOTICES
 ./granary demo --for 2s --rate 100`)
 }
 
+func TestDistListsClients(t *testing.T) {
+	runWithDist(t, `
+grep 'granary_client-.*[.]whl$' SHA256SUMS
+grep 'granary-client-.*[.]tgz$' SHA256SUMS`)
+}
+
 // TestDistPackage extracts the package and runs the unit's command, with its paths moved to the current directory.
 func TestDistPackage(t *testing.T) {
 	runWithDist(t, `

@@ -9,10 +9,17 @@ import (
 	"testing"
 )
 
-func TestQuickStart(t *testing.T)     { followPage(t, "README.md") }
 func TestBackupPage(t *testing.T)     { followPage(t, "docs/backup.md") }
 func TestFraudPage(t *testing.T)      { followPage(t, "docs/fraud.md") }
 func TestOperationsPage(t *testing.T) { followPage(t, "docs/operations.md") }
+
+func TestQuickStart(t *testing.T) {
+	t.Parallel()
+	out := newPageShell(t).run(shellBlocks(t, "README.md"))
+	if _, err := exec.LookPath("curl"); err == nil {
+		wantMatches(t, out, `(?s)("outcome":"approve".*){3}"outcome":"decline","rule":"card_testing".*"device.cards_1h":3`)
+	}
+}
 
 func TestAppsPage(t *testing.T) {
 	t.Parallel()

@@ -31,7 +31,7 @@ start) set -- start --listen 127.0.0.1:7080 --listen-peer 127.0.0.1:7081 --liste
 backup) [[ $2 != create ]] || set -- "$@" --target 127.0.0.1:7080 ;;
 load) [[ $2 == compare || $* == *--target* ]] || set -- "$@" --target 127.0.0.1:7080 ;;
 replay) [[ $* =~ --(target|archive|from-backup) ]] || set -- "$@" --target 127.0.0.1:7080 ;;
-cert | key | proto | recover | restore | salvage | verify | version) ;;
+cert | eval | key | proto | recover | restore | salvage | verify | version) ;;
 *) [[ $* == *--target* ]] || set -- "$@" --target 127.0.0.1:7080 ;;
 esac
 exec "$TEST_BINARY" "$@"`
@@ -115,19 +115,6 @@ func portsFree(prefix string) bool {
 		listener.Close()
 	}
 	return true
-}
-
-// shellBlocks joins the sh code blocks of a Markdown page, given by its path in the repository.
-func shellBlocks(t *testing.T, page string) (script string) {
-	text, err := os.ReadFile(filepath.Join("..", page))
-	must(t, err)
-	for _, block := range regexp.MustCompile("(?ms)^```sh\n(.*?)^```$").FindAllSubmatch(text, -1) {
-		script += string(block[1])
-	}
-	if script == "" {
-		t.Fatalf("%s has no sh blocks", page)
-	}
-	return script
 }
 
 func must(t *testing.T, err error) {

@@ -19,12 +19,13 @@ sleep 1
 	cleanLedger = "verified: no events lost or duplicated"
 	stopNodes   = "kill $(jobs -p) && wait"
 	// nodeFunctions defines launch N FLAGS, and await N FLAGS, which waits until that node reports a healthy cluster.
+	// A node greets at any time, so its output must stay out of the standard output that tests match.
 	nodeFunctions = `
 export GRANARY_SUPERVISE=false GRANARY_SHARDS=2
 launch() {
   granary start --data-dir n$1 --listen 127.0.0.1:7${1}80 --listen-peer 127.0.0.1:7${1}81 \
     --listen-gossip 127.0.0.1:7${1}82 --join 127.0.0.1:7082,127.0.0.1:7182,127.0.0.1:7282 \
-    --bootstrap-expect 3 "${@:2}" &
+    --bootstrap-expect 3 "${@:2}" >&2 &
   pid[$1]=$!
 }
 await() { until granary status --target 127.0.0.1:7${1}80 "${@:2}" &>/dev/null; do sleep 0.2; done; }

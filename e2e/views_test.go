@@ -82,9 +82,6 @@ kill -9 ${pid[@]} && wait`)
 			Rounds, Minute, N int
 			Data              string
 		}
-		if !strings.HasPrefix(line, "{") { // a node's banner
-			continue
-		}
 		must(t, json.Unmarshal([]byte(line), &row))
 		if rounds += row.Rounds; row.Data != "" {
 			seen[row.Data]++

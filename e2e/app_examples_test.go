@@ -1,0 +1,38 @@
+package e2e
+
+import (
+	"os"
+	"regexp"
+	"testing"
+)
+
+func wantMatches(t *testing.T, out string, patterns ...string) {
+	t.Helper()
+	for _, want := range patterns {
+		if !regexp.MustCompile(want).MatchString(out) {
+			t.Errorf("the output does not match %s", want)
+		}
+	}
+}
+
+func followAppExample(t *testing.T, name string) string {
+	s := newShell(t)
+	must(t, os.CopyFS(s.dir, os.DirFS("../examples/apps/"+name)))
+	return s.run(shellBlocks(t, "examples/apps/"+name+"/README.md"))
+}
+
+func TestCardFraudExample(t *testing.T) {
+	t.Parallel()
+	wantMatches(t, followAppExample(t, "card-fraud"), `\na +approve `, `\nb +decline +model `)
+}
+
+func TestTakeoverExample(t *testing.T) {
+	t.Parallel()
+	wantMatches(t, followAppExample(t, "takeover"), `\na +challenge +stranger `, `\nb +deny +block_list `,
+		`allow -> challenge`)
+}
+
+func TestDecisionsPage(t *testing.T) {
+	t.Parallel()
+	wantMatches(t, newPageShell(t).run(shellBlocks(t, "docs/decisions.md")), `\nx2 +decline +high_risk `)
+}

@@ -1,0 +1,54 @@
+//go:build unix && examples
+
+package e2e
+
+import (
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// TestTutorial follows the tutorial, and then runs the checkout guide's code with and without the node.
+func TestTutorial(t *testing.T) {
+	t.Parallel()
+	python, err := exec.LookPath("python3")
+	must(t, err)
+	client, err := filepath.Abs("../client/python")
+	must(t, err)
+	s := newShell(t)
+	s.install("python3", fmt.Sprintf(`GRANARY_TARGET=127.0.0.1:7080 PYTHONPATH=%q exec %q -B "$@"`, client, python))
+	tutorial := strings.NewReplacer(
+		`"127.0.0.1", 7980`, `"127.0.0.1", `+strings.TrimPrefix(s.prefix, "127.0.0.1:")+"980",
+		"python3 hook.py &", "python3 hook.py >hook.log &",
+		"granary app show payments",
+		"until granary app show payments | grep -E '^shared_device +decline +1 '; do sleep 1; done",
+		"kill $(jobs -p)", "until grep t5 hook.log; do sleep 0.2; done\nkill $(jobs -p) && wait",
+	).Replace(shellBlocks(t, "docs/tutorial.md"))
+	wantMatches(t, s.run(tutorial), `Granary is better than the best baseline`, `t1: approve`,
+		`t2: decline, rule high_risk`, `cards_7d +[4-9]`, `shared_device`,
+		`t4: \w+, rule (none|\w+_risk)`, // its score depends on when the model was last trained
+		`webhook: t5 declined by high_risk`)
+
+	// The guide's timeout is too short for a loaded machine.
+	checkout := strings.Replace(shellBlocks(t, "docs/checkout.md"), "timeout=0.8", "timeout=30", 1)
+	wantMatches(t, s.run(checkout+`python3 - <<'EOF'
+import os, subprocess
+from datetime import datetime, timezone
+from checkout import *
+
+payment = {"id": "o1", "time": datetime.now(timezone.utc), "card": "c7", "device": "d107", "shop": "s1", "amount": 500}
+print("down:", decide(payment), decide(payment | {"id": "o2", "amount": 20}))
+node = subprocess.Popen(["granary", "dev", "--data-dir", "data"], stdout=subprocess.DEVNULL)
+os.system("until granary status >/dev/null 2>&1; do sleep 0.2; done")
+catch_up()
+print("retry:", decide(payment), len(unsent))
+chargeback("o1", datetime.now(timezone.utc))
+while "fraud" not in (labels := app.explain("payment", "o1").labels):
+    pass
+print("label:", labels["fraud"].value)
+node.terminate()
+node.wait()
+EOF`), `down: review approve\n`, `retry: (decline|review) 0\n`, `label: True\n`)
+}
