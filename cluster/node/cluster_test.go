@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"path/filepath"
 	"runtime"
 	"runtime/debug"
 	"slices"
@@ -305,17 +306,7 @@ func (c *three) callers(by, n int) (wait func() (calls int64, longest time.Durat
 	var wg sync.WaitGroup
 	var calls, longest atomic.Int64
 	var still time.Duration
-	wg.Go(func() {
-		const tick = 5 * time.Millisecond
-		for begun := time.Now(); ; begun = time.Now() {
-			select {
-			case <-stop:
-				return
-			case <-time.After(tick):
-				still = max(still, time.Since(begun)-tick)
-			}
-		}
-	})
+	wg.Go(func() { still = longestStall(c.t, stop) })
 	for caller := range n {
 		wg.Go(func() {
 			for i := 0; ; i++ {
@@ -353,6 +344,30 @@ func (c *three) callers(by, n int) (wait func() (calls int64, longest time.Durat
 			c.t.Error(err)
 		}
 		return calls.Load(), max(0, time.Duration(longest.Load())-10*still)
+	}
+}
+
+// longestStall returns the longest that the machine has delayed a timer and a sync, until stop is closed. Other
+// processes' writes can hold up a sync for seconds, and with it every commit and vote.
+func longestStall(t *testing.T, stop <-chan struct{}) (longest time.Duration) {
+	const tick = 5 * time.Millisecond
+	probe, err := os.Create(filepath.Join(t.TempDir(), "probe"))
+	if err != nil {
+		t.Error(err)
+		return 0
+	}
+	defer probe.Close()
+	for begun := time.Now(); ; begun = time.Now() {
+		select {
+		case <-stop:
+			return longest
+		case <-time.After(tick):
+		}
+		if _, err := probe.WriteString("x"); err != nil || probe.Sync() != nil {
+			t.Error("cannot sync", probe.Name())
+			return longest
+		}
+		longest = max(longest, time.Since(begun)-tick)
 	}
 }
 
