@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -102,12 +103,14 @@ type heldRouter struct {
 	mu       sync.Mutex
 	held     []func()
 	released bool
+	// waited reports whether the latest batch would wait for room in its shard.
+	waited atomic.Bool
 }
 
 func (r *heldRouter) Publish(ctx context.Context, shard uint64, b *actors.Batch, wait bool) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.released {
+	if r.waited.Store(wait); r.released {
 		return r.Router.Publish(ctx, shard, b, wait)
 	}
 	r.held = append(r.held, func() { orPanic(0, r.Router.Publish(context.WithoutCancel(ctx), shard, b, true)) })
@@ -196,6 +199,17 @@ func TestAppEventsShareTheBudget(t *testing.T) {
 	testkit.Eventually(t, "the canceled stream returns its budget", func() bool {
 		return c.call(sendEvents, probe).reason == "UNKNOWN_EVENT"
 	})
+}
+
+func TestLargeAppCallsWaitForRoom(t *testing.T) {
+	t.Parallel()
+	c, router := startApp(t).serveHeld(gateway.Limits{})
+	router.release()
+	for events, want := range map[int]bool{31: false, 32: true} {
+		if c.expect("", sendEvents, visits(100*events, events)); router.waited.Load() != want {
+			t.Errorf("%d events wait for room: %v, want %v", events, !want, want)
+		}
+	}
 }
 
 func TestBulkAppEventsYieldToCalls(t *testing.T) {
