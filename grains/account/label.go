@@ -19,7 +19,7 @@ type dispute = accountv1.Ledger_Dispute
 func (g logic) labelled(t *grains.Turn, s *accountv1.Account, e *accountv1.Labelled) error {
 	l, id := ledgerOf(s), hash64(e.TransactionId)
 	c := l.find(id)
-	label, err := resolveLabel(t, l, c, e)
+	label, err := g.resolveLabel(t, l, c, e)
 	if err != nil {
 		return err
 	}
@@ -92,7 +92,7 @@ func (g logic) attachLabel(t *grains.Turn, s *accountv1.Account, label *dispute,
 }
 
 // resolveLabel checks a label and completes it from an earlier label, its charge, which may be nil, or its attempt.
-func resolveLabel(t *grains.Turn, l ledger, c charge, e *accountv1.Labelled) (*dispute, error) {
+func (g logic) resolveLabel(t *grains.Turn, l ledger, c charge, e *accountv1.Labelled) (*dispute, error) {
 	label := &dispute{
 		Id: hash64(e.TransactionId), Merchant: e.Merchant, AtMicros: e.ChargedAtMicros,
 		LabelledAtMicros: t.EventTime().UnixMicro(), Fraud: e.Fraud,
@@ -107,6 +107,8 @@ func resolveLabel(t *grains.Turn, l ledger, c charge, e *accountv1.Labelled) (*d
 	case e.TransactionId != "" && (e.Merchant == "" || e.ChargedAtMicros == 0):
 		return nil, grains.Rejectf("transaction %.128q is not among the account's recent charges or attempts: "+
 			"check the id, or set merchant and charged_at_micros", e.TransactionId)
+	default:
+		label.Attempt = e.Attempt && g == current
 	}
 	switch {
 	case e.Merchant != "" && e.Merchant != label.Merchant:

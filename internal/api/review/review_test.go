@@ -417,6 +417,13 @@ func TestCasesThatTheAccountHasForgotten(t *testing.T) {
 	if d.mark(all[n-1], fraudulent); d.get(all[n-1]).Case.State != fraudulent || d.frauds("bot") != 1 {
 		t.Errorf("the oldest case is %v", d.get(all[n-1]))
 	}
+	res, err := v1.NewGrainServiceClient(d.conn).Get(t.Context(), &v1.GetRequest{Grain: "account/bot"})
+	state := &accountv1.Account{}
+	d.must(res, err)
+	d.must(state, res.State.UnmarshalTo(state))
+	if labels := state.Ledger.Disputes; len(labels) != 1 || !labels[0].Attempt {
+		t.Errorf("a declined attempt counts against its merchant: %v", labels)
+	}
 	d.deleteAccount("bot")
 	d.await("")
 }

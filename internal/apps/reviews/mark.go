@@ -30,7 +30,7 @@ func (s Service) Mark(ctx context.Context, req *reviewv1.MarkCaseRequest, review
 	m := &pb.MarkReview{Fraud: req.State == reviewv1.State_STATE_FRAUD, Reviewer: reviewer,
 		Time: max(s.Apps.Now().UnixMicro(), r.Opened.Payment.GetAtMicros(), r.Mark.GetTime()+1)}
 	if r.Opened.Payment != nil {
-		err = s.labelPayment(ctx, r.Opened.Payment, m)
+		err = s.labelPayment(ctx, r.Opened, m)
 	} else {
 		err = s.labelEvent(ctx, strings.TrimPrefix(SourceOf(req.Name), AppPrefix), r.Opened, m)
 	}
@@ -40,13 +40,14 @@ func (s Service) Mark(ctx context.Context, req *reviewv1.MarkCaseRequest, review
 	return s.commit(ctx, m, m.Time, review.Grain(req.Name))
 }
 
-func (s Service) labelPayment(ctx context.Context, p *accountv1.Decided, m *pb.MarkReview) error {
+func (s Service) labelPayment(ctx context.Context, o *pb.OpenReview, m *pb.MarkReview) error {
 	// The id alone comes first, because the charge may name another merchant than its Authorize did.
-	grain := Accounts + "/" + p.Account
+	p, grain := o.Payment, Accounts+"/"+o.Payment.Account
 	err := s.commit(ctx, &accountv1.Labelled{TransactionId: p.TransactionId, Fraud: m.Fraud}, m.Time, grain)
 	if err != nil && answer.Of(err).Reason == answer.Rejected {
+		declined := !o.Charged && p.Decision.GetOutcome() == accountv1.Outcome_OUTCOME_DECLINE
 		err = s.commit(ctx, &accountv1.Labelled{TransactionId: p.TransactionId, Fraud: m.Fraud, Merchant: p.Merchant,
-			ChargedAtMicros: p.AtMicros}, m.Time, grain)
+			ChargedAtMicros: p.AtMicros, Attempt: declined}, m.Time, grain)
 	}
 	return err
 }

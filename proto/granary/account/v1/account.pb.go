@@ -357,7 +357,10 @@ type Labelled struct {
 	// True if it was fraud, false if it was found genuine.
 	Fraud bool `protobuf:"varint,4,opt,name=fraud,proto3" json:"fraud,omitempty"`
 	// True for a past label that is imported: it trains the model, but is not reported to the drift monitor.
-	History       bool `protobuf:"varint,5,opt,name=history,proto3" json:"history,omitempty"`
+	History bool `protobuf:"varint,5,opt,name=history,proto3" json:"history,omitempty"`
+	// True if the transaction was never charged, so that the label does not count against its merchant. Ignored if the
+	// transaction is in the account's Ledger.
+	Attempt       bool `protobuf:"varint,6,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -423,6 +426,13 @@ func (x *Labelled) GetFraud() bool {
 func (x *Labelled) GetHistory() bool {
 	if x != nil {
 		return x.History
+	}
+	return false
+}
+
+func (x *Labelled) GetAttempt() bool {
+	if x != nil {
+		return x.Attempt
 	}
 	return false
 }
@@ -2049,13 +2059,14 @@ const file_granary_account_v1_account_proto_rawDesc = "" +
 	"\x0etransaction_id\x18\x02 \x01(\tR\rtransactionId\x12\x1a\n" +
 	"\bmerchant\x18\x03 \x01(\tR\bmerchant\x12!\n" +
 	"\famount_cents\x18\x04 \x01(\x03R\vamountCents\x12\x1a\n" +
-	"\bcurrency\x18\x05 \x01(\tR\bcurrency\"\xa9\x01\n" +
+	"\bcurrency\x18\x05 \x01(\tR\bcurrency\"\xc3\x01\n" +
 	"\bLabelled\x12%\n" +
 	"\x0etransaction_id\x18\x01 \x01(\tR\rtransactionId\x12\x1a\n" +
 	"\bmerchant\x18\x02 \x01(\tR\bmerchant\x12*\n" +
 	"\x11charged_at_micros\x18\x03 \x01(\x03R\x0fchargedAtMicros\x12\x14\n" +
 	"\x05fraud\x18\x04 \x01(\bR\x05fraud\x12\x18\n" +
-	"\ahistory\x18\x05 \x01(\bR\ahistory\"Y\n" +
+	"\ahistory\x18\x05 \x01(\bR\ahistory\x12\x18\n" +
+	"\aattempt\x18\x06 \x01(\bR\aattempt\"Y\n" +
 	"\fContribution\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x01R\x05value\x12\x19\n" +
