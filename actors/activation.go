@@ -380,8 +380,17 @@ func (a *activation) worthState() bool {
 // with a long tail is stored, beside the log: a grain that was only read adds nothing to its journal.
 func (s *Shard) passivate() (more bool) {
 	applied, _ := s.index.Applied()
+	committed := func(a *activation) bool { return a.last <= applied && a.deleted <= applied }
+	s.residents.brief.oldestFirst(func(a *activation) bool {
+		if !a.brief() {
+			s.residents.promote(a)
+		} else if committed(a) && a.snapshot.Index <= applied {
+			s.drop(a)
+		}
+		return true
+	})
 	return s.residents.trim(func(a *activation) bool {
-		if a.last > applied || a.deleted > applied {
+		if !committed(a) {
 			return false
 		}
 		if a.worthState() {

@@ -106,7 +106,7 @@ func (s *Shard) raiseFloor(now int64, fx *Effects) (err error) {
 // the records of a grain without a snapshot.
 func (s *Shard) cover(g persistence.GrainSeq, fx *Effects) {
 	kind, known := s.cfg.Catalog.Kind(g.Kind)
-	if !known || s.gave(g.Kind, []byte(g.Key)) {
+	if !known || kind.OneEvent && g.Standalone || s.gave(g.Kind, []byte(g.Key)) {
 		return
 	}
 	a, err := s.activate(kind, g.Key)

@@ -19,6 +19,7 @@ type residents struct {
 
 	queue ring // new grains, in the order of their loading
 	known ring // reused grains, in the order of their last use
+	brief ring // grains that leave as soon as they can
 }
 
 const (
@@ -28,6 +29,8 @@ const (
 	headroomShare = 16
 	// yieldAtOnce bounds the grains that one step examines on behalf of other shards.
 	yieldAtOnce = 256
+	// briefRecords is the most records that a brief grain replays for each use. A grain with more is cached.
+	briefRecords = 8
 )
 
 // ring of activations; the oldest is ends.prev.
@@ -59,6 +62,7 @@ func (r *residents) reset() {
 	r.count, r.bytes, r.queued = 0, 0, 0
 	r.queue.reset()
 	r.known.reset()
+	r.brief.reset()
 	r.report()
 }
 
@@ -71,8 +75,13 @@ func (r *residents) report() {
 
 // all visits each activation; the present one may be dropped.
 func (r *residents) all() iter.Seq[*activation] {
-	return func(yield func(*activation) bool) { _ = r.queue.oldestFirst(yield) && r.known.oldestFirst(yield) }
+	return func(yield func(*activation) bool) {
+		_ = r.brief.oldestFirst(yield) && r.queue.oldestFirst(yield) && r.known.oldestFirst(yield)
+	}
 }
+
+// brief reports whether a grain leaves memory as soon as it can. See [grains.Kind.OneEvent].
+func (a *activation) brief() bool { return a.state != nil && a.kind.OneEvent && a.seq <= briefRecords }
 
 // add takes in an activation that was loaded, and reports whether it was evicted recently.
 func (r *residents) add(a *activation) (reloaded bool) {
@@ -80,7 +89,10 @@ func (r *residents) add(a *activation) (reloaded bool) {
 	r.bytes += a.bytes
 	a.came = r.pool.loads.Add(1)
 	a.touched, a.resident = a.came, true
-	if r.pool.recentlyEvicted(a.nameHash()) {
+	if a.brief() {
+		r.brief.push(a)
+		return false
+	} else if r.pool.recentlyEvicted(a.nameHash()) {
 		r.known.push(a)
 		return true
 	}
@@ -93,7 +105,7 @@ func (r *residents) add(a *activation) (reloaded bool) {
 // touch tells that a grain had a turn, or was read.
 func (r *residents) touch(a *activation) {
 	a.touched = r.pool.loads.Load()
-	if !a.queued {
+	if !a.queued && !a.brief() {
 		a.unlink()
 		r.known.push(a)
 	}

@@ -129,7 +129,7 @@ type Shard struct {
 	settling   map[letterName]bool               // dead letters settled in flights and the open entry
 	grains     map[string]map[string]*activation // by kind and key
 	residents  residents
-	passivated uint64 // Stats.Passivations at the last checkpoint
+	evicted    uint64 // Stats.Evictions at the last checkpoint
 	warmed     int64  // when states were shared with this replica last, µs
 
 	cuts      []*cut          // versions that are being raised; see cut
@@ -720,8 +720,8 @@ func (s *Shard) checkpoint(force bool) error {
 func (s *Shard) storeStates() {
 	applied, _ := s.index.Applied()
 	records, _ := s.index.Pending()
-	leaving := 8*(s.Stats.Passivations-s.passivated) > uint64(records) // and not just one now and then
-	s.passivated = s.Stats.Passivations
+	leaving := 8*(s.Stats.Evictions-s.evicted) > uint64(records) // and not just one now and then
+	s.evicted = s.Stats.Evictions
 	s.index.Changed(func(grain string, seq uint64) {
 		kind, key := persistence.CutGrain(grain)
 		a := s.grains[kind][key]

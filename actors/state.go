@@ -86,7 +86,7 @@ func (s *Shard) checkState(a *activation, e *grains.EventType, fx *Effects) erro
 	rec, p, limit := &s.rec, &s.sampler, s.cfg.MaxStateBytes
 	a.added += int64(len(rec.Payload))
 	changed := s.changed(rec)
-	picked := changed || p.picks(a, e, rec.Time)
+	picked := changed || a.kind.OneEvent && rec.Seq == 1 || p.picks(a, e, rec.Time)
 	if !picked && a.sizeIsCurrent(limit) {
 		return nil
 	}

@@ -61,6 +61,9 @@ type Kind[S proto.Message] struct {
 	// SnapshotEvery is the number of records after which a snapshot is taken. With 0, the interval follows the size
 	// of the state: see [DefaultSnapshotEvery].
 	SnapshotEvery int
+	// OneEvent says that most grains get a single event and are seldom read, such as a receipt. They leave memory once
+	// their records are committed. The first event stands in for a snapshot, so it outlives an expired history.
+	OneEvent bool
 	// IDWindow is how long event ids are remembered, in journal time. 0 means [DefaultIDWindow].
 	IDWindow time.Duration
 	// Handlers, one for each type of event or query.
@@ -138,8 +141,8 @@ func (k Kind[S]) Define() (*Definition, error) {
 	d := &Definition{
 		Name: k.Name, Version: k.Version, Doc: k.Doc,
 		SnapshotEvery: k.SnapshotEvery, SnapshotLimit: k.SnapshotEvery, IDWindow: k.IDWindow, requires: k.Requires,
-		IgnoreUnknownJSON: k.IgnoreUnknownJSON,
-		state:             newMessageType(s.ProtoReflect().Type()),
+		IgnoreUnknownJSON: k.IgnoreUnknownJSON, OneEvent: k.OneEvent,
+		state: newMessageType(s.ProtoReflect().Type()),
 	}
 	d.recursive = recursive(d.StateDescriptor(), map[protoreflect.FullName]bool{})
 	if d.SnapshotEvery == 0 {

@@ -120,6 +120,8 @@ func (l logScan) advance(at Boundary, to uint64, visit func(*entry.Reader) error
 type GrainSeq struct {
 	Kind, Key string
 	Seq       uint64
+	// Standalone reports that the record is the grain's first and has a state digest, so it replays and checks itself.
+	Standalone bool
 }
 
 // grainCost is what each grain adds to the cost of a floor step, in bytes of log.
@@ -141,7 +143,8 @@ func (x *Index) NextFloor(limit uint64, maxBytes int) (to uint64, uncovered []Gr
 				last[string(x.grain(&rec))] = g
 			}
 			if rec.Type.Numbered() && !rec.Stateless() {
-				g.Seq = rec.Seq
+				_, digested := rec.StateDigest()
+				g.Seq, g.Standalone = rec.Seq, rec.Seq == 1 && digested
 			}
 		}
 		if maxBytes -= r.Size(); maxBytes <= grainCost*len(last) {

@@ -62,9 +62,11 @@ func (s *floorStep) pinStates() error {
 		if base.Index > s.to {
 			s.x.covered[name] = base
 		}
-		pins.SetBounds(pinKey(s.x.shard, name, pinState, 0), pinKey(s.x.shard, name, pinState, max(base.Index, 1)))
-		for pins.First(); pins.Valid(); pins.Next() {
-			s.x.remove(pins.Key())
+		if base.Index != 0 {
+			pins.SetBounds(pinKey(s.x.shard, name, pinState, 0), pinKey(s.x.shard, name, pinState, base.Index))
+			for pins.First(); pins.Valid(); pins.Next() {
+				s.x.remove(pins.Key())
+			}
 		}
 		if err := errors.Join(damage(pins.Error()), s.pinFrom(base, g)); err != nil {
 			return err

@@ -16,7 +16,7 @@ import (
 // A label names only the id of its event, so the case is where the two meet, in either order. Both messages may be
 // repeated without effect, which lets a backfill send them again.
 var cases = grains.Kind[*pb.Case]{
-	Name: CaseKind, Version: 1, Doc: "An event of an app with its decision and labels.",
+	Name: CaseKind, Version: 1, Doc: "An event of an app with its decision and labels.", OneEvent: true,
 	Requires: []*grains.Definition{review.Kind.MustDefine()},
 	Handlers: grains.Handlers[*pb.Case]{
 		grains.OnRead(openLookups, preselect, open), grains.On(label), grains.On(closeCase), grains.On(restoreCase),

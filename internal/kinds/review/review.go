@@ -31,7 +31,7 @@ const (
 
 // Kind is the declaration of the kind.
 var Kind = grains.Kind[*pb.Review]{
-	Name: KindName, Version: 1, Doc: "A case of the review queue.",
+	Name: KindName, Version: 1, Doc: "A case of the review queue.", OneEvent: true,
 	Handlers: grains.Handlers[*pb.Review]{grains.On(open), grains.On(mark), grains.On(remove)},
 }
 
