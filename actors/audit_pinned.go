@@ -10,8 +10,8 @@ import (
 const auditPins = 256 << 10
 
 // checkPinned refuses replayed turns without a digest that are below the floor, unless their handlers reproduce other
-// pinned turns. Turns are pinned only if their grain could not be loaded, perhaps because a handler had changed, and
-// the regular audit no longer sees the evidence.
+// pinned turns. Such turns are pinned only if their grain could not be loaded, perhaps because a handler had changed,
+// and the regular audit no longer sees the evidence.
 func (s *Shard) checkPinned(kind *grains.Definition, unconfirmed []HistoryRecord) error {
 	for i := range unconfirmed {
 		r := &unconfirmed[i]

@@ -62,7 +62,7 @@ type Kind[S proto.Message] struct {
 	// of the state: see [DefaultSnapshotEvery].
 	SnapshotEvery int
 	// OneEvent says that most grains get a single event and are seldom read, such as a receipt. They leave memory once
-	// their records are committed. The first event stands in for a snapshot, so it outlives an expired history.
+	// their records are committed. An only event stands in for a snapshot, so a maximum age does not remove it.
 	OneEvent bool
 	// IDWindow is how long event ids are remembered, in journal time. 0 means [DefaultIDWindow].
 	IDWindow time.Duration

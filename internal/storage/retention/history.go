@@ -88,13 +88,19 @@ func (p *plan) surveyGrains(ctx context.Context, r *segment.Reader) error {
 			aged := closed || p.agedAt(policy, r.Info(), r.Blocks()[run.Block].Last)
 			h.add(run, aged, policy.GetLatestPerKey(), needsBase)
 		}
-		if p.histories[g.Name] = h; h.through < h.aged && h.aged == h.last {
+		if p.histories[g.Name] = h; h.through < h.aged && h.aged == h.last && !p.isOwnBase(kind, h) {
 			p.awaitsBase[g.Name] = true
 		} else {
 			delete(p.awaitsBase, g.Name)
 		}
 	}
 	return nil
+}
+
+// isOwnBase reports whether a grain's only record stands in for a snapshot, so that none will follow.
+func (p *plan) isOwnBase(kind string, h history) bool {
+	k, known := p.Catalog.Kind(kind)
+	return known && k.OneEvent && h.last == 1
 }
 
 // forgoBases expires the records whose base snapshot was due in a lost or abandoned segment. A grain that stays idle

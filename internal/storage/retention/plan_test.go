@@ -24,7 +24,7 @@ import (
 
 // A journal is written as words, one entry each, with | between segments. Entry n has the journal time n seconds.
 //
-//	a1     record 1 of grain a; z is of a stateless kind, and all others are carts
+//	a1     record 1 of grain a; z is of a stateless kind, o of one with one event, and all others are carts
 //	a1S    its snapshot; T a tombstone, E a forwarded erasure, A an answer, P a placeholder with messages
 //	a1:xY  it publishes a value for key x and a tombstone for key y; _ is a dropped effect
 //	-      a dropped record
@@ -45,6 +45,8 @@ func parseRecord(text string) *entry.Record {
 	r := &entry.Record{Type: types[m[3]], Kind: "cart", Key: []byte(m[1]), Seq: uint64(must(strconv.Atoi(m[2])))}
 	if m[1] == "z" {
 		r.Kind = "log"
+	} else if m[1] == "o" {
+		r.Kind = "receipt"
 	}
 	if r.Type == entry.Snapshot {
 		r.Snapshot = entry.SnapshotMeta{Chunk: 1, Chunks: 1}
@@ -92,7 +94,9 @@ type shard struct {
 func newShard(t *testing.T, journal string, in Input) *shard {
 	s := &shard{Input: in, t: t, store: archive.NewDir(vfs.NewMem(), "archive")}
 	ignore := grains.On(func(*grains.Turn, grains.NoState, *Policy) error { return nil })
-	s.Catalog = must(grains.NewCatalog(grains.Kind[grains.NoState]{Name: "log", Version: 1,
+	keep := grains.On(func(*grains.Turn, *Policy, *Policy) error { return nil })
+	receipt := grains.Kind[*Policy]{Name: "receipt", Version: 1, OneEvent: true, Handlers: grains.Handlers[*Policy]{keep}}
+	s.Catalog = must(grains.NewCatalog(receipt.MustDefine(), grains.Kind[grains.NoState]{Name: "log", Version: 1,
 		Handlers: grains.Handlers[grains.NoState]{ignore}}.MustDefine()))
 	s.Now, s.Manifest.Marks = 100e6, map[string]uint64{}
 	s.Open = func(ctx context.Context, info segment.Info) (*segment.Reader, error) {
@@ -281,6 +285,19 @@ func TestPlanDoesNotOpenRecentSegments(t *testing.T) {
 	}
 	if rewrites, err := Plan(t.Context(), s.Input); err != nil || len(rewrites) != 1 {
 		t.Errorf("%d rewrites, %v", len(rewrites), err)
+	}
+}
+
+func TestOneEventIsItsOwnBase(t *testing.T) {
+	policies := Policies{{Kind: "receipt", MaxAge: before(3)}}
+	s := newShard(t, "o1 | a1 | a2", Input{Policies: policies})
+	must(0, s.store.Delete(t.Context(), s.Manifest.Segments[2].Name)) // no pass looks for a snapshot there
+	if rewrites, err := Plan(t.Context(), s.Input); err != nil || len(rewrites) != 0 {
+		t.Errorf("%d rewrites, %v", len(rewrites), err)
+	}
+	s = newShard(t, "o1 o2 | o2S", Input{Policies: policies})
+	if s.pass(100); s.String() != "- - | o2S" {
+		t.Errorf("a grain with two records keeps %s", s)
 	}
 }
 
