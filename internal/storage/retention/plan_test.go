@@ -43,9 +43,10 @@ func must[T any](v T, err error) T {
 func parseRecord(text string) *entry.Record {
 	m := word.FindStringSubmatch(text)
 	r := &entry.Record{Type: types[m[3]], Kind: "cart", Key: []byte(m[1]), Seq: uint64(must(strconv.Atoi(m[2])))}
-	if m[1] == "z" {
+	switch m[1] {
+	case "z":
 		r.Kind = "log"
-	} else if m[1] == "o" {
+	case "o":
 		r.Kind = "receipt"
 	}
 	if r.Type == entry.Snapshot {
