@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/gateway"
+	"github.com/granary-dev/granary/internal/testkit"
 )
 
 const untrusted = "UNTRUSTED_ORIGIN"
@@ -110,7 +111,13 @@ func TestOtherSitesCannotUseACertificate(t *testing.T) {
 func TestIdleBrowserConnectionIsClosed(t *testing.T) {
 	t.Parallel()
 	n := startTLSNode(t, func(o *gateway.Options) { o.Limits.SniffTimeout = 50 * time.Millisecond })
-	c := orPanic(tls.Dial("tcp", n.addr, &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"h2", "http/1.1"}}))
+	var c *tls.Conn
+	// The same timeout applies to the client's hello, which a busy machine may send later than that.
+	testkit.Eventually(t, "a handshake completes", func() bool {
+		var err error
+		c, err = tls.Dial("tcp", n.addr, &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"h2", "http/1.1"}})
+		return err == nil
+	})
 	defer c.Close()
 	_ = c.SetDeadline(time.Now().Add(time.Minute))
 	if sent, err := io.ReadAll(c); len(sent) > 0 || errors.Is(err, os.ErrDeadlineExceeded) {
