@@ -50,6 +50,7 @@ type Scheduler struct {
 	withdrawing map[uint64]int // deadline in ticks, by shard
 	installing  map[uint64]bool
 	early       map[uint64]*raftpb.Message // this tick's last message for a replica that is not open
+	snapshots   snapshotQueue
 
 	view        *View
 	leaderEpoch uint64
@@ -99,7 +100,7 @@ func (s *Scheduler) Step(input any) error {
 		delete(s.installing, in.Shard)
 		in.Done(in.Err)
 	case SnapshotSent:
-		s.host.ImageSent(in.Shard, in.Replica, in.OK)
+		s.snapshotSent(in)
 	case Refresh:
 		s.refresh = true
 	default:
@@ -114,7 +115,7 @@ func (s *Scheduler) Flush() (Effects, error) {
 	if err != nil {
 		return Effects{}, err
 	}
-	fx := Effects{Messages: s.host.Messages(), Events: append(s.host.Events(), s.events...)}
+	fx := Effects{Messages: s.host.Messages(), Events: s.paceSnapshots(append(s.host.Events(), s.events...))}
 	s.events = nil
 	if s.muted() {
 		fx.Messages = nil
