@@ -62,7 +62,8 @@ func parse(args []string) (*options, error) {
 	f.DurationVar(&o.warmUp, "warm-up", time.Second, "unmeasured time per run")
 	f.DurationVar(&o.long, "long", 20*time.Minute,
 		"length of an aging run, in intervals of a minute, and at least 20 of them")
-	f.Float64Var(&o.rate, "rate", 0, "events per second of an aging run (default half of the measured peak)")
+	f.Float64Var(&o.rate, "rate", 0,
+		"events per second of an aging run (default half of the measured peak) or of app-decide (default 200)")
 	f.IntVar(&o.keys, "keys", 10_000, "`number` of keys; the many-* workloads use 1,000 times as many")
 	f.IntVar(&o.history, "history", 200_000, "`number` of events that the scale workload stores before it measures")
 	f.IntVar(&o.events, "events", 100_000, "`number` of events in a run of the features workloads")

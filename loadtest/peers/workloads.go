@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -130,7 +131,9 @@ func workloads(o *options) []workload {
 	asking := cards.with(func(v *variant) { v.asks = 200 })
 	deciding := calls.with(func(v *variant) { v.nodes, v.app, v.lanes, v.batch = o.appNodes, true, 24, appBatch })
 	decisions := []limit{{degraded, new(0.0)}, {refused, nil}, {trainings, nil}, {countLag, nil}}
-	paced := calls.with(func(v *variant) { v.nodes, v.lanes, v.rate, v.figures = o.appNodes, 48, 200, []figure{p50, p99} })
+	paced := calls.with(func(v *variant) {
+		v.nodes, v.lanes, v.rate, v.figures = o.appNodes, 48, cmp.Or(o.rate, 200), []figure{p50, p99}
+	})
 	many := func(zipf float64) []variant {
 		return cards.with(func(v *variant) {
 			v.nodes, v.keys, v.history = 1, 1000*o.keys, 1000*o.keys
@@ -150,13 +153,13 @@ func workloads(o *options) []workload {
 				calls.with(combine).as("granary-client", "redis-combined", "postgres-combined")),
 			[]goal{
 				{"granary", "bare", 0.85}, {"granary-client", "redis", 1.5}, {"granary-client", "postgres", 1},
-				{"granary-client", "redis-combined", 0}, {"granary-client", "postgres-combined", 0},
+				{"granary-client", "redis-combined", 1}, {"granary-client", "postgres-combined", 0},
 			}},
 		{"single", "One caller", p50,
 			slices.Concat(single.as("granary", "bare", "redis", "postgres"), single.with(combine).as("granary-client")),
 			[]goal{
 				{"granary", "redis", 1.1}, {"granary", "postgres", 1.1},
-				{"granary-client", "redis", 1.1}, {"granary-client", "postgres", 1.1},
+				{"granary-client", "redis", 1.2}, {"granary-client", "postgres", 1.1},
 			}},
 		{"cards", "Card transactions on three nodes", rate,
 			slices.Concat(cards.as("granary"), three.as("bare")),
@@ -167,7 +170,7 @@ func workloads(o *options) []workload {
 				stored.with(func(v *variant) { v.history *= 10 }).as("granary-history"),
 				stored.with(func(v *variant) { v.payload *= 10 }).as("granary-payload")),
 			[]goal{
-				{"granary-grains", "granary", 0}, {"granary-history", "granary", 0}, {"granary-payload", "granary", 4},
+				{"granary-grains", "granary", 1.3}, {"granary-history", "granary", 0}, {"granary-payload", "granary", 4},
 			}},
 		{"aging", "Card transactions on three nodes at half load, late against early", aging,
 			cards.with(long(limit{aging, new(2.0)}, limit{sustainedCPU, new(1.4)}, limit{backlog, nil})).as("granary"), nil},
