@@ -93,14 +93,18 @@ func TestSnapshotsFollowEachOtherWithoutAHeartbeat(t *testing.T) {
 	l.expect([]uint64{4}, Close{Shard: 3}, SnapshotSent{Shard: 2, Replica: 2, OK: true})
 }
 
-func TestFailedOrUnansweredSnapshotsBlockNoOthers(t *testing.T) {
+func TestFailedSnapshotDelaysNoOthers(t *testing.T) {
+	l := newSnapshotLeader(t)
+	l.expect([]uint64{1})
+	l.expect([]uint64{2, 3, 4}, SnapshotSent{Shard: 1, Replica: 2})
+}
+
+func TestSlowSnapshotDelaysOthersOnlyBriefly(t *testing.T) {
 	l := newSnapshotLeader(t)
 	pause := slices.Repeat([]any{Tick{}}, snapshotTicks)
 	l.expect([]uint64{1})
-	l.expect(nil, SnapshotSent{Shard: 1, Replica: 2})
-	l.expect([]uint64{2}, pause...)
-	l.expect([]uint64{3}, pause...)
-	l.expect([]uint64{4}, pause...)
-	l.expect([]uint64{1}, pause...)
-	l.expect(nil, pause...)
+	l.expect(nil, pause[1:]...)
+	l.expect([]uint64{2, 3, 4}, Tick{})
+	l.expect(nil, SnapshotSent{Shard: 3, Replica: 2}, SnapshotSent{Shard: 4, Replica: 2})
+	l.expect([]uint64{3}, pause...) // a heartbeat makes Raft ask again
 }
