@@ -98,8 +98,8 @@ func (s *Service) EventAt(ctx context.Context, name, event string, number uint32
 	return cmp.Or(version.Event(event), &plan.Event{EventSpec: &appv1.EventSpec{Name: event}}), nil
 }
 
-// previewDecision decides on a row of all columns with the current models and lists.
-func (s *Service) previewDecision(ctx context.Context, name string, d *plan.Decider, row plan.Row,
+// previewDecision completes an input with the current models and lists, and decides on it.
+func (s *Service) previewDecision(ctx context.Context, name string, d *plan.Decider, in plan.Input,
 ) (*appv1.Decision, error) {
 	lists := &pb.Lists{}
 	trained, err := s.Models(ctx, d)
@@ -109,5 +109,6 @@ func (s *Service) previewDecision(ctx context.Context, name string, d *plan.Deci
 	if err != nil {
 		return nil, err
 	}
-	return d.Decide(row, trained, lists, s.Now().UnixMicro()), nil
+	in.Models, in.Lists, in.Now = trained, lists, s.Now().UnixMicro()
+	return d.Decide(in), nil
 }

@@ -225,7 +225,8 @@ func (s *Service) Preview(ctx context.Context, req *appv1.PreviewEventRequest) (
 			plan.Append(res.Row, row[i], precisions[i])
 		}
 		if event.Decider != nil {
-			res.Decision, err = s.previewDecision(ctx, req.App, event.Decider, row)
+			in := plan.Input{ID: event.ID(row), Row: row, Precisions: precisions}
+			res.Decision, err = s.previewDecision(ctx, req.App, event.Decider, in)
 		}
 		return revision, err
 	})
@@ -241,7 +242,8 @@ func (s *Service) readTargets(ctx context.Context, a *App, event *plan.Event, ro
 	waits := make([]func(context.Context) ([]*appv1.FeatureRow, uint64, error), len(event.Targets))
 	for i, t := range event.Targets {
 		if key := t.GrainKey(row); key != "" {
-			read := &pb.ReadRequest{Keys: []string{key}, Queries: t.Queries, At: at, Now: at == now, Arrived: now}
+			read := &pb.ReadRequest{Keys: []string{key}, Queries: t.QueriesFor(false), At: at, Now: at == now,
+				Arrived: now}
 			waits[i] = s.startRead(a.Layout(t.Name), read)
 		}
 	}
@@ -262,6 +264,9 @@ func (s *Service) readTargets(ctx context.Context, a *App, event *plan.Event, ro
 		}
 		for _, j := range rows[0].Incomplete {
 			precisions[t.FirstColumn+int(j)] = aggregate.Incomplete
+		}
+		for _, j := range rows[0].Cut {
+			precisions[t.FirstColumn+int(j)] = aggregate.Cut
 		}
 	}
 	return newest, nil

@@ -34,7 +34,7 @@ type missedEvent struct {
 	position    entry.Position
 	row         plan.Row
 	at, arrived int64
-	label       *pb.Label // of a mark
+	fact        plan.Fact
 	targets     []*plan.Target
 	// opening is nil unless the event can get a new label. given has the new labels that it gives.
 	opening *pb.Opening
@@ -64,12 +64,13 @@ func (w *worker) newRefill(ctx context.Context, rows []scan.Row, r *pb.Range) (*
 			!used.Less(row.Position) {
 			continue
 		}
-		stored, arrived, err := storedEvent(row)
+		record, err := storedEvent(row)
 		if err != nil {
 			return nil, fmt.Errorf("the record at index %d is not a valid event: %w", row.Position.Index, err)
 		}
-		arrived = cmp.Or(stored.GetMark().GetArrived(), arrived)
-		e := missedEvent{position: row.Position, arrived: arrived, label: stored.GetMark().GetLabel(),
+		stored := record.Event
+		arrived := cmp.Or(stored.GetMark().GetArrived(), record.Arrived)
+		e := missedEvent{position: row.Position, arrived: arrived, fact: plan.FactOf(stored, record.Stopped),
 			targets: targets[stored.GetType()]}
 		if labels && stored != nil {
 			if err := w.addLabels(&e, stored, row); err != nil {
@@ -140,14 +141,20 @@ func routedWith(routing []byte) (applied int64, provisional bool) {
 	}
 }
 
-func storedEvent(row *scan.Row) (_ *pb.Event, arrived int64, _ error) {
+// storedEvent returns the event of an Event or a Recheck, with its arrival and whether it was stopped.
+func storedEvent(row *scan.Row) (_ *pb.Recheck, err error) {
+	record, routing := &pb.Recheck{}, &pb.Routing{}
 	if row.Type == app.EventType {
-		e := &pb.Event{}
-		return e, row.Time, e.UnmarshalVTUnsafe(row.Data)
+		record.Event, record.Arrived = &pb.Event{}, row.Time
+		err = record.Event.UnmarshalVTUnsafe(row.Data)
+	} else {
+		err = record.UnmarshalVTUnsafe(row.Data)
 	}
-	recheck := &pb.Recheck{}
-	err := recheck.UnmarshalVTUnsafe(row.Data)
-	return recheck.Event, recheck.Arrived, err
+	if err == nil {
+		err = routing.UnmarshalVTUnsafe(row.Value)
+	}
+	record.Stopped = app.Stopped(record, routing)
+	return record, err
 }
 
 func (b *refill) predatesTTL(t *plan.Target, arrived int64) bool {
@@ -180,7 +187,7 @@ func (b *refill) take(e *pb.Advance, r *pb.Range, deleted map[uint64]int64) (las
 			}
 			builder := cmp.Or(builders[key], &aggregate.Builder{})
 			before := len(builder.Update.GetSamples())
-			t.Sample(builder, event.row, event.label, event.at, b.since-1)
+			t.Sample(builder, event.row, event.fact, event.at, b.since-1)
 			u := builder.Update
 			if len(u.GetSamples()) == before {
 				continue

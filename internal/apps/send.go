@@ -33,7 +33,8 @@ type Batch struct {
 	template actors.Event
 	events   []actors.Event
 	// version is the number of the active one.
-	version uint32
+	version  uint32
+	upgraded bool
 	// history, decides and waves must be set before the first event.
 	history, decides bool
 	waves            *waves
@@ -55,7 +56,7 @@ func (s *Service) NewBatch(ctx context.Context, name, event string) (*Batch, err
 		return nil, err
 	}
 	b := &Batch{service: s, app: name, declared: a.Newest().Event(event), routed: a.Event(event),
-		version: a.Active.Number}
+		version: a.Active.Number, upgraded: app.Upgraded(s.Grains.Catalog)}
 	if b.routed == nil {
 		return nil, unknown(UnknownEvent, "event", event, spec.Names(a.Newest().Events))
 	} else if b.declared == nil {
@@ -71,6 +72,9 @@ func (s *Service) NewBatch(ctx context.Context, name, event string) (*Batch, err
 // Add checks an event and appends it. If the event has no id of its own, it is deduplicated by fallbackID, if any.
 func (b *Batch) Add(json, fallbackID string) *plan.FieldError {
 	row, fault := b.declared.Check(json, b.service.Now())
+	if fault == nil && !b.upgraded {
+		fault = b.declared.CheckPlain(json)
+	}
 	if fault != nil {
 		b.service.count(b.app, refused, 1)
 		return fault

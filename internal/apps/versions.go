@@ -12,6 +12,7 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
@@ -25,6 +26,9 @@ const maxParts = 256
 // Apply journals a file from [Service.Parse], which it takes ownership of. It returns once every node uses the version.
 func (s *Service) Apply(ctx context.Context, f *File, dryRun bool, author string) (*appv1.ApplyAppResponse, error) {
 	parsed := f.Spec
+	if spec.HasNewKeys(parsed) && !app.Upgraded(s.Grains.Catalog) {
+		return nil, shardcall.UpgradePending()
+	}
 	a, err := s.Read(ctx, parsed.App)
 	if err == nil {
 		err = s.checkRoom(ctx, a)

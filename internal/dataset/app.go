@@ -248,7 +248,7 @@ func (a *appParser) parse(r *tabular.Row, p *parsed) bool {
 	if id != "" {
 		p.id = p.id.Text(id)
 	} else if owner = a.routed.OwnerKey(row, 0); len(a.routed.Targets) == 0 {
-		owner += labelledIDs(a.routed, row) // nothing else tells these rows from those of another file
+		owner += labelledIDs(a.routed, text) // nothing else tells these rows from those of another file
 	}
 	p.body, p.labels = p.body.Text(id).Text(owner).Int(a.content()), p.labels.Text(text).Text(truths)
 	return true

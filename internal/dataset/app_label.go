@@ -106,9 +106,9 @@ func (a *appParser) deriveID(e *AppEvent) {
 }
 
 // labelledIDs returns the ids of the events to which a row gives labels.
-func labelledIDs(e *plan.Event, row plan.Row) (ids string) {
+func labelledIDs(e *plan.Event, json string) (ids string) {
 	for _, source := range e.Gives {
-		id, _ := source.Read(row, 0)
+		id, _ := source.Read(json, 0)
 		ids += "\x00" + id
 	}
 	return ids
@@ -136,7 +136,8 @@ func (s AppStep) LabelJSON() string {
 	if !s.Time.IsZero() {
 		fmt.Fprintf(&b, `,%q:%q`, spec.LabelTimeField, s.At.Format(time.RFC3339Nano))
 	}
-	return b.String() + "}"
+	fmt.Fprintf(&b, `,%q:true}`, spec.LabelImportedMember)
+	return b.String()
 }
 
 // Timeline is like [Timeline]. A label precedes the later rows of its own time, because their features count it.

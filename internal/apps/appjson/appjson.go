@@ -77,7 +77,8 @@ func (o Object) WithRow(names []string, row *appv1.FeatureRow) Object {
 		features = features.With(name, plan.FromProto(row.Values[i]))
 	}
 	return o.With("features", features).
-		withNames("approximate", names, row.GetApproximate()).withNames("incomplete", names, row.GetIncomplete())
+		withNames("approximate", names, row.GetApproximate()).withNames("incomplete", names, row.GetIncomplete()).
+		withNames("cut", names, row.GetCut())
 }
 
 func (o Object) withNames(member string, names []string, indexes []uint32) Object {

@@ -46,6 +46,12 @@ func (o Object) withDecision(d *appv1.Decision, features []string, row *appv1.Fe
 	if d.Listed != "" {
 		o = o.With("listed", d.Listed)
 	}
+	if d.Stopped {
+		o = o.With("stopped", true)
+	}
+	if h := d.Holdout; h != nil {
+		o = o.With("holdout", Object{}.With("outcome", h.Outcome).With("rule", h.Rule).With("weight", h.Weight))
+	}
 	o = o.withAny("matched", d.Matched).withAny("failed", d.Failed).With("scores", scores).WithRow(features, row).
 		With("contributions", contributions).With("shadow", shadowOf(d)).With("version", int64(d.Version))
 	if len(d.Unavailable) > 0 {

@@ -126,8 +126,8 @@ func (r *run) decide(row *training.Row) *appv1.Decision {
 			r.takeJournaled(i, actual.Scores)
 		}
 	}
-	decision := d.Decide(row.Values, r.trained, r.Lists, r.ListsAt)
-	decision.Id = row.ID
+	decision := d.Decide(plan.Input{ID: row.ID, Row: row.Values, Precisions: row.Precisions, Models: r.trained,
+		Lists: r.Lists, Now: r.ListsAt, History: row.History})
 	for _, t := range r.trainers {
 		t.add(r.Event, row, d.Probability(decision, t.label))
 	}

@@ -33,7 +33,7 @@ func (c *computation) needsLabels(event string) bool {
 // addToJoin adds the labels that an event gives to byID, and the event itself if it can get any.
 func (c *computation) addToJoin(e Event, declared *plan.Event, fields plan.Row, o order) error {
 	for _, source := range declared.Gives {
-		id, label := source.Read(fields, e.Arrived)
+		id, label := source.Read(e.JSON, e.Arrived)
 		if label == nil || !c.needsLabels(source.Event) {
 			continue
 		} else if source.Event == c.Event.Name && !label.Untimed {

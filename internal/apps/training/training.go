@@ -29,6 +29,8 @@ type Event struct {
 	// Owner and Seq identify the event. After Arrived, they order events of the same time.
 	Owner string
 	Seq   uint64
+	// History says that the event was sent as history, so it took place whatever its outcome.
+	History bool
 	// Judgment is the event's decision, if it had one. Its values replace the computed ones of the same definition.
 	Judgment *pb.Judgment
 }
@@ -248,7 +250,7 @@ func (c *computation) addSamples(t *plan.Target, fields plan.Row, from contribut
 		}
 	}
 	var all, needed aggregate.Builder
-	t.Sample(&all, fields, from.label, from.event.time, 0)
+	t.Sample(&all, fields, plan.Fact{Label: from.label}, from.event.time, 0)
 	aggregate.Samples(all.Update, func(series uint32, s aggregate.Sample) {
 		if c.series[series] {
 			needed.Add(series, s)

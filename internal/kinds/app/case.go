@@ -1,7 +1,6 @@
 package app
 
 import (
-	"cmp"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
@@ -71,8 +70,9 @@ func open(t *grains.Turn, s *pb.Case, e *pb.Open, p *pb.Preselection) error {
 		v := verdictOf(s, l.Label)
 		again := l.Since > v.Since
 		if v.Since = max(v.Since, l.Since); v.Open {
-			if again && v.GetApplied() { // the label was added again, and its new series are empty
-				sendMark(t, s, v)
+			// The label was added again, and its new series are empty.
+			if again && (v.GetApplied() || v.Applied != nil && wasStopped(s)) {
+				sendMark(t, s, v, true)
 			}
 			continue
 		} else if v.Latest != nil {
@@ -92,7 +92,7 @@ func label(t *grains.Turn, s *pb.Case, e *pb.Label) error {
 	if !v.Open && v.Latest == nil {
 		countMismatch(t, v.Label, 1)
 	}
-	if v.Latest == nil || cmp.Or(cmp.Compare(e.Time, v.Latest.Time), cmp.Compare(e.Arrived, v.Latest.Arrived)) >= 0 {
+	if plan.Replaces(e, v.Latest) {
 		v.Latest = e
 		markReview(t, s.Flag, e)
 		applyLabel(t, s, v)
@@ -107,19 +107,24 @@ func applyLabel(t *grains.Turn, s *pb.Case, v *pb.Verdict) {
 	}
 	countLabel(t, s.Opened, v)
 	opened, was, is := s.Opened, v.GetApplied(), v.Latest.Value
-	if v.Applied = &is; was != is {
-		sendMark(t, s, v)
+	first := v.Applied == nil
+	v.Applied = &is
+	if was != is || first && wasStopped(s) {
+		sendMark(t, s, v, first)
 	}
 	if opened.Judgment != nil && (was || is || v.Sampled) {
 		offer(t, v, Labelled(t.Key(), opened.Time, opened.Judgment.Values, is), v.Latest.Time)
 	}
 }
 
-func sendMark(t *grains.Turn, s *pb.Case, v *pb.Verdict) {
+func wasStopped(s *pb.Case) bool { return s.Opened.Judgment.GetDecision().GetStopped() }
+
+// sendMark takes whether the series of the label have had no value for the event yet.
+func sendMark(t *grains.Turn, s *pb.Case, v *pb.Verdict, first bool) {
 	opened, label := s.Opened, proto.CloneOf(v.Latest)
 	label.Since = v.Since
 	t.Send(EntityGrain(opened.Owner), &pb.Event{Type: opened.Event.Type, Json: opened.Event.Json,
-		Mark: &pb.Mark{Label: label, Arrived: opened.Arrived}})
+		Mark: &pb.Mark{Label: label, Arrived: opened.Arrived, Stopped: first && wasStopped(s)}})
 }
 
 func offer(t *grains.Turn, v *pb.Verdict, e *fraudv1.Example, at int64) {

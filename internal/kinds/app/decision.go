@@ -54,7 +54,9 @@ func generateID(r *grains.Reader) string {
 }
 
 // routeCase adds the decision and the labels to a routing.
-func routeCase(r *grains.Reader, s *pb.Entity, e *pb.Recheck, stored *plan.Stored, routing *pb.Routing) {
+func (v ownerVersion) routeCase(r *grains.Reader, s *pb.Entity, e *pb.Recheck, stored *plan.Stored,
+	routing *pb.Routing,
+) {
 	var id string
 	after := e.Applied
 	if e.Undecided { // no earlier turn has reached a case
@@ -62,17 +64,23 @@ func routeCase(r *grains.Reader, s *pb.Entity, e *pb.Recheck, stored *plan.Store
 	}
 	id, routing.Expected, routing.Labels = stored.Labels(after)
 	if e.Undecided && stored.Event != nil && stored.Event.Decider != nil {
-		routing.Judgment = decide(r, s, stored, e.Applied != 0)
-		decision := routing.Judgment.Decision
-		if id = cmp.Or(decision.Id, routing.Id); id == "" {
+		id = cmp.Or(stored.Event.ID(stored.Row), routing.Id)
+		if id == "" {
 			id = generateID(r)
 		}
-		if decision.Id = id; !e.Event.History {
+		routing.Judgment = decide(r, s, e, stored, id)
+		decision := routing.Judgment.Decision
+		// An event that an outdated copy of the app has counted cannot be taken out of its labels' series again.
+		decision.Stopped = decision.Stopped && v >= closedLoop && e.Applied == 0
+		if !e.Event.History {
 			routing.Flag = flag(r, stored, decision)
 		}
 		for _, label := range routing.Expected {
 			label.Probability = stored.Event.Decider.Probability(decision, label.Label)
 		}
+	}
+	for _, l := range routing.Labels {
+		l.Label.Imported = l.Label.Imported && v >= closedLoop
 	}
 	if routing.Id = cmp.Or(id, routing.Id); routing.Id == "" {
 		routing.Expected = nil
@@ -94,7 +102,8 @@ func routePendingCase(p *plan.App, e *pb.Recheck, stored *plan.Stored, routing *
 
 // decide runs before the event is added to its owner, so the features do not include it. If an outdated copy of the
 // app has counted the event already, the windows end just before it.
-func decide(r *grains.Reader, s *pb.Entity, stored *plan.Stored, counted bool) *pb.Judgment {
+func decide(r *grains.Reader, s *pb.Entity, e *pb.Recheck, stored *plan.Stored, id string) *pb.Judgment {
+	counted := e.Applied != 0
 	var unavailable []string
 	note := func(name string, degraded bool) {
 		if degraded {
@@ -115,7 +124,7 @@ func decide(r *grains.Reader, s *pb.Entity, stored *plan.Stored, counted bool) *
 			other = grains.Other[*pb.Entity](r, entityRef(key))
 			note(t.Name, other.Degraded)
 		}
-		for i, q := range t.Queries {
+		for i, q := range t.QueriesFor(e.Event.History || counted) {
 			// An unknown value is null. A count of 0 would pass for a fact.
 			unknown := other.Degraded && q.Series > other.State.Layout.GetLastSeries()
 			if column := t.FirstColumn + i; unknown || aggregate.Of(other.State).Retired(q.Series) {
@@ -134,7 +143,8 @@ func decide(r *grains.Reader, s *pb.Entity, stored *plan.Stored, counted bool) *
 	}
 	listed := grains.Other[*pb.Lists](r, listsRef(r.Key()))
 	note("lists", listed.Degraded)
-	decision := event.Decider.Decide(row, trained, listed.State, r.Now().UnixMicro())
+	decision := event.Decider.Decide(plan.Input{ID: id, Row: row, Precisions: precisions, Models: trained,
+		Lists: listed.State, Now: r.Now().UnixMicro(), History: e.Event.History})
 	decision.Unavailable = unavailable
 	return &pb.Judgment{Decision: decision, Values: event.EncodeValues(row, precisions)}
 }

@@ -19,15 +19,38 @@ import (
 const firstRecheck, lastRecheck = 2 * MaxAge, 10 * time.Minute
 
 var entity = grains.Kind[*pb.Entity]{
-	Name: EntityKind, Version: 1, Doc: "An entity of an app, with the key APP/ENTITY/KEY. See granary app.",
-	Streams: []string{DecisionStream},
-	Handlers: grains.Handlers[*pb.Entity]{
-		grains.OnRead(eventLookups, routeEvent, event),
-		grains.OnRead(recheckLookups, routeRecheck, recheck),
+	Name: EntityKind, Version: uint32(closedLoop),
+	Doc:      "An entity of an app, with the key APP/ENTITY/KEY. See granary app.",
+	Streams:  []string{DecisionStream},
+	Handlers: closedLoop.handlers(),
+	Earlier:  []grains.Logic[*pb.Entity]{{Version: uint32(openLoop), Handlers: openLoop.handlers()}},
+}
+
+// ownerVersion is a version of the entity kind. The versions differ only in the values that their turns journal. Every
+// kind acts on a new field of such a value as soon as it is set, which happens only once all nodes know it.
+type ownerVersion uint32
+
+const (
+	openLoop ownerVersion = 1
+	// closedLoop marks stopped events and imported labels. With it, files may use the keys of [spec.HasNewKeys], and
+	// events the forms that [plan.Event.CheckPlain] refuses.
+	closedLoop ownerVersion = 2
+)
+
+// Upgraded reports whether every node of a cluster runs the newest version of the app kinds.
+func Upgraded(catalog *grains.Catalog) bool {
+	kind, ok := catalog.Kind(EntityKind)
+	return ok && catalog.ActiveVersion(kind) >= kind.Version
+}
+
+func (v ownerVersion) handlers() grains.Handlers[*pb.Entity] {
+	return grains.Handlers[*pb.Entity]{
+		grains.OnRead(eventLookups, v.routeEvent, event),
+		grains.OnRead(recheckLookups, v.routeRecheck, recheck),
 		grains.On(recheckDue), grains.On(returnCase),
 		grains.OnRead(readApp[*pb.Update], newLayout[*pb.Update], update),
 		grains.OnRead(readApp[*pb.Combined], newLayout[*pb.Combined], combined),
-	},
+	}
 }
 
 func appRef(key string) grains.Ref {
@@ -76,17 +99,17 @@ func begin(t *grains.Turn, s *pb.Entity, layout []byte) {
 	aggregate.SetLayout(s, sharedLayout(layout))
 }
 
-func routeEvent(r *grains.Reader, s *pb.Entity, e *pb.Event) (*pb.Routing, error) {
+func (v ownerVersion) routeEvent(r *grains.Reader, s *pb.Entity, e *pb.Event) (*pb.Routing, error) {
 	if e.Mark != nil && (s.Born == 0 || s.Born > e.Mark.Arrived) {
 		return &pb.Routing{Orphaned: true}, nil
 	}
-	routing, known, err := route(r, s, &pb.Recheck{Event: e, Arrived: r.Now().UnixMicro(), Undecided: e.Mark == nil})
+	routing, known, err := v.route(r, s, &pb.Recheck{Event: e, Arrived: r.Now().UnixMicro(), Undecided: e.Mark == nil})
 	routing.Provisional = routing.Provisional || !known && e.Mark == nil // the gateway's copy was newer
 	return routing, err
 }
 
-func routeRecheck(r *grains.Reader, s *pb.Entity, e *pb.Recheck) (*pb.Routing, error) {
-	routing, _, err := route(r, s, e)
+func (v ownerVersion) routeRecheck(r *grains.Reader, s *pb.Entity, e *pb.Recheck) (*pb.Routing, error) {
+	routing, _, err := v.route(r, s, e)
 	routing.Undecided = routing.Undecided && routing.Provisional
 	return routing, err
 }
@@ -98,7 +121,7 @@ const (
 )
 
 // route also reports whether the app has the event's type.
-func route(r *grains.Reader, s *pb.Entity, e *pb.Recheck) (_ *pb.Routing, known bool, err error) {
+func (v ownerVersion) route(r *grains.Reader, s *pb.Entity, e *pb.Recheck) (_ *pb.Routing, known bool, err error) {
 	app := grains.Other[*pb.App](r, appRef(r.Key()))
 	routing := &pb.Routing{Applied: e.Applied, Time: e.Arrived, Id: e.Id,
 		Provisional: app.Degraded || r.Waited() > maxWaited}
@@ -117,6 +140,11 @@ func route(r *grains.Reader, s *pb.Entity, e *pb.Recheck) (_ *pb.Routing, known 
 		return routing, false, err
 	}
 	stored := p.Read(e.Event, e.Arrived)
+	if !routing.Undecided {
+		v.routeCase(r, s, e, &stored, routing)
+		routePendingCase(p, e, &stored, routing)
+	}
+	stored.Stopped = Stopped(e, routing)
 	deliveries := stored.Deliveries(e.Applied)
 	if mark := e.Event.Mark; mark != nil {
 		if deliveries, known = toSameLife(r, p, mark, deliveries); !known {
@@ -142,15 +170,16 @@ func route(r *grains.Reader, s *pb.Entity, e *pb.Recheck) (_ *pb.Routing, known 
 			routing.Deliveries = protowire.AppendVarint(routing.Deliveries, uint64(d.Update.BornBefore))
 		}
 	}
-	if !routing.Undecided {
-		routeCase(r, s, e, &stored, routing)
-		routePendingCase(p, e, &stored, routing)
-	}
 	layout, err := layoutAfter(app.State, r.Key(), s.Layout, r.Now())
 	if routing.Layout = layout.GetLayout(); app.State.Revision > s.Layout.GetRevision() {
 		routing.Revised = app.State.Revised
 	}
 	return routing, p.Event(e.Event.GetType()) != nil, err
+}
+
+// Stopped reports whether the turn of a routing, or one before its recheck, has stopped the event. e may be nil.
+func Stopped(e *pb.Recheck, routing *pb.Routing) bool {
+	return e.GetStopped() || routing.Judgment.GetDecision().GetStopped()
 }
 
 func event(t *grains.Turn, s *pb.Entity, e *pb.Event, routing *pb.Routing) error {
@@ -173,7 +202,7 @@ func recheck(t *grains.Turn, s *pb.Entity, e *pb.Recheck, routing *pb.Routing) e
 		return grains.Reject("the entity has no provisional event")
 	}
 	s.Rechecks--
-	deliver(t, s, &pb.Recheck{Event: e.Event, Arrived: e.Arrived, Attempts: e.Attempts + 1}, routing)
+	deliver(t, s, &pb.Recheck{Event: e.Event, Arrived: e.Arrived, Attempts: e.Attempts + 1, Stopped: e.Stopped}, routing)
 	return nil
 }
 
@@ -198,6 +227,7 @@ func deliver(t *grains.Turn, s *pb.Entity, next *pb.Recheck, routing *pb.Routing
 	deliverCase(t, next, routing)
 	if routing.Provisional {
 		s.Rechecks, next.Applied, next.Id, next.Undecided = s.Rechecks+1, routing.Applied, routing.Id, routing.Undecided
+		next.Stopped = Stopped(next, routing)
 		t.After(retry.Nth(int(next.Attempts), firstRecheck, lastRecheck), &pb.RecheckDue{Recheck: next})
 	}
 }

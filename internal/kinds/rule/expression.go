@@ -231,20 +231,29 @@ func qualifiedName(e ast.Expr) (string, bool) {
 	return prefix + "." + e.AsSelect().FieldName(), ok
 }
 
-// Evaluate takes one value or nil for each variable. It returns nil if the expression fails, or if its result is not
-// finite.
+// Unusable stands for a value that exists, but must not be compared or computed with.
+type Unusable struct{}
+
+// Evaluate takes one value, nil or [Unusable] for each variable.
+// It returns nil if the expression fails, or if its result is not finite.
 func (e *Expression) Evaluate(values []any) any {
+	value, _ := e.EvaluateChecked(values)
+	return value
+}
+
+// EvaluateChecked is [Expression.Evaluate], and also reports whether a nil stands for an overflow or an exceeded limit.
+func (e *Expression) EvaluateChecked(values []any) (_ any, exceeded bool) {
 	result, _, err := e.program.Eval(&activation{e.slots, values})
 	if err != nil {
-		return nil
+		return nil, strings.Contains(err.Error(), "overflow")
 	}
 	value := result.Value()
 	if i, ok := value.(int64); ok && e.Type.Kind() == types.DoubleKind {
-		return float64(i)
+		return float64(i), false
 	} else if f, ok := value.(float64); ok && (math.IsNaN(f) || math.IsInf(f, 0)) {
-		return nil
+		return nil, false
 	}
-	return value
+	return value, false
 }
 
 type activation struct {
@@ -258,7 +267,8 @@ func (a *activation) ResolveName(name string) (any, bool) {
 	if s.presence {
 		return a.values[s.index] != nil, true
 	}
-	return a.values[s.index], a.values[s.index] != nil
+	value := a.values[s.index]
+	return value, value != nil && value != Unusable{}
 }
 
 // Parent implements [cel.Activation].

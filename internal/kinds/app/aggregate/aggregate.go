@@ -54,6 +54,11 @@ func NewSample(shape *pb.Shape, at int64, value any) Sample {
 	return s
 }
 
+// isCut reports whether the text is only the start of the one whose hash is the value.
+func (s Sample) isCut() bool {
+	return len(s.Text) > MaxTextBytes-utf8.UTFMax && int64(xxhash.Sum64String(s.Text)) != s.Value
+}
+
 // Truncate returns the whole characters within the first [MaxTextBytes] of a text.
 func Truncate(text string) string {
 	end := min(len(text), MaxTextBytes)

@@ -21,6 +21,8 @@ const (
 	Approximate
 	// Incomplete values need samples that the state no longer tells apart.
 	Incomplete
+	// Cut values are a part of a text, or a null that stands for an overflow. Expressions cannot use them.
+	Cut
 )
 
 // window is the part of a series that a query covers.
@@ -28,6 +30,7 @@ type window struct {
 	series     *pb.Series
 	query      *pb.Query
 	start, end int64 // (start, end]
+	at         int64 // the time of the read, which is before end if the query looks ahead
 	arrived    int64 // the journal time by which a label without a time must have arrived
 	from, to   int   // the samples
 	tiles      []*pb.Tile
@@ -43,25 +46,25 @@ func Evaluate(e *pb.Entity, q *pb.Query, at int64) (any, Precision) { return Eva
 // EvaluateFor is [Evaluate] for an event that arrived at a journal time. A label without a time of its own counts if it
 // arrived by then.
 func EvaluateFor(e *pb.Entity, q *pb.Query, at, arrived int64) (any, Precision) {
-	w := window{series: noSeries, query: q, start: math.MinInt64, end: at, arrived: arrived}
+	w := window{series: noSeries, query: q, start: math.MinInt64, end: at + q.Ahead, at: at, arrived: arrived}
 	if i, ok := Of(e).search(q.Series); ok {
 		w.series = e.Series[i]
 	}
 	if q.Window > 0 {
 		w.start = at - q.Window
 	}
-	w.from, w.to = after(w.series.Times, w.start), after(w.series.Times, at)
+	w.from, w.to = after(w.series.Times, w.start), after(w.series.Times, w.end)
 	for _, t := range w.series.Tiles {
 		w.consider(t)
 	}
 	if rest := w.series.Rest; rest != nil && q.Window == 0 {
 		w.consider(rest)
-	} else if rest != nil && rest.Last > w.start && rest.First <= at {
+	} else if rest != nil && rest.Last > w.start && rest.First <= w.end {
 		w.precision = Incomplete
 	}
 	value := w.value()
 	if f, ok := value.(float64); ok && (math.IsInf(f, 0) || math.IsNaN(f)) {
-		value = nil
+		return nil, Cut
 	}
 	return value, w.precision
 }
@@ -110,7 +113,7 @@ func (w *window) value() any {
 		return countDistinct(values)
 	}
 	if len(values) == 0 && len(w.tiles) == 0 {
-		return nil
+		return w.empty()
 	}
 	switch q.Aggregate {
 	case appv1.Aggregate_AGGREGATE_QUANTILE:
@@ -124,6 +127,20 @@ func (w *window) value() any {
 	}
 	return w.moment(shape)
 }
+
+// empty returns the value of a window without samples.
+func (w *window) empty() any {
+	switch {
+	case !w.query.ZeroIfEmpty:
+		return nil
+	case w.query.Input == appv1.Type_TYPE_DOUBLE:
+		return 0.0
+	}
+	return int64(0)
+}
+
+// secondsSince returns 0 for a time after that of the read.
+func (w *window) secondsSince(at int64) float64 { return float64(max(0, w.at-at)) / 1e6 }
 
 // countDistinct uses open addressing, which is several times faster here than sorting or a map.
 func countDistinct(values []int64) (n int64) {
@@ -293,12 +310,12 @@ func (w *window) since() float64 {
 		first, last = min(first, max(t.First, w.start)), max(last, min(t.Last, w.end))
 	}
 	if w.query.Aggregate == appv1.Aggregate_AGGREGATE_SINCE_FIRST {
-		return float64(w.end-first) / 1e6
+		return w.secondsSince(first)
 	}
 	if w.from < w.to && w.summarizedUntil() <= last {
 		w.precision = Exact
 	}
-	return float64(w.end-last) / 1e6
+	return w.secondsSince(last)
 }
 
 // pick returns a list or, for a query without a length, its only element.
@@ -318,6 +335,9 @@ func (w *window) pick(samples []Sample) any {
 func (w *window) decode(s Sample) any {
 	switch w.query.Input {
 	case appv1.Type_TYPE_STRING:
+		if s.isCut() {
+			w.precision = Cut
+		}
 		return s.Text
 	case appv1.Type_TYPE_DOUBLE:
 		return unordered(s.Value)

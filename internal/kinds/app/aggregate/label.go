@@ -101,7 +101,7 @@ func (w *window) labelled() labelled {
 	for _, t := range w.tiles {
 		m := t.Marks
 		positives := int64(m.GetSet() - m.GetWithdrawn())
-		if m.GetTimed() > w.end || m.GetUntimed() > w.arrived { // no label may count too early
+		if m.GetTimed() > w.at || m.GetUntimed() > w.arrived { // no label may count too early
 			w.precision, positives = Incomplete, 0
 		} else if m != nil && !w.exactFrom(m) {
 			w.precision = max(w.precision, Approximate)
@@ -115,7 +115,7 @@ func (w *window) labelled() labelled {
 		switch value := w.series.Values[i]; {
 		case value == 0:
 			events++
-		case known(value, w.end, w.arrived):
+		case known(value, w.at, w.arrived):
 			positives, reported = positives+1-2*(value&withdraws), max(reported, value>>markBits)
 		}
 		if i+1 == w.to || times[i+1] != times[i] {
@@ -158,13 +158,13 @@ func (w *window) labelValue() any {
 	case positives == 0:
 		return nil
 	case aggregate == appv1.Aggregate_AGGREGATE_CLEAN:
-		return w.eventsBetween(l.last, w.end-max(0, l.reported-l.last))
+		return w.eventsBetween(l.last, w.at-max(0, l.reported-l.last))
 	case aggregate == appv1.Aggregate_AGGREGATE_SINCE_FIRST:
-		return float64(w.end-l.first) / 1e6
+		return w.secondsSince(l.first)
 	case aggregate == appv1.Aggregate_AGGREGATE_SINCE_STREAK:
-		return float64(w.end-l.since) / 1e6
+		return w.secondsSince(l.since)
 	}
-	return float64(w.end-l.last) / 1e6
+	return w.secondsSince(l.last)
 }
 
 // eventsBetween counts the events of a label's series in (start, end].

@@ -58,10 +58,39 @@ func (e *Event) identifyColumns(s *appv1.Spec) *rule.Fault {
 
 // DeriveWith computes the derived values of a row of all columns. Each is as precise as its worst input.
 func (e *Event) DeriveWith(row Row, precisions []aggregate.Precision) {
-	e.Derive(row)
-	for i := len(row) - len(e.derived); i < len(row); i++ {
-		for _, input := range e.Inputs(i) {
-			precisions[i] = max(precisions[i], precisions[input])
-		}
+	if len(e.derived) == 0 {
+		return
 	}
+	values := usable(row, precisions, 0)
+	for n, expression := range e.derived {
+		i := len(row) - len(e.derived) + n
+		value, exceeded := expression.EvaluateChecked(values)
+		precision := aggregate.Exact
+		for _, input := range expression.Uses {
+			if value == nil || precisions[input] != aggregate.Cut { // a result never depends on a cut value
+				precision = max(precision, precisions[input])
+			}
+		}
+		if exceeded {
+			precision = aggregate.Cut
+		}
+		row[i], precisions[i] = value, precision
+		values[i] = usableValue(value, precision)
+	}
+}
+
+// usable returns a row as expressions see it, with room for more values.
+func usable(row Row, precisions []aggregate.Precision, room int) Row {
+	values := make(Row, len(row), len(row)+room)
+	for i, value := range row {
+		values[i] = usableValue(value, precisions[i])
+	}
+	return values
+}
+
+func usableValue(value any, precision aggregate.Precision) any {
+	if precision == aggregate.Cut {
+		return rule.Unusable{}
+	}
+	return value
 }

@@ -4,6 +4,8 @@ import (
 	"math"
 	"slices"
 
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	"github.com/granary-dev/granary/internal/kinds/learn/trees"
@@ -81,41 +83,95 @@ func (m *Model) In(state *pb.Models) *pb.Model {
 	return nil
 }
 
-// Decide takes a row of all columns, and for each model what [Model.In] returns. The lists may be nil; now is the
-// journal time by which their entries end. The decision has no features, and only the event's own id.
-func (d *Decider) Decide(row Row, models []*pb.Model, lists *pb.Lists, now int64) *appv1.Decision {
-	out := &appv1.Decision{Id: d.event.ID(row), Version: d.version}
-	values := append(make(Row, 0, len(row)+len(models)), row...)
+// Input is an event with everything that its decision uses.
+type Input struct {
+	// ID is the event's own or generated id. Without one, the event is never held out.
+	ID string
+	// Row and Precisions have an element for each column.
+	Row        Row
+	Precisions []aggregate.Precision
+	// Models has, for each model, what [Model.In] returns.
+	Models []*pb.Model
+	// Lists may be nil. Now is the journal time by which their entries end.
+	Lists *pb.Lists
+	Now   int64
+	// History says that the event took place whatever its outcome, so it is neither stopped nor held out.
+	History bool
+}
+
+// Decide returns a decision without features.
+func (d *Decider) Decide(in Input) *appv1.Decision {
+	out := &appv1.Decision{Id: in.ID, Version: d.version}
+	values := usable(in.Row, in.Precisions, len(in.Models))
 	for i, m := range d.Models {
-		values = append(values, d.score(out, m, models[i], row))
+		values = append(values, d.score(out, m, in.Models[i], in.Row))
 	}
-	d.applyLists(out, row, lists, now)
-	shadow := appv1.Shadow{Outcome: out.Outcome, Rule: out.Rule}
+	d.applyLists(out, in.Row, in.Lists, in.Now)
+	var matched []int
 	for i, r := range d.Rules {
 		switch d.conditions[i].Evaluate(values) {
 		case nil:
 			out.Failed = append(out.Failed, r.Name)
 		case true:
-			if shadow.Rule == "" {
-				shadow.Outcome, shadow.Rule = r.Then, r.Name
-			}
-			if r.Shadow {
-				shadow.Matched = append(shadow.Matched, r.Name)
-			} else if out.Matched = append(out.Matched, r.Name); out.Rule == "" {
-				out.Outcome, out.Rule = r.Then, r.Name
-			}
+			matched = append(matched, i)
+		}
+	}
+	shadow := &appv1.Shadow{Outcome: out.Outcome, Rule: out.Rule}
+	var live []int
+	for _, i := range matched {
+		if r := d.Rules[i]; r.Shadow {
+			shadow.Matched = append(shadow.Matched, r.Name)
+		} else {
+			live = append(live, i)
+			out.Matched = append(out.Matched, r.Name)
 		}
 	}
 	if out.Rule == "" {
-		out.Outcome = d.Otherwise
-	}
-	if shadow.Rule == "" {
-		shadow.Outcome = d.Otherwise
+		heldOut := !in.History && d.holdsOut(in.ID)
+		out.Outcome, out.Rule, out.Holdout = d.choose(live, values, heldOut)
+		shadow.Outcome, shadow.Rule, _ = d.choose(matched, values, heldOut)
 	}
 	if d.shadowed {
-		out.Shadow = &appv1.Shadow{Outcome: shadow.Outcome, Rule: shadow.Rule, Matched: shadow.Matched}
+		out.Shadow = shadow
 	}
+	out.Stopped = !in.History && spec.Stops(d.DecideSpec, out.Outcome)
 	return out
+}
+
+// choose returns the outcome and the name of the first of some matched rules. For an event that is held out, it skips
+// the stops of models, unless a rule without a model would stop the event anyway.
+func (d *Decider) choose(matched []int, values Row, heldOut bool) (outcome, name string, _ *appv1.Holdout) {
+	first := func(rules []int) (outcome, name string) {
+		if len(rules) == 0 {
+			return d.Otherwise, ""
+		}
+		return d.Rules[rules[0]].Then, d.Rules[rules[0]].Name
+	}
+	outcome, name = first(matched)
+	if !heldOut || !spec.Stops(d.DecideSpec, outcome) {
+		return outcome, name, nil
+	}
+	others := slices.DeleteFunc(slices.Clone(matched), func(i int) bool { return d.isModelStop(i, values) })
+	spared, sparedBy := first(others)
+	if spec.Stops(d.DecideSpec, spared) {
+		return outcome, name, nil
+	}
+	return spared, sparedBy, &appv1.Holdout{Outcome: outcome, Rule: name, Weight: 1 / d.Holdout}
+}
+
+// isModelStop reports whether a rule stops events by a score. One that stands in for an untrained model does not.
+func (d *Decider) isModelStop(index int, values Row) bool {
+	isScore := func(variable int) bool { return variable >= len(d.event.Columns) && values[variable] != nil }
+	return spec.Stops(d.DecideSpec, d.Rules[index].Then) && slices.ContainsFunc(d.conditions[index].Uses, isScore)
+}
+
+// holdsOut chooses by id, so a retry, a preview and a backtest agree. The hash is independent of the trainer's sampling.
+func (d *Decider) holdsOut(id string) bool {
+	if d.Holdout == 0 || id == "" {
+		return false
+	}
+	hash := xxhash.Sum64String("holdout " + CaseKey(d.event.app, d.event.Name, id))
+	return float64(hash>>11) < d.Holdout*(1<<53)
 }
 
 // applyLists lets a blocked key win over an allowed one.

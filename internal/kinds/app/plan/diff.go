@@ -2,6 +2,7 @@ package plan
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
@@ -45,13 +46,17 @@ func items(s *appv1.Spec) (all []*appv1.Change) {
 		}
 		return spec.FormatMicros(micros)
 	}
+	if s.GetEdition() > 1 {
+		add("edition", strconv.Itoa(int(s.Edition)))
+	}
 	for _, e := range s.GetEvents() {
 		if e.Implicit {
 			continue
 		}
 		add("event", e.Name, "id: "+e.Id, "time: "+e.Time, "owner: "+e.Owner)
 		for _, f := range e.Fields {
-			add("field", e.Name+"."+f.Name, spec.TypeName(f.Type))
+			add("field", e.Name+"."+f.Name, spec.TypeName(f.Type), "from: "+strings.Join(f.From, " or "),
+				"required: "+textIf(f.Required, "true"))
 		}
 	}
 	for _, e := range s.GetEntities() {
@@ -79,7 +84,9 @@ func items(s *appv1.Spec) (all []*appv1.Change) {
 	for _, d := range s.GetDecide() {
 		add("decide", d.Name, "order: "+strings.Join(spec.Names(d.Rules), " "), "otherwise: "+d.Otherwise,
 			"blocked: "+textIf(d.Blocked != spec.DefaultBlocked, d.Blocked),
-			"allowed: "+textIf(d.Allowed != d.Otherwise, d.Allowed))
+			"allowed: "+textIf(d.Allowed != d.Otherwise, d.Allowed),
+			"stops: "+textIf(d.HasStops, "["+strings.Join(d.Stops, ", ")+"]"),
+			"holdout: "+textIf(d.Holdout > 0, strconv.FormatFloat(d.Holdout, 'g', -1, 64)))
 		for _, r := range d.Rules {
 			add("rule", d.Name+"."+r.Name, "when: "+r.When, "then: "+r.Then, "shadow: "+textIf(r.Shadow, "true"))
 		}

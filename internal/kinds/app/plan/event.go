@@ -34,6 +34,8 @@ type Event struct {
 	byID     map[uint32]int
 	app      string
 	fields   map[string]int
+	members  []*member
+	trims    bool
 	id, time int // indexes of fields, or -1
 	owners   []*Target
 	derived  []*rule.Expression
@@ -61,8 +63,12 @@ type source struct {
 	label *Label // or nil
 }
 
-// takes reports whether a label counts in the series. Only a mark has a since.
-func (s *source) takes(l *pb.Label) bool {
+// takes reports whether a fact counts in the series. Only the label of a mark has a since.
+func (s *source) takes(fact Fact) bool {
+	l := fact.Label
+	if l == nil {
+		return s.label == nil || !fact.Stopped
+	}
 	return s.label != nil && l.Id == s.label.Id && (l.Since == 0 || l.Since == s.label.Since)
 }
 
@@ -104,28 +110,41 @@ func (e *Event) OwnerKey(row Row, spread uint64) string {
 // Widen returns a row of all columns, with only the fields set.
 func (e *Event) Widen(row Row) Row { return append(row, make(Row, len(e.Columns)-len(row))...) }
 
-// Derive computes the derived values of a row of all columns.
-func (e *Event) Derive(row Row) {
-	for i, expression := range e.derived {
-		row[len(row)-len(e.derived)+i] = expression.Evaluate(row)
-	}
+// Fact is what a record says about an event: that it has happened, or that its label has changed.
+type Fact struct {
+	// Label is the new value, or nil for the event itself.
+	Label *pb.Label
+	// Stopped says that the event was stopped, and had no label before. A stopped event is no evidence, so it joins the
+	// series of a label only with its first value.
+	Stopped bool
 }
 
-// Sample adds an event to the series that were added after an apply time. With 0, those are all. With a label, it adds
-// the mark of that label instead.
-func (t *Target) Sample(b *aggregate.Builder, row Row, label *pb.Label, at, after int64) {
+// FactOf returns the fact of a stored event or mark. A mark itself knows whether its event was stopped.
+func FactOf(event *pb.Event, stopped bool) Fact {
+	if mark := event.GetMark(); mark != nil {
+		return Fact{Label: mark.Label, Stopped: mark.Stopped}
+	}
+	return Fact{Stopped: stopped}
+}
+
+// Sample adds a fact about an event to the series that were added after an apply time. With 0, those are all.
+func (t *Target) Sample(b *aggregate.Builder, row Row, fact Fact, at, after int64) {
 	for _, s := range t.sources {
 		var value any
 		if s.field >= 0 {
 			value = row[s.field]
 		}
-		switch {
-		case s.Since <= after || s.field >= 0 && value == nil || label != nil && !s.takes(label):
-		case s.where != nil && s.where.Evaluate(row) != true:
-		case label != nil:
-			b.Add(s.Shape.Id, aggregate.NewMark(at, label))
-		default:
+		if s.Since <= after || s.field >= 0 && value == nil || !s.takes(fact) {
+			continue
+		}
+		if s.where != nil && s.where.Evaluate(row) != true {
+			continue
+		}
+		if fact.Label == nil || fact.Stopped {
 			b.Add(s.Shape.Id, aggregate.NewSample(s.Shape, at, value))
+		}
+		if fact.Label != nil && (fact.Label.Value || !fact.Stopped) { // a first false value has nothing to withdraw
+			b.Add(s.Shape.Id, aggregate.NewMark(at, fact.Label))
 		}
 	}
 }
@@ -139,7 +158,7 @@ func Evaluate(e *pb.Entity, q *pb.Query, at int64) (any, aggregate.Precision) {
 func EvaluateFor(e *pb.Entity, q *pb.Query, at, arrived int64) (any, aggregate.Precision) {
 	value, precision := aggregate.EvaluateFor(e, q, at, arrived)
 	if MissesHistory(q, at) {
-		precision = aggregate.Incomplete
+		precision = max(precision, aggregate.Incomplete)
 	}
 	return value, precision
 }

@@ -22,6 +22,8 @@ type feature struct {
 	entity string
 	// source is equal for features of the same samples, and definition for those of the same value.
 	source, definition string
+	// column is the definition without the paths of the fields. A model keeps its input when a member moves.
+	column string
 }
 
 func featuresOf(s *appv1.Spec) (all []feature) {
@@ -29,13 +31,14 @@ func featuresOf(s *appv1.Spec) (all []feature) {
 		for _, f := range entity.Features {
 			event := spec.Find(s.Events, f.Event)
 			fields := append(slices.Clip(entity.Key), f.Field, spec.Find(event.Fields, event.Time))
-			source := fmt.Sprintf("%s %d %s %q%s", entity.Name, len(entity.Key), f.Event, f.Where,
-				describeFields(append(fields, fieldsIn(f.Where, event)...)))
+			fields = append(fields, fieldsIn(f.Where, event)...)
+			source := fmt.Sprintf("%s %d %s %q%s", entity.Name, len(entity.Key), f.Event, f.Where, describeFields(fields))
 			if f.Label != "" {
 				source += fmt.Sprintf(" label %d", labelID(s, spec.Find(s.Labels, f.Label)))
 			}
-			definition := fmt.Sprintf("%s %d %d %v %d", source, f.Aggregate, f.WindowMicros, f.Q, f.N)
-			all = append(all, feature{f, entity.Name, source, definition})
+			column := fmt.Sprintf("%s %d %d %v %d", source, f.Aggregate, f.WindowMicros, f.Q, f.N)
+			paths := describePaths(fields, event)
+			all = append(all, feature{f, entity.Name, source + paths, column + paths, column})
 		}
 	}
 	return all
@@ -53,6 +56,16 @@ func fieldsIn(expression string, event *appv1.EventSpec) (fields []*appv1.Field)
 func describeFields(fields []*appv1.Field) (text string) {
 	for _, field := range fields {
 		text += fmt.Sprintf(" %s:%d", field.GetName(), field.GetType())
+	}
+	return text
+}
+
+// describePaths takes the paths from the event, because the key of an entity may lie elsewhere in each type.
+func describePaths(fields []*appv1.Field, event *appv1.EventSpec) (text string) {
+	for _, field := range fields {
+		if from := spec.Find(event.Fields, field.GetName()).GetFrom(); len(from) > 0 {
+			text += fmt.Sprintf(" %s from %q", field.Name, from)
+		}
 	}
 	return text
 }
@@ -77,7 +90,7 @@ func columnHashes(s *appv1.Spec, event *appv1.EventSpec) map[string]uint64 {
 		ids[f.Name] = hash(describeFields([]*appv1.Field{f}))
 	}
 	for _, f := range featuresOf(s) {
-		ids[f.entity+"."+f.Name] = hash(f.definition)
+		ids[f.entity+"."+f.Name] = hash(f.column)
 	}
 	for _, d := range s.Derived {
 		ids[d.Name] = hash(qualifiedName.ReplaceAllStringFunc(d.Expression, func(name string) string {

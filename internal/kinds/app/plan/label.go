@@ -1,9 +1,12 @@
 package plan
 
 import (
+	"cmp"
 	"strconv"
 	"strings"
 	"unicode"
+
+	"github.com/tidwall/gjson"
 
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	"github.com/granary-dev/granary/internal/kinds/rule"
@@ -62,9 +65,10 @@ func (v *Version) compileLabels(e *Event) (fault *rule.Fault) {
 	return nil
 }
 
-// Read returns the label that an event gives, with the id of the labelled event. It returns nil if the event lacks a
-// valid id, or if the value is null.
-func (s *LabelSource) Read(row Row, arrived int64) (id string, _ *pb.Label) {
+// Read returns the label that a stored event gives, with the id of the labelled event. It returns nil if the event lacks
+// a valid id, or if the value is null.
+func (s *LabelSource) Read(json string, arrived int64) (id string, _ *pb.Label) {
+	row := s.event.Read(json)
 	var value any = true
 	if s.value != nil {
 		value = s.value.Evaluate(row)
@@ -75,6 +79,18 @@ func (s *LabelSource) Read(row Row, arrived int64) (id string, _ *pb.Label) {
 	if id == "" || value == nil || !ValidID(id) {
 		return "", nil
 	}
+	imported := s.event.Implicit && gjson.Get(json, spec.LabelImportedMember).Type == gjson.True
 	return id, &pb.Label{Id: s.Id, Name: s.Name, Value: value == true, Time: s.event.Time(row, arrived),
-		Untimed: s.event.Time(row, -1) < 0, Arrived: arrived}
+		Untimed: s.event.Time(row, -1) < 0, Arrived: arrived, Imported: imported}
+}
+
+// Replaces reports whether a value of a label wins over an earlier one, which may be nil.
+func Replaces(next, earlier *pb.Label) bool {
+	switch {
+	case earlier == nil:
+		return true
+	case next.Imported != earlier.Imported:
+		return earlier.Imported
+	}
+	return cmp.Or(cmp.Compare(next.Time, earlier.Time), cmp.Compare(next.Arrived, earlier.Arrived)) >= 0
 }

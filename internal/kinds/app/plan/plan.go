@@ -11,6 +11,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	"github.com/granary-dev/granary/internal/kinds/rule"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -43,6 +45,16 @@ type Entity struct {
 	Prefix string
 	// Queries has one element for each feature.
 	Queries []*pb.Query
+	// liveQueries are those of a decision on an event that is not history.
+	liveQueries []*pb.Query
+}
+
+// QueriesFor returns the queries of a decision. History comes in order, so its decisions never look ahead.
+func (e *Entity) QueriesFor(history bool) []*pb.Query {
+	if history {
+		return e.Queries
+	}
+	return e.liveQueries
 }
 
 var (
@@ -134,16 +146,20 @@ func Compile(version *pb.Version) (*Version, error) {
 	}
 	for _, e := range version.Spec.Entities {
 		entity := &Entity{EntitySpec: e, Prefix: version.Spec.App + "/" + e.Name + "/",
-			Queries: make([]*pb.Query, len(e.Features))}
+			Queries: make([]*pb.Query, len(e.Features)), liveQueries: make([]*pb.Query, len(e.Features))}
 		v.Entities = append(v.Entities, entity)
 	}
+	meaning := meaningOf(version.Spec)
 	for _, s := range version.Series {
 		entity := v.Entity(s.Entity)
 		for _, name := range s.Features {
 			i := spec.Index(entity.Features, name)
 			f := entity.Features[i]
 			entity.Queries[i] = &pb.Query{Series: s.Shape.Id, Aggregate: f.Aggregate, Window: f.WindowMicros, Q: f.Q,
-				N: f.N, Input: f.Field.GetType(), IncompleteBefore: s.IncompleteBefore, Labels: f.Label != ""}
+				N: f.N, Input: f.Field.GetType(), IncompleteBefore: s.IncompleteBefore, Labels: f.Label != "",
+				ZeroIfEmpty: meaning.emptySumIsZero && f.Aggregate == appv1.Aggregate_AGGREGATE_SUM}
+			entity.liveQueries[i] = proto.CloneOf(entity.Queries[i])
+			entity.liveQueries[i].Ahead = meaning.ahead.Microseconds()
 		}
 	}
 	for _, e := range version.Spec.Events {
@@ -158,7 +174,8 @@ func Compile(version *pb.Version) (*Version, error) {
 
 func (v *Version) compileEvent(declared *appv1.EventSpec) (*Event, *rule.Fault) {
 	e := &Event{EventSpec: declared, app: v.Spec.App, fields: map[string]int{},
-		id: spec.Index(declared.Fields, declared.Id), time: spec.Index(declared.Fields, declared.Time)}
+		id: spec.Index(declared.Fields, declared.Id), time: spec.Index(declared.Fields, declared.Time),
+		members: membersOf(declared.Fields), trims: meaningOf(v.Spec).trims}
 	for i, f := range declared.Fields {
 		e.fields[f.Name] = i
 		e.Columns = append(e.Columns, Column{Name: f.Name, Type: f.Type})

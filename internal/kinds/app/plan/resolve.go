@@ -209,7 +209,7 @@ func Warnings(app *pb.App, r Resolution) (warnings []string) {
 		}
 	}
 	for _, before := range app.Active.GetSpec().GetEntities() {
-		sameField := func(a, b *appv1.Field) bool { return proto.Equal(a, b) }
+		sameField := func(a, b *appv1.Field) bool { return a.Name == b.Name && a.Type == b.Type }
 		if after := spec.Find(r.Version.Spec.Entities, before.Name); after == nil {
 			warnings = append(warnings, fmt.Sprintf("the grains of %s stay until the app is deleted, without a ttl, "+
 				"because they may store events", before.Name))

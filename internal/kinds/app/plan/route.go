@@ -15,12 +15,13 @@ type Stored struct {
 	// Event is nil unless the active version declares the event. Row has its fields.
 	Event *Event
 	Row   Row
+	// Stopped is set by the caller once it knows the decision.
+	Stopped bool
 
 	app     *App
-	mark    *pb.Mark
+	event   *pb.Event
 	arrived int64
 	pending *Event
-	json    string
 }
 
 // Decides reports whether the active version decides on a type of event.
@@ -35,7 +36,7 @@ func (a *App) Read(event *pb.Event, arrived int64) Stored {
 		arrived = event.Mark.Arrived
 	}
 	s := Stored{Time: arrived, Event: a.Active.Event(event.Type), pending: a.Pending.Event(event.Type), app: a,
-		mark: event.Mark, arrived: arrived, json: event.Json}
+		event: event, arrived: arrived}
 	if s.Event != nil {
 		s.Row = s.Event.DefaultTime(s.Event.Read(event.Json), arrived)
 		s.Time = s.Event.Time(s.Row, arrived)
@@ -60,7 +61,7 @@ func (s *Stored) readings(after int64) iter.Seq[reading] {
 		}
 		// The pending version shares its older series and labels with the active one.
 		if s.pending != nil && s.app.Pending.Applied > after {
-			row := s.pending.DefaultTime(s.pending.Read(s.json), s.arrived)
+			row := s.pending.DefaultTime(s.pending.Read(s.event.Json), s.arrived)
 			yield(reading{s.pending, row, max(after, s.app.Active.Applied)})
 		}
 	}
@@ -87,7 +88,7 @@ func (s *Stored) Deliveries(after int64) (deliveries []*pb.Delivery) {
 			if i == len(all) {
 				all = append(all, collected{key: key})
 			}
-			t.Sample(&all[i].Builder, r.row, s.mark.GetLabel(), at, r.after)
+			t.Sample(&all[i].Builder, r.row, FactOf(s.event, s.Stopped), at, r.after)
 		}
 	}
 	for _, c := range all {
@@ -101,7 +102,7 @@ func (s *Stored) Deliveries(after int64) (deliveries []*pb.Delivery) {
 // Labels covers the labels that were added after an apply time. It returns the event's id, if it has one, the labels
 // that it can get, and those that it gives.
 func (s *Stored) Labels(after int64) (id string, expected []*pb.Expected, given []*pb.Labelling) {
-	if s.mark != nil || s.Event.unlabelled() && s.pending.unlabelled() {
+	if s.event.Mark != nil || s.Event.unlabelled() && s.pending.unlabelled() {
 		return "", nil, nil
 	}
 	for r := range s.readings(after) {
@@ -111,8 +112,8 @@ func (s *Stored) Labels(after int64) (id string, expected []*pb.Expected, given 
 				id, expected = own, append(expected, &pb.Expected{Label: label.Id, Since: label.Since})
 			}
 		}
-		for _, source := range r.Gives { // a label records whether its time was given
-			if target, label := source.Read(r.Read(s.json), s.arrived); label != nil && source.Since > r.after {
+		for _, source := range r.Gives {
+			if target, label := source.Read(s.event.Json, s.arrived); label != nil && source.Since > r.after {
 				given = append(given, &pb.Labelling{Key: CaseKey(r.app, source.Event, target), Label: label})
 			}
 		}

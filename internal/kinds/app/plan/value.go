@@ -63,6 +63,9 @@ func Append(row *appv1.FeatureRow, value any, precision aggregate.Precision) {
 		row.Approximate = append(row.Approximate, i)
 	case aggregate.Incomplete:
 		row.Incomplete = append(row.Incomplete, i)
+	case aggregate.Cut:
+		row.Incomplete = append(row.Incomplete, i)
+		row.Cut = append(row.Cut, i)
 	}
 	row.Values = append(row.Values, ToProto(value))
 }

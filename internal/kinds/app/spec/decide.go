@@ -31,7 +31,7 @@ var outcomeName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,63}$`)
 // decision returns the nodes of the rules, which can be checked only once the models are known.
 func (p *parser) decision(def pair) []*yaml.Node {
 	event := lookup(&p.reader, def.key, "event", def.key.Value, p.declaredEvents())
-	o := p.options(def.value, "a decision", "entity", "rules", "otherwise", "blocked", "allowed")
+	o := p.options(def.value, "a decision", "entity", "rules", "otherwise", "blocked", "allowed", "stops", "holdout")
 	if event == nil {
 		return nil
 	}
@@ -44,6 +44,7 @@ func (p *parser) decision(def pair) []*yaml.Node {
 	d.Blocked = cmp.Or(p.outcome(o["blocked"], "an outcome"), DefaultBlocked)
 	d.Allowed = cmp.Or(p.outcome(o["allowed"], "an outcome"), d.Otherwise)
 	p.spec.Decide = append(p.spec.Decide, d)
+	p.decideOptions[d.Name] = o
 	if n := o["rules"]; n != nil && n.Kind == yaml.SequenceNode && len(n.Content) == 0 {
 		return nil
 	} else if n != nil && n.Kind != yaml.SequenceNode {
@@ -98,5 +99,8 @@ func (p *parser) rules(d *appv1.DecideSpec, nodes []*yaml.Node) {
 			}
 		}
 		d.Rules = append(d.Rules, r)
+	}
+	if len(p.problems) == 0 {
+		p.stops(d, p.decideOptions[d.Name])
 	}
 }

@@ -24,6 +24,9 @@ const (
 	LabelTimeField  = "at"
 )
 
+// LabelImportedMember is true in the implicit events that an import makes from the label column of a file.
+const LabelImportedMember = "imported"
+
 // LabelEvent returns the name of the event that every label gets.
 func LabelEvent(label string) string { return label + "_label" }
 

@@ -10,7 +10,6 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/granary-dev/granary/internal/base/excerpt"
-	"github.com/granary-dev/granary/internal/base/spelling"
 	"github.com/granary-dev/granary/internal/kinds/rule"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
@@ -25,7 +24,7 @@ func ParseWith(source string, files Files) (*appv1.Spec, error) {
 		return nil, Problems{*problem}
 	}
 	p := &parser{reader: reader{lines: strings.Split(source, "\n")}, spec: &appv1.Spec{}, files: files,
-		variables: map[string][]rule.Variable{}}
+		variables: map[string][]rule.Variable{}, decideOptions: map[string]map[string]*yaml.Node{}}
 	if p.file(root); len(p.problems) > 0 {
 		slices.SortStableFunc(p.problems, func(a, b Problem) int { return cmp.Or(a.Line-b.Line, a.Column-b.Column) })
 		return nil, p.problems
@@ -40,11 +39,14 @@ type parser struct {
 	files                  Files
 	// variables has the fields, features and derived values of each declared event.
 	variables map[string][]rule.Variable
+	// decideOptions has the keys under decide for each event.
+	decideOptions map[string]map[string]*yaml.Node
 }
 
 // file stops after a section with problems, which would cause more in the sections that refer to it.
 func (p *parser) file(root *yaml.Node) {
-	sections := p.options(root, "the file", "app", "events", "entities", "labels", "derive", "models", "decide")
+	sections := p.options(root, "the file",
+		"app", "edition", "events", "entities", "labels", "derive", "models", "decide")
 	for _, key := range []string{"app", "events", "entities"} {
 		if n := sections[key]; len(p.problems) == 0 && (n == nil || n.Kind == yaml.MappingNode && len(n.Content) == 0) {
 			p.fail(root, "%s is missing; a file needs app, events and entities", key)
@@ -54,6 +56,7 @@ func (p *parser) file(root *yaml.Node) {
 		p.fail(sections["app"], "%q cannot name an app: use up to 64 of a-z, 0-9, '-' and '_', starting with a letter",
 			excerpt.Of(p.spec.App))
 	}
+	p.spec.Edition = uint32(p.number(sections["edition"], "edition", 1, LatestEdition, true))
 	var owners []*yaml.Node
 	for _, e := range p.pairs(sections["events"], "events", MaxEvents) {
 		owners = append(owners, p.event(e))
@@ -104,26 +107,13 @@ func (p *parser) decisions(sections map[string]*yaml.Node, labelled []*yaml.Node
 	}
 }
 
-var typeNames = []string{"string", "int", "double", "bool", "time"}
-
-var typeSynonyms = map[string]string{
-	"text": "string", "str": "string", "integer": "int", "long": "int", "int64": "int", "float": "double",
-	"number": "double", "decimal": "double", "boolean": "bool", "timestamp": "time", "datetime": "time", "date": "time",
-}
-
 // event returns the node of the owner, which can be checked only once the entities are known.
 func (p *parser) event(e pair) *yaml.Node {
 	event := &appv1.EventSpec{Name: p.name(e.key, "an event", plainName, Names(p.spec.Events))}
 	o := p.options(e.value, "an event", "fields", "id", "time", "owner")
 	before := len(p.problems)
 	for _, f := range p.pairs(o["fields"], "fields", MaxFields) {
-		name, typ := p.name(f.key, "a field", fieldName, Names(event.Fields)), p.text(f.value, "a type")
-		if synonym := typeSynonyms[strings.ToLower(typ)]; synonym != "" {
-			p.fail(f.value, "unknown type %q; did you mean %q?", typ, synonym)
-		} else if !slices.Contains(typeNames, typ) {
-			p.fail(f.value, "%s", spelling.Unknown("type", typ, typeNames))
-		}
-		event.Fields = append(event.Fields, &appv1.Field{Name: name, Type: appv1.Type(slices.Index(typeNames, typ) + 1)})
+		event.Fields = append(event.Fields, p.declareField(event, f))
 	}
 	if len(event.Fields) == 0 && len(p.problems) == 0 {
 		p.fail(e.key, "the event has no fields; add some, such as fields: {user: string, amount: double}")

@@ -40,6 +40,20 @@ const (
 	MaxStale  = time.Minute
 )
 
+// LatestEdition is the edition that new files should name.
+const LatestEdition = 2
+
+// HasNewKeys reports whether a file uses a key that version 1 of the app kinds would ignore.
+func HasNewKeys(s *appv1.Spec) bool {
+	for _, e := range s.Events {
+		if slices.ContainsFunc(e.Fields, func(f *appv1.Field) bool { return f.Required || len(f.From) > 0 }) {
+			return true
+		}
+	}
+	hasKeys := func(d *appv1.DecideSpec) bool { return d.HasStops || d.Holdout > 0 }
+	return s.Edition > 1 || slices.ContainsFunc(s.Decide, hasKeys)
+}
+
 type named interface{ GetName() string }
 
 // Index returns the index of the item with a name, or -1.

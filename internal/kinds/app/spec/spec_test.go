@@ -10,6 +10,7 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
+	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -131,8 +132,10 @@ func FuzzParse(f *testing.F) {
 		}
 		for _, e := range v.Events {
 			row := e.Widen(e.Read(`{"card":"1","cents":2,"rate":0.5,"type":"t","at":5}`))
-			if e.Derive(row); e.Decider != nil {
-				e.Decider.Decide(row, make([]*pb.Model, len(e.Decider.Models)), nil, 0)
+			precisions := make([]aggregate.Precision, len(row))
+			e.DeriveWith(row, precisions)
+			if e.Decider != nil {
+				e.Decider.Decide(plan.Input{Row: row, Precisions: precisions, Models: make([]*pb.Model, len(e.Decider.Models))})
 			}
 		}
 	})

@@ -50,7 +50,11 @@ type Decision struct {
 	// The names of the features, as ENTITY.FEATURE, and then of the derived values.
 	Features []string `protobuf:"bytes,12,rep,name=features,proto3" json:"features,omitempty"`
 	// Their values.
-	Row           *FeatureRow `protobuf:"bytes,13,opt,name=row,proto3" json:"row,omitempty"`
+	Row *FeatureRow `protobuf:"bytes,13,opt,name=row,proto3" json:"row,omitempty"`
+	// The outcome keeps the event from taking place, so the lack of a label is no evidence. It is never set for history.
+	Stopped bool `protobuf:"varint,14,opt,name=stopped,proto3" json:"stopped,omitempty"`
+	// Set if a model would have stopped the event, which was let through so that its label can be learnt.
+	Holdout       *Holdout `protobuf:"bytes,15,opt,name=holdout,proto3" json:"holdout,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -176,6 +180,84 @@ func (x *Decision) GetRow() *FeatureRow {
 	return nil
 }
 
+func (x *Decision) GetStopped() bool {
+	if x != nil {
+		return x.Stopped
+	}
+	return false
+}
+
+func (x *Decision) GetHoldout() *Holdout {
+	if x != nil {
+		return x.Holdout
+	}
+	return nil
+}
+
+// Holdout is the stop that an event was spared.
+type Holdout struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The outcome that the event would have had.
+	Outcome string `protobuf:"bytes,1,opt,name=outcome,proto3" json:"outcome,omitempty"`
+	// The rule that would have given it.
+	Rule string `protobuf:"bytes,2,opt,name=rule,proto3" json:"rule,omitempty"`
+	// The number of such events that this one stands for: the inverse of its chance to pass.
+	Weight        float64 `protobuf:"fixed64,3,opt,name=weight,proto3" json:"weight,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Holdout) Reset() {
+	*x = Holdout{}
+	mi := &file_granary_app_v1_decision_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Holdout) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Holdout) ProtoMessage() {}
+
+func (x *Holdout) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_decision_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Holdout.ProtoReflect.Descriptor instead.
+func (*Holdout) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_decision_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Holdout) GetOutcome() string {
+	if x != nil {
+		return x.Outcome
+	}
+	return ""
+}
+
+func (x *Holdout) GetRule() string {
+	if x != nil {
+		return x.Rule
+	}
+	return ""
+}
+
+func (x *Holdout) GetWeight() float64 {
+	if x != nil {
+		return x.Weight
+	}
+	return 0
+}
+
 // Score is the output of a model.
 type Score struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -193,7 +275,7 @@ type Score struct {
 
 func (x *Score) Reset() {
 	*x = Score{}
-	mi := &file_granary_app_v1_decision_proto_msgTypes[1]
+	mi := &file_granary_app_v1_decision_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -205,7 +287,7 @@ func (x *Score) String() string {
 func (*Score) ProtoMessage() {}
 
 func (x *Score) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_decision_proto_msgTypes[1]
+	mi := &file_granary_app_v1_decision_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -218,7 +300,7 @@ func (x *Score) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Score.ProtoReflect.Descriptor instead.
 func (*Score) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_decision_proto_rawDescGZIP(), []int{1}
+	return file_granary_app_v1_decision_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Score) GetModel() string {
@@ -266,7 +348,7 @@ type Contribution struct {
 
 func (x *Contribution) Reset() {
 	*x = Contribution{}
-	mi := &file_granary_app_v1_decision_proto_msgTypes[2]
+	mi := &file_granary_app_v1_decision_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -278,7 +360,7 @@ func (x *Contribution) String() string {
 func (*Contribution) ProtoMessage() {}
 
 func (x *Contribution) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_decision_proto_msgTypes[2]
+	mi := &file_granary_app_v1_decision_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -291,7 +373,7 @@ func (x *Contribution) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Contribution.ProtoReflect.Descriptor instead.
 func (*Contribution) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_decision_proto_rawDescGZIP(), []int{2}
+	return file_granary_app_v1_decision_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Contribution) GetModel() string {
@@ -337,7 +419,7 @@ type Shadow struct {
 
 func (x *Shadow) Reset() {
 	*x = Shadow{}
-	mi := &file_granary_app_v1_decision_proto_msgTypes[3]
+	mi := &file_granary_app_v1_decision_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -349,7 +431,7 @@ func (x *Shadow) String() string {
 func (*Shadow) ProtoMessage() {}
 
 func (x *Shadow) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_decision_proto_msgTypes[3]
+	mi := &file_granary_app_v1_decision_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -362,7 +444,7 @@ func (x *Shadow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shadow.ProtoReflect.Descriptor instead.
 func (*Shadow) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_decision_proto_rawDescGZIP(), []int{3}
+	return file_granary_app_v1_decision_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Shadow) GetOutcome() string {
@@ -405,7 +487,7 @@ type Decided struct {
 
 func (x *Decided) Reset() {
 	*x = Decided{}
-	mi := &file_granary_app_v1_decision_proto_msgTypes[4]
+	mi := &file_granary_app_v1_decision_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -417,7 +499,7 @@ func (x *Decided) String() string {
 func (*Decided) ProtoMessage() {}
 
 func (x *Decided) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_decision_proto_msgTypes[4]
+	mi := &file_granary_app_v1_decision_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -430,7 +512,7 @@ func (x *Decided) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Decided.ProtoReflect.Descriptor instead.
 func (*Decided) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_decision_proto_rawDescGZIP(), []int{4}
+	return file_granary_app_v1_decision_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Decided) GetApp() string {
@@ -472,7 +554,7 @@ var File_granary_app_v1_decision_proto protoreflect.FileDescriptor
 
 const file_granary_app_v1_decision_proto_rawDesc = "" +
 	"\n" +
-	"\x1dgranary/app/v1/decision.proto\x12\x0egranary.app.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19granary/app/v1/spec.proto\"\xbb\x03\n" +
+	"\x1dgranary/app/v1/decision.proto\x12\x0egranary.app.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19granary/app/v1/spec.proto\"\x88\x04\n" +
 	"\bDecision\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aoutcome\x18\x02 \x01(\tR\aoutcome\x12\x12\n" +
@@ -487,7 +569,13 @@ const file_granary_app_v1_decision_proto_rawDesc = "" +
 	" \x03(\tR\vunavailable\x12\x16\n" +
 	"\x06listed\x18\v \x01(\tR\x06listed\x12\x1a\n" +
 	"\bfeatures\x18\f \x03(\tR\bfeatures\x12,\n" +
-	"\x03row\x18\r \x01(\v2\x1a.granary.app.v1.FeatureRowR\x03row\"v\n" +
+	"\x03row\x18\r \x01(\v2\x1a.granary.app.v1.FeatureRowR\x03row\x12\x18\n" +
+	"\astopped\x18\x0e \x01(\bR\astopped\x121\n" +
+	"\aholdout\x18\x0f \x01(\v2\x17.granary.app.v1.HoldoutR\aholdout\"O\n" +
+	"\aHoldout\x12\x18\n" +
+	"\aoutcome\x18\x01 \x01(\tR\aoutcome\x12\x12\n" +
+	"\x04rule\x18\x02 \x01(\tR\x04rule\x12\x16\n" +
+	"\x06weight\x18\x03 \x01(\x01R\x06weight\"v\n" +
 	"\x05Score\x12\x14\n" +
 	"\x05model\x18\x01 \x01(\tR\x05model\x12\x19\n" +
 	"\x05value\x18\x02 \x01(\x01H\x00R\x05value\x88\x01\x01\x12\x1a\n" +
@@ -522,30 +610,32 @@ func file_granary_app_v1_decision_proto_rawDescGZIP() []byte {
 	return file_granary_app_v1_decision_proto_rawDescData
 }
 
-var file_granary_app_v1_decision_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_granary_app_v1_decision_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_granary_app_v1_decision_proto_goTypes = []any{
 	(*Decision)(nil),              // 0: granary.app.v1.Decision
-	(*Score)(nil),                 // 1: granary.app.v1.Score
-	(*Contribution)(nil),          // 2: granary.app.v1.Contribution
-	(*Shadow)(nil),                // 3: granary.app.v1.Shadow
-	(*Decided)(nil),               // 4: granary.app.v1.Decided
-	(*FeatureRow)(nil),            // 5: granary.app.v1.FeatureRow
-	(*Value)(nil),                 // 6: granary.app.v1.Value
-	(*timestamppb.Timestamp)(nil), // 7: google.protobuf.Timestamp
+	(*Holdout)(nil),               // 1: granary.app.v1.Holdout
+	(*Score)(nil),                 // 2: granary.app.v1.Score
+	(*Contribution)(nil),          // 3: granary.app.v1.Contribution
+	(*Shadow)(nil),                // 4: granary.app.v1.Shadow
+	(*Decided)(nil),               // 5: granary.app.v1.Decided
+	(*FeatureRow)(nil),            // 6: granary.app.v1.FeatureRow
+	(*Value)(nil),                 // 7: granary.app.v1.Value
+	(*timestamppb.Timestamp)(nil), // 8: google.protobuf.Timestamp
 }
 var file_granary_app_v1_decision_proto_depIdxs = []int32{
-	1, // 0: granary.app.v1.Decision.scores:type_name -> granary.app.v1.Score
-	2, // 1: granary.app.v1.Decision.contributions:type_name -> granary.app.v1.Contribution
-	3, // 2: granary.app.v1.Decision.shadow:type_name -> granary.app.v1.Shadow
-	5, // 3: granary.app.v1.Decision.row:type_name -> granary.app.v1.FeatureRow
-	6, // 4: granary.app.v1.Contribution.value:type_name -> granary.app.v1.Value
-	7, // 5: granary.app.v1.Decided.time:type_name -> google.protobuf.Timestamp
-	0, // 6: granary.app.v1.Decided.decision:type_name -> granary.app.v1.Decision
-	7, // [7:7] is the sub-list for method output_type
-	7, // [7:7] is the sub-list for method input_type
-	7, // [7:7] is the sub-list for extension type_name
-	7, // [7:7] is the sub-list for extension extendee
-	0, // [0:7] is the sub-list for field type_name
+	2, // 0: granary.app.v1.Decision.scores:type_name -> granary.app.v1.Score
+	3, // 1: granary.app.v1.Decision.contributions:type_name -> granary.app.v1.Contribution
+	4, // 2: granary.app.v1.Decision.shadow:type_name -> granary.app.v1.Shadow
+	6, // 3: granary.app.v1.Decision.row:type_name -> granary.app.v1.FeatureRow
+	1, // 4: granary.app.v1.Decision.holdout:type_name -> granary.app.v1.Holdout
+	7, // 5: granary.app.v1.Contribution.value:type_name -> granary.app.v1.Value
+	8, // 6: granary.app.v1.Decided.time:type_name -> google.protobuf.Timestamp
+	0, // 7: granary.app.v1.Decided.decision:type_name -> granary.app.v1.Decision
+	8, // [8:8] is the sub-list for method output_type
+	8, // [8:8] is the sub-list for method input_type
+	8, // [8:8] is the sub-list for extension type_name
+	8, // [8:8] is the sub-list for extension extendee
+	0, // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_granary_app_v1_decision_proto_init() }
@@ -554,14 +644,14 @@ func file_granary_app_v1_decision_proto_init() {
 		return
 	}
 	file_granary_app_v1_spec_proto_init()
-	file_granary_app_v1_decision_proto_msgTypes[1].OneofWrappers = []any{}
+	file_granary_app_v1_decision_proto_msgTypes[2].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_app_v1_decision_proto_rawDesc), len(file_granary_app_v1_decision_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   5,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -212,7 +212,9 @@ type Spec struct {
 	// The models.
 	Models []*ModelSpec `protobuf:"bytes,6,rep,name=models,proto3" json:"models,omitempty"`
 	// The rules for each type of event that is decided.
-	Decide        []*DecideSpec `protobuf:"bytes,7,rep,name=decide,proto3" json:"decide,omitempty"`
+	Decide []*DecideSpec `protobuf:"bytes,7,rep,name=decide,proto3" json:"decide,omitempty"`
+	// The edition of the file, or 0 if it names none, which means 1.
+	Edition       uint32 `protobuf:"varint,8,opt,name=edition,proto3" json:"edition,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -296,13 +298,25 @@ func (x *Spec) GetDecide() []*DecideSpec {
 	return nil
 }
 
+func (x *Spec) GetEdition() uint32 {
+	if x != nil {
+		return x.Edition
+	}
+	return 0
+}
+
 // Field is a declared member of an event.
 type Field struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Its name in the JSON object.
+	// Its name, which is also that of its member in the JSON object unless from is set.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// Its type.
-	Type          Type `protobuf:"varint,2,opt,name=type,proto3,enum=granary.app.v1.Type" json:"type,omitempty"`
+	Type Type `protobuf:"varint,2,opt,name=type,proto3,enum=granary.app.v1.Type" json:"type,omitempty"`
+	// The paths into the JSON object, of which the first with a value counts. Dots separate members and indexes, and a
+	// backslash escapes the next character.
+	From []string `protobuf:"bytes,3,rep,name=from,proto3" json:"from,omitempty"`
+	// An event without a value for it is refused.
+	Required      bool `protobuf:"varint,4,opt,name=required,proto3" json:"required,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -351,12 +365,26 @@ func (x *Field) GetType() Type {
 	return Type_TYPE_UNSPECIFIED
 }
 
+func (x *Field) GetFrom() []string {
+	if x != nil {
+		return x.From
+	}
+	return nil
+}
+
+func (x *Field) GetRequired() bool {
+	if x != nil {
+		return x.Required
+	}
+	return false
+}
+
 // EventSpec declares a type of event.
 type EventSpec struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Its name.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// Its fields. Each may be absent.
+	// Its fields. Each may be absent, unless it is required.
 	Fields []*Field `protobuf:"bytes,2,rep,name=fields,proto3" json:"fields,omitempty"`
 	// The field by which events are deduplicated, if any.
 	Id string `protobuf:"bytes,3,opt,name=id,proto3" json:"id,omitempty"`
@@ -982,7 +1010,13 @@ type DecideSpec struct {
 	// The outcome for a blocked key.
 	Blocked string `protobuf:"bytes,4,opt,name=blocked,proto3" json:"blocked,omitempty"`
 	// The outcome for an allowed key.
-	Allowed       string `protobuf:"bytes,5,opt,name=allowed,proto3" json:"allowed,omitempty"`
+	Allowed string `protobuf:"bytes,5,opt,name=allowed,proto3" json:"allowed,omitempty"`
+	// The outcomes after which no label can be expected, if has_stops is set.
+	Stops []string `protobuf:"bytes,6,rep,name=stops,proto3" json:"stops,omitempty"`
+	// The file lists the stops. Otherwise they are "decline" and the outcome for a blocked key.
+	HasStops bool `protobuf:"varint,7,opt,name=has_stops,json=hasStops,proto3" json:"has_stops,omitempty"`
+	// The share of the models' stops that is let through.
+	Holdout       float64 `protobuf:"fixed64,8,opt,name=holdout,proto3" json:"holdout,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1050,6 +1084,27 @@ func (x *DecideSpec) GetAllowed() string {
 		return x.Allowed
 	}
 	return ""
+}
+
+func (x *DecideSpec) GetStops() []string {
+	if x != nil {
+		return x.Stops
+	}
+	return nil
+}
+
+func (x *DecideSpec) GetHasStops() bool {
+	if x != nil {
+		return x.HasStops
+	}
+	return false
+}
+
+func (x *DecideSpec) GetHoldout() float64 {
+	if x != nil {
+		return x.Holdout
+	}
+	return 0
 }
 
 // RuleSpec declares a rule.
@@ -1333,8 +1388,10 @@ type FeatureRow struct {
 	Values []*Value `protobuf:"bytes,1,rep,name=values,proto3" json:"values,omitempty"`
 	// The indexes of the values that were estimated from tiles.
 	Approximate []uint32 `protobuf:"varint,2,rep,packed,name=approximate,proto3" json:"approximate,omitempty"`
-	// The indexes of the values whose windows reach events that are no longer available.
-	Incomplete    []uint32 `protobuf:"varint,3,rep,packed,name=incomplete,proto3" json:"incomplete,omitempty"`
+	// The indexes of the values that were cut or have overflowed, or whose windows reach events that are not available.
+	Incomplete []uint32 `protobuf:"varint,3,rep,packed,name=incomplete,proto3" json:"incomplete,omitempty"`
+	// Those among them that were cut or have overflowed. A rule that uses one fails.
+	Cut           []uint32 `protobuf:"varint,4,rep,packed,name=cut,proto3" json:"cut,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1390,11 +1447,18 @@ func (x *FeatureRow) GetIncomplete() []uint32 {
 	return nil
 }
 
+func (x *FeatureRow) GetCut() []uint32 {
+	if x != nil {
+		return x.Cut
+	}
+	return nil
+}
+
 var File_granary_app_v1_spec_proto protoreflect.FileDescriptor
 
 const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\n" +
-	"\x19granary/app/v1/spec.proto\x12\x0egranary.app.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd0\x02\n" +
+	"\x19granary/app/v1/spec.proto\x12\x0egranary.app.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xea\x02\n" +
 	"\x04Spec\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x121\n" +
 	"\x06events\x18\x02 \x03(\v2\x19.granary.app.v1.EventSpecR\x06events\x126\n" +
@@ -1402,10 +1466,13 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\aderived\x18\x04 \x03(\v2\x17.granary.app.v1.DerivedR\aderived\x121\n" +
 	"\x06labels\x18\x05 \x03(\v2\x19.granary.app.v1.LabelSpecR\x06labels\x121\n" +
 	"\x06models\x18\x06 \x03(\v2\x19.granary.app.v1.ModelSpecR\x06models\x122\n" +
-	"\x06decide\x18\a \x03(\v2\x1a.granary.app.v1.DecideSpecR\x06decide\"E\n" +
+	"\x06decide\x18\a \x03(\v2\x1a.granary.app.v1.DecideSpecR\x06decide\x12\x18\n" +
+	"\aedition\x18\b \x01(\rR\aedition\"u\n" +
 	"\x05Field\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12(\n" +
-	"\x04type\x18\x02 \x01(\x0e2\x14.granary.app.v1.TypeR\x04type\"\xa4\x01\n" +
+	"\x04type\x18\x02 \x01(\x0e2\x14.granary.app.v1.TypeR\x04type\x12\x12\n" +
+	"\x04from\x18\x03 \x03(\tR\x04from\x12\x1a\n" +
+	"\brequired\x18\x04 \x01(\bR\brequired\"\xa4\x01\n" +
 	"\tEventSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12-\n" +
 	"\x06fields\x18\x02 \x03(\v2\x15.granary.app.v1.FieldR\x06fields\x12\x0e\n" +
@@ -1458,14 +1525,17 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\x06shadow\x18\x06 \x01(\bR\x06shadow\x12\x16\n" +
 	"\x06events\x18\a \x03(\tR\x06events\x12\x1d\n" +
 	"\n" +
-	"all_inputs\x18\b \x01(\bR\tallInputs\"\xa2\x01\n" +
+	"all_inputs\x18\b \x01(\bR\tallInputs\"\xef\x01\n" +
 	"\n" +
 	"DecideSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12.\n" +
 	"\x05rules\x18\x02 \x03(\v2\x18.granary.app.v1.RuleSpecR\x05rules\x12\x1c\n" +
 	"\totherwise\x18\x03 \x01(\tR\totherwise\x12\x18\n" +
 	"\ablocked\x18\x04 \x01(\tR\ablocked\x12\x18\n" +
-	"\aallowed\x18\x05 \x01(\tR\aallowed\"^\n" +
+	"\aallowed\x18\x05 \x01(\tR\aallowed\x12\x14\n" +
+	"\x05stops\x18\x06 \x03(\tR\x05stops\x12\x1b\n" +
+	"\thas_stops\x18\a \x01(\bR\bhasStops\x12\x18\n" +
+	"\aholdout\x18\b \x01(\x01R\aholdout\"^\n" +
 	"\bRuleSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04when\x18\x02 \x01(\tR\x04when\x12\x12\n" +
@@ -1483,14 +1553,15 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"list_value\x18\x06 \x01(\v2\x19.granary.app.v1.ValueListH\x00R\tlistValueB\x06\n" +
 	"\x04kind\":\n" +
 	"\tValueList\x12-\n" +
-	"\x06values\x18\x01 \x03(\v2\x15.granary.app.v1.ValueR\x06values\"}\n" +
+	"\x06values\x18\x01 \x03(\v2\x15.granary.app.v1.ValueR\x06values\"\x8f\x01\n" +
 	"\n" +
 	"FeatureRow\x12-\n" +
 	"\x06values\x18\x01 \x03(\v2\x15.granary.app.v1.ValueR\x06values\x12 \n" +
 	"\vapproximate\x18\x02 \x03(\rR\vapproximate\x12\x1e\n" +
 	"\n" +
 	"incomplete\x18\x03 \x03(\rR\n" +
-	"incomplete*j\n" +
+	"incomplete\x12\x10\n" +
+	"\x03cut\x18\x04 \x03(\rR\x03cut*j\n" +
 	"\x04Type\x12\x14\n" +
 	"\x10TYPE_UNSPECIFIED\x10\x00\x12\x0f\n" +
 	"\vTYPE_STRING\x10\x01\x12\f\n" +

@@ -786,7 +786,9 @@ type Label struct {
 	// The journal time of that event.
 	Arrived int64 `protobuf:"varint,6,opt,name=arrived,proto3" json:"arrived,omitempty"`
 	// In a mark, the since of the label. A label that is added again ignores the marks from before.
-	Since         int64 `protobuf:"varint,7,opt,name=since,proto3" json:"since,omitempty"`
+	Since int64 `protobuf:"varint,7,opt,name=since,proto3" json:"since,omitempty"`
+	// An import took it from the row of the labelled event and made up its time. Any other label wins over it.
+	Imported      bool `protobuf:"varint,8,opt,name=imported,proto3" json:"imported,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -870,13 +872,22 @@ func (x *Label) GetSince() int64 {
 	return 0
 }
 
+func (x *Label) GetImported() bool {
+	if x != nil {
+		return x.Imported
+	}
+	return false
+}
+
 // Mark says that an event's label has become true, or is true no longer.
 type Mark struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The new value.
 	Label *Label `protobuf:"bytes,1,opt,name=label,proto3" json:"label,omitempty"`
 	// The journal time of the labelled event.
-	Arrived       int64 `protobuf:"varint,2,opt,name=arrived,proto3" json:"arrived,omitempty"`
+	Arrived int64 `protobuf:"varint,2,opt,name=arrived,proto3" json:"arrived,omitempty"`
+	// The event was stopped, and joins the label's series only with this first value, which may also be false.
+	Stopped       bool `protobuf:"varint,3,opt,name=stopped,proto3" json:"stopped,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -923,6 +934,13 @@ func (x *Mark) GetArrived() int64 {
 		return x.Arrived
 	}
 	return 0
+}
+
+func (x *Mark) GetStopped() bool {
+	if x != nil {
+		return x.Stopped
+	}
+	return false
 }
 
 // Labelling is a label with its target.
@@ -1488,7 +1506,9 @@ type Recheck struct {
 	// As in the last Routing.
 	Id string `protobuf:"bytes,5,opt,name=id,proto3" json:"id,omitempty"`
 	// As in the last Routing.
-	Undecided     bool `protobuf:"varint,6,opt,name=undecided,proto3" json:"undecided,omitempty"`
+	Undecided bool `protobuf:"varint,6,opt,name=undecided,proto3" json:"undecided,omitempty"`
+	// An earlier turn has decided, and stopped the event.
+	Stopped       bool `protobuf:"varint,7,opt,name=stopped,proto3" json:"stopped,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1561,6 +1581,13 @@ func (x *Recheck) GetId() string {
 func (x *Recheck) GetUndecided() bool {
 	if x != nil {
 		return x.Undecided
+	}
+	return false
+}
+
+func (x *Recheck) GetStopped() bool {
+	if x != nil {
+		return x.Stopped
 	}
 	return false
 }
@@ -1932,7 +1959,11 @@ type Query struct {
 	// A window that starts before this time misses expired history.
 	IncompleteBefore int64 `protobuf:"varint,7,opt,name=incomplete_before,json=incompleteBefore,proto3" json:"incomplete_before,omitempty"`
 	// The feature covers the events whose label is true.
-	Labels        bool `protobuf:"varint,8,opt,name=labels,proto3" json:"labels,omitempty"`
+	Labels bool `protobuf:"varint,8,opt,name=labels,proto3" json:"labels,omitempty"`
+	// The sum of an empty window is 0 instead of null.
+	ZeroIfEmpty bool `protobuf:"varint,9,opt,name=zero_if_empty,json=zeroIfEmpty,proto3" json:"zero_if_empty,omitempty"`
+	// The window also covers the events up to this long after its end.
+	Ahead         int64 `protobuf:"varint,10,opt,name=ahead,proto3" json:"ahead,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2021,6 +2052,20 @@ func (x *Query) GetLabels() bool {
 		return x.Labels
 	}
 	return false
+}
+
+func (x *Query) GetZeroIfEmpty() bool {
+	if x != nil {
+		return x.ZeroIfEmpty
+	}
+	return false
+}
+
+func (x *Query) GetAhead() int64 {
+	if x != nil {
+		return x.Ahead
+	}
+	return 0
 }
 
 // ReadRequest asks a shard's leader for features.
@@ -2427,7 +2472,7 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x12\n" +
 	"\x04json\x18\x02 \x01(\tR\x04json\x12\x18\n" +
 	"\ahistory\x18\x03 \x01(\bR\ahistory\x12+\n" +
-	"\x04mark\x18\x04 \x01(\v2\x17.granary.entity.v1.MarkR\x04mark\"\x9f\x01\n" +
+	"\x04mark\x18\x04 \x01(\v2\x17.granary.entity.v1.MarkR\x04mark\"\xbb\x01\n" +
 	"\x05Label\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\aR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -2435,10 +2480,12 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\x04time\x18\x04 \x01(\x03R\x04time\x12\x18\n" +
 	"\auntimed\x18\x05 \x01(\bR\auntimed\x12\x18\n" +
 	"\aarrived\x18\x06 \x01(\x03R\aarrived\x12\x14\n" +
-	"\x05since\x18\a \x01(\x03R\x05since\"P\n" +
+	"\x05since\x18\a \x01(\x03R\x05since\x12\x1a\n" +
+	"\bimported\x18\b \x01(\bR\bimported\"j\n" +
 	"\x04Mark\x12.\n" +
 	"\x05label\x18\x01 \x01(\v2\x18.granary.entity.v1.LabelR\x05label\x12\x18\n" +
-	"\aarrived\x18\x02 \x01(\x03R\aarrived\"M\n" +
+	"\aarrived\x18\x02 \x01(\x03R\aarrived\x12\x18\n" +
+	"\astopped\x18\x03 \x01(\bR\astopped\"M\n" +
 	"\tLabelling\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12.\n" +
 	"\x05label\x18\x02 \x01(\v2\x18.granary.entity.v1.LabelR\x05label\"X\n" +
@@ -2482,14 +2529,15 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\x06Stored\x127\n" +
 	"\bjudgment\x18\x01 \x01(\v2\x1b.granary.entity.v1.JudgmentR\bjudgment\x12 \n" +
 	"\vprovisional\x18\x02 \x01(\bR\vprovisional\x12!\n" +
-	"\fundecided_id\x18\x03 \x01(\tR\vundecidedId\"\xb7\x01\n" +
+	"\fundecided_id\x18\x03 \x01(\tR\vundecidedId\"\xd1\x01\n" +
 	"\aRecheck\x12.\n" +
 	"\x05event\x18\x01 \x01(\v2\x18.granary.entity.v1.EventR\x05event\x12\x18\n" +
 	"\aapplied\x18\x02 \x01(\x03R\aapplied\x12\x18\n" +
 	"\aarrived\x18\x03 \x01(\x03R\aarrived\x12\x1a\n" +
 	"\battempts\x18\x04 \x01(\rR\battempts\x12\x0e\n" +
 	"\x02id\x18\x05 \x01(\tR\x02id\x12\x1c\n" +
-	"\tundecided\x18\x06 \x01(\bR\tundecided\"B\n" +
+	"\tundecided\x18\x06 \x01(\bR\tundecided\x12\x18\n" +
+	"\astopped\x18\a \x01(\bR\astopped\"B\n" +
 	"\n" +
 	"RecheckDue\x124\n" +
 	"\arecheck\x18\x01 \x01(\v2\x1a.granary.entity.v1.RecheckR\arecheck\"\x9e\x01\n" +
@@ -2511,7 +2559,7 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\bCombiner\x125\n" +
 	"\apending\x18\x01 \x03(\v2\x1b.granary.entity.v1.CombinedR\apending\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\rR\x05bytes\"\a\n" +
-	"\x05Flush\"\xfd\x01\n" +
+	"\x05Flush\"\xb7\x02\n" +
 	"\x05Query\x12\x16\n" +
 	"\x06series\x18\x01 \x01(\rR\x06series\x127\n" +
 	"\taggregate\x18\x02 \x01(\x0e2\x19.granary.app.v1.AggregateR\taggregate\x12\x16\n" +
@@ -2520,7 +2568,10 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\x01n\x18\x05 \x01(\rR\x01n\x12*\n" +
 	"\x05input\x18\x06 \x01(\x0e2\x14.granary.app.v1.TypeR\x05input\x12+\n" +
 	"\x11incomplete_before\x18\a \x01(\x03R\x10incompleteBefore\x12\x16\n" +
-	"\x06labels\x18\b \x01(\bR\x06labels\"\x91\x01\n" +
+	"\x06labels\x18\b \x01(\bR\x06labels\x12\"\n" +
+	"\rzero_if_empty\x18\t \x01(\bR\vzeroIfEmpty\x12\x14\n" +
+	"\x05ahead\x18\n" +
+	" \x01(\x03R\x05ahead\"\x91\x01\n" +
 	"\vReadRequest\x12\x12\n" +
 	"\x04keys\x18\x01 \x03(\tR\x04keys\x122\n" +
 	"\aqueries\x18\x02 \x03(\v2\x18.granary.entity.v1.QueryR\aqueries\x12\x0e\n" +

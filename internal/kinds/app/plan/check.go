@@ -1,0 +1,131 @@
+package plan
+
+import (
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/tidwall/gjson"
+
+	"github.com/granary-dev/granary/internal/base/excerpt"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+)
+
+// Limits of an event.
+const (
+	MaxEventBytes = 64 << 10
+	MaxIDBytes    = 256
+	// MaxAhead is how far in the future an event time may be.
+	MaxAhead = 5 * time.Minute
+)
+
+// Check reads a new event strictly.
+func (e *Event) Check(text string, now time.Time) (Row, *FieldError) {
+	switch {
+	case len(text) > MaxEventBytes:
+		return nil, fieldError("", "the event has %d bytes; at most %d are allowed", len(text), MaxEventBytes)
+	case !utf8.ValidString(text):
+		return nil, fieldError("", "the event is not UTF-8")
+	case !gjson.Valid(text):
+		return nil, fieldError("", "the event is not valid JSON")
+	case !gjson.Parse(text).IsObject():
+		return nil, fieldError("", "the event must be a JSON object")
+	}
+	object := gjson.Parse(text)
+	row, fault := e.read(object, strict)
+	if fault != nil {
+		return nil, fault
+	}
+	if at := e.Time(row, 1); at < 0 {
+		return nil, fieldError(e.EventSpec.Time, "is before 1970")
+	} else if at > now.Add(MaxAhead).UnixMicro() {
+		return nil, fieldError(e.EventSpec.Time, "is more than %v in the future; check the sender's clock and time zone",
+			MaxAhead)
+	}
+	if !ValidID(e.ID(row)) {
+		return nil, fieldError(e.Id, "an id must be at most %d bytes without control characters", MaxIDBytes)
+	}
+	for _, s := range e.Gives {
+		if id := row[s.field]; id != nil && !ValidID(keyText(id)) {
+			return nil, fieldError(e.Fields[s.field].Name, "an id must be at most %d bytes without control characters",
+				MaxIDBytes)
+		} else if e.Implicit && (id == nil || id == "") {
+			return nil, fieldError(e.Fields[s.field].Name, "is missing; give the id of the %s", s.Event)
+		}
+	}
+	if e.Implicit && row[e.fields[spec.LabelValueField]] == nil {
+		if fault := checkDefaultValue(text); fault != nil {
+			return nil, fault
+		}
+	}
+	if fault := e.checkPresence(object, row); fault != nil {
+		return nil, fault
+	}
+	for _, t := range e.Targets {
+		if key := t.rawKey(row); key != "" {
+			if err := t.checkKey(key); err != nil {
+				return nil, fieldError(t.Key[0].Name, "%v", err)
+			}
+		}
+	}
+	return row, nil
+}
+
+// checkDefaultValue lets a label default to true only if no other member could be its value, as in {"fraud": false}.
+func checkDefaultValue(text string) (fault *FieldError) {
+	gjson.Parse(text).ForEach(func(key, _ gjson.Result) bool {
+		if key.Str == spec.LabelValueField {
+			fault = fieldError(spec.LabelValueField, "want true or false, got null")
+		} else if key.Str != spec.LabelIDField && key.Str != spec.LabelTimeField {
+			fault = fieldError(spec.LabelValueField, "is missing; give true or false, because the member %q is not read",
+				excerpt.Of(key.Str))
+		}
+		return fault == nil
+	})
+	return fault
+}
+
+// checkPresence refuses an event that would be decided on nulls, because it is not in the form that the file expects.
+func (e *Event) checkPresence(object gjson.Result, row Row) *FieldError {
+	if e.isUnreadEnvelope(object) {
+		return fieldError("", "the event is a Debezium change record; read its row with from, as in %s: {type: %s, "+
+			"from: after.%[1]s}, or unwrap it with the ExtractNewRecordState transform",
+			e.Fields[0].Name, spec.TypeName(e.Fields[0].Type))
+	}
+	if !slices.ContainsFunc(row, func(value any) bool { return value != nil }) {
+		var paths []string
+		for _, f := range e.Fields {
+			paths = append(paths, spec.JoinPath(spec.Paths(f)[0]))
+		}
+		return fieldError("", "the event has no value for any field of %s (%s); check the names of its members, or give "+
+			"each field its path with from", e.Name, excerpt.Of(strings.Join(paths, ", ")))
+	}
+	for i, f := range e.Fields {
+		if f.Required && row[i] == nil && len(f.From) > 0 {
+			return fieldError(f.Name, "is required, but %s has no value", strings.Join(f.From, " or "))
+		} else if f.Required && row[i] == nil {
+			return fieldError(f.Name, "is required, but has no value")
+		}
+	}
+	return nil
+}
+
+// isUnreadEnvelope detects a change record even if the event declares one of its outer members, such as op.
+func (e *Event) isUnreadEnvelope(object gjson.Result) bool {
+	if !strings.Contains(object.Raw, `"after"`) {
+		return false
+	}
+	readsRow := func(m *member) bool { return m.children["after"] != nil || m.children["before"] != nil }
+	return object.Get("after").Exists() && object.Get("op").Type == gjson.String && object.Get("source").IsObject() &&
+		!slices.ContainsFunc(e.members, readsRow)
+}
+
+// CheckPlain refuses a checked event with a value that version 1 of the entity kind may read differently.
+func (e *Event) CheckPlain(text string) *FieldError {
+	_, fault := e.read(gjson.Parse(text), plainOnly)
+	if fault != nil {
+		fault.Reason += "; other forms are accepted once every node is upgraded"
+	}
+	return fault
+}

@@ -1,0 +1,131 @@
+package plan
+
+import (
+	"strconv"
+	"strings"
+
+	"github.com/tidwall/gjson"
+
+	"github.com/granary-dev/granary/internal/base/excerpt"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+)
+
+// member is a node in a tree of paths.
+type member struct {
+	// fields has the indexes of the fields whose path ends here.
+	fields   []int
+	children map[string]*member
+}
+
+// membersOf returns a tree for the fields' first paths, one for their second paths, and so on.
+func membersOf(fields []*appv1.Field) (trees []*member) {
+	for i, f := range fields {
+		for rank, path := range spec.Paths(f) {
+			if rank == len(trees) {
+				trees = append(trees, &member{})
+			}
+			end := trees[rank].insert(path)
+			end.fields = append(end.fields, i)
+		}
+	}
+	return trees
+}
+
+func (m *member) insert(path []string) *member {
+	for _, step := range path {
+		if m.children == nil {
+			m.children = map[string]*member{}
+		}
+		if m.children[step] == nil {
+			m.children[step] = &member{}
+		}
+		m = m.children[step]
+	}
+	return m
+}
+
+// strictness says what a reader does with a value that does not fit its field.
+type strictness int
+
+const (
+	// lenient takes it as absent.
+	lenient strictness = iota
+	// strict refuses it, and a member that appears twice.
+	strict
+	// plainOnly also refuses the forms for which [isPlain] is false.
+	plainOnly
+)
+
+// Read reads a stored event, which an earlier version may have checked. A value that does not convert is absent.
+func (e *Event) Read(text string) Row {
+	row, _ := e.read(gjson.Parse(text), lenient)
+	if at := e.Time(row, 1); at < 0 {
+		row[e.time] = nil
+	}
+	return row
+}
+
+func (e *Event) read(object gjson.Result, mode strictness) (Row, *FieldError) {
+	r := reader{event: e, mode: mode, row: make(Row, len(e.Fields))}
+	for rank, tree := range e.members {
+		if rank > 0 {
+			r.preferred = append(r.preferred[:0], r.row...)
+		}
+		r.walk(object, tree)
+	}
+	return r.row, r.fault
+}
+
+// reader fills a row from one JSON object.
+type reader struct {
+	event *Event
+	mode  strictness
+	row   Row
+	// preferred is the row as the earlier paths have left it, or nil.
+	preferred Row
+	fault     *FieldError
+}
+
+func (r *reader) walk(container gjson.Result, parent *member) {
+	isArray := container.IsArray()
+	container.ForEach(func(key, value gjson.Result) bool {
+		step := key.Str
+		if isArray {
+			step = strconv.Itoa(int(key.Num))
+		}
+		m := parent.children[step]
+		if m == nil {
+			return true
+		}
+		for _, field := range m.fields {
+			r.set(field, value)
+		}
+		if m.children != nil && value.Type == gjson.JSON {
+			r.walk(value, m)
+		}
+		return r.fault == nil
+	})
+}
+
+func (r *reader) set(field int, value gjson.Result) {
+	if r.fault != nil || value.Type == gjson.Null || r.preferred != nil && r.preferred[field] != nil {
+		return
+	}
+	f, original := r.event.Fields[field], value
+	if value.Type == gjson.String && (r.event.trims || f.Type != appv1.Type_TYPE_STRING) {
+		value.Str = strings.TrimSpace(value.Str)
+		if value.Str == "" {
+			return
+		}
+	}
+	converted := convert(value, f.Type)
+	switch {
+	case r.mode == lenient:
+	case converted == nil, r.mode == plainOnly && !isPlain(original, f.Type):
+		r.fault = fieldError(f.Name, "want %s, got %s", wanted[f.Type], excerpt.Of(value.Raw))
+	case r.row[field] != nil:
+		r.fault = fieldError(f.Name, "appears twice")
+	}
+	r.row[field] = converted
+}

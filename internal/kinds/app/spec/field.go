@@ -1,0 +1,134 @@
+package spec
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/granary-dev/granary/internal/base/excerpt"
+	"github.com/granary-dev/granary/internal/base/spelling"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+)
+
+// Limits of a field's paths.
+const (
+	MaxPaths     = 4
+	MaxPathDepth = 16
+	MaxPathBytes = 1024
+)
+
+var typeNames = []string{"string", "int", "double", "bool", "time"}
+
+var typeSynonyms = map[string]string{
+	"text": "string", "str": "string", "integer": "int", "long": "int", "int64": "int", "float": "double",
+	"number": "double", "decimal": "double", "boolean": "bool", "timestamp": "time", "datetime": "time", "date": "time",
+}
+
+// declareField reads NAME: TYPE, or NAME: {type: TYPE, from: PATH, required: true}.
+func (p *parser) declareField(event *appv1.EventSpec, def pair) *appv1.Field {
+	f := &appv1.Field{Name: p.name(def.key, "a field", fieldName, Names(event.Fields))}
+	if def.value.Kind != yaml.MappingNode {
+		f.Type = p.fieldType(def.value)
+		return f
+	}
+	before := len(p.problems)
+	o := p.options(def.value, "a field", "type", "from", "required")
+	if o["type"] != nil {
+		f.Type = p.fieldType(o["type"])
+	} else if len(p.problems) == before {
+		p.fail(def.key, "the field has no type; add one, such as type: string")
+	}
+	f.Required = p.flag(o["required"], "required")
+	for _, n := range p.list(o["from"], "from", MaxPaths) {
+		f.From = append(f.From, p.path(n, f.From))
+	}
+	if slices.Equal(f.From, []string{f.Name}) {
+		f.From = nil
+	}
+	return f
+}
+
+func (p *parser) fieldType(n *yaml.Node) appv1.Type {
+	name := p.text(n, "a type")
+	if synonym := typeSynonyms[strings.ToLower(name)]; synonym != "" {
+		p.fail(n, "unknown type %q; did you mean %q?", name, synonym)
+	} else if !slices.Contains(typeNames, name) {
+		p.fail(n, "%s", spelling.Unknown("type", name, typeNames))
+	}
+	return appv1.Type(slices.Index(typeNames, name) + 1)
+}
+
+// path returns a path in canonical form.
+func (p *parser) path(n *yaml.Node, earlier []string) string {
+	steps, err := splitPath(p.text(n, "a path"))
+	if err != nil {
+		p.fail(n, "%q is not a path such as card.number or items.0.sku: %v", excerpt.Of(n.Value), err)
+	}
+	path := JoinPath(steps)
+	if err == nil && slices.Contains(earlier, path) {
+		p.fail(n, "the path %q is listed twice; remove one", excerpt.Of(path))
+	}
+	return path
+}
+
+func splitPath(path string) (steps []string, _ error) {
+	if len(path) > MaxPathBytes {
+		return nil, fmt.Errorf("it has more than %d bytes", MaxPathBytes)
+	}
+	var step []byte
+	escaped := false
+	for _, c := range []byte(path) {
+		switch {
+		case escaped:
+			step = append(step, c)
+			escaped = false
+		case c == '\\':
+			escaped = true
+		case c == '.':
+			steps = append(steps, string(step))
+			step = nil
+		case c == '[':
+			return nil, errors.New(`write an index after a dot, and a bracket in a name as \[`)
+		default:
+			step = append(step, c)
+		}
+	}
+	steps = append(steps, string(step))
+	switch {
+	case escaped:
+		return nil, errors.New("it ends in a backslash")
+	case slices.Contains(steps, ""):
+		return nil, errors.New("it has an empty name")
+	case steps[0] == "$" && len(steps) > 1:
+		return nil, errors.New("leave out the leading $.")
+	case len(steps) > MaxPathDepth:
+		return nil, fmt.Errorf("it has more than %d levels", MaxPathDepth)
+	}
+	return steps, nil
+}
+
+var escapeStep = strings.NewReplacer(`\`, `\\`, ".", `\.`, "[", `\[`)
+
+// JoinPath returns the path that leads through some members and indexes, as from takes it.
+func JoinPath(steps []string) string {
+	escaped := make([]string, len(steps))
+	for i, step := range steps {
+		escaped[i] = escapeStep.Replace(step)
+	}
+	return strings.Join(escaped, ".")
+}
+
+// Paths returns the steps of each path from which a checked field is read, in order of preference.
+func Paths(f *appv1.Field) (paths [][]string) {
+	if len(f.From) == 0 {
+		return [][]string{{f.Name}}
+	}
+	for _, path := range f.From {
+		steps, _ := splitPath(path) // the parser has checked it
+		paths = append(paths, steps)
+	}
+	return paths
+}
