@@ -5,25 +5,13 @@ import (
 	"context"
 	"slices"
 
-	"github.com/granary-dev/granary/internal/base/duration"
 	"github.com/granary-dev/granary/internal/base/extsort"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
-	"github.com/granary-dev/granary/internal/kinds/learn"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
 // In byID, the labels of an id precede its events.
 const labelRecord, eventRecord = 0, 1
-
-// Truth returns the value of one of [plan.Event.Labels]. With otherwise: false, a mature event without one is false.
-// The query must have WithLabels.
-func (r *Row) Truth(e *plan.Event, label int) (value, known bool) {
-	if given := r.Labels[label]; given != nil {
-		return given.Value, true
-	}
-	after := cmp.Or(e.Labels[label].AfterMicros, (learn.DefaultMaturityDays * duration.Day).Microseconds())
-	return false, e.Labels[label].OtherwiseFalse && r.now-r.Time >= after
-}
 
 // needsLabels reports whether the rows or their features depend on the labels of a type of event.
 func (c *computation) needsLabels(event string) bool {

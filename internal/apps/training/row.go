@@ -51,6 +51,7 @@ func (c *computation) newRow(o order, r extsort.Record) (_ *Row, err error) {
 		row.Judgment = &pb.Judgment{}
 		err = row.Judgment.UnmarshalVT([]byte(judgment))
 	}
+	row.History = r.NextBool()
 	if c.WithJSON {
 		row.JSON = r.NextText()
 	}

@@ -216,7 +216,8 @@ func (c *computation) late(o order) bool { return c.To != 0 && o.time >= c.To }
 
 func (c *computation) addEvent(e Event, fields plan.Row, o order) error {
 	judgment, _ := e.Judgment.MarshalVT() // it cannot fail
-	c.record = o.appendTo(c.record[:0]).Int(eventPart).Text(e.Owner).Text(e.id(c.Event, fields)).Text(string(judgment))
+	c.record = o.appendTo(c.record[:0]).Int(eventPart).Text(e.Owner).Text(e.id(c.Event, fields)).Text(string(judgment)).
+		Bool(e.History)
 	if c.WithJSON {
 		c.record = c.record.Text(e.JSON)
 	}
