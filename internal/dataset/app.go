@@ -8,13 +8,9 @@ import (
 	"fmt"
 	"io"
 	"math/big"
+	"reflect"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
-
-	"github.com/cespare/xxhash/v2"
-	"github.com/tidwall/gjson"
 
 	"github.com/granary-dev/granary/internal/base/extsort"
 	"github.com/granary-dev/granary/internal/base/spelling"
@@ -100,13 +96,14 @@ func (s *AppSchema) Read(ctx context.Context, in io.ReaderAt, o Options) (*Set[A
 		wanted = append(wanted, s.labelField(name))
 	}
 	for i, w := range wanted {
-		wanted[i].Optional = !slices.Contains(s.Required, w.Name)
+		required := i < len(fields) && fields[i].Required
+		wanted[i].Optional = !required && !slices.Contains(s.Required, w.Name)
 	}
 	t, err := tabular.Open(ctx, in, wanted, o.Options)
 	if err != nil {
 		return nil, err
 	}
-	t.Keep()
+	t.Keep(s.declared.Trims())
 	for i, f := range fields {
 		f.column = t.Columns[i]
 	}
@@ -114,10 +111,18 @@ func (s *AppSchema) Read(ctx context.Context, in io.ReaderAt, o Options) (*Set[A
 	p.fields = s.withoutLabels(t, fields, p.labels)
 	p.labelled = slices.ContainsFunc(p.labels, (*tabular.Column).Present)
 	p.timed = slices.ContainsFunc(p.fields, func(f *appField) bool { return f.isTime && f.column.Present() })
+	if err := s.checkEnvelope(t, p.fields); err != nil {
+		return nil, err
+	}
 	if err := p.checkMatched(t); err != nil {
 		return nil, err
 	}
-	return read(ctx, t, o, format[AppEvent]{idName: "id", parse: p.parse, preview: p.preview, decode: p.decode})
+	if err := p.bind(t, o.Options); err != nil {
+		return nil, err
+	}
+	p.warnOfMovedMembers(t)
+	return read(ctx, t, o,
+		format[AppEvent]{idName: "id", parse: p.parse, preview: p.preview, decode: p.decode, same: p.same})
 }
 
 func (s *AppSchema) fields() (fields []*appField, err error) {
@@ -141,95 +146,93 @@ func (s *AppSchema) fields() (fields []*appField, err error) {
 	return fields, nil
 }
 
-// wanted lets a field take a column with another usual name, unless that is the name of a field too.
-func (s *AppSchema) wanted(f *appField) tabular.Field {
-	w := tabular.Field{Name: f.Name, Optional: true, Time: f.isTime}
-	if w.Time {
-		w.Aliases = append([]string{"time"}, timeAliases...)
-	} else if f.isTruth {
-		label := s.declared.Gives[0].Name
-		w.Aliases = append(s.labelField(label).Aliases, label, "label")
-	} else if f.isID {
-		w.Aliases = []string{tabular.Normalize(f.Name) + "id"}
-	}
-	w.Aliases = slices.DeleteFunc(w.Aliases, func(alias string) bool {
-		return slices.ContainsFunc(s.declared.Fields, func(f *appv1.Field) bool { return tabular.Normalize(f.Name) == alias })
-	})
-	return w
-}
-
-// checkMatched refuses a file that has no declared field, and warns about each that it lacks.
-func (a *appParser) checkMatched(t *tabular.Table) error {
-	s := a.AppSchema
-	if a.labelled && s.declared.Id == "" {
-		return fmt.Errorf("labels name their events by id, but %s has none; add a string field and \"id: FIELD\" to the "+
-			"event, even if the file has no such column, or pass --label ''", s.declared.Name)
-	} else if !slices.ContainsFunc(a.fields, func(f *appField) bool { return f.column.Present() }) {
-		return fmt.Errorf("no column matches a field of %s; found: %s; wanted: %s; pass --map FIELD=COLUMN, "+
-			"or --columns if the file has no header", s.declared.Name, tabular.List(t.Header),
-			tabular.List(spec.Names(s.declared.Fields)))
-	}
-	var spare []string
-	for _, c := range t.Kept {
-		spare = append(spare, c.Name)
-	}
-	if f := spec.Find(a.fields, spec.LabelValueField); f != nil && f.isTruth && !f.column.Present() && spare != nil {
-		return fmt.Errorf("no column for the label's value; found: %s; pass --map value=COLUMN, or --set value=true if "+
-			"every row is true", tabular.List(t.Header))
-	}
-	for _, c := range t.Columns {
-		if c.Present() || t.Given(c.Field) || a.labelled && c.Field == s.declared.Id || slices.Contains(a.labels, c) {
-			continue
-		}
-		effect := "the events lack it"
-		if c.Field == s.declared.EventSpec.Time {
-			effect = "the events get the current time"
-		} else if s.declared.Implicit && c.Field == spec.LabelValueField {
-			effect = "every label is true"
-		}
-		s.Warn(fmt.Sprintf("no column for the field %s, so %s; pass --map %[1]s=%[3]s, or --map %[1]s= if the file has none",
-			c.Field, effect, tabular.Quote(suggestColumn(c.Field, spare))))
-	}
-	return nil
-}
-
-// suggestColumn returns a column with a similar name, or a placeholder.
-func suggestColumn(field string, columns []string) string {
-	hasWord := func(column string) bool { return slices.Contains(tabular.Words(column), strings.ToLower(field)) }
-	if i := slices.IndexFunc(columns, hasWord); i >= 0 {
-		return columns[i]
-	}
-	return cmp.Or(spelling.Closest(field, columns), "COLUMN")
-}
-
 type appParser struct {
 	*AppSchema
-	fields []*appField
-	labels []*tabular.Column
+	fields  []*appField
+	labels  []*tabular.Column
+	sources []*appSource
+	// removed has the paths of ignored members, of labels, and of fields that are left out.
+	removed [][]string
+	// hashedAsKept has the columns that only a from has made the columns of fields.
+	hashedAsKept []*tabular.Column
 	// timed means that the file has the event time, and labelled that it has a label.
 	timed, labelled bool
+	// whole means that a row is a JSON object that is sent with all its members.
+	whole bool
+	// unwraps means that the rows are change records, from which the import takes the fields out.
+	unwraps bool
 	// These are reused for each row.
-	members []tabular.Member
-	buffer  []byte
+	hashed, members []tabular.Member
+	values          []string
+	object          jsonNode
+	buffer          []byte
+}
+
+// convert reads the value of each source. It returns false for a row that is bad or skipped.
+func (a *appParser) convert(r *tabular.Row) bool {
+	a.hashed, a.values = a.hashed[:0], a.values[:0]
+	for _, s := range a.sources {
+		f := s.field
+		hasValue := func(other *appSource) bool { return other.field == f && !r.Missing(other.column) }
+		if f.isTruth && r.Missing(s.column) { // an event without a value would be true
+			return false
+		} else if f.isTime && !slices.ContainsFunc(a.sources, hasValue) {
+			r.FailCell(s.column, "the event time is missing") // the current time would put an old row into live windows
+			return false
+		}
+		sent, converted := s.read(r, a.Warn)
+		if !a.timed {
+			s.checkTotal(r, converted)
+		}
+		if r.Err != nil {
+			return false
+		}
+		a.values = append(a.values, sent)
+		if f.hashedByName && s.column == f.column {
+			a.hashed = append(a.hashed, tabular.Member{Name: f.Name, JSON: converted})
+		}
+	}
+	return true
+}
+
+// assemble returns the event of a converted row.
+func (a *appParser) assemble(r *tabular.Row) string {
+	a.members = r.Kept(a.members[:0])
+	a.hashed = append(a.hashed, a.members...)
+	if a.whole {
+		a.members = r.Unkept(a.members)
+	}
+	o := &a.object
+	o.children = o.children[:0]
+	o.add(a.members)
+	for _, path := range a.removed {
+		o.remove(path)
+	}
+	for i, s := range a.sources {
+		if a.values[i] != "" {
+			o.set(s.path, a.values[i])
+		} else if !a.whole || s.field.moved || r.JSON(s.column) != "" {
+			o.remove(s.path)
+		}
+	}
+	if a.unwraps && o.index("source") >= 0 { // by which a node knows and refuses a change record
+		o.children[o.index("source")].name = "source_2"
+	}
+	o.sort()
+	a.buffer = o.append(a.buffer[:0])
+	return string(a.buffer)
 }
 
 func (a *appParser) parse(r *tabular.Row, p *parsed) bool {
-	a.members = a.members[:0]
-	for _, f := range a.fields {
-		if f.isTruth && f.column.Present() && r.Missing(f.column) { // an event without a value would be true
-			return false
-		} else if value := f.json(r); value != "" {
-			a.members = append(a.members, tabular.Member{Name: f.Name, JSON: value})
-			if !a.timed {
-				f.checkTotal(r, value)
-			}
-		}
-	}
-	truths := a.truths(r)
-	if a.members = r.Kept(a.members); r.Err != nil {
+	if !a.convert(r) {
 		return false
 	}
-	text := a.object()
+	truths := a.truths(r)
+	text := a.assemble(r)
+	content := a.content(r)
+	if r.Err != nil {
+		return false
+	}
 	row, fault := a.declared.Check(text, time.Now())
 	if fault != nil {
 		if f := spec.Find(a.fields, fault.Field); f != nil {
@@ -250,7 +253,7 @@ func (a *appParser) parse(r *tabular.Row, p *parsed) bool {
 	} else if owner = a.routed.OwnerKey(row, 0); len(a.routed.Targets) == 0 {
 		owner += labelledIDs(a.routed, text) // nothing else tells these rows from those of another file
 	}
-	p.body, p.labels = p.body.Text(id).Text(owner).Int(a.content()), p.labels.Text(text).Text(truths)
+	p.body, p.labels = p.body.Text(id).Text(owner).Int(content), p.labels.Text(text).Text(truths)
 	return true
 }
 
@@ -261,60 +264,22 @@ func (a *appParser) decode(at position, r extsort.Record) AppEvent {
 	return e
 }
 
-// object sorts the members, so that the order of the columns does not matter.
-func (a *appParser) object() string {
-	slices.SortStableFunc(a.members, func(x, y tabular.Member) int { return strings.Compare(x.Name, y.Name) })
-	b := append(a.buffer[:0], '{')
-	for i, m := range a.members {
-		if i > 0 {
-			b = append(b, ',')
-		}
-		b = append(append(append(b, tabular.JSONString(m.Name)...), ':'), m.JSON...)
-	}
-	a.buffer = append(b, '}')
-	return string(a.buffer)
-}
-
-// content goes into the import log, so it must never change.
-func (a *appParser) content() (sum int64) {
-	for _, m := range a.members {
-		if value := gjson.Parse(m.JSON); value.Type != gjson.Null && m.JSON != `""` {
-			a.buffer = append(append(a.buffer[:0], tabular.Normalize(m.Name)...), '=')
-			a.buffer = appendUntyped(a.buffer, value)
-			sum += int64(xxhash.Sum64(a.buffer))
-		}
-	}
-	return sum
-}
-
-// appendUntyped gives a number, a bool or a time the same form as the text from which a later version would read it.
-func appendUntyped(b []byte, value gjson.Result) []byte {
-	text := value.Raw
-	if value.Type == gjson.String {
-		text = value.Str
-	}
-	if yes, err := strconv.ParseBool(text); err == nil {
-		return strconv.AppendBool(b, yes)
-	} else if len(text) >= len(time.DateOnly) && text[4] == '-' {
-		if at, ok := plan.ParseTime(text); ok {
-			return at.AppendFormat(b, time.RFC3339Nano)
-		}
-	} else if strings.Contains(text, ".") && strings.Trim(text, "-.0123456789") == "" {
-		if text = strings.TrimSuffix(strings.TrimRight(text, "0"), "."); text == "0" || text == "1" {
-			return strconv.AppendBool(b, text == "1")
-		}
-	}
-	return append(b, text...)
+// same compares objects that are sent as they came, in which one value has several forms.
+func (a *appParser) same(x, y AppEvent) bool {
+	return a.whole && x.Content == y.Content && x.truths == y.truths &&
+		reflect.DeepEqual(a.declared.Read(x.JSON), a.declared.Read(y.JSON))
 }
 
 func (a *appParser) preview(e AppEvent) (values []Value) {
+	row := a.declared.Read(e.JSON)
 	for _, f := range a.fields {
-		var value any
-		switch member := gjson.Get(e.JSON, f.Name); {
-		case member.Type == gjson.String:
-			value = member.Str
-		case member.Exists():
-			value = json.RawMessage(member.Raw)
+		value := row[spec.Index(a.declared.Fields, f.Name)]
+		switch v := value.(type) {
+		case nil, string:
+		case time.Time:
+			value = v.Format(time.RFC3339Nano)
+		default:
+			value = json.RawMessage(valueJSON(v))
 		}
 		values = append(values, Value{f.Name, value})
 	}

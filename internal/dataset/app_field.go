@@ -1,7 +1,7 @@
 package dataset
 
 import (
-	"math"
+	"fmt"
 	"math/big"
 	"strconv"
 	"time"
@@ -10,37 +10,46 @@ import (
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
-// appField converts the cells of a column to a declared field of an app's event.
+// appField converts cells to a declared field of an app's event.
 type appField struct {
 	*appv1.Field
 	column *tabular.Column
 	factor *big.Rat
 	// isID marks the event's id and the keys of entities, isTime the event time, and isTruth a label's value.
 	isID, isTime, isTruth bool
-	// total is the sum of the rows so far.
-	total float64
+	// moved means that the column is at none of the field's paths.
+	moved bool
+	// hashedByName puts the converted value into the row's hash.
+	hashedByName bool
 }
 
-// checkTotal refuses a total row, which has no missing time to give it away. A label alone does not suffice, because a
-// shop can be named Total.
-func (f *appField) checkTotal(r *tabular.Row, value string) {
-	n, err := strconv.ParseFloat(value, 64)
-	if err != nil || n == 0 || f.isID {
-		return
+// hasOption reports whether a flag says how to read the field's values.
+func (f *appField) hasOption(o tabular.Options) bool {
+	switch f.Type {
+	case appv1.Type_TYPE_INT, appv1.Type_TYPE_DOUBLE:
+		return f.factor != nil || o.Decimal != ""
+	case appv1.Type_TYPE_TIME:
+		return o.Location != nil || o.DateOrder != "" || o.TimeUnit != ""
 	}
-	if math.Abs(n-f.total) <= 1e-9*math.Abs(n) && r.HasTotalLabel() {
-		r.Fail(f.column, "is the sum of the rows above")
+	return false
+}
+
+// valueJSON returns a field's value as [appField.json] would.
+func valueJSON(value any) string {
+	switch v := value.(type) {
+	case string:
+		return tabular.JSONString(v)
+	case time.Time:
+		return tabular.JSONString(v.Format(time.RFC3339Nano))
+	case float64:
+		return strconv.FormatFloat(v, 'f', -1, 64)
 	}
-	f.total += n
+	return fmt.Sprint(value)
 }
 
 // json returns a cell as a JSON value, or "" if it is missing.
-func (f *appField) json(r *tabular.Row) string {
-	c, isText := f.column, f.Type == appv1.Type_TYPE_STRING
-	switch {
-	case f.isTime && c.Present() && r.Missing(c): // the current time would put an old row into live windows
-		r.FailCell(c, "the event time is missing")
-		return ""
+func (f *appField) json(r *tabular.Row, c *tabular.Column) string {
+	switch isText := f.Type == appv1.Type_TYPE_STRING; {
 	case r.MissingText(c) || !isText && r.Missing(c):
 		return ""
 	case f.isTruth:
@@ -56,11 +65,11 @@ func (f *appField) json(r *tabular.Row) string {
 	case appv1.Type_TYPE_BOOL:
 		return strconv.FormatBool(r.Bool(c))
 	case appv1.Type_TYPE_TIME:
-		return tabular.JSONString(r.Time(c).Format(time.RFC3339Nano))
+		return valueJSON(r.Time(c))
 	case appv1.Type_TYPE_INT:
-		return f.integer(r)
+		return f.integer(r, c)
 	}
-	return f.double(r)
+	return f.double(r, c)
 }
 
 // scaled returns a number from Row.Number times the factor, or 0 for a bad cell.
@@ -74,28 +83,28 @@ func (f *appField) scaled(text string) *big.Rat {
 	return n
 }
 
-func (f *appField) integer(r *tabular.Row) string {
-	text := r.Number(f.column)
+func (f *appField) integer(r *tabular.Row, c *tabular.Column) string {
+	text := r.Number(c)
 	n, err := strconv.ParseInt(text, 10, 64)
 	if err != nil || f.factor != nil {
 		exact := f.scaled(text)
 		if !exact.IsInt() && f.factor == nil {
-			r.Fail(f.column, "is not a whole number; declare a double, or scale and round it with --multiply %s=FACTOR", f.Name)
+			r.Fail(c, "is not a whole number; declare a double, or scale and round it with --multiply %s=FACTOR", f.Name)
 		} else if n, err = strconv.ParseInt(exact.FloatString(0), 10, 64); err != nil {
-			r.Fail(f.column, "does not fit a 64-bit integer")
+			r.Fail(c, "does not fit a 64-bit integer")
 		}
 	}
 	return strconv.FormatInt(n, 10)
 }
 
-func (f *appField) double(r *tabular.Row) string {
-	text := r.Number(f.column)
+func (f *appField) double(r *tabular.Row, c *tabular.Column) string {
+	text := r.Number(c)
 	if f.factor != nil {
 		text = new(big.Float).SetPrec(53).SetRat(f.scaled(text)).Text('g', -1)
 	}
 	n, err := strconv.ParseFloat(text, 64)
 	if err != nil {
-		r.Fail(f.column, "does not fit a double")
+		r.Fail(c, "does not fit a double")
 	}
-	return strconv.FormatFloat(n, 'f', -1, 64)
+	return valueJSON(n)
 }

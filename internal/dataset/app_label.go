@@ -95,14 +95,11 @@ func (a *appParser) deriveID(e *AppEvent) {
 	sum := xxhash.Sum64(extsort.Record{}.Text(a.Source).Text(e.Owner).Int(e.Time.UnixMicro()).Int(e.Content).
 		Int(e.Occurrence))
 	e.CaseID = strconv.FormatUint(sum&math.MaxInt64, 10)
-	member, rest := e.CaseID, e.JSON[1:]
+	value := e.CaseID
 	if field.Type == appv1.Type_TYPE_STRING {
-		member = `"` + member + `"`
+		value = `"` + value + `"`
 	}
-	if rest != "}" {
-		member += ","
-	}
-	e.JSON = "{" + tabular.JSONString(field.Name) + ":" + member + rest
+	e.JSON = withValue(e.JSON, spec.Paths(field)[0], value)
 }
 
 // labelledIDs returns the ids of the events to which a row gives labels.

@@ -110,6 +110,8 @@ type format[T any] struct {
 	// derive, if set, returns the time of a row's second entry. It gets what decode gets.
 	derive  func(extsort.Record) (time.Time, bool)
 	preview func(T) []Value
+	// same, if set, reports whether two rows with one id have equal values although their bytes differ.
+	same func(x, y T) bool
 }
 
 // All yields the rows. Iterations may be repeated and nested.
@@ -223,7 +225,7 @@ func (s *Set[T]) addDistinct(
 			err = ctx.Err()
 		case occurrence == 0 || !hasID:
 			err = s.addRow(line, occurrence, r)
-		case bytes.Equal(r, first):
+		case s.isRepeat(r, first):
 			s.Duplicates++
 		default:
 			problem := fmt.Sprintf("has the same %s as line %d, but other values", idName, firstLine)
@@ -234,6 +236,15 @@ func (s *Set[T]) addDistinct(
 		}
 	}
 	return nil
+}
+
+// isRepeat compares two rows, each of which starts with its time.
+func (s *Set[T]) isRepeat(x, y extsort.Record) bool {
+	if bytes.Equal(x, y) {
+		return true
+	}
+	f := s.format
+	return f.same != nil && x.NextInt() == y.NextInt() && f.same(f.decode(position{}, x), f.decode(position{}, y))
 }
 
 func (s *Set[T]) addRow(line, occurrence int64, r extsort.Record) error {

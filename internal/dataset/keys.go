@@ -7,6 +7,7 @@ import (
 	"io"
 	"regexp"
 	"slices"
+	"strconv"
 
 	"github.com/granary-dev/granary/internal/dataset/tabular"
 )
@@ -32,6 +33,7 @@ func ReadKeys(ctx context.Context, in io.ReaderAt, name, column string, limit in
 	if !c.Present() {
 		return nil, errors.New("the file has the columns " + tabular.List(t.Header))
 	}
+	var totals totalFinder
 	for r, err := range t.Rows() {
 		if err != nil {
 			return nil, err
@@ -46,10 +48,47 @@ func ReadKeys(ctx context.Context, in io.ReaderAt, name, column string, limit in
 			return nil, fmt.Errorf("line %d looks like a header", r.Line)
 		case r.Err != nil:
 			return nil, r.Err
+		case totals.isTotal(r, key):
+			return nil, totalRowError(r.Line)
 		case len(keys) == limit:
 			return nil, fmt.Errorf("the file has more than %d keys", limit)
 		}
 		keys = append(keys, key)
 	}
+	if totals.suspect > 0 {
+		return nil, totalRowError(totals.suspect)
+	}
 	return keys, nil
+}
+
+func totalRowError(line int) error {
+	return fmt.Errorf("line %d looks like a total row; delete it, and if it is a key, give that as an argument", line)
+}
+
+// totalFinder recognizes the total rows of a list. A label alone does not suffice, because a shop can be named Total.
+type totalFinder struct {
+	// sums has the sum of each column so far, and rows the number of rows.
+	sums []float64
+	rows int
+	// suspect is the line of the latest row if that has only a total's label and numbers.
+	suspect int
+}
+
+func (f *totalFinder) isTotal(r *tabular.Row, key string) bool {
+	f.sums = append(f.sums, make([]float64, max(0, len(r.Cells)-len(f.sums)))...)
+	addsUp, texts := key == strconv.Itoa(f.rows), 0
+	for i, cell := range r.Cells {
+		n, isNumber := tabular.NumberOf(cell)
+		if !isNumber && cell != "" {
+			texts++
+		}
+		addsUp = addsUp || n != 0 && f.rows > 1 && isSum(n, f.sums[i])
+		f.sums[i] += n
+	}
+	f.rows++
+	f.suspect = 0
+	if texts == 1 && tabular.IsTotalLabel(key) {
+		f.suspect = r.Line
+	}
+	return addsUp && r.HasTotalLabel()
 }

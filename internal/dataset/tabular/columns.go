@@ -16,6 +16,11 @@ type Field struct {
 	Name string
 	// Aliases are other usual column names. They apply if no column has the field's name.
 	Aliases []string
+	// Paths lead to nested members, and are tried before the name. In JSON, or with OnlyPaths, the name is not tried.
+	Paths     [][]string
+	OnlyPaths bool
+	// Exact makes a JSON member with exactly the field's name win over all others.
+	Exact bool
 	// Optional fields need no column. An Omittable field needs one unless Options.Map leaves it out.
 	Optional, Omittable bool
 	// Time makes the field combine separate date, time and time zone columns.
@@ -28,6 +33,7 @@ type Field struct {
 	Explicit bool
 
 	mapped, constant string
+	inJSON           bool
 }
 
 // Column is where a field's values come from.
@@ -38,6 +44,9 @@ type Column struct {
 	Constant string `json:"value,omitempty"`
 
 	indexes []int
+	// keptName and keptPath are those of its [Member].
+	keptName string
+	keptPath []string
 	// These are inferred from the whole column when a value first needs them.
 	decimal, dateOrder   *string
 	floatIDs, unixMillis *bool
@@ -153,8 +162,17 @@ func (f Field) find(header nameIndex) (found []int, join bool) {
 		return header.findParts(strings.Split(f.mapped, "+")...)
 	}
 	_, exported := header.findParts("key", "seq", "event_time")
+	if f.inJSON && f.Exact && f.Paths == nil && len(header[0][f.Name]) > 0 {
+		return header[0][f.Name], false
+	}
 	if f.Time && exported { // where "time" is that of the journal
 		return header.find("event_time"), false
+	}
+	if f.Paths != nil && !exported { // where the columns are fields
+		found = header.findPaths(f.Paths...)
+		if len(found) > 0 || f.inJSON || f.OnlyPaths {
+			return found, false
+		}
 	}
 	if f.Time {
 		for _, prefix := range []string{"", "transaction", "tx"} {
@@ -193,7 +211,8 @@ func (t *Table) bind() (*Table, error) {
 			t.usable[i] = ""
 		}
 	}
-	if err := t.bindFields(t.fields, indexNames(t.usable)); err != nil {
+	t.names = indexNames(t.usable)
+	if err := t.bindFields(t.fields, t.names); err != nil {
 		return nil, err
 	}
 	for i, c := range t.Columns {
@@ -230,7 +249,9 @@ func (t *Table) bindFields(fields []Field, header nameIndex) error {
 		return nil
 	}
 	hint := fmt.Sprintf("pass --map %s=COLUMN or --set %[1]s=VALUE", missing[0].Name)
-	if len(t.Ignored()) == len(t.Header) {
+	if row := EnvelopeRow(t.Header); row != "" {
+		hint = "the rows are Debezium change records, so read their values as " + row + ".NAME"
+	} else if len(t.Ignored()) == len(t.Header) {
 		hint = "pass --map FIELD=COLUMN, or --columns if the file has no header, or --delimiter"
 	} else if missing[0].Omittable {
 		hint = fmt.Sprintf("pass --map %s=COLUMN, or --map %[1]s= if the file has none", missing[0].Name)

@@ -4,7 +4,8 @@ import "strings"
 
 // Find returns the column that a field would get, or nil if it would get none or several.
 func (t *Table) Find(f Field) *Column {
-	found, join := f.find(indexNames(t.usable))
+	f.inJSON = t.isJSON
+	found, join := f.find(t.names)
 	if len(found) == 0 || len(found) > 1 && !join {
 		return nil
 	}

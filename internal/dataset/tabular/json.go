@@ -2,11 +2,13 @@ package tabular
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"maps"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"unicode/utf8"
 )
@@ -32,22 +34,53 @@ func withoutNaN(object []byte) []byte {
 	})
 }
 
-// flatten visits the members of an object, and those of nested objects as "outer.inner".
-func flatten(object []byte, prefix string, depth int, visit func(name string, value []byte)) error {
-	if depth == 1 {
-		object = withoutNaN(object)
-	}
-	var members map[string]json.RawMessage
-	if err := json.Unmarshal(object, &members); err != nil {
-		return err
-	}
-	for name, value := range members {
-		visit(prefix+name, value)
-		if value[0] == '{' && depth < maxDepth {
-			_ = flatten(value, prefix+name+".", depth+1, visit) // validated above
+// flattener visits the members of an object, and those of nested objects as "outer.inner".
+type flattener struct {
+	depth int
+	// wanted names the members to visit below that depth and in arrays.
+	wanted map[string]bool
+	// visit must not keep the path.
+	visit func(name string, path []string, value []byte)
+}
+
+func (t *Table) newFlattener(visit func(name string, path []string, value []byte)) *flattener {
+	return &flattener{cmp.Or(t.options.Depth, maxDepth), t.wantedNames(), visit}
+}
+
+func (f *flattener) flatten(object []byte) error {
+	return f.walk(withoutNaN(object), "", make([]string, 0, f.depth), false)
+}
+
+func (f *flattener) walk(container []byte, prefix string, parent []string, onlyWanted bool) error {
+	members, err := membersOf(container)
+	for step, value := range members {
+		name := prefix + step
+		if onlyWanted && !f.wanted[name] {
+			continue
+		}
+		path := append(parent, step)
+		f.visit(name, path, value)
+		takesAll := value[0] == '{' && len(path) < f.depth && !onlyWanted
+		if takesAll || (value[0] == '{' || value[0] == '[') && f.wanted[name] {
+			_ = f.walk(value, name+".", path, !takesAll) // the outermost call has validated it
 		}
 	}
-	return nil
+	return err
+}
+
+// membersOf names the items of an array by their indexes.
+func membersOf(container []byte) (members map[string]json.RawMessage, err error) {
+	if !bytes.HasPrefix(container, []byte("[")) {
+		err = json.Unmarshal(container, &members)
+		return members, err
+	}
+	var items []json.RawMessage
+	err = json.Unmarshal(container, &items)
+	members = map[string]json.RawMessage{}
+	for i, item := range items {
+		members[strconv.Itoa(i)] = item
+	}
+	return members, err
 }
 
 // objects makes one pass over the JSON text of each row.
@@ -55,13 +88,19 @@ type objects func(yield func(line int, text []byte) bool) error
 
 // openObjects reads the whole file, because a sparse member such as a fraud label may first appear on any line.
 func (t Table) openObjects(all objects) (*Table, error) {
-	keys, rows := map[string]bool{}, 0
+	keys, rows := map[string][]string{}, 0
+	names := t.newFlattener(func(name string, path []string, _ []byte) {
+		if len(path) > len(keys[name]) { // a nested member wins over one with dots in its name
+			keys[name] = slices.Clone(path)
+		}
+	})
 	err := all(func(line int, text []byte) bool {
 		if rows++; rows%progressRows == 0 {
 			t.progress(line)
 		}
-		// jsonRows reports invalid objects.
-		_ = flatten(text, "", 1, func(name string, _ []byte) { keys[name] = true })
+		if text[0] == '{' {
+			_ = names.flatten(text) // jsonRows reports invalid objects
+		}
 		return len(keys) <= maxColumns
 	})
 	switch {
@@ -74,7 +113,10 @@ func (t Table) openObjects(all objects) (*Table, error) {
 	case len(keys) == 0:
 		return nil, errors.New("no row is a valid JSON object with members; check the file with jq")
 	}
-	t.Header, t.isJSON = slices.Sorted(maps.Keys(keys)), true
+	t.Header, t.isJSON, t.fields = slices.Sorted(maps.Keys(keys)), true, t.fieldsForJSON()
+	for _, name := range t.Header {
+		t.paths = append(t.paths, keys[name])
+	}
 	t.read = func(yield func(*Row) bool) error { return t.jsonRows(all, yield) }
 	return t.bind()
 }
@@ -96,23 +138,25 @@ func (t *Table) jsonLines(text source) objects {
 
 func (t *Table) jsonRows(all objects, yield func(*Row) bool) error {
 	r := t.newTypedRow()
+	r.raw = make([][]byte, len(t.Header))
+	cells := t.newFlattener(r.setMember)
 	return all(func(line int, text []byte) bool {
 		r.reset(line)
 		if r.object = text; text[0] != '{' {
 			r.Fail(nil, "not a JSON object")
-		} else if err := flatten(text, "", 1, r.setMember); err != nil {
+		} else if err := cells.flatten(text); err != nil {
 			r.Fail(nil, "invalid JSON: %v", err)
 		}
 		return yield(r)
 	})
 }
 
-func (r *Row) setMember(name string, value []byte) {
+func (r *Row) setMember(name string, _ []string, value []byte) {
 	i, ok := slices.BinarySearch(r.table.Header, name)
 	if !ok || string(value) == "null" {
 		return
 	}
-	r.Cells[i], r.typed[i] = string(value), value[0] != '"'
+	r.Cells[i], r.typed[i], r.raw[i] = string(value), value[0] != '"', value
 	// Decoding would replace invalid UTF-8, which Row.Text has to see.
 	if !r.typed[i] && utf8.Valid(value) && json.Unmarshal(value, &r.Cells[i]) == nil {
 		r.Cells[i] = strings.TrimSpace(r.Cells[i])

@@ -13,7 +13,11 @@ import (
 
 var (
 	arrayOfObjects = regexp.MustCompile(`^\[\s*[{\]]`)
-	errStopped     = errors.New("stopped")
+	// These match the normalized names of a page's position and of its rows.
+	pagingMember = regexp.MustCompile(`(hasmore|hasnext(page)?|cursor|pagetoken|next(page|link|token|url)?|` +
+		`pagination|paging|perpage|pagesize|total(pages|count|results))$|^(page|offset)$`)
+	rowsMember = regexp.MustCompile(`(data|rows|records|results|value|hits|edges)$`)
+	errStopped = errors.New("stopped")
 )
 
 // jsonScanner finds where the values of a JSON document start and end, and leaves their validation to the caller.
@@ -114,7 +118,7 @@ func (s *jsonScanner) value(keep bool) []byte {
 	return s.text
 }
 
-// members consumes an object. visit gets each member's name as in flatten, and reports whether it consumed the value.
+// members consumes an object. visit gets each member's flattened name, and reports whether it consumed the value.
 func (s *jsonScanner) members(prefix string, depth int, visit func(name string) bool) {
 	for s.expect('{'); s.peek() == '"'; {
 		var name string
@@ -189,14 +193,11 @@ func (t Table) openJSON(text source) (*Table, error) {
 		}
 		return false
 	})
-	outer := indexNames(names)
-	isField := func(f Field) bool {
-		found, _ := f.find(outer)
-		return len(found) > 0
-	}
-	if len(lists) > 0 && (t.options.Member != "" || !slices.ContainsFunc(t.fields, isField)) {
+	t.fields = t.fieldsForJSON()
+	if len(lists) > 0 && (t.options.Member != "" || t.isWrapper(*s, names, lists)) {
 		return t.openList(text, lists, names)
 	}
+	t.Lists = lists
 	rows := t.jsonLines(text)
 	// A JSON Lines file may have a broken first line, but not a lone brace.
 	if head, _ := t.head(text); s.line > firstLine && (s.err == nil || len(head) >= firstLine &&
@@ -210,11 +211,38 @@ func (t Table) openJSON(text source) (*Table, error) {
 	return opened, err
 }
 
+// isWrapper reports whether the first object only holds the rows. It has the members names, of which lists are arrays
+// of objects, and rest continues after it.
+func (t *Table) isWrapper(rest jsonScanner, names, lists []string) bool {
+	outer := indexNames(names)
+	readsItem := func(path []string) bool {
+		i := slices.IndexFunc(path, isDigits)
+		return i > 0 && slices.Contains(lists, pathName(path[:i]))
+	}
+	isField := func(f Field) bool {
+		found, _ := f.find(outer)
+		return len(found) > 0 || slices.ContainsFunc(f.Paths, readsItem)
+	}
+	switch {
+	case EnvelopeRow(names) != "", slices.ContainsFunc(t.fields, isField):
+		return false
+	case len(t.fields) > 0:
+		return true
+	}
+	// Without fields to go by, a sequence of objects is rows, unless they are the pages of an API.
+	isPaging := func(name string) bool { return pagingMember.MatchString(Normalize(name)) }
+	isRows := func(list string) bool { return rowsMember.MatchString(Normalize(list)) }
+	hasID := len(outer.find("id")) > 0
+	return rest.peek() == 0 || len(names) == len(lists) ||
+		!hasID && (slices.ContainsFunc(names, isPaging) || slices.ContainsFunc(lists, isRows))
+}
+
 // openList reads the rows from one of the arrays in an object, which has the members outer.
 func (t Table) openList(text source, lists, outer []string) (*Table, error) {
 	wanted := t.options.Member
 	t.options.Member = ""
 	opened, err := t.choose("--member", wanted, lists, func(t Table, list string) (*Table, error) {
+		t.List = list
 		return t.openObjects(t.jsonDocument(text, list))
 	})
 	if err != nil {

@@ -12,15 +12,26 @@ import (
 )
 
 // Member is a named JSON value.
-type Member struct{ Name, JSON string }
+type Member struct {
+	Name, JSON string
+	// Path is set for a value that belongs into nested objects.
+	Path []string
+}
 
 // Keep reserves the spare columns for [Row.Kept], and names them in their Field. A name differs from those of the
-// fields and the other columns. Except in JSON, one such as "Card Type" becomes card_type.
-func (t *Table) Keep() {
+// fields and the other columns. Except in JSON, one such as "Card Type" becomes card_type. With nested, a nested
+// column of a Parquet file keeps its path.
+func (t *Table) Keep(nested bool) {
 	t.keptByName = map[string]*Column{}
-	taken := map[string]bool{}
+	plain, roots, taken := map[string]bool{}, map[string]bool{}, map[string]bool{}
 	for _, f := range t.fields {
-		taken[f.Name] = true
+		if f.Paths == nil {
+			plain[f.Name], taken[f.Name] = true, true
+		}
+		for _, path := range f.Paths {
+			roots[path[0]] = true
+			taken[path[0]] = taken[path[0]] || !t.isJSON && len(path) > 1 // a cell cannot also be an object
+		}
 	}
 	spare := t.Spare()
 	var renamed []*Column
@@ -38,10 +49,16 @@ func (t *Table) Keep() {
 			name = cmp.Or(strings.Join(Words(name), "_"), "column")
 		}
 		c.Field = name
-		for n := 2; taken[c.Field]; n++ {
+		for n := 2; taken[c.Field] || roots[c.Field]; n++ {
 			c.Field = name + "_" + strconv.Itoa(n)
 		}
 		taken[c.Field] = true
+	}
+	for _, c := range spare {
+		c.keptName = c.Field
+		if path := t.Path(c); nested && !t.isJSON && len(path) > 1 && !plain[path[0]] {
+			c.Field, c.keptPath = c.Name, path
+		}
 	}
 	t.Kept = spare
 }
@@ -50,36 +67,56 @@ func isNotInName(r rune) bool {
 	return r != '_' && (r < '0' || r > '9') && (r < 'a' || r > 'z') && (r < 'A' || r > 'Z')
 }
 
-// Kept appends the values of [Table.Kept]. Text is a string, a missing value is absent, and the members of a JSON
-// object stay as they are.
+// JSON returns a cell as a JSON value, or "" if it is missing. Text is a string, and a member of a JSON object stays as
+// it is.
+func (r *Row) JSON(c *Column) string {
+	text := r.Text(c)
+	switch {
+	case r.table.isJSON:
+		return compact(string(r.raw[c.indexes[0]]))
+	case r.isTyped(c) && gjson.Valid(text):
+		return text
+	case r.MissingText(c):
+		return ""
+	}
+	return JSONString(text)
+}
+
+// Kept appends the values of [Table.Kept], as [Row.JSON] gives them.
 func (r *Row) Kept(to []Member) []Member {
 	if r.table.isJSON {
-		return r.keptMembers(to)
+		return r.members(to, true)
 	}
 	for _, c := range r.table.Kept {
-		if text := r.Text(c); r.isTyped(c) && gjson.Valid(text) {
-			to = append(to, Member{c.Field, text})
-		} else if !r.MissingText(c) {
-			to = append(to, Member{c.Field, JSONString(text)})
+		if value := r.JSON(c); value != "" {
+			to = append(to, Member{c.keptName, value, c.keptPath})
 		}
 	}
 	return to
 }
 
-func (r *Row) keptMembers(to []Member) []Member {
+// Unkept appends the members of a JSON object that [Row.Kept] leaves out.
+func (r *Row) Unkept(to []Member) []Member { return r.members(to, false) }
+
+func (r *Row) members(to []Member, kept bool) []Member {
 	for name, value := range gjson.ParseBytes(withoutNaN(r.object)).ForEach {
-		c := r.table.keptByName[name.Str]
-		if c == nil {
-			continue
+		switch c := r.table.keptByName[name.Str]; {
+		case c != nil && kept:
+			r.Text(c) // checks the encoding
+			to = append(to, Member{Name: c.Field, JSON: compact(value.Raw)})
+		case c == nil && !kept:
+			to = append(to, Member{Name: name.Str, JSON: compact(value.Raw)})
 		}
-		r.Text(c) // checks the encoding
-		var compact bytes.Buffer
-		if value.Type == gjson.JSON && json.Compact(&compact, []byte(value.Raw)) == nil {
-			value.Raw = compact.String()
-		}
-		to = append(to, Member{c.Field, value.Raw})
 	}
 	return to
+}
+
+func compact(value string) string {
+	var b bytes.Buffer
+	if strings.IndexAny(value, "{[") == 0 && json.Compact(&b, []byte(value)) == nil {
+		return b.String()
+	}
+	return value
 }
 
 // JSONString returns text as a JSON string.

@@ -189,6 +189,13 @@ func (t *Table) decimalMark(c *Column) string {
 	return *c.decimal
 }
 
+// NumberOf returns the value of a text that is a number under either decimal mark. The point wins if both fit.
+func NumberOf(text string) (_ float64, ok bool) {
+	n := parseNumber(text)
+	value, err := strconv.ParseFloat(cmp.Or(n.point, n.comma), 64)
+	return value, err == nil
+}
+
 // IsNumber reports whether text is a number under either decimal mark.
 func IsNumber(text string) bool {
 	n := parseNumber(text)

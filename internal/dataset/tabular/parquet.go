@@ -40,10 +40,11 @@ func (t Table) openParquet(in io.ReaderAt, size, stored int64) (*Table, error) {
 			if logical := leaf.Type().LogicalType(); logical != nil {
 				c.logical = logical.Value
 			}
+			path := leaf.Path()
 			if c.repeated {
-				name = listItem.ReplaceAllString(name, "")
+				name, path = listItem.ReplaceAllString(name, ""), nil
 			}
-			t.Header, columns = append(t.Header, name), append(columns, c)
+			t.Header, t.paths, columns = append(t.Header, name), append(t.paths, path), append(columns, c)
 		}
 		return nil
 	})

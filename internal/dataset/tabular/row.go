@@ -19,7 +19,7 @@ var (
 
 	formulaErrors = []string{"#REF!", "#VALUE!", "#NAME?", "#DIV/0!", "#NUM!", "#NULL!", "#ERROR!"}
 	roundedID     = regexp.MustCompile(`^\d([.,]\d+)?[eE]\+\d+$`)
-	totalLabel    = regexp.MustCompile(`(?i)^((grand |sub-?)?totals?|sum|summe|gesamt):?$`)
+	totalLabel    = regexp.MustCompile(`(?i)^((grand |sub-?)?totals?|sum|summe|gesamt)( ?[:(].*)?$`)
 )
 
 const notUTF8 = "is not UTF-8; pass the file's encoding, such as --encoding windows-1252"
@@ -32,8 +32,9 @@ type Row struct {
 	Err   *RowError
 
 	table  *Table
-	typed  []bool // values that the format marks as other than text
-	object []byte // the text of a JSON row
+	typed  []bool   // values that the format marks as other than text
+	object []byte   // the text of a JSON row
+	raw    [][]byte // the text of its members
 }
 
 func (t *Table) newTypedRow() *Row {
@@ -44,6 +45,7 @@ func (r *Row) reset(line int) {
 	r.Line, r.Err = line, nil
 	clear(r.Cells)
 	clear(r.typed)
+	clear(r.raw)
 }
 
 // Fail marks the row as bad. With a column, the message continues a sentence that starts with the cell's value.
@@ -72,8 +74,11 @@ func (r *Row) FailCell(c *Column, problem string) {
 	}
 }
 
+// IsTotalLabel reports whether a text is like "Total" or "Total: 3 cards".
+func IsTotalLabel(text string) bool { return totalLabel.MatchString(text) }
+
 // HasTotalLabel reports whether a cell is a word such as "Total".
-func (r *Row) HasTotalLabel() bool { return slices.ContainsFunc(r.Cells, totalLabel.MatchString) }
+func (r *Row) HasTotalLabel() bool { return slices.ContainsFunc(r.Cells, IsTotalLabel) }
 
 // NeedOption is like Fail, for a problem that an option solves for the whole file.
 func (r *Row) NeedOption(c *Column, format string, args ...any) {
@@ -113,6 +118,11 @@ func (r *Row) isNull(c *Column, spellings []string) bool {
 	}
 	text := r.cell(c)
 	return text == "" || c.Constant == "" && slices.Contains(spellings, text)
+}
+
+// DeclaredMissing reports whether a cell is one of the words in Options.Null.
+func (r *Row) DeclaredMissing(c *Column) bool {
+	return r.cell(c) != "" && slices.Contains(r.table.options.Null, r.cell(c))
 }
 
 // Text returns a cell without surrounding space.

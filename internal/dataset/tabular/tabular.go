@@ -44,6 +44,8 @@ type Options struct {
 	TimeUnit string
 	// Location applies to times whose row has no zone. The default is the zone in the header, or UTC.
 	Location *time.Location
+	// Depth is the number of levels of nested JSON objects whose members are all columns. The default is 4.
+	Depth int
 	// Progress is called now and then with the line reached. A file may be read more than once.
 	Progress func(line int)
 }
@@ -61,6 +63,9 @@ type Table struct {
 	// Part names the sheet, file or array that is read, and OtherParts those that are not.
 	Part       string
 	OtherParts []string
+	// List names the JSON array that has the rows. If the outer objects are the rows, Lists names their arrays.
+	List  string
+	Lists []string
 
 	ctx     context.Context
 	options Options
@@ -71,8 +76,11 @@ type Table struct {
 	headerLine int
 	isJSON     bool
 	keptByName map[string]*Column
+	// paths has the path of each column of a JSON or Parquet file.
+	paths [][]string
 	// usable is Header with the names of Options.Ignore left empty.
 	usable []string
+	names  nameIndex // of usable
 	zones  map[string]*time.Location
 }
 

@@ -116,6 +116,9 @@ func (r *Row) numericTime(c *Column, text string) time.Time {
 		unit = "excel"
 	case !serial && atoi(whole) < 1e8 && Normalize(r.table.title(c)) == "timestamp":
 		unit = "s"
+	case serial:
+		r.Fail(c, "could be a spreadsheet date or a Unix time; pass --time-unit excel, or s for seconds since 1970")
+		return time.Time{}
 	default:
 		r.Fail(c, "could be a Unix time or a spreadsheet date; pass --time-unit s, ms, us, ns, excel or yymmdd")
 		return time.Time{}

@@ -19,6 +19,22 @@ var wanted = map[appv1.Type]string{
 	appv1.Type_TYPE_TIME:   `a time such as "2026-03-01T12:00:00Z", or Unix seconds`,
 }
 
+// Wanted describes the values of a type, for a message.
+func Wanted(t appv1.Type) string { return wanted[t] }
+
+// Trims reports whether the event's texts are read as in edition 2.
+func (e *Event) Trims() bool { return e.trims }
+
+// Convert reads one value as edition 2 does. It returns nil for an absent one, and false for one that is refused.
+func Convert(value gjson.Result, to appv1.Type) (_ any, ok bool) {
+	value.Str = strings.TrimSpace(value.Str)
+	if value.Type == gjson.Null || value.Type == gjson.String && value.Str == "" {
+		return nil, true
+	}
+	converted := convert(value, to)
+	return converted, converted != nil
+}
+
 // convert returns nil for a value that does not fit a type. Any scalar may be written as a string, and the reverse.
 func convert(value gjson.Result, to appv1.Type) any {
 	if value.Type == gjson.JSON {
