@@ -125,6 +125,9 @@ func (in *initializer) run(cmd *cobra.Command) error {
 
 func (in *initializer) print(d *starter.Draft) error {
 	a, flags := in.app, in.fileFlags
+	if d.Member != "" {
+		flags = append(flags, "--member", d.Member)
+	}
 	for _, field := range slices.Sorted(maps.Keys(d.Map)) {
 		flags = append(flags, "--map", field+"="+d.Map[field])
 	}

@@ -64,7 +64,7 @@ func (d *Draft) assignNames() {
 	}
 	roles := map[*column]string{d.id: "id", d.time: "at", d.label: "label", d.amount: "amount"}
 	for _, c := range d.declared() {
-		c.Field = d.names.add(identifier(c.Name, cmp.Or(roles[c], "column")))
+		c.Field = d.names.add(identifier(c.title, cmp.Or(roles[c], "column")))
 	}
 	// Events, entities and labels name tables, and features refer to events and labels alike.
 	tables := names{}

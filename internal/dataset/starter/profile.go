@@ -11,6 +11,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/granary-dev/granary/internal/dataset/tabular"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
 )
 
 // The types of fields.
@@ -57,16 +58,24 @@ func (s *span) add(x float64) {
 // column is a column of the file, with a summary of its values.
 type column struct {
 	*tabular.Column
+	// title is the part of its name that tells what it holds.
+	title string
 	words []string
+	// from has the paths of its field, or nil if that is read by its name.
+	from []string
 	// typ is the type of its field. chosen means that the user has given it a type or a role.
 	typ    string
 	chosen bool
-	// omitted is the reason why it is no field.
-	omitted string
+	// omitted is the reason why it is no field, and unwanted a reason that applies unless the user chooses it.
+	omitted, unwanted string
 
 	missing, present, zero tally
 	// These count the values that are not of a type.
 	notBool, notNumber, notTime int
+	// notKey counts the values that an import refuses as keys, and prose those with line breaks or of great length.
+	notKey, prose int
+	// timeProblem says why the first value that is no time is none.
+	timeProblem *tabular.RowError
 	// fractional, padded and composite mean that some value is like 1.5, 007 and {"a": 1}.
 	fractional, padded, composite bool
 	bytes                         int
@@ -81,7 +90,8 @@ type column struct {
 }
 
 func newColumn(c *tabular.Column) *column {
-	return &column{Column: c, words: tabular.Words(c.Name), counted: map[uint64]*tally{}, sampled: map[uint64]int{}}
+	return &column{Column: c, title: c.Name, words: tabular.Words(c.Name), counted: map[uint64]*tally{},
+		sampled: map[uint64]int{}}
 }
 
 // profile summarizes the columns in one pass. It skips bad rows, which the second pass reports.
@@ -115,6 +125,9 @@ func profile(t *tabular.Table, columns []*column, label *column) error {
 func (c *column) add(r *tabular.Row, positive bool) {
 	if r.Missing(c.Column) {
 		c.missing.add(positive)
+		if !r.MissingText(c.Column) { // such as None, which may also be a value
+			c.notKey++
+		}
 		return
 	}
 	text := r.Text(c.Column)
@@ -126,6 +139,15 @@ func (c *column) add(r *tabular.Row, positive bool) {
 	c.try(r, &c.notBool, func() { r.Bool(c.Column) })
 	c.try(r, &c.notNumber, func() { c.addNumber(r, text, positive) })
 	c.try(r, &c.notTime, func() { c.timeSum += float64(r.Time(c.Column).Unix()) })
+	if c.notTime == 1 && c.timeProblem == nil {
+		c.timeProblem = r.Err
+	}
+	if c.notNumber > 0 {
+		c.try(r, &c.notKey, func() { r.ID(c.Column, plan.MaxIDBytes) })
+	}
+	if !plan.ValidID(text) {
+		c.prose++
+	}
 }
 
 // try counts a value that does not parse. One that only needs an option does parse: the second pass asks for it.

@@ -40,6 +40,7 @@ func (d *Draft) listColumns(t *tabular.Table) (err error) {
 			d.columns[len(d.columns)-1].omitted = "another column has the same name"
 		}
 	}
+	d.describeNested(t)
 	choose := func(flag string, name *string, typ string) *column {
 		if name == nil || *name == "" {
 			return nil
@@ -90,7 +91,7 @@ func (d *Draft) assignRoles() error {
 	for _, c := range d.columns {
 		c.typ = cmp.Or(c.typ, c.inferType())
 		if !c.chosen && c != d.time {
-			c.omitted = cmp.Or(c.omitted, d.unusable(c))
+			c.omitted = cmp.Or(c.omitted, c.unwanted, d.unusable(c))
 		}
 	}
 	if d.choices.ID == nil {
@@ -157,6 +158,7 @@ func (d *Draft) best(rank func(*column) float64) (best *column) {
 
 func idRank(c *column) float64 {
 	switch {
+	case c.isProse():
 	case !c.complete() || !c.unique() || c.kind() != unknown || c.typ != typeString && c.typ != typeInt:
 	case c.isUsual("id"):
 		return 3
@@ -198,10 +200,15 @@ func amountRank(c *column) float64 {
 
 func (c *column) isShort() bool { return c.bytes <= maxKeyBytes*c.present.rows }
 
+// isProse reports whether a column has texts that cannot be keys. In one that is named like a key, a few are bad rows.
+func (c *column) isProse() bool {
+	return c.prose > 0 && !(c.fits(c.prose) && (c.kind() != unknown || c.endsWith(idWords)))
+}
+
 // keyRank orders the candidates for entities. It is 0 for a column that is none.
 func keyRank(c *column) float64 {
 	switch k := c.kind(); {
-	case c.typ != typeString || !c.isShort():
+	case c.typ != typeString || !c.isShort() || c.isProse():
 	case k != unknown:
 		return float64(2 + unknown - k)
 	case c.unique():
@@ -215,7 +222,7 @@ func keyRank(c *column) float64 {
 
 func categoryRank(c *column) float64 {
 	n := c.distinct()
-	if c.typ == typeString && c.isShort() && n > 1 && n < maxCounted && n*minEvidence <= c.present.rows {
+	if c.typ == typeString && c.isShort() && c.notKey == 0 && n > 1 && n < maxCounted && n*minEvidence <= c.present.rows {
 		return float64(n)
 	}
 	return 0
@@ -240,7 +247,7 @@ func (d *Draft) detectEntities() {
 		}
 	}
 	anyRepeated := func(c *column) float64 {
-		if c.unique() || c.typ != typeString && c.typ != typeInt || !c.isShort() {
+		if c.unique() || c.typ != typeString && c.typ != typeInt || !c.isShort() || c.isProse() {
 			return 0
 		}
 		return float64(c.distinct())
@@ -273,7 +280,7 @@ func (d *Draft) omitRest() {
 		}
 	}
 	for _, c := range d.columns {
-		if c.omitted != "" {
+		if c.omitted != "" && c.omitted != hasMembers {
 			d.Omitted = append(d.Omitted, Omission{c.Name, c.omitted})
 		}
 	}
@@ -287,8 +294,29 @@ func (d *Draft) omitRest() {
 		d.Warnings = append(d.Warnings, fmt.Sprintf("of several times, %q is taken as the event time; --time names another",
 			excerpt.Of(d.time.Name)))
 	}
+	d.explainUnreadTime()
 	if key := d.entities[0]; key.missing.rows > 0 {
 		d.Warnings = append(d.Warnings, fmt.Sprintf("%q decides, but is missing in %d of the rows; --entity names another",
 			excerpt.Of(key.Name), key.missing.rows))
+	}
+}
+
+// explainUnreadTime says what keeps a column that is named like the event time from being it.
+func (d *Draft) explainUnreadTime() {
+	if d.choices.Time != nil || d.time != nil && d.time.isUsual("time") {
+		return
+	}
+	for _, c := range d.columns {
+		named := c.isUsual("time") || d.time == nil && c.namesTime()
+		switch {
+		case !named || c.chosen || c.composite || c.present.rows == 0:
+			continue
+		case c.typ == typeTime && !c.complete():
+			d.Warnings = append(d.Warnings, fmt.Sprintf("%q is not the event time, because it is missing in %d of the rows",
+				excerpt.Of(c.Name), c.missing.rows))
+		case c.typ != typeTime && c.timeProblem != nil:
+			d.Warnings = append(d.Warnings, fmt.Sprintf("%q is not read as the event time: %v", excerpt.Of(c.Name),
+				c.timeProblem))
+		}
 	}
 }

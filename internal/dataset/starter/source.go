@@ -2,19 +2,24 @@ package starter
 
 import (
 	_ "embed"
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
 	"strings"
 	"text/template"
 
+	"github.com/granary-dev/granary/internal/dataset"
 	"github.com/granary-dev/granary/internal/dataset/tabular"
 )
 
 //go:embed app.tmpl
 var appTemplate string
 
-const lineWidth = 120
+const (
+	lineWidth   = 120
+	fieldIndent = "      "
+)
 
 // page is the data of the template. The name of an absent field is empty.
 type page struct {
@@ -38,7 +43,7 @@ func (d *Draft) Source(command string) string {
 		Bursting: d.bursting().name, Burst: d.burst}
 	if p.ID == "" && p.Label != "" { // labels need an id, which an import derives
 		p.ID = maps.Clone(d.names).add("id")
-		p.Fields = d.fieldList(p.ID + ": string,")
+		p.Fields = d.fieldList(p.ID + ": string")
 	}
 	if d.large > 0 {
 		p.Large = strconv.FormatFloat(d.large, 'f', -1, 64)
@@ -64,23 +69,38 @@ func (c *column) field() string {
 	return c.Field
 }
 
-// fieldList returns a flow mapping that is wrapped at the line width.
+// fieldList returns what follows "fields:". That is a line for each field if any has a from.
 func (d *Draft) fieldList(items ...string) string {
-	const prefix, indent = "    fields: ", "      "
-	lines := []string{prefix + "{"}
+	hasFrom := false
 	for _, c := range d.declared() {
-		if c != d.label { // a field would be empty, and shadow the label in SQL
-			items = append(items, c.Field+": "+c.typ+",")
+		switch {
+		case c == d.label: // a field would be empty, and shadow the label in SQL
+		case c.from == nil:
+			items = append(items, c.Field+": "+c.typ)
+		default:
+			hasFrom = true
+			items = append(items, fmt.Sprintf("%s: {type: %s, from: %s}", c.Field, c.typ, dataset.FromText(c.from)))
 		}
 	}
+	if hasFrom {
+		return "\n" + fieldIndent + strings.Join(items, "\n"+fieldIndent)
+	}
+	return flowMapping(items)
+}
+
+// flowMapping wraps the fields at the line width.
+func flowMapping(items []string) string {
+	const prefix = "    fields:"
+	lines := []string{prefix + " {"}
 	for i, item := range items {
+		item += ","
 		switch last := &lines[len(lines)-1]; {
 		case i == 0:
 			*last += item
 		case len(*last)+1+len(item) <= lineWidth:
 			*last += " " + item
 		default:
-			lines = append(lines, indent+item)
+			lines = append(lines, fieldIndent+item)
 		}
 	}
 	return strings.TrimSuffix(strings.Join(lines, "\n")[len(prefix):], ",") + "}"

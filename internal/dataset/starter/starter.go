@@ -15,6 +15,9 @@ import (
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
+// maxDepth is the number of levels of nested JSON objects whose members can become fields.
+const maxDepth = 8
+
 // Choices override what is otherwise detected. They name columns as tabular.Options.Map does.
 type Choices struct {
 	// App and Event are names for the file to use.
@@ -41,6 +44,8 @@ type Draft struct {
 	App, Event string
 	// Map has the columns of the fields that an import would not find by name.
 	Map map[string]string
+	// Member names the JSON array with the rows, if the user has not.
+	Member string
 	// Omitted has the columns that are left out.
 	Omitted []Omission
 	// Warnings say what the file lacks.
@@ -62,7 +67,9 @@ func New(c Choices) *Draft { return &Draft{choices: c, Map: map[string]string{}}
 
 // Read examines all rows to design the app. It then reads them as an import of that app would, and returns its events.
 func (d *Draft) Read(ctx context.Context, in io.ReaderAt, o dataset.Options) (*dataset.Set[dataset.AppEvent], error) {
-	t, err := tabular.Open(ctx, in, nil, o.Options)
+	deep := o.Options
+	deep.Depth = maxDepth
+	t, err := tabular.Open(ctx, in, nil, deep)
 	if err != nil {
 		return nil, err
 	}
@@ -76,17 +83,21 @@ func (d *Draft) Read(ctx context.Context, in io.ReaderAt, o dataset.Options) (*d
 		return nil, err
 	}
 	d.assignNames()
+	d.assignPaths(t)
 	schema, err := d.schema()
 	if err != nil {
 		return nil, err
 	}
 	d.mapColumns(t, schema)
+	if o.Member == "" && t.List != "" && t.List == t.Part {
+		d.Member, o.Member = t.List, t.List
+	}
 	o.Map = maps.Clone(d.Map)
 	events, err := schema.Read(ctx, in, o)
 	if err != nil {
 		return nil, err
 	}
-	if err := d.measure(ctx, events); err != nil {
+	if err := d.measure(ctx, schema.Event(), events); err != nil {
 		events.Close()
 		return nil, err
 	}
@@ -98,13 +109,15 @@ func (d *Draft) schema() (*dataset.AppSchema, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the generated app is invalid: %w", err)
 	}
-	schema := &dataset.AppSchema{Labels: spec.Names(parsed.Labels), Warn: func(string) {}}
+	warn := func(text string) { d.Warnings = append(d.Warnings, text) }
+	schema := &dataset.AppSchema{Labels: spec.Names(parsed.Labels), Warn: warn}
 	return schema, schema.Use(&appv1.App{Active: &appv1.AppVersion{Spec: parsed}}, d.Event)
 }
 
 func (d *Draft) mapColumns(t *tabular.Table, schema *dataset.AppSchema) {
 	for _, c := range d.declared() {
-		if found := schema.Column(t, c.Field); found == nil || !found.Is(c.Column) {
+		nestedLabel := c == d.label && len(t.Path(c.Column)) > 1 // an import does not search as deep
+		if found := schema.Column(t, c.Field); found == nil || !found.Is(c.Column) || nestedLabel {
 			d.Map[c.Field] = c.Name
 		}
 	}

@@ -97,7 +97,7 @@ func TestRoles(t *testing.T) {
 			Choices{}, "id= time=ts amount= entities=user"},
 		{"unknown names", "顧客;Größe;Zeitpunkt;in",
 			func(i int) string { return fmt.Sprintf("k%d;%d,25;%s;%d", i%60, i, minute(i), i%4) }, Choices{},
-			"id= time=zeitpunkt amount=grosse entities=column map:column=顧客 map:grosse=Größe"},
+			"id= time=zeitpunkt amount=grosse entities=column"},
 		{"similar names", "user,Net Value,net_value,hour,risk,x,x",
 			func(i int) string { return fmt.Sprintf("u%d,2,3,4,5,6,7", i%5) }, Choices{},
 			"id= time= amount= entities=user map:net_value=Net Value map:net_value_2=net_value omit:x omit:x"},

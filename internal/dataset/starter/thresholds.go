@@ -9,9 +9,10 @@ import (
 	"time"
 
 	"github.com/cespare/xxhash/v2"
-	"github.com/tidwall/gjson"
 
 	"github.com/granary-dev/granary/internal/dataset"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
 )
 
 const (
@@ -51,24 +52,25 @@ func (h *lastHour) add(key uint64, at time.Time) int {
 }
 
 // measure sets the thresholds of the starter rules.
-func (d *Draft) measure(ctx context.Context, events *dataset.Set[dataset.AppEvent]) error {
+func (d *Draft) measure(ctx context.Context, event *plan.Event, events *dataset.Set[dataset.AppEvent]) error {
 	var amounts, bursts []float64
-	hour, key := lastHour{counts: map[uint64]int{}}, d.bursting()
+	hour := lastHour{counts: map[uint64]int{}}
+	key, amount := spec.Index(event.Fields, d.bursting().Field), spec.Index(event.Fields, d.amount.field())
 	step, n := 1+events.Len/maxMeasured, 0
 	for e, err := range events.All() {
 		if err = cmp.Or(err, ctx.Err()); err != nil {
 			return err
 		}
 		n++
-		if value := gjson.Get(e.JSON, key.Field); value.Exists() {
-			if earlier := hour.add(xxhash.Sum64String(value.Str), e.Time); n%step == 0 {
+		row := event.Read(e.JSON)
+		if value, ok := row[key].(string); ok {
+			earlier := hour.add(xxhash.Sum64String(value), e.Time)
+			if n%step == 0 {
 				bursts = append(bursts, float64(earlier))
 			}
 		}
-		if d.amount != nil && n%step == 0 {
-			if value := gjson.Get(e.JSON, d.amount.Field); value.Exists() {
-				amounts = append(amounts, value.Num)
-			}
+		if amount >= 0 && row[amount] != nil && n%step == 0 {
+			amounts = append(amounts, row[amount].(float64))
 		}
 	}
 	if d.burst = defaultBurst; d.time != nil {

@@ -43,7 +43,7 @@ var (
 )
 
 func (c *column) isUsual(field string) bool {
-	return slices.Contains(dataset.UsualNames(field), tabular.Normalize(c.Name))
+	return slices.Contains(dataset.UsualNames(field), tabular.Normalize(c.title))
 }
 
 func (c *column) hasWord(words []string) bool {
