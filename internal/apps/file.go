@@ -37,6 +37,8 @@ type File struct {
 	Models map[string]*treesv1.Ensemble
 	// sent has the digests of those that came with the file.
 	sent map[string]bool
+	// warnings start with "line L, column C".
+	warnings []string
 }
 
 // ReadModel reads the contents of a model file, and returns the model with its digest.
@@ -71,7 +73,7 @@ func (s *Service) Parse(ctx context.Context, source string, files []*appv1.Model
 ) (*File, error) {
 	f := &File{Source: source, Models: map[string]*treesv1.Ensemble{}, sent: map[string]bool{}}
 	var failed error // not a fault of the file
-	parsed, err := spec.ParseWith(source, func(name, path string) (digest string, _ []*treesv1.Input, err error) {
+	parsed, warnings, err := spec.Check(source, func(name, path string) (digest string, _ []*treesv1.Input, err error) {
 		if failed == nil {
 			failed = authorize(name)
 		}
@@ -107,6 +109,9 @@ func (s *Service) Parse(ctx context.Context, source string, files []*appv1.Model
 		return nil, answer.Invalid(InvalidApp, "source", "%v", errors.Unwrap(err))
 	}
 	f.Spec = parsed
+	for _, w := range warnings {
+		f.warnings = append(f.warnings, w.String())
+	}
 	return f, authorize(parsed.App)
 }
 

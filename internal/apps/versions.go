@@ -41,7 +41,8 @@ func (s *Service) Apply(ctx context.Context, f *File, dryRun bool, author string
 	if err := checkVersion(a, e); err != nil && !res.Unchanged {
 		return nil, err
 	}
-	res.Changes, res.Warnings = plan.Changes(a.State.Active.GetSpec(), r), plan.Warnings(a.State, r)
+	res.Changes = plan.Changes(a.State.Active.GetSpec(), r)
+	res.Warnings = slices.Concat(f.warnings, plan.Warnings(a.State, r))
 	if dryRun {
 		return res, nil
 	}

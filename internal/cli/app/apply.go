@@ -45,7 +45,7 @@ The files of imported models are read relative to FILE, or for - to the working 
   granary app apply app.yaml --wait`,
 		Args: cli.ExactArgs(1, "one app file, or - for standard input"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			file, err := ReadFile(a, args[0])
+			file, _, err := checkFile(a, args[0]) // the response has the warnings
 			if err != nil {
 				return err
 			}
@@ -200,7 +200,7 @@ func (p *applier) print(v *applyView) error {
 		return err
 	}
 	for _, warning := range v.Warnings {
-		fmt.Fprintln(a.Err, "warning:", cli.Plain(warning))
+		printWarning(a, warning)
 	}
 	if v.Backfill && !v.DryRun && !p.wait {
 		fmt.Fprintln(a.Err, "next: granary app show", v.App)

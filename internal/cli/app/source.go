@@ -12,12 +12,25 @@ import (
 	treesv1 "github.com/granary-dev/granary/proto/granary/trees/v1"
 )
 
-// ReadFile reads an app file with its imported models, and checks them without a node. It prints the problems of an
-// invalid file. The paths of models are relative to the file, or for "-" to the working directory.
+// ReadFile reads an app file with its imported models, and checks them without a node. It prints the warnings, or the
+// problems of an invalid file. The paths of models are relative to the file, or for "-" to the working directory.
 func ReadFile(a *cli.App, path string) (*File, error) {
+	file, warnings, err := checkFile(a, path)
+	if !a.JSON() {
+		for _, w := range warnings {
+			printWarning(a, w.String())
+		}
+	}
+	return file, err
+}
+
+func printWarning(a *cli.App, text string) { fmt.Fprintln(a.Err, "warning:", cli.Plain(text)) }
+
+// checkFile is [ReadFile], but returns the warnings.
+func checkFile(a *cli.App, path string) (_ *File, warnings []spec.Problem, _ error) {
 	in, err := a.Open(path)
 	if err != nil {
-		return nil, cli.Fail("pass an app file in YAML, or - for standard input", "%w", err)
+		return nil, nil, cli.Fail("pass an app file in YAML, or - for standard input", "%w", err)
 	}
 	defer in.Close()
 	dir := filepath.Dir(path)
@@ -26,17 +39,17 @@ func ReadFile(a *cli.App, path string) (*File, error) {
 	}
 	data, err := io.ReadAll(io.LimitReader(in, spec.MaxSourceBytes+1))
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	} else if len(data) > spec.MaxSourceBytes {
-		return nil, cli.Fail("pass an app file in YAML", "%s is larger than %d KiB", path, spec.MaxSourceBytes>>10)
+		return nil, nil, cli.Fail("pass an app file in YAML", "%s is larger than %d KiB", path, spec.MaxSourceBytes>>10)
 	}
 	file := &File{Source: string(data), Models: map[string]*treesv1.Ensemble{}, contents: map[string][]byte{}}
-	file.Spec, err = spec.ParseWith(file.Source, func(_, model string) (string, []*treesv1.Input, error) {
+	file.Spec, warnings, err = spec.Check(file.Source, func(_, model string) (string, []*treesv1.Input, error) {
 		return file.readModel(dir, model)
 	})
 	problems, ok := errors.AsType[spec.Problems](err)
 	if !ok {
-		return file, err
+		return file, warnings, err
 	}
 	f := cli.Fail("", "%s has %s; nothing was applied", path, cli.Plural(len(problems), "problem"))
 	f.Reason = "INVALID_APP"
@@ -52,7 +65,7 @@ func ReadFile(a *cli.App, path string) (*File, error) {
 			fmt.Fprint(a.Err, pointAt(lines[p.Line-1], p.Column))
 		}
 	}
-	return nil, f
+	return nil, nil, f
 }
 
 // pointAt returns the part of a line around a column, and a caret below that column.

@@ -29,14 +29,15 @@ var operations = map[string]operation{
 	operators.Modulo:   {(*big.Int).Rem, math.Mod},
 }
 
+var numberTypes = []*cel.Type{cel.IntType, cel.UintType, cel.DoubleType}
+
 // DeclareMixedArithmetic makes the type checker accept what [MixedArithmetic] computes, as values of type result.
 func DeclareMixedArithmetic(result *cel.Type) cel.EnvOption {
 	return func(env *cel.Env) (_ *cel.Env, err error) {
-		numbers := []*cel.Type{cel.IntType, cel.UintType, cel.DoubleType}
 		for _, name := range slices.Sorted(maps.Keys(operations)) {
 			var overloads []cel.FunctionOpt
-			for _, x := range numbers {
-				for _, y := range numbers {
+			for _, x := range numberTypes {
+				for _, y := range numberTypes {
 					if x != y || x == cel.DoubleType && name == operators.Modulo {
 						overloads = append(overloads, cel.Overload(fmt.Sprint(x, name, y), []*cel.Type{x, y}, result))
 					}

@@ -24,7 +24,7 @@ func TestExpressions(t *testing.T) {
 		`int / 0`:                               nil,
 		`card.spend / 0`:                        nil,
 		`list[3]`:                               nil,
-		`9223372036854775807 + int`:             nil,
+		`9223372036854775807 + int`:             float64(1 << 63),
 	} {
 		e, fault := NewExpression(Canonical(source), variables)
 		if fault != nil {

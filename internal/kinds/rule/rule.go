@@ -30,19 +30,15 @@ type Language struct {
 // cannot observe map order.
 func NewLanguage(variables map[string]*cel.Type) *Language {
 	return &Language{environment: sync.OnceValues(func() (*cel.Env, error) {
-		options := baseOptions()
+		options := []cel.EnvOption{
+			cel.ClearMacros(), cel.CrossTypeNumericComparisons(true), cel.ParserExpressionSizeLimit(maxLength),
+			cel.ASTValidators(cel.ValidateRegexLiterals()),
+		}
 		for name, typ := range variables {
 			options = append(options, cel.Variable(name, typ))
 		}
 		return cel.NewEnv(options...)
 	})}
-}
-
-func baseOptions() []cel.EnvOption {
-	return []cel.EnvOption{
-		cel.ClearMacros(), cel.CrossTypeNumericComparisons(true), cel.ParserExpressionSizeLimit(maxLength),
-		cel.ASTValidators(cel.ValidateRegexLiterals()),
-	}
 }
 
 // Compile returns the program of a condition. An error gives the position of the fault.

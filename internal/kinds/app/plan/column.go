@@ -62,17 +62,20 @@ func (e *Event) DeriveWith(row Row, precisions []aggregate.Precision) {
 		return
 	}
 	values := usable(row, precisions, 0)
+	budget := rule.NewBudget(row[:len(e.Fields)])
 	for n, expression := range e.derived {
 		i := len(row) - len(e.derived) + n
-		value, exceeded := expression.EvaluateChecked(values)
+		value, exceeded := expression.EvaluateChecked(values, &budget)
 		precision := aggregate.Exact
 		for _, input := range expression.Uses {
 			if value == nil || precisions[input] != aggregate.Cut { // a result never depends on a cut value
 				precision = max(precision, precisions[input])
 			}
 		}
-		if exceeded {
+		if exceeded && value == nil {
 			precision = aggregate.Cut
+		} else if exceeded {
+			precision = max(precision, aggregate.Approximate)
 		}
 		row[i], precisions[i] = value, precision
 		values[i] = usableValue(value, precision)

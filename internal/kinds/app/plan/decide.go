@@ -108,8 +108,15 @@ func (d *Decider) Decide(in Input) *appv1.Decision {
 	}
 	d.applyLists(out, in.Row, in.Lists, in.Now)
 	var matched []int
+	liveBudget := rule.NewBudget(in.Row[:len(d.event.Fields)])
+	shadowBudget := liveBudget // a shadow rule must have no effect
 	for i, r := range d.Rules {
-		switch d.conditions[i].Evaluate(values) {
+		budget := &liveBudget
+		if r.Shadow {
+			budget = &shadowBudget
+		}
+		result, _ := d.conditions[i].EvaluateChecked(values, budget)
+		switch result {
 		case nil:
 			out.Failed = append(out.Failed, r.Name)
 		case true:

@@ -129,6 +129,7 @@ func FactOf(event *pb.Event, stopped bool) Fact {
 
 // Sample adds a fact about an event to the series that were added after an apply time. With 0, those are all.
 func (t *Target) Sample(b *aggregate.Builder, row Row, fact Fact, at, after int64) {
+	budget := rule.NewBudget(row)
 	for _, s := range t.sources {
 		var value any
 		if s.field >= 0 {
@@ -137,7 +138,7 @@ func (t *Target) Sample(b *aggregate.Builder, row Row, fact Fact, at, after int6
 		if s.Since <= after || s.field >= 0 && value == nil || !s.takes(fact) {
 			continue
 		}
-		if s.where != nil && s.where.Evaluate(row) != true {
+		if !s.selects(row, &budget) {
 			continue
 		}
 		if fact.Label == nil || fact.Stopped {

@@ -35,6 +35,10 @@ func (p *parser) decision(def pair) []*yaml.Node {
 	if event == nil {
 		return nil
 	}
+	hasKey := func(entity *appv1.EntitySpec) bool { return Reaches(event, entity) }
+	if event.Time != "" && slices.ContainsFunc(p.spec.Entities, hasKey) {
+		p.warnOfEdition(placeOf(def.key, editionTime))
+	}
 	owner := event.Owner
 	if p.owner(event, o["entity"]); owner != "" && owner != event.Owner {
 		p.fail(o["entity"], "the entity that stores an event also decides on it, but the owner of %s is %s",
@@ -75,6 +79,7 @@ func ModelVariables(s *appv1.Spec, event string) (variables []rule.Variable) {
 
 func (p *parser) rules(d *appv1.DecideSpec, nodes []*yaml.Node) {
 	variables := slices.Concat(p.variables[d.Name], ModelVariables(p.spec, d.Name))
+	var conditions []expression
 	for _, n := range nodes {
 		before := len(p.problems)
 		o := p.options(n, "a rule", "name", "when", "then", "shadow")
@@ -90,17 +95,22 @@ func (p *parser) rules(d *appv1.DecideSpec, nodes []*yaml.Node) {
 			strings.EqualFold(r.Name, AllowList) {
 			p.fail(o["name"], "the name %q is reserved for the decisions of lists; choose another", r.Name)
 		}
-		var uses []int
-		r.When, uses = p.conditionUsing(o["when"], "when", variables)
-		for _, i := range uses {
+		d.Rules = append(d.Rules, r)
+		text, condition := p.condition(o["when"], "when", variables)
+		if condition == nil {
+			continue
+		}
+		r.When, conditions = text, append(conditions, expression{condition, o["when"]})
+		for _, i := range condition.Uses {
 			if m := Find(p.spec.Models, variables[i].Name); m.GetShadow() && !r.Shadow {
 				p.fail(o["when"], "%s is a shadow model, which must have no effect; add shadow: true to the rule, or "+
 					"remove it from the model", m.Name)
 			}
 		}
-		d.Rules = append(d.Rules, r)
 	}
 	if len(p.problems) == 0 {
+		p.checkNewKeys(Find(p.spec.Events, d.Name), conditions)
 		p.stops(d, p.decideOptions[d.Name])
+		p.checkHoldout(d, conditions)
 	}
 }

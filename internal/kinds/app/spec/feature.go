@@ -8,13 +8,11 @@ import (
 	"strings"
 	"time"
 
-	"cel.dev/cel-go/cel"
 	"go.yaml.in/yaml/v3"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/internal/base/duration"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
-	"github.com/granary-dev/granary/internal/kinds/rule"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
@@ -91,8 +89,11 @@ func (p *parser) feature(entity *appv1.EntitySpec, def pair) *appv1.EventSpec {
 		return nil
 	}
 	p.parameters(f, o, s, def.key)
+	if f.Aggregate == appv1.Aggregate_AGGREGATE_SUM {
+		p.warnOfEdition(placeOf(def.key, editionSum))
+	}
 	if n := o["where"]; n != nil {
-		f.Where = p.condition(n, "where", FieldVariables(event))
+		f.Where, _ = p.condition(n, "where", FieldVariables(event))
 	}
 	if o["over"] == nil {
 		p.addFeature(entity, f, def.key)
@@ -162,27 +163,6 @@ func (p *parser) parameters(f *appv1.Feature, o map[string]*yaml.Node, s signatu
 	default:
 		f.Q, f.N = p.number(o["q"], "q", 0, 1, false), uint32(p.number(o["n"], "n", 1, s.maxN, true))
 	}
-}
-
-// condition returns a condition in canonical form.
-func (p *parser) condition(n *yaml.Node, what string, variables []rule.Variable) string {
-	text, _ := p.conditionUsing(n, what, variables)
-	return text
-}
-
-// conditionUsing also returns the indexes of the variables that the condition names.
-func (p *parser) conditionUsing(n *yaml.Node, what string, variables []rule.Variable) (text string, uses []int) {
-	if text = p.expression(n, what); text == "" {
-		return "", nil
-	}
-	e, fault := rule.NewExpression(text, variables)
-	if fault != nil {
-		p.fault(n, fault)
-		return "", nil
-	} else if !e.Type.IsExactType(cel.BoolType) {
-		p.fail(n, "%s has the type %s; write a condition, such as a comparison", what, e.Type)
-	}
-	return rule.Canonical(text), e.Uses
 }
 
 func (p *parser) addFeature(entity *appv1.EntitySpec, f *appv1.Feature, at *yaml.Node) {

@@ -58,11 +58,18 @@ func (p *parser) fieldType(n *yaml.Node) appv1.Type {
 	} else if !slices.Contains(typeNames, name) {
 		p.fail(n, "%s", spelling.Unknown("type", name, typeNames))
 	}
+	if name == TypeName(typeString) {
+		p.warnOfEdition(placeOf(n, editionText))
+	}
 	return appv1.Type(slices.Index(typeNames, name) + 1)
 }
 
 // path returns a path in canonical form.
 func (p *parser) path(n *yaml.Node, earlier []string) string {
+	if isNull(n) {
+		p.fail(n, "the path has no value; give it one, or put a member named null in quotes")
+		return ""
+	}
 	steps, err := splitPath(p.text(n, "a path"))
 	if err != nil {
 		p.fail(n, "%q is not a path such as card.number or items.0.sku: %v", excerpt.Of(n.Value), err)
@@ -102,8 +109,8 @@ func splitPath(path string) (steps []string, _ error) {
 		return nil, errors.New("it ends in a backslash")
 	case slices.Contains(steps, ""):
 		return nil, errors.New("it has an empty name")
-	case steps[0] == "$" && len(steps) > 1:
-		return nil, errors.New("leave out the leading $.")
+	case strings.HasPrefix(path, "$."):
+		return nil, errors.New(`leave out the leading "$.", or write \$ for a member named $`)
 	case len(steps) > MaxPathDepth:
 		return nil, fmt.Errorf("it has more than %d levels", MaxPathDepth)
 	}
@@ -118,7 +125,11 @@ func JoinPath(steps []string) string {
 	for i, step := range steps {
 		escaped[i] = escapeStep.Replace(step)
 	}
-	return strings.Join(escaped, ".")
+	path := strings.Join(escaped, ".")
+	if strings.HasPrefix(path, "$.") { // it would be taken for a JSONPath
+		return `\` + path
+	}
+	return path
 }
 
 // Paths returns the steps of each path from which a checked field is read, in order of preference.

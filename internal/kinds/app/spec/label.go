@@ -97,7 +97,7 @@ func (p *parser) source(n, value *yaml.Node) *appv1.LabelSource {
 	p.typedField(n, field, event, "an id", []appv1.Type{typeString, typeInt})
 	source := &appv1.LabelSource{Event: name, Field: field}
 	if value != nil {
-		source.Value = p.condition(value, "value", FieldVariables(event))
+		source.Value, _ = p.condition(value, "value", FieldVariables(event))
 	}
 	return source
 }

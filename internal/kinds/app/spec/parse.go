@@ -1,8 +1,6 @@
 package spec
 
 import (
-	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -17,28 +15,40 @@ import (
 // Parse is [ParseWith] for a file without imported models.
 func Parse(source string) (*appv1.Spec, error) { return ParseWith(source, nil) }
 
-// ParseWith checks an app file. Its error is [Problems].
+// ParseWith is [Check] without the warnings.
 func ParseWith(source string, files Files) (*appv1.Spec, error) {
+	s, _, err := Check(source, files)
+	return s, err
+}
+
+// Check reads an app file. Its error is [Problems]. The warnings are about what may not work as its author expects.
+func Check(source string, files Files) (_ *appv1.Spec, warnings []Problem, _ error) {
 	root, problem := decode(source)
 	if problem != nil {
-		return nil, Problems{*problem}
+		return nil, nil, Problems{*problem}
 	}
 	p := &parser{reader: reader{lines: strings.Split(source, "\n")}, spec: &appv1.Spec{}, files: files,
-		variables: map[string][]rule.Variable{}, decideOptions: map[string]map[string]*yaml.Node{}}
-	if p.file(root); len(p.problems) > 0 {
-		slices.SortStableFunc(p.problems, func(a, b Problem) int { return cmp.Or(a.Line-b.Line, a.Column-b.Column) })
-		return nil, p.problems
+		variables: map[string][]rule.Variable{}, derived: map[string][]expression{},
+		decideOptions: map[string]map[string]*yaml.Node{}}
+	p.file(root)
+	if len(p.problems) > 0 {
+		slices.SortStableFunc(p.problems, byPlace)
+		return nil, nil, p.problems
 	}
-	return p.spec, nil
+	return p.spec, summarize(p.warnings), nil
 }
 
 type parser struct {
 	reader
 	spec                   *appv1.Spec
 	features, textFeatures int
+	patternSize            int
 	files                  Files
+	warnings               []Problem
 	// variables has the fields, features and derived values of each declared event.
 	variables map[string][]rule.Variable
+	// derived has the derived values of each declared event.
+	derived map[string][]expression
 	// decideOptions has the keys under decide for each event.
 	decideOptions map[string]map[string]*yaml.Node
 }
@@ -168,6 +178,7 @@ func (p *parser) entity(e pair) {
 			p.key(entity, key, event, f.key)
 		}
 	}
+	p.checkTTL(entity, o["ttl"])
 }
 
 // key checks that an event which a feature counts has the entity's key. The first such event gives the key its types.
@@ -198,44 +209,5 @@ func (p *parser) owner(event *appv1.EventSpec, n *yaml.Node) {
 		p.fail(n, "%s lacks the key of %s; choose an entity whose key it has", event.Name, entity.Name)
 	default:
 		event.Owner = entity.Name
-	}
-}
-
-// derive gives each value to the events that have all its names.
-func (p *parser) derive(pairs []pair) {
-	var taken []string
-	for _, event := range p.declaredEvents() {
-		p.variables[event.Name], taken = Variables(p.spec, event), append(taken, Names(event.Fields)...)
-	}
-	for _, d := range pairs {
-		derived := &appv1.Derived{Name: p.name(d.key, "a derived value", plainName, taken)}
-		text := p.expression(d.value, "the expression")
-		if text == "" {
-			return
-		}
-		var furthest *rule.Fault
-		for _, event := range p.declaredEvents() {
-			e, fault := rule.NewExpression(text, p.variables[event.Name])
-			if fault == nil && TypeOf(e) == 0 {
-				fault = &rule.Fault{Line: 1, Column: 1, Message: fmt.Sprintf("the expression has the type %s; "+
-					"convert it to string, int, double, bool or timestamp", e.Type)}
-			}
-			if fault == nil {
-				derived.Events = append(derived.Events, event.Name)
-				p.variables[event.Name] = append(p.variables[event.Name], rule.Variable{Name: derived.Name, Type: e.Type})
-				p.tokens += rule.CountTokens(text) * min(1, len(derived.Events)-1) // each event compiles it again
-			} else if fault.Unknown == "" {
-				p.fault(d.value, fault)
-				return
-			} else if furthest == nil || cmp.Or(fault.Line-furthest.Line, fault.Column-furthest.Column) > 0 {
-				furthest = fault
-			}
-		}
-		if len(derived.Events) == 0 {
-			p.fault(d.value, furthest)
-			return
-		}
-		derived.Expression = rule.Canonical(text)
-		p.spec.Derived, taken = append(p.spec.Derived, derived), append(taken, derived.Name)
 	}
 }

@@ -54,7 +54,7 @@ type reader struct {
 
 func (r *reader) fail(n *yaml.Node, format string, args ...any) {
 	if n != r.notText {
-		r.add(Problem{max(1, n.Line), max(1, n.Column), fmt.Sprintf(format, args...)})
+		r.add(placeOf(n, fmt.Sprintf(format, args...)))
 	}
 }
 
@@ -249,8 +249,8 @@ func (r *reader) expression(n *yaml.Node, what string) string {
 	return text
 }
 
-// fault reports an error inside an expression at its place in the file.
-func (r *reader) fault(n *yaml.Node, f *rule.Fault) {
+// locate returns the place in the file of a fault inside an expression.
+func (r *reader) locate(n *yaml.Node, f *rule.Fault) Problem {
 	p := Problem{n.Line, n.Column, f.Message}
 	line := strings.Split(n.Value+strings.Repeat("\n", f.Line), "\n")[f.Line-1]
 	if n.Style == yaml.LiteralStyle && n.Line+f.Line <= len(r.lines) {
@@ -259,5 +259,5 @@ func (r *reader) fault(n *yaml.Node, f *rule.Fault) {
 	} else if offset := strings.Index(r.rest(n), n.Value); offset >= 0 {
 		p.Column += offset + f.Column - 1
 	}
-	r.add(p)
+	return p
 }

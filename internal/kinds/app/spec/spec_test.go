@@ -32,6 +32,9 @@ var prefixes = map[string]string{
 	"derive": card + "      spend: {avg: payment.cents}\n      types: {last: payment.type, n: 2}\nderive:\n",
 	"labels": spend + "labels:\n",
 	"decide": spend + "models: {m: {file: named, shadow: true}}\ndecide:\n",
+	"fields": "app: shop\nentities: {card: {key: card, features: {n: {count: payment}}}}\n" +
+		"events:\n  payment:\n    fields:\n      card: string\n",
+	"stops":  spend + "labels: {fraud: {of: payment}}\nmodels: {m: {learn: fraud}}\ndecide:\n  payment:\n",
 	"models": spend + "labels: {fraud: {of: payment}}\ndecide: {payment: {}}\nmodels:\n",
 }
 
@@ -41,8 +44,8 @@ var printed = map[string]string{"derive": "derive", "labels": "label", "models":
 const spend = card + "      spend: {avg: payment.cents}\n"
 
 // parse knows the model files named, unnamed and text.
-func parse(source string) (*appv1.Spec, error) {
-	return spec.ParseWith(source, func(_, path string) (string, []*treesv1.Input, error) {
+func parse(source string) (*appv1.Spec, []spec.Problem, error) {
+	return spec.Check(source, func(_, path string) (string, []*treesv1.Input, error) {
 		inputs := map[string][]*treesv1.Input{"named": {{Name: "cents"}, {Name: "card_spend"}}, "unnamed": {{}, {}},
 			"text": {{Name: "type", Categories: []string{"sale"}}}}[path]
 		if inputs == nil {
@@ -57,15 +60,78 @@ func sourceOf(d *datadriven.TestData) string {
 	switch d.Cmd {
 	case "file":
 		return d.Input
-	case "features":
+	case "features", "fields":
 		indent = "      "
+	case "stops":
+		indent = "    "
 	}
-	return prefixes[d.Cmd] + indent + strings.ReplaceAll(d.Input, "\n", "\n"+indent)
+	source := prefixes[d.Cmd] + indent + strings.ReplaceAll(d.Input, "\n", "\n"+indent)
+	if edition, ok := d.Arg("edition"); ok {
+		source += "\nedition: " + edition.Vals[0]
+	}
+	return source
+}
+
+// describeKeys returns what the parser has stored for the keys of fields and stops.
+func describeKeys(s *appv1.Spec, directive string) (out string) {
+	for _, f := range s.Events[0].Fields[1:] {
+		if directive == "fields" {
+			out += fmt.Sprintf("%s: %s, required: %v, from %q, steps %q\n", f.Name, spec.TypeName(f.Type), f.Required,
+				f.From, spec.Paths(f))
+		}
+	}
+	for _, d := range s.Decide {
+		goesOn := func(outcome string) bool { return !spec.Stops(d, outcome) }
+		stops := slices.DeleteFunc([]string{"approve", "review", "decline", "deny"}, goesOn)
+		out += fmt.Sprintf("stops: %v, holdout: %v\n", stops, d.Holdout)
+	}
+	return out + fmt.Sprintf("new keys: %v\n", spec.HasNewKeys(s))
+}
+
+func TestKeys(t *testing.T) {
+	datadriven.RunTest(t, "testdata/keys.txt", func(_ *testing.T, d *datadriven.TestData) string {
+		s, _, err := parse(sourceOf(d))
+		if err != nil {
+			return err.Error()
+		}
+		return describeKeys(s, d.Cmd)
+	})
+}
+
+func TestWarnings(t *testing.T) {
+	datadriven.RunTest(t, "testdata/warnings.txt", func(_ *testing.T, d *datadriven.TestData) string {
+		_, warnings, err := parse(sourceOf(d))
+		if err != nil {
+			return err.Error()
+		}
+		return cmp.Or(spec.Problems(warnings).Error(), "none")
+	})
+}
+
+func TestWarningsStayReadable(t *testing.T) {
+	_, warnings, _ := parse(card + repeat(50, "      f%d: {sum: payment.cents}\n") + "decide:\n  payment:\n    rules:\n" +
+		repeat(50, "      - {name: r%d, when: card.f%[1]d > 5, then: decline}\n"))
+	text := spec.Problems(warnings).Error()
+	if len(warnings) != 21 || !strings.Contains(text, "(also on lines 10, 11, 12, 13, 14, 15, 16, 17 and 41 more)") ||
+		!strings.HasSuffix(text, ": 33 more warnings start here") {
+		t.Error(text)
+	}
+}
+
+func TestGrowingTextsWarn(t *testing.T) {
+	source := "edition: 2\n" + prefixes["derive"] + "  d0: type\n"
+	for i := range 30 {
+		source += fmt.Sprintf("  d%d: d%d + d%[2]d\n", i+1, i)
+	}
+	_, warnings, err := parse(source)
+	if len(warnings) != 1 || !strings.Contains(warnings[0].Message, "even if each text has one character") {
+		t.Errorf("got %v, %v", warnings, err)
+	}
 }
 
 func TestParse(t *testing.T) {
 	datadriven.RunTest(t, "testdata/parse.txt", func(_ *testing.T, d *datadriven.TestData) (out string) {
-		s, err := parse(sourceOf(d))
+		s, _, err := parse(sourceOf(d))
 		if err != nil {
 			return err.Error()
 		}
@@ -100,7 +166,11 @@ func TestLimits(t *testing.T) {
 		"nested more than 32":   card + "      f: {count: payment, where: '" + strings.Repeat("(", 33) + "'}",
 		"more than 10000 names": card + repeat(60, "      f%d: {count: payment, where: cents > 1"+
 			strings.Repeat(" + 1", 100)+"}\n"),
-		"expression code point":  card + "      f: {count: payment, where: cents > 1" + strings.Repeat(" + 1", 600) + "}",
+		"expression code point": card + "      f: {count: payment, where: cents > 1" + strings.Repeat(" + 1", 600) + "}",
+		"more than 100000 instructions": card + "      f: {count: payment, where: \"type.matches('(" +
+			strings.Repeat("ab", 60) + "){1000}')\"}",
+		"more than 500000 instructions": card + repeat(10, "      f%d: {count: payment, where: \"type.matches('("+
+			strings.Repeat("ab", 30)+"){1000}')\"}\n"),
 		"aliases expand to more": "a0: &a0 " + strings.Repeat("x", 1e5) + "\n" + repeat(20, "b%d: *a0\n"),
 	} {
 		if _, err := spec.Parse(source); err == nil || !strings.Contains(err.Error(), want) {
@@ -118,8 +188,16 @@ func FuzzParse(f *testing.F) {
 	f.Add(prefixes["models"] + "  a: {learn: fraud}\n  b: {file: unnamed, inputs: [cents, card.spend]}\n  c: {file: text}")
 	f.Add(prefixes["decide"] + "  payment: {entity: card, blocked: no, rules: [{name: r, when: m > 0.5, then: x, " +
 		"shadow: true}]}\n  login: {}\n")
+	f.Add(prefixes["fields"] + "      a: {type: int, from: [x.0.y, '\\$.z'], required: true}\nedition: 2\n")
+	f.Add(prefixes["stops"] + "    stops: [deny]\n    holdout: 0.02\n    rules: [{name: r, when: m > 0.5, then: deny}]\n")
+	f.Add(prefixes["derive"] + "  x: cents / size(type) / card.spend\n  y: at.getHours('Asia/Tokyo')\nedition: 2\n")
+	f.Add(prefixes["decide"] + "  payment: {rules: [{name: r, when: \"type.matches('a{99}') || 1 / card.spend > 2\", " +
+		"then: x}]}\n")
 	f.Fuzz(func(t *testing.T, source string) {
-		s, err := parse(source)
+		s, warnings, err := parse(source)
+		if slices.ContainsFunc(warnings, func(w spec.Problem) bool { return w.Line < 1 || w.Column < 1 }) {
+			t.Fatalf("no position: %v", warnings)
+		}
 		if err != nil {
 			if problems, _ := errors.AsType[spec.Problems](err); problems[0].Line < 1 || problems[0].Column < 1 {
 				t.Fatalf("no position: %v", err)

@@ -56,3 +56,17 @@ func (p *parser) stops(d *appv1.DecideSpec, o map[string]*yaml.Node) {
 		p.fail(o["holdout"], "holdout cannot let an event through, because otherwise is the stop %s; remove it", d.Otherwise)
 	}
 }
+
+// checkHoldout takes the condition of each rule.
+func (p *parser) checkHoldout(d *appv1.DecideSpec, conditions []expression) {
+	isScore := func(variable int) bool { return variable >= len(p.variables[d.Name]) }
+	for i, r := range d.Rules {
+		if Stops(d, r.Then) && slices.ContainsFunc(conditions[i].Uses, isScore) {
+			return
+		}
+	}
+	if d.Holdout > 0 {
+		p.warn(p.decideOptions[d.Name]["holdout"], "holdout has no effect, because no rule with a model's score has an "+
+			"outcome that stops the event; list that outcome under stops")
+	}
+}

@@ -1,0 +1,49 @@
+package plan
+
+import (
+	"slices"
+	"time"
+
+	"github.com/granary-dev/granary/internal/kinds/rule"
+)
+
+func (s *source) selects(row Row, budget *rule.Budget) bool {
+	if s.where == nil {
+		return true
+	}
+	result, _ := s.where.EvaluateChecked(row, budget)
+	return result == true
+}
+
+// CheckConditions refuses a new event for which a where or the value of a label exceeds a limit or overflows. Neither
+// has a place to report that, so the event would be missing from a feature without a trace.
+//
+// All conditions share one budget here. Any part of them then fits too, as in a delivery or a backfill.
+func (e *Event) CheckConditions(row Row, now time.Time) *FieldError {
+	const reason = "%s %s overflows or exceeds the limits of expressions for this event; send smaller values, or " +
+		"simplify the condition"
+	if e.time >= 0 && row[e.time] == nil {
+		row = e.DefaultTime(slices.Clone(row), now.UnixMicro())
+	}
+	budget := rule.NewBudget(row)
+	exceeds := func(condition *rule.Expression) bool {
+		if condition == nil {
+			return false
+		}
+		_, exceeded := condition.EvaluateChecked(row, &budget)
+		return exceeded
+	}
+	for _, t := range e.Targets {
+		for _, s := range t.sources {
+			if s.where != nil && t.rawKey(row) != "" && exceeds(s.where) {
+				return fieldError("", reason, "the where of", t.Name+"."+s.Features[0])
+			}
+		}
+	}
+	for _, s := range e.Gives {
+		if exceeds(s.value) {
+			return fieldError("", reason, "the value of the label", s.Name)
+		}
+	}
+	return nil
+}
