@@ -9,15 +9,15 @@ import (
 	"cel.dev/cel-go/common/types/ref"
 )
 
-// Work is counted in steps, so that a limit gives the same result on every node. A step takes a few nanoseconds.
+// Work is counted in steps, so that a limit gives the same result on every node. A step takes about 10 ns.
 const (
 	// baseSteps and stepsPerByte make up a budget. It grows with the event, so the size of a request bounds a batch.
-	baseSteps, stepsPerByte = 250_000, 128
+	baseSteps, stepsPerByte = 200_000, 64
 	// maxCountedBytes is the size of the largest event. Several fields may be read from one member.
 	maxCountedBytes = 64 << 10
 	// smallSteps are always granted, so that an ordinary expression still works after a costly one. The length of the
 	// expressions bounds the number of such calls. A loop would have to stop once the budget is spent.
-	smallSteps = 512
+	smallSteps = 256
 	// unaffordable is above every budget, and small enough to be added up.
 	unaffordable = math.MaxInt32
 
@@ -95,8 +95,8 @@ func comparingPrice(args []ref.Val) int64 {
 
 // searchingPrice grows with a long needle, which may be compared at many positions.
 func searchingPrice(args []ref.Val) int64 {
-	const longNeedle = 1024
-	return readingPrice(args) * (1 + weigh(args[1], longNeedle))
+	const bytesPerStep, longNeedle = 8, 1024
+	return weigh(args[0], bytesPerStep) * (1 + weigh(args[1], longNeedle))
 }
 
 // joiningPrice is far above the time of a copy, in order to bound the memory.

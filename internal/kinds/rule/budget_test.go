@@ -61,7 +61,7 @@ func TestCostlyWorkExceeds(t *testing.T) {
 
 func TestManyOrdinaryRulesShareABudget(t *testing.T) {
 	for source, rules := range map[string]int{
-		`prose.matches('` + words + `')`: 25, `prose.contains('casino')`: 256, `prose == short`: 10_000, `short in list`: 256,
+		`prose.matches('` + words + `')`: 20, `prose.contains('casino')`: 256, `prose == short`: 10_000, `short in list`: 256,
 	} {
 		e, values := compileWith(t, source, largeValues())
 		budget := NewBudget(values)
@@ -73,10 +73,20 @@ func TestManyOrdinaryRulesShareABudget(t *testing.T) {
 	}
 }
 
+func TestPatternsFitASmallEvent(t *testing.T) {
+	e, values := compileWith(t, `email.matches('`+words+`')`, map[string]any{"email": "ada.lovelace@example.com"})
+	budget := NewBudget(values)
+	for i := range 100 {
+		if got, _ := e.EvaluateChecked(values, &budget); got != false {
+			t.Fatalf("rule %d got %v", i, got)
+		}
+	}
+}
+
 func TestBudgetBoundsAllRules(t *testing.T) {
 	const rules = 256
 	for _, bytes := range []int{4000, 60_000} {
-		e, values := compileWith(t, `s.matches('[a-z]{30}x')`, map[string]any{"s": strings.Repeat("a", bytes)})
+		e, values := compileWith(t, `s.matches('[a-z]{15}x')`, map[string]any{"s": strings.Repeat("a", bytes)})
 		budget, decided := NewBudget(values), 0
 		for range rules {
 			if _, exceeded := e.EvaluateChecked(values, &budget); !exceeded {

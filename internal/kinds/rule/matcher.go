@@ -51,6 +51,7 @@ func (p *pattern) match(text string, limit int64) (matched bool, steps int64) {
 }
 
 func (m *matcher) search(text string) bool {
+	const stepsPerRune = 2
 	previous := rune(endOfText)
 	for m.steps <= m.limit {
 		if len(m.threads) == 0 && m.anchored {
@@ -63,7 +64,7 @@ func (m *matcher) search(text string) bool {
 			r = endOfText
 		}
 		context := syntax.EmptyOpContext(previous, r)
-		m.steps++
+		m.steps += stepsPerRune
 		m.next = m.next[:0]
 		if !m.anchored && m.begin(r, context) || m.advance(m.threads, r, context) {
 			return true

@@ -111,7 +111,7 @@ func (p *planner) matching(id int64, constant ref.Val) operator {
 		return func(run *evaluation, _ []ref.Val) ref.Val { return run.exceed() }
 	}
 	// Without an anchor, all the copies of a repeated part can be active at each byte.
-	if !compiled.anchored && len(compiled.Inst)-len(source) > stepsPerByte {
+	if !compiled.anchored && len(compiled.Inst)-len(source) > 2*stepsPerByte {
 		p.warn(id, "the pattern repeats so much that a long text can exceed the limit of expressions, and the result is "+
 			"then null; start it with ^, or write + for a large count")
 	}

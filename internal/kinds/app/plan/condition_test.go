@@ -57,7 +57,7 @@ decide:
 }
 
 func TestDerivedTextsAreBoundedTogether(t *testing.T) {
-	const maxBytes = 5 << 20
+	const maxBytes = 3 << 20
 	for _, format := range []string{"  d%[2]d: d%[1]d + d%[1]d\n", "  d%[2]d: text + '%[1]d'\n"} {
 		derive := "derive:\n  d0: text\n"
 		for i := range 255 {
