@@ -177,12 +177,10 @@ func (s *Shard) event(now int64, p *producer, b *Batch, i int, fx *Effects) erro
 			s.Stats.Duplicates++
 			b.wait = max(b.wait, known.Index)
 			same := func(name string) bool { return known.Body == persistence.BodyHash(name, e.Payload) }
-			if !slices.ContainsFunc(e.Type.Names(), same) {
-				*r = Result{Outcome: Conflict, Deduplicated: true,
-					Reason: fmt.Sprintf("id %q was already published with a different body", e.ID)}
-				return nil
+			r.Duplicate = slices.ContainsFunc(e.Type.Names(), same)
+			if !r.Duplicate {
+				r.Outcome, r.Reason = Conflict, fmt.Sprintf("id %q was already published with a different body", e.ID)
 			}
-			r.Duplicate = true
 			b.duplicates = append(b.duplicates, duplicate{event: i, index: known.Index, ordinal: known.Ordinal, found: true})
 			return nil
 		}
@@ -268,6 +266,7 @@ func (s *Shard) finish(b *Batch, fx *Effects) {
 			at = d.index
 		}
 		r := &b.Results[d.event]
+		before := *r
 		if err == nil && s.belowFloor(d.index) {
 			err = s.firstFromReceipt(b, d, &cache)
 		} else if err == nil {
@@ -277,9 +276,13 @@ func (s *Shard) finish(b *Batch, fx *Effects) {
 			*r = Result{Outcome: Corrupt, Duplicate: true, Deduplicated: true,
 				Reason: fmt.Sprintf("cannot read the event's original result: %v", err)}
 			at = 0
-			continue
+		} else {
+			r.Position.Lineage = s.index.LineageOf(r.Position.Index)
 		}
-		r.Position.Lineage = s.index.LineageOf(r.Position.Index)
+		if before.Outcome == Conflict { // it takes only the seq of the original
+			before.Seq = r.Seq
+			*r = before
+		}
 	}
 	if b.Ask && s.awaits(b) {
 		return
@@ -337,7 +340,8 @@ func first(r *Result, b *Batch, d duplicate, directory *entry.Directory) error {
 		if !d.found && (rec.Producer != l.Producer || rec.Sequence != e.Sequence) {
 			continue
 		}
-		if !slices.Contains(e.Type.Names(), rec.Event) || string(rec.Key) != e.Key || !bytes.Equal(rec.Payload, e.Payload) {
+		same := slices.Contains(e.Type.Names(), rec.Event) && string(rec.Key) == e.Key && bytes.Equal(rec.Payload, e.Payload)
+		if !same && r.Outcome != Conflict {
 			*r = Result{Outcome: Conflict, Deduplicated: true,
 				Reason: fmt.Sprintf("the event was already published to %s/%s with a different body", rec.Kind,
 					rec.Key)}

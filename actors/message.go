@@ -86,7 +86,8 @@ type Result struct {
 	Outcome Outcome
 	// Duplicate: an earlier publish had this outcome. Deduplicated: the event had an id or a sequence to tell by.
 	Duplicate, Deduplicated bool
-	// Seq of the record; 0 when nothing was journaled or the record of a duplicate is no longer known.
+	// Seq of the record; 0 when nothing was journaled or the record of a duplicate is no longer known. For an id
+	// conflict, it is that of the event that has the id.
 	Seq uint64
 	// Position of the record.
 	Position entry.Position

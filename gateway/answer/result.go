@@ -20,6 +20,8 @@ func Result(r *actors.Result, bySequence bool) *granaryv1.Result {
 	if refusal := Outcome(r.Outcome, r.Reason); refusal != nil {
 		if r.Outcome == actors.Conflict && bySequence {
 			refusal.Reason = SequenceConflict
+		} else if r.Outcome == actors.Conflict {
+			out.Seq = 0 // it is that of another event
 		}
 		out.Status = refusal.Proto()
 	}

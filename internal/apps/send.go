@@ -257,6 +257,9 @@ func (b *Batch) Wait(ctx context.Context) (_ *appv1.SendEventsResponse, err erro
 		}
 		b.startWave(ctx)
 	}
+	if b.err == nil {
+		b.err = b.resolveRetries(ctx)
+	}
 	if b.err != nil {
 		return nil, b.err
 	}

@@ -1,0 +1,45 @@
+package node
+
+import (
+	"fmt"
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+)
+
+func TestReorderedRetriesAcrossNodesSplitsAndSealing(t *testing.T) {
+	c := newAppCluster(t, 3, nil)
+	c.applySource("pay", decidingSource)
+	var events, retries []string
+	for i := range 16 {
+		events = append(events, fmt.Sprintf(`{"id":"%d","card":"%[1]d","shop":"s"}`, i))
+		retries = append(retries, fmt.Sprintf(`{"shop": "s", "card": %d, "id": %[1]d}`, i))
+	}
+	first := c.send("pay", events...)
+	expectRetries := func(step string) {
+		t.Helper()
+		res := c.send("pay", retries...)
+		if len(res.Duplicates) != len(events) {
+			t.Fatalf("%s: got the conflicts %v and %d new events", step, res.Conflicts, res.Accepted)
+		}
+		for i, d := range res.Decisions {
+			if !proto.Equal(d, first.Decisions[i]) {
+				t.Errorf("%s: got %v, want %v", step, d, first.Decisions[i])
+			}
+		}
+	}
+	expectRetries("at once")
+	c.split(0, 1)
+	expectRetries("after a split")
+	c.compact()
+	expectRetries("after sealing")
+
+	// The original is erased, and another event has its seq.
+	c.must(errorOf(c.api().DeleteEntity(t.Context(), &appv1.DeleteEntityRequest{App: "pay", Entity: "card", Key: "0"})))
+	c.send("pay", `{"id":"other","card":"0","shop":"s"}`)
+	if res := c.send("pay", retries[0]); res.Accepted != 0 {
+		t.Errorf("a retry has brought back a deleted event: %v", res)
+	}
+}

@@ -1,0 +1,68 @@
+package apps
+
+import (
+	"context"
+
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/kinds/app"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+// resolveRetries gives each conflict whose values equal those of the stored event that event's result. A shard compares
+// only bytes, so the stored bytes are sent again.
+func (b *Batch) resolveRetries(ctx context.Context) error {
+	var retries []int
+	var originals []actors.Event
+	for i, r := range b.results {
+		if r.Outcome != actors.Conflict || r.Seq == 0 {
+			continue
+		}
+		original, same, err := b.original(ctx, b.events[i], r.Seq)
+		if err != nil {
+			return err
+		} else if same {
+			retries = append(retries, i)
+			originals = append(originals, original)
+		}
+	}
+	b.options.Started = true
+	b.startCommits(ctx, originals)
+	for _, commit := range b.commits {
+		results, err := commit.Wait(ctx)
+		if err != nil {
+			return err
+		}
+		for n, r := range results {
+			b.results[retries[n]] = r
+		}
+		b.running = append(b.running, retries[:len(results)]...)
+		retries = retries[len(results):]
+	}
+	b.commits = nil
+	return nil
+}
+
+// original returns an event with the body that its owner has stored at a seq, and whether the two are equal.
+func (b *Batch) original(ctx context.Context, e actors.Event, seq uint64) (_ actors.Event, same bool, _ error) {
+	records, err := b.service.history(ctx, app.EntityKind, e.Key, seq, seq)
+	if err != nil {
+		if reason := answer.Of(err).Reason; reason == answer.HistoryExpired || reason == answer.SeqOutOfRange {
+			return e, false, nil
+		}
+		return e, false, err
+	}
+	r := records[0]
+	if r.Event != app.EventType || r.Source != e.Source || string(r.ID) != e.ID { // the owner was deleted since
+		return e, false, nil
+	}
+	sent, stored := &pb.Event{}, &pb.Event{}
+	if err := sent.UnmarshalVT(e.Payload); err != nil {
+		return e, false, err
+	}
+	if err := stored.UnmarshalVT(r.Payload); err != nil {
+		return e, false, err
+	}
+	e.Message, e.Payload = stored, r.Payload
+	return e, b.routed.Equal(sent.Json, stored.Json), nil
+}
