@@ -5,13 +5,11 @@ package appload
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -60,7 +58,7 @@ type eventType struct {
 	*appv1.EventSpec
 	id, time int // indexes of fields, or -1
 	fields   []*field
-	members  []string // the JSON before each field's value
+	members  []*member
 	targets  []target
 }
 
@@ -84,7 +82,7 @@ type Feed struct {
 	clock    int64 // the latest event time
 }
 
-// NewFeed fails if the options name a field that the app lacks.
+// NewFeed fails if the options name a field that the app lacks, or if two fields read one member.
 func NewFeed(s *appv1.Spec, o Options) (*Feed, error) {
 	f := &Feed{o: o, spec: s, random: rand.New(rand.NewPCG(o.Seed, 0)), started: time.Now()}
 	for _, e := range s.Entities {
@@ -100,7 +98,11 @@ func NewFeed(s *appv1.Spec, o Options) (*Feed, error) {
 	}
 	var names []string
 	for _, e := range s.Events {
-		f.types, names = append(f.types, f.newType(e)), append(names, spec.Names(e.Fields)...)
+		t := f.newType(e)
+		if err := t.addMembers(); err != nil {
+			return nil, err
+		}
+		f.types, names = append(f.types, t), append(names, spec.Names(e.Fields)...)
 	}
 	for _, name := range slices.Concat(slices.Sorted(maps.Keys(o.Cardinality)), slices.Sorted(maps.Keys(o.Hot))) {
 		if !slices.Contains(names, name) {
@@ -113,8 +115,7 @@ func NewFeed(s *appv1.Spec, o Options) (*Feed, error) {
 func (f *Feed) newType(e *appv1.EventSpec) *eventType {
 	t := &eventType{EventSpec: e, id: spec.Index(e.Fields, e.Id), time: spec.Index(e.Fields, e.Time)}
 	for _, declared := range e.Fields {
-		name, _ := json.Marshal(declared.Name) // a string cannot fail
-		t.fields, t.members = append(t.fields, &field{Field: declared}), append(t.members, string(name)+":")
+		t.fields = append(t.fields, &field{Field: declared})
 	}
 	for _, entity := range f.entities {
 		if !spec.Reaches(e, entity.EntitySpec) {
@@ -152,9 +153,12 @@ func (f *Feed) Next() (*Event, error) {
 			e.row[i] = f.unique(field.Type, f.seq)
 		case i == t.time:
 			e.row[i] = f.eventTime()
-		case !f.chance(f.o.Absent):
+		case !f.chance(f.o.Absent) || field.Required:
 			e.row[i] = f.value(field)
 		}
+	}
+	if !slices.ContainsFunc(e.row, func(value any) bool { return value != nil }) { // it would be refused
+		e.row[0] = f.value(t.fields[0])
 	}
 	for _, target := range t.targets {
 		target.note(target.keyOf(e), e)
@@ -193,25 +197,6 @@ func (t target) keyOf(e *Event) string {
 		}
 	}
 	return strings.Join(parts, "/")
-}
-
-func (e *Event) json() string {
-	b := append(make([]byte, 0, 32*len(e.row)+2), '{')
-	for i, value := range e.row {
-		if value == nil {
-			continue
-		} else if len(b) > 1 {
-			b = append(b, ',')
-		}
-		b = append(b, e.kind.members[i]...)
-		if n, ok := value.(int64); ok {
-			b = strconv.AppendInt(b, n, 10)
-		} else {
-			text, _ := json.Marshal(value) // the values are finite
-			b = append(b, text...)
-		}
-	}
-	return string(append(b, '}'))
 }
 
 // Workload returns the feed for [driver.Run]. A read gets the features of one of an event's entities.

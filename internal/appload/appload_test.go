@@ -22,10 +22,12 @@ import (
 
 const shop = `
 app: shop
+edition: 2
 events:
   sale:
-    fields: {id: string, at: time, card: string, shop: int, cents: int, weight: double, gift: bool, due: time,
-             country: string}
+    fields: {id: string, at: time, card: {type: string, from: method.card.number}, shop: int,
+             cents: {type: int, required: true}, weight: {type: double, from: items.0.weight}, gift: bool, due: time,
+             country: {type: string, from: [method.card.country, country]}}
     id: id
     time: at
   visit: {fields: {card: string, page: string}}

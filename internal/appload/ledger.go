@@ -218,7 +218,11 @@ func (c *check) compare(ctx context.Context, n *entity, features []feature, keys
 		c.Keys, c.Events, c.Values = c.Keys+1, c.Events+len(events), c.Values+len(features)
 		c.Approximate += len(row.Approximate)
 		for j, f := range features {
-			if err := bruteforce.Check(f.Feature, f.samples(events), at, plan.FromProto(row.Values[j])); err != nil {
+			samples := f.samples(events)
+			if c.spec.Edition >= 2 && f.Aggregate == appv1.Aggregate_AGGREGATE_SUM { // a sum starts at 0 instead of null
+				samples = append(samples, bruteforce.Sample{Earliest: at, Latest: at, Value: int64(0)})
+			}
+			if err := bruteforce.Check(f.Feature, samples, at, plan.FromProto(row.Values[j])); err != nil {
 				if c.Wrong++; c.Wrong <= maxFindings {
 					c.Findings = append(c.Findings, fmt.Sprintf("%s %s: %s: %v", n.Name, key, f.Name, err))
 				}

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -127,6 +128,9 @@ func around(constant any, t appv1.Type) []any {
 			at = time.UnixMicro(at.UnixMicro()).UTC()
 			return []any{at.Add(-time.Second), at, at.Add(time.Second)}
 		} else if t == appv1.Type_TYPE_STRING && len(c) <= maxLiteralBytes && utf8.ValidString(c) {
+			if c == "" || c != strings.TrimSpace(c) { // the editions read it differently
+				return nil
+			}
 			return []any{c}
 		}
 	}

@@ -22,7 +22,7 @@ func TestAppWorkload(t *testing.T) {
 		// Any change to the code changes what a seed does, so seeds run until they have met every case.
 		least, missing = 3, []string{"provisional event with a stale copy", "backfill across a split",
 			"crash during a backfill", "workers overlap", "samples stalled", "repeated event", "decision by a recheck",
-			"label withdrawn"}
+			"label withdrawn", "label of a stopped event"}
 		for i := range all {
 			all[i] = run{uint64(i + 1), 3}
 		}

@@ -95,13 +95,17 @@ func (a *appWorkload) readDecisions() ([]journaledEvent, error) {
 			return nil, err
 		}
 		switch e := recheck.Event; {
+		case e.Mark.GetStopped():
+			a.world.count("label of a stopped event")
 		case e.Mark != nil && !e.Mark.Label.Value:
 			a.world.count("label withdrawn")
 		case e.Mark != nil:
 		case e.Type == labelEvent:
 			a.labels[gjson.Get(e.Json, "at").Int()-1].stored = true
 		default:
-			a.sent[gjson.Get(e.Json, "number").Int()].stored = true
+			sent := a.sent[gjson.Get(e.Json, "number").Int()]
+			sent.stored = true
+			sent.stopped = sent.stopped || routing.Judgment.GetDecision().GetStopped()
 			if err := a.noteRouting(of(e.Json), r, routing); err != nil {
 				return nil, err
 			}
@@ -198,7 +202,7 @@ func (l *ledger) checkOwnFeatures(e *appEvent, all []journaledEvent) error {
 	return nil
 }
 
-// checkRate compares a final read with the latest stored label of each stored event.
+// checkRate compares a final read with the latest stored label of each stored event. A stopped one needs a label.
 func (l *ledger) checkRate(entity, key string, got *appv1.Value) error {
 	if !l.final {
 		return nil
@@ -212,7 +216,8 @@ func (l *ledger) checkRate(entity, key string, got *appv1.Value) error {
 	var events, positives float64
 	var want any
 	for _, e := range l.byKey[entity][key] {
-		if e.kind == 0 && e.stored {
+		_, labelled := bad[e.number]
+		if e.kind == 0 && e.stored && (labelled || !e.stopped) {
 			if events++; bad[e.number] {
 				positives++
 			}

@@ -42,6 +42,8 @@ type appEvent struct {
 	number, kind int
 	// stored means that the event was acknowledged or read, and absent that a final read lacked it.
 	stored, absent bool
+	// stopped is that of its journaled decision.
+	stopped bool
 	// visible is when it was acknowledged with wait_all, or 0.
 	visible time.Duration
 	// decision is the first that a node returned.

@@ -1,0 +1,79 @@
+package appload
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+)
+
+// member is a member of an event's JSON: an object with children, or else the value of a field.
+type member struct {
+	name string
+	// prefix is the JSON before its value.
+	prefix   string
+	field    int
+	children []*member
+}
+
+// addMembers puts each field at its first path. An index becomes the name of a member, which reads the same.
+func (t *eventType) addMembers() error {
+	for i, f := range t.Fields {
+		path := spec.Paths(f)[0]
+		overlaps := func(other []string) bool {
+			n := min(len(path), len(other))
+			return slices.Equal(path[:n], other[:n])
+		}
+		for _, other := range t.Fields {
+			if other != f && slices.ContainsFunc(spec.Paths(other), overlaps) {
+				return fmt.Errorf("cannot generate %s events, because the fields %s and %s read the same member",
+					t.Name, f.Name, other.Name)
+			}
+		}
+		t.members = addMember(t.members, path, i)
+	}
+	return nil
+}
+
+func addMember(members []*member, path []string, field int) []*member {
+	if len(path) == 0 {
+		return nil
+	}
+	i := slices.IndexFunc(members, func(m *member) bool { return m.name == path[0] })
+	if i < 0 {
+		i = len(members)
+		name, _ := json.Marshal(path[0]) // a string cannot fail
+		members = append(members, &member{name: path[0], prefix: string(name) + ":", field: field})
+	}
+	members[i].children = addMember(members[i].children, path[1:], field)
+	return members
+}
+
+func (e *Event) json() string {
+	return string(e.appendObject(make([]byte, 0, 32*len(e.row)+2), e.kind.members))
+}
+
+func (e *Event) appendObject(b []byte, members []*member) []byte {
+	b = append(b, '{')
+	start := len(b)
+	for _, m := range members {
+		value := e.row[m.field]
+		if m.children == nil && value == nil {
+			continue
+		} else if len(b) > start {
+			b = append(b, ',')
+		}
+		b = append(b, m.prefix...)
+		if m.children != nil {
+			b = e.appendObject(b, m.children)
+		} else if n, ok := value.(int64); ok {
+			b = strconv.AppendInt(b, n, 10)
+		} else {
+			text, _ := json.Marshal(value) // the values are finite
+			b = append(b, text...)
+		}
+	}
+	return append(b, '}')
+}
