@@ -174,15 +174,15 @@ func at(n int, f func()) func(int) error {
 	}
 }
 
-func (r *rig) want(feature string, want int64, shops ...string) {
+func (r *rig) want(feature string, want any, shops ...string) {
 	r.t.Helper()
 	for keys := range slices.Chunk(shops, apps.MaxKeys) {
 		res, err := r.Features(r.t.Context(), &appv1.GetFeaturesRequest{App: "a", Entity: "shop", Keys: keys,
 			Features: []string{feature}})
 		r.must(err)
 		for i, row := range res.Rows {
-			if got := plan.FromProto(row.Values[0]); got != want {
-				r.t.Fatalf("shop %s has %s = %v, want %d", keys[i], feature, got, want)
+			if got := plan.FromProto(row.Values[0]); fmt.Sprint(got) != fmt.Sprint(want) {
+				r.t.Fatalf("shop %s has %s = %v, want %v", keys[i], feature, got, want)
 			}
 		}
 	}

@@ -172,7 +172,7 @@ func (d *Decider) isModelStop(index int, values Row) bool {
 	return spec.Stops(d.DecideSpec, d.Rules[index].Then) && slices.ContainsFunc(d.conditions[index].Uses, isScore)
 }
 
-// holdsOut chooses by id, so a retry, a preview and a backtest agree. The hash is independent of the trainer's sampling.
+// holdsOut chooses by id, so a retry, a preview and a backtest agree. The hash differs from the trainer's.
 func (d *Decider) holdsOut(id string) bool {
 	if d.Holdout == 0 || id == "" {
 		return false

@@ -65,8 +65,8 @@ func (v *Version) compileLabels(e *Event) (fault *rule.Fault) {
 	return nil
 }
 
-// Read returns the label that a stored event gives, with the id of the labelled event. It returns nil if the event lacks
-// a valid id, or if the value is null.
+// Read returns the label that a stored event gives, with the id of the labelled event. It returns nil if the event
+// lacks a valid id, or if the value is null.
 func (s *LabelSource) Read(json string, arrived int64) (id string, _ *pb.Label) {
 	row := s.event.Read(json)
 	var value any = true

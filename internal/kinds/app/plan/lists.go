@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"slices"
+	"strings"
 
 	"github.com/granary-dev/granary/internal/base/spelling"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
@@ -41,6 +42,9 @@ func (v *Version) ListKeyParser(name string) (func(key string) (string, error), 
 	}
 	all = slices.DeleteFunc(all, func(e *Entity) bool { return e.Name != name })
 	return func(key string) (_ string, first error) {
+		if meaningOf(v.Spec).trims { // no event would match it otherwise
+			key = strings.TrimSpace(key)
+		}
 		for _, e := range all {
 			grainKey, err := e.ParseKey(key)
 			if err == nil {

@@ -1,0 +1,101 @@
+package plan
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+// Warnings returns what may surprise the author of a version.
+func Warnings(app *pb.App, r Resolution) (warnings []string) {
+	for _, o := range r.Version.Owners {
+		for i, name := range o.Entities {
+			events, ttl := o.Event+" events", spec.Find(r.Version.Spec.Entities, name).TtlMicros
+			if i > 0 {
+				events += " without a " + strings.Join(o.Entities[:i], " or ")
+			}
+			if ttl > 0 {
+				warnings = append(warnings, fmt.Sprintf("%s are stored with their %s, and deleted with it after %s idle",
+					events, name, spec.FormatMicros(ttl)))
+			}
+		}
+		if earlier := ownersOf(app.Active, o.Event); earlier != nil && !slices.Equal(earlier.Entities, o.Entities) {
+			warnings = append(warnings, fmt.Sprintf("the owners of %s events change from [%s] to [%s]; an event that "+
+				"is sent both before and after that may count twice", o.Event, strings.Join(earlier.Entities, ", "),
+				strings.Join(o.Entities, ", ")))
+		}
+	}
+	for _, before := range app.Active.GetSpec().GetEvents() {
+		if after := spec.Find(r.Version.Spec.Events, before.Name); after != nil && after.Id != before.Id {
+			warnings = append(warnings, fmt.Sprintf("the id of %s events changes; an event that is sent both before and "+
+				"after that may count twice", before.Name))
+		}
+	}
+	for _, before := range app.Active.GetSpec().GetEntities() {
+		sameField := func(a, b *appv1.Field) bool { return a.Name == b.Name && a.Type == b.Type }
+		if after := spec.Find(r.Version.Spec.Entities, before.Name); after == nil {
+			warnings = append(warnings, fmt.Sprintf("the grains of %s stay until the app is deleted, without a ttl, "+
+				"because they may store events", before.Name))
+		} else if !slices.EqualFunc(before.Key, after.Key, sameField) {
+			warnings = append(warnings, fmt.Sprintf("the key of %s changes, but its old keys stay with their events: "+
+				"deleting an equal new key erases those, and an event that is sent again may count twice; "+
+				"rename the entity to keep old and new keys apart", before.Name))
+		}
+	}
+	warnings = append(warnings, pathWarnings(app.Active.GetSpec(), r.Version.Spec)...)
+	warnings = append(warnings, labelWarnings(app.Active.GetSpec(), r.Version.Spec)...)
+	if app.Pending != nil && r.Since != app.Backfill.GetSince() {
+		warnings = append(warnings, fmt.Sprintf("this cancels the backfill of version %d", app.Pending.Number))
+	}
+	return warnings
+}
+
+// pathWarnings takes the active spec, which may be nil, and the new one.
+func pathWarnings(before, after *appv1.Spec) (warnings []string) {
+	for _, event := range before.GetEvents() {
+		for _, old := range event.Fields {
+			field := spec.Find(spec.Find(after.Events, event.Name).GetFields(), old.Name)
+			if field == nil {
+				continue
+			}
+			paths := spec.Paths(field)
+			for _, path := range spec.Paths(old) {
+				if !slices.ContainsFunc(paths, func(p []string) bool { return slices.Equal(p, path) }) {
+					warnings = append(warnings, fmt.Sprintf("%s.%s is no longer read from %s, so the stored events that have "+
+						"it there lose it, also in its features; to keep it, write from: [%s, %[3]s]",
+						event.Name, old.Name, spec.JoinPath(path), spec.JoinPath(paths[0])))
+				}
+			}
+		}
+	}
+	return warnings
+}
+
+// labelWarnings takes the active spec, which may be nil, and the new one.
+func labelWarnings(before, after *appv1.Spec) (warnings []string) {
+	warn := func(format string, args ...any) { warnings = append(warnings, fmt.Sprintf(format, args...)) }
+	for _, old := range before.GetLabels() {
+		for _, label := range after.Labels {
+			if label.Event == old.Event && spec.Index(after.Labels, old.Name) < 0 && spec.Index(before.Labels, label.Name) < 0 {
+				warn("the values that were sent as %s do not count for %s, so its features and models start without them; "+
+					"to keep them, keep the name %s", spec.LabelEvent(old.Name), label.Name, old.Name)
+			}
+		}
+	}
+	for _, m := range after.Models {
+		label, old := spec.Find(after.Labels, m.Label), spec.Find(before.GetLabels(), m.Label)
+		if label != nil && old != nil && labelID(after, label) != labelID(before, old) {
+			warn("the definition of %s changes, so %s is trained anew from the stored decisions, and at first without the "+
+				"features of %[1]s", label.Name, m.Name)
+		}
+		if label != nil && !label.OtherwiseFalse {
+			warn("%s learns only from events that are labelled true or false; if only the true ones are reported, add "+
+				"otherwise: false to %s", m.Name, label.Name)
+		}
+	}
+	return warnings
+}
