@@ -97,6 +97,7 @@ show granary tail fraud.alerts/42 --from beginning --until-live 2>/dev/null
 step "Your own logic: an app approves each payment of a device that tries one card after another"
 cat >app.yaml <<'YAML'
 app: shop
+edition: 2
 events:
   payment: {fields: {card: string, device: string, cents: int}}
 entities:

@@ -1,4 +1,5 @@
 app: tally
+edition: 2
 events:
   hit:
     fields: {user: string, site: string, n: int, at: time}

@@ -1,5 +1,6 @@
 # Decides on card payments, and learns from chargebacks. README.md runs it.
 app: cards
+edition: 2
 
 events:
   payment:

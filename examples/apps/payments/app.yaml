@@ -3,6 +3,7 @@
 #   granary import app payments payment payments.csv
 #   granary app get payments card c1 --at 2026-03-02T12:00:00Z
 app: payments
+edition: 2
 
 events:
   payment:
@@ -56,6 +57,6 @@ entities:
 
 # CEL on an event's fields and its entities' features. "granary app preview" shows these values.
 derive:
-  ratio: double(cents) / card.mean
+  ratio: cents / card.mean
   abroad: country != card.home
   first_visit: card_merchant.visits == 0

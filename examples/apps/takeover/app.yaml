@@ -1,5 +1,6 @@
 # Challenges or denies logins that look like an account takeover. README.md runs it.
 app: logins
+edition: 2
 
 events:
   login:
