@@ -36,15 +36,19 @@ func (e *Expression) EvaluateChecked(values []any, budget *Budget) (_ any, excee
 	if err != nil {
 		return nil, run.exceeded
 	}
-	return e.native(result)
+	return e.native(result, budget)
 }
 
-func (e *Expression) native(result ref.Val) (_ any, exceeded bool) {
+func (e *Expression) native(result ref.Val, budget *Budget) (_ any, exceeded bool) {
 	switch v := result.(type) {
 	case *types.Unknown:
 		return Unknown{}, false
 	case estimate:
 		return v.approximation(), true
+	case types.String:
+		if !budget.spend(int64(len(v))) { // previews and exports copy even a text that is only renamed
+			return nil, true
+		}
 	case types.Double:
 		if !isFinite(float64(v)) {
 			return nil, true

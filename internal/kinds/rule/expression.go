@@ -56,7 +56,8 @@ func Canonical(source string, quotients ...Division) string {
 	}
 	makeReal(tree, quotients)
 	text, err := cel.AstToString(tree)
-	if err != nil || len(text) > maxLength && len(quotients) == 0 { // earlier releases could not parse a longer one
+	isTooLarge := len(text) > maxLength || CheckNesting(text) != nil // for an earlier release, which has no quotients
+	if err != nil || isTooLarge && len(quotients) == 0 {
 		return source
 	}
 	return text

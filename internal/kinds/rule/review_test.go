@@ -62,6 +62,15 @@ func TestRealQuotientsAtTheLimits(t *testing.T) {
 	}
 }
 
+// The canonical form of a chain of conditionals nests brackets, which an earlier release would refuse.
+func TestCanonicalStaysWithinTheLimits(t *testing.T) {
+	for _, source := range []string{strings.Repeat("a>b?1:", 40) + "0", "[" + strings.Repeat("a,", 1000) + "b][0]"} {
+		if got := Canonical(source); got != source {
+			t.Errorf("got %.60s", got)
+		}
+	}
+}
+
 // An earlier release may have stored what is now refused.
 func TestStoredExpressionsCompile(t *testing.T) {
 	for _, source := range []string{

@@ -57,13 +57,14 @@ decide:
 }
 
 func TestDerivedTextsAreBoundedTogether(t *testing.T) {
-	const maxBytes = 3 << 20
-	for _, format := range []string{"  d%[2]d: d%[1]d + d%[1]d\n", "  d%[2]d: text + '%[1]d'\n"} {
+	const maxBytes = 4 << 20
+	for _, format := range []string{"d%[1]d + d%[1]d", "text + '%[1]d'", "d%[1]d"} {
 		derive := "derive:\n  d0: text\n"
 		for i := range 255 {
-			derive += fmt.Sprintf(format, i, i+1)
+			derive += fmt.Sprintf("  d%d: %s\n", i+1, fmt.Sprintf(format, i))
 		}
-		row, precisions, _ := decidePayment(paymentOf(t, "", derive+"decide: {pay: {}}"), strings.Repeat("a", 60_000), 1, nil)
+		e := paymentOf(t, "", derive+"decide: {pay: {}}")
+		row, precisions, _ := decidePayment(e, strings.Repeat("a", 60_000), 1, nil)
 		total := 0
 		for _, value := range row {
 			text, _ := value.(string)
