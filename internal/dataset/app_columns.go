@@ -3,6 +3,7 @@ package dataset
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -128,14 +129,11 @@ func (a *appParser) checkSharedPaths() error {
 // checkEnvelope refuses a file of Debezium change records unless some field reads their rows.
 func (s *AppSchema) checkEnvelope(t *tabular.Table, fields []*appField) error {
 	row := tabular.EnvelopeRow(t.Header)
-	if row == "" || !t.IsJSON() {
-		return nil
+	inRow := func(name string) bool {
+		return strings.HasPrefix(name, row+".") || strings.HasPrefix(name, strings.TrimSuffix(row, "after")+"before.")
 	}
-	readsRow := func(f *appField) bool {
-		return strings.HasPrefix(f.column.Name, row+".") ||
-			strings.HasPrefix(f.column.Name, strings.TrimSuffix(row, "after")+"before.")
-	}
-	if slices.ContainsFunc(fields, readsRow) {
+	readsRow := func(f *appField) bool { return inRow(f.column.Name + ".") }
+	if row == "" || !t.IsJSON() || !slices.ContainsFunc(t.Header, inRow) || slices.ContainsFunc(fields, readsRow) {
 		return nil
 	}
 	f := s.declared.Fields[0]
@@ -176,11 +174,14 @@ func (a *appParser) suggestPaths(f *appField, member []string) []string {
 	return paths
 }
 
+// plainPath needs no quotes in YAML.
+var plainPath = regexp.MustCompile(`^[A-Za-z_][\w.]*$`)
+
 // FromText returns paths as the value of from in an app file.
 func FromText(paths []string) string {
 	var quoted []string
 	for _, path := range paths {
-		if strings.Trim(path, "._0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ") != "" {
+		if !plainPath.MatchString(path) || strings.EqualFold(path, "null") {
 			path = strconv.Quote(path)
 		}
 		quoted = append(quoted, path)

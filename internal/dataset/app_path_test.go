@@ -197,6 +197,8 @@ func TestChangeRecords(t *testing.T) {
 	checkImports(t, []importCase{
 		{name: "from", fields: "k: {type: string, from: after.k}", file: record},
 		{name: "from, with a schema", fields: "k: {type: string, from: payload.after.k}", file: withSchema},
+		{name: "no change record", legacy: true, fields: "k: string", file: `{"after":1,"k":"a","op":"x","source":{"z":1}}`,
+			want: `{"after":1,"k":"a","op":"x","source_2":{"z":1}}`},
 		{name: "no from", fields: "k: string, op: string", file: record, want: "k: {type: string, from: after.k}"},
 		{name: "no from, with a schema", fields: "k: string", file: withSchema, want: "from: payload.after.k}"},
 		{name: "required", fields: "k: {type: string, required: true}", file: record, want: "Debezium"},

@@ -61,9 +61,10 @@ func ReadKeys(ctx context.Context, in io.ReaderAt, name, column string, limit in
 	return keys, nil
 }
 
-func totalRowError(line int) error {
-	return fmt.Errorf("line %d looks like a total row; delete it, and if it is a key, give that as an argument", line)
-}
+// ErrTotalRow is the error for a list of keys that has a total row.
+var ErrTotalRow = errors.New("looks like a total row")
+
+func totalRowError(line int) error { return fmt.Errorf("line %d %w", line, ErrTotalRow) }
 
 // totalFinder recognizes the total rows of a list. A label alone does not suffice, because a shop can be named Total.
 type totalFinder struct {

@@ -2,6 +2,7 @@ package app
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -100,7 +101,9 @@ func readKeys(ctx context.Context, a *cli.App, path, name, column string) ([]str
 	}
 	defer in.Close()
 	keys, err := dataset.ReadKeys(ctx, in.Reader(), name, column, app.MaxListed)
-	if err != nil {
+	if errors.Is(err, dataset.ErrTotalRow) {
+		return nil, cli.Fail("delete that row; if it is a key, give it as an argument", "%s: %w", in.Name, err)
+	} else if err != nil {
 		return nil, cli.Fail("list one key on each line, or name a column of the file with --column", "%s: %w", in.Name, err)
 	}
 	return keys, nil

@@ -79,6 +79,6 @@ func isInColumn(t *tabular.Table, path []string) bool {
 }
 
 func isValidPath(path []string) bool {
-	return len(path) <= spec.MaxPathDepth && !slices.Contains(path, "") && path[0] != "$" &&
+	return len(path) <= spec.MaxPathDepth && !slices.Contains(path, "") && (path[0] != "$" || len(path) == 1) &&
 		utf8.ValidString(strings.Join(path, ""))
 }

@@ -43,6 +43,21 @@ func TestLiveEventsFillTheDraftedFields(t *testing.T) {
 	checkLive(t, d, `{"userId":"u","card":{"number":"c"},"Größe":1}`, "[u c 1]")
 }
 
+func TestAnyMemberNameGetsAPath(t *testing.T) {
+	for _, name := range []string{
+		"null", "true", "0", "1e3", "a.b", `a\b`, "a[0]", "a: b", "#x", "*x", "!x", "a, b", "@type", `"x`, "a\nb", "顧客",
+		"a\u2028b", "$ref", ".x.", strings.Repeat("long", 40),
+	} {
+		object := func(i int) string { return fmt.Sprintf(`{"user":"u%d",%s:2.5}`, i%3, tabular.JSONString(name)) }
+		d, _ := draft(t, objects(12, object), Choices{})
+		want := "[u1 2.5]"
+		if name < "user" {
+			want = "[2.5 u1]"
+		}
+		checkLive(t, d, object(1), want)
+	}
+}
+
 func TestChangeRecordsGiveAnAppOfTheirRows(t *testing.T) {
 	record := func(i int) string {
 		return fmt.Sprintf(`{"before":null,"after":{"id":%d,"user":"u%d"},"source":{"lsn":%d},"op":"c","ts_ms":%d}`,

@@ -14,7 +14,7 @@ import (
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
-// draft designs an app, and checks that it parses and imports every row.
+// draft designs an app, and checks that it parses without warnings and imports every row.
 func draft(t *testing.T, file string, c Choices) (*Draft, *appv1.Spec) {
 	t.Helper()
 	d := New(c)
@@ -28,9 +28,9 @@ func draft(t *testing.T, file string, c Choices) (*Draft, *appv1.Spec) {
 
 func checkImport(t *testing.T, d *Draft, file string, rows int) *appv1.Spec {
 	t.Helper()
-	parsed, err := spec.Parse(d.Source("import"))
-	if err != nil {
-		t.Fatalf("%v\n%s", err, d.Source("import"))
+	parsed, warnings, err := spec.Check(d.Source("import"), nil)
+	if err != nil || len(warnings) > 0 {
+		t.Fatalf("%v, %v\n%s", err, warnings, d.Source("import"))
 	}
 	schema := &dataset.AppSchema{Labels: spec.Names(parsed.Labels),
 		Warn: func(text string) { t.Error("import warns:", text) }}
