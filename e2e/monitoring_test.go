@@ -41,16 +41,17 @@ until granary topic create t; do sleep 0.2; done
 granary subscription create s --stream t
 granary view create v "SELECT hex(zeroblob(2000000)) FROM t"
 echo x | granary topic publish t
-echo "{app: a, events: {e: {fields: {k: int}}}, entities: {k: {key: k, features: {n: {count: e}}}},
+echo "{app: a, events: {e: {fields: {k: int, v: int}}}, entities: {k: {key: k, features: {n: {count: e}}}},
   decide: {e: {otherwise: approve}}}" >app.yaml
-until granary app apply app.yaml; do sleep 0.2; done`)
+until granary app apply app.yaml; do sleep 0.2; done
+granary app send a e '{"k": 1}'`)
 
 	var live string
 	testkit.Eventually(t, "shard metrics", func() bool {
 		_, live = httpGet(config, "https://"+p.address+"/metrics")
 		return !slices.ContainsFunc([]string{"shard_turns_per_second{", `problem{condition="view_failing",subject="v"} 1`,
 			`subscription_lag_messages{subscription="s"} 1`, `worker_failures_total{name="v",type="view"}`,
-			`app_decisions_total{`,
+			`app_decisions_total{`, `app_fault_ratio{`,
 		}, func(series string) bool { return !strings.Contains(live, "\ngranary_"+series) })
 	})
 	checkDocumentedMetrics(t, live)

@@ -17,3 +17,12 @@ func (b *backend) appWorkers() []feed.List {
 		{Type: appWorker, Workers: b.apps.Backfills(b.broker.Admit)}, {Type: appWorker, Workers: cleaner.Workers},
 	}
 }
+
+// monitorApps watches the faults of apps until the gateway stops.
+func (g *Gateway) monitorApps(b *backend) {
+	monitor := &apps.FaultMonitor{Apps: b.apps, Selects: b.leadsSubscription, Problems: b.broker.Problems}
+	if g.opts.Metrics != nil {
+		g.opts.Metrics.MustRegister(monitor)
+	}
+	g.life.Run(monitor.Run)
+}

@@ -129,6 +129,7 @@ func (g *Gateway) startWorkers(b *backend, views *view.Service) {
 	if g.opts.Connectors != nil && g.opts.Metrics != nil {
 		g.opts.Metrics.MustRegister(g.opts.Connectors)
 	}
+	g.monitorApps(b)
 	if _, ok := b.all.Kind(queue.RegistryKind); ok {
 		g.life.Run(workers.Run)
 	}

@@ -189,6 +189,17 @@ groups:
         annotations:
           summary: "The {{ $labels.subject }} is failing."
           description: Run granary status.
+      - alert: GranaryAppFaultRaised
+        expr: |
+          max by (job, app, event, fault, name) (max_over_time(granary_app_fault_ratio[2m]))
+            and max by (job, app, event, fault, name) (max_over_time(granary_app_fault_raised[2m])) == 1
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            App {{ $labels.app }}: {{ $value | humanizePercentage }} of the {{ $labels.event }} events have the fault
+            {{ $labels.fault }} ({{ $labels.name }}), far more than usual.
+          description: Run granary app show, and check whether a producer has changed its events.
       - alert: GranaryViewSkipping
         expr: |
           sum by (job, view) (increase(granary_view_skipped_messages_total[15m])) > 0

@@ -77,3 +77,27 @@ tests:
         exp_samples:
           - {labels: '{alertname="GranaryNodeDown"}', value: 1}
           - {labels: '{alertname="GranaryClusterDown"}', value: 1}
+  # Only the raised share alerts, also while it moves to another node.
+  - interval: 1m
+    input_series:
+      - series: 'granary_app_fault_ratio{job="granary",app="pay",event="login",fault="missing_field",name="coupon"}'
+        values: 0.9+0x30
+      - series: 'granary_app_fault_raised{job="granary",app="pay",event="login",fault="missing_field",name="coupon"}'
+        values: 0+0x30
+      - series: 'granary_app_fault_ratio{job="granary",app="pay",event="login",fault="missing_field",name="ip",instance="a"}'
+        values: 0.01+0x20 0.4 0.4 stale
+      - series: 'granary_app_fault_raised{job="granary",app="pay",event="login",fault="missing_field",name="ip",instance="a"}'
+        values: 0+0x20 1 1 stale
+      - series: 'granary_app_fault_ratio{job="granary",app="pay",event="login",fault="missing_field",name="ip",instance="b"}'
+        values: _x23 0.4+0x7
+      - series: 'granary_app_fault_raised{job="granary",app="pay",event="login",fault="missing_field",name="ip",instance="b"}'
+        values: _x23 1+0x7
+    alert_rule_test:
+      - {eval_time: 20m, alertname: GranaryAppFaultRaised, exp_alerts: []}
+      - eval_time: 25m
+        alertname: GranaryAppFaultRaised
+        exp_alerts:
+          - exp_labels: {severity: warning, job: granary, app: pay, event: login, fault: missing_field, name: ip}
+            exp_annotations:
+              summary: "App pay: 40% of the login events have the fault missing_field (ip), far more than usual."
+              description: Run granary app show, and check whether a producer has changed its events.

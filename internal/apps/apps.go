@@ -16,6 +16,7 @@ import (
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/apps/faultcount"
 	"github.com/granary-dev/granary/internal/base/excerpt"
 	"github.com/granary-dev/granary/internal/base/spelling"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
@@ -88,6 +89,7 @@ type cacheEntry struct {
 	refreshing atomic.Bool
 	failed     atomic.Pointer[time.Time]
 	counts     [counters]atomic.Uint64
+	faults     faultcount.App
 }
 
 // Load returns an app that exists, as it was at most [app.MaxAge] ago. While its shard is unavailable, it returns the

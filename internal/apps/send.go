@@ -12,6 +12,7 @@ import (
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/intake"
+	"github.com/granary-dev/granary/internal/apps/faultcount"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -38,6 +39,8 @@ type Batch struct {
 	// history, decides and waves must be set before the first event.
 	history, decides bool
 	waves            *waves
+	// faults is nil for events that are not live.
+	faults *faultcount.Event
 
 	caller  shardcall.Caller
 	options shardcall.CommitOptions
@@ -65,6 +68,7 @@ func (s *Service) NewBatch(ctx context.Context, name, event string) (*Batch, err
 	if b.source = event; a.State.Deletions > 0 {
 		b.source += "@" + strconv.FormatUint(uint64(a.State.Deletions), 10)
 	}
+	b.faults = s.faultCounter(name, b.declared, b.routed.Decider)
 	b.template, err = s.Grains.Event(app.EntityGrain(name), &pb.Event{})
 	return b, err
 }
@@ -75,6 +79,7 @@ func (b *Batch) Add(json, fallbackID string) *plan.FieldError {
 	if fault == nil && !b.upgraded {
 		fault = b.declared.CheckPlain(json)
 	}
+	b.faults.Checked(row, fault)
 	if fault != nil {
 		b.service.count(b.app, refused, 1)
 		return fault
@@ -140,6 +145,9 @@ func (s *Service) Prepare(ctx context.Context, req *appv1.SendEventsRequest) (*B
 
 func (b *Batch) configure(req *appv1.SendEventsRequest) error {
 	b.events = make([]actors.Event, 0, len(req.Events))
+	if req.History || req.FromFile {
+		b.faults = nil
+	}
 	if b.history = req.History; b.routed.Decider == nil {
 		return nil
 	}
@@ -274,6 +282,7 @@ func (b *Batch) Wait(ctx context.Context) (_ *appv1.SendEventsResponse, err erro
 			res.Duplicates = append(res.Duplicates, uint32(i))
 		default:
 			res.Accepted++
+			b.faults.Decided(r.Reply, b.version)
 		}
 	}
 	b.service.count(b.app, accepted, int(res.Accepted))

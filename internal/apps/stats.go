@@ -64,7 +64,8 @@ func (s *Service) Stats(ctx context.Context, req *appv1.GetAppStatsRequest) (*ap
 		return nil, err
 	}
 	merged, models := &pb.Tally{}, stats.Models(a.Active)
-	var reads []statsRead
+	faults := &pb.Faults{}
+	reads := []statsRead{{"the recent faults", s.startFaults(req.App, faults)}}
 	for n := range app.Tallies {
 		reads = append(reads, s.startTally(kind, app.TallyKey(req.App, n), merged))
 	}
@@ -77,6 +78,7 @@ func (s *Service) Stats(ctx context.Context, req *appv1.GetAppStatsRequest) (*ap
 	}
 	res := stats.Decisions(a.Active, merged)
 	res.Unavailable = unavailable
+	res.Faults = stats.Faults(a.App, faults, s.Now())
 	for _, m := range models {
 		res.Models = append(res.Models, m.Report(merged, req.By, s.Now()))
 	}

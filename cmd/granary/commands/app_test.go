@@ -31,6 +31,8 @@ var (
 	applyTime   = regexp.MustCompile(`"applyTime": ?"[^"]*"`)
 	// longFraction may differ in its last digits between processors.
 	longFraction = regexp.MustCompile(`\d+\.\d{9,}`)
+	// recentFaults appear once a node has reported them, which a script does not wait for.
+	recentFaults = regexp.MustCompile(`(?m)\nEVENT +RECENT FAULT.*\n(.+%.*\n)+|,\s*"faults": ?\[[^]]*\]`)
 	// progressLine appears only on a slow machine.
 	progressLine = regexp.MustCompile(
 		`(?m)^(back(fill|test): |deleting the |the cluster is unavailable|reading earlier|[0-9hm]*[0-9]s: ).*\n`)
@@ -50,6 +52,7 @@ func TestScriptsOfApps(t *testing.T) {
 			d.Input = strings.ReplaceAll(d.Input, "EXAMPLE", "../../../examples/apps/payments")
 			out := strings.Replace(progressLine.ReplaceAllString(s.directive(t, d), ""), "stderr:\nexit", "exit", 1)
 			out = journalTime.ReplaceAllString(applyTime.ReplaceAllString(out, `"applyTime":"TIME"`), "TIME")
+			out = recentFaults.ReplaceAllString(out, "")
 			return longFraction.ReplaceAllStringFunc(out, func(text string) string {
 				n, _ := strconv.ParseFloat(text, 64)
 				return strconv.FormatFloat(n, 'g', 7, 64)

@@ -82,7 +82,7 @@ func (s *series) journaledDrift(filled int64) func(from, to int) *appv1.Drift {
 	return func(from, to int) *appv1.Drift {
 		pairs, sizes := map[float64]metric.Pair{}, metric.Pair{}
 		for side, days := range [][2]int{{max(min(first, from), from-referenceDays), from}, {from, to}} {
-			for bucket, n := range s.sum(scored, days[0], days[1]).buckets {
+			for bucket, n := range s.sum(scored, days[0], days[1], anyHistogram).buckets {
 				addWeight(pairs, float64(bucket), side, float64(n))
 				sizes[side] += float64(n)
 			}

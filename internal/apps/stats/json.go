@@ -21,11 +21,21 @@ func appendMessage(out []byte, m protoreflect.Message) []byte {
 		f := fields.Get(i)
 		if out = append(strconv.AppendQuote(out, f.JSONName()), ':'); f.HasPresence() && !m.Has(f) {
 			out = append(out, "null"...)
+		} else if f.Enum() != nil {
+			out = strconv.AppendQuote(out, enumName(f.Enum(), m.Get(f).Enum()))
 		} else {
 			out = appendValue(out, m.Get(f).Interface())
 		}
 	}
 	return append(out, '}')
+}
+
+func enumName(enum protoreflect.EnumDescriptor, number protoreflect.EnumNumber) string {
+	value := enum.Values().ByNumber(number)
+	if value == nil { // from a newer node
+		return strconv.Itoa(int(number))
+	}
+	return string(value.Name())
 }
 
 func appendValue(out []byte, value any) []byte {

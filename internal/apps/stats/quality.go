@@ -3,6 +3,7 @@ package stats
 import (
 	"cmp"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -59,7 +60,7 @@ func (m *Model) Report(t *pb.Tally, by string, now time.Time) *appv1.ModelStats 
 	trained := m.In(m.Held)
 	out := &appv1.ModelStats{Model: m.Name, Event: m.Event.Name, Shadow: m.Shadow, Imported: m.Label == "",
 		Probability: m.Label != "" || trained.GetTrees().GetTransform() == treesv1.Transform_TRANSFORM_SIGMOID}
-	s := series{probability: out.Probability, mature: len(t.Days)}
+	s := series{probability: out.Probability, mature: len(t.Days), labelled: m.Against != nil}
 	var label uint32
 	if m.Against != nil {
 		out.Label, label, s.otherwiseFalse = m.Against.Name, m.Against.Id, m.Against.OtherwiseFalse
@@ -94,7 +95,7 @@ func (m *Model) Report(t *pb.Tally, by string, now time.Time) *appv1.ModelStats 
 	return out
 }
 
-// The histograms of a day.
+// The classes of histograms.
 const (
 	scored = iota
 	labelledTrue
@@ -105,26 +106,26 @@ const (
 // series is the scores of one model on the days that have some.
 type series struct {
 	days       []int64
-	histograms [][classes]*pb.Histogram
+	histograms [][classes][]*pb.Histogram
 	// mature is the index of the first immature day.
-	mature                      int
-	otherwiseFalse, probability bool
+	mature                                int
+	labelled, otherwiseFalse, probability bool
 	// drift measures the days of a period.
 	drift func(from, to int) *appv1.Drift
 }
 
 func (s *series) collect(t *pb.Tally, event, model string, label uint32) {
 	for _, day := range t.Days {
-		var found [classes]*pb.Histogram
+		var found [classes][]*pb.Histogram
 		for _, h := range day.Histograms {
 			switch {
 			case h.Event != event || h.Model != model:
 			case h.Label == 0:
-				found[scored] = h
+				found[scored] = append(found[scored], h)
 			case h.Label == label && h.Value:
-				found[labelledTrue] = h
+				found[labelledTrue] = append(found[labelledTrue], h)
 			case h.Label == label:
-				found[labelledFalse] = h
+				found[labelledFalse] = append(found[labelledFalse], h)
 			}
 		}
 		if found[scored] != nil {
@@ -161,42 +162,118 @@ type scores struct {
 	sum     float64
 }
 
-func (s *series) sum(class, from, to int) scores {
+// sum adds the histograms of a class that a function selects.
+func (s *series) sum(class, from, to int, selects func(*pb.Histogram) bool) scores {
 	out := scores{buckets: map[int32]int64{}}
 	for _, day := range s.histograms[from:to] {
-		h := day[class]
-		for i, bucket := range h.GetBuckets() {
-			out.buckets[bucket] += h.Counts[i]
-			out.count += h.Counts[i]
+		for _, h := range day[class] {
+			if !selects(h) {
+				continue
+			}
+			for i, bucket := range h.Buckets {
+				out.buckets[bucket] += h.Counts[i]
+				out.count += h.Counts[i]
+			}
+			out.sum += h.Sum
 		}
-		out.sum += h.GetSum()
 	}
 	return out
 }
 
-func (s *series) period(from, to int) *appv1.Period {
-	all, positives := s.sum(scored, from, to), s.sum(labelledTrue, from, to)
-	negatives := s.sum(labelledFalse, from, to)
-	var ranking metric.Ranking
-	for _, bucket := range slices.Backward(slices.Sorted(maps.Keys(all.buckets))) {
-		if s.otherwiseFalse { // a label may reach its tally before the decision does
-			negatives.buckets[bucket] = max(0, all.buckets[bucket]-positives.buckets[bucket])
-		}
-		ranking.Add(positives.buckets[bucket], negatives.buckets[bucket])
+func anyHistogram(*pb.Histogram) bool { return true }
+
+// without removes a subset. A label may reach its tally before the decision does, so no count falls below 0.
+func (all scores) without(subset scores) scores {
+	out := scores{buckets: map[int32]int64{}, sum: all.sum - subset.sum}
+	for bucket, n := range all.buckets {
+		out.buckets[bucket] = max(0, n-subset.buckets[bucket])
+		out.count += out.buckets[bucket]
 	}
+	return out
+}
+
+// stratum is the events that have the same weight, and of which all or none were stopped.
+type stratum struct {
+	stopped bool
+	weight  float64
+}
+
+func stratumOf(h *pb.Histogram) stratum { return stratum{h.Stopped, cmp.Or(h.Weight, 1)} }
+
+func (s *series) strata(from, to int) (all []stratum) {
+	for _, day := range s.histograms[from:to] {
+		for _, h := range day[scored] {
+			if !slices.Contains(all, stratumOf(h)) {
+				all = append(all, stratumOf(h))
+			}
+		}
+	}
+	return all
+}
+
+// evidence is the weighted scores of the events that count as true or false.
+type evidence struct {
+	positives, negatives map[int32]int64
+	sum                  float64
+}
+
+// weightUnit turns weights into the integers that a ranking takes.
+const weightUnit = 1 << 10
+
+func (e *evidence) add(positives, negatives scores, weight float64) {
+	units := int64(math.Round(weight * weightUnit))
+	for bucket, n := range positives.buckets {
+		e.positives[bucket] += n * units
+	}
+	for bucket, n := range negatives.buckets {
+		e.negatives[bucket] += n * units
+	}
+	e.sum += (positives.sum + negatives.sum) * float64(units)
+}
+
+// count adds the counts of some days to a period, and returns their evidence.
+func (s *series) count(p *appv1.Period, from, to int) evidence {
+	e := evidence{positives: map[int32]int64{}, negatives: map[int32]int64{}}
+	for _, group := range s.strata(from, to) {
+		within := func(h *pb.Histogram) bool { return stratumOf(h) == group }
+		all, positives := s.sum(scored, from, to, within), s.sum(labelledTrue, from, to, within)
+		negatives := s.sum(labelledFalse, from, to, within)
+		switch {
+		case group.stopped && s.labelled:
+			p.LeftOut += max(0, all.count-positives.count-negatives.count)
+		case s.otherwiseFalse:
+			negatives = all.without(positives)
+		}
+		if group.weight != 1 {
+			p.HeldOut += all.count
+		}
+		p.Positives += positives.count
+		p.Negatives += negatives.count
+		e.add(positives, negatives, group.weight)
+	}
+	p.PassedOnly = p.LeftOut > 0 && p.HeldOut == 0
+	return e
+}
+
+func (s *series) period(from, to int) *appv1.Period {
+	all := s.sum(scored, from, to, anyHistogram)
 	p := &appv1.Period{FirstDay: dateOf(s.days[from]).Format(time.DateOnly), Decisions: all.count,
 		LastDay: dateOf(s.days[to-1]).Format(time.DateOnly), MeanScore: all.sum / float64(all.count),
-		Positives: ranking.Positives, Negatives: ranking.Negatives, Immature: to > s.mature}
-	known := float64(p.Positives + p.Negatives)
-	if known > 0 && !s.otherwiseFalse {
-		p.MeanScore = (positives.sum + negatives.sum) / float64(positives.count+negatives.count)
+		Immature: to > s.mature, Drift: s.drift(from, to)}
+	e := s.count(p, from, to)
+	var ranking metric.Ranking
+	for _, bucket := range slices.Backward(slices.Sorted(maps.Keys(all.buckets))) {
+		ranking.Add(e.positives[bucket], e.negatives[bucket])
+	}
+	known := float64(ranking.Positives + ranking.Negatives)
+	if known > 0 {
+		p.MeanScore = e.sum / known
 	}
 	if known > 0 && s.probability {
-		p.ObservedRate = new(float64(p.Positives) / known)
+		p.ObservedRate = new(float64(ranking.Positives) / known)
 	}
-	if p.Positives > 0 && p.Negatives > 0 {
+	if ranking.Positives > 0 && ranking.Negatives > 0 {
 		p.AveragePrecision, p.Auc = new(ranking.AveragePrecision()), new(ranking.AUC())
 	}
-	p.Drift = s.drift(from, to)
 	return p
 }

@@ -68,7 +68,8 @@ type decisions struct {
 
 func decisionsOf(res *appv1.GetAppStatsResponse, version uint32, event string, labels []*plan.Label) decisions {
 	d := decisions{labels: labels}
-	fresh := &appv1.DecisionStats{Version: version, Event: event, Total: d.noHits(), Degraded: d.noHits()}
+	fresh := &appv1.DecisionStats{Version: version, Event: event, Total: d.noHits(), Degraded: d.noHits(),
+		Stopped: d.noHits(), HeldOut: d.noHits()}
 	d.DecisionStats = findOrAdd(&res.Decisions, fresh,
 		func(s *appv1.DecisionStats) bool { return s.Version == version && s.Event == event })
 	return d
@@ -117,6 +118,10 @@ func (d decisions) hitsOf(c *pb.Cell) []*appv1.Hits {
 		return []*appv1.Hits{d.rule(c.Rule).Failed}
 	case pb.Measure_MEASURE_DEGRADED:
 		return []*appv1.Hits{d.Degraded}
+	case pb.Measure_MEASURE_STOPPED:
+		return []*appv1.Hits{d.Stopped}
+	case pb.Measure_MEASURE_HELD_OUT:
+		return []*appv1.Hits{d.HeldOut}
 	}
 	all := []*appv1.Hits{d.Total, d.outcome(&d.Outcomes, c.Outcome)}
 	if c.Rule == spec.BlockList || c.Rule == spec.AllowList {

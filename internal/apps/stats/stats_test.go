@@ -1,6 +1,7 @@
 package stats
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -141,6 +142,9 @@ func (w *world) bruteForceCounts() counts {
 		if len(d.Unavailable) > 0 {
 			add("degraded")
 		}
+		if d.Stopped {
+			add("stopped")
+		}
 		if d.Listed != "" {
 			add("list", d.Rule, d.Listed)
 		} else if d.Rule != "" {
@@ -171,6 +175,7 @@ func reportedCounts(res *appv1.GetAppStatsResponse) counts {
 		}
 		add(d.Total, "total")
 		add(d.Degraded, "degraded")
+		add(d.Stopped, "stopped")
 		for _, o := range d.Outcomes {
 			add(o.Hits, "outcome", o.Outcome)
 		}
@@ -225,49 +230,73 @@ func TestCountsMatchBruteForce(t *testing.T) {
 	}
 }
 
-func (w *world) checkPeriod(p *appv1.Period, onlyLabelled bool) {
-	var scores [2][]float64 // of the negatives and the positives
-	var decisions int64
-	var sum float64
-	for _, m := range w.Stream(app.DecisionStream) {
-		d := m.(*appv1.Decided)
-		score, day := d.Decision.Scores[0].Value, d.Time.AsTime().Format(time.DateOnly)
-		if score == nil || day < p.FirstDay || day > p.LastDay {
-			continue
-		}
-		decisions++
-		if value, ok := w.labels[d.Decision.Id]; value {
-			scores[1], sum = append(scores[1], *score), sum+*score
-		} else if ok || !onlyLabelled {
-			scores[0], sum = append(scores[0], *score), sum+*score
-		}
-	}
-	negatives, positives := float64(len(scores[0])), float64(len(scores[1]))
-	var precision, auc float64
-	for _, threshold := range scores[1] {
+type example struct{ score, weight float64 }
+
+// rank returns the sums behind average precision and AUC, for the order of a key.
+func rank(examples [2][]example, key func(score float64) float64) (precision, auc float64) {
+	for _, threshold := range examples[1] {
 		var flagged [2]float64
-		for class, all := range scores {
-			for _, score := range all {
-				if score >= threshold {
-					flagged[class]++
+		for class, all := range examples {
+			for _, e := range all {
+				order := cmp.Compare(key(e.score), key(threshold.score))
+				if order >= 0 {
+					flagged[class] += e.weight
 				}
-				if class == 0 && score < threshold {
-					auc++
-				} else if class == 0 && score == threshold {
-					auc += 0.5
+				if class == 0 {
+					auc += threshold.weight * e.weight * float64(1-order) / 2
 				}
 			}
 		}
-		precision += flagged[1] / (flagged[0] + flagged[1])
+		precision += threshold.weight * flagged[1] / (flagged[0] + flagged[1])
 	}
+	return precision, auc
+}
+
+func (w *world) checkPeriod(p *appv1.Period, onlyLabelled bool) {
+	var examples [2][]example // the negatives and the positives
+	var weights [2]float64
+	var decisions, leftOut, heldOut, sum float64
+	for _, m := range w.Stream(app.DecisionStream) {
+		decided := m.(*appv1.Decided)
+		d, day := decided.Decision, decided.Time.AsTime().Format(time.DateOnly)
+		if d.Scores[0].Value == nil || day < p.FirstDay || day > p.LastDay {
+			continue
+		}
+		decisions++
+		e, class := example{*d.Scores[0].Value, 1}, 0
+		if d.Holdout != nil {
+			e.weight = d.Holdout.Weight
+			heldOut++
+		}
+		value, labelled := w.labels[d.Id]
+		switch {
+		case value:
+			class = 1
+		case !labelled && d.Stopped:
+			leftOut++
+			continue
+		case !labelled && onlyLabelled:
+			continue
+		}
+		examples[class] = append(examples[class], e)
+		weights[class] += e.weight
+		sum += e.weight * e.score
+	}
+	negatives, positives := weights[0], weights[1]
+	precision, auc := rank(examples, func(score float64) float64 { return score })
+	bucketPrecision, bucketAUC := rank(examples, func(score float64) float64 { return float64(tally.Bucket(score)) })
 	for name, c := range map[string][3]float64{ // got, want, tolerance
-		"decisions": {float64(p.Decisions), float64(decisions)},
-		"positives": {float64(p.Positives), positives},
-		"negatives": {float64(p.Negatives), negatives},
-		"mean":      {p.MeanScore, sum / (positives + negatives), 1e-9},
-		"rate":      {p.GetObservedRate(), positives / (positives + negatives), 1e-9},
-		"AP":        {p.GetAveragePrecision(), precision / positives, 0.01},
-		"AUC":       {p.GetAuc(), auc / positives / negatives, 0.003},
+		"decisions":  {float64(p.Decisions), decisions},
+		"left out":   {float64(p.LeftOut), leftOut},
+		"held out":   {float64(p.HeldOut), heldOut},
+		"positives":  {float64(p.Positives), float64(len(examples[1]))},
+		"negatives":  {float64(p.Negatives), float64(len(examples[0]))},
+		"mean":       {p.MeanScore, sum / (positives + negatives), 1e-9},
+		"rate":       {p.GetObservedRate(), positives / (positives + negatives), 1e-9},
+		"AP":         {p.GetAveragePrecision(), precision / positives, 0.02},
+		"bucket AP":  {p.GetAveragePrecision(), bucketPrecision / positives, 1e-9},
+		"bucket AUC": {p.GetAuc(), bucketAUC / positives / negatives, 1e-9},
+		"AUC":        {p.GetAuc(), auc / positives / negatives, 0.003},
 	} {
 		if !(math.Abs(c[0]-c[1]) <= c[2]) {
 			w.t.Errorf("%s to %s: got the %s %v, want %v", p.FirstDay, p.LastDay, name, c[0], c[1])
@@ -284,7 +313,7 @@ func TestQualityMatchesBruteForce(t *testing.T) {
 	w.pay(14, 0)
 	m := w.report("week", start.AddDate(0, 0, 14).Add(time.Hour)).Models[0]
 	if p := m.Periods; len(p) != 2 || p[1].FirstDay != "2025-03-10" || p[0].Immature || !p[1].Immature ||
-		m.Overall.LastDay != "2025-03-15" || m.Overall.Immature {
+		m.Overall.LastDay != "2025-03-15" || m.Overall.Immature || !m.Overall.PassedOnly {
 		t.Fatalf("got %v", m)
 	}
 	for _, p := range append(m.Periods, m.Overall, m.Recent) {
@@ -292,6 +321,19 @@ func TestQualityMatchesBruteForce(t *testing.T) {
 	}
 	w.apply(strings.Replace(source, ", otherwise: false, after: 1d", "", 1))
 	w.checkPeriod(w.report("", start).Models[0].Overall, true)
+}
+
+func TestQualityWeightsHeldOutEvents(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, strings.NewReplacer("    rules:", "    holdout: 0.25\n    rules:", "> 900", "> 980",
+		"0.3, then: review", "0.3, then: decline").Replace(source))
+	w.pay(10, 0)
+	res := w.report("", start.AddDate(0, 1, 0))
+	p := res.Models[0].Overall
+	if p.HeldOut < 10 || p.LeftOut < 10 || p.PassedOnly || res.Decisions[0].HeldOut.Count != p.HeldOut {
+		t.Errorf("got %v with %v held out", p, res.Decisions[0].HeldOut)
+	}
+	w.checkPeriod(p, false)
 }
 
 func TestOnlyAShiftRaisesTheDrift(t *testing.T) {

@@ -11,13 +11,42 @@ import (
 )
 
 const decisionFields = "id, outcome, rule, scores, features, contributions, shadow, version, and if they apply\n" +
-	"listed, matched, failed, approximate, incomplete, degraded and unavailable"
+	"listed, stopped, holdout, matched, failed, approximate, incomplete, cut, degraded and unavailable"
 
 func decidingRule(d *appv1.Decision) string {
 	if d.Listed != "" {
 		return d.Rule + " (" + d.Listed + ")"
 	}
 	return d.Rule
+}
+
+func holdoutText(h *appv1.Holdout) string {
+	if h == nil {
+		return ""
+	}
+	return fmt.Sprintf("instead of %s by %s, with weight %.6g", h.Outcome, h.Rule, h.Weight)
+}
+
+// notesText says whether a decision stopped its event or held it out, and which of its values were cut.
+func notesText(d *appv1.Decision) string {
+	var notes []string
+	if d.Stopped {
+		notes = append(notes, "stopped")
+	}
+	if d.Holdout != nil {
+		notes = append(notes, "held out from "+d.Holdout.Outcome)
+	}
+	for _, i := range d.Row.GetCut() {
+		notes = append(notes, d.Features[i]+" is cut")
+	}
+	return strings.Join(notes, ", ")
+}
+
+func stoppedText(d *appv1.Decision) string {
+	if !d.Stopped {
+		return ""
+	}
+	return "yes, so it counts as genuine only with a label"
 }
 
 func scoresText(d *appv1.Decision) string {
@@ -42,14 +71,19 @@ func shadowOutcome(d *appv1.Decision) string {
 
 // printDecisions prints a row for each event.
 func printDecisions(a *cli.App, decisions []*appv1.Decision) error {
-	table := a.NewTable("ID", "OUTCOME", "RULE", "?SCORES", "?SHADOW")
+	titles := []string{"ID", "OUTCOME", "RULE", "?SCORES", "?SHADOW"}
+	if slices.ContainsFunc(decisions, func(d *appv1.Decision) bool { return notesText(d) != "" }) {
+		titles = append(titles, "NOTES")
+	}
+	table := a.NewTable(titles...)
 	for _, d := range decisions {
 		outcome := cli.Dash(d.Outcome)
 		if len(d.Unavailable) > 0 {
 			outcome += " (degraded)"
 		}
-		err := table.Row(cli.Dash(d.Id), outcome, cli.Dash(decidingRule(d)), cli.Dash(scoresText(d)),
-			cli.Dash(shadowOutcome(d)))
+		cells := []string{cli.Dash(d.Id), outcome, cli.Dash(decidingRule(d)), cli.Dash(scoresText(d)),
+			cli.Dash(shadowOutcome(d)), cli.Dash(notesText(d))}
+		err := table.Row(cells[:len(titles)]...)
 		if err != nil {
 			return err
 		}
@@ -59,8 +93,9 @@ func printDecisions(a *cli.App, decisions []*appv1.Decision) error {
 
 // printDecision prints all of a decision but its features, after some other figures.
 func printDecision(a *cli.App, d *appv1.Decision, first ...cli.Figure) error {
-	figures := append(first, []cli.Figure{{"outcome", d.GetOutcome()}, {"rule", decidingRule(d)},
-		{"scores", scoresText(d)}, {"shadow", shadowOutcome(d)}, {"failed rules", strings.Join(d.Failed, ", ")},
+	figures := append(first, []cli.Figure{{"outcome", d.Outcome}, {"rule", decidingRule(d)},
+		{"stopped", stoppedText(d)}, {"held out", holdoutText(d.Holdout)}, {"scores", scoresText(d)},
+		{"shadow", shadowOutcome(d)}, {"failed rules", strings.Join(d.Failed, ", ")},
 		{"unavailable", strings.Join(d.Unavailable, ", ")}}...)
 	for i := range figures {
 		figures[i][1] = cli.Plain(figures[i][1])

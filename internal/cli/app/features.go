@@ -20,6 +20,7 @@ type featuresView struct {
 	Features    map[string]any `json:"features"`
 	Approximate []string       `json:"approximate,omitempty"`
 	Incomplete  []string       `json:"incomplete,omitempty"`
+	Cut         []string       `json:"cut,omitempty"`
 }
 
 func viewOfRow(key string, version uint32, names []string, row *appv1.FeatureRow) featuresView {
@@ -33,6 +34,9 @@ func viewOfRow(key string, version uint32, names []string, row *appv1.FeatureRow
 	for _, i := range row.Incomplete {
 		v.Incomplete = append(v.Incomplete, names[i])
 	}
+	for _, i := range row.Cut {
+		v.Cut = append(v.Cut, names[i])
+	}
 	return v
 }
 
@@ -43,9 +47,12 @@ func (v featuresView) addRows(table *cli.Table, names []string, leading ...strin
 		if err != nil {
 			return err
 		}
-		if slices.Contains(v.Incomplete, name) {
+		switch {
+		case slices.Contains(v.Cut, name):
+			text += " (cut)"
+		case slices.Contains(v.Incomplete, name):
 			text += " (incomplete)"
-		} else if slices.Contains(v.Approximate, name) {
+		case slices.Contains(v.Approximate, name):
 			text += " (approximate)"
 		}
 		if err := table.Row(slices.Concat(leading, []string{name, text})...); err != nil {
@@ -64,8 +71,9 @@ func getCommand(a *cli.App, t *cli.Target) *cobra.Command {
 "%" in its parts as %2F and %25. A key without events has counts of 0, and null for the rest.
 
 A value is approximate if it was estimated from tiles, and incomplete if its window reaches events that have expired.
+It is cut, and also incomplete, if it is a truncated text or has overflowed; a rule that uses it fails.
 
-JSON output, one object per line: key, version, features, approximate, incomplete.`,
+JSON output, one object per line: key, version, features, approximate, incomplete, cut.`,
 		Example: `  granary app get payments card c1 c2
   granary app get payments card_merchant c1/grocer --at 2026-03-02T12:00:00Z`,
 		Args:              argsBetween(3, math.MaxInt, "an app, an entity and at least one key"),
@@ -106,8 +114,8 @@ func previewCommand(a *cli.App, t *cli.Target) *cobra.Command {
 		Long: `Shows the features of an event's entities at its time, its derived values, and what the app would decide; - is
 standard input. The event is not stored and does not count.
 
-JSON output: version, features, approximate, incomplete, and for a decided event the other members of a decision, as
-in "granary app send".`,
+JSON output: version, features, approximate, incomplete, cut, and for a decided event the other members of a decision,
+as in "granary app send".`,
 		Example:           `  granary app preview payments payment '{"card":"c1","merchant":"games","cents":9900}'`,
 		Args:              cli.ExactArgs(3, "an app, a type of event and one JSON object"),
 		ValidArgsFunction: Complete(t, EventNames),

@@ -31,6 +31,9 @@ func periodCells(p *appv1.Period, drift *appv1.Drift) []string {
 	} else if p.Positives+p.Negatives > 0 {
 		labels = "mature"
 	}
+	if p.PassedOnly {
+		labels = strings.TrimPrefix(labels+", passed only", "-, ")
+	}
 	return []string{cli.Count(p.Decisions), cli.Count(p.Positives), figure(&p.MeanScore), figure(p.ObservedRate),
 		figure(p.AveragePrecision), figure(p.Auc), driftText(drift), labels}
 }
@@ -62,6 +65,26 @@ func modelTable(models []*appv1.ModelStats) [][]string {
 		rows = append(rows, append([]string{modelName(m), m.Event, cli.Dash(m.Label)}, cells...))
 	}
 	return rows
+}
+
+// coverageFigures says which events the rows of [modelTable] leave out or weight.
+func coverageFigures(models []*appv1.ModelStats) (figures []cli.Figure) {
+	for _, m := range models {
+		p := m.Overall
+		if p.GetLeftOut()+p.GetHeldOut() == 0 || m.Label == "" {
+			continue
+		}
+		covered := cli.Count(p.HeldOut) + " held out and weighted to stand for the models' stops"
+		if p.PassedOnly {
+			covered = "the figures cover only the events that passed or got a label"
+		}
+		figures = append(figures, cli.Figure{"coverage", fmt.Sprintf("%s on %s: %s left out as stopped and unlabelled; %s",
+			m.Model, m.Label, cli.Count(p.LeftOut), covered)})
+	}
+	if figures == nil {
+		return nil
+	}
+	return append([]cli.Figure{{}}, figures...)
 }
 
 func trainerFigures(m *appv1.ModelStats) []cli.Figure {
@@ -124,5 +147,5 @@ func printQuality(a *cli.App, name string, s *appv1.GetAppStatsResponse) error {
 	if err := printTables(a, append([][]string{titles}, periods...), inputs); err != nil {
 		return err
 	}
-	return a.PrintFigures(warnings(s)...)
+	return a.PrintFigures(append(coverageFigures(s.Models), warnings(s)...)...)
 }

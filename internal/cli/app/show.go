@@ -22,7 +22,7 @@ type showView struct {
 	Entities []entityView `json:"entities"`
 	Derived  []itemView   `json:"derived"`
 	Source   string       `json:"source"`
-	// An app with decisions or labels has one of these.
+	// One of these is set.
 	Stats      json.RawMessage `json:"stats,omitempty"`
 	StatsError string          `json:"statsError,omitempty"`
 }
@@ -61,7 +61,10 @@ owners whose key it has. A feature is incomplete while its window reaches histor
 
 It counts the version's decisions by outcome and rule, and compares the shadow rules with the live ones. A model's
 row covers its mature days: the mean score beside the observed rate, average precision (AP) and AUC. Its drift is the
-population stability index of the latest 7 days' scores against the 30 days before.
+population stability index of the latest 7 days' scores against the 30 days before. Stopped events
+without a label are left out of these figures, and held-out ones are weighted.
+
+It also lists the shares of recent events that were refused, lacked a field or failed a rule, beside the usual ones.
 
 JSON output: ` + statusFields + `; of the version in shown: events, entities, derived, source; stats, which is the
 message granary.app.v1.GetAppStatsResponse, or else statsError.`,
@@ -93,14 +96,17 @@ message granary.app.v1.GetAppStatsResponse, or else statsError.`,
 				_, err = io.WriteString(a.Out, version.Source)
 				return err
 			}
-			view, counted := describe(app, version), &appv1.GetAppStatsResponse{}
-			if quality = quality || by != ""; quality || len(version.Spec.Decide)+len(version.Spec.Labels) > 0 {
-				req := &appv1.GetAppStatsRequest{App: app.Name, By: by}
-				if counted, err = appv1.NewAppServiceClient(t.For(cmd)).GetAppStats(cmd.Context(), req); err == nil {
-					view.Stats = stats.JSON(counted)
-				} else if view.StatsError = err.Error(); quality || cmd.Context().Err() != nil {
-					return err
-				}
+			view := describe(app, version)
+			quality = quality || by != ""
+			req := &appv1.GetAppStatsRequest{App: app.Name, By: by}
+			counted, err := appv1.NewAppServiceClient(t.For(cmd)).GetAppStats(cmd.Context(), req)
+			switch {
+			case err == nil:
+				view.Stats = stats.JSON(counted)
+			case quality || cmd.Context().Err() != nil:
+				return err
+			default:
+				view.StatsError = err.Error()
 			}
 			if a.JSON() {
 				return a.PrintJSON(view)
@@ -109,7 +115,7 @@ message granary.app.v1.GetAppStatsResponse, or else statsError.`,
 			} else if err := printApp(a, app, version); err != nil {
 				return err
 			} else if view.StatsError != "" { // a publisher may see the app's events, but not its figures
-				return a.PrintFigures(cli.Figure{}, cli.Figure{"decisions", "not shown: " + cli.Plain(view.StatsError)})
+				return a.PrintFigures(cli.Figure{}, cli.Figure{"statistics", "not shown: " + cli.Plain(view.StatsError)})
 			}
 			return printStats(a, app.Name, version, counted)
 		},

@@ -22,10 +22,10 @@ func printStats(a *cli.App, name string, version *appv1.AppVersion, s *appv1.Get
 			others = append(others, []string{fmt.Sprint(d.Version), d.Event, hitsText(d.Total), outcomesText(d.Outcomes)})
 		}
 	}
-	if err := printTables(a, others, modelTable(s.Models)); err != nil {
+	if err := printTables(a, others, faultTable(s.Faults), modelTable(s.Models)); err != nil {
 		return err
 	}
-	var figures []cli.Figure
+	figures := coverageFigures(s.Models)
 	for _, m := range s.Models {
 		figures = append(figures, trainerFigures(m)...)
 	}
@@ -44,6 +44,12 @@ func printDecisionStats(a *cli.App, d *appv1.DecisionStats, declared *appv1.Deci
 			names = append(names, l.Label)
 		}
 		figures = append(figures, cli.Figure{"labels", "(+true -false) so far, of " + strings.Join(names, ", ")})
+	}
+	if d.Stopped.GetCount() > 0 {
+		figures = append(figures, cli.Figure{"stopped", hitsText(d.Stopped) + " did not take place"})
+	}
+	if d.HeldOut.GetCount() > 0 {
+		figures = append(figures, cli.Figure{"held out", hitsText(d.HeldOut) + " passed instead of a model's stop"})
 	}
 	if d.Degraded.Count > 0 {
 		figures = append(figures, cli.Figure{"degraded", hitsText(d.Degraded) + " could not read all their inputs in time"})
@@ -107,7 +113,8 @@ func outcomesText(outcomes []*appv1.OutcomeStats) string {
 	return cli.Dash(strings.Join(parts, ", "))
 }
 
-func warnings(s *appv1.GetAppStatsResponse) (figures []cli.Figure) {
+func warnings(s *appv1.GetAppStatsResponse) []cli.Figure {
+	figures := faultWarnings(s.Faults)
 	for _, c := range s.UnmatchedLabels {
 		figures = append(figures, cli.Figure{"unmatched", fmt.Sprintf(
 			"%s of %s without an event so far; check the ids", cli.Plural(c.Count, "label"), c.Name)})

@@ -108,7 +108,7 @@ func (s *appStream) split(b *batch) (requests []*appRequest) {
 		})
 		if n < 0 {
 			n, *to = len(*to), append(*to, &appRequest{batch: b, SendEventsRequest: &appv1.SendEventsRequest{
-				App: s.app, Event: event, WaitAll: true, History: s.History, OmitDecisions: true}})
+				App: s.app, Event: event, WaitAll: true, History: s.History, OmitDecisions: true, FromFile: true}})
 		}
 		r, id := (*to)[n], ""
 		if !it.hasID {

@@ -38,6 +38,8 @@ const (
 	ListsKind = "granary.lists"
 	// TallyKind has the keys APP/N.
 	TallyKind = "granary.tally"
+	// FaultsKind has a grain for each app.
+	FaultsKind = "granary.faults"
 
 	// DecisionStream has the decisions of all apps.
 	DecisionStream = "app.decisions"
@@ -60,7 +62,7 @@ const (
 func Kinds() []*grains.Definition {
 	return []*grains.Definition{registry.MustDefine(), index.MustDefine(), entity.MustDefine(), combiner.MustDefine(),
 		part.MustDefine(), deletions.MustDefine(), cases.MustDefine(), trainer.MustDefine(), models.MustDefine(),
-		lists.MustDefine(), tallies.MustDefine()}
+		lists.MustDefine(), tallies.MustDefine(), faultShares.MustDefine()}
 }
 
 // Hidden reports whether a kind is one of [Kinds] that clients reach only through the app service.

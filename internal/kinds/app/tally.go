@@ -52,7 +52,8 @@ func tallyOf(sender grains.Ref) string {
 func countDecision(t *grains.Turn, event string, at int64, d *appv1.Decision, change *pb.LabelCount) {
 	t.Send(tallyOf(t.Grain()), &pb.Count{Event: event, Day: at / tally.DayMicros, Change: change,
 		Decision: &appv1.Decision{Outcome: d.Outcome, Rule: d.Rule, Version: d.Version, Scores: d.Scores,
-			Shadow: d.Shadow, Matched: d.Matched, Failed: d.Failed, Unavailable: d.Unavailable, Listed: d.Listed}})
+			Shadow: d.Shadow, Matched: d.Matched, Failed: d.Failed, Unavailable: d.Unavailable, Listed: d.Listed,
+			Stopped: d.Stopped, Holdout: d.Holdout}})
 }
 
 // countLabel precedes the turn's change of the applied value to the latest one.

@@ -44,10 +44,17 @@ func Add(s *pb.Tally, e *pb.Count) {
 	if len(d.Unavailable) > 0 {
 		count(pb.Measure_MEASURE_DEGRADED, "")
 	}
+	if d.Stopped {
+		count(pb.Measure_MEASURE_STOPPED, "")
+	}
+	if d.Holdout != nil {
+		count(pb.Measure_MEASURE_HELD_OUT, "")
+	}
 	for _, score := range d.Scores {
 		add := func(value bool, n int64) {
 			if n != 0 && score.Value != nil {
-				h := histogramOf(dayOf(s, e.Day), e.Event, score.Model, e.Change.GetLabel(), value)
+				h := histogramOf(dayOf(s, e.Day), &pb.Histogram{Event: e.Event, Model: score.Model,
+					Label: e.Change.GetLabel(), Value: value, Stopped: d.Stopped, Weight: d.Holdout.GetWeight()})
 				addBucket(h, Bucket(*score.Value), n)
 				h.Sum += float64(float64(n) * *score.Value)
 			}
@@ -82,7 +89,7 @@ func Merge(s, other *pb.Tally) {
 	for _, from := range other.Days {
 		day := dayOf(s, from.Day)
 		for _, h := range from.Histograms {
-			MergeHistogram(histogramOf(day, h.Event, h.Model, h.Label, h.Value), h)
+			MergeHistogram(histogramOf(day, h), h)
 		}
 	}
 	for _, m := range other.Mismatches {
@@ -125,16 +132,26 @@ func dayOf(s *pb.Tally, day int64) *pb.DayTally {
 		func() *pb.DayTally { return &pb.DayTally{Day: day} })
 }
 
-func histogramOf(d *pb.DayTally, event, model string, label uint32, value bool) *pb.Histogram {
+// histogramOf returns the histogram that covers the same events as another.
+func histogramOf(d *pb.DayTally, like *pb.Histogram) *pb.Histogram {
 	return element(&d.Histograms, func(h *pb.Histogram) int {
-		order := cmp.Or(strings.Compare(h.Event, event), strings.Compare(h.Model, model), cmp.Compare(h.Label, label))
-		if order != 0 || h.Value == value {
-			return order
-		} else if value {
-			return -1
-		}
-		return 1
-	}, func() *pb.Histogram { return &pb.Histogram{Event: event, Model: model, Label: label, Value: value} })
+		return cmp.Or(strings.Compare(h.Event, like.Event), strings.Compare(h.Model, like.Model),
+			cmp.Compare(h.Label, like.Label), compareBools(h.Value, like.Value), compareBools(h.Stopped, like.Stopped),
+			cmp.Compare(h.Weight, like.Weight))
+	}, func() *pb.Histogram {
+		return &pb.Histogram{Event: like.Event, Model: like.Model, Label: like.Label, Value: like.Value,
+			Stopped: like.Stopped, Weight: like.Weight}
+	})
+}
+
+func compareBools(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case b:
+		return -1
+	}
+	return 1
 }
 
 func addCell(v *pb.VersionTally, from *pb.Cell) {

@@ -1038,7 +1038,9 @@ type SendEventsRequest struct {
 	// Leave the decisions out of the response.
 	OmitDecisions bool `protobuf:"varint,7,opt,name=omit_decisions,json=omitDecisions,proto3" json:"omit_decisions,omitempty"`
 	// The events are history, so their decisions are not published. Retries must have the same value.
-	History       bool `protobuf:"varint,8,opt,name=history,proto3" json:"history,omitempty"`
+	History bool `protobuf:"varint,8,opt,name=history,proto3" json:"history,omitempty"`
+	// The events are rows of a file. Like history, they are left out of the shares of missing fields and failed rules.
+	FromFile      bool `protobuf:"varint,9,opt,name=from_file,json=fromFile,proto3" json:"from_file,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1125,6 +1127,13 @@ func (x *SendEventsRequest) GetOmitDecisions() bool {
 func (x *SendEventsRequest) GetHistory() bool {
 	if x != nil {
 		return x.History
+	}
+	return false
+}
+
+func (x *SendEventsRequest) GetFromFile() bool {
+	if x != nil {
+		return x.FromFile
 	}
 	return false
 }
@@ -1760,7 +1769,7 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\aversion\x18\x01 \x01(\v2\x1a.granary.app.v1.AppVersionR\aversion\"$\n" +
 	"\x10DeleteAppRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\"\x13\n" +
-	"\x11DeleteAppResponse\"\xed\x01\n" +
+	"\x11DeleteAppResponse\"\x8a\x02\n" +
 	"\x11SendEventsRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x14\n" +
 	"\x05event\x18\x02 \x01(\tR\x05event\x12\x16\n" +
@@ -1769,7 +1778,8 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\bbatch_id\x18\x05 \x01(\tR\abatchId\x12!\n" +
 	"\ffallback_ids\x18\x06 \x03(\tR\vfallbackIds\x12%\n" +
 	"\x0eomit_decisions\x18\a \x01(\bR\romitDecisions\x12\x18\n" +
-	"\ahistory\x18\b \x01(\bR\ahistory\"\xa6\x01\n" +
+	"\ahistory\x18\b \x01(\bR\ahistory\x12\x1b\n" +
+	"\tfrom_file\x18\t \x01(\bR\bfromFile\"\xa6\x01\n" +
 	"\x12SendEventsResponse\x12\x1a\n" +
 	"\baccepted\x18\x01 \x01(\rR\baccepted\x12\x1e\n" +
 	"\n" +

@@ -22,6 +22,63 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// Fault is a way in which an event does not fit its app.
+type Fault int32
+
+const (
+	// Not used.
+	Fault_FAULT_UNSPECIFIED Fault = 0
+	// The event was refused as invalid.
+	Fault_FAULT_REFUSED Fault = 1
+	// The event had no value for a field.
+	Fault_FAULT_MISSING_FIELD Fault = 2
+	// A rule's condition failed on the event.
+	Fault_FAULT_FAILED_RULE Fault = 3
+)
+
+// Enum value maps for Fault.
+var (
+	Fault_name = map[int32]string{
+		0: "FAULT_UNSPECIFIED",
+		1: "FAULT_REFUSED",
+		2: "FAULT_MISSING_FIELD",
+		3: "FAULT_FAILED_RULE",
+	}
+	Fault_value = map[string]int32{
+		"FAULT_UNSPECIFIED":   0,
+		"FAULT_REFUSED":       1,
+		"FAULT_MISSING_FIELD": 2,
+		"FAULT_FAILED_RULE":   3,
+	}
+)
+
+func (x Fault) Enum() *Fault {
+	p := new(Fault)
+	*p = x
+	return p
+}
+
+func (x Fault) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Fault) Descriptor() protoreflect.EnumDescriptor {
+	return file_granary_app_v1_stats_proto_enumTypes[0].Descriptor()
+}
+
+func (Fault) Type() protoreflect.EnumType {
+	return &file_granary_app_v1_stats_proto_enumTypes[0]
+}
+
+func (x Fault) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Fault.Descriptor instead.
+func (Fault) EnumDescriptor() ([]byte, []int) {
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{0}
+}
+
 // GetAppStatsRequest is the request of GetAppStats.
 type GetAppStatsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -91,7 +148,9 @@ type GetAppStatsResponse struct {
 	// The events whose id an earlier one had, by type of event. Labels apply only to the first.
 	RepeatedIds []*NamedCount `protobuf:"bytes,5,rep,name=repeated_ids,json=repeatedIds,proto3" json:"repeated_ids,omitempty"`
 	// What could not be read in time, and is missing from the figures.
-	Unavailable   []string `protobuf:"bytes,6,rep,name=unavailable,proto3" json:"unavailable,omitempty"`
+	Unavailable []string `protobuf:"bytes,6,rep,name=unavailable,proto3" json:"unavailable,omitempty"`
+	// The faults of recent live events on all nodes: the raised ones first, and then by their share.
+	Faults        []*FaultStats `protobuf:"bytes,7,rep,name=faults,proto3" json:"faults,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -168,6 +227,140 @@ func (x *GetAppStatsResponse) GetUnavailable() []string {
 	return nil
 }
 
+func (x *GetAppStatsResponse) GetFaults() []*FaultStats {
+	if x != nil {
+		return x.Faults
+	}
+	return nil
+}
+
+// FaultStats has the share of a fault in about the last five minutes with traffic, and at least the last 100 events.
+type FaultStats struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The type of event.
+	Event string `protobuf:"bytes,1,opt,name=event,proto3" json:"event,omitempty"`
+	// The fault.
+	Fault Fault `protobuf:"varint,2,opt,name=fault,proto3,enum=granary.app.v1.Fault" json:"fault,omitempty"`
+	// The field or rule. For refusals, the field that has caused most of the latest ones, if any.
+	Name string `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
+	// The events that had the fault.
+	Count int64 `protobuf:"varint,4,opt,name=count,proto3" json:"count,omitempty"`
+	// The events that could have had it.
+	Total int64 `protobuf:"varint,5,opt,name=total,proto3" json:"total,omitempty"`
+	// count / total.
+	Share float64 `protobuf:"fixed64,6,opt,name=share,proto3" json:"share,omitempty"`
+	// The share in the days before. Unset until there have been 100 earlier events.
+	UsualShare *float64 `protobuf:"fixed64,7,opt,name=usual_share,json=usualShare,proto3,oneof" json:"usual_share,omitempty"`
+	// The share is far above the usual one.
+	Raised bool `protobuf:"varint,8,opt,name=raised,proto3" json:"raised,omitempty"`
+	// When the first of the events was counted.
+	StartTime *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=start_time,json=startTime,proto3" json:"start_time,omitempty"`
+	// When the last of them was counted.
+	EndTime       *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=end_time,json=endTime,proto3" json:"end_time,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FaultStats) Reset() {
+	*x = FaultStats{}
+	mi := &file_granary_app_v1_stats_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FaultStats) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FaultStats) ProtoMessage() {}
+
+func (x *FaultStats) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_stats_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FaultStats.ProtoReflect.Descriptor instead.
+func (*FaultStats) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *FaultStats) GetEvent() string {
+	if x != nil {
+		return x.Event
+	}
+	return ""
+}
+
+func (x *FaultStats) GetFault() Fault {
+	if x != nil {
+		return x.Fault
+	}
+	return Fault_FAULT_UNSPECIFIED
+}
+
+func (x *FaultStats) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *FaultStats) GetCount() int64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *FaultStats) GetTotal() int64 {
+	if x != nil {
+		return x.Total
+	}
+	return 0
+}
+
+func (x *FaultStats) GetShare() float64 {
+	if x != nil {
+		return x.Share
+	}
+	return 0
+}
+
+func (x *FaultStats) GetUsualShare() float64 {
+	if x != nil && x.UsualShare != nil {
+		return *x.UsualShare
+	}
+	return 0
+}
+
+func (x *FaultStats) GetRaised() bool {
+	if x != nil {
+		return x.Raised
+	}
+	return false
+}
+
+func (x *FaultStats) GetStartTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.StartTime
+	}
+	return nil
+}
+
+func (x *FaultStats) GetEndTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.EndTime
+	}
+	return nil
+}
+
 // NamedCount is a count that is not 0.
 type NamedCount struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -181,7 +374,7 @@ type NamedCount struct {
 
 func (x *NamedCount) Reset() {
 	*x = NamedCount{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[2]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -193,7 +386,7 @@ func (x *NamedCount) String() string {
 func (*NamedCount) ProtoMessage() {}
 
 func (x *NamedCount) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[2]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -206,7 +399,7 @@ func (x *NamedCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamedCount.ProtoReflect.Descriptor instead.
 func (*NamedCount) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{2}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *NamedCount) GetName() string {
@@ -236,7 +429,7 @@ type Hits struct {
 
 func (x *Hits) Reset() {
 	*x = Hits{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[3]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -248,7 +441,7 @@ func (x *Hits) String() string {
 func (*Hits) ProtoMessage() {}
 
 func (x *Hits) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[3]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -261,7 +454,7 @@ func (x *Hits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hits.ProtoReflect.Descriptor instead.
 func (*Hits) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{3}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Hits) GetCount() int64 {
@@ -293,7 +486,7 @@ type LabelHits struct {
 
 func (x *LabelHits) Reset() {
 	*x = LabelHits{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[4]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -305,7 +498,7 @@ func (x *LabelHits) String() string {
 func (*LabelHits) ProtoMessage() {}
 
 func (x *LabelHits) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[4]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -318,7 +511,7 @@ func (x *LabelHits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LabelHits.ProtoReflect.Descriptor instead.
 func (*LabelHits) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{4}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *LabelHits) GetLabel() string {
@@ -360,14 +553,18 @@ type DecisionStats struct {
 	// The lists that have decided.
 	Lists []*ListStats `protobuf:"bytes,7,rep,name=lists,proto3" json:"lists,omitempty"`
 	// The pairs of live and shadow outcome that occurred.
-	Shadow        []*ShadowStats `protobuf:"bytes,8,rep,name=shadow,proto3" json:"shadow,omitempty"`
+	Shadow []*ShadowStats `protobuf:"bytes,8,rep,name=shadow,proto3" json:"shadow,omitempty"`
+	// Those that kept their event from taking place.
+	Stopped *Hits `protobuf:"bytes,9,opt,name=stopped,proto3" json:"stopped,omitempty"`
+	// Those that let an event through which a model would have stopped.
+	HeldOut       *Hits `protobuf:"bytes,10,opt,name=held_out,json=heldOut,proto3" json:"held_out,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DecisionStats) Reset() {
 	*x = DecisionStats{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[5]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -379,7 +576,7 @@ func (x *DecisionStats) String() string {
 func (*DecisionStats) ProtoMessage() {}
 
 func (x *DecisionStats) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[5]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -392,7 +589,7 @@ func (x *DecisionStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DecisionStats.ProtoReflect.Descriptor instead.
 func (*DecisionStats) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{5}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *DecisionStats) GetVersion() uint32 {
@@ -451,6 +648,20 @@ func (x *DecisionStats) GetShadow() []*ShadowStats {
 	return nil
 }
 
+func (x *DecisionStats) GetStopped() *Hits {
+	if x != nil {
+		return x.Stopped
+	}
+	return nil
+}
+
+func (x *DecisionStats) GetHeldOut() *Hits {
+	if x != nil {
+		return x.HeldOut
+	}
+	return nil
+}
+
 // OutcomeStats counts the decisions with one outcome.
 type OutcomeStats struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -464,7 +675,7 @@ type OutcomeStats struct {
 
 func (x *OutcomeStats) Reset() {
 	*x = OutcomeStats{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[6]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -476,7 +687,7 @@ func (x *OutcomeStats) String() string {
 func (*OutcomeStats) ProtoMessage() {}
 
 func (x *OutcomeStats) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[6]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -489,7 +700,7 @@ func (x *OutcomeStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutcomeStats.ProtoReflect.Descriptor instead.
 func (*OutcomeStats) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{6}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *OutcomeStats) GetOutcome() string {
@@ -527,7 +738,7 @@ type RuleStats struct {
 
 func (x *RuleStats) Reset() {
 	*x = RuleStats{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[7]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -539,7 +750,7 @@ func (x *RuleStats) String() string {
 func (*RuleStats) ProtoMessage() {}
 
 func (x *RuleStats) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[7]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -552,7 +763,7 @@ func (x *RuleStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleStats.ProtoReflect.Descriptor instead.
 func (*RuleStats) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{7}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *RuleStats) GetRule() string {
@@ -612,7 +823,7 @@ type ListStats struct {
 
 func (x *ListStats) Reset() {
 	*x = ListStats{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[8]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -624,7 +835,7 @@ func (x *ListStats) String() string {
 func (*ListStats) ProtoMessage() {}
 
 func (x *ListStats) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[8]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -637,7 +848,7 @@ func (x *ListStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListStats.ProtoReflect.Descriptor instead.
 func (*ListStats) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{8}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ListStats) GetRule() string {
@@ -676,7 +887,7 @@ type ShadowStats struct {
 
 func (x *ShadowStats) Reset() {
 	*x = ShadowStats{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[9]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -688,7 +899,7 @@ func (x *ShadowStats) String() string {
 func (*ShadowStats) ProtoMessage() {}
 
 func (x *ShadowStats) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[9]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -701,7 +912,7 @@ func (x *ShadowStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShadowStats.ProtoReflect.Descriptor instead.
 func (*ShadowStats) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{9}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ShadowStats) GetLive() string {
@@ -758,7 +969,7 @@ type ModelStats struct {
 
 func (x *ModelStats) Reset() {
 	*x = ModelStats{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[10]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -770,7 +981,7 @@ func (x *ModelStats) String() string {
 func (*ModelStats) ProtoMessage() {}
 
 func (x *ModelStats) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[10]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -783,7 +994,7 @@ func (x *ModelStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelStats.ProtoReflect.Descriptor instead.
 func (*ModelStats) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{10}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ModelStats) GetModel() string {
@@ -870,7 +1081,8 @@ func (x *ModelStats) GetInputs() []*InputStats {
 	return nil
 }
 
-// Period measures a model on the events of some days.
+// Period measures a model on the events of some days. Its counts are of events. In the mean score, the observed rate,
+// average precision and AUC, a held-out event has its weight.
 type Period struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The first day with scores, in UTC, such as 2026-03-01.
@@ -881,7 +1093,7 @@ type Period struct {
 	Decisions int64 `protobuf:"varint,3,opt,name=decisions,proto3" json:"decisions,omitempty"`
 	// Those labelled true.
 	Positives int64 `protobuf:"varint,4,opt,name=positives,proto3" json:"positives,omitempty"`
-	// Those that count as false: all others, or without "otherwise: false" only those labelled false.
+	// Those that count as false: those labelled false, and with "otherwise: false" the unlabelled ones that passed.
 	Negatives int64 `protobuf:"varint,5,opt,name=negatives,proto3" json:"negatives,omitempty"`
 	// The mean score of the positives and negatives, or of all decisions if there are none.
 	MeanScore float64 `protobuf:"fixed64,6,opt,name=mean_score,json=meanScore,proto3" json:"mean_score,omitempty"`
@@ -894,14 +1106,20 @@ type Period struct {
 	// The label's period has not passed, so positives may be missing.
 	Immature bool `protobuf:"varint,10,opt,name=immature,proto3" json:"immature,omitempty"`
 	// The scores against those of the 30 days with scores before. Unset if either side has fewer than 100.
-	Drift         *Drift `protobuf:"bytes,11,opt,name=drift,proto3" json:"drift,omitempty"`
+	Drift *Drift `protobuf:"bytes,11,opt,name=drift,proto3" json:"drift,omitempty"`
+	// The decisions that stopped their event and have no label. They count as neither true nor false.
+	LeftOut int64 `protobuf:"varint,12,opt,name=left_out,json=leftOut,proto3" json:"left_out,omitempty"`
+	// The decisions that were held out. They stand for the events that models stopped.
+	HeldOut int64 `protobuf:"varint,13,opt,name=held_out,json=heldOut,proto3" json:"held_out,omitempty"`
+	// Some events are left out and none was held out, so the figures cover only those that passed or got a label.
+	PassedOnly    bool `protobuf:"varint,14,opt,name=passed_only,json=passedOnly,proto3" json:"passed_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Period) Reset() {
 	*x = Period{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[11]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -913,7 +1131,7 @@ func (x *Period) String() string {
 func (*Period) ProtoMessage() {}
 
 func (x *Period) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[11]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -926,7 +1144,7 @@ func (x *Period) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Period.ProtoReflect.Descriptor instead.
 func (*Period) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{11}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Period) GetFirstDay() string {
@@ -1006,6 +1224,27 @@ func (x *Period) GetDrift() *Drift {
 	return nil
 }
 
+func (x *Period) GetLeftOut() int64 {
+	if x != nil {
+		return x.LeftOut
+	}
+	return 0
+}
+
+func (x *Period) GetHeldOut() int64 {
+	if x != nil {
+		return x.HeldOut
+	}
+	return 0
+}
+
+func (x *Period) GetPassedOnly() bool {
+	if x != nil {
+		return x.PassedOnly
+	}
+	return false
+}
+
 // Drift compares a distribution with an earlier one.
 type Drift struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1019,7 +1258,7 @@ type Drift struct {
 
 func (x *Drift) Reset() {
 	*x = Drift{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[12]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1031,7 +1270,7 @@ func (x *Drift) String() string {
 func (*Drift) ProtoMessage() {}
 
 func (x *Drift) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[12]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1044,7 +1283,7 @@ func (x *Drift) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drift.ProtoReflect.Descriptor instead.
 func (*Drift) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{12}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Drift) GetPsi() float64 {
@@ -1090,7 +1329,7 @@ type TrainerStats struct {
 
 func (x *TrainerStats) Reset() {
 	*x = TrainerStats{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[13]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1102,7 +1341,7 @@ func (x *TrainerStats) String() string {
 func (*TrainerStats) ProtoMessage() {}
 
 func (x *TrainerStats) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[13]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1115,7 +1354,7 @@ func (x *TrainerStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrainerStats.ProtoReflect.Descriptor instead.
 func (*TrainerStats) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{13}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *TrainerStats) GetTrainings() int64 {
@@ -1203,7 +1442,7 @@ type InputStats struct {
 
 func (x *InputStats) Reset() {
 	*x = InputStats{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[14]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1215,7 +1454,7 @@ func (x *InputStats) String() string {
 func (*InputStats) ProtoMessage() {}
 
 func (x *InputStats) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[14]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1228,7 +1467,7 @@ func (x *InputStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputStats.ProtoReflect.Descriptor instead.
 func (*InputStats) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{14}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *InputStats) GetInput() string {
@@ -1259,14 +1498,31 @@ const file_granary_app_v1_stats_proto_rawDesc = "" +
 	"\x1agranary/app/v1/stats.proto\x12\x0egranary.app.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"6\n" +
 	"\x12GetAppStatsRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x0e\n" +
-	"\x02by\x18\x02 \x01(\tR\x02by\"\xc8\x02\n" +
+	"\x02by\x18\x02 \x01(\tR\x02by\"\xfc\x02\n" +
 	"\x13GetAppStatsResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12;\n" +
 	"\tdecisions\x18\x02 \x03(\v2\x1d.granary.app.v1.DecisionStatsR\tdecisions\x122\n" +
 	"\x06models\x18\x03 \x03(\v2\x1a.granary.app.v1.ModelStatsR\x06models\x12E\n" +
 	"\x10unmatched_labels\x18\x04 \x03(\v2\x1a.granary.app.v1.NamedCountR\x0funmatchedLabels\x12=\n" +
 	"\frepeated_ids\x18\x05 \x03(\v2\x1a.granary.app.v1.NamedCountR\vrepeatedIds\x12 \n" +
-	"\vunavailable\x18\x06 \x03(\tR\vunavailable\"6\n" +
+	"\vunavailable\x18\x06 \x03(\tR\vunavailable\x122\n" +
+	"\x06faults\x18\a \x03(\v2\x1a.granary.app.v1.FaultStatsR\x06faults\"\xe5\x02\n" +
+	"\n" +
+	"FaultStats\x12\x14\n" +
+	"\x05event\x18\x01 \x01(\tR\x05event\x12+\n" +
+	"\x05fault\x18\x02 \x01(\x0e2\x15.granary.app.v1.FaultR\x05fault\x12\x12\n" +
+	"\x04name\x18\x03 \x01(\tR\x04name\x12\x14\n" +
+	"\x05count\x18\x04 \x01(\x03R\x05count\x12\x14\n" +
+	"\x05total\x18\x05 \x01(\x03R\x05total\x12\x14\n" +
+	"\x05share\x18\x06 \x01(\x01R\x05share\x12$\n" +
+	"\vusual_share\x18\a \x01(\x01H\x00R\n" +
+	"usualShare\x88\x01\x01\x12\x16\n" +
+	"\x06raised\x18\b \x01(\bR\x06raised\x129\n" +
+	"\n" +
+	"start_time\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\tstartTime\x125\n" +
+	"\bend_time\x18\n" +
+	" \x01(\v2\x1a.google.protobuf.TimestampR\aendTimeB\x0e\n" +
+	"\f_usual_share\"6\n" +
 	"\n" +
 	"NamedCount\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
@@ -1277,7 +1533,7 @@ const file_granary_app_v1_stats_proto_rawDesc = "" +
 	"\tLabelHits\x12\x14\n" +
 	"\x05label\x18\x01 \x01(\tR\x05label\x12\x1c\n" +
 	"\tpositives\x18\x02 \x01(\x03R\tpositives\x12\x1c\n" +
-	"\tnegatives\x18\x03 \x01(\x03R\tnegatives\"\xee\x02\n" +
+	"\tnegatives\x18\x03 \x01(\x03R\tnegatives\"\xcf\x03\n" +
 	"\rDecisionStats\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x14\n" +
 	"\x05event\x18\x02 \x01(\tR\x05event\x12*\n" +
@@ -1286,7 +1542,10 @@ const file_granary_app_v1_stats_proto_rawDesc = "" +
 	"\boutcomes\x18\x05 \x03(\v2\x1c.granary.app.v1.OutcomeStatsR\boutcomes\x12/\n" +
 	"\x05rules\x18\x06 \x03(\v2\x19.granary.app.v1.RuleStatsR\x05rules\x12/\n" +
 	"\x05lists\x18\a \x03(\v2\x19.granary.app.v1.ListStatsR\x05lists\x123\n" +
-	"\x06shadow\x18\b \x03(\v2\x1b.granary.app.v1.ShadowStatsR\x06shadow\"R\n" +
+	"\x06shadow\x18\b \x03(\v2\x1b.granary.app.v1.ShadowStatsR\x06shadow\x12.\n" +
+	"\astopped\x18\t \x01(\v2\x14.granary.app.v1.HitsR\astopped\x12/\n" +
+	"\bheld_out\x18\n" +
+	" \x01(\v2\x14.granary.app.v1.HitsR\aheldOut\"R\n" +
 	"\fOutcomeStats\x12\x18\n" +
 	"\aoutcome\x18\x01 \x01(\tR\aoutcome\x12(\n" +
 	"\x04hits\x18\x02 \x01(\v2\x14.granary.app.v1.HitsR\x04hits\"\xfd\x01\n" +
@@ -1319,7 +1578,7 @@ const file_granary_app_v1_stats_proto_rawDesc = "" +
 	"\aperiods\x18\n" +
 	" \x03(\v2\x16.granary.app.v1.PeriodR\aperiods\x126\n" +
 	"\atrainer\x18\v \x01(\v2\x1c.granary.app.v1.TrainerStatsR\atrainer\x122\n" +
-	"\x06inputs\x18\f \x03(\v2\x1a.granary.app.v1.InputStatsR\x06inputs\"\xa5\x03\n" +
+	"\x06inputs\x18\f \x03(\v2\x1a.granary.app.v1.InputStatsR\x06inputs\"\xfc\x03\n" +
 	"\x06Period\x12\x1b\n" +
 	"\tfirst_day\x18\x01 \x01(\tR\bfirstDay\x12\x19\n" +
 	"\blast_day\x18\x02 \x01(\tR\alastDay\x12\x1c\n" +
@@ -1333,7 +1592,11 @@ const file_granary_app_v1_stats_proto_rawDesc = "" +
 	"\x03auc\x18\t \x01(\x01H\x02R\x03auc\x88\x01\x01\x12\x1a\n" +
 	"\bimmature\x18\n" +
 	" \x01(\bR\bimmature\x12+\n" +
-	"\x05drift\x18\v \x01(\v2\x15.granary.app.v1.DriftR\x05driftB\x10\n" +
+	"\x05drift\x18\v \x01(\v2\x15.granary.app.v1.DriftR\x05drift\x12\x19\n" +
+	"\bleft_out\x18\f \x01(\x03R\aleftOut\x12\x19\n" +
+	"\bheld_out\x18\r \x01(\x03R\aheldOut\x12\x1f\n" +
+	"\vpassed_only\x18\x0e \x01(\bR\n" +
+	"passedOnlyB\x10\n" +
 	"\x0e_observed_rateB\x14\n" +
 	"\x12_average_precisionB\x06\n" +
 	"\x04_auc\"/\n" +
@@ -1360,7 +1623,12 @@ const file_granary_app_v1_stats_proto_rawDesc = "" +
 	"\n" +
 	"importance\x18\x02 \x01(\x01R\n" +
 	"importance\x12+\n" +
-	"\x05drift\x18\x03 \x01(\v2\x15.granary.app.v1.DriftR\x05driftB;Z9github.com/granary-dev/granary/proto/granary/app/v1;appv1b\x06proto3"
+	"\x05drift\x18\x03 \x01(\v2\x15.granary.app.v1.DriftR\x05drift*a\n" +
+	"\x05Fault\x12\x15\n" +
+	"\x11FAULT_UNSPECIFIED\x10\x00\x12\x11\n" +
+	"\rFAULT_REFUSED\x10\x01\x12\x17\n" +
+	"\x13FAULT_MISSING_FIELD\x10\x02\x12\x15\n" +
+	"\x11FAULT_FAILED_RULE\x10\x03B;Z9github.com/granary-dev/granary/proto/granary/app/v1;appv1b\x06proto3"
 
 var (
 	file_granary_app_v1_stats_proto_rawDescOnce sync.Once
@@ -1374,58 +1642,67 @@ func file_granary_app_v1_stats_proto_rawDescGZIP() []byte {
 	return file_granary_app_v1_stats_proto_rawDescData
 }
 
-var file_granary_app_v1_stats_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+var file_granary_app_v1_stats_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_granary_app_v1_stats_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_granary_app_v1_stats_proto_goTypes = []any{
-	(*GetAppStatsRequest)(nil),    // 0: granary.app.v1.GetAppStatsRequest
-	(*GetAppStatsResponse)(nil),   // 1: granary.app.v1.GetAppStatsResponse
-	(*NamedCount)(nil),            // 2: granary.app.v1.NamedCount
-	(*Hits)(nil),                  // 3: granary.app.v1.Hits
-	(*LabelHits)(nil),             // 4: granary.app.v1.LabelHits
-	(*DecisionStats)(nil),         // 5: granary.app.v1.DecisionStats
-	(*OutcomeStats)(nil),          // 6: granary.app.v1.OutcomeStats
-	(*RuleStats)(nil),             // 7: granary.app.v1.RuleStats
-	(*ListStats)(nil),             // 8: granary.app.v1.ListStats
-	(*ShadowStats)(nil),           // 9: granary.app.v1.ShadowStats
-	(*ModelStats)(nil),            // 10: granary.app.v1.ModelStats
-	(*Period)(nil),                // 11: granary.app.v1.Period
-	(*Drift)(nil),                 // 12: granary.app.v1.Drift
-	(*TrainerStats)(nil),          // 13: granary.app.v1.TrainerStats
-	(*InputStats)(nil),            // 14: granary.app.v1.InputStats
-	(*timestamppb.Timestamp)(nil), // 15: google.protobuf.Timestamp
+	(Fault)(0),                    // 0: granary.app.v1.Fault
+	(*GetAppStatsRequest)(nil),    // 1: granary.app.v1.GetAppStatsRequest
+	(*GetAppStatsResponse)(nil),   // 2: granary.app.v1.GetAppStatsResponse
+	(*FaultStats)(nil),            // 3: granary.app.v1.FaultStats
+	(*NamedCount)(nil),            // 4: granary.app.v1.NamedCount
+	(*Hits)(nil),                  // 5: granary.app.v1.Hits
+	(*LabelHits)(nil),             // 6: granary.app.v1.LabelHits
+	(*DecisionStats)(nil),         // 7: granary.app.v1.DecisionStats
+	(*OutcomeStats)(nil),          // 8: granary.app.v1.OutcomeStats
+	(*RuleStats)(nil),             // 9: granary.app.v1.RuleStats
+	(*ListStats)(nil),             // 10: granary.app.v1.ListStats
+	(*ShadowStats)(nil),           // 11: granary.app.v1.ShadowStats
+	(*ModelStats)(nil),            // 12: granary.app.v1.ModelStats
+	(*Period)(nil),                // 13: granary.app.v1.Period
+	(*Drift)(nil),                 // 14: granary.app.v1.Drift
+	(*TrainerStats)(nil),          // 15: granary.app.v1.TrainerStats
+	(*InputStats)(nil),            // 16: granary.app.v1.InputStats
+	(*timestamppb.Timestamp)(nil), // 17: google.protobuf.Timestamp
 }
 var file_granary_app_v1_stats_proto_depIdxs = []int32{
-	5,  // 0: granary.app.v1.GetAppStatsResponse.decisions:type_name -> granary.app.v1.DecisionStats
-	10, // 1: granary.app.v1.GetAppStatsResponse.models:type_name -> granary.app.v1.ModelStats
-	2,  // 2: granary.app.v1.GetAppStatsResponse.unmatched_labels:type_name -> granary.app.v1.NamedCount
-	2,  // 3: granary.app.v1.GetAppStatsResponse.repeated_ids:type_name -> granary.app.v1.NamedCount
-	4,  // 4: granary.app.v1.Hits.labels:type_name -> granary.app.v1.LabelHits
-	3,  // 5: granary.app.v1.DecisionStats.total:type_name -> granary.app.v1.Hits
-	3,  // 6: granary.app.v1.DecisionStats.degraded:type_name -> granary.app.v1.Hits
-	6,  // 7: granary.app.v1.DecisionStats.outcomes:type_name -> granary.app.v1.OutcomeStats
-	7,  // 8: granary.app.v1.DecisionStats.rules:type_name -> granary.app.v1.RuleStats
-	8,  // 9: granary.app.v1.DecisionStats.lists:type_name -> granary.app.v1.ListStats
-	9,  // 10: granary.app.v1.DecisionStats.shadow:type_name -> granary.app.v1.ShadowStats
-	3,  // 11: granary.app.v1.OutcomeStats.hits:type_name -> granary.app.v1.Hits
-	3,  // 12: granary.app.v1.RuleStats.decided:type_name -> granary.app.v1.Hits
-	3,  // 13: granary.app.v1.RuleStats.matched:type_name -> granary.app.v1.Hits
-	3,  // 14: granary.app.v1.RuleStats.failed:type_name -> granary.app.v1.Hits
-	6,  // 15: granary.app.v1.RuleStats.changed:type_name -> granary.app.v1.OutcomeStats
-	3,  // 16: granary.app.v1.ListStats.hits:type_name -> granary.app.v1.Hits
-	3,  // 17: granary.app.v1.ShadowStats.hits:type_name -> granary.app.v1.Hits
-	11, // 18: granary.app.v1.ModelStats.overall:type_name -> granary.app.v1.Period
-	11, // 19: granary.app.v1.ModelStats.recent:type_name -> granary.app.v1.Period
-	11, // 20: granary.app.v1.ModelStats.periods:type_name -> granary.app.v1.Period
-	13, // 21: granary.app.v1.ModelStats.trainer:type_name -> granary.app.v1.TrainerStats
-	14, // 22: granary.app.v1.ModelStats.inputs:type_name -> granary.app.v1.InputStats
-	12, // 23: granary.app.v1.Period.drift:type_name -> granary.app.v1.Drift
-	15, // 24: granary.app.v1.TrainerStats.train_time:type_name -> google.protobuf.Timestamp
-	15, // 25: granary.app.v1.TrainerStats.recent_time:type_name -> google.protobuf.Timestamp
-	12, // 26: granary.app.v1.InputStats.drift:type_name -> granary.app.v1.Drift
-	27, // [27:27] is the sub-list for method output_type
-	27, // [27:27] is the sub-list for method input_type
-	27, // [27:27] is the sub-list for extension type_name
-	27, // [27:27] is the sub-list for extension extendee
-	0,  // [0:27] is the sub-list for field type_name
+	7,  // 0: granary.app.v1.GetAppStatsResponse.decisions:type_name -> granary.app.v1.DecisionStats
+	12, // 1: granary.app.v1.GetAppStatsResponse.models:type_name -> granary.app.v1.ModelStats
+	4,  // 2: granary.app.v1.GetAppStatsResponse.unmatched_labels:type_name -> granary.app.v1.NamedCount
+	4,  // 3: granary.app.v1.GetAppStatsResponse.repeated_ids:type_name -> granary.app.v1.NamedCount
+	3,  // 4: granary.app.v1.GetAppStatsResponse.faults:type_name -> granary.app.v1.FaultStats
+	0,  // 5: granary.app.v1.FaultStats.fault:type_name -> granary.app.v1.Fault
+	17, // 6: granary.app.v1.FaultStats.start_time:type_name -> google.protobuf.Timestamp
+	17, // 7: granary.app.v1.FaultStats.end_time:type_name -> google.protobuf.Timestamp
+	6,  // 8: granary.app.v1.Hits.labels:type_name -> granary.app.v1.LabelHits
+	5,  // 9: granary.app.v1.DecisionStats.total:type_name -> granary.app.v1.Hits
+	5,  // 10: granary.app.v1.DecisionStats.degraded:type_name -> granary.app.v1.Hits
+	8,  // 11: granary.app.v1.DecisionStats.outcomes:type_name -> granary.app.v1.OutcomeStats
+	9,  // 12: granary.app.v1.DecisionStats.rules:type_name -> granary.app.v1.RuleStats
+	10, // 13: granary.app.v1.DecisionStats.lists:type_name -> granary.app.v1.ListStats
+	11, // 14: granary.app.v1.DecisionStats.shadow:type_name -> granary.app.v1.ShadowStats
+	5,  // 15: granary.app.v1.DecisionStats.stopped:type_name -> granary.app.v1.Hits
+	5,  // 16: granary.app.v1.DecisionStats.held_out:type_name -> granary.app.v1.Hits
+	5,  // 17: granary.app.v1.OutcomeStats.hits:type_name -> granary.app.v1.Hits
+	5,  // 18: granary.app.v1.RuleStats.decided:type_name -> granary.app.v1.Hits
+	5,  // 19: granary.app.v1.RuleStats.matched:type_name -> granary.app.v1.Hits
+	5,  // 20: granary.app.v1.RuleStats.failed:type_name -> granary.app.v1.Hits
+	8,  // 21: granary.app.v1.RuleStats.changed:type_name -> granary.app.v1.OutcomeStats
+	5,  // 22: granary.app.v1.ListStats.hits:type_name -> granary.app.v1.Hits
+	5,  // 23: granary.app.v1.ShadowStats.hits:type_name -> granary.app.v1.Hits
+	13, // 24: granary.app.v1.ModelStats.overall:type_name -> granary.app.v1.Period
+	13, // 25: granary.app.v1.ModelStats.recent:type_name -> granary.app.v1.Period
+	13, // 26: granary.app.v1.ModelStats.periods:type_name -> granary.app.v1.Period
+	15, // 27: granary.app.v1.ModelStats.trainer:type_name -> granary.app.v1.TrainerStats
+	16, // 28: granary.app.v1.ModelStats.inputs:type_name -> granary.app.v1.InputStats
+	14, // 29: granary.app.v1.Period.drift:type_name -> granary.app.v1.Drift
+	17, // 30: granary.app.v1.TrainerStats.train_time:type_name -> google.protobuf.Timestamp
+	17, // 31: granary.app.v1.TrainerStats.recent_time:type_name -> google.protobuf.Timestamp
+	14, // 32: granary.app.v1.InputStats.drift:type_name -> granary.app.v1.Drift
+	33, // [33:33] is the sub-list for method output_type
+	33, // [33:33] is the sub-list for method input_type
+	33, // [33:33] is the sub-list for extension type_name
+	33, // [33:33] is the sub-list for extension extendee
+	0,  // [0:33] is the sub-list for field type_name
 }
 
 func init() { file_granary_app_v1_stats_proto_init() }
@@ -1433,19 +1710,21 @@ func file_granary_app_v1_stats_proto_init() {
 	if File_granary_app_v1_stats_proto != nil {
 		return
 	}
-	file_granary_app_v1_stats_proto_msgTypes[11].OneofWrappers = []any{}
+	file_granary_app_v1_stats_proto_msgTypes[2].OneofWrappers = []any{}
+	file_granary_app_v1_stats_proto_msgTypes[12].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_app_v1_stats_proto_rawDesc), len(file_granary_app_v1_stats_proto_rawDesc)),
-			NumEnums:      0,
-			NumMessages:   15,
+			NumEnums:      1,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
 		GoTypes:           file_granary_app_v1_stats_proto_goTypes,
 		DependencyIndexes: file_granary_app_v1_stats_proto_depIdxs,
+		EnumInfos:         file_granary_app_v1_stats_proto_enumTypes,
 		MessageInfos:      file_granary_app_v1_stats_proto_msgTypes,
 	}.Build()
 	File_granary_app_v1_stats_proto = out.File

@@ -39,6 +39,10 @@ const (
 	Measure_MEASURE_FAILED Measure = 4
 	// The decisions that could not read something in time.
 	Measure_MEASURE_DEGRADED Measure = 5
+	// The decisions that stopped their event.
+	Measure_MEASURE_STOPPED Measure = 6
+	// The decisions that were held out.
+	Measure_MEASURE_HELD_OUT Measure = 7
 )
 
 // Enum value maps for Measure.
@@ -50,6 +54,8 @@ var (
 		3: "MEASURE_SHADOW_MATCHED",
 		4: "MEASURE_FAILED",
 		5: "MEASURE_DEGRADED",
+		6: "MEASURE_STOPPED",
+		7: "MEASURE_HELD_OUT",
 	}
 	Measure_value = map[string]int32{
 		"MEASURE_UNSPECIFIED":    0,
@@ -58,6 +64,8 @@ var (
 		"MEASURE_SHADOW_MATCHED": 3,
 		"MEASURE_FAILED":         4,
 		"MEASURE_DEGRADED":       5,
+		"MEASURE_STOPPED":        6,
+		"MEASURE_HELD_OUT":       7,
 	}
 )
 
@@ -606,7 +614,11 @@ type Histogram struct {
 	// The number of scores in each bucket.
 	Counts []int64 `protobuf:"varint,6,rep,packed,name=counts,proto3" json:"counts,omitempty"`
 	// The sum of the scores.
-	Sum           float64 `protobuf:"fixed64,7,opt,name=sum,proto3" json:"sum,omitempty"`
+	Sum float64 `protobuf:"fixed64,7,opt,name=sum,proto3" json:"sum,omitempty"`
+	// It covers the events that were stopped. No other histogram does.
+	Stopped bool `protobuf:"varint,8,opt,name=stopped,proto3" json:"stopped,omitempty"`
+	// If not 0, it covers the events that were held out with this weight. No other histogram does.
+	Weight        float64 `protobuf:"fixed64,9,opt,name=weight,proto3" json:"weight,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -686,6 +698,20 @@ func (x *Histogram) GetCounts() []int64 {
 func (x *Histogram) GetSum() float64 {
 	if x != nil {
 		return x.Sum
+	}
+	return 0
+}
+
+func (x *Histogram) GetStopped() bool {
+	if x != nil {
+		return x.Stopped
+	}
+	return false
+}
+
+func (x *Histogram) GetWeight() float64 {
+	if x != nil {
+		return x.Weight
 	}
 	return 0
 }
@@ -935,7 +961,7 @@ const file_granary_entity_v1_tally_proto_rawDesc = "" +
 	"\x03day\x18\x01 \x01(\x03R\x03day\x12<\n" +
 	"\n" +
 	"histograms\x18\x02 \x03(\v2\x1c.granary.entity.v1.HistogramR\n" +
-	"histograms\"\xa7\x01\n" +
+	"histograms\"\xd9\x01\n" +
 	"\tHistogram\x12\x14\n" +
 	"\x05event\x18\x01 \x01(\tR\x05event\x12\x14\n" +
 	"\x05model\x18\x02 \x01(\tR\x05model\x12\x14\n" +
@@ -943,7 +969,9 @@ const file_granary_entity_v1_tally_proto_rawDesc = "" +
 	"\x05value\x18\x04 \x01(\bR\x05value\x12\x18\n" +
 	"\abuckets\x18\x05 \x03(\x11R\abuckets\x12\x16\n" +
 	"\x06counts\x18\x06 \x03(\x03R\x06counts\x12\x10\n" +
-	"\x03sum\x18\a \x01(\x01R\x03sum\";\n" +
+	"\x03sum\x18\a \x01(\x01R\x03sum\x12\x18\n" +
+	"\astopped\x18\b \x01(\bR\astopped\x12\x16\n" +
+	"\x06weight\x18\t \x01(\x01R\x06weight\";\n" +
 	"\rSampleRequest\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x18\n" +
 	"\acolumns\x18\x02 \x03(\aR\acolumns\"\xdf\x01\n" +
@@ -957,14 +985,16 @@ const file_granary_entity_v1_tally_proto_rawDesc = "" +
 	"recentTime\x12\x14\n" +
 	"\x05times\x18\a \x03(\x03R\x05times\"!\n" +
 	"\rModelsRequest\x12\x10\n" +
-	"\x03key\x18\x01 \x01(\tR\x03key*\x92\x01\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key*\xbd\x01\n" +
 	"\aMeasure\x12\x17\n" +
 	"\x13MEASURE_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fMEASURE_DECIDED\x10\x01\x12\x13\n" +
 	"\x0fMEASURE_MATCHED\x10\x02\x12\x1a\n" +
 	"\x16MEASURE_SHADOW_MATCHED\x10\x03\x12\x12\n" +
 	"\x0eMEASURE_FAILED\x10\x04\x12\x14\n" +
-	"\x10MEASURE_DEGRADED\x10\x05BAZ?github.com/granary-dev/granary/proto/granary/entity/v1;entityv1b\x06proto3"
+	"\x10MEASURE_DEGRADED\x10\x05\x12\x13\n" +
+	"\x0fMEASURE_STOPPED\x10\x06\x12\x14\n" +
+	"\x10MEASURE_HELD_OUT\x10\aBAZ?github.com/granary-dev/granary/proto/granary/entity/v1;entityv1b\x06proto3"
 
 var (
 	file_granary_entity_v1_tally_proto_rawDescOnce sync.Once
