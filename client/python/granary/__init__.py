@@ -1,6 +1,6 @@
 """Python client for Granary. Start with `granary.Client`."""
 
-from ._app import App, Contribution, Decision, Explanation, Features, Label, Rule, SendResult, Shadow
+from ._app import App, Contribution, Decision, Explanation, Features, Holdout, Label, Rule, SendResult, Shadow
 from ._client import Client
 from ._consumer import Message
 from ._credentials import Credentials
@@ -37,6 +37,7 @@ __all__ = [
     "FailedPrecondition",
     "Features",
     "GranaryError",
+    "Holdout",
     "Internal",
     "InvalidArgument",
     "Label",

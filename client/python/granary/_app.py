@@ -30,7 +30,9 @@ class Features(dict[str, Any]):
     approximate: Sequence[str] = ()
     """The names of the values that are estimates."""
     incomplete: Sequence[str] = ()
-    """The names of the values whose window needs events that are no longer available."""
+    """The names of the values that are cut, or whose window needs events that are no longer available."""
+    cut: Sequence[str] = ()
+    """The names of the values that are truncated texts or have overflowed. A rule that uses one fails."""
 
 
 @dataclass(frozen=True)
@@ -54,6 +56,16 @@ class Shadow:
 
 
 @dataclass(frozen=True)
+class Holdout:
+    """The stop that an event was spared, so that its label can be learnt."""
+
+    outcome: str
+    rule: str
+    weight: float
+    """The number of stopped events that this one stands for."""
+
+
+@dataclass(frozen=True)
 class Decision:
     """An outcome with its reasons."""
 
@@ -72,6 +84,10 @@ class Decision:
     matched: list[str]
     failed: list[str]
     listed: str | None
+    stopped: bool = False
+    """True if the outcome keeps the event from taking place, so that no label is expected."""
+    holdout: Holdout | None = None
+    """Set if a model would have stopped the event. Act on `outcome` as usual."""
 
 
 @dataclass(frozen=True)
@@ -273,13 +289,14 @@ def _features(fields: Mapping[str, Any], version: int) -> Features:
     features = Features(fields["features"])
     features.version = version
     features.approximate, features.incomplete = fields.get("approximate", []), fields.get("incomplete", [])
+    features.cut = fields.get("cut", [])
     return features
 
 
 def _decision(fields: Mapping[str, Any] | None) -> Decision | None:
     if not fields or "outcome" not in fields:
         return None
-    shadow = fields["shadow"]
+    shadow, holdout = fields["shadow"], fields.get("holdout")
     return Decision(
         id=fields.get("id", ""),
         outcome=fields["outcome"],
@@ -296,4 +313,6 @@ def _decision(fields: Mapping[str, Any] | None) -> Decision | None:
         matched=fields.get("matched", []),
         failed=fields.get("failed", []),
         listed=fields.get("listed"),
+        stopped=fields.get("stopped", False),
+        holdout=holdout and Holdout(holdout["outcome"], holdout["rule"], holdout["weight"]),
     )

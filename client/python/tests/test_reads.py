@@ -64,3 +64,14 @@ class Reads(TestCase):
             for method in (app.features, app.label, app.explain):
                 self.failure(TypeError, method, "e", value)
         self.assertEqual(len(node.calls), 1)
+
+    def test_decisions_have_stops_holdouts_and_cut_values(self):
+        plain = {"outcome": "a", "rule": "", "scores": {}, "features": {}, "contributions": [], "shadow": None}
+        holdout = {"outcome": "decline", "rule": "model", "weight": 50}
+        members = [{}, {"stopped": True, "cut": ["n"]}, {"holdout": holdout}]
+        decisions = [{**plain, "version": 1, **added} for added in members]
+        app = self.client(self.node({"accepted": 3, "duplicates": 0, "decisions": decisions})).app("a")
+        self.assertEqual(
+            [(d.stopped, d.holdout, d.features.cut) for d in app.send("e", [{}] * 3, decisions=True).decisions],
+            [(False, None, []), (True, None, ["n"]), (False, granary.Holdout("decline", "model", 50), [])],
+        )

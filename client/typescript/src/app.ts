@@ -17,8 +17,10 @@ export interface Features {
   features: JsonObject;
   /** The names of the values that are estimates. */
   approximate: string[];
-  /** The names of the values whose window needs events that are no longer available. */
+  /** The names of the values that are cut, or whose window needs events that are no longer available. */
   incomplete: string[];
+  /** If there are any, the names of the truncated texts and overflowed numbers. A rule that uses one fails. */
+  cut?: string[];
   /** The app's version. */
   version: number;
 }
@@ -40,6 +42,10 @@ export interface Decision extends Features {
   matched: string[];
   failed: string[];
   listed?: string;
+  /** True if the outcome keeps the event from taking place, so that no label is expected. Otherwise absent. */
+  stopped?: boolean;
+  /** The stop that a model would have made, and how many such events this one stands for. Act on `outcome`. */
+  holdout?: { outcome: string; rule: string; weight: number };
 }
 
 /** A past event with its decision and labels. */
@@ -152,8 +158,8 @@ export class App {
     for (let i = 0; i < texts.length; i += maxKeys) {
       const body = stringify({ keys: texts.slice(i, i + maxKeys), at: options.at, features: options.names });
       const { entities, version } = await call.send<{ entities: Features[]; version: number }>({ path, body });
-      for (const { features, approximate = [], incomplete = [] } of entities) {
-        rows.push({ features, approximate, incomplete, version });
+      for (const { features, approximate = [], incomplete = [], cut } of entities) {
+        rows.push({ features, approximate, incomplete, ...(cut && { cut }), version });
       }
     }
     return rows;

@@ -65,3 +65,17 @@ test('random JSON survives a round trip', () => {
   const long = ['"'.repeat(1 << 20), 2n ** 60n];
   assert.deepEqual(parse(stringify(long)), long);
 });
+
+test('decisions and features have stops, holdouts and cut values', async (t) => {
+  const holdout = { outcome: 'decline', rule: 'model', weight: 50 };
+  const decisions = [
+    { outcome: 'decline', stopped: true, cut: ['n'] },
+    { outcome: 'approve', holdout },
+  ];
+  const entities = [{ features: {}, cut: ['n'] }, { features: {} }];
+  const app = clientOf(await startNode(t, { accepted: 2, duplicates: 0, decisions }, { entities })).app('a');
+  const [stopped, held] = (await app.send('e', [{}, {}], { decisions: true })).decisions;
+  assert.deepEqual([stopped.stopped, stopped.cut, held.stopped, held.holdout], [true, ['n'], undefined, holdout]);
+  const [cut, exact] = await app.featuresMany('e', ['a', 'b']);
+  assert.deepEqual([cut.cut, 'cut' in exact], [['n'], false]);
+});

@@ -5,6 +5,14 @@ import type { Int64 } from './messages';
 export interface Field {
   name: string;
   type: string;
+  /** The paths into the event's JSON, if the field is not read under its name. */
+  from?: string[];
+}
+
+export interface Holdout {
+  outcome: string;
+  rule?: string;
+  weight: number;
 }
 
 export interface Feature {
@@ -27,6 +35,7 @@ export interface EntitySpec {
 }
 
 export interface Spec {
+  edition?: number;
   events?: { name: string; fields?: Field[]; time?: string; implicit?: boolean }[];
   entities?: EntitySpec[];
   models?: { file?: string; digest?: string }[];

@@ -9,7 +9,7 @@
 
   /** The spec is known only for the active version. */
   const { stats, spec }: { stats: DecisionStats; spec?: Spec } = $props();
-  const { total, degraded, outcomes = [], rules = [], lists = [], shadow = [] } = $derived(stats);
+  const { total, degraded, stopped, heldOut, outcomes = [], rules = [], lists = [], shadow = [] } = $derived(stats);
   const defined = $derived(spec?.decide?.find((d) => d.name === stats.event));
   const labels = $derived(total?.labels?.map((l) => l.label) ?? []);
   const hasShadow = $derived(rules.some((r) => r.shadow));
@@ -37,6 +37,8 @@
 <Panel title="Outcomes of {stats.event}">
   {#snippet tools()}
     {#if degraded?.count}<span class="badge warn">{integer(degraded.count)} degraded</span>{/if}
+    {#if stopped?.count}<span class="badge muted">{integer(stopped.count)} stopped</span>{/if}
+    {#if heldOut?.count}<span class="badge muted">{integer(heldOut.count)} held out</span>{/if}
     <span class="muted">{count(total?.count ?? 0, 'decision')} by version {stats.version}</span>
   {/snippet}
   <Table stacked rows={names} empty="This version has made no decisions yet.">

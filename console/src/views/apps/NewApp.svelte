@@ -4,6 +4,7 @@
   import { checkApp } from './subject';
 
   const template = `app: payments
+edition: 2
 events:
   payment:
     fields: {id: string, at: time, card: string, cents: int}

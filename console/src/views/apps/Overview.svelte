@@ -6,6 +6,7 @@
   import { Resource } from '../../lib/resource.svelte';
   import { amend, param } from '../../lib/router';
   import Decisions from './Decisions.svelte';
+  import Faults from './Faults.svelte';
   import Quality from './Quality.svelte';
   import type { Stats } from './stats';
 
@@ -22,7 +23,7 @@
 </script>
 
 <Load from={stats}>
-  {#snippet children({ decisions = [], models = [], unmatchedLabels = [], repeatedIds = [], unavailable })}
+  {#snippet children({ decisions = [], models = [], unmatchedLabels = [], repeatedIds = [], faults, unavailable })}
     {const versions = $derived([...new Set(decisions.map((d) => String(d.version)))])}
     {#if unavailable}
       <p class="notice warn">These figures lack {unavailable.join(', ')}, which could not be read in time.</p>
@@ -35,6 +36,7 @@
         The id of an earlier event was repeated by {count(event.count, `${event.name} event`)}. Labels go to the first.
       </p>
     {/each}
+    {#if faults?.[0].raised}<Faults {faults} />{/if}
     {#if versions.length > 1}
       <Choice
         label="Decisions of"
@@ -52,6 +54,7 @@
         <code>decide</code> to <a href={amend({ tab: 'edit' })}>its file</a>.
       </p>
     {/each}
+    {#if faults && !faults[0].raised}<Faults {faults} />{/if}
     {#each models as model, i (i)}<Quality {model} />{/each}
   {/snippet}
 </Load>

@@ -58,6 +58,13 @@
         <dd>{@render drift(recent?.drift)}</dd>
       </div>
     </dl>
+    {#if model.label && (overall.leftOut || overall.heldOut)}
+      <p class="pad rule muted">
+        Left out as stopped and unlabelled: {integer(overall.leftOut)}.
+        {#if overall.passedOnly}These figures cover only the events that passed or got a label.
+        {:else}Held out and weighted to stand for the models’ stops: {integer(overall.heldOut)}.{/if}
+      </p>
+    {/if}
   {/if}
   {#if measured.length > 1}
     <Chart
@@ -93,6 +100,7 @@
             <td>
               {p.firstDay}
               {#if p.immature}<span class="badge muted">immature</span>{/if}
+              {#if p.passedOnly}<span class="badge muted">passed only</span>{/if}
             </td>
             <td class="number">{integer(p.decisions)}</td>
             <td class="number">{integer(p.positives)}</td>

@@ -13,6 +13,8 @@ export interface DecisionStats {
   event: string;
   total?: Hits;
   degraded?: Hits;
+  stopped?: Hits;
+  heldOut?: Hits;
   outcomes?: Outcomes;
   rules?: { rule: string; shadow?: boolean; decided?: Hits; matched?: Hits; failed?: Hits; changed?: Outcomes }[];
   lists?: { rule: string; listed: string; hits?: Hits }[];
@@ -34,6 +36,9 @@ export interface Period {
   averagePrecision?: number;
   auc?: number;
   immature?: boolean;
+  leftOut?: Int64;
+  heldOut?: Int64;
+  passedOnly?: boolean;
   drift?: Drift;
 }
 
@@ -53,7 +58,19 @@ export interface ModelStats {
   inputs?: { input: string; importance?: number; drift?: Drift }[];
 }
 
+export interface FaultStats {
+  event: string;
+  fault: string;
+  name?: string;
+  count: Int64;
+  total: Int64;
+  usualShare?: number;
+  raised?: boolean;
+  endTime: string;
+}
+
 export interface Stats {
+  faults?: FaultStats[];
   decisions?: DecisionStats[];
   models?: ModelStats[];
   unmatchedLabels?: { name: string; count: Int64 }[];

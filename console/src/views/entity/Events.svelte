@@ -7,19 +7,21 @@
   import { link } from '../../lib/router';
   import { parseJson } from '../grain/schema';
   import type { Key } from './features';
+  import { membersOf } from './members';
   import type { RecentEvent } from './recent';
 
   const { of, spec, entity, events }: { of: Key; spec: Spec; entity: EntitySpec; events: RecentEvent[] } = $props();
 
   /** Returns an event's members, except its time and this key. Those that are another entity's key link to it. */
   function members({ type, json }: { type: string; json: string }) {
-    const time = spec.events?.find((e) => e.name === type)?.time;
-    return Object.entries(parseJson(json) as JsonObject)
-      .filter(([name]) => name !== time && !(entity.key.length === 1 && entity.key[0].name === name))
-      .map(([name, value]) => {
+    const { time, fields = [] } = spec.events?.find((e) => e.name === type) ?? {};
+    const hidden = [time, entity.key.length === 1 && entity.key[0].name];
+    return membersOf(parseJson(json) as JsonObject, fields, spec.edition === 2)
+      .filter(({ name, isField }) => !isField || !hidden.includes(name))
+      .map(({ name, value, isField }) => {
         const text = typeof value === 'string' ? value : literal(value);
         const other = spec.entities?.find((e) => e.key.length === 1 && e.key[0].name === name);
-        const isKey = other && value !== null && value !== '';
+        const isKey = isField && other && value !== null && value !== '';
         return { name, text, href: isKey && link('entity', { app: of.app, entity: other.name, key: text }) };
       });
   }
@@ -49,11 +51,13 @@
             {const isUsual = $derived(spec.decide?.find((d) => d.name === stored.type)?.otherwise === decision.outcome)}
             <span class={['badge', isUsual ? 'muted' : 'warn']}>{decision.outcome}</span>
             {#if decision.rule}<span class="muted">by {decision.rule}</span>{/if}
+            {#if decision.stopped}<span class="badge muted">stopped</span>{/if}
+            {#if decision.holdout}<span class="badge warn">held out from {decision.holdout.outcome}</span>{/if}
           {/if}
         </td>
         <td class="wrap">
           <ul class="row">
-            {#each members(stored) as { name, text, href } (name)}
+            {#each members(stored) as { name, text, href }, i (i)}
               <li>
                 <bdi class="muted">{name}</bdi>
                 {#if href}<a {href}>{text}</a>{:else}<bdi title={text}>{shorten(text, 200)}</bdi>{/if}

@@ -17,18 +17,22 @@ export interface Value {
   listValue?: { values?: Value[] };
 }
 
+/** The most serious first. */
+const doubts = ['cut', 'incomplete', 'approximate'] as const;
+type Doubt = (typeof doubts)[number];
+
 export interface Reading {
   value: Value;
-  doubt?: 'approximate' | 'incomplete';
+  doubt?: Doubt;
 }
 
 /** Returns a key's features by name, now or with the windows ending at a time in Unix milliseconds. */
 export async function readFeatures({ app, entity, key }: Key, signal: AbortSignal, millis?: number) {
-  type Response = { features?: string[]; rows: { values: Value[]; approximate?: number[]; incomplete?: number[] }[] };
+  type Response = { features?: string[]; rows: ({ values: Value[] } & Partial<Record<Doubt, number[]>>)[] };
   // The end of the millisecond, so that an event within it counts.
   const at = millis === undefined ? undefined : new Date(millis).toISOString().replace('Z', '999Z');
   const { features = [], rows } = await callApps<Response>('GetFeatures', { app, entity, keys: [key], at }, signal);
-  const doubt = (i: number) => (['incomplete', 'approximate'] as const).find((list) => rows[0][list]?.includes(i));
+  const doubt = (i: number) => doubts.find((list) => rows[0][list]?.includes(i));
   return new Map<string, Reading>(features.map((name, i) => [name, { value: rows[0].values[i], doubt: doubt(i) }]));
 }
 
@@ -56,7 +60,7 @@ export const isNumeric = (feature: Feature) => !feature.n && /INT|DOUBLE|BOOL/.t
 /** Returns a point of a chart. A value that lacks events would be a wrong one. */
 export function toPoint({ value, doubt }: Reading = { value: {} }) {
   const n = value.intValue ?? value.doubleValue ?? value.boolValue;
-  return n === undefined || doubt === 'incomplete' || !Number.isFinite(Number(n)) ? null : Number(n);
+  return n === undefined || doubt === 'incomplete' || doubt === 'cut' || !Number.isFinite(Number(n)) ? null : Number(n);
 }
 
 /** Describes a feature, as in "avg of payment.cents over 30d". */

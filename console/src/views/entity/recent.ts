@@ -1,5 +1,5 @@
 // An entity stores the events that it owns. Of the others it has only samples, whose records point to the owner's.
-import { entityGrain } from '../../lib/apps';
+import { entityGrain, type Holdout } from '../../lib/apps';
 import { history, search } from '../../lib/journal';
 import type { HistoryRecord } from '../../lib/messages';
 import type { Key } from './features';
@@ -12,8 +12,15 @@ interface Stored {
   mark?: { label: { name: string; value?: boolean } };
 }
 
+interface Decision {
+  outcome: string;
+  rule?: string;
+  stopped?: boolean;
+  holdout?: Holdout;
+}
+
 interface Routing {
-  judgment?: { decision: { outcome: string; rule?: string } };
+  judgment?: { decision: Decision };
 }
 
 export interface RecentEvent {
@@ -23,7 +30,7 @@ export interface RecentEvent {
   stored?: Stored;
   /** Where the samples came from in that case. */
   origin?: string;
-  decision?: { outcome: string; rule?: string };
+  decision?: Decision;
 }
 
 const isType = (r: HistoryRecord, name: string) => r.type === `granary.entity.v1.${name}`;

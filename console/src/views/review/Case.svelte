@@ -13,7 +13,17 @@
 
   const { details }: { details: Details } = $props();
   const { case: c, decision, reasons = [], label } = $derived(details);
-  const { scores = [], contributions = [], unavailable = [], features = [] } = $derived(decision);
+  const {
+    scores = [],
+    contributions = [],
+    unavailable = [],
+    features = [],
+    failed,
+    stopped,
+    holdout,
+  } = $derived(decision);
+  const featureText = (i: number) =>
+    valueText(decision.row?.values?.[i]) + (decision.row?.cut?.includes(i) ? ' (cut)' : '');
   const [app, source, name] = $derived([appOf(c.source), c.source, c.name]);
   const largest = $derived(Math.max(...contributions.map(({ effect = 0 }) => Math.abs(effect))));
   const model = $derived(Number(scores[0]?.training) ? `Model ${scores[0].training}` : 'The starter rules');
@@ -70,6 +80,18 @@
         <dt>{app ? 'Condition' : 'Signs'}</dt>
         <dd class={{ mono: app }}>{app ? reasons[0] : sentence(reasons.join(', '))}</dd>
       {/if}
+      {#if stopped}
+        <dt>Stopped</dt>
+        <dd>The event did not take place, so it counts as genuine only with a label</dd>
+      {/if}
+      {#if holdout}
+        <dt>Held out</dt>
+        <dd>Instead of {holdout.outcome} by {holdout.rule}; its label has the weight {decimal(holdout.weight)}</dd>
+      {/if}
+      {#if failed}
+        <dt>Failed rules</dt>
+        <dd>{failed.join(', ')}</dd>
+      {/if}
       {#if unavailable.length}
         <dt>Degraded</dt>
         <dd><bdi>{unavailable.join(' and ')}</bdi> could not be read in time</dd>
@@ -114,7 +136,7 @@
 
 {#if features.length}
   <Panel title="Features at the decision">
-    {@render pairs(features.map((feature, i) => [feature, valueText(decision.row?.values?.[i])]))}
+    {@render pairs(features.map((feature, i) => [feature, featureText(i)]))}
   </Panel>
 {/if}
 

@@ -1,5 +1,6 @@
 // The messages and calls of ReviewService.
 import { call } from '../../lib/api';
+import type { Holdout } from '../../lib/apps';
 import { clock, decimal, integer } from '../../lib/format';
 import type { Int64, Paged } from '../../lib/messages';
 import { link } from '../../lib/router';
@@ -44,7 +45,10 @@ export interface Details {
     unavailable?: string[];
     listed?: string;
     features?: string[];
-    row?: { values?: Value[] };
+    row?: { values?: Value[]; cut?: number[] };
+    failed?: string[];
+    stopped?: boolean;
+    holdout?: Holdout;
   };
   reasons?: string[];
   label?: string;
