@@ -191,7 +191,14 @@ func (in inputs) importFile(file string, o tabular.Options) {
 	in.must(err)
 }
 
-func (in inputs) jsonLines() { in.importFile(strings.Join(in.objects, "\n"), tabular.Options{}) }
+// jsonLines also checks that the imported objects are duplicates when they arrive live.
+func (in inputs) jsonLines() {
+	in.importFile(strings.Join(in.objects, "\n"), tabular.Options{})
+	res := in.Send("pay", in.objects...)
+	if len(res.Duplicates) != len(in.objects) {
+		in.T.Errorf("%d of %d are duplicates, and %v conflicts", len(res.Duplicates), len(in.objects), res.Conflicts)
+	}
+}
 
 func (in inputs) csv() {
 	var file strings.Builder
