@@ -38,7 +38,8 @@ func NewReporter(q Query, label int) *Reporter {
 	d := q.Event.Decider
 	r := &Reporter{query: q, label: label, incomplete: make([]uint64, len(q.Event.Columns)),
 		rankings: make([]ranking, len(d.Models)), report: &appv1.BacktestReport{App: q.App.Active.Spec.App,
-			Event: q.Event.Name, Otherwise: d.Otherwise, Tested: &appv1.Tally{}}}
+			Event: q.Event.Name, Otherwise: d.Otherwise, Tested: &appv1.Tally{}, Stopped: &appv1.Tally{},
+			HeldOut: &appv1.Tally{}}}
 	if label >= 0 {
 		r.report.Label = q.Event.Labels[label].Name
 	}
@@ -94,13 +95,20 @@ func count(t *appv1.Tally, label *bool) {
 
 // Add counts the next result. It returns nil unless the outcome has changed.
 func (r *Reporter) Add(result Result) *appv1.ChangedDecision {
+	stopped := result.Stopped(r.query.Event)
 	var label *bool
 	if r.label >= 0 {
 		if value, known := result.Truth(r.query.Event, r.label); known {
 			label = &value
-		} else if r.query.Event.Labels[r.label].OtherwiseFalse {
+		} else if r.query.Event.Labels[r.label].OtherwiseFalse && !stopped {
 			r.immature = true
 		}
+	}
+	if stopped {
+		count(r.report.Stopped, label)
+	}
+	if result.Judgment.GetDecision().GetHoldout() != nil {
+		count(r.report.HeldOut, label)
 	}
 	if r.last = result.Time; r.report.Tested.Events == 0 {
 		r.first = result.Time
@@ -113,7 +121,7 @@ func (r *Reporter) Add(result Result) *appv1.ChangedDecision {
 	}
 	d, actual := result.Decision, result.Judgment.GetDecision()
 	r.addDecision(d, label)
-	r.addScores(d.Scores, label)
+	r.addScores(d.Scores, label, result.Weight())
 	if actual == nil {
 		r.undecided++
 	} else if count(r.outcome(actual.Outcome).Actual, label); actual.Rule != "" {
@@ -147,7 +155,7 @@ func (r *Reporter) addDecision(d *appv1.Decision, label *bool) {
 	}
 }
 
-func (r *Reporter) addScores(scores []*appv1.Score, label *bool) {
+func (r *Reporter) addScores(scores []*appv1.Score, label *bool, weight float64) {
 	for i, score := range scores {
 		if score.Value == nil {
 			continue
@@ -155,7 +163,7 @@ func (r *Reporter) addScores(scores []*appv1.Score, label *bool) {
 		m := r.report.Models[i]
 		if m.Scored++; label != nil && !r.immature {
 			count(m.Measured, label)
-			r.rankings[i] = append(r.rankings[i], scored{*score.Value, *label})
+			r.rankings[i] = append(r.rankings[i], scored{*score.Value, *label, weight})
 		}
 	}
 }
@@ -220,18 +228,21 @@ type ranking []scored
 type scored struct {
 	score float64
 	label bool
+	// weight is the number of events that it stands for.
+	weight float64
 }
 
 // averagePrecision returns nil unless there are both labels. Equal scores form one threshold.
 func (r ranking) averagePrecision() *float64 {
 	slices.SortFunc(r, func(a, b scored) int { return cmp.Compare(b.score, a.score) })
+	const unit = 1000 // of a weight, because the metric takes whole numbers
 	var all metric.Ranking
 	var positives, negatives int64
 	for i, s := range r {
 		if s.label {
-			positives++
+			positives += int64(unit * s.weight)
 		} else {
-			negatives++
+			negatives += int64(unit * s.weight)
 		}
 		if i+1 == len(r) || r[i+1].score != s.score {
 			all.Add(positives-all.Positives, negatives-all.Negatives)

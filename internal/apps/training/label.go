@@ -3,6 +3,7 @@ package training
 import (
 	"cmp"
 	"context"
+	"math"
 	"slices"
 
 	"github.com/granary-dev/granary/internal/base/extsort"
@@ -28,7 +29,8 @@ func (c *computation) addToJoin(e Event, declared *plan.Event, fields plan.Row, 
 			c.now = max(c.now, label.Time)
 		}
 		c.record = c.record[:0].Text(id).Text(source.Event).Int(labelRecord).Int(label.Time).Int(label.Arrived).
-			Int(o.owner).Int(o.seq).Int(int64(label.Id)).Text(label.Name).Bool(label.Untimed).Bool(label.Value)
+			Int(o.owner).Int(o.seq).Int(int64(label.Id)).Text(label.Name).Bool(label.Untimed).Bool(label.Value).
+			Bool(label.Imported)
 		if err := c.byID.add(c.record); err != nil {
 			return err
 		}
@@ -39,14 +41,14 @@ func (c *computation) addToJoin(e Event, declared *plan.Event, fields plan.Row, 
 	}
 	c.record = o.appendTo(c.record[:0].Text(id).Text(e.Type).Int(eventRecord).Int(o.arrived))
 	if c.marked[e.Type] {
-		c.record = c.record.Text(e.JSON)
+		c.record = c.record.Bool(e.Judgment.GetDecision().GetStopped()).Text(e.JSON)
 	}
 	return c.byID.add(c.record)
 }
 
 // join gives the labels of each id to the first event that had it, as its case does.
 func (c *computation) join(ctx context.Context) error {
-	var changes []*pb.Label
+	var labels []*pb.Label
 	var current [2]string
 	for record, err := range c.byID.All() {
 		if err = cmp.Or(err, context.Cause(ctx)); err != nil {
@@ -54,24 +56,43 @@ func (c *computation) join(ctx context.Context) error {
 		}
 		r := extsort.Record(record)
 		if key := [2]string{r.NextText(), r.NextText()}; key != current {
-			changes, current = nil, key
+			labels, current = nil, key
 		}
 		if r.NextInt() == labelRecord {
 			label := &pb.Label{Time: r.NextInt(), Arrived: r.NextInt()}
 			_, _ = r.NextInt(), r.NextInt() // they only order the labels
-			label.Id, label.Name, label.Untimed, label.Value = uint32(r.NextInt()), r.NextText(), r.NextBool(), r.NextBool()
-			if last := latest(changes, label.Id); last == nil || last.Value != label.Value {
-				changes = append(changes, label)
-			}
-		} else if changes != nil {
+			label.Id, label.Name = uint32(r.NextInt()), r.NextText()
+			label.Untimed, label.Value, label.Imported = r.NextBool(), r.NextBool(), r.NextBool()
+			labels = append(labels, label)
+		} else if labels != nil {
 			_ = r.NextInt() // the arrival, which puts the first event first
-			if err := c.addLabels(c.App.Active.Event(current[1]), nextOrder(&r), r, changes); err != nil {
-				return err
-			}
-			changes = nil
+			err = c.addLabels(c.App.Active.Event(current[1]), nextOrder(&r), r, labels)
+			labels = nil
+		}
+		if err != nil {
+			return err
 		}
 	}
 	return nil
+}
+
+// changesOf returns the labels that change a value, if a case gets them in this order. Of those that arrive before the
+// journal time opened, only the winner takes effect.
+func changesOf(labels []*pb.Label, opened int64) (changes []*pb.Label) {
+	winners := make([]*pb.Label, 0, 4)
+	for _, label := range labels {
+		if !plan.Replaces(label, latest(winners, label.Id)) {
+			continue
+		}
+		winners = append(winners, label)
+		if label.Arrived < opened {
+			changes = slices.DeleteFunc(changes, func(l *pb.Label) bool { return l.Id == label.Id })
+		}
+		if last := latest(changes, label.Id); last == nil || last.Value != label.Value {
+			changes = append(changes, label)
+		}
+	}
+	return changes
 }
 
 func latest(changes []*pb.Label, id uint32) *pb.Label {
@@ -83,8 +104,10 @@ func latest(changes []*pb.Label, id uint32) *pb.Label {
 	return nil
 }
 
-// addLabels adds the changes of an event's labels to its row, and their marks to its entities.
-func (c *computation) addLabels(declared *plan.Event, o order, r extsort.Record, changes []*pb.Label) error {
+// addLabels adds the changes of an event's labels to its row, and their marks to its entities. The labels are in order
+// of time.
+func (c *computation) addLabels(declared *plan.Event, o order, r extsort.Record, labels []*pb.Label) error {
+	changes := changesOf(labels, math.MinInt64)
 	if c.WithLabels && c.isRow(declared, o) {
 		c.record = o.appendTo(c.record[:0]).Int(labelsPart)
 		for _, label := range changes {
@@ -95,25 +118,49 @@ func (c *computation) addLabels(declared *plan.Event, o order, r extsort.Record,
 			return err
 		}
 	}
-	var fields plan.Row
+	if !c.marked[declared.Name] {
+		return nil
+	}
+	stopped := r.NextBool()
+	var marks []contribution
+	if c.uses.has(pastRow) {
+		marks = marksOf(o, stopped, changes, pastSamples)
+	}
+	if c.uses.has(liveRow) {
+		slices.SortStableFunc(labels, func(a, b *pb.Label) int { return cmp.Compare(a.Arrived, b.Arrived) })
+		marks = append(marks, marksOf(o, stopped, changesOf(labels, o.arrived), liveSamples)...)
+	}
+	if marks == nil {
+		return nil
+	}
+	fields := declared.DefaultTime(declared.Read(r.NextText()), o.arrived)
+	for _, mark := range marks {
+		for _, t := range declared.Targets {
+			err := c.addSamples(t, fields, mark)
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// marksOf returns what the changes of an event's labels give its entities in one replay.
+func marksOf(o order, stopped bool, changes []*pb.Label, u use) (marks []contribution) {
 	for i, label := range changes {
-		if !c.marked[declared.Name] || !label.Value && latest(changes[:i], label.Id) == nil {
+		first := latest(changes[:i], label.Id) == nil
+		if first && !label.Value && !stopped {
 			continue
-		} else if fields == nil {
-			fields = declared.DefaultTime(declared.Read(r.NextText()), o.arrived)
 		}
 		// A mark joins its entity as late as possible, because a tile cannot leave out one that came too early.
 		at := order{max(o.time, label.Time), max(o.arrived, label.Arrived), o.owner, o.seq + 1 + int64(i)}
 		if label.Untimed { // its time is not comparable to the times of imported events
 			at.time = o.time + max(0, label.Arrived-o.arrived)
 		}
-		for _, t := range declared.Targets {
-			if err := c.addSamples(t, fields, contribution{event: o, order: at, label: label}); err != nil {
-				return err
-			}
-		}
+		fact := plan.Fact{Label: label, Stopped: first && stopped}
+		marks = append(marks, contribution{event: o, order: at, fact: fact, use: u})
 	}
-	return nil
+	return marks
 }
 
 // setLabels reads what [computation.addLabels] has written.

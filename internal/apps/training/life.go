@@ -33,18 +33,23 @@ func (l *lives) arrive(arrived, ttl int64, renews, replayed bool) {
 	}
 }
 
-// stateAt returns the state for a replayed event, and releases it with the last one of its life.
-func (l *lives) stateAt(arrived int64, layout *pb.Layout) *pb.Entity {
+// at returns the life that an event belongs to.
+func (l *lives) at(arrived int64) *life {
 	if len(l.all) == 0 {
 		l.all = append(l.all, life{first: arrived})
 	}
-	current := &l.all[max(0, sort.Search(len(l.all), func(i int) bool { return l.all[i].first > arrived })-1)]
-	if current.state == nil {
-		current.state = &pb.Entity{Layout: layout}
+	return &l.all[max(0, sort.Search(len(l.all), func(i int) bool { return l.all[i].first > arrived })-1)]
+}
+
+// take returns the state for a replayed record, and releases it with the last one.
+func (l *life) take(layout *pb.Layout) *pb.Entity {
+	if l.state == nil {
+		l.state = &pb.Entity{Layout: layout}
 	}
-	state := current.state
-	if current.left--; current.left == 0 {
-		current.state = nil
+	state := l.state
+	l.left--
+	if l.left == 0 {
+		l.state = nil
 	}
 	return state
 }

@@ -52,6 +52,7 @@ func (c *computation) newRow(o order, r extsort.Record) (_ *Row, err error) {
 		err = row.Judgment.UnmarshalVT([]byte(judgment))
 	}
 	row.History = r.NextBool()
+	row.replayed = row.isLive(row.Time) && !c.missesHistory(row.Time)
 	if c.WithJSON {
 		row.JSON = r.NextText()
 	}
@@ -59,6 +60,23 @@ func (c *computation) newRow(o order, r extsort.Record) (_ *Row, err error) {
 		row.Values[i] = nextValue(&r)
 	}
 	return row, err
+}
+
+func (c *computation) missesHistory(at int64) bool {
+	return slices.ContainsFunc(c.entities, func(e *entity) bool {
+		return slices.ContainsFunc(e.liveQueries, func(q *pb.Query) bool { return plan.MissesHistory(q, at) })
+	})
+}
+
+// SeenLive reports whether a value is the one that a decision on the row saw, or would have seen. Even an incomplete
+// one is then right for training, and one degraded decision or very late event must not fail every export.
+func (r *Row) SeenLive(c plan.Column) bool {
+	for j := range plan.DecodeValues(r.Judgment.GetValues()) {
+		if j.ID == c.ID {
+			return true
+		}
+	}
+	return r.replayed
 }
 
 // complete lets a row's decision override what was computed, before and after the derived values: a new one must follow

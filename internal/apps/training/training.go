@@ -1,7 +1,10 @@
 // Package training computes point-in-time training sets: each event with the features that its entities had just
 // before it. It needs no cluster, and uses the code that computes live values.
 //
-// Samples are sorted by entity key and event time, and the features that they give are sorted back by event time.
+// A live row sees what had arrived before it, as its decision did. A past row, which was sent as history or imported
+// long after its time, sees what precedes it in event time.
+//
+// Samples are sorted by entity key and one of those times, and the features that they give are sorted by event time.
 // Labels meet their events in a sort by id. The sorts spill to temporary files, and one entity is in memory at a time.
 //
 // Invariant: the result does not depend on the order in which the events are read.
@@ -39,6 +42,11 @@ func (e Event) id(declared *plan.Event, fields plan.Row) string {
 	return cmp.Or(e.Judgment.GetDecision().GetId(), declared.ID(fields))
 }
 
+// isLive takes the event time.
+func (e Event) isLive(at int64) bool {
+	return !e.History && (e.Judgment != nil || e.Arrived-at <= plan.MaxAhead.Microseconds())
+}
+
 // Row is an event with its features.
 type Row struct {
 	Event
@@ -53,6 +61,8 @@ type Row struct {
 	Labels, Changes []*pb.Label
 
 	now int64 // as in computation
+	// replayed is set for a live row if no window reaches expired history.
+	replayed bool
 }
 
 // Query selects a training set.
@@ -85,15 +95,21 @@ func (q Query) Rows(ctx context.Context, events iter.Seq2[Event, error]) iter.Se
 		defer c.byKey.close()
 		defer c.byTime.close()
 		defer c.byID.close()
+		defer c.byArrival.close()
 		err := c.distribute(ctx, events)
 		if err == nil {
 			err = c.join(ctx)
 		}
 		if c.byID.close(); err == nil {
 			c.noteExpiry()
-			err = c.evaluate(ctx)
+			err = c.replayByTime(ctx)
 		}
-		if c.byKey.close(); err == nil {
+		c.byKey.close()
+		if err == nil {
+			err = c.replayByArrival(ctx)
+		}
+		c.byArrival.close()
+		if err == nil {
 			err = c.assemble(ctx, yield)
 		}
 		if err != nil {
@@ -116,14 +132,18 @@ type computation struct {
 	// now is the latest time of an event of the rows' type, or of a label for one that has a time of its own. Unlike the
 	// wall clock, it leaves the end of an imported history immature.
 	now int64
+	// uses has those of all events.
+	uses use
 
 	// byKey has: grain key, and either arrivalPart with the arguments of [lives.arrive] or the index of the entity with
-	// the order, the event's arrival, whether the event is a row, and samples.
+	// the order, the event's arrival, the use, and samples.
+	// byArrival has: grain key, life, arrival, rank, the seq of an own event, order, the index of the entity, whether the
+	// event is a row, and samples.
 	// byTime has: order, and eventPart with the event, labelsPart with its labels, or the index of an entity with its
 	// features.
 	// byID has: id, type of event, and the labels or the event.
-	byKey, byTime, byID sorter
-	record              extsort.Record
+	byKey, byArrival, byTime, byID sorter
+	record                         extsort.Record
 }
 
 // entity is a target of the rows' type of event.
@@ -131,12 +151,13 @@ type entity struct {
 	name    string
 	layout  *pb.Layout
 	columns []int
-	queries []*pb.Query // one for each of columns
+	// These have an element for each of columns.
+	pastQueries, liveQueries []*pb.Query
 }
 
 func newComputation(q Query) *computation {
 	c := &computation{Query: q, series: map[uint32]bool{}, marked: map[string]bool{}}
-	c.byKey.reserve, c.byTime.reserve, c.byID.reserve = q.Reserve, q.Reserve, q.Reserve
+	c.byKey.reserve, c.byArrival.reserve, c.byTime.reserve, c.byID.reserve = q.Reserve, q.Reserve, q.Reserve, q.Reserve
 	needed := make([]bool, len(q.Event.Columns))
 	for _, i := range q.Columns {
 		needed[i] = true
@@ -154,7 +175,9 @@ func newComputation(q Query) *computation {
 		for i, query := range t.Queries {
 			if needed[t.FirstColumn+i] {
 				e.columns, c.series[query.Series] = append(e.columns, t.FirstColumn+i), true
-				if e.queries = append(e.queries, query); query.Labels {
+				e.pastQueries = append(e.pastQueries, query)
+				e.liveQueries = append(e.liveQueries, t.QueriesFor(false)[i])
+				if query.Labels {
 					c.marked[t.Features[i].Event] = true
 				}
 			}
@@ -192,9 +215,12 @@ func (c *computation) distribute(ctx context.Context, events iter.Seq2[Event, er
 		if declared == c.Event {
 			c.now = max(c.now, o.time)
 		}
-		from := contribution{event: o, order: o, owner: e.Owner, isRow: c.isRow(declared, o)}
+		from := contribution{event: o, order: o, owner: e.Owner, use: c.useOf(e, declared, o),
+			fact: plan.Fact{Stopped: e.Judgment.GetDecision().GetStopped()}}
+		c.uses |= from.use
 		err = c.addToJoin(e, declared, fields, o)
-		if declared.DefaultTime(fields, e.Arrived); err == nil && from.isRow {
+		declared.DefaultTime(fields, e.Arrived)
+		if err == nil && from.use.has(pastRow|liveRow) {
 			err = c.addEvent(e, fields, o)
 		}
 		for i := 0; err == nil && i < len(declared.Targets); i++ {
@@ -205,6 +231,23 @@ func (c *computation) distribute(ctx context.Context, events iter.Seq2[Event, er
 		}
 	}
 	return nil
+}
+
+func (c *computation) useOf(e Event, declared *plan.Event, o order) use {
+	u := liveSamples // even an event that follows all rows may have arrived before one
+	if !c.late(o) {
+		u |= pastSamples
+	}
+	if e.Judgment != nil {
+		u |= decided
+	}
+	switch {
+	case !c.isRow(declared, o):
+		return u
+	case e.isLive(o.time):
+		return u | liveRow
+	}
+	return u | pastRow
 }
 
 func (c *computation) isRow(declared *plan.Event, o order) bool {
@@ -231,15 +274,15 @@ func (c *computation) addEvent(e Event, fields plan.Row, o order) error {
 type contribution struct {
 	// order is that of the event, unless there is a label.
 	event, order order
-	label        *pb.Label
+	fact         plan.Fact
 	owner        string
-	isRow        bool
+	use          use
 }
 
 func (c *computation) addSamples(t *plan.Target, fields plan.Row, from contribution) error {
-	o, arrived, isRow := from.order, from.event.arrived, from.isRow
+	o, arrived, u := from.order, from.event.arrived, from.use
 	index := slices.IndexFunc(c.entities, func(e *entity) bool { return e.name == t.Name })
-	if index < 0 || c.late(o) && t.TtlMicros == 0 {
+	if index < 0 {
 		return nil
 	}
 	key := t.GrainKey(fields)
@@ -251,14 +294,17 @@ func (c *computation) addSamples(t *plan.Target, fields plan.Row, from contribut
 		}
 	}
 	var all, needed aggregate.Builder
-	t.Sample(&all, fields, plan.Fact{Label: from.label}, from.event.time, 0)
+	t.Sample(&all, fields, from.fact, from.event.time, 0)
 	aggregate.Samples(all.Update, func(series uint32, s aggregate.Sample) {
 		if c.series[series] {
 			needed.Add(series, s)
 		}
 	})
-	renews := from.label == nil && (all.Update != nil || key == from.owner)
-	replayed := isRow || needed.Update != nil && !c.late(o)
+	if key == from.owner {
+		u |= owned
+	}
+	renews := from.fact.Label == nil && (all.Update != nil || u.has(owned))
+	replayed := u.has(pastRow|liveRow) || needed.Update != nil
 	if t.TtlMicros != 0 && (renews || replayed) {
 		c.record = c.record[:0].Text(key).Int(arrivalPart).Int(arrived).Int(t.TtlMicros).Bool(renews).Bool(replayed)
 		if err := c.byKey.add(c.record); err != nil {
@@ -268,8 +314,8 @@ func (c *computation) addSamples(t *plan.Target, fields plan.Row, from contribut
 	if !replayed {
 		return nil
 	}
-	c.record = o.appendTo(c.record[:0].Text(key).Int(int64(index))).Int(arrived).Bool(isRow)
-	c.record = append(c.record, needed.Update.GetSamples()...)
+	c.record = o.appendTo(c.record[:0].Text(key).Int(int64(index))).Int(arrived)
+	c.record = append(append(c.record, byte(u)), needed.Update.GetSamples()...)
 	return c.byKey.add(c.record)
 }
 
@@ -279,44 +325,12 @@ func (c *computation) noteExpiry() {
 		return
 	}
 	for _, e := range c.entities {
-		for i, q := range e.queries {
+		for i, q := range e.pastQueries {
 			all := c.App.Active.Series
 			series := all[slices.IndexFunc(all, func(s *pb.SeriesSpec) bool { return s.Shape.Id == q.Series })]
-			e.queries[i] = plan.MissingBefore(q, max(c.ExpiredBefore(series), q.IncompleteBefore))
+			before := max(c.ExpiredBefore(series), q.IncompleteBefore)
+			e.pastQueries[i] = plan.MissingBefore(q, before)
+			e.liveQueries[i] = plan.MissingBefore(e.liveQueries[i], before)
 		}
 	}
-}
-
-// evaluate replays each key, and adds the features before each row's event to byTime.
-func (c *computation) evaluate(ctx context.Context) error {
-	var current lives
-	var currentKey string
-	for record, err := range c.byKey.All() {
-		if err = cmp.Or(err, context.Cause(ctx)); err != nil {
-			return err
-		}
-		r := extsort.Record(record)
-		key, index := r.NextText(), r.NextInt()
-		if key != currentKey {
-			current, currentKey = lives{}, key
-		}
-		if index == arrivalPart {
-			current.arrive(r.NextInt(), r.NextInt(), r.NextBool(), r.NextBool())
-			continue
-		}
-		o, arrived, isRow, e := nextOrder(&r), r.NextInt(), r.NextBool(), c.entities[index]
-		state := current.stateAt(arrived, e.layout)
-		if isRow {
-			c.record = o.appendTo(c.record[:0]).Int(index)
-			for _, q := range e.queries {
-				value, precision := plan.EvaluateFor(state, q, o.time, o.arrived)
-				c.record = appendValue(append(c.record, byte(precision)), value)
-			}
-			if err := c.byTime.add(c.record); err != nil {
-				return err
-			}
-		}
-		aggregate.Of(state).Apply(&pb.Update{Samples: r})
-	}
-	return nil
 }

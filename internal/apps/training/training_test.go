@@ -87,7 +87,14 @@ func lines(t *testing.T, q Query, events []Event) (out []string) {
 	return out
 }
 
-var history = []Event{
+func asHistory(events []Event) []Event {
+	for i := range events {
+		events[i].History = true
+	}
+	return events
+}
+
+var history = asHistory([]Event{
 	{Type: "order", JSON: `{"at":100,"user":"ada","store":1,"cents":30}`, Arrived: 5},
 	{Type: "order", JSON: `{"at":100,"user":"ada","store":1,"cents":20,"gift":false}`, Arrived: 4},
 	{Type: "move", JSON: `{"at":90,"user":"ada","city":"Oslo"}`, Arrived: 6},
@@ -95,7 +102,7 @@ var history = []Event{
 	{Type: "order", JSON: `{"user":"ada","store":1,"cents":10}`, Arrived: 170 * second},
 	{Type: "move", JSON: `{"at":95,"user":"abe","city":"Rome"}`, Arrived: 7},
 	{Type: "retired", JSON: `{"at":1,"user":"ada"}`},
-}
+})
 
 func TestRows(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -146,6 +153,7 @@ func TestOrderOfReadingDoesNotMatter(t *testing.T) {
 	for i := range events {
 		events[i] = Event{Type: "order", Arrived: random.Int64N(3), Owner: fmt.Sprint(i % 5), Seq: uint64(i / 5),
 			JSON: fmt.Sprintf(`{"at":%d,"user":"u","store":%d,"cents":%d,"gift":false}`, random.IntN(300), i%3, i)}
+		events[i].History = i%2 == 0
 	}
 	want := lines(t, query(t), events)
 	random.Shuffle(len(events), reflect.Swapper(events))
@@ -157,7 +165,7 @@ func TestOrderOfReadingDoesNotMatter(t *testing.T) {
 func TestTemporarySpace(t *testing.T) {
 	var events []Event // more than a sorter keeps in memory
 	for i := range 300 {
-		events = append(events, Event{Type: "order", Seq: uint64(i),
+		events = append(events, Event{Type: "order", Seq: uint64(i), History: true,
 			JSON: fmt.Sprintf(`{"at":%d,"user":"u","cents":1,"note":"%s"}`, 300-i, strings.Repeat("x", 60<<10))})
 	}
 	full := errors.New("full")

@@ -85,6 +85,13 @@ func (p backtestPrinter) printSummary() {
 	fmt.Fprintf(p.app.Out, "outcomes other than %s catch %s of %s with %s true, and hit %s of %s with it false\n",
 		p.Otherwise, beside(tested.Positive, actual.Positive), cli.Count(p.Tested.Positive), p.Label,
 		beside(tested.Negative, actual.Negative), cli.Count(p.Tested.Negative))
+	if p.Stopped.GetEvents() > 0 {
+		fmt.Fprintf(p.app.Out, "stopped at the time: %s, of which %s without a label, and so neither true nor false\n",
+			cli.Count(p.Stopped.Events), cli.Count(p.Stopped.Unlabelled))
+	}
+	if p.HeldOut.GetEvents() > 0 {
+		fmt.Fprintf(p.app.Out, "held out at the time: %s, weighted in the average precision\n", cli.Count(p.HeldOut.Events))
+	}
 }
 
 // beside adds the count at the time where it differs.
@@ -138,7 +145,7 @@ func tallyView(t *appv1.Tally) object {
 func backtestView(r *appv1.BacktestReport) object {
 	return object{"app": r.App, "event": r.Event, "label": r.Label, "otherwise": r.Otherwise,
 		"firstTime": cli.JSONTime(r.FirstTime), "lastTime": cli.JSONTime(r.LastTime), "tested": tallyView(r.Tested),
-		"warnings": orEmpty(r.Warnings),
+		"stopped": tallyView(r.Stopped), "heldOut": tallyView(r.HeldOut), "warnings": orEmpty(r.Warnings),
 		"outcomes": viewsOf(r.Outcomes, func(o *appv1.BacktestOutcome) object {
 			return object{"name": o.Name, "tested": tallyView(o.Tested), "actual": tallyView(o.Actual),
 				"shadow": tallyView(o.Shadow)}

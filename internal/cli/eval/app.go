@@ -140,7 +140,8 @@ func (p *AppPlan) backtest(ctx context.Context, progress func(string, int, int))
 		defer progress("computing features", 0, 0)
 		row := 0
 		for s, err := range p.steps {
-			e := training.Event{Type: p.Event.Name, JSON: s.JSON, Arrived: s.At.UnixMicro(), Seq: uint64(row)}
+			e := training.Event{Type: p.Event.Name, JSON: s.JSON, Arrived: s.At.UnixMicro(), Seq: uint64(row),
+				History: true}
 			if row == r.Replayed {
 				return
 			} else if s.Label != "" {

@@ -88,7 +88,7 @@ func (a App) trainingSet(ctx context.Context, r *read, e *appplan.Event, yield f
 		copy(values[firstFieldSlot:], row.Values)
 		for _, i := range q.Columns {
 			f := flagger
-			f.allowIncomplete = f.allowIncomplete || row.Precisions[i] == aggregate.Incomplete && journaled(row, e.Columns[i])
+			f.allowIncomplete = f.allowIncomplete || row.Precisions[i] == aggregate.Incomplete && row.SeenLive(e.Columns[i])
 			f.flag(values, firstFieldSlot+i, row.Precisions[i])
 		}
 		for i, label := range row.Labels {
@@ -104,15 +104,4 @@ func (a App) trainingSet(ctx context.Context, r *read, e *appplan.Event, yield f
 		}
 	}
 	return nil
-}
-
-// journaled reports whether a value is the one that the row's decision saw. Even an incomplete one is then right for
-// training, and one degraded decision must not fail every export.
-func journaled(row *training.Row, c appplan.Column) bool {
-	for j := range appplan.DecodeValues(row.Judgment.GetValues()) {
-		if j.ID == c.ID {
-			return true
-		}
-	}
-	return false
 }

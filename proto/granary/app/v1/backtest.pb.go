@@ -404,7 +404,11 @@ type BacktestReport struct {
 	// In the order of the file.
 	Models []*BacktestModel `protobuf:"bytes,11,rep,name=models,proto3" json:"models,omitempty"`
 	// What limits the result.
-	Warnings      []string `protobuf:"bytes,12,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Warnings []string `protobuf:"bytes,12,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// The tested events that were stopped at the time. Without a label, they are unlabelled at any age.
+	Stopped *Tally `protobuf:"bytes,13,opt,name=stopped,proto3" json:"stopped,omitempty"`
+	// Those that a holdout let through at the time. Each has its weight in the average precision.
+	HeldOut       *Tally `protobuf:"bytes,14,opt,name=held_out,json=heldOut,proto3" json:"held_out,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -519,6 +523,20 @@ func (x *BacktestReport) GetModels() []*BacktestModel {
 func (x *BacktestReport) GetWarnings() []string {
 	if x != nil {
 		return x.Warnings
+	}
+	return nil
+}
+
+func (x *BacktestReport) GetStopped() *Tally {
+	if x != nil {
+		return x.Stopped
+	}
+	return nil
+}
+
+func (x *BacktestReport) GetHeldOut() *Tally {
+	if x != nil {
+		return x.HeldOut
 	}
 	return nil
 }
@@ -778,7 +796,7 @@ type BacktestModel struct {
 	Source string `protobuf:"bytes,2,opt,name=source,proto3" json:"source,omitempty"`
 	// The events with a score.
 	Scored uint64 `protobuf:"varint,3,opt,name=scored,proto3" json:"scored,omitempty"`
-	// Those of them that the average precision covers: the labelled ones, up to the first that has yet to mature.
+	// Those of them that the average precision covers: the labelled ones, up to the first that is still maturing.
 	Measured *Tally `protobuf:"bytes,4,opt,name=measured,proto3" json:"measured,omitempty"`
 	// Unset unless those include both values of the label.
 	AveragePrecision *float64 `protobuf:"fixed64,5,opt,name=average_precision,json=averagePrecision,proto3,oneof" json:"average_precision,omitempty"`
@@ -886,7 +904,7 @@ const file_granary_app_v1_backtest_proto_rawDesc = "" +
 	"\bnegative\x18\x03 \x01(\x04R\bnegative\x12\x1e\n" +
 	"\n" +
 	"unlabelled\x18\x04 \x01(\x04R\n" +
-	"unlabelled\"\x8d\x04\n" +
+	"unlabelled\"\xf0\x04\n" +
 	"\x0eBacktestReport\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x14\n" +
 	"\x05event\x18\x02 \x01(\tR\x05event\x12\x14\n" +
@@ -901,7 +919,9 @@ const file_granary_app_v1_backtest_proto_rawDesc = "" +
 	"\achanges\x18\n" +
 	" \x03(\v2\x1e.granary.app.v1.BacktestChangeR\achanges\x125\n" +
 	"\x06models\x18\v \x03(\v2\x1d.granary.app.v1.BacktestModelR\x06models\x12\x1a\n" +
-	"\bwarnings\x18\f \x03(\tR\bwarnings\"\xb2\x01\n" +
+	"\bwarnings\x18\f \x03(\tR\bwarnings\x12/\n" +
+	"\astopped\x18\r \x01(\v2\x15.granary.app.v1.TallyR\astopped\x120\n" +
+	"\bheld_out\x18\x0e \x01(\v2\x15.granary.app.v1.TallyR\aheldOut\"\xb2\x01\n" +
 	"\x0fBacktestOutcome\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12-\n" +
 	"\x06tested\x18\x02 \x01(\v2\x15.granary.app.v1.TallyR\x06tested\x12-\n" +
@@ -970,20 +990,22 @@ var file_granary_app_v1_backtest_proto_depIdxs = []int32{
 	6,  // 10: granary.app.v1.BacktestReport.rules:type_name -> granary.app.v1.BacktestRule
 	7,  // 11: granary.app.v1.BacktestReport.changes:type_name -> granary.app.v1.BacktestChange
 	8,  // 12: granary.app.v1.BacktestReport.models:type_name -> granary.app.v1.BacktestModel
-	3,  // 13: granary.app.v1.BacktestOutcome.tested:type_name -> granary.app.v1.Tally
-	3,  // 14: granary.app.v1.BacktestOutcome.actual:type_name -> granary.app.v1.Tally
-	3,  // 15: granary.app.v1.BacktestOutcome.shadow:type_name -> granary.app.v1.Tally
-	3,  // 16: granary.app.v1.BacktestRule.tested:type_name -> granary.app.v1.Tally
-	3,  // 17: granary.app.v1.BacktestRule.actual:type_name -> granary.app.v1.Tally
-	3,  // 18: granary.app.v1.BacktestChange.events:type_name -> granary.app.v1.Tally
-	3,  // 19: granary.app.v1.BacktestModel.measured:type_name -> granary.app.v1.Tally
-	0,  // 20: granary.app.v1.BacktestService.BacktestApp:input_type -> granary.app.v1.BacktestAppRequest
-	1,  // 21: granary.app.v1.BacktestService.BacktestApp:output_type -> granary.app.v1.BacktestAppResponse
-	21, // [21:22] is the sub-list for method output_type
-	20, // [20:21] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	3,  // 13: granary.app.v1.BacktestReport.stopped:type_name -> granary.app.v1.Tally
+	3,  // 14: granary.app.v1.BacktestReport.held_out:type_name -> granary.app.v1.Tally
+	3,  // 15: granary.app.v1.BacktestOutcome.tested:type_name -> granary.app.v1.Tally
+	3,  // 16: granary.app.v1.BacktestOutcome.actual:type_name -> granary.app.v1.Tally
+	3,  // 17: granary.app.v1.BacktestOutcome.shadow:type_name -> granary.app.v1.Tally
+	3,  // 18: granary.app.v1.BacktestRule.tested:type_name -> granary.app.v1.Tally
+	3,  // 19: granary.app.v1.BacktestRule.actual:type_name -> granary.app.v1.Tally
+	3,  // 20: granary.app.v1.BacktestChange.events:type_name -> granary.app.v1.Tally
+	3,  // 21: granary.app.v1.BacktestModel.measured:type_name -> granary.app.v1.Tally
+	0,  // 22: granary.app.v1.BacktestService.BacktestApp:input_type -> granary.app.v1.BacktestAppRequest
+	1,  // 23: granary.app.v1.BacktestService.BacktestApp:output_type -> granary.app.v1.BacktestAppResponse
+	23, // [23:24] is the sub-list for method output_type
+	22, // [22:23] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_granary_app_v1_backtest_proto_init() }

@@ -1,0 +1,80 @@
+package app_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/granary-dev/granary/internal/testkit/testapp"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+)
+
+const lateApp = `
+app: NAME
+edition: EDITION
+events:
+  payment: {fields: {id: string, at: time, card: string, device: string, cents: int, seen: string}, id: id, time: at}
+  login: {fields: {at: time, card: string, device: string}, time: at}
+labels: {fraud: {of: payment}}
+entities:
+  card: {key: card, features: {all: {count: payment}CARD}}
+  DEVICE
+decide:
+  payment:
+    rules:
+      - {name: large, when: cents > 700, then: decline}
+      RULE
+`
+
+// lateFile returns lateApp with or without more features. The rule may use them.
+func lateFile(name, edition string, full bool, rule string) string {
+	card, device := "", ""
+	if full {
+		card = ", tries: {count: payment, over: 10m}, logins: {count: login, over: 20m}, latest: {last: payment.cents}"
+		device = "device: {key: device, features: {cards: {distinct: payment.card, over: 15m}, " +
+			"frauds: {count: fraud, over: 1h}, risk: {rate: fraud, over: 1h}}}"
+	}
+	return strings.NewReplacer("NAME", name, "edition: EDITION", edition, "CARD", card, "DEVICE", device, "RULE", rule).
+		Replace(lateApp)
+}
+
+// Two apps get the same late and unordered events. The one that has all features decides first, and the event of the
+// other carries what that decision saw. A backtest then adds the features, with a rule that compares the two.
+func TestBacktestAddsFeaturesAsTheyWouldHaveBeenLive(t *testing.T) {
+	t.Parallel()
+	const summary = `string(card.tries) + " " + string(card.logins) + " " + string(has(card.latest) ? card.latest : -1) ` +
+		`+ " " + string(device.cards) + " " + string(device.frauds) + " " + string(has(device.risk) ? device.risk : -1.0)`
+	const derive = "derive:\n  summary: '" + summary + "'\n"
+	server, full := testapp.Serve(t)
+	bare := testapp.New(t, server.Conn)
+	for n, edition := range []string{"", "edition: 2"} {
+		name := fmt.Sprint("bare", n)
+		full.Apply(lateFile(fmt.Sprint("full", n), edition, true, "") + derive)
+		bare.Apply(lateFile(name, edition, false, ""))
+		both := func(event, json string) {
+			full.Send(event, json)
+			bare.Send(event, json)
+		}
+		random := rand.New(rand.NewPCG(7, uint64(n)))
+		const payments = 80
+		for i := range payments {
+			at := func() int64 { return minute(i).Add(-time.Duration(random.IntN(900)) * time.Second).Unix() }
+			keys := func() string { return fmt.Sprintf(`"card":"c%d","device":"d%d"`, random.IntN(3), random.IntN(2)) }
+			payment := fmt.Sprintf(`{"id":"p%d","at":%d,%s,"cents":%d`, i, at(), keys(), random.IntN(1000))
+			seen := testapp.FeaturesOf(full.Decide("payment", payment+"}"))["summary"]
+			bare.Send("payment", fmt.Sprintf(`%s,"seen":%q}`, payment, seen))
+			if random.IntN(2) == 0 {
+				both("login", fmt.Sprintf(`{"at":%d,%s}`, at(), keys()))
+			} else { // some labels precede their payment, and some are corrections
+				both("fraud_label", fmt.Sprintf(`{"id":"p%d","at":%d,"value":%t}`, i+2-random.IntN(8), at(), random.IntN(3) > 0))
+			}
+		}
+		source := lateFile(name, edition, true, "- {name: same, when: summary == seen, then: approve}") + derive
+		r := mustBacktest(t, server.Conn, &appv1.BacktestAppRequest{Source: source}).Report
+		if same := r.Rules[1]; same.Matched != payments || r.Stopped.Events == 0 {
+			t.Errorf("%q: %d of %d rows have the live features; stopped: %v", edition, same.Matched, payments, r.Stopped)
+		}
+	}
+}

@@ -1,0 +1,135 @@
+package training
+
+import (
+	"cmp"
+	"context"
+	"math"
+
+	"github.com/granary-dev/granary/internal/base/extsort"
+	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+// A key is replayed twice: in order of event time for the rows of the past, and in order of arrival for the live rows.
+// A use says what those replays do with a record of byKey.
+type use byte
+
+const (
+	// pastSamples and liveSamples add its samples in one replay.
+	pastSamples use = 1 << iota
+	liveSamples
+	// pastRow and liveRow evaluate the features before it.
+	pastRow
+	liveRow
+	// decided marks an event with a decision, and owned one that the key stores.
+	decided
+	owned
+)
+
+func (u use) has(any use) bool { return u&any != 0 }
+
+// These order the records of one key and journal time. An owner takes its events one by one. Other entities get them
+// only after the commit, so no decision of that commit sees them there.
+const foreignDecision, ownEvent, foreignEvent = 0, 1, 2
+
+// replayByTime adds the features of the past rows to byTime, and fills byArrival if there are live rows.
+func (c *computation) replayByTime(ctx context.Context) error {
+	var current lives
+	var currentKey string
+	for record, err := range c.byKey.All() {
+		err = cmp.Or(err, context.Cause(ctx))
+		if err != nil {
+			return err
+		}
+		r := extsort.Record(record)
+		key, index := r.NextText(), r.NextInt()
+		if key != currentKey {
+			current, currentKey = lives{}, key
+		}
+		if index == arrivalPart {
+			current.arrive(r.NextInt(), r.NextInt(), r.NextBool(), r.NextBool())
+			continue
+		}
+		o, life, u, e := nextOrder(&r), current.at(r.NextInt()), use(nextByte(&r)), c.entities[index]
+		state := life.take(e.layout)
+		if u.has(pastRow) {
+			err = c.addFeatures(state, index, e.pastQueries, o, o.arrived)
+		}
+		if err == nil && c.uses.has(liveRow) && u.has(liveSamples) {
+			err = c.addArrival(arrival{key, life.first, index, o}, u, r)
+		}
+		if err != nil {
+			return err
+		}
+		if c.uses.has(pastRow) && u.has(pastSamples) {
+			aggregate.Of(state).Apply(&pb.Update{Samples: r})
+		}
+	}
+	return nil
+}
+
+// arrival is an event or a mark that reaches one life of a key.
+type arrival struct {
+	key          string
+	life, entity int64
+	order
+}
+
+func (c *computation) addArrival(a arrival, u use, samples []byte) error {
+	add := func(rank int64, isRow bool, samples []byte) error {
+		c.record = c.record[:0].Text(a.key).Int(a.life).Int(a.arrived).Int(rank)
+		if rank == ownEvent {
+			c.record = c.record.Int(a.seq)
+		}
+		c.record = append(a.appendTo(c.record).Int(a.entity).Bool(isRow), samples...)
+		return c.byArrival.add(c.record)
+	}
+	switch {
+	case u.has(owned):
+		return add(ownEvent, u.has(liveRow), samples)
+	case u.has(liveRow) && u.has(decided):
+		return cmp.Or(add(foreignDecision, true, nil), add(foreignEvent, false, samples))
+	}
+	return add(foreignEvent, u.has(liveRow), samples)
+}
+
+// replayByArrival adds the features of the live rows to byTime. Each key goes through the states that its grain had.
+func (c *computation) replayByArrival(ctx context.Context) error {
+	var current arrival
+	var state *pb.Entity
+	for record, err := range c.byArrival.All() {
+		err = cmp.Or(err, context.Cause(ctx))
+		if err != nil {
+			return err
+		}
+		r := extsort.Record(record)
+		key, life, _, rank := r.NextText(), r.NextInt(), r.NextInt(), r.NextInt()
+		if rank == ownEvent {
+			r.NextInt()
+		}
+		o, index, isRow := nextOrder(&r), r.NextInt(), r.NextBool()
+		e := c.entities[index]
+		if key != current.key || life != current.life {
+			current, state = arrival{key: key, life: life}, &pb.Entity{Layout: e.layout}
+		}
+		if isRow {
+			err = c.addFeatures(state, index, e.liveQueries, o, math.MaxInt64)
+		}
+		if err != nil {
+			return err
+		}
+		aggregate.Of(state).Apply(&pb.Update{Samples: r})
+	}
+	return nil
+}
+
+// addFeatures evaluates one entity for a row. Labels without a time count if they came by the journal time arrived.
+func (c *computation) addFeatures(state *pb.Entity, index int64, queries []*pb.Query, o order, arrived int64) error {
+	c.record = o.appendTo(c.record[:0]).Int(index)
+	for _, q := range queries {
+		value, precision := plan.EvaluateFor(state, q, o.time, arrived)
+		c.record = appendValue(append(c.record, byte(precision)), value)
+	}
+	return c.byTime.add(c.record)
+}
