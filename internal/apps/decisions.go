@@ -8,6 +8,7 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/persistence/entry"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -25,15 +26,12 @@ func storedOf(r actors.Result) (*pb.Stored, error) {
 // decisions returns one for each result.
 func (b *Batch) decisions(ctx context.Context) ([]*appv1.Decision, error) {
 	out, events := make([]*appv1.Decision, len(b.results)), map[uint32]*plan.Event{b.version: b.routed}
-	for i, r := range b.results {
-		stored, err := storedOf(r)
-		if err == nil && stored.UndecidedId != "" {
-			stored.Judgment, err = b.service.lateJudgment(ctx, b.events[i].Key, r.Seq, stored.UndecidedId)
-		}
+	for i := range b.results {
+		judgment, err := b.judgment(ctx, i)
 		if err != nil {
 			return nil, err
 		}
-		if out[i] = stored.Judgment.GetDecision(); out[i] == nil {
+		if out[i] = judgment.GetDecision(); out[i] == nil {
 			out[i] = &appv1.Decision{}
 			continue
 		}
@@ -42,9 +40,38 @@ func (b *Batch) decisions(ctx context.Context) ([]*appv1.Decision, error) {
 				return nil, err
 			}
 		}
-		events[out[i].Version].AddFeatures(out[i], stored.Judgment.Values)
+		events[out[i].Version].AddFeatures(out[i], judgment.Values)
 	}
 	return out, nil
+}
+
+// judgment returns that of the event with an index, or nil.
+func (b *Batch) judgment(ctx context.Context, index int) (*pb.Judgment, error) {
+	stored, err := storedOf(b.results[index])
+	if err == nil && stored.UndecidedId != "" {
+		return b.service.lateJudgment(ctx, b.events[index].Key, b.results[index].Seq, stored.UndecidedId)
+	}
+	return stored.Judgment, err
+}
+
+// incomplete returns the indexes of the new events whose decisions had an incomplete value.
+func (b *Batch) incomplete(ctx context.Context) (indexes []uint32, _ error) {
+	for i, r := range b.results {
+		if r.Duplicate || r.Outcome != actors.Folded {
+			continue
+		}
+		judgment, err := b.judgment(ctx, i)
+		if err != nil {
+			return nil, err
+		}
+		for value := range plan.DecodeValues(judgment.GetValues()) {
+			if value.Precision == aggregate.Incomplete {
+				indexes = append(indexes, uint32(i))
+				break
+			}
+		}
+	}
+	return indexes, nil
 }
 
 // lateJudgment waits for the Recheck that decides on the event at a seq. The case cannot tell: it may belong to another

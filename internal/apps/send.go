@@ -296,6 +296,8 @@ func (b *Batch) Wait(ctx context.Context) (_ *appv1.SendEventsResponse, err erro
 	}
 	if b.decides && err == nil {
 		res.Decisions, err = b.decisions(ctx)
+	} else if b.waitAll && b.routed.Decider != nil && err == nil {
+		res.Incomplete, err = b.incomplete(ctx)
 	}
 	return res, err
 }

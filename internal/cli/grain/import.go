@@ -112,8 +112,17 @@ type importRun struct {
 	options importer.Options
 	// useSchema is set if reading the file needs the kind's schema.
 	useSchema func(*granaryv1.DescribeResponse) error
-	// prepare replaces describe if the events are not those of a kind.
-	prepare func(context.Context) error
+}
+
+// importFile is a file that has been read.
+type importFile struct {
+	in     *datafile.File
+	flags  *datafile.Flags
+	events importer.Input
+	// eventType is set if the import has several files.
+	eventType string
+	// report is nil until the cluster has been asked.
+	report *importer.Report
 }
 
 func (r *importRun) command(cmd *cobra.Command) *cobra.Command {
@@ -153,7 +162,7 @@ func runImport[T any](
 	defer in.Close()
 	err = r.describe(ctx)
 	f, _ := errors.AsType[*cli.Failure](err)
-	offline := f != nil && f.Exit == cli.ExitUnreachable && r.options.DryRun && r.useSchema == nil && r.prepare == nil
+	offline := f != nil && f.Exit == cli.ExitUnreachable && r.options.DryRun && r.useSchema == nil
 	if err != nil && !offline {
 		return err
 	}
@@ -162,18 +171,15 @@ func runImport[T any](
 		return err
 	}
 	defer set.Close()
-	input := events(set)
+	file := &importFile{in: in, flags: &r.input, events: events(set)}
 	if offline {
-		return r.show(in, &set.Summary, nil)
+		return r.show(file)
 	}
-	return r.send(ctx, in, input)
+	return r.send(ctx, file)
 }
 
 // describe checks the cluster before a large file is read.
 func (r *importRun) describe(ctx context.Context) error {
-	if r.prepare != nil {
-		return r.prepare(ctx)
-	}
 	kinds := granaryv1.NewKindServiceClient(r.target.Call("import"))
 	kind, err := kinds.Describe(ctx, &granaryv1.DescribeRequest{Kind: r.options.Kind})
 	if err != nil {
@@ -190,35 +196,53 @@ func (r *importRun) describe(ctx context.Context) error {
 	return r.checkHistory(kind.GetKind())
 }
 
-func (r *importRun) send(ctx context.Context, in *datafile.File, events importer.Input) error {
+func inputsOf(files []*importFile) (inputs []importer.File) {
+	for _, f := range files {
+		inputs = append(inputs, importer.File{Input: f.events, Name: f.in.Name, Reject: f.in.Rejects.Add})
+	}
+	return inputs
+}
+
+func (r *importRun) send(ctx context.Context, files ...*importFile) error {
 	conn, err := r.target.DialCluster()
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
-	o := r.options
+	o, first := r.options, files[0].in
 	o.Timeout, conn.Timeout = conn.Timeout, o.RetryFor
-	o.Conn, o.File, o.Reject, o.Progress = conn, in.Name, in.Rejects.Add, in.ShowProgress
-	report, err := importer.Run(ctx, events, o)
-	in.Line.Clear()
+	o.Conn, o.Progress = conn, first.ShowProgress
+	reports, err := importer.Merge(ctx, inputsOf(files), o)
+	first.Line.Clear()
 	if errors.Is(err, importer.ErrAlreadyImported) {
-		return cli.Fail("pass --force to send its rows again; they may then count twice", "%s: %w", in.Name, err)
+		return cli.Fail("pass --force to send its rows again; they may then count twice", "%s: %w", first.Name, err)
 	}
-	outputErr := r.show(in, events.Summary, &report)
-	if report.Refused > 0 {
-		outputErr = cmp.Or(in.SaveRejects(events.Summary.Table), outputErr)
-	}
-	switch {
-	case err != nil:
-		f := conn.Failure("import", err)
-		if !cli.AccessDenied(err) {
-			f.Next = "run the command again; rows that were already imported are skipped"
+	var rowErr, saveErr error
+	for i, f := range files {
+		f.report = &reports[i]
+		if f.report.Refused > 0 {
+			saveErr = cmp.Or(saveErr, f.in.SaveRejects(f.events.Summary.Table))
+			rowErr = cmp.Or(rowErr, f.rowFailure())
 		}
-		return f
-	case report.Refused > 0 && r.input.Rejects == "":
-		return in.RowFailure("the other rows are not affected", "pass --rejects FILE for a complete list")
-	case report.Refused > 0 && report.Published+report.AlreadyImported == 0:
-		return in.RowFailure("every event was refused", "see "+cli.ShellQuote(r.input.Rejects))
 	}
-	return outputErr
+	outputErr := r.show(files...)
+	if err == nil {
+		return cmp.Or(rowErr, saveErr, outputErr)
+	}
+	f := conn.Failure("import", err)
+	if !cli.AccessDenied(err) {
+		f.Next = "run the command again; rows that were already imported are skipped"
+	}
+	return f
+}
+
+// rowFailure returns nil if the refused rows are in the file of --rejects, and others were accepted.
+func (f *importFile) rowFailure() error {
+	switch {
+	case f.flags.Rejects == "":
+		return f.in.RowFailure("the other rows are not affected", "pass --rejects FILE for a complete list")
+	case f.report.Published+f.report.AlreadyImported == 0:
+		return f.in.RowFailure("every event was refused", "see "+cli.ShellQuote(f.flags.Rejects))
+	}
+	return nil
 }

@@ -3,7 +3,7 @@ package grain
 import (
 	"context"
 	"fmt"
-	"time"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -18,76 +18,126 @@ import (
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
+// maxAppFiles bounds the memory of an import, because each file has sorts of its own.
+const maxAppFiles = 64
+
 type appImport struct {
 	importRun
-	file   datafile.AppFlags
-	labels dataset.LabelProtocol
-	mode   string
+	name  string
+	files []*appFile
+	// fileOptions has the options that describe files, in the order of the command line.
+	fileOptions []fileOption
 }
 
 func importAppCommand(a *cli.App) *cobra.Command {
-	r := &appImport{importRun: importRun{app: a, options: importer.Options{IDWindow: grains.DefaultIDWindow}},
-		labels: dataset.LabelProtocol{Delay: dataset.DefaultLabelDelay}}
+	r := &appImport{importRun: importRun{app: a, options: importer.Options{IDWindow: grains.DefaultIDWindow}}}
 	cmd := r.command(&cobra.Command{
-		Use:   "app APP EVENT FILE",
+		Use:   "app APP EVENT FILE [EVENT FILE]...",
 		Short: "Import the events of an app",
 		Long: `Imports each row as an event of an app, and returns when every entity has the events. Columns are matched by
 name to the declared fields and converted to their types. The other columns are kept in the event (keptColumns in
 JSON), so that a later version can declare them; --ignore leaves one out.
 
 A column with a label is sent as that label after --label-delay, and never as a field. Pass --history for past events
-that the app decides on. Otherwise their decisions reach live subscriptions and webhooks.`,
+that the app decides on. Otherwise their decisions reach live subscriptions and webhooks.
+
+Several files are merged by event time, so that each decision sees the earlier events and labels of all of them. An
+option that describes a file, such as --map or --label, applies to all files, unless its value starts with EVENT: or
+FILE:. The JSON output is then a list named files, in which each element also names its event.`,
 		Example: `  granary import app payments payment payments.csv --dry-run
   granary import app payments payment payments.csv --history --label is_fraud
-  granary import app payments payment export.xlsx --map card=account --map cents=amount --multiply cents=100`,
-		Args: cli.ExactArgs(3, "an app, a type of event, and a file or - for standard input"),
+  granary import app payments payment export.xlsx --map card=account --map cents=amount --multiply cents=100
+  granary import app shop login logins.csv pay payments.csv --history --map pay:user=customer`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) < 3 || len(args)%2 == 0 {
+				return cli.Usage(cmd, "%s takes an app, and pairs of a type of event and a file or - for standard input",
+					cmd.CommandPath())
+			}
+			return nil
+		},
 		ValidArgsFunction: func(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
-			if len(args) == 2 {
+			if len(args) > 0 && len(args)%2 == 0 {
 				return nil, cobra.ShellCompDirectiveDefault
 			}
-			return appcli.Complete(&r.target, appcli.EventNames)(cmd, args, typed)
+			return appcli.Complete(&r.target, appcli.EventNames)(cmd, args[:min(1, len(args))], typed)
 		},
-		RunE: func(cmd *cobra.Command, args []string) error { return r.run(cmd.Context(), args[0], args[1], args[2]) },
+		RunE: func(cmd *cobra.Command, args []string) error {
+			r.name = args[0]
+			err := r.parseFiles(cmd, args[1:])
+			if err != nil {
+				return err
+			}
+			return r.run(cmd.Context())
+		},
 	})
-	r.file.AddTo(a, cmd, &r.input)
-	cmd.Flags().Var((*dayDuration)(&r.labels.Delay), "label-delay", "time from an event to its label")
-	cli.ChoiceFlag(cmd, &r.mode, "labels", "which labels are sent; `mode`", "all", "frauds")
+	r.addFileOptions(cmd)
 	cmd.Flags().BoolVar(&r.options.History, "history", false, "decide and train without publishing the decisions")
 	return cmd
 }
 
-func (r *appImport) run(ctx context.Context, name, event, path string) error {
-	var app *appv1.App
-	schema := &r.file.Schema
-	r.options.Kind, schema.Source, r.labels.PositivesOnly = "app/"+name, r.options.Source, r.mode == "frauds"
-	r.prepare = func(ctx context.Context) (err error) {
-		if app, err = findApp(ctx, &r.target, name); err != nil {
-			return err
-		} else if err := schema.Use(app, event); err != nil {
+func (r *appImport) run(ctx context.Context) (err error) {
+	r.options.Kind = "app/" + r.name
+	for _, f := range r.files {
+		f.in, err = datafile.Open(r.app, f.path, f.flags)
+		if err != nil {
 			return err
 		}
-		return r.file.UseLabels(&r.input, dataset.LabelsOf(schema.Event()))
+		defer f.in.Close()
 	}
-	err := runImport(ctx, &r.importRun, path, schema.Read, func(s *dataset.Set[dataset.AppEvent]) importer.Input {
-		r.warn(s)
-		return importer.AppEvents(s, app, schema, r.labels)
-	})
-	if err == nil && schema.Event().Decider != nil && !r.options.DryRun && !r.app.JSON() {
-		fmt.Fprintln(r.app.Err, "next: granary app show", name)
+	app, err := findApp(ctx, &r.target, r.name)
+	if err == nil {
+		err = r.useApp(app)
+	}
+	if err != nil {
+		return err
+	}
+	var files []*importFile
+	for _, f := range r.files {
+		f.set, err = datafile.ReadSet(ctx, f.in, f.Schema.Read)
+		if err != nil {
+			return r.explainOptions(err)
+		}
+		defer f.set.Close()
+		if len(r.files) > 1 && f.set.Len > 0 && f.set.First.IsZero() {
+			return cli.Fail("declare the event's time and pass --map "+f.event+":FIELD=COLUMN, or import this file alone",
+				"%s has no event times, so it cannot be merged with other files", f.in.Name)
+		}
+		f.events = importer.AppEvents(f.set, app, &f.Schema, f.labels)
+		files = append(files, &f.importFile)
+	}
+	for _, f := range r.files {
+		r.warnBefore(f, inputsOf(files))
+	}
+	err = r.send(ctx, files...)
+	for _, f := range r.files {
+		r.warnAfter(f)
+	}
+	if err == nil && slices.ContainsFunc(r.files, (*appFile).decided) && !r.options.DryRun && !r.app.JSON() {
+		fmt.Fprintln(r.app.Err, "next: granary app show", r.name)
 	}
 	return err
 }
 
-func (r *appImport) warn(s *dataset.Set[dataset.AppEvent]) {
-	schema := &r.file.Schema
-	if schema.Event().Decider != nil {
-		suggestHistory(&r.importRun, s, func(e dataset.AppEvent) time.Time { return e.Time }, "decisions",
-			"import them without publishing")
+// useApp selects the event and the labels of each file.
+func (r *appImport) useApp(app *appv1.App) error {
+	for _, f := range r.files {
+		f.Schema.Source = r.options.Source
+		err := f.Schema.Use(app, f.event)
+		if err != nil {
+			return err
+		}
 	}
-	r.file.WarnOfPositivesOnly(r.labels.PositivesOnly)
-	if labels := schema.Labels; len(labels) > 0 && !s.Has(labels[0]) && !s.Table.Given(labels[0]) {
-		schema.Warn("no column for the label " + labels[0] + "; pass --label COLUMN, or --label '' if the file has none")
+	labelled := func(f *appFile) bool { return len(f.Schema.Event().Labels) > 0 }
+	for _, f := range r.files {
+		if !labelled(f) && !f.ownLabel && slices.ContainsFunc(r.files, labelled) {
+			continue // a --label for all files is meant for the others
+		}
+		err := f.UseLabels(f.flags, dataset.LabelsOf(f.Schema.Event()))
+		if err != nil {
+			return err
+		}
 	}
+	return nil
 }
 
 // findApp lists the apps, because a publisher may not call GetApp.

@@ -17,6 +17,7 @@ import (
 )
 
 type importJSON struct {
+	Event          string            `json:"event,omitempty"`
 	File           string            `json:"file"`
 	Part           string            `json:"part,omitempty"`
 	OtherParts     []string          `json:"otherParts,omitempty"`
@@ -39,12 +40,35 @@ type importJSON struct {
 	*importer.Report
 }
 
-func (r *importRun) show(in *datafile.File, s *dataset.Summary, events *importer.Report) error {
+func (r *importRun) show(files ...*importFile) error {
+	if r.app.JSON() && len(files) == 1 {
+		return r.app.PrintJSON(r.reportOf(files[0]))
+	} else if r.app.JSON() {
+		var reports []importJSON
+		for _, f := range files {
+			reports = append(reports, r.reportOf(f))
+		}
+		return r.app.PrintJSON(map[string]any{"files": reports})
+	}
+	for i, f := range files {
+		if i > 0 {
+			fmt.Fprintln(r.app.Out)
+		}
+		err := r.showFile(f)
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *importRun) reportOf(f *importFile) importJSON {
+	s := f.events.Summary
 	report := importJSON{
-		File: in.Name, DryRun: r.options.DryRun, Columns: s.Table.Columns, IgnoredColumns: s.Table.Ignored(),
+		File: f.in.Name, DryRun: r.options.DryRun, Columns: s.Table.Columns, IgnoredColumns: s.Table.Ignored(),
 		First: s.First, Last: s.Last, Rows: s.Rows, Duplicates: s.Duplicates, Invalid: s.Bad, Skipped: s.Skipped,
 		Part: s.Table.Part, OtherParts: s.Table.OtherParts, Filtered: s.Filtered, UnpaidBy: s.Unpaid, Totals: s.Totals,
-		FirstRows: []map[string]any{}, Report: events, KeptColumns: s.Table.Kept,
+		FirstRows: []map[string]any{}, Report: f.report, KeptColumns: s.Table.Kept, Event: f.eventType,
 	}
 	for _, n := range s.Unpaid {
 		report.Unpaid += n
@@ -56,12 +80,17 @@ func (r *importRun) show(in *datafile.File, s *dataset.Summary, events *importer
 		}
 		report.FirstRows = append(report.FirstRows, values)
 	}
-	if r.app.JSON() {
-		return r.app.PrintJSON(report)
-	}
+	return report
+}
+
+func (r *importRun) showFile(file *importFile) error {
+	report, s := r.reportOf(file), file.events.Summary
 	figures := append(report.fileFigures(), report.eventFigures()...)
-	if s.Bad > 0 || events != nil && events.Refused > 0 {
-		figures = append(figures, cli.Figure{"rejects", cli.Plain(r.input.Rejects)})
+	if report.Event != "" {
+		figures = slices.Insert(figures, 0, cli.Figure{"file", cli.Plain(report.File)}, cli.Figure{"event", report.Event})
+	}
+	if s.Bad > 0 || file.report != nil && file.report.Refused > 0 {
+		figures = append(figures, cli.Figure{"rejects", cli.Plain(file.flags.Rejects)})
 	}
 	if err := r.app.PrintFigures(slices.DeleteFunc(figures,
 		func(f cli.Figure) bool { return f[1] == "" })...); err != nil {

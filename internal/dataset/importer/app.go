@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/granary-dev/granary/internal/base/rpcretry"
 	"github.com/granary-dev/granary/internal/dataset"
+	appplan "github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
@@ -28,6 +30,19 @@ const (
 	deliveryWait = 25 * time.Second
 )
 
+// appTarget is the app that an import sends to.
+type appTarget struct {
+	*appv1.App
+	// spec is that of the newest version, and features is the result of [featuresOf] for it.
+	spec     *appv1.Spec
+	features map[string][]*appv1.Feature
+}
+
+// scope keeps out the rows that went into a deleted app of the same name.
+func (a *appTarget) scope(event string) string {
+	return fmt.Sprintf("%s/%d/", event, a.GetCreateTime().AsTime().UnixMicro())
+}
+
 // AppEvents are the rows that a schema has read, and their labels. A row is identified by its id, or else by its owner
 // and time.
 func AppEvents(s *dataset.Set[dataset.AppEvent], app *appv1.App, schema *dataset.AppSchema, p dataset.LabelProtocol,
@@ -37,33 +52,54 @@ func AppEvents(s *dataset.Set[dataset.AppEvent], app *appv1.App, schema *dataset
 	in := newInput(&s.Summary, schema.Timeline(s, p, time.Now()), func(e dataset.AppStep) item {
 		if e.Label != "" {
 			json := e.LabelJSON()
-			return item{line: e.Line, time: e.Time, identity: hash(record().Text("").Text(e.Label).Text(e.CaseID)),
+			return item{line: e.Line, time: e.Time, at: e.At, identity: hash(record().Text("").Text(e.Label).Text(e.CaseID)),
 				content: hash(record().Bool(e.Value)), revisable: true, json: json, size: len(json), label: e.Label,
-				positive: e.Value}
+				gives: []labelValue{newLabelValue(e.Label, e.CaseID, e.Value)}}
 		}
 		identity := record().Text(e.ID).Text(e.Owner)
 		if e.ID == "" {
 			identity = identity.Int(e.Time.UnixMicro())
 		}
 		content := record().Int(e.Content).Int(e.Occurrence)
-		return item{line: e.Line, time: e.Time, identity: hash(identity), content: hash(content), json: e.JSON,
-			hasID: e.ID != "", size: len(e.JSON), revisable: onlyLabels && e.ID == ""}
+		return item{line: e.Line, time: e.Time, at: e.At, identity: hash(identity), content: hash(content), json: e.JSON,
+			hasID: e.ID != "", size: len(e.JSON), revisable: onlyLabels && e.ID == "", gives: labelsOf(event, e.JSON)}
 	})
-	// The rows that went into a deleted app of the same name do not count.
-	in.scope = fmt.Sprintf("%s/%d/", event.Name, app.GetCreateTime().AsTime().UnixMicro())
-	in.transport = func(o Options) transport {
-		return &appStream{Options: o, app: app.GetName(), event: event.Name, decided: event.Decider != nil}
+	newest := cmp.Or(app.Pending, app.Active).Spec
+	in.app, in.event = &appTarget{app, newest, featuresOf(newest)}, event
+	in.logScope, in.transport, in.provides = in.app.scope(event.Name), newAppStream, []string{event.Name}
+	for _, label := range schema.Labels {
+		if s.Has(label) {
+			in.provides = append(in.provides, spec.LabelEvent(label))
+		}
 	}
 	return in
+}
+
+func labelsOf(event *appplan.Event, json string) (values []labelValue) {
+	for _, source := range event.Gives {
+		id, label := source.Read(json, 0)
+		if label != nil {
+			values = append(values, newLabelValue(label.Name, id, label.Value))
+		}
+	}
+	return values
+}
+
+// eventType returns the type of an app's event.
+func (it *item) eventType() string {
+	if it.label != "" {
+		return spec.LabelEvent(it.label)
+	}
+	return it.part.event.Name
 }
 
 // appStream sends batches in order over one stream. After a failure it opens another, and sends again what has not
 // been answered. Every request waits for all entities, because a node's barrier covers only its own request.
 type appStream struct {
 	Options
-	app, event string
-	// decided events go one request at a time, so that each decision sees the earlier rows and labels.
-	decided bool
+	app string
+	// With decided events, one request goes at a time, so that each decision sees the earlier rows and labels.
+	decided, merged bool
 
 	stream appv1.AppService_StreamEventsClient
 	// ctx is that of the stream.
@@ -74,12 +110,9 @@ type appStream struct {
 	sent int
 }
 
-type appRequest struct {
-	*appv1.SendEventsRequest
-	batch *batch
-	// items has the index in the batch of each event.
-	items []int
-	bytes int
+func newAppStream(parts []*part) transport {
+	decided := slices.ContainsFunc(parts, func(p *part) bool { return p.event.Decider != nil })
+	return &appStream{Options: parts[0].Options, app: parts[0].app.Name, decided: decided, merged: len(parts) > 1}
 }
 
 func (s *appStream) ahead() int {
@@ -89,39 +122,21 @@ func (s *appStream) ahead() int {
 	return appBatchesAhead
 }
 
-// split returns the requests of a batch. A label never overtakes a row. A row overtakes only false labels, which change
-// no feature; without that, almost every row would need a request of its own.
-func (s *appStream) split(b *batch) (requests []*appRequest) {
-	var rows, labels []*appRequest
-	due := false
-	for i, it := range b.items {
-		to, event, limit := &rows, s.event, requestEvents
-		if it.label != "" {
-			to, event, due = &labels, spec.LabelEvent(it.label), due || it.positive
-		} else if s.decided {
-			if limit = decidedEvents; due {
-				requests, rows, labels, due = slices.Concat(requests, rows, labels), nil, nil, false
-			}
-		}
-		n := slices.IndexFunc(*to, func(r *appRequest) bool {
-			return r.Event == event && len(r.items) < limit && r.bytes <= requestBytes
-		})
-		if n < 0 {
-			n, *to = len(*to), append(*to, &appRequest{batch: b, SendEventsRequest: &appv1.SendEventsRequest{
-				App: s.app, Event: event, WaitAll: true, History: s.History, OmitDecisions: true, FromFile: true}})
-		}
-		r, id := (*to)[n], ""
+func (s *appStream) message(r *appRequest) *appv1.SendEventsRequest {
+	m := &appv1.SendEventsRequest{App: s.app, Event: r.event, WaitAll: true, History: s.History, OmitDecisions: true,
+		FromFile: true}
+	for _, i := range r.items {
+		it, id := &r.batch.items[i], ""
 		if !it.hasID {
-			id = fmt.Sprintf("import:%x:%s", hash(record().Text(s.Source)), b.ids[i])
+			id = fmt.Sprintf("import:%x:%s", hash(record().Text(it.part.Source)), r.batch.ids[i])
 		}
-		r.Events, r.FallbackIds = append(r.Events, it.json), append(r.FallbackIds, id)
-		r.items, r.bytes = append(r.items, i), r.bytes+it.size
+		m.Events, m.FallbackIds = append(m.Events, it.json), append(m.FallbackIds, id)
 	}
-	return slices.Concat(requests, rows, labels)
+	return m
 }
 
 func (s *appStream) start(ctx context.Context, b *batch) {
-	s.open = append(s.open, s.split(b)...)
+	s.open = append(s.open, split(b, s.decided && s.merged)...)
 	if s.stream != nil {
 		_ = s.limited(ctx, s.send) // a failed stream fails again in wait, which retries
 	}
@@ -147,6 +162,9 @@ func (s *appStream) wait(ctx context.Context, b *batch) ([]outcome, error) {
 		items := s.open[0].items
 		for _, i := range result.GetDuplicates() {
 			outcomes[items[i]].duplicate = true
+		}
+		for _, i := range result.GetIncomplete() {
+			outcomes[items[i]].incomplete = true
 		}
 		for _, i := range result.GetConflicts() {
 			if b.items[items[i]].hasID {
@@ -176,7 +194,7 @@ func (s *appStream) limited(ctx context.Context, call func() error) error {
 
 func (s *appStream) send() error {
 	for ; s.sent < len(s.open) && (s.sent == 0 || !s.decided); s.sent++ {
-		if err := s.stream.Send(&appv1.StreamEventsRequest{Batch: s.open[s.sent].SendEventsRequest}); err != nil {
+		if err := s.stream.Send(&appv1.StreamEventsRequest{Batch: s.message(s.open[s.sent])}); err != nil {
 			return err
 		}
 	}

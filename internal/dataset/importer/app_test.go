@@ -60,12 +60,14 @@ type appFixture struct {
 	event string
 }
 
-func startApp(t *testing.T) appFixture {
+func startApp(t *testing.T) appFixture { return startWith(t, salesApp) }
+
+func startWith(t *testing.T, source string) appFixture {
 	t.Parallel()
 	s := testnode.Serve(t, node.ProcessOptions{
 		Options: node.Options{Catalog: testapp.Catalog(importlog.Kind.MustDefine()), Shards: 2}})
 	f := appFixture{testapp.New(t, s.Conn), s.Conn, "sale"}
-	f.Apply(salesApp)
+	f.Apply(source)
 	return f
 }
 
@@ -83,12 +85,17 @@ func (f appFixture) run(ctx context.Context, file string, hook func() error) (Re
 		f.T.Fatal(err)
 	}
 	defer set.Close()
+	in := AppEvents(set, r.App, schema, dataset.LabelProtocol{Delay: dataset.DefaultLabelDelay})
+	return Run(ctx, in, f.options(hook))
+}
+
+func (f appFixture) options(hook func() error) Options {
 	o := Options{Conn: f.conn, Kind: "app/shop", IDWindow: time.Hour, RetryFor: time.Minute, Timeout: time.Minute,
 		Reject: func(*tabular.RowError) error { return nil }, Progress: func(string, int, int) {}}
 	if hook != nil {
 		o.Conn = lossyConn{f.conn, hook}
 	}
-	return Run(ctx, AppEvents(set, r.App, schema, dataset.LabelProtocol{Delay: dataset.DefaultLabelDelay}), o)
+	return o
 }
 
 // expect imports a file, and reads at once from an entity that does not own the events.
@@ -195,21 +202,10 @@ func TestLabelsCountOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	expect("sale", file, Report{AlreadyImported: 8}, 2)
-	expect("sale", strings.Replace(file, "s,0", "s,1", 1), Report{Published: 1, AlreadyImported: 7}, 3)
-	expect("sale", file, Report{Published: 1, AlreadyImported: 7}, 2)
+	corrected := Report{Published: 1, AlreadyImported: 7, Late: 1, LateFor: Imported{"sale", "."}}
+	expect("sale", strings.Replace(file, "s,0", "s,1", 1), corrected, 3)
+	expect("sale", file, corrected, 2)
 	expect("dispute", "sale\nd\n", Report{Published: 1}, 3)
 	expect("dispute", "sale\ne\n", Report{Published: 1}, 4)
 	expect("dispute", "sale\nd\ne\n", Report{AlreadyImported: 2}, 4)
-}
-
-func TestLabelsNeverOvertakeRows(t *testing.T) {
-	row, negative, positive := item{json: "r"}, item{json: "n", label: "l"}, item{json: "p", label: "l", positive: true}
-	var got []string
-	for _, r := range (&appStream{decided: true}).split(&batch{
-		items: []item{row, negative, row, positive, negative, row, negative}, ids: make([]string, 7)}) {
-		got = append(got, strings.Join(r.Events, ""))
-	}
-	if want := "rr npn r n"; strings.Join(got, " ") != want {
-		t.Errorf("got %q, want %s", got, want)
-	}
 }

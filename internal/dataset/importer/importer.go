@@ -1,4 +1,4 @@
-// Package importer publishes the rows of a file so that none counts twice.
+// Package importer publishes the rows of files so that none counts twice.
 //
 // Every batch is recorded in the cluster before it is published, and marked finished afterwards. A later import
 // skips the events of finished batches, however old. It resends those of an unfinished batch under the same event
@@ -10,12 +10,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc"
 
-	"github.com/granary-dev/granary/internal/base/extsort"
 	"github.com/granary-dev/granary/internal/dataset/tabular"
 )
 
@@ -51,60 +50,104 @@ type Report struct {
 	Published       int `json:"published"`
 	AlreadyImported int `json:"alreadyImported"`
 	Refused         int `json:"refused"`
+	// Incomplete counts the published events of an app whose decisions had incomplete values.
+	Incomplete int `json:"incomplete,omitempty"`
+	// Late counts the published events that the decisions of earlier imports should have seen. LateFor is one of those.
+	Late    int      `json:"late,omitempty"`
+	LateFor Imported `json:"-"`
+}
+
+// File is one of the inputs of [Merge].
+type File struct {
+	Input
+	// Name and Reject replace File and Reject of the options.
+	Name   string
+	Reject func(*tabular.RowError) error
 }
 
 // Run imports the events. When ctx ends it finishes the batches in flight. The report is valid with an error too.
 func Run(ctx context.Context, in Input, o Options) (Report, error) {
-	o.Source = in.scope + o.Source
-	p, err := makePlan(ctx, in, o)
-	defer p.close()
-	if err != nil {
-		return Report{}, err
-	}
-	if p.repeatsExpiredImport() {
-		if !o.Force {
-			return Report{}, fmt.Errorf("%w on %s", ErrAlreadyImported, p.importedAt.Format(time.RFC3339))
-		}
-		p.decisions.Close()
-		p.fallback.revision = p.importedAt.UnixMicro()
-	}
-	s := &sender{Options: o, transport: in.transport(o), next: &batch{}}
-	defer s.transport.close()
-	if err = execute(ctx, in, p, s); err == nil {
-		err = s.flush(ctx)
-	}
-	err = cmp.Or(err, s.finish(ctx, 0))
-	return s.report, err
+	reports, err := Merge(ctx, []File{{in, o.File, o.Reject}}, o)
+	return reports[0], err
 }
 
-func execute(ctx context.Context, in Input, p *plan, s *sender) error {
-	next, stop := iter.Pull2(p.decisions.All())
-	defer stop()
-	done := 0
-	for it, err := range in.items {
-		data, planErr, planned := next()
-		if err = errors.Join(err, planErr, ctx.Err()); err != nil {
-			return err
-		}
-		d := p.fallback
-		if r := extsort.Record(data); planned {
-			_, d.action, d.revision = r.NextInt(), action(r.NextInt()), r.NextInt()
-		}
-		switch {
-		case d.action == skip:
-			s.report.AlreadyImported++
-		case s.refusedLines.Bit(it.line) == 1: // the label of a refused charge
-			s.report.Refused++
-		case d.action == publish || s.Force:
-			err = s.add(ctx, it, d.revision)
-		default:
-			err = s.refuse(it.line, refusals[d.action])
+// Merge is [Run] for several files of one app, whose events it sends in order of time. It returns a report for each.
+func Merge(ctx context.Context, files []File, o Options) ([]Report, error) {
+	parts := make([]*part, len(files))
+	for i, f := range files {
+		parts[i] = newPart(f, o)
+		defer parts[i].plan.close()
+	}
+	err := prepare(ctx, parts, o)
+	if err == nil {
+		err = send(ctx, parts, o)
+	}
+	reports := make([]Report, len(parts))
+	for i, p := range parts {
+		reports[i] = p.report
+	}
+	return reports, err
+}
+
+func prepare(ctx context.Context, parts []*part, o Options) error {
+	for _, p := range parts {
+		err := p.plan.make(ctx, p.Input, p.Options)
+		if err == nil && p.app != nil && !p.Summary.First.IsZero() {
+			p.decided, err = p.app.findDecided(ctx, o, p.Summary.First)
 		}
 		if err != nil {
 			return err
 		}
-		if done++; done%batchEvents == 0 {
-			s.Progress("importing", done, p.events)
+	}
+	// A resumed import may have finished some of its files long ago.
+	if slices.ContainsFunc(parts, func(p *part) bool { return !p.plan.repeatsExpiredImport() }) {
+		return nil
+	} else if !o.Force {
+		return fmt.Errorf("%w on %s", ErrAlreadyImported, parts[0].plan.importedAt.Format(time.RFC3339))
+	}
+	for _, p := range parts {
+		p.plan.decisions.Close()
+		p.plan.fallback.revision = p.plan.importedAt.UnixMicro()
+	}
+	return nil
+}
+
+func send(ctx context.Context, parts []*part, o Options) error {
+	s := &sender{Options: o, parts: parts, transport: parts[0].transport(parts), next: &batch{}}
+	defer s.transport.close()
+	err := execute(ctx, s)
+	if err == nil {
+		err = s.flush(ctx)
+	}
+	return cmp.Or(err, s.finish(ctx, 0))
+}
+
+func execute(ctx context.Context, s *sender) error {
+	done, total, trues := 0, 0, &trueLabels{}
+	for _, p := range s.parts {
+		total += p.plan.events
+	}
+	for it, err := range merge(ctx, s.parts) {
+		if err != nil {
+			return err
+		}
+		it.urgent = trues.add(it.gives)
+		switch p := it.part; {
+		case it.action == skip:
+			p.report.AlreadyImported++
+		case p.refusedLines.Bit(it.line) == 1: // the label of a refused charge
+			p.report.Refused++
+		case it.action == publish || s.Force:
+			err = s.add(ctx, it.item, it.revision)
+		default:
+			err = p.refuse(it.line, refusals[it.action])
+		}
+		if err != nil {
+			return err
+		}
+		done++
+		if done%batchEvents == 0 {
+			s.Progress("importing", done, total)
 		}
 	}
 	return nil

@@ -80,34 +80,34 @@ func TestRerunCountsNothingTwice(t *testing.T) {
 	})
 	for name, attempts := range map[string][]attempt{
 		"same rows": {
-			{two, "dry", Report{2, 0, 0}, nil, 0},
-			{two, "", Report{2, 0, 0}, nil, 3},
-			{"note;VALUE;id x;2,0;b y;1;a", "", Report{0, 2, 0}, nil, 3},
+			{two, "dry", counts(2, 0, 0), nil, 0},
+			{two, "", counts(2, 0, 0), nil, 3},
+			{"note;VALUE;id x;2,0;b y;1;a", "", counts(0, 2, 0), nil, 3},
 			{two, "late", Report{}, ErrAlreadyImported, 3},
-			{two, "late force", Report{2, 0, 0}, nil, 6},
-			{two, "other source", Report{2, 0, 0}, nil, 9},
+			{two, "late force", counts(2, 0, 0), nil, 6},
+			{two, "other source", counts(2, 0, 0), nil, 9},
 		},
 		"edited": {
-			{two, "", Report{2, 0, 0}, nil, 3},
-			{"id,value c,4 a,1 b,20", "late", Report{1, 1, 1}, nil, 7},
-			{"id,value c,4 a,1 b,20", "late force", Report{1, 2, 0}, nil, 27},
+			{two, "", counts(2, 0, 0), nil, 3},
+			{"id,value c,4 a,1 b,20", "late", counts(1, 1, 1), nil, 7},
+			{"id,value c,4 a,1 b,20", "late force", counts(1, 2, 0), nil, 27},
 		},
 		"no ids": {
-			{timed + "2023-01-02,5", "", Report{3, 0, 0}, nil, 7},
-			{timed + "2023-01-01,10 2023-01-02,6", "late", Report{1, 2, 1}, nil, 17},
+			{timed + "2023-01-02,5", "", counts(3, 0, 0), nil, 7},
+			{timed + "2023-01-01,10 2023-01-02,6", "late", counts(1, 2, 1), nil, 17},
 		},
 		"killed": {
-			{two, "kill", Report{2, 0, 0}, errKilled, 3},
-			{two + " c,4", "late", Report{1, 0, 2}, nil, 7},
-			{two, "", Report{0, 2, 0}, nil, 7},
+			{two, "kill", counts(2, 0, 0), errKilled, 3},
+			{two + " c,4", "late", counts(1, 0, 2), nil, 7},
+			{two, "", counts(0, 2, 0), nil, 7},
 		},
 		"interrupted": {
-			{long, "interrupt", Report{batchEvents, 0, 0}, context.Canceled, batchEvents},
-			{long, "late", Report{5, batchEvents, 0}, nil, batchEvents + 5},
+			{long, "interrupt", counts(batchEvents, 0, 0), context.Canceled, batchEvents},
+			{long, "late", counts(5, batchEvents, 0), nil, batchEvents + 5},
 		},
 		"rejected": {
-			{"id,value a,-1 b,-50 c,9", "", Report{1, 0, 2}, nil, 9},
-			{"id,value a,-1 b,-5 c,9", "", Report{2, 1, 0}, nil, 3},
+			{"id,value a,-1 b,-50 c,9", "", counts(1, 0, 2), nil, 9},
+			{"id,value a,-1 b,-5 c,9", "", counts(2, 1, 0), nil, 3},
 		},
 	} {
 		for i, a := range attempts {
@@ -127,12 +127,12 @@ func TestTogglingHistoryCountsNothingTwice(t *testing.T) {
 			history, killed bool
 			want            Report
 		}{
-			{fmt.Sprintf("b,2023-01-02,%v,m,7,", history), "other", history, false, Report{1, 0, 0}},
-			{rows, "", history, true, Report{3, 0, 1}},
-			{rows, "", !history, true, Report{0, 3, 1}},
-			{rows + fmt.Sprintf("c,2023-01-04,%v,m,4,", history), "", !history, false, Report{1, 3, 1}},
-			{rows, "", history, false, Report{0, 3, 1}},
-			{fmt.Sprintf("a,2023-01-01,%v,m,1,", history), "other", !history, false, Report{1, 0, 0}},
+			{fmt.Sprintf("b,2023-01-02,%v,m,7,", history), "other", history, false, counts(1, 0, 0)},
+			{rows, "", history, true, counts(3, 0, 1)},
+			{rows, "", !history, true, counts(0, 3, 1)},
+			{rows + fmt.Sprintf("c,2023-01-04,%v,m,4,", history), "", !history, false, counts(1, 3, 1)},
+			{rows, "", history, false, counts(0, 3, 1)},
+			{fmt.Sprintf("a,2023-01-01,%v,m,1,", history), "other", !history, false, counts(1, 0, 0)},
 		} {
 			set, err := dataset.FromStream("", strings.NewReader(header+run.rows), dataset.ReadTransactions)
 			if err != nil {
@@ -281,4 +281,8 @@ func TestHashesAreStable(t *testing.T) {
 	if got := hash(all); got != 5325215110111839221 {
 		t.Errorf("hash of hashes: %d", got)
 	}
+}
+
+func counts(published, alreadyImported, refused int) Report {
+	return Report{Published: published, AlreadyImported: alreadyImported, Refused: refused}
 }

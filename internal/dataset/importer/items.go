@@ -8,6 +8,7 @@ import (
 
 	"github.com/granary-dev/granary/internal/base/extsort"
 	"github.com/granary-dev/granary/internal/dataset"
+	appplan "github.com/granary-dev/granary/internal/kinds/app/plan"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -15,16 +16,22 @@ import (
 type Input struct {
 	Summary *dataset.Summary
 	items   iter.Seq2[item, error]
-	// scope precedes the source in the log.
-	scope     string
-	transport func(Options) transport
+	// logScope precedes the source in the log.
+	logScope  string
+	transport func([]*part) transport
+
+	// These are set for an app. provides has the type of the rows, and the types of their labels.
+	app      *appTarget
+	event    *appplan.Event
+	provides []string
 }
 
 // item is one event. Its hashes are stored in clusters, so what goes into them must never change.
 type item struct {
+	part *part
 	line int
-	// time is the row's, also for a label.
-	time time.Time
+	// time is the row's, also for a label. at is the own time of an app's event.
+	time, at time.Time
 	// identity survives an edit of the row's values, and content does not.
 	identity, content int64
 	// revisable events replace an earlier version of themselves instead of adding to it.
@@ -34,9 +41,11 @@ type item struct {
 	json  string
 	hasID bool
 	size  int
-	// label names the label that the event gives to its row, and positive is its value.
-	label    string
-	positive bool
+	// label is set if the event is a label of its row.
+	label string
+	// gives has the labels that the event of an app gives. urgent says that they may change a feature.
+	gives  []labelValue
+	urgent bool
 }
 
 func hash(r extsort.Record) int64 { return int64(xxhash.Sum64(r)) }
@@ -51,7 +60,7 @@ func newInput[T any](s *dataset.Summary, rows iter.Seq2[T, error], convert func(
 			}
 		}
 	}
-	return Input{Summary: s, items: items, transport: func(o Options) transport { return publisher{o} }}
+	return Input{Summary: s, items: items, transport: func(p []*part) transport { return publisher{p[0].Options} }}
 }
 
 // Transactions are charges, refunds and, after the delay, labels.

@@ -28,37 +28,50 @@ func (o Options) newBatchGrain(first, last time.Time) string {
 	return fmt.Sprintf("%s/%s%d:%d:%s", importlog.Kind.Name, o.scope(), first.Unix(), last.Unix(), rand.Text())
 }
 
-func (o Options) overlaps(grain string, first, last time.Time) bool {
-	var from, to int64
-	_, span, _ := strings.Cut(grain, o.scope())
-	if _, err := fmt.Sscanf(span, "%d:%d:", &from, &to); err != nil {
-		return false
-	}
-	untimed := from < 0 || first.IsZero()
-	return untimed || from <= last.Add(timeMargin).Unix() && to >= first.Add(-timeMargin).Unix()
+// loggedBatch is a grain of the log, with the time range of its rows in Unix seconds.
+type loggedBatch struct {
+	grain       string
+	first, last int64
 }
 
-// readLog visits the batches that may hold rows of a time range.
-func (o Options) readLog(ctx context.Context, first, last time.Time, visit func(*importlogv1.Record) error) error {
+func (b loggedBatch) overlaps(first, last time.Time) bool {
+	untimed := b.first < 0 || first.IsZero()
+	return untimed || b.first <= last.Add(timeMargin).Unix() && b.last >= first.Add(-timeMargin).Unix()
+}
+
+func (o Options) listBatches(ctx context.Context) (batches []loggedBatch, _ error) {
 	request := &granaryv1.ListRequest{Kind: importlog.Kind.Name, Prefix: o.scope(), PageSize: 1000}
 	for {
 		call, cancel := context.WithTimeout(ctx, o.RetryFor)
 		page, err := granaryv1.NewGrainServiceClient(o.Conn).List(call, request)
-		if cancel(); err != nil {
-			return err
+		cancel()
+		if err != nil {
+			return nil, err
 		}
 		for _, g := range page.GetGrains() {
-			if !o.overlaps(g.GetGrain(), first, last) {
-				continue
-			}
-			if err := o.readBatch(ctx, g.GetGrain(), visit); err != nil {
-				return err
+			b := loggedBatch{grain: g.GetGrain()}
+			_, span, _ := strings.Cut(b.grain, o.scope())
+			_, err = fmt.Sscanf(span, "%d:%d:", &b.first, &b.last)
+			if err == nil {
+				batches = append(batches, b)
 			}
 		}
-		if request.PageToken = page.GetNextPageToken(); request.PageToken == "" {
-			return nil
+		request.PageToken = page.GetNextPageToken()
+		if request.PageToken == "" {
+			return batches, nil
 		}
 	}
+}
+
+// readLog visits the batches that may hold rows of a time range.
+func (o Options) readLog(ctx context.Context, first, last time.Time, visit func(*importlogv1.Record) error) error {
+	batches, err := o.listBatches(ctx)
+	for i := 0; err == nil && i < len(batches); i++ {
+		if batches[i].overlaps(first, last) {
+			err = o.readBatch(ctx, batches[i].grain, visit)
+		}
+	}
+	return err
 }
 
 func (o Options) readBatch(ctx context.Context, grain string, visit func(*importlogv1.Record) error) error {

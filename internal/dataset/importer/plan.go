@@ -47,27 +47,26 @@ func (p *plan) close() {
 
 func (p *plan) repeatsExpiredImport() bool { return p.events > 0 && p.expired == p.events }
 
-func makePlan(ctx context.Context, in Input, o Options) (*plan, error) {
-	p := &plan{}
+func (p *plan) make(ctx context.Context, in Input, o Options) error {
 	err := o.readLog(ctx, in.Summary.First, in.Summary.Last, func(r *importlogv1.Record) error {
 		o.Progress("reading earlier imports", p.logged, 0)
 		return p.addBatch(r, o.IDWindow)
 	})
 	if err != nil {
-		return p, err
+		return err
 	}
 	for it, err := range in.items {
 		if err == nil && p.logged > 0 {
 			err = p.add(entry{it.identity, it.content, int64(p.events), inFile, it.revisable})
 		}
 		if err = cmp.Or(err, ctx.Err()); err != nil {
-			return p, err
+			return err
 		}
 		if p.events++; p.events%(10*batchEvents) == 0 {
 			o.Progress("preparing", p.events, 0)
 		}
 	}
-	return p, p.decide(ctx)
+	return p.decide(ctx)
 }
 
 func (p *plan) add(e entry) error { return p.joined.Add(e.append(record())) }

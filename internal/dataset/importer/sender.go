@@ -4,12 +4,11 @@ import (
 	"cmp"
 	"context"
 	"encoding/base64"
-	"math/big"
 	"path"
 	"slices"
+	"time"
 
 	"github.com/granary-dev/granary/internal/base/excerpt"
-	"github.com/granary-dev/granary/internal/dataset/tabular"
 	importlogv1 "github.com/granary-dev/granary/proto/granary/importlog/v1"
 )
 
@@ -19,17 +18,20 @@ const (
 	batchBytes  = 16 << 20
 )
 
-// batch is the events of one entry in the log.
+// batch is events that are logged together.
 type batch struct {
-	grain string
-	items []item
-	ids   []string
-	bytes int
+	// grains has the entry in the log of each part that has events in the batch.
+	grains map[*part]string
+	items  []item
+	ids    []string
+	bytes  int
 }
 
 // outcome is what became of an event.
 type outcome struct {
 	duplicate bool
+	// incomplete is set if its decision had incomplete values.
+	incomplete bool
 	// problem is why the row is refused. With delivered, it must still not be sent again.
 	problem   string
 	delivered bool
@@ -49,23 +51,15 @@ type transport interface {
 type sender struct {
 	Options
 	transport transport
-	report    Report
-	// refusedLines is a bit set.
-	refusedLines big.Int
+	parts     []*part
 
 	next    *batch
 	started []*batch
 }
 
-func (s *sender) refuse(line int, problem string) error {
-	s.report.Refused++
-	s.refusedLines.SetBit(&s.refusedLines, line, 1)
-	return s.Reject(&tabular.RowError{Line: line, Problem: problem})
-}
-
 func (s *sender) add(ctx context.Context, it item, revision int64) error {
 	if s.DryRun {
-		s.report.Published++
+		it.part.countPublished(&it)
 		return nil
 	}
 	b, id := s.next, record().Int(it.identity).Int(hash(record().Int(it.content).Int(revision)))
@@ -106,29 +100,66 @@ func (s *sender) finishBatch(ctx context.Context, b *batch) error {
 	if err != nil {
 		return err
 	}
-	var finished importlogv1.Finished
-	for i, o := range outcomes {
-		switch {
-		case o.problem != "":
-			if err = cmp.Or(err, s.refuse(b.items[i].line, o.problem)); !o.delivered {
-				finished.Refused = append(finished.Refused, uint32(i))
-			}
-		case o.duplicate:
-			s.report.AlreadyImported++
-		default:
-			s.report.Published++
+	for _, p := range s.parts {
+		if b.grains[p] == "" {
+			continue
+		}
+		finished, rejectErr := p.count(b, outcomes)
+		err = cmp.Or(err, rejectErr)
+		logErr := s.writeLog(ctx, b.grains[p], finished)
+		if logErr != nil {
+			return logErr
 		}
 	}
-	return cmp.Or(s.writeLog(ctx, b.grain, &finished), err)
+	return err
+}
+
+// count adds the outcomes of a part's events to its report. The message is valid with an error too.
+func (p *part) count(b *batch, outcomes []outcome) (_ *importlogv1.Finished, err error) {
+	finished, index := &importlogv1.Finished{}, uint32(0)
+	for i, o := range outcomes {
+		it := &b.items[i]
+		switch {
+		case it.part != p:
+			continue
+		case o.problem != "":
+			err = cmp.Or(err, p.refuse(it.line, o.problem))
+			if !o.delivered {
+				finished.Refused = append(finished.Refused, index)
+			}
+		case o.duplicate:
+			p.report.AlreadyImported++
+		default:
+			p.countPublished(it)
+			if o.incomplete {
+				p.report.Incomplete++
+			}
+		}
+		index++
+	}
+	return finished, err
 }
 
 func (s *sender) announce(ctx context.Context, b *batch) error {
-	started := &importlogv1.Started{File: excerpt.Of(path.Base(s.File))}
-	for _, it := range b.items {
-		started.Identities = append(started.Identities, it.identity)
-		started.Contents = append(started.Contents, it.content)
+	b.grains = map[*part]string{}
+	for _, p := range s.parts {
+		started := &importlogv1.Started{File: excerpt.Of(path.Base(p.File))}
+		var times []time.Time
+		for _, it := range b.items {
+			if it.part == p {
+				started.Identities = append(started.Identities, it.identity)
+				started.Contents = append(started.Contents, it.content)
+				times = append(times, it.time)
+			}
+		}
+		if times == nil {
+			continue
+		}
+		b.grains[p] = p.newBatchGrain(slices.MinFunc(times, time.Time.Compare), slices.MaxFunc(times, time.Time.Compare))
+		err := s.writeLog(ctx, b.grains[p], started)
+		if err != nil {
+			return err
+		}
 	}
-	byTime := func(a, b item) int { return a.time.Compare(b.time) }
-	b.grain = s.newBatchGrain(slices.MinFunc(b.items, byTime).time, slices.MaxFunc(b.items, byTime).time)
-	return s.writeLog(ctx, b.grain, started)
+	return nil
 }

@@ -1149,7 +1149,9 @@ type SendEventsResponse struct {
 	Conflicts []uint32 `protobuf:"varint,3,rep,packed,name=conflicts,proto3" json:"conflicts,omitempty"`
 	// If the app decides on the events, one for each, in order. It is empty for an event that got none: a conflict, or
 	// one that was stored under a version without decisions.
-	Decisions     []*Decision `protobuf:"bytes,4,rep,name=decisions,proto3" json:"decisions,omitempty"`
+	Decisions []*Decision `protobuf:"bytes,4,rep,name=decisions,proto3" json:"decisions,omitempty"`
+	// With wait_all and omit_decisions, the indexes of the new events whose decisions had incomplete values.
+	Incomplete    []uint32 `protobuf:"varint,5,rep,packed,name=incomplete,proto3" json:"incomplete,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1208,6 +1210,13 @@ func (x *SendEventsResponse) GetConflicts() []uint32 {
 func (x *SendEventsResponse) GetDecisions() []*Decision {
 	if x != nil {
 		return x.Decisions
+	}
+	return nil
+}
+
+func (x *SendEventsResponse) GetIncomplete() []uint32 {
+	if x != nil {
+		return x.Incomplete
 	}
 	return nil
 }
@@ -1779,14 +1788,17 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\ffallback_ids\x18\x06 \x03(\tR\vfallbackIds\x12%\n" +
 	"\x0eomit_decisions\x18\a \x01(\bR\romitDecisions\x12\x18\n" +
 	"\ahistory\x18\b \x01(\bR\ahistory\x12\x1b\n" +
-	"\tfrom_file\x18\t \x01(\bR\bfromFile\"\xa6\x01\n" +
+	"\tfrom_file\x18\t \x01(\bR\bfromFile\"\xc6\x01\n" +
 	"\x12SendEventsResponse\x12\x1a\n" +
 	"\baccepted\x18\x01 \x01(\rR\baccepted\x12\x1e\n" +
 	"\n" +
 	"duplicates\x18\x02 \x03(\rR\n" +
 	"duplicates\x12\x1c\n" +
 	"\tconflicts\x18\x03 \x03(\rR\tconflicts\x126\n" +
-	"\tdecisions\x18\x04 \x03(\v2\x18.granary.app.v1.DecisionR\tdecisions\"N\n" +
+	"\tdecisions\x18\x04 \x03(\v2\x18.granary.app.v1.DecisionR\tdecisions\x12\x1e\n" +
+	"\n" +
+	"incomplete\x18\x05 \x03(\rR\n" +
+	"incomplete\"N\n" +
 	"\x13StreamEventsRequest\x127\n" +
 	"\x05batch\x18\x01 \x01(\v2!.granary.app.v1.SendEventsRequestR\x05batch\"R\n" +
 	"\x14StreamEventsResponse\x12:\n" +

@@ -1,0 +1,74 @@
+package grain
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/granary-dev/granary/internal/cli"
+	"github.com/granary-dev/granary/internal/dataset"
+	"github.com/granary-dev/granary/internal/dataset/importer"
+)
+
+func (r *appImport) warnBefore(f *appFile, all []importer.File) {
+	timeOf := func(e dataset.AppEvent) time.Time { return e.Time }
+	if f.decided() {
+		suggestHistory(&r.importRun, f.set, timeOf, "decisions", "import them without publishing")
+	}
+	f.WarnOfPositivesOnly(f.labels.PositivesOnly)
+	if labels := f.Schema.Labels; len(labels) > 0 && !f.set.Has(labels[0]) && !f.set.Table.Given(labels[0]) &&
+		!slices.ContainsFunc(r.files, func(other *appFile) bool { return other.gives(labels[0]) }) {
+		f.Schema.Warn("no column for the label " + labels[0] + "; pass --label COLUMN, or --label '' if the file has none")
+	}
+	lacking := f.events.Lacking(all)
+	if lacking == nil || f.set.First.IsZero() || !r.options.History && !mostlyOld(f.set, timeOf) {
+		return
+	}
+	var pairs []string
+	for _, event := range lacking {
+		pairs = append(pairs, event, "FILE")
+	}
+	f.Schema.Warn(fmt.Sprintf("the decisions on %s can use %s events, which this import lacks, so their windows and the "+
+		"training set miss those that are imported before or after it; import all files together: %s",
+		f.event, strings.Join(lacking, " and "), r.mergedCommand(pairs...)))
+}
+
+// gives reports whether the file's events give a label to others.
+func (f *appFile) gives(label string) bool {
+	for _, source := range f.Schema.Event().Gives {
+		if source.Name == label {
+			return true
+		}
+	}
+	return false
+}
+
+func (r *appImport) warnAfter(f *appFile) {
+	if f.report == nil {
+		return
+	}
+	const remedy = "decisions are final, so import all files together into a new app: "
+	earlier := []string{"EVENT", "FILE"}
+	if late := f.report.LateFor; f.report.Late > 0 {
+		earlier = []string{late.Event, late.File}
+		f.Schema.Warn(fmt.Sprintf("the decisions on %s from an earlier import, and their training rows, lack %s of this "+
+			"one; %s", late.Event, cli.Plural(f.report.Late, "older event"), remedy+r.mergedCommand(earlier...)))
+	}
+	if f.report.Incomplete > 0 {
+		f.Schema.Warn(fmt.Sprintf("%s had incomplete values, usually because much later events were stored first; %s",
+			cli.Plural(f.report.Incomplete, "decision"), remedy+r.mergedCommand(earlier...)))
+	}
+}
+
+// mergedCommand returns this import with more pairs of an event and a file.
+func (r *appImport) mergedCommand(pairs ...string) string {
+	for _, f := range r.files {
+		pairs = append(slices.Clip(pairs), f.event, f.path)
+	}
+	command := "granary import app " + r.name
+	for _, word := range pairs {
+		command += " " + cli.ShellQuote(word)
+	}
+	return command + " --history"
+}

@@ -1,0 +1,98 @@
+package importer
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"math/big"
+
+	"github.com/granary-dev/granary/internal/base/extsort"
+	"github.com/granary-dev/granary/internal/dataset/tabular"
+)
+
+// part is one file of a running import. It has its own plan and its own batches in the log, so an import knows the
+// rows of an earlier one whichever files that merged.
+type part struct {
+	Input
+	// Options has the file's own Source, File and Reject.
+	Options
+	plan *plan
+	// decided has the earlier decisions that may lack its events.
+	decided []*decidedSpan
+	report  Report
+	// refusedLines is a bit set.
+	refusedLines big.Int
+}
+
+func newPart(f File, o Options) *part {
+	o.Source, o.File, o.Reject = f.logScope+o.Source, f.Name, f.Reject
+	return &part{Input: f.Input, Options: o, plan: &plan{}}
+}
+
+func (p *part) refuse(line int, problem string) error {
+	p.report.Refused++
+	p.refusedLines.SetBit(&p.refusedLines, line, 1)
+	return p.Reject(&tabular.RowError{Line: line, Problem: problem})
+}
+
+func (p *part) countPublished(it *item) {
+	p.report.Published++
+	for _, d := range p.decided {
+		if d.misses(it) {
+			p.report.Late++
+			p.report.LateFor = d.Imported
+			return
+		}
+	}
+}
+
+// step is an event with what to do about it.
+type step struct {
+	item
+	decision
+}
+
+func (p *part) steps(ctx context.Context) iter.Seq2[step, error] {
+	return func(yield func(step, error) bool) {
+		next, stop := iter.Pull2(p.plan.decisions.All())
+		defer stop()
+		for it, err := range p.items {
+			data, planErr, planned := next()
+			s := step{it, p.plan.fallback}
+			s.part = p
+			err = errors.Join(err, planErr, ctx.Err())
+			if r := extsort.Record(data); planned && err == nil {
+				_, s.action, s.revision = r.NextInt(), action(r.NextInt()), r.NextInt()
+			}
+			if !yield(s, err) {
+				return
+			}
+		}
+	}
+}
+
+// merge yields the steps of all parts in order of time, and those of equal times in the order of the parts.
+func merge(ctx context.Context, parts []*part) iter.Seq2[step, error] {
+	if len(parts) == 1 {
+		return parts[0].steps(ctx)
+	}
+	return func(yield func(step, error) bool) {
+		next, stop := iter.Pull2(parts[0].steps(ctx))
+		defer stop()
+		first, firstErr, more := next()
+		for other, err := range merge(ctx, parts[1:]) {
+			for more && err == nil && (firstErr != nil || !first.at.After(other.at)) {
+				if !yield(first, firstErr) {
+					return
+				}
+				first, firstErr, more = next()
+			}
+			if !yield(other, err) {
+				return
+			}
+		}
+		for more && yield(first, firstErr) {
+			first, firstErr, more = next()
+		}
+	}
+}
