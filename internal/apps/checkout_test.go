@@ -1,13 +1,17 @@
 package apps_test
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/testkit/testapp"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -201,4 +205,54 @@ func TestReportedLabelBeatsAnImportedOne(t *testing.T) {
 	r.sendAs("fraud_label", true, labelOf(0, true, time.Hour, false), labelOf(1, true, time.Hour, false))
 	r.sendHistory("fraud_label", labelOf(1, false, 0, true), labelOf(2, true, 0, true))
 	r.want("risk", 1.0, "s")
+}
+
+// batchSizes notes the size of each batch, and the most batches that were on their way at once.
+type batchSizes struct {
+	routing.Router
+	sizes      []int
+	open, most atomic.Int64
+}
+
+func (r *batchSizes) Publish(ctx context.Context, shard uint64, b *actors.Batch, wait bool) error {
+	r.sizes = append(r.sizes, len(b.Events))
+	r.most.Store(max(r.most.Load(), r.open.Add(1)))
+	done := b.Done
+	b.Done = func(b *actors.Batch) {
+		r.open.Add(-1)
+		done(b)
+	}
+	return r.Router.Publish(ctx, shard, b, wait)
+}
+
+func TestCostlyEventsLeaveRoomForOtherTurns(t *testing.T) {
+	const pattern = `      - {name: bot, when: "agent.matches('^[a-z]{1,900}x$')", then: review}`
+	r := newLabelRig(t, 1, checkout+pattern)
+	send := func(prefix, agent string, waitAll bool) *batchSizes {
+		req := &appv1.SendEventsRequest{App: "a", Event: "sale", WaitAll: waitAll}
+		for i := range 100 {
+			req.Events = append(req.Events, fmt.Sprintf(`{"id":"%s%d","card":"%[1]s","agent":%[3]q}`, prefix, i, agent))
+		}
+		b, err := r.Prepare(t.Context(), req)
+		r.must(err)
+		router := &batchSizes{Router: r.node.Router()}
+		b.StartVia(t.Context(), router, false, waitAll)
+		res, err := b.Wait(t.Context())
+		r.must(err)
+		for i, d := range res.Decisions {
+			if seen := testapp.FeaturesOf(d)["card.n"]; d.Id != fmt.Sprint(prefix, i) || seen != int64(i) {
+				t.Fatalf("the decision %d has the id %s and saw %v events", i, d.Id, seen)
+			}
+		}
+		return router
+	}
+	if got := send("short", "curl", false); len(got.sizes) != 1 {
+		t.Errorf("ordinary events went in the batches %v", got.sizes)
+	}
+	for _, waitAll := range []bool{false, true} {
+		got := send(fmt.Sprint("long", waitAll), strings.Repeat("a", 4000), waitAll)
+		if slices.Max(got.sizes) > 10 || got.most.Load() != 1 {
+			t.Errorf("costly events went in the batches %v, up to %d at once", got.sizes, got.most.Load())
+		}
+	}
 }

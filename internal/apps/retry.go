@@ -2,6 +2,7 @@ package apps
 
 import (
 	"context"
+	"slices"
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
@@ -27,9 +28,8 @@ func (b *Batch) resolveRetries(ctx context.Context) error {
 		}
 	}
 	b.options.Started = true
-	b.startCommits(ctx, originals)
-	for _, commit := range b.commits {
-		results, err := commit.Wait(ctx)
+	for events := range slices.Chunk(originals, MaxEvents) {
+		results, err := b.caller.StartCommit(ctx, events, b.options).Wait(ctx)
 		if err != nil {
 			return err
 		}
@@ -39,7 +39,6 @@ func (b *Batch) resolveRetries(ctx context.Context) error {
 		b.running = append(b.running, retries[:len(results)]...)
 		retries = retries[len(results):]
 	}
-	b.commits = nil
 	return nil
 }
 

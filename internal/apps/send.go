@@ -21,7 +21,12 @@ import (
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
-const maxBatchIDBytes = 200
+const (
+	maxBatchIDBytes = 200
+	// maxCommitSteps bounds the work of the expressions in one commit, during which a shard runs no other turn. It takes
+	// about a fifth of a second.
+	maxCommitSteps = 20_000_000
+)
 
 // Batch is checked events of one app and type.
 type Batch struct {
@@ -33,6 +38,8 @@ type Batch struct {
 	source   string
 	template actors.Event
 	events   []actors.Event
+	// steps is the estimate for the costliest event.
+	steps int64
 	// version is the number of the active one.
 	version  uint32
 	upgraded bool
@@ -45,11 +52,12 @@ type Batch struct {
 	caller  shardcall.Caller
 	options shardcall.CommitOptions
 	waitAll bool
-	// running has the indexes of the events in commits, which have not been awaited.
-	running []int
-	commits []*shardcall.Commit
-	results []actors.Result
-	err     error
+	// running has the indexes of the current wave's events, and finished counts those that have their result.
+	running  []int
+	finished int
+	commits  []*shardcall.Commit
+	results  []actors.Result
+	err      error
 }
 
 // NewBatch returns an empty batch.
@@ -102,6 +110,7 @@ func (b *Batch) Add(json, fallbackID string) *plan.FieldError {
 	if b.waves != nil {
 		b.waves.add(len(b.events), b.routed, row, e.Key, e.Time/1000)
 	}
+	b.steps = max(b.steps, b.routed.Steps(row))
 	b.events = append(b.events, e)
 	return nil
 }
@@ -223,14 +232,24 @@ func (b *Batch) StartVia(ctx context.Context, router routing.Router, bulk, waitA
 	b.startCommits(ctx, b.events)
 }
 
+// startCommits commits costly events in small parts, one after another, so that other apps get their turns in between.
 func (b *Batch) startCommits(ctx context.Context, all []actors.Event) {
-	for events := range slices.Chunk(all, MaxEvents) {
+	size := int(min(MaxEvents, max(1, maxCommitSteps/(1+b.steps))))
+	for events := range slices.Chunk(all, size) {
+		if size < MaxEvents && len(b.commits) > 0 {
+			b.AwaitCommit(ctx)
+			b.options.Started = true
+		}
+		if b.err != nil {
+			return
+		}
 		b.commits = append(b.commits, b.caller.StartCommit(ctx, events, b.options))
 	}
 }
 
 func (b *Batch) startWave(ctx context.Context) {
 	b.running, b.waves.all = b.waves.all[0], b.waves.all[1:]
+	b.finished = 0
 	events := make([]actors.Event, len(b.running))
 	for n, i := range b.running {
 		events[n] = b.events[i]
@@ -242,14 +261,15 @@ func (b *Batch) startWave(ctx context.Context) {
 // AwaitCommit returns when the owners have committed the events that have started, or have failed to. [Batch.Wait] has
 // the outcome.
 func (b *Batch) AwaitCommit(ctx context.Context) {
-	for done := 0; len(b.commits) > 0 && b.err == nil; b.commits = b.commits[1:] {
+	for ; len(b.commits) > 0 && b.err == nil; b.commits = b.commits[1:] {
 		var results []actors.Result
 		if results, b.err = b.commits[0].Wait(ctx); b.waves == nil {
 			b.results = append(b.results, results...)
 			continue
 		}
 		for _, r := range results {
-			b.results[b.running[done]], done = r, done+1
+			b.results[b.running[b.finished]] = r
+			b.finished++
 		}
 	}
 }

@@ -42,6 +42,6 @@ decide:
       - {name: stuffing, when: ip.users >= 10, then: deny}
       - {name: guessing, when: user.failures >= 5, then: deny}
       - {name: model, when: risk > 0.5, then: challenge, shadow: true}
-      - {name: stranger, when: new_device && abroad, then: challenge}
+      - {name: stranger, when: has(new_device) && new_device && abroad, then: challenge}
     otherwise: allow
     blocked: deny

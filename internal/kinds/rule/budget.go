@@ -38,14 +38,24 @@ func NewBudget(fields []any) Budget { return Budget{fields: fields} }
 // available returns the most steps that one call may take. It leaves half of the rest to the later calls.
 func (b *Budget) available() int64 {
 	if b.total == 0 {
-		bytes := 0
-		for _, field := range b.fields {
-			text, _ := field.(string)
-			bytes += len(text)
-		}
-		b.total = baseSteps + stepsPerByte*int64(min(bytes, maxCountedBytes))
+		b.total = baseSteps + stepsPerByte*textBytes(b.fields)
 	}
 	return max(smallSteps, (b.total-b.spent)/2)
+}
+
+func textBytes(fields []any) int64 {
+	bytes := 0
+	for _, field := range fields {
+		text, _ := field.(string)
+		bytes += len(text)
+	}
+	return int64(min(bytes, maxCountedBytes))
+}
+
+// EstimateSteps returns about the most steps of some expressions, with a total weight and a number of budgets.
+func EstimateSteps(fields []any, weight, budgets int64) int64 {
+	bytes := textBytes(fields)
+	return min(weight*(1+bytes), budgets*(baseSteps+stepsPerByte*bytes))
 }
 
 // spend takes some steps if they are available.

@@ -21,7 +21,9 @@ type Expression struct {
 	// Type is the type of the result.
 	Type *cel.Type
 	// Uses has the indexes of the variables that the expression names.
-	Uses          []int
+	Uses []int
+	// Weight estimates its most steps for each byte of an event's text.
+	Weight        int64
 	program       cel.Program
 	slots         map[string]slot
 	variableCount int
@@ -88,5 +90,6 @@ func (e *Expression) compile(env *cel.Env, tree *cel.Ast, p *planner) (checked *
 	}
 	e.Type = checked.OutputType()
 	e.program, fault = p.plan(env, checked)
+	e.Weight = int64(p.calls + p.patternSize)
 	return checked, fault
 }

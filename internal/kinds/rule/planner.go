@@ -27,6 +27,7 @@ type planner struct {
 	refusal     *Fault
 	warnings    []*Fault
 	patternSize int
+	calls       int
 }
 
 func (p *planner) refuse(id int64, format string, args ...any) {
@@ -56,6 +57,7 @@ func (p *planner) decorate(i interpreter.InterpretableV2) (interpreter.Interpret
 	if !isCall || len(original.Args()) == 0 {
 		return i, nil
 	}
+	p.calls++
 	name, args := original.Function(), original.Args()
 	last := args[len(args)-1]
 	constant := constantOf(last)

@@ -7,6 +7,21 @@ import (
 	"github.com/granary-dev/granary/internal/kinds/rule"
 )
 
+// compile compiles one of the event's expressions.
+func (e *Event) compile(text string, variables []rule.Variable) (*rule.Expression, *rule.Fault) {
+	expression, fault := rule.NewExpression(text, variables)
+	if fault == nil {
+		e.weight += expression.Weight
+	}
+	return expression, fault
+}
+
+// Steps estimates the most work of an event's expressions in the turn of its owner.
+func (e *Event) Steps(row Row) int64 {
+	const decisionBudgets = 3 // derived values, live rules and shadow rules
+	return rule.EstimateSteps(row, e.weight, int64(decisionBudgets+len(e.Targets)))
+}
+
 func (s *source) selects(row Row, budget *rule.Budget) bool {
 	if s.where == nil {
 		return true
@@ -15,11 +30,11 @@ func (s *source) selects(row Row, budget *rule.Budget) bool {
 	return result == true
 }
 
-// CheckConditions refuses a new event for which a where or the value of a label exceeds a limit or overflows. Neither
+// checkConditions refuses a new event for which a where or the value of a label exceeds a limit or overflows. Neither
 // has a place to report that, so the event would be missing from a feature without a trace.
 //
 // All conditions share one budget here. Any part of them then fits too, as in a delivery or a backfill.
-func (e *Event) CheckConditions(row Row, now time.Time) *FieldError {
+func (e *Event) checkConditions(row Row, now time.Time) *FieldError {
 	const reason = "%s %s overflows or exceeds the limits of expressions for this event; send smaller values, or " +
 		"simplify the condition"
 	if e.time >= 0 && row[e.time] == nil {

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"encoding/json"
 	"fmt"
 	"math"
 	"reflect"
@@ -106,7 +107,8 @@ func TestCheckConditions(t *testing.T) {
 		{Row{"1", "c", long, int64(1)}, "the where of card.odd"},
 		{Row{"1", "c", "short", int64(math.MaxInt64)}, "the value of the label bad"},
 	} {
-		fault := e.CheckConditions(c.row, now)
+		text, _ := json.Marshal(map[string]any{"id": c.row[0], "card": c.row[1], "text": c.row[2], "cents": c.row[3]})
+		_, fault := e.Check(string(text), now)
 		if (fault == nil) != (c.want == "") || fault != nil && !strings.HasPrefix(fault.Reason, c.want) {
 			t.Errorf("%.20v: got %v, want %q", c.row, fault, c.want)
 		}

@@ -63,7 +63,7 @@ func (v *Version) compileDecider(e *Event, variables []rule.Variable) *rule.Faul
 	}
 	variables = slices.Concat(variables, spec.ModelVariables(v.Spec, e.Name))
 	for _, r := range declared.Rules {
-		condition, fault := rule.NewExpression(r.When, variables)
+		condition, fault := e.compile(r.When, variables)
 		if fault != nil {
 			return fault
 		}

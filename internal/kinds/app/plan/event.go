@@ -31,11 +31,13 @@ type Event struct {
 	Labels []*Label
 	Gives  []*LabelSource
 
-	byID     map[uint32]int
-	app      string
-	fields   map[string]int
-	members  []*member
-	trims    bool
+	byID    map[uint32]int
+	app     string
+	fields  map[string]int
+	members []*member
+	trims   bool
+	// weight is the sum over all its expressions.
+	weight   int64
 	id, time int // indexes of fields, or -1
 	owners   []*Target
 	derived  []*rule.Expression

@@ -204,7 +204,7 @@ func (v *Version) compileEvent(declared *appv1.EventSpec) (*Event, *rule.Fault) 
 		if !slices.Contains(d.Events, declared.Name) {
 			continue
 		}
-		expression, fault := rule.NewExpression(d.Expression, variables)
+		expression, fault := e.compile(d.Expression, variables)
 		if fault != nil {
 			return nil, fault
 		}
@@ -226,7 +226,7 @@ func (v *Version) compileSeries(e *Event, t *Target) (fault *rule.Fault) {
 			source.label = v.Label(f.Label)
 		}
 		if f.Where != "" {
-			if source.where, fault = rule.NewExpression(f.Where, spec.FieldVariables(e.EventSpec)); fault != nil {
+			if source.where, fault = e.compile(f.Where, spec.FieldVariables(e.EventSpec)); fault != nil {
 				return fault
 			}
 		}
