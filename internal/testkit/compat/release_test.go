@@ -5,11 +5,13 @@ package compat
 import (
 	"encoding/json"
 	"errors"
+	"flag"
 	"fmt"
 	"log"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -20,6 +22,7 @@ import (
 var releases = []*release{
 	{commit: "d99b8ba", clusterVersion: 1},
 	{commit: "d2191f5", clusterVersion: 4},
+	{commit: "228a2a28", clusterVersion: 5},
 }
 
 // current is the working tree.
@@ -34,7 +37,23 @@ type release struct {
 // seals reports whether the release has sealed history. Those that do also have the features of [application].
 func (r *release) seals() bool { return r.clusterVersion >= clusterversion.Storage }
 
+// hasApps reports whether the release can run a [checkout]. Apps came with cluster version 5.
+func (r *release) hasApps() bool { return r.clusterVersion >= clusterversion.RowSegments }
+
+// selectReleases drops the releases that -run leaves out by naming others, so that they are not built.
+func selectReleases() {
+	flag.Parse()
+	pattern := flag.Lookup("test.run").Value.String()
+	named := slices.DeleteFunc(slices.Clone(releases), func(r *release) bool {
+		return !strings.Contains(pattern, r.commit)
+	})
+	if len(named) > 0 {
+		releases = named
+	}
+}
+
 func TestMain(m *testing.M) {
+	selectReleases()
 	var err error
 	if current.source, err = filepath.Abs("../../.."); err != nil {
 		log.Fatal(err)

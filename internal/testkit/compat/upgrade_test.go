@@ -30,6 +30,10 @@ func TestRollingUpgrade(t *testing.T) {
 			u := newSealedUpgrade(c, old)
 			replace, afterUpgrade = u.replace, u.finish
 		}
+		var app *appUpgrade
+		if old.hasApps() {
+			app = newAppUpgrade(c, old)
+		}
 		counters := &counters{cluster: c}
 		counters.check(1)
 		for _, step := range []struct {
@@ -43,15 +47,25 @@ func TestRollingUpgrade(t *testing.T) {
 			must(t, c.hasVersion(old.clusterVersion))
 		}
 		counters.check(1)
-		c.expectNoApps(c.nodes[0])
-
 		last := c.nodes[2]
+		if old.hasApps() {
+			app.expectAnswers(c.nodes[0], app.want)
+			c.expectNoNewForms(c.nodes[0], last)
+			app.startBackfill(last)
+		} else {
+			c.expectNoApps(c.nodes[0])
+		}
+
 		replace(last, current)
 		testkit.SucceedsSoon(c.t, func() error { return c.hasVersion(current.clusterVersion) })
 		testkit.SucceedsSoon(c.t, func() error { return counters.query(2) })
 		c.compact(last)
 		afterUpgrade()
-		c.expectApps(last)
+		if old.hasApps() {
+			app.finish(last)
+		} else {
+			c.expectApps(last)
+		}
 		counters.check(2)
 		c.awaitConsistencyChecks()
 

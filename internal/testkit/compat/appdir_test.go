@@ -1,0 +1,69 @@
+//go:build compat
+
+package compat
+
+import (
+	"encoding/json"
+	"syscall"
+	"testing"
+
+	"github.com/granary-dev/granary/cmd/granary/fleet"
+)
+
+func TestAppDirectory(t *testing.T) {
+	eachRelease(t, func(t *testing.T, old *release) {
+		if !old.hasApps() {
+			t.Skip("the release has no apps")
+		}
+		c, backups := startCluster(t, old, standalone), "file://"+t.TempDir()
+		n := c.nodes[0]
+
+		// The history is sealed. The later decisions and the backfill stay in the log.
+		a := newCheckout(c, old, n)
+		run(t, "", old.binary, "storage", "compact", "--wait", "--target", n.API)
+		a.write(n)
+		want, preview := c.settled(func() object { return a.read(n) }), a.preview(n)
+		run(t, "", old.binary, "backup", "create", backups, "--target", n.API)
+		a.startBackfill(n)
+		c.stop(n, syscall.SIGKILL)
+		c.verifyEveryTurn(n)
+
+		c.start(n, current)
+		c.awaitHealthy()
+		a.awaitBackfill(n)
+		a.expectAnswers(n, want)
+		c.compact(n)
+		c.replace(n, current) // empties the caches
+		a.expectAnswers(n, want)
+		a.resume(n)
+		c.expectNewForms(n)
+		c.stop(n, syscall.SIGTERM)
+		c.verifyEveryTurn(n)
+
+		n = c.spare
+		c.nodes = []*fleet.Node{n}
+		run(t, "", current.binary, "backup", "verify", backups)
+		run(t, "", current.binary, "restore", backups, "--data-dir", n.Data)
+		c.start(n, current)
+		c.awaitHealthy()
+		a.expectAnswers(n, want)
+		a.expectPreview(n, preview)
+		a.resume(n)
+		c.stop(n, syscall.SIGTERM)
+		c.verifyEveryTurn(n)
+	})
+}
+
+// verifyEveryTurn also checks that verify has replayed all turns, because it skips those whose logic it lacks.
+func (c *cluster) verifyEveryTurn(n *fleet.Node) {
+	c.t.Helper()
+	var report struct {
+		Turns json.Number
+		Unrun object
+	}
+	out := run(c.t, "", current.binary, "verify", "--data-dir", n.Data, "-o=json")
+	must(c.t, json.Unmarshal([]byte(out), &report))
+	turns, _ := report.Turns.Int64()
+	must(c.t, expect(turns > historyPayments && len(report.Unrun) == 0, "verify has skipped turns: %s", out))
+	c.t.Logf("replayed %d turns", turns)
+}
