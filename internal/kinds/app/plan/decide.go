@@ -266,9 +266,7 @@ func inputOf(value any, categories []string) float64 {
 		}
 		return 0
 	case string:
-		if i := slices.Index(categories, v); i >= 0 {
-			return float64(i)
-		}
+		return trees.Category(categories, v)
 	}
 	return math.NaN()
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/granary-dev/granary/grains/portable"
+	"github.com/granary-dev/granary/internal/base/spreadsheet"
 	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
 	treesv1 "github.com/granary-dev/granary/proto/granary/trees/v1"
 )
@@ -79,6 +80,23 @@ func bit(b bool) uint32 {
 		return 1
 	}
 	return 0
+}
+
+// Category returns the input that stands for a text, or NaN if the model does not know it. A model that was trained on
+// an exported CSV file knows some texts only with their guard for spreadsheets.
+func Category(categories []string, text string) float64 {
+	guarded := -1
+	for i, category := range categories {
+		if category == text {
+			return float64(i)
+		} else if len(category) == 1+len(text) && category[0] == '\'' && category[1:] == text {
+			guarded = i
+		}
+	}
+	if guarded < 0 || spreadsheet.Guard(text) == text {
+		return math.NaN()
+	}
+	return float64(guarded)
 }
 
 func code(input *treesv1.Input, x float64) float64 {

@@ -36,6 +36,18 @@ func TestTransformsStayFinite(t *testing.T) {
 }
 
 // BenchmarkScore uses 200 trees and many different rows, so that the CPU cannot learn the paths.
+func TestCategoriesOfAnExportedCSVFile(t *testing.T) {
+	categories := []string{"'0742", "K1A", "'+47 22", "'-1", "-1", "'s-Gravenhage", "'=A1"}
+	for text, want := range map[string]float64{
+		"0742": 0, "'0742": 0, "K1A": 1, "+47 22": 2, "'-1": 3, "-1": 4, "=A1": 6,
+		"s-Gravenhage": math.NaN(), "742": math.NaN(), "0743": math.NaN(), "": math.NaN(),
+	} {
+		if got := Category(categories, text); got != want && !(math.IsNaN(got) && math.IsNaN(want)) {
+			t.Errorf("%q: got %v, want %v", text, got, want)
+		}
+	}
+}
+
 func BenchmarkScore(b *testing.B) {
 	const inputs, rows = 30, 1024
 	m, err := randomModel(200, inputs)
