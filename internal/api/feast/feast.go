@@ -68,6 +68,9 @@ func (s *Service) getOnlineFeatures(ctx context.Context, req *pb.GetOnlineFeatur
 			column := &pb.Column{Name: name, Values: make([]*appv1.Value, len(rows))}
 			for j, row := range rows {
 				column.Values[j] = row.Values[i]
+				if slices.Contains(row.Cut, uint32(i)) {
+					column.Cut = append(column.Cut, uint32(j))
+				}
 			}
 			res.Features = append(res.Features, column)
 		}

@@ -85,6 +85,15 @@ func TestOnlineFeatures(t *testing.T) {
 		{"metadata": {"feature_names": ["pair_key", "sales"]}, "results": [
 			{"values": ["2/c"], "statuses": ["PRESENT"]}, {"values": [1], "statuses": ["PRESENT"]}]}`)
 
+	huge := `{"at":400,"user":4,"item":"c","price":1.7e308,"more":` +
+		strings.Repeat("[", 30_000) + strings.Repeat("]", 30_000) + "}"
+	c.Send("sale", huge, huge)
+	expect(request("web_shop_user:spend web_shop_user:prices", `"user":[3,4]`), 200, `
+		{"metadata": {"feature_names": ["user", "spend", "prices"]}, "results": [
+			{"values": [3, 4], "statuses": ["PRESENT", "PRESENT"]},
+			{"values": [null, null], "statuses": ["NULL_VALUE", "INVALID"]},
+			{"values": [null, [1.7e+308, 1.7e+308]], "statuses": ["NULL_VALUE", "PRESENT"]}]}`)
+
 	const sales, ada = "web_shop_user:sales", `"user":[1]`
 	expect(request("web_shop_usr:sales", ada), 404, `did you mean "web_shop_user"`)
 	expect(request("store_user:sales", ada), 404, "name it APP_ENTITY")

@@ -95,9 +95,11 @@ func render(req *pb.GetOnlineFeaturesRequest, res *pb.GetOnlineFeaturesResponse)
 	times := slices.Repeat([]string{res.Time.AsTime().Format(time.RFC3339)}, len(req.Entities[0].Values))
 	for _, column := range slices.Concat(req.Entities, res.Features) {
 		r := result{Timestamps: times}
-		for _, value := range column.Values {
+		for row, value := range column.Values {
 			v, status := feastValue(plan.FromProto(value)), "PRESENT"
-			if v == nil {
+			if v == nil && slices.Contains(column.Cut, uint32(row)) {
+				status = "INVALID"
+			} else if v == nil {
 				status = "NULL_VALUE"
 			}
 			r.Values, r.Statuses = append(r.Values, v), append(r.Statuses, status)

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/granary-dev/granary/internal/testkit"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 )
@@ -112,4 +113,62 @@ func TestDecisionTablesTakeNoReleasedName(t *testing.T) {
 	if fmt.Sprint(got) != want {
 		t.Errorf("listed %v, want %s", got, want)
 	}
+}
+
+// holdingOut has a model of one tree, which gives 0.9 to the postcode that a CSV export writes as '0742.
+const holdingOut = `
+app: pay
+events:
+  payment: {fields: {id: int, at: time, card: string, zip: string, stopped: string}, id: id, time: at}
+entities: {card: {key: card, features: {tries: {count: payment}}}}
+labels: {fraud: {of: payment, otherwise: false, after: 1h}}
+models: {risk: {file: m.txt}}
+decide: {payment: {holdout: 0.25, rules: [{name: risky, when: risk > 0.5, then: decline}]}}
+`
+
+var postcodeModel = strings.ReplaceAll(`tree version=v4 num_class=1 num_tree_per_iteration=1 max_feature_idx=0
+objective=regression feature_names=zip feature_infos=-1:0:1  Tree=0 num_leaves=2 num_cat=1 split_feature=0 threshold=0
+decision_type=1 left_child=-1 right_child=-2`, " ", "\n") + `
+leaf_value=0.9 0.1
+leaf_weight=1 1
+leaf_count=1 1
+cat_boundaries=0 1
+cat_threshold=1
+
+
+end of trees
+
+parameters:
+
+end of parameters
+
+pandas_categorical:[["'0742", "K1A"]]
+`
+
+func TestStopColumns(t *testing.T) {
+	f := start(t, "{app: pay, events: {e: {fields: {k: int}}}, entities: {k: {key: k, features: {n: {count: e}}}}}")
+	f.must(f.ApplyApp(t.Context(), &appv1.ApplyAppRequest{Source: holdingOut,
+		Files: []*appv1.ModelFile{{Path: "m.txt", Data: []byte(postcodeModel)}}}))
+	f.AwaitBackfill()
+	events := []string{`{"id":100,"at":"2019-08-01","card":"ada","zip":"K1A"}`}
+	for id := range 40 {
+		events = append(events, fmt.Sprintf(`{"id":%d,"at":"2019-07-01","card":"ada","zip":"0742","stopped":"own"}`, id))
+	}
+	f.Send("payment", events...)
+	f.expect(`SELECT DISTINCT outcome, risk, stopped, stopped_2, holdout_weight FROM pay_payment_decisions ORDER BY 1, 2`,
+		"approve 0.1 NULL 0 1; approve 0.9 own 0 4; decline 0.9 own 1 1")
+	const training = "SELECT DISTINCT stopped_2, holdout_weight, fraud FROM pay_payment_features WHERE id < 100 ORDER BY 1"
+	f.expect(training, "0 4 0; 1 1 NULL")
+	f.expect("SELECT * FROM pay_payment_features WHERE id = 100",
+		"2019-08-01 00:00:00 100 2019-08-01 00:00:00 ada K1A NULL 0 NULL 0 1")
+
+	for id := range 40 {
+		f.Send("fraud_label", fmt.Sprintf(`{"id":%d}`, id))
+	}
+	f.expect(training, "0 4 1; 1 1 1")
+
+	f.must(f.SendEvents(t.Context(), &appv1.SendEventsRequest{App: "pay", Event: "payment", History: true,
+		Events: []string{`{"id":200,"at":"2019-07-01","card":"ada","zip":"0742"}`}}))
+	f.expect("SELECT outcome, stopped_2, holdout_weight FROM pay_payment_decisions WHERE id = 200", "decline 0 1")
+	f.expect("SELECT stopped_2, fraud FROM pay_payment_features WHERE id = 200", "0 0")
 }

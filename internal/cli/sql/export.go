@@ -42,14 +42,16 @@ when it is complete. Until then the rows are kept in TMPDIR.
 
 Table columns keep their types, and an expression gets a type that holds all of its values exactly. If there is none,
 the export fails. --type sets a column's type: integer, unsigned, real, boolean, text, timestamp, json or blob.
-Timestamps are truncated to microseconds, with a warning if that drops digits.
+Timestamps are truncated to microseconds, and a column with both integers and reals is written as reals. A warning says
+if that drops digits.
 
-A FILE that ends in .csv gets CSV, as from "granary sql -o csv".
+A FILE that ends in .csv gets CSV, as from "granary sql -o csv". Prefer Parquet for training: it keeps texts and types.
 
 JSON output: file, rows, bytes, columns (name, type).`,
 		Example: `  granary export account --to accounts.parquet
   granary export 'SELECT key, max(time) AS t FROM account_charged GROUP BY key' --type t=timestamp --to last.parquet
-  granary export payments_payment_features --to training.csv
+  granary export payments_payment_features --to training.parquet
+  granary export payments_payment_decisions --to decisions.csv
   granary export -f training.sql -p until:timestamp=2026-03-01 --to training.parquet`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if e.path == "" || e.path == "-" {
@@ -166,11 +168,15 @@ func (c *sqlClient) writeParquet(ctx context.Context, request *sqlv1.StreamQuery
 	if line.Clear(); err != nil {
 		return 0, nil, err
 	}
-	truncated := spool.Truncated()
+	truncated, rounded := spool.Truncated(), spool.Rounded()
 	for _, column := range spool.Columns() {
 		if n := truncated[column.Name]; n > 0 {
 			fmt.Fprintf(c.Err, "warning: column %q: %s truncated to microseconds; --nanoseconds keeps all digits\n",
 				column.Name, cli.Plural(n, "time"))
+		}
+		if n := rounded[column.Name]; n > 0 {
+			fmt.Fprintf(c.Err, "warning: column %q: %s above 2^53 rounded, because the column also has reals; CSV keeps "+
+				"all digits\n", column.Name, cli.Plural(n, "integer"))
 		}
 	}
 	return spool.Rows(), spool.Columns(), nil

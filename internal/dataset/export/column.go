@@ -26,6 +26,10 @@ var (
 	nanos  = &encoding{sqlv1.ColumnType_COLUMN_TYPE_TIMESTAMP, parquet.Timestamp(parquet.Nanosecond), toNanos}
 )
 
+// rounded is the last resort for a column with both reals and integers that no double equals. A sum of integers becomes
+// such a column when it overflows in one row.
+var rounded = &encoding{sqlv1.ColumnType_COLUMN_TYPE_REAL, parquet.Leaf(parquet.DoubleType), toRounded}
+
 // storageClasses suit any column. Text is first, so it is the type of an expression without values.
 var storageClasses = []*encoding{
 	{sqlv1.ColumnType_COLUMN_TYPE_TEXT, parquet.String(), toText},
@@ -45,10 +49,11 @@ type column struct {
 	name       string
 	candidates []*encoding // those that hold every value so far, best first
 	truncated  int64       // values that micros has shortened
+	inexact    int64       // integers that no double equals
 }
 
 func newColumn(name string, declared, required sqlv1.ColumnType, nanoseconds bool) *column {
-	c := &column{name: name, candidates: append(encodingsOf(declared), storageClasses...)}
+	c := &column{name: name, candidates: slices.Concat(encodingsOf(declared), storageClasses, []*encoding{rounded})}
 	if required != sqlv1.ColumnType_COLUMN_TYPE_UNSPECIFIED {
 		c.candidates = encodingsOf(required)
 	}
@@ -76,6 +81,9 @@ func (c *column) observe(v *sqlv1.Value) error {
 	if len(c.candidates) == 0 {
 		return fmt.Errorf("%s does not fit the column's type, %s; CAST the values to one type in the query",
 			describe(v), TypeName(before.logical))
+	}
+	if is[*sqlv1.Value_Integer](v) && !isDouble(v.GetInteger()) {
+		c.inexact++
 	}
 	if c.encoding() != micros {
 		c.truncated = 0
@@ -121,10 +129,16 @@ func toInteger(v *sqlv1.Value) (parquet.Value, bool) {
 
 func toReal(v *sqlv1.Value) (parquet.Value, bool) {
 	if is[*sqlv1.Value_Integer](v) {
-		f := float64(v.GetInteger())
-		return parquet.DoubleValue(f), f < 1<<63 && int64(f) == v.GetInteger()
+		return parquet.DoubleValue(float64(v.GetInteger())), isDouble(v.GetInteger())
 	}
 	return parquet.DoubleValue(v.GetReal()), is[*sqlv1.Value_Real](v)
+}
+
+func isDouble(n int64) bool { return float64(n) < 1<<63 && int64(float64(n)) == n }
+
+func toRounded(v *sqlv1.Value) (parquet.Value, bool) {
+	converted, exact := toReal(v)
+	return converted, exact || is[*sqlv1.Value_Integer](v)
 }
 
 func toBlob(v *sqlv1.Value) (parquet.Value, bool) {

@@ -2,7 +2,7 @@
 //
 // A SQLite column may hold a different type in every row, and a Parquet column has one type. Rows are therefore spooled
 // to disk, and each column gets a type that holds all of its values exactly, except that timestamps are
-// microseconds by default.
+// microseconds by default, and that integers are rounded in a column that also has reals.
 package export
 
 import (
@@ -85,6 +85,17 @@ func (s *Spool) Truncated() map[string]int64 {
 	for _, c := range s.columns {
 		if c.truncated > 0 {
 			counts[c.name] = c.truncated
+		}
+	}
+	return counts
+}
+
+// Rounded returns how many integers lose digits, by column name.
+func (s *Spool) Rounded() map[string]int64 {
+	counts := map[string]int64{}
+	for _, c := range s.columns {
+		if c.encoding() == rounded {
+			counts[c.name] = c.inexact
 		}
 	}
 	return counts

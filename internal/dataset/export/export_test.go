@@ -91,8 +91,9 @@ func TestTypes(t *testing.T) {
 		{"timestamp", values{text(second), text(nano)}, "MICROS) 1000000,0"},
 		{"timestamp", values{text("1969-12-31 23:59:59.9999999"), text("9999-01-01 00:00:00")}, "MICROS) -1,2533707648"},
 		{"timestamp", values{text(nano), text("soon")}, "STRING " + nano},
-		{"", values{integer(1<<53 + 1), double(0.5)}, "row 2: the real number 0.5 does not fit"},
-		{"", values{double(0.5), integer(math.MaxInt64)}, "row 2: the integer 9223372036854775807 does not fit"},
+		{"", values{integer(1<<53 + 1), double(0.5)}, "DOUBLE 9.007199254740992e+15,0.5"},
+		{"integer", values{double(1e19), integer(math.MaxInt64)}, "DOUBLE 1e+19,9.223372036854776e+18"},
+		{"real", values{integer(math.MaxInt64)}, "INT(64,true) 9223372036854775807"},
 		{"", values{integer(1), text("1")}, `row 2: the text "1" does not fit`},
 	} {
 		declared, _ := ParseType(c.declared)
@@ -130,6 +131,23 @@ func TestTimestampUnit(t *testing.T) {
 		if got += fmt.Sprint(read(t, f), " ", s.Truncated()); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
+	}
+}
+
+func TestRoundedIntegersAreCounted(t *testing.T) {
+	s, err := NewSpool([]*sqlv1.Column{{Name: "mixed"}, {Name: "integers"}, {Name: "exact"}}, nil, false)
+	must(t, err)
+	defer s.Close()
+	for _, row := range []values{
+		{integer(math.MaxInt64), integer(math.MaxInt64), integer(1 << 60)},
+		{double(1e19), integer(1), double(1e19)},
+		{integer(1<<53 + 1), integer(2), integer(3)},
+		{integer(4), {}, {}},
+	} {
+		must(t, s.Add(&sqlv1.Row{Values: row}))
+	}
+	if got := fmt.Sprint(s.Rounded()); got != "map[mixed:2]" {
+		t.Errorf("got %s, want 2 in mixed", got)
 	}
 }
 

@@ -2,6 +2,7 @@ package sql
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"google.golang.org/grpc/codes"
@@ -117,6 +118,8 @@ var flagColumns = []column{
 type flagger struct {
 	table string
 	names map[int]string // by slot
+	// texts has the slots of the texts and lists that the statement reads.
+	texts []int
 	// all is set if the statement reads the flags, which then cover every feature.
 	all, allowIncomplete bool
 }
@@ -129,10 +132,36 @@ func newFlagger(r *read) flagger {
 			f.names[c.slot] = c.name
 		}
 	}
+	for _, i := range r.columns {
+		if c := &r.table.columns[i]; c.get == nil && c.slot >= flagSlots && c.textual() {
+			f.texts = append(f.texts, c.slot)
+		}
+	}
 	return f
 }
 
-// flag lists a value that is not exact. An incomplete one fails a statement that could not tell it from the others.
+// maxRowText keeps a row within the limits of a result and of a sort, however many long texts its features return.
+const maxRowText = 2 << 20
+
+// fit replaces the texts and lists for which a row has no room by NULL, and lists them as incomplete.
+func (f flagger) fit(values []any) {
+	room := maxRowText
+	for _, slot := range f.texts {
+		if list, ok := values[slot].([]any); ok {
+			values[slot] = string(appendComputed(nil, list))
+		}
+		text, _ := values[slot].(string)
+		if len(text) <= room {
+			room -= len(text)
+			continue
+		}
+		values[slot] = nil
+		f.flag(values, slot, aggregate.Cut)
+	}
+}
+
+// flag lists a value that is not exact. One that lacks history fails a statement that could not tell it from the
+// others. One that was cut or has overflowed does not, because a single event can cause that.
 func (f flagger) flag(values []any, slot int, precision aggregate.Precision) {
 	list := approximateSlot
 	switch {
@@ -144,9 +173,11 @@ func (f flagger) flag(values []any, slot int, precision aggregate.Precision) {
 				"WHERE %s IS NULL to omit such rows, or select that column to accept them",
 			f.table, f.names[slot], f.names[incompleteSlot])}
 		return
-	case precision == aggregate.Incomplete:
+	case precision >= aggregate.Incomplete:
 		list = incompleteSlot
 	}
 	names, _ := values[list].([]any)
-	values[list] = append(names, f.names[slot])
+	if !slices.Contains(names, any(f.names[slot])) {
+		values[list] = append(names, f.names[slot])
+	}
 }

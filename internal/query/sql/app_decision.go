@@ -5,10 +5,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"iter"
+	"math"
 	"slices"
 	"time"
 
 	"github.com/granary-dev/granary/internal/apps/history"
+	"github.com/granary-dev/granary/internal/apps/training"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	appplan "github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -20,9 +22,10 @@ import (
 )
 
 var (
-	judgmentField  = wireFieldNamed(&pb.Routing{}, "judgment")
-	routedAtField  = wireFieldNamed(&pb.Routing{}, "time")
-	recheckedField = wireFieldNamed(&pb.Recheck{}, "event")
+	judgmentField     = wireFieldNamed(&pb.Routing{}, "judgment")
+	routedAtField     = wireFieldNamed(&pb.Routing{}, "time")
+	eventHistoryField = wireFieldNamed(&pb.Event{}, "history")
+	recheckedField    = wireFieldNamed(&pb.Recheck{}, "event")
 )
 
 // decisionPart is a column that is computed from a decision.
@@ -54,6 +57,18 @@ var decisionParts = []decisionPart{
 	part("scores", typeJSON, scores).hidden(),
 }
 
+// stopColumns come last in a table, and last in the right to a name, so that no released column moves or is renamed.
+func stopColumns(firstSlot int) []column {
+	return []column{{name: "stopped", declared: typeBoolean, slot: firstSlot},
+		{name: "holdout_weight", declared: typeReal, slot: firstSlot + 1}}
+}
+
+func appendStopValues(values []any, declared *appplan.Event, e training.Event) []any {
+	return append(values, e.Stopped(declared), e.Weight())
+}
+
+const stopSlots = 2
+
 func orNull(s string) any {
 	if s == "" {
 		return nil
@@ -80,8 +95,9 @@ func encoded(v any) any {
 func contributions(d *appv1.Decision) any {
 	all := []map[string]any{}
 	for _, c := range d.Contributions {
+		effect := max(-math.MaxFloat32, min(c.Effect, math.MaxFloat32)) // JSON has no infinity
 		all = append(all,
-			map[string]any{"model": c.Model, "feature": c.Feature, "value": appplan.FromProto(c.Value), "effect": c.Effect})
+			map[string]any{"model": c.Model, "feature": c.Feature, "value": appplan.FromProto(c.Value), "effect": effect})
 	}
 	return encoded(all)
 }
@@ -105,8 +121,8 @@ func scorePart(model string) decisionPart {
 	}}
 }
 
-// decidedEvent returns the encoded Event of a record. A Recheck decides if the event's own turn could not.
-func decidedEvent(row *scan.Row) []byte {
+// eventOf returns the encoded Event of a record. A Recheck decides if the event's own turn could not.
+func eventOf(row *scan.Row) []byte {
 	if row.Type == app.RecheckType {
 		return recheckedField.bytesIn(row.Data)
 	}
@@ -119,7 +135,7 @@ func decidedTime(row *scan.Row) int64 {
 	return int64(at.number) * 1000
 }
 
-// The values of a decision are the flags, the parts, and the columns of the event's plan.
+// The values of a decision are the flags, the parts, the columns of the event's plan, and the stopColumns.
 func (a App) decisionTable(e *appplan.Event) *Table {
 	parts := slices.Clip(decisionParts)
 	for _, m := range a.Active.Spec.Models {
@@ -130,14 +146,12 @@ func (a App) decisionTable(e *appplan.Event) *Table {
 	columns := append(slices.Clip(flagColumns), ownerColumn, positionColumn, timeColumn,
 		metadata("event_time", typeTimestamp, func(r *scan.Row, b *[]byte) value {
 			return timestamp(b, time.Unix(0, decidedTime(r)))
-		}),
-		metadata("json", typeJSON, func(r *scan.Row, _ *[]byte) value {
-			return text(eventJSONField.bytesIn(decidedEvent(r)))
-		}).hide())
+		}), jsonColumn)
 	for i, p := range parts {
 		p.slot = flagSlots + i
 		columns = append(columns, p.column)
 	}
+	stops := stopColumns(flagSlots + len(parts) + len(e.Columns))
 	planned := planColumns(e, flagSlots+len(parts))
 	if i := spec.Index(e.Fields, e.Id); e.Id == "id" { // the decision has it
 		planned = slices.Delete(planned, i, i+1)
@@ -145,10 +159,10 @@ func (a App) decisionTable(e *appplan.Event) *Table {
 	return &Table{
 		Description: fmt.Sprintf("Decisions of the app %s on each %s, with the features that they saw", a.name(), e.Name),
 		Type:        sqlv1.TableType_TABLE_TYPE_EVENT, Scan: history.Request(a.name(), app.EventType, app.RecheckType),
-		columns: resolveNames(append(columns, planned...)), unlisted: e.Decider == nil, eventTime: decidedTime,
+		columns: resolveNames(slices.Concat(columns, planned, stops)), unlisted: e.Decider == nil, eventTime: decidedTime,
 		has: func(row *scan.Row) bool {
 			return len(judgmentField.bytesIn(row.Value)) > 0 && a.owns(row) &&
-				string(eventTypeField.bytesIn(decidedEvent(row))) == e.Name
+				string(eventTypeField.bytesIn(eventOf(row))) == e.Name
 		},
 		source: func(ctx context.Context, r *read) iter.Seq2[batch, error] {
 			return computedBy(ctx, r, decisionValues(r, e, parts))
@@ -168,7 +182,7 @@ func decisionValues(r *read, e *appplan.Event, parts []decisionPart) func(*scan.
 	parse := slices.Contains(used[first:first+len(e.Fields)], true)
 	features := flagger.all || slices.Contains(used[first+len(e.Fields):], true)
 	return func(row *scan.Row) ([]any, error) {
-		values, judgment := make([]any, len(used)), &pb.Judgment{}
+		values, judgment := make([]any, len(used), len(used)+stopSlots), &pb.Judgment{}
 		if err := judgment.UnmarshalVT(judgmentField.bytesIn(row.Value)); err != nil {
 			return nil, err
 		}
@@ -178,7 +192,7 @@ func decisionValues(r *read, e *appplan.Event, parts []decisionPart) func(*scan.
 			}
 		}
 		if parse {
-			copy(values[first:], e.Read(string(eventJSONField.bytesIn(decidedEvent(row)))))
+			copy(values[first:], e.Read(string(eventJSONField.bytesIn(eventOf(row)))))
 		}
 		if features {
 			precisions := make([]aggregate.Precision, len(e.Columns))
@@ -187,6 +201,7 @@ func decisionValues(r *read, e *appplan.Event, parts []decisionPart) func(*scan.
 				flagger.flag(values, first+i, precision)
 			}
 		}
-		return values, nil
+		sent, _ := eventHistoryField.find(eventOf(row))
+		return appendStopValues(values, e, training.Event{History: sent.number != 0, Judgment: judgment}), nil
 	}
 }

@@ -202,7 +202,12 @@ func (r *entityReader) values(ctx context.Context, row *scan.Row) ([]any, error)
 		r.flagger.flag(values, r.slots[i], aggregate.Approximate)
 	}
 	for _, i := range features.Incomplete {
-		r.flagger.flag(values, r.slots[i], aggregate.Incomplete)
+		precision := aggregate.Incomplete
+		if slices.Contains(features.Cut, i) {
+			precision = aggregate.Cut
+		}
+		r.flagger.flag(values, r.slots[i], precision)
 	}
+	r.flagger.fit(values)
 	return values, nil
 }

@@ -38,6 +38,9 @@ var (
 	ownerColumn = metadata("owner", typeText, func(r *scan.Row, _ *[]byte) value {
 		return text(r.Key[bytes.IndexByte(r.Key, '/')+1:])
 	}).hide()
+	jsonColumn = metadata("json", typeJSON, func(r *scan.Row, _ *[]byte) value {
+		return text(readableJSON(eventJSONField.bytesIn(eventOf(r))))
+	}).hide()
 )
 
 // owns reports whether a record is of the app, and not of a deleted one with its name.
@@ -47,8 +50,7 @@ func (a App) owns(row *scan.Row) bool {
 }
 
 func (a App) eventTable(e *appplan.Event) *Table {
-	json := metadata("json", typeJSON, func(r *scan.Row, _ *[]byte) value { return text(eventJSONField.bytesIn(r.Data)) })
-	columns := []column{json.hide(), ownerColumn, positionColumn, timeColumn, eventTimeColumn}
+	columns := []column{jsonColumn, ownerColumn, positionColumn, timeColumn, eventTimeColumn}
 	for i, f := range e.Fields {
 		columns = append(columns, appColumn(f.Name, f.Type, false, i))
 	}

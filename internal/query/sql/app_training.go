@@ -18,7 +18,8 @@ import (
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 )
 
-// The values of a training set are the flags, these, the columns of the event's plan, and each label with its time.
+// The values of a training set are the flags, these, the columns of the event's plan, each label with its time,
+// and the stopColumns.
 const (
 	jsonSlot = flagSlots + iota
 	eventTimeSlot
@@ -27,6 +28,8 @@ const (
 )
 
 func labelSlot(e *appplan.Event, label int) int { return firstFieldSlot + len(e.Columns) + 2*label }
+
+func firstStopSlot(e *appplan.Event) int { return labelSlot(e, len(e.Labels)) }
 
 func (a App) trainingTable(e *appplan.Event) *Table {
 	columns := append(slices.Clip(flagColumns), column{name: "json", declared: typeJSON, slot: jsonSlot}.hide(),
@@ -44,6 +47,9 @@ func (a App) trainingTable(e *appplan.Event) *Table {
 			label.rank = decisionRank // such a field is a file's label column, which an import leaves empty
 		}
 		columns = append(columns, label, column{name: l.Name + "_time", declared: typeTimestamp, slot: label.slot + 1}.hide())
+	}
+	if e.Decider != nil {
+		columns = append(columns, stopColumns(firstStopSlot(e))...)
 	}
 	return &Table{
 		Description: fmt.Sprintf("Training set of the app %s: each %s with the features before it", a.name(), e.Name),
@@ -83,8 +89,9 @@ func (a App) trainingSet(ctx context.Context, r *read, e *appplan.Event, yield f
 		if err != nil {
 			return err
 		}
-		values := make([]any, labelSlot(e, len(e.Labels)))
-		values[jsonSlot], values[eventTimeSlot], values[idSlot] = row.JSON, time.UnixMicro(row.Time), orNull(row.ID)
+		values := make([]any, firstStopSlot(e), firstStopSlot(e)+stopSlots)
+		values[jsonSlot] = string(readableJSON([]byte(row.JSON)))
+		values[eventTimeSlot], values[idSlot] = time.UnixMicro(row.Time), orNull(row.ID)
 		copy(values[firstFieldSlot:], row.Values)
 		for _, i := range q.Columns {
 			f := flagger
@@ -99,6 +106,8 @@ func (a App) trainingSet(ctx context.Context, r *read, e *appplan.Event, yield f
 				values[labelSlot(e, i)+1] = time.UnixMicro(label.Time)
 			}
 		}
+		values = appendStopValues(values, e, row.Event)
+		flagger.fit(values)
 		if !yield(batch{[]scan.Row{{Key: []byte(row.Owner), Seq: row.Seq, Time: row.Arrived}}, [][]any{values}}, nil) {
 			break
 		}

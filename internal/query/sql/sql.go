@@ -194,7 +194,8 @@ func (s *Statement) connect(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	return errors.Join(stats.Register(s.conn), s.registerPercentiles(), s.conn.SetAuthorizer(s.authorize),
+	return errors.Join(stats.Register(s.conn), s.registerPercentiles(), s.registerOverflowSafe(),
+		s.conn.SetAuthorizer(s.authorize),
 		s.conn.CreateCollation(timeCollation, s.times.compare), s.conn.CreateCollation(hiddenTimeCollation, s.times.compare))
 }
 

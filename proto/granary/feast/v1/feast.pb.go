@@ -148,7 +148,9 @@ type Column struct {
 	// The name of a join key or feature.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// The values. One without a member is null.
-	Values        []*v1.Value `protobuf:"bytes,2,rep,name=values,proto3" json:"values,omitempty"`
+	Values []*v1.Value `protobuf:"bytes,2,rep,name=values,proto3" json:"values,omitempty"`
+	// In a response, the rows whose value is a text that was cut, or a null that stands for an overflow.
+	Cut           []uint32 `protobuf:"varint,3,rep,packed,name=cut,proto3" json:"cut,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -197,6 +199,13 @@ func (x *Column) GetValues() []*v1.Value {
 	return nil
 }
 
+func (x *Column) GetCut() []uint32 {
+	if x != nil {
+		return x.Cut
+	}
+	return nil
+}
+
 var File_granary_feast_v1_feast_proto protoreflect.FileDescriptor
 
 const file_granary_feast_v1_feast_proto_rawDesc = "" +
@@ -208,10 +217,11 @@ const file_granary_feast_v1_feast_proto_rawDesc = "" +
 	"\x12full_feature_names\x18\x03 \x01(\bR\x10fullFeatureNames\"\x81\x01\n" +
 	"\x19GetOnlineFeaturesResponse\x124\n" +
 	"\bfeatures\x18\x01 \x03(\v2\x18.granary.feast.v1.ColumnR\bfeatures\x12.\n" +
-	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"K\n" +
+	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"]\n" +
 	"\x06Column\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12-\n" +
-	"\x06values\x18\x02 \x03(\v2\x15.granary.app.v1.ValueR\x06values2|\n" +
+	"\x06values\x18\x02 \x03(\v2\x15.granary.app.v1.ValueR\x06values\x12\x10\n" +
+	"\x03cut\x18\x03 \x03(\rR\x03cut2|\n" +
 	"\fFeastService\x12l\n" +
 	"\x11GetOnlineFeatures\x12*.granary.feast.v1.GetOnlineFeaturesRequest\x1a+.granary.feast.v1.GetOnlineFeaturesResponseB?Z=github.com/granary-dev/granary/proto/granary/feast/v1;feastv1b\x06proto3"
 
