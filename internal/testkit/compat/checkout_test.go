@@ -80,12 +80,13 @@ func (a *checkout) apply(n *fleet.Node) object {
 		object{"source": text, "files": []object{{"path": "model.txt", "data": model}}})
 }
 
-// send returns the decisions once every entity has the events.
+// send returns the decisions. It waits until every entity has a single event. In a batch, that would take a round trip
+// between shards for each one.
 func (a *checkout) send(n *fleet.Node, event string, events ...string) (decisions []any) {
 	a.t.Helper()
 	for batch := range slices.Chunk(events, 50) {
 		response := a.retry(n, appService+"SendEvents",
-			object{"app": "checkout", "event": event, "events": batch, "waitAll": true, "batchId": batch[0]})
+			object{"app": "checkout", "event": event, "events": batch, "waitAll": len(events) == 1, "batchId": batch[0]})
 		must(a.t, expect(response["conflicts"] == nil, "conflicts in %v: %v", batch, response["conflicts"]))
 		decided, _ := response["decisions"].([]any)
 		decisions = append(decisions, decided...)
