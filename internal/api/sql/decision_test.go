@@ -90,7 +90,7 @@ func TestLabelColumns(t *testing.T) {
 	f.expect(labels+" WHERE at = '2019-07-01 12:01'", "0 0")
 	f.Send("chargeback", `{"payment":4}`)
 	f.Send("fraud_label", `{"id":1,"value":false,"at":"2019-07-01 13:02:00"}`)
-	f.expect(labels, "0 NULL; 0 0; 0 NULL; 1 NULL")
+	f.expect(labels, "0 NULL; 0 0; NULL NULL; 1 NULL") // the third was declined
 	f.at = before
 	f.expect(labels, "1 NULL; NULL 0; NULL NULL")
 }
