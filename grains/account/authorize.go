@@ -49,6 +49,9 @@ func authorize(t *grains.Turn, s *accountv1.Account, e *accountv1.Authorize, a *
 		openReview(t, s, &entityv1.OpenReview{Payment: decided, Features: score.Features})
 	}
 	t.Send("merchant/"+e.Merchant, &merchantv1.Attempted{TransactionId: e.TransactionId, Outcome: a.Outcome})
+	if a.ReportsStop {
+		t.Send(fraud.TrainerGrain, &fraudv1.Example{AtMicros: tx.at, Stopped: true})
+	}
 	return nil
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/window"
+	"github.com/granary-dev/granary/internal/kinds/learn"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 )
 
@@ -43,6 +44,9 @@ func TestAuthorizeIsWhatChargedWouldBe(t *testing.T) {
 				effects := 2
 				if !told.Decision.Approved {
 					effects++ // its case in the review queue
+				}
+				if told.Decision.Outcome == accountv1.Outcome_OUTCOME_DECLINE && learn.ReportsStop(nil, told.AtMicros) {
+					effects++ // the report to the trainer
 				}
 				if len(out.Effects) != effects {
 					rt.Fatalf("want %d effects: %+v", effects, out)

@@ -9,6 +9,7 @@ import (
 	"github.com/granary-dev/granary/grains/window"
 	"github.com/granary-dev/granary/internal/kinds/fraud"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
+	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
 	merchantv1 "github.com/granary-dev/granary/proto/granary/merchant/v1"
 )
 
@@ -17,12 +18,31 @@ var earlier = []grains.Logic[*accountv1.Account]{
 	{Version: 1, Handlers: handlers{grains.On(chargedV1), grains.On(labelledV1), grains.On(authorizeV1)}},
 	{Version: 2, Handlers: handlers{grains.On(chargedV2), grains.On(labelledV1), grains.On(authorizeV1)}},
 	{Version: 3, Handlers: handlers{
-		grains.On(v3.charged), grains.On(v3.labelled), grains.On(authorizeV3), grains.On(refunded),
+		grains.On(v3.charged), grains.On(v3.labelledByTime), grains.On(authorizeV3), grains.On(refunded),
 		fraud.OnSent(publishAlert),
+	}},
+	{Version: 4, Handlers: handlers{
+		grains.On(current.charged), grains.On(current.labelledByTime), grains.On(refunded),
+		grains.OnRead(fraud.AuthorizeLookups, assessV4, authorize),
+		fraud.OnSent(suspected), grains.Query(profile),
 	}},
 }
 
 const v3 logic = 0
+
+// labelledByTime gives an imported label the same rank as any other.
+func (g logic) labelledByTime(t *grains.Turn, s *accountv1.Account, e *accountv1.Labelled) error {
+	return g.applyLabel(t, s, e, false)
+}
+
+// assessV4 reports no stop, because a trainer of that time would take it for an example.
+func assessV4(r *grains.Reader, s *accountv1.Account, e *accountv1.Authorize) (*fraudv1.Assessment, error) {
+	a, err := assess(r, s, e)
+	if err == nil {
+		a.ReportsStop = false
+	}
+	return a, err
+}
 
 // authorizeV3 sends the features to the merchant, and a scorer replies.
 func authorizeV3(t *grains.Turn, s *accountv1.Account, e *accountv1.Authorize) error {

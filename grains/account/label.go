@@ -14,17 +14,30 @@ import (
 
 type dispute = accountv1.Ledger_Dispute
 
-// labelled keeps the latest label of a transaction and reports a change to its merchant or, if the transaction was
+func labelled(t *grains.Turn, s *accountv1.Account, e *accountv1.Labelled) error {
+	return current.applyLabel(t, s, e, e.History)
+}
+
+// replaces reports whether a label wins over an earlier one, which may be nil. An import makes up its labels' times.
+func replaces(next, earlier *dispute) bool {
+	if earlier != nil && next.Imported != earlier.Imported {
+		return earlier.Imported
+	}
+	return next.LabelledAtMicros >= earlier.GetLabelledAtMicros()
+}
+
+// applyLabel keeps the latest label of a transaction and reports a change to its merchant or, if the transaction was
 // not charged, to the trainer.
-func (g logic) labelled(t *grains.Turn, s *accountv1.Account, e *accountv1.Labelled) error {
+func (g logic) applyLabel(t *grains.Turn, s *accountv1.Account, e *accountv1.Labelled, imported bool) error {
 	l, id := ledgerOf(s), hash64(e.TransactionId)
 	c := l.find(id)
 	label, err := g.resolveLabel(t, l, c, e)
 	if err != nil {
 		return err
 	}
+	label.Imported = imported
 	previous := currentLabel(s, l, c, id)
-	if label.LabelledAtMicros < previous.GetLabelledAtMicros() {
+	if !replaces(label, previous) {
 		return nil
 	}
 
@@ -35,7 +48,7 @@ func (g logic) labelled(t *grains.Turn, s *accountv1.Account, e *accountv1.Label
 	}
 	// A cleared charge has the label's time only in seconds, and would order labels differently from its case.
 	if c != nil && !e.Fraud && !previous.GetFraud() && l.dispute(id) == nil && !slices.Contains(l.ReviewIds, id) {
-		c.setCleared(label.LabelledAtMicros) // most labels are of this sort, and take no space
+		c.setCleared(label) // most labels are of this sort, and take no space
 	} else {
 		l.setDispute(label)
 	}
@@ -131,7 +144,7 @@ func currentLabel(s *accountv1.Account, l ledger, c charge, id uint64) *dispute 
 	}
 	if c != nil {
 		if at, ok := c.clearedAt(); ok {
-			return &dispute{LabelledAtMicros: at}
+			return &dispute{AtMicros: c.at(), LabelledAtMicros: at, Imported: c.clearedByImport()}
 		}
 	}
 	if i := slices.Index(s.LabelHashes, id); i >= 0 { // from an earlier version

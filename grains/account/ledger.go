@@ -37,6 +37,9 @@ const (
 	chargeSizeV3   = 41
 )
 
+// importedBit is the top bit of the time, which no time reaches. It is set if the genuine label was imported.
+const importedBit = 1 << 55
+
 var extraBytes = feature.Account.Size() - feature.AccountV1.Size()
 
 var le = binary.LittleEndian
@@ -47,7 +50,7 @@ func (c charge) set(from, to int, value int64) {
 	copy(c[from:to], le.AppendUint64(make([]byte, 0, 8), uint64(value)))
 }
 
-func (c charge) at() int64     { return c.get(offsetTime, offsetCents) }
+func (c charge) at() int64     { return c.get(offsetTime, offsetCents) &^ importedBit }
 func (c charge) cents() int64  { return c.get(offsetCents, offsetCurrency) }
 func (c charge) currency() int { return int(c[offsetCurrency]) }
 
@@ -66,8 +69,15 @@ func (c charge) clearedAt() (at int64, ok bool) {
 	return c.at() + (seconds-1)*1e6, seconds > 0
 }
 
-func (c charge) setCleared(at int64) {
-	le.PutUint32(c[offsetCleared:], uint32(min(1+(at-c.at())/1e6, math.MaxUint32)))
+func (c charge) clearedByImport() bool { return c.get(offsetTime, offsetCents)&importedBit != 0 }
+
+func (c charge) setCleared(label *dispute) {
+	at := c.at()
+	le.PutUint32(c[offsetCleared:], uint32(min(1+(label.LabelledAtMicros-at)/1e6, math.MaxUint32)))
+	if label.Imported {
+		at |= importedBit
+	}
+	c.set(offsetTime, offsetCents, at)
 }
 
 type ledger struct{ *accountv1.Ledger }

@@ -42,6 +42,10 @@ func openReview(t *grains.Turn, s *accountv1.Account, e *entityv1.OpenReview) {
 // markReview passes a label on to its transaction's case, if there is one.
 func (l ledger) markReview(t *grains.Turn, id uint64, label *dispute) {
 	if i := slices.Index(l.ReviewIds, id); i >= 0 {
-		t.Send(review.Grain(l.ReviewKeys[i]), &entityv1.MarkReview{Fraud: label.Fraud, Time: label.LabelledAtMicros})
+		mark := &entityv1.MarkReview{Fraud: label.Fraud, Time: label.LabelledAtMicros}
+		if label.Imported { // a case goes by time alone, and no other label is before the transaction
+			mark.Time = label.AtMicros
+		}
+		t.Send(review.Grain(l.ReviewKeys[i]), mark)
 	}
 }

@@ -32,6 +32,9 @@ type Query struct {
 	Journaled map[string]bool
 	// SpecOf returns an earlier version, or nil if it is gone. A score counts only if its version had the same model.
 	SpecOf func(version uint32) (*appv1.Spec, error)
+	// ClosedLoop is for events of one type that all took place, and that each arrive at their own time. It also decides
+	// on those from From on as if every decision were obeyed.
+	ClosedLoop bool
 
 	// These are as in [training.Query].
 	WithJSON      bool
@@ -45,6 +48,8 @@ type Result struct {
 	*training.Row
 	// Decision has no features of its own.
 	Decision *appv1.Decision
+	// Obeyed is the decision of the closed loop, in which stopped events get no label. It needs [Query.ClosedLoop].
+	Obeyed *appv1.Decision
 }
 
 // Run reads the app's events of all types, and then yields the results in order of event time.
@@ -56,7 +61,8 @@ func Run(ctx context.Context, q Query, events iter.Seq2[training.Event, error]) 
 			rows.Columns = append(rows.Columns, i)
 		}
 		r := newRun(q)
-		if len(r.trainers) == 0 {
+		loop := newClosedLoop(r)
+		if len(r.trainers) == 0 && !q.ClosedLoop {
 			rows.From = q.From
 		}
 		for row, err := range rows.Rows(ctx, events) {
@@ -67,7 +73,13 @@ func Run(ctx context.Context, q Query, events iter.Seq2[training.Event, error]) 
 				yield(Result{}, err)
 				return
 			}
-			if decision := r.decide(row); row.Time >= q.From && !yield(Result{row, decision}, nil) {
+			result := Result{Row: row}
+			if q.ClosedLoop {
+				result.Obeyed = loop.decide(row)
+			}
+			result.Decision = r.decide(row, row.History || q.ClosedLoop)
+			r.learn(row, result.Decision, row.Judgment.GetDecision())
+			if row.Time >= q.From && !yield(result, nil) {
 				return
 			}
 		}
@@ -111,12 +123,26 @@ func newRun(q Query) *run {
 		if i < 0 {
 			i, r.trainers = len(r.trainers), append(r.trainers, newTrainer(v, v.Label(m.Label)))
 		}
-		r.held = append(r.held, &r.trainers[i].held)
+		r.held = append(r.held, r.trainers[i].held)
 	}
 	return r
 }
 
-func (r *run) decide(row *training.Row) *appv1.Decision {
+// fork returns a run that goes on from the same models and samples.
+func (r *run) fork() *run {
+	f := newRun(r.Query)
+	for i, t := range r.trainers {
+		f.trainers[i] = t.clone()
+		for m, held := range r.held {
+			if held == t.held {
+				f.held[m] = f.trainers[i].held
+			}
+		}
+	}
+	return f
+}
+
+func (r *run) decide(row *training.Row, history bool) *appv1.Decision {
 	for _, t := range r.trainers {
 		t.advance(row.Time, row.Time >= r.From)
 	}
@@ -126,12 +152,15 @@ func (r *run) decide(row *training.Row) *appv1.Decision {
 			r.takeJournaled(i, actual.Scores)
 		}
 	}
-	decision := d.Decide(plan.Input{ID: row.ID, Row: row.Values, Precisions: row.Precisions, Models: r.trained,
-		Lists: r.Lists, Now: r.ListsAt, History: row.History})
+	return d.Decide(plan.Input{ID: row.ID, Row: row.Values, Precisions: row.Precisions, Models: r.trained,
+		Lists: r.Lists, Now: r.ListsAt, History: history})
+}
+
+// learn offers a decided row to the trainers. Only the decision that was obeyed, if any, has stopped it or held it out.
+func (r *run) learn(row *training.Row, decision, obeyed *appv1.Decision) {
 	for _, t := range r.trainers {
-		t.add(r.Event, row, d.Probability(decision, t.label))
+		t.add(r.Event, row, obeyed, r.Event.Decider.Probability(decision, t.label))
 	}
-	return decision
 }
 
 // takeJournaled replaces a model by one without trees, which returns its journaled score.

@@ -11,6 +11,7 @@ import (
 	"github.com/granary-dev/granary/internal/apps/training"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
 )
@@ -19,8 +20,8 @@ import (
 type trainer struct {
 	app   string
 	label uint32
-	state pb.Trainer
-	held  pb.Models
+	state *pb.Trainer
+	held  *pb.Models
 	// pending has the labels that are not known yet, in order of time.
 	pending []*pb.Offer
 
@@ -29,8 +30,8 @@ type trainer struct {
 }
 
 func newTrainer(v *plan.Version, label *plan.Label) *trainer {
-	t := &trainer{app: v.Spec.App, label: label.Id, state: pb.Trainer{Offline: true}}
-	app.Configure(t, t.app, &t.state, plan.Training(v.Spec, label.LabelSpec))
+	t := &trainer{app: v.Spec.App, label: label.Id, state: &pb.Trainer{Offline: true}, held: &pb.Models{}}
+	app.Configure(t, t.app, t.state, plan.Training(v.Spec, label.LabelSpec))
 	return t
 }
 
@@ -56,40 +57,45 @@ func (t *trainer) Send(_ string, msg proto.Message) {
 func (t *trainer) advance(until int64, live bool) {
 	for ; len(t.pending) > 0 && t.pending[0].Time <= until; t.pending[0], t.pending = nil, t.pending[1:] {
 		t.now = max(t.now, t.pending[0].Time)
-		app.Offer(t, t.app, &t.state, t.pending[0])
+		app.Offer(t, t.app, t.state, t.pending[0])
 	}
 	for live && t.reminder != nil && t.remindAt <= until {
 		reminder := t.reminder
 		t.now, t.reminder = max(t.now, t.remindAt), nil
-		app.Learner(t.app, &t.state).Remind(t, t.state.Sample, reminder)
+		app.Learner(t.app, t.state).Remind(t, t.state.Sample, reminder)
 	}
 	t.now = until
 }
 
-// add offers a decided event, and schedules its labels.
-func (t *trainer) add(event *plan.Event, row *training.Row, probability float32) {
-	key := plan.CaseKey(t.app, event.Name, row.ID)
+// add offers a decided event, and schedules its labels. The decision is the one that was obeyed, or nil.
+func (t *trainer) add(event *plan.Event, row *training.Row, obeyed *appv1.Decision, probability float32) {
+	e := app.Evidence{Key: plan.CaseKey(t.app, event.Name, row.ID), Time: row.Time, Decision: obeyed}
 	if row.ID == "" {
-		key += fmt.Sprint(row.Owner, " ", row.Seq)
+		e.Key += fmt.Sprint(row.Owner, " ", row.Seq)
 	}
-	weight := app.Preselect(t.held.Sampler, key, row.Time, probability)
-	var values []byte
+	weight := e.Preselect(t.held.Sampler, probability)
 	if weight > 0 {
-		values = event.EncodeValues(row.Values, row.Precisions)
-		app.Offer(t, t.app, &t.state, &pb.Offer{Example: app.Unlabelled(key, row.Time, values, probability, weight),
-			Time: row.Time})
+		e.Values = event.EncodeValues(row.Values, row.Precisions)
+		app.Offer(t, t.app, t.state, e.Unlabelled(probability, weight))
 	}
 	was := false
 	for _, label := range row.Changes {
-		if label.Id != t.label || weight == 0 && !was && !label.Value {
+		if label.Id != t.label || !e.Reports(label, weight > 0, was) {
 			continue
-		} else if values == nil {
-			values = event.EncodeValues(row.Values, row.Precisions)
 		}
-		offer := &pb.Offer{Example: app.Labelled(key, row.Time, values, label.Value), Time: label.Time}
+		if e.Values == nil {
+			e.Values = event.EncodeValues(row.Values, row.Precisions)
+		}
 		i, _ := slices.BinarySearchFunc(t.pending, label.Time+1, func(o *pb.Offer, at int64) int {
 			return cmp.Compare(o.Time, at)
 		})
-		t.pending, was = slices.Insert(t.pending, i, offer), label.Value
+		t.pending, was = slices.Insert(t.pending, i, e.Labelled(label)), label.Value
 	}
+}
+
+// clone returns a trainer that goes on independently.
+func (t *trainer) clone() *trainer {
+	c := *t
+	c.state, c.held, c.pending = proto.CloneOf(t.state), proto.CloneOf(t.held), slices.Clone(t.pending)
+	return &c
 }

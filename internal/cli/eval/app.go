@@ -67,9 +67,8 @@ type AppPlan struct {
 	selection *FraudPlan
 	view      *dataset.PaymentView
 	steps     iter.Seq2[dataset.AppStep, error]
-	// ranked has the indexes of the models to rank, and decisions an element for each case.
-	ranked    []int
-	decisions []*appv1.Decision
+	// ranked has the indexes of the models to rank.
+	ranked []int
 }
 
 // Plan selects the tested rows as [PlanFraud] does. The schema has read the rows.
@@ -115,21 +114,22 @@ func (a *App) rankedModels() (indexes []int) {
 // Run decides on the rows, and trains the models as their labels arrive. It reports each phase with its share done.
 func (p *AppPlan) Run(ctx context.Context, progress func(phase string, done, total int)) (*FraudResult, error) {
 	r, cases := &p.selection.result, p.selection.cases
+	var open, closed []*appv1.Decision // one for each case
 	for result, err := range p.backtest(ctx, progress) {
 		if err != nil {
 			return nil, err
 		}
 		progress("decided", int(result.Seq)+1, r.Replayed)
-		if n := len(p.decisions); n < len(cases) && cases[n].row == int(result.Seq) {
-			result.Decision.Contributions = nil // to save memory
-			p.decisions = append(p.decisions, result.Decision)
+		if n := len(open); n < len(cases) && cases[n].row == int(result.Seq) {
+			result.Decision.Contributions, result.Obeyed.Contributions = nil, nil // to save memory
+			open, closed = append(open, result.Decision), append(closed, result.Obeyed)
 		}
 	}
-	if len(p.decisions) != len(cases) {
-		return nil, fmt.Errorf("the backtest decided on %d of the %d tested rows", len(p.decisions), len(cases))
+	if len(open) != len(cases) {
+		return nil, fmt.Errorf("the backtest decided on %d of the %d tested rows", len(open), len(cases))
 	}
 	progress("measuring", 0, 0)
-	p.measure()
+	p.measure(open, closed)
 	return r, nil
 }
 
@@ -156,6 +156,6 @@ func (p *AppPlan) backtest(ctx context.Context, progress func(string, int, int))
 			}
 		}
 	}
-	return backtest.Run(ctx, backtest.Query{App: p.plan, Event: p.Event, From: r.From.UnixMicro(), Models: p.models},
-		events)
+	q := backtest.Query{App: p.plan, Event: p.Event, From: r.From.UnixMicro(), Models: p.models, ClosedLoop: true}
+	return backtest.Run(ctx, q, events)
 }

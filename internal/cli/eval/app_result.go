@@ -44,26 +44,16 @@ func (p *AppPlan) terms() terms {
 	return t
 }
 
-func (p *AppPlan) measure() {
-	r, cases := &p.selection.result, p.selection.cases
-	s := &scoredSet{terms: r.terms, entities: []string{r.terms.account}, priced: p.view.Amount != "",
-		declining: outcome(p.strictest()), models: p.rankers(), detectors: p.detectors(), marks: p.marks()}
-	if p.view.Merchant != "" {
-		s.entities = append(s.entities, p.view.Merchant)
+// measure takes the decisions of the open and of the closed loop.
+func (p *AppPlan) measure(open, closed []*appv1.Decision) {
+	r := &p.selection.result
+	r.Quality = p.quality(open)
+	r.ClosedLoop = &ClosedLoop{Quality: p.quality(closed)}
+	for _, d := range closed {
+		r.ClosedLoop.Stopped += indicator(d.Stopped)
+		r.ClosedLoop.HeldOut += indicator(d.Holdout != nil)
 	}
-	s.unscored = len(p.ranked) == 0
-	for i, c := range cases {
-		d := p.decisions[i]
-		c.entities, c.outcome, c.rule = c.entities[:len(s.entities)], outcome(d.Outcome), d.Rule
-		if !s.unscored && d.Scores[p.ranked[0]].Value != nil {
-			score := d.Scores[p.ranked[0]]
-			c.probability, c.model = *score.Value, max(1, score.Training)
-		}
-		s.cases = append(s.cases, c.scoredCase)
-	}
-	s.addBaselines(cases, s.priced && p.view.Merchant != "", p.view.Account != "")
-	r.Quality = s.measure()
-	r.Verdict = r.verdict()
+	r.setVerdict()
 	r.notes = append(r.notes, "The positives are the events whose label "+p.Labels[0]+" is true. A rule flags every "+
 		"event that meets its condition, even if an earlier rule decides.")
 	if n := p.selection.unlabelled; n > 0 {
@@ -72,10 +62,31 @@ func (p *AppPlan) measure() {
 	}
 }
 
+func (p *AppPlan) quality(decisions []*appv1.Decision) Quality {
+	r, cases := &p.selection.result, p.selection.cases
+	s := &scoredSet{terms: r.terms, entities: []string{r.terms.account}, priced: p.view.Amount != "",
+		declining: outcome(p.strictest()), models: p.rankers(decisions), detectors: p.detectors(decisions), marks: p.marks()}
+	if p.view.Merchant != "" {
+		s.entities = append(s.entities, p.view.Merchant)
+	}
+	s.unscored = len(p.ranked) == 0
+	for i, c := range cases {
+		d := decisions[i]
+		c.entities, c.outcome, c.rule = c.entities[:len(s.entities)], outcome(d.Outcome), d.Rule
+		if !s.unscored && d.Scores[p.ranked[0]].Value != nil {
+			score := d.Scores[p.ranked[0]]
+			c.probability, c.model = *score.Value, max(1, score.Training)
+		}
+		s.cases = append(s.cases, c.scoredCase)
+	}
+	s.addBaselines(cases, s.priced && p.view.Merchant != "", p.view.Account != "")
+	return s.measure()
+}
+
 // rankers ranks an app without a model by its outcomes.
-func (p *AppPlan) rankers() (models []ranker) {
+func (p *AppPlan) rankers(decisions []*appv1.Decision) (models []ranker) {
 	for _, i := range p.ranked {
-		models = append(models, ranker{p.Event.Decider.Models[i].Name, column(p.decisions, func(d *appv1.Decision) float64 {
+		models = append(models, ranker{p.Event.Decider.Models[i].Name, column(decisions, func(d *appv1.Decision) float64 {
 			if d.Scores[i].Value == nil {
 				return math.Inf(-1)
 			}
@@ -86,22 +97,22 @@ func (p *AppPlan) rankers() (models []ranker) {
 		return models
 	}
 	strictest, otherwise := p.strictest(), p.Event.Decider.Otherwise
-	return []ranker{{"rules", column(p.decisions, func(d *appv1.Decision) float64 {
+	return []ranker{{"rules", column(decisions, func(d *appv1.Decision) float64 {
 		return float64(indicator(d.Outcome != otherwise) + indicator(d.Outcome == strictest))
 	})}}
 }
 
-func (p *AppPlan) detectors() (detectors []detector) {
+func (p *AppPlan) detectors(decisions []*appv1.Decision) (detectors []detector) {
 	for _, name := range p.outcomes() {
 		detectors = append(detectors,
-			detector{"outcome " + name, column(p.decisions, func(d *appv1.Decision) bool { return d.Outcome == name })})
+			detector{"outcome " + name, column(decisions, func(d *appv1.Decision) bool { return d.Outcome == name })})
 	}
 	for _, r := range p.Event.Decider.Rules {
 		method := "rule " + r.Name
 		if r.Shadow {
 			method = "shadow " + method
 		}
-		detectors = append(detectors, detector{method, column(p.decisions, func(d *appv1.Decision) bool {
+		detectors = append(detectors, detector{method, column(decisions, func(d *appv1.Decision) bool {
 			return slices.Contains(d.Matched, r.Name) || slices.Contains(d.Shadow.GetMatched(), r.Name)
 		})})
 	}

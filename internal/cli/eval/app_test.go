@@ -56,23 +56,22 @@ func readLogins(t *testing.T, schema *dataset.AppSchema, file string) *dataset.S
 	return set
 }
 
-func planLogins(t *testing.T, file string, protocol FraudProtocol) (*AppPlan, *dataset.Set[dataset.AppEvent]) {
-	parsed, err := spec.Parse(loginsApp)
+func planApp(t *testing.T, source, file string, protocol FraudProtocol) *AppPlan {
+	parsed, err := spec.Parse(source)
 	check(t, err)
 	app, err := NewApp(parsed, nil, "")
 	check(t, err)
 	schema := &dataset.AppSchema{}
 	schema.UseDraft(app.Event)
-	set := readLogins(t, schema, file)
-	p, err := app.Plan(t.Context(), "logins", schema, set, protocol)
+	p, err := app.Plan(t.Context(), "logins", schema, readLogins(t, schema, file), protocol)
 	check(t, err)
-	return p, set
+	return p
 }
 
 func noProgress(string, int, int) {}
 
 func TestAppDoesNotSeeLabelsEarly(t *testing.T) {
-	p, _ := planLogins(t, loginsFile(800), FraudProtocol{LabelDelay: 30 * day})
+	p := planApp(t, loginsApp, loginsFile(800), FraudProtocol{LabelDelay: 30 * day})
 	for row, err := range p.backtest(t.Context(), noProgress) {
 		check(t, err)
 		if field := row.Values[spec.Index(p.Event.Columns, "bad")]; field != nil || row.Decision.Scores[0].Value != nil {
@@ -118,7 +117,7 @@ func TestImportMatchesEvaluation(t *testing.T) {
 		t.Fatal(report, err)
 	}
 
-	p, set := planLogins(t, file, protocol)
+	p, set := planApp(t, loginsApp, file, protocol), readLogins(t, schema, file)
 	var events []string
 	for e, err := range set.All() {
 		check(t, err)
@@ -151,7 +150,7 @@ func TestImportMatchesEvaluation(t *testing.T) {
 	}
 
 	protocol.From = epoch.Add(imported / 4 * time.Hour)
-	p, _ = planLogins(t, file, protocol)
+	p = planApp(t, loginsApp, file, protocol)
 	evaluated, err := p.Run(t.Context(), noProgress)
 	check(t, err)
 	live, probe := evaluated.set, 0

@@ -33,6 +33,8 @@ type FraudPlan struct {
 	cases  []fraudCase
 	// unlabelled counts the rows of the test period that onlyLabelled leaves out.
 	unlabelled int
+	// obeys is set for the closed loop.
+	obeys bool
 }
 
 // fraudCase is a tested charge, with what the baselines and the alerts say of it.

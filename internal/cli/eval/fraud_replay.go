@@ -34,10 +34,12 @@ type fraudReplay struct {
 	*publisher
 	result  *FraudResult
 	pending labelQueue
+	// obeys leaves out the charge and the label of a declined transaction.
+	obeys bool
 	// sent counts each merchant's transactions in earlier batches.
 	sent map[string]int
 
-	events    []*granaryv1.Event
+	batch     []dataset.Transaction
 	asks      []authorization
 	accounts  map[string]bool
 	merchants map[string]unsent
@@ -52,10 +54,12 @@ type unsent struct {
 type authorization struct {
 	*fraudCase
 	request *accountv1.Authorize
+	// index is that of its transaction in the batch.
+	index int
 }
 
-func newFraudReplay(p *publisher, result *FraudResult) *fraudReplay {
-	return &fraudReplay{publisher: p, result: result, sent: map[string]int{}, accounts: map[string]bool{},
+func newFraudReplay(p *publisher, result *FraudResult, obeys bool) *fraudReplay {
+	return &fraudReplay{publisher: p, result: result, obeys: obeys, sent: map[string]int{}, accounts: map[string]bool{},
 		merchants: map[string]unsent{}}
 }
 
@@ -70,7 +74,7 @@ func (p *FraudPlan) Run(ctx context.Context, conn grpc.ClientConnInterface, prog
 		return nil, err
 	}
 	defer pub.close()
-	if err := p.replay(newFraudReplay(pub, &p.result), progress); err != nil {
+	if err := p.replay(newFraudReplay(pub, &p.result, p.obeys), progress); err != nil {
 		return nil, err
 	}
 	p.cases = slices.DeleteFunc(p.cases, func(c fraudCase) bool { return !c.decided })
@@ -105,7 +109,7 @@ func (p *FraudPlan) replay(r *fraudReplay, progress Progress) error {
 			request := &accountv1.Authorize{
 				TransactionId: t.ID, Merchant: t.Merchant, AmountCents: t.Cents, Currency: t.Currency,
 			}
-			r.asks, cases = append(r.asks, authorization{&cases[0], request}), cases[1:]
+			r.asks, cases = append(r.asks, authorization{&cases[0], request, len(r.batch) - 1}), cases[1:]
 		}
 		if row++; row == p.result.Replayed {
 			break
@@ -118,7 +122,7 @@ func (p *FraudPlan) replay(r *fraudReplay, progress Progress) error {
 func (r *fraudReplay) full(t dataset.Transaction, tested bool) bool {
 	delay := r.result.LabelDelay
 	overdue := len(r.pending) > 0 && t.Time.Sub(r.pending[0].Time)-delay > delay/100
-	return overdue || tested && r.hides(t) || len(r.asks) == maxAsks || len(r.events) == client.MaxBatchEvents
+	return overdue || tested && r.hides(t) || len(r.asks) == maxAsks || len(r.batch) == client.MaxBatchEvents
 }
 
 // hides reports whether the batch has transactions that the authorization of t must see.
@@ -128,7 +132,7 @@ func (r *fraudReplay) hides(t dataset.Transaction) bool {
 }
 
 func (r *fraudReplay) add(t dataset.Transaction) {
-	r.events = append(r.events, t.Event())
+	r.batch = append(r.batch, t)
 	r.accounts[t.Account] = true
 	m := r.merchants[t.Merchant]
 	if m.count++; m.count == 1 {
@@ -146,14 +150,31 @@ func (r *fraudReplay) flush() error {
 		asks.Go(func() { r.authorize(a) })
 	}
 	asks.Wait()
-	events := r.events
-	r.events, r.asks = nil, nil
+	for _, a := range slices.Backward(r.asks) {
+		if r.obeys && a.outcome == decline {
+			r.stop(a.index)
+		}
+	}
+	events := column(r.batch, dataset.Transaction.Event)
+	r.batch, r.asks = nil, nil
 	for merchant, m := range r.merchants {
 		r.sent[merchant] += m.count
 	}
 	clear(r.accounts)
 	clear(r.merchants)
 	return r.publish(events)
+}
+
+// stop takes a transaction out of the batch, and its label out of the queue.
+func (r *fraudReplay) stop(index int) {
+	stopped := r.batch[index]
+	r.batch = slices.Delete(r.batch, index, index+1)
+	for i, t := range slices.Backward(r.pending) {
+		if t == stopped {
+			r.pending = slices.Delete(r.pending, i, i+1)
+			return
+		}
+	}
 }
 
 func (r *fraudReplay) label(now time.Time) error {

@@ -16,7 +16,10 @@ type FraudResult struct {
 	Labels int `json:"labels"`
 	// Excluded counts the charges that ExcludeKnownFrom left untested.
 	Excluded int `json:"excluded"`
+	// Quality is that of the open loop, in which every case takes place and gets its label.
 	Quality
+	// ClosedLoop is nil if it was not run.
+	ClosedLoop *ClosedLoop `json:"closedLoop,omitempty"`
 
 	terms terms
 	notes []string
@@ -36,7 +39,7 @@ func (r *FraudResult) measure(cases []fraudCase, policy *fraudv1.Policy) {
 	}
 	s.addBaselines(cases, true, true)
 	r.Quality = s.measure()
-	r.Verdict = r.verdict()
+	r.setVerdict()
 }
 
 // Report presents the result.
@@ -47,6 +50,7 @@ func (r *FraudResult) Report() Report {
 			"and %s whose latest label is %s.", r.terms.account, r.terms.merchants, r.terms.positive))
 	}
 	r.addTo(&report)
+	r.addClosedLoop(&report)
 	return report
 }
 

@@ -120,7 +120,7 @@ func TestReplayOrdersMerchantsCharges(t *testing.T) {
 }
 
 func TestBatchHidesFewCharges(t *testing.T) {
-	r := newFraudReplay(nil, &FraudResult{FraudProtocol: FraudProtocol{LabelDelay: day}})
+	r := newFraudReplay(nil, &FraudResult{FraudProtocol: FraudProtocol{LabelDelay: day}}, false)
 	r.sent = map[string]int{"small": 99, "large": 100}
 	r.add(dataset.Transaction{Time: epoch, Account: "a", Merchant: "small"})
 	r.add(dataset.Transaction{Time: epoch, Account: "b", Merchant: "large"})

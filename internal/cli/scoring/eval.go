@@ -41,24 +41,33 @@ type evalRun func(context.Context, *cli.Target, *cli.Conn, eval.Progress) (evalR
 
 // evaluate runs an evaluation on a temporary node and shows the result.
 func evaluate(ctx context.Context, a *cli.App, h *run.Host, shards int, reportPath string, replay evalRun) error {
+	result, err := onTemporaryNode(ctx, a, h, shards, replay)
+	if err != nil {
+		return err
+	}
+	return present(a, result, reportPath)
+}
+
+func onTemporaryNode(ctx context.Context, a *cli.App, h *run.Host, shards int, replay evalRun) (evalResult, error) {
 	ctx, cancel := signal.NotifyContext(ctx, syscall.SIGPIPE) // a closed pipe must not skip the cleanup
 	defer cancel()
 	t, stop, err := run.StartTemporaryNode(ctx, a, h, shards)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer stop()
 	conn, err := t.DialRetrying()
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer conn.Close()
 	progress := startProgress(a)
 	result, err := replay(ctx, t, conn, func(done, total int) { progress.set("replayed", done, total) })
-	if progress.stop(); err != nil {
-		return cmp.Or(ctx.Err(), err)
+	progress.stop()
+	if err != nil {
+		return nil, cmp.Or(ctx.Err(), err)
 	}
-	return present(a, result, reportPath)
+	return result, nil
 }
 
 func present(a *cli.App, result evalResult, reportPath string) error {

@@ -28,7 +28,8 @@ func evalAppCommand(a *cli.App) *cobra.Command {
 delay. It needs no node. The file is read as by "granary import app". The label's column is never passed as a field.
 
 The report and the JSON output are those of "granary eval fraud". The rankings have the app's model first, then its
-other models and the baselines. The detections have each outcome and rule.`,
+other models and the baselines. The detections have each outcome and rule. The verdict and the JSON member
+closedLoop are of a second run, in which the tested events that the app stops get no label.`,
 		Example: `  granary eval app app.yaml payments.csv --report app.html
   granary eval app app.yaml logins.csv --label takeover --label-delay 1d`,
 		Args: cli.ExactArgs(2, "an app file, and a data file or - for standard input"),

@@ -19,8 +19,9 @@ import (
 
 type fraudEvaluation struct {
 	labelledFlags
-	policy string
-	days   int
+	policy     string
+	days       int
+	closedLoop bool
 }
 
 func evalFraudCommand(a *cli.App, h *run.Host) *cobra.Command {
@@ -37,7 +38,8 @@ charges refused at each threshold, and the calibration of the probabilities.
 
 JSON output: verdict, the protocol and counts (tested, frauds, degraded, ...), comparison, rankings (method,
 averagePrecision, auc, cardPrecisionAt100), detections (method, flagged, caught, precision, recall, refused, money),
-thresholds and calibration. A metric's interval is the member with the suffix Interval.`,
+thresholds and calibration. A metric's interval is the member with the suffix Interval. With --closed-loop,
+closedLoop has the same figures for the second replay, on which the verdict is then based.`,
 		Example: `  granary eval fraud transactions.csv --report fraud.html
   granary eval fraud transactions.csv --labels frauds --policy policy.yaml
   granary eval fraud transactions.csv --scores scores.csv
@@ -56,6 +58,7 @@ thresholds and calibration. A metric's interval is the member with the suffix In
 	e.input.AddTransactionFlags(cmd)
 	f := cmd.Flags()
 	f.StringVar(&e.policy, "policy", "", "apply this fraud policy `file` first")
+	f.BoolVar(&e.closedLoop, "closed-loop", false, "replay a second time, in which declined charges do not take place")
 	f.IntVar(&e.days, "days", 40, "with --seed, the `number` of days to simulate from 2018-04-01")
 	return cmd
 }
@@ -90,19 +93,36 @@ func evalFraud(ctx context.Context, a *cli.App, h *run.Host, e *fraudEvaluation,
 	if err != nil {
 		return cmp.Or[error](ctx.Err(), cli.Fail(otherPeriod, "eval fraud: %w", err))
 	}
-	var result *eval.FraudResult
-	err = evaluate(ctx, a, h, fraudShards, e.report, func(ctx context.Context, t *cli.Target, conn *cli.Conn,
-		progress eval.Progress) (_ evalResult, err error) {
-		if policy != nil {
-			if _, err := applyPolicy(ctx, t, policy); err != nil {
-				return nil, err
-			}
-		}
-		result, err = plan.Run(ctx, conn, progress)
-		return result, err
-	})
-	if result == nil {
+	var obeying *eval.FraudPlan
+	if e.closedLoop {
+		obeying = plan.Obeying()
+	}
+	result, err := runFraudPlan(ctx, a, h, plan, policy)
+	if err != nil {
 		return err
 	}
-	return cmp.Or(err, saveOutput(a, e.scores, result.WriteScores))
+	if obeying != nil {
+		closed, err := runFraudPlan(ctx, a, h, obeying, policy)
+		if err != nil {
+			return err
+		}
+		result.SetClosedLoop(closed)
+	}
+	return cmp.Or(present(a, result, e.report), saveOutput(a, e.scores, result.WriteScores))
+}
+
+// runFraudPlan runs a plan on a node of its own. The policy may be nil.
+func runFraudPlan(ctx context.Context, a *cli.App, h *run.Host, plan *eval.FraudPlan, policy *fraudv1.Policy,
+) (result *eval.FraudResult, err error) {
+	_, err = onTemporaryNode(ctx, a, h, fraudShards, func(ctx context.Context, t *cli.Target, conn *cli.Conn,
+		progress eval.Progress) (_ evalResult, err error) {
+		if policy != nil {
+			_, err = applyPolicy(ctx, t, policy)
+		}
+		if err == nil {
+			result, err = plan.Run(ctx, conn, progress)
+		}
+		return result, err
+	})
+	return result, err
 }

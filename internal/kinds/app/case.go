@@ -9,7 +9,6 @@ import (
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/review"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
-	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
 )
 
 // A label names only the id of its event, so the case is where the two meet, in either order. Both messages may be
@@ -39,9 +38,13 @@ func preselect(r *grains.Reader, _ *pb.Case, e *pb.Open) (*pb.Preselection, erro
 	p := &pb.Preselection{}
 	for _, l := range e.Labels {
 		sampler := grains.Other[*pb.Models](r, modelRef(labelKey(r.Key(), l.Label))).State.Sampler
-		p.Weights = append(p.Weights, Preselect(sampler, r.Key(), e.Time, l.Probability))
+		p.Weights = append(p.Weights, evidenceOf(r.Key(), e).Preselect(sampler, l.Probability))
 	}
 	return p, nil
+}
+
+func evidenceOf(key string, e *pb.Open) Evidence {
+	return Evidence{Key: key, Time: e.Time, Decision: e.Judgment.GetDecision(), Values: e.Judgment.GetValues()}
 }
 
 func verdictOf(s *pb.Case, label uint32) *pb.Verdict {
@@ -78,9 +81,9 @@ func open(t *grains.Turn, s *pb.Case, e *pb.Open, p *pb.Preselection) error {
 		} else if v.Latest != nil {
 			countMismatch(t, v.Label, -1)
 		}
-		if v.Open, v.Sampled = true, p.Weights[i] > 0 && s.Opened.Judgment != nil; v.Sampled {
-			e := Unlabelled(t.Key(), s.Opened.Time, s.Opened.Judgment.Values, l.Probability, p.Weights[i])
-			offer(t, v, e, s.Opened.Time)
+		v.Open, v.Sampled = true, p.Weights[i] > 0 && s.Opened.Judgment != nil
+		if v.Sampled {
+			offer(t, v, evidenceOf(t.Key(), s.Opened).Unlabelled(l.Probability, p.Weights[i]))
 		}
 		applyLabel(t, s, v)
 	}
@@ -112,8 +115,9 @@ func applyLabel(t *grains.Turn, s *pb.Case, v *pb.Verdict) {
 	if was != is || first && wasStopped(s) {
 		sendMark(t, s, v, first)
 	}
-	if opened.Judgment != nil && (was || is || v.Sampled) {
-		offer(t, v, Labelled(t.Key(), opened.Time, opened.Judgment.Values, is), v.Latest.Time)
+	evidence := evidenceOf(t.Key(), opened)
+	if opened.Judgment != nil && evidence.Reports(v.Latest, v.Sampled, was) {
+		offer(t, v, evidence.Labelled(v.Latest))
 	}
 }
 
@@ -127,6 +131,6 @@ func sendMark(t *grains.Turn, s *pb.Case, v *pb.Verdict, first bool) {
 		Mark: &pb.Mark{Label: label, Arrived: opened.Arrived, Stopped: first && wasStopped(s)}})
 }
 
-func offer(t *grains.Turn, v *pb.Verdict, e *fraudv1.Example, at int64) {
-	t.Send(LearnerKind+"/"+labelKey(t.Key(), v.Label), &pb.Offer{Example: e, Time: at})
+func offer(t *grains.Turn, v *pb.Verdict, e *pb.Offer) {
+	t.Send(LearnerKind+"/"+labelKey(t.Key(), v.Label), e)
 }

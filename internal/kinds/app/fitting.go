@@ -31,7 +31,7 @@ func fitsTurn(s *pb.Trainer) bool {
 	for _, m := range s.Training.GetModels() {
 		work += len(m.Columns)*binningTrees + (len(m.Columns)+rowInputs)*learner.Trees.Trees
 	}
-	return work*(len(s.Sample.Charges)+len(s.Sample.Frauds)) <= turnWork
+	return work*(len(s.Sample.Charges)+len(s.Sample.Frauds)+len(s.Sample.Retained)) <= turnWork
 }
 
 func startFitting(t learn.Turn, s *pb.Trainer) {
@@ -119,7 +119,7 @@ func addFitted(t *grains.Turn, s *pb.Trainer, _ *pb.Fit, next *pb.Fitted) error 
 	}
 	trained := &pb.SetModels{}
 	for _, m := range f.Models {
-		trained.Models = append(trained.Models, trainedModel(s, m.Name, m.Ids, m.Trees))
+		addTrained(trained, s, m.Name, m.Ids, m.Trees)
 	}
 	t.Send(ModelGrain(t.Key()), trained)
 	if s.Fitting = nil; f.Again {

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/cespare/xxhash/v2"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/grains"
@@ -63,6 +62,7 @@ var learner = learn.Learner{
 func Learner(key string, s *pb.Trainer) *learn.Learner {
 	s.Sample = cmp.Or(s.Sample, &fraudv1.Trainer{})
 	l := learner
+	l.Inputs = func(_ *fraudv1.Trainer, features []byte) []float32 { return plan.ExampleReader(s.Columns)(features) }
 	if s.Fitting != nil {
 		l.Postpone = func() { s.Fitting.Again = true }
 	}
@@ -73,7 +73,7 @@ func Learner(key string, s *pb.Trainer) *learn.Learner {
 		}
 		trained := &pb.SetModels{}
 		for _, m := range s.Training.GetModels() {
-			trained.Models = append(trained.Models, trainedModel(s, m.Name, m.Columns, fit(plan.ExampleReader(m.Columns))))
+			addTrained(trained, s, m.Name, m.Columns, fit(plan.ExampleReader(m.Columns)))
 		}
 		if trained.Models != nil {
 			t.Send(ModelGrain(key), trained)
@@ -82,9 +82,16 @@ func Learner(key string, s *pb.Trainer) *learn.Learner {
 	return &l
 }
 
-func trainedModel(s *pb.Trainer, name string, columns []uint32, fitted *fraudv1.Model) *pb.Model {
-	return &pb.Model{Name: name, Columns: columns, Training: s.Sample.ModelVersion,
+// addTrained adds a model to the result of a training. The trainer keeps the first live one, to tell which examples
+// resemble the stopped events.
+func addTrained(trained *pb.SetModels, s *pb.Trainer, name string, columns []uint32, fitted *fraudv1.Model) {
+	isLive := func(m *pb.Model) bool { return slices.Contains(s.LiveModels, m.Name) }
+	m := &pb.Model{Name: name, Columns: columns, Training: s.Sample.ModelVersion,
 		Trees: trees.FromBoost(fitted, len(columns))}
+	if isLive(m) && !slices.ContainsFunc(trained.Models, isLive) {
+		s.Sample.Model, s.Columns = fitted, columns
+	}
+	trained.Models = append(trained.Models, m)
 }
 
 // configureTrainers configures the labels of the pending version only where the active one lacks them.
@@ -131,28 +138,10 @@ func Offer(t learn.Turn, key string, s *pb.Trainer, e *pb.Offer) {
 	if e.Example.Label == fraudv1.Label_LABEL_UNSPECIFIED && slices.ContainsFunc(s.Sample.Charges, same) {
 		return
 	}
+	if len(e.LiveModels) > 0 {
+		s.LiveModels = e.LiveModels
+	}
 	if sampler := l.Offer(turnAt{t, e.Time}, s.Sample, e.Example); sampler != nil {
 		t.Send(ModelGrain(key), sampler)
 	}
-}
-
-// Preselect returns how many events the event of a case stands for, or 0 if it is not offered to the trainer.
-func Preselect(sampler *fraudv1.Sampler, caseKey string, at int64, probability float32) float32 {
-	return learner.Preselect(sampler, xxhash.Sum64String(caseKey), at, learn.Importance(float64(probability)))
-}
-
-// Unlabelled returns the example of a preselected event, from the values that its decision has journaled.
-func Unlabelled(caseKey string, at int64, values []byte, probability, weight float32) *fraudv1.Example {
-	return &fraudv1.Example{Id: xxhash.Sum64String(caseKey), AtMicros: at, Features: plan.Example(values), Weight: weight,
-		Importance: float32(learn.Importance(float64(probability)))}
-}
-
-// Labelled returns the example that reports a label. Only a true one can join a sample: the false ones were sampled
-// with all events, before their labels were known.
-func Labelled(caseKey string, at int64, values []byte, value bool) *fraudv1.Example {
-	e := &fraudv1.Example{Id: xxhash.Sum64String(caseKey), AtMicros: at, Label: fraudv1.Label_LABEL_GENUINE}
-	if value {
-		e.Label, e.Features, e.Importance = fraudv1.Label_LABEL_FRAUD, plan.Example(values), 1
-	}
-	return e
 }

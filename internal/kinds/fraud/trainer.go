@@ -12,7 +12,8 @@ import (
 // learner has samples that keep the trainer's state below 1 MiB.
 var learner = &learn.Learner{
 	MaxExamples: 8000, MaxPositives: 3000, MinPositives: 30, MinNegatives: 200, AwaitPause: true,
-	Trees: boost.Params{Trees: 70, Depth: 4, LearningRate: 0.15, L2: 1, MinGain: 1.5, MinRows: 15, InputShare: 0.35},
+	Trees:  boost.Params{Trees: 70, Depth: 4, LearningRate: 0.15, L2: 1, MinGain: 1.5, MinRows: 15, InputShare: 0.35},
+	Inputs: func(s *fraudv1.Trainer, features []byte) []float32 { return unpack(features)[firstInput(s.Model):] },
 	Train: func(t learn.Turn, s *fraudv1.Trainer, fit learn.Fit) {
 		model := fit(func(features []byte) []float32 { return unpack(features)[:] })
 		model.FeatureVersion, s.Model = feature.Version, model

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/granary-dev/granary/internal/kinds/fraud/feature"
 	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
 )
@@ -16,6 +18,11 @@ func TestTrainerStateIsBounded(t *testing.T) {
 		}}, n)
 	}
 	s := &fraudv1.Trainer{Charges: sample(learner.MaxExamples, 0), Frauds: sample(learner.MaxPositives, 3000)}
+	for range learner.MaxExamples / 5 { // more than a learner retains
+		retained := proto.CloneOf(s.Charges[0])
+		retained.Remoteness = 1
+		s.Charges, s.Retained = s.Charges[1:], append(s.Retained, retained)
+	}
 	const nodeBytes = 11
 	if size := s.SizeVT() + learner.Trees.Trees<<(learner.Trees.Depth+1)*nodeBytes; size >= 1<<20 {
 		t.Errorf("the state has %d bytes", size)

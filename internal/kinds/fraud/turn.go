@@ -37,6 +37,7 @@ func AssessAuthorize(r *grains.Reader, e *accountv1.Authorize, account *feature.
 	a, s := assessNow(r, tx, &v)
 	attribute(a, s.Model, tx)
 	a.AccountFeatures = account.List()
+	a.ReportsStop = a.Outcome == decline && learn.ReportsStop(s.Charges, r.EventTime().UnixMicro())
 	if merchant.Degraded {
 		a.Unavailable = append(a.Unavailable, merchantRef(e.Merchant).String())
 	}

@@ -94,3 +94,11 @@ func TestMixedVersions(t *testing.T) {
 		b.wantLearned(true)
 	}
 }
+
+// Version 4 of the account reports no declines, and the trainer then has the states that its journal recorded.
+func TestAccountsOfVersionFour(t *testing.T) {
+	b := &bank{T: t, Cluster: grainstest.NewCluster(t, account.Kind.MustDefine().AtLeast(4), merchant.Kind.MustDefine())}
+	b.nightFrauds(true)
+	b.wantLearned(true)
+	b.wantDigest(fraud.ScorerGrain, "8c8a27d03c566d26")
+}

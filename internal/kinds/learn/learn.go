@@ -22,6 +22,10 @@ const (
 
 const trainDelay = 3 * time.Second
 
+// maxHeldOutWeight truncates the weights of a holdout with few examples. At its full weight, one genuine look-alike
+// would outweigh dozens of frauds. With enough traffic, sampling gives the other examples such weights too.
+const maxHeldOutWeight = 2
+
 // Learner is the logic of a trainer kind. Any change of a field needs a new version of that kind.
 type Learner struct {
 	// MaxExamples and MaxPositives are the sizes of the two samples. They bound the state and the time of a training.
@@ -35,6 +39,9 @@ type Learner struct {
 	Trees boost.Params
 	// Train is called for each training, and fits any number of models.
 	Train func(t Turn, s *fraudv1.Trainer, fit Fit)
+	// Inputs unpacks the features of an example for the trainer's own copy of the model. Without that copy, no example
+	// is retained.
+	Inputs func(s *fraudv1.Trainer, features []byte) []float32
 	// Postpone, if set, is called instead of a training. Its owner calls [Learner.Retrain] later.
 	Postpone func()
 }
@@ -53,24 +60,33 @@ type Turn interface {
 // Offer samples an example that has an importance, and then adds it. It returns the sampler that the callers of
 // [Learner.Preselect] should use from now on, or nil if theirs is still good.
 func (l *Learner) Offer(t Turn, s *fraudv1.Trainer, offered *fraudv1.Example) (changed *fraudv1.Sampler) {
+	if offered.Stopped && offered.Label == fraudv1.Label_LABEL_UNSPECIFIED {
+		return noteStop(s, offered.AtMicros)
+	}
 	e := &fraudv1.Example{
 		Id: offered.Id, AtMicros: offered.AtMicros, Features: offered.Features, Label: offered.Label, Weight: offered.Weight,
+		Holdout: offered.Holdout,
 	}
-	now, importance, weight := t.EventTime().UnixMicro(), float64(offered.Importance), max(1, float64(e.Weight))
+	now, weight := t.EventTime().UnixMicro(), max(1, float64(e.Weight))
+	// A held-out example gets the share of the samples that all the events it stands for would have had.
+	represents := max(1, e.Holdout)
+	importance := float64(offered.Importance * represents)
 	switch {
 	case importance == 0:
 	case e.Label == fraudv1.Label_LABEL_FRAUD:
 		s.FraudSampler = cmp.Or(s.FraudSampler, &fraudv1.Sampler{})
 		e.Weight = Sample(s.FraudSampler, l.MaxPositives, e.Id, now, importance, weight)
-		e.DelayHours = uint32(1 + max(0, now-e.AtMicros)/hour)
+		if !offered.Stopped { // a reviewer is quicker than the labels of events that took place
+			e.DelayHours = uint32(1 + max(0, now-e.AtMicros)/hour)
+		}
 	default:
 		s.ChargeSampler = cmp.Or(s.ChargeSampler, &fraudv1.Sampler{})
 		e.Weight = Sample(s.ChargeSampler, l.MaxExamples, e.Id, now, importance, weight)
 		if l.outdated(s.PublishedSampler, s.ChargeSampler) {
-			s.PublishedSampler = proto.CloneOf(s.ChargeSampler)
-			changed = s.PublishedSampler
+			changed = publish(s, s.ChargeSampler)
 		}
 	}
+	e.Weight *= represents
 	if e.Weight > 0 || changesSample(s, e) {
 		l.Add(t, s, e)
 	}
@@ -80,7 +96,8 @@ func (l *Learner) Offer(t Turn, s *fraudv1.Trainer, offered *fraudv1.Example) (c
 func changesSample(s *fraudv1.Trainer, label *fraudv1.Example) bool {
 	_, inCharges := find(s.Charges, label)
 	_, inFrauds := find(s.Frauds, label)
-	return label.Label != fraudv1.Label_LABEL_UNSPECIFIED && (inCharges || inFrauds)
+	_, retained := find(s.Retained, label)
+	return label.Label != fraudv1.Label_LABEL_UNSPECIFIED && (inCharges || inFrauds || retained)
 }
 
 // Add stores a sampled example, or the label of one, and trains when enough are new.
@@ -121,13 +138,10 @@ func (l *Learner) store(s *fraudv1.Trainer, e *fraudv1.Example) {
 		if i, ok := find(s.Frauds, e); ok {
 			s.Frauds = slices.Delete(s.Frauds, i, i+1)
 		}
+		forgetRefuted(s, e)
 	}
-	switch {
-	case e.Weight == 0:
-	case e.Label == fraudv1.Label_LABEL_FRAUD:
-		s.Frauds = insert(s.Frauds, e, l.MaxPositives)
-	case !relabelled:
-		s.Charges = insert(s.Charges, e, l.MaxExamples)
+	if e.Weight != 0 && (isPositive(e) || !relabelled) {
+		l.admit(s, e)
 	}
 }
 
@@ -137,11 +151,10 @@ func find(sample []*fraudv1.Example, e *fraudv1.Example) (int, bool) {
 	})
 }
 
-// insert adds an example in time order. A full sample loses its oldest.
-func insert(sample []*fraudv1.Example, e *fraudv1.Example, limit int) []*fraudv1.Example {
+// insert adds a copy of an example in time order.
+func insert(sample []*fraudv1.Example, e *fraudv1.Example) []*fraudv1.Example {
 	i, _ := find(sample, e)
-	sample = slices.Insert(sample, i, proto.CloneOf(e))
-	return sample[max(0, len(sample)-limit):]
+	return slices.Insert(sample, i, proto.CloneOf(e))
 }
 
 // SetMaturity is the handler of a new maturity period.
@@ -200,27 +213,52 @@ func (l *Learner) Rows(s *fraudv1.Trainer) ([]*fraudv1.Example, []boost.Row) {
 	if len(frauds) < l.MinPositives || len(genuine) < l.MinNegatives {
 		return nil, nil
 	}
-	var unit float64
-	for _, e := range frauds {
-		unit += float64(e.Weight) / float64(len(frauds))
-	}
+	ordinary, heldOut := scales(frauds)
 	examples := slices.Concat(frauds, genuine)
 	rows := make([]boost.Row, len(examples))
 	for i, e := range examples {
-		rows[i] = boost.Row{Positive: i < len(frauds), Weight: float64(e.Weight) / unit}
+		scale := ordinary
+		if e.Holdout > 0 {
+			scale = heldOut
+		}
+		rows[i] = boost.Row{Positive: i < len(frauds), Weight: float64(e.Weight) / scale}
 	}
 	return examples, rows
+}
+
+// scales returns what the weights of the ordinary and of the held-out examples are divided by. An ordinary positive
+// then has a mean weight of 1, and a held-out one of at most maxHeldOutWeight. Both classes get the same scale.
+func scales(frauds []*fraudv1.Example) (ordinary, heldOut float64) {
+	var groups [2][]*fraudv1.Example
+	for _, e := range frauds {
+		if e.Holdout == 0 {
+			groups[0] = append(groups[0], e)
+		} else {
+			groups[1] = append(groups[1], e)
+		}
+	}
+	heldOut = meanWeight(groups[1])
+	ordinary = cmp.Or(meanWeight(groups[0]), heldOut)
+	return ordinary, max(ordinary, heldOut/maxHeldOutWeight)
+}
+
+func meanWeight(examples []*fraudv1.Example) (mean float64) {
+	for _, e := range examples {
+		mean += float64(e.Weight) / float64(len(examples))
+	}
+	return mean
 }
 
 // Status is the handler of the trainer's query.
 func (l *Learner) Status(_ *grains.View, s *fraudv1.Trainer, _ *fraudv1.GetStatus) (*fraudv1.Status, error) {
 	frauds, genuine := l.trainingSet(s)
+	recent, _ := l.period(s)
 	mature := Maturity(s)
 	out := &fraudv1.Status{
 		ModelVersion: s.ModelVersion, TrainedAtMicros: s.TrainedAtMicros,
 		Frauds: uint32(len(frauds)), Genuine: uint32(len(genuine)),
 		MinFrauds: uint32(l.MinPositives), MinGenuine: uint32(l.MinNegatives),
-		WaitingFrauds: uint32(len(s.Frauds) - len(frauds)), MaturityHours: uint32(mature / hour),
+		WaitingFrauds: uint32(len(s.Frauds) - len(recent)), MaturityHours: uint32(mature / hour),
 	}
 	for _, e := range s.Charges {
 		if !resolved(s, e, mature) {

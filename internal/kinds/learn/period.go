@@ -1,6 +1,7 @@
 package learn
 
 import (
+	"math"
 	"slices"
 	"sort"
 
@@ -55,16 +56,30 @@ func resolved(s *fraudv1.Trainer, e *fraudv1.Example, maturity int64) bool {
 	return e.Label != fraudv1.Label_LABEL_UNSPECIFIED || maturity > 0 && s.ClockMicros-e.AtMicros >= maturity
 }
 
-// trainingSet returns the examples of the longest period that both samples cover and that is mostly resolved.
-func (l *Learner) trainingSet(s *fraudv1.Trainer) (frauds, genuine []*fraudv1.Example) {
-	if len(s.Charges) == 0 || len(s.Frauds) == 0 {
-		return nil, nil
+// periodStart returns the time from which both samples are complete. It is after all examples while one is empty.
+func (l *Learner) periodStart(s *fraudv1.Trainer) int64 {
+	switch {
+	case len(s.Charges) == 0 || len(s.Frauds) == 0:
+		return math.MaxInt64
+	case len(s.Frauds) >= l.MaxPositives:
+		return max(s.Charges[0].AtMicros, s.Frauds[0].AtMicros)
 	}
 	// Charges before the first fraud may be from a time when nothing was labelled.
-	from, to := max(s.Charges[0].AtMicros, s.Frauds[0].AtMicros-sampleSpan/5), int64(-1)
-	if len(s.Frauds) >= l.MaxPositives {
-		from = max(from, s.Frauds[0].AtMicros)
+	return max(s.Charges[0].AtMicros, s.Frauds[0].AtMicros-sampleSpan/5)
+}
+
+// trainingSet returns the examples of a training, the retained ones last.
+func (l *Learner) trainingSet(s *fraudv1.Trainer) (frauds, genuine []*fraudv1.Example) {
+	frauds, genuine = l.period(s)
+	if len(genuine) == 0 {
+		return frauds, genuine
 	}
+	return withRetained(s, l.periodStart(s), frauds, genuine)
+}
+
+// period returns the examples of the longest period that both samples cover and that is mostly resolved.
+func (l *Learner) period(s *fraudv1.Trainer) (frauds, genuine []*fraudv1.Example) {
+	from, to := l.periodStart(s), int64(-1)
 	var all, known float64
 	mature := Maturity(s)
 	for _, e := range s.Charges[countBefore(s.Charges, from):] {
@@ -82,7 +97,12 @@ func (l *Learner) trainingSet(s *fraudv1.Trainer) (frauds, genuine []*fraudv1.Ex
 	if to < 0 {
 		return nil, nil
 	}
-	return s.Frauds[countBefore(s.Frauds, from):countBefore(s.Frauds, to+1)], genuine[:countBefore(genuine, to+1)]
+	return between(s.Frauds, from, to+1), genuine[:countBefore(genuine, to+1)]
+}
+
+// between returns the examples from one time up to but excluding another.
+func between(sample []*fraudv1.Example, from, to int64) []*fraudv1.Example {
+	return sample[countBefore(sample, from):countBefore(sample, to)]
 }
 
 func countBefore(sample []*fraudv1.Example, at int64) int {

@@ -13,6 +13,8 @@ const (
 	trafficMemory = 15 * day
 	// minImportance bounds the weight of an example that the model is sure of.
 	minImportance = 0.02
+	// MaxImportance is that of an example at even odds, and of the rare evidence about events that a model stops.
+	MaxImportance = 0.5
 )
 
 // Importance prefers the examples that the model is least sure of, because their labels teach it most.

@@ -344,7 +344,7 @@ func (x *Refunded) GetCurrency() string {
 }
 
 // Labelled marks a charge, or an Authorize that was not charged, as fraudulent or genuine. Of a transaction's labels,
-// the one with the latest event time counts; on a tie, the last to arrive.
+// the one with the latest event time counts; on a tie, the last to arrive. One with history loses to any without.
 type Labelled struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Transaction id, as in Charged or Authorize.
@@ -1893,7 +1893,9 @@ type Ledger_Dispute struct {
 	// True for fraud.
 	Fraud bool `protobuf:"varint,5,opt,name=fraud,proto3" json:"fraud,omitempty"`
 	// True if the label is of an attempt, and so does not count at the merchant.
-	Attempt       bool `protobuf:"varint,6,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	Attempt bool `protobuf:"varint,6,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	// True if the label was sent as history, so that any other replaces it.
+	Imported      bool `protobuf:"varint,7,opt,name=imported,proto3" json:"imported,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1966,6 +1968,13 @@ func (x *Ledger_Dispute) GetFraud() bool {
 func (x *Ledger_Dispute) GetAttempt() bool {
 	if x != nil {
 		return x.Attempt
+	}
+	return false
+}
+
+func (x *Ledger_Dispute) GetImported() bool {
+	if x != nil {
+		return x.Imported
 	}
 	return false
 }
@@ -2122,7 +2131,7 @@ const file_granary_account_v1_account_proto_rawDesc = "" +
 	"\x05cents\x18\x03 \x01(\x03R\x05cents\x12!\n" +
 	"\frefund_count\x18\x04 \x01(\x04R\vrefundCount\x12%\n" +
 	"\x0erefunded_cents\x18\x05 \x01(\x03R\rrefundedCents\x12\x1b\n" +
-	"\tmax_cents\x18\x06 \x01(\x03R\bmaxCents\"\xe4\x06\n" +
+	"\tmax_cents\x18\x06 \x01(\x03R\bmaxCents\"\x80\a\n" +
 	"\x06Ledger\x12\x18\n" +
 	"\acharges\x18\x01 \x01(\fR\acharges\x12\x1c\n" +
 	"\tmerchants\x18\x02 \x01(\fR\tmerchants\x12\x10\n" +
@@ -2145,14 +2154,15 @@ const file_granary_account_v1_account_proto_rawDesc = "" +
 	"\bmerchant\x18\x02 \x01(\tR\bmerchant\x12\x1b\n" +
 	"\tat_micros\x18\x03 \x01(\x03R\batMicros\x12\x16\n" +
 	"\x06inputs\x18\x04 \x01(\fR\x06inputs\x12 \n" +
-	"\vprobability\x18\x05 \x01(\x02R\vprobability\x1a\xb0\x01\n" +
+	"\vprobability\x18\x05 \x01(\x02R\vprobability\x1a\xcc\x01\n" +
 	"\aDispute\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x1a\n" +
 	"\bmerchant\x18\x02 \x01(\tR\bmerchant\x12\x1b\n" +
 	"\tat_micros\x18\x03 \x01(\x03R\batMicros\x12,\n" +
 	"\x12labelled_at_micros\x18\x04 \x01(\x03R\x10labelledAtMicros\x12\x14\n" +
 	"\x05fraud\x18\x05 \x01(\bR\x05fraud\x12\x18\n" +
-	"\aattempt\x18\x06 \x01(\bR\aattempt\x1ac\n" +
+	"\aattempt\x18\x06 \x01(\bR\aattempt\x12\x1a\n" +
+	"\bimported\x18\a \x01(\bR\bimported\x1ac\n" +
 	"\x06Refund\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x16\n" +
 	"\x06charge\x18\x02 \x01(\x06R\x06charge\x12\x1b\n" +

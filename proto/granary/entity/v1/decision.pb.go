@@ -416,7 +416,11 @@ type Trainer struct {
 	// The training that is running, if it takes several turns.
 	Fitting *Fitting `protobuf:"bytes,3,opt,name=fitting,proto3" json:"fitting,omitempty"`
 	// The trainer belongs to a backtest, which has no turns to keep short.
-	Offline       bool `protobuf:"varint,4,opt,name=offline,proto3" json:"offline,omitempty"`
+	Offline bool `protobuf:"varint,4,opt,name=offline,proto3" json:"offline,omitempty"`
+	// As in the latest Offer of a stopped event.
+	LiveModels []string `protobuf:"bytes,5,rep,name=live_models,json=liveModels,proto3" json:"live_models,omitempty"`
+	// The ids of the inputs of sample.model, which is the first of those models.
+	Columns       []uint32 `protobuf:"fixed32,6,rep,packed,name=columns,proto3" json:"columns,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -477,6 +481,20 @@ func (x *Trainer) GetOffline() bool {
 		return x.Offline
 	}
 	return false
+}
+
+func (x *Trainer) GetLiveModels() []string {
+	if x != nil {
+		return x.LiveModels
+	}
+	return nil
+}
+
+func (x *Trainer) GetColumns() []uint32 {
+	if x != nil {
+		return x.Columns
+	}
+	return nil
 }
 
 // Training configures a trainer. The app's grain sends it.
@@ -549,7 +567,9 @@ type Offer struct {
 	// The example.
 	Example *v1.Example `protobuf:"bytes,1,opt,name=example,proto3" json:"example,omitempty"`
 	// The time of the event or of its label. A backfill's sends do not carry it.
-	Time          int64 `protobuf:"varint,2,opt,name=time,proto3" json:"time,omitempty"`
+	Time int64 `protobuf:"varint,2,opt,name=time,proto3" json:"time,omitempty"`
+	// For a stopped event without a label, the models of its decision that are no shadows.
+	LiveModels    []string `protobuf:"bytes,3,rep,name=live_models,json=liveModels,proto3" json:"live_models,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -596,6 +616,13 @@ func (x *Offer) GetTime() int64 {
 		return x.Time
 	}
 	return 0
+}
+
+func (x *Offer) GetLiveModels() []string {
+	if x != nil {
+		return x.LiveModels
+	}
+	return nil
 }
 
 // Models is the state of granary.model/APP/ID, where ID is a label's id or a file's digest.
@@ -1052,19 +1079,24 @@ const file_granary_entity_v1_decision_proto_rawDesc = "" +
 	"\athrough\x18\x02 \x01(\x03R\athrough\x12\x16\n" +
 	"\x06review\x18\x03 \x01(\tR\x06review\"(\n" +
 	"\fPreselection\x12\x18\n" +
-	"\aweights\x18\x01 \x03(\x02R\aweights\"\xc5\x01\n" +
+	"\aweights\x18\x01 \x03(\x02R\aweights\"\x80\x02\n" +
 	"\aTrainer\x121\n" +
 	"\x06sample\x18\x01 \x01(\v2\x19.granary.fraud.v1.TrainerR\x06sample\x127\n" +
 	"\btraining\x18\x02 \x01(\v2\x1b.granary.entity.v1.TrainingR\btraining\x124\n" +
 	"\afitting\x18\x03 \x01(\v2\x1a.granary.entity.v1.FittingR\afitting\x12\x18\n" +
-	"\aoffline\x18\x04 \x01(\bR\aoffline\"{\n" +
+	"\aoffline\x18\x04 \x01(\bR\aoffline\x12\x1f\n" +
+	"\vlive_models\x18\x05 \x03(\tR\n" +
+	"liveModels\x12\x18\n" +
+	"\acolumns\x18\x06 \x03(\aR\acolumns\"{\n" +
 	"\bTraining\x120\n" +
 	"\x06models\x18\x01 \x03(\v2\x18.granary.entity.v1.ModelR\x06models\x12'\n" +
 	"\x0fotherwise_false\x18\x02 \x01(\bR\x0eotherwiseFalse\x12\x14\n" +
-	"\x05after\x18\x03 \x01(\x03R\x05after\"P\n" +
+	"\x05after\x18\x03 \x01(\x03R\x05after\"q\n" +
 	"\x05Offer\x123\n" +
 	"\aexample\x18\x01 \x01(\v2\x19.granary.fraud.v1.ExampleR\aexample\x12\x12\n" +
-	"\x04time\x18\x02 \x01(\x03R\x04time\"o\n" +
+	"\x04time\x18\x02 \x01(\x03R\x04time\x12\x1f\n" +
+	"\vlive_models\x18\x03 \x03(\tR\n" +
+	"liveModels\"o\n" +
 	"\x06Models\x120\n" +
 	"\x06models\x18\x01 \x03(\v2\x18.granary.entity.v1.ModelR\x06models\x123\n" +
 	"\asampler\x18\x02 \x01(\v2\x19.granary.fraud.v1.SamplerR\asampler\"\x83\x01\n" +

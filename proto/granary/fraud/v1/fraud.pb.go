@@ -744,7 +744,9 @@ type Assessment struct {
 	// The grains that could not be read in time.
 	Unavailable []string `protobuf:"bytes,12,rep,name=unavailable,proto3" json:"unavailable,omitempty"`
 	// For a charge that goes to the trainer, the number of charges that it stands for.
-	Weight        float32 `protobuf:"fixed32,13,opt,name=weight,proto3" json:"weight,omitempty"`
+	Weight float32 `protobuf:"fixed32,13,opt,name=weight,proto3" json:"weight,omitempty"`
+	// The trainer is told of this declined Authorize.
+	ReportsStop   bool `protobuf:"varint,14,opt,name=reports_stop,json=reportsStop,proto3" json:"reports_stop,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -868,6 +870,13 @@ func (x *Assessment) GetWeight() float32 {
 		return x.Weight
 	}
 	return 0
+}
+
+func (x *Assessment) GetReportsStop() bool {
+	if x != nil {
+		return x.ReportsStop
+	}
+	return false
 }
 
 // Score describes a transaction to the model and the policy. As an event of a scorer, it asks for a decision.
@@ -1169,9 +1178,11 @@ type Sampler struct {
 	// Decaying sum of the importance of all candidates.
 	Mass float64 `protobuf:"fixed64,1,opt,name=mass,proto3" json:"mass,omitempty"`
 	// Event time of the last decay, in Unix microseconds.
-	ClockMicros   int64 `protobuf:"varint,2,opt,name=clock_micros,json=clockMicros,proto3" json:"clock_micros,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	ClockMicros int64 `protobuf:"varint,2,opt,name=clock_micros,json=clockMicros,proto3" json:"clock_micros,omitempty"`
+	// In a copy, Trainer.stopped_at_micros.
+	StoppedAtMicros int64 `protobuf:"varint,3,opt,name=stopped_at_micros,json=stoppedAtMicros,proto3" json:"stopped_at_micros,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Sampler) Reset() {
@@ -1214,6 +1225,13 @@ func (x *Sampler) GetMass() float64 {
 func (x *Sampler) GetClockMicros() int64 {
 	if x != nil {
 		return x.ClockMicros
+	}
+	return 0
+}
+
+func (x *Sampler) GetStoppedAtMicros() int64 {
+	if x != nil {
+		return x.StoppedAtMicros
 	}
 	return 0
 }
@@ -1391,7 +1409,13 @@ type Example struct {
 	// True if it is imported, and so not reported to the drift monitor.
 	History bool `protobuf:"varint,7,opt,name=history,proto3" json:"history,omitempty"`
 	// For a sampled fraud, 1 + the hours until its label.
-	DelayHours    uint32 `protobuf:"varint,8,opt,name=delay_hours,json=delayHours,proto3" json:"delay_hours,omitempty"`
+	DelayHours uint32 `protobuf:"varint,8,opt,name=delay_hours,json=delayHours,proto3" json:"delay_hours,omitempty"`
+	// It was stopped. Without a label it joins no sample, and only tells the trainer that decisions are obeyed.
+	Stopped bool `protobuf:"varint,9,opt,name=stopped,proto3" json:"stopped,omitempty"`
+	// If it was held out, the inverse of its chance to pass. Its weight includes this once it is in a sample.
+	Holdout float32 `protobuf:"fixed32,10,opt,name=holdout,proto3" json:"holdout,omitempty"`
+	// For a retained example, how far its score was from even odds towards the base rate, in log-odds.
+	Remoteness    float32 `protobuf:"fixed32,11,opt,name=remoteness,proto3" json:"remoteness,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1482,6 +1506,27 @@ func (x *Example) GetDelayHours() uint32 {
 	return 0
 }
 
+func (x *Example) GetStopped() bool {
+	if x != nil {
+		return x.Stopped
+	}
+	return false
+}
+
+func (x *Example) GetHoldout() float32 {
+	if x != nil {
+		return x.Holdout
+	}
+	return 0
+}
+
+func (x *Example) GetRemoteness() float32 {
+	if x != nil {
+		return x.Remoteness
+	}
+	return 0
+}
+
 // Train is the trainer's reminder to fit a model.
 type Train struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1559,8 +1604,12 @@ type Trainer struct {
 	Model *Model `protobuf:"bytes,13,opt,name=model,proto3" json:"model,omitempty"`
 	// If not 0, the maturity period in microseconds, instead of maturity_days.
 	MaturityMicros int64 `protobuf:"varint,14,opt,name=maturity_micros,json=maturityMicros,proto3" json:"maturity_micros,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The latest time of a stopped example, to within a day; 0 if there has been none.
+	StoppedAtMicros int64 `protobuf:"varint,15,opt,name=stopped_at_micros,json=stoppedAtMicros,proto3" json:"stopped_at_micros,omitempty"`
+	// Examples of both classes from before the training period that the model would stop, by time.
+	Retained      []*Example `protobuf:"bytes,16,rep,name=retained,proto3" json:"retained,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Trainer) Reset() {
@@ -1689,6 +1738,20 @@ func (x *Trainer) GetMaturityMicros() int64 {
 		return x.MaturityMicros
 	}
 	return 0
+}
+
+func (x *Trainer) GetStoppedAtMicros() int64 {
+	if x != nil {
+		return x.StoppedAtMicros
+	}
+	return 0
+}
+
+func (x *Trainer) GetRetained() []*Example {
+	if x != nil {
+		return x.Retained
+	}
+	return nil
 }
 
 // GetStatus queries "granary.trainer/fraud" for its Status.
@@ -1890,7 +1953,7 @@ const file_granary_fraud_v1_fraud_proto_rawDesc = "" +
 	"\x05token\x18\x02 \x01(\tR\x05token\"\\\n" +
 	"\fPolicySpread\x126\n" +
 	"\x06active\x18\x01 \x01(\v2\x1e.granary.fraud.v1.ActivePolicyR\x06active\x12\x14\n" +
-	"\x05token\x18\x02 \x01(\tR\x05token\"\xec\x03\n" +
+	"\x05token\x18\x02 \x01(\tR\x05token\"\x8f\x04\n" +
 	"\n" +
 	"Assessment\x12)\n" +
 	"\x10account_features\x18\x01 \x03(\x02R\x0faccountFeatures\x12+\n" +
@@ -1907,7 +1970,8 @@ const file_granary_fraud_v1_fraud_proto_rawDesc = "" +
 	" \x01(\x04R\tscorerSeq\x12\x19\n" +
 	"\blog_odds\x18\v \x03(\x02R\alogOdds\x12 \n" +
 	"\vunavailable\x18\f \x03(\tR\vunavailable\x12\x16\n" +
-	"\x06weight\x18\r \x01(\x02R\x06weight\"\xfe\x01\n" +
+	"\x06weight\x18\r \x01(\x02R\x06weight\x12!\n" +
+	"\freports_stop\x18\x0e \x01(\bR\vreportsStop\"\xfe\x01\n" +
 	"\x05Score\x12%\n" +
 	"\x0etransaction_id\x18\x01 \x01(\tR\rtransactionId\x12\x18\n" +
 	"\aaccount\x18\x02 \x01(\tR\aaccount\x12\x1a\n" +
@@ -1927,10 +1991,11 @@ const file_granary_fraud_v1_fraud_proto_rawDesc = "" +
 	"\x05model\x18\x02 \x01(\v2\x17.granary.fraud.v1.ModelR\x05model\x123\n" +
 	"\acharges\x18\x03 \x01(\v2\x19.granary.fraud.v1.SamplerR\acharges\x121\n" +
 	"\x06frauds\x18\x04 \x01(\v2\x19.granary.fraud.v1.SamplerR\x06frauds\x12\x18\n" +
-	"\asampled\x18\x05 \x03(\x06R\asampled\"@\n" +
+	"\asampled\x18\x05 \x03(\x06R\asampled\"l\n" +
 	"\aSampler\x12\x12\n" +
 	"\x04mass\x18\x01 \x01(\x01R\x04mass\x12!\n" +
-	"\fclock_micros\x18\x02 \x01(\x03R\vclockMicros\"\xe4\x01\n" +
+	"\fclock_micros\x18\x02 \x01(\x03R\vclockMicros\x12*\n" +
+	"\x11stopped_at_micros\x18\x03 \x01(\x03R\x0fstoppedAtMicros\"\xe4\x01\n" +
 	"\x05Model\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x12\n" +
 	"\x04bias\x18\x02 \x01(\x01R\x04bias\x12\x14\n" +
@@ -1943,7 +2008,7 @@ const file_granary_fraud_v1_fraud_proto_rawDesc = "" +
 	"\x06values\x18\a \x03(\x02R\x06values\x12'\n" +
 	"\x0ffeature_version\x18\b \x01(\rR\x0efeatureVersion\"%\n" +
 	"\x0fMaturityChanged\x12\x12\n" +
-	"\x04days\x18\x01 \x01(\rR\x04days\"\xf4\x01\n" +
+	"\x04days\x18\x01 \x01(\rR\x04days\"\xc8\x02\n" +
 	"\aExample\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x1b\n" +
 	"\tat_micros\x18\x02 \x01(\x03R\batMicros\x12\x1a\n" +
@@ -1955,9 +2020,15 @@ const file_granary_fraud_v1_fraud_proto_rawDesc = "" +
 	"importance\x12\x18\n" +
 	"\ahistory\x18\a \x01(\bR\ahistory\x12\x1f\n" +
 	"\vdelay_hours\x18\b \x01(\rR\n" +
-	"delayHours\"\x1d\n" +
+	"delayHours\x12\x18\n" +
+	"\astopped\x18\t \x01(\bR\astopped\x12\x18\n" +
+	"\aholdout\x18\n" +
+	" \x01(\x02R\aholdout\x12\x1e\n" +
+	"\n" +
+	"remoteness\x18\v \x01(\x02R\n" +
+	"remoteness\"\x1d\n" +
 	"\x05Train\x12\x14\n" +
-	"\x05fresh\x18\x01 \x01(\rR\x05fresh\"\x9d\x05\n" +
+	"\x05fresh\x18\x01 \x01(\rR\x05fresh\"\x80\x06\n" +
 	"\aTrainer\x123\n" +
 	"\acharges\x18\x01 \x03(\v2\x19.granary.fraud.v1.ExampleR\acharges\x121\n" +
 	"\x06frauds\x18\x02 \x03(\v2\x19.granary.fraud.v1.ExampleR\x06frauds\x12\x14\n" +
@@ -1973,7 +2044,9 @@ const file_granary_fraud_v1_fraud_proto_rawDesc = "" +
 	"\rfraud_sampler\x18\v \x01(\v2\x19.granary.fraud.v1.SamplerR\ffraudSampler\x12F\n" +
 	"\x11published_sampler\x18\f \x01(\v2\x19.granary.fraud.v1.SamplerR\x10publishedSampler\x12-\n" +
 	"\x05model\x18\r \x01(\v2\x17.granary.fraud.v1.ModelR\x05model\x12'\n" +
-	"\x0fmaturity_micros\x18\x0e \x01(\x03R\x0ematurityMicrosB\x10\n" +
+	"\x0fmaturity_micros\x18\x0e \x01(\x03R\x0ematurityMicros\x12*\n" +
+	"\x11stopped_at_micros\x18\x0f \x01(\x03R\x0fstoppedAtMicros\x125\n" +
+	"\bretained\x18\x10 \x03(\v2\x19.granary.fraud.v1.ExampleR\bretainedB\x10\n" +
 	"\x0e_maturity_days\"\v\n" +
 	"\tGetStatus\"\xb3\x02\n" +
 	"\x06Status\x12#\n" +
@@ -2063,11 +2136,12 @@ var file_granary_fraud_v1_fraud_proto_depIdxs = []int32{
 	17, // 20: granary.fraud.v1.Trainer.fraud_sampler:type_name -> granary.fraud.v1.Sampler
 	17, // 21: granary.fraud.v1.Trainer.published_sampler:type_name -> granary.fraud.v1.Sampler
 	18, // 22: granary.fraud.v1.Trainer.model:type_name -> granary.fraud.v1.Model
-	23, // [23:23] is the sub-list for method output_type
-	23, // [23:23] is the sub-list for method input_type
-	23, // [23:23] is the sub-list for extension type_name
-	23, // [23:23] is the sub-list for extension extendee
-	0,  // [0:23] is the sub-list for field type_name
+	20, // 23: granary.fraud.v1.Trainer.retained:type_name -> granary.fraud.v1.Example
+	24, // [24:24] is the sub-list for method output_type
+	24, // [24:24] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_granary_fraud_v1_fraud_proto_init() }
