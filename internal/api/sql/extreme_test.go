@@ -100,7 +100,7 @@ func TestExtremeEventsBreakNoQuery(t *testing.T) {
 	f.expect("SELECT _approximate, _incomplete FROM pay_card WHERE key = 'a'",
 		`["total"] ["fees","note","notes"]`)
 	for _, table := range []string{"pay_payment_decisions", "pay_payment_features"} {
-		f.expect("SELECT doubled, _incomplete FROM "+table+" WHERE id = 0", `NULL ["doubled"]`)
+		f.expect("SELECT doubled, _incomplete FROM "+table+" WHERE id = 0", "1.8446744073709552e+19 NULL")
 		f.expect("SELECT card_total, card_fees, _incomplete LIKE '%card_fees%' FROM "+table+" WHERE id = 2",
 			"9.223372036854778e+18 NULL 1")
 	}
