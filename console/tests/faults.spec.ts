@@ -41,6 +41,7 @@ test('nested fields, stops and a renamed member are shown', async ({ page, demo 
   await expect(page.getByText('cut', { exact: true })).toBeVisible();
 
   await page.goto(url('review', { source: 'app/nested' }));
+  await page.getByRole('link', { name: 'ada', exact: true }).click();
   await expect(panel(page, 'Decision')).toContainText('The event did not take place');
   await expect(panel(page, 'Features at the decision')).toContainText('(cut)');
 
