@@ -99,7 +99,8 @@ func NewFeed(s *appv1.Spec, o Options) (*Feed, error) {
 	var names []string
 	for _, e := range s.Events {
 		t := f.newType(e)
-		if err := t.addMembers(); err != nil {
+		err := t.addMembers()
+		if err != nil {
 			return nil, err
 		}
 		f.types, names = append(f.types, t), append(names, spec.Names(e.Fields)...)

@@ -122,6 +122,28 @@ func TestCutValuesFailTheirRules(t *testing.T) {
 	if want := "approve[switch] [card.rates card.agent switched]"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
+	if d := send(6, "long", "short"); d.Failed != nil || testapp.FeaturesOf(d)["switched"] != true {
+		t.Errorf("a text with another start: %v", d)
+	}
+}
+
+func TestNewPathIsReadDuringItsBackfill(t *testing.T) {
+	r := newLabelRig(t, 2, checkout)
+	r.decide(saleOf(0, "c", "s", 600))
+	r.apply(strings.NewReplacer("card: string", "card: {type: string, from: [method.card, card]}, other: string",
+		"cents: int", "cents: {type: int, from: [amount, cents]}").Replace(checkout))
+	d := r.decide(fmt.Sprintf(`{"id":"1","at":%d,"method":{"card":"c"},"amount":600}`, salesStart+1))
+	if d.Rule != "limit" || d.Version != 1 {
+		t.Errorf("got %v, want a decline by version 1", d)
+	}
+	_, err := r.Send(t.Context(), &appv1.SendEventsRequest{App: "a", Event: "sale", Events: []string{`{"other":"x"}`}})
+	if !strings.Contains(fmt.Sprint(err), "until the backfill has ended") {
+		t.Errorf("an event that version 1 cannot read: got %v", err)
+	}
+	r.fill(nil)
+	if got := testapp.FeaturesOf(r.decide(saleOf(2, "c", "s", 1))); got["card.spent"] != int64(1200) {
+		t.Errorf("after the backfill: got %v", got)
+	}
 }
 
 func TestRetryWithEqualValuesGetsTheFirstDecision(t *testing.T) {

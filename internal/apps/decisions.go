@@ -31,7 +31,8 @@ func (b *Batch) decisions(ctx context.Context) ([]*appv1.Decision, error) {
 		if err != nil {
 			return nil, err
 		}
-		if out[i] = judgment.GetDecision(); out[i] == nil {
+		out[i] = judgment.GetDecision()
+		if out[i] == nil {
 			out[i] = &appv1.Decision{}
 			continue
 		}

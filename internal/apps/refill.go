@@ -98,7 +98,11 @@ func (w *worker) newRefill(ctx context.Context, rows []scan.Row, r *pb.Range) (*
 func (w *worker) addLabels(e *missedEvent, event *pb.Event, row *scan.Row) error {
 	stored := w.app.Read(event, e.arrived)
 	id, expected, given := stored.Labels(w.part.Since - 1)
-	if e.given = given; len(expected) == 0 {
+	for _, l := range given {
+		l.Label.Imported = l.Label.Imported && app.Upgraded(w.Grains.Catalog)
+	}
+	e.given = given
+	if len(expected) == 0 {
 		return nil
 	}
 	routing := &pb.Routing{}

@@ -2,6 +2,7 @@ package apps
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/granary-dev/granary/actors"
@@ -56,10 +57,8 @@ func (b *Batch) original(ctx context.Context, e actors.Event, seq uint64) (_ act
 		return e, false, nil
 	}
 	sent, stored := &pb.Event{}, &pb.Event{}
-	if err := sent.UnmarshalVT(e.Payload); err != nil {
-		return e, false, err
-	}
-	if err := stored.UnmarshalVT(r.Payload); err != nil {
+	err = errors.Join(sent.UnmarshalVT(e.Payload), stored.UnmarshalVT(r.Payload))
+	if err != nil {
 		return e, false, err
 	}
 	e.Message, e.Payload = stored, r.Payload

@@ -87,13 +87,17 @@ func (b *Batch) Add(json, fallbackID string) *plan.FieldError {
 	if fault == nil && !b.upgraded {
 		fault = b.declared.CheckPlain(json)
 	}
+	routed := row
+	if fault == nil && b.routed != b.declared {
+		routed = b.routed.Read(json)
+		fault = b.routed.CheckDecidable(json, routed)
+	}
 	b.faults.Checked(row, fault)
 	if fault != nil {
 		b.service.count(b.app, refused, 1)
 		return fault
-	} else if b.routed != b.declared {
-		row = b.routed.Read(json)
 	}
+	row = routed
 	e, message := b.template, &pb.Event{Type: b.routed.Name, Json: json, History: b.history}
 	if e.ID, e.Source = b.routed.ID(row), b.source; e.ID == "" && fallbackID != "" {
 		e.ID, e.Source = fallbackID, b.source+"#"

@@ -69,7 +69,9 @@ func (s *AppSchema) Use(app *appv1.App, event string) error {
 	if err != nil {
 		return err
 	}
-	if s.declared = cmp.Or(newest.Event(event), active.Event(event)); s.declared == nil {
+	active.AlsoRead(app.Pending.GetSpec())
+	s.declared = cmp.Or(newest.Event(event), active.Event(event))
+	if s.declared == nil {
 		return errors.New(spelling.Unknown("event", event, spec.Names(declared.Events)))
 	}
 	s.routed = cmp.Or(active.Event(event), s.declared)

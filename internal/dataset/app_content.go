@@ -65,7 +65,8 @@ func appendUntyped(b []byte, value gjson.Result) []byte {
 			return at.AppendFormat(b, time.RFC3339Nano)
 		}
 	} else if strings.Contains(text, ".") && strings.Trim(text, "-.0123456789") == "" {
-		if text = strings.TrimSuffix(strings.TrimRight(text, "0"), "."); text == "0" || text == "1" {
+		text = strings.TrimSuffix(strings.TrimRight(text, "0"), ".")
+		if text == "0" || text == "1" {
 			return strconv.AppendBool(b, text == "1")
 		}
 	}

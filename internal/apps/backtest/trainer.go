@@ -22,11 +22,17 @@ type trainer struct {
 	label uint32
 	state *pb.Trainer
 	held  *pb.Models
-	// pending has the labels that are not known yet, in order of time.
-	pending []*pb.Offer
+	// pending has the labels that are not known yet, in order of when they are due.
+	pending []dueLabel
 
 	now, remindAt int64
 	reminder      *fraudv1.Train
+}
+
+// dueLabel is a label with the event time at which it reaches the trainer.
+type dueLabel struct {
+	due   int64
+	offer *pb.Offer
 }
 
 func newTrainer(v *plan.Version, label *plan.Label) *trainer {
@@ -55,9 +61,10 @@ func (t *trainer) Send(_ string, msg proto.Message) {
 
 // advance delivers the labels up to a time. A live trainer also trains in the pauses between examples.
 func (t *trainer) advance(until int64, live bool) {
-	for ; len(t.pending) > 0 && t.pending[0].Time <= until; t.pending[0], t.pending = nil, t.pending[1:] {
-		t.now = max(t.now, t.pending[0].Time)
-		app.Offer(t, t.app, t.state, t.pending[0])
+	for len(t.pending) > 0 && t.pending[0].due <= until {
+		t.now = max(t.now, t.pending[0].due)
+		app.Offer(t, t.app, t.state, t.pending[0].offer)
+		t.pending[0], t.pending = dueLabel{}, t.pending[1:]
 	}
 	for live && t.reminder != nil && t.remindAt <= until {
 		reminder := t.reminder
@@ -78,7 +85,7 @@ func (t *trainer) add(event *plan.Event, row *training.Row, obeyed *appv1.Decisi
 		e.Values = event.EncodeValues(row.Values, row.Precisions)
 		app.Offer(t, t.app, t.state, e.Unlabelled(probability, weight))
 	}
-	was := false
+	was, due := false, int64(0)
 	for _, label := range row.Changes {
 		if label.Id != t.label || !e.Reports(label, weight > 0, was) {
 			continue
@@ -86,10 +93,13 @@ func (t *trainer) add(event *plan.Event, row *training.Row, obeyed *appv1.Decisi
 		if e.Values == nil {
 			e.Values = event.EncodeValues(row.Values, row.Precisions)
 		}
-		i, _ := slices.BinarySearchFunc(t.pending, label.Time+1, func(o *pb.Offer, at int64) int {
-			return cmp.Compare(o.Time, at)
-		})
-		t.pending, was = slices.Insert(t.pending, i, e.Labelled(label)), label.Value
+		due = max(due, label.Time)
+		if !row.History { // a chargeback may arrive long after the date that it has
+			due = max(due, row.Time+label.Arrived-row.Arrived)
+		}
+		i, _ := slices.BinarySearchFunc(t.pending, due+1, func(l dueLabel, at int64) int { return cmp.Compare(l.due, at) })
+		t.pending = slices.Insert(t.pending, i, dueLabel{due, e.Labelled(label)})
+		was = label.Value
 	}
 }
 

@@ -94,7 +94,8 @@ func (b *binder) replace(e, named ast.Expr, presence bool) {
 	}
 	names := make([]string, len(b.variables))
 	for i, v := range b.variables {
-		if names[i] = v.Name; v.Name != name {
+		names[i] = v.Name
+		if v.Name != name {
 			continue
 		}
 		id, typ := "v"+strconv.Itoa(len(b.slots)), v.Type

@@ -25,6 +25,9 @@ const (
 	maxTextBytes = 128 << 10
 )
 
+// UnknownWeight is that of an expression that may take a whole budget, however small the event is.
+const UnknownWeight = 100 * baseSteps
+
 // Budget bounds the time and memory of several evaluations for one event.
 type Budget struct {
 	fields []any
@@ -121,8 +124,8 @@ func joiningPrice(args []ref.Val) int64 {
 // parsingPrice covers the error, which quotes the whole text.
 func parsingPrice(args []ref.Val) int64 { return 2 * weigh(args[0], 1) }
 
-// weigh returns the steps of reading a value. An estimate is unaffordable, which keeps it from every function that
-// would take it for exact.
+// weigh returns the steps of reading a value. An estimate or a prefix is unaffordable, which keeps it from every
+// function that would take it for exact.
 func weigh(value any, bytesPerStep int) (steps int64) {
 	const elementSteps, elementBytesPerStep = 8, 32
 	switch v := value.(type) {
@@ -133,7 +136,7 @@ func weigh(value any, bytesPerStep int) (steps int64) {
 		return int64(len(v) / bytesPerStep)
 	case types.Bytes:
 		return int64(len(v) / bytesPerStep)
-	case estimate:
+	case estimate, Prefix:
 		return unaffordable
 	case []any:
 		for _, element := range v {

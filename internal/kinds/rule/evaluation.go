@@ -22,7 +22,7 @@ func (e *Expression) Evaluate(values []any) any {
 	return value
 }
 
-// EvaluateChecked takes a value, nil, [Unusable] or [Unknown] for each variable. A float64 for an int is an
+// EvaluateChecked takes a value, nil, [Prefix], [Unusable] or [Unknown] for each variable. A float64 for an int is an
 // approximation of one that has overflowed.
 //
 // The result is nil if the expression fails. If exceeded is set, a nil stands for an overflow or a limit, and any other
@@ -45,6 +45,8 @@ func (e *Expression) native(result ref.Val, budget *Budget) (_ any, exceeded boo
 		return Unknown{}, false
 	case estimate:
 		return v.approximation(), true
+	case Prefix:
+		return nil, true
 	case types.String:
 		if !budget.spend(int64(len(v))) { // previews and exports copy even a text that is only renamed
 			return nil, true

@@ -23,7 +23,9 @@ type Expression struct {
 	// Uses has the indexes of the variables that the expression names.
 	Uses []int
 	// Weight estimates its most steps for each byte of an event's text.
-	Weight        int64
+	Weight int64
+	// Matches says that it has a pattern.
+	Matches       bool
 	program       cel.Program
 	slots         map[string]slot
 	variableCount int
@@ -90,6 +92,6 @@ func (e *Expression) compile(env *cel.Env, tree *cel.Ast, p *planner) (checked *
 	}
 	e.Type = checked.OutputType()
 	e.program, fault = p.plan(env, checked)
-	e.Weight = int64(p.calls + p.patternSize)
+	e.Weight, e.Matches = int64(p.calls)+int64(p.patternSize), p.patternSize > 0
 	return checked, fault
 }

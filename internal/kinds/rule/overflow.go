@@ -113,9 +113,9 @@ func comparison(metered operator, compare builtin) operator {
 	}
 }
 
-// exactly returns its argument, unless that is an estimate.
+// exactly returns its argument, unless that is an estimate or a prefix.
 func exactly(run *evaluation, args []ref.Val) ref.Val {
-	if isEstimate(args[0]) {
+	if _, isPrefix := args[0].(Prefix); isPrefix || isEstimate(args[0]) {
 		return run.exceed()
 	}
 	return args[0]

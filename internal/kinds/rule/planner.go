@@ -86,9 +86,13 @@ func (p *planner) decorate(i interpreter.InterpretableV2) (interpreter.Interpret
 			func(args ...ref.Val) ref.Val { return builtin(args) }), nil
 	case name == overloads.Matches:
 		c.apply = p.matching(last.ID(), constant)
+		if _, isNamed := args[0].(interpreter.InterpretableAttribute); !isNamed {
+			p.calls += UnknownWeight
+		}
 	case takesZone(name, len(args)):
 		c.apply = inZone(name)
 	}
+	c.apply = orPrefixes(name, c.apply)
 	return c, nil
 }
 

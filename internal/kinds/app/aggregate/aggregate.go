@@ -56,8 +56,11 @@ func NewSample(shape *pb.Shape, at int64, value any) Sample {
 
 // isCut reports whether the text is only the start of the one whose hash is the value.
 func (s Sample) isCut() bool {
-	return len(s.Text) > MaxTextBytes-utf8.UTFMax && int64(xxhash.Sum64String(s.Text)) != s.Value
+	return MayBeCut(s.Text) && int64(xxhash.Sum64String(s.Text)) != s.Value
 }
+
+// MayBeCut reports whether [Truncate] can have made a text from a longer one.
+func MayBeCut(text string) bool { return len(text) > MaxTextBytes-utf8.UTFMax }
 
 // Truncate returns the whole characters within the first [MaxTextBytes] of a text.
 func Truncate(text string) string {

@@ -21,7 +21,7 @@ const (
 	Approximate
 	// Incomplete values need samples that the state no longer tells apart.
 	Incomplete
-	// Cut values are a part of a text, or a null that stands for an overflow. Expressions cannot use them.
+	// Cut values are a part of a text, or a null that stands for an overflow. Expressions never take them for exact.
 	Cut
 )
 

@@ -91,10 +91,8 @@ func checkDefaultValue(text string) (fault *FieldError) {
 
 // checkPresence refuses an event that would be decided on nulls, because it is not in the form that the file expects.
 func (e *Event) checkPresence(object gjson.Result, row Row) *FieldError {
-	if e.isUnreadEnvelope(object) {
-		return fieldError("", "the event is a Debezium change record; read its row with from, as in %s: {type: %s, "+
-			"from: after.%[1]s}, or unwrap it with the ExtractNewRecordState transform",
-			e.Fields[0].Name, spec.TypeName(e.Fields[0].Type))
+	if fault := e.checkChangeRecord(object); fault != nil {
+		return fault
 	}
 	if !slices.ContainsFunc(row, func(value any) bool { return value != nil }) {
 		var paths []string
@@ -114,14 +112,55 @@ func (e *Event) checkPresence(object gjson.Result, row Row) *FieldError {
 	return nil
 }
 
-// isUnreadEnvelope detects a change record even if the event declares one of its outer members, such as op.
-func (e *Event) isUnreadEnvelope(object gjson.Result) bool {
+// checkChangeRecord refuses a Debezium record whose row no field reads, even if one reads ts_ms or the like.
+func (e *Event) checkChangeRecord(object gjson.Result) *FieldError {
 	if !strings.Contains(object.Raw, `"after"`) {
-		return false
+		return nil
 	}
-	readsRow := func(m *member) bool { return m.children["after"] != nil || m.children["before"] != nil }
-	return object.Get("after").Exists() && object.Get("op").Type == gjson.String && object.Get("source").IsObject() &&
-		!slices.ContainsFunc(e.members, readsRow)
+	record, prefix := object, []string{}
+	if payload := object.Get("payload"); payload.IsObject() && object.Get("schema").Exists() {
+		record, prefix = payload, []string{"payload"}
+	}
+	after := record.Get("after")
+	if !after.Exists() || record.Get("op").Type != gjson.String || !record.Get("source").IsObject() {
+		return nil
+	}
+	rowPath := append(slices.Clip(prefix), "after")
+	switch {
+	case e.reads(append(slices.Clip(prefix), "before")):
+		return nil
+	case !e.reads(rowPath):
+		return fieldError("", "the event is a Debezium change record; read its row with from, as in %s: {type: %s, "+
+			"from: %s.%[1]s}, or unwrap it with the ExtractNewRecordState transform",
+			e.Fields[0].Name, spec.TypeName(e.Fields[0].Type), spec.JoinPath(rowPath))
+	case !after.IsObject():
+		return fieldError("", "the event is a Debezium change record without a new row, such as a deletion; "+
+			"filter those out, for example with skipped.operations")
+	}
+	return nil
+}
+
+// reads reports whether the path of a field leads through a member.
+func (e *Event) reads(path []string) bool {
+	return slices.ContainsFunc(e.members, func(m *member) bool {
+		for i := 0; m != nil && i < len(path); i++ {
+			m = m.children[path[i]]
+		}
+		return m != nil
+	})
+}
+
+// CheckDecidable refuses an event that a pending version has accepted, if this version would decide on it without any
+// of its fields, or without a required one.
+func (e *Event) CheckDecidable(text string, row Row) *FieldError {
+	if e.Decider == nil {
+		return nil
+	}
+	fault := e.checkPresence(gjson.Parse(text), row)
+	if fault != nil {
+		fault.Reason += " (the earlier version decides until the backfill has ended)"
+	}
+	return fault
 }
 
 // CheckPlain refuses a checked event with a value that version 1 of the entity kind may read differently.

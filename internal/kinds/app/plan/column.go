@@ -68,7 +68,7 @@ func (e *Event) DeriveWith(row Row, precisions []aggregate.Precision) {
 		value, exceeded := expression.EvaluateChecked(values, &budget)
 		precision := aggregate.Exact
 		for _, input := range expression.Uses {
-			if value == nil || precisions[input] != aggregate.Cut { // a result never depends on a cut value
+			if value == nil || precisions[input] != aggregate.Cut { // a result never depends on what was cut
 				precision = max(precision, precisions[input])
 			}
 		}
@@ -92,8 +92,27 @@ func usable(row Row, precisions []aggregate.Precision, room int) Row {
 }
 
 func usableValue(value any, precision aggregate.Precision) any {
-	if precision == aggregate.Cut {
+	if precision != aggregate.Cut {
+		return value
+	} else if value == nil {
 		return rule.Unusable{}
+	}
+	return withPrefixes(value)
+}
+
+// withPrefixes marks each text that is long enough to have been cut.
+func withPrefixes(value any) any {
+	switch v := value.(type) {
+	case string:
+		if aggregate.MayBeCut(v) {
+			return rule.Prefix(v)
+		}
+	case []any:
+		list := make([]any, len(v))
+		for i, element := range v {
+			list[i] = withPrefixes(element)
+		}
+		return list
 	}
 	return value
 }

@@ -5,15 +5,23 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/internal/kinds/rule"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
 // compile compiles one of the event's expressions.
 func (e *Event) compile(text string, variables []rule.Variable) (*rule.Expression, *rule.Fault) {
 	expression, fault := rule.NewExpression(text, variables)
-	if fault == nil {
-		e.weight += expression.Weight
+	if fault != nil {
+		return nil, fault
 	}
-	return expression, fault
+	e.weight += expression.Weight
+	isOtherText := func(i int) bool {
+		return i >= len(e.Fields) && i < len(e.Columns) && e.Columns[i].Type == appv1.Type_TYPE_STRING
+	}
+	if expression.Matches && slices.ContainsFunc(expression.Uses, isOtherText) {
+		e.weight += rule.UnknownWeight
+	}
+	return expression, nil
 }
 
 // Steps estimates the most work of an event's expressions in the turn of its owner.

@@ -114,3 +114,16 @@ func TestCheckConditions(t *testing.T) {
 		}
 	}
 }
+
+func TestStepsAllowForTextsBeyondTheEvent(t *testing.T) {
+	for when, costly := range map[string]bool{
+		"text.matches('a+b') && cents > 5": false, "('aaa' + text).matches('a+b')": true, "card.matches(text)": true,
+		"card.before.matches('a+b')": true,
+	} {
+		e := paymentOf(t, "before: {last: pay.text}",
+			fmt.Sprintf("decide: {pay: {rules: [{name: r, when: %q, then: review}]}}", when))
+		if steps := e.Steps(Row{"1", "c", "short", int64(1)}); (steps > 100_000) != costly {
+			t.Errorf("%s: %d steps", when, steps)
+		}
+	}
+}

@@ -166,10 +166,18 @@ func (d *Decider) choose(matched []int, values Row, heldOut bool) (outcome, name
 	return spared, sparedBy, &appv1.Holdout{Outcome: outcome, Rule: name, Weight: 1 / d.Holdout}
 }
 
-// isModelStop reports whether a rule stops events by a score. One that stands in for an untrained model does not.
+// isModelStop reports whether a matched rule stops the event, and would not without the scores.
 func (d *Decider) isModelStop(index int, values Row) bool {
-	isScore := func(variable int) bool { return variable >= len(d.event.Columns) && values[variable] != nil }
-	return spec.Stops(d.DecideSpec, d.Rules[index].Then) && slices.ContainsFunc(d.conditions[index].Uses, isScore)
+	if !spec.Stops(d.DecideSpec, d.Rules[index].Then) {
+		return false
+	}
+	unscored := slices.Clone(values)
+	for i := len(d.event.Columns); i < len(values); i++ {
+		if values[i] != nil {
+			unscored[i] = rule.Unusable{}
+		}
+	}
+	return d.conditions[index].Evaluate(unscored) != true
 }
 
 // holdsOut chooses by id, so a retry, a preview and a backtest agree. The hash differs from the trainer's.

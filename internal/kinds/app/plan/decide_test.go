@@ -24,7 +24,7 @@ decide:
     holdout: 0.1
     rules:
       - {name: starter, when: "!has(risk) && cents > 50", then: decline}
-      - {name: model, when: risk > 0.8, then: decline}
+      - {name: model, when: risk > 0.8 || cents < 0, then: decline}
       - {name: limit, when: cents > 1000, then: decline}
       - {name: large, when: cents > 100, then: review}
 `
@@ -64,6 +64,7 @@ func TestHoldoutSparesOnlyTheStopsOfModels(t *testing.T) {
 		"a model's stop":     {1, Input{Models: sure}, "decline/model stopped", "approve/ for 10 decline/model"},
 		"a later review":     {200, Input{Models: sure}, "decline/model stopped", "review/large for 10 decline/model"},
 		"a later stop":       {2000, Input{Models: sure}, "decline/model stopped", ""},
+		"a limit beside it":  {-1, Input{Models: sure}, "decline/model stopped", ""},
 		"an untrained model": {60, Input{Models: []*pb.Model{nil}}, "decline/starter stopped", ""},
 		"a blocked key":      {1, Input{Models: sure, Lists: blocked}, "decline/block_list stopped", ""},
 		"history":            {1, Input{Models: sure, History: true}, "decline/model", ""},

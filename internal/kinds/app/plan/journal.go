@@ -97,7 +97,7 @@ func (e *Event) EncodeValues(row Row, precisions []aggregate.Precision) []byte {
 		data = binary.LittleEndian.AppendUint32(data, c.ID)
 		start := len(data)
 		if data = AppendValue(append(data, flags), row[i]); len(data) > maxValuesBytes && !c.sampled {
-			data = AppendValue(append(data[:start], byte(aggregate.Cut)), nil)
+			data = AppendValue(append(data[:start], byte(aggregate.Incomplete)), nil)
 		}
 	}
 	return data

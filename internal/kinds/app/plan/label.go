@@ -55,7 +55,8 @@ func (v *Version) compileLabels(e *Event) (fault *rule.Fault) {
 			}
 			source := &LabelSource{Label: label, event: e, field: e.fields[s.Field]}
 			if s.Value != "" {
-				if source.value, fault = e.compile(s.Value, spec.FieldVariables(e.EventSpec)); fault != nil {
+				source.value, fault = e.compile(s.Value, spec.FieldVariables(e.EventSpec))
+				if fault != nil {
 					return fault
 				}
 			}

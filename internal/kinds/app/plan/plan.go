@@ -94,6 +94,7 @@ func compileApp(state *pb.App) (*App, error) {
 	if err != nil {
 		return nil, err
 	}
+	a.Active.AlsoRead(state.Pending.GetSpec())
 	a.layouts[""] = &pb.Layout{Revision: state.Revision, LastSeries: state.LastSeries}
 	for _, s := range slices.Concat(state.Active.Series, state.Pending.GetSeries()) {
 		if a.layouts[s.Entity] == nil {
@@ -226,7 +227,8 @@ func (v *Version) compileSeries(e *Event, t *Target) (fault *rule.Fault) {
 			source.label = v.Label(f.Label)
 		}
 		if f.Where != "" {
-			if source.where, fault = e.compile(f.Where, spec.FieldVariables(e.EventSpec)); fault != nil {
+			source.where, fault = e.compile(f.Where, spec.FieldVariables(e.EventSpec))
+			if fault != nil {
 				return fault
 			}
 		}

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 
@@ -30,6 +31,28 @@ func membersOf(fields []*appv1.Field) (trees []*member) {
 		}
 	}
 	return trees
+}
+
+// AlsoRead makes a new version read the paths that a pending spec, which may be nil, gives to its fields. Events are
+// checked against that spec, so without this they would be decided on nulls until the backfill ends.
+func (v *Version) AlsoRead(pending *appv1.Spec) {
+	for _, e := range v.Events {
+		next := spec.Find(pending.GetEvents(), e.Name)
+		fields := make([]*appv1.Field, len(e.Fields))
+		for i, f := range e.Fields {
+			paths := spec.Paths(f)
+			if moved := spec.Find(next.GetFields(), f.Name); moved != nil {
+				paths = append(paths, spec.Paths(moved)...)
+			}
+			fields[i] = &appv1.Field{Name: f.Name}
+			for _, steps := range paths {
+				if path := spec.JoinPath(steps); !slices.Contains(fields[i].From, path) {
+					fields[i].From = append(fields[i].From, path)
+				}
+			}
+		}
+		e.members = membersOf(fields)
+	}
 }
 
 func (m *member) insert(path []string) *member {

@@ -67,9 +67,14 @@ func TestChangeRecordIsReadWithPaths(t *testing.T) {
 	if row, fault := e.Check(`{"after":{"cents":7},"source":{},"op":"c"}`, now); fault != nil || row[1] != int64(7) {
 		t.Errorf("an insert: got %v, %v", row, fault)
 	}
-	_, fault := e.Check(`{"before":{"cents":7},"after":null,"source":{},"op":"d"}`, now)
-	if want := "cents: is required, but after.cents has no value"; fmt.Sprint(fault) != want {
-		t.Errorf("a deletion: got %v, want %s", fault, want)
+	for text, want := range map[string]string{
+		`{"after":{},"source":{},"op":"c"}`:                                  "cents: is required, but after.cents has no",
+		`{"before":{"cents":7},"after":null,"source":{},"op":"d"}`:           "without a new row",
+		`{"schema":{},"op":"x","payload":{"after":{},"source":{},"op":"c"}}`: "from: payload.after.card",
+	} {
+		if _, fault := e.Check(text, now); !strings.Contains(fmt.Sprint(fault), want) {
+			t.Errorf("%s: got %v, want %s", text, fault, want)
+		}
 	}
 }
 

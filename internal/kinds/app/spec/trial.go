@@ -44,7 +44,8 @@ func (p *parser) checkShortTexts(event *appv1.EventSpec) {
 			t.values[i] = "x"
 		}
 	}
-	if e := t.derive(); e != nil {
+	e := t.derive()
+	if e != nil {
 		p.warn(e.node, "the value exceeds the limits of expressions even if each text has one character, so it is "+
 			"null; build smaller values")
 	}
