@@ -15,7 +15,7 @@ import (
 type dispute = accountv1.Ledger_Dispute
 
 func labelled(t *grains.Turn, s *accountv1.Account, e *accountv1.Labelled) error {
-	return current.applyLabel(t, s, e, e.History)
+	return current.applyLabel(t, s, e, e.Imported)
 }
 
 // replaces reports whether a label wins over an earlier one, which may be nil. An import makes up its labels' times.

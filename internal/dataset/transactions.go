@@ -49,7 +49,7 @@ func (t Transaction) Event() *granaryv1.Event {
 // LabelEvent returns the Labelled event, without an event id.
 func (t Transaction) LabelEvent(at time.Time) *granaryv1.Event {
 	return newEvent("account/"+t.Account, at, &accountv1.Labelled{
-		TransactionId: t.ID, Merchant: t.Merchant, ChargedAtMicros: t.Time.UnixMicro(), Fraud: t.Fraud,
+		TransactionId: t.ID, Merchant: t.Merchant, ChargedAtMicros: t.Time.UnixMicro(), Fraud: t.Fraud, Imported: true,
 	})
 }
 

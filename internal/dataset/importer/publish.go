@@ -24,7 +24,7 @@ func (p publisher) wait(ctx context.Context, b *batch) ([]outcome, error) {
 	events, results := make([]*granaryv1.Event, len(b.items)), make([]*granaryv1.Result, len(b.items))
 	for i, it := range b.items {
 		if events[i] = it.event(); p.History {
-			setHistory(events[i], true)
+			setFlag(events[i], "history", true)
 		}
 		events[i].Source, events[i].Id = "import:"+p.Source, b.ids[i]
 	}

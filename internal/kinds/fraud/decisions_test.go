@@ -27,8 +27,8 @@ type bank struct {
 	*testing.T
 	*grainstest.Cluster
 	ids int
-	// history marks charges and labels as imported, and authorizeOnly sends an Authorize instead of each charge.
-	history, authorizeOnly bool
+	// history and imported set those fields, and authorizeOnly sends an Authorize instead of each charge.
+	history, imported, authorizeOnly bool
 }
 
 func newBank(t *testing.T) *bank {
@@ -71,7 +71,8 @@ func (b *bank) charge(card, shop string, cents int64, at time.Duration) string {
 
 func (b *bank) label(card, id string, isFraud bool, at time.Duration) {
 	b.Helper()
-	b.send("account/"+card, at, &accountv1.Labelled{TransactionId: id, Fraud: isFraud, History: b.history})
+	b.send("account/"+card, at,
+		&accountv1.Labelled{TransactionId: id, Fraud: isFraud, History: b.history, Imported: b.imported})
 }
 
 func (b *bank) ask(card, shop string, cents int64, at time.Duration) *accountv1.Decision {

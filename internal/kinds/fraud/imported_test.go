@@ -26,7 +26,7 @@ func TestRealLabelBeatsAnImportedOne(t *testing.T) {
 		b := newBank(t)
 		id := b.charge("a", "m", 500, -8*day)
 		for _, l := range test.labels {
-			b.history = l.imported
+			b.imported = l.imported
 			b.label("a", id, l.fraud, l.at)
 		}
 		b.want("frauds of the account, the merchant and the trainer", test.want,

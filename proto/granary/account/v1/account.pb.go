@@ -360,7 +360,9 @@ type Labelled struct {
 	History bool `protobuf:"varint,5,opt,name=history,proto3" json:"history,omitempty"`
 	// True if the transaction was never charged, so that the label does not count against its merchant. Ignored if the
 	// transaction is in the account's Ledger.
-	Attempt       bool `protobuf:"varint,6,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	Attempt bool `protobuf:"varint,6,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	// True if an import took the label from the row of its charge and made up its time. Any other label wins over it.
+	Imported      bool `protobuf:"varint,7,opt,name=imported,proto3" json:"imported,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -433,6 +435,13 @@ func (x *Labelled) GetHistory() bool {
 func (x *Labelled) GetAttempt() bool {
 	if x != nil {
 		return x.Attempt
+	}
+	return false
+}
+
+func (x *Labelled) GetImported() bool {
+	if x != nil {
+		return x.Imported
 	}
 	return false
 }
@@ -2068,14 +2077,15 @@ const file_granary_account_v1_account_proto_rawDesc = "" +
 	"\x0etransaction_id\x18\x02 \x01(\tR\rtransactionId\x12\x1a\n" +
 	"\bmerchant\x18\x03 \x01(\tR\bmerchant\x12!\n" +
 	"\famount_cents\x18\x04 \x01(\x03R\vamountCents\x12\x1a\n" +
-	"\bcurrency\x18\x05 \x01(\tR\bcurrency\"\xc3\x01\n" +
+	"\bcurrency\x18\x05 \x01(\tR\bcurrency\"\xdf\x01\n" +
 	"\bLabelled\x12%\n" +
 	"\x0etransaction_id\x18\x01 \x01(\tR\rtransactionId\x12\x1a\n" +
 	"\bmerchant\x18\x02 \x01(\tR\bmerchant\x12*\n" +
 	"\x11charged_at_micros\x18\x03 \x01(\x03R\x0fchargedAtMicros\x12\x14\n" +
 	"\x05fraud\x18\x04 \x01(\bR\x05fraud\x12\x18\n" +
 	"\ahistory\x18\x05 \x01(\bR\ahistory\x12\x18\n" +
-	"\aattempt\x18\x06 \x01(\bR\aattempt\"Y\n" +
+	"\aattempt\x18\x06 \x01(\bR\aattempt\x12\x1a\n" +
+	"\bimported\x18\a \x01(\bR\bimported\"Y\n" +
 	"\fContribution\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x01R\x05value\x12\x19\n" +
