@@ -43,9 +43,9 @@ type Batch struct {
 	// version is the number of the active one.
 	version  uint32
 	upgraded bool
-	// history, decides and waves must be set before the first event.
-	history, decides bool
-	waves            *waves
+	// history, live, decides and waves must be set before the first event.
+	history, live, decides bool
+	waves                  *waves
 	// faults is nil for events that are not live.
 	faults *faultcount.Event
 
@@ -73,6 +73,7 @@ func (s *Service) NewBatch(ctx context.Context, name, event string) (*Batch, err
 	} else if b.declared == nil {
 		b.declared = b.routed
 	}
+	b.live = b.upgraded && b.routed.Decider != nil
 	if b.source = event; a.State.Deletions > 0 {
 		b.source += "@" + strconv.FormatUint(uint64(a.State.Deletions), 10)
 	}
@@ -98,7 +99,7 @@ func (b *Batch) Add(json, fallbackID string) *plan.FieldError {
 		return fault
 	}
 	row = routed
-	e, message := b.template, &pb.Event{Type: b.routed.Name, Json: json, History: b.history}
+	e, message := b.template, &pb.Event{Type: b.routed.Name, Json: json, History: b.history, Live: b.live}
 	if e.ID, e.Source = b.routed.ID(row), b.source; e.ID == "" && fallbackID != "" {
 		e.ID, e.Source = fallbackID, b.source+"#"
 	}
@@ -161,7 +162,10 @@ func (b *Batch) configure(req *appv1.SendEventsRequest) error {
 	if req.History || req.FromFile {
 		b.faults = nil
 	}
-	if b.history = req.History; b.routed.Decider == nil {
+	b.history = req.History
+	inWaves := req.WaitAll && len(req.Events) > 1
+	b.live = b.live && !req.History && !req.FromFile && !inWaves
+	if b.routed.Decider == nil {
 		return nil
 	}
 	b.decides = !req.OmitDecisions
@@ -169,7 +173,7 @@ func (b *Batch) configure(req *appv1.SendEventsRequest) error {
 		return answer.Invalid(answer.TooManyEvents, "events", "their decisions would have more than %d values; send at "+
 			"most %d, or omit the decisions", maxDecisionValues, maxDecisionValues/len(b.routed.Columns))
 	}
-	if req.WaitAll && len(req.Events) > 1 {
+	if inWaves {
 		b.waves = &waves{keys: map[string]*keyWaves{}}
 	}
 	return nil

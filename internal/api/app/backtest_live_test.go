@@ -78,3 +78,32 @@ func TestBacktestAddsFeaturesAsTheyWouldHaveBeenLive(t *testing.T) {
 		}
 	}
 }
+
+func TestBacktestTakesImportedDecisionsInEventTime(t *testing.T) {
+	t.Parallel()
+	const file = `
+app: imported
+edition: 2
+events: {payment: {fields: {at: time, card: string, shop: string, before: int}, time: at}}
+entities:
+  card: {key: card, features: {n: {count: payment}}}
+  %s
+decide: {payment: {rules: [%s]}}`
+	server, c := testapp.Serve(t)
+	c.Apply(fmt.Sprintf(file, "", ""))
+	var events []string
+	for i := range 200 { // the shards take them in any order
+		events = append(events, fmt.Sprintf(`{"at":%d,"card":"%d","shop":"s","before":%[2]d}`, minute(i).Unix(), i))
+	}
+	c.Send("payment", events[100:]...)
+	fromFile := &appv1.SendEventsRequest{App: c.App, Event: "payment", Events: events[:100], FromFile: true}
+	if _, err := c.SendEvents(t.Context(), fromFile); err != nil {
+		t.Fatal(err)
+	}
+	source := fmt.Sprintf(file, "shop: {key: shop, features: {n: {count: payment}}}",
+		"{name: exact, when: shop.n == before, then: review}")
+	r := mustBacktest(t, server.Conn, &appv1.BacktestAppRequest{Source: source}).Report
+	if got := r.Rules[0].Matched; got != uint64(len(events)) {
+		t.Errorf("%d of %d rows count exactly the earlier ones", got, len(events))
+	}
+}

@@ -34,6 +34,8 @@ type Event struct {
 	Seq   uint64
 	// History says that the event was sent as history, so it took place whatever its outcome.
 	History bool
+	// Live says that it was decided in its order of arrival, however late it was. Imports and older releases omit it.
+	Live bool
 	// Judgment is the event's decision, if it had one. Its values replace the computed ones of the same definition.
 	Judgment *pb.Judgment
 }
@@ -42,9 +44,9 @@ func (e Event) id(declared *plan.Event, fields plan.Row) string {
 	return cmp.Or(e.Judgment.GetDecision().GetId(), declared.ID(fields))
 }
 
-// isLive takes the event time.
+// isLive takes the event time. The rows of an import arrive in no useful order, and long after their time.
 func (e Event) isLive(at int64) bool {
-	return !e.History && (e.Judgment != nil || e.Arrived-at <= plan.MaxAhead.Microseconds())
+	return e.Live || !e.History && e.Arrived-at <= plan.MaxAhead.Microseconds()
 }
 
 // Row is an event with its features.
@@ -260,7 +262,7 @@ func (c *computation) late(o order) bool { return c.To != 0 && o.time >= c.To }
 func (c *computation) addEvent(e Event, fields plan.Row, o order) error {
 	judgment, _ := e.Judgment.MarshalVT() // it cannot fail
 	c.record = o.appendTo(c.record[:0]).Int(eventPart).Text(e.Owner).Text(e.id(c.Event, fields)).Text(string(judgment)).
-		Bool(e.History)
+		Bool(e.History).Bool(e.Live)
 	if c.WithJSON {
 		c.record = c.record.Text(e.JSON)
 	}

@@ -707,7 +707,9 @@ type Event struct {
 	// Its decision is not published.
 	History bool `protobuf:"varint,3,opt,name=history,proto3" json:"history,omitempty"`
 	// If set, the record is not an event of its own: the case of a stored event reports a change of its label.
-	Mark          *Mark `protobuf:"bytes,4,opt,name=mark,proto3" json:"mark,omitempty"`
+	Mark *Mark `protobuf:"bytes,4,opt,name=mark,proto3" json:"mark,omitempty"`
+	// It was sent for a decision in its order of arrival: not as history, from a file, or in a batch with wait=all.
+	Live          bool `protobuf:"varint,5,opt,name=live,proto3" json:"live,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -768,6 +770,13 @@ func (x *Event) GetMark() *Mark {
 		return x.Mark
 	}
 	return nil
+}
+
+func (x *Event) GetLive() bool {
+	if x != nil {
+		return x.Live
+	}
+	return false
 }
 
 // Label is a value of a label. It is sent to a case.
@@ -2467,12 +2476,13 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\x05first\x18\x03 \x01(\x03R\x05first\x12\x12\n" +
 	"\x04last\x18\x04 \x01(\x03R\x04last\x12\x14\n" +
 	"\x05timed\x18\x05 \x01(\x03R\x05timed\x12\x18\n" +
-	"\auntimed\x18\x06 \x01(\x03R\auntimed\"v\n" +
+	"\auntimed\x18\x06 \x01(\x03R\auntimed\"\x8a\x01\n" +
 	"\x05Event\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x12\n" +
 	"\x04json\x18\x02 \x01(\tR\x04json\x12\x18\n" +
 	"\ahistory\x18\x03 \x01(\bR\ahistory\x12+\n" +
-	"\x04mark\x18\x04 \x01(\v2\x17.granary.entity.v1.MarkR\x04mark\"\xbb\x01\n" +
+	"\x04mark\x18\x04 \x01(\v2\x17.granary.entity.v1.MarkR\x04mark\x12\x12\n" +
+	"\x04live\x18\x05 \x01(\bR\x04live\"\xbb\x01\n" +
 	"\x05Label\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\aR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
