@@ -315,9 +315,9 @@ func (g *Gateway) Serve(l net.Listener) error {
 		_ = g.http.Close()
 	} else {
 		<-g.stopped
+		g.life.Wait()
 	}
 	servers.Wait()
-	g.life.Wait()
 	return err
 }
 
