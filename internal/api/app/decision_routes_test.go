@@ -34,7 +34,7 @@ func saleOf(id string, cents int) string {
 func decidedSale(id string, large bool) string {
 	outcome := `"approve","rule":""`
 	if large {
-		outcome = `"decline","rule":"large","matched":["large"]`
+		outcome = `"decline","rule":"large","stopped":true,"matched":["large"]`
 	}
 	return fmt.Sprintf(`"id":%q,"outcome":%s,"scores":{},"features":{"user.sales":0},"contributions":[],"shadow":null,`+
 		`"version":1`, id, outcome)

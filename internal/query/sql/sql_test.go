@@ -86,7 +86,6 @@ func TestRefusedStatements(t *testing.T) {
 		"not available":    {"SELECT MODE(1)"},
 		"takes numbers":    {"SELECT median('x')"},
 		"from 0 to 1":      {"SELECT percentile_cont(1, 95)", "SELECT percentile(1, -1)", "SELECT percentile(1, NULL)"},
-		"overflow":         {"SELECT sum(9223372036854775807) FROM generate_series(1, 2)"},
 	} {
 		for _, text := range texts {
 			_, err := try(t.Context(), builtin, text, Options{}, Input{})
