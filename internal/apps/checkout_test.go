@@ -217,6 +217,13 @@ func TestStoppedEventCountsOnlyOnceItHasALabel(t *testing.T) {
 	want("after the label was added again", map[string]any{"risk": 2.0 / 5})
 }
 
+func TestLabelOfAStoppedEventReachesAKeyWithoutOtherFeatures(t *testing.T) {
+	r := newLabelRig(t, 2, strings.Replace(checkout, "{n: {count: sale}, risk", "{risk", 1))
+	r.decide(saleOf(0, "c", "s", 5000))
+	r.sendAs("fraud_label", true, `{"id":"0"}`)
+	r.want("risk", 1.0, "s")
+}
+
 func TestReportedLabelBeatsAnImportedOne(t *testing.T) {
 	r := newLabelRig(t, 2, checkout)
 	labelOf := func(id int, value bool, ago time.Duration, imported bool) string {

@@ -60,8 +60,8 @@ func toSameLife(r *grains.Reader, p *plan.App, mark *pb.Mark, all []*pb.Delivery
 		if ttl > 0 && mark.Arrived <= r.Now().UnixMicro()-ttl {
 			d.Update.BornBefore = mark.Arrived + ttl
 		}
-		// A backfill may not have created the key yet.
-		d.Update.OnlyExisting = p.Pending == nil || d.Update.BornBefore != 0
+		// A backfill may not have created the key yet, and a stopped event may have had no sample for it.
+		d.Update.OnlyExisting = p.Pending == nil && !mark.Stopped || d.Update.BornBefore != 0
 		kept = append(kept, d)
 	}
 	return kept, true
