@@ -152,7 +152,7 @@ func TestAppStreamPipelinesAndAnswersInOrder(t *testing.T) {
 	expectAnswers(t, stream, "", 1, 2, 0, 3)
 
 	bad := visits(40, 1)
-	bad.Events = append(bad.Events, `{"user":7}`)
+	bad.Events = append(bad.Events, `{"user":[7]}`)
 	expectAnswers(t, c.streamBatches(visits(30, 4), bad, visits(50, 1)), "INVALID_EVENT", 4)
 	expectAnswers(t, c.streamBatches(nil), "UNKNOWN_APP")
 	expectAnswers(t, c.streamBatches(visits(100, 10_001)), "TOO_MANY_EVENTS")

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"net/http"
 	"regexp"
 	"strconv"
@@ -205,7 +204,9 @@ func TestSkippingBadRowsKeepsTheOthers(t *testing.T) {
 	n.sendEach(0)
 	n.want("", n.send(malformed, malformed))
 	n.sendEach(2)
-	n.want("", n.send(timedMessage("x", math.MaxInt64, 3)))
+	later := timedMessage("x", 0, 3)
+	later.Text = "{oops"
+	n.want("", n.send(later))
 	n.sendEach(60)
 
 	v := n.await("sums", func(v *sqlv1.View) bool { return v.Error != "" })

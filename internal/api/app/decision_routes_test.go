@@ -49,7 +49,7 @@ func TestDecisionsOverHTTP(t *testing.T) {
 	w.expect(sales, "["+a+"]", 200, again+`"decisions":[{`+large+"}]}")
 	w.expect(sales, a+"\n", 200, again+`"decisions":[{`+large+"}]}", "Content-Type", "application/x-ndjson")
 	w.expect(sales+"?decisions=none&history=false", a, 200, stored(0, 1))
-	w.expect(sales+"?history=true", a, 409, `"conflicts":[0]`)
+	w.expect(sales+"?history=true", a, 200, again+large+"}")
 	w.expect(awaitedSales, saleOf("a", 1)+saleOf("b", 1), 409, `"decisions":[null,{`+decidedSale("b", false)+"}]")
 
 	event := `{"specversion":"1.0","type":"t","source":"/s","id":"1","data":` + a + "}"

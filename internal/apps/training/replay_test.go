@@ -16,7 +16,10 @@ func arriving(id string, at, arrived int64) Event {
 	return Event{Type: "order", JSON: fmt.Sprintf(`{"id":%q,"at":%d,"store":1}`, id, at), Arrived: arrived * second}
 }
 
-func shipped(e Event) Event { return decidedAs(e, &appv1.Decision{Outcome: "ship"}) }
+func shipped(e Event) Event {
+	e.Live = true
+	return decidedAs(e, &appv1.Decision{Outcome: "ship"})
+}
 
 func badLabel(members string, arrived int64) Event {
 	return Event{Type: "bad_label", JSON: "{" + members + "}", Arrived: arrived * second}

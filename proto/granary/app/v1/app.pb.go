@@ -1037,7 +1037,7 @@ type SendEventsRequest struct {
 	FallbackIds []string `protobuf:"bytes,6,rep,name=fallback_ids,json=fallbackIds,proto3" json:"fallback_ids,omitempty"`
 	// Leave the decisions out of the response.
 	OmitDecisions bool `protobuf:"varint,7,opt,name=omit_decisions,json=omitDecisions,proto3" json:"omit_decisions,omitempty"`
-	// The events are history, so their decisions are not published. Retries must have the same value.
+	// The events are history, so their decisions are not published, and stop nothing.
 	History bool `protobuf:"varint,8,opt,name=history,proto3" json:"history,omitempty"`
 	// The events are rows of a file. Like history, they are left out of the shares of missing fields and failed rules.
 	FromFile      bool `protobuf:"varint,9,opt,name=from_file,json=fromFile,proto3" json:"from_file,omitempty"`
