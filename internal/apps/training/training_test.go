@@ -89,7 +89,7 @@ func lines(t *testing.T, q Query, events []Event) (out []string) {
 
 func asHistory(events []Event) []Event {
 	for i := range events {
-		events[i].History = true
+		events[i].History, events[i].Live = true, false
 	}
 	return events
 }
