@@ -178,6 +178,7 @@ func compare(got, want object) error {
 var addedDefaults = map[string]string{
 	"approved": "false", "history": "false", "degraded": "false", "unavailable": "[]", "features": "[]",
 	"attempts": "[]", "attempt": "false", "extra_bytes": "0", "review_ids": "[]", "review_keys": "[]",
+	"imported": "false", "reports_stop": "false",
 }
 
 // withoutAdditions returns a copy of a JSON value without addedDefaults, also in text that holds a JSON object.
