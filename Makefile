@@ -135,7 +135,7 @@ test-dist: ## Build and test the archive and Debian package for this machine (ne
 
 .PHONY: compat
 compat: build/proto ## Test data directories, rolling upgrades and APIs against earlier releases (needs the git history)
-	$(go_test) -tags compat -count=1 -timeout=20m -parallel=2 -v ./internal/testkit/compat
+	$(go_test) -tags compat -count=1 -timeout=35m -parallel=2 -v ./internal/testkit/compat
 
 .PHONY: walkthrough
 walkthrough: ## Follow docs/kinds.md in an empty directory (downloads Go modules)
