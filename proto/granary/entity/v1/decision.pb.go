@@ -33,7 +33,9 @@ type Case struct {
 	// The number of other events that had the id.
 	Repeats uint32 `protobuf:"varint,3,opt,name=repeats,proto3" json:"repeats,omitempty"`
 	// The flag of the first event, if it has one.
-	Flag          *Flag `protobuf:"bytes,4,opt,name=flag,proto3" json:"flag,omitempty"`
+	Flag *Flag `protobuf:"bytes,4,opt,name=flag,proto3" json:"flag,omitempty"`
+	// A Fetch is on its way.
+	Fetching      bool `protobuf:"varint,5,opt,name=fetching,proto3" json:"fetching,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -94,6 +96,13 @@ func (x *Case) GetFlag() *Flag {
 		return x.Flag
 	}
 	return nil
+}
+
+func (x *Case) GetFetching() bool {
+	if x != nil {
+		return x.Fetching
+	}
+	return false
 }
 
 // Verdict is what a case knows of one label.
@@ -205,7 +214,11 @@ type Open struct {
 	// A backfill sent it, so the case may have seen the event before.
 	Backfill bool `protobuf:"varint,7,opt,name=backfill,proto3" json:"backfill,omitempty"`
 	// Set if the decision goes to the review queue.
-	Flag          *Flag `protobuf:"bytes,8,opt,name=flag,proto3" json:"flag,omitempty"`
+	Flag *Flag `protobuf:"bytes,8,opt,name=flag,proto3" json:"flag,omitempty"`
+	// If set, the event, its time and its decision are only in the owner's record with this seq.
+	Seq uint64 `protobuf:"varint,9,opt,name=seq,proto3" json:"seq,omitempty"`
+	// The labels have their weights.
+	Preselected   bool `protobuf:"varint,10,opt,name=preselected,proto3" json:"preselected,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -296,6 +309,194 @@ func (x *Open) GetFlag() *Flag {
 	return nil
 }
 
+func (x *Open) GetSeq() uint64 {
+	if x != nil {
+		return x.Seq
+	}
+	return 0
+}
+
+func (x *Open) GetPreselected() bool {
+	if x != nil {
+		return x.Preselected
+	}
+	return false
+}
+
+// Fetch makes a case read its event from the owner's history. The case sends it to itself.
+type Fetch struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The grain key of the owner.
+	Owner string `protobuf:"bytes,1,opt,name=owner,proto3" json:"owner,omitempty"`
+	// The seq of the event's record.
+	Seq uint64 `protobuf:"varint,2,opt,name=seq,proto3" json:"seq,omitempty"`
+	// The journal time of that record.
+	Arrived int64 `protobuf:"varint,3,opt,name=arrived,proto3" json:"arrived,omitempty"`
+	// The fetches before this one.
+	Attempts      uint32 `protobuf:"varint,4,opt,name=attempts,proto3" json:"attempts,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Fetch) Reset() {
+	*x = Fetch{}
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Fetch) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Fetch) ProtoMessage() {}
+
+func (x *Fetch) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Fetch.ProtoReflect.Descriptor instead.
+func (*Fetch) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Fetch) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *Fetch) GetSeq() uint64 {
+	if x != nil {
+		return x.Seq
+	}
+	return 0
+}
+
+func (x *Fetch) GetArrived() int64 {
+	if x != nil {
+		return x.Arrived
+	}
+	return 0
+}
+
+func (x *Fetch) GetAttempts() uint32 {
+	if x != nil {
+		return x.Attempts
+	}
+	return 0
+}
+
+// FetchDue is the reminder that repeats a Fetch.
+type FetchDue struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What to send.
+	Fetch         *Fetch `protobuf:"bytes,1,opt,name=fetch,proto3" json:"fetch,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FetchDue) Reset() {
+	*x = FetchDue{}
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FetchDue) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FetchDue) ProtoMessage() {}
+
+func (x *FetchDue) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FetchDue.ProtoReflect.Descriptor instead.
+func (*FetchDue) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *FetchDue) GetFetch() *Fetch {
+	if x != nil {
+		return x.Fetch
+	}
+	return nil
+}
+
+// Fetched is the value of a Fetch. It is empty if the history could not be read.
+type Fetched struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The event, as its record has it.
+	Open *Open `protobuf:"bytes,1,opt,name=open,proto3" json:"open,omitempty"`
+	// The record has expired, or was deleted.
+	Gone          bool `protobuf:"varint,2,opt,name=gone,proto3" json:"gone,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Fetched) Reset() {
+	*x = Fetched{}
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Fetched) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Fetched) ProtoMessage() {}
+
+func (x *Fetched) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Fetched.ProtoReflect.Descriptor instead.
+func (*Fetched) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *Fetched) GetOpen() *Open {
+	if x != nil {
+		return x.Open
+	}
+	return nil
+}
+
+func (x *Fetched) GetGone() bool {
+	if x != nil {
+		return x.Gone
+	}
+	return false
+}
+
 // Close deletes a case if its event is that of a deleted owner.
 type Close struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -311,7 +512,7 @@ type Close struct {
 
 func (x *Close) Reset() {
 	*x = Close{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[3]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -323,7 +524,7 @@ func (x *Close) String() string {
 func (*Close) ProtoMessage() {}
 
 func (x *Close) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[3]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -336,7 +537,7 @@ func (x *Close) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Close.ProtoReflect.Descriptor instead.
 func (*Close) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{3}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Close) GetOwner() uint64 {
@@ -371,7 +572,7 @@ type Preselection struct {
 
 func (x *Preselection) Reset() {
 	*x = Preselection{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[4]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -383,7 +584,7 @@ func (x *Preselection) String() string {
 func (*Preselection) ProtoMessage() {}
 
 func (x *Preselection) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[4]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -396,7 +597,7 @@ func (x *Preselection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preselection.ProtoReflect.Descriptor instead.
 func (*Preselection) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{4}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Preselection) GetWeights() []float32 {
@@ -427,7 +628,7 @@ type Trainer struct {
 
 func (x *Trainer) Reset() {
 	*x = Trainer{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[5]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -439,7 +640,7 @@ func (x *Trainer) String() string {
 func (*Trainer) ProtoMessage() {}
 
 func (x *Trainer) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[5]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -452,7 +653,7 @@ func (x *Trainer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trainer.ProtoReflect.Descriptor instead.
 func (*Trainer) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{5}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Trainer) GetSample() *v1.Trainer {
@@ -512,7 +713,7 @@ type Training struct {
 
 func (x *Training) Reset() {
 	*x = Training{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[6]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -524,7 +725,7 @@ func (x *Training) String() string {
 func (*Training) ProtoMessage() {}
 
 func (x *Training) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[6]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -537,7 +738,7 @@ func (x *Training) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Training.ProtoReflect.Descriptor instead.
 func (*Training) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{6}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Training) GetModels() []*Model {
@@ -576,7 +777,7 @@ type Offer struct {
 
 func (x *Offer) Reset() {
 	*x = Offer{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[7]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -588,7 +789,7 @@ func (x *Offer) String() string {
 func (*Offer) ProtoMessage() {}
 
 func (x *Offer) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[7]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -601,7 +802,7 @@ func (x *Offer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Offer.ProtoReflect.Descriptor instead.
 func (*Offer) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{7}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Offer) GetExample() *v1.Example {
@@ -638,7 +839,7 @@ type Models struct {
 
 func (x *Models) Reset() {
 	*x = Models{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[8]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -650,7 +851,7 @@ func (x *Models) String() string {
 func (*Models) ProtoMessage() {}
 
 func (x *Models) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[8]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -663,7 +864,7 @@ func (x *Models) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Models.ProtoReflect.Descriptor instead.
 func (*Models) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{8}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Models) GetModels() []*Model {
@@ -697,7 +898,7 @@ type Model struct {
 
 func (x *Model) Reset() {
 	*x = Model{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[9]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -709,7 +910,7 @@ func (x *Model) String() string {
 func (*Model) ProtoMessage() {}
 
 func (x *Model) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[9]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -722,7 +923,7 @@ func (x *Model) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Model.ProtoReflect.Descriptor instead.
 func (*Model) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{9}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Model) GetName() string {
@@ -764,7 +965,7 @@ type SetModels struct {
 
 func (x *SetModels) Reset() {
 	*x = SetModels{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[10]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -776,7 +977,7 @@ func (x *SetModels) String() string {
 func (*SetModels) ProtoMessage() {}
 
 func (x *SetModels) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[10]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -789,7 +990,7 @@ func (x *SetModels) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetModels.ProtoReflect.Descriptor instead.
 func (*SetModels) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{10}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *SetModels) GetModels() []*Model {
@@ -810,7 +1011,7 @@ type Lists struct {
 
 func (x *Lists) Reset() {
 	*x = Lists{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[11]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -822,7 +1023,7 @@ func (x *Lists) String() string {
 func (*Lists) ProtoMessage() {}
 
 func (x *Lists) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[11]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -835,7 +1036,7 @@ func (x *Lists) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lists.ProtoReflect.Descriptor instead.
 func (*Lists) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{11}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Lists) GetLists() []*ListedKeys {
@@ -862,7 +1063,7 @@ type ListedKeys struct {
 
 func (x *ListedKeys) Reset() {
 	*x = ListedKeys{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[12]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -874,7 +1075,7 @@ func (x *ListedKeys) String() string {
 func (*ListedKeys) ProtoMessage() {}
 
 func (x *ListedKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[12]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -887,7 +1088,7 @@ func (x *ListedKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListedKeys.ProtoReflect.Descriptor instead.
 func (*ListedKeys) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{12}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ListedKeys) GetName() string {
@@ -937,7 +1138,7 @@ type ChangeLists struct {
 
 func (x *ChangeLists) Reset() {
 	*x = ChangeLists{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[13]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -949,7 +1150,7 @@ func (x *ChangeLists) String() string {
 func (*ChangeLists) ProtoMessage() {}
 
 func (x *ChangeLists) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[13]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -962,7 +1163,7 @@ func (x *ChangeLists) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeLists.ProtoReflect.Descriptor instead.
 func (*ChangeLists) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{13}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ChangeLists) GetName() string {
@@ -1011,7 +1212,7 @@ type ListsChanged struct {
 
 func (x *ListsChanged) Reset() {
 	*x = ListsChanged{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[14]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1023,7 +1224,7 @@ func (x *ListsChanged) String() string {
 func (*ListsChanged) ProtoMessage() {}
 
 func (x *ListsChanged) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[14]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1036,7 +1237,7 @@ func (x *ListsChanged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListsChanged.ProtoReflect.Descriptor instead.
 func (*ListsChanged) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{14}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ListsChanged) GetChanged() uint32 {
@@ -1050,12 +1251,13 @@ var File_granary_entity_v1_decision_proto protoreflect.FileDescriptor
 
 const file_granary_entity_v1_decision_proto_rawDesc = "" +
 	"\n" +
-	" granary/entity/v1/decision.proto\x12\x11granary.entity.v1\x1a\x1egranary/entity/v1/entity.proto\x1a\x1fgranary/entity/v1/fitting.proto\x1a\x1cgranary/fraud/v1/fraud.proto\x1a\x1cgranary/trees/v1/trees.proto\"\xb6\x01\n" +
+	" granary/entity/v1/decision.proto\x12\x11granary.entity.v1\x1a\x1egranary/entity/v1/entity.proto\x1a\x1fgranary/entity/v1/fitting.proto\x1a\x1cgranary/fraud/v1/fraud.proto\x1a\x1cgranary/trees/v1/trees.proto\"\xd2\x01\n" +
 	"\x04Case\x12/\n" +
 	"\x06opened\x18\x01 \x01(\v2\x17.granary.entity.v1.OpenR\x06opened\x126\n" +
 	"\bverdicts\x18\x02 \x03(\v2\x1a.granary.entity.v1.VerdictR\bverdicts\x12\x18\n" +
 	"\arepeats\x18\x03 \x01(\rR\arepeats\x12+\n" +
-	"\x04flag\x18\x04 \x01(\v2\x17.granary.entity.v1.FlagR\x04flag\"\xc0\x01\n" +
+	"\x04flag\x18\x04 \x01(\v2\x17.granary.entity.v1.FlagR\x04flag\x12\x1a\n" +
+	"\bfetching\x18\x05 \x01(\bR\bfetching\"\xc0\x01\n" +
 	"\aVerdict\x12\x14\n" +
 	"\x05label\x18\x01 \x01(\aR\x05label\x120\n" +
 	"\x06latest\x18\x02 \x01(\v2\x18.granary.entity.v1.LabelR\x06latest\x12\x12\n" +
@@ -1064,7 +1266,7 @@ const file_granary_entity_v1_decision_proto_rawDesc = "" +
 	"\aapplied\x18\x05 \x01(\bH\x00R\aapplied\x88\x01\x01\x12\x14\n" +
 	"\x05since\x18\x06 \x01(\x03R\x05sinceB\n" +
 	"\n" +
-	"\b_applied\"\xb1\x02\n" +
+	"\b_applied\"\xe5\x02\n" +
 	"\x04Open\x12.\n" +
 	"\x05event\x18\x01 \x01(\v2\x18.granary.entity.v1.EventR\x05event\x12\x12\n" +
 	"\x04time\x18\x02 \x01(\x03R\x04time\x12\x18\n" +
@@ -1073,7 +1275,20 @@ const file_granary_entity_v1_decision_proto_rawDesc = "" +
 	"\bjudgment\x18\x05 \x01(\v2\x1b.granary.entity.v1.JudgmentR\bjudgment\x123\n" +
 	"\x06labels\x18\x06 \x03(\v2\x1b.granary.entity.v1.ExpectedR\x06labels\x12\x1a\n" +
 	"\bbackfill\x18\a \x01(\bR\bbackfill\x12+\n" +
-	"\x04flag\x18\b \x01(\v2\x17.granary.entity.v1.FlagR\x04flag\"O\n" +
+	"\x04flag\x18\b \x01(\v2\x17.granary.entity.v1.FlagR\x04flag\x12\x10\n" +
+	"\x03seq\x18\t \x01(\x04R\x03seq\x12 \n" +
+	"\vpreselected\x18\n" +
+	" \x01(\bR\vpreselected\"e\n" +
+	"\x05Fetch\x12\x14\n" +
+	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x10\n" +
+	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x18\n" +
+	"\aarrived\x18\x03 \x01(\x03R\aarrived\x12\x1a\n" +
+	"\battempts\x18\x04 \x01(\rR\battempts\":\n" +
+	"\bFetchDue\x12.\n" +
+	"\x05fetch\x18\x01 \x01(\v2\x18.granary.entity.v1.FetchR\x05fetch\"J\n" +
+	"\aFetched\x12+\n" +
+	"\x04open\x18\x01 \x01(\v2\x17.granary.entity.v1.OpenR\x04open\x12\x12\n" +
+	"\x04gone\x18\x02 \x01(\bR\x04gone\"O\n" +
 	"\x05Close\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\x06R\x05owner\x12\x18\n" +
 	"\athrough\x18\x02 \x01(\x03R\athrough\x12\x16\n" +
@@ -1136,58 +1351,63 @@ func file_granary_entity_v1_decision_proto_rawDescGZIP() []byte {
 	return file_granary_entity_v1_decision_proto_rawDescData
 }
 
-var file_granary_entity_v1_decision_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+var file_granary_entity_v1_decision_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_granary_entity_v1_decision_proto_goTypes = []any{
 	(*Case)(nil),         // 0: granary.entity.v1.Case
 	(*Verdict)(nil),      // 1: granary.entity.v1.Verdict
 	(*Open)(nil),         // 2: granary.entity.v1.Open
-	(*Close)(nil),        // 3: granary.entity.v1.Close
-	(*Preselection)(nil), // 4: granary.entity.v1.Preselection
-	(*Trainer)(nil),      // 5: granary.entity.v1.Trainer
-	(*Training)(nil),     // 6: granary.entity.v1.Training
-	(*Offer)(nil),        // 7: granary.entity.v1.Offer
-	(*Models)(nil),       // 8: granary.entity.v1.Models
-	(*Model)(nil),        // 9: granary.entity.v1.Model
-	(*SetModels)(nil),    // 10: granary.entity.v1.SetModels
-	(*Lists)(nil),        // 11: granary.entity.v1.Lists
-	(*ListedKeys)(nil),   // 12: granary.entity.v1.ListedKeys
-	(*ChangeLists)(nil),  // 13: granary.entity.v1.ChangeLists
-	(*ListsChanged)(nil), // 14: granary.entity.v1.ListsChanged
-	(*Flag)(nil),         // 15: granary.entity.v1.Flag
-	(*Label)(nil),        // 16: granary.entity.v1.Label
-	(*Event)(nil),        // 17: granary.entity.v1.Event
-	(*Judgment)(nil),     // 18: granary.entity.v1.Judgment
-	(*Expected)(nil),     // 19: granary.entity.v1.Expected
-	(*v1.Trainer)(nil),   // 20: granary.fraud.v1.Trainer
-	(*Fitting)(nil),      // 21: granary.entity.v1.Fitting
-	(*v1.Example)(nil),   // 22: granary.fraud.v1.Example
-	(*v1.Sampler)(nil),   // 23: granary.fraud.v1.Sampler
-	(*v11.Ensemble)(nil), // 24: granary.trees.v1.Ensemble
+	(*Fetch)(nil),        // 3: granary.entity.v1.Fetch
+	(*FetchDue)(nil),     // 4: granary.entity.v1.FetchDue
+	(*Fetched)(nil),      // 5: granary.entity.v1.Fetched
+	(*Close)(nil),        // 6: granary.entity.v1.Close
+	(*Preselection)(nil), // 7: granary.entity.v1.Preselection
+	(*Trainer)(nil),      // 8: granary.entity.v1.Trainer
+	(*Training)(nil),     // 9: granary.entity.v1.Training
+	(*Offer)(nil),        // 10: granary.entity.v1.Offer
+	(*Models)(nil),       // 11: granary.entity.v1.Models
+	(*Model)(nil),        // 12: granary.entity.v1.Model
+	(*SetModels)(nil),    // 13: granary.entity.v1.SetModels
+	(*Lists)(nil),        // 14: granary.entity.v1.Lists
+	(*ListedKeys)(nil),   // 15: granary.entity.v1.ListedKeys
+	(*ChangeLists)(nil),  // 16: granary.entity.v1.ChangeLists
+	(*ListsChanged)(nil), // 17: granary.entity.v1.ListsChanged
+	(*Flag)(nil),         // 18: granary.entity.v1.Flag
+	(*Label)(nil),        // 19: granary.entity.v1.Label
+	(*Event)(nil),        // 20: granary.entity.v1.Event
+	(*Judgment)(nil),     // 21: granary.entity.v1.Judgment
+	(*Expected)(nil),     // 22: granary.entity.v1.Expected
+	(*v1.Trainer)(nil),   // 23: granary.fraud.v1.Trainer
+	(*Fitting)(nil),      // 24: granary.entity.v1.Fitting
+	(*v1.Example)(nil),   // 25: granary.fraud.v1.Example
+	(*v1.Sampler)(nil),   // 26: granary.fraud.v1.Sampler
+	(*v11.Ensemble)(nil), // 27: granary.trees.v1.Ensemble
 }
 var file_granary_entity_v1_decision_proto_depIdxs = []int32{
 	2,  // 0: granary.entity.v1.Case.opened:type_name -> granary.entity.v1.Open
 	1,  // 1: granary.entity.v1.Case.verdicts:type_name -> granary.entity.v1.Verdict
-	15, // 2: granary.entity.v1.Case.flag:type_name -> granary.entity.v1.Flag
-	16, // 3: granary.entity.v1.Verdict.latest:type_name -> granary.entity.v1.Label
-	17, // 4: granary.entity.v1.Open.event:type_name -> granary.entity.v1.Event
-	18, // 5: granary.entity.v1.Open.judgment:type_name -> granary.entity.v1.Judgment
-	19, // 6: granary.entity.v1.Open.labels:type_name -> granary.entity.v1.Expected
-	15, // 7: granary.entity.v1.Open.flag:type_name -> granary.entity.v1.Flag
-	20, // 8: granary.entity.v1.Trainer.sample:type_name -> granary.fraud.v1.Trainer
-	6,  // 9: granary.entity.v1.Trainer.training:type_name -> granary.entity.v1.Training
-	21, // 10: granary.entity.v1.Trainer.fitting:type_name -> granary.entity.v1.Fitting
-	9,  // 11: granary.entity.v1.Training.models:type_name -> granary.entity.v1.Model
-	22, // 12: granary.entity.v1.Offer.example:type_name -> granary.fraud.v1.Example
-	9,  // 13: granary.entity.v1.Models.models:type_name -> granary.entity.v1.Model
-	23, // 14: granary.entity.v1.Models.sampler:type_name -> granary.fraud.v1.Sampler
-	24, // 15: granary.entity.v1.Model.trees:type_name -> granary.trees.v1.Ensemble
-	9,  // 16: granary.entity.v1.SetModels.models:type_name -> granary.entity.v1.Model
-	12, // 17: granary.entity.v1.Lists.lists:type_name -> granary.entity.v1.ListedKeys
-	18, // [18:18] is the sub-list for method output_type
-	18, // [18:18] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	18, // 2: granary.entity.v1.Case.flag:type_name -> granary.entity.v1.Flag
+	19, // 3: granary.entity.v1.Verdict.latest:type_name -> granary.entity.v1.Label
+	20, // 4: granary.entity.v1.Open.event:type_name -> granary.entity.v1.Event
+	21, // 5: granary.entity.v1.Open.judgment:type_name -> granary.entity.v1.Judgment
+	22, // 6: granary.entity.v1.Open.labels:type_name -> granary.entity.v1.Expected
+	18, // 7: granary.entity.v1.Open.flag:type_name -> granary.entity.v1.Flag
+	3,  // 8: granary.entity.v1.FetchDue.fetch:type_name -> granary.entity.v1.Fetch
+	2,  // 9: granary.entity.v1.Fetched.open:type_name -> granary.entity.v1.Open
+	23, // 10: granary.entity.v1.Trainer.sample:type_name -> granary.fraud.v1.Trainer
+	9,  // 11: granary.entity.v1.Trainer.training:type_name -> granary.entity.v1.Training
+	24, // 12: granary.entity.v1.Trainer.fitting:type_name -> granary.entity.v1.Fitting
+	12, // 13: granary.entity.v1.Training.models:type_name -> granary.entity.v1.Model
+	25, // 14: granary.entity.v1.Offer.example:type_name -> granary.fraud.v1.Example
+	12, // 15: granary.entity.v1.Models.models:type_name -> granary.entity.v1.Model
+	26, // 16: granary.entity.v1.Models.sampler:type_name -> granary.fraud.v1.Sampler
+	27, // 17: granary.entity.v1.Model.trees:type_name -> granary.trees.v1.Ensemble
+	12, // 18: granary.entity.v1.SetModels.models:type_name -> granary.entity.v1.Model
+	15, // 19: granary.entity.v1.Lists.lists:type_name -> granary.entity.v1.ListedKeys
+	20, // [20:20] is the sub-list for method output_type
+	20, // [20:20] is the sub-list for method input_type
+	20, // [20:20] is the sub-list for extension type_name
+	20, // [20:20] is the sub-list for extension extendee
+	0,  // [0:20] is the sub-list for field type_name
 }
 
 func init() { file_granary_entity_v1_decision_proto_init() }
@@ -1204,7 +1424,7 @@ func file_granary_entity_v1_decision_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_entity_v1_decision_proto_rawDesc), len(file_granary_entity_v1_decision_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   15,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

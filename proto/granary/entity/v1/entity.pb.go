@@ -40,7 +40,13 @@ type Entity struct {
 	// The events since rate_start.
 	RateCount uint32 `protobuf:"varint,6,opt,name=rate_count,json=rateCount,proto3" json:"rate_count,omitempty"`
 	// The journal time at which the key was last reported as hot.
-	HotSince      int64 `protobuf:"varint,7,opt,name=hot_since,json=hotSince,proto3" json:"hot_since,omitempty"`
+	HotSince int64 `protobuf:"varint,7,opt,name=hot_since,json=hotSince,proto3" json:"hot_since,omitempty"`
+	// A small entity keeps its layout and series here instead, as package aggregate encodes them.
+	Packed []byte `protobuf:"bytes,8,opt,name=packed,proto3" json:"packed,omitempty"`
+	// The latest updates that had a token, oldest first. Each is the token and its journal time, in 8 bytes each.
+	Arrivals []byte `protobuf:"bytes,9,opt,name=arrivals,proto3" json:"arrivals,omitempty"`
+	// The journal time of the latest update that arrivals no longer lists.
+	Forgotten     int64 `protobuf:"varint,10,opt,name=forgotten,proto3" json:"forgotten,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -120,6 +126,27 @@ func (x *Entity) GetRateCount() uint32 {
 func (x *Entity) GetHotSince() int64 {
 	if x != nil {
 		return x.HotSince
+	}
+	return 0
+}
+
+func (x *Entity) GetPacked() []byte {
+	if x != nil {
+		return x.Packed
+	}
+	return nil
+}
+
+func (x *Entity) GetArrivals() []byte {
+	if x != nil {
+		return x.Arrivals
+	}
+	return nil
+}
+
+func (x *Entity) GetForgotten() int64 {
+	if x != nil {
+		return x.Forgotten
 	}
 	return 0
 }
@@ -1015,7 +1042,9 @@ type Expected struct {
 	// The event's score from the label's first trained model, or 0.
 	Probability float32 `protobuf:"fixed32,2,opt,name=probability,proto3" json:"probability,omitempty"`
 	// As in LabelVersion.
-	Since         int64 `protobuf:"varint,3,opt,name=since,proto3" json:"since,omitempty"`
+	Since int64 `protobuf:"varint,3,opt,name=since,proto3" json:"since,omitempty"`
+	// If the owner has preselected the event, as in Preselection.
+	Weight        float32 `protobuf:"fixed32,4,opt,name=weight,proto3" json:"weight,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1067,6 +1096,13 @@ func (x *Expected) GetProbability() float32 {
 func (x *Expected) GetSince() int64 {
 	if x != nil {
 		return x.Since
+	}
+	return 0
+}
+
+func (x *Expected) GetWeight() float32 {
+	if x != nil {
+		return x.Weight
 	}
 	return 0
 }
@@ -1139,9 +1175,9 @@ type Routing struct {
 	Layout []byte `protobuf:"bytes,4,opt,name=layout,proto3" json:"layout,omitempty"`
 	// The owner's samples, as in Update.
 	Own []byte `protobuf:"bytes,5,opt,name=own,proto3" json:"own,omitempty"`
-	// For each other entity: a byte of flags, then its grain key and its samples, each after its length as a varint.
-	// The flags are 1 if it is hot, and 2 if it must exist; then its Update's born_before follows as a varint. Nested
-	// messages would cost a fifth of the turn.
+	// For each other entity: a byte, then its grain key and its samples, each after its length as a varint.
+	// The byte is 1 if it is hot, 3 if its Update has the token, and 2 if it must exist; then its Update's born_before
+	// follows as a varint. Nested messages would cost a fifth of the turn.
 	Deliveries []byte `protobuf:"bytes,6,opt,name=deliveries,proto3" json:"deliveries,omitempty"`
 	// As in NewLayout, but also set while the owner defers the new layout.
 	Revised int64 `protobuf:"fixed64,7,opt,name=revised,proto3" json:"revised,omitempty"`
@@ -1163,8 +1199,14 @@ type Routing struct {
 	PendingId string `protobuf:"bytes,15,opt,name=pending_id,json=pendingId,proto3" json:"pending_id,omitempty"`
 	// The labels of that case.
 	PendingExpected []*Expected `protobuf:"bytes,16,rep,name=pending_expected,json=pendingExpected,proto3" json:"pending_expected,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The token under which other entities may hold the event's samples.
+	Token uint64 `protobuf:"fixed64,17,opt,name=token,proto3" json:"token,omitempty"`
+	// The turn has preselected the event for each expected label.
+	Preselected bool `protobuf:"varint,18,opt,name=preselected,proto3" json:"preselected,omitempty"`
+	// The case gets only the position of this record.
+	Indexed       bool `protobuf:"varint,19,opt,name=indexed,proto3" json:"indexed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Routing) Reset() {
@@ -1307,6 +1349,27 @@ func (x *Routing) GetPendingExpected() []*Expected {
 		return x.PendingExpected
 	}
 	return nil
+}
+
+func (x *Routing) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
+func (x *Routing) GetPreselected() bool {
+	if x != nil {
+		return x.Preselected
+	}
+	return false
+}
+
+func (x *Routing) GetIndexed() bool {
+	if x != nil {
+		return x.Indexed
+	}
+	return false
 }
 
 // Flag puts a decision into the review queue.
@@ -1660,7 +1723,9 @@ type Update struct {
 	// Some events are older than the entity's TTL, so the update must not create it.
 	OnlyExisting bool `protobuf:"varint,4,opt,name=only_existing,json=onlyExisting,proto3" json:"only_existing,omitempty"`
 	// If set, an entity that was born at this journal time or later has expired since the event, and ignores the update.
-	BornBefore    int64 `protobuf:"varint,5,opt,name=born_before,json=bornBefore,proto3" json:"born_before,omitempty"`
+	BornBefore int64 `protobuf:"varint,5,opt,name=born_before,json=bornBefore,proto3" json:"born_before,omitempty"`
+	// If set, the entity's leader may hold the samples under this token.
+	Token         uint64 `protobuf:"fixed64,6,opt,name=token,proto3" json:"token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1730,6 +1795,168 @@ func (x *Update) GetBornBefore() int64 {
 	return 0
 }
 
+func (x *Update) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
+// EvaluateRequest asks an entity's leader for the features of a decision, and to hold the event's samples.
+type EvaluateRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The features.
+	Queries []*Query `protobuf:"bytes,1,rep,name=queries,proto3" json:"queries,omitempty"`
+	// The event time, or -1 if the event has none.
+	At int64 `protobuf:"fixed64,2,opt,name=at,proto3" json:"at,omitempty"`
+	// The journal time of the owner's shard.
+	Started int64 `protobuf:"fixed64,3,opt,name=started,proto3" json:"started,omitempty"`
+	// It identifies the event.
+	Token uint64 `protobuf:"fixed64,4,opt,name=token,proto3" json:"token,omitempty"`
+	// As in Update.
+	Samples []byte `protobuf:"bytes,5,opt,name=samples,proto3" json:"samples,omitempty"`
+	// It identifies the queries.
+	Stamp         uint64 `protobuf:"fixed64,6,opt,name=stamp,proto3" json:"stamp,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EvaluateRequest) Reset() {
+	*x = EvaluateRequest{}
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EvaluateRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EvaluateRequest) ProtoMessage() {}
+
+func (x *EvaluateRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EvaluateRequest.ProtoReflect.Descriptor instead.
+func (*EvaluateRequest) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *EvaluateRequest) GetQueries() []*Query {
+	if x != nil {
+		return x.Queries
+	}
+	return nil
+}
+
+func (x *EvaluateRequest) GetAt() int64 {
+	if x != nil {
+		return x.At
+	}
+	return 0
+}
+
+func (x *EvaluateRequest) GetStarted() int64 {
+	if x != nil {
+		return x.Started
+	}
+	return 0
+}
+
+func (x *EvaluateRequest) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
+func (x *EvaluateRequest) GetSamples() []byte {
+	if x != nil {
+		return x.Samples
+	}
+	return nil
+}
+
+func (x *EvaluateRequest) GetStamp() uint64 {
+	if x != nil {
+		return x.Stamp
+	}
+	return 0
+}
+
+// EvaluateResponse is the response to an EvaluateRequest.
+type EvaluateResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// For each query, a byte with the precision, and the value as package plan encodes it.
+	Values []byte `protobuf:"bytes,1,opt,name=values,proto3" json:"values,omitempty"`
+	// The end of the windows.
+	At int64 `protobuf:"fixed64,2,opt,name=at,proto3" json:"at,omitempty"`
+	// As in the request.
+	Stamp         uint64 `protobuf:"fixed64,3,opt,name=stamp,proto3" json:"stamp,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EvaluateResponse) Reset() {
+	*x = EvaluateResponse{}
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EvaluateResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EvaluateResponse) ProtoMessage() {}
+
+func (x *EvaluateResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EvaluateResponse.ProtoReflect.Descriptor instead.
+func (*EvaluateResponse) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *EvaluateResponse) GetValues() []byte {
+	if x != nil {
+		return x.Values
+	}
+	return nil
+}
+
+func (x *EvaluateResponse) GetAt() int64 {
+	if x != nil {
+		return x.At
+	}
+	return 0
+}
+
+func (x *EvaluateResponse) GetStamp() uint64 {
+	if x != nil {
+		return x.Stamp
+	}
+	return 0
+}
+
 // Delivery is an update with its target. It is the event of a combiner.
 type Delivery struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1743,7 +1970,7 @@ type Delivery struct {
 
 func (x *Delivery) Reset() {
 	*x = Delivery{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[19]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1755,7 +1982,7 @@ func (x *Delivery) String() string {
 func (*Delivery) ProtoMessage() {}
 
 func (x *Delivery) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[19]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1768,7 +1995,7 @@ func (x *Delivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivery.ProtoReflect.Descriptor instead.
 func (*Delivery) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{19}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Delivery) GetKey() string {
@@ -1802,7 +2029,7 @@ type Combined struct {
 
 func (x *Combined) Reset() {
 	*x = Combined{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[20]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1814,7 +2041,7 @@ func (x *Combined) String() string {
 func (*Combined) ProtoMessage() {}
 
 func (x *Combined) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[20]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1827,7 +2054,7 @@ func (x *Combined) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Combined.ProtoReflect.Descriptor instead.
 func (*Combined) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{20}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Combined) GetKey() string {
@@ -1871,7 +2098,7 @@ type Combiner struct {
 
 func (x *Combiner) Reset() {
 	*x = Combiner{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[21]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1883,7 +2110,7 @@ func (x *Combiner) String() string {
 func (*Combiner) ProtoMessage() {}
 
 func (x *Combiner) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[21]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1896,7 +2123,7 @@ func (x *Combiner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Combiner.ProtoReflect.Descriptor instead.
 func (*Combiner) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{21}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Combiner) GetPending() []*Combined {
@@ -1922,7 +2149,7 @@ type Flush struct {
 
 func (x *Flush) Reset() {
 	*x = Flush{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[22]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1934,7 +2161,7 @@ func (x *Flush) String() string {
 func (*Flush) ProtoMessage() {}
 
 func (x *Flush) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[22]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1947,7 +2174,7 @@ func (x *Flush) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flush.ProtoReflect.Descriptor instead.
 func (*Flush) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{22}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{24}
 }
 
 // Query is a feature with its series.
@@ -1979,7 +2206,7 @@ type Query struct {
 
 func (x *Query) Reset() {
 	*x = Query{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[23]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1991,7 +2218,7 @@ func (x *Query) String() string {
 func (*Query) ProtoMessage() {}
 
 func (x *Query) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[23]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2004,7 +2231,7 @@ func (x *Query) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Query.ProtoReflect.Descriptor instead.
 func (*Query) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{23}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Query) GetSeries() uint32 {
@@ -2096,7 +2323,7 @@ type ReadRequest struct {
 
 func (x *ReadRequest) Reset() {
 	*x = ReadRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[24]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2108,7 +2335,7 @@ func (x *ReadRequest) String() string {
 func (*ReadRequest) ProtoMessage() {}
 
 func (x *ReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[24]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2121,7 +2348,7 @@ func (x *ReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadRequest.ProtoReflect.Descriptor instead.
 func (*ReadRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{24}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ReadRequest) GetKeys() []string {
@@ -2174,7 +2401,7 @@ type ReadResponse struct {
 
 func (x *ReadResponse) Reset() {
 	*x = ReadResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[25]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2186,7 +2413,7 @@ func (x *ReadResponse) String() string {
 func (*ReadResponse) ProtoMessage() {}
 
 func (x *ReadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[25]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2199,7 +2426,7 @@ func (x *ReadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadResponse.ProtoReflect.Descriptor instead.
 func (*ReadResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{25}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ReadResponse) GetRows() []*v1.FeatureRow {
@@ -2234,7 +2461,7 @@ type InspectRequest struct {
 
 func (x *InspectRequest) Reset() {
 	*x = InspectRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[26]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2246,7 +2473,7 @@ func (x *InspectRequest) String() string {
 func (*InspectRequest) ProtoMessage() {}
 
 func (x *InspectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[26]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2259,7 +2486,7 @@ func (x *InspectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectRequest.ProtoReflect.Descriptor instead.
 func (*InspectRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{26}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *InspectRequest) GetKeys() []string {
@@ -2280,7 +2507,7 @@ type InspectResponse struct {
 
 func (x *InspectResponse) Reset() {
 	*x = InspectResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[27]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2292,7 +2519,7 @@ func (x *InspectResponse) String() string {
 func (*InspectResponse) ProtoMessage() {}
 
 func (x *InspectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[27]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2305,7 +2532,7 @@ func (x *InspectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectResponse.ProtoReflect.Descriptor instead.
 func (*InspectResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{27}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *InspectResponse) GetEntities() []*Entity {
@@ -2324,7 +2551,7 @@ type SentRequest struct {
 
 func (x *SentRequest) Reset() {
 	*x = SentRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[28]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2336,7 +2563,7 @@ func (x *SentRequest) String() string {
 func (*SentRequest) ProtoMessage() {}
 
 func (x *SentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[28]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2349,7 +2576,7 @@ func (x *SentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SentRequest.ProtoReflect.Descriptor instead.
 func (*SentRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{28}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{30}
 }
 
 // SentResponse is the response to a SentRequest.
@@ -2365,7 +2592,7 @@ type SentResponse struct {
 
 func (x *SentResponse) Reset() {
 	*x = SentResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[29]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2377,7 +2604,7 @@ func (x *SentResponse) String() string {
 func (*SentResponse) ProtoMessage() {}
 
 func (x *SentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[29]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2390,7 +2617,7 @@ func (x *SentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SentResponse.ProtoReflect.Descriptor instead.
 func (*SentResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{29}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *SentResponse) GetApplied() uint64 {
@@ -2411,7 +2638,7 @@ var File_granary_entity_v1_entity_proto protoreflect.FileDescriptor
 
 const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\n" +
-	"\x1egranary/entity/v1/entity.proto\x12\x11granary.entity.v1\x1a\x1dgranary/app/v1/decision.proto\x1a\x19granary/app/v1/spec.proto\"\xf9\x01\n" +
+	"\x1egranary/entity/v1/entity.proto\x12\x11granary.entity.v1\x1a\x1dgranary/app/v1/decision.proto\x1a\x19granary/app/v1/spec.proto\"\xcb\x02\n" +
 	"\x06Entity\x121\n" +
 	"\x06layout\x18\x01 \x01(\v2\x19.granary.entity.v1.LayoutR\x06layout\x121\n" +
 	"\x06series\x18\x02 \x03(\v2\x19.granary.entity.v1.SeriesR\x06series\x12\x12\n" +
@@ -2421,7 +2648,11 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"rate_start\x18\x05 \x01(\x03R\trateStart\x12\x1d\n" +
 	"\n" +
 	"rate_count\x18\x06 \x01(\rR\trateCount\x12\x1b\n" +
-	"\thot_since\x18\a \x01(\x03R\bhotSince\"w\n" +
+	"\thot_since\x18\a \x01(\x03R\bhotSince\x12\x16\n" +
+	"\x06packed\x18\b \x01(\fR\x06packed\x12\x1a\n" +
+	"\barrivals\x18\t \x01(\fR\barrivals\x12\x1c\n" +
+	"\tforgotten\x18\n" +
+	" \x01(\x03R\tforgotten\"w\n" +
 	"\x06Layout\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x12\x1f\n" +
 	"\vlast_series\x18\x02 \x01(\rR\n" +
@@ -2498,14 +2729,15 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\astopped\x18\x03 \x01(\bR\astopped\"M\n" +
 	"\tLabelling\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12.\n" +
-	"\x05label\x18\x02 \x01(\v2\x18.granary.entity.v1.LabelR\x05label\"X\n" +
+	"\x05label\x18\x02 \x01(\v2\x18.granary.entity.v1.LabelR\x05label\"p\n" +
 	"\bExpected\x12\x14\n" +
 	"\x05label\x18\x01 \x01(\aR\x05label\x12 \n" +
 	"\vprobability\x18\x02 \x01(\x02R\vprobability\x12\x14\n" +
-	"\x05since\x18\x03 \x01(\x03R\x05since\"X\n" +
+	"\x05since\x18\x03 \x01(\x03R\x05since\x12\x16\n" +
+	"\x06weight\x18\x04 \x01(\x02R\x06weight\"X\n" +
 	"\bJudgment\x124\n" +
 	"\bdecision\x18\x01 \x01(\v2\x18.granary.app.v1.DecisionR\bdecision\x12\x16\n" +
-	"\x06values\x18\x02 \x01(\fR\x06values\"\xc3\x04\n" +
+	"\x06values\x18\x02 \x01(\fR\x06values\"\x95\x05\n" +
 	"\aRouting\x12\x18\n" +
 	"\aapplied\x18\x01 \x01(\x10R\aapplied\x12\x12\n" +
 	"\x04time\x18\x02 \x01(\x10R\x04time\x12 \n" +
@@ -2526,7 +2758,10 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\x04flag\x18\x0e \x01(\v2\x17.granary.entity.v1.FlagR\x04flag\x12\x1d\n" +
 	"\n" +
 	"pending_id\x18\x0f \x01(\tR\tpendingId\x12F\n" +
-	"\x10pending_expected\x18\x10 \x03(\v2\x1b.granary.entity.v1.ExpectedR\x0fpendingExpected\"o\n" +
+	"\x10pending_expected\x18\x10 \x03(\v2\x1b.granary.entity.v1.ExpectedR\x0fpendingExpected\x12\x14\n" +
+	"\x05token\x18\x11 \x01(\x06R\x05token\x12 \n" +
+	"\vpreselected\x18\x12 \x01(\bR\vpreselected\x12\x18\n" +
+	"\aindexed\x18\x13 \x01(\bR\aindexed\"o\n" +
 	"\x04Flag\x12\x16\n" +
 	"\x06review\x18\x01 \x01(\tR\x06review\x12\x1a\n" +
 	"\bentities\x18\x02 \x03(\tR\bentities\x12\x14\n" +
@@ -2550,14 +2785,26 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\astopped\x18\a \x01(\bR\astopped\"B\n" +
 	"\n" +
 	"RecheckDue\x124\n" +
-	"\arecheck\x18\x01 \x01(\v2\x1a.granary.entity.v1.RecheckR\arecheck\"\x9e\x01\n" +
+	"\arecheck\x18\x01 \x01(\v2\x1a.granary.entity.v1.RecheckR\arecheck\"\xb4\x01\n" +
 	"\x06Update\x12\x18\n" +
 	"\asamples\x18\x01 \x01(\fR\asamples\x12\x1a\n" +
 	"\bbackfill\x18\x02 \x01(\bR\bbackfill\x12\x18\n" +
 	"\aarrived\x18\x03 \x01(\x03R\aarrived\x12#\n" +
 	"\ronly_existing\x18\x04 \x01(\bR\fonlyExisting\x12\x1f\n" +
 	"\vborn_before\x18\x05 \x01(\x03R\n" +
-	"bornBefore\"O\n" +
+	"bornBefore\x12\x14\n" +
+	"\x05token\x18\x06 \x01(\x06R\x05token\"\xb5\x01\n" +
+	"\x0fEvaluateRequest\x122\n" +
+	"\aqueries\x18\x01 \x03(\v2\x18.granary.entity.v1.QueryR\aqueries\x12\x0e\n" +
+	"\x02at\x18\x02 \x01(\x10R\x02at\x12\x18\n" +
+	"\astarted\x18\x03 \x01(\x10R\astarted\x12\x14\n" +
+	"\x05token\x18\x04 \x01(\x06R\x05token\x12\x18\n" +
+	"\asamples\x18\x05 \x01(\fR\asamples\x12\x14\n" +
+	"\x05stamp\x18\x06 \x01(\x06R\x05stamp\"P\n" +
+	"\x10EvaluateResponse\x12\x16\n" +
+	"\x06values\x18\x01 \x01(\fR\x06values\x12\x0e\n" +
+	"\x02at\x18\x02 \x01(\x10R\x02at\x12\x14\n" +
+	"\x05stamp\x18\x03 \x01(\x06R\x05stamp\"O\n" +
 	"\bDelivery\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x121\n" +
 	"\x06update\x18\x02 \x01(\v2\x19.granary.entity.v1.UpdateR\x06update\"\x9c\x01\n" +
@@ -2613,42 +2860,44 @@ func file_granary_entity_v1_entity_proto_rawDescGZIP() []byte {
 	return file_granary_entity_v1_entity_proto_rawDescData
 }
 
-var file_granary_entity_v1_entity_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
+var file_granary_entity_v1_entity_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
 var file_granary_entity_v1_entity_proto_goTypes = []any{
-	(*Entity)(nil),          // 0: granary.entity.v1.Entity
-	(*Layout)(nil),          // 1: granary.entity.v1.Layout
-	(*Shape)(nil),           // 2: granary.entity.v1.Shape
-	(*Series)(nil),          // 3: granary.entity.v1.Series
-	(*Tile)(nil),            // 4: granary.entity.v1.Tile
-	(*Marks)(nil),           // 5: granary.entity.v1.Marks
-	(*Event)(nil),           // 6: granary.entity.v1.Event
-	(*Label)(nil),           // 7: granary.entity.v1.Label
-	(*Mark)(nil),            // 8: granary.entity.v1.Mark
-	(*Labelling)(nil),       // 9: granary.entity.v1.Labelling
-	(*Expected)(nil),        // 10: granary.entity.v1.Expected
-	(*Judgment)(nil),        // 11: granary.entity.v1.Judgment
-	(*Routing)(nil),         // 12: granary.entity.v1.Routing
-	(*Flag)(nil),            // 13: granary.entity.v1.Flag
-	(*NewLayout)(nil),       // 14: granary.entity.v1.NewLayout
-	(*Stored)(nil),          // 15: granary.entity.v1.Stored
-	(*Recheck)(nil),         // 16: granary.entity.v1.Recheck
-	(*RecheckDue)(nil),      // 17: granary.entity.v1.RecheckDue
-	(*Update)(nil),          // 18: granary.entity.v1.Update
-	(*Delivery)(nil),        // 19: granary.entity.v1.Delivery
-	(*Combined)(nil),        // 20: granary.entity.v1.Combined
-	(*Combiner)(nil),        // 21: granary.entity.v1.Combiner
-	(*Flush)(nil),           // 22: granary.entity.v1.Flush
-	(*Query)(nil),           // 23: granary.entity.v1.Query
-	(*ReadRequest)(nil),     // 24: granary.entity.v1.ReadRequest
-	(*ReadResponse)(nil),    // 25: granary.entity.v1.ReadResponse
-	(*InspectRequest)(nil),  // 26: granary.entity.v1.InspectRequest
-	(*InspectResponse)(nil), // 27: granary.entity.v1.InspectResponse
-	(*SentRequest)(nil),     // 28: granary.entity.v1.SentRequest
-	(*SentResponse)(nil),    // 29: granary.entity.v1.SentResponse
-	(*v1.Decision)(nil),     // 30: granary.app.v1.Decision
-	(v1.Aggregate)(0),       // 31: granary.app.v1.Aggregate
-	(v1.Type)(0),            // 32: granary.app.v1.Type
-	(*v1.FeatureRow)(nil),   // 33: granary.app.v1.FeatureRow
+	(*Entity)(nil),           // 0: granary.entity.v1.Entity
+	(*Layout)(nil),           // 1: granary.entity.v1.Layout
+	(*Shape)(nil),            // 2: granary.entity.v1.Shape
+	(*Series)(nil),           // 3: granary.entity.v1.Series
+	(*Tile)(nil),             // 4: granary.entity.v1.Tile
+	(*Marks)(nil),            // 5: granary.entity.v1.Marks
+	(*Event)(nil),            // 6: granary.entity.v1.Event
+	(*Label)(nil),            // 7: granary.entity.v1.Label
+	(*Mark)(nil),             // 8: granary.entity.v1.Mark
+	(*Labelling)(nil),        // 9: granary.entity.v1.Labelling
+	(*Expected)(nil),         // 10: granary.entity.v1.Expected
+	(*Judgment)(nil),         // 11: granary.entity.v1.Judgment
+	(*Routing)(nil),          // 12: granary.entity.v1.Routing
+	(*Flag)(nil),             // 13: granary.entity.v1.Flag
+	(*NewLayout)(nil),        // 14: granary.entity.v1.NewLayout
+	(*Stored)(nil),           // 15: granary.entity.v1.Stored
+	(*Recheck)(nil),          // 16: granary.entity.v1.Recheck
+	(*RecheckDue)(nil),       // 17: granary.entity.v1.RecheckDue
+	(*Update)(nil),           // 18: granary.entity.v1.Update
+	(*EvaluateRequest)(nil),  // 19: granary.entity.v1.EvaluateRequest
+	(*EvaluateResponse)(nil), // 20: granary.entity.v1.EvaluateResponse
+	(*Delivery)(nil),         // 21: granary.entity.v1.Delivery
+	(*Combined)(nil),         // 22: granary.entity.v1.Combined
+	(*Combiner)(nil),         // 23: granary.entity.v1.Combiner
+	(*Flush)(nil),            // 24: granary.entity.v1.Flush
+	(*Query)(nil),            // 25: granary.entity.v1.Query
+	(*ReadRequest)(nil),      // 26: granary.entity.v1.ReadRequest
+	(*ReadResponse)(nil),     // 27: granary.entity.v1.ReadResponse
+	(*InspectRequest)(nil),   // 28: granary.entity.v1.InspectRequest
+	(*InspectResponse)(nil),  // 29: granary.entity.v1.InspectResponse
+	(*SentRequest)(nil),      // 30: granary.entity.v1.SentRequest
+	(*SentResponse)(nil),     // 31: granary.entity.v1.SentResponse
+	(*v1.Decision)(nil),      // 32: granary.app.v1.Decision
+	(v1.Aggregate)(0),        // 33: granary.app.v1.Aggregate
+	(v1.Type)(0),             // 34: granary.app.v1.Type
+	(*v1.FeatureRow)(nil),    // 35: granary.app.v1.FeatureRow
 }
 var file_granary_entity_v1_entity_proto_depIdxs = []int32{
 	1,  // 0: granary.entity.v1.Entity.layout:type_name -> granary.entity.v1.Layout
@@ -2660,7 +2909,7 @@ var file_granary_entity_v1_entity_proto_depIdxs = []int32{
 	8,  // 6: granary.entity.v1.Event.mark:type_name -> granary.entity.v1.Mark
 	7,  // 7: granary.entity.v1.Mark.label:type_name -> granary.entity.v1.Label
 	7,  // 8: granary.entity.v1.Labelling.label:type_name -> granary.entity.v1.Label
-	30, // 9: granary.entity.v1.Judgment.decision:type_name -> granary.app.v1.Decision
+	32, // 9: granary.entity.v1.Judgment.decision:type_name -> granary.app.v1.Decision
 	11, // 10: granary.entity.v1.Routing.judgment:type_name -> granary.entity.v1.Judgment
 	10, // 11: granary.entity.v1.Routing.expected:type_name -> granary.entity.v1.Expected
 	9,  // 12: granary.entity.v1.Routing.labels:type_name -> granary.entity.v1.Labelling
@@ -2669,20 +2918,21 @@ var file_granary_entity_v1_entity_proto_depIdxs = []int32{
 	11, // 15: granary.entity.v1.Stored.judgment:type_name -> granary.entity.v1.Judgment
 	6,  // 16: granary.entity.v1.Recheck.event:type_name -> granary.entity.v1.Event
 	16, // 17: granary.entity.v1.RecheckDue.recheck:type_name -> granary.entity.v1.Recheck
-	18, // 18: granary.entity.v1.Delivery.update:type_name -> granary.entity.v1.Update
-	3,  // 19: granary.entity.v1.Combined.series:type_name -> granary.entity.v1.Series
-	1,  // 20: granary.entity.v1.Combined.layout:type_name -> granary.entity.v1.Layout
-	20, // 21: granary.entity.v1.Combiner.pending:type_name -> granary.entity.v1.Combined
-	31, // 22: granary.entity.v1.Query.aggregate:type_name -> granary.app.v1.Aggregate
-	32, // 23: granary.entity.v1.Query.input:type_name -> granary.app.v1.Type
-	23, // 24: granary.entity.v1.ReadRequest.queries:type_name -> granary.entity.v1.Query
-	33, // 25: granary.entity.v1.ReadResponse.rows:type_name -> granary.app.v1.FeatureRow
-	0,  // 26: granary.entity.v1.InspectResponse.entities:type_name -> granary.entity.v1.Entity
-	27, // [27:27] is the sub-list for method output_type
-	27, // [27:27] is the sub-list for method input_type
-	27, // [27:27] is the sub-list for extension type_name
-	27, // [27:27] is the sub-list for extension extendee
-	0,  // [0:27] is the sub-list for field type_name
+	25, // 18: granary.entity.v1.EvaluateRequest.queries:type_name -> granary.entity.v1.Query
+	18, // 19: granary.entity.v1.Delivery.update:type_name -> granary.entity.v1.Update
+	3,  // 20: granary.entity.v1.Combined.series:type_name -> granary.entity.v1.Series
+	1,  // 21: granary.entity.v1.Combined.layout:type_name -> granary.entity.v1.Layout
+	22, // 22: granary.entity.v1.Combiner.pending:type_name -> granary.entity.v1.Combined
+	33, // 23: granary.entity.v1.Query.aggregate:type_name -> granary.app.v1.Aggregate
+	34, // 24: granary.entity.v1.Query.input:type_name -> granary.app.v1.Type
+	25, // 25: granary.entity.v1.ReadRequest.queries:type_name -> granary.entity.v1.Query
+	35, // 26: granary.entity.v1.ReadResponse.rows:type_name -> granary.app.v1.FeatureRow
+	0,  // 27: granary.entity.v1.InspectResponse.entities:type_name -> granary.entity.v1.Entity
+	28, // [28:28] is the sub-list for method output_type
+	28, // [28:28] is the sub-list for method input_type
+	28, // [28:28] is the sub-list for extension type_name
+	28, // [28:28] is the sub-list for extension extendee
+	0,  // [0:28] is the sub-list for field type_name
 }
 
 func init() { file_granary_entity_v1_entity_proto_init() }
@@ -2696,7 +2946,7 @@ func file_granary_entity_v1_entity_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_entity_v1_entity_proto_rawDesc), len(file_granary_entity_v1_entity_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   30,
+			NumMessages:   32,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
