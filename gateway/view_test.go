@@ -65,13 +65,15 @@ func (n viewNode) awaitMessages(name string, count int) *sqlv1.Progress {
 // rows waits for a number of messages on a view's topic, and returns all that it has as "key payload".
 func (n viewNode) rows(name string, count int) (rows []string) {
 	n.want("", n.subscribe(&pb.Subscription{Name: name, Stream: name, Mode: pb.Mode_MODE_SHARED}))
-	for {
+	for waits := 5; ; { // minutes, because the race detector slows a large query down very much
 		req := &pb.PullRequest{Subscription: name, MaxMessages: 10_000}
 		if len(rows) < count {
 			req.Wait = durationpb.New(time.Minute)
 		}
 		res := orPanic(n.Pull(n.Context(), req))
-		if len(res.Messages) == 0 {
+		if len(res.Messages) == 0 && len(rows) < count && waits > 0 {
+			waits--
+		} else if len(res.Messages) == 0 {
 			slices.Sort(rows)
 			return rows
 		}

@@ -129,26 +129,31 @@ func TestHotLeaderMoves(t *testing.T) {
 	c.start(0, 1, 2)
 	c.level(3)
 	n := c.procs[0].node
-	busy, _ := n.dir.Leader(1)
+	// A slow disk moves leaders for a moment, whatever the plan says. Only the preferred ones show the planner's work.
+	preferred := func(shard uint64) uint64 { return n.dir.Placement().Shard(shard).Preferred }
 	var hot []uint64
 	for s := range n.dir.Placement().Shards() {
-		if by, _ := n.dir.Leader(s.ID); by == busy && len(hot) < 2 {
+		if s.Preferred == preferred(1) && len(hot) < 2 {
 			hot = append(hot, s.ID)
 		}
 	}
 	stop := c.heatShards(hot...)
 	defer stop()
-	apart := func(n *Node) bool {
+	apart := func() bool { return preferred(hot[0]) != preferred(hot[1]) }
+	// The planner leaves a shard alone for three minutes if its leader has moved back and forth.
+	for end := time.Now().Add(3*time.Minute + hang); !apart(); time.Sleep(100 * time.Millisecond) {
+		if time.Now().After(end) {
+			t.Fatalf("the hot shards %v keep their leader: %v", hot, n.dir.Placement().Changes())
+		}
+	}
+	c.await("hot shards have different leaders", func(n *Node) bool {
 		a, _ := n.dir.Leader(hot[0])
 		b, ok := n.dir.Leader(hot[1])
 		return ok && a != b
-	}
-	begun := time.Now()
-	c.await("hot shards have different leaders", apart)
-	t.Logf("after %v", time.Since(begun))
+	})
 	version := n.dir.Placement().Version
 	time.Sleep(20 * time.Second)
-	if now := n.dir.Placement(); now.Version > version+4 || !apart(n) {
+	if now := n.dir.Placement(); now.Version > version+4 || !apart() {
 		t.Errorf("it does not come to rest: %v", now.Changes())
 	}
 }
