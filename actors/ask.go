@@ -74,16 +74,30 @@ func (a *asks) leaves(rec *entry.Record, index uint64) {
 func (s *Shard) Asking() int { return s.asks.count }
 
 // settled notes in a result what its turn, journaled in rec, did about the reply.
-func (r *Result) settled(b *Batch, rec *entry.Record) {
+func (r *Result) settled(b *Batch, kind *grains.Definition, rec *entry.Record) {
 	if !b.Ask && !b.Replies {
 		return
 	}
 	b.askedAt = rec.Time
 	r.Reply = bytes.Clone(rec.Reply)
 	if len(rec.Reply) == 0 {
-		r.Reply = nil
+		r.Reply = valueReply(kind, rec)
 	}
 	r.Deferred = defers(rec)
+}
+
+// valueReply returns the value of a record as a reply if its handler has [grains.Handler.ReplyWithValue], or else nil.
+func valueReply(kind *grains.Definition, rec *entry.Record) []byte {
+	version, ok := kind.At(rec.Logic)
+	if !ok || rec.Value() == nil || defers(rec) {
+		return nil
+	}
+	event, ok := version.Event(rec.Event)
+	if !ok || !event.RepliesWithValue() {
+		return nil
+	}
+	reply, _ := replyOf(&entry.Record{Event: event.ValueType(), Payload: rec.Value()}) // the name is valid UTF-8
+	return reply
 }
 
 func defers(rec *entry.Record) bool {

@@ -215,7 +215,7 @@ func (s *Shard) event(now int64, p *producer, b *Batch, i int, fx *Effects) erro
 	index := s.next
 	b.wait = index
 	r.Seq, r.Position = rec.Seq, entry.Position{Lineage: s.index.Lineage(), Index: index, Ordinal: ordinal}
-	r.settled(b, rec)
+	r.settled(b, e.Kind, rec)
 	switch rec.Type {
 	case entry.Void:
 		r.Outcome, r.Reason = Rejected, string(rec.Reason)
@@ -347,15 +347,15 @@ func first(r *Result, b *Batch, d duplicate, directory *entry.Directory) error {
 					rec.Key)}
 			return nil
 		}
-		r.repeat(b, d.index, &rec)
+		r.repeat(b, e.Kind, d.index, &rec)
 		return nil
 	}
 }
 
 // repeat fills in the result of a duplicate from the original record.
-func (r *Result) repeat(b *Batch, index uint64, rec *entry.Record) {
+func (r *Result) repeat(b *Batch, kind *grains.Definition, index uint64, rec *entry.Record) {
 	r.Seq, r.Position = rec.Seq, entry.Position{Index: index, Ordinal: rec.Ordinal}
-	r.settled(b, rec)
+	r.settled(b, kind, rec)
 	switch rec.Type {
 	case entry.Void:
 		r.Outcome = Rejected

@@ -39,6 +39,7 @@ type outbox struct {
 	held    uint64    // index of the split by which the shard was made: what was sent before is not known to be taken in; 0: it is
 	told    uint64    // the cursor that followers were told of, and when
 	toldAt  int64
+	hurry   bool         // see [Shard.Hurry]
 	reader  entry.Reader // for an entry whose sends leave early, and its record: their lists are used again
 	record  entry.Record
 }
@@ -71,6 +72,7 @@ type parcel struct {
 	last         persistence.Mark
 	count, bytes int
 	seen         int64 // by the first tick (µs)
+	hurried      bool
 }
 
 func (o *outbox) target(shard uint64, from persistence.Mark) *target {

@@ -97,6 +97,6 @@ func (s *Shard) firstFromReceipt(b *Batch, d duplicate, cache *receipts) error {
 			rec = detail
 		}
 	}
-	r.repeat(b, d.index, rec)
+	r.repeat(b, e.Kind, d.index, rec)
 	return nil
 }

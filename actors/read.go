@@ -17,6 +17,15 @@ func (s *Shard) read(r *Read, fx *Effects) {
 		s.failRead(r, failf(Moved, errGave), fx)
 		return
 	}
+	if r.Call != nil && r.Call.Method == ServeMethod {
+		err := s.serve(r.Call)
+		if err != nil {
+			s.failRead(r, err, fx)
+			return
+		}
+		fx.Reads = append(fx.Reads, r)
+		return
+	}
 	if g := r.Get; g != nil && g.AtSeq == 0 && g.AtTime == 0 {
 		if err := s.getNow(g); err != nil {
 			s.failRead(r, err, fx)

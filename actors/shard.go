@@ -91,6 +91,8 @@ type Config struct {
 	// and are committed by being written there: on a node without others. Then sends leave with the proposal of their entry and not
 	// after its commit, as long as entries are small (docs/adr/0002).
 	OneLog bool
+	// Linger lets an entry with only sends that nobody awaits wait for the next Tick.
+	Linger bool
 	// Watch is told of each turn; may be nil. Condemned are events whose turns are not to run; nil with Watch.
 	Watch     Watch
 	Condemned *Condemned
@@ -149,6 +151,9 @@ type Shard struct {
 	audit      audit
 	sampler    sampler
 	reported   map[uint64]int64 // sizes of large states, by name hash
+
+	memories   memories
+	delivering bool // the running input is an Inbound
 
 	outbox outbox
 	asks   asks
@@ -221,6 +226,7 @@ type flight struct {
 	data    []byte
 	conf    bool // it changes the group's configuration, and has no data
 	sends   bool // some of its turns sent something
+	awaited bool // it must not linger
 	batches []*Batch
 	acks    []*Ack
 	settles []*Settle
@@ -281,7 +287,7 @@ func (s *Shard) forget() {
 	s.open, s.flights, s.pending, s.changing = flight{}, nil, 0, 0
 	s.builder.Reset(0)
 	s.outbox, s.reminders, s.floor = outbox{}, reminders{}, floorWork{turns: s.Stats.Turns}
-	s.asks = newAsks()
+	s.asks, s.memories = newAsks(), memories{}
 	s.suspended = map[grains.Ref]error{}
 	clear(s.sampler.first)
 	s.cuts, s.examining, s.unfit, s.premature = nil, false, nil, false
@@ -318,7 +324,8 @@ const slumber = 5.5e6
 
 // Awake tells whether the shard has something to do by the clock before long: sends under way, or a reminder that is due.
 func (s *Shard) Awake(now int64) bool {
-	return s.leading && (!s.outbox.quiet() || s.reminders.due || s.reminders.flying > 0 || s.index.NextDue() <= s.clock(now)+slumber)
+	return s.leading && (!s.outbox.quiet() || s.builder.Len() > 0 || s.reminders.due || s.reminders.flying > 0 ||
+		s.index.NextDue() <= s.clock(now)+slumber)
 }
 
 // Activations is the number of grains in memory, and their estimated size in bytes.
@@ -339,7 +346,13 @@ func (s *Shard) Step(now int64, input any, fx *Effects) error {
 	case *Batch:
 		s.batch(now, in, fx)
 	case *Inbound:
-		return s.inbound(now, in, fx)
+		s.delivering = true
+		err := s.inbound(now, in, fx)
+		s.delivering = false
+		if len(in.Sends) == 0 {
+			s.endLinger()
+		}
+		return err
 	case *Prepared:
 		return s.stepPrepared(now, in, fx)
 	case *Committed:
@@ -410,7 +423,11 @@ func (s *Shard) Step(now int64, input any, fx *Effects) error {
 		}
 		fx.Again = s.passivate() || fx.Again
 		fx.Again = s.index.LearnIDs() || fx.Again
-		if s.builder.Len() > 0 && s.mayFlush() {
+		if in.Hold {
+			s.Hurry()
+		}
+		s.outbox.hurryTargets(s, fx)
+		if s.builder.Len() > 0 && (in.Hold || !s.lingers()) && s.mayFlush() {
 			s.flush(fx)
 		}
 		s.confirm(fx)
@@ -427,6 +444,8 @@ func (s *Shard) Step(now int64, input any, fx *Effects) error {
 	case Lost:
 		s.lose(fx)
 	case Tick:
+		s.endLinger()
+		s.memories.age(s.journal.time)
 		s.outbox.tick(now)
 		s.tellTakenIn(now, fx)
 		s.tickReminders(now)
@@ -517,6 +536,7 @@ func (s *Shard) flush(fx *Effects) {
 	if s.builder.Len() == 0 {
 		return
 	}
+	s.endLinger()
 	data := s.builder.Close(entry.Header{Lineage: s.index.Lineage(), Term: s.term, Index: s.next, Previous: s.prev})
 	s.open.data = data
 	s.flights = append(s.flights, s.open)
@@ -562,6 +582,9 @@ func (s *Shard) append(rec *entry.Record) (ordinal uint32) {
 	before := s.builder.Size()
 	ordinal = s.builder.Append(rec)
 	s.pending += s.builder.Size() - before
+	if !s.delivering || len(rec.Effects) > 0 || rec.Type == entry.Answer {
+		s.endLinger()
+	}
 	return ordinal
 }
 

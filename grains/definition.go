@@ -36,6 +36,8 @@ type Definition struct {
 	streams []string
 	aliases map[string]string // current full names by former ones
 
+	serve func(c *Served, state proto.Message, request []byte) ([]byte, error)
+
 	recursive bool // the state can nest deeper than the decoder allows
 
 	requires []*Definition
@@ -129,7 +131,7 @@ type EventType struct {
 	handle   func(t *Turn, state, event proto.Message) error
 	reads    *eventReads
 
-	adminOnly bool
+	adminOnly, valueReplies bool
 }
 
 // messageType makes, reads and writes messages of one protobuf type by the fastest way the type offers.

@@ -86,6 +86,9 @@ type Kind[S proto.Message] struct {
 	ExternalTypes map[string]proto.Message
 	// IgnoreUnknownJSON discards the JSON fields that an event's message lacks, instead of refusing the event.
 	IgnoreUnknownJSON bool
+	// Serve answers the [Call] of another grain's lookup, for all versions of the kind. It runs between the shard's
+	// turns, so it must return quickly. It must neither modify nor keep the state or the request.
+	Serve func(c *Served, s S, request []byte) (response []byte, err error)
 }
 
 // Logic is the logic of a kind as it was in an earlier version. One that lists no queries uses the newest ones.
@@ -107,7 +110,7 @@ type Handler[S proto.Message] struct {
 	reply  protoreflect.MessageType // of a query
 	reads  *eventReads
 
-	adminOnly, readOnly bool
+	adminOnly, readOnly, valueReplies bool
 }
 
 // On makes a handler out of a function over the kind's state S and one event message E.
@@ -143,6 +146,11 @@ func (k Kind[S]) Define() (*Definition, error) {
 		SnapshotEvery: k.SnapshotEvery, SnapshotLimit: k.SnapshotEvery, IDWindow: k.IDWindow, requires: k.Requires,
 		IgnoreUnknownJSON: k.IgnoreUnknownJSON, OneEvent: k.OneEvent,
 		state: newMessageType(s.ProtoReflect().Type()),
+	}
+	if k.Serve != nil {
+		d.serve = func(c *Served, state proto.Message, request []byte) ([]byte, error) {
+			return k.Serve(c, state.(S), request)
+		}
 	}
 	d.recursive = recursive(d.StateDescriptor(), map[protoreflect.FullName]bool{})
 	if d.SnapshotEvery == 0 {
@@ -218,6 +226,7 @@ func (hs Handlers[S]) define(d *Definition) error {
 		}
 		e := &EventType{
 			messageType: newMessageType(h.event), handle: h.handle, reads: h.reads, kind: d, adminOnly: h.adminOnly,
+			valueReplies: h.valueReplies,
 		}
 		if _, twice := d.byName[e.Name]; twice {
 			return fmt.Errorf("kind %q: duplicate handler for %s", d.Name, e.Name)

@@ -41,6 +41,10 @@ type Lookup struct {
 	// Then, if set, names further grains from this one's state, such as a configuration. It is not called for a grain
 	// without a state, must return quickly, and must modify nothing. The Then of its results is ignored.
 	Then func(key string, event, state proto.Message) []Lookup
+	// Seq, if not 0, asks for one record of the grain instead of its state. See [Reader.Record].
+	Seq uint64
+	// Call, if set, asks the grain's leader for a response instead of its state. See [Reader.Response].
+	Call *Call
 }
 
 // Further returns the result of Then for a copy. It returns none if that panics or is invalid; the turn reports it.
@@ -215,6 +219,8 @@ func checkLookups(lookups []Lookup) error {
 type TurnReads struct {
 	// Copies are for a live turn. A nil state stands for the empty one, and a missing grain for a degraded, empty one.
 	Copies map[Ref]Copy[proto.Message]
+	// Parts are the records and responses for a live turn.
+	Parts map[Part]Fetched
 	// Waited is for [Reader.Waited].
 	Waited time.Duration
 	// Value is the journaled value, for a replay. It is nil otherwise.

@@ -41,9 +41,11 @@ type Cluster struct {
 }
 
 type resident struct {
-	kind  *grains.Definition
-	state proto.Message
-	seq   uint64
+	kind    *grains.Definition
+	state   proto.Message
+	seq     uint64
+	records map[uint64]*grains.Record
+	served  grains.Served
 }
 
 type delivery struct {
@@ -85,6 +87,8 @@ func (c *Cluster) Publish(grain string, e Event) (reply proto.Message, rejection
 		var a anypb.Any
 		c.must(proto.Unmarshal(out.Reply, &a))
 		c.reply = c.decode(a.TypeUrl, a.Value)
+	} else if event, _ := c.resident(d.To).kind.Event(d.Type); out.Err == nil && event.RepliesWithValue() {
+		c.reply = c.decode(event.ValueType(), out.Value)
 	}
 	c.drain()
 	return c.reply, out.Err
@@ -175,6 +179,10 @@ func (c *Cluster) turn(d delivery) grains.Outcome {
 	if _, rejected := grains.Rejection(out.Err); out.Err != nil && !rejected {
 		c.t.Fatalf("%v: %s was dead-lettered: %v", d.To, d.Type, out.Err)
 	}
+	r.served.Seq, r.served.Time = r.seq, c.Now()
+	if out.Err == nil {
+		r.records[r.seq] = &grains.Record{Event: d.Type, Payload: d.Payload, Value: slices.Clone(out.Value), Time: c.Now()}
+	}
 	for _, e := range out.Effects {
 		c.apply(d, e)
 	}
@@ -183,30 +191,6 @@ func (c *Cluster) turn(d delivery) grains.Outcome {
 		c.reminders = slices.DeleteFunc(c.reminders, func(r grains.Effect) bool { return r.To == d.To })
 	}
 	return out
-}
-
-// SetUnavailable makes the reads of [grains.OnRead] handlers fail for these grains, and succeed for all others. Sends
-// are still delivered.
-func (c *Cluster) SetUnavailable(names ...string) { c.down = names }
-
-// read returns the current states, whatever age the lookups allow.
-func (c *Cluster) read(key string, event proto.Message, lookups []grains.Lookup) *grains.TurnReads {
-	if len(lookups) == 0 {
-		return nil
-	}
-	reads := &grains.TurnReads{Copies: map[grains.Ref]grains.Copy[proto.Message]{}}
-	read := func(l grains.Lookup) grains.Copy[proto.Message] {
-		if r := c.resident(l.Grain); !slices.Contains(c.down, l.Grain.String()) {
-			reads.Copies[l.Grain] = grains.Copy[proto.Message]{State: r.state, Seq: r.seq}
-		}
-		return reads.Copies[l.Grain]
-	}
-	for _, l := range lookups {
-		for _, further := range l.Further(key, event, read(l)) {
-			read(further)
-		}
-	}
-	return reads
 }
 
 func (c *Cluster) apply(cause delivery, e grains.Effect) {
@@ -238,7 +222,7 @@ func (c *Cluster) resident(ref grains.Ref) *resident {
 		if !ok {
 			c.t.Fatalf("unknown kind %q: pass it to NewCluster", ref.Kind)
 		}
-		c.residents[ref] = &resident{kind: kind, state: kind.NewState()}
+		c.residents[ref] = &resident{kind: kind, state: kind.NewState(), records: map[uint64]*grains.Record{}}
 	}
 	return c.residents[ref]
 }

@@ -12,9 +12,12 @@ import (
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
-// DeadLetters is the part of [actors.Shard] that finds the event of a retry.
-type DeadLetters interface {
+// Shard is the part of [actors.Shard] that a [Queue] uses.
+type Shard interface {
 	Retried(*actors.Settle) (entry.Record, bool)
+	Repeats(now int64, b *actors.Batch, event int) bool
+	Running(*grains.Definition) *grains.Definition
+	JournalTime(now int64) int64
 }
 
 // need merges an input's lookups of one grain: the strictest of each setting, and the newest event time.
@@ -22,13 +25,39 @@ type need struct {
 	grains.Lookup
 	eventTime int64         // Unix microseconds
 	notBefore time.Duration // the earliest start of a read that serves it
+	request   []byte        // of its call, if it makes one
 }
 
-func (n *need) key() cacheKey { return cacheKey{n.Grain, n.Stale} }
+func (n *need) key() cacheKey { return cacheKey{grain: n.Grain, seq: n.Seq, stale: n.Stale} }
+
+func (n *need) part() grains.Part {
+	if n.request != nil {
+		return grains.Part{Grain: n.Grain, Call: n.Call.ID}
+	}
+	return grains.Part{Grain: n.Grain, Seq: n.Seq}
+}
+
+// callPolicy says what becomes of an event's lookups that have a [grains.Call].
+type callPolicy uint8
+
+const (
+	makeCalls callPolicy = iota
+	// readStates is for a version that is not running yet. The running one may need the state instead.
+	readStates
+	// skipCalls is for an event that gets no turn, because a call may have an effect.
+	skipCalls
+)
+
+// origin is what the lookups of one event share.
+type origin struct {
+	eventTime, arrived int64 // Unix microseconds
+	calls              callPolicy
+}
 
 // chain is a lookup with a Then, and its event.
 type chain struct {
-	need
+	grains.Lookup
+	origin
 	key   string
 	event proto.Message
 }
@@ -37,14 +66,19 @@ type chain struct {
 type collector struct {
 	reader *Reader
 	needs  []need
-	index  map[grains.Ref]int // into needs
+	index  map[grains.Part]int // into needs
 	chains []chain
 	// timeout is the default for the input's lookups.
 	timeout time.Duration
 
 	// The handlers of the previous event, which most events of a batch share.
 	kind, event string
-	handlers    []*grains.EventType
+	handlers    []handler
+}
+
+type handler struct {
+	*grains.EventType
+	calls callPolicy
 }
 
 func readingVersions(catalog *grains.Catalog) map[string][]*grains.Definition {
@@ -65,24 +99,30 @@ func readingVersions(catalog *grains.Catalog) map[string][]*grains.Definition {
 func reads(e *grains.EventType) bool { return e.ValueType() != "" }
 
 // collect sets the needs of an input, and returns the sends that it decoded for that.
-func (c *collector) collect(now int64, input any, letters DeadLetters) (decoded []actors.Decoded) {
+func (c *collector) collect(now int64, input any, shard Shard) (decoded []actors.Decoded) {
 	c.reset(input)
+	arrived := shard.JournalTime(now)
+	from := func(h handler, eventTime int64) origin { return origin{cmp.Or(eventTime/1000, now), arrived, h.calls} }
 	switch in := input.(type) {
 	case *actors.Batch:
 		for i := range in.Events {
 			e := &in.Events[i]
-			for _, h := range c.handlersOf(e.Kind.Name, e.Type.Name) {
+			for _, h := range c.handlersOf(shard, e.Kind.Name, e.Type.Name) {
 				msg := e.Message
 				if h.Name != e.Type.Name { // renamed between two versions
 					msg, _ = h.Decode(e.Payload)
 				}
-				c.add(h, e.Key, msg, cmp.Or(e.Time/1000, now))
+				o, lookups := from(h, e.Time), lookupsOf(h, e.Key, msg)
+				if slices.ContainsFunc(lookups, mayCall) && shard.Repeats(now, in, i) {
+					o.calls = skipCalls
+				}
+				c.add(lookups, e.Key, msg, o)
 			}
 		}
 	case *actors.Inbound:
 		for i := range in.Sends {
 			m := &in.Sends[i]
-			for _, h := range c.handlersOf(m.Kind, m.Event) {
+			for _, h := range c.handlersOf(shard, m.Kind, m.Event) {
 				msg, err := h.Decode(m.Payload)
 				if err != nil || len(m.Token) > 0 { // a dead letter or a reply
 					continue
@@ -90,18 +130,19 @@ func (c *collector) collect(now int64, input any, letters DeadLetters) (decoded 
 				if decoded == nil {
 					decoded = make([]actors.Decoded, len(in.Sends))
 				}
-				decoded[i] = actors.Decoded{Type: h, Message: msg}
-				c.add(h, string(m.Key), msg, cmp.Or(m.EventTime/1000, now))
+				decoded[i] = actors.Decoded{Type: h.EventType, Message: msg}
+				key := string(m.Key)
+				c.add(lookupsOf(h, key, msg), key, msg, from(h, m.EventTime))
 			}
 		}
 	case *actors.Settle:
 		if !in.Retry || c.reader.reading[in.Kind] == nil {
 			break
 		}
-		if letter, ok := letters.Retried(in); ok {
-			for _, h := range c.handlersOf(in.Kind, letter.Event) {
+		if letter, ok := shard.Retried(in); ok {
+			for _, h := range c.handlersOf(shard, in.Kind, letter.Event) {
 				msg, _ := h.Decode(letter.Payload)
-				c.add(h, in.Key, msg, cmp.Or(letter.EventTime/1000, now))
+				c.add(lookupsOf(h, in.Key, msg), in.Key, msg, from(h, letter.EventTime))
 			}
 		}
 	}
@@ -116,7 +157,7 @@ func (c *collector) reset(input any) {
 		c.timeout = grains.MaxLookupTimeout
 	}
 	for i := range c.needs {
-		delete(c.index, c.needs[i].Grain) // clear would take as long as for the largest batch so far
+		delete(c.index, c.needs[i].part()) // clear would take as long as for the largest batch so far
 	}
 	clear(c.needs)
 	clear(c.chains)
@@ -129,17 +170,18 @@ func (c *collector) follow(chains []chain, copies map[grains.Ref]grains.Copy[pro
 	for i := range chains {
 		from := &chains[i]
 		for _, l := range from.Further(from.key, from.event, copies[from.Grain]) {
-			if _, ok := copies[l.Grain]; !ok {
-				c.merge(l, from.eventTime)
-				c.needs[c.index[l.Grain]].notBefore = changed
+			n, ok := c.needOf(l, from.origin)
+			if _, copied := copies[l.Grain]; ok && !(copied && isState(n.part())) {
+				n.notBefore = changed
+				c.merge(n)
 			}
 		}
 	}
 }
 
-// handlersOf returns the OnRead handlers that may run an event. Versions after the active one count, because one may
+// handlersOf returns the OnRead handlers that may run an event. Versions after the running one count, because one may
 // be activated while the event waits.
-func (c *collector) handlersOf(kind, event string) []*grains.EventType {
+func (c *collector) handlersOf(shard Shard, kind, event string) []handler {
 	if kind == c.kind && event == c.event {
 		return c.handlers
 	}
@@ -149,41 +191,67 @@ func (c *collector) handlersOf(kind, event string) []*grains.EventType {
 		if !ok || !reads(h) {
 			continue
 		}
-		catalog := c.reader.cfg.Catalog
-		if newest, _ := catalog.Kind(kind); version == newest || version.Version >= catalog.ActiveVersion(newest) {
-			c.handlers = append(c.handlers, h)
+		newest, _ := c.reader.cfg.Catalog.Kind(kind)
+		switch running := shard.Running(newest); {
+		case version == running:
+			c.handlers = append(c.handlers, handler{h, makeCalls})
+		case version.Version > running.Version:
+			c.handlers = append(c.handlers, handler{h, readStates})
 		}
 	}
 	return c.handlers
 }
 
-// add merges the lookups of an event, which is nil if it could not be decoded.
-func (c *collector) add(h *grains.EventType, key string, event proto.Message, eventTime int64) {
+// lookupsOf takes nil for an event that could not be decoded.
+func lookupsOf(h handler, key string, event proto.Message) []grains.Lookup {
 	if event == nil {
-		return
+		return nil
 	}
-	for _, l := range h.Lookups(key, event) {
-		if c.merge(l, eventTime); l.Then != nil {
-			c.chains = append(c.chains, chain{need{Lookup: l, eventTime: eventTime}, key, event})
+	return h.Lookups(key, event)
+}
+
+func mayCall(l grains.Lookup) bool { return l.Call != nil || l.Then != nil }
+
+func isState(p grains.Part) bool { return p.Seq == 0 && p.Call == 0 }
+
+// add merges the lookups of an event.
+func (c *collector) add(lookups []grains.Lookup, key string, event proto.Message, o origin) {
+	for _, l := range lookups {
+		if n, ok := c.needOf(l, o); ok {
+			c.merge(n)
+		}
+		if l.Then != nil {
+			c.chains = append(c.chains, chain{l, o, key, event})
 		}
 	}
 }
 
-func (c *collector) merge(l grains.Lookup, eventTime int64) {
-	if l.Timeout = min(l.Timeout, grains.MaxLookupTimeout); l.Timeout <= 0 {
-		l.Timeout = c.timeout
+// needOf returns false for a call that must not be made.
+func (c *collector) needOf(l grains.Lookup, o origin) (need, bool) {
+	n := need{Lookup: l, eventTime: o.eventTime}
+	n.Timeout = min(l.Timeout, grains.MaxLookupTimeout)
+	if n.Timeout <= 0 {
+		n.Timeout = c.timeout
 	}
 	if l.IgnoreEventTime {
-		eventTime = 0
+		n.eventTime = 0
 	}
-	i, ok := c.index[l.Grain]
+	if l.Call != nil && l.Call.ID != 0 && o.calls == makeCalls {
+		n.request = l.Call.Encode(time.UnixMicro(o.arrived))
+	}
+	return n, l.Call == nil || o.calls != skipCalls
+}
+
+func (c *collector) merge(add need) {
+	i, ok := c.index[add.part()]
 	if !ok {
-		c.index[l.Grain], c.needs = len(c.needs), append(c.needs, need{Lookup: l, eventTime: eventTime})
+		c.index[add.part()], c.needs = len(c.needs), append(c.needs, add)
 		return
 	}
 	n := &c.needs[i]
-	n.MaxAge, n.Timeout, n.Stale = min(n.MaxAge, l.MaxAge), min(n.Timeout, l.Timeout), n.Stale && l.Stale
-	if n.eventTime = max(n.eventTime, eventTime); l.Then != nil {
-		n.Then = l.Then
+	n.MaxAge, n.Timeout, n.Stale = min(n.MaxAge, add.MaxAge), min(n.Timeout, add.Timeout), n.Stale && add.Stale
+	n.eventTime, n.notBefore = max(n.eventTime, add.eventTime), max(n.notBefore, add.notBefore)
+	if add.Then != nil {
+		n.Then = add.Then
 	}
 }

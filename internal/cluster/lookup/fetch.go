@@ -11,6 +11,7 @@ import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/kinds/sharedstate"
+	"github.com/granary-dev/granary/persistence/entry"
 )
 
 const (
@@ -54,7 +55,8 @@ func (r *Reader) want(n *need, now time.Duration) (*fetch, *attempt) {
 			return nil, nil
 		}
 		// The cache and the shard keep the key, which may be part of a larger message.
-		key := cacheKey{grains.Ref{Kind: kind.Name, Key: strings.Clone(n.Grain.Key)}, n.Stale}
+		key := n.key()
+		key.grain = grains.Ref{Kind: kind.Name, Key: strings.Clone(n.Grain.Key)}
 		f = &fetch{key: key, kind: kind, eventTime: n.eventTime, since: now}
 		r.fetches[key] = f
 	}
@@ -86,6 +88,10 @@ func (r *Reader) send(a *attempt) {
 		a.get.Known = &a.known.revision
 	}
 	a.read = actors.Read{Stale: key.stale, Get: &a.get, Done: func(*actors.Read) { r.answered(a) }}
+	if key.seq != 0 {
+		a.read.Get = nil
+		a.read.History = &actors.History{Kind: a.fetch.kind, Key: key.grain.Key, From: key.seq, To: key.seq, Limit: 1}
+	}
 	if err := r.shards.Read(r.shards.Table().Shard("", key.grain.Kind, key.grain.Key), &a.read); err != nil {
 		r.failed(a, errors.Is(err, routing.ErrOverloaded))
 	}
@@ -94,6 +100,9 @@ func (r *Reader) send(a *attempt) {
 // answered runs on the goroutine of a shard or a peer link, so it leaves large states to another.
 func (r *Reader) answered(a *attempt) {
 	switch c := (&cached{freshness: a.freshness, revision: a.get.Revision(), changed: r.cfg.Now()}); {
+	case a.read.History != nil && (a.read.Failed == actors.Folded || a.read.Failed == actors.Expired):
+		c.record, c.size = recordOf(a.read.History)
+		r.succeeded(a, c)
 	case a.read.Failed != actors.Folded:
 		r.failed(a, transient(a.read.Failed))
 	case a.get.Unchanged():
@@ -106,6 +115,17 @@ func (r *Reader) answered(a *attempt) {
 	default:
 		r.cfg.After(0, func() { r.decode(a, c) })
 	}
+}
+
+// recordOf copies the record, which would otherwise keep its entry in memory.
+func recordOf(h *actors.History) (_ *grains.Record, size int64) {
+	if len(h.Records) == 0 || h.Records[0].Type != entry.Input && h.Records[0].Type != entry.Timer {
+		return nil, 0
+	}
+	r := &h.Records[0]
+	record := &grains.Record{Event: strings.Clone(r.Event), Payload: slices.Clone(r.Payload),
+		Value: slices.Clone(r.Value()), Time: time.UnixMicro(r.Time)}
+	return record, int64(len(record.Event) + len(record.Payload) + len(record.Value))
 }
 
 func (r *Reader) decode(a *attempt, c *cached) {

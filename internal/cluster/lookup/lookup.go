@@ -59,18 +59,22 @@ type Reader struct {
 	mu      sync.Mutex
 	cache   *lru.Cache[cacheKey, *cached]
 	fetches map[cacheKey]*fetch
+	lanes   map[uint64]*lane // by shard
 }
 
 // NewReader returns a reader with an empty cache.
 func NewReader(cfg Config, shards Shards) *Reader {
 	return &Reader{cfg: cfg, shards: shards, reading: readingVersions(cfg.Catalog), fetches: map[cacheKey]*fetch{},
-		cache: lru.New[cacheKey, *cached](cacheBytes).ExpireIdle(cfg.CacheIdle)}
+		lanes: map[uint64]*lane{}, cache: lru.New[cacheKey, *cached](cacheBytes).ExpireIdle(cfg.CacheIdle)}
 }
 
 // cacheKey keeps a deposed leader's answer from serving a linearizable lookup.
 type cacheKey struct {
 	grain grains.Ref
+	seq   uint64 // of a record
 	stale bool
+	// response is set for the last response to a call.
+	response bool
 }
 
 // cached is immutable.
@@ -79,15 +83,9 @@ type cached struct {
 	revision actors.Revision
 	changed  time.Duration // when the node first saw the revision
 	state    proto.Message // nil for the empty state
+	record   *grains.Record
+	response []byte
 	size     int64
-}
-
-// copy accepts a nil receiver, which stands for no copy.
-func (c *cached) copy(degraded bool) grains.Copy[proto.Message] {
-	if c == nil {
-		return grains.Copy[proto.Message]{Degraded: degraded}
-	}
-	return grains.Copy[proto.Message]{State: c.state, Seq: c.revision.Seq, Degraded: degraded}
 }
 
 // freshness is when a read started, and the newest event time that it was made for, in Unix microseconds.
@@ -103,16 +101,37 @@ func (f freshness) satisfies(n *need, now time.Duration) bool {
 // request is the copies of one input. The reader's lock guards it until pending is 0.
 type request struct {
 	copies  map[grains.Ref]grains.Copy[proto.Message]
+	parts   map[grains.Part]grains.Fetched
 	waits   []*wait
 	changed time.Duration // the latest of the copies that have a Then
 	pending atomic.Int32
 	wake    func()
 }
 
-// wait is a request's wait for one grain. Until it ends, the request holds the degraded copy.
+// set takes nil for no result.
+func (req *request) set(part grains.Part, c *cached, degraded bool) {
+	if c == nil {
+		c = &cached{}
+	}
+	if isState(part) {
+		req.copies[part.Grain] = grains.Copy[proto.Message]{State: c.state, Seq: c.revision.Seq, Degraded: degraded}
+		return
+	}
+	if req.parts == nil {
+		req.parts = map[grains.Part]grains.Fetched{}
+	}
+	req.parts[part] = grains.Fetched{Record: c.record, Response: c.response, Degraded: degraded}
+}
+
+func (req *request) await(w *wait) {
+	req.waits = append(req.waits, w)
+	req.pending.Add(1)
+}
+
+// wait is a request's wait for one result. Until it ends, the request holds the degraded one.
 type wait struct {
 	request  *request
-	grain    grains.Ref
+	part     grains.Part
 	chained  bool // its lookup has a Then
 	attempt  int  // the first one that is fresh enough
 	deadline time.Duration
@@ -121,47 +140,62 @@ type wait struct {
 
 // acquire fills a request from the cache and starts the reads for the rest. It returns the earliest deadline.
 func (r *Reader) acquire(req *request, needs []need) (deadline time.Duration) {
-	var start []*attempt
+	var attempts []*attempt
+	var lanes []*lane
 	now := r.cfg.Now()
-	if deadline = now + grains.MaxLookupTimeout; req.copies == nil {
-		req.copies = make(map[grains.Ref]grains.Copy[proto.Message], len(needs))
+	if req.copies == nil {
+		req.copies = map[grains.Ref]grains.Copy[proto.Message]{}
 	}
 	r.mu.Lock()
+	first := len(req.waits)
 	for i := range needs {
-		n := &needs[i]
-		last := r.cache.Get(n.key())
-		fresh := last != nil && last.satisfies(n, now)
-		if req.copies[n.Grain] = last.copy(!fresh); fresh {
-			if n.Then != nil {
-				req.changed = max(req.changed, last.changed)
-			}
-			if r.Hits.Add(1); now-last.started <= n.MaxAge/2 {
-				continue
-			}
-		}
-		f, a := r.want(n, now)
-		if a != nil {
-			start = append(start, a)
-		}
-		switch timeout := max(n.Timeout, r.cfg.MinTimeout); {
-		case fresh: // the read only refreshes the copy
-		case f == nil || now-f.since >= timeout: // waiting again would stall every event of an outage
-			r.Degraded.Add(1)
-		default:
-			w := &wait{request: req, grain: n.Grain, chained: n.Then != nil, attempt: f.newest.number,
-				deadline: now + timeout}
-			if a == nil && !f.newest.satisfies(n, now) {
-				w.attempt++
-			}
-			f.waits, req.waits, deadline = append(f.waits, w), append(req.waits, w), min(deadline, w.deadline)
-			req.pending.Add(1)
+		if n := &needs[i]; n.request != nil {
+			lanes = append(lanes, r.acquireCall(req, n, now))
+		} else if a := r.acquireCopy(req, n, now); a != nil {
+			attempts = append(attempts, a)
 		}
 	}
+	deadline = now + grains.MaxLookupTimeout
+	for _, w := range req.waits[first:] {
+		deadline = min(deadline, w.deadline)
+	}
+	parcels := r.dispatch(lanes, now)
 	r.mu.Unlock()
-	for _, a := range start {
+	for _, a := range attempts {
 		r.send(a)
 	}
+	r.sendParcels(parcels)
 	return deadline
+}
+
+// acquireCopy serves the need for a state or a record. It returns the read to send, if any.
+func (r *Reader) acquireCopy(req *request, n *need, now time.Duration) *attempt {
+	last := r.cache.Get(n.key())
+	fresh := last != nil && last.satisfies(n, now)
+	req.set(n.part(), last, !fresh)
+	if fresh {
+		r.Hits.Add(1)
+		if n.Then != nil {
+			req.changed = max(req.changed, last.changed)
+		}
+		if now-last.started <= n.MaxAge/2 {
+			return nil
+		}
+	}
+	f, a := r.want(n, now)
+	switch timeout := max(n.Timeout, r.cfg.MinTimeout); {
+	case fresh: // the read only refreshes the copy
+	case f == nil || now-f.since >= timeout: // waiting again would stall every event of an outage
+		r.Degraded.Add(1)
+	default:
+		w := &wait{request: req, part: n.part(), chained: n.Then != nil, attempt: f.newest.number, deadline: now + timeout}
+		if a == nil && !f.newest.satisfies(n, now) {
+			w.attempt++
+		}
+		f.waits = append(f.waits, w)
+		req.await(w)
+	}
+	return a
 }
 
 // expire ends the waits of a request that have timed out. It returns the next deadline.
@@ -184,8 +218,10 @@ func (r *Reader) end(w *wait, c *cached) bool {
 	if w.ended {
 		return false
 	}
-	if w.ended = true; c != nil {
-		if w.request.copies[w.grain] = c.copy(false); w.chained {
+	w.ended = true
+	if c != nil {
+		w.request.set(w.part, c, false)
+		if w.chained {
 			w.request.changed = max(w.request.changed, c.changed)
 		}
 	} else {

@@ -37,7 +37,7 @@ type parked struct {
 
 // NewQueue returns an empty queue. Any goroutine calls wake when [Queue.Ready] may yield something.
 func (r *Reader) NewQueue(wake func()) *Queue {
-	return &Queue{collector: collector{reader: r, index: map[grains.Ref]int{}}, wake: wake,
+	return &Queue{collector: collector{reader: r, index: map[grains.Part]int{}}, wake: wake,
 		holders: map[uint64]*parked{}}
 }
 
@@ -48,11 +48,11 @@ func (q *Queue) Empty() bool { return len(q.parked) == 0 }
 func (q *Queue) Size() (events, bytes int) { return q.events, q.bytes }
 
 // Admit returns what the shard steps for an input, or nil if it is parked. now is in Unix microseconds.
-func (q *Queue) Admit(now int64, input any, letters DeadLetters) any {
+func (q *Queue) Admit(now int64, input any, shard Shard) any {
 	if len(q.reader.reading) == 0 {
 		return input
 	}
-	decoded, blocked := q.collect(now, input, letters), q.blocked(input)
+	decoded, blocked := q.collect(now, input, shard), q.blocked(input)
 	if len(q.needs) == 0 && !blocked {
 		return input
 	}
@@ -60,7 +60,6 @@ func (q *Queue) Admit(now int64, input any, letters DeadLetters) any {
 		admitted: q.reader.cfg.Now()}
 	if len(q.needs) > 0 {
 		p.deadline = q.reader.acquire(&p.request, q.needs)
-		p.Reads.Copies = p.copies
 	}
 	if p.pending.Load() == 0 {
 		q.acquireFurther(p, q.chains)
@@ -68,6 +67,7 @@ func (q *Queue) Admit(now int64, input any, letters DeadLetters) any {
 		p.chains = slices.Clone(q.chains)
 	}
 	if !blocked && p.pending.Load() == 0 && len(p.chains) == 0 {
+		p.Reads.Copies, p.Reads.Parts = p.copies, p.parts
 		return &p.Prepared
 	}
 	q.park(p)
@@ -76,7 +76,7 @@ func (q *Queue) Admit(now int64, input any, letters DeadLetters) any {
 
 // acquireFurther starts the lookups that follow from the copies of an input, which must have them all.
 func (q *Queue) acquireFurther(p *parked, chains []chain) {
-	first := len(q.needs) // they have copies, so follow adds no need twice
+	first := len(q.needs) // they have their results, so follow adds no need twice
 	if q.follow(chains, p.copies, p.changed); len(q.needs) > first {
 		p.deadline = q.reader.acquire(&p.request, q.needs[first:])
 	}
@@ -178,6 +178,7 @@ func (q *Queue) release(p *parked) *actors.Prepared {
 	}
 	q.events, q.bytes = q.events-p.events, q.bytes-p.bytes
 	prepared := p.Prepared
+	prepared.Reads.Copies, prepared.Reads.Parts = p.copies, p.parts
 	p.Prepared, p.successors, p.chains = actors.Prepared{}, nil, nil // a read that timed out still refers to p
 	return &prepared
 }

@@ -89,6 +89,12 @@ func (r *rig) Read(shard uint64, read *actors.Read) error {
 
 func (r *rig) Retried(*actors.Settle) (entry.Record, bool) { return r.letter, true }
 
+func (r *rig) Repeats(_ int64, b *actors.Batch, i int) bool { return b.Events[i].ID == "known" }
+
+func (r *rig) Running(kind *grains.Definition) *grains.Definition { return kind.AtLeast(r.active) }
+
+func (r *rig) JournalTime(now int64) int64 { return now }
+
 func of(key string, maxAge time.Duration) grains.Lookup {
 	return grains.Lookup{Grain: grains.Ref{Kind: "k", Key: key}, MaxAge: maxAge}
 }
@@ -147,7 +153,19 @@ func (r *rig) step(input any) {
 			text += "?"
 		}
 	}
-	r.stepped = append(r.stepped, text)
+	var parts []string
+	for part, fetched := range p.Reads.Parts {
+		result := string(fetched.Response)
+		if fetched.Record != nil {
+			result = string(fetched.Record.Payload)
+		}
+		if fetched.Degraded {
+			result += "?"
+		}
+		parts = append(parts, fmt.Sprintf(" %s#%d=%s", part.Grain.Key, part.Seq+part.Call, result))
+	}
+	slices.Sort(parts)
+	r.stepped = append(r.stepped, text+strings.Join(parts, ""))
 }
 
 func (r *rig) advance(d time.Duration) {
@@ -172,7 +190,7 @@ func (r *rig) advance(d time.Duration) {
 // take removes the oldest read of a grain.
 func (r *rig) take(key string) sentRead {
 	r.t.Helper()
-	i := slices.IndexFunc(r.reads, func(read sentRead) bool { return read.Get.Key == key })
+	i := slices.IndexFunc(r.reads, func(read sentRead) bool { return read.Get != nil && read.Get.Key == key })
 	if i < 0 {
 		r.t.Fatalf("at %v: no read of %s", r.now, key)
 	}

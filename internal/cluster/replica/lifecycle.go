@@ -141,6 +141,7 @@ func (r *Replica) start(id uint64, index *persistence.Index, firstVoter uint64, 
 	c := r.cfg.Machine(index, routes.Len())
 	c.Shard, c.Shards, c.Index, c.Route = r.Shard, uint64(routes.Len()), index, routeBy(routes)
 	c.OneLog, c.Watch, c.Condemned, c.Split = r.cfg.Standalone, r.Watch, &r.Poison, r.applySplit
+	c.Linger = true
 	r.machine, r.index = actors.NewShard(c), index
 	applied, _ := index.Applied()
 	r.fx.raft(multiraft.Open{Shard: r.Shard, Replica: id, Applied: applied, Log: log, Campaign: campaign})

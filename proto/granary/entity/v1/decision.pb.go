@@ -34,8 +34,8 @@ type Case struct {
 	Repeats uint32 `protobuf:"varint,3,opt,name=repeats,proto3" json:"repeats,omitempty"`
 	// The flag of the first event, if it has one.
 	Flag *Flag `protobuf:"bytes,4,opt,name=flag,proto3" json:"flag,omitempty"`
-	// A Fetch is on its way.
-	Fetching      bool `protobuf:"varint,5,opt,name=fetching,proto3" json:"fetching,omitempty"`
+	// While the case waits for its event, the id of its FetchDue.
+	FetchReminder uint64 `protobuf:"varint,5,opt,name=fetch_reminder,json=fetchReminder,proto3" json:"fetch_reminder,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -98,11 +98,11 @@ func (x *Case) GetFlag() *Flag {
 	return nil
 }
 
-func (x *Case) GetFetching() bool {
+func (x *Case) GetFetchReminder() uint64 {
 	if x != nil {
-		return x.Fetching
+		return x.FetchReminder
 	}
-	return false
+	return 0
 }
 
 // Verdict is what a case knows of one label.
@@ -329,11 +329,7 @@ type Fetch struct {
 	// The grain key of the owner.
 	Owner string `protobuf:"bytes,1,opt,name=owner,proto3" json:"owner,omitempty"`
 	// The seq of the event's record.
-	Seq uint64 `protobuf:"varint,2,opt,name=seq,proto3" json:"seq,omitempty"`
-	// The journal time of that record.
-	Arrived int64 `protobuf:"varint,3,opt,name=arrived,proto3" json:"arrived,omitempty"`
-	// The fetches before this one.
-	Attempts      uint32 `protobuf:"varint,4,opt,name=attempts,proto3" json:"attempts,omitempty"`
+	Seq           uint64 `protobuf:"varint,2,opt,name=seq,proto3" json:"seq,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -382,25 +378,11 @@ func (x *Fetch) GetSeq() uint64 {
 	return 0
 }
 
-func (x *Fetch) GetArrived() int64 {
-	if x != nil {
-		return x.Arrived
-	}
-	return 0
-}
-
-func (x *Fetch) GetAttempts() uint32 {
-	if x != nil {
-		return x.Attempts
-	}
-	return 0
-}
-
 // FetchDue is the reminder that repeats a Fetch.
 type FetchDue struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// What to send.
-	Fetch         *Fetch `protobuf:"bytes,1,opt,name=fetch,proto3" json:"fetch,omitempty"`
+	// The fetches so far.
+	Attempts      uint32 `protobuf:"varint,1,opt,name=attempts,proto3" json:"attempts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -435,11 +417,11 @@ func (*FetchDue) Descriptor() ([]byte, []int) {
 	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{4}
 }
 
-func (x *FetchDue) GetFetch() *Fetch {
+func (x *FetchDue) GetAttempts() uint32 {
 	if x != nil {
-		return x.Fetch
+		return x.Attempts
 	}
-	return nil
+	return 0
 }
 
 // Fetched is the value of a Fetch. It is empty if the history could not be read.
@@ -1251,13 +1233,13 @@ var File_granary_entity_v1_decision_proto protoreflect.FileDescriptor
 
 const file_granary_entity_v1_decision_proto_rawDesc = "" +
 	"\n" +
-	" granary/entity/v1/decision.proto\x12\x11granary.entity.v1\x1a\x1egranary/entity/v1/entity.proto\x1a\x1fgranary/entity/v1/fitting.proto\x1a\x1cgranary/fraud/v1/fraud.proto\x1a\x1cgranary/trees/v1/trees.proto\"\xd2\x01\n" +
+	" granary/entity/v1/decision.proto\x12\x11granary.entity.v1\x1a\x1egranary/entity/v1/entity.proto\x1a\x1fgranary/entity/v1/fitting.proto\x1a\x1cgranary/fraud/v1/fraud.proto\x1a\x1cgranary/trees/v1/trees.proto\"\xdd\x01\n" +
 	"\x04Case\x12/\n" +
 	"\x06opened\x18\x01 \x01(\v2\x17.granary.entity.v1.OpenR\x06opened\x126\n" +
 	"\bverdicts\x18\x02 \x03(\v2\x1a.granary.entity.v1.VerdictR\bverdicts\x12\x18\n" +
 	"\arepeats\x18\x03 \x01(\rR\arepeats\x12+\n" +
-	"\x04flag\x18\x04 \x01(\v2\x17.granary.entity.v1.FlagR\x04flag\x12\x1a\n" +
-	"\bfetching\x18\x05 \x01(\bR\bfetching\"\xc0\x01\n" +
+	"\x04flag\x18\x04 \x01(\v2\x17.granary.entity.v1.FlagR\x04flag\x12%\n" +
+	"\x0efetch_reminder\x18\x05 \x01(\x04R\rfetchReminder\"\xc0\x01\n" +
 	"\aVerdict\x12\x14\n" +
 	"\x05label\x18\x01 \x01(\aR\x05label\x120\n" +
 	"\x06latest\x18\x02 \x01(\v2\x18.granary.entity.v1.LabelR\x06latest\x12\x12\n" +
@@ -1278,14 +1260,12 @@ const file_granary_entity_v1_decision_proto_rawDesc = "" +
 	"\x04flag\x18\b \x01(\v2\x17.granary.entity.v1.FlagR\x04flag\x12\x10\n" +
 	"\x03seq\x18\t \x01(\x04R\x03seq\x12 \n" +
 	"\vpreselected\x18\n" +
-	" \x01(\bR\vpreselected\"e\n" +
+	" \x01(\bR\vpreselected\"/\n" +
 	"\x05Fetch\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x10\n" +
-	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x18\n" +
-	"\aarrived\x18\x03 \x01(\x03R\aarrived\x12\x1a\n" +
-	"\battempts\x18\x04 \x01(\rR\battempts\":\n" +
-	"\bFetchDue\x12.\n" +
-	"\x05fetch\x18\x01 \x01(\v2\x18.granary.entity.v1.FetchR\x05fetch\"J\n" +
+	"\x03seq\x18\x02 \x01(\x04R\x03seq\"&\n" +
+	"\bFetchDue\x12\x1a\n" +
+	"\battempts\x18\x01 \x01(\rR\battempts\"J\n" +
 	"\aFetched\x12+\n" +
 	"\x04open\x18\x01 \x01(\v2\x17.granary.entity.v1.OpenR\x04open\x12\x12\n" +
 	"\x04gone\x18\x02 \x01(\bR\x04gone\"O\n" +
@@ -1391,23 +1371,22 @@ var file_granary_entity_v1_decision_proto_depIdxs = []int32{
 	21, // 5: granary.entity.v1.Open.judgment:type_name -> granary.entity.v1.Judgment
 	22, // 6: granary.entity.v1.Open.labels:type_name -> granary.entity.v1.Expected
 	18, // 7: granary.entity.v1.Open.flag:type_name -> granary.entity.v1.Flag
-	3,  // 8: granary.entity.v1.FetchDue.fetch:type_name -> granary.entity.v1.Fetch
-	2,  // 9: granary.entity.v1.Fetched.open:type_name -> granary.entity.v1.Open
-	23, // 10: granary.entity.v1.Trainer.sample:type_name -> granary.fraud.v1.Trainer
-	9,  // 11: granary.entity.v1.Trainer.training:type_name -> granary.entity.v1.Training
-	24, // 12: granary.entity.v1.Trainer.fitting:type_name -> granary.entity.v1.Fitting
-	12, // 13: granary.entity.v1.Training.models:type_name -> granary.entity.v1.Model
-	25, // 14: granary.entity.v1.Offer.example:type_name -> granary.fraud.v1.Example
-	12, // 15: granary.entity.v1.Models.models:type_name -> granary.entity.v1.Model
-	26, // 16: granary.entity.v1.Models.sampler:type_name -> granary.fraud.v1.Sampler
-	27, // 17: granary.entity.v1.Model.trees:type_name -> granary.trees.v1.Ensemble
-	12, // 18: granary.entity.v1.SetModels.models:type_name -> granary.entity.v1.Model
-	15, // 19: granary.entity.v1.Lists.lists:type_name -> granary.entity.v1.ListedKeys
-	20, // [20:20] is the sub-list for method output_type
-	20, // [20:20] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	2,  // 8: granary.entity.v1.Fetched.open:type_name -> granary.entity.v1.Open
+	23, // 9: granary.entity.v1.Trainer.sample:type_name -> granary.fraud.v1.Trainer
+	9,  // 10: granary.entity.v1.Trainer.training:type_name -> granary.entity.v1.Training
+	24, // 11: granary.entity.v1.Trainer.fitting:type_name -> granary.entity.v1.Fitting
+	12, // 12: granary.entity.v1.Training.models:type_name -> granary.entity.v1.Model
+	25, // 13: granary.entity.v1.Offer.example:type_name -> granary.fraud.v1.Example
+	12, // 14: granary.entity.v1.Models.models:type_name -> granary.entity.v1.Model
+	26, // 15: granary.entity.v1.Models.sampler:type_name -> granary.fraud.v1.Sampler
+	27, // 16: granary.entity.v1.Model.trees:type_name -> granary.trees.v1.Ensemble
+	12, // 17: granary.entity.v1.SetModels.models:type_name -> granary.entity.v1.Model
+	15, // 18: granary.entity.v1.Lists.lists:type_name -> granary.entity.v1.ListedKeys
+	19, // [19:19] is the sub-list for method output_type
+	19, // [19:19] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_granary_entity_v1_decision_proto_init() }

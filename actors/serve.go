@@ -1,0 +1,140 @@
+package actors
+
+import (
+	"time"
+
+	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/persistence"
+)
+
+// ServeMethod is the [Call] that runs [grains.Kind.Serve] for several grains of a shard. Its request is made with
+// [AppendServed], and its response is read with [ConsumeServed]. It is answered at once, without waiting for a commit
+// or confirming leadership. The response may end early.
+const ServeMethod = "granary.lookup.v1/Serve"
+
+// maxServedBytes is the size after which a response ends.
+const maxServedBytes = 1 << 20
+
+// AppendServed adds the call of one grain to a request.
+func AppendServed(data []byte, grain grains.Ref, request []byte) []byte {
+	data = protowire.AppendString(data, grain.Kind)
+	data = protowire.AppendString(data, grain.Key)
+	return protowire.AppendBytes(data, request)
+}
+
+// ConsumeServed takes the next result from a response. That of a failed call is nil.
+func ConsumeServed(data []byte) (response, rest []byte) {
+	result, n := protowire.ConsumeBytes(data)
+	if n < 0 {
+		return nil, nil
+	} else if len(result) == 0 {
+		return nil, data[n:]
+	}
+	return result[1:], data[n:]
+}
+
+type servedCall struct{ kind, key, request []byte }
+
+func decodeServed(data []byte) (calls []servedCall, _ error) {
+	for len(data) > 0 {
+		var fields [3][]byte
+		for i := range fields {
+			field, n := protowire.ConsumeBytes(data)
+			if n < 0 {
+				return nil, failf(LogicMissing, "the leader cannot decode the calls: %w", protowire.ParseError(n))
+			}
+			fields[i], data = field, data[n:]
+		}
+		calls = append(calls, servedCall{fields[0], fields[1], fields[2]})
+	}
+	return calls, nil
+}
+
+// memories holds [grains.Served.Memory] in two generations, so that the memory of idle grains is freed.
+type memories struct {
+	current, previous map[*activation]any
+	started           int64 // journal time at which current began
+}
+
+func (m *memories) age(now int64) {
+	if now-m.started >= grains.ServedMemory.Microseconds() {
+		m.current, m.previous, m.started = nil, m.current, now
+	}
+}
+
+func (m *memories) get(a *activation) any {
+	if memory, ok := m.current[a]; ok {
+		return memory
+	}
+	return m.previous[a]
+}
+
+func (m *memories) put(a *activation, memory any) {
+	if m.current == nil {
+		m.current = map[*activation]any{}
+	}
+	m.current[a] = memory
+}
+
+func (s *Shard) serve(c *Call) error {
+	calls, err := decodeServed(c.Request)
+	if err != nil {
+		return err
+	}
+	for _, call := range calls {
+		if s.gave(string(call.kind), call.key) {
+			return failf(Moved, errGave)
+		}
+	}
+	s.memories.age(s.journal.time)
+	c.Response = make([]byte, 0, 64*len(calls))
+	for i := 0; i < len(calls) && len(c.Response) < maxServedBytes; i++ {
+		response, ok := s.serveOne(calls[i])
+		if !ok {
+			c.Response = append(c.Response, 0)
+			continue
+		}
+		c.Response = protowire.AppendVarint(c.Response, uint64(1+len(response)))
+		c.Response = append(append(c.Response, 1), response...)
+	}
+	return nil
+}
+
+func (s *Shard) serveOne(call servedCall) (response []byte, ok bool) {
+	kind, ok := s.cfg.Catalog.Kind(string(call.kind))
+	if !ok {
+		return nil, false
+	}
+	a, err := s.activate(kind, string(call.key))
+	if err != nil {
+		return nil, false
+	}
+	s.residents.touch(a)
+	served := grains.Served{Seq: a.seq, Time: time.UnixMicro(a.time), Now: time.UnixMicro(s.journal.time),
+		Memory: s.memories.get(a)}
+	response, err = kind.Serve(&served, a.state, call.request)
+	s.memories.put(a, served.Memory)
+	return response, err == nil
+}
+
+// Repeats reports whether a batch's event would be answered as a duplicate or a conflict, without a turn.
+func (s *Shard) Repeats(now int64, b *Batch, i int) bool {
+	e := &b.Events[i]
+	if b.Link != nil {
+		p, err := s.producer(b.Link.Producer)
+		return err == nil && e.Sequence <= p.Watermark
+	} else if e.ID == "" {
+		return false
+	}
+	s.keyBuf = persistence.AppendGrain(s.keyBuf[:0], "", e.Kind.Name, e.Key)
+	_, known, _ := s.known(now, persistence.IDHash(s.keyBuf, e.Source, e.ID), e.Kind.IDWindow.Microseconds())
+	return known
+}
+
+// Running returns the version of a kind that runs new turns. It never falls while the shard leads.
+func (s *Shard) Running(kind *grains.Definition) *grains.Definition { return s.running(kind) }
+
+// JournalTime returns the time that a turn would have at a reading of the node's clock.
+func (s *Shard) JournalTime(now int64) int64 { return s.clock(now) }

@@ -1,0 +1,193 @@
+package lookup
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/cluster/routing"
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/base/retry"
+)
+
+// A parcel ends at maxParcelCalls or after maxParcelBytes, which bounds the pause of the shard that serves it.
+const maxParcelCalls, maxParcelBytes = 256, 256 << 10
+
+// lane carries the calls to one shard, in order. It sends one parcel at a time, and the next one takes all calls that
+// came meanwhile, so the number of messages does not grow with the load.
+type lane struct {
+	shard    uint64
+	queued   []*call
+	newest   *parcel       // nil while the lane is idle
+	since    time.Duration // when it last became busy or succeeded
+	wanted   time.Duration // the last call
+	failures int
+}
+
+type call struct {
+	wait
+	data []byte
+}
+
+// parcel is one read with the calls of several grains. One without calls probes an unavailable shard.
+type parcel struct {
+	lane    *lane
+	calls   []*call
+	started time.Duration
+	call    actors.Call
+	read    actors.Read
+}
+
+func responseKey(grain grains.Ref) cacheKey { return cacheKey{grain: grain, response: true} }
+
+func (r *Reader) laneOf(grain grains.Ref, now time.Duration) *lane {
+	shard := r.shards.Table().Shard("", grain.Kind, grain.Key)
+	l := r.lanes[shard]
+	if l == nil {
+		l = &lane{shard: shard}
+		r.lanes[shard] = l
+	}
+	if l.newest == nil {
+		l.since, l.failures = now, 0
+	}
+	l.wanted = now
+	return l
+}
+
+// acquireCall queues a call, and returns the lane to dispatch.
+func (r *Reader) acquireCall(req *request, n *need, now time.Duration) *lane {
+	req.set(n.part(), r.cache.Get(responseKey(n.Grain)), true)
+	l, timeout := r.laneOf(n.Grain, now), max(n.Timeout, r.cfg.MinTimeout)
+	if now-l.since >= timeout { // waiting again would stall every event of an outage
+		r.Degraded.Add(1)
+		return l
+	}
+	c := &call{wait: wait{request: req, part: n.part(), deadline: now + timeout}, data: n.request}
+	l.queued = append(l.queued, c)
+	req.await(&c.wait)
+	return l
+}
+
+// dispatch returns the parcels of the lanes that are idle, or whose parcel may have gone to a dead node.
+func (r *Reader) dispatch(lanes []*lane, now time.Duration) (parcels []*parcel) {
+	for _, l := range lanes {
+		if l.newest == nil || now-l.newest.started >= hedgeAfter {
+			parcels = append(parcels, l.next(now))
+		}
+	}
+	return parcels
+}
+
+// next replaces the lane's parcel, and repeats those of its calls that still wait.
+func (l *lane) next(now time.Duration) *parcel {
+	if l.newest != nil {
+		l.queued = slices.Concat(l.newest.calls, l.queued)
+	}
+	l.queued = slices.DeleteFunc(l.queued, func(c *call) bool { return c.ended })
+	p := &parcel{lane: l, started: now, call: actors.Call{Method: actors.ServeMethod}}
+	n := 0
+	for ; n < min(len(l.queued), maxParcelCalls) && len(p.call.Request) < maxParcelBytes; n++ {
+		p.call.Request = actors.AppendServed(p.call.Request, l.queued[n].part.Grain, l.queued[n].data)
+	}
+	p.calls = slices.Clone(l.queued[:n])
+	l.queued, l.newest = slices.Delete(l.queued, 0, n), p
+	return p
+}
+
+// sendParcels must be called without the lock, because a router may answer at once.
+func (r *Reader) sendParcels(parcels []*parcel) {
+	for _, p := range parcels {
+		r.Reads.Add(1)
+		p.read = actors.Read{Stale: true, Call: &p.call, Done: func(*actors.Read) { r.parcelAnswered(p) }}
+		err := r.shards.Read(p.lane.shard, &p.read)
+		if err != nil {
+			r.parcelFailed(p, errors.Is(err, routing.ErrOverloaded))
+		}
+	}
+}
+
+func (r *Reader) parcelAnswered(p *parcel) {
+	if p.read.Failed != actors.Folded {
+		r.parcelFailed(p, transient(p.read.Failed))
+		return
+	}
+	var complete []*request
+	var next []*parcel
+	l, now := p.lane, r.cfg.Now()
+	r.mu.Lock()
+	for i, rest := 0, p.call.Response; i < len(p.calls) && len(rest) > 0; i++ {
+		var response []byte
+		response, rest = actors.ConsumeServed(rest)
+		if c := p.calls[i]; r.end(&c.wait, r.remember(c.part.Grain, response)) {
+			complete = append(complete, c.request)
+		}
+	}
+	l.since, l.failures = now, 0
+	switch waiting := func(c *call) bool { return !c.ended }; {
+	case l.newest != p:
+	case len(l.queued) > 0 || slices.ContainsFunc(p.calls, waiting):
+		next = append(next, l.next(now))
+	default:
+		l.newest = nil
+	}
+	r.mu.Unlock()
+	wake(complete)
+	r.sendParcels(next)
+}
+
+// remember keeps a response for the calls that are degraded later. It returns nil for that of a failed call.
+func (r *Reader) remember(grain grains.Ref, response []byte) *cached {
+	if response == nil {
+		return nil
+	}
+	c := &cached{response: slices.Clone(response)}
+	grain.Key = strings.Clone(grain.Key) // it may be part of a larger message
+	r.cache.Put(responseKey(grain), c, int64(entryOverhead+len(grain.Key)+len(response)))
+	return c
+}
+
+// parcelFailed retries for as long as the shard is wanted, as [Reader.failed] does.
+func (r *Reader) parcelFailed(p *parcel, again bool) {
+	var complete []*request
+	l := p.lane
+	r.mu.Lock()
+	switch {
+	case l.newest != p:
+	case again && r.cfg.Now()-l.wanted < grains.MaxLookupTimeout:
+		l.failures++
+		r.cfg.After(retry.Nth(l.failures, minBackoff, maxBackoff), func() { r.sendParcels(r.repeatParcel(p)) })
+	default:
+		for _, c := range slices.Concat(p.calls, l.queued) {
+			if r.end(&c.wait, nil) {
+				complete = append(complete, c.request)
+			}
+		}
+		l.queued, l.newest = nil, nil
+	}
+	r.mu.Unlock()
+	wake(complete)
+}
+
+// repeatParcel returns the successors of a failed parcel. After a split, some of its calls belong to another lane.
+func (r *Reader) repeatParcel(p *parcel) []*parcel {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	l, now, table := p.lane, r.cfg.Now(), r.shards.Table()
+	if l.newest != p {
+		return nil
+	}
+	var others []*lane
+	calls := slices.Concat(p.calls, l.queued)
+	p.calls, l.queued = nil, nil
+	for _, c := range calls {
+		to := l
+		if grain := c.part.Grain; table.Shard("", grain.Kind, grain.Key) != l.shard {
+			to = r.laneOf(grain, now)
+			others = append(others, to)
+		}
+		to.queued = append(to.queued, c)
+	}
+	return append(r.dispatch(others, now), l.next(now))
+}
