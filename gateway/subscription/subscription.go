@@ -21,6 +21,7 @@ import (
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/kinds/app/decided"
 	"github.com/granary-dev/granary/persistence/entry"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -430,7 +431,7 @@ func (s *Subscription) pick(c *cursor, r *entry.Reader) *found {
 			Position: answer.Position(entry.Position{Lineage: r.Header.Lineage, Index: r.Header.Index, Ordinal: rec.Ordinal}),
 			Time:     &timestamppb.Timestamp{Seconds: rec.Time / 1e6, Nanos: int32(rec.Time % 1e6 * 1e3)}}
 		m.Key, m.Tombstone = e.Token, e.Timer == grains.TombstoneMark
-		m.Payload, m.PayloadProtobuf = s.cfg.Payload(e.Event, e.Payload)
+		m.Payload, m.PayloadProtobuf = s.cfg.Payload(e.Event, decided.Payload(rec, e))
 		return s.found(&granaryv1.SubscribeItem{Grain: grainName(rec), Item: &granaryv1.SubscribeItem_Message{Message: m}},
 			point{Place: c.Place, ordinal: rec.Ordinal, effect: uint32(i) + 1})
 	}

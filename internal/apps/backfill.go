@@ -104,6 +104,9 @@ func (w *worker) awaitLabels(ctx context.Context) error {
 	for range hops {
 		err := w.awaitProvisional(ctx, w.part.App, func(*pb.Event) bool { return true })
 		if err == nil {
+			err = w.awaitFetches(ctx, w.part.App)
+		}
+		if err == nil {
 			err = w.AwaitDelivery(ctx, everything(w.allShards()...))
 		}
 		if err != nil {

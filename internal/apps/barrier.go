@@ -25,6 +25,7 @@ const (
 
 var sentMethod = shardcall.NewRead("granary.entity.v1/Sent", shardcall.Bare,
 	func(s *actors.Shard, _ *pb.SentRequest) (*pb.SentResponse, error) {
+		s.Hurry()
 		applied, delivered := s.Delivered()
 		return &pb.SentResponse{Applied: applied, Delivered: delivered}, nil
 	})
@@ -142,6 +143,9 @@ func (b *Batch) caseKeys(indexes []int) (keys []string) {
 
 // awaitMarks follows the marks that cases have sent to their owners, and on to the entities.
 func (s *Service) awaitMarks(ctx context.Context, name string) error {
+	if err := s.awaitFetches(ctx, name); err != nil {
+		return err
+	}
 	if err := s.AwaitDelivery(ctx, everything(s.allShards()...)); err != nil {
 		return err
 	}
@@ -168,26 +172,58 @@ func (s *Service) awaitRechecks(ctx context.Context, keys []string) error {
 
 // awaitProvisional returns once some of an app's provisional events have had their rechecks.
 func (s *Service) awaitProvisional(ctx context.Context, name string, selects func(*pb.Event) bool) error {
+	pending, err := s.reminders(ctx, app.EntityKind, name)
+	if err != nil {
+		return err
+	}
 	var owners []string
-	for _, shard := range s.allShards() {
-		for after, more := (actors.PendingReminder{}), true; more; {
-			page := &actors.Reminders{Kind: app.EntityKind, Prefix: name + "/", AfterKey: after.Key, AfterID: after.ID,
-				Limit: 1000, Bytes: 1 << 20}
-			if err := s.Grains.Fetch(ctx, shard, &actors.Read{Reminders: page}); err != nil {
-				return err
-			}
-			for _, after = range page.Pending {
-				due := &pb.RecheckDue{}
-				if err := due.UnmarshalVTUnsafe(after.Payload); err != nil {
-					return err
-				} else if selects(due.Recheck.GetEvent()) {
-					owners = append(owners, after.Key)
-				}
-			}
-			more = page.More
+	for _, reminder := range pending {
+		due := &pb.RecheckDue{}
+		if err := due.UnmarshalVTUnsafe(reminder.Payload); err != nil {
+			return err
+		} else if selects(due.Recheck.GetEvent()) {
+			owners = append(owners, reminder.Key)
 		}
 	}
 	return s.awaitRechecks(ctx, owners)
+}
+
+// awaitFetches returns once the cases that are fetching their events now have them.
+func (s *Service) awaitFetches(ctx context.Context, name string) error {
+	var waiting map[string]bool
+	return s.poll(ctx, func() (bool, error) {
+		pending, err := s.reminders(ctx, app.CaseKind, name)
+		if err != nil {
+			return false, err
+		}
+		still := map[string]bool{}
+		for _, reminder := range pending {
+			if waiting == nil || waiting[reminder.Key] {
+				still[reminder.Key] = true
+			}
+		}
+		waiting = still
+		return len(waiting) == 0, nil
+	})
+}
+
+// reminders lists those of an app's grains of one kind.
+func (s *Service) reminders(ctx context.Context, kind, name string) (all []actors.PendingReminder, _ error) {
+	for _, shard := range s.allShards() {
+		for after, more := (actors.PendingReminder{}), true; more; {
+			page := &actors.Reminders{Kind: kind, Prefix: name + "/", AfterKey: after.Key, AfterID: after.ID,
+				Limit: 1000, Bytes: 1 << 20}
+			if err := s.Grains.Fetch(ctx, shard, &actors.Read{Reminders: page}); err != nil {
+				return nil, err
+			}
+			all = append(all, page.Pending...)
+			more = page.More
+			if more {
+				after = all[len(all)-1]
+			}
+		}
+	}
+	return all, nil
 }
 
 // FlushCombiners returns once the entities have all that an app's combiners had received.

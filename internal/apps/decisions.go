@@ -4,6 +4,9 @@ import (
 	"cmp"
 	"context"
 
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/anypb"
+
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
@@ -18,8 +21,14 @@ import (
 // maxDecisionValues bounds the features in one response.
 const maxDecisionValues = 1_000_000
 
+// storedOf reads the reply to an event, which is a Stored or the turn's Routing.
 func storedOf(r actors.Result) (*pb.Stored, error) {
-	stored := &pb.Stored{}
+	reply, routing, stored := &anypb.Any{}, &pb.Routing{}, &pb.Stored{}
+	err := proto.Unmarshal(r.Reply, reply)
+	if err == nil && reply.MessageIs(routing) {
+		err = routing.UnmarshalVT(reply.Value)
+		return app.Reply(routing), err
+	}
 	return stored, shardcall.DecodeReply(r.Reply, stored)
 }
 
@@ -48,11 +57,25 @@ func (b *Batch) decisions(ctx context.Context) ([]*appv1.Decision, error) {
 
 // judgment returns that of the event with an index, or nil.
 func (b *Batch) judgment(ctx context.Context, index int) (*pb.Judgment, error) {
+	if r := b.results[index]; r.Duplicate && r.Reply == nil && r.Seq != 0 {
+		return b.sealedJudgment(ctx, b.events[index], r.Seq)
+	}
 	stored, err := storedOf(b.results[index])
 	if err == nil && stored.UndecidedId != "" {
 		return b.service.lateJudgment(ctx, b.events[index].Key, b.results[index].Seq, stored.UndecidedId)
 	}
 	return stored.Judgment, err
+}
+
+// sealedJudgment reads the decision of a duplicate from its owner's history. It returns nil if that no longer has it.
+func (b *Batch) sealedJudgment(ctx context.Context, e actors.Event, seq uint64) (*pb.Judgment, error) {
+	r, err := b.originalRecord(ctx, e, seq)
+	if r == nil {
+		return nil, err
+	}
+	routing := &pb.Routing{}
+	err = routing.UnmarshalVT(r.Value())
+	return routing.Judgment, err
 }
 
 // incomplete returns the indexes of the new events whose decisions had an incomplete value.

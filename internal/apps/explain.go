@@ -14,6 +14,7 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/base/excerpt"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -83,13 +84,29 @@ func (s *Service) readCases(ctx context.Context, req *appv1.ExplainDecisionReque
 	cases := map[string]*pb.Case{}
 	for _, event := range events {
 		c := &pb.Case{}
-		if err := s.Grains.Get(ctx, app.CaseGrain(plan.CaseKey(req.App, event, req.Id)), c); err != nil {
+		err := s.Grains.Get(ctx, app.CaseGrain(plan.CaseKey(req.App, event, req.Id)), c)
+		if err == nil && app.Indexed(c.Opened) {
+			c.Opened, err = s.resolve(ctx, c.Opened)
+		}
+		if err != nil {
 			return nil, nil, err
-		} else if cases[event] = c; c.Opened != nil {
+		}
+		cases[event] = c
+		if c.Opened != nil {
 			opened = append(opened, event)
 		}
 	}
 	return cases, opened, nil
+}
+
+// resolve reads the event of an indexed case from its owner's history. It returns nil if that no longer has it.
+func (s *Service) resolve(ctx context.Context, indexed *pb.Open) (*pb.Open, error) {
+	r, err := s.ownerRecord(ctx, indexed.Owner, indexed.Seq)
+	if r == nil {
+		return nil, err
+	}
+	return app.Resolve(indexed, &grains.Record{Event: r.Event, Payload: r.Payload, Value: r.Value(),
+		Time: time.UnixMicro(r.Time)})
 }
 
 func (a *App) errNoDecision(req *appv1.ExplainDecisionRequest, cases map[string]*pb.Case) error {

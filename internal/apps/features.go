@@ -34,15 +34,17 @@ var readMethod = shardcall.NewPeek("granary.entity.v1/Read",
 			if err != nil {
 				return nil, err
 			}
-			e, at := state.(*pb.Entity), req.At
+			at := req.At
 			if req.Now {
 				at = max(at, last)
 			}
-			row := evaluate(e, req, at)
-			if !req.Now && len(row.Approximate)+len(row.Incomplete) > 0 && aggregate.Superseded(e, at) {
-				res.Replay[i] = seq
-			}
-			res.Rows[i], res.Revision = row, max(res.Revision, e.Layout.GetRevision())
+			aggregate.Read(state.(*pb.Entity), nil, func(e *pb.Entity) {
+				row := evaluate(e, req, at)
+				if !req.Now && len(row.Approximate)+len(row.Incomplete) > 0 && aggregate.Superseded(e, at) {
+					res.Replay[i] = seq
+				}
+				res.Rows[i], res.Revision = row, max(res.Revision, e.Layout.GetRevision())
+			})
 		}
 		return res, nil
 	})

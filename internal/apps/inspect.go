@@ -47,14 +47,15 @@ func (s *Service) inspect(ctx context.Context, entities map[string]*pb.Entity) e
 	return nil
 }
 
-// labelledMethod sets only Applied, if one of the cases has passed on a true label.
+// labelledMethod sets only Applied, if one of the cases has passed on a true label, or may do so after a fetch.
 var labelledMethod = shardcall.NewPeek("granary.entity.v1/Labelled",
 	func(p actors.Peeker, req *pb.InspectRequest) (*pb.Verdict, error) {
 		for _, key := range req.Keys {
 			state, _, _, err := p.State(app.CaseKind, key)
 			if err != nil {
 				return nil, err
-			} else if slices.ContainsFunc(state.(*pb.Case).Verdicts, (*pb.Verdict).GetApplied) {
+			}
+			if c := state.(*pb.Case); c.FetchReminder != 0 || slices.ContainsFunc(c.Verdicts, (*pb.Verdict).GetApplied) {
 				return &pb.Verdict{Applied: new(true)}, nil
 			}
 		}

@@ -45,16 +45,9 @@ func (b *Batch) resolveRetries(ctx context.Context) error {
 
 // original returns an event with the body that its owner has stored at a seq, and whether the two are equal.
 func (b *Batch) original(ctx context.Context, e actors.Event, seq uint64) (_ actors.Event, same bool, _ error) {
-	records, err := b.service.history(ctx, app.EntityKind, e.Key, seq, seq)
-	if err != nil {
-		if reason := answer.Of(err).Reason; reason == answer.HistoryExpired || reason == answer.SeqOutOfRange {
-			return e, false, nil
-		}
+	r, err := b.originalRecord(ctx, e, seq)
+	if r == nil {
 		return e, false, err
-	}
-	r := records[0]
-	if r.Event != app.EventType || r.Source != e.Source || string(r.ID) != e.ID { // the owner was deleted since
-		return e, false, nil
 	}
 	sent, stored := &pb.Event{}, &pb.Event{}
 	err = errors.Join(sent.UnmarshalVT(e.Payload), stored.UnmarshalVT(r.Payload))
@@ -63,4 +56,24 @@ func (b *Batch) original(ctx context.Context, e actors.Event, seq uint64) (_ act
 	}
 	e.Message, e.Payload = stored, r.Payload
 	return e, b.routed.Equal(sent.Json, stored.Json), nil
+}
+
+// originalRecord returns the owner's record at a seq, or nil if it has expired or the owner was deleted since.
+func (b *Batch) originalRecord(ctx context.Context, e actors.Event, seq uint64) (*actors.HistoryRecord, error) {
+	r, err := b.service.ownerRecord(ctx, e.Key, seq)
+	if r == nil || r.Event != app.EventType || r.Source != e.Source || string(r.ID) != e.ID {
+		return nil, err
+	}
+	return r, nil
+}
+
+// ownerRecord returns nil if an entity has no record with the seq.
+func (s *Service) ownerRecord(ctx context.Context, key string, seq uint64) (*actors.HistoryRecord, error) {
+	records, err := s.history(ctx, app.EntityKind, key, seq, seq)
+	if err == nil {
+		return &records[0], nil
+	} else if reason := answer.Of(err).Reason; reason == answer.HistoryExpired || reason == answer.SeqOutOfRange {
+		return nil, nil
+	}
+	return nil, err
 }

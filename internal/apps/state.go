@@ -8,7 +8,7 @@ import (
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
-// Evaluate returns what [Service.Features] would for the only key of a request, from the entity's state after a seq.
+// Evaluate returns what [Service.Features] would for the only key of a request, from its unpacked state after a seq.
 func (s *Service) Evaluate(ctx context.Context, layout *pb.Layout, req *pb.ReadRequest, state *pb.Entity, seq uint64,
 ) (*appv1.FeatureRow, error) {
 	row := evaluate(state, req, req.At)

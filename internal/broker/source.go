@@ -27,6 +27,7 @@ import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/base/pbjson"
 	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/decided"
 	"github.com/granary-dev/granary/internal/kinds/queue"
 	"github.com/granary-dev/granary/persistence/entry"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
@@ -118,7 +119,7 @@ func (s Source) decode(lineage, index uint64, r *entry.Record) (_ *record, err e
 				bytes.HasPrefix(r.Key, []byte(s.Prefix)) {
 				grain := r.Kind + "/" + string(r.Key)
 				m := &pb.Message{Grain: grain, Key: streamKey(e.Token, grain[len(r.Kind)+1:]), Type: e.Event,
-					Data: e.Payload, Tombstone: e.Timer == grains.TombstoneMark}
+					Data: decided.Payload(r, e), Tombstone: e.Timer == grains.TombstoneMark}
 				items = append(append(items, make([]*pb.Message, i-len(items))...), m)
 			}
 		}

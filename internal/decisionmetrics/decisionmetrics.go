@@ -86,7 +86,7 @@ func (c *Counter) Observe(r *entry.Record) {
 		switch e := &r.Effects[i]; {
 		case e.Stream == "":
 		case e.Stream == app.DecisionStream && r.Kind == app.EntityKind:
-			c.count(appDecision(e.Payload), appOutcomes, appRules, appDegraded)
+			c.count(appDecision(r, e), appOutcomes, appRules, appDegraded)
 		case e.Stream == "fraud.decisions" && e.Event == "granary.account.v1.Decided":
 			c.count(fraudDecision(e.Payload), fraudOutcomes, fraudRules, fraudDegraded)
 		case e.Stream == "fraud.alerts":

@@ -5,7 +5,9 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 
+	"github.com/granary-dev/granary/internal/kinds/app/decided"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	"github.com/granary-dev/granary/persistence/entry"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 )
 
@@ -51,12 +53,19 @@ func fieldsOf(data []byte) (f fields) {
 	}
 }
 
-// appDecision reads a granary.app.v1.Decided.
-func appDecision(data []byte) decision {
-	decided := fieldsOf(data)
-	d := fieldsOf(decided[5].bytes)
-	return decision{app: decided[1].bytes, event: decided[2].bytes, outcome: d[2].bytes, rule: d[3].bytes,
-		version: d[4].varint, degraded: d[10].bytes != nil}
+// appDecision reads a granary.app.v1.Decided, or the Event and the Routing that it is derived from.
+func appDecision(r *entry.Record, e *entry.Effect) decision {
+	message := fieldsOf(e.Payload)
+	app, event, encoded := message[1].bytes, message[2].bytes, message[5].bytes
+	if decided.Derived(r, e) {
+		app, _, _ = bytes.Cut(r.Key, []byte("/"))
+		event = fieldsOf(r.Payload)[1].bytes
+		judgment := fieldsOf(r.Value())[8].bytes
+		encoded = fieldsOf(judgment)[1].bytes
+	}
+	d := fieldsOf(encoded)
+	return decision{app: app, event: event, outcome: d[2].bytes, rule: d[3].bytes, version: d[4].varint,
+		degraded: d[10].bytes != nil}
 }
 
 // fraudDecision reads a granary.account.v1.Decided.

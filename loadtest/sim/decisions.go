@@ -10,7 +10,9 @@ import (
 	"github.com/tidwall/gjson"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/decided"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/persistence/entry"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -69,6 +71,12 @@ type journaledEvent struct {
 func (a *appWorkload) readDecisions() ([]journaledEvent, error) {
 	all := make([]journaledEvent, len(a.sent))
 	of := func(json string) *journaledEvent { return &all[gjson.Get(json, "number").Int()] }
+	type opened struct {
+		*pb.Open
+		sender string
+	}
+	var opens []opened
+	records := map[string]*grains.Record{} // by owner and seq
 	for _, r := range a.world.journal.records {
 		recheck, routing, open := &pb.Recheck{Event: &pb.Event{}}, &pb.Routing{}, &pb.Open{}
 		var err error
@@ -80,11 +88,12 @@ func (a *appWorkload) readDecisions() ([]journaledEvent, error) {
 		case r.Event == string(proto.MessageName(open)):
 			if err := open.UnmarshalVT(r.Payload); err != nil {
 				return nil, err
-			} else if j := of(open.Event.Json); open.Judgment != nil {
-				j.cases = append(j.cases, open.Judgment.Decision)
 			}
+			opens = append(opens, opened{open, string(r.Sender.Key)})
 			continue
 		case r.Event == app.EventType:
+			records[fmt.Sprint(string(r.Key), " ", r.Seq)] = &grains.Record{Event: r.Event, Payload: r.Payload,
+				Value: r.Value(), Time: time.UnixMicro(r.Time)}
 			err = recheck.Event.UnmarshalVT(r.Payload)
 		case r.Event == app.RecheckType:
 			err = recheck.UnmarshalVT(r.Payload)
@@ -111,6 +120,16 @@ func (a *appWorkload) readDecisions() ([]journaledEvent, error) {
 			}
 		}
 	}
+	for _, o := range opens {
+		if app.Indexed(o.Open) {
+			o.Open, _ = app.Resolve(o.Open, records[fmt.Sprint(o.sender, " ", o.Seq)])
+		}
+		if o.Open == nil {
+			return nil, fmt.Errorf("a case points to a record that %s does not have", o.sender)
+		} else if j := of(o.Event.Json); o.Judgment != nil {
+			j.cases = append(j.cases, o.Judgment.Decision)
+		}
+	}
 	return all, nil
 }
 
@@ -124,11 +143,11 @@ func (a *appWorkload) noteRouting(j *journaledEvent, r *journaled, routing *pb.R
 		j.decided, j.judgments = r.Seq, append(j.judgments, routing.Judgment.Decision)
 	}
 	for _, effect := range r.Effects {
-		if decided := (&appv1.Decided{}); effect.Stream == app.DecisionStream {
-			if err := decided.UnmarshalVT(effect.Payload); err != nil {
+		if message := (&appv1.Decided{}); effect.Stream == app.DecisionStream {
+			if err := message.UnmarshalVT(decided.Payload(&r.Record, &effect)); err != nil {
 				return err
 			}
-			j.published = append(j.published, decided.Decision)
+			j.published = append(j.published, message.Decision)
 		}
 	}
 	return nil

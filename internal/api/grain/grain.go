@@ -16,6 +16,7 @@ import (
 	"github.com/granary-dev/granary/internal/api"
 	"github.com/granary-dev/granary/internal/api/render"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
+	"github.com/granary-dev/granary/internal/kinds/app"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -107,6 +108,13 @@ func stateResponse(get *actors.Get, format v1.StateFormat) (*v1.GetResponse, err
 	}
 	if get.Seq != 0 {
 		out.Time = render.Time(get.Time)
+	}
+	if get.Kind.Name == app.EntityKind {
+		var err error
+		get.State, err = app.Readable(get.State)
+		if err != nil {
+			return nil, err
+		}
 	}
 	if format != v1.StateFormat_STATE_FORMAT_JSON {
 		out.State = &anypb.Any{TypeUrl: typeURL + string(get.Kind.StateDescriptor().FullName()), Value: get.State}

@@ -17,6 +17,7 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/base/pbjson"
+	"github.com/granary-dev/granary/internal/kinds/app/decided"
 	"github.com/granary-dev/granary/persistence/entry"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -63,8 +64,9 @@ func Record(
 			out.Headers[string(a.Name)] = string(a.Value)
 		}
 	}
-	for i := range r.Effects {
-		if e := historyEffect(c, h.Kind, &r.Effects[i], format); e != nil {
+	for _, effect := range r.Effects {
+		effect.Payload = decided.Payload(&r.Record, &effect)
+		if e := historyEffect(c, h.Kind, &effect, format); e != nil {
 			out.Effects = append(out.Effects, e)
 		}
 	}

@@ -1,9 +1,15 @@
 package faultcount
 
-import "google.golang.org/protobuf/encoding/protowire"
+import (
+	"bytes"
+
+	"google.golang.org/protobuf/encoding/protowire"
+)
 
 // Numbers of fields.
 const (
+	anyTypeURL       = 1
+	routingJudgment  = 8
 	anyValue         = 2
 	storedJudgment   = 1
 	judgmentDecision = 1
@@ -16,10 +22,14 @@ const (
 // decision is an encoded granary.app.v1.Decision. Decoding it would cost a stream some 20 allocations per event.
 type decision []byte
 
-// decisionIn takes a granary.entity.v1.Stored in an Any.
+// decisionIn takes a granary.entity.v1.Stored or Routing in an Any.
 func decisionIn(reply []byte) decision {
 	stored, _ := nextField(reply, anyValue)
-	judgment, _ := nextField(stored, storedJudgment)
+	field := protowire.Number(storedJudgment)
+	if url, _ := nextField(reply, anyTypeURL); bytes.HasSuffix(url, []byte(".Routing")) {
+		field = routingJudgment
+	}
+	judgment, _ := nextField(stored, field)
 	d, _ := nextField(judgment, judgmentDecision)
 	return d
 }

@@ -45,10 +45,11 @@ var start = time.Date(2025, 3, 3, 0, 0, 0, 0, time.UTC) // a Monday
 // world runs the kinds of an app in memory.
 type world struct {
 	*grainstest.Cluster
-	t      *testing.T
-	random *rand.Rand
-	labels map[string]bool
-	sent   int
+	t       *testing.T
+	random  *rand.Rand
+	labels  map[string]bool
+	sent    int
+	decided []*pb.Routing
 }
 
 func newWorld(t *testing.T, source string) *world {
@@ -60,8 +61,12 @@ func newWorld(t *testing.T, source string) *world {
 
 func (w *world) publish(grain string, m proto.Message) {
 	w.t.Helper()
-	if _, err := w.Publish(grain, grainstest.Event{Message: m}); err != nil {
+	reply, err := w.Publish(grain, grainstest.Event{Message: m})
+	if err != nil {
 		w.t.Fatal(err)
+	}
+	if routing, _ := reply.(*pb.Routing); routing.GetJudgment() != nil {
+		w.decided = append(w.decided, routing)
 	}
 }
 
@@ -123,8 +128,8 @@ type counts map[string][3]int64
 
 func (w *world) bruteForceCounts() counts {
 	all := counts{}
-	for _, m := range w.Stream(app.DecisionStream) {
-		d := m.(*appv1.Decided).Decision
+	for _, routing := range w.decided {
+		d := routing.Judgment.Decision
 		add := func(what ...any) {
 			key := fmt.Sprint(d.Version, what)
 			c := all[key]
@@ -256,9 +261,8 @@ func (w *world) checkPeriod(p *appv1.Period, onlyLabelled bool) {
 	var examples [2][]example // the negatives and the positives
 	var weights [2]float64
 	var decisions, leftOut, heldOut, sum float64
-	for _, m := range w.Stream(app.DecisionStream) {
-		decided := m.(*appv1.Decided)
-		d, day := decided.Decision, decided.Time.AsTime().Format(time.DateOnly)
+	for _, routing := range w.decided {
+		d, day := routing.Judgment.Decision, time.UnixMicro(routing.Time).UTC().Format(time.DateOnly)
 		if d.Scores[0].Value == nil || day < p.FirstDay || day > p.LastDay {
 			continue
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/kinds/app/decided"
 )
 
 // Names of the kinds.
@@ -42,7 +43,7 @@ const (
 	FaultsKind = "granary.faults"
 
 	// DecisionStream has the decisions of all apps.
-	DecisionStream = "app.decisions"
+	DecisionStream = decided.Stream
 
 	// IndexGrain, with the key IndexKey, is the only grain of IndexKind.
 	IndexGrain = IndexKind + "/" + IndexKey

@@ -45,6 +45,14 @@ func (c memoryCluster) publish(grain string, e grainstest.Event) {
 
 func (c memoryCluster) app() *pb.App { return c.State(RegistryGrain("shop")).(*pb.App) }
 
+func (c memoryCluster) entity(key string) *pb.Entity {
+	e := c.State(EntityGrain(key)).(*pb.Entity)
+	if err := aggregate.Unpack(e); err != nil {
+		c.t.Fatal(err)
+	}
+	return e
+}
+
 func (c memoryCluster) apply(source string) *pb.App {
 	c.t.Helper()
 	s, err := spec.Parse(source)
@@ -67,7 +75,7 @@ func (c memoryCluster) expect(entity, key, want string) {
 	e := p.Newest().Entity(entity)
 	var values []any
 	for _, q := range e.Queries {
-		value, _ := plan.Evaluate(c.State(EntityGrain(e.Prefix+key)).(*pb.Entity), q, c.Now().UnixMicro())
+		value, _ := plan.Evaluate(c.entity(e.Prefix+key), q, c.Now().UnixMicro())
 		values = append(values, value)
 	}
 	if got := fmt.Sprint(values); got != want {
@@ -116,7 +124,9 @@ func TestRecheckAddsOnlyTheMissedSeries(t *testing.T) {
 		if out = run(current, false, 0, RecheckType, payload); out.Err != nil || len(out.Effects) != 0 {
 			t.Fatalf("got %+v", out)
 		}
-		if s := owner.Series; len(s) != 2 || len(s[0].Times) != 1 || len(s[1].Times) != 1 {
+		if err := aggregate.Unpack(owner); err != nil {
+			t.Fatal(err)
+		} else if s := owner.Series; len(s) != 2 || len(s[0].Times) != 1 || len(s[1].Times) != 1 {
 			t.Errorf("want one sample in each of two series, got %v", s)
 		}
 	}
@@ -145,7 +155,7 @@ func TestVersionBecomesActiveWithItsLastPart(t *testing.T) {
 	c.apply(shop)
 	for _, want := range []int{2, 1} { // a node with an older copy may still decide with the removed feature
 		c.sell("a")
-		if series := c.State(EntityGrain("shop/till/t")).(*pb.Entity).Series; len(series) != want {
+		if series := c.entity("shop/till/t").Series; len(series) != want {
 			t.Errorf("got the series %v, want %d", series, want)
 		}
 		c.Advance(Fence)

@@ -9,6 +9,7 @@ import (
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/review"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
 )
 
 // A label names only the id of its event, so the case is where the two meet, in either order. Both messages may be
@@ -18,6 +19,7 @@ var cases = grains.Kind[*pb.Case]{
 	Requires: []*grains.Definition{review.Kind.MustDefine()},
 	Handlers: grains.Handlers[*pb.Case]{
 		grains.OnRead(openLookups, preselect, open), grains.On(label), grains.On(closeCase), grains.On(restoreCase),
+		grains.OnRead(fetchLookups, readFetched, fetched), grains.On(fetchDue),
 	},
 }
 
@@ -26,10 +28,20 @@ func CaseGrain(key string) string { return CaseKind + "/" + key }
 
 func labelKey(key string, label uint32) string { return plan.LabelKey(appRef(key).Key, label) }
 
+func samplerLookup(key string, label uint32) grains.Lookup {
+	return grains.Lookup{Grain: modelRef(labelKey(key, label)), MaxAge: MaxAge, IgnoreEventTime: true}
+}
+
+func samplerOf(r *grains.Reader, label uint32) *fraudv1.Sampler {
+	return grains.Other[*pb.Models](r, modelRef(labelKey(r.Key(), label))).State.Sampler
+}
+
 func openLookups(key string, e *pb.Open) (lookups []grains.Lookup) {
+	if e.Preselected {
+		return nil
+	}
 	for _, l := range e.Labels {
-		lookups = append(lookups,
-			grains.Lookup{Grain: modelRef(labelKey(key, l.Label)), MaxAge: MaxAge, IgnoreEventTime: true})
+		lookups = append(lookups, samplerLookup(key, l.Label))
 	}
 	return lookups
 }
@@ -37,8 +49,11 @@ func openLookups(key string, e *pb.Open) (lookups []grains.Lookup) {
 func preselect(r *grains.Reader, _ *pb.Case, e *pb.Open) (*pb.Preselection, error) {
 	p := &pb.Preselection{}
 	for _, l := range e.Labels {
-		sampler := grains.Other[*pb.Models](r, modelRef(labelKey(r.Key(), l.Label))).State.Sampler
-		p.Weights = append(p.Weights, evidenceOf(r.Key(), e).Preselect(sampler, l.Probability))
+		weight := l.Weight
+		if !e.Preselected {
+			weight = evidenceOf(r.Key(), e).Preselect(samplerOf(r, l.Label), l.Probability)
+		}
+		p.Weights = append(p.Weights, weight)
 	}
 	return p, nil
 }
@@ -59,15 +74,21 @@ func open(t *grains.Turn, s *pb.Case, e *pb.Open, p *pb.Preselection) error {
 	if e.Flag != nil {
 		openReview(t, s, e)
 	}
+	if sender, _ := t.Sender(); Indexed(e) {
+		e.Owner = sender.Key
+	}
 	labels := e.Labels
-	if s.Opened == nil {
+	switch {
+	case s.Opened == nil:
 		s.Opened, e.Labels = e, nil
-	} else if s.Opened.Owner != e.Owner || s.Opened.Arrived != e.Arrived {
-		if !e.Backfill && (e.Judgment != nil || s.Opened.Judgment == nil) {
+	case s.Opened.Owner != e.Owner || s.Opened.Arrived != e.Arrived:
+		if !e.Backfill && (wasDecided(e) || !wasDecided(s.Opened)) {
 			s.Repeats++
 			countMismatch(t, 0, 1)
 		}
 		return nil
+	case Indexed(s.Opened) && !Indexed(e): // a backfill has read the record
+		fill(t, s, e)
 	}
 	for i, l := range labels {
 		v := verdictOf(s, l.Label)
@@ -107,6 +128,9 @@ func label(t *grains.Turn, s *pb.Case, e *pb.Label) error {
 func applyLabel(t *grains.Turn, s *pb.Case, v *pb.Verdict) {
 	if !v.Open || v.Latest == nil || v.Applied != nil && *v.Applied == v.Latest.Value {
 		return
+	} else if Indexed(s.Opened) {
+		startFetch(t, s)
+		return
 	}
 	countLabel(t, s.Opened, v)
 	opened, was, is := s.Opened, v.GetApplied(), v.Latest.Value
@@ -120,6 +144,8 @@ func applyLabel(t *grains.Turn, s *pb.Case, v *pb.Verdict) {
 		offer(t, v, evidence.Labelled(v.Latest))
 	}
 }
+
+func wasDecided(e *pb.Open) bool { return e.Judgment != nil || Indexed(e) }
 
 func wasStopped(s *pb.Case) bool { return s.Opened.Judgment.GetDecision().GetStopped() }
 

@@ -3,7 +3,6 @@ package app
 import (
 	"cmp"
 	"fmt"
-	"math"
 	"slices"
 	"time"
 
@@ -18,34 +17,67 @@ import (
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
+// maxIndexedBytes of values still fit in the value of a Fetch, together with the largest event.
+const maxIndexedBytes = 64 << 10
+
 func entityRef(key string) grains.Ref { return grains.Ref{Kind: EntityKind, Key: key} }
 func modelRef(key string) grains.Ref  { return grains.Ref{Kind: ModelKind, Key: key} }
 func listsRef(key string) grains.Ref  { return grains.Ref{Kind: ListsKind, Key: appRef(key).Key} }
 
-// decisionLookups names what the owner of an Event or a Recheck reads to decide.
-func decisionLookups(key string, message, app proto.Message) []grains.Lookup {
-	stored := eventOf(message)
-	p, _ := plan.Of(app.(*pb.App)) // the turn reports an error
-	if p == nil {
+// copyingLookups names what the owner of an Event or a Recheck reads to decide, with the states of the other entities.
+func copyingLookups(key string, message, app proto.Message) []grains.Lookup {
+	return decisionLookups(key, eventOf(message), app.(*pb.App), false)
+}
+
+// callingLookups asks the other entities for their features instead, unless a copy that many events share is cheaper.
+func callingLookups(key string, message, app proto.Message) []grains.Lookup {
+	return decisionLookups(key, eventOf(message), app.(*pb.App), true)
+}
+
+func decisionLookups(key string, stored *pb.Event, app *pb.App, calling bool) []grains.Lookup {
+	p, _ := plan.Of(app) // the turn reports an error
+	if p == nil || !p.Decides(stored.Type) {
 		return nil
 	}
 	event := p.Active.Event(stored.Type)
-	if event == nil || event.Decider == nil {
-		return nil
-	}
-	lookups := make([]grains.Lookup, 1, 1+len(event.Decider.Models)+len(event.Targets))
+	lookups := make([]grains.Lookup, 1, lookupsOf(event))
 	lookups[0] = grains.Lookup{Grain: listsRef(key), MaxAge: MaxAge, IgnoreEventTime: true}
 	for _, m := range event.Decider.Models {
 		lookups = append(lookups, grains.Lookup{Grain: modelRef(m.Key), MaxAge: MaxAge, IgnoreEventTime: m.Label == ""})
 	}
-	row := event.Read(stored.Json)
-	for _, t := range event.Targets {
-		if other := t.GrainKey(row); other != "" && other != key {
-			age := time.Duration(t.StaleMicros) * time.Microsecond
-			lookups = append(lookups, grains.Lookup{Grain: entityRef(other), MaxAge: age, Stale: true})
+	if calling && rarelyLabelled(event) {
+		for _, l := range event.Labels {
+			lookups = append(lookups, samplerLookup(key, l.Id))
 		}
 	}
+	row := event.Read(stored.Json)
+	token := tokenOf(key, stored, event.ID(row))
+	for _, t := range event.Targets {
+		other := t.GrainKey(row)
+		if other == "" || other == key {
+			continue
+		}
+		l := grains.Lookup{Grain: entityRef(other), MaxAge: time.Duration(t.StaleMicros) * time.Microsecond, Stale: true}
+		if calling && t.StaleMicros == 0 {
+			l.Call = &grains.Call{ID: token, Request: func(now time.Time) []byte {
+				if isHot(app, other, now) {
+					return nil
+				}
+				return featureRequest(p, stored, t, row, token, now.UnixMicro())
+			}}
+		}
+		lookups = append(lookups, l)
+	}
 	return lookups
+}
+
+// lookupsOf bounds the lookups of a decision.
+func lookupsOf(e *plan.Event) int { return 1 + len(e.Decider.Models) + len(e.Labels) + len(e.Targets) }
+
+// rarelyLabelled reports whether most events of a type are never labelled, so that their cases need no copy of them.
+func rarelyLabelled(e *plan.Event) bool {
+	expectsAll := func(l *plan.Label) bool { return !l.OtherwiseFalse }
+	return !slices.ContainsFunc(e.Labels, expectsAll) && lookupsOf(e) <= grains.MaxLookups
 }
 
 // generateID returns an id for an event that has none. The time tells the record from one of a deleted grain.
@@ -53,46 +85,67 @@ func generateID(r *grains.Reader) string {
 	return fmt.Sprintf("%016x", xxhash.Sum64(fmt.Append(nil, r.Key(), " ", r.Seq(), " ", r.Now().UnixMicro())))
 }
 
-// routeCase adds the decision and the labels to a routing.
-func (v ownerVersion) routeCase(r *grains.Reader, s *pb.Entity, e *pb.Recheck, stored *plan.Stored,
-	routing *pb.Routing,
-) {
+// routeCase adds the decision and the labels to the routing.
+func (r *router) routeCase() {
+	e, event, routing := r.event, r.stored.Event, r.routing
 	var id string
 	after := e.Applied
 	if e.Undecided { // no earlier turn has reached a case
 		after = 0
 	}
-	id, routing.Expected, routing.Labels = stored.Labels(after)
-	if e.Undecided && stored.Event != nil && stored.Event.Decider != nil {
-		id = cmp.Or(stored.Event.ID(stored.Row), routing.Id)
+	id, routing.Expected, routing.Labels = r.stored.Labels(after)
+	if e.Undecided && event != nil && event.Decider != nil {
+		id = cmp.Or(event.ID(r.stored.Row), routing.Id)
 		if id == "" {
-			id = generateID(r)
+			id = generateID(r.Reader)
 		}
-		routing.Judgment = decide(r, s, e, stored, id)
+		routing.Judgment = r.decide(id)
 		decision := routing.Judgment.Decision
 		// An event that an outdated copy of the app has counted cannot be taken out of its labels' series again.
-		decision.Stopped = decision.Stopped && v >= closedLoop && e.Applied == 0
+		decision.Stopped = decision.Stopped && r.version >= closedLoop && e.Applied == 0
 		if !e.Event.History {
-			routing.Flag = flag(r, stored, decision)
+			routing.Flag = flag(r.Reader, &r.stored, decision)
 		}
 		for _, label := range routing.Expected {
-			label.Probability = stored.Event.Decider.Probability(decision, label.Label)
+			label.Probability = event.Decider.Probability(decision, label.Label)
 		}
+		r.index(id)
 	}
 	for _, l := range routing.Labels {
-		l.Label.Imported = l.Label.Imported && v >= closedLoop
+		l.Label.Imported = l.Label.Imported && r.version >= closedLoop
 	}
-	if routing.Id = cmp.Or(id, routing.Id); routing.Id == "" {
+	routing.Id = cmp.Or(id, routing.Id)
+	if routing.Id == "" {
 		routing.Expected = nil
 	}
 }
 
-// routePendingCase gives the labels of a pending version their own case, if that version has changed the event's id.
-func routePendingCase(p *plan.App, e *pb.Recheck, stored *plan.Stored, routing *pb.Routing) {
-	if p.Pending == nil || e.Applied >= p.Pending.Applied && !e.Undecided {
+// index gives the case of a decision only the position of its record, if nothing is likely to need more: no review, no
+// trainer, no imported label, and no later turn of the owner.
+func (r *router) index(id string) {
+	event, routing := r.stored.Event, r.routing
+	labelledAtOnce := r.event.Event.History && len(event.Labels) > 0
+	if r.version < closedLoop || !r.first || progressOf(routing) != settled || r.plan.Pending != nil ||
+		!rarelyLabelled(event) || labelledAtOnce {
 		return
 	}
-	if id, expected, _ := stored.Labels(p.Active.Applied); id != "" && id != routing.Id {
+	evidence := Evidence{Key: plan.CaseKey(appRef(r.Key()).Key, event.Name, id), Time: r.stored.Time,
+		Decision: routing.Judgment.Decision}
+	routing.Preselected = len(routing.Expected) > 0
+	routing.Indexed = routing.Flag == nil && len(routing.Judgment.Values) <= maxIndexedBytes
+	for _, l := range routing.Expected {
+		l.Weight = evidence.Preselect(samplerOf(r.Reader, l.Label), l.Probability)
+		routing.Indexed = routing.Indexed && l.Weight == 0
+	}
+}
+
+// routePendingCase gives the labels of a pending version their own case, if that version has changed the event's id.
+func (r *router) routePendingCase() {
+	p, routing := r.plan, r.routing
+	if p.Pending == nil || r.event.Applied >= p.Pending.Applied && !r.event.Undecided {
+		return
+	}
+	if id, expected, _ := r.stored.Labels(p.Active.Applied); id != "" && id != routing.Id {
 		routing.PendingId, routing.PendingExpected = id, expected
 		routing.Expected = slices.DeleteFunc(routing.Expected, func(l *pb.Expected) bool {
 			return l.Since > p.Active.Applied
@@ -102,70 +155,90 @@ func routePendingCase(p *plan.App, e *pb.Recheck, stored *plan.Stored, routing *
 
 // decide runs before the event is added to its owner, so the features do not include it. If an outdated copy of the
 // app has counted the event already, the windows end just before it.
-func decide(r *grains.Reader, s *pb.Entity, e *pb.Recheck, stored *plan.Stored, id string) *pb.Judgment {
-	counted := e.Applied != 0
+func (r *router) decide(id string) *pb.Judgment {
+	event, counted := r.stored.Event, r.event.Applied != 0
 	var unavailable []string
 	note := func(name string, degraded bool) {
 		if degraded {
 			unavailable = append(unavailable, name)
 		}
 	}
-	note("app", grains.Other[*pb.App](r, appRef(r.Key())).Degraded || counted)
-	event, at := stored.Event, stored.Time
-	if counted {
-		at--
-	}
-	row, precisions := event.Widen(stored.Row), make([]aggregate.Precision, len(event.Columns))
+	note("app", r.app.Degraded || counted)
+	row, precisions := event.Widen(r.stored.Row), make([]aggregate.Precision, len(event.Columns))
+	token := tokenOf(r.Key(), r.event.Event, event.ID(row))
 	for _, t := range event.Targets {
-		key, other := t.GrainKey(row), grains.Copy[*pb.Entity]{State: s}
-		if key == "" {
-			continue
-		} else if key != r.Key() {
-			other = grains.Other[*pb.Entity](r, entityRef(key))
-			note(t.Name, other.Degraded)
-		}
-		for i, q := range t.QueriesFor(e.Event.History || counted) {
-			// An unknown value is null. A count of 0 would pass for a fact.
-			unknown := other.Degraded && q.Series > other.State.Layout.GetLastSeries()
-			if column := t.FirstColumn + i; unknown || aggregate.Of(other.State).Retired(q.Series) {
-				precisions[column] = aggregate.Incomplete
-			} else {
-				row[column], precisions[column] = plan.EvaluateFor(other.State, q, at, math.MaxInt64)
-			}
-		}
+		first, end := t.FirstColumn, t.FirstColumn+len(t.Queries)
+		degraded := r.readFeatures(t, token, columns{row[first:end], precisions[first:end]})
+		note(t.Name, degraded)
 	}
 	event.DeriveWith(row, precisions)
 	trained := make([]*pb.Model, len(event.Decider.Models))
 	for i, m := range event.Decider.Models {
-		held := grains.Other[*pb.Models](r, modelRef(m.Key))
+		held := grains.Other[*pb.Models](r.Reader, modelRef(m.Key))
 		trained[i] = m.In(held.State)
 		note(m.Name, held.Degraded)
 	}
-	listed := grains.Other[*pb.Lists](r, listsRef(r.Key()))
+	listed := grains.Other[*pb.Lists](r.Reader, listsRef(r.Key()))
 	note("lists", listed.Degraded)
 	decision := event.Decider.Decide(plan.Input{ID: id, Row: row, Precisions: precisions, Models: trained,
-		Lists: listed.State, Now: r.Now().UnixMicro(), History: e.Event.History})
+		Lists: listed.State, Now: r.Now().UnixMicro(), History: r.event.Event.History})
 	decision.Unavailable = unavailable
 	return &pb.Judgment{Decision: decision, Values: event.EncodeValues(row, precisions)}
 }
 
-// deliverCase publishes the decision, and sends the event and its labels to their cases.
-func deliverCase(t *grains.Turn, e *pb.Recheck, routing *pb.Routing) {
-	app := appRef(t.Key()).Key
-	if routing.Judgment != nil && !e.Event.History {
-		t.Publish(DecisionStream, &appv1.Decided{App: app, Event: e.Event.Type, Json: e.Event.Json,
+// readFeatures fills the columns of one target from the owner's state, a response or a copy.
+func (r *router) readFeatures(t *plan.Target, token uint64, into columns) (degraded bool) {
+	key := t.GrainKey(r.stored.Row)
+	if key == "" {
+		return false
+	}
+	if response, called := r.Response(entityRef(key), token); called {
+		r.routing.Token = token
+		into.fromResponse(response, stampOf(r.plan, r.stored.Event.Name), r.stored.Time)
+		return response.Degraded
+	}
+	other := grains.Copy[*pb.Entity]{State: r.owner}
+	if key != r.Key() {
+		other = grains.Other[*pb.Entity](r.Reader, entityRef(key))
+	}
+	at, counted := r.stored.Time, r.event.Applied != 0
+	if counted {
+		at--
+	}
+	into.fromCopy(other, t.QueriesFor(r.event.Event.History || counted), at)
+	return other.Degraded
+}
+
+// publish puts a live decision into the stream. An empty message stands for the one that package decided derives from
+// the record of an Event.
+func (v ownerVersion) publish(t *grains.Turn, e *pb.Recheck, routing *pb.Routing) {
+	switch {
+	case routing.Judgment == nil || e.Event.History:
+	case v >= closedLoop && e.Attempts == 0:
+		t.Publish(DecisionStream, &appv1.Decided{})
+	default:
+		t.Publish(DecisionStream, &appv1.Decided{App: appRef(t.Key()).Key, Event: e.Event.Type, Json: e.Event.Json,
 			Time: timestamppb.New(time.UnixMicro(routing.Time)), Decision: routing.Judgment.Decision})
 	}
+}
+
+// deliverCase counts the decision, and sends the event and its labels to their cases.
+func deliverCase(t *grains.Turn, e *pb.Recheck, routing *pb.Routing) {
+	caseOf := func(id string) string { return CaseGrain(plan.CaseKey(appRef(t.Key()).Key, e.Event.Type, id)) }
 	if routing.Judgment != nil {
 		countDecision(t, e.Event.Type, routing.Time, routing.Judgment.Decision, nil)
 	}
-	if routing.Judgment != nil || len(routing.Expected) > 0 {
-		t.Send(CaseGrain(plan.CaseKey(app, e.Event.Type, routing.Id)), &pb.Open{Event: e.Event, Time: routing.Time,
-			Arrived: e.Arrived, Owner: t.Key(), Judgment: routing.Judgment, Labels: routing.Expected, Flag: routing.Flag})
+	switch {
+	case routing.Indexed:
+		t.Send(caseOf(routing.Id), &pb.Open{Seq: t.Seq(), Arrived: e.Arrived, Labels: routing.Expected,
+			Preselected: routing.Preselected})
+	case routing.Judgment != nil || len(routing.Expected) > 0:
+		t.Send(caseOf(routing.Id), &pb.Open{Event: e.Event, Time: routing.Time, Arrived: e.Arrived, Owner: t.Key(),
+			Judgment: routing.Judgment, Labels: routing.Expected, Flag: routing.Flag, Preselected: routing.Preselected})
 	}
 	if routing.PendingId != "" {
-		t.Send(CaseGrain(plan.CaseKey(app, e.Event.Type, routing.PendingId)), &pb.Open{Event: e.Event, Time: routing.Time,
-			Arrived: e.Arrived, Owner: t.Key(), Judgment: routing.Judgment, Labels: routing.PendingExpected, Backfill: true})
+		t.Send(caseOf(routing.PendingId), &pb.Open{Event: e.Event, Time: routing.Time, Arrived: e.Arrived,
+			Owner: t.Key(), Judgment: routing.Judgment, Labels: routing.PendingExpected, Backfill: true})
 	}
 	for _, l := range routing.Labels {
 		t.Send(CaseGrain(l.Key), l.Label)

@@ -41,6 +41,9 @@ func (c memoryCluster) store(key, event, json string) *pb.Stored {
 	if err != nil {
 		c.t.Fatal(err)
 	}
+	if routing, ok := reply.(*pb.Routing); ok {
+		return Reply(routing)
+	}
 	stored, _ := reply.(*pb.Stored)
 	return stored
 }

@@ -5,13 +5,11 @@ import (
 	"strings"
 	"time"
 
-	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
-	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
@@ -24,16 +22,18 @@ var entity = grains.Kind[*pb.Entity]{
 	Streams:  []string{DecisionStream},
 	Handlers: closedLoop.handlers(),
 	Earlier:  []grains.Logic[*pb.Entity]{{Version: uint32(openLoop), Handlers: openLoop.handlers()}},
+	Serve:    serveFeatures,
 }
 
-// ownerVersion is a version of the entity kind. The versions differ only in the values that their turns journal. Every
-// kind acts on a new field of such a value as soon as it is set, which happens only once all nodes know it.
+// ownerVersion is a version of the entity kind. Every kind acts on a new field of a value or a send as soon as it is
+// set, which happens only once all nodes know it.
 type ownerVersion uint32
 
 const (
 	openLoop ownerVersion = 1
 	// closedLoop marks stopped events and imported labels. With it, files may use the keys of [spec.HasNewKeys], and
-	// events the forms that [plan.Event.CheckPlain] refuses.
+	// events the forms that [plan.Event.CheckPlain] refuses. It also asks other entities for their features, packs small
+	// states, and journals a decision only in the turn's value.
 	closedLoop ownerVersion = 2
 )
 
@@ -44,12 +44,16 @@ func Upgraded(catalog *grains.Catalog) bool {
 }
 
 func (v ownerVersion) handlers() grains.Handlers[*pb.Entity] {
+	event := grains.OnRead(v.eventLookups, v.routeEvent, v.event)
+	if v >= closedLoop {
+		event = event.ReplyWithValue()
+	}
 	return grains.Handlers[*pb.Entity]{
-		grains.OnRead(eventLookups, v.routeEvent, event),
-		grains.OnRead(recheckLookups, v.routeRecheck, recheck),
+		event,
+		grains.OnRead(v.recheckLookups, v.routeRecheck, v.recheck),
 		grains.On(recheckDue), grains.On(returnCase),
-		grains.OnRead(readApp[*pb.Update], newLayout[*pb.Update], update),
-		grains.OnRead(readApp[*pb.Combined], newLayout[*pb.Combined], combined),
+		grains.OnRead(readApp[*pb.Update], newLayout[*pb.Update], v.update),
+		grains.OnRead(readApp[*pb.Combined], newLayout[*pb.Combined], v.combined),
 	}
 }
 
@@ -62,10 +66,15 @@ func readApp[E proto.Message](key string, _ E) []grains.Lookup {
 	return []grains.Lookup{{Grain: appRef(key), MaxAge: MaxAge, IgnoreEventTime: true}}
 }
 
-func eventLookups(key string, e *pb.Event) []grains.Lookup {
+func (v ownerVersion) eventLookups(key string, e *pb.Event) []grains.Lookup {
 	lookups := readApp(key, e)
-	if lookups[0].Then = decisionLookups; e.Mark != nil {
+	switch {
+	case e.Mark != nil:
 		lookups[0].Then = markLookups
+	case v >= closedLoop:
+		lookups[0].Then = callingLookups
+	default:
+		lookups[0].Then = copyingLookups
 	}
 	return lookups
 }
@@ -79,10 +88,10 @@ func eventOf(message proto.Message) *pb.Event {
 }
 
 // recheckLookups accepts no cached copy: after a clock jump, that may be the one that made the event provisional.
-func recheckLookups(key string, e *pb.Recheck) []grains.Lookup {
+func (ownerVersion) recheckLookups(key string, e *pb.Recheck) []grains.Lookup {
 	lookups := []grains.Lookup{{Grain: appRef(key)}}
 	if e.Undecided {
-		lookups[0].Then = decisionLookups
+		lookups[0].Then = copyingLookups
 	} else if e.Event.GetMark() != nil {
 		lookups[0].Then = markLookups
 	}
@@ -90,146 +99,73 @@ func recheckLookups(key string, e *pb.Recheck) []grains.Lookup {
 }
 
 func newLayout[E proto.Message](r *grains.Reader, s *pb.Entity, _ E) (*pb.NewLayout, error) {
-	return layoutAfter(grains.Other[*pb.App](r, appRef(r.Key())).State, r.Key(), s.Layout, r.Now())
+	return layoutAfter(grains.Other[*pb.App](r, appRef(r.Key())).State, r.Key(), aggregate.LayoutOf(s), r.Now())
 }
 
-// begin starts every turn that adds samples.
-func begin(t *grains.Turn, s *pb.Entity, layout []byte) {
+// add is the part of every turn that adds samples.
+func (v ownerVersion) add(t *grains.Turn, s *pb.Entity, layout, samples []byte, merged []*pb.Series) {
 	s.Born = cmp.Or(s.Born, t.Now().UnixMicro())
-	aggregate.SetLayout(s, sharedLayout(layout))
+	aggregate.Change(s, v >= closedLoop, layout, samples, merged)
 }
 
-func (v ownerVersion) routeEvent(r *grains.Reader, s *pb.Entity, e *pb.Event) (*pb.Routing, error) {
-	if e.Mark != nil && (s.Born == 0 || s.Born > e.Mark.Arrived) {
-		return &pb.Routing{Orphaned: true}, nil
+// Readable returns an encoded entity with its layout and series unpacked, as clients know it.
+func Readable(state []byte) ([]byte, error) {
+	e := &pb.Entity{}
+	err := e.UnmarshalVT(state)
+	if err == nil {
+		err = aggregate.Unpack(e)
 	}
-	routing, known, err := v.route(r, s, &pb.Recheck{Event: e, Arrived: r.Now().UnixMicro(), Undecided: e.Mark == nil})
-	routing.Provisional = routing.Provisional || !known && e.Mark == nil // the gateway's copy was newer
-	return routing, err
+	if err != nil {
+		return nil, err
+	}
+	return e.MarshalVT()
 }
 
-func (v ownerVersion) routeRecheck(r *grains.Reader, s *pb.Entity, e *pb.Recheck) (*pb.Routing, error) {
-	routing, _, err := v.route(r, s, e)
-	routing.Undecided = routing.Undecided && routing.Provisional
-	return routing, err
+// Reply returns the reply to an Event whose turn had a routing.
+func Reply(routing *pb.Routing) *pb.Stored {
+	reply := &pb.Stored{Judgment: routing.Judgment, Provisional: routing.Provisional}
+	if progressOf(routing) == undecided {
+		reply.UndecidedId = routing.Id
+	}
+	return reply
 }
 
-// Flags of a delivery in a [pb.Routing].
-const (
-	toHotKey = 1 << iota
-	toExisting
-)
-
-// route also reports whether the app has the event's type.
-func (v ownerVersion) route(r *grains.Reader, s *pb.Entity, e *pb.Recheck) (_ *pb.Routing, known bool, err error) {
-	app := grains.Other[*pb.App](r, appRef(r.Key()))
-	routing := &pb.Routing{Applied: e.Applied, Time: e.Arrived, Id: e.Id,
-		Provisional: app.Degraded || r.Waited() > maxWaited}
-	p, err := plan.Of(app.State)
-	if p != nil && e.Applied != 0 && e.Applied < app.State.Created { // the event is of a deleted app
-		return routing, false, nil
-	} else if p == nil {
-		routing.Undecided = e.Undecided
-	} else if event := p.Event(e.Event.GetType()); event == nil || routing.Provisional && !p.Decides(event.Name) {
-		routing.Undecided = e.Undecided // a newer version may decide
-	}
-	if routing.Undecided && routing.Id == "" {
-		routing.Id = generateID(r)
-	}
-	if p == nil {
-		return routing, false, err
-	}
-	stored := p.Read(e.Event, e.Arrived)
-	if !routing.Undecided {
-		v.routeCase(r, s, e, &stored, routing)
-		routePendingCase(p, e, &stored, routing)
-	}
-	stored.Stopped = Stopped(e, routing)
-	deliveries := stored.Deliveries(e.Applied)
-	if mark := e.Event.Mark; mark != nil {
-		if deliveries, known = toSameLife(r, p, mark, deliveries); !known {
-			routing.Provisional = true
-			return routing, false, nil
-		}
-	}
-	routing.Applied, routing.Time = max(e.Applied, p.Newest().Applied), stored.Time
-	routing.Deliveries = make([]byte, 0, 96*len(deliveries))
-	for _, d := range deliveries {
-		if d.Key == r.Key() {
-			routing.Own = d.Update.Samples
-			continue
-		}
-		var flags byte
-		if d.Update.OnlyExisting {
-			flags = toExisting
-		} else if isHot(app.State, d.Key, r.Now()) {
-			flags = toHotKey
-		}
-		data := protowire.AppendString(append(routing.Deliveries, flags), d.Key)
-		if routing.Deliveries = protowire.AppendBytes(data, d.Update.Samples); flags == toExisting {
-			routing.Deliveries = protowire.AppendVarint(routing.Deliveries, uint64(d.Update.BornBefore))
-		}
-	}
-	layout, err := layoutAfter(app.State, r.Key(), s.Layout, r.Now())
-	if routing.Layout = layout.GetLayout(); app.State.Revision > s.Layout.GetRevision() {
-		routing.Revised = app.State.Revised
-	}
-	return routing, p.Event(e.Event.GetType()) != nil, err
-}
-
-// Stopped reports whether the turn of a routing, or one before its recheck, has stopped the event. e may be nil.
-func Stopped(e *pb.Recheck, routing *pb.Routing) bool {
-	return e.GetStopped() || routing.Judgment.GetDecision().GetStopped()
-}
-
-func event(t *grains.Turn, s *pb.Entity, e *pb.Event, routing *pb.Routing) error {
-	if routing.Orphaned {
+func (v ownerVersion) event(t *grains.Turn, s *pb.Entity, e *pb.Event, routing *pb.Routing) error {
+	switch progress := progressOf(routing); {
+	case progress == orphaned:
 		dropOrphan(t, s, e.Mark)
 		return nil
+	case progress != settled, v < closedLoop && routing.Judgment != nil:
+		t.Reply(Reply(routing))
 	}
-	if reply := (&pb.Stored{Judgment: routing.Judgment, Provisional: routing.Provisional}); routing.Undecided {
-		reply.UndecidedId = routing.Id
-		t.Reply(reply)
-	} else if reply.Provisional || reply.Judgment != nil {
-		t.Reply(reply)
-	}
-	deliver(t, s, &pb.Recheck{Event: e, Arrived: t.Now().UnixMicro()}, routing)
+	v.deliver(t, s, &pb.Recheck{Event: e, Arrived: t.Now().UnixMicro()}, routing)
 	return nil
 }
 
-func recheck(t *grains.Turn, s *pb.Entity, e *pb.Recheck, routing *pb.Routing) error {
+func (v ownerVersion) recheck(t *grains.Turn, s *pb.Entity, e *pb.Recheck, routing *pb.Routing) error {
 	if s.Rechecks == 0 { // the grain was deleted while its Recheck was on the way
 		return grains.Reject("the entity has no provisional event")
 	}
 	s.Rechecks--
-	deliver(t, s, &pb.Recheck{Event: e.Event, Arrived: e.Arrived, Attempts: e.Attempts + 1, Stopped: e.Stopped}, routing)
+	v.deliver(t, s, &pb.Recheck{Event: e.Event, Arrived: e.Arrived, Attempts: e.Attempts + 1, Stopped: e.Stopped}, routing)
 	return nil
 }
 
-func deliver(t *grains.Turn, s *pb.Entity, next *pb.Recheck, routing *pb.Routing) {
-	begin(t, s, routing.Layout)
-	u := &pb.Update{Samples: routing.Own}
-	aggregate.Of(s).Apply(u)
-	for data := routing.Deliveries; len(data) > 0; {
-		key, n := protowire.ConsumeBytes(data[1:])
-		samples, m := protowire.ConsumeBytes(data[1+n:])
-		if u.Samples, u.OnlyExisting, u.BornBefore = samples, data[0] == toExisting, 0; u.OnlyExisting {
-			born, size := protowire.ConsumeVarint(data[1+n+m:])
-			u.BornBefore, m = int64(born), m+size
-		}
-		if data[0] == toHotKey {
-			t.Send(combinerOf(t), &pb.Delivery{Key: string(key), Update: u})
-		} else {
-			t.Send(EntityGrain(string(key)), u)
-		}
-		data = data[1+n+m:]
+// deliver carries out a routing. next is the Recheck that follows if the event is not settled.
+func (v ownerVersion) deliver(t *grains.Turn, s *pb.Entity, next *pb.Recheck, routing *pb.Routing) {
+	v.add(t, s, routing.Layout, routing.Own, nil)
+	for d := range deliveries(routing.Deliveries) {
+		d.send(t, routing.Token)
 	}
+	v.publish(t, next, routing)
 	deliverCase(t, next, routing)
-	if routing.Provisional {
-		s.Rechecks, next.Applied, next.Id, next.Undecided = s.Rechecks+1, routing.Applied, routing.Id, routing.Undecided
-		next.Stopped = Stopped(next, routing)
-		t.After(retry.Nth(int(next.Attempts), firstRecheck, lastRecheck), &pb.RecheckDue{Recheck: next})
+	if progressOf(routing) == settled {
+		return
 	}
+	s.Rechecks++
+	next.Applied, next.Id, next.Undecided = routing.Applied, routing.Id, routing.Undecided
+	next.Stopped = Stopped(next, routing)
+	t.After(retry.Nth(int(next.Attempts), firstRecheck, lastRecheck), &pb.RecheckDue{Recheck: next})
 }
 
 func recheckDue(t *grains.Turn, _ *pb.Entity, e *pb.RecheckDue) error {
@@ -237,28 +173,31 @@ func recheckDue(t *grains.Turn, _ *pb.Entity, e *pb.RecheckDue) error {
 	return nil
 }
 
-func update(t *grains.Turn, s *pb.Entity, e *pb.Update, v *pb.NewLayout) error {
-	if e.OnlyExisting && s.Born == 0 { // the key expired while the update was on its way
+func (v ownerVersion) update(t *grains.Turn, s *pb.Entity, e *pb.Update, layout *pb.NewLayout) error {
+	switch {
+	case e.OnlyExisting && s.Born == 0: // the key expired while the update was on its way
 		t.Delete()
 		return nil
-	} else if e.BornBefore != 0 && s.Born >= e.BornBefore {
+	case e.BornBefore != 0 && s.Born >= e.BornBefore:
 		return grains.Reject("the key has expired since the labelled event")
-	} else if e.Arrived != 0 {
+	case e.Arrived != 0:
 		s.Born = min(cmp.Or(s.Born, e.Arrived), e.Arrived)
 	}
-	begin(t, s, v.Layout)
-	if aggregate.Of(s).Apply(e); !e.Backfill {
+	v.add(t, s, layout.Layout, e.Samples, nil)
+	if e.Token != 0 {
+		noteArrival(s, e.Token, t.Now().UnixMicro())
+	}
+	if !e.Backfill {
 		countRate(t, s, 1, becomesHot)
 	}
 	return nil
 }
 
-func combined(t *grains.Turn, s *pb.Entity, e *pb.Combined, v *pb.NewLayout) error {
+func (v ownerVersion) combined(t *grains.Turn, s *pb.Entity, e *pb.Combined, layout *pb.NewLayout) error {
 	if sender, _ := t.Sender(); sender.Kind != CombinerKind {
 		return grains.Reject("only a combiner may send this event")
 	}
-	begin(t, s, v.Layout)
-	aggregate.Of(s).Merge(e.Series, forever)
+	v.add(t, s, layout.Layout, nil, e.Series)
 	countRate(t, s, e.Updates, staysHot)
 	return nil
 }

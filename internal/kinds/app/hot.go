@@ -2,7 +2,6 @@ package app
 
 import (
 	"cmp"
-	"math"
 	"slices"
 	"strconv"
 	"time"
@@ -26,8 +25,6 @@ const (
 
 	// flushBytes of updates are sent at once, which bounds the size of a turn.
 	flushBytes = 256 << 10
-
-	forever = math.MaxInt64
 )
 
 func countRate(t *grains.Turn, s *pb.Entity, updates, limit uint32) {
@@ -104,7 +101,7 @@ func collect(t *grains.Turn, s *pb.Combiner, e *pb.Delivery, v *pb.NewLayout) er
 		c = &pb.Combined{Key: e.Key}
 		s.Pending = append(s.Pending, c)
 	}
-	c.Updates, c.Layout = c.Updates+1, cmp.Or(sharedLayout(v.Layout), c.Layout)
+	c.Updates, c.Layout = c.Updates+1, cmp.Or(aggregate.SharedLayout(v.Layout), c.Layout)
 	aggregate.Set{Series: &c.Series, Layout: c.Layout, Collecting: true}.Apply(e.Update)
 	if s.Bytes += uint32(len(e.Update.GetSamples())); s.Bytes >= flushBytes {
 		sendPending(t, s)

@@ -2,8 +2,6 @@ package app
 
 import (
 	"slices"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
@@ -11,14 +9,7 @@ import (
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
-const maxSharedLayouts = 4096
-
-var (
-	sameLayout = &pb.NewLayout{}
-
-	sharedLayouts  sync.Map // wire form to *pb.Layout
-	decodedLayouts atomic.Int64
-)
+var sameLayout = &pb.NewLayout{}
 
 // layoutAfter returns the layout for a grain key if it is newer than known.
 func layoutAfter(app *pb.App, key string, known *pb.Layout, now time.Time) (*pb.NewLayout, error) {
@@ -37,23 +28,4 @@ func layoutAfter(app *pb.App, key string, known *pb.Layout, now time.Time) (*pb.
 		return sameLayout, nil
 	}
 	return &pb.NewLayout{Layout: p.EncodedLayout(name), Revised: app.Revised}, nil
-}
-
-// sharedLayout decodes a journaled layout, or returns nil for none. Layouts never change, so entities share one copy,
-// which saves memory and cache misses.
-func sharedLayout(data []byte) *pb.Layout {
-	if len(data) == 0 {
-		return nil
-	} else if layout, ok := sharedLayouts.Load(string(data)); ok {
-		return layout.(*pb.Layout)
-	}
-	layout := &pb.Layout{}
-	if err := layout.UnmarshalVT(data); err != nil {
-		panic(err)
-	}
-	if decodedLayouts.Add(1)%maxSharedLayouts == 0 {
-		sharedLayouts.Clear()
-	}
-	sharedLayouts.Store(string(data), layout)
-	return layout
 }

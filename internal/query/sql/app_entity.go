@@ -184,6 +184,8 @@ func (r *entityReader) values(ctx context.Context, row *scan.Row) ([]any, error)
 	}
 	if err := state.UnmarshalVT(row.Data); err != nil {
 		return nil, err
+	} else if err := aggregate.Unpack(state); err != nil {
+		return nil, err
 	} else if err := r.checkLayout(state.Layout); err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package retention
 
 import (
+	"github.com/granary-dev/granary/internal/kinds/app/decided"
 	"github.com/granary-dev/granary/internal/segment"
 	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/entry"
@@ -95,6 +96,7 @@ func keepOnlyMessages(r *entry.Record) {
 		if r.Effects[i].Stream == "" {
 			r.Effects[i] = droppedEffect
 		}
+		r.Effects[i].Payload = decided.Payload(r, &r.Effects[i])
 	}
 	*r = entry.Record{Type: entry.CompactionMark, Ordinal: r.Ordinal, Tenant: r.Tenant, Kind: r.Kind, Key: r.Key,
 		Seq: r.Seq, Time: r.Time, Effects: r.Effects}

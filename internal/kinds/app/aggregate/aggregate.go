@@ -98,8 +98,13 @@ type Set struct {
 	Collecting bool
 }
 
-// Of returns the set of an entity.
-func Of(e *pb.Entity) Set { return Set{Series: &e.Series, Layout: e.Layout} }
+// Of returns the set of an entity. It panics for a packed one, which would pass for empty.
+func Of(e *pb.Entity) Set {
+	if len(e.Packed) > 0 {
+		panic("aggregate: the entity is packed")
+	}
+	return Set{Series: &e.Series, Layout: e.Layout}
+}
 
 // SetLayout gives an entity a newer layout, and drops the series that it retires. It ignores nil.
 func SetLayout(e *pb.Entity, layout *pb.Layout) {

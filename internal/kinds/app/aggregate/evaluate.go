@@ -71,7 +71,7 @@ func EvaluateFor(e *pb.Entity, q *pb.Query, at, arrived int64) (any, Precision) 
 
 // Superseded reports whether an entity has samples or summarized labels after an event time.
 func Superseded(e *pb.Entity, at int64) bool {
-	return slices.ContainsFunc(e.Series, func(s *pb.Series) bool {
+	return slices.ContainsFunc(*Of(e).Series, func(s *pb.Series) bool {
 		return s.Newest > at || labelledAfter(s.Rest, at) ||
 			slices.ContainsFunc(s.Tiles, func(t *pb.Tile) bool { return labelledAfter(t, at) })
 	})

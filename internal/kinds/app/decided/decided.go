@@ -1,0 +1,39 @@
+// Package decided derives the messages of the stream of decisions. The record of an event has all that its message says,
+// so the journal stores an empty one.
+package decided
+
+import (
+	"bytes"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/granary-dev/granary/persistence/entry"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+// Stream has the decisions of all apps.
+const Stream = "app.decisions"
+
+const ownerKind = "granary.entity"
+
+// Derived reports whether the message of an effect must be derived from its record.
+func Derived(r *entry.Record, e *entry.Effect) bool {
+	return len(e.Payload) == 0 && e.Stream == Stream && r.Kind == ownerKind
+}
+
+// Payload returns the message of any effect of a record. Readers of streams must use it instead of the effect's field.
+func Payload(r *entry.Record, e *entry.Effect) []byte {
+	if !Derived(r, e) {
+		return e.Payload
+	}
+	// The turn has decoded both before it was journaled, and encoding cannot fail.
+	event, routing := &pb.Event{}, &pb.Routing{}
+	_ = event.UnmarshalVTUnsafe(r.Payload)
+	_ = routing.UnmarshalVTUnsafe(r.Value())
+	app, _, _ := bytes.Cut(r.Key, []byte("/"))
+	data, _ := (&appv1.Decided{App: string(app), Event: event.Type, Json: event.Json,
+		Time: timestamppb.New(time.UnixMicro(routing.Time)), Decision: routing.Judgment.GetDecision()}).MarshalVT()
+	return data
+}

@@ -1,0 +1,118 @@
+package app
+
+import (
+	"cmp"
+	"math"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+// noTime stands for the time of an event that has none.
+const noTime = -1
+
+// lastValuesFor is how close in event time an earlier decision must be to lend its values to a degraded one.
+const lastValuesFor = time.Minute
+
+// tokenOf identifies an event before it is journaled. A retry has the same token, and so has an equal event without id.
+func tokenOf(owner string, stored *pb.Event, id string) uint64 {
+	var h xxhash.Digest
+	h.Reset()
+	for _, part := range [...]string{owner, "\x00", stored.Type, "\x00", cmp.Or(id, stored.Json)} {
+		_, _ = h.WriteString(part)
+	}
+	return max(1, h.Sum64())
+}
+
+// stampOf identifies the features that a version reads for a type of event.
+func stampOf(p *plan.App, event string) uint64 {
+	return uint64(p.Active.Applied) ^ xxhash.Sum64String(event)
+}
+
+// featureRequest asks for a target's features. The series of labels are not held, because they depend on the decision.
+func featureRequest(p *plan.App, stored *pb.Event, t *plan.Target, row plan.Row, token uint64, now int64) []byte {
+	event := p.Active.Event(stored.Type)
+	req := &pb.EvaluateRequest{Queries: t.QueriesFor(stored.History), At: event.Time(row, noTime), Started: now,
+		Token: token, Stamp: stampOf(p, stored.Type)}
+	if req.At == noTime {
+		row = event.DefaultTime(append(plan.Row(nil), row...), now)
+	}
+	var samples aggregate.Builder
+	t.Sample(&samples, row, plan.Fact{Stopped: true}, event.Time(row, now), 0)
+	req.Samples = samples.Update.GetSamples()
+	data, _ := req.MarshalVT() // it cannot fail
+	return data
+}
+
+// serveFeatures evaluates an entity's features for a decision of another owner.
+func serveFeatures(c *grains.Served, s *pb.Entity, request []byte) ([]byte, error) {
+	req := &pb.EvaluateRequest{}
+	err := req.UnmarshalVTUnsafe(request)
+	if err != nil {
+		return nil, err
+	}
+	holds := holdsOf(c, s)
+	held, latest, repeated := holds.before(req.Token)
+	res := &pb.EvaluateResponse{At: req.At, Stamp: req.Stamp, Values: make([]byte, 0, 10*len(req.Queries))}
+	if req.At == noTime { // the present is after all that the entity knows, whatever the nodes' clocks say
+		res.At = max(req.Started, latest, c.Time.UnixMicro())
+	}
+	aggregate.Read(s, held, func(view *pb.Entity) {
+		for _, q := range req.Queries {
+			value, precision := evaluate(view, q, res.At)
+			res.Values = plan.AppendValue(append(res.Values, byte(precision)), value)
+		}
+	})
+	if !repeated {
+		holds.add(s, req, c.Now)
+	}
+	return res.MarshalVT()
+}
+
+// evaluate takes an unpacked entity.
+func evaluate(view *pb.Entity, q *pb.Query, at int64) (any, aggregate.Precision) {
+	if aggregate.Of(view).Retired(q.Series) {
+		return nil, aggregate.Incomplete
+	}
+	return plan.EvaluateFor(view, q, at, math.MaxInt64)
+}
+
+// columns are the values of one target's features. An unknown value is null: a count of 0 would pass for a fact.
+type columns struct {
+	values     []any
+	precisions []aggregate.Precision
+}
+
+func (c columns) fromCopy(other grains.Copy[*pb.Entity], queries []*pb.Query, at int64) {
+	aggregate.Read(other.State, nil, func(view *pb.Entity) {
+		for i, q := range queries {
+			if other.Degraded && q.Series > view.Layout.GetLastSeries() {
+				c.precisions[i] = aggregate.Incomplete
+			} else {
+				c.values[i], c.precisions[i] = evaluate(view, q, at)
+			}
+		}
+	})
+}
+
+func (c columns) fromResponse(fetched grains.Fetched, stamp uint64, at int64) {
+	res := &pb.EvaluateResponse{}
+	err := res.UnmarshalVTUnsafe(fetched.Response)
+	distant := max(at-res.At, res.At-at) > lastValuesFor.Microseconds()
+	if err != nil || res.Stamp != stamp || fetched.Degraded && distant {
+		res.Values = nil
+	}
+	for i, data := 0, res.Values; i < len(c.values); i++ {
+		if len(data) == 0 {
+			c.precisions[i] = aggregate.Incomplete
+			continue
+		}
+		c.precisions[i] = aggregate.Precision(data[0])
+		c.values[i], data = plan.ConsumeValue(data[1:])
+	}
+}

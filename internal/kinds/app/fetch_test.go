@@ -1,0 +1,88 @@
+package app
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/granary-dev/granary/grains/grainstest"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
+)
+
+// newIndexingCluster has seen so many sales that its trainer wants no more. Its first sale has gone to review.
+func newIndexingCluster(t *testing.T, source string) memoryCluster {
+	c := newMemoryCluster(t)
+	label := c.apply(source).Active.Labels[0].Id
+	c.decideSale("first")
+	c.publish(ModelGrain(plan.LabelKey("shop", label)),
+		grainstest.Event{Message: &fraudv1.Sampler{Mass: 1e15, ClockMicros: c.Now().UnixMicro()}})
+	return c
+}
+
+func (c memoryCluster) saleCase(id string) *pb.Case {
+	return c.State(CaseGrain("shop/sale/" + id)).(*pb.Case)
+}
+
+func TestCaseFetchesItsEventForALabel(t *testing.T) {
+	c := newIndexingCluster(t, decidingShop)
+	want := c.decideSale("late").Judgment
+	if first, late := c.saleCase("first").Opened, c.saleCase("late").Opened; Indexed(first) || !Indexed(late) ||
+		late.Event != nil || late.Judgment != nil {
+		t.Fatalf("only the flagged sale needs a copy: %v, %v", first, late)
+	}
+	c.Advance(90 * 24 * time.Hour)
+	c.labelSale("late", true, 1)
+	c.expect("till", "t", "[2 1]")
+	if got := c.saleCase("late"); got.FetchReminder != 0 || got.Opened.Judgment.String() != want.String() {
+		t.Errorf("got %v", got)
+	}
+
+	c.labelSale("early", true, 1)
+	c.decideSale("early")
+	c.expect("till", "t", "[3 2]")
+}
+
+func TestFetchOutlastsAnOutage(t *testing.T) {
+	c := newIndexingCluster(t, decidingShop)
+	c.decideSale("1")
+	c.SetUnavailable(EntityGrain("shop/card/a"))
+	c.labelSale("1", true, 1)
+	c.Advance(time.Hour)
+	c.expect("till", "t", "[2 0]")
+	c.SetUnavailable()
+	c.Advance(lastFetch)
+	c.expect("till", "t", "[2 1]")
+}
+
+func TestIndexedCaseCountsRepeatedIDs(t *testing.T) {
+	c := newIndexingCluster(t, decidingShop)
+	c.decideSale("1")
+	c.store("card/b", "sale", `{"id":"1","card":"b","till":"t"}`)
+	if got := c.saleCase("1"); got.Repeats != 1 || got.Opened.Owner != "shop/card/a" {
+		t.Errorf("got %v", got)
+	}
+}
+
+func TestLabelWaitsIfTheRecordIsGone(t *testing.T) {
+	c := newIndexingCluster(t, decidingShop)
+	for id, seq := range map[string]uint64{"expired": 9, "reused": 1} {
+		c.publish(CaseGrain("shop/sale/"+id),
+			grainstest.Event{From: entityRef("shop/card/a"), Message: &pb.Open{Seq: seq, Arrived: 5, Preselected: true,
+				Labels: []*pb.Expected{{Label: c.app().Active.Labels[0].Id}}}})
+		c.labelSale(id, true, 1)
+		if got := c.saleCase(id); got.Opened != nil || len(got.Verdicts) != 1 || !got.Verdicts[0].Latest.GetValue() {
+			t.Errorf("%s: got %v", id, got)
+		}
+	}
+	c.expect("till", "t", "[1 0]")
+}
+
+func TestCasesKeepEventsThatAllGetLabels(t *testing.T) {
+	c := newIndexingCluster(t, strings.Replace(decidingShop, ", otherwise: false", "", 1))
+	c.decideSale("1")
+	if got := c.saleCase("1"); Indexed(got.Opened) {
+		t.Errorf("got %v", got)
+	}
+}

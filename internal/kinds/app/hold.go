@@ -1,0 +1,103 @@
+package app
+
+import (
+	"encoding/binary"
+	"slices"
+	"time"
+
+	"github.com/granary-dev/granary/grains"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+// An event reaches the entities other than its owner only after its commit. So that concurrent decisions count each
+// other, the read of an entity's features carries the event's samples, and the entity's leader holds them in memory.
+//
+// Invariant: a held event never counts while the state has it. The state lists the tokens of its latest updates, and
+// the journal time up to which it has forgotten them. An update is never journaled before its read has started, so a
+// hold that started after that time and whose token is not listed has not arrived. This holds on a new leader too.
+const (
+	// HoldFor is how long samples count if their update does not arrive.
+	HoldFor = 3 * time.Second
+	// maxHolds bounds the work of one read, and maxArrivals the size of a state.
+	maxHolds, maxArrivals = 1024, 256
+
+	arrivalBytes = 16
+)
+
+// noteArrival lists the token of an update.
+func noteArrival(s *pb.Entity, token uint64, now int64) {
+	kept := s.Arrivals
+	for len(kept) > 0 {
+		at := int64(binary.LittleEndian.Uint64(kept[8:]))
+		if now-at < HoldFor.Microseconds() && len(kept) < maxArrivals*arrivalBytes {
+			break
+		}
+		s.Forgotten, kept = at, kept[arrivalBytes:]
+	}
+	if len(kept) == 0 {
+		kept = nil // frees the memory of a burst
+	}
+	kept = binary.LittleEndian.AppendUint64(kept, token)
+	s.Arrivals = binary.LittleEndian.AppendUint64(kept, uint64(now))
+}
+
+func hasToken(arrivals []byte, token uint64) bool {
+	for ; len(arrivals) > 0; arrivals = arrivals[arrivalBytes:] {
+		if binary.LittleEndian.Uint64(arrivals) == token {
+			return true
+		}
+	}
+	return false
+}
+
+// hold is the samples of an event that is on its way.
+type hold struct {
+	token uint64
+	// started is a journal time of the owner, and until one of the entity.
+	started, until int64
+	samples        []byte
+}
+
+// holds is what a leader remembers of one entity.
+type holds struct {
+	list []hold
+	// seq is the last record whose token was compared with the list.
+	seq uint64
+}
+
+// holdsOf returns an entity's holds, without those that have arrived or expired.
+func holdsOf(c *grains.Served, s *pb.Entity) *holds {
+	h, ok := c.Memory.(*holds)
+	if !ok {
+		h = &holds{}
+		c.Memory = h
+	}
+	unseen := min(uint64(len(s.Arrivals)), (c.Seq-h.seq)*arrivalBytes) // a record adds at most one
+	arrived, now := s.Arrivals[uint64(len(s.Arrivals))-unseen:], c.Now.UnixMicro()
+	h.list = slices.DeleteFunc(h.list, func(held hold) bool {
+		return now >= held.until || held.started <= s.Forgotten || hasToken(arrived, held.token)
+	})
+	h.seq = c.Seq
+	return h
+}
+
+// before returns the samples that a read counts, and the latest start of their reads. A repeated read keeps its place.
+func (h *holds) before(token uint64) (samples [][]byte, latest int64, repeated bool) {
+	for _, held := range h.list {
+		if held.token == token {
+			return samples, latest, true
+		}
+		samples = append(samples, held.samples)
+		latest = max(latest, held.started)
+	}
+	return samples, latest, false
+}
+
+func (h *holds) add(s *pb.Entity, req *pb.EvaluateRequest, now time.Time) {
+	mayHaveArrived := req.Started <= s.Forgotten || hasToken(s.Arrivals, req.Token)
+	if len(req.Samples) == 0 || len(h.list) >= maxHolds || mayHaveArrived {
+		return
+	}
+	h.list = append(h.list, hold{token: req.Token, started: req.Started, until: now.Add(HoldFor).UnixMicro(),
+		samples: slices.Clone(req.Samples)})
+}

@@ -1,0 +1,164 @@
+package app
+
+import (
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+// progress is how far an owner's turn gets with an event.
+type progress uint8
+
+const (
+	// settled events need no further turn.
+	settled progress = iota
+	// provisional events may have missed a version of the app, so a Recheck routes them again.
+	provisional
+	// undecided events are provisional, and their Recheck also decides.
+	undecided
+	// orphaned events are marks whose labelled event was deleted with its owner. They have no effect.
+	orphaned
+)
+
+func progressOf(routing *pb.Routing) progress {
+	switch {
+	case routing.Orphaned:
+		return orphaned
+	case routing.Undecided:
+		return undecided
+	case routing.Provisional:
+		return provisional
+	}
+	return settled
+}
+
+func (p progress) store(routing *pb.Routing) {
+	routing.Provisional = p == provisional || p == undecided
+	routing.Undecided = p == undecided
+	routing.Orphaned = p == orphaned
+}
+
+// Stopped reports whether the turn of a routing, or one before its recheck, has stopped the event. e may be nil.
+func Stopped(e *pb.Recheck, routing *pb.Routing) bool {
+	return e.GetStopped() || routing.Judgment.GetDecision().GetStopped()
+}
+
+// router computes the value of an owner's turn.
+type router struct {
+	*grains.Reader
+	version ownerVersion
+	owner   *pb.Entity
+	// event has what earlier turns have done. first is set if there were none.
+	event *pb.Recheck
+	first bool
+
+	app grains.Copy[*pb.App]
+	// plan is nil if the turn knows no version of the app.
+	plan    *plan.App
+	stored  plan.Stored
+	routing *pb.Routing
+}
+
+func (v ownerVersion) routeEvent(r *grains.Reader, s *pb.Entity, e *pb.Event) (*pb.Routing, error) {
+	event := &pb.Recheck{Event: e, Arrived: r.Now().UnixMicro(), Undecided: e.Mark == nil}
+	return (&router{Reader: r, version: v, owner: s, event: event, first: true}).route()
+}
+
+func (v ownerVersion) routeRecheck(r *grains.Reader, s *pb.Entity, e *pb.Recheck) (*pb.Routing, error) {
+	return (&router{Reader: r, version: v, owner: s, event: e}).route()
+}
+
+func (r *router) route() (_ *pb.Routing, err error) {
+	e := r.event
+	if mark := e.Event.GetMark(); r.first && mark != nil && (r.owner.Born == 0 || r.owner.Born > mark.Arrived) {
+		r.routing = &pb.Routing{}
+		orphaned.store(r.routing)
+		return r.routing, nil
+	}
+	r.app = grains.Other[*pb.App](r.Reader, appRef(r.Key()))
+	r.plan, err = plan.Of(r.app.State)
+	if err != nil {
+		return nil, err
+	}
+	r.routing = &pb.Routing{Applied: e.Applied, Time: e.Arrived, Id: e.Id}
+	progress := r.progress()
+	progress.store(r.routing)
+	if progress == undecided && r.routing.Id == "" {
+		r.routing.Id = generateID(r.Reader)
+	}
+	if r.plan == nil || r.ofDeletedApp() {
+		return r.routing, nil
+	}
+	r.stored = r.plan.Read(e.Event, e.Arrived)
+	if progress != undecided {
+		r.routeCase()
+		r.routePendingCase()
+	}
+	return r.routing, r.routeSamples()
+}
+
+func (r *router) ofDeletedApp() bool {
+	return r.plan != nil && r.event.Applied != 0 && r.event.Applied < r.app.State.Created
+}
+
+// progress says how far the turn can get with its copy of the app.
+func (r *router) progress() progress {
+	name := r.event.Event.GetType()
+	declared := r.plan != nil && r.plan.Event(name) != nil
+	outdated := r.app.Degraded || r.Waited() > maxWaited
+	switch {
+	case r.first && r.event.Undecided && !declared: // the gateway's copy was newer
+		return undecided
+	case !outdated:
+		return settled
+	case r.event.Undecided && !r.ofDeletedApp() && (r.plan == nil || !r.plan.Decides(name)): // a newer version may decide
+		return undecided
+	}
+	return provisional
+}
+
+// routeSamples adds what each entity takes from the event.
+func (r *router) routeSamples() error {
+	e, routing := r.event, r.routing
+	r.stored.Stopped = Stopped(e, routing)
+	all := r.stored.Deliveries(e.Applied)
+	if mark := e.Event.Mark; mark != nil {
+		var ok bool
+		all, ok = toSameLife(r.Reader, r.plan, mark, all)
+		if !ok {
+			provisional.store(routing)
+			return nil
+		}
+	}
+	routing.Applied, routing.Time = max(e.Applied, r.plan.Newest().Applied), r.stored.Time
+	routing.Deliveries = make([]byte, 0, 96*len(all))
+	for _, d := range all {
+		if d.Key == r.Key() {
+			routing.Own = d.Update.Samples
+			continue
+		}
+		next := delivery{way: r.wayOf(d), key: d.Key, samples: d.Update.Samples, bornBefore: d.Update.BornBefore}
+		routing.Deliveries = next.append(routing.Deliveries)
+	}
+	known := aggregate.LayoutOf(r.owner)
+	if r.app.State.Revision > known.GetRevision() {
+		routing.Revised = r.app.State.Revised
+	}
+	layout, err := layoutAfter(r.app.State, r.Key(), known, r.Now())
+	routing.Layout = layout.GetLayout()
+	return err
+}
+
+func (r *router) wayOf(d *pb.Delivery) way {
+	_, called := r.Response(entityRef(d.Key), r.routing.Token)
+	switch {
+	case d.Update.OnlyExisting:
+		return toExisting
+	case called:
+		return toHolder
+	case isHot(r.app.State, d.Key, r.Now()):
+		return toHotKey
+	}
+	return direct
+}
