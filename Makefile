@@ -250,13 +250,15 @@ bench-peers: build build/peers ## Compare with Redis, PostgreSQL and the bare pi
 .PHONY: test-peers
 test-peers: build/peers ## Test the benchmark, with short runs against the real servers (needs the same)
 	go build -o build/peers-granary ./cmd/granary
-	cd loadtest/peers && $(go_test) .
+	cd loadtest/peers && $(go_test) . -args -granary $(CURDIR)/build/peers-granary
 	build/peers -granary build/peers-granary -workloads streams,callers,cards,priority,working-set -rounds 1 \
 	  -for 100ms -warm-up 0s -keys 500 -out build/test-peers
 	build/peers -granary build/peers-granary -rounds 1 -for 100ms -keys 500 -events 4000 -out build/test-peers \
 	  -workloads features,features-read,features-backfill,features-memory,features-hot
 	build/peers -granary build/peers-granary -workloads app-aging,app-decide -app-nodes 1 -rounds 1 -for 100ms \
 	  -warm-up 100ms -long 1s -rate 1000 -keys 400 -out build/test-peers
+	build/peers -granary build/peers-granary -workloads small-cards -systems '*-many' -cards 1000 -rounds 1 -for 100ms \
+	  -warm-up 0s -out build/test-peers
 
 .PHONY: scale
 scale: build ## Scale from three nodes to five and back, then restart each, under load, COUNT (5) rounds

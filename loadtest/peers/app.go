@@ -13,6 +13,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/protobuf/types/known/timestamppb"
+
 	"github.com/granary-dev/granary/internal/base/rpcretry"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/loadtest/measurements"
@@ -60,7 +62,7 @@ type appFeed struct {
 
 func newAppFeed(v variant) *appFeed {
 	step := 24 * time.Hour / time.Duration(dailyPayments*v.keys)
-	return &appFeed{payments: payments{seed: v.seed, cards: v.keys, step: step}}
+	return &appFeed{payments: payments{seed: v.seed, cards: v.keys, step: step, small: v.small}}
 }
 
 // feeds continue the sequence, with positions from 0. Single payments come without duplicates and labels.
@@ -69,7 +71,7 @@ func (f *appFeed) feeds(lanes, size int) []feed {
 	return slices.Repeat([]feed{func(<-chan struct{}) batch {
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		b := batch{position: int(f.unique - first)}
+		b := batch{position: int(f.unique - first), fields: make([]payment, 0, size+size/50)}
 		for ; len(b.events) < size; f.events++ {
 			p := f.at(f.events)
 			if p.number == f.events {
@@ -78,8 +80,8 @@ func (f *appFeed) feeds(lanes, size int) []feed {
 			} else if size == 1 {
 				continue
 			}
-			b.payments = append(b.payments, p.json())
-			if dayAgo := f.events - dailyPayments*f.cards; size > 1 && dayAgo >= 0 && f.fraud(dayAgo) {
+			b.payments, b.fields = append(b.payments, p.json()), append(b.fields, p)
+			if dayAgo := f.events - dailyPayments*f.cards; size > 1 && !f.small && dayAgo >= 0 && f.fraud(dayAgo) {
 				at := time.UnixMicro(f.end()).UTC().Format(time.RFC3339Nano)
 				b.labels = append(b.labels, fmt.Sprintf(`{"id":%q,"value":true,"at":%q}`, f.at(dayAgo).id, at))
 			}
@@ -111,34 +113,44 @@ func (f *appFeed) checkCounts(stats *appv1.GetAppStatsResponse) error {
 	return nil
 }
 
-// appServer is a cluster that serves decidingApp. Its keys are the cards.
-type appServer struct {
+// appCluster is a cluster that serves an app with payments. Its keys are the cards.
+type appCluster struct {
 	*granaryServer
-	*appFeed
+	app      string
 	service  appv1.AppServiceClient
 	refusals atomic.Int64
+}
+
+func newAppCluster(s *granaryServer, app string) *appCluster {
+	return &appCluster{granaryServer: s, app: app, service: appv1.NewAppServiceClient(s.conns[0])}
+}
+
+// appServer serves decidingApp.
+type appServer struct {
+	*appCluster
+	*appFeed
 	// degradedBefore counts the degraded decisions of the history.
 	degradedBefore int64
 }
 
 func startApp(ctx context.Context, s *granaryServer) (server, error) {
-	a := &appServer{granaryServer: s, appFeed: newAppFeed(s.v), service: appv1.NewAppServiceClient(s.conns[0])}
+	a := &appServer{appCluster: newAppCluster(s, decidingSpec.App), appFeed: newAppFeed(s.v)}
 	return a, s.applyFirst(ctx, decidingApp)
 }
 
 // connect returns a sender that makes a call for a single payment, and streams anything larger. It repeats failed
 // requests, which the payments' ids make safe.
-func (s *appServer) connect(ctx context.Context, lane int) (sender, error) {
+func (s *appCluster) connect(ctx context.Context, lane int) (sender, error) {
 	service := appv1.NewAppServiceClient(s.conns[lane%len(s.conns)])
 	var stream appv1.AppService_StreamEventsClient
 	send := func(b batch) (err error) {
-		requests := []*appv1.SendEventsRequest{{App: decidingSpec.App, Event: "payment", Events: b.payments}}
+		requests := []*appv1.SendEventsRequest{{App: s.app, Event: "payment", Events: b.payments}}
 		if len(b.payments) == 1 {
 			_, err = service.SendEvents(ctx, requests[0])
 			return err
 		}
 		if requests[0].OmitDecisions = true; len(b.labels) > 0 {
-			requests = append(requests, &appv1.SendEventsRequest{App: decidingSpec.App, Event: "fraud_label", Events: b.labels})
+			requests = append(requests, &appv1.SendEventsRequest{App: s.app, Event: "fraud_label", Events: b.labels})
 		}
 		if stream == nil {
 			if stream, err = service.StreamEvents(ctx); err != nil {
@@ -213,7 +225,7 @@ func (s *appServer) finish(ctx context.Context, r result) error {
 		checked, entity := paymentsSpec.Entities[i], decidingSpec.Entities[i]
 		err = s.host.await(ctx, func(context.Context) error {
 			return s.check(checked, func(key string) ([]any, error) {
-				values, err := granaryFeatures{service: s.service}.read(ctx, entity, key, s.end())
+				values, err := granaryFeatures{app: s.app, service: s.service}.read(ctx, entity, key, s.end())
 				if err != nil {
 					return nil, err
 				}
@@ -224,9 +236,15 @@ func (s *appServer) finish(ctx context.Context, r result) error {
 	return err
 }
 
-func (s *appServer) read(ctx context.Context, keys []uint32) (totals []total, _ error) {
+func (s *appServer) read(ctx context.Context, keys []uint32) ([]total, error) {
+	return s.totals(ctx, keys, s.end(), "all_payments", "all_cents")
+}
+
+// totals reads two features of each card at an event time: a count and a sum.
+func (s *appCluster) totals(ctx context.Context, keys []uint32, at int64, names ...string) (totals []total, _ error) {
 	for keys := range slices.Chunk(keys, 1000) {
-		request := &appv1.GetFeaturesRequest{App: decidingSpec.App, Entity: "card"}
+		request := &appv1.GetFeaturesRequest{App: s.app, Entity: "card", Features: names}
+		request.At = timestamppb.New(time.UnixMicro(at))
 		for _, key := range keys {
 			request.Keys = append(request.Keys, entityKey("card", int(key)))
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
 	"time"
 )
 
@@ -13,10 +14,10 @@ var calibrations = map[figure]func(context.Context, *options, []variant) error{
 }
 
 // setHalfLoad gives all variants the same rate: half of the first one's peak on a new cluster, after a warm-up. It also
-// measures each one's CPU time in a burst.
+// measures the CPU time in a burst of those that report sustainedCPU.
 func setHalfLoad(ctx context.Context, o *options, variants []variant) error {
 	closedLoop := func(v variant, warmUp, duration time.Duration) (result, error) {
-		v.intervals, v.warmUp, v.duration = 1, warmUp, duration
+		v.intervals, v.warmUp, v.duration, v.compacted = 1, warmUp, duration, false
 		return measure(ctx, v)
 	}
 	half := o.rate
@@ -30,12 +31,16 @@ func setHalfLoad(ctx context.Context, o *options, variants []variant) error {
 		fmt.Fprintf(os.Stderr, "sending %s events/s\n", number(half))
 	}
 	for i, v := range variants {
+		variants[i].rate = half
+		if !slices.ContainsFunc(v.limits, func(l limit) bool { return l.figure == sustainedCPU }) {
+			continue
+		}
 		burst, err := closedLoop(v, o.warmUp, o.duration)
 		if err != nil {
 			return fmt.Errorf("measuring a burst: %w", err)
 		}
 		fmt.Fprintf(os.Stderr, "%s in a burst: %s %s\n", v.label(), number(burst[serverCPU]), serverCPU.unit())
-		variants[i].rate, variants[i].burstCPU = half, burst[serverCPU]
+		variants[i].burstCPU = burst[serverCPU]
 	}
 	return nil
 }

@@ -60,9 +60,9 @@ func startCluster(ctx context.Context, h *host, v variant) (*cluster, error) {
 			}
 		}
 		c.addresses = append(c.addresses, loopback(ports[3*n]))
-		args = append(args, "--listen", c.addresses[n], "--data-dir", fmt.Sprint("data", n), "--supervise=false",
+		args = append(args, "--listen", c.addresses[n], "--data-dir", dataDir(n), "--supervise=false",
 			"--output=json") // no banner in the log
-		if v.profile != "" {
+		if v.profile != "" || v.small {
 			args = append(args, "--profiles")
 		}
 		if v.shards > 0 {
@@ -94,6 +94,9 @@ func startCluster(ctx context.Context, h *host, v variant) (*cluster, error) {
 	}
 	return c, nil
 }
+
+// dataDir is relative to the host's directory.
+func dataDir(node int) string { return fmt.Sprint("data", node) }
 
 func (c *cluster) dial(address string) (*grpc.ClientConn, error) {
 	options, err := c.credentials.DialOptions()

@@ -13,6 +13,7 @@ import (
 )
 
 type granaryFeatures struct {
+	app     string
 	service appv1.AppServiceClient
 	stream  appv1.AppService_StreamEventsClient
 }
@@ -27,7 +28,7 @@ func (s *granaryServer) openFeatures(ctx context.Context, n int) (clients []feat
 		if err != nil {
 			return nil, err
 		}
-		clients = append(clients, granaryFeatures{service, stream})
+		clients = append(clients, granaryFeatures{paymentsSpec.App, service, stream})
 	}
 	return clients, nil
 }
@@ -58,7 +59,7 @@ func (s *granaryServer) apply(ctx context.Context, source string) (time.Duration
 // write relies on the last batch to reach every shard that owns events. A shard delivers its sends in order, so waiting
 // for that batch waits for all.
 func (c granaryFeatures) write(_ context.Context, events []payment, last bool) error {
-	batch := &appv1.SendEventsRequest{App: paymentsSpec.App, Event: "payment", WaitAll: last}
+	batch := &appv1.SendEventsRequest{App: c.app, Event: "payment", WaitAll: last}
 	batch.Events = make([]string, len(events))
 	for i, p := range events {
 		batch.Events[i] = p.json()
@@ -71,7 +72,7 @@ func (c granaryFeatures) write(_ context.Context, events []payment, last bool) e
 }
 
 func (c granaryFeatures) read(ctx context.Context, entity *appv1.EntitySpec, key string, at int64) ([]any, error) {
-	response, err := c.service.GetFeatures(ctx, &appv1.GetFeaturesRequest{App: paymentsSpec.App, Entity: entity.Name,
+	response, err := c.service.GetFeatures(ctx, &appv1.GetFeaturesRequest{App: c.app, Entity: entity.Name,
 		Keys: []string{key}, At: timestamppb.New(time.UnixMicro(at))})
 	if err != nil {
 		return nil, err

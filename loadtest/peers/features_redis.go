@@ -44,8 +44,9 @@ var luaUpdates = map[string]string{
 	"last":     "$v = $v or $x",
 }
 
-// redisReadScript computes all features of an entity in one pass over the longest window.
-func redisReadScript(entity *appv1.EntitySpec) *redis.Script {
+// luaFeatures returns a Lua function of a key and a time, which computes all features of an entity in one pass over the
+// longest window. decode is the statement that declares at and the fields of members[i].
+func luaFeatures(entity *appv1.EntitySpec, decode string) string {
 	var locals, results []string
 	updates := map[int64]string{}
 	for i, f := range entity.Features {
@@ -67,25 +68,31 @@ func redisReadScript(entity *appv1.EntitySpec) *redis.Script {
 	for _, window := range windows { // the shorter windows nest in the longer ones
 		body = fmt.Sprintf("if age < %d then\n%s%send\n", window, updates[window], body)
 	}
-	return redis.NewScript(fmt.Sprintf(`local now, unpack = tonumber(ARGV[1]), struct.unpack
+	return fmt.Sprintf(`function(key, time)
+local now, unpack = tonumber(time), struct.unpack
 %s
-local members = redis.call('ZREVRANGEBYSCORE', KEYS[1], ARGV[1], string.format('(%%.0f', now - %d))
+local members = redis.call('ZREVRANGEBYSCORE', key, time, string.format('(%%d', now - %d))
 for i = 1, #members do
-local at, cents, card, merchant = unpack('<di4ss', members[i])
+%s
 local age = now - at
 %send
-return {%s}`, strings.Join(locals, "\n"), windows[len(windows)-1], body, strings.Join(results, ", ")))
+return {%s}
+end`, strings.Join(locals, "\n"), windowOf(entity), decode, body, strings.Join(results, ", "))
+}
+
+func redisReadScript(entity *appv1.EntitySpec, decode string) *redis.Script {
+	return redis.NewScript("return (" + luaFeatures(entity, decode) + ")(KEYS[1], ARGV[1])")
 }
 
 type redisFeatures struct {
-	conn  *redis.Conn
+	conn  redis.Scripter
 	reads map[string]*redis.Script
 }
 
 func (s *redisServer) openFeatures(ctx context.Context, n int) (clients []featureClient, _ error) {
 	reads := map[string]*redis.Script{}
 	for _, entity := range paymentsSpec.Entities {
-		reads[entity.Name] = redisReadScript(entity)
+		reads[entity.Name] = redisReadScript(entity, "local at, cents, card, merchant = unpack('<di4ss', members[i])")
 	}
 	for _, script := range append(slices.Collect(maps.Values(reads)), redisAddPayments) {
 		if err := script.Load(ctx, s.client).Err(); err != nil {
@@ -116,10 +123,18 @@ func (c redisFeatures) write(ctx context.Context, events []payment, _ bool) erro
 
 func (c redisFeatures) read(ctx context.Context, entity *appv1.EntitySpec, key string, at int64) ([]any, error) {
 	values, err := c.reads[entity.Name].EvalSha(ctx, c.conn, []string{key}, at).Slice()
+	if err != nil {
+		return nil, err
+	}
+	return values, parseDoubles(entity.Features, values)
+}
+
+// parseDoubles converts the values that a script has returned as text.
+func parseDoubles(features []*appv1.Feature, values []any) (err error) {
 	for i := 0; err == nil && i < len(values); i++ {
-		if text, ok := values[i].(string); ok && entity.Features[i].Type == appv1.Type_TYPE_DOUBLE {
+		if text, ok := values[i].(string); ok && features[i].Type == appv1.Type_TYPE_DOUBLE {
 			values[i], err = strconv.ParseFloat(text, 64)
 		}
 	}
-	return values, err
+	return err
 }

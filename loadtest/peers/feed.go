@@ -18,6 +18,8 @@ type batch struct {
 	cards  []transactions.Happening
 	// payments and labels are the JSON events of an app. events then has the cards and amounts, without duplicates.
 	payments, labels []string
+	// fields has the same payments, for a system that does not parse JSON.
+	fields []payment
 	// position counts the events of all lanes before the batch. It paces the lanes, whose shares may differ.
 	position int
 }

@@ -53,6 +53,9 @@ func startGranary(ctx context.Context, h *host, v variant) (server, error) {
 		h.closeLater(conn)
 		s.conns = append(s.conns, conn)
 	}
+	if v.small {
+		return startSmallGranary(ctx, s)
+	}
 	if v.app {
 		return startApp(ctx, s)
 	}

@@ -159,6 +159,22 @@ func (h *host) peakMiB() (peak float64, err error) {
 	return peak, nil
 }
 
+// writtenBytes returns what the servers have sent to the disk, in whole pages and without their children.
+func (h *host) writtenBytes() (sum float64, _ error) {
+	for _, pid := range h.pids {
+		p, err := procfs.NewProc(pid)
+		if err != nil {
+			return 0, err
+		}
+		counters, err := p.IO()
+		if err != nil {
+			return 0, err
+		}
+		sum += float64(counters.WriteBytes)
+	}
+	return sum, nil
+}
+
 // freePorts returns n different loopback ports that are free now.
 func freePorts(n int) ([]string, error) {
 	ports, err := freeport.Addresses(context.Background(), n)

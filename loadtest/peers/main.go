@@ -28,6 +28,7 @@ type options struct {
 	rate               float64
 	keys, history      int
 	events, appNodes   int
+	cards              int
 	seed               uint64
 	dir, out           string
 	json, profile      bool
@@ -60,14 +61,16 @@ func parse(args []string) (*options, error) {
 	f.IntVar(&o.rounds, "rounds", 3, "`number` of interleaved rounds")
 	f.DurationVar(&o.duration, "for", 3*time.Second, "measured time per run")
 	f.DurationVar(&o.warmUp, "warm-up", time.Second, "unmeasured time per run")
-	f.DurationVar(&o.long, "long", 20*time.Minute,
-		"length of an aging run, in intervals of a minute, and at least 20 of them")
+	f.DurationVar(&o.long, "long", 0,
+		"length of an aging run (default 20m) or of small-soak (30m), in intervals of a minute, and at least 20 of them")
 	f.Float64Var(&o.rate, "rate", 0,
-		"events per second of an aging run (default half of the measured peak) or of app-decide (default 200)")
+		"events per second of an aging run or small-soak (default half of the measured peak), or of app-decide (200)")
 	f.IntVar(&o.keys, "keys", 10_000, "`number` of keys; the many-* workloads use 1,000 times as many")
-	f.IntVar(&o.history, "history", 200_000, "`number` of events that the scale workload stores before it measures")
+	f.IntVar(&o.history, "history", 200_000,
+		"`number` of events that scale and the small-* workloads on one node store first; small-aged stores 5 times as many")
+	f.IntVar(&o.cards, "cards", 1_000_000, "`number` of cards in small-soak and in the *-many systems of small-cards")
 	f.IntVar(&o.events, "events", 100_000, "`number` of events in a run of the features workloads")
-	f.IntVar(&o.appNodes, "app-nodes", 3, "`number` of nodes in the app-* workloads")
+	f.IntVar(&o.appNodes, "app-nodes", 3, "`number` of nodes in the app-* workloads, small-aged and small-soak")
 	f.Uint64Var(&o.seed, "seed", 1, "random `seed`")
 	f.StringVar(&o.dir, "dir", os.TempDir(), "parent `directory` of the servers' temporary data")
 	f.StringVar(&o.out, "out", "build/bench-peers", "`directory` for results.json, results.md and results.svg")
@@ -83,12 +86,14 @@ func parse(args []string) (*options, error) {
 	switch {
 	case f.NArg() > 0:
 		return nil, fmt.Errorf("unexpected argument %q; see -help", f.Arg(0))
-	case o.rounds < 1 || o.duration <= 0 || o.long < time.Second:
+	case o.rounds < 1 || o.duration <= 0 || o.long != 0 && o.long < time.Second:
 		return nil, errors.New("-rounds and -for must be positive, and -long at least 1s")
 	case o.warmUp < 0 || o.history < 0 || !(o.rate >= 0):
 		return nil, errors.New("-warm-up, -history and -rate must not be negative")
 	case o.keys < callers || o.keys > 1_000_000:
 		return nil, fmt.Errorf("-keys must be %d to 1000000", callers)
+	case o.cards < callers || o.cards > 100_000_000:
+		return nil, fmt.Errorf("-cards must be %d to 100000000", callers)
 	case o.events < 1000 || o.events > 100_000_000:
 		return nil, errors.New("-events must be 1000 to 100000000")
 	case o.appNodes < 1 || o.appNodes > 8:

@@ -47,6 +47,9 @@ func measure(ctx context.Context, v variant) (r result, err error) {
 	if v.features.measure != nil {
 		return driveFeatures(ctx, v, s.(featureServer), h)
 	}
+	if v.small {
+		return driveSmall(ctx, v, s.(smallServer), h)
+	}
 	return drive(ctx, v, s, h)
 }
 
@@ -64,9 +67,8 @@ type load struct {
 	latency *hdrhistogram.Histogram // microseconds, since the last sample
 }
 
-func drive(ctx context.Context, v variant, s server, h *host) (result, error) {
-	ctx, fail := context.WithCancelCause(ctx)
-	defer fail(nil)
+// newLoad connects the lanes. fail must cancel ctx.
+func newLoad(ctx context.Context, fail context.CancelCauseFunc, v variant, s server) (*load, error) {
 	l := &load{variant: v, sent: make([]total, v.keys), fail: fail}
 	l.latency = hdrhistogram.New(1, time.Hour.Microseconds(), 3)
 	for lane := range v.lanes {
@@ -76,8 +78,17 @@ func drive(ctx context.Context, v variant, s server, h *host) (result, error) {
 		}
 		l.senders = append(l.senders, send)
 	}
+	return l, nil
+}
+
+func drive(ctx context.Context, v variant, s server, h *host) (result, error) {
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	l, err := newLoad(ctx, fail, v, s)
+	if err != nil {
+		return nil, err
+	}
 	if v.asks > 0 {
-		var err error
 		if l.asker, err = s.(*granaryServer).newAsker(); err != nil {
 			return nil, err
 		}

@@ -17,6 +17,7 @@ type sample struct {
 	at                        time.Time
 	events, server, generator float64
 	p50, p99                  float64
+	written                   float64 // bytes per replica; only measured for decisions
 	metrics                   metrics
 }
 
@@ -28,6 +29,13 @@ func (l *load) sample(ctx context.Context, s server, h *host) (c sample, err err
 	}
 	if c.server, err = h.cpuSeconds(); err != nil {
 		return c, err
+	}
+	if l.app || l.small {
+		written, err := h.writtenBytes()
+		if err != nil {
+			return c, err
+		}
+		c.written = written / l.replicas()
 	}
 	var usage syscall.Rusage
 	err = syscall.Getrusage(syscall.RUSAGE_SELF, &usage)
@@ -50,6 +58,9 @@ func (c sample) since(first sample) result {
 	r[rate], r[p50], r[p99] = events/seconds, c.p50, c.p99
 	r[serverCPU] = (c.server - first.server) * 1e6 / events
 	r[generatorCPU] = (c.generator - first.generator) * 1e6 / events
+	if c.written > 0 {
+		r[writtenBytes] = (c.written - first.written) / events
+	}
 	if c.metrics != nil {
 		perEvent := func(name string) float64 { return (c.metrics.sum(name) - first.metrics.sum(name)) / events }
 		r[allocs], r[allocBytes] = perEvent(mallocsMetric), perEvent(allocBytesMetric)
@@ -103,7 +114,14 @@ func (l *load) observe(ctx context.Context, s server, h *host) (result, error) {
 	if l.intervals > 1 {
 		r[aging], r[backlog] = last.p99/max(r[p99.in(2)], 1e-3), behind
 		// Sealing and compactions come in waves, so one interval would not show their average cost.
-		r[sustainedCPU] = last.since(samples[l.intervals/2])[serverCPU] / l.burstCPU
+		late := last.since(samples[l.intervals/2])
+		r[lateCPU] = late[serverCPU]
+		if last.written > 0 {
+			r[lateWritten] = late[writtenBytes]
+		}
+		if l.burstCPU > 0 {
+			r[sustainedCPU] = late[serverCPU] / l.burstCPU
+		}
 	}
 	if l.budget > 0 {
 		// Access is uniform, so the share of events that load their grain is the share of grains that are not in memory.
@@ -114,7 +132,7 @@ func (l *load) observe(ctx context.Context, s server, h *host) (result, error) {
 	if l.asker != nil {
 		maps.Copy(r, l.asker.result)
 	}
-	if observed {
+	if observed || l.small {
 		r[memory], err = h.peakMiB()
 	}
 	profiler.Wait()

@@ -80,13 +80,15 @@ type payment struct {
 	number                         int
 	at, cents                      int64
 	id, card, merchant, device, ip string
+	// small means a payment of smallApp, which calls the merchant a shop and has no ip.
+	small bool
 }
 
 func (p payment) text(field string) string {
 	switch field {
 	case "card":
 		return p.card
-	case "merchant":
+	case "merchant", "shop":
 		return p.merchant
 	case "device":
 		return p.device
@@ -98,12 +100,16 @@ func (p payment) json() string {
 	b := append(append(make([]byte, 0, 160), `{"id":"`...), p.id...)
 	b = time.UnixMicro(p.at).UTC().AppendFormat(append(b, `","at":"`...), time.RFC3339Nano)
 	b = strconv.AppendInt(append(b, `","cents":`...), p.cents, 10)
-	for _, part := range [...]string{
-		`,"card":"`, p.card, `","merchant":"`, p.merchant, `","device":"`, p.device, `","ip":"`, p.ip, `"}`,
-	} {
-		b = append(b, part...)
+	fields := []string{"card", "merchant", "device", "ip"}
+	if p.small {
+		fields = []string{"card", "shop", "device"}
 	}
-	return string(b)
+	for _, field := range fields {
+		for _, part := range [...]string{`,"`, field, `":"`, p.text(field), `"`} {
+			b = append(b, part...)
+		}
+	}
+	return string(append(b, '}'))
 }
 
 // payments is a seeded sequence of events.
@@ -115,6 +121,8 @@ type payments struct {
 	step time.Duration
 	// hot names an entity of which one key gets every event.
 	hot string
+	// small selects the payments of smallApp.
+	small bool
 }
 
 // end is the time at which features are read.
@@ -128,6 +136,16 @@ func (s payments) at(i int) payment {
 		i -= 50
 	}
 	random := rand.New(rand.NewPCG(s.seed, uint64(i)*0x9e3779b97f4a7c15))
+	p := payment{number: i, id: "p" + strconv.Itoa(i), at: firstPayment + int64(i)*s.step.Microseconds(), small: s.small}
+	if s.small {
+		card := i - i/100 // the first payments create every card
+		if card >= s.cards {
+			card = random.IntN(s.cards)
+		}
+		p.card, p.device = entityKey("card", card), entityKey("device", card)
+		p.merchant, p.cents = entityKey("shop", random.IntN(shops)), randomCents(random)
+		return p
+	}
 	card, merchant := random.IntN(s.cards), random.IntN(s.cards/10)
 	device := card
 	if random.IntN(10) == 0 {
@@ -139,12 +157,19 @@ func (s payments) at(i int) payment {
 	if s.hot == "card" {
 		card = 0
 	}
-	return payment{
-		number: i, id: "p" + strconv.Itoa(i), at: firstPayment + int64(i)*s.step.Microseconds(),
-		cents: 100 + int64(5000*random.ExpFloat64()), card: entityKey("card", card),
-		merchant: entityKey("merchant", merchant), device: entityKey("device", device),
-		ip: entityKey("ip", random.IntN(s.cards)),
+	p.card, p.merchant, p.device = entityKey("card", card), entityKey("merchant", merchant), entityKey("device", device)
+	p.cents, p.ip = randomCents(random), entityKey("ip", random.IntN(s.cards))
+	return p
+}
+
+func randomCents(random *rand.Rand) int64 { return 100 + int64(5000*random.ExpFloat64()) }
+
+// windowOf returns the longest window of an entity's features, in microseconds.
+func windowOf(entity *appv1.EntitySpec) (longest int64) {
+	for _, f := range entity.Features {
+		longest = max(longest, f.WindowMicros)
 	}
+	return longest
 }
 
 // check compares the features of an entity's first keys with brute force.
@@ -153,7 +178,7 @@ func (s payments) check(entity *appv1.EntitySpec, read func(key string) ([]any, 
 	for n := range checkedKeys {
 		byKey[entityKey(entity.Name, n)] = nil
 	}
-	for i := max(0, s.events-2*int(longestWindow/s.step)); i < s.events; i++ {
+	for i := max(0, s.events-2*int(windowOf(entity)/s.step.Microseconds())); i < s.events; i++ {
 		p := s.at(i)
 		if events, ok := byKey[p.text(entity.Name)]; ok && p.number == i {
 			byKey[p.text(entity.Name)] = append(events, p)
@@ -164,17 +189,27 @@ func (s payments) check(entity *appv1.EntitySpec, read func(key string) ([]any, 
 		if err != nil {
 			return err
 		}
-		for i, f := range entity.Features {
-			samples := make([]bruteforce.Sample, len(events))
-			for j, p := range events {
-				samples[j] = bruteforce.Sample{Earliest: p.at, Latest: p.at, Value: p.cents}
-				if f.Field.GetType() == appv1.Type_TYPE_STRING {
-					samples[j].Value = p.text(f.Field.Name)
-				}
+		err = checkFeatures(entity, events, s.end(), values)
+		if err != nil {
+			return fmt.Errorf("recount of %s: %w", key, err)
+		}
+	}
+	return nil
+}
+
+// checkFeatures compares the values of one key at an event time with brute force over its events.
+func checkFeatures(entity *appv1.EntitySpec, events []payment, at int64, values []any) error {
+	for i, f := range entity.Features {
+		samples := make([]bruteforce.Sample, len(events))
+		for j, p := range events {
+			samples[j] = bruteforce.Sample{Earliest: p.at, Latest: p.at, Value: p.cents}
+			if f.Field.GetType() == appv1.Type_TYPE_STRING {
+				samples[j].Value = p.text(f.Field.Name)
 			}
-			if err := bruteforce.Check(f, samples, s.end(), values[i]); err != nil {
-				return fmt.Errorf("recount: %s.%s of %s: %w", entity.Name, f.Name, key, err)
-			}
+		}
+		err := bruteforce.Check(f, samples, at, values[i])
+		if err != nil {
+			return fmt.Errorf("%s.%s: %w", entity.Name, f.Name, err)
 		}
 	}
 	return nil

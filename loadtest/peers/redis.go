@@ -65,6 +65,9 @@ func startRedis(ctx context.Context, h *host, v variant) (server, error) {
 	if err != nil || config["appendonly"] != "yes" || config["appendfsync"] != "always" {
 		return nil, errors.Join(err, fmt.Errorf("redis does not sync every write: %v", config))
 	}
+	if v.small {
+		return startSmallRedis(ctx, c)
+	}
 	dial := func(ctx context.Context) (writer, error) {
 		conn := c.Conn()
 		return func(events []measurements.Measurement) error {

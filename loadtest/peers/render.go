@@ -33,7 +33,7 @@ func (r *report) write(o *options) error {
 	return err
 }
 
-// format lays out two tables: the figures of every system, and the ratios.
+// format lays out the figures of every system, the ratios, the costs of decisions and the intervals of long runs.
 func (r *report) format(layout func([][]string) string) string {
 	figures := [][]string{{
 		"Workload", "System", "Result", "Range", "Events/s", "p50 ms", "p99 ms", "Server µs", "Generator µs", "Allocs",
@@ -45,13 +45,7 @@ func (r *report) format(layout func([][]string) string) string {
 		for _, row := range t.Rows {
 			s := row.Summary[t.Figure]
 			cells := []string{t.Name, row.Name, number(s.Median) + " " + t.Figure.unit(), s.span()}
-			for _, f := range []figure{rate, p50, p99, serverCPU, generatorCPU, allocs, memory} {
-				cell := "-"
-				if s, ok := row.Summary[f]; ok {
-					cell = number(s.Median)
-				}
-				cells = append(cells, cell)
-			}
+			cells = append(cells, row.cells(rate, p50, p99, serverCPU, generatorCPU, allocs, memory)...)
 			figures, rounds = append(figures, cells), max(rounds, len(row.Runs))
 		}
 		for _, c := range t.Ratios {
@@ -61,10 +55,50 @@ func (r *report) format(layout func([][]string) string) string {
 	}
 	text := fmt.Sprintf("Medians; rounds: %d; %s. CPU time (µs) and allocations are per event.\n\n%s\n",
 		rounds, r.Machine, layout(figures))
-	if len(ratios) > 1 {
-		text += layout(ratios) + "\n"
+	for _, rows := range [][][]string{ratios, r.costs(), r.intervals()} {
+		if len(rows) > 1 {
+			text += layout(rows) + "\n"
+		}
 	}
 	return text
+}
+
+func (r *report) costs() [][]string {
+	rows := [][]string{{"Workload", "System", "Server µs", "Written B", "Stored B", "Peak RSS B", "Heap B per card"}}
+	for _, t := range r.Tables {
+		for _, row := range t.Rows {
+			if _, ok := row.Summary[storedBytes]; ok {
+				cells := row.cells(serverCPU, writtenBytes, storedBytes, memoryBytes, cardHeap)
+				rows = append(rows, append([]string{t.Name, row.Name}, cells...))
+			}
+		}
+	}
+	return rows
+}
+
+func (r *report) intervals() [][]string {
+	rows := [][]string{{"Workload", "System", "Interval", "Events/s", "p99 ms", "Server µs", "Backlog"}}
+	for _, t := range r.Tables {
+		for _, row := range t.Rows {
+			for i := 1; row.Summary[rate.in(i)].Median > 0; i++ {
+				cells := row.cells(rate.in(i), p99.in(i), serverCPU.in(i), backlog.in(i))
+				rows = append(rows, append([]string{t.Name, row.Name, strconv.Itoa(i)}, cells...))
+			}
+		}
+	}
+	return rows
+}
+
+// cells returns the median of each figure, or a dash if the row lacks it.
+func (r row) cells(figures ...figure) (cells []string) {
+	for _, f := range figures {
+		cell := "-"
+		if s, ok := r.Summary[f]; ok {
+			cell = number(s.Median)
+		}
+		cells = append(cells, cell)
+	}
+	return cells
 }
 
 func (s summary) span() string { return number(s.Min) + "–" + number(s.Max) }

@@ -37,6 +37,14 @@ const (
 	trainings figure = "trainings"
 	countLag  figure = "count_lag_seconds"
 
+	// Bytes are per replica, and late is the second half of a long run.
+	writtenBytes figure = "written_bytes_per_event"
+	storedBytes  figure = "stored_bytes_per_event"
+	memoryBytes  figure = "peak_memory_bytes_per_event"
+	cardHeap     figure = "heap_bytes_per_card"
+	lateCPU      figure = "late_server_us_per_event"
+	lateWritten  figure = "late_written_bytes_per_event"
+
 	readP50          figure = "read_p50_ms"
 	readRate         figure = "reads_per_second"
 	busyP50          figure = "busy_read_p50_ms"
@@ -60,6 +68,8 @@ func (f figure) unit() string {
 		readP50: "ms p50 per read", readRate: "reads/s", busyP50: "ms p50 per busy read", busyRate: "busy reads/s",
 		backfillRate: "backfilled events/s", backfillWait: "s of fixed waiting", backfillRatio: "× ingest",
 		backfillNetRatio: "× ingest without waiting", memory: "peak MiB", stateMemory: "MiB of states",
+		storedBytes: "B stored/event", cardHeap: "B of heap/card", lateCPU: "late server µs/event",
+		lateWritten: "late B written/event",
 	}[f]
 }
 

@@ -64,6 +64,8 @@ type variant struct {
 	keys, payload        int
 	cards                bool                // card transactions instead of measurements
 	app, trained         bool                // payments to decidingApp instead; it first gets a history and a model
+	small                bool                // payments to smallApp instead; the keys are cards, which the history creates
+	compacted            bool                // the server of smallApp compacts its data at the end, to measure their size
 	access               transactions.Access // Fill first creates every key; the rest applies to cards
 	seed                 uint64
 	rate                 float64 // 0 is a closed loop
@@ -78,6 +80,9 @@ func (v variant) system() string {
 	system, _, _ := strings.Cut(v.name, "-")
 	return system
 }
+
+// replicas is the number of servers that store each event.
+func (v variant) replicas() float64 { return float64(min(v.nodes, 3)) }
 
 func (v variant) label() string {
 	if v.ab {
@@ -105,6 +110,14 @@ func (v variant) with(change func(*variant)) variant {
 	return v
 }
 
+// lasting makes a variant a long run in intervals.
+func lasting(d time.Duration, limits []limit) func(*variant) {
+	return func(v *variant) {
+		v.warmUp, v.intervals, v.limits = 0, max(20, int(d/time.Minute)), limits
+		v.duration = d / time.Duration(v.intervals)
+	}
+}
+
 func workloads(o *options) []workload {
 	streams := variant{
 		nodes: 1, dir: o.dir, lanes: 4, batch: 100, window: 64, keys: o.keys, payload: 8 + measurements.PaddingBytes,
@@ -116,12 +129,7 @@ func workloads(o *options) []workload {
 	three := streams.with(func(v *variant) { v.nodes = 3 })
 	cards := three.with(func(v *variant) { v.cards = true })
 	stored := streams.with(func(v *variant) { v.history, v.warmUp = o.history, 0 })
-	long := func(limits ...limit) func(*variant) {
-		return func(v *variant) {
-			v.warmUp, v.intervals, v.limits = 0, max(20, int(o.long/time.Minute)), limits
-			v.duration = o.long / time.Duration(v.intervals)
-		}
-	}
+	long := func(limits ...limit) func(*variant) { return lasting(cmp.Or(o.long, 20*time.Minute), limits) }
 	// Both sizes have the same nodes, shards and load. A fifth of the cores is left to the generator and the kernel.
 	limited := cards.with(func(v *variant) {
 		cpus := resources.Current()
@@ -131,8 +139,14 @@ func workloads(o *options) []workload {
 	asking := cards.with(func(v *variant) { v.asks = 200 })
 	deciding := calls.with(func(v *variant) { v.nodes, v.app, v.lanes, v.batch = o.appNodes, true, 24, appBatch })
 	decisions := []limit{{degraded, new(0.0)}, {refused, nil}, {trainings, nil}, {countLag, nil}}
+	sustained := []limit{
+		{aging, new(2.0)}, {lateCPU, new(300.0)}, {lateWritten, new(6000.0)}, {sustainedCPU, nil}, {backlog, nil},
+	}
 	paced := calls.with(func(v *variant) {
 		v.nodes, v.lanes, v.rate, v.figures = o.appNodes, 48, cmp.Or(o.rate, 200), []figure{p50, p99}
+	})
+	decided := paced.with(func(v *variant) {
+		v.app, v.trained, v.limits = true, true, append([]limit{{p99, new(20.0)}}, decisions...)
 	})
 	many := func(zipf float64) []variant {
 		return cards.with(func(v *variant) {
@@ -140,7 +154,7 @@ func workloads(o *options) []workload {
 			v.access = transactions.Access{Fill: true, Even: zipf == 0, Zipf: zipf}
 		}).as("granary")
 	}
-	return append([]workload{
+	return slices.Concat([]workload{
 		{"streams", "Streams of 100 events", rate,
 			slices.Concat(streams.as("granary", "bare", "redis", "postgres"),
 				streams.with(func(v *variant) { v.indexed = true }).as("postgres-indexed")),
@@ -177,11 +191,9 @@ func workloads(o *options) []workload {
 		{"aging-streams", "Streams on one node at half load, late against early", aging,
 			streams.with(long(limit{aging, new(1.3)}, limit{sustainedCPU, nil}, limit{backlog, nil})).as("granary"), nil},
 		{"app-aging", "Decisions of an app at half load, late against early", aging,
-			deciding.with(long(append([]limit{{aging, new(2.0)}, {sustainedCPU, nil}, {backlog, nil}}, decisions...)...)).
-				as("granary"), nil},
+			deciding.with(long(slices.Concat(sustained, decisions)...)).as("granary"), nil},
 		{"app-decide", "An app's decision against a plain event on idle nodes", p50,
-			slices.Concat(paced.with(func(v *variant) { v.app, v.trained, v.limits = true, true, decisions }).as("granary"),
-				paced.as("granary-plain")),
+			slices.Concat(decided.as("granary"), paced.as("granary-plain")),
 			[]goal{{"granary", "granary-plain", 0}}},
 		{"scale-out", "Card transactions on three and six nodes with equal CPU quotas", rate,
 			slices.Concat(limited.as("granary"), limited.with(func(v *variant) { v.nodes = 6 }).as("granary-six")),
@@ -209,7 +221,7 @@ func workloads(o *options) []workload {
 			[]goal{{"granary-tls", "granary", 0}}},
 		{"many-uniform", "Many accounts on one node, uniform access", rate, many(0), nil},
 		{"many-zipf", "Many accounts on one node, Zipf 1.1", rate, many(1.1), nil},
-	}, featureWorkloads(o)...)
+	}, featureWorkloads(o), smallWorkloads(o, calls))
 }
 
 // selectWorkloads applies -workloads and -systems, and repeats Granary's variants for each binary.

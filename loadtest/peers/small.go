@@ -1,0 +1,202 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+)
+
+// smallApp has no labels or models, so that a Lua script can make the same decisions.
+const smallApp = `
+app: small
+events:
+  payment:
+    fields: {id: string, at: time, cents: int, card: string, shop: string, device: string}
+    id: id
+    time: at
+entities:
+  card:
+    key: card
+    features:
+      tries: {count: payment, over: [10m, 1d, 7d]}
+      spent: {sum: payment.cents, over: [1d, 7d]}
+      mean: {avg: payment.cents, over: 30d}
+      most: {max: payment.cents, over: 30d}
+      shops: {distinct: payment.shop, over: 7d}
+  device:
+    key: device
+    features:
+      tries: {count: payment, over: [10m, 1d]}
+      cards: {distinct: payment.card, over: 7d}
+  shop:
+    key: shop
+    stale: 1s
+    features:
+      tries: {count: payment, over: 1d}
+      mean: {avg: payment.cents, over: 1d}
+decide:
+  payment:
+    entity: card
+    rules:
+      - {name: burst, when: card.tries_10m >= 10, then: decline}
+      - {name: ring, when: device.cards >= 5, then: review}
+`
+
+var smallSpec = mustParse(smallApp)
+
+const (
+	shops = 500
+	// firstWeek is the last event time at which a window of 7 days has the first payment.
+	firstWeek = firstPayment + int64(7*24*time.Hour/time.Microsecond) - 1
+	// historyInFlight is the number of unanswered payments while a history is stored.
+	historyInFlight = 2400
+)
+
+// smallServer makes and stores the decisions of smallApp. Its read returns the cards' totals of the first week.
+type smallServer interface {
+	server
+	// decide returns the decisions on payments, each of which sees the earlier ones.
+	decide(ctx context.Context, payments []payment) ([]decision, error)
+	// features returns a key's features at a time, in the order of the entity.
+	features(ctx context.Context, entity *appv1.EntitySpec, key string, at int64) ([]any, error)
+	// decided returns the number of stored decisions.
+	decided(ctx context.Context) (int64, error)
+	// compact rewrites the data into their smallest form, and returns the bytes of all replicas.
+	compact(ctx context.Context) (float64, error)
+}
+
+// smallWorkloads derives its variants from that of concurrent callers on one node.
+func smallWorkloads(o *options, calls variant) []workload {
+	calls.small, calls.compacted, calls.history = true, true, o.history
+	granary := func(v variant, name string, limits ...limit) []variant {
+		v.limits = slices.Concat(limits, []limit{{degraded, new(0.0)}, {refused, nil}})
+		return v.as(name)
+	}
+	withClient := func(v variant) []variant {
+		client := v.with(func(v *variant) { v.combined = true })
+		return slices.Concat(granary(v, "granary"), granary(client, "granary-client"), v.as("redis"))
+	}
+	streams := calls.with(func(v *variant) { v.lanes, v.batch = historyInFlight/appBatch, appBatch })
+	single := calls.with(func(v *variant) { v.lanes = 1 })
+	aged := calls.with(func(v *variant) { v.nodes, v.history, v.combined = o.appNodes, 5*o.history, true })
+	// Both sizes have stored the same number of decisions, so only the number of cards differs.
+	few := streams.with(func(v *variant) { v.history = o.cards })
+	many := few.with(func(v *variant) { v.keys = o.cards })
+	soak := many.with(lasting(cmp.Or(o.long, 30*time.Minute), nil))
+	soak.nodes = o.appNodes
+	return []workload{
+		{"small-streams", "Decisions of a small app in streams of 100", rate,
+			slices.Concat(granary(streams, "granary"), streams.as("redis")), []goal{{"granary", "redis", 6}}},
+		{"small-callers", "Decisions of a small app for 64 callers", rate,
+			withClient(calls), []goal{{"granary-client", "redis", 1.5}, {"granary", "redis", 0}}},
+		{"small-single", "Decisions of a small app for one caller", rate,
+			withClient(single), []goal{{"granary-client", "redis", 0.8}, {"granary", "redis", 0}}},
+		{"small-aged", "Decisions of a small app for 64 callers, on three aged nodes", rate,
+			granary(aged, "granary-client", limit{rate, new(3000.0)}), nil},
+		{"small-cards", "Decisions of a small app with few and with many cards", serverCPU,
+			slices.Concat(granary(few, "granary"),
+				granary(many, "granary-many", limit{storedBytes, new(1000.0)}, limit{cardHeap, new(2000.0)}),
+				few.as("redis"), many.as("redis-many")),
+			[]goal{{"granary-many", "granary", 1.3}, {"redis-many", "redis", 0}, {"granary-many", "redis-many", 0}}},
+		{"small-soak", "Decisions of a small app with many cards at half load, late against early", aging,
+			granary(soak, "granary", limit{aging, new(2.0)}, limit{lateCPU, nil}, limit{lateWritten, nil},
+				limit{backlog, nil}), nil},
+	}
+}
+
+// driveSmall checks the server's decisions, stores a history, measures, and recounts.
+func driveSmall(ctx context.Context, v variant, s smallServer, h *host) (result, error) {
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	scripted, err := checkServer(ctx, v, s)
+	if err != nil {
+		return nil, err
+	}
+	l, err := newLoad(ctx, fail, v, s)
+	if err != nil {
+		return nil, err
+	}
+	f := newAppFeed(v)
+	err = l.prepareSmall(ctx, f, s)
+	if err != nil {
+		return nil, err
+	}
+	l.feeds = f.feeds(v.lanes, v.batch)
+	r, err := l.observe(ctx, s, h)
+	if err != nil {
+		return nil, err
+	}
+	decisions := scripted + f.unique
+	r[memoryBytes] = r[memory] * (1 << 20) / float64(decisions)
+	if g, ok := s.(*smallGranary); ok {
+		err = g.addFigures(ctx, r)
+		if err != nil {
+			return nil, err
+		}
+	}
+	err = h.await(ctx, func(context.Context) error { return recountSmall(ctx, s, f.payments, decisions) })
+	if err != nil || !v.compacted {
+		return r, err
+	}
+	size, err := s.compact(ctx)
+	r[storedBytes] = size / v.replicas() / float64(decisions)
+	return r, err
+}
+
+// prepareSmall creates every card and reads it back, stores the rest of the history, and warms up.
+func (l *load) prepareSmall(ctx context.Context, f *appFeed, s server) error {
+	err := l.store(ctx, f, l.keys)
+	if err != nil {
+		return err
+	}
+	err = recount(ctx, s, l.sent, false)
+	if err != nil {
+		return err
+	}
+	err = l.store(ctx, f, l.history)
+	if err != nil || l.warmUp == 0 {
+		return err
+	}
+	l.feeds = f.feeds(l.lanes, l.batch)
+	return l.during(ctx, func() error { return sleep(ctx, l.warmUp) })
+}
+
+// store streams payments at full speed until the server has n of them, and less than one batch more.
+func (l *load) store(ctx context.Context, f *appFeed, n int) error {
+	size := min(historyInFlight/l.lanes, l.keys)
+	var left atomic.Int64
+	left.Store(int64(n) - f.unique)
+	next := f.feeds(1, size)[0]
+	l.feeds = slices.Repeat([]feed{func(stop <-chan struct{}) batch {
+		if left.Add(-int64(size)) <= -int64(size) {
+			return batch{}
+		}
+		return next(stop)
+	}}, l.lanes)
+	defer func(rate float64) { l.rate = rate }(l.rate)
+	l.rate = 0
+	return l.during(ctx, func() error { return l.await(ctx, int64(n)) })
+}
+
+// recountSmall checks the number of decisions, and the features that the payments have left.
+func recountSmall(ctx context.Context, s smallServer, sent payments, decisions int64) error {
+	decided, err := s.decided(ctx)
+	if err != nil {
+		return err
+	}
+	if decided != decisions {
+		return fmt.Errorf("recount: %d decisions, want %d", decided, decisions)
+	}
+	for _, entity := range smallSpec.Entities {
+		err := sent.check(entity, func(key string) ([]any, error) { return s.features(ctx, entity, key, sent.end()) })
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
