@@ -144,7 +144,9 @@ func (s *Shard) load(kind *grains.Definition, key string, shared *persistence.St
 	if ok {
 		a.snapshot = base.Snapshot
 	}
-	if head.Seq-a.snapshot.Seq >= uint64(kind.SnapshotEvery) || s.cutting(kind.Name) { // with fewer records there is no newer one
+	// Without records to replay, the snapshots of a finished version migration do not matter.
+	current := head.Seq == 0 || ok && base.Seq == head.Seq && len(s.cuts) == 0
+	if head.Seq-a.snapshot.Seq >= uint64(kind.SnapshotEvery) || !current && s.cutting(kind.Name) {
 		if a.snapshot, _, err = s.index.Snapshots(grain, head.Seq); err != nil {
 			return nil, failf(Corrupt, "shard %d: %v: %w", s.cfg.Shard, a.name, err)
 		}

@@ -103,7 +103,7 @@ func TestRepairDoesNotReplayFromNothing(t *testing.T) {
 func TestLargeStatesBelowFloor(t *testing.T) {
 	r := newRig(t, cart(1), actors.Config{})
 	r.tell(actors.Folded, "a", "add 3", "size 600000")
-	r.tell(actors.Folded, "b", "add 4", "size 2000")
+	r.tell(actors.Folded, "b", "add 4", "size 3000")
 	r.must(r.shard.Close())
 	r.mustDropLog()
 	index, err := r.w.store.OpenIndex(1, 1)

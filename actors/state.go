@@ -25,8 +25,12 @@ const (
 	maxLegacySnapshot = 15 << 20
 )
 
-// Encoding a state costs more than most turns, so a shard checks turns from a token bucket of state bytes.
+// Encoding a state costs more than most turns, so a shard checks turns from a token bucket of state bytes. Beyond a
+// burst and checksPerSecond, it checks only one turn in checkEvery: the bytes alone would cover nearly all at moderate
+// rates.
 const (
+	checkEvery, checkBurstTurns, checksPerSecond = 64, 256, 2
+
 	checkBytesPerSecond = 256 << 10
 	checkBurst          = 1 << 20
 	// checkOverhead is the fixed cost of one check.
@@ -43,6 +47,7 @@ type LargeState struct {
 type sampler struct {
 	credit   int64
 	refilled int64 // journal time
+	debt     int64 // turns that must pass before the burst is available again
 	// first holds, per handler, the name hashes of the first grains it ran on since the last checkpoint.
 	first  map[handlerID]*[changedAfter]uint64
 	digest [8]byte
@@ -64,12 +69,15 @@ func (p *sampler) picks(a *activation, e *grains.EventType, now int64) bool {
 	}
 	if elapsed := min(now-p.refilled, 60e6); elapsed >= 1e3 {
 		p.credit, p.refilled = min(checkBurst, p.credit+elapsed*checkBytesPerSecond/1e6), now
+		p.debt -= elapsed * checksPerSecond * checkEvery / 1e6
 	}
 	cost := a.encoded + a.added + checkOverhead
-	if p.credit < cost {
+	p.debt = max(0, p.debt-1)
+	if p.credit < cost || p.debt >= checkEvery*checkBurstTurns {
 		return false
 	}
 	p.credit -= cost
+	p.debt += checkEvery
 	return true
 }
 

@@ -77,7 +77,7 @@
 // the head, and it may be missing; it only shortens the way from the last snapshot. The entries behind the last checkpoint
 // are kept in memory as well.
 //
-// A state of up to 1 KiB stands in the head instead, if it is that of the head's seq (docs/adr/0007): the grain is then
+// A state of up to 2 KiB stands in the head instead, if it is that of the head's seq (docs/adr/0007): the grain is then
 // loaded by one look-up. It is never older than the state key, which may stay behind. A head that is written for newer
 // records without their state takes the place of the one with the older state; a version that knows no inline states
 // reads the three numbers and writes heads without them.

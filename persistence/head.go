@@ -106,7 +106,7 @@ func (x *Index) loadState(grain []byte) State {
 }
 
 // inlineBytes is the longest state that stands in the head of its grain, unless the options say otherwise.
-const inlineBytes = 1 << 10
+const inlineBytes = 2 << 10
 
 // InlineBytes is the longest state that the next checkpoint writes into the head of its grain.
 func (x *Index) InlineBytes() int { return x.store.inline }

@@ -421,6 +421,7 @@ func (x *Index) Changed(fn func(grain string, seq uint64)) {
 // value of the outbox cursor. Ids and replies in buckets that end before idsBefore (journal time) are dropped.
 func (x *Index) Checkpoint(outbox uint64, idsBefore int64) error {
 	x.checkpointLifecycle(idsBefore)
+	x.store.spans.note(x.shard, x.local.unsealed)
 	b := x.states
 	x.states, x.stated = nil, 0
 	if b != nil {

@@ -59,7 +59,7 @@ type Options struct {
 	GatherBytes uint64
 	// OpenedBytes of log entries that are kept ready to be searched, over all shards; 64 MiB by default.
 	OpenedBytes int
-	// InlineBytes is the longest state that stands in the head of its grain; 1 KiB by default, below 0: none does.
+	// InlineBytes is the longest state that stands in the head of its grain; 2 KiB by default, below 0: none does.
 	InlineBytes int
 	// TailBytes of a shard's log are sent to a replica that lacks them, at least; one that lacks more is given an image of the
 	// shard. 64 MiB by default.
@@ -108,6 +108,7 @@ type Store struct {
 
 	logs  sync.Map // *logStart by shard
 	walFS *purgingFS
+	spans *logSpans
 
 	idMu sync.Mutex
 	id   Identity
@@ -209,8 +210,8 @@ func Open(o Options) (*Store, error) {
 	p := pebbleOptions(o, cache, lock, found)
 	throttle := &throttlingFS{FS: tracker, compactions: p.Experimental.CompactionScheduler.(*compactionScheduler),
 		room: func(bytes uint64) error { return fits(o.FS, o.Dir, bytes, o.ReserveBytes/8*leftByCompaction) }}
-	walFS := &purgingFS{FS: throttle}
-	p.FS = walFS
+	walFS, spans := &purgingFS{FS: throttle}, &logSpans{}
+	p.FS, p.Experimental.SpanPolicyFunc = walFS, spans.policy
 	p.EnsureDefaults()
 	db, err := pebble.Open(o.Dir, p)
 	if err != nil {
@@ -223,7 +224,7 @@ func Open(o Options) (*Store, error) {
 		db: db, cache: cache, lock: lock, tracker: tracker, dir: o.Dir, fs: o.FS, found: found, walFS: walFS,
 		tail: o.TailBytes, inline: o.InlineBytes, reserve: o.ReserveBytes, imageTable: imageTable, imageRead: imageRead,
 		opened:      &room{limit: o.OpenedBytes, of: map[uint64]int{}},
-		compactions: throttle.compactions,
+		compactions: throttle.compactions, spans: spans,
 	}
 	s.tables, s.reads = p.MakeWriterOptions(len(p.Levels)-1, db.TableFormat()), p.MakeReaderOptions()
 	s.tables.Compression = snapshotCompression()
