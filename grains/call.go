@@ -9,7 +9,8 @@ import (
 
 // Call asks the leader of a grain to run its kind's [Kind.Serve]. Unlike a [Copy], the response is made for one event,
 // and its size does not grow with the state. The runtime makes no call for an event whose id it already knows. It may
-// repeat a call, and may read the state instead, so the turn must handle both.
+// repeat a call, and may read the state instead, so the turn must handle both. With a [Lookup.MaxAge], it shares a copy
+// once a grain is called often.
 type Call struct {
 	// ID tells the events apart that call one grain. It must not be 0. Events with the same ID may share a response.
 	ID uint64

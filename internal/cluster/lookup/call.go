@@ -15,6 +15,9 @@ import (
 // A parcel ends at maxParcelCalls or after maxParcelBytes, which bounds the pause of the shard that serves it.
 const maxParcelCalls, maxParcelBytes = 256, 256 << 10
 
+// callsPerCopy is about how many calls cost as much as one copy of a large state.
+const callsPerCopy = 8
+
 // lane carries the calls to one shard, in order. It sends one parcel at a time, and the next one takes all calls that
 // came meanwhile, so the number of messages does not grow with the load.
 type lane struct {
@@ -40,7 +43,7 @@ type parcel struct {
 	read    actors.Read
 }
 
-func responseKey(grain grains.Ref) cacheKey { return cacheKey{grain: grain, response: true} }
+func responseKey(grain grains.Ref) cacheKey { return cacheKey{grain: grain, of: lastResponse} }
 
 func (r *Reader) laneOf(grain grains.Ref, now time.Duration) *lane {
 	shard := r.shards.Table().Shard("", grain.Kind, grain.Key)
@@ -54,6 +57,27 @@ func (r *Reader) laneOf(grain grains.Ref, now time.Duration) *lane {
 	}
 	l.wanted = now
 	return l
+}
+
+// prefersCopy reports whether a lookup that accepts a copy is frequent enough for one. It counts the lookup.
+func (r *Reader) prefersCopy(n *need, now time.Duration) bool {
+	if n.MaxAge == 0 {
+		return false
+	} else if last := r.cache.Get(n.key()); last != nil && last.satisfies(n, now) {
+		return true
+	}
+	key := cacheKey{grain: n.Grain, of: recentCalls}
+	recent := r.cache.Get(key)
+	if recent == nil {
+		recent = &cached{}
+		key.grain.Key = strings.Clone(key.grain.Key)
+		r.cache.Put(key, recent, int64(entryOverhead+len(key.grain.Key)))
+	}
+	if recent.calls == 0 || !recent.satisfies(n, now) {
+		recent.freshness, recent.calls = freshness{now, n.eventTime}, 0
+	}
+	recent.calls++
+	return recent.calls > callsPerCopy
 }
 
 // acquireCall queues a call, and returns the lane to dispatch.

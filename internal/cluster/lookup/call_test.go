@@ -162,3 +162,22 @@ func TestSlowRecordServesTheNextAttempt(t *testing.T) {
 	r.failOldest(actors.ArchiveUnavailable)
 	r.want("c x#7=?", 0) // an outage must not pass for an expired record
 }
+
+func TestFrequentCallsShareACopy(t *testing.T) {
+	r, l := newRig(t), callOf("x", 1, "one")
+	l.MaxAge = time.Second
+	for range callsPerCopy {
+		r.ask("a", l)
+		r.serve(1)
+		r.want("a x#1=ONE", 0)
+	}
+	r.ask("b", l)
+	r.answer("x", 7)
+	r.ask("c", l)
+	r.want("b x=7, c x=7", 0)
+
+	r.advance(l.MaxAge)
+	r.ask("d", l)
+	r.serve(1)
+	r.want("d x#1=ONE", 0)
+}

@@ -73,11 +73,19 @@ type cacheKey struct {
 	grain grains.Ref
 	seq   uint64 // of a record
 	stale bool
-	// response is set for the last response to a call.
-	response bool
+	of    subject
 }
 
-// cached is immutable.
+// subject is what a cache entry holds of its grain.
+type subject uint8
+
+const (
+	stateOrRecord subject = iota
+	lastResponse
+	recentCalls
+)
+
+// cached is immutable, except for calls, which the reader's lock guards.
 type cached struct {
 	freshness
 	revision actors.Revision
@@ -85,6 +93,7 @@ type cached struct {
 	state    proto.Message // nil for the empty state
 	record   *grains.Record
 	response []byte
+	calls    int
 	size     int64
 }
 
@@ -149,9 +158,13 @@ func (r *Reader) acquire(req *request, needs []need) (deadline time.Duration) {
 	r.mu.Lock()
 	first := len(req.waits)
 	for i := range needs {
-		if n := &needs[i]; n.request != nil {
-			lanes = append(lanes, r.acquireCall(req, n, now))
-		} else if a := r.acquireCopy(req, n, now); a != nil {
+		n := needs[i]
+		if n.request != nil && r.prefersCopy(&n, now) {
+			n.request = nil
+		}
+		if n.request != nil {
+			lanes = append(lanes, r.acquireCall(req, &n, now))
+		} else if a := r.acquireCopy(req, &n, now); a != nil {
 			attempts = append(attempts, a)
 		}
 	}

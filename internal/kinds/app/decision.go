@@ -29,7 +29,7 @@ func copyingLookups(key string, message, app proto.Message) []grains.Lookup {
 	return decisionLookups(key, eventOf(message), app.(*pb.App), false)
 }
 
-// callingLookups asks the other entities for their features instead, unless a copy that many events share is cheaper.
+// callingLookups asks the other entities for their features instead, except for the hot ones.
 func callingLookups(key string, message, app proto.Message) []grains.Lookup {
 	return decisionLookups(key, eventOf(message), app.(*pb.App), true)
 }
@@ -58,7 +58,7 @@ func decisionLookups(key string, stored *pb.Event, app *pb.App, calling bool) []
 			continue
 		}
 		l := grains.Lookup{Grain: entityRef(other), MaxAge: time.Duration(t.StaleMicros) * time.Microsecond, Stale: true}
-		if calling && t.StaleMicros == 0 {
+		if calling {
 			l.Call = &grains.Call{ID: token, Request: func(now time.Time) []byte {
 				if isHot(app, other, now) {
 					return nil
@@ -193,7 +193,9 @@ func (r *router) readFeatures(t *plan.Target, token uint64, into columns) (degra
 		return false
 	}
 	if response, called := r.Response(entityRef(key), token); called {
-		r.routing.Token = token
+		if t.StaleMicros == 0 {
+			r.routing.Token, r.holders = token, append(r.holders, key)
+		}
 		into.fromResponse(response, stampOf(r.plan, r.stored.Event.Name), r.stored.Time)
 		return response.Degraded
 	}

@@ -3,6 +3,7 @@ package app
 import (
 	"cmp"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -34,17 +35,18 @@ func stampOf(p *plan.App, event string) uint64 {
 	return uint64(p.Active.Applied) ^ xxhash.Sum64String(event)
 }
 
-// featureRequest asks for a target's features. The series of labels are not held, because they depend on the decision.
+// featureRequest asks for a target's features. An entity with stale holds nothing, and none holds the series of
+// labels, which depend on the decision.
 func featureRequest(p *plan.App, stored *pb.Event, t *plan.Target, row plan.Row, token uint64, now int64) []byte {
 	event := p.Active.Event(stored.Type)
 	req := &pb.EvaluateRequest{Queries: t.QueriesFor(stored.History), At: event.Time(row, noTime), Started: now,
 		Token: token, Stamp: stampOf(p, stored.Type)}
-	if req.At == noTime {
-		row = event.DefaultTime(append(plan.Row(nil), row...), now)
+	if t.StaleMicros == 0 {
+		var samples aggregate.Builder
+		row = event.DefaultTime(slices.Clone(row), now)
+		t.Sample(&samples, row, plan.Fact{Stopped: true}, event.Time(row, now), 0)
+		req.Samples = samples.Update.GetSamples()
 	}
-	var samples aggregate.Builder
-	t.Sample(&samples, row, plan.Fact{Stopped: true}, event.Time(row, now), 0)
-	req.Samples = samples.Update.GetSamples()
 	data, _ := req.MarshalVT() // it cannot fail
 	return data
 }

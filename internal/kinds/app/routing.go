@@ -1,6 +1,8 @@
 package app
 
 import (
+	"slices"
+
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -58,6 +60,8 @@ type router struct {
 	plan    *plan.App
 	stored  plan.Stored
 	routing *pb.Routing
+	// holders are the entities that were asked to hold the event's samples.
+	holders []string
 }
 
 func (v ownerVersion) routeEvent(r *grains.Reader, s *pb.Entity, e *pb.Event) (*pb.Routing, error) {
@@ -151,11 +155,10 @@ func (r *router) routeSamples() error {
 }
 
 func (r *router) wayOf(d *pb.Delivery) way {
-	_, called := r.Response(entityRef(d.Key), r.routing.Token)
 	switch {
 	case d.Update.OnlyExisting:
 		return toExisting
-	case called:
+	case slices.Contains(r.holders, d.Key):
 		return toHolder
 	case isHot(r.app.State, d.Key, r.Now()):
 		return toHotKey

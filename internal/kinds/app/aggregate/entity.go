@@ -64,6 +64,12 @@ func LayoutOf(e *pb.Entity) *pb.Layout {
 // Change gives an entity a newer layout, the samples of an update, and what a combiner has collected. Each may be
 // empty. With pack, a small entity is left packed.
 func Change(e *pb.Entity, pack bool, layout, samples []byte, collected []*pb.Series) {
+	if pack && len(e.Packed) > 0 && len(layout)+len(collected) == 0 {
+		if longer := withTail(e.Packed, samples); longer != nil {
+			e.Packed = longer
+			return
+		}
+	}
 	w, view := scratches.Get().(*scratch), e
 	defer scratches.Put(w)
 	if len(e.Packed) > 0 {

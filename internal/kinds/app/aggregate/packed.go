@@ -14,6 +14,7 @@ import (
 // A packed entity is a sequence of varints. Those marked * are zigzag encoded, and bytes follow their length.
 //
 //	layout    bytes
+//	size      of the times and series, in 4 bytes, little-endian
 //	times     count, unit, then each distinct time of a sample, in order, as the difference* from the last in units
 //	series    count, then for each:
 //	          id, number of samples, flags
@@ -21,6 +22,7 @@ import (
 //	          times    for each sample, how far its time is from the last in the column; with consecutive only the first
 //	          values*  none with allZero; with repeating each follows a 0, or is replaced by how far back it occurred
 //	          texts    bytes for each sample, with withTexts
+//	tail      later updates, each as bytes
 //
 // The bytes are part of the state, so a change needs a new version of the entity kind.
 const (
@@ -35,8 +37,10 @@ const (
 	maxPacked = 1024
 	// maxRepeat keeps a reference to an earlier value in one byte.
 	maxRepeat = 127
+	// The tail may reach one part in tailShare of the rest, which spreads the cost of packing over several updates.
+	tailShare = 12
 	// room for added samples follows each unpacked column.
-	room = 4
+	room = 8
 )
 
 var errPacked = errors.New("the packed state of the entity is corrupt")
@@ -62,6 +66,8 @@ type scratch struct {
 // pack returns the packed form of an entity.
 func (w *scratch) pack(e *pb.Entity) []byte {
 	data := appendMessage(w.data[:0], e.Layout)
+	data = append(data, 0, 0, 0, 0)
+	start := len(data)
 	w.collectTimes(e.Series)
 	unit := unitOf(w.times)
 	data = binary.AppendUvarint(data, uint64(len(w.times)))
@@ -75,8 +81,32 @@ func (w *scratch) pack(e *pb.Entity) []byte {
 	for _, s := range e.Series {
 		data = w.appendSeries(data, s)
 	}
+	binary.LittleEndian.PutUint32(data[start-4:], uint32(len(data)-start))
 	w.data = data
 	return slices.Clone(data)
+}
+
+// split returns the parts of a packed entity.
+func split(packed []byte) (layout, body, tail []byte, _ error) {
+	layout, n := protowire.ConsumeBytes(packed)
+	if n < 0 || len(packed) < n+4 {
+		return nil, nil, nil, errPacked
+	}
+	size, rest := binary.LittleEndian.Uint32(packed[n:]), packed[n+4:]
+	if uint64(size) > uint64(len(rest)) {
+		return nil, nil, nil, errPacked
+	}
+	return layout, rest[:size], rest[size:], nil
+}
+
+// withTail returns a copy of a packed entity with one more update, or nil if it is time to pack it again.
+func withTail(packed, samples []byte) []byte {
+	_, body, tail, err := split(packed)
+	size := protowire.SizeBytes(len(samples))
+	if err != nil || len(tail)+size > len(body)/tailShare {
+		return nil
+	}
+	return protowire.AppendBytes(append(make([]byte, 0, len(packed)+size), packed...), samples)
 }
 
 func appendMessage(data []byte, m interface {
@@ -220,12 +250,16 @@ func (u *unpacker) bytes() []byte {
 }
 
 // unpack returns an entity with only a layout and series. It is valid until the next call.
-func (w *scratch) unpack(data []byte) (*pb.Entity, error) {
-	u := &unpacker{data: data}
-	layout, err := decodeLayout(u.bytes())
+func (w *scratch) unpack(packed []byte) (*pb.Entity, error) {
+	encodedLayout, body, tail, err := split(packed)
+	if err != nil {
+		return nil, err
+	}
+	layout, err := decodeLayout(encodedLayout)
 	if err != nil {
 		return nil, errPacked
 	}
+	u := &unpacker{data: body}
 	w.times, w.numbers = w.times[:0], w.numbers[:0]
 	count, unit := u.upTo(maxPacked), int64(u.number())
 	var last int64
@@ -242,7 +276,23 @@ func (w *scratch) unpack(data []byte) (*pb.Entity, error) {
 		left -= len(w.series[i].Times)
 	}
 	w.entity.Layout, w.entity.Series = layout, append(w.entity.Series[:0], w.series[:count]...)
-	return &w.entity, u.err
+	if u.err != nil {
+		return nil, u.err
+	}
+	return &w.entity, w.applyTail(tail)
+}
+
+func (w *scratch) applyTail(tail []byte) (err error) {
+	defer func() {
+		if recover() != nil { // from a corrupt update
+			err = errPacked
+		}
+	}()
+	u := &unpacker{data: tail}
+	for len(u.data) > 0 {
+		Of(&w.entity).Apply(&pb.Update{Samples: u.bytes()})
+	}
+	return u.err
 }
 
 func (w *scratch) column(n int) []int64 {

@@ -98,18 +98,18 @@ func TestReadAddsUpdatesToACopy(t *testing.T) {
 }
 
 func newCard(r *rand.Rand, payments int64) *pb.Entity {
-	e := &pb.Entity{}
+	e := &pb.Entity{Layout: cardLayout}
 	for i := range payments {
 		at := epoch + i*day/2 + r.Int64N(day/2)
 		samples := payment(at, r.Int64N(20_000), fmt.Sprint(int(math.Pow(500, r.Float64()))))
-		aggregate.Change(e, true, encoded(cardLayout), samples, nil)
+		aggregate.Change(e, true, nil, samples, nil)
 	}
 	return e
 }
 
 func TestCardIsSmall(t *testing.T) {
 	card := newCard(rand.New(rand.NewPCG(1, 1)), 130)
-	if size := cap(card.Packed); size == 0 || size > 1536 || card.Series != nil || card.Layout != nil {
+	if size := cap(card.Packed); size == 0 || size > 1600 || card.Series != nil || card.Layout != nil {
 		t.Errorf("a card with two payments a day takes %d bytes: %v", size, card)
 	}
 }
@@ -121,9 +121,9 @@ func TestPackedFormatIsStable(t *testing.T) {
 		aggregate.Change(e, true, encoded(cardLayout), payment(epoch+at, int64(100*i), fmt.Sprint(i%2)), nil)
 	}
 	const want = "43080110031a1508011211808c8d9e0280c0ddeec10280c08e87cd111a180802121280c0ddeec10280c08e87cd118080" +
-		"f5f9b74b28011a0c0803120680c08e87cd11300103c0843d80c0f9ef0c80f8d2010203010302163214088080b0d1b5f3" +
-		"8803108080b0d1b5f388031801010100020400000001010000c8019003d804030304163214088080b0d1b5f388031080" +
-		"80b0d1b5f38803180101010000d7ecd49fb9e2f6cb900100d8bfa5a482c2abb4c60102"
+		"f5f9b74b28011a0c0803120680c08e87cd1130016f00000003c0843d80c0f9ef0c80f8d2010203010302163214088080" +
+		"b0d1b5f38803108080b0d1b5f388031801010100020400000001010000c8019003d804030304163214088080b0d1b5f3" +
+		"8803108080b0d1b5f38803180101010000d7ecd49fb9e2f6cb900100d8bfa5a482c2abb4c60102"
 	if got := hex.EncodeToString(e.Packed); got != want {
 		t.Errorf("got %s", got)
 	}

@@ -1,5 +1,5 @@
-// Package decided derives the messages of the stream of decisions. The record of an event has all that its message says,
-// so the journal stores an empty one.
+// Package decided derives the messages of the stream of decisions. The record of an event has all that its message
+// says, so the journal stores an empty one.
 package decided
 
 import (
