@@ -199,6 +199,13 @@ func TestTracingFollowsEachCarrier(t *testing.T) {
 	c.await(traceID(5), transferTurns("stream"))
 	must(t, stream.CloseSend())
 
+	// A turn that a crash loses is reported again. A read waits for its commit.
+	reads := granaryv1.NewGrainServiceClient(p.dial(t))
+	for _, key := range []string{"grpc", "own", "fallback", "ask", "ce", "stream"} {
+		_, err = reads.Get(t.Context(), &granaryv1.GetRequest{Grain: "probe/" + key + "-to"})
+		must(t, err)
+	}
+
 	// After a crash, neither the replay nor a retry in another trace may report the turn again.
 	must(t, p.cmd.Process.Kill())
 	p.end(t)
