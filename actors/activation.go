@@ -378,6 +378,11 @@ func (a *activation) worthState() bool {
 	return n > 0 && int64(n)*recordBytes >= a.encoded
 }
 
+// belongsInHead reports whether a small state is missing from its head. Loading it from a snapshot takes four lookups.
+func (s *Shard) belongsInHead(a *activation) bool {
+	return a.seq > 0 && s.small(a) && a.snapshot.Index <= s.Applied() && (!a.inline || a.stored != a.seq)
+}
+
 // passivate drops the activations that are to leave. A grain with records that are not applied stays. The state of one
 // with a long tail is stored, beside the log: a grain that was only read adds nothing to its journal.
 func (s *Shard) passivate() (more bool) {
@@ -395,7 +400,7 @@ func (s *Shard) passivate() (more bool) {
 		if !committed(a) {
 			return false
 		}
-		if a.worthState() {
+		if a.worthState() || s.belongsInHead(a) {
 			s.storeState(a, true, true)
 		}
 		s.drop(a)

@@ -13,6 +13,9 @@ const auditPins = 256 << 10
 // pinned turns. Such turns are pinned only if their grain could not be loaded, perhaps because a handler had changed,
 // and the regular audit no longer sees the evidence.
 func (s *Shard) checkPinned(kind *grains.Definition, unconfirmed []HistoryRecord) error {
+	if kind.SmallUpdates { // its turns are pinned routinely, and few have a digest
+		return nil
+	}
 	for i := range unconfirmed {
 		r := &unconfirmed[i]
 		if !s.belowFloor(r.Index) || !folded(&r.Record) {

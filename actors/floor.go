@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/granary-dev/granary/internal/base/clusterversion"
 	"github.com/granary-dev/granary/persistence"
@@ -18,6 +19,12 @@ const (
 	// floorBytes of such snapshots may be uncommitted, plus as many as there are of other records. Events commit after
 	// them, so more would show in their latency.
 	floorBytes = 128 << 10
+
+	// maxPinned records bound the reads of a cold load, and pinnedSpan of journal time the delay of their expiry.
+	maxPinned  = 16
+	pinnedSpan = 24 * time.Hour
+	// pinOverhead is the key and the framing of a pinned record, in bytes.
+	pinOverhead = 160
 )
 
 var floorMark = []entry.Extension{{ID: entry.ExtensionFloor}}
@@ -27,6 +34,8 @@ var floorMark = []entry.Extension{{ID: entry.ExtensionFloor}}
 type ChangeManifest struct {
 	Term   uint64
 	Change entry.ManifestChange
+	// Cover has records that get a snapshot before the change, so that they can expire.
+	Cover []persistence.GrainSeq
 }
 
 // Truncate lets a replica delete its log up to an index. See [persistence.Index.Truncate].
@@ -48,6 +57,11 @@ func (s *Shard) changeManifest(now int64, in ChangeManifest, fx *Effects) {
 		return
 	}
 	if _, err := s.index.NextManifest(in.Change); err == nil {
+		for _, g := range in.Cover {
+			if a := s.uncovered(g); a != nil {
+				s.cover(a, fx)
+			}
+		}
 		s.floor.change = s.proposeAlone(now, entry.Record{Type: entry.Manifest, Payload: in.Change.Append(nil)}, fx)
 	}
 }
@@ -86,7 +100,10 @@ func (s *Shard) raiseFloor(now int64, fx *Effects) (err error) {
 	room := func() bool { return w.bytes <= floorBytes+max(s.pending-w.bytes, 0) && s.pending <= maxUncommitted }
 	for ; len(w.grains) > 0 && budget > 0 && room(); budget-- {
 		before := s.pending
-		if s.cover(w.grains[0], fx); s.pending > before {
+		if a := s.uncovered(w.grains[0]); a != nil && !s.cheaperToPin(a, w.grains[0].Bytes) {
+			s.cover(a, fx)
+		}
+		if s.pending > before {
 			w.bytes, w.covered = w.bytes+s.pending-before, s.last()
 		}
 		w.grains = w.grains[1:]
@@ -102,18 +119,32 @@ func (s *Shard) raiseFloor(now int64, fx *Effects) (err error) {
 	return nil
 }
 
-// cover snapshots a grain unless a snapshot covers its record by now. A failure is harmless, because the floor pins
-// the records of a grain without a snapshot.
-func (s *Shard) cover(g persistence.GrainSeq, fx *Effects) {
+// uncovered loads the grain of a record that no snapshot covers by now, and otherwise returns nil. A failure is
+// harmless, because the floor pins the records of a grain without a snapshot.
+func (s *Shard) uncovered(g persistence.GrainSeq) *activation {
 	kind, known := s.cfg.Catalog.Kind(g.Kind)
 	if !known || kind.OneEvent && g.Standalone || s.gave(g.Kind, []byte(g.Key)) {
-		return
+		return nil
 	}
 	a, err := s.activate(kind, g.Key)
 	if err != nil || a.snapshot.Seq >= g.Seq || a.seq < g.Seq { // a lower seq follows a deletion
-		return
+		return nil
 	}
-	if state, err := s.encode(kind, a.state); err == nil && s.replicable(len(state)) {
+	return a
+}
+
+// cheaperToPin reports whether a grain's records since its snapshot, at the given size each, take less than half the
+// space of a new one. An earlier version may have leaders that refuse to replay them.
+func (s *Shard) cheaperToPin(a *activation, recordSize int) bool {
+	if !a.kind.SmallUpdates || a.logic != a.kind.Version || s.small(a) {
+		return false
+	}
+	recent := a.since <= maxPinned && a.time-a.snapshot.Time < pinnedSpan.Microseconds()
+	return recent && int64(a.since*(recordSize+pinOverhead)) < a.encoded/2
+}
+
+func (s *Shard) cover(a *activation, fx *Effects) {
+	if state, err := s.encode(a.kind, a.state); err == nil && s.replicable(len(state)) {
 		s.room(fx)
 		s.appendSnapshot(a, state, floorMark...)
 	}

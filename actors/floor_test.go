@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"testing"
+	"time"
 
 	"google.golang.org/protobuf/types/known/typepb"
 
@@ -177,5 +178,57 @@ func TestResolvedDeadLetterBelowFloor(t *testing.T) {
 		if fmt.Sprint(l.Settled, " ", l.RetriedAs) != want || l.Record.Seq != seq {
 			t.Errorf("#%d: %+v, want %s: %s", seq, l, want, read.Why)
 		}
+	}
+}
+
+func TestFloorPinsSmallUpdatesOfLargeStates(t *testing.T) {
+	kind := cart(1)
+	kind.SmallUpdates, kind.SnapshotEvery = true, 0
+	for name, c := range map[string]struct {
+		size, updates int
+		idle          time.Duration
+		snapshots     uint64
+	}{
+		"small state":            {1000, 1, 0, 1},
+		"few updates":            {50_000, 16, 0, 0},
+		"many updates":           {50_000, 17, 0, 1},
+		"updates outweigh state": {3000, 10, 0, 1},
+		"old snapshot":           {50_000, 1, 25 * time.Hour, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t, kind, actors.Config{})
+			r.tell(actors.Folded, "a", fmt.Sprint("size ", c.size))
+			r.exhaustChecks()
+			r.mustDropLog()
+			r.w.now += c.idle.Microseconds()
+			before := r.shard.Stats.Snapshots
+			for range c.updates {
+				r.tell(actors.Folded, "filler0", "add 1") // the first two turns after a checkpoint get a digest
+				r.tell(actors.Folded, "filler1", "add 1")
+				r.tell(actors.Folded, "a", "add 1")
+				r.mustDropLog()
+			}
+			if got := r.shard.Stats.Snapshots - before - 2*uint64(c.updates); got != c.snapshots {
+				t.Errorf("%d snapshots, want %d", got, c.snapshots)
+			}
+			r.restart(kind)
+			r.wantCount("a", 0, uint64(c.updates))
+		})
+	}
+}
+
+func TestEvictedStateLoadsFromItsHead(t *testing.T) {
+	r := newRig(t, cart(1), actors.Config{})
+	r.tell(actors.Folded, "a", "add 3")
+	r.mustDropLog()
+	r.cfg.Pool = actors.NewPool(1)
+	r.restart(cart(1))
+	r.wantCount("a", 0, 3)
+	r.step(actors.Checkpoint{})
+	index, err := r.w.store.OpenIndex(1, 1)
+	r.must(err)
+	_, state, err := index.Load(persistence.AppendGrain(nil, "", "cart", "a"))
+	if err != nil || !state.Inline {
+		t.Fatalf("the head has no state: %v", err)
 	}
 }

@@ -26,8 +26,8 @@ type Definition struct {
 	IDWindow      time.Duration
 	// SnapshotLimit is the most records between snapshots. It equals SnapshotEvery if the kind sets that.
 	SnapshotLimit int
-	// IgnoreUnknownJSON and OneEvent as in [Kind].
-	IgnoreUnknownJSON, OneEvent bool
+	// IgnoreUnknownJSON, OneEvent and SmallUpdates as in [Kind].
+	IgnoreUnknownJSON, OneEvent, SmallUpdates bool
 
 	state   messageType
 	events  []*EventType

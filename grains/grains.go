@@ -64,6 +64,9 @@ type Kind[S proto.Message] struct {
 	// OneEvent says that most grains get a single event and are seldom read, such as a receipt. They leave memory once
 	// their records are committed. An only event stands in for a snapshot, so a maximum age does not remove it.
 	OneEvent bool
+	// SmallUpdates lets sealing keep a few small events of a large state instead of taking a snapshot. They are replayed
+	// without a state digest, so a handler that changes without a new version may go unnoticed.
+	SmallUpdates bool
 	// IDWindow is how long event ids are remembered, in journal time. 0 means [DefaultIDWindow].
 	IDWindow time.Duration
 	// Handlers, one for each type of event or query.
@@ -144,7 +147,7 @@ func (k Kind[S]) Define() (*Definition, error) {
 	d := &Definition{
 		Name: k.Name, Version: k.Version, Doc: k.Doc,
 		SnapshotEvery: k.SnapshotEvery, SnapshotLimit: k.SnapshotEvery, IDWindow: k.IDWindow, requires: k.Requires,
-		IgnoreUnknownJSON: k.IgnoreUnknownJSON, OneEvent: k.OneEvent,
+		IgnoreUnknownJSON: k.IgnoreUnknownJSON, OneEvent: k.OneEvent, SmallUpdates: k.SmallUpdates,
 		state: newMessageType(s.ProtoReflect().Type()),
 	}
 	if k.Serve != nil {

@@ -122,6 +122,8 @@ type GrainSeq struct {
 	Seq       uint64
 	// Standalone reports that the record is the grain's first and has a state digest, so it replays and checks itself.
 	Standalone bool
+	// Bytes is about the size of the grain's largest record in a floor step.
+	Bytes int
 }
 
 // grainCost is what each grain adds to the cost of a floor step, in bytes of log.
@@ -145,6 +147,7 @@ func (x *Index) NextFloor(limit uint64, maxBytes int) (to uint64, uncovered []Gr
 			if rec.Type.Numbered() && !rec.Stateless() {
 				_, digested := rec.StateDigest()
 				g.Seq, g.Standalone = rec.Seq, rec.Seq == 1 && digested
+				g.Bytes = max(g.Bytes, contentBytes(&rec))
 			}
 		}
 		if maxBytes -= r.Size(); maxBytes <= grainCost*len(last) {
@@ -158,6 +161,26 @@ func (x *Index) NextFloor(limit uint64, maxBytes int) (to uint64, uncovered []Gr
 	return end.Index, uncovered, err
 }
 
+func contentBytes(r *entry.Record) int {
+	n := len(r.Payload) + len(r.Value()) + len(r.Reply)
+	for i := range r.Effects {
+		n += len(r.Effects[i].Key) + len(r.Effects[i].Payload)
+	}
+	return n
+}
+
+// Uncovered drops the records that a stored snapshot covers. It is safe for concurrent use.
+func (s *Store) Uncovered(shard uint64, records []GrainSeq) ([]GrainSeq, error) {
+	snaps, err := s.db.NewIter(nil)
+	if err != nil {
+		return nil, err
+	}
+	defer snaps.Close()
+	return slices.DeleteFunc(records, func(g GrainSeq) bool {
+		return seekSnapshot(snaps, shard, AppendGrain(nil, "", g.Kind, g.Key), g.Seq)
+	}), nil
+}
+
 func (x *Index) uncovered(last map[string]*GrainSeq) (found []GrainSeq, err error) {
 	snaps, err := x.store.db.NewIter(nil)
 	if err != nil {
@@ -168,7 +191,7 @@ func (x *Index) uncovered(last map[string]*GrainSeq) (found []GrainSeq, err erro
 	for _, name := range slices.Sorted(maps.Keys(last)) {
 		g, recent := last[name], x.snapshots[name]
 		covered := len(recent) > 0 && recent[len(recent)-1].Seq >= g.Seq
-		if !covered && !x.seekSnapshot(snaps, []byte(name), g.Seq) { // an error only costs a snapshot
+		if !covered && !seekSnapshot(snaps, x.shard, []byte(name), g.Seq) { // an error only costs a snapshot
 			g.Kind, g.Key = CutGrain(name)
 			found = append(found, *g)
 		}

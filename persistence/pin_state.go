@@ -84,7 +84,7 @@ func (s *floorStep) chooseBase(snaps *pebble.Iterator, g *passedGrain) (base Sna
 		}
 		base = newer
 	}
-	for ok := x.seekSnapshot(snaps, g.name, 0); ok && base.Index <= s.to; ok = snaps.Next() {
+	for ok := seekSnapshot(snaps, x.shard, g.name, 0); ok && base.Index <= s.to; ok = snaps.Next() {
 		k, f := snaps.Key(), values{buf: snaps.Value()}
 		replace(SnapshotPointer{binary.BigEndian.Uint64(k[len(k)-8:]), f.uv(), uint32(f.uv()), int64(f.uv())})
 		if f.bad {
@@ -99,8 +99,8 @@ func (s *floorStep) chooseBase(snaps *pebble.Iterator, g *passedGrain) (base Sna
 }
 
 // seekSnapshot moves an iterator to a grain's first stored snapshot from a seq on, and reports whether there is one.
-func (x *Index) seekSnapshot(it *pebble.Iterator, grain []byte, seq uint64) bool {
-	it.SetBounds(snapKey(x.shard, grain, seq), snapKey(x.shard, grain, math.MaxUint64))
+func seekSnapshot(it *pebble.Iterator, shard uint64, grain []byte, seq uint64) bool {
+	it.SetBounds(snapKey(shard, grain, seq), snapKey(shard, grain, math.MaxUint64))
 	return it.First()
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/granary-dev/granary/internal/archive/layout"
 	"github.com/granary-dev/granary/internal/cluster/multiraft"
 	"github.com/granary-dev/granary/internal/segment"
+	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/entry"
 	peerv1 "github.com/granary-dev/granary/proto/granary/peer/v1"
 )
@@ -44,6 +45,7 @@ type slowness struct{ at, took int64 }
 
 // proposal is a manifest change whose segments are stored on this node.
 type proposal struct {
+	cover     []persistence.GrainSeq
 	change    entry.ManifestChange
 	committed func()
 	attempts  int
@@ -148,7 +150,7 @@ func (l *leader) commit(ctx context.Context) error {
 		}
 	}
 	p.postedAt = l.now()
-	l.cfg.Post(l.Shard, actors.ChangeManifest{Term: l.Term, Change: p.change})
+	l.cfg.Post(l.Shard, actors.ChangeManifest{Term: l.Term, Change: p.change, Cover: p.cover})
 	return nil
 }
 

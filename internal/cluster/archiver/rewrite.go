@@ -12,12 +12,15 @@ import (
 
 	"github.com/granary-dev/granary/internal/segment"
 	"github.com/granary-dev/granary/internal/storage/retention"
+	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
 const (
 	// erasureBatch bounds the pause in which a replica forgets completed erasures.
 	erasureBatch = 4096
+	// coverBatch bounds the pause in which a leader snapshots grains for their expiry.
+	coverBatch = 128
 	// openCost is what admission is charged for reading a segment's index.
 	openCost = 256 << 10
 )
@@ -37,6 +40,7 @@ type pass struct {
 	due                 []retention.Erasure
 	planned             bool
 	rewrites            []*retention.Rewrite
+	uncovered           []persistence.GrainSeq // a later pass expires them, once their snapshots are sealed
 }
 
 // maintain starts a pass when one is due, and takes its next step.
@@ -60,6 +64,11 @@ func (l *leader) maintain(ctx context.Context) error {
 		return nil
 	case l.ErasedIntact() < p.eraseThrough:
 		l.propose(l.DeferErasures(p.eraseThrough), func() {})
+		return nil
+	case len(p.uncovered) > 0:
+		n := min(coverBatch, len(p.uncovered))
+		l.propose(entry.ManifestChange{}, func() { p.uncovered = p.uncovered[n:] })
+		l.proposal.cover = p.uncovered[:n]
 		return nil
 	}
 	l.skipped, l.skippedKnown = p.lost, true
@@ -189,7 +198,13 @@ func (l *leader) plan(ctx context.Context, p *pass) (err error) {
 		return err
 	}
 	in.Pending = erasuresAfter(in.Pending, p.after)
+	var expired []persistence.GrainSeq
+	in.NeedsSnapshot = func(g persistence.GrainSeq) { expired = append(expired, g) }
 	p.rewrites, err = retention.Plan(ctx, in)
+	if err != nil {
+		return err
+	}
+	p.uncovered, err = l.cfg.Store.Uncovered(l.Shard, expired)
 	p.planned = err == nil
 	return err
 }

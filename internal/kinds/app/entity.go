@@ -17,7 +17,7 @@ import (
 const firstRecheck, lastRecheck = 2 * MaxAge, 10 * time.Minute
 
 var entity = grains.Kind[*pb.Entity]{
-	Name: EntityKind, Version: uint32(closedLoop),
+	Name: EntityKind, Version: uint32(closedLoop), SmallUpdates: true,
 	Doc:      "An entity of an app, with the key APP/ENTITY/KEY. See granary app.",
 	Streams:  []string{DecisionStream},
 	Handlers: closedLoop.handlers(),

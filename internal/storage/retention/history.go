@@ -97,6 +97,27 @@ func (p *plan) surveyGrains(ctx context.Context, r *segment.Reader) error {
 	return nil
 }
 
+// requestSnapshots reports the grains of kinds with small updates that get no base while they are idle.
+func (p *plan) requestSnapshots() {
+	if p.NeedsSnapshot == nil {
+		return
+	}
+	var names []string
+	for name, h := range p.histories {
+		kind, _ := persistence.CutGrain(name)
+		k, known := p.Catalog.Kind(kind)
+		superseded := p.kinds[kind].GetLatestPerKey() && h.base < h.last
+		if known && k.SmallUpdates && (superseded || p.awaitsBase[name]) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	for _, name := range names {
+		kind, key := persistence.CutGrain(name)
+		p.NeedsSnapshot(persistence.GrainSeq{Kind: kind, Key: key, Seq: p.histories[name].last})
+	}
+}
+
 // isOwnBase reports whether a grain's only record stands in for a snapshot, so that none will follow.
 func (p *plan) isOwnBase(kind string, h history) bool {
 	k, known := p.Catalog.Kind(kind)

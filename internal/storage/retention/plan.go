@@ -50,6 +50,8 @@ type Input struct {
 	// FirstHash and LastHash bound the grains that the shard owns; a LastHash of 0 means all. SplitIndex is the entry
 	// at which it was split off its parent, or 0.
 	FirstHash, LastHash, SplitIndex uint64
+	// NeedsSnapshot, if set, gets the expired records that stay because sealing may have skipped their snapshot.
+	NeedsSnapshot func(persistence.GrainSeq)
 }
 
 // plan is what a pass has learned from the segments. Grains are named as by [persistence.AppendGrain].
@@ -81,6 +83,7 @@ func Plan(ctx context.Context, in Input) ([]*Rewrite, error) {
 		return nil, err
 	}
 	p.expireTombstones()
+	p.requestSnapshots()
 	clear(p.awaitsBase)
 	var rewrites []*Rewrite
 	err := p.eachSegment(ctx, func(ctx context.Context, r *segment.Reader) error {
