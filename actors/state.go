@@ -16,8 +16,9 @@ import (
 const (
 	// tinyState is the size up to which measuring a state after every turn costs next to nothing.
 	tinyState = 256
-	// largeState is the size from which a state is reported, and measured after every turn.
+	// largeState is the size from which a state is reported, and measured at least every measureEvery turns.
 	largeState      = 1 << 20
+	measureEvery    = 16
 	defaultMaxState = 64 << 20
 	// maxSnapshot is the largest state that one Raft entry carries, and maxLegacySnapshot the largest that is safe to
 	// send to a node of the initial cluster version.
@@ -81,11 +82,12 @@ func (p *sampler) picks(a *activation, e *grains.EventType, now int64) bool {
 	return true
 }
 
-// sizeIsCurrent reports whether a state of medium size may go unmeasured after the present turn. Payloads only hint at
+// sizeIsCurrent reports whether a state far from the limit may go unmeasured after the present turn. Payloads only hint at
 // its growth: most states keep little of them.
 func (a *activation) sizeIsCurrent(limit int64) bool {
 	medium := a.encoded > tinyState && a.encoded+a.added < min(largeState, limit/2)
-	return medium && a.added < a.encoded/2 && !a.mayBeDue(a.since+1)
+	large := a.encoded >= largeState && a.encoded+a.added < limit/8 && a.seq%measureEvery != 0
+	return (medium || large) && a.added < a.encoded/2 && !a.mayBeDue(a.since+1)
 }
 
 // checkState examines the state after the successful turn in s.rec and may add its digest to that record. An error
