@@ -72,10 +72,11 @@ func holdsOf(c *grains.Served, s *pb.Entity) *holds {
 		h = &holds{}
 		c.Memory = h
 	}
-	unseen := min(uint64(len(s.Arrivals)), (c.Seq-h.seq)*arrivalBytes) // a record adds at most one
-	arrived, now := s.Arrivals[uint64(len(s.Arrivals))-unseen:], c.Now.UnixMicro()
+	listed, unseen := uint64(len(s.Arrivals)), (c.Seq-h.seq)*arrivalBytes // a record adds at most one
+	arrived, now := s.Arrivals[listed-min(listed, unseen):], c.Now.UnixMicro()
 	h.list = slices.DeleteFunc(h.list, func(held hold) bool {
-		return now >= held.until || held.started <= s.Forgotten || hasToken(arrived, held.token)
+		mayBeForgotten := unseen > listed && held.started <= s.Forgotten
+		return now >= held.until || mayBeForgotten || hasToken(arrived, held.token)
 	})
 	h.seq = c.Seq
 	return h

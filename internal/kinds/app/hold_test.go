@@ -93,6 +93,18 @@ func TestHoldOutlastedByManyUpdates(t *testing.T) {
 	}
 }
 
+func TestHoldSurvivesTheUpdatesThatReadsHaveSeen(t *testing.T) {
+	h := newHolder(t)
+	h.read(1, 0, 0)
+	for n := range int64(2 * maxArrivals) {
+		h.pass(time.Millisecond)
+		h.read(uint64(2+n), 0, 1+n)
+		h.update(uint64(2 + n))
+	}
+	h.update(1)
+	h.read(0, 0, 1+2*maxArrivals)
+}
+
 func TestDegradedDecisionUsesOnlyRecentValuesOfItsVersion(t *testing.T) {
 	const at, stamp = int64(1e15), 7
 	response, _ := (&pb.EvaluateResponse{At: at, Stamp: stamp, Values: plan.AppendValue([]byte{0}, int64(3))}).MarshalVT()
