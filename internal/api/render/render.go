@@ -42,7 +42,7 @@ func Record(
 		Seq: r.Seq, Position: answer.Position(position), Time: Time(r.Time), Type: r.Event, Id: string(r.ID),
 		Source:   r.Source,
 		Producer: r.Producer, ProducerSequence: r.Sequence, Cause: answer.Position(r.Cause), Hops: uint32(r.Hops),
-		Reminder: r.Timer, Reply: historyReply(r.Reply, format), Outcome: recordOutcome(r.Type),
+		Reminder: r.Timer, Reply: historyReply(decided.Reply(&r.Record), format), Outcome: recordOutcome(r.Type),
 		Reason: strings.ToValidUTF8(string(r.Reason), "?"), LogicVersion: r.Logic,
 		Value: turnValue(h.Kind, &r.Record, format),
 	}

@@ -6,6 +6,8 @@ import (
 	"bytes"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/anypb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/granary-dev/granary/persistence/entry"
@@ -16,7 +18,7 @@ import (
 // Stream has the decisions of all apps.
 const Stream = "app.decisions"
 
-const ownerKind = "granary.entity"
+const ownerKind, eventType = "granary.entity", "granary.entity.v1.Event"
 
 // Derived reports whether the message of an effect must be derived from its record.
 func Derived(r *entry.Record, e *entry.Effect) bool {
@@ -35,5 +37,20 @@ func Payload(r *entry.Record, e *entry.Effect) []byte {
 	app, _, _ := bytes.Cut(r.Key, []byte("/"))
 	data, _ := (&appv1.Decided{App: string(app), Event: event.Type, Json: event.Json,
 		Time: timestamppb.New(time.UnixMicro(routing.Time)), Decision: routing.Judgment.GetDecision()}).MarshalVT()
+	return data
+}
+
+// Reply returns the reply of any record as clients see it, in an Any. That of a decision is only in its turn's value.
+func Reply(r *entry.Record) []byte {
+	if len(r.Reply) > 0 || r.Kind != ownerKind || r.Type != entry.Input || r.Event != eventType {
+		return r.Reply
+	}
+	routing := &pb.Routing{}
+	_ = routing.UnmarshalVTUnsafe(r.Value()) // as in Payload
+	if routing.Judgment == nil {
+		return nil
+	}
+	reply, _ := anypb.New(&pb.Stored{Judgment: routing.Judgment})
+	data, _ := proto.Marshal(reply)
 	return data
 }
