@@ -104,7 +104,7 @@ func (w *worker) awaitLabels(ctx context.Context) error {
 	for range hops {
 		err := w.awaitProvisional(ctx, w.part.App, func(*pb.Event) bool { return true })
 		if err == nil {
-			err = w.awaitFetches(ctx, w.part.App)
+			err = w.awaitFetches(ctx, w.part.App, nil)
 		}
 		if err == nil {
 			err = w.AwaitDelivery(ctx, everything(w.allShards()...))

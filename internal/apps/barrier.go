@@ -120,7 +120,7 @@ func (b *Batch) awaitEntities(ctx context.Context, indexes []int) error {
 		marked, err = s.anyLabelled(ctx, b.caseKeys(indexes))
 	}
 	if err == nil && marked {
-		err = s.awaitMarks(ctx, b.app)
+		err = s.awaitMarks(ctx, b.app, b.reachedCases(indexes))
 	}
 	if err == nil && marked && b.history {
 		err = s.awaitFirstModels(ctx, b.app)
@@ -141,9 +141,24 @@ func (b *Batch) caseKeys(indexes []int) (keys []string) {
 	return keys
 }
 
+// reachedCases returns the cases of some events, and those to which they give labels.
+func (b *Batch) reachedCases(indexes []int) map[string]bool {
+	keys := map[string]bool{}
+	for _, key := range b.caseKeys(indexes) {
+		keys[key] = true
+	}
+	for _, source := range slices.Concat(b.routed.Gives, b.declared.Gives) {
+		for _, i := range indexes {
+			id, _ := source.Read(b.events[i].Message.(*pb.Event).Json, 0)
+			keys[plan.CaseKey(b.app, source.Event, id)] = true
+		}
+	}
+	return keys
+}
+
 // awaitMarks follows the marks that cases have sent to their owners, and on to the entities.
-func (s *Service) awaitMarks(ctx context.Context, name string) error {
-	if err := s.awaitFetches(ctx, name); err != nil {
+func (s *Service) awaitMarks(ctx context.Context, name string, cases map[string]bool) error {
+	if err := s.awaitFetches(ctx, name, cases); err != nil {
 		return err
 	}
 	if err := s.AwaitDelivery(ctx, everything(s.allShards()...)); err != nil {
@@ -188,9 +203,8 @@ func (s *Service) awaitProvisional(ctx context.Context, name string, selects fun
 	return s.awaitRechecks(ctx, owners)
 }
 
-// awaitFetches returns once the cases that are fetching their events now have them.
-func (s *Service) awaitFetches(ctx context.Context, name string) error {
-	var waiting map[string]bool
+// awaitFetches returns once some cases are no longer fetching their events. nil stands for all that are doing so now.
+func (s *Service) awaitFetches(ctx context.Context, name string, waiting map[string]bool) error {
 	return s.poll(ctx, func() (bool, error) {
 		pending, err := s.reminders(ctx, app.CaseKind, name)
 		if err != nil {
