@@ -14,7 +14,6 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/base/excerpt"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -105,8 +104,7 @@ func (s *Service) resolve(ctx context.Context, indexed *pb.Open) (*pb.Open, erro
 	if r == nil {
 		return nil, err
 	}
-	return app.Resolve(indexed, &grains.Record{Event: r.Event, Payload: r.Payload, Value: r.Value(),
-		Time: time.UnixMicro(r.Time)})
+	return app.ResolveStored(indexed, &r.Record)
 }
 
 func (a *App) errNoDecision(req *appv1.ExplainDecisionRequest, cases map[string]*pb.Case) error {

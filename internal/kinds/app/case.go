@@ -19,7 +19,7 @@ var cases = grains.Kind[*pb.Case]{
 	Requires: []*grains.Definition{review.Kind.MustDefine()},
 	Handlers: grains.Handlers[*pb.Case]{
 		grains.OnRead(openLookups, preselect, open), grains.On(label), grains.On(closeCase), grains.On(restoreCase),
-		grains.OnRead(fetchLookups, readFetched, fetched), grains.On(fetchDue),
+		grains.OnRead(fetchLookups, readFetched, fetched), grains.On(fetchDue), grains.On(keepCopy),
 	},
 }
 
@@ -129,7 +129,7 @@ func applyLabel(t *grains.Turn, s *pb.Case, v *pb.Verdict) {
 	if !v.Open || v.Latest == nil || v.Applied != nil && *v.Applied == v.Latest.Value {
 		return
 	} else if Indexed(s.Opened) {
-		startFetch(t, s)
+		awaitEvent(t, s, v)
 		return
 	}
 	countLabel(t, s.Opened, v)

@@ -115,7 +115,9 @@ func restoreCase(t *grains.Turn, s, e *pb.Case) error {
 	later := s.Verdicts
 	s.Opened, s.Verdicts, s.Repeats, s.Flag = e.Opened, e.Verdicts, e.Repeats, e.Flag
 	if Indexed(s.Opened) { // the deletion has ended its fetch
-		applyLabels(t, s)
+		for _, v := range s.Verdicts {
+			applyLabel(t, s, v)
+		}
 	}
 	for _, v := range later {
 		countMismatch(t, v.Label, -1)

@@ -6,6 +6,8 @@ import (
 
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/base/retry"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/persistence/entry"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
@@ -17,6 +19,9 @@ const (
 	fetchedFor   = 10 * time.Minute
 
 	firstFetch, lastFetch = 100 * time.Millisecond, time.Minute
+
+	// maxWaiting changes of each label bound the effects of the turn that applies them.
+	maxWaiting = 8
 )
 
 // Indexed reports whether an Open, which may be nil, has only the position of its event.
@@ -34,7 +39,17 @@ func Resolve(indexed *pb.Open, r *grains.Record) (*pb.Open, error) {
 		Judgment: routing.Judgment}, err
 }
 
-func startFetch(t *grains.Turn, s *pb.Case) {
+// ResolveStored is [Resolve] for a record of the journal.
+func ResolveStored(indexed *pb.Open, r *entry.Record) (*pb.Open, error) {
+	return Resolve(indexed, &grains.Record{Event: r.Event, Payload: r.Payload, Value: r.Value(),
+		Time: time.UnixMicro(r.Time)})
+}
+
+// awaitEvent queues each change of a label, because past reads and training sets see when it had which value.
+func awaitEvent(t *grains.Turn, s *pb.Case, v *pb.Verdict) {
+	if n := len(v.Waiting); n == 0 || v.Waiting[n-1].Value != v.Latest.Value {
+		v.Waiting = append(v.Waiting[max(0, n-maxWaiting+1):], v.Latest)
+	}
 	if s.FetchReminder == 0 {
 		sendFetch(t, s, 0)
 	}
@@ -42,7 +57,8 @@ func startFetch(t *grains.Turn, s *pb.Case) {
 
 // sendFetch sets the next reminder at once, so a case has one for as long as it waits.
 func sendFetch(t *grains.Turn, s *pb.Case, attempts uint32) {
-	t.Send(t.Grain().String(), &pb.Fetch{Owner: s.Opened.Owner, Seq: s.Opened.Seq})
+	age := max(0, t.Now().UnixMicro()-s.Opened.Arrived)
+	t.Send(t.Grain().String(), &pb.Fetch{Owner: s.Opened.Owner, Seq: s.Opened.Seq, Age: age})
 	s.FetchReminder = t.After(retry.Nth(int(attempts)+1, firstFetch, lastFetch), &pb.FetchDue{Attempts: attempts + 1})
 }
 
@@ -54,7 +70,8 @@ func fetchDue(t *grains.Turn, s *pb.Case, e *pb.FetchDue) error {
 }
 
 func fetchLookups(_ string, e *pb.Fetch) []grains.Lookup {
-	return []grains.Lookup{{Grain: entityRef(e.Owner), Seq: e.Seq, Timeout: fetchTimeout, MaxAge: fetchedFor,
+	maxAge := min(fetchedFor, time.Duration(e.Age)*time.Microsecond)
+	return []grains.Lookup{{Grain: entityRef(e.Owner), Seq: e.Seq, Timeout: fetchTimeout, MaxAge: maxAge,
 		IgnoreEventTime: true}}
 }
 
@@ -84,6 +101,32 @@ func fetched(t *grains.Turn, s *pb.Case, _ *pb.Fetch, result *pb.Fetched) error 
 	return nil
 }
 
+// keepCopy takes the event of an indexed case from a retention pass.
+func keepCopy(t *grains.Turn, s *pb.Case, e *pb.Fetched) error {
+	switch {
+	case t.Seq() == 1: // the case was deleted while the copy was on the way
+		t.Delete()
+	case Indexed(s.Opened) && s.Opened.Owner == e.Open.GetOwner() && s.Opened.Arrived == e.Open.GetArrived():
+		fill(t, s, e.Open)
+	}
+	return nil
+}
+
+// IndexedCase returns the key of the case that got only the position of an owner's record, and the event that it lacks.
+// The key is empty if there is no such case.
+func IndexedCase(r *entry.Record) (key string, _ *pb.Open, _ error) {
+	if r.Type != entry.Input || r.Event != EventType {
+		return "", nil, nil
+	}
+	routing := &pb.Routing{}
+	err := routing.UnmarshalVTUnsafe(r.Value())
+	if err != nil || !routing.Indexed {
+		return "", nil, err
+	}
+	open, err := ResolveStored(&pb.Open{Owner: string(r.Key), Arrived: r.Time}, r)
+	return plan.CaseKey(appRef(open.Owner).Key, open.Event.Type, routing.Id), open, err
+}
+
 // fill gives an indexed case its event, and applies the labels that have waited for it.
 func fill(t *grains.Turn, s *pb.Case, e *pb.Open) {
 	s.Opened.Event, s.Opened.Time, s.Opened.Judgment = e.Event, e.Time, e.Judgment
@@ -92,11 +135,12 @@ func fill(t *grains.Turn, s *pb.Case, e *pb.Open) {
 		t.Cancel(s.FetchReminder)
 		s.FetchReminder = 0
 	}
-	applyLabels(t, s)
-}
-
-func applyLabels(t *grains.Turn, s *pb.Case) {
 	for _, v := range s.Verdicts {
-		applyLabel(t, s, v)
+		latest := v.Latest
+		for _, change := range v.Waiting {
+			v.Latest = change
+			applyLabel(t, s, v)
+		}
+		v.Latest, v.Waiting = latest, nil
 	}
 }

@@ -1,6 +1,7 @@
 package app
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -84,5 +85,22 @@ func TestCasesKeepEventsThatAllGetLabels(t *testing.T) {
 	c.decideSale("1")
 	if got := c.saleCase("1"); Indexed(got.Opened) {
 		t.Errorf("got %v", got)
+	}
+}
+
+func TestFetchKeepsEachChangeOfALabel(t *testing.T) {
+	seriesAfter := func(unavailable ...string) string {
+		c := newIndexingCluster(t, decidingShop)
+		c.decideSale("1")
+		c.SetUnavailable(unavailable...)
+		for i, value := range []bool{true, true, false} {
+			c.labelSale("1", value, int(c.Now().Unix())+i)
+		}
+		c.SetUnavailable()
+		c.Advance(lastFetch)
+		return fmt.Sprint(c.entity("shop/till/t").Series)
+	}
+	if got, want := seriesAfter(EntityGrain("shop/card/a")), seriesAfter(); got != want {
+		t.Errorf("got %s, want %s", got, want)
 	}
 }

@@ -119,7 +119,9 @@ type Verdict struct {
 	// The value that has taken effect, if any.
 	Applied *bool `protobuf:"varint,5,opt,name=applied,proto3,oneof" json:"applied,omitempty"`
 	// The latest since with which the label was opened.
-	Since         int64 `protobuf:"varint,6,opt,name=since,proto3" json:"since,omitempty"`
+	Since int64 `protobuf:"varint,6,opt,name=since,proto3" json:"since,omitempty"`
+	// The changes of the value that wait for the case to fetch its event, in order.
+	Waiting       []*Label `protobuf:"bytes,7,rep,name=waiting,proto3" json:"waiting,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -194,6 +196,13 @@ func (x *Verdict) GetSince() int64 {
 		return x.Since
 	}
 	return 0
+}
+
+func (x *Verdict) GetWaiting() []*Label {
+	if x != nil {
+		return x.Waiting
+	}
+	return nil
 }
 
 // Open gives a case its event. It may be repeated with further labels.
@@ -329,7 +338,9 @@ type Fetch struct {
 	// The grain key of the owner.
 	Owner string `protobuf:"bytes,1,opt,name=owner,proto3" json:"owner,omitempty"`
 	// The seq of the event's record.
-	Seq           uint64 `protobuf:"varint,2,opt,name=seq,proto3" json:"seq,omitempty"`
+	Seq uint64 `protobuf:"varint,2,opt,name=seq,proto3" json:"seq,omitempty"`
+	// The age of the event, in microseconds. An older read may have seen a deleted owner with the same key.
+	Age           int64 `protobuf:"varint,3,opt,name=age,proto3" json:"age,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -374,6 +385,13 @@ func (x *Fetch) GetOwner() string {
 func (x *Fetch) GetSeq() uint64 {
 	if x != nil {
 		return x.Seq
+	}
+	return 0
+}
+
+func (x *Fetch) GetAge() int64 {
+	if x != nil {
+		return x.Age
 	}
 	return 0
 }
@@ -424,7 +442,8 @@ func (x *FetchDue) GetAttempts() uint32 {
 	return 0
 }
 
-// Fetched is the value of a Fetch. It is empty if the history could not be read.
+// Fetched is the value of a Fetch. It is empty if the history could not be read. A retention pass sends it
+// as an event, before it drops the record.
 type Fetched struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The event, as its record has it.
@@ -1239,14 +1258,15 @@ const file_granary_entity_v1_decision_proto_rawDesc = "" +
 	"\bverdicts\x18\x02 \x03(\v2\x1a.granary.entity.v1.VerdictR\bverdicts\x12\x18\n" +
 	"\arepeats\x18\x03 \x01(\rR\arepeats\x12+\n" +
 	"\x04flag\x18\x04 \x01(\v2\x17.granary.entity.v1.FlagR\x04flag\x12%\n" +
-	"\x0efetch_reminder\x18\x05 \x01(\x04R\rfetchReminder\"\xc0\x01\n" +
+	"\x0efetch_reminder\x18\x05 \x01(\x04R\rfetchReminder\"\xf4\x01\n" +
 	"\aVerdict\x12\x14\n" +
 	"\x05label\x18\x01 \x01(\aR\x05label\x120\n" +
 	"\x06latest\x18\x02 \x01(\v2\x18.granary.entity.v1.LabelR\x06latest\x12\x12\n" +
 	"\x04open\x18\x03 \x01(\bR\x04open\x12\x18\n" +
 	"\asampled\x18\x04 \x01(\bR\asampled\x12\x1d\n" +
 	"\aapplied\x18\x05 \x01(\bH\x00R\aapplied\x88\x01\x01\x12\x14\n" +
-	"\x05since\x18\x06 \x01(\x03R\x05sinceB\n" +
+	"\x05since\x18\x06 \x01(\x03R\x05since\x122\n" +
+	"\awaiting\x18\a \x03(\v2\x18.granary.entity.v1.LabelR\awaitingB\n" +
 	"\n" +
 	"\b_applied\"\xe5\x02\n" +
 	"\x04Open\x12.\n" +
@@ -1260,10 +1280,11 @@ const file_granary_entity_v1_decision_proto_rawDesc = "" +
 	"\x04flag\x18\b \x01(\v2\x17.granary.entity.v1.FlagR\x04flag\x12\x10\n" +
 	"\x03seq\x18\t \x01(\x04R\x03seq\x12 \n" +
 	"\vpreselected\x18\n" +
-	" \x01(\bR\vpreselected\"/\n" +
+	" \x01(\bR\vpreselected\"A\n" +
 	"\x05Fetch\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x10\n" +
-	"\x03seq\x18\x02 \x01(\x04R\x03seq\"&\n" +
+	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x10\n" +
+	"\x03age\x18\x03 \x01(\x03R\x03age\"&\n" +
 	"\bFetchDue\x12\x1a\n" +
 	"\battempts\x18\x01 \x01(\rR\battempts\"J\n" +
 	"\aFetched\x12+\n" +
@@ -1367,26 +1388,27 @@ var file_granary_entity_v1_decision_proto_depIdxs = []int32{
 	1,  // 1: granary.entity.v1.Case.verdicts:type_name -> granary.entity.v1.Verdict
 	18, // 2: granary.entity.v1.Case.flag:type_name -> granary.entity.v1.Flag
 	19, // 3: granary.entity.v1.Verdict.latest:type_name -> granary.entity.v1.Label
-	20, // 4: granary.entity.v1.Open.event:type_name -> granary.entity.v1.Event
-	21, // 5: granary.entity.v1.Open.judgment:type_name -> granary.entity.v1.Judgment
-	22, // 6: granary.entity.v1.Open.labels:type_name -> granary.entity.v1.Expected
-	18, // 7: granary.entity.v1.Open.flag:type_name -> granary.entity.v1.Flag
-	2,  // 8: granary.entity.v1.Fetched.open:type_name -> granary.entity.v1.Open
-	23, // 9: granary.entity.v1.Trainer.sample:type_name -> granary.fraud.v1.Trainer
-	9,  // 10: granary.entity.v1.Trainer.training:type_name -> granary.entity.v1.Training
-	24, // 11: granary.entity.v1.Trainer.fitting:type_name -> granary.entity.v1.Fitting
-	12, // 12: granary.entity.v1.Training.models:type_name -> granary.entity.v1.Model
-	25, // 13: granary.entity.v1.Offer.example:type_name -> granary.fraud.v1.Example
-	12, // 14: granary.entity.v1.Models.models:type_name -> granary.entity.v1.Model
-	26, // 15: granary.entity.v1.Models.sampler:type_name -> granary.fraud.v1.Sampler
-	27, // 16: granary.entity.v1.Model.trees:type_name -> granary.trees.v1.Ensemble
-	12, // 17: granary.entity.v1.SetModels.models:type_name -> granary.entity.v1.Model
-	15, // 18: granary.entity.v1.Lists.lists:type_name -> granary.entity.v1.ListedKeys
-	19, // [19:19] is the sub-list for method output_type
-	19, // [19:19] is the sub-list for method input_type
-	19, // [19:19] is the sub-list for extension type_name
-	19, // [19:19] is the sub-list for extension extendee
-	0,  // [0:19] is the sub-list for field type_name
+	19, // 4: granary.entity.v1.Verdict.waiting:type_name -> granary.entity.v1.Label
+	20, // 5: granary.entity.v1.Open.event:type_name -> granary.entity.v1.Event
+	21, // 6: granary.entity.v1.Open.judgment:type_name -> granary.entity.v1.Judgment
+	22, // 7: granary.entity.v1.Open.labels:type_name -> granary.entity.v1.Expected
+	18, // 8: granary.entity.v1.Open.flag:type_name -> granary.entity.v1.Flag
+	2,  // 9: granary.entity.v1.Fetched.open:type_name -> granary.entity.v1.Open
+	23, // 10: granary.entity.v1.Trainer.sample:type_name -> granary.fraud.v1.Trainer
+	9,  // 11: granary.entity.v1.Trainer.training:type_name -> granary.entity.v1.Training
+	24, // 12: granary.entity.v1.Trainer.fitting:type_name -> granary.entity.v1.Fitting
+	12, // 13: granary.entity.v1.Training.models:type_name -> granary.entity.v1.Model
+	25, // 14: granary.entity.v1.Offer.example:type_name -> granary.fraud.v1.Example
+	12, // 15: granary.entity.v1.Models.models:type_name -> granary.entity.v1.Model
+	26, // 16: granary.entity.v1.Models.sampler:type_name -> granary.fraud.v1.Sampler
+	27, // 17: granary.entity.v1.Model.trees:type_name -> granary.trees.v1.Ensemble
+	12, // 18: granary.entity.v1.SetModels.models:type_name -> granary.entity.v1.Model
+	15, // 19: granary.entity.v1.Lists.lists:type_name -> granary.entity.v1.ListedKeys
+	20, // [20:20] is the sub-list for method output_type
+	20, // [20:20] is the sub-list for method input_type
+	20, // [20:20] is the sub-list for extension type_name
+	20, // [20:20] is the sub-list for extension extendee
+	0,  // [0:20] is the sub-list for field type_name
 }
 
 func init() { file_granary_entity_v1_decision_proto_init() }
