@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"iter"
 	"slices"
 	"time"
 
@@ -13,7 +14,9 @@ import (
 	"github.com/granary-dev/granary/internal/cluster/archiver"
 	"github.com/granary-dev/granary/internal/cluster/expiry"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
+	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/storage/retention"
+	"github.com/granary-dev/granary/persistence/entry"
 )
 
 const (
@@ -45,6 +48,13 @@ func connectRetention(cfg *archiver.Config, b *broker.Broker, shards shardcall.C
 			return err
 		}
 		return errors.Join(cleaner.Sweep(ctx, shard), reviews.Service{Apps: cleaner.Service}.Expire(ctx, shard, p, now))
+	}
+	cfg.Preserve = func(ctx context.Context, shard uint64, r *retention.Rewrite) error {
+		ctx, cancel := context.WithTimeout(ctx, enforceTimeout)
+		defer cancel()
+		return r.Preserve(ctx, app.EntityKind, func(records iter.Seq[*entry.Record]) error {
+			return cleaner.CopyToCases(ctx, shard, records)
+		})
 	}
 	cfg.Forward = func(ctx context.Context, shard uint64, due []retention.Erasure) error {
 		ctx, cancel := context.WithTimeout(ctx, enforceTimeout)

@@ -67,15 +67,30 @@ func (b *Batch) judgment(ctx context.Context, index int) (*pb.Judgment, error) {
 	return stored.Judgment, err
 }
 
-// sealedJudgment reads the decision of a duplicate from its owner's history. It returns nil if that no longer has it.
+// sealedJudgment reads the decision of a duplicate from its owner's history, or else from its case.
 func (b *Batch) sealedJudgment(ctx context.Context, e actors.Event, seq uint64) (*pb.Judgment, error) {
 	r, err := b.originalRecord(ctx, e, seq)
-	if r == nil {
+	if err != nil {
 		return nil, err
+	} else if r == nil {
+		return b.copiedJudgment(ctx, e)
 	}
 	routing := &pb.Routing{}
 	err = routing.UnmarshalVT(r.Value())
 	return routing.Judgment, err
+}
+
+// copiedJudgment returns nil unless the event's case has a copy of it.
+func (b *Batch) copiedJudgment(ctx context.Context, e actors.Event) (*pb.Judgment, error) {
+	if e.Source != b.source { // the case has a generated id
+		return nil, nil
+	}
+	c := &pb.Case{}
+	err := b.service.Grains.Get(ctx, app.CaseGrain(plan.CaseKey(b.app, b.routed.Name, e.ID)), c)
+	if c.Opened.GetOwner() != e.Key || c.Opened.Event.GetJson() != e.Message.(*pb.Event).Json {
+		return nil, err
+	}
+	return c.Opened.Judgment, err
 }
 
 // incomplete returns the indexes of the new events whose decisions had an incomplete value.

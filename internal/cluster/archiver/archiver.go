@@ -96,6 +96,8 @@ type Config struct {
 	Messaging func(
 		ctx context.Context, shard uint64, p retention.Policies, now int64,
 	) (retention.Policies, map[string]retention.Filter, error)
+	// Preserve, if set, precedes each rewrite. See [retention.Rewrite.Preserve].
+	Preserve func(ctx context.Context, shard uint64, r *retention.Rewrite) error
 	// Topics returns the topics whose messages the grains, named as "kind/key", hold. It may be nil.
 	Topics func(ctx context.Context, grains []string) []string
 }

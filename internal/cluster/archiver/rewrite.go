@@ -221,6 +221,15 @@ var errUnchanged = errors.New("the rewrite changes nothing")
 // rewrite proposes the first rewrite of a pass. Later ones depend on it.
 func (l *leader) rewrite(ctx context.Context, p *pass) error {
 	r, next := p.rewrites[0], func() { p.rewrites = p.rewrites[1:] }
+	if l.cfg.Preserve != nil {
+		err := l.cfg.Preserve(ctx, l.Shard, r)
+		if err != nil && p.compaction != 0 {
+			p.planned = false // a compaction must apply every policy
+			return err
+		} else if err != nil && ctx.Err() == nil {
+			l.cfg.Logger.Warn("cannot expire superseded records in this pass", "shard", l.Shard, "error", err)
+		}
+	}
 	info, err := l.write(ctx, func(w *segment.Writer) error {
 		src, err := l.open(ctx, r.Segment)
 		if err != nil {

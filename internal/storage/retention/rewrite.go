@@ -1,6 +1,12 @@
 package retention
 
 import (
+	"context"
+	"errors"
+	"iter"
+	"maps"
+	"slices"
+
 	"github.com/granary-dev/granary/internal/kinds/app/decided"
 	"github.com/granary-dev/granary/internal/segment"
 	"github.com/granary-dev/granary/persistence"
@@ -18,6 +24,36 @@ type Rewrite struct {
 
 func (p *plan) newRewrite(s segment.Info) *Rewrite {
 	return &Rewrite{Segment: s, plan: p, marks: map[string]uint64{}}
+}
+
+// Preserve calls save with the segment's records of a kind that only keeps its latest ones, except those that are too
+// old anyway. Each is valid until the next. After an error, no further record of the kind expires in this pass.
+func (w *Rewrite) Preserve(ctx context.Context, kind string, save func(iter.Seq[*entry.Record]) error) error {
+	p, policy := w.plan, w.plan.kinds[kind]
+	if !policy.GetLatestPerKey() || p.aged(policy, w.Segment) {
+		return nil
+	}
+	src, err := p.Open(ctx, w.Segment)
+	if err == nil && slices.Contains(src.Kinds(), kind) {
+		failed := save(func(yield func(*entry.Record) bool) {
+			err = eachRecord(ctx, src, 0, func(index uint64, r *entry.Record) bool {
+				return r.Kind != kind || p.agedAt(policy, w.Segment, index) || yield(r)
+			})
+		})
+		err = errors.Join(err, failed)
+	}
+	if err != nil {
+		p.spare(kind)
+	}
+	return err
+}
+
+func (p *plan) spare(kind string) {
+	delete(p.kinds, kind)
+	maps.DeleteFunc(p.histories, func(grain string, _ history) bool {
+		of, _ := persistence.CutGrain(grain)
+		return of == kind
+	})
 }
 
 // Edit decides about one record, for [segment.Rewrite].
