@@ -15,6 +15,9 @@ import (
 // maxWaitAll bounds the sends that wait for all entities, because they poll throughout an outage.
 const maxWaitAll = 4
 
+// One send in burstEvery comes with burstSends more, so that several decisions read one entity at once.
+const burstEvery, burstSends = 30, 6
+
 // appWorkload sends events and labels to an app, changes its versions and reads its features. It runs if the catalog
 // has the kinds of apps.
 type appWorkload struct {
@@ -26,6 +29,8 @@ type appWorkload struct {
 	// writers counts the operator and the unfinished sends, and waiting those with wait_all.
 	writers, waiting int
 	drained          bool
+	// leaderChanges is the world's count when the last send ended.
+	leaderChanges int
 }
 
 // appHost runs the app service for one life of a node.
@@ -96,22 +101,39 @@ func (a *appWorkload) retry(what string, f func(*appHost) error) {
 func (a *appWorkload) run() {
 	w := a.world
 	a.apply(a.firstVersion())
-	a.writers++
-	a.spawn(a.operate)
+	if !a.faultless() {
+		a.startWriter(a.operate)
+	}
 	a.spawn(a.supervise)
 	a.spawn(a.watch)
-	for ; w.now < w.o.Virtual; a.sleep(100 * time.Millisecond) {
-		a.writers++
-		if a.spawn(a.send); w.chance(0.4) {
-			a.writers++
-			a.spawn(a.label)
+	for i := 1; w.now < w.o.Virtual; i++ {
+		a.startWriter(a.send)
+		if i%burstEvery == 0 {
+			for range burstSends {
+				a.startWriter(a.send)
+			}
 		}
+		if w.chance(0.4) {
+			a.startWriter(a.label)
+		}
+		a.sleep(100 * time.Millisecond)
 	}
 	a.await(func() bool { return a.writers == 0 })
+	a.leaderChanges = w.report.LeaderChanges
 	for a.load().Pending != nil {
 		a.sleep(time.Second)
 	}
 	a.drained = true
+}
+
+func (a *appWorkload) faultless() bool { return *a.world.o.Faults == Faults{} }
+
+func (a *appWorkload) startWriter(write func()) {
+	a.writers++
+	a.spawn(func() {
+		write()
+		a.writers--
+	})
 }
 
 func (a *appWorkload) load() (state *apps.App) {
@@ -148,7 +170,6 @@ func (a *appWorkload) operate() {
 		}
 		a.apply(a.nextVersion(w.rnd))
 	}
-	a.writers--
 }
 
 // hideApp cuts one node off from the leader of the app's grain, for long enough that its copy outlives a fence.
@@ -169,6 +190,7 @@ func (a *appWorkload) send() {
 	events := a.newEvents(w.rnd)
 	for _, e := range events {
 		req.Event, req.Events = eventName(e.kind), append(req.Events, e.json())
+		e.leaderChanges = w.report.LeaderChanges
 	}
 	if req.WaitAll {
 		a.waiting++
@@ -192,7 +214,6 @@ func (a *appWorkload) send() {
 		}
 		a.sleep(time.Second)
 	}
-	a.writers--
 }
 
 // supervise starts workers on random nodes, without regard to those on other nodes.

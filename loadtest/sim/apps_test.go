@@ -10,7 +10,7 @@ import (
 )
 
 // TestAppWorkload runs an app's events, decisions, labels, versions and backfills through the faults. Every eighth seed
-// has one node.
+// has one node, and every eighth from the third has no faults.
 func TestAppWorkload(t *testing.T) {
 	catalog, err := grains.NewCatalog(slices.Concat(binaries()[0].Kinds(), app.Kinds())...)
 	if err != nil {
@@ -22,7 +22,8 @@ func TestAppWorkload(t *testing.T) {
 		// Any change to the code changes what a seed does, so seeds run until they have met every case.
 		least, missing = 3, []string{"provisional event with a stale copy", "backfill across a split",
 			"crash during a backfill", "workers overlap", "samples stalled", "repeated event", "decision by a recheck",
-			"label withdrawn", "label of a stopped event"}
+			"label withdrawn", "label of a stopped event", "decision with a call", "held event counted",
+			"undisturbed pair", "indexed case", "case fetched", "fetch without a result"}
 		for i := range all {
 			all[i] = run{uint64(i + 1), 3}
 		}
@@ -36,8 +37,11 @@ func TestAppWorkload(t *testing.T) {
 		if o.Verify != nil {
 			o.Verify = func(disk *Disk, dir string) error { return verifyDisk(catalog, disk, dir) }
 		}
-		if s.seed%8 == 0 {
+		switch s.seed % 8 {
+		case 0:
 			o.Nodes = 1
+		case 3:
+			o.Faults, o.Virtual = &Faults{}, 8*time.Second
 		}
 		r := Run(t, o)
 		if err := r.Problem(again("TestAppWorkload", s)); err != nil {
@@ -53,6 +57,7 @@ func TestAppWorkload(t *testing.T) {
 			faults[fault] += n
 		}
 		missing = slices.DeleteFunc(missing, func(name string) bool { return faults[name] > 0 })
+		t.Logf("after seed %d, these cases are missing: %q", s.seed, missing)
 	}
 	if t.Log(faults); len(missing) > 0 {
 		t.Errorf("no seed met these cases: %q", missing)

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -43,7 +44,6 @@ func (a *appWorkload) label() {
 		})
 		a.sleep(time.Second)
 	}
-	a.writers--
 }
 
 func noteDecisions(events []*appEvent, decisions []*appv1.Decision) error {
@@ -65,6 +65,8 @@ type journaledEvent struct {
 	// first, settled and decided are the seqs of its Event, of its last routing, and of its judgment.
 	first, settled, decided     uint64
 	judgments, published, cases []*appv1.Decision
+	// committed is the position of its Event among the records of all shards.
+	committed int
 }
 
 // readDecisions also marks the events and labels that are stored without an acknowledgement.
@@ -77,7 +79,7 @@ func (a *appWorkload) readDecisions() ([]journaledEvent, error) {
 	}
 	var opens []opened
 	records := map[string]*grains.Record{} // by owner and seq
-	for _, r := range a.world.journal.records {
+	for position, r := range a.world.journal.records {
 		recheck, routing, open := &pb.Recheck{Event: &pb.Event{}}, &pb.Routing{}, &pb.Open{}
 		var err error
 		switch {
@@ -90,6 +92,13 @@ func (a *appWorkload) readDecisions() ([]journaledEvent, error) {
 				return nil, err
 			}
 			opens = append(opens, opened{open, string(r.Sender.Key)})
+			continue
+		case r.Event == string(proto.MessageName(&pb.Fetch{})):
+			if len(r.Value()) > 0 {
+				a.world.count("case fetched")
+			} else {
+				a.world.count("fetch without a result")
+			}
 			continue
 		case r.Event == app.EventType:
 			records[fmt.Sprint(string(r.Key), " ", r.Seq)] = &grains.Record{Event: r.Event, Payload: r.Payload,
@@ -114,6 +123,7 @@ func (a *appWorkload) readDecisions() ([]journaledEvent, error) {
 		default:
 			sent := a.sent[gjson.Get(e.Json, "number").Int()]
 			sent.stored = true
+			of(e.Json).committed = cmp.Or(of(e.Json).committed, position)
 			sent.stopped = sent.stopped || routing.Judgment.GetDecision().GetStopped()
 			if err := a.noteRouting(of(e.Json), r, routing); err != nil {
 				return nil, err
@@ -122,6 +132,7 @@ func (a *appWorkload) readDecisions() ([]journaledEvent, error) {
 	}
 	for _, o := range opens {
 		if app.Indexed(o.Open) {
+			a.world.count("indexed case")
 			o.Open, _ = app.Resolve(o.Open, records[fmt.Sprint(o.sender, " ", o.Seq)])
 		}
 		if o.Open == nil {
@@ -142,6 +153,9 @@ func (a *appWorkload) noteRouting(j *journaledEvent, r *journaled, routing *pb.R
 	if j.settled = r.Seq; routing.Judgment != nil {
 		j.decided, j.judgments = r.Seq, append(j.judgments, routing.Judgment.Decision)
 	}
+	if routing.Token != 0 {
+		a.world.count("decision with a call")
+	}
 	for _, effect := range r.Effects {
 		if message := (&appv1.Decided{}); effect.Stream == app.DecisionStream {
 			if err := message.UnmarshalVT(decided.Payload(&r.Record, &effect)); err != nil {
@@ -157,9 +171,8 @@ func (a *appWorkload) noteRouting(j *journaledEvent, r *journaled, routing *pb.R
 func (a *appWorkload) checkDecisions() bool {
 	all, err := a.readDecisions()
 	for i := 0; err == nil && i < len(all); i++ {
-		if err = all[i].check(a.sent[i]); err == nil {
-			err = a.checkOwnFeatures(a.sent[i], all)
-		}
+		e := a.sent[i]
+		err = cmp.Or(all[i].check(e), a.checkOwnFeatures(e, all), a.checkOtherFeatures(e, all))
 		if err != nil {
 			err = fmt.Errorf("event %d: %w", i, err)
 		}
@@ -198,17 +211,14 @@ func (l *ledger) checkOwnFeatures(e *appEvent, all []journaledEvent) error {
 		if !ok || name == rateFeature {
 			continue
 		}
-		f, counts := l.feature(name), map[int]int{}
-		for _, v := range e.decision.Row.Values[i].GetListValue().GetValues() {
-			counts[int(v.GetIntValue())]++
-		}
+		f, counts := l.feature(name), countListed(e.decision.Row.Values[i])
 		// A node with an old copy of the app still decides with a removed feature, which gets no more events.
 		has := func(v appVersion) bool { return slices.Contains(v.features, f) }
 		since := l.versions[slices.IndexFunc(l.versions, has):]
 		removed := slices.ContainsFunc(since, func(v appVersion) bool { return !has(v) })
 		for _, other := range l.byKey[owner][e.key(owner)] {
 			j, least, most := all[other.number], 0, 0
-			if other != e && other.kind == f.kind && other.number%f.skip != 0 && j.first != 0 && j.first < own.decided {
+			if other != e && f.takes(other) && j.first != 0 && j.first < own.decided {
 				if most = 1; j.settled < own.first && !removed {
 					least = 1
 				}
@@ -219,6 +229,50 @@ func (l *ledger) checkOwnFeatures(e *appEvent, all []journaledEvent) error {
 		}
 	}
 	return nil
+}
+
+// checkOtherFeatures checks that no other entity gave a decision its own event, or any event twice. Of two undisturbed
+// decisions, exactly one must count the other.
+func (a *appWorkload) checkOtherFeatures(e *appEvent, all []journaledEvent) error {
+	for i, column := range e.decision.GetFeatures() {
+		entity, name, _ := strings.Cut(column, ".")
+		if entity == appEntities[0] || name == rateFeature {
+			continue
+		}
+		f, counts := a.feature(name), countListed(e.decision.Row.Values[i])
+		// A degraded decision has the values of another one, which may have counted this event while it was held.
+		degraded := slices.Contains(e.decision.Unavailable, entity)
+		for _, other := range a.byKey[entity][e.key(entity)] {
+			if other == e && !degraded || !f.takes(other) {
+				continue
+			}
+			n := counts[other.number]
+			delete(counts, other.number)
+			if n > 1 {
+				return fmt.Errorf("its decision saw event %d %d times in %s", other.number, n, name)
+			}
+			if n == 1 && all[other.number].committed > all[e.number].committed {
+				a.world.count("held event counted")
+			}
+			if !f.takes(e) || !a.undisturbed(e) || !a.undisturbed(other) {
+				continue
+			}
+			a.world.count("undisturbed pair")
+			n += countListed(other.decision.Row.Values[i])[e.number]
+			if n != 1 {
+				return fmt.Errorf("it and event %d count each other %d times in %s, want once", other.number, n, name)
+			}
+		}
+		if len(counts) > 0 {
+			return fmt.Errorf("its decision saw itself or foreign events in %s: %v", name, counts)
+		}
+	}
+	return nil
+}
+
+// undisturbed reports whether no leader can have forgotten an event. Leaders also move without faults, for balance.
+func (a *appWorkload) undisturbed(e *appEvent) bool {
+	return a.faultless() && e.leaderChanges == a.leaderChanges && e.decision != nil && len(e.decision.Unavailable) == 0
 }
 
 // checkRate compares a final read with the latest stored label of each stored event. A stopped one needs a label.

@@ -48,6 +48,8 @@ type appEvent struct {
 	visible time.Duration
 	// decision is the first that a node returned.
 	decision *appv1.Decision
+	// leaderChanges is the world's count when it was first sent.
+	leaderChanges int
 }
 
 // appFeature takes the events of one kind, except for multiples of a number that no other feature has.
@@ -82,6 +84,8 @@ func describe(events []*appEvent) string {
 	return fmt.Sprintf("%s %d to %d", eventName(events[0].kind), events[0].number, events[len(events)-1].number)
 }
 
+func (f appFeature) takes(e *appEvent) bool { return e.kind == f.kind && e.number%f.skip != 0 }
+
 // String returns the feature's name.
 func (f appFeature) String() string {
 	return fmt.Sprintf("%s_%s_%d", f.entity, eventName(f.kind), f.skip)
@@ -89,6 +93,14 @@ func (f appFeature) String() string {
 
 // String lists the version's features.
 func (v appVersion) String() string { return fmt.Sprint(v.features) }
+
+// decideSource has the outcome skip for the sake of indexed cases. In so short a run, the trainer samples every event
+// that is not stopped, and every decline gets a review.
+const decideSource = `  %s:
+    rules: [{name: indexed, when: number %% 7 < 2, then: skip}, {name: some, when: number %% %d == 0, then: decline}]
+    allowed: skip
+    stops: [skip, decline]
+`
 
 func (v appVersion) source() string {
 	source := "app: " + appName + "\nevents:\n"
@@ -109,8 +121,7 @@ func (v appVersion) source() string {
 	}
 	source += "labels: {bad: {of: e0, otherwise: false}}\nmodels: {own: {learn: bad}}\ndecide:\n"
 	for kind := range v.kinds {
-		source += fmt.Sprintf("  %s: {rules: [{name: some, when: number %% %d == 0, then: decline}]}\n", eventName(kind),
-			len(v.features))
+		source += fmt.Sprintf(decideSource, eventName(kind), len(v.features))
 	}
 	return source
 }
@@ -171,6 +182,15 @@ func (l *ledger) feature(name string) appFeature {
 	return l.features[slices.IndexFunc(l.features, func(f appFeature) bool { return f.String() == name })]
 }
 
+// countListed returns how often a feature lists each event.
+func countListed(list *appv1.Value) map[int]int {
+	counts := map[int]int{}
+	for _, v := range list.GetListValue().GetValues() {
+		counts[int(v.GetIntValue())]++
+	}
+	return counts
+}
+
 // checkRead checks the features of a key, from a read that began at start.
 func (l *ledger) checkRead(entity, key string, res *appv1.GetFeaturesResponse, start time.Duration) error {
 	row := res.Rows[0]
@@ -185,18 +205,15 @@ func (l *ledger) checkRead(entity, key string, res *appv1.GetFeaturesResponse, s
 			continue
 		}
 		f := l.feature(name)
-		counts, due := map[int]int{}, start
+		counts, due := countListed(row.Values[i]), start
 		for _, v := range l.versions {
 			// A node with an old copy of the app still serves a removed feature, which gets no more events.
 			if v.follows >= res.Version && !slices.Contains(v.features, f) {
 				due = min(due, v.applied)
 			}
 		}
-		for _, v := range row.Values[i].GetListValue().GetValues() {
-			counts[int(v.GetIntValue())]++
-		}
 		for _, e := range l.byKey[entity][key] {
-			if e.kind != f.kind || e.number%f.skip == 0 {
+			if !f.takes(e) {
 				continue
 			}
 			if problem := l.checkCount(e, counts[e.number], due); problem != "" {
