@@ -51,6 +51,9 @@ type Options struct {
 	Nodes int
 	// Log is told what happens; it may be nil.
 	Log func(format string, args ...any)
+
+	// workload, if set, starts more clients in each round of a cluster. finish stops them and checks their results.
+	workload func(context.Context, *fleet) (finish func() error)
 }
 
 // Report is what a run did.

@@ -49,6 +49,12 @@ func theSeed() uint64 {
 // TestChaos: whatever befalls the process and its disk, what clients saw is what is there.
 func TestChaos(t *testing.T) {
 	o := Options{Binary: build(t), Dir: t.TempDir(), Seed: theSeed(), For: *lasts, Round: *length, Nodes: *nodes}
+	o.workload = func(ctx context.Context, f *fleet) func() error {
+		applyApp(t, f, paymentsApp)
+		p := &payer{fleet: f}
+		p.start(ctx, 300*time.Millisecond)
+		return func() error { return p.finish(ctx, t) }
+	}
 	switch {
 	case *only != "":
 		o.Faults = strings.Split(*only, ",")

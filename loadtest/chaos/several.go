@@ -70,6 +70,12 @@ func (r *severalRound) run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	finishWorkload := func() error { return nil }
+	if r.o.workload != nil {
+		finishWorkload = r.o.workload(ctx, r.fleet)
+	}
 	working, stop := context.WithCancel(ctx)
 	defer stop()
 	worked := make(chan error, 1)
@@ -83,6 +89,12 @@ func (r *severalRound) run(ctx context.Context) (err error) {
 	stop()
 	if err := errors.Join(trouble, <-worked); err != nil {
 		return err
+	}
+	if len(r.report.Violations) == 0 { // its clients need a healthy cluster to finish
+		err = finishWorkload()
+		if err != nil {
+			r.violated("%v", err)
+		}
 	}
 	return r.finish(ctx, clients)
 }
