@@ -82,8 +82,8 @@ func (p *sampler) picks(a *activation, e *grains.EventType, now int64) bool {
 	return true
 }
 
-// sizeIsCurrent reports whether a state far from the limit may go unmeasured after the present turn. Payloads only hint at
-// its growth: most states keep little of them.
+// sizeIsCurrent reports whether a state far from the limit may go unmeasured after the present turn. Payloads only hint
+// at its growth: most states keep little of them.
 func (a *activation) sizeIsCurrent(limit int64) bool {
 	medium := a.encoded > tinyState && a.encoded+a.added < min(largeState, limit/2)
 	large := a.encoded >= largeState && a.encoded+a.added < limit/8 && a.seq%measureEvery != 0
