@@ -122,6 +122,9 @@ func (s *Shard) serveOne(call servedCall) (response []byte, ok bool) {
 // Repeats reports whether a batch's event would be answered as a duplicate or a conflict, without a turn.
 func (s *Shard) Repeats(now int64, b *Batch, i int) bool {
 	e := &b.Events[i]
+	if s.gave(e.Kind.Name, []byte(e.Key)) { // only its new shard knows whether it is stored
+		return true
+	}
 	if b.Link != nil {
 		p, err := s.producer(b.Link.Producer)
 		return err == nil && e.Sequence <= p.Watermark
