@@ -94,12 +94,13 @@ func (a *checkout) send(n *fleet.Node, event string, events ...string) (decision
 	return decisions
 }
 
-// awaitModel waits until the model is trained.
+// awaitModel waits for a model that scores a fraud well above its rule's threshold, because similar payments vary.
 func (a *checkout) awaitModel(n *fleet.Node) {
 	a.t.Helper()
 	testkit.SucceedsSoon(a.t, func() error {
 		decision := a.preview(n)
-		return expect(decision["rule"] == "learnt", "not a decision of the learnt model: %v", decision)
+		score, _ := decision["scores"].([]any)[0].(object)["value"].(float64)
+		return expect(decision["rule"] == "learnt" && score > 0.4, "not a decision of the learnt model: %v", decision)
 	})
 }
 

@@ -34,6 +34,6 @@ decide:
   payment:
     entity: card
     rules:
-      - {name: learnt, when: own > 0.5, then: decline}
+      - {name: learnt, when: own > 0.2, then: decline}
       - {name: imported, when: theirs > 0.5, then: review}
       - {name: spree, when: card.spent_1h + cents > 5000, then: review, shadow: true}
