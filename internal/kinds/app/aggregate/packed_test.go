@@ -53,9 +53,10 @@ func TestPackingChangesNothing(t *testing.T) {
 				}
 			}
 			var next []byte
-			if n == 3 {
+			switch n {
+			case 3:
 				next = encoded(layout)
-			} else if n == 440 {
+			case 440:
 				next = encoded(&pb.Layout{Revision: 2, LastSeries: 3, Shapes: layout.Shapes[1:]})
 			}
 			aggregate.Change(small, true, next, b.Update.GetSamples(), nil)
