@@ -119,7 +119,7 @@ func (s *Shard) serveOne(call servedCall) (response []byte, ok bool) {
 	return response, err == nil
 }
 
-// Repeats reports whether a batch's event would be answered as a duplicate or a conflict, without a turn.
+// Repeats reports whether a batch's event would be answered as a duplicate, a conflict or moved, without a turn.
 func (s *Shard) Repeats(now int64, b *Batch, i int) bool {
 	e := &b.Events[i]
 	if s.gave(e.Kind.Name, []byte(e.Key)) { // only its new shard knows whether it is stored

@@ -198,6 +198,9 @@ func (v ownerVersion) combined(t *grains.Turn, s *pb.Entity, e *pb.Combined, lay
 		return grains.Reject("only a combiner may send this event")
 	}
 	v.add(t, s, layout.Layout, nil, e.Series)
+	if v >= closedLoop {
+		forgetArrivals(s, t.Now().UnixMicro())
+	}
 	countRate(t, s, e.Updates, staysHot)
 	return nil
 }

@@ -41,6 +41,9 @@ func noteArrival(s *pb.Entity, token uint64, now int64) {
 	s.Arrivals = binary.LittleEndian.AppendUint64(kept, uint64(now))
 }
 
+// forgetArrivals ends all holds. Combined updates have no tokens, and may include the retry of a held event.
+func forgetArrivals(s *pb.Entity, now int64) { s.Arrivals, s.Forgotten = nil, now }
+
 func hasToken(arrivals []byte, token uint64) bool {
 	for ; len(arrivals) > 0; arrivals = arrivals[arrivalBytes:] {
 		if binary.LittleEndian.Uint64(arrivals) == token {

@@ -93,6 +93,17 @@ func TestHoldOutlastedByManyUpdates(t *testing.T) {
 	}
 }
 
+func TestCombinedUpdatesEndHolds(t *testing.T) {
+	h := newHolder(t)
+	h.read(1, 0, 0)
+	h.pass(time.Second)
+	aggregate.Change(h.state, true, nil, h.samples(h.served.Now), nil) // the retry of 1, after the key turned hot
+	forgetArrivals(h.state, h.served.Now.UnixMicro())
+	h.served.Seq++
+	h.update(2)
+	h.read(3, 0, 2)
+}
+
 func TestHoldSurvivesTheUpdatesThatReadsHaveSeen(t *testing.T) {
 	h := newHolder(t)
 	h.read(1, 0, 0)
