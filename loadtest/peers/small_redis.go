@@ -161,7 +161,7 @@ func (s *smallRedis) read(ctx context.Context, keys []uint32) (totals []total, _
 
 func (s *smallRedis) decided(ctx context.Context) (n int64, _ error) {
 	ids := s.client.Scan(ctx, 0, "p*", 10_000).Iterator() // it repeats keys only while the table shrinks
-	for ids.Next(ctx) {
+	for range ids.Vals(ctx) {
 		n++
 	}
 	return n, ids.Err()
