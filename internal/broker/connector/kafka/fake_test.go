@@ -65,7 +65,7 @@ func newFakeLog(t *testing.T) *fakeLog {
 	cluster.Control(func(req kmsg.Request) (kmsg.Response, error, bool) {
 		cluster.KeepControl()
 		if fetch, ok := req.(*kmsg.FetchRequest); ok && fetch.MaxWaitMillis > 0 {
-			cluster.SleepControl(func() { time.Sleep(20 * time.Millisecond) })
+			time.Sleep(20 * time.Millisecond) // SleepControl has a data race
 		}
 		res := l.serve(req)
 		return res, nil, res != nil

@@ -94,9 +94,10 @@ func TestTopicIDs(t *testing.T) {
 				})
 			}
 			step(0, 0, "a", "b")
-			step(1, 2, "c")                     // the upgrade
-			step(0, 3, "d")                     // a broker that is not yet upgraded
-			step(2, 0, "a", "b", "c", "d", "e") // recreated with the same records
+			step(1, 2, "c")                // the upgrade
+			step(0, 3, "d")                // a broker that is not yet upgraded
+			step(2, 0, "a", "b", "c", "d") // recreated with the same records
+			step(2, 4, "e")                // only now: a fetch without an id cannot tell the topics apart
 			if !running {
 				step(0, 5, "f")
 			}
