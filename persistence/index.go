@@ -76,6 +76,7 @@ type Index struct {
 	replies   map[string]replyAt // by the end of their keys
 	filters   map[uint64]*filter // by bucket; a bucket without one is empty
 	learn     uint64             // the bucket whose ids are to be learned next
+	dropped   int64              // buckets below this one are deleted; each further range deletion would slow reads
 	inbox     map[uint64]Mark
 	inboxNew  map[uint64]bool
 	producers map[string]*producerSlot
@@ -491,7 +492,8 @@ func (x *Index) Checkpoint(outbox uint64, idsBefore int64) error {
 	if x.descent.divided {
 		put(b.Set(key(x.shard, keyDescent), x.descent.append(v[:0]), nil))
 	}
-	if oldest := idsBefore / bucketMicros; oldest > 0 {
+	if oldest := idsBefore / bucketMicros; oldest > x.dropped {
+		x.dropped = oldest
 		put(b.DeleteRange(idKey(nil, x.shard, 0, 0), idKey(nil, x.shard, uint64(oldest), 0), nil))
 		put(b.DeleteRange(replyKey(nil, x.shard, 0), replyKey(nil, x.shard, uint64(oldest)), nil))
 		maps.DeleteFunc(x.filters, func(bucket uint64, _ *filter) bool { return bucket < uint64(oldest) })

@@ -283,6 +283,9 @@ const (
 // level0Compacts is twice the number of sublevels of level 0 that make a compaction begin.
 const level0Compacts = 6
 
+// baseMemtables is the largest size of the level below L0, in memtables.
+const baseMemtables = 2
+
 func pebbleOptions(o Options, cache *pebble.Cache, lock *pebble.Lock, found *damageFound) *pebble.Options {
 	p := &pebble.Options{
 		FS: o.FS, Lock: lock, Cache: cache,
@@ -294,9 +297,8 @@ func pebbleOptions(o Options, cache *pebble.Cache, lock *pebble.Lock, found *dam
 		// grain is looked for in each sublevel. This is between the two (docs/adr/0007).
 		L0CompactionThreshold: level0Compacts,
 		L0StopWritesThreshold: math.MaxInt32, // see throttlingFS
-		// A journal only grows at its end, so that its tables overlap none: what goes straight to the last level is not
-		// written again (docs/adr/0010).
-		LBaseMaxBytes: 2 << 30,
+		// Each compaction of L0 rewrites all random keys of the base level, so the two should be of similar size.
+		LBaseMaxBytes: baseMemtables * int64(o.GatherBytes),
 		Logger:        logger{o.Logger, o.Fatal},
 	}
 	for i := range p.Levels {

@@ -37,10 +37,15 @@ func (fs *throttlingFS) Create(name string, category vfs.DiskWriteCategory) (vfs
 		time.Sleep(stallPoll)
 	}
 	f, err := fs.FS.Create(name, category)
-	if err != nil || category != compactionCategory {
-		return f, err
+	switch {
+	case err != nil:
+		return nil, err
+	case category == compactionCategory:
+		return &compactionFile{File: newTableFile(f), fs: fs}, nil
+	case category == flushCategory:
+		return newTableFile(f), nil
 	}
-	return &compactionFile{File: f, fs: fs}, nil
+	return f, nil
 }
 
 func (fs *throttlingFS) stalled() bool {
