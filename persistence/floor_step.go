@@ -5,6 +5,8 @@ import (
 	"math"
 	"slices"
 
+	"github.com/cockroachdb/pebble/v2"
+
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
@@ -17,6 +19,7 @@ type floorStep struct {
 	grains    map[string]*passedGrain
 	producers map[string]*Producer
 	receipts  map[string][]byte // of the current entry, by key
+	states    *pebble.Iterator  // over the stored states, during pinStates
 
 	entries     map[uint64][]byte
 	directories map[uint64]*entry.Directory

@@ -1,6 +1,7 @@
 package persistence
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -36,7 +37,7 @@ func (g *passedGrain) note(index uint64, r *entry.Record) {
 	}
 }
 
-// pinStates replaces what earlier steps pinned of the grains' states. It goes in key order, so that two iterators
+// pinStates replaces what earlier steps pinned of the grains' states. It goes in key order, so that three iterators
 // serve all grains.
 func (s *floorStep) pinStates() error {
 	snaps, err := s.x.store.db.NewIter(nil)
@@ -49,6 +50,13 @@ func (s *floorStep) pinStates() error {
 		return err
 	}
 	defer pins.Close()
+	prefix := key(s.x.shard, keyState)
+	s.states, err = s.x.store.db.NewIter(&pebble.IterOptions{LowerBound: prefix, UpperBound: successor(prefix)})
+	if err != nil {
+		return err
+	}
+	defer s.states.Close()
+	s.states.First()
 	maps.DeleteFunc(s.grains, func(name string, g *passedGrain) bool {
 		next := s.x.covered[name]
 		return len(g.entries) == 0 || next.Index > s.to && next.Seq > g.last.Seq
@@ -136,8 +144,13 @@ func (s *floorStep) pinFrom(base SnapshotPointer, g *passedGrain) error {
 // does not stay behind when the grain's later states are small enough for its head.
 func (s *floorStep) dropStoredState(g *passedGrain, upto uint64) {
 	k := append(key(s.x.shard, keyState), g.name...)
-	v, _ := s.x.store.getFront(k, binary.MaxVarintLen64) // it is only a cache
-	if seq, n := binary.Uvarint(v); n > 0 && seq <= upto {
+	if s.states.Valid() && bytes.Compare(s.states.Key(), k) < 0 { // few grains have such a key, so most need no seek
+		s.states.SeekGE(k)
+	}
+	if !s.states.Valid() || !bytes.Equal(s.states.Key(), k) { // an error is harmless, because the key is a cache
+		return
+	}
+	if seq, n := binary.Uvarint(s.states.Value()); n > 0 && seq <= upto {
 		s.x.remove(k)
 	}
 }
