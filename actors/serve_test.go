@@ -76,6 +76,19 @@ func TestServeAfterASplit(t *testing.T) {
 	}
 }
 
+func TestMovedEventRepeats(t *testing.T) {
+	r := newRig(t, servingCart(), actors.Config{})
+	b := &actors.Batch{Events: []actors.Event{r.event("a", command("add 1"))}}
+	b.Events[0].ID = "1"
+	if r.shard.Repeats(r.w.now, b, 0) {
+		t.Error("a new event would make no calls")
+	}
+	r.must(r.shard.Step(r.w.now, actors.Split{Shard: 2, Middle: 1, Last: math.MaxUint64}, &actors.Effects{}))
+	if !r.shard.Repeats(r.w.now, b, 0) {
+		t.Error("an event that the new shard may have stored would make calls")
+	}
+}
+
 func FuzzServe(f *testing.F) {
 	f.Add(serveRead("a x", "b y").Call.Request)
 	f.Add([]byte{9, 1})
