@@ -240,10 +240,8 @@ func (a *appWorkload) checkOtherFeatures(e *appEvent, all []journaledEvent) erro
 			continue
 		}
 		f, counts := a.feature(name), countListed(e.decision.Row.Values[i])
-		// A degraded decision has the values of another one, which may have counted this event while it was held.
-		degraded := slices.Contains(e.decision.Unavailable, entity)
 		for _, other := range a.byKey[entity][e.key(entity)] {
-			if other == e && !degraded || !f.takes(other) {
+			if other == e || !f.takes(other) {
 				continue
 			}
 			n := counts[other.number]

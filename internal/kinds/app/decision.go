@@ -196,7 +196,7 @@ func (r *router) readFeatures(t *plan.Target, token uint64, into columns) (degra
 		if t.StaleMicros == 0 {
 			r.routing.Token, r.holders = token, append(r.holders, key)
 		}
-		into.fromResponse(response, stampOf(r.plan, r.stored.Event.Name), r.stored.Time)
+		into.fromResponse(response, stampOf(r.plan, r.stored.Event.Name), token, r.stored.Time)
 		return response.Degraded
 	}
 	other := grains.Copy[*pb.Entity]{State: r.owner}

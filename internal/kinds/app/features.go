@@ -60,7 +60,8 @@ func serveFeatures(c *grains.Served, s *pb.Entity, request []byte) ([]byte, erro
 	}
 	holds := holdsOf(c, s)
 	held, latest, repeated := holds.before(req.Token)
-	res := &pb.EvaluateResponse{At: req.At, Stamp: req.Stamp, Values: make([]byte, 0, 10*len(req.Queries))}
+	res := &pb.EvaluateResponse{At: req.At, Stamp: req.Stamp,
+		Values: make([]byte, 0, 10*len(req.Queries)+tokenBytes*len(held))}
 	if req.At == noTime { // the present is after all that the entity knows, whatever the nodes' clocks say
 		res.At = max(req.Started, latest, c.Time.UnixMicro())
 	}
@@ -70,6 +71,7 @@ func serveFeatures(c *grains.Served, s *pb.Entity, request []byte) ([]byte, erro
 			res.Values = plan.AppendValue(append(res.Values, byte(precision)), value)
 		}
 	})
+	res.Values = appendTokens(res.Values, holds.list[:len(held)])
 	if !repeated {
 		holds.add(s, req, c.Now)
 	}
@@ -102,19 +104,28 @@ func (c columns) fromCopy(other grains.Copy[*pb.Entity], queries []*pb.Query, at
 	})
 }
 
-func (c columns) fromResponse(fetched grains.Fetched, stamp uint64, at int64) {
+func (c columns) fromResponse(fetched grains.Fetched, stamp, token uint64, at int64) {
 	res := &pb.EvaluateResponse{}
 	err := res.UnmarshalVTUnsafe(fetched.Response)
 	distant := max(at-res.At, res.At-at) > lastValuesFor.Microseconds()
 	if err != nil || res.Stamp != stamp || fetched.Degraded && distant {
 		res.Values = nil
 	}
-	for i, data := 0, res.Values; i < len(c.values); i++ {
+	counted := c.decode(res.Values)
+	if listsToken(counted, tokenBytes, token) { // the values are borrowed, and count an earlier attempt of this event
+		c.decode(nil)
+	}
+}
+
+// decode sets all columns, and returns the tokens that follow the values.
+func (c columns) decode(data []byte) (tokens []byte) {
+	for i := range c.values {
 		if len(data) == 0 {
-			c.precisions[i] = aggregate.Incomplete
+			c.values[i], c.precisions[i] = nil, aggregate.Incomplete
 			continue
 		}
 		c.precisions[i] = aggregate.Precision(data[0])
 		c.values[i], data = plan.ConsumeValue(data[1:])
 	}
+	return data
 }

@@ -21,7 +21,7 @@ const (
 	// maxHolds bounds the work of one read, and maxArrivals the size of a state.
 	maxHolds, maxArrivals = 1024, 256
 
-	arrivalBytes = 16
+	tokenBytes, arrivalBytes = 8, 16
 )
 
 // noteArrival lists the token of an update.
@@ -44,9 +44,12 @@ func noteArrival(s *pb.Entity, token uint64, now int64) {
 // forgetArrivals ends all holds. Combined updates have no tokens, and may include the retry of a held event.
 func forgetArrivals(s *pb.Entity, now int64) { s.Arrivals, s.Forgotten = nil, now }
 
-func hasToken(arrivals []byte, token uint64) bool {
-	for ; len(arrivals) > 0; arrivals = arrivals[arrivalBytes:] {
-		if binary.LittleEndian.Uint64(arrivals) == token {
+func hasToken(arrivals []byte, token uint64) bool { return listsToken(arrivals, arrivalBytes, token) }
+
+// listsToken searches items of a fixed size that start with a token.
+func listsToken(items []byte, size int, token uint64) bool {
+	for ; len(items) >= size; items = items[size:] {
+		if binary.LittleEndian.Uint64(items) == token {
 			return true
 		}
 	}
@@ -59,6 +62,13 @@ type hold struct {
 	// started is a journal time of the owner, and until one of the entity.
 	started, until int64
 	samples        []byte
+}
+
+func appendTokens(data []byte, list []hold) []byte {
+	for _, held := range list {
+		data = binary.LittleEndian.AppendUint64(data, held.token)
+	}
+	return data
 }
 
 // holds is what a leader remembers of one entity.

@@ -30,7 +30,7 @@ func (h *holder) samples(at time.Time) []byte {
 }
 
 // read checks the count that an event sees, whose read has started some time ago.
-func (h *holder) read(token uint64, ago time.Duration, want int64) {
+func (h *holder) read(token uint64, ago time.Duration, want int64) (response []byte) {
 	h.t.Helper()
 	started := h.served.Now.Add(-ago)
 	request, _ := (&pb.EvaluateRequest{At: noTime, Started: started.UnixMicro(), Token: token, Samples: h.samples(started),
@@ -43,6 +43,7 @@ func (h *holder) read(token uint64, ago time.Duration, want int64) {
 	if got, _ := plan.ConsumeValue(res.Values[1:]); got != want {
 		h.t.Errorf("event %d counts %v, want %d", token, got, want)
 	}
+	return response
 }
 
 func (h *holder) update(token uint64) {
@@ -116,6 +117,20 @@ func TestHoldSurvivesTheUpdatesThatReadsHaveSeen(t *testing.T) {
 	h.read(0, 0, 1+2*maxArrivals)
 }
 
+func TestDegradedRetryDoesNotCountItself(t *testing.T) {
+	h := newHolder(t)
+	h.read(1, 0, 0)
+	h.read(2, 0, 1)
+	borrowed := grains.Fetched{Response: h.read(3, 0, 2), Degraded: true}
+	for token, want := range map[uint64]any{1: nil, 2: nil, 3: int64(2), 4: int64(2)} {
+		c := columns{make([]any, 1), make([]aggregate.Precision, 1)}
+		c.fromResponse(borrowed, 0, token, h.served.Now.UnixMicro())
+		if c.values[0] != want || (c.precisions[0] == aggregate.Incomplete) != (want == nil) {
+			t.Errorf("event %d: got %v, want %v", token, c, want)
+		}
+	}
+}
+
 func TestDegradedDecisionUsesOnlyRecentValuesOfItsVersion(t *testing.T) {
 	const at, stamp = int64(1e15), 7
 	response, _ := (&pb.EvaluateResponse{At: at, Stamp: stamp, Values: plan.AppendValue([]byte{0}, int64(3))}).MarshalVT()
@@ -125,7 +140,7 @@ func TestDegradedDecisionUsesOnlyRecentValuesOfItsVersion(t *testing.T) {
 		want  any
 	}{{stamp, time.Second, int64(3)}, {stamp, time.Hour, nil}, {stamp + 1, 0, nil}} {
 		c := columns{make([]any, 1), make([]aggregate.Precision, 1)}
-		c.fromResponse(grains.Fetched{Response: response, Degraded: true}, test.stamp, at+test.later.Microseconds())
+		c.fromResponse(grains.Fetched{Response: response, Degraded: true}, test.stamp, 1, at+test.later.Microseconds())
 		if c.values[0] != test.want || (c.precisions[0] == aggregate.Incomplete) != (test.want == nil) {
 			t.Errorf("%+v: got %v", test, c)
 		}

@@ -1896,7 +1896,7 @@ func (x *EvaluateRequest) GetStamp() uint64 {
 // EvaluateResponse is the response to an EvaluateRequest.
 type EvaluateResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// For each query, a byte with the precision, and the value as package plan encodes it.
+	// For each query, a precision byte and the value as package plan encodes it. Then the counted holds' fixed64 tokens.
 	Values []byte `protobuf:"bytes,1,opt,name=values,proto3" json:"values,omitempty"`
 	// The end of the windows.
 	At int64 `protobuf:"fixed64,2,opt,name=at,proto3" json:"at,omitempty"`
