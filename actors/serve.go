@@ -11,14 +11,27 @@ import (
 
 // ServeMethod is the [Call] that runs [grains.Kind.Serve] for several grains of a shard. Its request is made with
 // [AppendServed], and its response is read with [ConsumeServed]. It is answered at once, without waiting for a commit
-// or confirming leadership. The response may end early.
+// or confirming leadership. The response may end early. The calls of a deposed leader fail.
 const ServeMethod = "granary.lookup.v1/Serve"
 
 // maxServedBytes is the size after which a response ends.
 const maxServedBytes = 1 << 20
 
+// Caller is the shard leader that makes a call.
+type Caller struct{ Shard, Term uint64 }
+
+// Caller identifies this leader in its calls.
+func (s *Shard) Caller() Caller { return Caller{s.cfg.Shard, s.term} }
+
+// deposed reports whether a caller is known to have a successor. Its [Shard.Repeats] misses the successor's events.
+func (s *Shard) deposed(c Caller) bool {
+	return s.cfg.LeaderTerm != nil && c.Term < s.cfg.LeaderTerm(c.Shard)
+}
+
 // AppendServed adds the call of one grain to a request.
-func AppendServed(data []byte, grain grains.Ref, request []byte) []byte {
+func AppendServed(data []byte, from Caller, grain grains.Ref, request []byte) []byte {
+	data = protowire.AppendVarint(data, from.Shard)
+	data = protowire.AppendVarint(data, from.Term)
 	data = protowire.AppendString(data, grain.Kind)
 	data = protowire.AppendString(data, grain.Key)
 	return protowire.AppendBytes(data, request)
@@ -35,19 +48,30 @@ func ConsumeServed(data []byte) (response, rest []byte) {
 	return result[1:], data[n:]
 }
 
-type servedCall struct{ kind, key, request []byte }
+type servedCall struct {
+	from               Caller
+	kind, key, request []byte
+}
 
 func decodeServed(data []byte) (calls []servedCall, _ error) {
 	for len(data) > 0 {
+		var from [2]uint64
+		for i := range from {
+			number, n := protowire.ConsumeVarint(data)
+			if n < 0 {
+				return nil, protowire.ParseError(n)
+			}
+			from[i], data = number, data[n:]
+		}
 		var fields [3][]byte
 		for i := range fields {
 			field, n := protowire.ConsumeBytes(data)
 			if n < 0 {
-				return nil, failf(LogicMissing, "the leader cannot decode the calls: %w", protowire.ParseError(n))
+				return nil, protowire.ParseError(n)
 			}
 			fields[i], data = field, data[n:]
 		}
-		calls = append(calls, servedCall{fields[0], fields[1], fields[2]})
+		calls = append(calls, servedCall{Caller{from[0], from[1]}, fields[0], fields[1], fields[2]})
 	}
 	return calls, nil
 }
@@ -81,7 +105,7 @@ func (m *memories) put(a *activation, memory any) {
 func (s *Shard) serve(c *Call) error {
 	calls, err := decodeServed(c.Request)
 	if err != nil {
-		return err
+		return failf(LogicMissing, "the leader cannot decode the calls: %w", err)
 	}
 	for _, call := range calls {
 		if s.gave(string(call.kind), call.key) {
@@ -104,7 +128,7 @@ func (s *Shard) serve(c *Call) error {
 
 func (s *Shard) serveOne(call servedCall) (response []byte, ok bool) {
 	kind, ok := s.cfg.Catalog.Kind(string(call.kind))
-	if !ok {
+	if !ok || s.deposed(call.from) {
 		return nil, false
 	}
 	a, err := s.activate(kind, string(call.key))

@@ -25,11 +25,13 @@ func servingCart() grains.Kind[*probev1.Reply] {
 	return kind
 }
 
+var servedCaller = actors.Caller{Shard: 3, Term: 7}
+
 func serveRead(calls ...string) *actors.Read {
 	c := &actors.Call{Method: actors.ServeMethod}
 	for _, call := range calls {
 		key, request, _ := strings.Cut(call, " ")
-		c.Request = actors.AppendServed(c.Request, grains.Ref{Kind: "cart", Key: key}, []byte(request))
+		c.Request = actors.AppendServed(c.Request, servedCaller, grains.Ref{Kind: "cart", Key: key}, []byte(request))
 	}
 	return &actors.Read{Call: c}
 }
@@ -63,6 +65,16 @@ func TestServedMemory(t *testing.T) {
 		r.step(actors.Tick{})
 	}
 	r.wantServed("0:,0:", "a ", "b ")
+}
+
+func TestDeposedLeaderIsNotServed(t *testing.T) {
+	terms := map[uint64]uint64{}
+	r := newRig(t, servingCart(), actors.Config{LeaderTerm: func(shard uint64) uint64 { return terms[shard] }})
+	r.wantServed("0:", "a x") // the node has not learned of the caller's election yet
+	terms[servedCaller.Shard] = servedCaller.Term + 1
+	r.wantServed("", "a y")
+	terms[servedCaller.Shard] = servedCaller.Term
+	r.wantServed("0:x", "a z") // the refused call left nothing in memory
 }
 
 func TestServeAfterASplit(t *testing.T) {

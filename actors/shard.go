@@ -56,6 +56,8 @@ type Config struct {
 	Catalog *grains.Catalog
 	// ClusterVersion returns the version that every member supports; nil means the latest.
 	ClusterVersion func() uint32
+	// LeaderTerm returns the term of a shard's latest known leader, or 0. It may be nil.
+	LeaderTerm func(shard uint64) uint64
 	// MaxStateBytes is the largest encoded state that a grain may grow to; 64 MiB by default.
 	MaxStateBytes int64
 	// Index is the derived state of the shard, open at its last checkpoint.

@@ -141,8 +141,8 @@ func (p *payer) pay(ctx context.Context) error {
 	return err
 }
 
-// countsTwice considers only payments whose arrival their shop still remembers. A paused leader that was deposed can
-// have an older one held again.
+// countsTwice considers only payments whose arrival their shop still remembers. A deposed leader can have an older one
+// held again, if the shop's node has missed the election too.
 func (p *payer) countsTwice(d *appv1.Decision) bool {
 	seen := map[int64]bool{}
 	for _, v := range d.Row.Values[slices.Index(d.Features, "shop.latest")].GetListValue().GetValues() {

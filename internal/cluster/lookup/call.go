@@ -31,6 +31,7 @@ type lane struct {
 
 type call struct {
 	wait
+	from actors.Caller
 	data []byte
 }
 
@@ -88,7 +89,7 @@ func (r *Reader) acquireCall(req *request, n *need, now time.Duration) *lane {
 		r.Degraded.Add(1)
 		return l
 	}
-	c := &call{wait: wait{request: req, part: n.part(), deadline: now + timeout}, data: n.request}
+	c := &call{wait: wait{request: req, part: n.part(), deadline: now + timeout}, from: n.caller, data: n.request}
 	l.queued = append(l.queued, c)
 	req.await(&c.wait)
 	return l
@@ -113,7 +114,8 @@ func (l *lane) next(now time.Duration) *parcel {
 	p := &parcel{lane: l, started: now, call: actors.Call{Method: actors.ServeMethod}}
 	n := 0
 	for ; n < min(len(l.queued), maxParcelCalls) && len(p.call.Request) < maxParcelBytes; n++ {
-		p.call.Request = actors.AppendServed(p.call.Request, l.queued[n].part.Grain, l.queued[n].data)
+		c := l.queued[n]
+		p.call.Request = actors.AppendServed(p.call.Request, c.from, c.part.Grain, c.data)
 	}
 	p.calls = slices.Clone(l.queued[:n])
 	l.queued, l.newest = slices.Delete(l.queued, 0, n), p

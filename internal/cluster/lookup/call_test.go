@@ -36,6 +36,11 @@ func (r *rig) serve(limit int) string {
 	read := r.takeOldest()
 	var requests []string
 	for data := read.Call.Request; len(data) > 0; limit-- {
+		from := actors.Caller{Shard: uint64(data[0]), Term: uint64(data[1])}
+		if from != r.Caller() {
+			r.t.Errorf("the call is from %+v", from)
+		}
+		data = data[2:]
 		var field []byte
 		for range 3 {
 			var n int

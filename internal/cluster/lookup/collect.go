@@ -18,6 +18,7 @@ type Shard interface {
 	Repeats(now int64, b *actors.Batch, event int) bool
 	Running(*grains.Definition) *grains.Definition
 	JournalTime(now int64) int64
+	Caller() actors.Caller
 }
 
 // need merges an input's lookups of one grain: the strictest of each setting, and the newest event time.
@@ -26,6 +27,7 @@ type need struct {
 	eventTime int64         // Unix microseconds
 	notBefore time.Duration // the earliest start of a read that serves it
 	request   []byte        // of its call, if it makes one
+	caller    actors.Caller
 }
 
 func (n *need) key() cacheKey { return cacheKey{grain: n.Grain, seq: n.Seq, stale: n.Stale} }
@@ -52,6 +54,7 @@ const (
 type origin struct {
 	eventTime, arrived int64 // Unix microseconds
 	calls              callPolicy
+	caller             actors.Caller
 }
 
 // chain is a lookup with a Then, and its event.
@@ -101,8 +104,10 @@ func reads(e *grains.EventType) bool { return e.ValueType() != "" }
 // collect sets the needs of an input, and returns the sends that it decoded for that.
 func (c *collector) collect(now int64, input any, shard Shard) (decoded []actors.Decoded) {
 	c.reset(input)
-	arrived := shard.JournalTime(now)
-	from := func(h handler, eventTime int64) origin { return origin{cmp.Or(eventTime/1000, now), arrived, h.calls} }
+	arrived, caller := shard.JournalTime(now), shard.Caller()
+	from := func(h handler, eventTime int64) origin {
+		return origin{cmp.Or(eventTime/1000, now), arrived, h.calls, caller}
+	}
 	switch in := input.(type) {
 	case *actors.Batch:
 		for i := range in.Events {
@@ -228,7 +233,7 @@ func (c *collector) add(lookups []grains.Lookup, key string, event proto.Message
 
 // needOf returns false for a call that must not be made.
 func (c *collector) needOf(l grains.Lookup, o origin) (need, bool) {
-	n := need{Lookup: l, eventTime: o.eventTime}
+	n := need{Lookup: l, eventTime: o.eventTime, caller: o.caller}
 	n.Timeout = min(l.Timeout, grains.MaxLookupTimeout)
 	if n.Timeout <= 0 {
 		n.Timeout = c.timeout

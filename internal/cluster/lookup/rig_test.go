@@ -95,6 +95,8 @@ func (r *rig) Running(kind *grains.Definition) *grains.Definition { return kind.
 
 func (r *rig) JournalTime(now int64) int64 { return now }
 
+func (r *rig) Caller() actors.Caller { return actors.Caller{Shard: 3, Term: 7} }
+
 func of(key string, maxAge time.Duration) grains.Lookup {
 	return grains.Lookup{Grain: grains.Ref{Kind: "k", Key: key}, MaxAge: maxAge}
 }

@@ -20,6 +20,11 @@ func (s lookupShards) Read(shard uint64, r *actors.Read) error {
 	return router.Read(shard, r)
 }
 
+func (s *Set) leaderTerm(shard uint64) uint64 {
+	_, term, _ := s.cfg.Directory.LeaderTerm(shard)
+	return term
+}
+
 func (r *Replica) leading() bool { return r.machine != nil && r.machine.Leading() }
 
 // stepOrPark steps an input that may run turns, unless it has to wait for other grains.

@@ -43,6 +43,7 @@ func newLeader(t *testing.T) *leader {
 	kind := mirror.Kind
 	kind.Handlers = append(slices.Clone(kind.Handlers), // stands for a turn that the watchdog abandons
 		grains.On(func(*grains.Turn, *probev1.Probe, *probev1.Forget) error { runtime.Goexit(); return nil }))
+	kind.Serve = func(_ *grains.Served, _ *probev1.Probe, request []byte) ([]byte, error) { return request, nil }
 	l, system := &leader{t: t, kind: kind.MustDefine()}, actorsystem.New()
 	catalog, err := grains.NewCatalog(l.kind)
 	l.must(err)
@@ -168,6 +169,20 @@ func TestLostLeadershipRefusesParkedInputsFirst(t *testing.T) {
 	l.wantDone(actors.Unavailable, parked, later)
 	if !parked.Untaken || len(l.acks) != 1 || !l.acks[0].Refused {
 		t.Errorf("untaken: %v; acknowledgements: %v", parked.Untaken, l.acks)
+	}
+}
+
+func TestCallFromAnOlderTermFails(t *testing.T) {
+	l := newLeader(t)
+	l.cfg.Directory.SetGroups(&multiraft.View{Node: 1, Leaders: map[uint64]multiraft.Leader{2: {Term: 5}}})
+	grain := grains.Ref{Kind: l.kind.Name, Key: l.key(1, 0)}
+	for term, want := range map[uint64]string{4: "", 5: "echo", 6: "echo"} {
+		request := actors.AppendServed(nil, actors.Caller{Shard: 2, Term: term}, grain, []byte("echo"))
+		c := &actors.Call{Method: actors.ServeMethod, Request: request}
+		l.run(&actors.Read{Stale: true, Call: c, Done: func(*actors.Read) {}})
+		if got, _ := actors.ConsumeServed(c.Response); string(got) != want {
+			t.Errorf("term %d: got %q, want %q", term, got, want)
+		}
 	}
 }
 
