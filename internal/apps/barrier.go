@@ -21,6 +21,9 @@ const (
 	minPoll, maxPoll = 200 * time.Microsecond, 20 * time.Millisecond
 	// MaxDeliveryWait is how long a call waits for sends to arrive.
 	MaxDeliveryWait = 25 * time.Second
+	// maxFetchAttempts take about 6 s. A backfill does not wait for more, because a lost segment may never return. The
+	// case keeps trying, and its labels then count in the new features like any later label.
+	maxFetchAttempts = 5
 )
 
 var sentMethod = shardcall.NewRead("granary.entity.v1/Sent", shardcall.Bare,
@@ -203,8 +206,10 @@ func (s *Service) awaitProvisional(ctx context.Context, name string, selects fun
 	return s.awaitRechecks(ctx, owners)
 }
 
-// awaitFetches returns once some cases are no longer fetching their events. nil stands for all that are doing so now.
+// awaitFetches returns once some cases are no longer fetching their events. nil stands for all that are doing so now,
+// each for up to maxFetchAttempts.
 func (s *Service) awaitFetches(ctx context.Context, name string, waiting map[string]bool) error {
+	bounded := waiting == nil
 	return s.poll(ctx, func() (bool, error) {
 		pending, err := s.reminders(ctx, app.CaseKind, name)
 		if err != nil {
@@ -212,6 +217,13 @@ func (s *Service) awaitFetches(ctx context.Context, name string, waiting map[str
 		}
 		still := map[string]bool{}
 		for _, reminder := range pending {
+			due := &pb.FetchDue{}
+			if err := due.UnmarshalVT(reminder.Payload); err != nil {
+				return false, err
+			}
+			if bounded && due.Attempts > maxFetchAttempts {
+				continue
+			}
 			if waiting == nil || waiting[reminder.Key] {
 				still[reminder.Key] = true
 			}
