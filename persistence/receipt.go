@@ -7,6 +7,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/granary-dev/granary/internal/kinds/app/decided"
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
@@ -15,7 +16,7 @@ type Receipt struct {
 	Ordinal uint32
 	Seq     uint64
 	Type    entry.Type
-	// Detailed is set if the turn had a reason, a reply or a deferral. See [Index.Outcome].
+	// Detailed is set if the turn may have had a reason, a reply or a deferral. See [Index.Outcome].
 	Detailed bool
 	// Sequence and Check, an [EventCheck], are set for a producer's event.
 	Sequence uint64
@@ -88,7 +89,9 @@ func (s *floorStep) producer(id string) (*Producer, error) {
 
 // pinOutcome keeps what a duplicate or a late answer needs of a record, until the deduplication window ends.
 func (s *floorStep) pinOutcome(g *passedGrain, index uint64, r *entry.Record, repeatable bool) {
-	asked := repeatable && r.Sequence == 0 && len(r.Reply) > 0 // a producer gets no replies
+	decision := decided.WithoutFeatures(r)
+	replied := len(r.Reply) > 0 || decision != nil
+	asked := repeatable && r.Sequence == 0 && replied // a producer gets no replies
 	needed := r.Type == entry.Answer || asked || repeatable && len(r.Reason) > 0 || deferral(r) != nil
 	if !needed || r.Time/bucketMicros < s.x.expired {
 		return
@@ -99,6 +102,10 @@ func (s *floorStep) pinOutcome(g *passedGrain, index uint64, r *entry.Record, re
 	if r.Type == entry.Answer {
 		of, kept.Event, kept.Payload = outcomeOfAnswer, r.Event, r.Payload
 	}
+	if decision != nil {
+		kept.Logic, kept.Event = r.Logic, r.Event // they select the handler that replies with the value
+		kept.Extensions = []entry.Extension{{ID: entry.ExtensionValue, Data: decision}}
+	}
 	s.pin(append(appendAsked(appendBucket(key(s.x.shard, keyOutcome), r.Time), g.name, r.Seq), of), index, kept)
 }
 
@@ -107,7 +114,9 @@ func (x *Index) appendReceipts(all []Receipt, prefix []byte, index uint64) ([]Re
 	for f := (values{buf: v}); len(f.buf) > 0; {
 		r := Receipt{Ordinal: uint32(f.uv()), Seq: f.uv()}
 		flags := f.uv()
-		if r.Type, r.Detailed, r.Sequence = entry.Type(flags>>1), flags&1 != 0, f.uv(); r.Sequence != 0 {
+		r.Type, r.Sequence = entry.Type(flags>>1), f.uv()
+		r.Detailed = flags&1 != 0 || r.Sequence == 0 // the flag does not cover a reply in the turn's value
+		if r.Sequence != 0 {
 			r.Check = uint32(f.uv())
 		}
 		if f.bad {

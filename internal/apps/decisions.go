@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 
+	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/anypb"
 
@@ -32,9 +33,10 @@ func storedOf(r actors.Result) (*pb.Stored, error) {
 	return stored, shardcall.DecodeReply(r.Reply, stored)
 }
 
-// decisions returns one for each result.
+// decisions returns one for each result. That of a retry has no row if its features can no longer be read.
 func (b *Batch) decisions(ctx context.Context) ([]*appv1.Decision, error) {
 	out, events := make([]*appv1.Decision, len(b.results)), map[uint32]*plan.Event{b.version: b.routed}
+	archiveDown := false // a batch waits for it only once
 	for i := range b.results {
 		judgment, err := b.judgment(ctx, i)
 		if err != nil {
@@ -44,6 +46,22 @@ func (b *Batch) decisions(ctx context.Context) ([]*appv1.Decision, error) {
 		if out[i] == nil {
 			out[i] = &appv1.Decision{}
 			continue
+		}
+		if b.results[i].Duplicate && len(judgment.Values) == 0 { // sealing keeps a decision without its features
+			if archiveDown {
+				continue
+			}
+			judgment, err = b.sealedJudgment(ctx, b.events[i], b.results[i].Seq)
+			if err != nil {
+				refusal := answer.Of(err)
+				archiveDown = refusal.Reason == answer.ArchiveUnavailable
+				if !archiveDown && refusal.Code != codes.DataLoss {
+					return nil, err
+				}
+			}
+			if judgment == nil {
+				continue
+			}
 		}
 		if number := out[i].Version; events[number] == nil {
 			if events[number], err = b.service.EventAt(ctx, b.app, b.routed.Name, number); err != nil {
@@ -57,9 +75,6 @@ func (b *Batch) decisions(ctx context.Context) ([]*appv1.Decision, error) {
 
 // judgment returns that of the event with an index, or nil.
 func (b *Batch) judgment(ctx context.Context, index int) (*pb.Judgment, error) {
-	if r := b.results[index]; r.Duplicate && r.Reply == nil && r.Seq != 0 {
-		return b.sealedJudgment(ctx, b.events[index], r.Seq)
-	}
 	stored, err := storedOf(b.results[index])
 	if err == nil && stored.UndecidedId != "" {
 		return b.service.lateJudgment(ctx, b.events[index].Key, b.results[index].Seq, stored.UndecidedId)

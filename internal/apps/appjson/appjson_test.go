@@ -34,10 +34,11 @@ func TestLargeDoublesDoNotLookExact(t *testing.T) {
 
 func TestDecisions(t *testing.T) {
 	expect(t, Decisions([]*appv1.Decision{{}, {Outcome: "ok", Version: 1}}),
-		`[null,{"outcome":"ok","rule":"","scores":{},"features":{},"contributions":[],"shadow":null,"version":1}]`)
+		`[null,{"outcome":"ok","rule":"","scores":{},"features":{},"contributions":[],"shadow":null,"version":1,`+
+			`"featuresUnavailable":true}]`)
 
 	d := &appv1.Decision{Id: `a"`, Outcome: "no", Rule: "block_list", Listed: "card", Version: 2,
-		Matched: []string{"m"}, Failed: []string{"f"}, Unavailable: []string{"shop"},
+		Matched: []string{"m"}, Failed: []string{"f"}, Unavailable: []string{"shop"}, Row: &appv1.FeatureRow{},
 		Scores:        []*appv1.Score{{Model: "own"}, {Model: "new", Value: new(0.25), Shadow: true}},
 		Contributions: []*appv1.Contribution{{Model: "own", Feature: "x", Value: plan.ToProto(int64(3)), Effect: 0.1}}}
 	expect(t, Object{}.WithDecision(d), `{"id":"a\"","outcome":"no","rule":"block_list","listed":"card",`+

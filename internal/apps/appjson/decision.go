@@ -10,7 +10,11 @@ func (o Object) WithDecision(d *appv1.Decision) Object {
 	if d.GetOutcome() == "" {
 		return o
 	}
-	return o.withDecision(d, d.Features, d.Row)
+	o = o.withDecision(d, d.Features, d.Row)
+	if d.Row == nil {
+		o = o.With("featuresUnavailable", true)
+	}
+	return o
 }
 
 // Decisions returns an object for each decision, and null for an empty one.

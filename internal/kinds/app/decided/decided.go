@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"time"
 
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/anypb"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -42,7 +43,7 @@ func Payload(r *entry.Record, e *entry.Effect) []byte {
 
 // Reply returns the reply of any record as clients see it, in an Any. That of a decision is only in its turn's value.
 func Reply(r *entry.Record) []byte {
-	if len(r.Reply) > 0 || r.Kind != ownerKind || r.Type != entry.Input || r.Event != eventType {
+	if !repliesWithValue(r) {
 		return r.Reply
 	}
 	routing := &pb.Routing{}
@@ -53,4 +54,42 @@ func Reply(r *entry.Record) []byte {
 	reply, _ := anypb.New(&pb.Stored{Judgment: routing.Judgment})
 	data, _ := proto.Marshal(reply)
 	return data
+}
+
+func repliesWithValue(r *entry.Record) bool {
+	return len(r.Reply) == 0 && r.Kind == ownerKind && r.Type == entry.Input && r.Event == eventType
+}
+
+// WithoutFeatures returns a Routing with only the decision that a record has in place of a reply, or nil. It copies
+// the encoded decision, so that every release gives the same bytes.
+func WithoutFeatures(r *entry.Record) []byte {
+	const judgmentField, decisionField = 8, 1
+	if !repliesWithValue(r) {
+		return nil
+	}
+	decision := field(field(r.Value(), judgmentField), decisionField)
+	if decision == nil {
+		return nil
+	}
+	return wrap(judgmentField, wrap(decisionField, decision))
+}
+
+// field returns a nested message of an encoded message, or nil.
+func field(message []byte, number protowire.Number) []byte {
+	for {
+		found, _, n := protowire.ConsumeField(message)
+		if n < 0 {
+			return nil
+		}
+		if found == number {
+			nested, _ := protowire.ConsumeBytes(message[protowire.SizeTag(number):])
+			return nested
+		}
+		message = message[n:]
+	}
+}
+
+// wrap is the inverse of field.
+func wrap(number protowire.Number, nested []byte) []byte {
+	return protowire.AppendBytes(protowire.AppendTag(nil, number, protowire.BytesType), nested)
 }
