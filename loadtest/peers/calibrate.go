@@ -17,7 +17,7 @@ var calibrations = map[figure]func(context.Context, *options, []variant) error{
 // measures the CPU time in a burst of those that report sustainedCPU.
 func setHalfLoad(ctx context.Context, o *options, variants []variant) error {
 	closedLoop := func(v variant, warmUp, duration time.Duration) (result, error) {
-		v.intervals, v.warmUp, v.duration, v.compacted = 1, warmUp, duration, false
+		v.intervals, v.warmUp, v.duration = 1, warmUp, duration
 		return measure(ctx, v)
 	}
 	half := o.rate

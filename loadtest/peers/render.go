@@ -67,7 +67,7 @@ func (r *report) costs() [][]string {
 	rows := [][]string{{"Workload", "System", "Server µs", "Written B", "Stored B", "Peak RSS B", "Heap B per card"}}
 	for _, t := range r.Tables {
 		for _, row := range t.Rows {
-			if _, ok := row.Summary[storedBytes]; ok {
+			if _, ok := row.Summary[memoryBytes]; ok {
 				cells := row.cells(serverCPU, writtenBytes, storedBytes, memoryBytes, cardHeap)
 				rows = append(rows, append([]string{t.Name, row.Name}, cells...))
 			}

@@ -72,7 +72,7 @@ type smallServer interface {
 
 // smallWorkloads derives its variants from that of concurrent callers on one node.
 func smallWorkloads(o *options, calls variant) []workload {
-	calls.small, calls.compacted, calls.history = true, true, o.history
+	calls.small, calls.history = true, o.history
 	granary := func(v variant, name string, limits ...limit) []variant {
 		v.limits = slices.Concat(limits, []limit{{degraded, new(0.0)}, {refused, nil}})
 		return v.as(name)
@@ -89,6 +89,7 @@ func smallWorkloads(o *options, calls variant) []workload {
 	many := few.with(func(v *variant) { v.keys = o.cards })
 	soak := many.with(lasting(cmp.Or(o.long, 30*time.Minute), nil))
 	soak.nodes = o.appNodes
+	few.compacted, many.compacted = true, true // it takes minutes, so the other workloads omit the stored size
 	return []workload{
 		{"small-streams", "Decisions of a small app in streams of 100", rate,
 			slices.Concat(granary(streams, "granary"), streams.as("redis")), []goal{{"granary", "redis", 6}}},
