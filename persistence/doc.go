@@ -125,7 +125,8 @@
 //	                grain, 0x00, 0x02, id (8)      excerpt: a timer record with a pending reminder's event and payload
 //	                grain, 0x00, 0x03, seq (8)     excerpt: an open dead letter
 //	0x16  outcome   bucket (8), grain, 0x00,       excerpt: type, seq, time, reason, reply and defer effect of a turn
-//	                seq (8), 0x00 or 0x01          (0x00); type, seq, time, event and payload of its answer (0x01)
+//	                seq (8), 0x00 or 0x01          (0x00); type, seq, time, event and payload of its answer (0x01).
+//	                                               An app's decision adds logic, event and value, without features
 //	0x17  receipt   bucket (8), index (8)          receipts of the entry's events with ids
 //	0x18  receipt   uv length, producer, index (8) receipts of the producer's events in one of its newest entries
 //	0x19  erasure   0x00, grain                    uv last index to erase, uv index of the newest erasure

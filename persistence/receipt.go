@@ -7,7 +7,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/granary-dev/granary/internal/kinds/app/decided"
+	"github.com/granary-dev/granary/internal/kinds/app/decided/wire"
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
@@ -89,7 +89,7 @@ func (s *floorStep) producer(id string) (*Producer, error) {
 
 // pinOutcome keeps what a duplicate or a late answer needs of a record, until the deduplication window ends.
 func (s *floorStep) pinOutcome(g *passedGrain, index uint64, r *entry.Record, repeatable bool) {
-	decision := decided.WithoutFeatures(r)
+	decision := wire.WithoutFeatures(r)
 	replied := len(r.Reply) > 0 || decision != nil
 	asked := repeatable && r.Sequence == 0 && replied // a producer gets no replies
 	needed := r.Type == entry.Answer || asked || repeatable && len(r.Reason) > 0 || deferral(r) != nil

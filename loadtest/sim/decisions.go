@@ -49,6 +49,11 @@ func (a *appWorkload) label() {
 func noteDecisions(events []*appEvent, decisions []*appv1.Decision) error {
 	for i, d := range decisions {
 		e := events[i]
+		if d.Row == nil { // a retry while the archive is unavailable
+			d.Features, d.Row = e.decision.GetFeatures(), e.decision.GetRow()
+		} else if e.decision != nil && e.decision.Row == nil {
+			e.decision.Features, e.decision.Row = d.Features, d.Row
+		}
 		if e.decision != nil && !proto.Equal(e.decision, d) {
 			return fmt.Errorf("event %d got the decision %v, and on a retry %v", e.number, e.decision, d)
 		}
@@ -270,7 +275,8 @@ func (a *appWorkload) checkOtherFeatures(e *appEvent, all []journaledEvent) erro
 
 // undisturbed reports whether no leader can have forgotten an event. Leaders also move without faults, for balance.
 func (a *appWorkload) undisturbed(e *appEvent) bool {
-	return a.faultless() && e.leaderChanges == a.leaderChanges && e.decision != nil && len(e.decision.Unavailable) == 0
+	return a.faultless() && e.leaderChanges == a.leaderChanges && e.decision.GetRow() != nil &&
+		len(e.decision.Unavailable) == 0
 }
 
 // checkRate compares a final read with the latest stored label of each stored event. A stopped one needs a label.

@@ -6,11 +6,11 @@ import (
 	"bytes"
 	"time"
 
-	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/anypb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/granary-dev/granary/internal/kinds/app/decided/wire"
 	"github.com/granary-dev/granary/persistence/entry"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -19,11 +19,9 @@ import (
 // Stream has the decisions of all apps.
 const Stream = "app.decisions"
 
-const ownerKind, eventType = "granary.entity", "granary.entity.v1.Event"
-
 // Derived reports whether the message of an effect must be derived from its record.
 func Derived(r *entry.Record, e *entry.Effect) bool {
-	return len(e.Payload) == 0 && e.Stream == Stream && r.Kind == ownerKind
+	return len(e.Payload) == 0 && e.Stream == Stream && r.Kind == wire.OwnerKind
 }
 
 // Payload returns the message of any effect of a record. Readers of streams must use it instead of the effect's field.
@@ -43,7 +41,7 @@ func Payload(r *entry.Record, e *entry.Effect) []byte {
 
 // Reply returns the reply of any record as clients see it, in an Any. That of a decision is only in its turn's value.
 func Reply(r *entry.Record) []byte {
-	if !repliesWithValue(r) {
+	if !wire.RepliesWithValue(r) {
 		return r.Reply
 	}
 	routing := &pb.Routing{}
@@ -54,42 +52,4 @@ func Reply(r *entry.Record) []byte {
 	reply, _ := anypb.New(&pb.Stored{Judgment: routing.Judgment})
 	data, _ := proto.Marshal(reply)
 	return data
-}
-
-func repliesWithValue(r *entry.Record) bool {
-	return len(r.Reply) == 0 && r.Kind == ownerKind && r.Type == entry.Input && r.Event == eventType
-}
-
-// WithoutFeatures returns a Routing with only the decision that a record has in place of a reply, or nil. It copies
-// the encoded decision, so that every release gives the same bytes.
-func WithoutFeatures(r *entry.Record) []byte {
-	const judgmentField, decisionField = 8, 1
-	if !repliesWithValue(r) {
-		return nil
-	}
-	decision := field(field(r.Value(), judgmentField), decisionField)
-	if decision == nil {
-		return nil
-	}
-	return wrap(judgmentField, wrap(decisionField, decision))
-}
-
-// field returns a nested message of an encoded message, or nil.
-func field(message []byte, number protowire.Number) []byte {
-	for {
-		found, _, n := protowire.ConsumeField(message)
-		if n < 0 {
-			return nil
-		}
-		if found == number {
-			nested, _ := protowire.ConsumeBytes(message[protowire.SizeTag(number):])
-			return nested
-		}
-		message = message[n:]
-	}
-}
-
-// wrap is the inverse of field.
-func wrap(number protowire.Number, nested []byte) []byte {
-	return protowire.AppendBytes(protowire.AppendTag(nil, number, protowire.BytesType), nested)
 }
