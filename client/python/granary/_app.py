@@ -88,6 +88,8 @@ class Decision:
     """True if the outcome keeps the event from taking place, so that no label is expected."""
     holdout: Holdout | None = None
     """Set if a model would have stopped the event. Act on `outcome` as usual."""
+    features_unavailable: bool = False
+    """True if this is a retry whose features have expired or cannot be read."""
 
 
 @dataclass(frozen=True)
@@ -315,4 +317,5 @@ def _decision(fields: Mapping[str, Any] | None) -> Decision | None:
         listed=fields.get("listed"),
         stopped=fields.get("stopped", False),
         holdout=holdout and Holdout(holdout["outcome"], holdout["rule"], holdout["weight"]),
+        features_unavailable=fields.get("featuresUnavailable", False),
     )

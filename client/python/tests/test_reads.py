@@ -75,3 +75,10 @@ class Reads(TestCase):
             [(d.stopped, d.holdout, d.features.cut) for d in app.send("e", [{}] * 3, decisions=True).decisions],
             [(False, None, []), (True, None, ["n"]), (False, granary.Holdout("decline", "model", 50), [])],
         )
+
+    def test_a_retry_says_that_its_features_are_unavailable(self):
+        plain = {"outcome": "a", "rule": "", "scores": {}, "features": {}, "contributions": [], "shadow": None}
+        decisions = [{**plain, "version": 1, **added} for added in ({}, {"featuresUnavailable": True})]
+        app = self.client(self.node({"accepted": 1, "duplicates": 1, "decisions": decisions})).app("a")
+        result = app.send("e", [{}] * 2, decisions=True)
+        self.assertEqual([d.features_unavailable for d in result.decisions], [False, True])

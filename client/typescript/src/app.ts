@@ -46,6 +46,8 @@ export interface Decision extends Features {
   stopped?: boolean;
   /** The stop that a model would have made, and how many such events this one stands for. Act on `outcome`. */
   holdout?: { outcome: string; rule: string; weight: number };
+  /** True if this is a retry whose features have expired or cannot be read. Otherwise absent. */
+  featuresUnavailable?: boolean;
 }
 
 /** A past event with its decision and labels. */
