@@ -126,9 +126,9 @@ func (p *payer) pay(ctx context.Context) error {
 		}
 		for _, d := range decisions {
 			first, _ := p.decisions.LoadOrStore(d.Id, d)
-			if d.Outcome == "" || !sameDecision(first.(*appv1.Decision), d) {
+			if d.Outcome == "" || !proto.Equal(first.(*appv1.Decision), d) {
 				return fmt.Errorf("got the decision %v, and on a retry %v", first, d)
-			} else if d.Row != nil && p.countsTwice(d) {
+			} else if p.countsTwice(d) {
 				return fmt.Errorf("a decision counts a payment twice: %v", d)
 			} else if d.Scores[0].Value != nil && d.Scores[len(d.Scores)-1].Value != nil {
 				p.scored.Store(max(p.scored.Load(), int64(d.Version)))
@@ -140,15 +140,6 @@ func (p *payer) pay(ctx context.Context) error {
 	}
 	_, err := p.send(ctx, "fraud_label", labels)
 	return err
-}
-
-// sameDecision allows for a retry without features, while the archive is unavailable.
-func sameDecision(a, b *appv1.Decision) bool {
-	if a.Row == nil || b.Row == nil {
-		a = proto.CloneOf(a)
-		a.Features, a.Row = b.Features, b.Row
-	}
-	return proto.Equal(a, b)
 }
 
 // countsTwice considers only payments whose arrival their shop still remembers. A deposed leader can have an older one

@@ -204,7 +204,7 @@ func (a *appWorkload) send() {
 		if w.report.Faults["repeated event"] += len(res.GetDuplicates()); err != nil {
 			return err
 		}
-		return noteDecisions(events, res.Decisions)
+		return a.noteDecisions(events, res)
 	}
 	for attempts := 1 + w.rnd.IntN(5); attempts > 0; attempts-- {
 		if a.call("send "+describe(events), send) {

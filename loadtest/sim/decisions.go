@@ -46,10 +46,15 @@ func (a *appWorkload) label() {
 	}
 }
 
-func noteDecisions(events []*appEvent, decisions []*appv1.Decision) error {
+func (a *appWorkload) noteDecisions(events []*appEvent, res *appv1.SendEventsResponse) error {
+	decisions := res.Decisions
 	for i, d := range decisions {
 		e := events[i]
-		if d.Row == nil { // a retry while the archive is unavailable
+		if d.Row == nil {
+			// Only a retry reads the archive, and only a fault keeps it from doing so.
+			if a.faultless() || !slices.Contains(res.Duplicates, uint32(i)) {
+				return fmt.Errorf("event %d got a decision without features", e.number)
+			}
 			d.Features, d.Row = e.decision.GetFeatures(), e.decision.GetRow()
 		} else if e.decision != nil && e.decision.Row == nil {
 			e.decision.Features, e.decision.Row = d.Features, d.Row
@@ -275,8 +280,7 @@ func (a *appWorkload) checkOtherFeatures(e *appEvent, all []journaledEvent) erro
 
 // undisturbed reports whether no leader can have forgotten an event. Leaders also move without faults, for balance.
 func (a *appWorkload) undisturbed(e *appEvent) bool {
-	return a.faultless() && e.leaderChanges == a.leaderChanges && e.decision.GetRow() != nil &&
-		len(e.decision.Unavailable) == 0
+	return a.faultless() && e.leaderChanges == a.leaderChanges && e.decision != nil && len(e.decision.Unavailable) == 0
 }
 
 // checkRate compares a final read with the latest stored label of each stored event. A stopped one needs a label.
